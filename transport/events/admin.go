@@ -59,7 +59,7 @@ func (a *Admin) Backlog(ctx context.Context) ([]ModuleBacklog, error) {
 func (a *Admin) LastBacklog() []ModuleBacklog {
 	var out []ModuleBacklog
 	for _, o := range a.outboxes {
-		for _, b := range o.backlog.last() {
+		for _, b := range o.backlog.lastCount() {
 			out = append(out, ModuleBacklog{Module: o.module, Backlog: b})
 		}
 	}
@@ -80,7 +80,7 @@ func (a *Admin) RelayStates() []RelayState {
 func (a *Admin) Traffic() []Traffic {
 	var out []Traffic
 	for _, o := range a.outboxes {
-		last := o.backlog.last()
+		last := o.backlog.lastCount()
 		for _, name := range o.relay.Subscribers() {
 			counted := Backlog{Subscriber: name}
 			if i := slices.IndexFunc(last, func(b Backlog) bool { return b.Subscriber == name }); i >= 0 {
@@ -168,19 +168,19 @@ func (a *Admin) Event(ctx context.Context, id string) (*Event, []Entry, error) {
 // Retry sends the matching deliveries again at once, and returns their number. It applies to deliveries that wait for a retry or are
 // parked as dead letters.
 func (a *Admin) Retry(ctx context.Context, f Filter) (int, error) {
-	return a.changeEach(ctx, f, func(o *Outbox) (int, error) { return o.Retry(ctx, f) })
+	return a.changeInEachOutbox(ctx, f, func(o *Outbox) (int, error) { return o.Retry(ctx, f) })
 }
 
 // Drop permanently removes the matching unfinished deliveries, and returns their number.
 func (a *Admin) Drop(ctx context.Context, f Filter) (int, error) {
-	return a.changeEach(ctx, f, func(o *Outbox) (int, error) { return o.Drop(ctx, f) })
+	return a.changeInEachOutbox(ctx, f, func(o *Outbox) (int, error) { return o.Drop(ctx, f) })
 }
 
 // Replay sends the matching events once more to the subscriber that the filter names. It returns the number of events and the replay's
 // id.
 //
 // It fails with Invalid if the filter names no subscriber, and with Conflict "replay_forbidden" if the subscriber is not Replayable.
-func (a *Admin) Replay(ctx context.Context, f Filter) (n int, replay string, err error) {
+func (a *Admin) Replay(ctx context.Context, f Filter) (n int, replayID string, err error) {
 	s, known := a.subscribers[f.Subscriber]
 	switch {
 	case f.Subscriber == "":
@@ -193,13 +193,13 @@ func (a *Admin) Replay(ctx context.Context, f Filter) (n int, replay string, err
 	case f.Topic != "" && !slices.ContainsFunc(s.Topics, func(t contract.AnyTopic) bool { return t.Info().Name == f.Topic }):
 		return 0, "", status.New(status.Invalid, "", "subscriber %s does not listen to topic %s", f.Subscriber, f.Topic)
 	}
-	replay = model.NewID()
-	n, err = a.changeEach(ctx, f, func(o *Outbox) (int, error) { return o.Replay(ctx, f.Subscriber, replay, f) })
-	return n, replay, err
+	replayID = model.NewID()
+	n, err = a.changeInEachOutbox(ctx, f, func(o *Outbox) (int, error) { return o.Replay(ctx, f.Subscriber, replayID, f) })
+	return n, replayID, err
 }
 
-// changeEach validates a filter, runs a command on each outbox, and returns the total number of changed deliveries.
-func (a *Admin) changeEach(ctx context.Context, f Filter, do func(*Outbox) (int, error)) (int, error) {
+// changeInEachOutbox validates a filter, runs a command on each outbox, and returns the total number of changed deliveries.
+func (a *Admin) changeInEachOutbox(ctx context.Context, f Filter, do func(*Outbox) (int, error)) (int, error) {
 	if err := a.validateFilter(ctx, f); err != nil {
 		return 0, err
 	}
@@ -325,14 +325,14 @@ func (a *Admin) Tail(ctx context.Context, cursor string, limit int, wait time.Du
 	}
 	waiting, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
-	for stopped := a.countStopped(); ; {
+	for stopped := a.countStoppedOutboxes(); ; {
 		// Subscribe to the change notifications before reading the logs, so that no commit in between is missed.
 		signals := []reflect.SelectCase{receiveCase(waiting.Done())}
 		for _, o := range a.outboxes {
 			signals = append(signals, receiveCase(o.logChanged.Next()))
 		}
-		out, err := a.readAfter(ctx, after, limit)
-		if err != nil || len(out) > 0 || a.countStopped() != stopped {
+		out, err := a.readEventsAfter(ctx, after, limit)
+		if err != nil || len(out) > 0 || a.countStoppedOutboxes() != stopped {
 			return out, formatCursor(after), err
 		}
 		if chosen, _, _ := reflect.Select(signals); chosen == 0 {
@@ -345,8 +345,8 @@ func receiveCase(signal <-chan struct{}) reflect.SelectCase {
 	return reflect.SelectCase{Dir: reflect.SelectRecv, Chan: reflect.ValueOf(signal)}
 }
 
-// countStopped counts the outboxes that have stopped.
-func (a *Admin) countStopped() (n int) {
+// countStoppedOutboxes counts the outboxes that have stopped.
+func (a *Admin) countStoppedOutboxes() (n int) {
 	for _, o := range a.outboxes {
 		if o.stopped.Load() {
 			n++
@@ -355,9 +355,9 @@ func (a *Admin) countStopped() (n int) {
 	return n
 }
 
-// readAfter reads the new events of each module's log. The map after has the id of the last event read from each module, and readAfter
+// readEventsAfter reads the new events of each module's log. The map after has the id of the last event read from each module, and readEventsAfter
 // updates it.
-func (a *Admin) readAfter(ctx context.Context, after map[string]string, limit int) ([]Event, error) {
+func (a *Admin) readEventsAfter(ctx context.Context, after map[string]string, limit int) ([]Event, error) {
 	var out []Event
 	for _, o := range a.outboxes {
 		events, err := o.store.Admin.Tail(ctx, after[o.module], limit)

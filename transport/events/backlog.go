@@ -51,14 +51,14 @@ func (c *backlogCounter) run(ctx context.Context) {
 			c.warnOfUnknownSubscribers()
 		}
 		if err == nil {
-			c.relay.TrimOutlets(ctx, c.last())
+			c.relay.TrimOutlets(ctx, c.lastCount())
 		}
 		_ = wake.Sleep(ctx, max(countInterval, countPauseFactor*duration))
 	}
 }
 
-// read counts the backlog in the database. A subscriber without unfinished deliveries gets an entry with zeros.
-func (c *backlogCounter) read(ctx context.Context) ([]Backlog, error) {
+// readFromLog counts the backlog in the database. A subscriber without unfinished deliveries gets an entry with zeros.
+func (c *backlogCounter) readFromLog(ctx context.Context) ([]Backlog, error) {
 	backlog, err := c.store.Backlog(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("count the backlog of %s: %w", c.module, err)
@@ -74,7 +74,7 @@ func (c *backlogCounter) read(ctx context.Context) ([]Backlog, error) {
 // recount counts the backlog in the database, and replaces the estimate in c.open with the exact number.
 func (c *backlogCounter) recount(ctx context.Context) error {
 	arrived := c.arrived.Load()
-	backlog, err := c.read(ctx)
+	backlog, err := c.readFromLog(ctx)
 	if err != nil {
 		return err
 	}
@@ -90,8 +90,8 @@ func (c *backlogCounter) recount(ctx context.Context) error {
 	return nil
 }
 
-// last returns the backlog as it was last counted, or nil before the first count.
-func (c *backlogCounter) last() []Backlog {
+// lastCount returns the backlog as it was last counted, or nil before the first count.
+func (c *backlogCounter) lastCount() []Backlog {
 	if backlog := c.counted.Load(); backlog != nil {
 		return *backlog
 	}
@@ -100,7 +100,7 @@ func (c *backlogCounter) last() []Backlog {
 
 // warnOfUnknownSubscribers logs the deliveries that wait for a subscriber which no longer exists.
 func (c *backlogCounter) warnOfUnknownSubscribers() {
-	for _, b := range c.last() {
+	for _, b := range c.lastCount() {
 		switch {
 		case slices.Contains(c.relay.Subscribers(), b.Subscriber):
 		case c.relay.IsOutlet(b.Subscriber):

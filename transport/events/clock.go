@@ -80,14 +80,14 @@ func (c *Clock) now() time.Time {
 		if c.jump.By != 0 {
 			c.log.Info("the clock is back at the right time", "after", expected.Sub(c.jump.Since))
 		}
-		c.trust(wall, now, up)
+		c.acceptWallClock(wall, now, up)
 	case (offset - c.jump.By).Abs() >= minClockJump:
 		c.jump = ClockJump{By: offset, Since: expected}
 		c.log.Warn("the clock jumped: nothing expires until it has stayed there for a while", "by", offset.Round(time.Second),
 			"while", jumpTrustDelay)
 	case expected.Sub(c.jump.Since) >= jumpTrustDelay:
 		c.log.Info("the clock has stayed there since its jump, and is trusted again", "by", offset.Round(time.Second))
-		c.trust(wall, now, up)
+		c.acceptWallClock(wall, now, up)
 		return wall
 	}
 	if wall.Before(expected) {
@@ -105,7 +105,7 @@ func (c *Clock) dueTime(at time.Time) time.Time {
 	return at
 }
 
-// trust accepts the wall clock's current reading as correct, and measures later jumps against it. The caller holds mu.
-func (c *Clock) trust(wall, now time.Time, up time.Duration) {
-	c.trustedWall, c.trustedAt, c.trustedUptime, c.jump = wall, now, up, ClockJump{}
+// acceptWallClock accepts the wall clock's current reading as correct, and measures later jumps against it. The caller holds mu.
+func (c *Clock) acceptWallClock(wall, now time.Time, uptime time.Duration) {
+	c.trustedWall, c.trustedAt, c.trustedUptime, c.jump = wall, now, uptime, ClockJump{}
 }

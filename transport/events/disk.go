@@ -31,7 +31,7 @@ type DiskState struct {
 	// when Need bytes are free.
 	Low   bool      `json:"low"`
 	Since time.Time `json:"since,omitzero"`
-	// These four fields are in bytes:
+	// Free, Reusable, MinFree and Need are in bytes:
 	//   - Free is the free space of the disk.
 	//   - Reusable is the unused space inside the module's database file. It counts as free as long as Free is at least half of
 	//     MinFree.
@@ -80,12 +80,12 @@ func newDiskMonitor(p OutboxParams, clock *Clock) *diskMonitor {
 	return m
 }
 
-// checkSpace returns a StorageFull error if the disk was almost full at the last check. If that result is old, checkSpace requests a
-// new check in the background. Before the monitor has started, checkSpace does the check itself.
-func (m *diskMonitor) checkSpace() error {
+// errorIfLow returns a StorageFull error if the disk was almost full at the last check. If that result is old, errorIfLow requests a
+// new check in the background. Before the monitor has started, errorIfLow does the check itself.
+func (m *diskMonitor) errorIfLow() error {
 	if m.isStale() {
 		if !m.started.Load() {
-			m.check()
+			m.readFreeSpace()
 		}
 		wake.Notify(m.checkWanted)
 	}
@@ -100,7 +100,7 @@ func (m *diskMonitor) checkSpace() error {
 // start does the first check of the free space. So an almost full disk is logged at startup, and no write is accepted before the disk
 // was checked.
 func (m *diskMonitor) start() {
-	m.check()
+	m.readFreeSpace()
 	m.started.Store(true)
 }
 
@@ -122,13 +122,13 @@ func (m *diskMonitor) run(ctx context.Context) {
 			}
 		}
 		if m.checkingSince.Load() == nil && m.isStale() {
-			checks.Go(m.check)
+			checks.Go(m.readFreeSpace)
 		}
 	}
 }
 
-// check reads the disk's free space and stores the result in m.last. It does nothing if another check is running.
-func (m *diskMonitor) check() {
+// readFreeSpace reads the disk's free space and stores the result in m.last. It does nothing if another check is running.
+func (m *diskMonitor) readFreeSpace() {
 	now := time.Now()
 	if !m.checkingSince.CompareAndSwap(nil, &now) {
 		return

@@ -31,10 +31,10 @@
 //  4. Direct.Publish calls Local.Publish if the subscriber runs in this process. Otherwise it sends the batch to Local.ReceiveFrom on another
 //     node, which calls Local.Publish there. Local.Publish passes the messages to the consumer's watermill router, and waits for the results.
 //  5. The router calls subscriberHandler.consume for each message, which leads to subscriberHandler.dispatch. There, handlerFor finds the
-//     topic's handler. An event with a prepare function ([OnPrepared]) or with middleware first goes through jobRunner.await.
-//  6. effectWriter.runOnce collects the events that arrive together, and calls the store's OnceEach. That runs their handlers in one
+//     topic's handler. An event with a prepare function ([OnPrepared]) or with middleware first goes through jobRunner.awaitJob.
+//  6. effectWriter.runWithReceipt collects the events that arrive together, and calls the store's OnceEach. That runs their handlers in one
 //     transaction, the subscriber's commit, and writes a receipt for each event. An event that already has a receipt is skipped.
-//  7. The results return the same way. The relay's recorder finishes, retries or parks each delivery, and resultWriter.flush saves that in
+//  7. The results return the same way. The relay's resultRecorder finishes, retries or parks each delivery, and resultWriter.flush saves that in
 //     the log. If a crash comes first, the event is sent again, and its receipt prevents a second effect.
 //
 // docs/design/events.md links each step to its file, and explains the reasons.

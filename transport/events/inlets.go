@@ -45,7 +45,7 @@ type ArrivalLog interface {
 // Receive publishes messages from an external system as events, in one transaction of its own, and skips duplicates. Like
 // [Outbox.Publish], it fails while too many deliveries are waiting or the disk is almost full.
 func (o *Outbox) Receive(ctx context.Context, log ArrivalLog, batch []*Arrival) error {
-	if err := o.admit(); err != nil {
+	if err := o.admitWrite(); err != nil {
 		return err
 	}
 	now := eventTime()
@@ -71,10 +71,10 @@ func (o *Outbox) Receive(ctx context.Context, log ArrivalLog, batch []*Arrival) 
 // InletCapacity returns how many more messages from external systems the outbox can accept now. share is the fraction of
 // Settings.MaxBacklog that may be filled, such as 0.5. If there is no capacity left, InletCapacity fails with Unavailable
 // "event_backlog_full".
-func (o *Outbox) InletCapacity(ctx context.Context, share float64) (int, error) {
+func (o *Outbox) InletCapacity(ctx context.Context, backlogFraction float64) (int, error) {
 	// On PostgreSQL the backlog is counted only every few seconds. Assume that every replica has added as many deliveries since then
 	// as this node.
-	b, limit, replicas := o.backlog, int64(math.Ceil(share*float64(o.settings.MaxBacklog))), int64(o.relay.UncountedWriters())
+	b, limit, replicas := o.backlog, int64(math.Ceil(backlogFraction*float64(o.settings.MaxBacklog))), int64(o.relay.UncountedWriters())
 	free := func() int64 { return limit - (b.arrived.Load()-b.arrivedAtCount.Load())*replicas - b.open.Load() }
 	if free() <= 0 && b.open.Load() < limit/2 {
 		_ = b.recount(ctx) // the subscribers may have kept up; the periodic count logs a failure
@@ -82,7 +82,7 @@ func (o *Outbox) InletCapacity(ctx context.Context, share float64) (int, error) 
 	if n := free(); n > 0 { // a message has at most one delivery for each subscriber
 		return int(max(n/max(replicas, 1)/int64(max(len(o.relay.Subscribers()), 1)), 1)), nil
 	}
-	return 0, backlogFullError("the inlets of module %s wait: %d or more of its deliveries are waiting (%.0f %% of delivery.max_backlog)", o.module, limit, 100*share)
+	return 0, backlogFullError("the inlets of module %s wait: %d or more of its deliveries are waiting (%.0f %% of delivery.max_backlog)", o.module, limit, 100*backlogFraction)
 }
 
 // ReadsInlet reports whether this node is the one chosen to read an inlet, an external source of messages. For some seconds after a

@@ -74,7 +74,7 @@ func NewMetrics(r prometheus.Registerer) (*Metrics, error) {
 		diskLow:  gauge("holon_disk_low", "1 while business writes are refused because the disk is low, by module.", "module"),
 		diskFree: gauge("holon_disk_free_bytes", "Free space of the disk below a module's store, as seen last.", "module"),
 	}
-	for _, c := range []prometheus.Collector{m.publishedTotal, m.refusedTotal, m.droppedTotal, m.outcomes, m.lag, m.handlingTime, m, capacity.Collector(m.capacityUses)} {
+	for _, c := range []prometheus.Collector{m.publishedTotal, m.refusedTotal, m.droppedTotal, m.outcomes, m.lag, m.handlingTime, m, capacity.Collector(m.capacityUsage)} {
 		if err := r.Register(c); err != nil {
 			return nil, err
 		}
@@ -116,8 +116,8 @@ func (m *Metrics) removeOutbox(o *Outbox) {
 	}
 }
 
-// capacityUses reports the current use and the limit of each module's backlog, and of each subscriber's concurrent jobs.
-func (m *Metrics) capacityUses() (all []capacity.Use) {
+// capacityUsage reports the current use and the limit of each module's backlog, and of each subscriber's concurrent jobs.
+func (m *Metrics) capacityUsage() (all []capacity.Use) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, o := range m.outboxes {
@@ -149,12 +149,12 @@ func (m *Metrics) Collect(ch chan<- prometheus.Metric) {
 	}
 	for _, o := range running {
 		disk := o.Disk()
-		gauge(m.diskLow, boolGauge(disk.Low), o.module)
+		gauge(m.diskLow, boolToFloat(disk.Low), o.module)
 		gauge(m.diskFree, float64(disk.Free), o.module)
 		for _, l := range o.RelayStates() {
-			gauge(m.paused, boolGauge(l.Resting), o.module, l.Subscriber)
+			gauge(m.paused, boolToFloat(l.Resting), o.module, l.Subscriber)
 		}
-		for _, b := range o.backlog.last() {
+		for _, b := range o.backlog.lastCount() {
 			age := 0.0
 			if !b.Oldest.IsZero() {
 				age = max(time.Since(b.Oldest), 0).Seconds()
@@ -166,7 +166,7 @@ func (m *Metrics) Collect(ch chan<- prometheus.Metric) {
 	}
 }
 
-func boolGauge(yes bool) float64 {
+func boolToFloat(yes bool) float64 {
 	if yes {
 		return 1
 	}

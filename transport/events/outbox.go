@@ -207,7 +207,7 @@ func (o *Outbox) addSubscribers(subscribers []contract.Subscriber, cfg *relay.Co
 // It fails with Unavailable "event_backlog_full" if too many deliveries are waiting, and with StorageFull if the disk is low. Event handlers
 // are exempt from both, because a backlog shrinks only if they can finish.
 func (o *Outbox) Publish(ctx context.Context, f contract.Fact) error {
-	data, err := o.encode(ctx, f)
+	data, err := o.validateAndEncode(ctx, f)
 	if err != nil {
 		return err
 	}
@@ -223,7 +223,7 @@ func (o *Outbox) Publish(ctx context.Context, f contract.Fact) error {
 // is one timer for each topic and key, so a second call moves it. A time in the past means at once. The event carries the time at which it
 // is published, which is later than the given time if the module did not run then.
 func (o *Outbox) PublishAt(ctx context.Context, at time.Time, f contract.Fact) error {
-	data, err := o.encode(ctx, f)
+	data, err := o.validateAndEncode(ctx, f)
 	if err != nil {
 		return err
 	}
@@ -259,8 +259,8 @@ func eventTime() time.Time { return time.Now().UTC().Truncate(time.Microsecond) 
 // MaxPayload is the size of the largest payload that an event may have, in bytes.
 const MaxPayload = 256 << 10
 
-// encode checks that the module may publish the event f now, and returns its JSON payload.
-func (o *Outbox) encode(ctx context.Context, f contract.Fact) ([]byte, error) {
+// validateAndEncode checks that the module may publish the event f now, and returns its JSON payload.
+func (o *Outbox) validateAndEncode(ctx context.Context, f contract.Fact) ([]byte, error) {
 	switch {
 	case !contract.InTransaction(ctx):
 		return nil, fmt.Errorf("publish %s: not inside a transaction: use the context that the write function was given", f.Topic)
@@ -270,7 +270,7 @@ func (o *Outbox) encode(ctx context.Context, f contract.Fact) ([]byte, error) {
 		return nil, fmt.Errorf("publish %s: the event has no key", f.Topic)
 	}
 	if contract.CauseOf(ctx) == "" { // otherwise the caller is an event handler
-		if err := o.admit(); err != nil {
+		if err := o.admitWrite(); err != nil {
 			return nil, err
 		}
 	}
@@ -284,8 +284,8 @@ func (o *Outbox) encode(ctx context.Context, f contract.Fact) ([]byte, error) {
 	return data, nil
 }
 
-// admit returns an error if the backlog is full or the disk is low, and counts that refusal in the metrics.
-func (o *Outbox) admit() error {
+// admitWrite returns an error if the backlog is full or the disk is low, and counts that refusal in the metrics.
+func (o *Outbox) admitWrite() error {
 	err := o.checkCapacity()
 	if err != nil {
 		o.refusedTotal.Inc()
@@ -298,7 +298,7 @@ func (o *Outbox) checkCapacity() error {
 	if open := o.backlog.open.Load(); open >= int64(o.settings.MaxBacklog) {
 		return backlogFullError("module %s refuses writes: %d of its deliveries are waiting (delivery.max_backlog)", o.module, open)
 	}
-	return o.disk.checkSpace()
+	return o.disk.errorIfLow()
 }
 
 // SetStateProvider sets the function that returns the module's current state. After a restore from a backup, the outbox sends that
@@ -353,8 +353,8 @@ func (o *Outbox) cleanUpEvents(ctx context.Context) {
 
 // cleanUpAsLeader periodically deletes rows that are older than keep, until ctx ends. It skips a round if this node is not the
 // module's leader.
-func (o *Outbox) cleanUpAsLeader(ctx context.Context, what string, keep time.Duration, remove model.RemoveFunc) {
-	model.CleanUp(ctx, o.clock.now, o.log, what, keep, func(ctx context.Context, before time.Time, limit int) (int, error) {
+func (o *Outbox) cleanUpAsLeader(ctx context.Context, rowKind string, retention time.Duration, remove model.RemoveFunc) {
+	model.CleanUp(ctx, o.clock.now, o.log, rowKind, retention, func(ctx context.Context, before time.Time, limit int) (int, error) {
 		if !o.IsLeader() {
 			return 0, nil
 		}
@@ -374,7 +374,7 @@ func (o *Outbox) Resume() { o.relay.Resume() }
 //
 // Deliveries in flight finish. The others wait in order, and no failed attempt is counted. Publish keeps working. On PostgreSQL, the
 // module's other nodes take over this node's deliveries and timers within two seconds.
-func (o *Outbox) SetDraining(on bool) { o.relay.SetDraining(on) }
+func (o *Outbox) SetDraining(draining bool) { o.relay.SetDraining(draining) }
 
 // Module returns the name of the module.
 func (o *Outbox) Module() string { return o.module }
@@ -385,7 +385,7 @@ func (o *Outbox) IsLeader() bool { return o.relay.IsLeader() }
 
 // Backlog counts the unfinished deliveries of each subscriber. Subscribers without a backlog are listed too. It reads every unfinished
 // delivery, so it is slow for a large backlog.
-func (o *Outbox) Backlog(ctx context.Context) ([]Backlog, error) { return o.backlog.read(ctx) }
+func (o *Outbox) Backlog(ctx context.Context) ([]Backlog, error) { return o.backlog.readFromLog(ctx) }
 
 // Disk returns the result of the last check of the disk that holds the module's store. It never blocks.
 func (o *Outbox) Disk() DiskState {
@@ -402,18 +402,18 @@ func (o *Outbox) RelayStates() []RelayState { return o.relay.States() }
 func (o *Outbox) Retry(ctx context.Context, f Filter) (int, error) {
 	deliveries, err := o.store.Admin.Retry(ctx, f)
 	o.relay.OnRetry(f.Subscriber, deliveries)
-	return len(deliveries), o.recountAfter(ctx, "retry", err)
+	return len(deliveries), o.recountAfterCommand(ctx, "retry", err)
 }
 
 // Drop permanently removes the matching unfinished deliveries, and returns their number.
 func (o *Outbox) Drop(ctx context.Context, f Filter) (int, error) {
 	ids, err := o.store.Admin.Drop(ctx, f)
 	o.relay.OnDrop(ids)
-	return len(ids), o.recountAfter(ctx, "drop", err)
+	return len(ids), o.recountAfterCommand(ctx, "drop", err)
 }
 
 // Replay creates a new delivery to one subscriber for each matching event in the log, and returns their number.
-func (o *Outbox) Replay(ctx context.Context, subscriber, replay string, f Filter) (int, error) {
+func (o *Outbox) Replay(ctx context.Context, subscriber, replayID string, f Filter) (int, error) {
 	var topics []string
 	for _, name := range slices.Sorted(maps.Keys(o.topics)) {
 		if slices.Contains(o.topics[name].subscribers, subscriber) && (f.Topic == "" || f.Topic == name) {
@@ -423,20 +423,20 @@ func (o *Outbox) Replay(ctx context.Context, subscriber, replay string, f Filter
 	if len(topics) == 0 {
 		return 0, nil
 	}
-	admit := o.admit
+	admit := o.admitWrite
 	if o.relay.IsOutlet(subscriber) { // an outlet's deliveries do not count towards the backlog
-		admit = o.disk.checkSpace
+		admit = o.disk.errorIfLow
 	}
 	if err := admit(); err != nil {
 		return 0, err
 	}
-	n, err := o.store.Admin.Replay(ctx, subscriber, replay, topics, f, o.relay.Enqueue)
-	return n, o.recountAfter(ctx, "replay", err)
+	n, err := o.store.Admin.Replay(ctx, subscriber, replayID, topics, f, o.relay.Enqueue)
+	return n, o.recountAfterCommand(ctx, "replay", err)
 }
 
-// recountAfter finishes an operator's command. If the command has failed with err, recountAfter wraps that error. Otherwise it counts
+// recountAfterCommand finishes an operator's command. If the command has failed with err, recountAfterCommand wraps that error. Otherwise it counts
 // the backlog again.
-func (o *Outbox) recountAfter(ctx context.Context, command string, err error) error {
+func (o *Outbox) recountAfterCommand(ctx context.Context, command string, err error) error {
 	if err != nil {
 		return fmt.Errorf("%s events of %s: %w", command, o.module, err)
 	}

@@ -24,7 +24,7 @@ type Handler struct{ handler consumer.Handler }
 // handle must wait for nothing but its own SQL statements, because it blocks the module's other writes. Its context ends after
 // delivery.timeout.
 func On[E any](t contract.Topic[E], handle func(ctx context.Context, e E) error) Handler {
-	return Handler{consumer.Handler{Topic: t.Info(), Handle: decoding(handle)}}
+	return Handler{consumer.Handler{Topic: t.Info(), Handle: withDecodedPayload(handle)}}
 }
 
 // OnPrepared is like [On], but first calls prepare outside the transaction. Use prepare for calls of other modules and for long work.
@@ -32,12 +32,12 @@ func On[E any](t contract.Topic[E], handle func(ctx context.Context, e E) error)
 // prepare must be idempotent, because it may run again for the same event, even after handle has run. Its context ends after the
 // subscriber's Timeout, or when the node stops. If prepare returns nil after its context has ended, handle still runs.
 func OnPrepared[E any](t contract.Topic[E], prepare, handle func(ctx context.Context, e E) error) Handler {
-	return Handler{consumer.Handler{Topic: t.Info(), Prepare: decoding(prepare), Handle: decoding(handle)}}
+	return Handler{consumer.Handler{Topic: t.Info(), Prepare: withDecodedPayload(prepare), Handle: withDecodedPayload(handle)}}
 }
 
-// decoding returns a function that decodes an event's payload and calls fn with it. Unknown fields are ignored, because the publisher
+// withDecodedPayload returns a function that decodes an event's payload and calls fn with it. Unknown fields are ignored, because the publisher
 // may run a newer release.
-func decoding[E any](fn func(context.Context, E) error) func(context.Context, *Event) error {
+func withDecodedPayload[E any](fn func(context.Context, E) error) func(context.Context, *Event) error {
 	return func(ctx context.Context, event *Event) error {
 		if err := badMessageError(event.Data); err != nil {
 			return err

@@ -30,7 +30,7 @@ type Watcher struct {
 // An instance calls its watchers one after the other. A slow watcher delays only the other watchers, and events are lost when 4,096
 // are waiting. The context has no user and no transaction, and ends when the module stops.
 func Watch[E any](t contract.Topic[E], fn func(ctx context.Context, e E)) Watcher {
-	return Watcher{topic: t.Info(), call: decoding(func(ctx context.Context, e E) error {
+	return Watcher{topic: t.Info(), call: withDecodedPayload(func(ctx context.Context, e E) error {
 		fn(ctx, e)
 		return nil
 	})}

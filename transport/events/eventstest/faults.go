@@ -42,7 +42,7 @@ type faultPlan struct {
 
 func newFaultPlan() *faultPlan { return &faultPlan{remaining: make(map[sale][]fault)} }
 
-func (f *faultPlan) set(s sale, list []fault) {
+func (f *faultPlan) setFaults(s sale, list []fault) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.remaining[s] = list
@@ -55,21 +55,21 @@ func (f *faultPlan) removeAll() {
 	clear(f.remaining)
 }
 
-// next removes and returns the next planned fault of a test event, if that fault is one of the given kinds. Otherwise it returns "".
-func (f *faultPlan) next(s sale, here ...fault) fault {
+// takeNextFault removes and returns the next planned fault of a test event, if that fault is one of the given kinds. Otherwise it returns "".
+func (f *faultPlan) takeNextFault(s sale, kinds ...fault) fault {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	list := f.remaining[s]
-	if len(list) == 0 || !slices.Contains(here, list[0]) {
+	if len(list) == 0 || !slices.Contains(kinds, list[0]) {
 		return ""
 	}
 	f.remaining[s] = list[1:]
 	return list[0]
 }
 
-// handle returns an error or panics if the next planned fault of the event s is a handler failure.
-func (f *faultPlan) handle(s sale) error {
-	switch f.next(s, faultRejected, faultPanic, faultUnavailable) {
+// injectHandlerFault returns an error or panics if the next planned fault of the event s is a handler failure.
+func (f *faultPlan) injectHandlerFault(s sale) error {
+	switch f.takeNextFault(s, faultRejected, faultPanic, faultUnavailable) {
 	case faultRejected:
 		return errors.New("injected rejection")
 	case faultPanic:
@@ -99,7 +99,7 @@ func (p faultyPublisher) Publish(topic string, messages ...*message.Message) err
 		if err := json.Unmarshal(m.Payload, &s); err != nil {
 			return err
 		}
-		switch p.next(s, faultUnreachable, faultAckLost, faultDuplicate) {
+		switch p.takeNextFault(s, faultUnreachable, faultAckLost, faultDuplicate) {
 		case faultUnreachable:
 			errs[i] = errInjected
 			continue
@@ -166,26 +166,26 @@ func (b *barrier) block() bool {
 
 var errKilled = errors.New("killed")
 
-// blockBeforePublish is a publisher that blocks before the messages reach a handler.
-type blockBeforePublish struct {
+// publisherBlockedBeforeSend is a publisher that blocks before the messages reach a handler.
+type publisherBlockedBeforeSend struct {
 	message.Publisher
 	*barrier
 }
 
-func (p blockBeforePublish) Publish(topic string, messages ...*message.Message) error {
+func (p publisherBlockedBeforeSend) Publish(topic string, messages ...*message.Message) error {
 	if p.block() {
 		return errKilled
 	}
 	return p.Publisher.Publish(topic, messages...)
 }
 
-// blockAfterPublish is a publisher that delivers the messages, and blocks before it returns their results.
-type blockAfterPublish struct {
+// publisherBlockedAfterSend is a publisher that delivers the messages, and blocks before it returns their results.
+type publisherBlockedAfterSend struct {
 	message.Publisher
 	*barrier
 }
 
-func (p blockAfterPublish) Publish(topic string, messages ...*message.Message) error {
+func (p publisherBlockedAfterSend) Publish(topic string, messages ...*message.Message) error {
 	err := p.Publisher.Publish(topic, messages...)
 	if p.block() {
 		return errKilled
@@ -193,13 +193,13 @@ func (p blockAfterPublish) Publish(topic string, messages ...*message.Message) e
 	return err
 }
 
-// blockBeforeSave is a log that blocks before it saves the results of deliveries.
-type blockBeforeSave struct {
+// logBlockedBeforeSave is a log that blocks before it saves the results of deliveries.
+type logBlockedBeforeSave struct {
 	events.Log
 	*barrier
 }
 
-func (l blockBeforeSave) Settle(ctx context.Context, outcomes []events.Outcome) error {
+func (l logBlockedBeforeSave) Settle(ctx context.Context, outcomes []events.Outcome) error {
 	if l.block() {
 		return errKilled
 	}

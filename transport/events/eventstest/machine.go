@@ -23,24 +23,24 @@ import (
 func Machine(t *testing.T, s Setup) {
 	rapid.Check(noDeadlineT{t}, func(r *rapid.T) {
 		m := newMachine(t, s)
-		r.Cleanup(func() { m.discard(m.sys) })
+		r.Cleanup(func() { m.discardSystem(m.sys) })
 		r.Repeat(map[string]func(*rapid.T){
-			"sell": m.sell, "sell more": m.sell, "sell yet more": m.sell, "undo": m.sellAndRollBack,
-			"wait": m.wait, "wait more": m.wait, "close or open": m.toggleConsumer, "retry": m.retry, "replay": m.replay,
-			"restart": m.restart, "crash": m.crash, // these two take most of the time
+			"sell": m.publishRandomEvents, "sell more": m.publishRandomEvents, "sell yet more": m.publishRandomEvents, "undo": m.publishAndRollBack,
+			"wait": m.sleepRandomTime, "wait more": m.sleepRandomTime, "close or open": m.toggleConsumer, "retry": m.retryDeliveries, "replay": m.replayEvents,
+			"restart": m.restartOutbox, "crash": m.crash, // these two take most of the time
 		})
-		m.drain(r)
-		m.check(r)
+		m.finishDeliveries(r)
+		m.checkInvariants(r)
 	})
 }
 
 // noDeadlineT wraps a *testing.T so that package rapid does not call its Deadline method, which is forbidden under testing/synctest.
 type noDeadlineT struct{ *testing.T }
 
-// machine is the system under test, together with a model of its expected state.
-type machine struct {
+// stateMachine is the system under test, together with a model of its expected state.
+type stateMachine struct {
 	t      *testing.T
-	sys    *system
+	sys    *testSystem
 	faults *faultPlan
 	// versions has the latest version of each key. committed has the events that the publisher's log must contain, in order.
 	versions  map[string]int64
@@ -52,32 +52,32 @@ type machine struct {
 	replayed int
 }
 
-func newMachine(t *testing.T, s Setup) *machine {
-	m := &machine{t: t, faults: newFaultPlan(), versions: make(map[string]int64), poisoned: make(map[sale]bool), replays: make(map[string]int)}
-	m.start(newSystem(t, s))
+func newMachine(t *testing.T, s Setup) *stateMachine {
+	m := &stateMachine{t: t, faults: newFaultPlan(), versions: make(map[string]int64), poisoned: make(map[sale]bool), replays: make(map[string]int)}
+	m.startSystem(newSystem(t, s))
 	m.sys.startConsumer(t)
 	return m
 }
 
-// start starts the relay of a newly opened system, with faults injected. It does not start the consumer.
-func (m *machine) start(sys *system) {
+// startSystem starts the relay of a newly opened system, with faults injected. It does not start the consumer.
+func (m *stateMachine) startSystem(sys *testSystem) {
 	m.sys = sys
-	sys.handlerErr = m.faults.handle
+	sys.handlerErr = m.faults.injectHandlerFault
 	sys.wrapPublisher = func(p message.Publisher) message.Publisher { return faultyPublisher{p, m.faults, sys.setup.Judges} }
 	sys.resetOutbox(m.t)
 	sys.startOutboxes(m.t)
 }
 
-// discard stops a system and removes its files.
-func (m *machine) discard(sys *system) {
+// discardSystem stops a system and removes its files.
+func (m *stateMachine) discardSystem(sys *testSystem) {
 	sys.stop()
 	sys.shop.Close(m.t)
 	sys.till.Close(m.t)
 	require.NoError(m.t, os.RemoveAll(sys.dir))
 }
 
-// draw generates random test events for one transaction, and plans the faults to inject into their deliveries.
-func (m *machine) draw(r *rapid.T) (facts []contract.Fact, sales []sale) {
+// drawRandomEvents generates random test events for one transaction, and plans the faults to inject into their deliveries.
+func (m *stateMachine) drawRandomEvents(r *rapid.T) (facts []contract.Fact, sales []sale) {
 	versions := make(map[string]int64)
 	for range rapid.IntRange(1, 3).Draw(r, "sales") {
 		s := sale{Key: rapid.SampledFrom([]string{"a", "b", "c", "d"}).Draw(r, "key")}
@@ -88,16 +88,16 @@ func (m *machine) draw(r *rapid.T) (facts []contract.Fact, sales []sale) {
 		switch rapid.IntRange(0, 5).Draw(r, "luck") {
 		case 0:
 			m.poisoned[s] = true
-			m.faults.set(s, slices.Repeat([]fault{faultRejected}, len(m.sys.settings.Retry)+1))
+			m.faults.setFaults(s, slices.Repeat([]fault{faultRejected}, len(m.sys.settings.Retry)+1))
 		case 1, 2:
-			m.faults.set(s, rapid.SliceOfN(rapid.SampledFrom(allFaults()), 1, 3).Draw(r, "faults"))
+			m.faults.setFaults(s, rapid.SliceOfN(rapid.SampledFrom(allFaults()), 1, 3).Draw(r, "faults"))
 		}
 	}
 	return facts, sales
 }
 
-func (m *machine) sell(r *rapid.T) {
-	facts, sales := m.draw(r)
+func (m *stateMachine) publishRandomEvents(r *rapid.T) {
+	facts, sales := m.drawRandomEvents(r)
 	require.NoError(r, m.sys.publish(m.t.Context(), nil, facts...))
 	for _, s := range sales {
 		m.versions[s.Key] = s.Version
@@ -105,34 +105,34 @@ func (m *machine) sell(r *rapid.T) {
 	m.committed = append(m.committed, sales...)
 }
 
-func (m *machine) sellAndRollBack(r *rapid.T) {
-	facts, _ := m.draw(r)
+func (m *stateMachine) publishAndRollBack(r *rapid.T) {
+	facts, _ := m.drawRandomEvents(r)
 	require.ErrorIs(r, m.sys.publish(m.t.Context(), errRollBack, facts...), errRollBack)
 }
 
-func (m *machine) wait(r *rapid.T) {
+func (m *stateMachine) sleepRandomTime(r *rapid.T) {
 	<-time.After(time.Duration(rapid.IntRange(0, 50).Draw(r, "ms")) * time.Millisecond)
 }
 
 // crash simulates killing the process at this moment. The test continues with a copy of the database files.
-func (m *machine) crash(*rapid.T) {
+func (m *stateMachine) crash(*rapid.T) {
 	old := m.sys
 	open := old.consumer != nil
-	m.start(old.crash(m.t))
+	m.startSystem(old.crash(m.t))
 	if open {
 		m.sys.startConsumer(m.t)
 	}
-	m.discard(old)
+	m.discardSystem(old)
 }
 
-// restart stops the outbox in an orderly way, and starts a new one.
-func (m *machine) restart(*rapid.T) {
+// restartOutbox stops the outbox in an orderly way, and starts a new one.
+func (m *stateMachine) restartOutbox(*rapid.T) {
 	m.sys.outboxes[0].Stop()
 	m.sys.resetOutbox(m.t)
 	m.sys.startOutboxes(m.t)
 }
 
-func (m *machine) toggleConsumer(*rapid.T) {
+func (m *stateMachine) toggleConsumer(*rapid.T) {
 	if m.sys.consumer == nil {
 		m.sys.startConsumer(m.t)
 		return
@@ -141,19 +141,19 @@ func (m *machine) toggleConsumer(*rapid.T) {
 	m.sys.consumer = nil
 }
 
-func (m *machine) retry(r *rapid.T) {
+func (m *stateMachine) retryDeliveries(r *rapid.T) {
 	state := rapid.SampledFrom([]events.State{events.Parked, events.Retrying, ""}).Draw(r, "state")
 	_, err := m.sys.outboxes[0].Retry(m.t.Context(), events.Filter{State: state})
 	require.NoError(r, err)
 }
 
-func (m *machine) replay(r *rapid.T) {
+func (m *stateMachine) replayEvents(r *rapid.T) {
 	f := events.Filter{
 		Key:   rapid.SampledFrom([]string{"", "a", "b"}).Draw(r, "key"),
 		Topic: rapid.SampledFrom([]string{"", sold.Name}).Draw(r, "topic"),
 	}
 	selected := 0
-	for _, e := range m.sys.sales(r) {
+	for _, e := range m.sys.publishedEvents(r) {
 		if (f.Key == "" || f.Key == e.Key) && (f.Topic == "" || f.Topic == e.Topic) {
 			m.replays[e.ID]++
 			selected++
@@ -165,8 +165,8 @@ func (m *machine) replay(r *rapid.T) {
 	require.Equal(r, selected, n)
 }
 
-// drain stops injecting faults, and waits until every delivery has succeeded.
-func (m *machine) drain(r *rapid.T) {
+// finishDeliveries stops injecting faults, and waits until every delivery has succeeded.
+func (m *stateMachine) finishDeliveries(r *rapid.T) {
 	m.faults.removeAll()
 	if m.sys.consumer == nil {
 		m.sys.startConsumer(m.t)
@@ -183,11 +183,11 @@ func (m *machine) drain(r *rapid.T) {
 	}
 }
 
-func (m *machine) check(r *rapid.T) {
+func (m *stateMachine) checkInvariants(r *rapid.T) {
 	var sales []sale
 	first := make(map[string]*events.Event) // the first posting for each cause
 	times := make(map[string]int)
-	postings := m.sys.postings(r)
+	postings := m.sys.handledEvents(r)
 	for i, p := range postings {
 		times[p.Cause]++
 		if first[p.Cause] == nil {
@@ -195,7 +195,7 @@ func (m *machine) check(r *rapid.T) {
 		}
 	}
 	last := make(map[string]string)
-	for _, e := range m.sys.sales(r) {
+	for _, e := range m.sys.publishedEvents(r) {
 		s := sale{e.Key, e.Version}
 		sales = append(sales, s)
 		require.Equal(r, 1+m.replays[e.ID], times[e.ID], "effects of %v", s)

@@ -19,46 +19,46 @@ import (
 // Path tests the delivery guarantees end to end, from the publisher's commit to the subscriber's commit. The largest test publishes
 // the given number of versions for each of the given number of keys.
 func Path(t *testing.T, s Setup, keys, versions int) {
-	t.Run("an event has its effect once", s.singleEffect)
-	t.Run("a rolled back event is not delivered", s.rolledBack)
-	t.Run("delivered three times by two relays", s.duplicates)
-	t.Run("order of a key", func(t *testing.T) { s.keyOrder(t, keys, versions) })
-	t.Run("a poison event is parked and can be retried", func(t *testing.T) { s.poison(t, keys*versions/10) })
-	t.Run("the subscriber starts late", s.lateSubscriber)
-	t.Run("an unavailable subscriber costs no attempt", s.unavailableSubscriber)
-	t.Run("replay", s.replay)
-	t.Run("drop", s.drop)
+	t.Run("an event has its effect once", s.testHandledOnce)
+	t.Run("a rolled back event is not delivered", s.testRollbackNotDelivered)
+	t.Run("delivered three times by two relays", s.testDuplicateDeliveries)
+	t.Run("order of a key", func(t *testing.T) { s.testKeyOrder(t, keys, versions) })
+	t.Run("a poison event is parked and can be retried", func(t *testing.T) { s.testPoisonEvent(t, keys*versions/10) })
+	t.Run("the subscriber starts late", s.testLateSubscriber)
+	t.Run("an unavailable subscriber costs no attempt", s.testUnavailableSubscriber)
+	t.Run("replay", s.testReplay)
+	t.Run("drop", s.testDropDeliveries)
 }
 
 const waitTimeout = 60 * time.Second
 
-func (s Setup) singleEffect(t *testing.T) {
+func (s Setup) testHandledOnce(t *testing.T) {
 	t.Parallel()
 	sys := newSystem(t, s)
 	sys.run(t)
-	sys.sell(t, sold.Fact(sale{"a", 1}), sold.Fact(sale{"b", 1}))
-	sys.sell(t, repaid.Fact(sale{"a", 2}))
+	sys.publishAndCommit(t, sold.Fact(sale{"a", 1}), sold.Fact(sale{"b", 1}))
+	sys.publishAndCommit(t, repaid.Fact(sale{"a", 2}))
 	sys.awaitExactlyOnce(t)
 	sys.requireKeyOrder(t)
-	for _, p := range sys.postings(t) {
+	for _, p := range sys.handledEvents(t) {
 		require.NotEmpty(t, p.Cause)
 	}
 }
 
-func (s Setup) rolledBack(t *testing.T) {
+func (s Setup) testRollbackNotDelivered(t *testing.T) {
 	t.Parallel()
 	sys := newSystem(t, s)
 	sys.run(t)
 	require.ErrorIs(t, sys.publish(t.Context(), errRollBack, sold.Fact(sale{"a", 1})), errRollBack)
-	sys.sell(t, sold.Fact(sale{"b", 1}))
+	sys.publishAndCommit(t, sold.Fact(sale{"b", 1}))
 	sys.awaitExactlyOnce(t)
-	require.Len(t, sys.postings(t), 1)
+	require.Len(t, sys.handledEvents(t), 1)
 }
 
-// triplePublisher is a publisher that sends every message three times, concurrently.
-type triplePublisher struct{ message.Publisher }
+// duplicatingPublisher is a publisher that sends every message three times, concurrently.
+type duplicatingPublisher struct{ message.Publisher }
 
-func (p triplePublisher) Publish(topic string, messages ...*message.Message) error {
+func (p duplicatingPublisher) Publish(topic string, messages ...*message.Message) error {
 	var others sync.WaitGroup
 	for range 2 {
 		var again []*message.Message
@@ -72,19 +72,19 @@ func (p triplePublisher) Publish(topic string, messages ...*message.Message) err
 	return err
 }
 
-func (s Setup) duplicates(t *testing.T) {
+func (s Setup) testDuplicateDeliveries(t *testing.T) {
 	t.Parallel()
 	sys := newSystem(t, s)
-	sys.wrapPublisher = func(p message.Publisher) message.Publisher { return triplePublisher{p} }
+	sys.wrapPublisher = func(p message.Publisher) message.Publisher { return duplicatingPublisher{p} }
 	sys.resetOutbox(t)
 	sys.addOutbox(t)
 	sys.run(t)
-	sys.sellMany(t, 50, 4)
+	sys.publishManyEvents(t, 50, 4)
 	sys.awaitExactlyOnce(t)
 }
 
-// keyOrder rejects a third of the attempts at random, and requires every key to stay in order.
-func (s Setup) keyOrder(t *testing.T, keys, versions int) {
+// testKeyOrder rejects a third of the attempts at random, and requires every key to stay in order.
+func (s Setup) testKeyOrder(t *testing.T, keys, versions int) {
 	t.Parallel()
 	sys := newSystem(t, s)
 	for range 20 { // so many retries that no event is parked, which would let its key continue
@@ -98,7 +98,7 @@ func (s Setup) keyOrder(t *testing.T, keys, versions int) {
 		return nil
 	}
 	sys.run(t)
-	sys.sellMany(t, keys, versions)
+	sys.publishManyEvents(t, keys, versions)
 	sys.awaitDelivered(t, 5*waitTimeout)
 	sys.awaitExactlyOnce(t)
 	if s.KeyOrder {
@@ -106,7 +106,7 @@ func (s Setup) keyOrder(t *testing.T, keys, versions int) {
 	}
 }
 
-func (s Setup) poison(t *testing.T, others int) {
+func (s Setup) testPoisonEvent(t *testing.T, otherEvents int) {
 	t.Parallel()
 	sys := newSystem(t, s)
 	var mu sync.Mutex
@@ -121,13 +121,13 @@ func (s Setup) poison(t *testing.T, others int) {
 		return errors.New("this one cannot be handled")
 	}
 	sys.run(t)
-	sys.sell(t, sold.Fact(sale{"poison", 1}))
-	sys.sellMany(t, max(others/10, 1), 10)
-	sys.sell(t, sold.Fact(sale{"poison", 2}))
+	sys.publishAndCommit(t, sold.Fact(sale{"poison", 1}))
+	sys.publishManyEvents(t, max(otherEvents/10, 1), 10)
+	sys.publishAndCommit(t, sold.Fact(sale{"poison", 2}))
 	sys.awaitDelivered(t, waitTimeout)
-	sys.logLag(t)
+	sys.logDeliveryLag(t)
 
-	entries := sys.entries(t, events.Parked)
+	entries := sys.entriesInState(t, events.Parked)
 	require.Len(t, entries, 2, "the second comes after the first was parked, and fails by itself")
 	for _, e := range entries {
 		require.Equal(t, "poison", e.Event.Key)
@@ -148,23 +148,23 @@ func (s Setup) poison(t *testing.T, others int) {
 	require.Zero(t, n)
 }
 
-func (s Setup) lateSubscriber(t *testing.T) {
+func (s Setup) testLateSubscriber(t *testing.T) {
 	t.Parallel()
 	sys := newSystem(t, s)
 	sys.startOutboxes(t)
-	sys.sellMany(t, 20, 3)
+	sys.publishManyEvents(t, 20, 3)
 	sys.startConsumer(t)
 	sys.awaitExactlyOnce(t)
 	sys.requireKeyOrder(t)
-	require.Empty(t, sys.entries(t, events.Parked), "an absent subscriber costs no attempts")
+	require.Empty(t, sys.entriesInState(t, events.Parked), "an absent subscriber costs no attempts")
 }
 
-func (s Setup) replay(t *testing.T) {
+func (s Setup) testReplay(t *testing.T) {
 	t.Parallel()
 	sys := newSystem(t, s)
 	sys.run(t)
-	sys.sell(t, sold.Fact(sale{"a", 1}), sold.Fact(sale{"b", 1}))
-	sys.sell(t, repaid.Fact(sale{"a", 2}))
+	sys.publishAndCommit(t, sold.Fact(sale{"a", 1}), sold.Fact(sale{"b", 1}))
+	sys.publishAndCommit(t, repaid.Fact(sale{"a", 2}))
 	sys.awaitDelivered(t, waitTimeout)
 	for round := 1; round <= 2; round++ {
 		n, err := sys.outboxes[0].Replay(t.Context(), ledger.Name, fmt.Sprint("replay-", round), events.Filter{Key: "a"})
@@ -172,7 +172,7 @@ func (s Setup) replay(t *testing.T) {
 		require.Equal(t, 2, n)
 		sys.awaitDelivered(t, waitTimeout)
 		times := make(map[string]int)
-		for _, p := range sys.postings(t) {
+		for _, p := range sys.handledEvents(t) {
 			times[fmt.Sprint(p.Key, p.Version)]++
 		}
 		require.Equal(t, map[string]int{"a1": 1 + round, "a2": 1 + round, "b1": 1}, times, "once more for every replay")
@@ -185,7 +185,7 @@ func (s Setup) replay(t *testing.T) {
 	require.Zero(t, n)
 }
 
-func (s Setup) drop(t *testing.T) {
+func (s Setup) testDropDeliveries(t *testing.T) {
 	t.Parallel()
 	sys := newSystem(t, s)
 	sys.settings.Retry = []time.Duration{time.Hour}
@@ -197,14 +197,14 @@ func (s Setup) drop(t *testing.T) {
 		return nil
 	}
 	sys.run(t)
-	sys.sell(t, sold.Fact(sale{"a", 1}), sold.Fact(sale{"b", 1}))
-	sys.sell(t, repaid.Fact(sale{"a", 2}))
-	require.Eventually(t, func() bool { return len(sys.entries(t, events.Retrying)) == 2 }, waitTimeout, time.Millisecond)
+	sys.publishAndCommit(t, sold.Fact(sale{"a", 1}), sold.Fact(sale{"b", 1}))
+	sys.publishAndCommit(t, repaid.Fact(sale{"a", 2}))
+	require.Eventually(t, func() bool { return len(sys.entriesInState(t, events.Retrying)) == 2 }, waitTimeout, time.Millisecond)
 	n, err := sys.outboxes[0].Drop(t.Context(), events.Filter{Key: "a", State: events.Retrying})
 	require.NoError(t, err)
 	require.Equal(t, 1, n)
-	sys.awaitPostings(t, 1) // the key continues
-	require.EqualValues(t, 2, sys.postings(t)[0].Version)
+	sys.awaitHandledCount(t, 1) // the key continues
+	require.EqualValues(t, 2, sys.handledEvents(t)[0].Version)
 	require.Eventually(t, func() bool { return sys.backlog(t).Open == 1 }, waitTimeout, time.Millisecond, "the finished delivery is saved")
 	n, err = sys.outboxes[0].Drop(t.Context(), events.Filter{})
 	require.NoError(t, err)
@@ -212,9 +212,9 @@ func (s Setup) drop(t *testing.T) {
 	sys.awaitDelivered(t, waitTimeout)
 }
 
-// unavailableSubscriber tests that an Unavailable error does not use up retries. The handler fails more often than the retry schedule
+// testUnavailableSubscriber tests that an Unavailable error does not use up retries. The handler fails more often than the retry schedule
 // allows, and the event must still be delivered.
-func (s Setup) unavailableSubscriber(t *testing.T) {
+func (s Setup) testUnavailableSubscriber(t *testing.T) {
 	t.Parallel()
 	sys := newSystem(t, s)
 	sys.settings.Retry = []time.Duration{time.Millisecond}
@@ -227,7 +227,7 @@ func (s Setup) unavailableSubscriber(t *testing.T) {
 		return nil
 	}
 	sys.run(t)
-	sys.sell(t, sold.Fact(sale{"a", 1}))
+	sys.publishAndCommit(t, sold.Fact(sale{"a", 1}))
 	sys.awaitExactlyOnce(t)
-	require.Empty(t, sys.entries(t, events.Parked))
+	require.Empty(t, sys.entriesInState(t, events.Parked))
 }

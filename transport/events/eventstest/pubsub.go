@@ -19,17 +19,17 @@ const topic = "till.ledger"
 
 // Pubsub tests the behavior of a Publisher and a Subscriber that the relay relies on.
 func Pubsub(t *testing.T, s Setup) {
-	t.Run("acknowledged is nil", s.acknowledged)
-	t.Run("no subscriber", s.noSubscriber)
-	t.Run("each message has its outcome", s.outcomes)
-	t.Run("the end of a subscription is no acknowledgement", s.endedSubscription)
-	t.Run("a missing response ends with the context", s.missingResponse)
-	t.Run("many publishers", s.manyPublishers)
-	t.Run("subscribing again", s.resubscribe)
+	t.Run("acknowledged is nil", s.testAcknowledgement)
+	t.Run("no subscriber", s.testNoSubscriber)
+	t.Run("each message has its outcome", s.testPerMessageResults)
+	t.Run("the end of a subscription is no acknowledgement", s.testEndedSubscription)
+	t.Run("a missing response ends with the context", s.testMissingResponse)
+	t.Run("many publishers", s.testManyPublishers)
+	t.Run("subscribing again", s.testResubscribe)
 }
 
-func messages(ctx context.Context, n int) []*message.Message {
-	out := make([]*message.Message, n)
+func newTestMessages(ctx context.Context, count int) []*message.Message {
+	out := make([]*message.Message, count)
 	for i := range out {
 		out[i] = message.NewMessage(fmt.Sprint(i), []byte(fmt.Sprintf(`{"n":%d}`, i)))
 		out[i].Metadata.Set("subject", fmt.Sprint("key", i))
@@ -38,8 +38,8 @@ func messages(ctx context.Context, n int) []*message.Message {
 	return out
 }
 
-// serve handles each message in a goroutine of its own, as a router does, until the test ends.
-func serve(t *testing.T, sub message.Subscriber, handle func(*message.Message)) (stop func()) {
+// serveMessages handles each message in a goroutine of its own, as a router does, until the test ends.
+func serveMessages(t *testing.T, sub message.Subscriber, handle func(*message.Message)) (stop func()) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
 	in, err := sub.Subscribe(ctx, topic)
@@ -58,18 +58,18 @@ func serve(t *testing.T, sub message.Subscriber, handle func(*message.Message)) 
 	return stop
 }
 
-func (s Setup) acknowledged(t *testing.T) {
+func (s Setup) testAcknowledgement(t *testing.T) {
 	t.Parallel()
 	pub, sub := s.Pubsub(t)
 	var mu sync.Mutex
 	got := make(map[string]string)
-	serve(t, sub, func(m *message.Message) {
+	serveMessages(t, sub, func(m *message.Message) {
 		mu.Lock()
 		got[m.Metadata.Get("subject")] = string(m.Payload)
 		mu.Unlock()
 		m.Ack()
 	})
-	require.NoError(t, pub.Publish(topic, messages(t.Context(), 64)...))
+	require.NoError(t, pub.Publish(topic, newTestMessages(t.Context(), 64)...))
 	mu.Lock()
 	defer mu.Unlock()
 	require.Len(t, got, 64, "when Publish returns, all are handled")
@@ -77,14 +77,14 @@ func (s Setup) acknowledged(t *testing.T) {
 	require.NoError(t, pub.Publish(topic), "an empty Publish succeeds")
 }
 
-func (s Setup) noSubscriber(t *testing.T) {
+func (s Setup) testNoSubscriber(t *testing.T) {
 	t.Parallel()
 	pub, sub := s.Pubsub(t)
-	err := pub.Publish(topic, messages(t.Context(), 2)...)
+	err := pub.Publish(topic, newTestMessages(t.Context(), 2)...)
 	if !s.Refuses {
 		require.NoError(t, err)
 		handled := make(chan struct{}, 2)
-		serve(t, sub, func(m *message.Message) {
+		serveMessages(t, sub, func(m *message.Message) {
 			m.Ack()
 			handled <- struct{}{}
 		})
@@ -93,25 +93,25 @@ func (s Setup) noSubscriber(t *testing.T) {
 		return
 	}
 	require.Error(t, err, "a Publish without a subscriber must fail")
-	serve(t, sub, func(m *message.Message) { m.Ack() })
-	require.NoError(t, pub.Publish(topic, messages(t.Context(), 2)...))
-	require.Error(t, pub.Publish("till.other", messages(t.Context(), 1)...), "another topic has no subscriber")
+	serveMessages(t, sub, func(m *message.Message) { m.Ack() })
+	require.NoError(t, pub.Publish(topic, newTestMessages(t.Context(), 2)...))
+	require.Error(t, pub.Publish("till.other", newTestMessages(t.Context(), 1)...), "another topic has no subscriber")
 }
 
-func (s Setup) outcomes(t *testing.T) {
+func (s Setup) testPerMessageResults(t *testing.T) {
 	t.Parallel()
 	if !s.Judges {
 		return
 	}
 	pub, sub := s.Pubsub(t)
-	serve(t, sub, func(m *message.Message) {
+	serveMessages(t, sub, func(m *message.Message) {
 		if m.UUID == "1" || m.UUID == "3" {
 			m.Nack()
 			return
 		}
 		m.Ack()
 	})
-	err := pub.Publish(topic, messages(t.Context(), 5)...)
+	err := pub.Publish(topic, newTestMessages(t.Context(), 5)...)
 	partial, ok := errors.AsType[*events.PartialError](err)
 	require.True(t, ok, "%v", err)
 	require.Len(t, partial.Errs, 5)
@@ -121,7 +121,7 @@ func (s Setup) outcomes(t *testing.T) {
 	require.ErrorContains(t, err, "2 of 5")
 }
 
-func (s Setup) endedSubscription(t *testing.T) {
+func (s Setup) testEndedSubscription(t *testing.T) {
 	t.Parallel()
 	if !s.Refuses {
 		return
@@ -133,7 +133,7 @@ func (s Setup) endedSubscription(t *testing.T) {
 	published := make(chan error, 1)
 	publishCtx, giveUp := context.WithCancel(t.Context())
 	defer giveUp()
-	go func() { published <- pub.Publish(topic, messages(publishCtx, 3)...) }()
+	go func() { published <- pub.Publish(topic, newTestMessages(publishCtx, 3)...) }()
 	first := <-in
 	cancel()
 	for range in { // later messages get no response
@@ -143,7 +143,7 @@ func (s Setup) endedSubscription(t *testing.T) {
 	require.Error(t, <-published)
 }
 
-func (s Setup) missingResponse(t *testing.T) {
+func (s Setup) testMissingResponse(t *testing.T) {
 	t.Parallel()
 	if !s.Judges {
 		return
@@ -151,7 +151,7 @@ func (s Setup) missingResponse(t *testing.T) {
 	pub, sub := s.Pubsub(t)
 	var got sync.WaitGroup
 	got.Add(1)
-	serve(t, sub, func(m *message.Message) {
+	serveMessages(t, sub, func(m *message.Message) {
 		if m.UUID == "0" {
 			m.Ack()
 			return
@@ -164,15 +164,15 @@ func (s Setup) missingResponse(t *testing.T) {
 		got.Wait()
 		cancel()
 	}()
-	require.Error(t, pub.Publish(topic, messages(ctx, 2)...))
+	require.Error(t, pub.Publish(topic, newTestMessages(ctx, 2)...))
 }
 
-func (s Setup) manyPublishers(t *testing.T) {
+func (s Setup) testManyPublishers(t *testing.T) {
 	t.Parallel()
 	pub, sub := s.Pubsub(t)
 	var mu sync.Mutex
 	seen := make(map[string]int)
-	serve(t, sub, func(m *message.Message) {
+	serveMessages(t, sub, func(m *message.Message) {
 		mu.Lock()
 		seen[m.UUID]++
 		mu.Unlock()
@@ -182,7 +182,7 @@ func (s Setup) manyPublishers(t *testing.T) {
 	for range 8 {
 		publishers.Go(func() {
 			for range 20 {
-				if err := pub.Publish(topic, messages(t.Context(), 16)...); err != nil {
+				if err := pub.Publish(topic, newTestMessages(t.Context(), 16)...); err != nil {
 					t.Error(err)
 				}
 			}
@@ -197,12 +197,12 @@ func (s Setup) manyPublishers(t *testing.T) {
 	require.Len(t, seen, 16)
 }
 
-func (s Setup) resubscribe(t *testing.T) {
+func (s Setup) testResubscribe(t *testing.T) {
 	t.Parallel()
 	pub, sub := s.Pubsub(t)
-	stop := serve(t, sub, func(m *message.Message) { m.Ack() })
-	require.NoError(t, pub.Publish(topic, messages(t.Context(), 1)...))
+	stop := serveMessages(t, sub, func(m *message.Message) { m.Ack() })
+	require.NoError(t, pub.Publish(topic, newTestMessages(t.Context(), 1)...))
 	stop()
-	serve(t, sub, func(m *message.Message) { m.Ack() })
-	require.Eventually(t, func() bool { return pub.Publish(topic, messages(t.Context(), 1)...) == nil }, 10*time.Second, time.Millisecond)
+	serveMessages(t, sub, func(m *message.Message) { m.Ack() })
+	require.Eventually(t, func() bool { return pub.Publish(topic, newTestMessages(t.Context(), 1)...) == nil }, 10*time.Second, time.Millisecond)
 }

@@ -26,22 +26,22 @@ type sale struct {
 }
 
 var (
-	sold   = topicOf("shop.sold")
-	repaid = topicOf("shop.repaid")
-	posted = topicOf("till.posted")
+	sold   = newTestTopic("shop.sold")
+	repaid = newTestTopic("shop.repaid")
+	posted = newTestTopic("till.posted")
 
 	ledger = contract.Subscriber{Name: "till.ledger", Topics: []contract.AnyTopic{sold, repaid}, Replayable: true}
 )
 
-func topicOf(name string) contract.Topic[sale] {
+func newTestTopic(name string) contract.Topic[sale] {
 	return contract.Topic[sale]{Name: name, Schema: 1,
 		Key: func(s sale) string { return s.Key }, Version: func(s sale) int64 { return s.Version }}
 }
 
-// system is the system under test. It has two modules: "shop" publishes events (sales), and "till" subscribes to them. For each sale,
+// testSystem is the system under test. It has two modules: "shop" publishes events (sales), and "till" subscribes to them. For each sale,
 // till's handler publishes an event of its own (a posting) in the same transaction. A posting names the sale as its cause, so till's
 // log shows which sales were handled and how often.
-type system struct {
+type testSystem struct {
 	setup      Setup
 	settings   events.Settings
 	pub        message.Publisher
@@ -63,16 +63,16 @@ type system struct {
 }
 
 // newSystem opens both modules' stores. It starts nothing.
-func newSystem(t *testing.T, s Setup) *system {
+func newSystem(t *testing.T, s Setup) *testSystem {
 	t.Helper()
-	sys := &system{setup: s, settings: events.DefaultSettings(), dir: t.TempDir(), writeLock: new(sync.RWMutex)}
+	sys := &testSystem{setup: s, settings: events.DefaultSettings(), dir: t.TempDir(), writeLock: new(sync.RWMutex)}
 	sys.settings.MinFree = 0
 	sys.settings.Retry = []time.Duration{time.Millisecond, time.Millisecond, time.Millisecond, time.Millisecond, time.Millisecond}
-	sys.open(t)
+	sys.openStores(t)
 	return sys
 }
 
-func (sys *system) open(t *testing.T) {
+func (sys *testSystem) openStores(t *testing.T) {
 	t.Helper()
 	if sys.pub == nil {
 		sys.pub, sys.sub = sys.setup.Pubsub(t)
@@ -83,14 +83,14 @@ func (sys *system) open(t *testing.T) {
 }
 
 // resetOutbox replaces the publishing module's outboxes with one new outbox, which uses the current settings and wrappers.
-func (sys *system) resetOutbox(t *testing.T) {
+func (sys *testSystem) resetOutbox(t *testing.T) {
 	t.Helper()
 	sys.outboxes = nil
 	sys.addOutbox(t)
 }
 
 // addOutbox adds an outbox on the publishing module's event log, without starting it.
-func (sys *system) addOutbox(t *testing.T) {
+func (sys *testSystem) addOutbox(t *testing.T) {
 	t.Helper()
 	var store events.Log = sys.shop
 	if sys.wrapLog != nil {
@@ -99,7 +99,7 @@ func (sys *system) addOutbox(t *testing.T) {
 	sys.outboxes = append(sys.outboxes, sys.newOutbox(t, store, "shop", sold, repaid))
 }
 
-func (sys *system) newOutbox(t *testing.T, store events.Log, module string, topics ...contract.AnyTopic) *events.Outbox {
+func (sys *testSystem) newOutbox(t *testing.T, store events.Log, module string, topics ...contract.AnyTopic) *events.Outbox {
 	t.Helper()
 	pub := sys.pub
 	if sys.wrapPublisher != nil {
@@ -122,11 +122,11 @@ func newMetrics(t *testing.T) *events.Metrics {
 }
 
 // startConsumer starts the subscribing module's consumer, which runs until sys.stop or the end of the test.
-func (sys *system) startConsumer(t *testing.T) {
+func (sys *testSystem) startConsumer(t *testing.T) {
 	t.Helper()
 	in, err := events.NewConsumer(events.ConsumerParams{
 		Module: "till", Declared: []contract.Subscriber{ledger},
-		Subscriptions: []events.Subscription{events.Subscribe(ledger, events.On(sold, sys.post), events.On(repaid, sys.post))},
+		Subscriptions: []events.Subscription{events.Subscribe(ledger, events.On(sold, sys.recordHandledEvent), events.On(repaid, sys.recordHandledEvent))},
 		Inbox:         sys.till, Source: sys.sub, Settings: sys.settings, Log: slog.New(slog.DiscardHandler), Metrics: newMetrics(t),
 	})
 	require.NoError(t, err)
@@ -135,9 +135,9 @@ func (sys *system) startConsumer(t *testing.T) {
 	t.Cleanup(in.Stop)
 }
 
-// post is the subscriber's handler. It records the event by publishing an event of its own. It writes first and may fail afterwards,
+// recordHandledEvent is the subscriber's handler. It records the event by publishing an event of its own. It writes first and may fail afterwards,
 // so that a failure requires a rollback.
-func (sys *system) post(ctx context.Context, s sale) error {
+func (sys *testSystem) recordHandledEvent(ctx context.Context, s sale) error {
 	if err := sys.tillOutbox.Publish(ctx, posted.Fact(s)); err != nil {
 		return err
 	}
@@ -148,14 +148,14 @@ func (sys *system) post(ctx context.Context, s sale) error {
 }
 
 // run starts the consumer and the outboxes.
-func (sys *system) run(t *testing.T) {
+func (sys *testSystem) run(t *testing.T) {
 	t.Helper()
 	sys.startConsumer(t)
 	sys.startOutboxes(t)
 }
 
 // startOutboxes starts the outboxes of the publishing module.
-func (sys *system) startOutboxes(t *testing.T) {
+func (sys *testSystem) startOutboxes(t *testing.T) {
 	t.Helper()
 	for _, o := range sys.outboxes {
 		require.NoError(t, o.Start(t.Context()))
@@ -164,7 +164,7 @@ func (sys *system) startOutboxes(t *testing.T) {
 }
 
 // stop stops the outboxes and then the consumer, as a node does.
-func (sys *system) stop() {
+func (sys *testSystem) stop() {
 	for _, o := range sys.outboxes {
 		o.Stop()
 	}
@@ -175,28 +175,28 @@ func (sys *system) stop() {
 }
 
 // publish publishes events in one transaction. The transaction commits if txErr is nil, and is otherwise rolled back with that error.
-func (sys *system) publish(ctx context.Context, end error, facts ...contract.Fact) error {
+func (sys *testSystem) publish(ctx context.Context, txErr error, facts ...contract.Fact) error {
 	return sys.shop.Update(ctx, func(ctx context.Context) error {
 		for _, f := range facts {
 			if err := sys.outboxes[0].Publish(ctx, f); err != nil {
 				return err
 			}
 		}
-		return end
+		return txErr
 	})
 }
 
 // errRollBack makes publish roll its transaction back.
 var errRollBack = errors.New("the test rolls the transaction back")
 
-// sell publishes events in one transaction, and commits it.
-func (sys *system) sell(t *testing.T, facts ...contract.Fact) {
+// publishAndCommit publishes events in one transaction, and commits it.
+func (sys *testSystem) publishAndCommit(t *testing.T, facts ...contract.Fact) {
 	t.Helper()
 	require.NoError(t, sys.publish(t.Context(), nil, facts...))
 }
 
-// sellMany publishes the given number of versions of each key, from several goroutines and on alternating topics.
-func (sys *system) sellMany(t *testing.T, keys, versions int) {
+// publishManyEvents publishes the given number of versions of each key, from several goroutines and on alternating topics.
+func (sys *testSystem) publishManyEvents(t *testing.T, keys, versions int) {
 	t.Helper()
 	const sellers = 16
 	var wg sync.WaitGroup
@@ -208,7 +208,7 @@ func (sys *system) sellMany(t *testing.T, keys, versions int) {
 					if v%2 == 0 {
 						topic = repaid
 					}
-					if err := sys.publish(t.Context(), nil, topic.Fact(sale{Key: key(k), Version: v})); err != nil {
+					if err := sys.publish(t.Context(), nil, topic.Fact(sale{Key: numberedKey(k), Version: v})); err != nil {
 						t.Error(err)
 						return
 					}
@@ -219,10 +219,10 @@ func (sys *system) sellMany(t *testing.T, keys, versions int) {
 	wg.Wait()
 }
 
-func key(k int) string { return fmt.Sprintf("key-%04d", k) }
+func numberedKey(k int) string { return fmt.Sprintf("key-%04d", k) }
 
 // awaitDelivered waits until the publishing module has no waiting or retrying delivery.
-func (sys *system) awaitDelivered(t *testing.T, within time.Duration) {
+func (sys *testSystem) awaitDelivered(t *testing.T, within time.Duration) {
 	t.Helper()
 	require.Eventually(t, func() bool {
 		open, err := sys.shop.Open(t.Context(), 0, 1)
@@ -231,19 +231,19 @@ func (sys *system) awaitDelivered(t *testing.T, within time.Duration) {
 	}, within, 5*time.Millisecond, "events wait for ever")
 }
 
-// tester is a *testing.T or a *rapid.T.
-type tester interface {
+// testingT is a *testing.T or a *rapid.T.
+type testingT interface {
 	require.TestingT
 	Helper()
 	Context() context.Context
 }
 
-// postings returns the subscriber's log, which has one event for each event that it has handled. sales returns the publisher's log.
-func (sys *system) postings(t tester) []events.Event { return readLog(t, sys.till) }
-func (sys *system) sales(t tester) []events.Event    { return readLog(t, sys.shop) }
+// handledEvents returns the subscriber's log, which has one event for each event that it has handled. sales returns the publisher's log.
+func (sys *testSystem) handledEvents(t testingT) []events.Event   { return readLog(t, sys.till) }
+func (sys *testSystem) publishedEvents(t testingT) []events.Event { return readLog(t, sys.shop) }
 
 // readLog returns the events of a log in the order in which they were written.
-func readLog(t tester, log events.Log) []events.Event {
+func readLog(t testingT, log events.Log) []events.Event {
 	t.Helper()
 	var all []events.Event
 	for after := "0"; ; {
@@ -257,8 +257,8 @@ func readLog(t tester, log events.Log) []events.Event {
 	}
 }
 
-// entries returns the publishing module's deliveries that are in the given state.
-func (sys *system) entries(t *testing.T, state events.State) []events.Entry {
+// entriesInState returns the publishing module's deliveries that are in the given state.
+func (sys *testSystem) entriesInState(t *testing.T, state events.State) []events.Entry {
 	t.Helper()
 	entries, err := sys.shop.List(t.Context(), events.Filter{State: state})
 	require.NoError(t, err)
@@ -267,14 +267,14 @@ func (sys *system) entries(t *testing.T, state events.State) []events.Entry {
 
 // awaitExactlyOnce waits until no delivery is waiting or retrying. It then requires that each published event was handled exactly
 // once, and that nothing else was handled.
-func (sys *system) awaitExactlyOnce(t *testing.T) {
+func (sys *testSystem) awaitExactlyOnce(t *testing.T) {
 	t.Helper()
 	sys.awaitDelivered(t, waitTimeout)
 	times := make(map[string]int)
-	for _, p := range sys.postings(t) {
+	for _, p := range sys.handledEvents(t) {
 		times[p.Cause]++
 	}
-	for _, s := range sys.sales(t) {
+	for _, s := range sys.publishedEvents(t) {
 		require.Equal(t, 1, times[s.ID], "postings of %s version %d", s.Key, s.Version)
 		delete(times, s.ID)
 	}
@@ -282,24 +282,24 @@ func (sys *system) awaitExactlyOnce(t *testing.T) {
 }
 
 // requireKeyOrder requires that the events of each key were handled in the order of their versions.
-func (sys *system) requireKeyOrder(t *testing.T) {
+func (sys *testSystem) requireKeyOrder(t *testing.T) {
 	t.Helper()
 	last := make(map[string]int64)
-	for _, p := range sys.postings(t) {
+	for _, p := range sys.handledEvents(t) {
 		require.Greater(t, p.Version, last[p.Key], "%s is out of order", p.Key)
 		last[p.Key] = p.Version
 	}
 }
 
-// logLag logs the time from publishing to handling the events. It asserts nothing, because a limit would fail on a busy machine.
-func (sys *system) logLag(t *testing.T) {
+// logDeliveryLag logs the time from publishing to handling the events. It asserts nothing, because a limit would fail on a busy machine.
+func (sys *testSystem) logDeliveryLag(t *testing.T) {
 	t.Helper()
 	sold := make(map[string]time.Time)
-	for _, s := range sys.sales(t) {
+	for _, s := range sys.publishedEvents(t) {
 		sold[s.ID] = s.Time
 	}
 	var lags []time.Duration
-	for _, p := range sys.postings(t) {
+	for _, p := range sys.handledEvents(t) {
 		lags = append(lags, p.Time.Sub(sold[p.Cause]))
 	}
 	slices.Sort(lags)
@@ -309,7 +309,7 @@ func (sys *system) logLag(t *testing.T) {
 }
 
 // runToCompletion runs the system after a crash, and requires that every published event is handled exactly once.
-func (sys *system) runToCompletion(t *testing.T) {
+func (sys *testSystem) runToCompletion(t *testing.T) {
 	t.Helper()
 	sys.run(t)
 	sys.awaitExactlyOnce(t)
@@ -319,7 +319,7 @@ func (sys *system) runToCompletion(t *testing.T) {
 }
 
 // backlog counts the publishing module's unfinished deliveries to its only subscriber.
-func (sys *system) backlog(t tester) events.Backlog {
+func (sys *testSystem) backlog(t testingT) events.Backlog {
 	t.Helper()
 	backlog, err := sys.shop.Backlog(t.Context())
 	require.NoError(t, err)
@@ -327,10 +327,10 @@ func (sys *system) backlog(t tester) events.Backlog {
 	return cmp.Or(backlog...)
 }
 
-// awaitPostings waits until the subscriber has handled the given number of events.
-func (sys *system) awaitPostings(t *testing.T, n int) {
+// awaitHandledCount waits until the subscriber has handled the given number of events.
+func (sys *testSystem) awaitHandledCount(t *testing.T, count int) {
 	t.Helper()
-	require.Eventually(t, func() bool { return len(sys.postings(t)) == n }, waitTimeout, time.Millisecond)
+	require.Eventually(t, func() bool { return len(sys.handledEvents(t)) == count }, waitTimeout, time.Millisecond)
 }
 
 // lockedStore is a store whose writes hold a lock for reading. A test that holds the lock exclusively can copy the files while nothing is
@@ -394,7 +394,7 @@ func (s lockedStore) Replay(
 
 // crash simulates killing the process now. It returns a new system on a copy of the database files, opened but not started. The old
 // system keeps running, but the test ignores it. A backend that stores messages keeps them across the crash.
-func (sys *system) crash(t *testing.T) *system {
+func (sys *testSystem) crash(t *testing.T) *testSystem {
 	t.Helper()
 	sys.writeLock.Lock()
 	defer sys.writeLock.Unlock()
@@ -402,14 +402,14 @@ func (sys *system) crash(t *testing.T) *system {
 }
 
 // copyFiles returns a new system on a copy of the database files. The caller must ensure that nothing is being written.
-func (sys *system) copyFiles(t *testing.T) *system {
+func (sys *testSystem) copyFiles(t *testing.T) *testSystem {
 	t.Helper()
-	next := &system{setup: sys.setup, settings: sys.settings, dir: t.TempDir(), writeLock: new(sync.RWMutex)}
+	next := &testSystem{setup: sys.setup, settings: sys.settings, dir: t.TempDir(), writeLock: new(sync.RWMutex)}
 	sys.shop.Image(t, next.dir)
 	sys.till.Image(t, next.dir)
 	if !sys.setup.Refuses {
 		next.pub, next.sub = sys.pub, sys.sub
 	}
-	next.open(t)
+	next.openStores(t)
 	return next
 }

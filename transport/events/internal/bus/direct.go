@@ -58,9 +58,9 @@ func NewDirect(local *Local, t FullTransport) *Direct { return &Direct{local: lo
 const maxBatchBytes = 1 << 20
 
 // Publish sends messages to a subscriber, in this process or on another node, and waits for the result of each message.
-func (d *Direct) Publish(topic string, messages ...*message.Message) error {
+func (d *Direct) Publish(subscriber string, messages ...*message.Message) error {
 	if len(messages) == 0 || model.InstanceOf(messages[0].Context()) == model.DefaultInstance {
-		err := d.local.Publish(topic, messages...)
+		err := d.local.Publish(subscriber, messages...)
 		if d.transport == nil || len(messages) == 0 || !errors.Is(err, ErrNobody) {
 			return err
 		}
@@ -70,8 +70,8 @@ func (d *Direct) Publish(topic string, messages ...*message.Message) error {
 	}
 	var errs []error
 	for len(messages) > 0 {
-		n := batchLength(messages)
-		results, err := d.sendBatch(topic, messages[:n])
+		n := countFittingInBatch(messages)
+		results, err := d.sendBatch(subscriber, messages[:n])
 		switch {
 		case err != nil && len(errs) == 0 && n == len(messages):
 			return err // the only batch has failed, so no result is known
@@ -113,8 +113,8 @@ func (d *Direct) sendToInstance(ctx context.Context, subscriber string, batch []
 // Close does nothing, because Direct owns neither the Local nor the transport.
 func (d *Direct) Close() error { return nil }
 
-// batchLength returns how many of the messages fit into the next batch. That is at least one.
-func batchLength(messages []*message.Message) int {
+// countFittingInBatch returns how many of the messages fit into the next batch. That is at least one.
+func countFittingInBatch(messages []*message.Message) int {
 	size := 0
 	for i, m := range messages {
 		if size += len(m.Payload); size > maxBatchBytes && i > 0 {
@@ -125,41 +125,41 @@ func batchLength(messages []*message.Message) int {
 }
 
 // sendBatch sends one batch to another node, and returns the result of each message.
-func (d *Direct) sendBatch(topic string, messages []*message.Message) ([]error, error) {
-	resp, err := roundTrip(messages[0].Context(), topic, newBatch(messages), d.sendToInstance)
+func (d *Direct) sendBatch(subscriber string, messages []*message.Message) ([]error, error) {
+	resp, err := roundTrip(messages[0].Context(), subscriber, newBatch(messages), d.sendToInstance)
 	if errors.Is(err, ErrFirstRelease) {
-		return sendLegacyBatch(topic, messages, d.transport)
+		return sendLegacyBatch(subscriber, messages, d.transport)
 	}
 	if err != nil {
 		return nil, err
 	}
-	return resultErrors(topic, resp, len(messages))
+	return resultErrors(subscriber, resp, len(messages))
 }
 
 // roundTrip encodes a batch of either format, sends it, and decodes the response.
-func roundTrip(ctx context.Context, topic string, batch any,
+func roundTrip(ctx context.Context, subscriber string, batch any,
 	send func(context.Context, string, []byte, func([]byte) error) error,
 ) (resp batchResponse, err error) {
 	raw, err := cbor.Marshal(batch)
 	if err != nil {
-		return resp, fmt.Errorf("encode a batch for %s: %w", topic, err)
+		return resp, fmt.Errorf("encode a batch for %s: %w", subscriber, err)
 	}
-	err = send(ctx, topic, raw, func(raw []byte) (err error) {
+	err = send(ctx, subscriber, raw, func(raw []byte) (err error) {
 		resp, err = decodeResponse(raw)
 		return err
 	})
 	if err != nil {
-		return batchResponse{}, fmt.Errorf("publish to %s: %w", topic, err)
+		return batchResponse{}, fmt.Errorf("publish to %s: %w", subscriber, err)
 	}
 	return resp, nil
 }
 
 // resultErrors converts a response into one error for each message, which is nil if the message was acknowledged.
-func resultErrors(topic string, resp batchResponse, messages int) ([]error, error) {
-	if len(resp.Results) != messages {
-		return nil, fmt.Errorf("publish to %s: %d results for %d messages", topic, len(resp.Results), messages)
+func resultErrors(subscriber string, resp batchResponse, messageCount int) ([]error, error) {
+	if len(resp.Results) != messageCount {
+		return nil, fmt.Errorf("publish to %s: %d results for %d messages", subscriber, len(resp.Results), messageCount)
 	}
-	errs := make([]error, messages)
+	errs := make([]error, messageCount)
 	for i, result := range resp.Results {
 		switch {
 		case result.JobQueued:
@@ -226,7 +226,7 @@ func (l *Local) ReceiveFrom(ctx context.Context, subscriber string, mayPublishFo
 	if partial, ok := errors.AsType[*model.PartialError](err); ok {
 		for i, e := range partial.Errs {
 			if e != nil {
-				out.Results[i] = resultOf(e)
+				out.Results[i] = toMessageResult(e)
 			}
 		}
 	} else if err != nil {
@@ -240,8 +240,8 @@ func (l *Local) ReceiveFrom(ctx context.Context, subscriber string, mayPublishFo
 	return nil
 }
 
-// resultOf converts the error of a message into its wire format.
-func resultOf(failure error) messageResult {
+// toMessageResult converts the error of a message into its wire format.
+func toMessageResult(failure error) messageResult {
 	result := messageResult{Verdict: string(model.VerdictOf(failure)), Reason: model.FirstLine(failure.Error(), model.MaxReasonLength)}
 	if v := model.Verdict(result.Verdict); v == model.VerdictJobRunning || v == model.VerdictJobQueued {
 		result.Verdict, result.JobRunning, result.JobQueued = string(model.VerdictPostponed), true, v == model.VerdictJobQueued
@@ -264,7 +264,7 @@ const legacySchema = "1"
 
 // sendLegacyBatch sends messages to a node of release 0.1. A message with a newer payload schema is not sent, and waits until that
 // node is upgraded.
-func sendLegacyBatch(topic string, messages []*message.Message, transport FirstTransport) ([]error, error) {
+func sendLegacyBatch(subscriber string, messages []*message.Message, transport FirstTransport) ([]error, error) {
 	errs := make([]error, len(messages))
 	sent, indexes := messages[:0:0], []int(nil)
 	for i, m := range messages {
@@ -277,11 +277,11 @@ func sendLegacyBatch(topic string, messages []*message.Message, transport FirstT
 	if len(sent) == 0 {
 		return errs, nil
 	}
-	resp, err := roundTrip(sent[0].Context(), topic, newLegacyBatch(sent), transport.CarryFirst)
+	resp, err := roundTrip(sent[0].Context(), subscriber, newLegacyBatch(sent), transport.CarryFirst)
 	if err != nil {
 		return nil, err
 	}
-	failures, err := resultErrors(topic, resp, len(sent))
+	failures, err := resultErrors(subscriber, resp, len(sent))
 	for i, failure := range failures {
 		errs[indexes[i]] = failure
 	}

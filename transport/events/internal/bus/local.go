@@ -21,7 +21,7 @@ type Local struct {
 	// since has the time at which each subscriber first subscribed to each of its topics. A subscriber that has not reported these
 	// times has no entry.
 	since map[string]map[string]time.Time
-	// responders has the function that answers each subscriber's ReconcileRequests. The values are pointers, so that a stopping
+	// responders has the function that answers each subscriber's reconcile requests. The values are pointers, so that a stopping
 	// consumer can check that it removes its own function and not its successor's.
 	responders map[string]*model.RespondFunc
 	closed     bool
@@ -48,10 +48,10 @@ func NewLocal() *Local {
 }
 
 // Publish passes messages to a subscriber in this process. It waits until each message is acked or nacked, or its context has ended.
-func (l *Local) Publish(topic string, messages ...*message.Message) error {
-	sub := l.subscriptionOf(topic)
+func (l *Local) Publish(subscriber string, messages ...*message.Message) error {
+	sub := l.subscriptionOf(subscriber)
 	if sub == nil {
-		return fmt.Errorf("publish to %s: %w", topic, ErrNobody)
+		return fmt.Errorf("publish to %s: %w", subscriber, ErrNobody)
 	}
 	// Read the contexts first, because the router may replace a message's context as soon as it has the message.
 	deadlines := make([]<-chan struct{}, len(messages))
@@ -60,14 +60,14 @@ func (l *Local) Publish(topic string, messages ...*message.Message) error {
 	}
 	sent := sub.send(messages, deadlines)
 	if sent == 0 && len(messages) > 0 {
-		return fmt.Errorf("publish to %s: %w", topic, ErrNobody)
+		return fmt.Errorf("publish to %s: %w", subscriber, ErrNobody)
 	}
 	errs := make([]error, len(messages))
 	for i, m := range messages {
 		if i < sent {
-			errs[i] = awaitResult(topic, m, deadlines[i])
+			errs[i] = awaitResult(subscriber, m, deadlines[i])
 		} else {
-			errs[i] = fmt.Errorf("publish to %s: %w", topic, ErrNobody)
+			errs[i] = fmt.Errorf("publish to %s: %w", subscriber, ErrNobody)
 		}
 	}
 	return partialError(errs)
@@ -82,15 +82,15 @@ func partialError(errs []error) error {
 }
 
 // subscriptionOf returns the subscription of a subscriber, or nil if the subscriber does not run in this process.
-func (l *Local) subscriptionOf(topic string) *subscription {
+func (l *Local) subscriptionOf(subscriber string) *subscription {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
-	return l.subscriptions[topic]
+	return l.subscriptions[subscriber]
 }
 
 // awaitResult waits until a message is acked or nacked, or its deadline has passed. An ack or nack wins over an expired deadline.
 // Otherwise one slow message would fail the later messages of its batch, which were answered long ago.
-func awaitResult(topic string, m *message.Message, deadline <-chan struct{}) error {
+func awaitResult(subscriber string, m *message.Message, deadline <-chan struct{}) error {
 	select {
 	case <-m.Acked():
 	case <-m.Nacked():
@@ -102,7 +102,7 @@ func awaitResult(topic string, m *message.Message, deadline <-chan struct{}) err
 	case <-m.Nacked():
 		return nackError(m)
 	default:
-		return fmt.Errorf("publish to %s: %w", topic, model.ErrNoResponse)
+		return fmt.Errorf("publish to %s: %w", subscriber, model.ErrNoResponse)
 	}
 }
 
@@ -129,26 +129,26 @@ func (s *subscription) send(messages []*message.Message, deadlines []<-chan stru
 
 // Subscribe returns the messages for a subscriber until ctx ends or Close is called. A subscriber can have only one subscription at a
 // time.
-func (l *Local) Subscribe(ctx context.Context, topic string) (<-chan *message.Message, error) {
+func (l *Local) Subscribe(ctx context.Context, subscriber string) (<-chan *message.Message, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	switch {
 	case l.closed:
-		return nil, fmt.Errorf("subscribe to %s: %w", topic, errClosed)
-	case l.subscriptions[topic] != nil:
-		return nil, fmt.Errorf("subscribe to %s: it has a subscription already", topic)
+		return nil, fmt.Errorf("subscribe to %s: %w", subscriber, errClosed)
+	case l.subscriptions[subscriber] != nil:
+		return nil, fmt.Errorf("subscribe to %s: it has a subscription already", subscriber)
 	}
 	sub := &subscription{messages: make(chan *message.Message), closed: make(chan struct{})}
-	l.subscriptions[topic] = sub
-	context.AfterFunc(ctx, func() { l.unsubscribe(topic, sub) })
+	l.subscriptions[subscriber] = sub
+	context.AfterFunc(ctx, func() { l.unsubscribe(subscriber, sub) })
 	return sub.messages, nil
 }
 
 // unsubscribe removes a subscription and closes its channel.
-func (l *Local) unsubscribe(topic string, sub *subscription) {
+func (l *Local) unsubscribe(subscriber string, sub *subscription) {
 	l.mu.Lock()
-	if l.subscriptions[topic] == sub {
-		delete(l.subscriptions, topic)
+	if l.subscriptions[subscriber] == sub {
+		delete(l.subscriptions, subscriber)
 	}
 	l.mu.Unlock()
 	sub.closeOnce.Do(func() {
@@ -166,8 +166,8 @@ func (l *Local) Close() error {
 	subscriptions := l.subscriptions
 	l.subscriptions = make(map[string]*subscription)
 	l.mu.Unlock()
-	for topic, sub := range subscriptions {
-		l.unsubscribe(topic, sub)
+	for subscriber, sub := range subscriptions {
+		l.unsubscribe(subscriber, sub)
 	}
 	return nil
 }

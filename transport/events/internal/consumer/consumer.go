@@ -89,7 +89,7 @@ type Consumer struct {
 
 // activeWork tracks the running work of a consumer, so that Stop can cancel it and wait for it.
 type activeWork struct {
-	// requests counts the messages and ReconcileRequests that are being handled. It refuses new requests once the consumer stops.
+	// requests counts the messages and reconcile requests that are being handled. It refuses new requests once the consumer stops.
 	requests wake.InFlight
 	// jobs counts the events that are being handled in background goroutines. It never refuses a new job, because an accepted message
 	// may start one while the consumer stops.
@@ -131,7 +131,7 @@ func New(cfg Config, declared []contract.Subscriber, subscriptions []Subscriptio
 
 // SetStopTimeout sets how long Stop waits for handlers. It is for tests. It is not a method, because the alias events.Consumer would make a
 // method public.
-func SetStopTimeout(c *Consumer, d time.Duration) { c.stopTimeout = d }
+func SetStopTimeout(c *Consumer, timeout time.Duration) { c.stopTimeout = timeout }
 
 // Module returns the name of the module.
 func (c *Consumer) Module() string { return c.cfg.Module }
@@ -159,7 +159,7 @@ func (c *Consumer) Start(ctx context.Context) error {
 			shutDown()
 			return err
 		}
-		router.AddConsumerHandler(h.subscriber.Name, h.subscriber.Name, unclosedSource{c.cfg.Source}, h.consume)
+		router.AddConsumerHandler(h.subscriber.Name, h.subscriber.Name, nopCloseSubscriber{c.cfg.Source}, h.consume)
 	}
 	routerErr := make(chan error, 1)
 	running.Go(func() { routerErr <- router.Run(runCtx) })
@@ -212,10 +212,10 @@ func (w *activeWork) wait(timeout time.Duration) bool {
 	return w.requests.Wait(ctx) == nil && w.jobs.Wait(ctx) == nil
 }
 
-// unclosedSource keeps a closing router from closing the source, which other consumers share.
-type unclosedSource struct{ message.Subscriber }
+// nopCloseSubscriber keeps a closing router from closing the source, which other consumers share.
+type nopCloseSubscriber struct{ message.Subscriber }
 
-func (unclosedSource) Close() error { return nil }
+func (nopCloseSubscriber) Close() error { return nil }
 
 // routerLogger logs watermill's errors and infos at debug level, and drops the rest. This package logs the important cases itself,
 // with more detail.

@@ -83,7 +83,7 @@ func newSubscriberHandler(jobs *jobRunner, handlers []Handler) (*subscriberHandl
 }
 
 // attach registers the subscriber with the message source. The source can then tell publishing nodes when the subscriber first
-// subscribed, and can forward their ReconcileRequests.
+// subscribed, and can forward their reconcile requests.
 func (h *subscriberHandler) attach(ctx context.Context) (err error) {
 	if h.cfg.Attach == nil {
 		return nil
@@ -131,7 +131,7 @@ func (h *subscriberHandler) consume(m *message.Message) error {
 		err = h.handle(m)
 	}
 	if err != nil {
-		m.Metadata[model.AttrVerdict] = string(classify(err))
+		m.Metadata[model.AttrVerdict] = string(verdictForError(err))
 		m.Metadata[model.AttrReason] = model.FirstLine(err.Error(), model.MaxReasonLength) // the stack of a panic stays in this node's log
 		m.Nack()
 	}
@@ -160,7 +160,7 @@ func (h *subscriberHandler) handle(m *message.Message) error {
 	h.handlingTime().Observe(duration.Seconds())
 	if err != nil {
 		level := slog.LevelWarn
-		if v := classify(err); v == model.VerdictPostponed || v == model.VerdictNeedsUpgrade {
+		if v := verdictForError(err); v == model.VerdictPostponed || v == model.VerdictNeedsUpgrade {
 			level = slog.LevelDebug // this repeats often, and the age of the backlog shows it
 		}
 		if _, later := errors.AsType[*needsUpgradeError](err); later && h.upgradeWarning.Failed(err) {
@@ -200,11 +200,11 @@ func (h *subscriberHandler) dispatch(ctx context.Context, e *model.Event, replay
 		r.Key = e.Key
 	}
 	if handler.Prepare != nil || h.jobs.middleware != nil {
-		return h.jobs.await(ctx, r, e, handler, attrs[model.AttrNoWait] != "")
+		return h.jobs.awaitJob(ctx, r, e, handler, attrs[model.AttrNoWait] != "")
 	}
 	ctx, cancel := context.WithTimeout(ctx, h.cfg.Settings.Timeout)
 	defer cancel()
-	return h.writer.runOnce(ctx, r,
+	return h.writer.runWithReceipt(ctx, r,
 		func(ctx context.Context) error { return handler.Handle(ctx, e) })
 }
 
@@ -281,8 +281,8 @@ func endSpan(span trace.Span, ran bool, err error) {
 	span.End()
 }
 
-// classify decides from a handler's error whether the relay should retry, postpone or give up the delivery.
-func classify(err error) model.Verdict {
+// verdictForError decides from a handler's error whether the relay should retry, postpone or give up the delivery.
+func verdictForError(err error) model.Verdict {
 	_, needsUpgrade := errors.AsType[*needsUpgradeError](err)
 	switch {
 	case errors.Is(err, model.ErrPermanent):

@@ -85,7 +85,7 @@ type job struct {
 
 func newJobRunner(cfg *Config, s contract.Subscriber, work *activeWork, writer *effectWriter, claimHolder string) *jobRunner {
 	jr := &jobRunner{
-		cfg: cfg, subscriber: s, work: work, writer: writer, middleware: buildChain(cfg.Middleware), claimHolder: claimHolder,
+		cfg: cfg, subscriber: s, work: work, writer: writer, middleware: buildMiddlewareChain(cfg.Middleware), claimHolder: claimHolder,
 		prepareTimeout: cmp.Or(max(s.Timeout, 0), cfg.Settings.Timeout), byReceipt: make(map[model.Receipt]*job),
 	}
 	if n := model.ConcurrencyOf(s); n > 0 {
@@ -94,9 +94,9 @@ func newJobRunner(cfg *Config, s contract.Subscriber, work *activeWork, writer *
 	return jr
 }
 
-// await waits for the background job that handles an event, and first starts that job if there is none. ctx is the context of the
+// awaitJob waits for the background job that handles an event, and first starts that job if there is none. ctx is the context of the
 // delivery. If noWait is true and the subscriber is at its concurrency limit, await starts no new job and returns errJobQueued.
-func (jr *jobRunner) await(ctx context.Context, r model.Receipt, e *model.Event, handler Handler, noWait bool) (ran bool, err error) {
+func (jr *jobRunner) awaitJob(ctx context.Context, r model.Receipt, e *model.Event, handler Handler, noWait bool) (ran bool, err error) {
 	jr.mu.Lock()
 	j := jr.byReceipt[r]
 	if j == nil && noWait && jr.slotsFull() {
@@ -125,12 +125,12 @@ func (jr *jobRunner) await(ctx context.Context, r model.Receipt, e *model.Event,
 	}
 	select {
 	case <-j.done:
-		jr.remove(r, j)
+		jr.removeJob(r, j)
 		return j.ran, j.err
 	case <-ctx.Done():
 	}
 	if p := j.prepareCtx.Load(); p != nil && errors.Is((*p).Err(), context.DeadlineExceeded) {
-		return false, fmt.Errorf("prepare: ignores its context, and %s", jr.timeoutText())
+		return false, fmt.Errorf("prepare: ignores its context, and %s", jr.describePrepareTimeout())
 	}
 	if err := jr.writer.watchdog.stuckError(r); err != nil {
 		return false, err
@@ -141,15 +141,15 @@ func (jr *jobRunner) await(ctx context.Context, r model.Receipt, e *model.Event,
 	return false, errJobRunning
 }
 
-// timeoutText returns the part of an error message that says which timeout the prepare function has exceeded.
-func (jr *jobRunner) timeoutText() string {
+// describePrepareTimeout returns the part of an error message that says which timeout the prepare function has exceeded.
+func (jr *jobRunner) describePrepareTimeout() string {
 	if jr.subscriber.Timeout > 0 {
 		return fmt.Sprintf("takes longer than the subscriber's Timeout of %s", jr.prepareTimeout)
 	}
 	return fmt.Sprintf("takes longer than delivery.timeout (%s): declare a Timeout for the subscriber", jr.prepareTimeout)
 }
 
-func (jr *jobRunner) remove(r model.Receipt, j *job) {
+func (jr *jobRunner) removeJob(r model.Receipt, j *job) {
 	jr.mu.Lock()
 	defer jr.mu.Unlock()
 	if jr.byReceipt[r] == j {
@@ -166,14 +166,14 @@ func (jr *jobRunner) run(ctx context.Context, j *job, r model.Receipt, e *model.
 	defer context.AfterFunc(jr.work.stopping, func() { cancel(errStopping) })()
 	defer func() {
 		if j.err != nil && !errors.Is(j.err, errJobRunning) && j.waiters.Load() == 0 {
-			time.AfterFunc(jobErrorRetention, func() { jr.remove(r, j) })
+			time.AfterFunc(jobErrorRetention, func() { jr.removeJob(r, j) })
 		} else {
-			jr.remove(r, j)
+			jr.removeJob(r, j)
 		}
 		close(j.done)
 	}()
 	defer recoverPanic(&j.err)
-	handled := jr.finishedMeanwhile(ctx, r)
+	handled := jr.isAlreadyHandled(ctx, r)
 	if jr.slots != nil && !handled {
 		if j.err = jr.acquireSlot(ctx, j); j.err != nil {
 			return
@@ -181,7 +181,7 @@ func (jr *jobRunner) run(ctx context.Context, j *job, r model.Receipt, e *model.
 		defer func() { <-jr.slots }()
 		if jr.cfg.Store.Shared {
 			var release func()
-			if release, j.err = jr.claim(ctx, j, r, cancel); j.err != nil {
+			if release, j.err = jr.claimJob(ctx, j, r, cancel); j.err != nil {
 				return
 			}
 			defer release()
@@ -193,9 +193,9 @@ func (jr *jobRunner) run(ctx context.Context, j *job, r model.Receipt, e *model.
 // slotsFull reports whether the subscriber is at its concurrency limit, so that a new job would have to wait.
 func (jr *jobRunner) slotsFull() bool { return jr.slots != nil && len(jr.slots) == cap(jr.slots) }
 
-// finishedMeanwhile reports whether the event has been handled already. It checks only if the subscriber is at its concurrency limit.
+// isAlreadyHandled reports whether the event has been handled already. It checks only if the subscriber is at its concurrency limit.
 // A job may finish between two of the relay's polls, and the next poll should not wait in the queue only to learn that.
-func (jr *jobRunner) finishedMeanwhile(ctx context.Context, r model.Receipt) bool {
+func (jr *jobRunner) isAlreadyHandled(ctx context.Context, r model.Receipt) bool {
 	if !jr.slotsFull() {
 		return false
 	}
@@ -234,9 +234,9 @@ func (jr *jobRunner) acquireSlot(ctx context.Context, j *job) error {
 	}
 }
 
-// claim keeps other nodes from running the job until release is called. If the database is unreachable for too long, another node may
+// claimJob keeps other nodes from running the job until release is called. If the database is unreachable for too long, another node may
 // take the claim over, and onLost is called.
-func (jr *jobRunner) claim(ctx context.Context, j *job, r model.Receipt, onLost context.CancelCauseFunc) (release func(), err error) {
+func (jr *jobRunner) claimJob(ctx context.Context, j *job, r model.Receipt, onLost context.CancelCauseFunc) (release func(), err error) {
 	holder := jr.claimHolder
 	if claimed, err := jr.cfg.Store.Inbox.Claim(ctx, r, holder, claimDuration); err != nil {
 		return nil, err
@@ -256,7 +256,7 @@ func (jr *jobRunner) claim(ctx context.Context, j *job, r model.Receipt, onLost 
 	return func() {
 		stop()
 		renewer.Wait()
-		if j.err != nil && classify(j.err) == model.VerdictRejected && j.waiters.Load() == 0 {
+		if j.err != nil && verdictForError(j.err) == model.VerdictRejected && j.waiters.Load() == 0 {
 			return // keep the claim, so that the relay gets the error before another node starts the job again
 		}
 		ctx, cancel := context.WithTimeout(ctx, time.Second)
@@ -267,22 +267,22 @@ func (jr *jobRunner) claim(ctx context.Context, j *job, r model.Receipt, onLost 
 
 // process runs the event's prepare function and handler, through the middleware if there is any. It skips them if the event has been
 // handled already.
-func (jr *jobRunner) process(ctx context.Context, j *job, r model.Receipt, e *model.Event, handler Handler, handled bool) (ran bool, err error) {
-	if !handled {
-		if handled, err = jr.cfg.Store.Inbox.Has(ctx, r); err != nil {
+func (jr *jobRunner) process(ctx context.Context, j *job, r model.Receipt, e *model.Event, handler Handler, alreadyHandled bool) (ran bool, err error) {
+	if !alreadyHandled {
+		if alreadyHandled, err = jr.cfg.Store.Inbox.Has(ctx, r); err != nil {
 			return false, err
 		}
 	}
-	if !handled && jr.middleware != nil {
+	if !alreadyHandled && jr.middleware != nil {
 		return jr.runWithMiddleware(ctx, j, r, e, handler)
 	}
-	return jr.attempt(ctx, j, r, e, handler, handled)
+	return jr.attempt(ctx, j, r, e, handler, alreadyHandled)
 }
 
 // attempt runs the event's prepare function, and then its handler in a transaction. A middleware may cause several attempts for one
 // event.
-func (jr *jobRunner) attempt(ctx context.Context, j *job, r model.Receipt, e *model.Event, handler Handler, handled bool) (ran bool, err error) {
-	if !handled && handler.Prepare != nil {
+func (jr *jobRunner) attempt(ctx context.Context, j *job, r model.Receipt, e *model.Event, handler Handler, alreadyHandled bool) (ran bool, err error) {
+	if !alreadyHandled && handler.Prepare != nil {
 		if err := jr.prepare(ctx, j, e, handler); err != nil {
 			return false, err
 		}
@@ -292,7 +292,7 @@ func (jr *jobRunner) attempt(ctx context.Context, j *job, r model.Receipt, e *mo
 	for until := time.Now().Add(jr.prepareTimeout); ; {
 		var handlerErr error
 		ran, err = jr.writeEffect(ctx, r, func(ctx context.Context) error {
-			if handlerErr = errReceiptLost; !handled {
+			if handlerErr = errReceiptLost; !alreadyHandled {
 				handlerErr = handler.Handle(ctx, e)
 			}
 			return handlerErr
@@ -311,7 +311,7 @@ func (jr *jobRunner) attempt(ctx context.Context, j *job, r model.Receipt, e *mo
 func (jr *jobRunner) writeEffect(ctx context.Context, r model.Receipt, run func(context.Context) error) (bool, error) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), jr.cfg.Settings.Timeout)
 	defer cancel()
-	return jr.writer.runOnce(ctx, r, run)
+	return jr.writer.runWithReceipt(ctx, r, run)
 }
 
 // prepare calls the prepare function of events.OnPrepared, with its timeout.
@@ -326,12 +326,12 @@ func (jr *jobRunner) prepare(ctx context.Context, j *job, e *model.Event, handle
 	case err != nil && ctx.Err() != nil:
 		return context.Cause(ctx)
 	case err != nil && limited.Err() != nil:
-		return fmt.Errorf("prepare: %s: %s", jr.timeoutText(), err.Error()) // not wrapped, so that it counts as an attempt whatever its code
+		return fmt.Errorf("prepare: %s: %s", jr.describePrepareTimeout(), err.Error()) // not wrapped, so that it counts as an attempt whatever its code
 	case err != nil:
 		return fmt.Errorf("prepare: %w", err)
 	case errors.Is(limited.Err(), context.DeadlineExceeded):
 		jr.cfg.Log.WarnContext(ctx, "the preparation of an event has ended well after its time limit",
-			append(logAttrs(jr.subscriber.Name, e), "took", time.Since(began), "hint", "it "+jr.timeoutText())...)
+			append(logAttrs(jr.subscriber.Name, e), "took", time.Since(began), "hint", "it "+jr.describePrepareTimeout())...)
 	}
 	return nil
 }

@@ -23,9 +23,9 @@ import (
 // Events with middleware are always handled in a background job. Otherwise a delivery that timed out during a middleware's wait would
 // be sent again, and start the middleware a second time.
 
-// buildChain wraps the innermost handler in the given middleware, with the first element outermost. It returns nil if there is no
+// buildMiddlewareChain wraps the innermost handler in the given middleware, with the first element outermost. It returns nil if there is no
 // middleware.
-func buildChain(middleware []message.HandlerMiddleware) message.HandlerFunc {
+func buildMiddlewareChain(middleware []message.HandlerMiddleware) message.HandlerFunc {
 	if len(middleware) == 0 {
 		return nil
 	}
@@ -80,7 +80,7 @@ func (jr *jobRunner) runWithMiddleware(ctx context.Context, j *job, r model.Rece
 	m := model.ToMessage(e, r.Replay) // a new message, because a middleware's Ack must not reach the relay before the commit
 	m.Payload = bytes.Clone(m.Payload)
 	m.SetContext(context.WithValue(ctx, middlewareCallKey{}, call))
-	err = runChain(jr.middleware, m)
+	err = runMiddlewareChain(jr.middleware, m)
 
 	call.mu.Lock()
 	defer call.mu.Unlock()
@@ -93,7 +93,7 @@ func (jr *jobRunner) runWithMiddleware(ctx context.Context, j *job, r model.Rece
 		return call.ran, nil
 	case ctx.Err() != nil:
 		return false, context.Cause(ctx)
-	case call.lastErr != nil && classify(call.lastErr) == model.VerdictPostponed:
+	case call.lastErr != nil && verdictForError(call.lastErr) == model.VerdictPostponed:
 		return false, call.lastErr // a full disk or an unavailable module must not cost an attempt, whatever the middleware has returned
 	case err != nil && call.lastErr == nil && slices.Contains(breakerErrors, err.Error()):
 		return false, status.New(status.Unavailable, "circuit_open", "a circuit breaker holds the event back").WithCause(err)
@@ -104,8 +104,8 @@ func (jr *jobRunner) runWithMiddleware(ctx context.Context, j *job, r model.Rece
 	return jr.writeEffect(ctx, r, func(context.Context) error { return nil })
 }
 
-// runChain runs the middleware and returns its error. It converts a panic into an error.
-func runChain(middleware message.HandlerFunc, m *message.Message) (err error) {
+// runMiddlewareChain runs the middleware and returns its error. It converts a panic into an error.
+func runMiddlewareChain(middleware message.HandlerFunc, m *message.Message) (err error) {
 	defer recoverPanic(&err)
 	produced, err := middleware(m)
 	return cmp.Or(err, unsupportedUseError(m, produced))
@@ -182,7 +182,7 @@ func (c *middlewareCall) attempt(m *message.Message) error {
 	case !c.committed && slow:
 		c.lastErr = middlewareCancelError(ctx)
 	case handlerErr != nil && errors.Is(c.lastErr, handlerErr):
-		c.lastErr = &causedError{error: c.lastErr, cause: handlerErr}
+		c.lastErr = &errorWithCause{error: c.lastErr, cause: handlerErr}
 	}
 	return c.lastErr
 }
@@ -212,17 +212,17 @@ func middlewareCancelError(ctx context.Context) error {
 	return errors.New("a middleware has canceled the message's context")
 }
 
-// causedError makes errors.Cause of github.com/pkg/errors return the handler's own error. watermill's IgnoreErrors relies on that
+// errorWithCause makes errors.Cause of github.com/pkg/errors return the handler's own error. watermill's IgnoreErrors relies on that
 // function.
-type causedError struct {
+type errorWithCause struct {
 	error
 
 	cause error
 }
 
-func (e *causedError) Unwrap() error { return e.error }
+func (e *errorWithCause) Unwrap() error { return e.error }
 
-func (e *causedError) Cause() error { return e.cause }
+func (e *errorWithCause) Cause() error { return e.cause }
 
 // Repeat is a middleware for tests that makes each event's handler run twice, with a rollback in between. Package events exports it.
 func Repeat(next message.HandlerFunc) message.HandlerFunc {
@@ -247,7 +247,7 @@ func (jr *jobRunner) attemptAndRollBack(ctx context.Context, j *job, r model.Rec
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), jr.cfg.Settings.Timeout)
 	defer cancel()
 	a := jr.writer
-	err := a.runAlone(ctx, &pendingEffect{effect: model.Effect{Receipt: r, Run: func(ctx context.Context) error {
+	err := a.runInOwnTransaction(ctx, &pendingEffect{effect: model.Effect{Receipt: r, Run: func(ctx context.Context) error {
 		_, err := a.watchdog.run(ctx, r, func(ctx context.Context) error { return handler.Handle(ctx, e) })
 		return cmp.Or(err, errRolledBack)
 	}}})

@@ -31,7 +31,7 @@ var errContended = errors.New("the batch conflicts with other transactions")
 // The writer has no goroutine of its own. The goroutine of one waiting effect becomes the leader, and writes the batch.
 type effectWriter struct {
 	inbox    model.Inbox
-	watchdog watchdog
+	watchdog handlerWatchdog
 
 	mu      sync.Mutex
 	waiting []*pendingEffect
@@ -59,13 +59,13 @@ type pendingEffect struct {
 func newEffectWriter(cfg *Config) *effectWriter {
 	return &effectWriter{
 		inbox: cfg.Store.Inbox, sizer: newBatchSizer(cfg.Store.Shared),
-		watchdog: watchdog{timeout: cfg.Settings.Timeout, log: cfg.Log},
+		watchdog: handlerWatchdog{timeout: cfg.Settings.Timeout, log: cfg.Log},
 	}
 }
 
-// runOnce runs a handler in a transaction that also writes the receipt r, the record that the event was handled. If the receipt exists
+// runWithReceipt runs a handler in a transaction that also writes the receipt r, the record that the event was handled. If the receipt exists
 // already, the handler is skipped. The result says whether the handler ran.
-func (w *effectWriter) runOnce(ctx context.Context, r model.Receipt, handle func(context.Context) error) (bool, error) {
+func (w *effectWriter) runWithReceipt(ctx context.Context, r model.Receipt, handle func(context.Context) error) (bool, error) {
 	p := &pendingEffect{becomeLeader: make(chan struct{}, 1), done: make(chan error, 1)}
 	p.effect = model.Effect{Receipt: r, Context: ctx, Run: func(ctx context.Context) error {
 		if p.inDivisibleBatch && p.runs >= maxBatchRuns {
@@ -79,13 +79,13 @@ func (w *effectWriter) runOnce(ctx context.Context, r model.Receipt, handle func
 	// While a handler is stuck past its timeout, other handlers get transactions of their own instead of queuing behind it. On
 	// PostgreSQL they can use other connections.
 	err := errRunAlone
-	if _, stuck := w.watchdog.anyStuck(); !stuck {
+	if _, stuck := w.watchdog.findStuckHandler(); !stuck {
 		err = w.runInBatch(ctx, p)
 	} else if err := w.watchdog.stuckError(r); err != nil {
 		return false, err
 	}
 	if errors.Is(err, errRunAlone) && (!p.timedOut || p.handlerErr == nil) {
-		err = w.runAlone(ctx, p)
+		err = w.runInOwnTransaction(ctx, p)
 	}
 	if err != nil && p.timedOut {
 		return false, w.watchdog.timeoutError(cmp.Or(p.handlerErr, err))
@@ -107,15 +107,15 @@ func (w *effectWriter) runInBatch(ctx context.Context, p *pendingEffect) error {
 		case <-p.becomeLeader:
 			w.writeBatch(ctx, p)
 		case <-ctxDone:
-			if w.withdraw(p) {
+			if w.removeFromQueue(p) {
 				return w.waitTimeoutError(ctx)
 			}
 		}
 	}
 }
 
-// runAlone runs one handler in a transaction of its own.
-func (w *effectWriter) runAlone(ctx context.Context, p *pendingEffect) (err error) {
+// runInOwnTransaction runs one handler in a transaction of its own.
+func (w *effectWriter) runInOwnTransaction(ctx context.Context, p *pendingEffect) (err error) {
 	begun := false
 	p.effect.Ran, err = w.inbox.Once(ctx, p.effect.Receipt, func(ctx context.Context) error {
 		begun = true
@@ -130,7 +130,7 @@ func (w *effectWriter) runAlone(ctx context.Context, p *pendingEffect) (err erro
 // waitTimeoutError returns the error for an event whose context ended while it waited for the database, before its handler started. It
 // does not count as a failed attempt.
 func (w *effectWriter) waitTimeoutError(ctx context.Context) error {
-	if r, stuck := w.watchdog.anyStuck(); stuck {
+	if r, stuck := w.watchdog.findStuckHandler(); stuck {
 		return status.New(status.Unavailable, "", "the store waits for the handler of %s on event %s", r.Subscriber, r.Event)
 	}
 	return status.New(status.Unavailable, "", "timed out waiting for the store").WithCause(ctx.Err())
@@ -159,7 +159,7 @@ func (w *effectWriter) writeBatch(ctx context.Context, leader *pendingEffect) {
 func (w *effectWriter) finishBatch(batch []*pendingEffect, err error) {
 	w.mu.Lock()
 	w.batchesInFlight--
-	w.sizer.observe(batch, time.Now())
+	w.sizer.adjustAfterBatch(batch, time.Now())
 	if errors.Is(err, errContended) {
 		w.sizer.sizeLimit = max(len(batch)/2, parallelBatchSize)
 		w.waiting, batch = append(batch, w.waiting...), nil
@@ -202,8 +202,8 @@ func isUnavailable(err error) bool {
 	return c == status.StorageFull || c == status.Unavailable
 }
 
-// withdraw removes a handler call from the queue. It returns false if the call is already part of a batch.
-func (w *effectWriter) withdraw(p *pendingEffect) bool {
+// removeFromQueue removes a handler call from the queue. It returns false if the call is already part of a batch.
+func (w *effectWriter) removeFromQueue(p *pendingEffect) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	at := slices.Index(w.waiting, p)
@@ -226,10 +226,10 @@ func (w *effectWriter) startBatches() {
 	}
 }
 
-// watchdog limits the time that handlers spend in their transaction. It also tracks stuck handlers, which have exceeded the limit and
+// handlerWatchdog limits the time that handlers spend in their transaction. It also tracks stuck handlers, which have exceeded the limit and
 // not returned. A stuck handler cannot be abandoned, because it holds the module's database connection and would write into the next
 // transaction.
-type watchdog struct {
+type handlerWatchdog struct {
 	timeout time.Duration
 	log     *slog.Logger
 	// stuck is the set of handlers that have exceeded the timeout and not returned. Its keys are the model.Receipts of their events.
@@ -238,7 +238,7 @@ type watchdog struct {
 
 // run runs a handler with a context that is canceled at the timeout, and reports whether that happened. The context stays valid if the
 // handler returns in time.
-func (w *watchdog) run(ctx context.Context, r model.Receipt, handle func(context.Context) error) (timedOut bool, err error) {
+func (w *handlerWatchdog) run(ctx context.Context, r model.Receipt, handle func(context.Context) error) (timedOut bool, err error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	timer := time.AfterFunc(w.timeout, func() {
 		w.stuck.Store(r, true)
@@ -256,8 +256,8 @@ func (w *watchdog) run(ctx context.Context, r model.Receipt, handle func(context
 	return false, handle(ctx)
 }
 
-// anyStuck reports whether any handler is still running past its timeout, and identifies the event of one such handler.
-func (w *watchdog) anyStuck() (r model.Receipt, found bool) {
+// findStuckHandler reports whether any handler is still running past its timeout, and identifies the event of one such handler.
+func (w *handlerWatchdog) findStuckHandler() (r model.Receipt, found bool) {
 	for key := range w.stuck.Range {
 		return key.(model.Receipt), true
 	}
@@ -265,7 +265,7 @@ func (w *watchdog) anyStuck() (r model.Receipt, found bool) {
 }
 
 // stuckError returns an error if the handler of the given event is still running past its timeout, and otherwise nil.
-func (w *watchdog) stuckError(r model.Receipt) error {
+func (w *handlerWatchdog) stuckError(r model.Receipt) error {
 	if _, stuck := w.stuck.Load(r); !stuck {
 		return nil
 	}
@@ -274,7 +274,7 @@ func (w *watchdog) stuckError(r model.Receipt) error {
 
 // timeoutError returns the error for a handler that has exceeded the timeout. It always counts as a failed attempt, even if err has
 // the code Unavailable.
-func (w *watchdog) timeoutError(err error) error {
+func (w *handlerWatchdog) timeoutError(err error) error {
 	return fmt.Errorf("the handler takes longer than delivery.timeout (%s) in its transaction: %s", w.timeout, err.Error())
 }
 
@@ -312,8 +312,8 @@ const (
 	serialPeriod     = 30 * time.Second
 )
 
-func newBatchSizer(shared bool) batchSizer {
-	if shared {
+func newBatchSizer(onPostgres bool) batchSizer {
+	if onPostgres {
 		return batchSizer{concurrency: 1, size: readingBatchSize, sizeLimit: postgresBatchSize, shared: true}
 	}
 	return batchSizer{concurrency: 1, size: sqliteBatchSize, sizeLimit: postgresBatchSize}
@@ -322,8 +322,8 @@ func newBatchSizer(shared bool) batchSizer {
 // nextSize returns the maximum number of handlers in the next batch transaction.
 func (s *batchSizer) nextSize() int { return min(s.size, s.sizeLimit) }
 
-// observe adjusts the size and the number of parallel batches, from the handler durations and rollbacks of a finished batch.
-func (s *batchSizer) observe(batch []*pendingEffect, now time.Time) {
+// adjustAfterBatch adjusts the size and the number of parallel batches, from the handler durations and rollbacks of a finished batch.
+func (s *batchSizer) adjustAfterBatch(batch []*pendingEffect, now time.Time) {
 	s.sizeLimit = min(s.sizeLimit+1, postgresBatchSize)
 	ran, waited, runs := 0, 0, 0
 	for _, effect := range batch {

@@ -116,9 +116,9 @@ const (
 	sourcePrefix = "holon/"
 )
 
-// ToMessage converts an event into a watermill message. replay is the id of the replay that sends the event again, and is empty for
+// ToMessage converts an event into a watermill message. replayID is the id of the replay that sends the event again, and is empty for
 // the first delivery.
-func ToMessage(e *Event, replay string) *message.Message {
+func ToMessage(e *Event, replayID string) *message.Message {
 	m := message.NewMessage(e.ID, e.Data)
 	meta := make(message.Metadata, maxAttributes)
 	meta[attrID], meta[attrSource], meta[AttrType], meta[attrSubject] = e.ID, sourcePrefix+e.Module(), e.Topic, e.Key
@@ -133,15 +133,15 @@ func ToMessage(e *Event, replay string) *message.Message {
 	if e.Timer != "" {
 		meta[attrTimer] = e.Timer
 	}
-	if replay != "" {
-		meta[attrReplay] = replay
+	if replayID != "" {
+		meta[attrReplay] = replayID
 	}
 	m.Metadata = meta
 	return m
 }
 
 // FromMessage returns the event and the replay id of a message. It rejects metadata that ToMessage would not have written.
-func FromMessage(m *message.Message) (e *Event, replay string, err error) {
+func FromMessage(m *message.Message) (e *Event, replayID string, err error) {
 	meta := m.Metadata
 	version, badVersion := strconv.ParseInt(meta[attrKeyVersion], 10, 64)
 	schema, badSchema := strconv.Atoi(meta[AttrSchema])

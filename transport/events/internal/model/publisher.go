@@ -194,9 +194,9 @@ var (
 )
 
 // FirstLine returns at most n bytes of a text's first line. It removes NUL bytes and invalid UTF-8, which PostgreSQL cannot store.
-func FirstLine(text string, n int) string {
+func FirstLine(text string, maxBytes int) string {
 	first, _, _ := strings.Cut(strings.ReplaceAll(text, "\x00", ""), "\n")
-	return strings.ToValidUTF8(first[:min(len(first), n)], "")
+	return strings.ToValidUTF8(first[:min(len(first), maxBytes)], "")
 }
 
 // DefaultInstance means that the relay has chosen no instance. The messages then go to this process if it runs the subscriber, and

@@ -97,12 +97,12 @@ type RemoveFunc func(ctx context.Context, before time.Time, limit int) (int, err
 //
 // The first round is delayed by one interval. So an event that is redelivered after a crash still finds the record that it was
 // handled.
-func CleanUp(ctx context.Context, now func() time.Time, log *slog.Logger, what string, keep time.Duration, remove RemoveFunc) {
+func CleanUp(ctx context.Context, now func() time.Time, log *slog.Logger, rowKind string, keep time.Duration, remove RemoveFunc) {
 	wake.Every(ctx, CleanupInterval, func(ctx context.Context) {
 		for n := CleanupBatchSize; n == CleanupBatchSize; {
 			var err error
 			if n, err = remove(ctx, now().Add(-keep), CleanupBatchSize); err != nil && ctx.Err() == nil {
-				log.Error("could not remove expired rows", "what", what, "err", err)
+				log.Error("could not remove expired rows", "what", rowKind, "err", err)
 			}
 		}
 	})

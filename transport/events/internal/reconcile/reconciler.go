@@ -36,9 +36,9 @@ const (
 // checkpoints say where the next comparison starts, on the publisher's and on the subscriber's side. The correction checkpoint has the
 // time of the subscriber's last repair. The names differ because all three are in one database if a module subscribes to its own
 // events.
-func logCheckpoint(subscriber string) string        { return "log " + subscriber }
-func inboxCheckpoint(subscriber string) string      { return "inbox " + subscriber }
-func correctionCheckpoint(subscriber string) string { return CorrectionPrefix + subscriber }
+func logCheckpointName(subscriber string) string        { return "log " + subscriber }
+func inboxCheckpointName(subscriber string) string      { return "inbox " + subscriber }
+func correctionCheckpointName(subscriber string) string { return CorrectionPrefix + subscriber }
 
 // errCannotList means that a request for the list of handled events has reached a node whose release does not support it. That can
 // happen during a rolling upgrade of the subscriber's nodes.
@@ -93,7 +93,7 @@ func (r *Reconciler) Run(ctx context.Context) {
 		epoch, err = r.Store.Reconcile.Epoch(ctx)
 	}
 	if err == nil && (inbox.Run != r.comparedRun || epoch != r.comparedEpoch) {
-		err = r.correct(ctx, inbox)
+		err = r.repairSubscriber(ctx, inbox)
 	}
 	if err == nil && inbox.Lists { // otherwise the checkpoint stays until the subscriber's node is upgraded
 		err = r.SetCheckpoint(ctx, epoch)
@@ -122,30 +122,30 @@ func (r *Reconciler) SetCheckpoint(ctx context.Context, epoch string) error {
 	if len(last) > 0 {
 		event = last[0].ID
 	}
-	return r.Store.Reconcile.SetCheckpoint(ctx, logCheckpoint(r.Subscriber), event, epoch)
+	return r.Store.Reconcile.SetCheckpoint(ctx, logCheckpointName(r.Subscriber), event, epoch)
 }
 
-// correct repairs the subscriber in two steps. First it undoes the events that the subscriber has handled but the log has lost. Then
+// repairSubscriber repairs the subscriber in two steps. First it undoes the events that the subscriber has handled but the log has lost. Then
 // it redelivers the events that the subscriber has lost.
-func (r *Reconciler) correct(ctx context.Context, inbox model.ReconcileResponse) error {
+func (r *Reconciler) repairSubscriber(ctx context.Context, inbox model.ReconcileResponse) error {
 	gaps, err := r.Store.Reconcile.Gaps(ctx)
 	if err != nil {
 		return err
 	}
-	keys, err := r.undoGaps(ctx, gaps)
+	keys, err := r.undoEventsInGaps(ctx, gaps)
 	if err != nil {
 		return err
 	}
 	from := inbox.Known
 	if r.Store.Shared && inbox.Lists {
-		checkpoint, err := r.Store.Reconcile.Checkpoint(ctx, logCheckpoint(r.Subscriber))
+		checkpoint, err := r.Store.Reconcile.Checkpoint(ctx, logCheckpointName(r.Subscriber))
 		if err != nil {
 			return err
 		}
 		from = min(from, checkpoint)
 	}
 	for inbox.Lists {
-		n, err := r.undoUnknown(ctx, from)
+		n, err := r.undoEventsMissingFromLog(ctx, from)
 		if keys += n; err != nil {
 			return err
 		}
@@ -161,14 +161,14 @@ func (r *Reconciler) correct(ctx context.Context, inbox model.ReconcileResponse)
 		r.Log.WarnContext(ctx, "corrected a subscriber that had handled events which the log has lost: one of the two modules was restored from a backup",
 			"subscriber", r.Subscriber, "keys", keys)
 	}
-	return r.redeliver(ctx, from)
+	return r.redeliverLostEvents(ctx, from)
 }
 
-// undoUnknown undoes events that the subscriber has handled but the log does not have. It checks the events with ids above after, and
+// undoEventsMissingFromLog undoes events that the subscriber has handled but the log does not have. It checks the events with ids above after, and
 // returns the number of repaired keys.
 //
 // It asks the subscriber first and reads the log second, so an event that is committed in between is never taken for a lost event.
-func (r *Reconciler) undoUnknown(ctx context.Context, after string) (keys int, err error) {
+func (r *Reconciler) undoEventsMissingFromLog(ctx context.Context, after string) (keys int, err error) {
 	for {
 		resp, err := r.request(ctx, model.ReconcileRequest{HandledAfter: &after})
 		switch {
@@ -183,7 +183,7 @@ func (r *Reconciler) undoUnknown(ctx context.Context, after string) (keys int, e
 		if err != nil {
 			return keys, err
 		}
-		n, err := r.undoGaps(ctx, gapsOf(after, resp.Handled, unknown))
+		n, err := r.undoEventsInGaps(ctx, lostIDRanges(after, resp.Handled, unknown))
 		if keys += n; err != nil || len(resp.Handled) < pageSize {
 			return keys, err
 		}
@@ -191,9 +191,9 @@ func (r *Reconciler) undoUnknown(ctx context.Context, after string) (keys int, e
 	}
 }
 
-// gapsOf returns an id range for each consecutive series of events that the log does not have. events are the sorted ids above after
+// lostIDRanges returns an id range for each consecutive series of events that the log does not have. events are the sorted ids above after
 // that the subscriber has handled, and unknown are the ids among them that the log lacks.
-func gapsOf(after string, events, unknown []string) (gaps []model.Gap) {
+func lostIDRanges(after string, events, unknown []string) (gaps []model.Gap) {
 	inGap := false
 	for _, id := range events {
 		lost := slices.Contains(unknown, id)
@@ -208,10 +208,10 @@ func gapsOf(after string, events, unknown []string) (gaps []model.Gap) {
 	return gaps
 }
 
-// undoGaps undoes the events that the subscriber has handled in the id ranges gaps, where the log has no events. The subscriber
+// undoEventsInGaps undoes the events that the subscriber has handled in the id ranges gaps, where the log has no events. The subscriber
 // deletes its data for the keys of those events, receives each key's current state, and then deletes its records of those events.
-// undoGaps returns the number of keys.
-func (r *Reconciler) undoGaps(ctx context.Context, gaps []model.Gap) (keys int, err error) {
+// undoEventsInGaps returns the number of keys.
+func (r *Reconciler) undoEventsInGaps(ctx context.Context, gaps []model.Gap) (keys int, err error) {
 	for len(gaps) > 0 {
 		found, err := r.request(ctx, model.ReconcileRequest{Gaps: gaps})
 		if err != nil || len(found.Keys) == 0 {
@@ -263,17 +263,17 @@ func (r *Reconciler) sendCurrentState(ctx context.Context, eventID string, keys 
 	return nil
 }
 
-// redeliver sends events again that were delivered, but that the subscriber has lost in a restore. It does nothing if the subscriber
+// redeliverLostEvents sends events again that were delivered, but that the subscriber has lost in a restore. It does nothing if the subscriber
 // has all delivered events with ids above from.
-func (r *Reconciler) redeliver(ctx context.Context, from string) error {
-	missed, _, err := r.findMissed(ctx, from)
+func (r *Reconciler) redeliverLostEvents(ctx context.Context, from string) error {
+	missed, _, err := r.findMissedDeliveries(ctx, from)
 	if err != nil || len(missed) == 0 {
 		return err
 	}
 	// The subscriber was restored. Events are not handled in the order of their ids, so the whole log has to be checked.
 	replay, n := model.NewID(), 0
 	for after, more := "", true; more; {
-		page, last, err := r.findMissed(ctx, after)
+		page, last, err := r.findMissedDeliveries(ctx, after)
 		if err != nil {
 			return err
 		}
@@ -289,10 +289,10 @@ func (r *Reconciler) redeliver(ctx context.Context, from string) error {
 	return nil
 }
 
-// findMissed finds events that the log has delivered but the subscriber has no record of, among the event ids above after. It reads
+// findMissedDeliveries finds events that the log has delivered but the subscriber has no record of, among the event ids above after. It reads
 // the log in pages, and stops at the first page with such events. last is the id of the last event checked, or empty at the end of the
 // log.
-func (r *Reconciler) findMissed(ctx context.Context, after string) (missed []model.Delivery, last string, err error) {
+func (r *Reconciler) findMissedDeliveries(ctx context.Context, after string) (missed []model.Delivery, last string, err error) {
 	since := time.Now().Add(-r.Keep) // the receipts of older events may have been removed
 	for len(missed) == 0 {
 		delivered, err := r.Store.Reconcile.Delivered(ctx, r.Subscriber, after, since, readSize)

@@ -62,7 +62,7 @@ func (r *Responder) describeInbox(ctx context.Context, comparedRun string) (resp
 	if epoch, err = r.inbox.Reconcile.Epoch(ctx); err != nil {
 		return resp, "", err
 	}
-	corrected, err := r.inbox.Reconcile.Checkpoint(ctx, correctionCheckpoint(r.subscriber))
+	corrected, err := r.inbox.Reconcile.Checkpoint(ctx, correctionCheckpointName(r.subscriber))
 	if err != nil {
 		return resp, "", err
 	}
@@ -72,7 +72,7 @@ func (r *Responder) describeInbox(ctx context.Context, comparedRun string) (resp
 			return resp, "", err
 		}
 	}
-	resp.Known, err = r.inbox.Reconcile.Checkpoint(ctx, inboxCheckpoint(r.subscriber))
+	resp.Known, err = r.inbox.Reconcile.Checkpoint(ctx, inboxCheckpointName(r.subscriber))
 	return resp, epoch, err
 }
 
@@ -83,7 +83,7 @@ func (r *Responder) advanceCheckpoint(ctx context.Context, epoch string) error {
 	if err != nil {
 		return err
 	}
-	return r.inbox.Reconcile.SetCheckpoint(ctx, inboxCheckpoint(r.subscriber), latest, epoch)
+	return r.inbox.Reconcile.SetCheckpoint(ctx, inboxCheckpointName(r.subscriber), latest, epoch)
 }
 
 // forgetKeys calls the subscriber's events.Forget handler, which deletes its data for the requested keys.
@@ -92,10 +92,10 @@ func (r *Responder) advanceCheckpoint(ctx context.Context, epoch string) error {
 // backup. The record also changes the version of the inbox, so that any other publishing node compares again.
 func (r *Responder) forgetKeys(ctx context.Context, req model.ReconcileRequest, epoch string) error {
 	id := model.NewID()
-	if err := r.inbox.Reconcile.SetCheckpoint(ctx, correctionCheckpoint(r.subscriber), id, epoch); err != nil {
+	if err := r.inbox.Reconcile.SetCheckpoint(ctx, correctionCheckpointName(r.subscriber), id, epoch); err != nil {
 		return err
 	}
-	if err := r.inbox.Reconcile.Rewind(ctx, r.subscriber, inboxCheckpoint(r.subscriber), CurrentStatePrefix+id, req.Gaps, req.Forget); err != nil {
+	if err := r.inbox.Reconcile.Rewind(ctx, r.subscriber, inboxCheckpointName(r.subscriber), CurrentStatePrefix+id, req.Gaps, req.Forget); err != nil {
 		return err
 	}
 	return r.forget(ctx, req.Forget)

@@ -14,29 +14,29 @@ import (
 
 // destination controls how fast, and to which instance, the relay sends one subscriber's deliveries. There are three implementations:
 //   - plainDestination, for an ordinary subscriber
-//   - jobSpreader, for a subscriber with long-running handlers (jobs); it embeds plainDestination
+//   - instanceBalancer, for a subscriber with long-running handlers (jobs); it embeds plainDestination
 //   - outlet, for an external system; it wraps one of the other two
 type destination interface {
-	// allowance returns how many first attempts and how many retries may be sent now. If pause is above 0, nothing may be sent for
+	// sendAllowance returns how many first attempts and how many retries may be sent now. If pause is above 0, nothing may be sent for
 	// that long. The caller holds queue.mu.
-	allowance(now time.Time) (maxNew, maxRetries int, pause time.Duration)
-	// reserve counts deliveries that are about to be sent against the destination's limits. It may also choose the instance that gets
+	sendAllowance(now time.Time) (maxNew, maxRetries int, pause time.Duration)
+	// reserveCapacity counts deliveries that are about to be sent against the destination's limits. It may also choose the instance that gets
 	// each delivery. The caller holds queue.mu.
-	reserve(now time.Time, batch, retries []*queuedDelivery)
-	// reserveOther looks for a less busy instance for an event that is queued at the given instance. If another instance has free
+	reserveCapacity(now time.Time, batch, retries []*queuedDelivery)
+	// reserveOtherInstance looks for a less busy instance for an event that is queued at the given instance. If another instance has free
 	// capacity, it reserves capacity there for the event.
-	reserveOther(instance string) (other string, ok bool)
-	// release frees the capacity that was reserved at an instance for one event, by reserve or reserveOther.
-	release(instance string)
+	reserveOtherInstance(instance string) (other string, ok bool)
+	// releaseInstance frees the capacity that was reserved at an instance for one event, by reserveCapacity or reserveOtherInstance.
+	releaseInstance(instance string)
 	// sendContext returns the context for one Publish call. That context decides how long a stopping relay waits for the response.
 	sendContext(relayCtx context.Context, instance string) (context.Context, context.CancelFunc)
-	// observe receives the results of each Publish, and returns what the sender does next.
-	observe(relayCtx context.Context, a attempt) nextAction
+	// onPublishResult receives the results of each Publish, and returns what the sender does next.
+	onPublishResult(relayCtx context.Context, a publishAttempt) nextAction
 	// resetsBackoff reports whether each successful delivery resets the queue's backoff to its shortest pause.
 	resetsBackoff() bool
 	// onPostponed is called when the subscriber has postponed a whole batch and the queue backs off. onDelivered is called for each
 	// successful delivery.
-	onPostponed(a attempt)
+	onPostponed(a publishAttempt)
 	onDelivered(d *queuedDelivery)
 	// needsCatchUp reports whether the relay must first create missing deliveries, for events that were published by a node which did
 	// not know this subscriber.
@@ -44,8 +44,8 @@ type destination interface {
 	// catchesUpOnEveryNode reports whether every node should periodically create this subscriber's missing deliveries. Otherwise only
 	// one chosen node does.
 	catchesUpOnEveryNode() bool
-	// describe adds the destination's details to the state that is shown to operators. The caller holds queue.mu.
-	describe(s *RelayState)
+	// addToState adds the destination's details to the state that is shown to operators. The caller holds queue.mu.
+	addToState(s *RelayState)
 }
 
 // nextAction tells the sender what to do with a batch of deliveries after a Publish call has returned.
@@ -74,23 +74,25 @@ func (plainDestination) sendContext(relayCtx context.Context, _ string) (context
 	return context.WithoutCancel(relayCtx), func() {}
 }
 
-func (plainDestination) allowance(time.Time) (int, int, time.Duration) {
+func (plainDestination) sendAllowance(time.Time) (int, int, time.Duration) {
 	return math.MaxInt, math.MaxInt, 0
 }
-func (plainDestination) reserve(_ time.Time, _, _ []*queuedDelivery) {}
-func (plainDestination) reserveOther(string) (string, bool)          { return "", false }
-func (plainDestination) release(string)                              {}
-func (plainDestination) observe(context.Context, attempt) nextAction { return recordResults }
-func (plainDestination) resetsBackoff() bool                         { return false }
-func (plainDestination) onPostponed(attempt)                         {}
-func (plainDestination) onDelivered(*queuedDelivery)                 {}
-func (plainDestination) needsCatchUp() bool                          { return false }
-func (plainDestination) catchesUpOnEveryNode() bool                  { return false }
-func (plainDestination) describe(*RelayState)                        {}
+func (plainDestination) reserveCapacity(_ time.Time, _, _ []*queuedDelivery) {}
+func (plainDestination) reserveOtherInstance(string) (string, bool)          { return "", false }
+func (plainDestination) releaseInstance(string)                              {}
+func (plainDestination) onPublishResult(context.Context, publishAttempt) nextAction {
+	return recordResults
+}
+func (plainDestination) resetsBackoff() bool         { return false }
+func (plainDestination) onPostponed(publishAttempt)  {}
+func (plainDestination) onDelivered(*queuedDelivery) {}
+func (plainDestination) needsCatchUp() bool          { return false }
+func (plainDestination) catchesUpOnEveryNode() bool  { return false }
+func (plainDestination) addToState(*RelayState)      {}
 
-// jobSpreader is the destination for a subscriber that declares a Timeout or a Concurrency, whose events are long-running jobs. It
+// instanceBalancer is the destination for a subscriber that declares a Timeout or a Concurrency, whose events are long-running jobs. It
 // balances the jobs across the instances of the subscriber's module.
-type jobSpreader struct {
+type instanceBalancer struct {
 	plainDestination
 	// mu is queue.mu. It guards inFlight and backoffs.
 	mu *sync.Mutex
@@ -104,34 +106,34 @@ type jobSpreader struct {
 	backoffs map[string]*backoff
 }
 
-func newJobSpreader(q *queue, instances func() []string, concurrency int) *jobSpreader {
-	return &jobSpreader{mu: &q.mu, instances: instances, concurrency: concurrency, inFlight: make(map[string]int), backoffs: make(map[string]*backoff)}
+func newInstanceBalancer(q *queue, instances func() []string, concurrency int) *instanceBalancer {
+	return &instanceBalancer{mu: &q.mu, instances: instances, concurrency: concurrency, inFlight: make(map[string]int), backoffs: make(map[string]*backoff)}
 }
 
-func (s *jobSpreader) allowance(now time.Time) (maxNew, maxRetries int, pause time.Duration) {
-	if _, hasCapacity := s.leastBusy(now); hasCapacity {
+func (s *instanceBalancer) sendAllowance(now time.Time) (maxNew, maxRetries int, pause time.Duration) {
+	if _, hasCapacity := s.leastBusyInstance(now); hasCapacity {
 		maxNew = 1
 	}
 	return maxNew, math.MaxInt, 0
 }
 
-func (s *jobSpreader) reserve(now time.Time, batch, retries []*queuedDelivery) {
+func (s *instanceBalancer) reserveCapacity(now time.Time, batch, retries []*queuedDelivery) {
 	for _, d := range slices.Concat(batch, retries) {
-		d.instance, _ = s.leastBusy(now)
+		d.instance, _ = s.leastBusyInstance(now)
 		s.inFlight[d.instance]++
 	}
 }
 
-func (s *jobSpreader) reserveOther(instance string) (other string, ok bool) {
+func (s *instanceBalancer) reserveOtherInstance(instance string) (other string, ok bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if other, ok = s.leastBusy(time.Now(), instance); ok {
+	if other, ok = s.leastBusyInstance(time.Now(), instance); ok {
 		s.inFlight[other]++
 	}
 	return other, ok
 }
 
-func (s *jobSpreader) release(instance string) {
+func (s *instanceBalancer) releaseInstance(instance string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.inFlight[instance]--; s.inFlight[instance] == 0 {
@@ -141,11 +143,11 @@ func (s *jobSpreader) release(instance string) {
 
 // sendContext returns a context that is canceled when the relay stops. The relay need not wait, because the subscriber finishes the
 // job anyway.
-func (*jobSpreader) sendContext(relayCtx context.Context, instance string) (context.Context, context.CancelFunc) {
+func (*instanceBalancer) sendContext(relayCtx context.Context, instance string) (context.Context, context.CancelFunc) {
 	return model.WithInstance(relayCtx, instance), func() {}
 }
 
-func (s *jobSpreader) observe(relayCtx context.Context, a attempt) nextAction {
+func (s *instanceBalancer) onPublishResult(relayCtx context.Context, a publishAttempt) nextAction {
 	accepted := a.err == nil && !a.allPostponed() && (a.failures == nil || model.VerdictOf(a.failures[0]) != model.VerdictNeedsUpgrade)
 	othersAvailable := s.updateBackoff(time.Now(), a.instance, accepted)
 	switch {
@@ -162,7 +164,7 @@ func (s *jobSpreader) observe(relayCtx context.Context, a attempt) nextAction {
 
 // updateBackoff ends an instance's backoff if the instance has accepted a job, and extends it otherwise. After a failure it reports
 // whether another instance can be tried now.
-func (s *jobSpreader) updateBackoff(now time.Time, instance string, accepted bool) (othersAvailable bool) {
+func (s *instanceBalancer) updateBackoff(now time.Time, instance string, accepted bool) (othersAvailable bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.backoffs[instance] == nil {
@@ -176,10 +178,10 @@ func (s *jobSpreader) updateBackoff(now time.Time, instance string, accepted boo
 	return slices.ContainsFunc(s.instances(), func(other string) bool { return !s.isPaused(now, other) })
 }
 
-// leastBusy returns the available instance with the fewest jobs in flight, and whether it can take another job. In a tie it prefers
+// leastBusyInstance returns the available instance with the fewest jobs in flight, and whether it can take another job. In a tie it prefers
 // this process, and otherwise chooses at random. The caller holds mu.
-func (s *jobSpreader) leastBusy(now time.Time, exclude ...string) (instance string, hasCapacity bool) {
-	candidates := slices.DeleteFunc(s.candidates(now), func(instance string) bool { return slices.Contains(exclude, instance) })
+func (s *instanceBalancer) leastBusyInstance(now time.Time, exclude ...string) (instance string, hasCapacity bool) {
+	candidates := slices.DeleteFunc(s.availableInstances(now), func(instance string) bool { return slices.Contains(exclude, instance) })
 	if len(candidates) == 0 {
 		return model.DefaultInstance, false
 	}
@@ -193,9 +195,9 @@ func (s *jobSpreader) leastBusy(now time.Time, exclude ...string) (instance stri
 	return instance, s.inFlight[instance] < s.concurrency
 }
 
-// candidates returns the instances that are not backing off. If all are backing off, it returns all of them, and the queue's own
+// availableInstances returns the instances that are not backing off. If all are backing off, it returns all of them, and the queue's own
 // backoff limits the send rate.
-func (s *jobSpreader) candidates(now time.Time) []string {
+func (s *instanceBalancer) availableInstances(now time.Time) []string {
 	all := s.instances()
 	maps.DeleteFunc(s.backoffs, func(instance string, _ *backoff) bool { return !slices.Contains(all, instance) })
 	if len(all) == 0 {
@@ -207,7 +209,7 @@ func (s *jobSpreader) candidates(now time.Time) []string {
 	return all
 }
 
-func (s *jobSpreader) isPaused(now time.Time, instance string) bool {
+func (s *instanceBalancer) isPaused(now time.Time, instance string) bool {
 	b := s.backoffs[instance]
 	return b != nil && b.remaining(now) > 0
 }

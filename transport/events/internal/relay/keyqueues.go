@@ -39,7 +39,7 @@ type queuedDelivery struct {
 	// epoch is the value of model.Store.Epoch when the delivery was read. It lets the store ignore the result if the database was
 	// restored since. It is empty on SQLite.
 	epoch string
-	// instance is the instance of the subscriber's module that gets this delivery next. Only a jobSpreader sets it.
+	// instance is the instance of the subscriber's module that gets this delivery next. Only a instanceBalancer sets it.
 	instance string
 }
 
@@ -67,8 +67,8 @@ func newKeyQueues(limit int) *keyQueues {
 // full reports whether add would exceed the limit.
 func (q *keyQueues) full() bool { return q.size >= q.limit }
 
-// wantsMore reports whether the queues are at most half full, so that a read of the log is worthwhile.
-func (q *keyQueues) wantsMore() bool { return q.size <= q.limit/2 }
+// needsRefill reports whether the queues are at most half full, so that a read of the log is worthwhile.
+func (q *keyQueues) needsRefill() bool { return q.size <= q.limit/2 }
 
 // add appends a delivery to the queue of its key.
 func (q *keyQueues) add(delivery model.Delivery) *queuedDelivery {
@@ -83,13 +83,13 @@ func (q *keyQueues) add(delivery model.Delivery) *queuedDelivery {
 	q.size++
 	q.byKey[delivery.Key] = append(q.byKey[delivery.Key], d)
 	if len(q.byKey[delivery.Key]) == 1 {
-		q.placeHead(d)
+		q.scheduleFirstOfKey(d)
 	}
 	return d
 }
 
-// placeHead makes a delivery that is now the first of its key eligible for sending: at its due time, or at once if it has none.
-func (q *keyQueues) placeHead(d *queuedDelivery) {
+// scheduleFirstOfKey makes a delivery that is now the first of its key eligible for sending: at its due time, or at once if it has none.
+func (q *keyQueues) scheduleFirstOfKey(d *queuedDelivery) {
 	if !d.Due.IsZero() {
 		heap.Push(&q.scheduled, d)
 		return
@@ -123,9 +123,9 @@ func (q *keyQueues) nextDue() (time.Time, bool) {
 	return q.scheduled[0].Due, true
 }
 
-// done removes a finished delivery, so that the next delivery of its key can be sent.
-func (q *keyQueues) done(d *queuedDelivery) {
-	q.uncount(d)
+// removeFinished removes a finished delivery, so that the next delivery of its key can be sent.
+func (q *keyQueues) removeFinished(d *queuedDelivery) {
+	q.decrementCounts(d)
 	queue := q.byKey[d.Key]
 	if len(queue) == 1 {
 		delete(q.byKey, d.Key)
@@ -133,18 +133,18 @@ func (q *keyQueues) done(d *queuedDelivery) {
 	}
 	queue[0] = nil
 	q.byKey[d.Key] = queue[1:]
-	q.placeHead(queue[1])
+	q.scheduleFirstOfKey(queue[1])
 }
 
 // requeue schedules a delivery that was in flight to be sent again at the time due. If the delivery was dropped meanwhile, requeue
 // removes it instead.
 func (q *keyQueues) requeue(d *queuedDelivery, due time.Time) {
 	if d.removed {
-		q.done(d)
+		q.removeFinished(d)
 		return
 	}
 	d.Due, q.hasOutdated = due, q.hasOutdated || d.outdated
-	q.placeHead(d)
+	q.scheduleFirstOfKey(d)
 }
 
 // resetAttempts applies an operator's retry command to the deliveries whose ids are in retried. It resets their attempt counts, and
@@ -186,7 +186,7 @@ func (q *keyQueues) retryPostponed() {
 
 // remove removes deliveries by id. A delivery in flight is only marked, and blocks its key until its response arrives.
 func (q *keyQueues) remove(ids map[int64]bool) {
-	idle := q.idleHeads()
+	idle := q.firstOfKeysNotInFlight()
 	gone := func(d *queuedDelivery) bool { return ids[d.ID] && idle[d] }
 	q.firstAttempts.remove(gone)
 	q.retries.remove(gone)
@@ -203,7 +203,7 @@ func (q *keyQueues) remove(ids map[int64]bool) {
 				d.removed = true
 				kept = append(kept, d)
 			default:
-				q.uncount(d)
+				q.decrementCounts(d)
 			}
 		}
 		clear(queue[len(kept):])
@@ -212,15 +212,15 @@ func (q *keyQueues) remove(ids map[int64]bool) {
 			delete(q.byKey, key)
 			continue
 		case kept[0] != head:
-			q.placeHead(kept[0])
+			q.scheduleFirstOfKey(kept[0])
 		}
 		q.byKey[key] = kept
 	}
 }
 
-// clearIdle removes all deliveries that are not in flight, and returns them.
-func (q *keyQueues) clearIdle() (cleared []*queuedDelivery) {
-	idle := q.idleHeads()
+// removeAllNotInFlight removes all deliveries that are not in flight, and returns them.
+func (q *keyQueues) removeAllNotInFlight() (cleared []*queuedDelivery) {
+	idle := q.firstOfKeysNotInFlight()
 	q.firstAttempts, q.retries, q.scheduled, q.hasOutdated = dueList{}, dueList{}, nil, false
 	for key, queue := range q.byKey {
 		kept := 0
@@ -229,7 +229,7 @@ func (q *keyQueues) clearIdle() (cleared []*queuedDelivery) {
 		}
 		for _, d := range queue[kept:] {
 			cleared = append(cleared, d)
-			q.uncount(d)
+			q.decrementCounts(d)
 		}
 		if kept == 0 {
 			delete(q.byKey, key)
@@ -240,8 +240,8 @@ func (q *keyQueues) clearIdle() (cleared []*queuedDelivery) {
 	return cleared
 }
 
-// idleHeads returns the first delivery of each key, except for deliveries that are in flight.
-func (q *keyQueues) idleHeads() map[*queuedDelivery]bool {
+// firstOfKeysNotInFlight returns the first delivery of each key, except for deliveries that are in flight.
+func (q *keyQueues) firstOfKeysNotInFlight() map[*queuedDelivery]bool {
 	idle := make(map[*queuedDelivery]bool)
 	for _, d := range slices.Concat(q.firstAttempts.regular, q.firstAttempts.postponed, q.retries.regular, q.retries.postponed, q.scheduled) {
 		idle[d] = true
@@ -249,8 +249,8 @@ func (q *keyQueues) idleHeads() map[*queuedDelivery]bool {
 	return idle
 }
 
-// uncount updates the counters for a delivery that leaves the queues.
-func (q *keyQueues) uncount(d *queuedDelivery) {
+// decrementCounts updates the counters for a delivery that leaves the queues.
+func (q *keyQueues) decrementCounts(d *queuedDelivery) {
 	if q.size--; d.Event != nil {
 		q.loadedEvents--
 	}
@@ -301,8 +301,8 @@ func (l *dueList) add(d *queuedDelivery) {
 }
 
 // take removes and returns up to n deliveries.
-func (l *dueList) take(n int) []*queuedDelivery {
-	out := make([]*queuedDelivery, 0, min(n, len(l.regular)+len(l.postponed)))
+func (l *dueList) take(limit int) []*queuedDelivery {
+	out := make([]*queuedDelivery, 0, min(limit, len(l.regular)+len(l.postponed)))
 	for len(out) < cap(out) {
 		from := &l.regular
 		if len(l.postponed) > 0 && (len(l.regular) == 0 || l.taken%postponedShare == postponedShare-1) {

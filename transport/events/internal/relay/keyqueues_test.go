@@ -93,7 +93,7 @@ func (m *queuesModel) leave(key string, id int64) {
 
 func (m *queuesModel) done(t *rapid.T) {
 	d := m.pick(t)
-	m.queues.done(d)
+	m.queues.removeFinished(d)
 	m.leave(d.Key, d.ID)
 }
 
@@ -223,7 +223,7 @@ func TestKeyQueuesKeepFewPayloads(t *testing.T) {
 	taken, _ := l.takeDue(time.Now(), maxLoadedEvents+10, 0)
 	require.Nil(t, taken[maxLoadedEvents].Event, "it is read again when its turn comes")
 	for _, d := range taken {
-		l.done(d)
+		l.removeFinished(d)
 	}
 	require.Zero(t, l.loadedEvents)
 	require.Zero(t, l.size)

@@ -24,7 +24,7 @@ const (
 // that must not stop the module from publishing. So its deliveries do not count towards Settings.MaxBacklog. Each outlet has its own
 // backlog limit, beyond which the oldest deliveries are dropped.
 type outlet struct {
-	// destination is the wrapped implementation: a jobSpreader if the outlet declares a Timeout or a Concurrency, and otherwise a
+	// destination is the wrapped implementation: a instanceBalancer if the outlet declares a Timeout or a Concurrency, and otherwise a
 	// plainDestination.
 	destination
 	cfg          *Config
@@ -32,7 +32,7 @@ type outlet struct {
 	maxBacklog   int
 	queue        *queue
 	reader       reader
-	recorder     *recorder
+	recorder     *resultRecorder
 	droppedTotal prometheus.Counter
 	// These rate-limit four log messages, in this order: some replicas lack the outlet, deliveries were dropped, dropping has failed,
 	// and the send rate was lowered.
@@ -40,7 +40,7 @@ type outlet struct {
 
 	// The lock queue.mu guards the fields below.
 	throttle throttle
-	dropped  droppedRange
+	dropped  droppedEventRange
 	// replicaPause pauses sending while the outlet is not configured on all replicas of the module.
 	replicaPause backoff
 	// mustCatchUp blocks sending until the missing deliveries have been created. Deliveries are missing for events that were published
@@ -48,7 +48,7 @@ type outlet struct {
 	mustCatchUp bool
 }
 
-func newOutlet(base destination, maxBacklog int, rec *recorder) *outlet {
+func newOutlet(base destination, maxBacklog int, rec *resultRecorder) *outlet {
 	cfg, name := rec.cfg, rec.subscriber
 	return &outlet{
 		destination: base, cfg: cfg, name: name, maxBacklog: maxBacklog, queue: rec.queue, reader: rec.reader, recorder: rec, mustCatchUp: cfg.Store.Shared,
@@ -58,17 +58,17 @@ func newOutlet(base destination, maxBacklog int, rec *recorder) *outlet {
 	}
 }
 
-func (o *outlet) allowance(now time.Time) (maxNew, maxRetries int, pause time.Duration) {
+func (o *outlet) sendAllowance(now time.Time) (maxNew, maxRetries int, pause time.Duration) {
 	if o.mustCatchUp {
 		return 0, 0, RecheckInterval
 	}
-	maxNew, maxRetries, _ = o.destination.allowance(now)
-	return min(maxNew, o.throttle.allowance()), min(maxRetries, o.throttle.allowance()), o.throttle.nextAt.Sub(now)
+	maxNew, maxRetries, _ = o.destination.sendAllowance(now)
+	return min(maxNew, o.throttle.maxEventsPerSend()), min(maxRetries, o.throttle.maxEventsPerSend()), o.throttle.nextAt.Sub(now)
 }
 
-func (o *outlet) reserve(now time.Time, batch, retries []*queuedDelivery) {
-	o.throttle.spend(now, len(batch)+len(retries))
-	o.destination.reserve(now, batch, retries)
+func (o *outlet) reserveCapacity(now time.Time, batch, retries []*queuedDelivery) {
+	o.throttle.recordSend(now, len(batch)+len(retries))
+	o.destination.reserveCapacity(now, batch, retries)
 }
 
 // sendContext returns a context that ends at most outletStopGrace after the relay stops, so that a hanging broker cannot block the
@@ -80,11 +80,11 @@ func (o *outlet) sendContext(relayCtx context.Context, instance string) (context
 	return ctx, func() { stop(); cancel(); endSend() }
 }
 
-func (o *outlet) observe(relayCtx context.Context, a attempt) nextAction {
+func (o *outlet) onPublishResult(relayCtx context.Context, a publishAttempt) nextAction {
 	if a.err == nil {
 		o.adjustRate(relayCtx, a)
 	}
-	return o.destination.observe(relayCtx, a)
+	return o.destination.onPublishResult(relayCtx, a)
 }
 
 // adjustRate adapts the send rate to the results of a Publish call: rate-limit errors lower it, and successes raise it.
@@ -92,7 +92,7 @@ func (o *outlet) observe(relayCtx context.Context, a attempt) nextAction {
 // Each delivery lowers the rate only once. If it is refused again while other deliveries pass, the limit may concern only that event,
 // which then backs off by itself. A receiver that accepts nothing is down rather than slow, so the whole queue backs off and the rate
 // stays as it is.
-func (o *outlet) adjustRate(ctx context.Context, a attempt) {
+func (o *outlet) adjustRate(ctx context.Context, a publishAttempt) {
 	o.queue.mu.Lock()
 	accepted := len(a.sent)
 	var firstLimited *queuedDelivery
@@ -101,12 +101,12 @@ func (o *outlet) adjustRate(ctx context.Context, a attempt) {
 		if err != nil {
 			accepted--
 		}
-		if d := a.sent[i]; model.RateLimitOf(err).EventsPerRequest > 0 && (!d.loweredRate || !o.queue.wasOvertaken(d)) {
+		if d := a.sent[i]; model.RateLimitOf(err).EventsPerRequest > 0 && (!d.loweredRate || !o.queue.othersAcceptedSincePostponed(d)) {
 			d.postponements = 0 // the event is not to blame, so its own backoff does not grow
 			firstLimited, refusal = cmp.Or(firstLimited, d), err
 		}
 	}
-	lowered := o.throttle.record(a.began, accepted, model.RateLimitOf(refusal))
+	lowered := o.throttle.adjustRate(a.began, accepted, model.RateLimitOf(refusal))
 	if lowered {
 		firstLimited.loweredRate = true
 	}
@@ -122,7 +122,7 @@ func (*outlet) resetsBackoff() bool { return true }
 
 // onPostponed saves the error in the log if the postponed batch was a single delivery. That delivery may be the only one waiting, and
 // its error may be specific to its event.
-func (o *outlet) onPostponed(a attempt) {
+func (o *outlet) onPostponed(a publishAttempt) {
 	if len(a.sent) == 1 {
 		o.recorder.savePostponeReason(a.sent[0], a.failures[0])
 	}
@@ -140,21 +140,21 @@ func (o *outlet) onDelivered(d *queuedDelivery) {
 	defer o.queue.mu.Unlock()
 	r := &o.dropped
 	if d.Replay > r.lastID && (d.EventID == r.firstID || r.expired(o.cfg.Settings.Keep) && d.EventID <= r.lastID) {
-		*r = droppedRange{}
+		*r = droppedEventRange{}
 	}
 }
 
-// setReplicas pauses the outlet while it is configured on only some replicas of the module, and reports whether it is paused. The
+// setReplicaCounts pauses the outlet while it is configured on only some replicas of the module, and reports whether it is paused. The
 // other replicas publish events without a delivery for the outlet, and later events of the same keys must not overtake those events.
-func (o *outlet) setReplicas(having, all int) (waits bool) {
+func (o *outlet) setReplicaCounts(withOutlet, total int) (paused bool) {
 	o.queue.mu.Lock()
-	if having == all {
+	if withOutlet == total {
 		o.replicaPause.end(time.Now())
 		o.queue.mu.Unlock()
 		o.replicasLog.Recovered(context.Background())
 		return false
 	}
-	reason := fmt.Sprintf("only %d of the %d replicas of module %s have this outlet: configure it on all of them", having, all, o.cfg.Module)
+	reason := fmt.Sprintf("only %d of the %d replicas of module %s have this outlet: configure it on all of them", withOutlet, total, o.cfg.Module)
 	o.replicaPause, o.mustCatchUp = backoff{since: cmp.Or(o.replicaPause.since, time.Now()), reason: reason}, true
 	o.queue.mu.Unlock()
 	if o.replicasLog.Failed(nil) {
@@ -183,16 +183,16 @@ func (o *outlet) catchesUpOnEveryNode() bool {
 	return !o.replicaPause.active()
 }
 
-func (o *outlet) describe(s *RelayState) {
-	o.replicaPause.describe(s)
+func (o *outlet) addToState(s *RelayState) {
+	o.replicaPause.addToState(s)
 	if time.Since(o.dropped.droppedAt) < o.cfg.Settings.Keep { // after that, no replay finds the events
 		s.Dropped, s.DroppedSince = o.dropped.count, o.dropped.oldest
 	}
 }
 
-// trim drops the oldest deliveries if the outlet's backlog exceeds its limit. Deliveries of a replay are neither counted nor dropped,
+// trimBacklog drops the oldest deliveries if the outlet's backlog exceeds its limit. Deliveries of a replay are neither counted nor dropped,
 // because they resend what was dropped earlier.
-func (o *outlet) trim(ctx context.Context, b model.Backlog) {
+func (o *outlet) trimBacklog(ctx context.Context, b model.Backlog) {
 	excess := b.Open - b.Replays + b.Parked - o.maxBacklog
 	if excess <= 0 || !o.reader.isLeader() {
 		return
@@ -204,7 +204,7 @@ func (o *outlet) trim(ctx context.Context, b model.Backlog) {
 
 // dropOldest drops the outlet's oldest deliveries. Unlike an operator's drop command, it does not make the relay reload the queues of
 // other subscribers.
-func (o *outlet) dropOldest(ctx context.Context, n int) error {
+func (o *outlet) dropOldest(ctx context.Context, count int) error {
 	before, ids := o.droppedSoFar(), make(map[int64]bool)
 	defer func() {
 		if len(ids) > 0 {
@@ -212,8 +212,8 @@ func (o *outlet) dropOldest(ctx context.Context, n int) error {
 			o.logDropped(ctx, before)
 		}
 	}()
-	for after := int64(0); len(ids) < n; {
-		oldest, err := o.cfg.Store.Admin.DropOldest(ctx, o.name, after, min(n-len(ids), model.CleanupBatchSize))
+	for after := int64(0); len(ids) < count; {
+		oldest, err := o.cfg.Store.Admin.DropOldest(ctx, o.name, after, min(count-len(ids), model.CleanupBatchSize))
 		if err != nil || len(oldest) == 0 {
 			return err
 		}
@@ -229,7 +229,7 @@ func (o *outlet) dropOldest(ctx context.Context, n int) error {
 	return nil
 }
 
-func (o *outlet) droppedSoFar() droppedRange {
+func (o *outlet) droppedSoFar() droppedEventRange {
 	o.queue.mu.Lock()
 	defer o.queue.mu.Unlock()
 	return o.dropped
@@ -237,7 +237,7 @@ func (o *outlet) droppedSoFar() droppedRange {
 
 // logDropped logs that deliveries were dropped, with the replay command that sends them again. It logs once a minute, and also
 // whenever the previously logged command would miss some events.
-func (o *outlet) logDropped(ctx context.Context, before droppedRange) {
+func (o *outlet) logDropped(ctx context.Context, before droppedEventRange) {
 	dropped, keep := o.droppedSoFar(), o.cfg.Settings.Keep
 	if dropped.count == 0 || !o.overflowLog.Failed(nil) && dropped.oldest.Equal(before.oldest) {
 		return
@@ -251,9 +251,9 @@ func (o *outlet) logDropped(ctx context.Context, before droppedRange) {
 		"dropped", dropped.count, "max_backlog", o.maxBacklog, "keep", keep, "hint", hint)
 }
 
-// droppedRange summarizes the deliveries to an external system that were dropped because its backlog was too large, and have not been
+// droppedEventRange summarizes the deliveries to an external system that were dropped because its backlog was too large, and have not been
 // replayed since.
-type droppedRange struct {
+type droppedEventRange struct {
 	count int64
 	// firstID and lastID are the lowest and the highest id of the dropped events.
 	firstID, lastID string
@@ -261,7 +261,7 @@ type droppedRange struct {
 	oldest, droppedAt time.Time
 }
 
-func (r *droppedRange) add(e *model.Event, now time.Time) {
+func (r *droppedEventRange) add(e *model.Event, now time.Time) {
 	if r.count == 0 {
 		r.firstID = e.ID
 	}
@@ -272,4 +272,4 @@ func (r *droppedRange) add(e *model.Event, now time.Time) {
 }
 
 // expired reports whether the oldest dropped event is older than keep, so that the log may have deleted it.
-func (r *droppedRange) expired(keep time.Duration) bool { return time.Since(r.oldest) > keep }
+func (r *droppedEventRange) expired(keep time.Duration) bool { return time.Since(r.oldest) > keep }

@@ -58,9 +58,9 @@ type pollReader struct {
 	inMemory map[deliveryKey]bool
 	// savedSinceRead are the deliveries whose results were saved since the last read began.
 	savedSinceRead []deliveryKey
-	// separateKeys are event keys that normal polls skip, because the key has too many deliveries queued or must wait for a result to
-	// be saved. readSeparateKeys reads their deliveries with a query of its own.
-	separateKeys map[string]bool
+	// skippedKeys are event keys that normal polls skip, because the key has too many deliveries queued or must wait for a result to
+	// be saved. readSkippedKeys reads their deliveries with a query of its own.
+	skippedKeys map[string]bool
 	// polledAt is when the last poll ended. scannedAt is when the last scan from the beginning of the log began.
 	polledAt, scannedAt time.Time
 	// The next poll is due after pause. If hasNews is true, the log probably has new deliveries, and the poll is due after minPause.
@@ -69,7 +69,7 @@ type pollReader struct {
 }
 
 func (r *pollReader) read(ctx context.Context) (next time.Time) {
-	r.readSeparateKeys(ctx)
+	r.readSkippedKeys(ctx)
 	for {
 		if due := r.nextPoll(); due.After(time.Now()) {
 			return due
@@ -108,7 +108,7 @@ func (r *pollReader) poll(ctx context.Context) bool {
 		r.floor, r.scannedAt = 0, r.polledAt
 	}
 	query := model.Poll{
-		Subscriber: r.subscriber, Shards: r.shards, After: r.floor, SkipKeys: slices.Collect(maps.Keys(r.separateKeys)),
+		Subscriber: r.subscriber, Shards: r.shards, After: r.floor, SkipKeys: slices.Collect(maps.Keys(r.skippedKeys)),
 		Limit: ReadBatchSize, Events: q.keys.loadedEvents+ReadBatchSize <= maxLoadedEvents,
 	}
 	for key, stale := range r.inMemory {
@@ -135,8 +135,8 @@ func (r *pollReader) poll(ctx context.Context) bool {
 		return true
 	}
 	for _, d := range open {
-		if r.separateKeys[d.Key] || len(q.keys.byKey[d.Key]) >= maxQueuedPerKey || !r.add(d) {
-			r.separateKeys[d.Key] = true
+		if r.skippedKeys[d.Key] || len(q.keys.byKey[d.Key]) >= maxQueuedPerKey || !r.add(d) {
+			r.skippedKeys[d.Key] = true
 		}
 	}
 	switch n := len(open); {
@@ -153,14 +153,14 @@ func (r *pollReader) poll(ctx context.Context) bool {
 	return true
 }
 
-// readSeparateKeys reads the next deliveries of the event keys that normal polls skip. It reads a key only when that key has no
+// readSkippedKeys reads the next deliveries of the event keys that normal polls skip. It reads a key only when that key has no
 // delivery left in the queue.
-func (r *pollReader) readSeparateKeys(ctx context.Context) {
+func (r *pollReader) readSkippedKeys(ctx context.Context) {
 	q := r.queue
 	q.mu.Lock()
 	var keys []string
 	if r.beginRead(ctx) {
-		for key := range r.separateKeys {
+		for key := range r.skippedKeys {
 			if len(keys) < BatchSize && q.keys.byKey[key] == nil {
 				keys = append(keys, key)
 			}
@@ -184,7 +184,7 @@ func (r *pollReader) readSeparateKeys(ctx context.Context) {
 	}
 	for _, key := range keys {
 		if !blocked[key] && !slices.Contains(page.Deep, key) { // the key was read completely, so polls can include it again
-			delete(r.separateKeys, key)
+			delete(r.skippedKeys, key)
 			r.hasNews = true
 		}
 	}
@@ -201,7 +201,7 @@ func (r *pollReader) beginRead(ctx context.Context) bool {
 		delete(r.inMemory, key)
 	}
 	r.savedSinceRead = r.savedSinceRead[:0]
-	return len(r.shards) > 0 && q.keys.wantsMore() && len(q.keys.firstAttempts.regular) < ReadBatchSize &&
+	return len(r.shards) > 0 && q.keys.needsRefill() && len(q.keys.firstAttempts.regular) < ReadBatchSize &&
 		q.readBackoff.remaining(time.Now()) == 0 && ctx.Err() == nil
 }
 
@@ -237,14 +237,14 @@ func (r *pollReader) reset(revision model.Revision) {
 // clearQueue discards all deliveries that are not in flight, and makes the next poll read the log from the beginning. The caller holds
 // queue.mu.
 func (r *pollReader) clearQueue() {
-	for _, d := range r.queue.keys.clearIdle() {
+	for _, d := range r.queue.keys.removeAllNotInFlight() {
 		delete(r.inMemory, deliveryKey{d.ID, d.EventID})
 	}
 	for key := range r.inMemory {
 		r.inMemory[key] = true
 	}
 	r.floor, r.scannedAt, r.hasNews = 0, time.Now(), true
-	clear(r.separateKeys)
+	clear(r.skippedKeys)
 	r.generation++
 }
 
@@ -289,14 +289,14 @@ func (r *pollReader) onCommit(model.Delivery) {
 func (r *pollReader) onResultSaved(key deliveryKey) {
 	r.queue.mu.Lock()
 	r.savedSinceRead = append(r.savedSinceRead, key)
-	awaited := r.inMemory[key] || len(r.separateKeys) > 0
+	awaited := r.inMemory[key] || len(r.skippedKeys) > 0
 	r.queue.mu.Unlock()
 	if awaited {
 		r.queue.notify()
 	}
 }
 
-func (r *pollReader) reread() {
+func (r *pollReader) reloadQueue() {
 	r.queue.mu.Lock()
 	r.reset(r.revision)
 	r.queue.mu.Unlock()
@@ -304,7 +304,7 @@ func (r *pollReader) reread() {
 }
 
 func (r *pollReader) onRetry(map[int64]bool) {
-	r.reread()
+	r.reloadQueue()
 	r.queue.retryNow()
 }
 
@@ -316,6 +316,6 @@ func (r *pollReader) isLeader() bool {
 	return slices.Contains(r.shards, 0)
 }
 
-func (r *pollReader) onDrop(map[int64]bool) { r.reread() }
+func (r *pollReader) onDrop(map[int64]bool) { r.reloadQueue() }
 func (r *pollReader) hasShards() bool       { return len(r.shards) > 0 }
 func (*pollReader) recheck()                {}

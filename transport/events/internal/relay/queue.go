@@ -69,7 +69,7 @@ func (q *queue) take(now time.Time, maxNew, maxRetries int) (batch, retries []*q
 		return q.keys.takeDue(now, maxNew, maxRetries)
 	case q.probes > 0:
 		return q.keys.takeDue(now, 0, 0) // takes nothing, but deliveries that have become due stop waking the loop
-	case q.sendBackoff.isLong():
+	case q.sendBackoff.hasManyFailures():
 		batch, retries = q.keys.takeDue(now, min(maxNew, BatchSize), maxRetries)
 	default:
 		if batch, _ = q.keys.takeDue(now, min(maxNew, 1), 0); len(batch) == 0 {
@@ -94,11 +94,11 @@ func (q *queue) endProbe(batch []*queuedDelivery) {
 	}
 }
 
-// done removes a finished delivery, so that the next delivery of its key can be sent.
-func (q *queue) done(d *queuedDelivery) {
+// removeFinished removes a finished delivery, so that the next delivery of its key can be sent.
+func (q *queue) removeFinished(d *queuedDelivery) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	q.keys.done(d)
+	q.keys.removeFinished(d)
 }
 
 // requeue puts a delivery that was in flight back at the front of its key's queue. It calls update with mu held; update may change the
@@ -115,12 +115,12 @@ func (q *queue) requeueAndBackOff(batch []*queuedDelivery, reason error) (long b
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	now := time.Now()
-	q.sendBackoff.record(now, reason)
+	q.sendBackoff.recordResult(now, reason)
 	for _, d := range batch {
 		d.postponedAt = now
 		q.keys.requeue(d, q.sendBackoff.until)
 	}
-	return q.sendBackoff.isLong()
+	return q.sendBackoff.hasManyFailures()
 }
 
 // pauseFor backs off for at least the time that the subscriber has requested.
@@ -128,7 +128,7 @@ func (q *queue) pauseFor(pause time.Duration, reason error) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	now := time.Now()
-	q.sendBackoff.record(now, reason)
+	q.sendBackoff.recordResult(now, reason)
 	if until := now.Add(pause); until.After(q.sendBackoff.requestedUntil) {
 		q.sendBackoff.requestedUntil = until
 	}
@@ -157,20 +157,22 @@ func (q *queue) endBackoffIfEmpty(now time.Time) bool {
 	return !q.sendBackoff.active()
 }
 
-// blamesSubscriber decides why a whole batch was postponed. It returns true if the subscriber seems to be unavailable, so that the
+// subscriberSeemsDown decides why a whole batch was postponed. It returns true if the subscriber seems to be unavailable, so that the
 // whole queue should back off. It returns false if only these deliveries fail, so that each should back off alone.
 //
 // The deliveries are at fault if the subscriber has accepted other deliveries since it last postponed them. For a single delivery, one
 // such observation is enough. Several deliveries may just have met a disk with space for only a few events, so they need a second
 // observation. Failing deliveries thus delay the others by only a pause or two, and a full disk is not retried with every event.
-func (q *queue) blamesSubscriber(sent []*queuedDelivery) bool {
+func (q *queue) subscriberSeemsDown(sent []*queuedDelivery) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	blamed := q.sendBackoff.active() || len(q.keys.byKey) > 1 && time.Since(q.acceptedAt) >= suspectSubscriberAfter ||
-		slices.ContainsFunc(sent, func(d *queuedDelivery) bool { return d.postponements == 0 && (len(sent) > 1 || !q.wasOvertaken(d)) })
+		slices.ContainsFunc(sent, func(d *queuedDelivery) bool {
+			return d.postponements == 0 && (len(sent) > 1 || !q.othersAcceptedSincePostponed(d))
+		})
 	if blamed && !sent[0].isProbe { // a failed probe shows nothing new about its deliveries
 		for _, d := range sent {
-			if q.wasOvertaken(d) {
+			if q.othersAcceptedSincePostponed(d) {
 				d.postponements++
 			}
 		}
@@ -178,8 +180,8 @@ func (q *queue) blamesSubscriber(sent []*queuedDelivery) bool {
 	return blamed
 }
 
-// wasOvertaken reports whether the subscriber has accepted other deliveries since it last postponed d. The caller holds mu.
-func (q *queue) wasOvertaken(d *queuedDelivery) bool {
+// othersAcceptedSincePostponed reports whether the subscriber has accepted other deliveries since it last postponed d. The caller holds mu.
+func (q *queue) othersAcceptedSincePostponed(d *queuedDelivery) bool {
 	return !d.postponedAt.IsZero() && q.acceptedAt.After(d.postponedAt)
 }
 
@@ -243,11 +245,11 @@ type backoff struct {
 
 func (b *backoff) active() bool { return !b.since.IsZero() }
 
-// isLong reports whether the operation has failed more than three times in a row, which is worth a warning to the operator.
-func (b *backoff) isLong() bool { return b.count > 3 }
+// hasManyFailures reports whether the operation has failed more than three times in a row, which is worth a warning to the operator.
+func (b *backoff) hasManyFailures() bool { return b.count > 3 }
 
-// record extends the backoff after an error, and ends it after a success.
-func (b *backoff) record(now time.Time, err error) {
+// recordResult extends the backoff after an error, and ends it after a success.
+func (b *backoff) recordResult(now time.Time, err error) {
 	if err == nil {
 		b.end(now)
 		return
@@ -291,8 +293,8 @@ func (b *backoff) nextTry() time.Time {
 // remaining returns the time until the next try, or 0 if that is allowed now.
 func (b *backoff) remaining(now time.Time) time.Duration { return max(b.nextTry().Sub(now), 0) }
 
-// describe copies the start, the reason and the next try of an active backoff into s, the state that is shown to operators.
-func (b *backoff) describe(s *RelayState) {
+// addToState copies the start, the reason and the next try of an active backoff into s, the state that is shown to operators.
+func (b *backoff) addToState(s *RelayState) {
 	if b.active() {
 		s.Resting, s.Since, s.Reason, s.Until = true, b.since, b.reason, b.nextTry()
 	}

@@ -22,9 +22,9 @@ type reader interface {
 	read(ctx context.Context) (next time.Time)
 	// recheck is called every RecheckInterval, so that the reader can find deliveries of which it was not notified.
 	recheck()
-	// reread makes the reader reload its queue from the log. It is called after missing deliveries were created, which can change the
+	// reloadQueue makes the reader reload its queue from the log. It is called after missing deliveries were created, which can change the
 	// ids of queued deliveries.
-	reread()
+	reloadQueue()
 	// onRetry and onDrop report that an operator has reset or removed deliveries in the log.
 	onRetry(ids map[int64]bool)
 	onDrop(ids map[int64]bool)
@@ -57,7 +57,7 @@ func newReaderBase(cfg *Config, subscriber string, q *queue) readerBase {
 func (r *readerBase) recordRead(ctx context.Context, err error) {
 	r.queue.mu.Lock()
 	if err != nil {
-		r.queue.readBackoff.record(time.Now(), fmt.Errorf("could not read deliveries: %w", err))
+		r.queue.readBackoff.recordResult(time.Now(), fmt.Errorf("could not read deliveries: %w", err))
 	} else {
 		r.queue.readBackoff.end(time.Now())
 	}
@@ -117,7 +117,7 @@ func (r *cursorReader) read(ctx context.Context) (next time.Time) {
 		if q.behind && q.readBackoff.remaining(time.Now()) > 0 {
 			next = q.readBackoff.until
 		}
-		if !q.behind || !next.IsZero() || !q.keys.wantsMore() || ctx.Err() != nil {
+		if !q.behind || !next.IsZero() || !q.keys.needsRefill() || ctx.Err() != nil {
 			q.mu.Unlock()
 			return next
 		}
@@ -170,7 +170,7 @@ func (r *cursorReader) addPage(open []model.Delivery, skipTo, latest int64) {
 func (r *cursorReader) recheck() {
 	r.queue.mu.Lock()
 	defer r.queue.mu.Unlock()
-	if r.queue.keys.wantsMore() { // otherwise new commits would wait until the queue has space for a read
+	if r.queue.keys.needsRefill() { // otherwise new commits would wait until the queue has space for a read
 		r.queue.behind = true
 	}
 }
@@ -204,8 +204,8 @@ func (r *cursorReader) onDrop(ids map[int64]bool) {
 	r.queue.notify()
 }
 
-// reread does nothing. On SQLite, missing deliveries are created before the first read, so the queue never needs a reload.
-func (*cursorReader) reread()                   {}
+// reloadQueue does nothing. On SQLite, missing deliveries are created before the first read, so the queue never needs a reload.
+func (*cursorReader) reloadQueue()              {}
 func (*cursorReader) onResultSaved(deliveryKey) {}
 func (*cursorReader) isLeader() bool            { return true }
 func (*cursorReader) hasShards() bool           { return true }

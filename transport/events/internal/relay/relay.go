@@ -5,10 +5,10 @@
 //   - The reader (reader.go) brings open deliveries from the log into the queue: cursorReader on SQLite, pollReader (poll.go) on PostgreSQL.
 //   - The queue (queue.go) keeps the deliveries of each key in order, and backs off while the subscriber accepts nothing.
 //   - The sender (sender.go) publishes a batch and interprets the response.
-//   - The recorder (results.go) decides whether a delivery is done, retried or parked, and the resultWriter saves that in the log.
+//   - The resultRecorder (results.go) decides whether a delivery is done, retried or parked, and the resultWriter saves that in the log.
 //
-// The destination (destination.go) adapts the loop to the kind of subscriber: plainDestination, jobSpreader, or outlet (outlet.go). The
-// coordinator (membership.go) decides which part of the log this node delivers: singleNode on SQLite, membership on PostgreSQL.
+// The destination (destination.go) adapts the loop to the kind of subscriber: plainDestination, instanceBalancer, or outlet (outlet.go). The
+// coordinator (coordinator.go) decides which part of the log this node delivers: singleNodeCoordinator on SQLite, leaseCoordinator on PostgreSQL.
 //
 // # Locks
 //
@@ -82,10 +82,10 @@ type Relay struct {
 
 // New returns a relay that accepts committed deliveries at once, and sends them while Run runs.
 func New(cfg Config) *Relay {
-	r := &Relay{cfg: &cfg, subscribers: make(map[string]*subscriberRelay), outlets: make(map[string]*outlet), coordinator: singleNode{}}
+	r := &Relay{cfg: &cfg, subscribers: make(map[string]*subscriberRelay), outlets: make(map[string]*outlet), coordinator: singleNodeCoordinator{}}
 	engine := sqliteLimits
 	if cfg.Store.Shared {
-		engine, r.coordinator = postgresLimits, newMembership(r.cfg, &r.draining, r.outlets)
+		engine, r.coordinator = postgresLimits, newLeaseCoordinator(r.cfg, &r.draining, r.outlets)
 	}
 	r.results = newResultWriter(r.cfg, engine)
 	for _, s := range cfg.Subscribers {
@@ -95,17 +95,17 @@ func New(cfg Config) *Relay {
 }
 
 // addSubscriber creates the queue, the reader, the sender and the delivery loop for one subscriber.
-func (r *Relay) addSubscriber(s contract.Subscriber, lim limits) {
+func (r *Relay) addSubscriber(s contract.Subscriber, lim deliveryLimits) {
 	cfg, q := r.cfg, newQueue()
 	maxBacklog, isOutlet := cfg.Outlets[s.Name]
 	reader := r.coordinator.newReader(newReaderBase(cfg, s.Name, q))
-	rec := &recorder{
+	rec := &resultRecorder{
 		cfg: cfg, subscriber: s.Name, queue: q, reader: reader, results: r.results, metrics: cfg.Metrics(s.Name),
 		estimatesBacklog: !isOutlet && !cfg.Store.Shared,
 	}
 	var dest destination = plainDestination{}
 	if n := model.ConcurrencyOf(s); n > 0 {
-		dest, lim = newJobSpreader(q, func() []string { return cfg.Instances(s.Name) }, n), jobLimits(n)
+		dest, lim = newInstanceBalancer(q, func() []string { return cfg.Instances(s.Name) }, n), jobLimits(n)
 	}
 	if isOutlet {
 		r.outlets[s.Name] = newOutlet(dest, maxBacklog, rec)
@@ -155,7 +155,7 @@ func (r *Relay) Flush(ctx context.Context) { r.results.flushAll(ctx) }
 // goroutine.
 func (r *Relay) OnCommit(deliveries []model.Delivery) {
 	for _, d := range deliveries {
-		r.subscribers[d.Subscriber].recorder.addOpen(1)
+		r.subscribers[d.Subscriber].recorder.adjustBacklogEstimate(1)
 	}
 	r.Enqueue(deliveries)
 }
@@ -184,9 +184,9 @@ func (r *Relay) Resume() {
 }
 
 // SetDraining(true) stops sending, and leaves this node's deliveries to the module's other nodes. SetDraining(false) resumes at once.
-func (r *Relay) SetDraining(on bool) {
-	r.draining.Store(on)
-	if !on {
+func (r *Relay) SetDraining(draining bool) {
+	r.draining.Store(draining)
+	if !draining {
 		r.RetryNow(func(string) bool { return true })
 	}
 }
@@ -232,7 +232,7 @@ func (r *Relay) OnDrop(ids []int64) {
 func (r *Relay) TrimOutlets(ctx context.Context, backlog []model.Backlog) {
 	for _, b := range backlog {
 		if o := r.outlets[b.Subscriber]; o != nil {
-			o.trim(ctx, b)
+			o.trimBacklog(ctx, b)
 		}
 	}
 }
@@ -279,8 +279,8 @@ func (r *Relay) Traffic(counted model.Backlog) Traffic {
 func (r *Relay) AddUnsavedFailures(entries []model.Entry) { r.results.addUnsavedFailures(entries) }
 
 // SetQueueLimit sets how many deliveries of each subscriber are kept in memory. It is for tests, which call it before Run.
-func (r *Relay) SetQueueLimit(n int) {
+func (r *Relay) SetQueueLimit(limit int) {
 	for _, s := range r.subscribers {
-		s.queue.keys.limit = n
+		s.queue.keys.limit = limit
 	}
 }

@@ -39,13 +39,13 @@ type Metrics struct {
 	Total *atomic.Uint64
 }
 
-func (m *Metrics) count(outcome string, n int) {
+func (m *Metrics) countOutcome(outcome string, n int) {
 	m.Outcomes.WithLabelValues(m.Subscriber, outcome).Add(float64(n))
 }
 
-// recorder decides what happens to a delivery after the subscriber's response: it is finished, retried, postponed, or parked as a dead
+// resultRecorder decides what happens to a delivery after the subscriber's response: it is finished, retried, postponed, or parked as a dead
 // letter. It updates the queue, and passes the outcome to the resultWriter to be saved.
-type recorder struct {
+type resultRecorder struct {
 	cfg        *Config
 	subscriber string
 	queue      *queue
@@ -58,17 +58,17 @@ type recorder struct {
 	estimatesBacklog bool
 }
 
-func (r *recorder) recordSuccess(d *queuedDelivery, e *model.Event) {
+func (r *resultRecorder) recordSuccess(d *queuedDelivery, e *model.Event) {
 	r.metrics.Delivered.Inc()
 	r.metrics.Total.Add(1)
 	if d.Replay == "" { // a replay has no meaningful lag
 		r.metrics.Lag().Observe(max(time.Since(e.Time), 0).Seconds())
 	}
 	r.save(d, model.Outcome{State: model.Delivered})
-	r.queue.done(d)
+	r.queue.removeFinished(d)
 }
 
-func (r *recorder) recordFailure(d *queuedDelivery, failure error) {
+func (r *resultRecorder) recordFailure(d *queuedDelivery, failure error) {
 	now, retryDelays := time.Now(), r.cfg.Settings.Retry
 	reason := model.FirstLine(failure.Error(), model.MaxReasonLength) // the subscriber's node may run a release that sanitizes less
 	r.queue.mu.Lock()
@@ -76,7 +76,7 @@ func (r *recorder) recordFailure(d *queuedDelivery, failure error) {
 	r.queue.mu.Unlock()
 	switch v := model.VerdictOf(failure); {
 	case v == model.VerdictPostponed:
-		r.metrics.count("postponed", 1)
+		r.metrics.countOutcome("postponed", 1)
 		r.savePostponeReason(d, failure)
 		r.queue.requeue(d, func() time.Time {
 			d.postponements++
@@ -84,19 +84,19 @@ func (r *recorder) recordFailure(d *queuedDelivery, failure error) {
 			return now.Add(wake.Jitter(pauseBackoff.Delay(d.postponements)))
 		})
 	case v == model.VerdictNeedsUpgrade:
-		r.metrics.count("postponed", 1)
+		r.metrics.countOutcome("postponed", 1)
 		r.queue.requeue(d, func() time.Time {
 			d.postponements++
 			return now.Add(wake.Jitter(upgradeBackoff.Delay(d.postponements)))
 		})
 	case v == model.VerdictPermanent || attempts > len(retryDelays):
-		r.metrics.count("parked", 1)
+		r.metrics.countOutcome("parked", 1)
 		r.cfg.Log.Error("event parked", "subscriber", r.subscriber, "event", d.EventID, "key", d.Key, "attempts", attempts,
 			"err", failure, "hint", "holon events retry --id "+d.EventID)
 		r.save(d, model.Outcome{State: model.Parked, Attempts: attempts, Reason: reason})
-		r.queue.done(d)
+		r.queue.removeFinished(d)
 	default:
-		r.metrics.count("retried", 1)
+		r.metrics.countOutcome("retried", 1)
 		due := now.Add(wake.Jitter(retryDelays[attempts-1]))
 		r.save(d, model.Outcome{State: model.Retrying, Attempts: attempts, Reason: reason, Due: due})
 		r.queue.requeue(d, func() time.Time {
@@ -109,7 +109,7 @@ func (r *recorder) recordFailure(d *queuedDelivery, failure error) {
 // savePostponeReason writes to the log why a delivery is postponed, so that an operator can see it. It skips the first postponement,
 // and counts no failed attempt. The error text may differ each time, by a port or a request id, so it is replaced at most once per
 // model.LogInterval.
-func (r *recorder) savePostponeReason(d *queuedDelivery, failure error) {
+func (r *resultRecorder) savePostponeReason(d *queuedDelivery, failure error) {
 	reason := model.FirstLine(failure.Error(), model.MaxReasonLength)
 	r.queue.mu.Lock()
 	attempts, changed := d.Attempts, !d.postponedAt.IsZero() && d.savedReason != reason && time.Since(d.reasonSavedAt) >= model.LogInterval
@@ -123,29 +123,29 @@ func (r *recorder) savePostponeReason(d *queuedDelivery, failure error) {
 }
 
 // save queues the outcome of a delivery to be written to the log with the next batch.
-func (r *recorder) save(d *queuedDelivery, outcome model.Outcome) {
+func (r *resultRecorder) save(d *queuedDelivery, outcome model.Outcome) {
 	outcome.ID, outcome.Epoch = d.ID, d.epoch
-	r.results.add(result{Outcome: outcome, event: d.EventID, recorder: r})
+	r.results.add(unsavedResult{Outcome: outcome, event: d.EventID, recorder: r})
 }
 
 // onFinalResultSaved is called when the log has recorded that a delivery succeeded or became a dead letter.
-func (r *recorder) onFinalResultSaved(key deliveryKey) {
-	r.addOpen(-1)
+func (r *resultRecorder) onFinalResultSaved(key deliveryKey) {
+	r.adjustBacklogEstimate(-1)
 	r.reader.onResultSaved(key)
 }
 
-// addOpen adds delta to the estimate of how many deliveries of the module are waiting.
-func (r *recorder) addOpen(n int) {
+// adjustBacklogEstimate adds delta to the estimate of how many deliveries of the module are waiting.
+func (r *resultRecorder) adjustBacklogEstimate(delta int) {
 	if r.estimatesBacklog {
-		r.cfg.OpenDeliveries.Add(int64(n))
+		r.cfg.OpenDeliveries.Add(int64(delta))
 	}
 }
 
-// result is the outcome of a delivery attempt that has not been written to the log yet.
-type result struct {
+// unsavedResult is the outcome of a delivery attempt that has not been written to the log yet.
+type unsavedResult struct {
 	model.Outcome
 	event    string
-	recorder *recorder
+	recorder *resultRecorder
 }
 
 // resultWriter collects the results of deliveries to all subscribers, and saves them in the log in batches. If a crash loses a result,
@@ -158,17 +158,17 @@ type resultWriter struct {
 	added     chan struct{}
 
 	mu      sync.Mutex
-	pending []result
+	pending []unsavedResult
 }
 
-func newResultWriter(cfg *Config, lim limits) *resultWriter {
+func newResultWriter(cfg *Config, lim deliveryLimits) *resultWriter {
 	return &resultWriter{
 		store: cfg.Store, interval: lim.flushInterval, batchSize: lim.flushSize, added: make(chan struct{}, 1),
 		outage: model.NewOutage(cfg.Log, "the results of deliveries can be saved again"),
 	}
 }
 
-func (w *resultWriter) add(r result) {
+func (w *resultWriter) add(r unsavedResult) {
 	w.mu.Lock()
 	w.pending = append(w.pending, r)
 	w.mu.Unlock()
@@ -236,8 +236,8 @@ func (w *resultWriter) flush(ctx context.Context) time.Duration {
 	}
 }
 
-// backpressure returns for how long the relay should send nothing because too many results are unsaved, or 0.
-func (w *resultWriter) backpressure() time.Duration {
+// backpressureDelay returns for how long the relay should send nothing because too many results are unsaved, or 0.
+func (w *resultWriter) backpressureDelay() time.Duration {
 	w.mu.Lock()
 	unsaved := len(w.pending)
 	w.mu.Unlock()

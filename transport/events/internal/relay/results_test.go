@@ -13,7 +13,7 @@ import (
 func TestAChangingReasonIsRarelySaved(t *testing.T) {
 	t.Parallel()
 	m := &resultWriter{}
-	r, d := &recorder{queue: newQueue(), results: m}, &queuedDelivery{postponedAt: time.Now()}
+	r, d := &resultRecorder{queue: newQueue(), results: m}, &queuedDelivery{postponedAt: time.Now()}
 	for port := range 3 {
 		r.savePostponeReason(d, fmt.Errorf("port %d", port))
 	}

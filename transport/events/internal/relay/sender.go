@@ -25,13 +25,13 @@ type sender struct {
 	queue      *queue
 	dest       destination
 	publisher  *guardedPublisher
-	recorder   *recorder
+	recorder   *resultRecorder
 	// loadOutage rate-limits the log messages about failed reads of events. subscriberDown does the same for messages about a
 	// subscriber that accepts nothing.
 	loadOutage, subscriberDown *model.Outage
 }
 
-func newSender(rec *recorder, dest destination, publisher *guardedPublisher) *sender {
+func newSender(rec *resultRecorder, dest destination, publisher *guardedPublisher) *sender {
 	return &sender{
 		cfg: rec.cfg, subscriber: rec.subscriber, queue: rec.queue, dest: dest, publisher: publisher, recorder: rec,
 		loadOutage:     model.NewOutage(rec.cfg.Log, "events can be read again", "subscriber", rec.subscriber),
@@ -39,8 +39,8 @@ func newSender(rec *recorder, dest destination, publisher *guardedPublisher) *se
 	}
 }
 
-// attempt describes one Publish call for a batch of deliveries, and holds its results.
-type attempt struct {
+// publishAttempt describes one Publish call for a batch of deliveries, and holds its results.
+type publishAttempt struct {
 	// instance is the instance of the subscriber's module that gets the batch.
 	instance string
 	// noWait tells the subscriber to handle the event only if it can start at once. It is set when the event is already queued at
@@ -56,7 +56,7 @@ type attempt struct {
 }
 
 // allPostponed reports whether the subscriber has postponed every delivery.
-func (a attempt) allPostponed() bool {
+func (a publishAttempt) allPostponed() bool {
 	return a.failures != nil && !slices.ContainsFunc(a.failures, func(err error) bool { return err == nil || model.VerdictOf(err) != model.VerdictPostponed })
 }
 
@@ -64,7 +64,7 @@ func (a attempt) allPostponed() bool {
 // the result by sending the event again.
 func (s *sender) deliver(ctx context.Context, batch []*queuedDelivery) {
 	instance, retryNowCalls := batch[0].instance, s.queue.retryNowCalls.Load()
-	running, queued := s.send(ctx, batch, attempt{instance: instance})
+	running, queued := s.send(ctx, batch, publishAttempt{instance: instance})
 	s.queue.endProbe(batch)
 	if s.queue.retryNowCalls.Load() != retryNowCalls { // the subscriber has appeared while the batch went to its old address
 		s.queue.skipPauses()
@@ -79,9 +79,9 @@ func (s *sender) deliver(ctx context.Context, batch []*queuedDelivery) {
 		if len(running) == 0 {
 			break
 		}
-		running, queued = s.send(ctx, running, attempt{instance: instance})
+		running, queued = s.send(ctx, running, publishAttempt{instance: instance})
 	}
-	s.dest.release(instance)
+	s.dest.releaseInstance(instance)
 }
 
 // waitToPoll waits until it is time to poll again for events that the subscriber is still handling. It returns the deliveries to poll
@@ -106,21 +106,21 @@ func (s *sender) waitToPoll(ctx context.Context, running []*queuedDelivery) []*q
 // The event moves only if it can start there at once. Other nodes may have filled that instance too, and an event that moved from
 // queue to queue would never reach the front.
 func (s *sender) tryOtherInstance(ctx context.Context, from string, job []*queuedDelivery) (instance string, running []*queuedDelivery) {
-	to, ok := s.dest.reserveOther(from)
+	to, ok := s.dest.reserveOtherInstance(from)
 	if !ok {
 		return from, job
 	}
-	running, queued := s.send(ctx, job, attempt{instance: to, noWait: true})
+	running, queued := s.send(ctx, job, publishAttempt{instance: to, noWait: true})
 	if queued {
 		from, to = to, from
 	}
-	s.dest.release(from)
+	s.dest.releaseInstance(from)
 	return to, running
 }
 
 // send publishes a batch once and records the results. running has the deliveries that the subscriber is still handling in background
 // jobs. queued is true if the last of these jobs has not even started.
-func (s *sender) send(relayCtx context.Context, batch []*queuedDelivery, a attempt) (running []*queuedDelivery, queued bool) {
+func (s *sender) send(relayCtx context.Context, batch []*queuedDelivery, a publishAttempt) (running []*queuedDelivery, queued bool) {
 	ctx, endSend := s.dest.sendContext(relayCtx, a.instance)
 	defer endSend()
 	ctx, cancel := context.WithTimeout(ctx, s.cfg.Settings.Timeout+responseGrace)
@@ -131,13 +131,13 @@ func (s *sender) send(relayCtx context.Context, batch []*queuedDelivery, a attem
 	}
 	a.began = time.Now()
 	a.failures, a.err = s.publisher.publish(ctx, messages)
-	action := s.dest.observe(relayCtx, a)
+	action := s.dest.onPublishResult(relayCtx, a)
 	s.honorRequestedPause(ctx, a)
 	switch {
 	case action == leaveRunning || action == leaveQueued:
 		return a.sent, action == leaveQueued
 	case action == retryOnOtherInstance:
-		s.recorder.metrics.count("unreachable", 1)
+		s.recorder.metrics.countOutcome("unreachable", 1)
 		s.queue.requeue(a.sent[0], func() time.Time { return time.Time{} })
 		return nil, false
 	case a.err != nil:
@@ -148,7 +148,7 @@ func (s *sender) send(relayCtx context.Context, batch []*queuedDelivery, a attem
 		if s.queue.recordAccepted(s.dest.resetsBackoff()) {
 			s.subscriberDown.Recovered(ctx)
 		}
-	case s.queue.blamesSubscriber(a.sent):
+	case s.queue.subscriberSeemsDown(a.sent):
 		s.dest.onPostponed(a)
 		s.backOff(ctx, a.sent, "postponed", a.failures[0])
 		return nil, false
@@ -168,7 +168,7 @@ func (s *sender) send(relayCtx context.Context, batch []*queuedDelivery, a attem
 
 // buildMessages converts a batch into watermill messages, and sets a.sent and a.events. A delivery becomes a dead letter instead if
 // its event is gone or is listed in Settings.Park. If the events cannot be read, the whole batch returns to the queue.
-func (s *sender) buildMessages(ctx context.Context, batch []*queuedDelivery, a *attempt) []*message.Message {
+func (s *sender) buildMessages(ctx context.Context, batch []*queuedDelivery, a *publishAttempt) []*message.Message {
 	events, err := s.loadEvents(ctx, batch)
 	s.loadOutage.Report(context.Background(), "could not read events", err) //nolint:contextcheck // the end of ctx is a failure too
 	if err != nil {
@@ -216,7 +216,7 @@ func (s *sender) loadEvents(ctx context.Context, batch []*queuedDelivery) ([]*mo
 // backOff puts a batch back into the queue without counting a failed attempt, and pauses the queue. outcome is the label value for the
 // metrics.
 func (s *sender) backOff(ctx context.Context, batch []*queuedDelivery, outcome string, reason error) {
-	s.recorder.metrics.count(outcome, len(batch))
+	s.recorder.metrics.countOutcome(outcome, len(batch))
 	if s.queue.requeueAndBackOff(batch, reason) && s.subscriberDown.Failed(reason) {
 		s.cfg.Log.WarnContext(ctx, "a subscriber accepts no events, so they wait", "subscriber", s.subscriber, "err", reason)
 	}
@@ -224,7 +224,7 @@ func (s *sender) backOff(ctx context.Context, batch []*queuedDelivery, outcome s
 
 // honorRequestedPause pauses the queue if the publisher has returned an events.RetryAfter error. If there are several such errors, the
 // longest pause applies.
-func (s *sender) honorRequestedPause(ctx context.Context, a attempt) {
+func (s *sender) honorRequestedPause(ctx context.Context, a publishAttempt) {
 	pause, reason := min(model.RateLimitOf(a.err).Pause, maxRequestedPause), a.err
 	for _, err := range a.failures {
 		if requested := model.RateLimitOf(err).Pause; requested > pause {
@@ -307,8 +307,8 @@ func (p *guardedPublisher) publish(ctx context.Context, messages []*message.Mess
 	}
 }
 
-// publishUnlogged sends events directly to the subscriber, without storing or retrying them. It returns all their errors joined.
-func (p *guardedPublisher) publishUnlogged(ctx context.Context, deliveries []model.Delivery) error {
+// publishWithoutStoring sends events directly to the subscriber, without storing or retrying them. It returns all their errors joined.
+func (p *guardedPublisher) publishWithoutStoring(ctx context.Context, deliveries []model.Delivery) error {
 	messages := make([]*message.Message, len(deliveries))
 	for i, d := range deliveries {
 		messages[i] = p.newMessage(ctx, d.Event, d.Replay)

@@ -26,8 +26,8 @@ const (
 	catchUpInterval = time.Minute
 )
 
-// limits holds the batch sizes and concurrency limits of delivery. They depend on the database engine and on the kind of subscriber.
-type limits struct {
+// deliveryLimits holds the batch sizes and concurrency limits of delivery. They depend on the database engine and on the kind of subscriber.
+type deliveryLimits struct {
 	// batchSize limits the deliveries in one Publish call, and maxInFlight the deliveries in all running calls together. Retries are
 	// not counted.
 	batchSize, maxInFlight int
@@ -40,13 +40,13 @@ type limits struct {
 }
 
 var (
-	sqliteLimits = limits{
+	sqliteLimits = deliveryLimits{
 		batchSize: BatchSize, maxInFlight: MaxSends * BatchSize, maxSends: MaxSends, maxRetrySends: MaxSends,
 		flushInterval: FlushInterval, flushSize: FlushSize,
 	}
 	// The batches are larger on PostgreSQL. A transaction costs round trips there, so the subscriber should find many events waiting
 	// after each commit. Saving a batch of results takes only one statement, and blocks no other writer.
-	postgresLimits = limits{
+	postgresLimits = deliveryLimits{
 		batchSize: 256, maxInFlight: 1024, maxSends: MaxSends, maxRetrySends: MaxSends,
 		flushInterval: 50 * time.Millisecond, flushSize: 2048,
 	}
@@ -54,8 +54,8 @@ var (
 
 // jobLimits returns the limits for a subscriber with long-running handlers (jobs), which runs up to concurrency jobs on each instance.
 // Each event is sent in a Publish call of its own, because it takes long.
-func jobLimits(concurrency int) limits {
-	return limits{batchSize: 1, maxInFlight: model.MaxConcurrency, maxSends: model.MaxConcurrency, maxRetrySends: concurrency}
+func jobLimits(concurrency int) deliveryLimits {
+	return deliveryLimits{batchSize: 1, maxInFlight: model.MaxConcurrency, maxSends: model.MaxConcurrency, maxRetrySends: concurrency}
 }
 
 // subscriberRelay is the loop that delivers one module's events to one subscriber.
@@ -66,7 +66,7 @@ type subscriberRelay struct {
 	reader     reader
 	dest       destination
 	sender     *sender
-	recorder   *recorder
+	recorder   *resultRecorder
 	publisher  *guardedPublisher
 	catchUp    reconcile.CatchUp
 	reconciler reconcile.Reconciler
@@ -83,7 +83,7 @@ type subscriberRelay struct {
 	catchUpCheckedAt time.Time
 }
 
-func newSubscriberRelay(s contract.Subscriber, lim limits, sender *sender, enqueue func([]model.Delivery)) *subscriberRelay {
+func newSubscriberRelay(s contract.Subscriber, lim deliveryLimits, sender *sender, enqueue func([]model.Delivery)) *subscriberRelay {
 	cfg := sender.cfg
 	r := &subscriberRelay{
 		cfg: cfg, name: s.Name, queue: sender.queue, reader: sender.recorder.reader, dest: sender.dest, sender: sender,
@@ -92,19 +92,19 @@ func newSubscriberRelay(s contract.Subscriber, lim limits, sender *sender, enque
 	}
 	peer := reconcile.Peer{Subscriber: s.Name, Store: cfg.Store, Publisher: cfg.Publisher, Log: cfg.Log}
 	r.catchUp = reconcile.CatchUp{Peer: peer, Topics: cfg.Topics[s.Name], OnCreated: func(n int) {
-		r.recorder.addOpen(n)
-		r.reader.reread() // a queued delivery may have a new id now
+		r.recorder.adjustBacklogEstimate(n)
+		r.reader.reloadQueue() // a queued delivery may have a new id now
 	}}
 	r.reconciler = reconcile.Reconciler{
 		Peer: peer, Module: cfg.Module, Forgets: s.Forgets, Keep: cfg.Settings.Keep,
-		WaitForSends: r.sending.Wait, Send: r.publisher.publishUnlogged, Enqueue: enqueue,
+		WaitForSends: r.sending.Wait, Send: r.publisher.publishWithoutStoring, Enqueue: enqueue,
 	}
 	return r
 }
 
 // run sends the due deliveries until ctx ends, and returns when all responses have arrived.
 func (r *subscriberRelay) run(ctx context.Context) {
-	if !r.catchUpFully(ctx) {
+	if !r.createMissingDeliveries(ctx) {
 		return
 	}
 	defer r.sending.Wait()
@@ -115,8 +115,8 @@ func (r *subscriberRelay) run(ctx context.Context) {
 	r.reconcile(ctx)
 	for ctx.Err() == nil {
 		if r.dest.needsCatchUp() {
-			r.catchUpFully(ctx)
-			r.reader.reread() // also if another node has created the missing deliveries
+			r.createMissingDeliveries(ctx)
+			r.reader.reloadQueue() // also if another node has created the missing deliveries
 		}
 		nextRead := r.reader.read(ctx)
 		batch, retries, wait := r.takeDue(time.Now())
@@ -141,7 +141,7 @@ func (r *subscriberRelay) run(ctx context.Context) {
 		case <-timer.C:
 		case <-recheck.C:
 			r.reader.recheck()
-			r.stayCaughtUp(ctx)
+			r.checkForMissingDeliveries(ctx)
 			r.reconcile(ctx)
 		case <-ctx.Done():
 		}
@@ -160,8 +160,8 @@ func (r *subscriberRelay) takeDue(now time.Time) (batch, retries []*queuedDelive
 	if r.publisher.sends.Closed() {
 		return nil, nil, RecheckInterval
 	}
-	maxNew, maxRetries, pause := r.dest.allowance(now)
-	if pause = max(pause, q.sendBackoff.remaining(now), r.recorder.results.backpressure()); pause > 0 {
+	maxNew, maxRetries, pause := r.dest.sendAllowance(now)
+	if pause = max(pause, q.sendBackoff.remaining(now), r.recorder.results.backpressureDelay()); pause > 0 {
 		return nil, nil, min(pause, RecheckInterval)
 	}
 	if maxNew = min(maxNew, r.batchSize, r.capacity); len(r.sendSlots) == cap(r.sendSlots) {
@@ -169,7 +169,7 @@ func (r *subscriberRelay) takeDue(now time.Time) (batch, retries []*queuedDelive
 	}
 	batch, retries = q.take(now, maxNew, min(maxRetries, cap(r.retrySlots)-len(r.retrySlots)))
 	r.capacity -= len(batch)
-	r.dest.reserve(now, batch, retries)
+	r.dest.reserveCapacity(now, batch, retries)
 	if due, ok := q.keys.nextDue(); ok {
 		return batch, retries, min(max(due.Sub(now), 0), RecheckInterval)
 	}
@@ -192,16 +192,16 @@ func (r *subscriberRelay) sendFirstAttempts(ctx context.Context, batch []*queued
 	}
 }
 
-// catchUpFully creates the deliveries that are missing because the publishing node did not know the subscriber yet. It retries until
+// createMissingDeliveries creates the deliveries that are missing because the publishing node did not know the subscriber yet. It retries until
 // that succeeds, and returns false if ctx ends first. Nothing is sent meanwhile, so that every key keeps its order.
-func (r *subscriberRelay) catchUpFully(ctx context.Context) bool {
+func (r *subscriberRelay) createMissingDeliveries(ctx context.Context) bool {
 	for {
 		lacks, err := r.catchUp.Needed(ctx)
 		if err == nil && lacks {
 			err = r.catchUp.Run(ctx)
 		}
 		r.queue.mu.Lock()
-		r.queue.sendBackoff.record(time.Now(), err)
+		r.queue.sendBackoff.recordResult(time.Now(), err)
 		r.queue.mu.Unlock()
 		if err == nil {
 			return true
@@ -212,12 +212,12 @@ func (r *subscriberRelay) catchUpFully(ctx context.Context) bool {
 	}
 }
 
-// stayCaughtUp checks, at most once per catchUpInterval, for events that have no delivery to the subscriber. The store remembers how
+// checkForMissingDeliveries checks, at most once per catchUpInterval, for events that have no delivery to the subscriber. The store remembers how
 // far it has checked, so the next start has less to read.
 //
 // On PostgreSQL it also creates the missing deliveries. A node that did not know the subscriber may have published events and then
 // left. If no new node replaces it, no check at startup would find those events.
-func (r *subscriberRelay) stayCaughtUp(ctx context.Context) {
+func (r *subscriberRelay) checkForMissingDeliveries(ctx context.Context) {
 	if time.Since(r.catchUpCheckedAt) < catchUpInterval {
 		return
 	}
@@ -259,14 +259,14 @@ type RelayState struct {
 
 func (r *subscriberRelay) state() RelayState {
 	s := RelayState{Module: r.cfg.Module, Subscriber: r.name}
-	if since, err := r.recorder.results.outage.LastError(); err != nil && r.recorder.results.backpressure() > 0 {
+	if since, err := r.recorder.results.outage.LastError(); err != nil && r.recorder.results.backpressureDelay() > 0 {
 		s.Resting, s.Since, s.Reason = true, since, model.FirstLine("could not save the results of deliveries: "+err.Error(), MaxPauseReasonLength)
 	}
 	r.queue.mu.Lock()
 	defer r.queue.mu.Unlock()
-	r.queue.readBackoff.describe(&s)
-	r.queue.sendBackoff.describe(&s)
-	r.dest.describe(&s)
+	r.queue.readBackoff.addToState(&s)
+	r.queue.sendBackoff.addToState(&s)
+	r.dest.addToState(&s)
 	return s
 }
 

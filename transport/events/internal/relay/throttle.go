@@ -50,34 +50,34 @@ func (t *throttle) rate() float64 {
 	return min(t.plateau+(t.plateau-t.base)*x*x*x, maxPacedRate)
 }
 
-// requests returns how many requests to the receiver are needed for a number of events.
-func (t *throttle) requests(events int) float64 {
-	return math.Ceil(float64(events) / float64(max(t.eventsPerRequest, 1)))
+// requestsNeeded returns how many requests to the receiver are needed for a number of events.
+func (t *throttle) requestsNeeded(eventCount int) float64 {
+	return math.Ceil(float64(eventCount) / float64(max(t.eventsPerRequest, 1)))
 }
 
-// allowance returns how many events may be sent together when the next request is due.
-func (t *throttle) allowance() int {
+// maxEventsPerSend returns how many events may be sent together when the next request is due.
+func (t *throttle) maxEventsPerSend() int {
 	if t.rate() == maxPacedRate {
 		return math.MaxInt
 	}
 	return t.eventsPerRequest * int(1+t.rate()*minTimerWait.Seconds())
 }
 
-// spend records that events are being sent now, and delays the next request to match the current rate.
-func (t *throttle) spend(now time.Time, events int) {
+// recordSend records that events are being sent now, and delays the next request to match the current rate.
+func (t *throttle) recordSend(now time.Time, events int) {
 	if t.rate() < maxPacedRate {
-		t.nextAt = now.Add(time.Duration(t.requests(events) / t.rate() * float64(time.Second)))
+		t.nextAt = now.Add(time.Duration(t.requestsNeeded(events) / t.rate() * float64(time.Second)))
 	}
 }
 
-// record updates the send rate with the result of a Publish call, and reports whether it has lowered the rate. After a rate-limit
+// adjustRate updates the send rate with the result of a Publish call, and reports whether it has lowered the rate. After a rate-limit
 // error, the receiver's real limit lies between the refused rate and the throughput since the previous reduction. So the new rate is
 // the geometric mean of the two.
-func (t *throttle) record(began time.Time, acceptedEvents int, limit model.RateLimit) (lowered bool) {
+func (t *throttle) adjustRate(began time.Time, acceptedEvents int, limit model.RateLimit) (lowered bool) {
 	if !began.After(t.cutAt) { // the batch was sent before the last cut, at the old rate
 		return false
 	}
-	if t.accepted += t.requests(acceptedEvents); limit.EventsPerRequest == 0 || t.accepted == 0 {
+	if t.accepted += t.requestsNeeded(acceptedEvents); limit.EventsPerRequest == 0 || t.accepted == 0 {
 		return false
 	}
 	refused, throughput := max(t.rate(), minPacedRate), t.accepted/time.Since(t.cutAt).Seconds()

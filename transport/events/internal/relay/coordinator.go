@@ -26,8 +26,8 @@ const (
 	inletPrefix = "#"
 )
 
-// coordinator decides which of a module's deliveries and background tasks this node is responsible for. It is a singleNode on SQLite,
-// and a membership on PostgreSQL.
+// coordinator decides which of a module's deliveries and background tasks this node is responsible for. It is a singleNodeCoordinator on SQLite,
+// and a leaseCoordinator on PostgreSQL.
 type coordinator interface {
 	// newReader returns the reader that fills one subscriber's queue from the event log. It is called before run.
 	newReader(base readerBase) reader
@@ -40,20 +40,20 @@ type coordinator interface {
 	uncountedWriters() int
 }
 
-// singleNode is the coordinator for SQLite, where this node does everything.
-type singleNode struct{}
+// singleNodeCoordinator is the coordinator for SQLite, where this node does everything.
+type singleNodeCoordinator struct{}
 
-func (singleNode) newReader(base readerBase) reader {
+func (singleNodeCoordinator) newReader(base readerBase) reader {
 	base.queue.behind = true // the log may have open deliveries from an earlier run
 	return &cursorReader{readerBase: base}
 }
 
-func (singleNode) run(context.Context)    {}
-func (singleNode) isLeader() bool         { return true }
-func (singleNode) readsInlet(string) bool { return true }
-func (singleNode) uncountedWriters() int  { return 0 }
+func (singleNodeCoordinator) run(context.Context)    {}
+func (singleNodeCoordinator) isLeader() bool         { return true }
+func (singleNodeCoordinator) readsInlet(string) bool { return true }
+func (singleNodeCoordinator) uncountedWriters() int  { return 0 }
 
-// membership divides a module's deliveries among the nodes that share its event log on PostgreSQL. Each node keeps a lease in the
+// leaseCoordinator divides a module's deliveries among the nodes that share its event log on PostgreSQL. Each node keeps a lease in the
 // database, and computes its own part from the list of all leases. Gossip is not involved.
 //
 // Event keys are hashed into shards, and the shards are assigned to nodes by a hash of the lease names. But if two nodes deliver to
@@ -62,7 +62,7 @@ func (singleNode) uncountedWriters() int  { return 0 }
 //
 // A node that does not list the subscriber delivers its own shards. Nodes of earlier releases list no subscribers. No node lists a
 // subscriber with long-running handlers (jobs).
-type membership struct {
+type leaseCoordinator struct {
 	cfg      *Config
 	draining *atomic.Bool
 	// node is the name of this node's lease. It is an id of this start of the node, followed by the names of subscribers and external
@@ -79,37 +79,37 @@ type membership struct {
 	nodes atomic.Pointer[[]string]
 }
 
-func newMembership(cfg *Config, draining *atomic.Bool, outlets map[string]*outlet) *membership {
-	return &membership{cfg: cfg, draining: draining, node: nodeName(cfg), readers: make(map[string]*pollReader), outlets: outlets}
+func newLeaseCoordinator(cfg *Config, draining *atomic.Bool, outlets map[string]*outlet) *leaseCoordinator {
+	return &leaseCoordinator{cfg: cfg, draining: draining, node: leaseName(cfg), readers: make(map[string]*pollReader), outlets: outlets}
 }
 
-func (m *membership) newReader(base readerBase) reader {
-	m.readers[base.subscriber] = &pollReader{readerBase: base, inMemory: make(map[deliveryKey]bool), separateKeys: make(map[string]bool)}
-	return m.readers[base.subscriber]
+func (c *leaseCoordinator) newReader(base readerBase) reader {
+	c.readers[base.subscriber] = &pollReader{readerBase: base, inMemory: make(map[deliveryKey]bool), skippedKeys: make(map[string]bool)}
+	return c.readers[base.subscriber]
 }
 
 // run renews this node's lease every HeartbeatInterval until ctx ends. At each renewal, and once halfway between two, it checks
 // whether other nodes have published events.
-func (m *membership) run(ctx context.Context) {
+func (c *leaseCoordinator) run(ctx context.Context) {
 	defer func() {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), HeartbeatInterval)
 		defer cancel()
-		_, _, _ = m.cfg.Store.Poller.Enlist(ctx, m.node, 0) // ends the lease; after an error it expires a little later
+		_, _, _ = c.cfg.Store.Poller.Enlist(ctx, c.node, 0) // ends the lease; after an error it expires a little later
 	}()
 	tick := time.NewTicker(HeartbeatInterval)
 	defer tick.Stop()
-	outage := model.NewOutage(m.cfg.Log, "the event log is reachable again")
+	outage := model.NewOutage(c.cfg.Log, "the event log is reachable again")
 	for joining := true; ; {
 		lease := leaseDuration
-		if m.draining.Load() {
+		if c.draining.Load() {
 			lease = 0
 		}
 		var halfway <-chan time.Time
-		if h, err := m.cfg.Store.Poller.Heartbeat(ctx, m.node, lease); err == nil && joining && len(h.Nodes) > 1 {
+		if h, err := c.cfg.Store.Poller.Heartbeat(ctx, c.node, lease); err == nil && joining && len(h.Nodes) > 1 {
 			joining = false // the other nodes deliver this node's shards until they notice it
 		} else {
 			outage.Report(ctx, "the event log cannot be reached: events wait", err)
-			if err == nil && m.applyHeartbeat(h) {
+			if err == nil && c.applyHeartbeat(h) {
 				halfway = time.After(HeartbeatInterval / 2)
 			}
 		}
@@ -118,7 +118,7 @@ func (m *membership) run(ctx context.Context) {
 			case <-ctx.Done():
 				return
 			case <-halfway:
-				m.checkLastID(ctx)
+				c.checkForNewDeliveries(ctx)
 			case <-tick.C:
 				due = true
 			}
@@ -128,60 +128,60 @@ func (m *membership) run(ctx context.Context) {
 
 // applyHeartbeat computes from the current leases which key shards this node delivers to each subscriber, and passes them to the
 // subscriber's reader. It reports whether this node has any shards.
-func (m *membership) applyHeartbeat(h model.Heartbeat) (hasShards bool) {
-	owners, revised := shardOwners(h.Nodes), m.revision == nil || *m.revision != h.Revision
-	m.revision = &h.Revision
-	for subscriber, reader := range m.readers {
-		shards := shardsOf(m.node, subscriber, h.Nodes, owners)
-		having := nodesListing(h.Nodes, subscriber)
-		if o := m.outlets[subscriber]; o != nil && nameHasEntry(m.node, subscriber) && o.setReplicas(len(having), len(h.Nodes)) {
-			shards = shardsOf(m.node, subscriber, having, shardOwners(having)) // one of these nodes must still catch up and trim
+func (c *leaseCoordinator) applyHeartbeat(h model.Heartbeat) (hasShards bool) {
+	owners, revised := shardOwners(h.Nodes), c.revision == nil || *c.revision != h.Revision
+	c.revision = &h.Revision
+	for subscriber, reader := range c.readers {
+		shards := shardsForNode(c.node, subscriber, h.Nodes, owners)
+		having := nodesWithLeaseEntry(h.Nodes, subscriber)
+		if o := c.outlets[subscriber]; o != nil && leaseNameIncludes(c.node, subscriber) && o.setReplicaCounts(len(having), len(h.Nodes)) {
+			shards = shardsForNode(c.node, subscriber, having, shardOwners(having)) // one of these nodes must still catch up and trim
 		}
 		reader.applyHeartbeat(h, shards, revised)
 		hasShards = hasShards || len(shards) > 0
 	}
-	m.leader.Store(owners[0] == m.node)
-	m.nodes.Store(&h.Nodes)
+	c.leader.Store(owners[0] == c.node)
+	c.nodes.Store(&h.Nodes)
 	if !h.NextTimer.IsZero() {
-		m.cfg.OnNextTimer(h.NextTimer)
+		c.cfg.OnNextTimer(h.NextTimer)
 	}
 	return hasShards
 }
 
-// checkLastID wakes all subscribers' readers if the log has new deliveries. One query serves all subscribers, so idle readers need not
+// checkForNewDeliveries wakes all subscribers' readers if the log has new deliveries. One query serves all subscribers, so idle readers need not
 // poll.
-func (m *membership) checkLastID(ctx context.Context) {
+func (c *leaseCoordinator) checkForNewDeliveries(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, HeartbeatInterval) // the next heartbeat waits for this
 	defer cancel()
-	id, err := m.cfg.Store.Poller.LastID(ctx)
+	id, err := c.cfg.Store.Poller.LastID(ctx)
 	if err != nil {
 		return // the next heartbeat logs the failure
 	}
-	for _, reader := range m.readers {
+	for _, reader := range c.readers {
 		reader.setLastID(id)
 	}
 }
 
-func (m *membership) isLeader() bool { return m.leader.Load() }
+func (c *leaseCoordinator) isLeader() bool { return c.leader.Load() }
 
-func (m *membership) readsInlet(inlet string) bool {
-	if !nameHasEntry(m.node, inletPrefix+inlet) {
-		return m.isLeader()
+func (c *leaseCoordinator) readsInlet(inlet string) bool {
+	if !leaseNameIncludes(c.node, inletPrefix+inlet) {
+		return c.isLeader()
 	}
-	nodes := m.nodes.Load()
-	return nodes != nil && rendezvous.Owner("inlet", inlet, nodesListing(*nodes, inletPrefix+inlet)) == m.node
+	nodes := c.nodes.Load()
+	return nodes != nil && rendezvous.Owner("inlet", inlet, nodesWithLeaseEntry(*nodes, inletPrefix+inlet)) == c.node
 }
 
-func (m *membership) uncountedWriters() int {
-	if nodes := m.nodes.Load(); nodes != nil {
+func (c *leaseCoordinator) uncountedWriters() int {
+	if nodes := c.nodes.Load(); nodes != nil {
 		return max(len(*nodes), 1)
 	}
 	return 1
 }
 
-// nodeName returns the name of this node's lease. It is an id, followed by as many subscribers and external message sources (inlets)
+// leaseName returns the name of this node's lease. It is an id, followed by as many subscribers and external message sources (inlets)
 // as fit, separated by commas.
-func nodeName(cfg *Config) string {
+func leaseName(cfg *Config) string {
 	var entries []string
 	for _, s := range cfg.Subscribers {
 		if model.ConcurrencyOf(s) == 0 {
@@ -201,14 +201,14 @@ func nodeName(cfg *Config) string {
 	return name
 }
 
-// nameHasEntry reports whether a node's lease name, a comma-separated list, includes the given subscriber or message source.
-func nameHasEntry(node, entry string) bool {
+// leaseNameIncludes reports whether a node's lease name, a comma-separated list, includes the given subscriber or message source.
+func leaseNameIncludes(node, entry string) bool {
 	return slices.Contains(strings.Split(node, ",")[1:], entry)
 }
 
-// nodesListing returns the nodes whose lease names include the given subscriber or message source.
-func nodesListing(nodes []string, entry string) []string {
-	return slices.DeleteFunc(slices.Clone(nodes), func(node string) bool { return !nameHasEntry(node, entry) })
+// nodesWithLeaseEntry returns the nodes whose lease names include the given subscriber or message source.
+func nodesWithLeaseEntry(nodes []string, entry string) []string {
+	return slices.DeleteFunc(slices.Clone(nodes), func(node string) bool { return !leaseNameIncludes(node, entry) })
 }
 
 // shardOwners assigns each key shard to one of the nodes, by rendezvous hashing.
@@ -219,10 +219,10 @@ func shardOwners(nodes []string) (owners [model.Shards]string) {
 	return owners
 }
 
-// shardsOf returns the key shards that a node delivers to a subscriber. The nodes whose lease names include the subscriber leave all
+// shardsForNode returns the key shards that a node delivers to a subscriber. The nodes whose lease names include the subscriber leave all
 // their shards to one chosen node. That choice depends only on the nodes' ids, so all modules choose the same node.
-func shardsOf(node, subscriber string, nodes []string, owners [model.Shards]string) (shards []int64) {
-	listing, byID := nodesListing(nodes, subscriber), make(map[string]string)
+func shardsForNode(node, subscriber string, nodes []string, owners [model.Shards]string) (shards []int64) {
+	listing, byID := nodesWithLeaseEntry(nodes, subscriber), make(map[string]string)
 	for _, name := range listing {
 		id, _, _ := strings.Cut(name, ",")
 		byID[id] = name
