@@ -434,7 +434,7 @@ func (o *Outbox) Replay(ctx context.Context, subscriber, replayID string, f Filt
 	return n, o.recountAfterCommand(ctx, "replay", err)
 }
 
-// recountAfterCommand finishes an operator's command. If the command has failed with err, recountAfterCommand wraps that error. Otherwise it counts
+// recountAfterCommand finishes an operator's command. If the command has failed, it wraps err. Otherwise it counts
 // the backlog again.
 func (o *Outbox) recountAfterCommand(ctx context.Context, command string, err error) error {
 	if err != nil {
