@@ -8,23 +8,27 @@ import (
 	"time"
 )
 
-// Attempt is one call to an instance. Its Entry is nil if no instance was available. An Attempt from Guard.Pick reports its outcome to
-// both the entry and the guard. An Attempt that the caller builds from an Entry reports only to the entry.
+// Attempt is one call to an instance. Its Entry is nil if no instance was available.
+//
+// The outcome of the call always goes to the Entry, which tracks the instance's health. If the Attempt comes from Guard.Pick, the
+// outcome also goes to the Guard, which compares the failure rates of versions.
 type Attempt struct {
 	*Entry
 
 	guarded *guardedCall
 }
 
-// guardedCall is the guard's state for one attempt.
+// guardedCall holds the data that a Guard needs to count one call in its comparison of versions.
 type guardedCall struct {
 	guard *Guard
-	// round is the value of Guard.round, and breaks that of Entry.breaks, when the attempt began.
+	// round and breaks are copies of Guard.round and Entry.breaks from the start of the call. They show whether the guard was reset,
+	// or a connection to the instance broke, while the call was running.
 	round, breaks int
 	began         time.Time
-	// block is nil if the pick had no choice between ready versions. Such a call is not used to compare versions.
+	// block is the group of requests in which this call is counted. It is nil if there was no choice between ready versions, because
+	// such a call is useless for comparing versions.
 	block *block
-	// result is the result that the guard has counted so far. The guard's lock protects it.
+	// result is the success or failure that has been counted for this call so far. Guard.mu protects it.
 	result requestCounts
 }
 
@@ -78,14 +82,14 @@ func (a Attempt) Done(o Outcome) {
 	}
 }
 
-// Share is a version with its weight in the traffic, and the set that holds its instances.
+// Share is one version's part of the traffic: the version, its relative weight, and the Set that holds its instances.
 type Share struct {
 	Version string
 	Weight  int
 	Set     *Set
 }
 
-// canPick reports whether pick would find an instance.
+// canPick reports whether this version has an instance that could take the call. It does not begin a call.
 func (sh Share) canPick(repeatable bool, exclude []*Entry, worstRank int) bool {
 	sh.Set.mu.Lock()
 	defer sh.Set.mu.Unlock()
@@ -94,7 +98,7 @@ func (sh Share) canPick(repeatable bool, exclude []*Entry, worstRank int) bool {
 	})
 }
 
-// pick is Set.pick restricted to the instances of this version. It also returns the entry's count of breaks.
+// pick chooses an instance of this version, and begins a call on it. It also returns the current value of Entry.breaks.
 func (sh Share) pick(repeatable bool, exclude []*Entry, worstRank int) (_ *Entry, breaks int) {
 	s := sh.Set
 	s.mu.Lock()
@@ -120,7 +124,7 @@ func newRandom() *rand.Rand {
 	return rand.New(rand.NewPCG(binary.BigEndian.Uint64(seed[:8]), binary.BigEndian.Uint64(seed[8:])))
 }
 
-// drawShare returns a random share, with a probability proportional to its weight.
+// drawShare chooses one of the versions at random, with a probability proportional to its weight.
 func drawShare(random *rand.Rand, shares []Share) Share {
 	sum := 0
 	for _, s := range shares {

@@ -19,12 +19,13 @@ const (
 type Budget struct {
 	mu     sync.Mutex
 	tenths int
-	// earned counts the tenths that calls have added since refilledAt, when the minimum rate was last applied.
+	// earned is the credit that calls have added since refilledAt, in tenths of a retry. refilledAt is when minRetriesPerSecond was
+	// last applied.
 	earned     int
 	refilledAt time.Time
 }
 
-// Earn adds one call's contribution to the budget.
+// Earn credits the budget for one call. Every callsPerRetry calls pay for one retry.
 func (b *Budget) Earn() {
 	b.mu.Lock()
 	defer b.mu.Unlock()

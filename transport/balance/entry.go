@@ -19,26 +19,30 @@ type Entry struct {
 	version string
 
 	inFlight int
-	// calls counts all calls whose outcome was neither Unknown nor Late. failedCalls counts those that failed.
+	// calls counts the finished calls, except canceled calls and short timeouts (the outcomes Unknown and Late). failedCalls counts
+	// the failures among them.
 	calls, failedCalls uint64
 	// consecutiveFailures counts the failures since the last success or ejection. ejections counts the ejections since the last
 	// success.
 	consecutiveFailures, ejections int
-	// breaks counts the rounds of broken connections since the instance last responded. See blamesVersion.
+	// breaks counts how often connections to the instance have broken since it last responded. Connections that break together count
+	// once.
 	breaks int
-	// ejectedUntil is when a repeatable call may probe the ejected instance, and is zero if the instance is not ejected. anyProbeAt is
-	// when any call may probe it. probing is true while a probe runs, which began at probeStarted.
+	// These fields control the probes of an ejected instance. A probe is a real call that tests whether the instance works again. From
+	// ejectedUntil on, a call that is safe to retry may be the probe, and from anyProbeAt on, any call. ejectedUntil is zero if the
+	// instance is not ejected. probing is true while the probe that began at probeStarted runs.
 	ejectedUntil, anyProbeAt, probeStarted time.Time
 	probing                                bool
 	removed                                bool
-	// unreachable is the flag from Params.Away. It may be nil.
+	// unreachable is true while the owner of the set cannot reach the instance with its own checks. The pointer comes from
+	// Params.Away, and may be nil.
 	unreachable *atomic.Bool
-	// rank caches currentRank during one pick. unreachable changes without the lock, so a pick that computed the rank repeatedly could
-	// miss the entry.
+	// rank is the instance's preference class, such as rankReady, computed once for each pick. unreachable changes without the lock,
+	// so a pick that computed the rank repeatedly could miss the entry.
 	rank int
 }
 
-// Unreachable reports whether the flag from Params.Away marks the instance as unreachable.
+// Unreachable reports whether the owner of the set has marked the instance as unreachable, through Params.Away.
 func (e *Entry) Unreachable() bool { return e.unreachable != nil && e.unreachable.Load() }
 
 // Instance returns the entry's ID, address and state.
@@ -54,8 +58,8 @@ func (e *Entry) Endpoint() endpoint.Endpoint { return e.endpoint }
 // Outcome classifies the end of a call, for the ejection of instances and the comparison of versions.
 type Outcome int
 
-// The outcomes. Worked includes a rejection for a valid reason. Failed counts against the instance and its version. Unknown counts for
-// nothing, as when the caller cancels.
+// The outcomes of a call. Worked is a success, or a rejection for a valid reason. Failed is a failure of both the instance and its
+// version. Unknown is not counted at all; an example is a call that the caller cancels.
 const (
 	Worked Outcome = iota
 	Failed
@@ -96,11 +100,11 @@ func (e *Entry) endEjection() {
 	e.ejectedUntil = time.Time{}
 }
 
-// Done ends a call that a pick has begun, and records its outcome. Call it exactly once.
+// Done ends a call that one of the Pick methods has begun, and records its outcome. Call it exactly once.
 func (e *Entry) Done(o Outcome) { e.end(o, false) }
 
-// end implements Done. With spareLast, it does not eject the last ready instance of a version, because a guard needs further calls to
-// judge that version.
+// end records the outcome of a call, and ejects the instance if it keeps failing. With spareLast, the last ready instance of a version
+// is not ejected, because a Guard needs further calls to compare that version with others.
 func (e *Entry) end(o Outcome, spareLast bool) {
 	s := e.set
 	s.mu.Lock()
@@ -132,7 +136,8 @@ func (e *Entry) end(o Outcome, spareLast bool) {
 	}
 }
 
-// mayProbe reports whether the instance is ejected and due for a probe by this call. The caller holds the set's lock.
+// mayProbe reports whether a call may be sent to this ejected instance now, to test whether it works again. It is false for an
+// instance that is not ejected. The caller holds the set's lock.
 func (e *Entry) mayProbe(now time.Time, repeatable bool) bool {
 	if e.ejectedUntil.IsZero() || e.probing && now.Sub(e.probeStarted) < maxProbeDuration || e.Unreachable() {
 		return false
@@ -140,7 +145,8 @@ func (e *Entry) mayProbe(now time.Time, repeatable bool) bool {
 	return repeatable && !now.Before(e.ejectedUntil) || !now.Before(e.anyProbeAt)
 }
 
-// currentRank returns how much the instance is preferred now. The caller holds the set's lock.
+// currentRank classifies the instance as ready, draining, ejected or unreachable. Lower ranks are picked first. The caller holds the
+// set's lock.
 func currentRank(e *Entry) int {
 	switch {
 	case e.Unreachable():
@@ -159,7 +165,8 @@ func (e *Entry) isLastOfVersion() bool {
 	return !slices.ContainsFunc(e.set.entries, func(o *Entry) bool { return o != e && o.version == e.version && currentRank(o) == rankReady })
 }
 
-// maxBreaksPerCrash is how many rounds of broken connections a crashing instance can cause before it refuses new connections.
+// maxBreaksPerCrash is how many times in a row one crash can break an instance's connections, before the instance refuses new
+// connections.
 const maxBreaksPerCrash = 3
 
 // blamesVersion reports whether an outcome counts against the instance's version. breaksAtStart is the value of e.breaks when the call

@@ -17,27 +17,28 @@ import (
 // distribution). The evidence of several blocks adds up. The guard finds the range of blocks with the most evidence (Page's CUSUM), so
 // that earlier results do not dilute it.
 const (
-	// falseAlarmRate is the accepted probability of a wrong pull in each alarmPeriod. See failureCounter.
+	// falseAlarmRate is the accepted probability that, within one alarmPeriod, a healthy version wrongly loses its traffic.
 	falseAlarmRate = 1e-5
 	alarmPeriod    = 24 * time.Hour
-	// A version is pulled only if it has at least minFailures failures, and a failure rate that exceeds the other's by
-	// minRateDifference.
+	// A version loses its traffic only if it has failed at least minFailures times. Its failure rate must also exceed that of another
+	// version by minRateDifference.
 	minFailures       = 10
 	minRateDifference = 0.05
 
-	// A block is sized so that its version with the lowest weight gets about minShareRequests requests. It holds at least minBlockSize
-	// requests.
+	// These constants set the size of a block, a group of consecutive requests within which versions are compared. The version with
+	// the lowest weight should get about minShareRequests requests in each block. A block holds at least minBlockSize requests.
 	minShareRequests = 4
 	minBlockSize     = 16
-	// A result is judged together with the blocks within nearBlocks of its own. A guard keeps maxBlocks blocks, because results may
-	// arrive late.
+	// nearBlocks is how many blocks of requests before and after a new result are used to compare versions. maxBlocks is how many
+	// blocks a Guard keeps, because results may arrive late.
 	nearBlocks = 128
 	maxBlocks  = 4096
 )
 
-// failureCounter counts the failures of about the last alarmPeriod, with exponential decay. Each failure is another chance for a wrong
-// pull, so falseAlarmRate is divided among them. Wrong pulls thus stay rare at any request rate, and a quiet service needs less
-// evidence.
+// failureCounter counts the failures of about the last alarmPeriod, with exponential decay.
+//
+// Each failure triggers a statistical test that could wrongly blame a healthy version, so falseAlarmRate is divided by this count.
+// False alarms thus stay rare at any request rate, and a quiet service needs less evidence.
 type failureCounter struct {
 	failures  float64
 	updatedAt time.Time
@@ -47,8 +48,8 @@ func (c *failureCounter) add(now time.Time) {
 	c.failures, c.updatedAt = 1+c.failures*math.Exp(-now.Sub(c.updatedAt).Seconds()/alarmPeriod.Seconds()), now
 }
 
-// evidenceThreshold returns how much evidence a pull needs. Equally good versions reach evidence x with a probability of at most
-// exp(-x).
+// evidenceThreshold returns the log likelihood ratio above which a version loses its traffic. Equally good versions reach the value x
+// with a probability of at most exp(-x).
 func (c *failureCounter) evidenceThreshold() float64 {
 	return math.Log(max(c.failures, minFailures) / falseAlarmRate)
 }
@@ -69,7 +70,8 @@ func (c comparison) differs() bool {
 	return c.suspect.begun > 0 && c.other.begun > 0 && c.suspect.minFailureRate()-c.other.maxFailureRate() >= minRateDifference
 }
 
-// blockEvidence is the comparison of one block, with the evidence against the suspect for each of oddsRatios.
+// blockEvidence compares two versions within one group of requests. It holds their counts and, for each of oddsRatios, the log
+// likelihood ratio that the suspect version is worse.
 type blockEvidence struct {
 	comparison
 
@@ -90,15 +92,16 @@ func (c requestCounts) maxFailureRate() float64 { return float64(c.begun-c.worke
 
 func (c requestCounts) results() int { return c.worked + c.failed }
 
-// block counts a group of requests whose versions were drawn with the same weights. The guard's lock protects it.
+// block counts the results of a group of consecutive requests, within which versions are compared. All its requests were split between
+// the versions with the same weights. Guard.mu protects it.
 type block struct {
-	// number is the block's sequence number within its guard.
+	// number is the position of this group of requests among all that the Guard has created, starting at 0.
 	number int
 	shares []Share
-	// capacityLeft is how many more requests the block takes. failed counts its failed requests.
+	// capacityLeft is how many more requests may join this group. failed counts the group's failed requests.
 	capacityLeft, failed int
 	countsByEntry        map[*Entry]*requestCounts
-	// evidenceCache holds the evidence for each pair of suspect and other version, until a count changes.
+	// evidenceCache holds the computed comparison for each pair of versions. It is cleared when a count changes.
 	evidenceCache map[[2]string]blockEvidence
 }
 
@@ -130,8 +133,10 @@ func (b *block) versionCounts(version string) (sum requestCounts) {
 	return sum
 }
 
-// evidence returns the block's evidence that suspect fails more often than other. A request without a result counts in the suspect's
-// favor for both versions. Otherwise a version that fails fast would appear worse than one that hangs.
+// evidence measures how strongly this group of requests indicates that the version suspect fails more often than the version other.
+//
+// A request without a result counts in the suspect's favor: as a success of suspect, or as a failure of other. Otherwise a version
+// that fails fast would appear worse than a version that hangs.
 func (b *block) evidence(suspect, other string) blockEvidence {
 	pair := [2]string{suspect, other}
 	result, known := b.evidenceCache[pair]
@@ -146,7 +151,7 @@ func (b *block) evidence(suspect, other string) blockEvidence {
 	return result
 }
 
-// hasEvidence reports whether the block has any evidence that suspect fails more often than other.
+// hasEvidence reports whether this group of requests gives any sign that the version suspect fails more often than the version other.
 func (b *block) hasEvidence(suspect, other string) bool {
 	if b.failed == 0 {
 		return false
@@ -155,12 +160,16 @@ func (b *block) hasEvidence(suspect, other string) bool {
 	return result.suspect.failed > 0 && slices.Max(result.evidence[:]) > 0
 }
 
-// logRatio returns the log likelihood ratio for x failures in n requests and y failures in m requests, given the total x+y. It
-// compares the hypothesis that the first group's odds of failure are ratio times the second's with the hypothesis that they are equal.
+// logRatio measures how strongly the counts indicate that one group of requests fails more often than another. The first group has x
+// failures in n requests, and the second y in m.
+//
+// The result is the log likelihood ratio of two hypotheses, given the total x+y. One says that the first group's odds of failure are
+// ratio times the second's. The other says that the odds are equal.
 func logRatio(n, x, m, y int, ratio float64) float64 {
 	failed := x + y
 	first, last := max(0, failed-m), min(n, failed)
-	// The probability of each split is computed from the previous one. Logarithms keep large blocks from overflowing.
+	// The loop visits every way to split the failures between the two groups, and derives each probability from the previous one.
+	// Logarithms prevent an overflow.
 	var chance, equal, worse float64
 	step := math.Log(ratio)
 	for k := first; k < last; k++ {
@@ -173,7 +182,7 @@ func logRatio(n, x, m, y int, ratio float64) float64 {
 // logSum is log(exp(a) + exp(b)).
 func logSum(a, b float64) float64 { return max(a, b) + math.Log1p(math.Exp(-math.Abs(a-b))) }
 
-// blockRange is a range of consecutive blocks, with the sums of their counts and of their evidence.
+// blockRange sums up consecutive groups of requests (blocks): the counts of two versions, and the evidence that one of them is worse.
 type blockRange struct {
 	comparison
 
@@ -181,9 +190,11 @@ type blockRange struct {
 	evidence float64
 }
 
-// strongestRange returns the range with the most evidence that suspect fails more often than other, among the ranges that meet
-// minFailures and minRateDifference. A range ends when its difference falls below minRateDifference. Otherwise the successes after one
-// stray failure would hide later failures.
+// strongestRange finds the consecutive blocks of requests that show most clearly that the version suspect fails more often than other.
+// It considers only ranges that meet minFailures and minRateDifference.
+//
+// A range ends when the difference in failure rate falls below minRateDifference. Otherwise the successes after one stray failure
+// would hide later failures.
 func strongestRange(blocks []*block, suspect, other string) (best blockRange) {
 	var open [len(oddsRatios)]blockRange
 	for at, b := range blocks {
@@ -203,7 +214,8 @@ func strongestRange(blocks []*block, suspect, other string) (best blockRange) {
 	return best
 }
 
-// pullReason returns the reason to pull suspect in favor of other, or "" if suspect should stay.
+// pullReason decides whether the version suspect should lose its traffic, because it fails more often than the version other. It
+// returns the reason as a sentence, or "" if the version should keep its traffic.
 func pullReason(blocks []*block, suspect, other string, threshold float64) string {
 	best := strongestRange(blocks, suspect, other)
 	if best.evidence <= threshold {
@@ -227,8 +239,9 @@ func pullReason(blocks []*block, suspect, other string, threshold float64) strin
 		suspect, s.failed, s.results(), failurePercent(s), other, o.failed, o.results(), failurePercent(o))
 }
 
-// explainedByOneInstance reports whether a single bad instance explains the suspect's failures. That is so if the version has other
-// ready instances, and they show at most half of the difference in failure rate.
+// explainedByOneInstance reports whether a version's failures come from a single bad instance, rather than from the version itself.
+// That requires other ready instances of the version. They must show at most half of the difference in failure rate between the two
+// versions.
 func explainedByOneInstance(instances map[*Entry]requestCounts, suspect, other requestCounts) bool {
 	var worst *Entry
 	for e, t := range instances {

@@ -8,21 +8,22 @@ import (
 	"time"
 )
 
-// Guard splits the traffic of one route or module between its versions, and pulls a version that fails clearly more often than
-// another. It is safe for concurrent use.
+// Guard protects a canary release. It splits the traffic of one route or module between its versions. If a version fails clearly more
+// often than another, the Guard pulls it, which means that it takes the version's traffic away. A Guard is safe for concurrent use.
 type Guard struct {
 	kind, name string
 	onPull     func(Pull)
 
 	mu       sync.Mutex
 	versions map[string]*VersionState
-	// sources has, for each user of the guard, the function that lists the versions with instances.
+	// sources holds the functions that were passed to Follow, by caller. Each lists the versions that currently have instances.
 	sources map[any]func() []Share
-	// blocks are the most recent blocks, oldest first.
+	// blocks holds the results of recent requests, in groups of consecutive requests. The oldest group comes first.
 	blocks         []*block
 	recentFailures failureCounter
 	random         *rand.Rand
-	// round increases each time that retry restores a version. Attempts from an earlier round are not counted.
+	// round counts how often a version was given its traffic back, which resets the comparison. Calls that began before the latest
+	// reset are not counted.
 	round int
 }
 
@@ -31,8 +32,8 @@ func newGuard(kind, name string, onPull func(Pull)) *Guard {
 		versions: make(map[string]*VersionState), sources: make(map[any]func() []Share)}
 }
 
-// Follow registers a function that lists the versions which have instances, for Guards.States. user identifies the caller: a second
-// call replaces that caller's function, and a nil function removes it.
+// Follow registers a function that lists the versions which currently have instances, so that Guards.States can show them. user is a
+// key that identifies the caller. A second call with the same key replaces the function, and a nil function removes it.
 func (g *Guard) Follow(user any, shares func() []Share) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -41,8 +42,9 @@ func (g *Guard) Follow(user any, shares func() []Share) {
 	}
 }
 
-// pickOrder is the order in which Pick considers instances: ready ones, draining ones, those of pulled versions, and finally ejected
-// and unreachable ones. Each step selects either the pulled versions or the others, and their instances up to worstRank.
+// pickOrder is the order in which Pick considers instances. Ready instances come first, then draining instances, then instances of
+// versions that were pulled for failing, and finally ejected and unreachable instances. Each step selects either the pulled versions
+// or the others, and their instances up to worstRank.
 var pickOrder = [...]struct {
 	pulled    bool
 	worstRank int
@@ -77,11 +79,12 @@ func (g *Guard) Pick(shares []Share, repeatable bool, exclude []*Entry) Attempt 
 	return Attempt{}
 }
 
-// maxOpenBlocks is how many of the most recent blocks may take further requests. Several are open at once, because retried calls and
-// the different routes of a module draw from different shares.
+// maxOpenBlocks is how many groups of requests (blocks) may be filling up at once. Each group is for one set of versions and weights.
+// Retried calls and the different routes of a module use different sets.
 const maxOpenBlocks = 4
 
-// blockFor returns a block with free capacity for a request that was drawn from these shares. The caller holds mu.
+// blockFor returns the group of requests in which to count a new request. The group must have free capacity, and the same versions and
+// weights as shares. blockFor starts a new group if none fits. The caller holds mu.
 func (g *Guard) blockFor(shares []Share) *block {
 	for _, b := range g.blocks[max(len(g.blocks)-maxOpenBlocks, 0):] {
 		if b.capacityLeft > 0 && slices.EqualFunc(b.shares, shares, sameShare) {
@@ -97,8 +100,8 @@ func (g *Guard) blockFor(shares []Share) *block {
 	return b
 }
 
-// blocksNear returns the blocks around b, or nil if b is no longer kept. A late result, such as a timeout, is thus compared with
-// requests that began at about the same time. The caller holds mu.
+// blocksNear returns the groups of requests just before and after b, including b. A late result, such as a timeout, is thus compared
+// with requests that began at about the same time. It returns nil if b is too old to be kept. The caller holds mu.
 func (g *Guard) blocksNear(b *block) []*block {
 	at := b.number - g.blocks[0].number
 	if at < 0 {
@@ -109,7 +112,8 @@ func (g *Guard) blocksNear(b *block) []*block {
 
 func sameShare(a, b Share) bool { return a.Version == b.Version && a.Weight == b.Weight }
 
-// count records the result of an attempt, and pulls any version against which the evidence is now sufficient.
+// count records the success or failure of a call. It then takes the traffic away from any version that now clearly fails more often
+// than another.
 func (g *Guard) count(a Attempt, result requestCounts) {
 	var pulls []Pull
 	g.mu.Lock()
@@ -122,8 +126,8 @@ func (g *Guard) count(a Attempt, result requestCounts) {
 	}
 }
 
-// record counts a result, and reports whether it changed a block. A failure replaces an earlier success of the same attempt, and is
-// final. The caller holds mu.
+// record adds the result of a call to the counts, and reports whether the versions need to be compared again. A failure replaces an
+// earlier success of the same call, and is final. The caller holds mu.
 func (g *Guard) record(a Attempt, result requestCounts) bool {
 	call := a.guarded
 	if call.round != g.round || call.result == result || call.result.failed > 0 {
@@ -146,8 +150,10 @@ func (g *Guard) record(a Attempt, result requestCounts) bool {
 	return true
 }
 
-// judge compares the versions after a new result in block b. A failure is evidence against its own version. A success is evidence
-// against the other versions, whose failures may be much older. The last remaining version is never pulled. The caller holds mu.
+// judge compares the versions after a new result, and takes the traffic away from any version that is clearly worse. The last
+// remaining version always keeps its traffic. The caller holds mu.
+//
+// A failure is evidence against its own version. A success is evidence against the other versions, whose failures may be much older.
 func (g *Guard) judge(b *block, version string, failed bool) (pulls []Pull) {
 	for _, share := range b.shares {
 		suspect, other := share.Version, version
@@ -176,13 +182,14 @@ func (g *Guard) Pulled(version string) bool {
 	return g.pulledLocked(version)
 }
 
-// pulledLocked is Pulled for a caller that holds mu.
+// pulledLocked reports whether the guard has taken the traffic away from a version. The caller holds mu.
 func (g *Guard) pulledLocked(version string) bool {
 	v := g.versions[version]
 	return v != nil && !v.Pulled.IsZero()
 }
 
-// state returns the versions that have an instance or are pulled, and deletes the records of all others.
+// state returns a snapshot of the versions that have an instance, or that have lost their traffic for failing. It deletes the counters
+// of all other versions.
 func (g *Guard) state() GuardState {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -203,7 +210,7 @@ func (g *Guard) state() GuardState {
 	return s
 }
 
-// versionState returns the record of a version, and creates it if necessary. The caller holds mu.
+// versionState returns the counters and the state of a version, and creates them if necessary. The caller holds mu.
 func (g *Guard) versionState(name string) *VersionState {
 	if g.versions[name] == nil {
 		g.versions[name] = &VersionState{Version: name}
@@ -211,7 +218,8 @@ func (g *Guard) versionState(name string) *VersionState {
 	return g.versions[name]
 }
 
-// retry restores a pulled version, or all of them if version is "", and returns the pulls that it has ended.
+// retry gives the traffic back to a version that lost it for failing, or to all such versions if version is "". It returns one Pull
+// for each restored version.
 func (g *Guard) retry(version string) (ended []Pull) {
 	g.mu.Lock()
 	defer g.mu.Unlock()

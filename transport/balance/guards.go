@@ -15,28 +15,30 @@ import (
 	"holon/transport/versions"
 )
 
-// The kinds of guards.
+// The kinds of traffic that a Guard can split between versions: that of a gateway route, or the calls to a module.
 const (
 	KindRoute  = "route"
 	KindModule = "module"
 )
 
-// GuardState describes one node's guard for a route or module.
+// GuardState is a snapshot of how the versions of one route or module perform, as seen by this node.
 type GuardState struct {
-	// Kind is KindRoute or KindModule.
+	// Kind says whether the versions are those of a gateway route (KindRoute) or of a module (KindModule).
 	Kind string `json:"kind"`
 	Name string `json:"name"`
-	// Versions lists the versions that have an instance or are pulled, sorted by name.
+	// Versions lists, sorted by name, the versions that have an instance or that have lost their traffic for failing.
 	Versions []VersionState `json:"versions"`
 }
 
-// VersionState describes one version of a guarded route or module.
+// VersionState holds the request counts of one version of a route or module, and says whether the version has lost its traffic for
+// failing.
 type VersionState struct {
 	Version string `json:"version"`
 	// Requests counts the version's successes and failures since the guard first saw the version or last restored it.
 	Requests uint64 `json:"requests"`
 	Failures uint64 `json:"failures"`
-	// Pulled is when the version was pulled, or zero. Why gives the reason in one sentence, with the counts.
+	// Pulled is when the version lost its traffic for failing too often, or zero. Why gives the reason in one sentence, with the
+	// counts.
 	Pulled time.Time `json:"pulled,omitzero"`
 	Why    string    `json:"why,omitempty"`
 }
@@ -50,7 +52,8 @@ type Pull struct {
 	Why     string    `json:"why"`
 }
 
-// Guards holds all guards of a node, for the gateway's routes and for modules. It is safe for concurrent use.
+// Guards holds a node's canary guards: one Guard for each gateway route or module whose versions are compared. It is safe for
+// concurrent use.
 type Guards struct {
 	log     *slog.Logger
 	modules map[string]*Guard
@@ -68,12 +71,12 @@ func NewGuards(log *slog.Logger, modules ...string) *Guards {
 	return gs
 }
 
-// logPull logs a pull. The same message serves as the entry in the audit log.
+// logPull logs that a failing version has lost its traffic. The same message serves as the entry in the audit log.
 func (gs *Guards) logPull(p Pull) {
 	gs.log.Warn("version pulled, because it fails more than another", "audit", "canary", "kind", p.Kind, "name", p.Name, "version", p.Version, "why", p.Why)
 }
 
-// Module returns the guard of a module, or nil if the module has none or gs is nil.
+// Module returns the Guard that compares the versions of a module. It returns nil if the module has no Guard, or if gs is nil.
 func (gs *Guards) Module(name string) *Guard {
 	if gs == nil {
 		return nil
@@ -81,8 +84,8 @@ func (gs *Guards) Module(name string) *Guard {
 	return gs.modules[name]
 }
 
-// Routes sets which routes have a guard, and returns their guards by name. A route that already had a guard keeps it, including its
-// pulls.
+// Routes replaces the list of routes whose versions are compared, and returns the Guard of each by name. A route that was already
+// listed keeps its Guard, so a version that has lost its traffic does not get it back.
 func (gs *Guards) Routes(names []string) map[string]*Guard {
 	gs.mu.Lock()
 	defer gs.mu.Unlock()
@@ -108,7 +111,7 @@ func (gs *Guards) all() []*Guard {
 	return all
 }
 
-// States returns the state of every guard, sorted by name. gs may be nil.
+// States returns the state of the versions of every guarded route and module, sorted by name. gs may be nil.
 func (gs *Guards) States() []GuardState {
 	var out []GuardState
 	for _, g := range gs.all() {
@@ -117,9 +120,11 @@ func (gs *Guards) States() []GuardState {
 	return out
 }
 
-// Retry gives a pulled version of a route or module its traffic back, and discards the evidence against it. An empty version selects
-// all pulled versions. Retry returns the pulls that it has ended, which may be none. It fails with NotFound and the reason
-// "no_such_guard" or "no_such_version".
+// Retry gives the traffic back to a version of a route or module that lost it for failing, and discards the recorded failures. An
+// empty version selects all such versions.
+//
+// Retry returns one Pull for each restored version, and there may be none. It fails with NotFound and the reason "no_such_guard" or
+// "no_such_version".
 func (gs *Guards) Retry(name, version string) ([]Pull, error) {
 	var ended []Pull
 	var names, known []string
@@ -164,14 +169,14 @@ var (
 		"1 while a guard keeps the traffic from a version, else 0.", guardLabels, nil)
 )
 
-// Describe implements prometheus.Collector.
+// Describe sends the descriptions of the holon_canary metrics, for prometheus.Collector.
 func (gs *Guards) Describe(to chan<- *prometheus.Desc) {
 	to <- guardRequests
 	to <- guardFailures
 	to <- guardPulled
 }
 
-// Collect implements prometheus.Collector. A node without guards has no series.
+// Collect sends the holon_canary metrics of each version, for prometheus.Collector. A node that compares no versions has no series.
 func (gs *Guards) Collect(to chan<- prometheus.Metric) {
 	for _, g := range gs.States() {
 		for _, v := range g.Versions {

@@ -7,9 +7,9 @@ import (
 
 // Instance is a process that runs a module or service, as service discovery reports it.
 type Instance struct {
-	// ID is "<node>~<boot>", so a restarted process is a new instance.
+	// ID is "<node>~<boot>", where boot identifies one start of the node's process. A restarted process is thus a new instance.
 	ID string
-	// Addr is host:port of the node's port.
+	// Addr is the host:port at which the instance is reached.
 	Addr string
 	// Draining is true if the instance still works but is shutting down. It is picked only if no instance is ready.
 	Draining bool

@@ -21,8 +21,8 @@ import (
 const (
 	// failuresToEject is how many consecutive failures eject an instance.
 	failuresToEject = 5
-	// maxProbeDuration is how long a running probe blocks further probes. The limit is needed because a probe may be a stream that
-	// stays silent for hours.
+	// maxProbeDuration is how long one test call to an ejected instance blocks further test calls. The limit is needed because the
+	// call may be a stream that stays silent for hours.
 	maxProbeDuration = 30 * time.Second
 )
 
@@ -46,12 +46,14 @@ type Params struct {
 	Self string
 	// Ejected is called for each ejection with its duration, outside the set's lock. It may be nil.
 	Ejected func(Instance, time.Duration)
-	// Away returns a flag that the caller sets while its own probes cannot reach the instance. The set then picks the instance last,
-	// and uses no calls to probe it. Away is called once for each instance. Both the function and its result may be nil.
+	// Away lets the owner of the set mark an instance as unreachable. It is called once for each instance, and returns a flag that the
+	// owner sets while its own checks cannot reach the instance. The set then picks the instance last, and sends it no test calls.
+	// Both the function and its result may be nil.
 	Away func(Instance) *atomic.Bool
 	// Version returns an instance's version, which a Guard needs. It is called once for each instance, and may be nil.
 	Version func(Instance) string
-	// Group is shared by sets that can take each other's calls. It is nil for an independent set.
+	// Group links sets that can take each other's calls, so that the limit on ejected instances applies to them together. It is nil
+	// for an independent set.
 	Group *Group
 }
 
@@ -145,32 +147,34 @@ func (s *Set) Instances() []Instance {
 // Pick chooses an instance that is not in exclude, and begins a call on it, which the caller ends with Done. It returns nil if there
 // is no such instance.
 //
-// A repeatable call may be used to probe an ejected instance whose ejection has expired. If no repeatable call comes, any call is used
-// after twice the ejection's length.
+// repeatable means that the call is safe to retry. Such a call may be used as a probe, to test an instance whose ejection has expired.
+// If no repeatable call comes, any call is used after twice the ejection's length.
 func (s *Set) Pick(repeatable bool, exclude []*Entry) *Entry {
 	return s.pick("", repeatable, exclude, rankUnreachable)
 }
 
 // PickFor is like Pick, but returns the same instance for the same key on every node, regardless of load. It chooses among the
-// instances of the best available rank. If the key is the ID of such an instance, it returns that instance. An empty key makes it
-// equal to Pick.
+// healthiest instances available: ready before draining, ejected and unreachable. If the key is the ID of such an instance, it returns
+// that instance. An empty key makes it equal to Pick.
 func (s *Set) PickFor(key string, repeatable bool, exclude []*Entry) *Entry {
 	return s.pick(key, repeatable, exclude, rankUnreachable)
 }
 
-// PickHealthy is like Pick, but never returns an unreachable instance, and returns an ejected one only for a probe.
+// PickHealthy is like Pick, but does not fall back to unreachable or ejected instances. It returns an ejected instance only when a
+// call is due to test whether that instance works again.
 func (s *Set) PickHealthy(repeatable bool, exclude []*Entry) *Entry {
 	return s.pick("", repeatable, exclude, rankDraining)
 }
 
-// pick chooses among the instances whose rank is worstRank or better.
+// pick chooses an instance and begins a call on it. worstRank is the least healthy state that is acceptable, such as rankDraining.
 func (s *Set) pick(key string, repeatable bool, exclude []*Entry, worstRank int) *Entry {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.pickLocked(key, repeatable, exclude, worstRank)
 }
 
-// pickLocked is pick for a caller that holds mu.
+// pickLocked chooses an instance and begins a call on it. An ejected instance that is due for a test call comes first. The caller
+// holds mu.
 func (s *Set) pickLocked(key string, repeatable bool, exclude []*Entry, worstRank int) *Entry {
 	now := time.Now()
 	keyIsID := key != "" && slices.ContainsFunc(s.entries, func(e *Entry) bool { return e.instance.ID == key })
@@ -182,7 +186,7 @@ func (s *Set) pickLocked(key string, repeatable bool, exclude []*Entry, worstRan
 		}
 		e.rank = currentRank(e)
 	}
-	// Take an instance of the best rank that has one.
+	// Try the ready instances first, then the draining, ejected and unreachable instances, as far as worstRank allows.
 	for rank := range worstRank + 1 {
 		if e := s.choose(key, rank, exclude); e != nil {
 			e.inFlight++
@@ -192,7 +196,8 @@ func (s *Set) pickLocked(key string, repeatable bool, exclude []*Entry, worstRan
 	return nil
 }
 
-// choose returns an instance of this rank, or nil. The caller holds mu.
+// choose returns an instance in the state that rank names, such as rankReady, or nil. Without a key, it takes the less busy of two
+// random instances. With a key, it uses rendezvous hashing. The caller holds mu.
 func (s *Set) choose(key string, rank int, exclude []*Entry) *Entry {
 	if key == "" {
 		one, other := s.sampleTwo(rank, exclude)
@@ -226,7 +231,8 @@ func (s *Set) PickAt(node string) *Entry {
 	return nil
 }
 
-// sampleTwo returns two different random instances of this rank. If there are fewer, the missing results are nil. The caller holds mu.
+// sampleTwo returns two different random instances in the state that rank names, such as rankReady. If there are fewer, the missing
+// results are nil. The caller holds mu.
 func (s *Set) sampleTwo(rank int, exclude []*Entry) (one, other *Entry) {
 	seen := 0
 	for _, e := range s.entries {
@@ -255,12 +261,13 @@ func (s *Set) sampleTwo(rank int, exclude []*Entry) (one, other *Entry) {
 	return one, other
 }
 
-// mayEject reports whether the group's limit allows another ejection. The caller holds mu.
+// mayEject reports whether another instance may be ejected. At most half of the instances in the set's Group may be. The caller holds
+// mu.
 func (s *Set) mayEject() bool {
 	return s.params.Group.ejected.Load()+1 <= s.params.Group.total.Load()/2
 }
 
-// eject ejects an instance, and returns the duration of the ejection. The caller holds mu.
+// eject takes a failing instance out of rotation, and returns for how long. The caller holds mu.
 func (s *Set) eject(e *Entry) time.Duration {
 	duration := ejectionBackoff.Delay(e.ejections)
 	if e.ejectedUntil.IsZero() && !e.removed {
@@ -273,7 +280,8 @@ func (s *Set) eject(e *Entry) time.Duration {
 	return duration
 }
 
-// Endpoint implements go-kit's lb.Balancer. It picks an instance as for a call that is not repeatable, and records no outcome.
+// Endpoint picks an instance and returns its endpoint, so that a Set can serve as go-kit's lb.Balancer. It assumes that the call is
+// not safe to retry, and records no outcome.
 func (s *Set) Endpoint() (endpoint.Endpoint, error) {
 	e := s.Pick(false, nil)
 	if e == nil {
@@ -353,11 +361,12 @@ type State struct {
 	Instance Instance
 	// InFlight counts the running calls, and Failures the consecutive failures.
 	InFlight, Failures int
-	// Calls counts all calls whose outcome was neither Unknown nor Late. Failed counts those that failed.
+	// Calls counts the finished calls, except canceled calls and short timeouts (the outcomes Unknown and Late). Failed counts the
+	// failures among them.
 	Calls, Failed uint64
 	// Until is when an ejected instance may be probed. It is zero if the instance is not ejected.
 	Until time.Time
-	// Away is true if the flag from Params.Away marks the instance as unreachable.
+	// Away is true if the owner of the set has marked the instance as unreachable, through Params.Away.
 	Away bool
 }
 
@@ -372,7 +381,7 @@ func (s *Set) States() []State {
 	return out
 }
 
-// Load is the number of calls to the instance on one node. Calls and Failed are the same as in State.
+// Load counts the finished and the failed calls to the instance on one node. It counts them as State does.
 type Load struct {
 	Node          string
 	Calls, Failed uint64

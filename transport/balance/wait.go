@@ -11,19 +11,20 @@ const (
 	MaxWait = 4 * time.Second
 	// RetryInterval is how often a waiting call tries again the instances that it could not reach.
 	RetryInterval = 50 * time.Millisecond
-	// HangThreshold is how long an instance must have had to respond before a timeout counts as Failed. A shorter timeout is Late.
+	// HangThreshold is the shortest timeout that counts as a failure of the instance. A call that times out sooner has the outcome
+	// Late.
 	HangThreshold = time.Second
 )
 
 // ErrWaitTimeout means that a call has waited for an instance until its deadline.
 var ErrWaitTimeout = errors.New("none could be reached in time")
 
-// Wait pauses a call that has found no instance, and returns nil when the call should pick again: when changed or localChanged is
-// closed, when retryAfter has passed, or at the deadline. It returns ErrWaitTimeout if the deadline has already passed, and ctx.Err()
+// Wait pauses a call that has found no instance, until it is worth looking again. It returns nil when changed or localChanged is
+// closed, when retryAfter has passed, or at the deadline. It returns ErrWaitTimeout if the deadline had already passed, and ctx.Err()
 // if ctx ends first.
 //
-// Get the channels before the pick, so that no change is missed. localChanged is for a module that may start in this process, and
-// may be nil. With a retryAfter of 0, the call does not retry before the deadline unless something changes.
+// Get the channels before looking for an instance, so that no change is missed. localChanged is for a module that may start in this
+// process, and may be nil. A retryAfter of 0 turns the periodic retry off.
 func Wait(ctx context.Context, deadline time.Time, retryAfter time.Duration, changed, localChanged <-chan struct{}) error {
 	pause := time.Until(deadline)
 	if pause <= 0 {

@@ -50,8 +50,8 @@ func New[K, V comparable](p Params[K, V]) *Checker[K, V] {
 	return &Checker[K, V]{params: p, targets: make(map[K]*watchedTarget[K, V]), wakeup: make(chan struct{}, 1), slots: make(chan struct{}, maxConcurrentProbes)}
 }
 
-// Watch starts probing an instance, whose current health is h. If the checker already has the same version and target, Watch only
-// adopts h, which another node may have found.
+// Watch starts probing an instance, and takes h as its current health. If the instance is already watched with the same version and
+// target, Watch only updates its health, which another node may have determined.
 func (c *Checker[K, V]) Watch(k K, version V, target Target, h Health) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -102,7 +102,7 @@ func (c *Checker[K, V]) Stop() {
 	c.group.Wait()
 }
 
-// run starts each probe when it is due and a slot is free.
+// run starts each probe when it is due, with at most maxConcurrentProbes at once.
 func (c *Checker[K, V]) run(ctx context.Context) {
 	for {
 		t, delay := c.nextDue()
@@ -212,14 +212,14 @@ func (q dueQueue[K, V]) Swap(i, j int) {
 	q[i].heapIndex, q[j].heapIndex = i, j
 }
 
-// Push implements heap.Interface.
+// Push appends a target to the queue. Only package heap calls it.
 func (q *dueQueue[K, V]) Push(x any) {
 	t := x.(*watchedTarget[K, V])
 	t.heapIndex = len(*q)
 	*q = append(*q, t)
 }
 
-// Pop implements heap.Interface.
+// Pop removes and returns the last target of the queue. Only package heap calls it.
 func (q *dueQueue[K, V]) Pop() any {
 	old := *q
 	t := old[len(old)-1]

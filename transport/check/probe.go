@@ -30,7 +30,8 @@ const (
 	maxResponseBytes = 4 << 10
 )
 
-// Control has the signature of net.Dialer.Control. Its error becomes the reason in the instance's Health.
+// Control can refuse an address before a probe dials it, like net.Dialer.Control. Its error becomes the reason in the instance's
+// Health.
 type Control func(network, address string, c syscall.RawConn) error
 
 // prober makes single probes. It contacts only the target: it follows no redirects, and ignores the proxy variables of the

@@ -14,7 +14,8 @@ type Target struct {
 	TLS bool
 	// HTTP is a path that responds with 2xx while the instance is healthy. If it is "", the probe only opens a TCP connection.
 	HTTP string
-	// GRPC selects a probe by grpc.health.v1 instead. The probe is for GRPCService, or for the whole server if that is "".
+	// GRPC makes the probe use the gRPC health protocol (grpc.health.v1). It checks GRPCService, or the whole server if GRPCService is
+	// "".
 	GRPC        bool
 	GRPCService string
 	// Every is the interval between two probes.

@@ -16,7 +16,7 @@ import (
 	"holon/transport/status"
 )
 
-// Bind returns the function with which the link's caller calls a method.
+// Bind returns a function that calls the method m on behalf of the caller that l names.
 //
 // The function behaves the same wherever the module runs. It refuses the call if the caller is not allowed, if ctx has ended, or if a
 // transaction is open; the handler has then not run. Otherwise it records metrics, and a span if the caller's span is recorded. It
@@ -79,15 +79,15 @@ type boundCall[Req, Resp any] struct {
 	localMetrics callMetrics
 	permission   permission
 
-	// remoteModule holds the module's instances on other nodes. It is nil if this node cannot call any, and then the other two fields
-	// are unset. onceField is the index of the request's contract.Once field, or nil if it has none.
+	// These fields are for calls to other nodes, and are unset if this node cannot call the module there. remoteModule holds the
+	// module's instances. onceField is the index of the request's idempotency key (a contract.Once field), or nil if it has none.
 	remoteModule  *remoteModule
 	remoteMetrics callMetrics
 	onceField     []int
 }
 
-// newBoundCall connects a caller to the slot of a method, and to the module's instances on other nodes. If m contradicts another
-// description of the method, newBoundCall returns an error, and a call that can only refuse.
+// newBoundCall prepares the calls of one caller to one method, both local and remote. If m contradicts an earlier description of the
+// same method, it returns an error, together with a boundCall that can only refuse calls.
 func newBoundCall[Req, Resp any](l Link, m contract.Method[Req, Resp]) (*boundCall[Req, Resp], error) {
 	c := &boundCall[Req, Resp]{d: l.d, caller: l.caller, method: m.Name, localMetrics: l.d.metrics.bind(l.caller, m.Name, placeLocal)}
 	l.d.mu.Lock()
@@ -167,8 +167,8 @@ func (c *boundCall[Req, Resp]) invoke(ctx context.Context, req Req) (resp Resp, 
 	return (*handler)(c.slot.withCallInfo(handlerCtx, c.caller), req)
 }
 
-// withPrincipal gives a local handler the principal that it would get on another node. A grant applies to one call only: the calls
-// that its handler makes are anonymous.
+// withPrincipal gives a local handler the principal that it would get on another node. A caller listed in Params.Grants calls under
+// its own module's identity. That identity is not passed on: the calls that the handler makes in turn are anonymous.
 func (c *boundCall[Req, Resp]) withPrincipal(ctx context.Context) context.Context {
 	switch {
 	case c.permission == allowedForModule:
@@ -180,9 +180,11 @@ func (c *boundCall[Req, Resp]) withPrincipal(ctx context.Context) context.Contex
 	}
 }
 
-// invokeWithCopies encodes and decodes the request and the reply, as if the handler were on another node. A strict dispatcher does
-// this for every call. Other dispatchers do it for types with text marshalers, because a marshaler may lose data or fail, and such a
-// value may share memory. Errors need no copy here, since finish always copies them.
+// invokeWithCopies calls a local handler with an encoded and decoded copy of the request, and copies the reply likewise, as if the
+// handler were on another node.
+//
+// With Params.Strict, every call does this. Otherwise only types with text marshalers are copied, because a marshaler may lose data or
+// fail, and such a value may share memory. Errors need no copy here, since finish always copies them.
 func (c *boundCall[Req, Resp]) invokeWithCopies(ctx context.Context, req Req, handler handlerFunc[Req, Resp]) (resp Resp, err error) {
 	body := bufferPool.Get().(*bytes.Buffer)
 	defer releaseBuffer(body)
@@ -243,7 +245,7 @@ func (c *boundCall[Req, Resp]) finish(ctx context.Context, m *callMetrics, span 
 	return none, failure
 }
 
-// refuse counts a call that has failed before it reached a handler, and adds it to the journal. It returns e.
+// refuse records a call that has failed before it reached a handler, in the metrics and in the request's list of calls. It returns e.
 func (c *boundCall[Req, Resp]) refuse(ctx context.Context, e *status.Error) error {
 	c.localMetrics.countFailure(e.Code)
 	rec := newCallRecord(ctx, contract.JournalOf(ctx))
@@ -251,23 +253,26 @@ func (c *boundCall[Req, Resp]) refuse(ctx context.Context, e *status.Error) erro
 	return e
 }
 
-// deny takes the place of invoke for a caller that may not call the method.
+// deny logs and refuses a call from a caller that has no permission for the method.
 func (c *boundCall[Req, Resp]) deny(ctx context.Context, _ Req) (resp Resp, err error) {
 	c.d.log.WarnContext(ctx, "call refused: the method's Callers do not name the caller", "method", c.method, "caller", string(c.caller))
 	return resp, c.refuse(ctx, callerNotAllowedError(c.caller, c.method))
 }
 
-// callRecord collects the data of one call for the journal of its request. journal is nil if the context has none.
+// callRecord collects the data of one call for the journal, the list of calls that a request has made. journal is nil if the context
+// has none.
 type callRecord struct {
 	journal  *contract.Journal
 	measured bool
-	// The other fields are set only for a measured call. A local call uses recorder, and a remote call may receive a report.
+	// The fields below are set only if the request is sampled. The calls that the handler makes in turn go into recorder for a local
+	// handler, and arrive in report from a remote handler.
 	origin   calltree.Origin
 	recorder calltree.Recorder
 	report   []byte
 }
 
-// newCallRecord must run on the caller's goroutine before the call begins, because it may walk the stack.
+// newCallRecord starts the record of one call. It must run on the caller's goroutine before the call begins, because it may walk the
+// stack.
 func newCallRecord(ctx context.Context, journal *contract.Journal) callRecord {
 	r := callRecord{journal: journal, measured: journal.Measured()}
 	if r.measured {
@@ -276,7 +281,7 @@ func newCallRecord(ctx context.Context, journal *contract.Journal) callRecord {
 	return r
 }
 
-// addToJournal adds a finished call to the journal of its request, if there is one.
+// addToJournal adds a finished call to the list of calls that its request has made, if the request keeps such a list.
 func (c *boundCall[Req, Resp]) addToJournal(r *callRecord, place string, started, took time.Duration, err error) {
 	if r.journal == nil {
 		return

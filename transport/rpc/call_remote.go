@@ -41,9 +41,10 @@ func releaseBuffer(b *bytes.Buffer) {
 	}
 }
 
-// invokeRemote encodes the request and sends it to another node: to node, or to any instance if node is empty. It records metrics,
-// span and journal, and removes the causes of errors, as invoke does. If the module starts on this node while the call waits for an
-// instance, the call begins again in invoke.
+// invokeRemote encodes the request and sends it to the named node, or to any instance if node is empty. Like a local call, it is
+// recorded in the metrics, the trace and the request's list of calls, and its error loses its cause.
+//
+// If the module starts on this node while the call waits for an instance, the call starts over as a local call.
 func (c *boundCall[Req, Resp]) invokeRemote(ctx context.Context, req Req, journal *contract.Journal, node string) (resp Resp, err error) {
 	var span trace.Span
 	if parent := trace.SpanFromContext(ctx); parent.IsRecording() {
@@ -99,7 +100,7 @@ func (c *boundCall[Req, Resp]) invokeRemote(ctx context.Context, req Req, journa
 	return resp, err
 }
 
-// isServing and servingChanged implement localMethod.
+// isServing reports whether the method has an active handler on this node.
 func (c *boundCall[Req, Resp]) isServing() bool { return c.slot.isServing() }
 
 func (c *boundCall[Req, Resp]) servingChanged() <-chan struct{} { return c.d.servingChanged.Next() }

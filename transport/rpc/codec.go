@@ -27,7 +27,8 @@ var (
 	}.DecMode()
 )
 
-// encodeBody appends the value that from points to. form is the textForm of the value's type, which is nil for most types.
+// encodeBody appends the CBOR encoding of a request or reply to a buffer. from is a pointer to the value. form converts the value's
+// text marshalers, and is nil for most types.
 func encodeBody(form *textForm, from any, to *bytes.Buffer) error {
 	if form != nil {
 		wireValue := reflect.New(form.wireType)
@@ -39,7 +40,7 @@ func encodeBody(form *textForm, from any, to *bytes.Buffer) error {
 	return bodyEncoder.MarshalToBuffer(from, to)
 }
 
-// decodeBody decodes the bytes from into the value that to points to, which must be zero.
+// decodeBody decodes a request or reply from CBOR. The parameter to must point to a zero value.
 func decodeBody(form *textForm, from []byte, to any) error {
 	if form == nil {
 		return bodyDecoder.Unmarshal(from, to)

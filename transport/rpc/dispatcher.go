@@ -49,17 +49,17 @@ type Dispatcher struct {
 	tracer  trace.Tracer
 	grants  map[string][]contract.Caller
 	allows  map[string][]contract.Caller
-	// epoch is the zero point of clock.
+	// epoch is when the dispatcher was created. The method clock measures from this time.
 	epoch time.Time
 
 	// mu guards slots, withdrawn and bindErrors. A local call does not take it.
 	mu    sync.RWMutex
 	slots map[string]anySlot
-	// servingChanged is sent when a module starts or stops serving.
+	// servingChanged is signaled when a module starts or stops taking calls on this node.
 	servingChanged wake.Signal
-	// callReturned wakes Hold and Unregister when a call of a withdrawn module has returned.
+	// callReturned is signaled when a call returns from a module that no longer takes new calls. Hold and Unregister wait for it.
 	callReturned wake.Signal
-	// withdrawn has a channel for each serving module, which is closed when the module is withdrawn.
+	// withdrawn has a channel for each module that takes calls. The channel is closed when the module stops taking them.
 	withdrawn map[string]chan struct{}
 	// bindErrors holds, by method, the conflicting descriptions that Bind has found. Bind cannot return an error, so Register reports
 	// them.
@@ -92,9 +92,11 @@ type Link struct {
 // For returns the Link with which caller makes its calls.
 func (d *Dispatcher) For(caller contract.Caller) Link { return Link{d: d, caller: caller} }
 
-// Withdrawn returns a channel that is closed when the link's own module stops taking calls on this node, because it restarts, moves or
-// stops. A handler that waits for a long time, such as a long poll, should return then, because the module cannot stop until its calls
-// have returned. Call Withdrawn again in each call: every run of the module has a new channel.
+// Withdrawn returns a channel that is closed when the module that owns this Link stops taking calls on this node, because it restarts,
+// moves or stops.
+//
+// A handler that waits for a long time, such as a long poll, should return then, because the module cannot stop until its calls have
+// returned. Call Withdrawn again in each call: the module gets a new channel each time it starts.
 func (l Link) Withdrawn() <-chan struct{} {
 	l.d.mu.RLock()
 	defer l.d.mu.RUnlock()
@@ -150,10 +152,11 @@ func validateMethodTypes(info contract.Info) error {
 		contract.ValidatePlain(info.Name+" reply", info.Resp))
 }
 
-// Offered lists the methods that this node has handlers for, for the handshake. A module has one entry for each major version of its
-// contract. The oldest comes first, because nodes of the first release read only the first entry.
+// Offered lists the methods that this node has handlers for, to be sent in the handshake with other nodes.
 //
-// Unregistered modules are included. A peer reads the list only when it connects, and must be able to call them after their restart.
+// A module has one entry for each major version of its contract. The oldest comes first, because nodes of the first release read only
+// the first entry. Unregistered modules are included: a peer reads the list only when it connects, and must be able to call them after
+// their restart.
 func (d *Dispatcher) Offered(contracts []contract.Contract) []wire.Module {
 	byModule := make(map[string][]string)
 	d.mu.RLock()
@@ -199,8 +202,8 @@ func (d *Dispatcher) Serve(module string) { d.setServing(module, true, anySlot.s
 // calls continue.
 func (d *Dispatcher) Withdraw(module string) { d.setServing(module, false, anySlot.withdraw) }
 
-// Hold withdraws a module and waits until its running calls have returned. If ctx ends first, the error names the methods that are
-// still running. In both cases, Serve undoes Hold.
+// Hold stops new calls to a module, and waits until its running calls have returned. If ctx ends first, the error names the methods
+// that are still running. In both cases, Serve lets calls in again.
 func (d *Dispatcher) Hold(ctx context.Context, module string) error {
 	d.Withdraw(module)
 	running := d.waitForCalls(ctx, module)
@@ -230,7 +233,8 @@ func (d *Dispatcher) Unregister(ctx context.Context, module string) error {
 	return nil
 }
 
-// waitForCalls waits until a withdrawn module has no running calls, or until ctx ends. It returns the remaining calls by method.
+// waitForCalls waits until the running calls of a module have returned, or until ctx ends. The module must already have stopped taking
+// new calls. The result counts the remaining calls by method.
 func (d *Dispatcher) waitForCalls(ctx context.Context, module string) map[string]int64 {
 	for {
 		returned := d.callReturned.Next()
@@ -263,8 +267,8 @@ func (d *Dispatcher) runningCalls(module string) map[string]int64 {
 	return calls
 }
 
-// setServing applies change to all slots of a module, updates the module's Withdrawn channel, and wakes the calls that wait for an
-// instance.
+// setServing starts or stops the calls to a module, by applying change to each of its methods and raw handlers. It also updates the
+// channel of Link.Withdrawn, and wakes the calls that wait for an instance.
 func (d *Dispatcher) setServing(module string, serving bool, change func(anySlot)) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -287,9 +291,10 @@ type permission int
 
 const (
 	denied permission = iota
-	// With allowedForUser, a call keeps the principal of its context. It comes from the method's Callers or from Params.Allows.
+	// allowedForUser lets the caller call on behalf of the current user: the call keeps the principal of its context. The method's
+	// Callers or Params.Allows give this permission.
 	allowedForUser
-	// With allowedForModule, a call's principal is contract.ModulePrincipal. It comes from Params.Grants.
+	// allowedForModule lets the caller call under its own identity, contract.ModulePrincipal. Params.Grants gives this permission.
 	allowedForModule
 )
 
@@ -320,8 +325,8 @@ type Traffic struct {
 	Waiting int
 }
 
-// Traffic returns the traffic of each caller and module that has any, without background calls. It is cheap enough to call every
-// second.
+// Traffic returns the call statistics of each pair of caller and module that has had a call. It leaves out the polling calls of
+// BindBackground. It is cheap enough to call every second.
 func (d *Dispatcher) Traffic() []Traffic {
 	var out []Traffic
 	for _, stats := range d.metrics.stats.snapshot() {

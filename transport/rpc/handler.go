@@ -56,7 +56,8 @@ type Call struct {
 	Caller contract.Caller
 }
 
-// CallOf returns the call that a middleware or an endpoint is serving. In other handlers the result is not reliable.
+// CallOf returns the method and the caller of the current call. It is reliable only in call middleware and in go-kit endpoints, not in
+// other handlers.
 func CallOf(ctx context.Context) Call {
 	if s, ok := ctx.Value(callKey{}).(*callState); ok {
 		return s.Call

@@ -139,9 +139,11 @@ func callerUnprovedError(r *wire.Request) error {
 
 type peerKey struct{}
 
-// PeerOf returns the node that is calling, in the handler of a method with Looks whose caller is [contract.Node]. Such a handler can
-// use it to admit only some nodes. PeerOf returns nil for all other calls, including local ones, and a nil Peer is allowed everything.
-// Module authors do not need it.
+// PeerOf returns the authenticated identity of the calling node, so that a handler can admit only some nodes. Module authors do not
+// need it.
+//
+// The identity is available only when another node calls an operator method (one with the option Looks) as [contract.Node]. For all
+// other calls, including local calls, PeerOf returns nil. A nil Peer is allowed everything.
 func PeerOf(ctx context.Context) *trust.Peer {
 	peer, _ := ctx.Value(peerKey{}).(*trust.Peer)
 	return peer

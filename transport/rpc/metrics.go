@@ -21,13 +21,13 @@ const (
 	placeRemote = "remote"
 )
 
-// metrics holds the metric families of a dispatcher. Each caller binds its series in advance, because a lookup by labels would cost
+// metrics holds the metric families of a dispatcher. Each caller looks up its series in advance, because a lookup by labels would cost
 // more than a local call.
 type metrics struct {
 	stats    *callStatsCollector
 	failures *prometheus.CounterVec
 	panics   *prometheus.CounterVec
-	// principals counts calls from other nodes by how their principal was proved, or as proofRefused.
+	// principals counts the calls from other nodes by whether their principal was signed, unsigned or refused.
 	principals *prometheus.CounterVec
 }
 
@@ -57,8 +57,8 @@ func newMetrics(r prometheus.Registerer) (*metrics, error) {
 	return m, cmp.Or(r.Register(m.stats), r.Register(m.failures), r.Register(m.panics), r.Register(m.principals))
 }
 
-// callMetrics holds the series of one caller, method and place. A failure's series is looked up only when it occurs, because failures
-// are rare and their series should not exist before.
+// callMetrics holds the series for one caller's local or remote calls to one method. The series for failures are looked up only when a
+// call fails, because failures are rare and their series should not exist before.
 type callMetrics struct {
 	*callStats
 
@@ -85,8 +85,8 @@ var durationBuckets = [...]time.Duration{
 	10 * time.Millisecond, 50 * time.Millisecond, 250 * time.Millisecond, time.Second, 5 * time.Second, 10 * time.Second,
 }
 
-// callStats holds the counters and the duration histogram of one caller, method and place. An observation costs two atomic additions,
-// half as many as in a Prometheus histogram, and reading does not allocate.
+// callStats holds the counters and the duration histogram for one caller's local or remote calls to one method. An observation costs
+// two atomic additions, half as many as in a Prometheus histogram, and reading does not allocate.
 type callStats struct {
 	// begun counts the calls that have reached a local handler. It shares a cache line with sum and the first buckets, so that
 	// concurrent calls contend for one line only.
@@ -123,8 +123,8 @@ func (s *callStats) endedCalls() (n uint64) {
 	return n
 }
 
-// runningCalls returns the number of local calls that have begun and not ended. It derives the ends from the buckets, which saves each
-// call an atomic addition. It reads the buckets first, so that the result is never too low.
+// runningCalls returns the number of local calls that have begun and not ended. The number of ended calls is the sum of the
+// histogram's buckets, which saves each call an atomic addition. The buckets are read first, so that the result is never too low.
 func (s *callStats) runningCalls() int64 {
 	ended := s.endedCalls()
 	return s.begun.Load() - int64(ended)
@@ -138,7 +138,8 @@ type callStatsCollector struct {
 	all []*callStats
 }
 
-// bind returns the callStats of a caller, method and place, and creates them on first use.
+// bind returns the statistics for one caller's calls to one method, and creates them on first use. place says whether the calls are
+// local or remote.
 func (c *callStatsCollector) bind(caller contract.Caller, method, place string) *callStats {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -151,7 +152,7 @@ func (c *callStatsCollector) bind(caller contract.Caller, method, place string) 
 	return stats
 }
 
-// Describe implements prometheus.Collector.
+// Describe sends the description of the call duration histogram, for prometheus.Collector.
 func (c *callStatsCollector) Describe(ch chan<- *prometheus.Desc) { ch <- c.desc }
 
 // Collect exports only the series that have had a call. Every caller is bound to every method that it may call, and most of these
@@ -173,7 +174,7 @@ func (c *callStatsCollector) Collect(ch chan<- prometheus.Metric) {
 	}
 }
 
-// snapshot returns the callStats bound so far. The slice is only appended to, so it can be read without the lock.
+// snapshot returns all callStats that exist so far. The slice is only appended to, so it can be read without the lock.
 func (c *callStatsCollector) snapshot() []*callStats {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -29,8 +29,8 @@ type peerPool struct {
 
 func peerPoolKey(in balance.Instance) string { return in.ID + "@" + in.Addr }
 
-// acquire is the sd.Factory of every module's balance.Set. It returns the endpoint of the instance's peer, and the closer that
-// releases the peer.
+// acquire returns the endpoint that sends calls to an instance's node, and a closer that ends this use of the node. Modules on the
+// same node share one peer. acquire is the sd.Factory of every module's balance.Set.
 func (pp *peerPool) acquire(instance string) (endpoint.Endpoint, io.Closer, error) {
 	in, err := balance.Parse(instance)
 	if err != nil {
@@ -139,8 +139,8 @@ func (p *peer) connection(ctx context.Context, deadline time.Time) (*wire.Conn, 
 	}
 }
 
-// maxQuickRenewals is how many new connections in a row a node may end with an immediate go-away, before the next dial waits for
-// minDialDelay.
+// maxQuickRenewals limits how often a node is redialed without a pause, if it ends each new connection at once with a go-away. After
+// that many times in a row, the next dial waits for minDialDelay.
 const maxQuickRenewals = 3
 
 // endedTooSoon reports whether the next dial must wait, because the current connection became unusable right after it was made. The
@@ -242,7 +242,7 @@ func (p *peer) Close() error {
 	return errors.Join(errs...)
 }
 
-// fillState sets the fields of s that come from the peer's connection and its hello.
+// fillState adds to s the state of the connection to the node, and the version and methods that the node offers for the module.
 func (p *peer) fillState(module *remoteModule, s *State) {
 	p.mu.Lock()
 	conn, dialErr := p.conn, p.dialErr
@@ -262,9 +262,10 @@ func (p *peer) fillState(module *remoteModule, s *State) {
 	}
 }
 
-// send is the peer's go-kit endpoint. Its request is an *outgoingCall, which it sends over the connection.
+// send sends a call, which must be an *outgoingCall, to this peer's node. It is the go-kit endpoint of all instances on that node.
 //
-// A node that has sent a go-away has not begun the call, and may only want a new connection. So send tries once more on a new one.
+// If the node is closing the connection (a go-away), the call has not begun, and the node may only want a new connection. So send
+// tries once more on a new connection.
 func (p *peer) send(ctx context.Context, request any) (any, error) {
 	out := request.(*outgoingCall)
 	conn, err := p.connection(ctx, out.waitDeadline)

@@ -24,8 +24,8 @@ type RemoteParams struct {
 	Instancer func(module string) sd.Instancer
 	// Modules are the contracts of the modules that may be called on other nodes, in the major versions that this binary uses.
 	Modules []contract.Contract
-	// Guards holds the guards that split calls between the versions of a module, and may be nil. Version returns the version of a
-	// guarded module on an instance.
+	// Guards splits the calls to a module between its versions during a canary release, and may be nil. Version returns the version of
+	// such a module on an instance.
 	Guards  *balance.Guards
 	Version func(module string, in balance.Instance) string
 	// Patience is the maximum time that a call waits for an instance; 0 means 4 s. A call never waits for more than half of the time
@@ -46,8 +46,8 @@ type Remote struct {
 	metrics     *remoteMetrics
 	peers       *peerPool
 
-	// stops are the functions that end the service discovery of each module. Start fills the slice without the lock, so it must return
-	// before Stop is called. mu lets only one of several calls of Stop take them.
+	// stops holds the functions that end the service discovery of each module. mu makes sure that only one call of Stop runs them.
+	// Start fills the slice without the lock, so it must return before Stop is called.
 	mu    sync.Mutex
 	stops []func()
 }
@@ -59,11 +59,13 @@ type remoteModule struct {
 	major  int
 	majors map[string]int
 	set    *balance.Set
-	// guard is nil if the module is not guarded.
+	// guard splits the calls between the module's versions, and stops calling a version that fails. It is nil if the versions are not
+	// compared.
 	guard *balance.Guard
 }
 
-// pick chooses an instance that is not in tried. The guard applies only to methods, not to raw messages such as events.
+// pick chooses an instance that is not in tried. Only method calls are split between versions by the canary guard; messages such as
+// event batches are not.
 func (m *remoteModule) pick(out *outgoingCall, tried []*balance.Entry) balance.Attempt {
 	if m.guard == nil || out.local == nil {
 		return balance.Attempt{Entry: m.set.PickFor(out.affinityKey, out.repeatable, tried)}
@@ -135,8 +137,8 @@ func (r *Remote) reportEjection(in balance.Instance, duration time.Duration) {
 // State describes a module's instance on another node, as this node sees it.
 type State struct {
 	balance.State
-	// Connected is true if there is a usable connection to the node. Only then are Major and Methods set, from the node's hello.
-	// Methods is sorted. If the node offers several major versions, Major is the one that this node uses, or else the newest.
+	// Connected is true if there is a usable connection to the node. Only then are Major and Methods set, from the node's handshake.
+	// Methods is sorted. If the node offers several major versions, Major is the version that this node uses, or else the newest.
 	Connected bool
 	Major     int
 	Methods   []string

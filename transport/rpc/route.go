@@ -22,13 +22,14 @@ type outgoingCall struct {
 	decodeReply func(reply []byte) error
 	// repeatable means that the call may be retried even if it may already have run.
 	repeatable bool
-	// local reports whether the module has started on this node. It is nil for raw messages, which are never handled locally.
+	// local reports whether the module has started on this node meanwhile. It is nil for messages from SendRaw, which are never
+	// handled locally.
 	local localMethod
 	// waitDeadline is when the call stops waiting for an instance or a connection.
 	waitDeadline time.Time
 	// waiting is incremented while the call waits for an instance. It may be nil.
 	waiting *atomic.Int64
-	// A background call is not counted in the instance's load.
+	// background is true for a polling call from BindBackground, which is not counted in the instance's load.
 	background bool
 	// With noWait, the call fails at once if no instance can be reached.
 	noWait bool
@@ -90,6 +91,8 @@ func (r *Remote) call(ctx context.Context, out *outgoingCall) error {
 		}
 		out.instance = attempt.Instance()
 		began := time.Now()
+		// The endpoint is peer.send (peer.go), which peerPool.acquire has returned for this instance. It sends the call over the
+		// connection to the instance's node.
 		_, err := attempt.Endpoint()(ctx, out)
 		if err == nil && out.background {
 			attempt.MarkHealthy()
@@ -200,8 +203,8 @@ func (out *outgoingCall) sendOn(ctx context.Context, conn *wire.Conn) error {
 	return conn.Call(ctx, &out.request, out.decodeReply)
 }
 
-// checkMethodOffered checks that a node's hello lists the method in the major version that this node uses. The hello may list a module
-// in several major versions. The error is errInstanceGone if it does not list the module at all.
+// checkMethodOffered returns an error unless a node has listed the method in its handshake, in the major version that this node uses.
+// A node may list a module in several major versions. The error is errInstanceGone if it does not list the module at all.
 func checkMethodOffered(h wire.Hello, out *outgoingCall) error {
 	err := errInstanceGone
 	for _, m := range h.Modules {

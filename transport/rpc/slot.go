@@ -24,7 +24,8 @@ type slot[Req, Resp any] struct {
 	handlerHolder[handlerFunc[Req, Resp]]
 
 	info contract.Info
-	// reqForm and respForm are nil for types without text marshalers.
+	// reqForm and respForm convert the text marshalers in the request and the reply to strings, for encoding. Each is nil if its type
+	// has no text marshalers.
 	reqForm, respForm *textForm
 	// refusalLog throttles the log of refused calls from other nodes.
 	refusalLog rate.Sometimes
@@ -32,7 +33,8 @@ type slot[Req, Resp any] struct {
 	needsCallInfo atomic.Bool
 }
 
-// anySlot is a slot of any request and reply type, or a rawSlot. serve, withdraw, unregister and isOffered need the dispatcher's lock.
+// anySlot lets the dispatcher manage the handler of a method or of raw messages, without knowing the request and reply types. serve,
+// withdraw, unregister and isOffered need the dispatcher's lock.
 type anySlot interface {
 	serve()
 	withdraw()
@@ -43,8 +45,10 @@ type anySlot interface {
 	handleRequest(ctx context.Context, d *Dispatcher, r *wire.Request, reply *bytes.Buffer) error
 }
 
-// findOrAddSlot returns the slot of a method, and creates it on first use. It fails if m differs from an earlier description with the
-// same name. Otherwise a caller could give itself permission, by binding a description with other Callers. The caller holds d.mu.
+// findOrAddSlot returns the slot that holds a method's handler, and creates it on first use. The caller holds d.mu.
+//
+// It fails if m differs from an earlier description with the same name. Otherwise a caller could give itself permission, by binding a
+// description with other Callers.
 func findOrAddSlot[Req, Resp any](d *Dispatcher, m contract.Method[Req, Resp]) (*slot[Req, Resp], error) {
 	found, ok := d.slots[m.Name]
 	if !ok {
@@ -80,7 +84,8 @@ func (s *slot[Req, Resp]) decodeRequest(body []byte) (req Req, err error) {
 	return req, nil
 }
 
-// withCallInfo adds the value for CallOf to ctx, if the handler may need it. Other calls save that allocation.
+// withCallInfo adds the method and the caller to ctx, for CallOf. To save the allocation, it does so only for handlers with middleware
+// and for go-kit endpoints.
 func (s *slot[Req, Resp]) withCallInfo(ctx context.Context, caller contract.Caller) context.Context {
 	if !s.needsCallInfo.Load() {
 		return ctx
@@ -88,12 +93,12 @@ func (s *slot[Req, Resp]) withCallInfo(ctx context.Context, caller contract.Call
 	return context.WithValue(ctx, callKey{}, &callState{Call: Call{Method: s.info.Name, Caller: caller}})
 }
 
-// handlerHolder holds the handler of a slot, which is replaced with each run of its module.
+// handlerHolder holds the current handler of a method or of raw messages. The handler is replaced each time its module restarts.
 //
 // A call first counts itself as running, and then loads active. Unregister first clears active, and then reads the counts. So either
 // the call finds no handler, or Unregister waits for the call.
 type handlerHolder[H any] struct {
-	// active is set only while the module serves.
+	// active is the handler that receives calls. It is nil while the module takes no calls on this node.
 	active atomic.Pointer[H]
 	// remoteCalls counts the running calls from other nodes. Local calls are counted in callStats.
 	remoteCalls atomic.Int64

@@ -8,8 +8,8 @@ import (
 	"holon/transport/contract"
 )
 
-// textForm converts a type that contains text marshalers to and from its wire type, which the codec encodes. The wire type has the
-// same structure, with a *string in place of each marshaler.
+// textForm makes values with a MarshalText method travel as strings. It converts a type that contains such values to and from a wire
+// type, which is then encoded as CBOR. The wire type has the same structure, with a *string in place of each marshaler.
 //
 // The CBOR library has an option for text marshalers, but it would apply to all of them. That includes enums with an integer type,
 // which nodes of earlier releases send and expect as numbers.
@@ -19,10 +19,11 @@ type textForm struct {
 	encode, decode conversion
 }
 
-// conversion fills the zero value to from the value from.
+// conversion converts the value from, and stores the result in to, which must be zero.
 type conversion func(to, from reflect.Value) error
 
-// newTextForm returns the form of t. It returns nil if t needs no conversion, or if Register will refuse t.
+// newTextForm returns the conversion that replaces the text marshalers in t with strings. It returns nil if t has none, or if t is a
+// type that Register will refuse.
 func newTextForm(t reflect.Type) *textForm {
 	if contract.ValidatePlain("", t) != nil {
 		return nil
@@ -33,7 +34,8 @@ func newTextForm(t reflect.Type) *textForm {
 	return nil
 }
 
-// typeForm returns the form of any type. For a type without text marshalers, the wire type is t itself.
+// typeForm returns the type in which t is sent to other nodes, with the conversions to and from it. A type without text marshalers is
+// sent as itself.
 func typeForm(t reflect.Type) textForm {
 	if contract.EncodesAsText(t) {
 		return textForm{reflect.TypeFor[*string](), encodeText, decodeText}
@@ -46,8 +48,8 @@ func typeForm(t reflect.Type) textForm {
 	return textForm{t, assign, assign}
 }
 
-// compositeForm builds the form of a type from the forms of its elements or fields, and reports whether any of them needs a
-// conversion.
+// compositeForm builds the conversion of a container or struct type from the conversions of its elements or fields. differs is false
+// if none of them contains a text marshaler.
 func compositeForm(t reflect.Type) (_ textForm, differs bool) {
 	switch t.Kind() {
 	case reflect.Pointer:
@@ -70,7 +72,7 @@ func compositeForm(t reflect.Type) (_ textForm, differs bool) {
 	}
 }
 
-// keyForm returns the form of a map key. Strings and integers stay as they are, and other keys become their text.
+// keyForm returns how a map key is converted for sending. Strings and integers stay as they are, and other keys become their text.
 func keyForm(t reflect.Type) textForm {
 	if zero := reflect.Zero(t); t.Kind() == reflect.String || zero.CanInt() || zero.CanUint() {
 		return textForm{t, assign, assign}
@@ -111,9 +113,9 @@ func structForm(t reflect.Type) (_ textForm, differs bool) {
 	}, differs
 }
 
-// embeddedForm returns the form of an embedded field, and whether the wire type embeds the field too. It does so only if the codec
-// promotes the field's own fields into the outer struct. The embedded type is then always a new one, because reflect.StructOf cannot
-// embed a type that has methods.
+// embeddedForm returns how an embedded field is converted for sending, and whether the field stays embedded. It stays embedded only if
+// the encoding promotes its fields into the outer struct. It then always gets a new type, because reflect.StructOf cannot embed a type
+// that has methods.
 func embeddedForm(field reflect.StructField, named textForm) (_ textForm, embedded bool) {
 	if tag := field.Tag.Get("json"); tag != "" && tag[0] != ',' {
 		return named, false
@@ -182,7 +184,8 @@ func encodeText(to, from reflect.Value) error {
 	return marshalText(to.Elem(), from)
 }
 
-// decodeText leaves the value zero if it was not sent, for example by a node whose release does not have the field.
+// decodeText fills a value from the string that was received for it. It leaves the value zero if no string was sent, for example by a
+// node whose release does not have the field.
 func decodeText(to, from reflect.Value) error {
 	if from.IsNil() {
 		return nil

@@ -23,8 +23,9 @@ func (r *rawSlot) handleRequest(ctx context.Context, _ *Dispatcher, req *wire.Re
 	return (*handler)(ctx, req, reply)
 }
 
-// HandleRaw registers a handler for the raw messages that other nodes send under name, which has the form "<module>.<suffix>". The
-// handler is called only between Serve and Withdraw of that module. It must check the caller's permission itself.
+// HandleRaw registers a handler for raw messages: bytes from other nodes that are not calls of a contract's method, such as batches of
+// events. name has the form "<module>.<suffix>". The handler is called only between Serve and Withdraw of that module. It must check
+// the caller's permission itself.
 func (d *Dispatcher) HandleRaw(name string, h wire.Handler) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -39,11 +40,12 @@ func (d *Dispatcher) HandleRaw(name string, h wire.Handler) error {
 	return nil
 }
 
-// errNoOtherNodes means that the dispatcher has no Remote, or that its Remote does not track the module.
+// errNoOtherNodes means that a message cannot be sent, because this node runs alone or does not track the module's instances on other
+// nodes.
 var errNoOtherNodes = errors.New("this node is not connected to other nodes")
 
-// SendRaw sends a raw message to any instance of name's module on another node, and passes the reply to decodeReply. It does not wait
-// for an instance, and does not retry if the reply is lost.
+// SendRaw sends bytes to a handler that was registered with HandleRaw on another node, and passes the reply to decodeReply. It picks
+// any instance of the module that name belongs to. It does not wait for an instance, and does not retry if the reply is lost.
 func (d *Dispatcher) SendRaw(
 	ctx context.Context, caller contract.Caller, name string, body []byte, decodeReply func(reply []byte) error,
 ) error {
@@ -82,14 +84,14 @@ func (d *Dispatcher) SendRawAt(ctx context.Context, node string, caller contract
 // sendFunc sends an encoded request to another process, and returns the encoded reply.
 type sendFunc = func(ctx context.Context, method string, request []byte) (reply []byte, err error)
 
-// encodedSlot is a method's slot, for code that has encoded requests and does not have the method's types.
+// encodedSlot gives access to a method's handler with encoded requests and replies, for code that does not have the method's Go types.
 type encodedSlot interface {
 	forward(send sendFunc)
 	callEncoded(ctx context.Context, l Link, request []byte) ([]byte, error)
 }
 
-// Forward makes send the handler of every method that has been bound. It is for a process without modules, such as a command. The
-// process that receives the requests passes them to Link.CallEncoded.
+// Forward routes the calls of every method that has been bound so far through send, to another process. It is for a process without
+// modules, such as a CLI command. The receiving process passes the requests to Link.CallEncoded.
 func (d *Dispatcher) Forward(send func(ctx context.Context, method string, request []byte) (reply []byte, err error)) {
 	d.mu.Lock()
 	defer d.mu.Unlock()

@@ -6,7 +6,8 @@ import (
 	"time"
 )
 
-// resetAfterIntervals is for how many of its intervals a key must not occur before the interval falls back to Interval.Min.
+// resetAfterIntervals says when the throttling of a key starts over. If the key does not occur for this many of its current intervals,
+// its interval falls back to Interval.Min.
 const resetAfterIntervals = 10
 
 // LogThrottle limits how often a log message is written, separately for each key, such as a peer or a kind of error. A message
@@ -23,11 +24,12 @@ type LogThrottle[K comparable] struct {
 	overflow suppression
 }
 
-// suppression is the state of one key of a LogThrottle.
+// suppression records until when the log messages with one key are dropped, and how many were.
 type suppression struct {
 	// until is when the key may be logged again, and resetAt when its interval falls back to the minimum.
 	until, resetAt time.Time
-	// logged counts the messages written since that reset, and suppressed those dropped since the last written one.
+	// logged counts the messages written since the interval last fell back to its minimum. suppressed counts the messages dropped
+	// since the last written message.
 	logged, suppressed int
 }
 

@@ -29,7 +29,7 @@ type Params struct {
 	Schemes []string
 	Cookie  Cookie
 	Errors  ErrorFormat
-	// Lenient sets Route.Lenient for all routes.
+	// Lenient makes all routes ignore unknown query parameters and unknown JSON members, instead of refusing them.
 	Lenient bool
 	// Middleware wraps the whole API, the first outermost. It runs before routing, CORS and authentication.
 	Middleware []func(http.Handler) http.Handler
@@ -42,16 +42,16 @@ type Params struct {
 	Tracer trace.TracerProvider
 	// Guard applies scopes, rate limits and concurrency limits to the routes of modules. It may be nil.
 	Guard Guard
-	// Doorman delays or rejects requests while the node is overloaded. It may be nil.
+	// Doorman is the load shedder: it delays or rejects requests while the node is overloaded. It may be nil.
 	Doorman Admission
 	// Client returns the IP address of a request's client. If it is nil, ClientOf returns the zero Addr.
 	Client func(*http.Request) netip.Addr
 	// Front serves a page to browsers that open /, unless a route matches. If it is nil, browsers get a 404 like other clients.
 	Front http.Handler
-	// Surfaces are mounted in the order of their modules' names.
+	// Surfaces holds the HTTP routes of each module. They are added in the order of the modules' names.
 	Surfaces []Surface
-	// Prefixes are the path prefixes of the modules that are plain handlers. A route with Yields is left out if a prefix covers its
-	// path.
+	// Prefixes are the path prefixes of the modules that serve HTTP with their own http.Handler. A route with Route.Yields set is left
+	// out if a prefix covers its path.
 	Prefixes []string
 }
 
@@ -62,7 +62,7 @@ type API struct {
 	stats      *routestats.Table
 }
 
-// New builds an API and mounts the routes of the surfaces. It fails if two routes have the same method and path.
+// New builds an API with the routes of all modules in p.Surfaces. It fails if two routes have the same method and path.
 func New(p Params) (*API, error) {
 	configureHuma()
 	d, err := newConventions(p)
@@ -96,7 +96,7 @@ func New(p Params) (*API, error) {
 	return a, nil
 }
 
-// ServeHTTP serves a request. The package comment describes the steps.
+// ServeHTTP routes a request, authenticates it, applies the limits and runs its handler. The package comment describes the steps.
 func (a *API) ServeHTTP(rw http.ResponseWriter, r *http.Request) { a.dispatcher.serve(rw, r) }
 
 // ServeModule serves a request with the routes of one module only. The gateway calls it for a configured route that leads to a module.

@@ -12,8 +12,11 @@ import (
 	"holon/transport/status"
 )
 
-// Authenticator returns the principal of a token. Its error is Unauthenticated for an invalid token, and Unavailable if it cannot check the
-// token.
+// Authenticator returns the principal of a token. Its error is Unauthenticated for an invalid token, and Unavailable if it cannot
+// check the token.
+//
+// The gateway's package auth (modules/gateway/internal/auth) implements it, unless the program supplies its own in
+// gatewayfx.Options.Authenticator. The gateway's edge.New passes it to [New] as Params.Auth.
 type Authenticator interface {
 	Authenticate(ctx context.Context, token string) (contract.Principal, error)
 }
@@ -35,11 +38,12 @@ func TokenOf(ctx context.Context) string {
 	return token
 }
 
-// SchemeOf returns the scheme that clients of the context's API send tokens with: the first of its Schemes, or Bearer.
+// SchemeOf returns the Authorization scheme with which clients should send tokens to the API that serves this request: the first of
+// Params.Schemes, or Bearer.
 func SchemeOf(ctx context.Context) string { return conventionsOf(ctx).schemes[0] }
 
-// ErrNoToken is the cause of a 401 for a request without a token. In the function of ErrorsAs, errors.Is(p, web.ErrNoToken)
-// distinguishes this case from a token that is malformed, invalid or expired.
+// ErrNoToken is the cause of a 401 for a request without a token. A custom error format (see ErrorsAs) can test errors.Is(p,
+// web.ErrNoToken), to distinguish this case from a token that is malformed, invalid or expired.
 var ErrNoToken = errors.New("the request has no token")
 
 // Identify returns the principal of the token in an Authorization header. It accepts the schemes of the API that serves the context's
@@ -48,7 +52,8 @@ func Identify(ctx context.Context, a Authenticator, header []string) (contract.P
 	return conventionsOf(ctx).identify(ctx, a, header)
 }
 
-// identify is Identify for these conventions. If the API has no sign-in route, it replaces a hint that names that route.
+// identify returns the principal of the token in an Authorization header. An error's hint may suggest the sign-in route; identify
+// replaces that hint if the API has no such route.
 func (cv *conventions) identify(ctx context.Context, a Authenticator, header []string) (contract.Principal, error) {
 	token, err := cv.parseToken(header)
 	if err != nil {
@@ -105,7 +110,8 @@ func (cv *conventions) exampleHeader() string { return "Authorization: " + cv.sc
 // challenge returns the value of the WWW-Authenticate header for a request without a token.
 func (cv *conventions) challenge() string { return cv.challengeWith("") }
 
-// challengeWith returns one challenge for each scheme, and appends the parameters in fault to each.
+// challengeWith returns the value of a WWW-Authenticate header, with one challenge for each accepted scheme. fault holds further
+// parameters, which are appended to each challenge.
 func (cv *conventions) challengeWith(fault string) string {
 	all := make([]string, len(cv.schemes))
 	for i, scheme := range cv.schemes {

@@ -28,7 +28,8 @@ import (
 
 // bodyReader reads request bodies and forms within a size limit, and converts failures into errors for the client.
 type bodyReader struct {
-	// defaultLimit is Limits.MaxBody. It only decides which setting a hint names.
+	// defaultLimit is the API's default size limit, Limits.MaxBody. It is not enforced here, and only decides which setting an error's
+	// hint names.
 	defaultLimit int64
 	schemas      huma.Registry
 	metrics      *serverMetrics
@@ -181,8 +182,8 @@ func (b *bodyReader) readForm(r *http.Request, limit int64) (*multipart.Form, er
 	return form, nil
 }
 
-// formError explains why a form could not be read. The multipart reader does not pass on all errors of the body, but the body, which is an
-// http.MaxBytesReader, repeats the error that ended it.
+// formError returns the client's error for a form that could not be read. The multipart reader hides some errors of the body, so
+// formError reads body once more: an http.MaxBytesReader repeats the error that ended it.
 func (b *bodyReader) formError(err error, body io.Reader, limit int64) error {
 	_, onDisk := errors.AsType[*fs.PathError](err)
 	switch _, ended := body.Read(nil); {
@@ -243,8 +244,8 @@ func removeForm(form *multipart.Form) {
 	_ = form.RemoveAll() // if this fails, the system must clean up its temporary directory
 }
 
-// formDigest returns a hash of a form's content, for the fingerprint of a request. The raw body is unsuitable, because each attempt
-// has a new boundary.
+// formDigest returns a hash of a form's content, to recognize a retry with the same Idempotency-Key. The raw body is unsuitable,
+// because each attempt has a new multipart boundary.
 func formDigest(form *multipart.Form) ([]byte, error) {
 	sum := sha256.New()
 	_, _ = io.WriteString(sum, url.Values(form.Value).Encode()) // a hash does not fail

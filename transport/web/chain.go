@@ -20,7 +20,7 @@ import (
 	"holon/transport/web/internal/routestats"
 )
 
-// chainConfig holds the dependencies that the chains of all routes share.
+// chainConfig holds the dependencies of the steps that run before a route's handler. All routes share it.
 type chainConfig struct {
 	auth        Authenticator
 	guard       Guard
@@ -41,8 +41,8 @@ type routeChain struct {
 	middleware http.Handler
 }
 
-// steps returns the route's steps, outermost first. The main ones are Admit with the roles, the surface's middleware, the body and
-// Guard.Enter.
+// steps returns the middleware that runs before the route's handler, outermost first. The main steps are authentication with rate
+// limits and roles (Admit), the module's own middleware, reading the body, and the concurrency limit (Guard.Enter).
 //
 // If the route takes a body, the route's timeout starts after the body has been read, so that a slow network does not use up the
 // handler's time.
@@ -118,7 +118,7 @@ func acceptQueryToken(c huma.Context, next func(huma.Context)) {
 	next(c)
 }
 
-// admit runs Admit, checks the route's roles, and puts the principal into the context.
+// admit authenticates the request, applies the rate limits and checks the route's roles. It then puts the principal into the context.
 func (ch *routeChain) admit(c huma.Context, next func(huma.Context)) {
 	r, w := humago.Unwrap(c)
 	principal, err := Admit(w,
@@ -150,7 +150,8 @@ func (ch *routeChain) identify(ctx context.Context, header []string) (contract.P
 	return principal, nil
 }
 
-// applyLimits calls Guard.Admit, if the API has a Guard.
+// applyLimits checks the scopes of an API key and the caller's rate limit, through Guard.Admit. It does nothing if the API has no
+// Guard.
 func (ch *routeChain) applyLimits(w http.ResponseWriter, r *http.Request, principal contract.Principal) error {
 	if ch.guard == nil {
 		return nil
@@ -176,8 +177,8 @@ func (ch *routeChain) provideToken(c huma.Context, next func(huma.Context)) {
 	next(c)
 }
 
-// readBody reads the whole body or form before anything parses it. On a Keyed route it also puts the Idempotency-Key and the request's
-// fingerprint into the context, for OnceOf.
+// readBody reads the whole body or form before anything parses it. If the route accepts an Idempotency-Key, readBody also puts the key
+// and a hash of the request into the context, for OnceOf.
 func (ch *routeChain) readBody(c huma.Context, next func(huma.Context)) {
 	r, w := humago.Unwrap(c)
 	var once contract.Once
@@ -219,7 +220,8 @@ func (ch *routeChain) readBody(c huma.Context, next func(huma.Context)) {
 	next(c)
 }
 
-// guardEnter rejects the request if Guard.Enter does. Otherwise it reports the response's status to the guard at the end.
+// guardEnter applies the concurrency limit, through Guard.Enter. If the request is admitted, it reports the response's status to the
+// Guard at the end.
 func (ch *routeChain) guardEnter(c huma.Context, next func(huma.Context)) {
 	r, w := humago.Unwrap(c)
 	done, err := ch.guard.Enter(c.Context(), r, ch.info, contract.PrincipalOf(c.Context()))

@@ -16,10 +16,10 @@ import (
 // conventions describes how an API accepts tokens and writes errors, both of which a program can customize. Functions that get only a
 // request find the conventions in its context.
 type conventions struct {
-	// schemes are the accepted schemes of the Authorization header. Hints name the first.
+	// schemes are the accepted schemes of the Authorization header. The hints in error responses suggest the first.
 	schemes []string
 	realm   string
-	// hasSignInRoute is true if the API has the route signInRoute, so that hints may name it.
+	// hasSignInRoute is true if the API has the standard route for signing in, so that the hints in error responses may suggest it.
 	hasSignInRoute bool
 	// cookies is nil if the API accepts no tokens in cookies.
 	cookies *cookieConfig
@@ -31,7 +31,8 @@ const (
 	signInRoute  = "POST /sessions"
 )
 
-// defaultConventions apply if a context has no conventions attached.
+// defaultConventions are the token scheme and the error format of an API that customizes neither. They apply if a request's context
+// has no others.
 var defaultConventions = conventions{schemes: []string{bearerScheme}, realm: "holon", hasSignInRoute: true}
 
 func newConventions(p Params) (*conventions, error) {
@@ -50,7 +51,7 @@ func newConventions(p Params) (*conventions, error) {
 	return &d, errors.Join(err, p.Errors.validate())
 }
 
-// isCustom reports whether the program has changed any of the defaults.
+// isCustom reports whether the program has customized how tokens are accepted or how errors are written.
 func (cv *conventions) isCustom() bool {
 	return cv.cookies != nil || cv.errors.isCustom() || cv.realm != defaultConventions.realm || !slices.Equal(cv.schemes, defaultConventions.schemes)
 }
@@ -64,7 +65,7 @@ func conventionsOf(ctx context.Context) *conventions {
 	return &defaultConventions
 }
 
-// attach returns a copy of the request with the conventions in its context.
+// attach returns a copy of the request whose context holds the API's settings for tokens and errors.
 func (cv *conventions) attach(r *http.Request) *http.Request {
 	return r.WithContext(context.WithValue(r.Context(), conventionsKey{}, cv))
 }

@@ -38,8 +38,8 @@ type Tokens struct {
 	AccessTTL, RefreshTTL time.Duration
 }
 
-// SetTokens sets the cookies in the response of a typed route. It does nothing if the gateway has no Cookie, or if the request came
-// from an origin that is not trusted.
+// SetTokens stores the tokens in the browser's cookies. Call it in the handler of a route that was added with Add. It does nothing if
+// the gateway has no Cookie, or if the request came from an origin that is not trusted.
 func SetTokens(ctx context.Context, t Tokens) {
 	if j := cookieJarOf(ctx); j.header != nil {
 		j.set(j.Name, t.Access, t.AccessTTL)
@@ -47,7 +47,8 @@ func SetTokens(ctx context.Context, t Tokens) {
 	}
 }
 
-// ClearTokens deletes the cookies in the response of a typed route, even if the route returns an error.
+// ClearTokens deletes the token cookies from the browser, even if the handler then returns an error. Call it in the handler of a route
+// that was added with Add.
 func ClearTokens(ctx context.Context) { SetTokens(ctx, Tokens{}) }
 
 // RefreshTokenOf returns the refresh token in the request's cookie, "" if there is none. A route that uses it should keep the new tokens
@@ -197,7 +198,7 @@ type cookieJar struct {
 	*cookieConfig
 	refresh string
 	secure  bool
-	// header holds the response's headers. It is nil outside of a typed route.
+	// header holds the response's headers. It is nil unless the request is served by a route that a module has added to the API.
 	header http.Header
 }
 
@@ -208,7 +209,7 @@ func cookieJarOf(ctx context.Context) cookieJar {
 	return j
 }
 
-// provideCookieJar is the step of a route's chain that lets the route set cookies.
+// provideCookieJar is the middleware that lets a route's handler set cookies with SetTokens.
 func provideCookieJar(c huma.Context, next func(huma.Context)) {
 	if j := cookieJarOf(c.Context()); j.cookieConfig != nil {
 		_, w := humago.Unwrap(c)
@@ -221,7 +222,8 @@ func provideCookieJar(c huma.Context, next func(huma.Context)) {
 // appendCookiesContext keeps the Set-Cookie field of a route's output from replacing the cookies of SetTokens.
 type appendCookiesContext struct{ humaContext }
 
-// humaContext is a name under which huma.Context can be embedded, although it has the method Context.
+// humaContext is an alias that allows embedding huma.Context. Under its own name, the embedded field would hide the interface's method
+// Context.
 type humaContext = huma.Context
 
 func (c appendCookiesContext) SetHeader(name, value string) {

@@ -28,13 +28,14 @@ type dispatcher struct {
 	table       *routeTable
 	proxyRouter ProxyRouter
 	frontPage   http.Handler
-	// middleware is Params.Middleware, wrapped around resumeAfterMiddleware. It is nil if there is none.
+	// middleware is the program's middleware around the whole API (Params.Middleware), with routing as its inner handler. It is nil if
+	// there is none.
 	middleware http.Handler
 	// cors is the policy for the routes of modules. It holds nil if there is none.
 	cors        atomic.Pointer[CORS]
 	conventions *conventions
-	// customConventions is true if the program has changed the default conventions. Only then are they attached to every request,
-	// which costs an allocation.
+	// customConventions is true if the program has customized how tokens are accepted or errors are written. Only then are these
+	// settings put into every request's context, which costs an allocation.
 	customConventions bool
 	limits            Limits
 	admission         Admission
@@ -46,8 +47,8 @@ type dispatcher struct {
 	log      *slog.Logger
 }
 
-// serve is the entry point of every request. It waits for admission if the node is overloaded, starts the request's trace and record,
-// and keeps a panic from failing more than this request.
+// serve is the entry point of every request. It makes the request wait if the node is overloaded, starts its trace, and routes it. A
+// panic fails only this request.
 func (d *dispatcher) serve(rw http.ResponseWriter, r *http.Request) {
 	w, ok := rw.(*response)
 	if !ok { // the API is served by something other than a Server
@@ -109,8 +110,8 @@ func (d *dispatcher) route(w *response, r *http.Request) {
 	}
 }
 
-// serveModuleRoute passes a request to the typed routes, if its query is valid text. A database would refuse invalid text with an
-// error that seems to be the server's fault.
+// serveModuleRoute passes a request to the routes that modules have added. It first refuses a query that is not valid text, because a
+// database would reject such text with an error that seems to be the server's fault.
 func (d *dispatcher) serveModuleRoute(w http.ResponseWriter, r *http.Request) {
 	if query, err := url.QueryUnescape(r.URL.RawQuery); err != nil || !isValidText(query) || strings.Count(r.URL.RawQuery, "&") >= maxQueryParams {
 		d.rejectInvalidText(w, r)
@@ -166,8 +167,8 @@ func headerSize(r *http.Request) (fields, bytes int) {
 	return fields, bytes
 }
 
-// selectCORS stores the request's origin and the CORS policy in the response. The policy is that of p, or that of the modules' routes
-// if p is nil.
+// selectCORS stores the request's origin and the applicable CORS policy in the response. A proxy route p has its own policy. If p is
+// nil, the policy for the routes of modules applies.
 func (d *dispatcher) selectCORS(w *response, r *http.Request, p *ProxyRoute) {
 	w.origin, w.cors = r.Header.Get("Origin"), d.cors.Load()
 	if p != nil {
@@ -269,8 +270,9 @@ type middlewareCall struct {
 
 type middlewareCallKey struct{}
 
-// serveThroughMiddleware serves a request through Params.Middleware, and then adopts the state that routing has produced. If routing
-// has not finished, as when a middleware responds itself, the request counts as unrouted.
+// serveThroughMiddleware serves a request through Params.Middleware. Afterwards it copies back the request's state, such as the
+// matched route, for logs and metrics. If routing has not finished, as when a middleware responds itself, the request counts as having
+// no route.
 func (d *dispatcher) serveThroughMiddleware(w *response, r *http.Request) {
 	p := &middlewareCall{before: w.state}
 	httpStatus := http.StatusInternalServerError // remains if the middleware panics
@@ -285,8 +287,8 @@ func (d *dispatcher) serveThroughMiddleware(w *response, r *http.Request) {
 	httpStatus = cmp.Or(w.status, http.StatusOK)
 }
 
-// resumeAfterMiddleware is the handler at the end of Params.Middleware. It routes the request with a new response around the
-// middleware's writer.
+// resumeAfterMiddleware is the inner handler of Params.Middleware. It wraps the middleware's ResponseWriter in a new response, and
+// routes the request.
 func (d *dispatcher) resumeAfterMiddleware(w http.ResponseWriter, r *http.Request) {
 	p, ok := r.Context().Value(middlewareCallKey{}).(*middlewareCall)
 	if !ok {

@@ -22,7 +22,8 @@ import (
 	"holon/transport/web/internal/jsonbody"
 )
 
-// WriteProblem sends an error of any kind as the response. It is for plain handlers and middleware; a typed route returns its error.
+// WriteProblem sends any error as an HTTP error response. It is for an http.Handler or a middleware; a handler that was passed to Add
+// returns its error instead.
 func WriteProblem(w http.ResponseWriter, r *http.Request, err error) {
 	writeProblem(w, r, ProblemOf(r.Context(), err))
 }
@@ -70,8 +71,8 @@ type errorWriter struct {
 // isCustom reports whether the program has chosen its own format.
 func (ew errorWriter) isCustom() bool { return ew.format.body != nil }
 
-// logAndConvert converts an error into a problem, and logs the cause of an internal error. A call to a module logs and removes the
-// cause of its error, so a cause that is still present has not been logged yet.
+// logAndConvert converts an error into a Problem, and logs the cause of an internal error. The cause is not logged twice: errors from
+// calls to modules arrive here with their cause already logged and removed.
 func (ew errorWriter) logAndConvert(ctx context.Context, err error) *Problem {
 	p := ProblemOf(ctx, err)
 	if e, isStatus := errors.AsType[*status.Error](p.cause); p.hiddenCauses != nil {
@@ -85,7 +86,7 @@ func (ew errorWriter) logAndConvert(ctx context.Context, err error) *Problem {
 	return p
 }
 
-// reject sends an error from a step of a route's chain.
+// reject sends the error response for a request that was refused before it reached the route's handler.
 func (ew errorWriter) reject(c huma.Context, err error) {
 	r, w := humago.Unwrap(c)
 	writeProblem(w, r, ew.logAndConvert(c.Context(), err))
@@ -123,11 +124,11 @@ type ErrorFormat struct {
 	mediaType string
 }
 
-// ErrorsAs sends every error as the JSON of what body returns, and puts the schema of T into the OpenAPI document. The media type is
-// application/json, unless T has the method ContentType(string) string.
+// ErrorsAs returns a custom format for error responses. The function body converts each Problem to a T, which is sent as JSON. The
+// schema of T goes into the OpenAPI document. The media type is application/json, unless T has the method ContentType(string) string.
 //
-// The function may change p.Status and p.GetHeaders(). It is called concurrently, also under overload, so it should be cheap. For input
-// that is not valid HTTP, r is an empty GET request.
+// body may change p.Status and p.GetHeaders(). It is called concurrently, also under overload, so it should be cheap. For input that
+// is not valid HTTP, r is an empty GET request.
 func ErrorsAs[T any](body func(r *http.Request, p *Problem) T) ErrorFormat {
 	f := ErrorFormat{body: func(r *http.Request, p *Problem) any { return body(r, p) }, bodyType: reflect.TypeFor[T](), mediaType: jsonbody.MediaType}
 	if filter, ok := reflect.New(binding.Deref(f.bodyType)).Interface().(huma.ContentTypeFilter); ok {
@@ -151,8 +152,8 @@ func (f ErrorFormat) openAPIContent(schemas huma.Registry) map[string]*huma.Medi
 	return map[string]*huma.MediaType{f.mediaType: {Schema: schemas.Schema(f.bodyType, true, "Error")}}
 }
 
-// encode returns the media type and the body for a problem. If the program's function fails, encode returns the default encoding
-// together with the error. The client thus always gets a response, even during the recovery from a panic.
+// encode returns the media type and the body of an error response. If a custom format from ErrorsAs fails, encode returns the default
+// encoding together with the error. The client thus always gets a response, even during the recovery from a panic.
 func (f ErrorFormat) encode(r *http.Request, p *Problem) (mediaType string, body []byte, err error) {
 	if f.body != nil {
 		if body, err = f.encodeCustom(r, p); err == nil {
@@ -168,8 +169,8 @@ func (f ErrorFormat) encode(r *http.Request, p *Problem) (mediaType string, body
 	return problemMediaType, body, err
 }
 
-// encodeCustom calls the program's function. It turns a panic into an error, and restores p.Status if the function has set a status
-// that is not an error.
+// encodeCustom encodes a problem with the function that was passed to ErrorsAs. A panic in that function becomes an error. If the
+// function sets p.Status to a status that is not an error, the original status is restored.
 func (f ErrorFormat) encodeCustom(r *http.Request, p *Problem) (body []byte, err error) {
 	httpStatus := p.Status
 	defer func() {
@@ -191,8 +192,8 @@ func isErrorStatus(httpStatus int) bool { return httpStatus >= 400 && httpStatus
 // maxConvertedProblem is the size in bytes of the largest problem document that is converted.
 const maxConvertedProblem = 64 << 10
 
-// problemConverter is a ResponseWriter that converts the problem documents of a module's plain handler to the API's ErrorFormat. The
-// handler cannot do that itself, because it may run on another node, which lacks the format.
+// problemConverter is a ResponseWriter that converts problem+json responses to the API's custom ErrorFormat. It is used for modules
+// that have their own http.Handler. Such a handler may run on another node, which lacks the format.
 type problemConverter struct {
 	http.ResponseWriter
 	// status is the status of the buffered problem, or 0 if nothing is buffered.

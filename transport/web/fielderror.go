@@ -17,12 +17,12 @@ type FieldError struct {
 	Location string `json:"location,omitempty" doc:"Where, for example body.items[0].quantity."`
 	Message  string `json:"message" doc:"What is wrong with it."`
 
-	// originalMessage is the Message before the function of ErrorsAs could reword it.
+	// originalMessage keeps the first value of Message, which a custom error format (see ErrorsAs) may reword.
 	originalMessage string
 }
 
-// Field returns the name of the field or parameter: "email" for the location body.user.email, and also when body.user lacks its required
-// email. It returns "body" for a fault of the whole body.
+// Field returns the name of the invalid field or parameter. For example, it returns "email" if body.user.email is invalid, or is
+// required and missing. It returns "body" if the body as a whole is invalid.
 func (f FieldError) Field() string {
 	before, after, _ := strings.Cut(validation.MsgExpectedRequiredProperty, "%s")
 	if property, ok := strings.CutPrefix(cmp.Or(f.originalMessage, f.Message), before); ok {

@@ -22,8 +22,8 @@ type requestOnce struct {
 	taken bool
 }
 
-// OnceOf returns the request's Idempotency-Key, or the zero Once if there is none. The handler puts it into the request of its call. If the
-// handler of a Keyed route does not take it, the request fails.
+// OnceOf returns the request's Idempotency-Key, or the zero Once if there is none. The handler should pass it on in the request that
+// it sends to the module. On a route with Keyed set, a request with a key fails if the handler does not call OnceOf.
 func OnceOf(ctx context.Context) contract.Once {
 	a, ok := ctx.Value(onceKey{}).(*requestOnce)
 	if !ok {
@@ -61,8 +61,8 @@ func parseIdempotencyKey(h http.Header) (string, error) {
 	return key, nil
 }
 
-// fingerprint returns the SHA-256 of the path, a zero byte and the raw body. It is computed here, because later layers see only the
-// parsed request.
+// fingerprint returns a hash that shows whether a repeated Idempotency-Key comes with the same request. It is the SHA-256 of the path,
+// a zero byte and the raw body. It is computed here, because later layers see only the parsed request.
 func fingerprint(u *url.URL, body []byte) []byte {
 	sum := sha256.New()
 	sum.Write([]byte(u.EscapedPath()))

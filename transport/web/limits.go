@@ -86,7 +86,7 @@ const (
 	limitWriteTimeout
 	// limitMalformed counts invalid HTTP, and Expect headers other than 100-continue, which get 417.
 	limitMalformed
-	// limitOverload counts the requests that Admission has rejected.
+	// limitOverload counts the requests that were rejected because the node was overloaded.
 	limitOverload
 )
 
@@ -96,7 +96,7 @@ type Limit struct {
 	Name string `json:"name"`
 	// Setting is the key of the setting that changes the limit. It is empty if the limit is fixed or derived.
 	Setting string `json:"setting,omitempty"`
-	// Now is the current value. Sizes are written as in the configuration.
+	// Now is the limit's current value as text. Sizes are written as in the configuration, such as 1MiB.
 	Now string `json:"now,omitempty"`
 	// Refusal is the result of exceeding the limit: a status and an error code, or what happens to the connection.
 	Refusal string `json:"refusal"`

@@ -14,15 +14,16 @@ import (
 	"holon/transport/status"
 )
 
-// suspendedChain holds the remaining steps of a route's chain while the request passes through Surface.Middleware.
+// suspendedChain remembers how to continue serving a request, while the request passes through a module's own middleware
+// (Surface.Middleware).
 type suspendedChain struct {
 	operation *huma.Operation
 	next      func(huma.Context)
 	// request is the request before the middleware, and wildcards are the names of its path values.
 	request   *http.Request
 	wildcards []string
-	// state is the request state that the remaining steps have produced. It is set when they return, which may be after the response
-	// has ended and in another goroutine.
+	// state is the request's state after the steps inside the middleware have run. It is set when they return, which may be after the
+	// response has ended and in another goroutine.
 	state atomic.Pointer[requestState]
 }
 
@@ -30,7 +31,7 @@ type suspendedChainKey struct{}
 
 var wildcardPattern = regexp.MustCompile(`\{(\w+)`)
 
-// middlewareStep returns the step of a route's chain that runs the surface's middleware.
+// middlewareStep adapts a module's own net/http middleware (Surface.Middleware) so that it can run as huma middleware of a route.
 func middlewareStep(middleware http.Handler, route Route) func(huma.Context, func(huma.Context)) {
 	var wildcards []string
 	for _, found := range wildcardPattern.FindAllStringSubmatch(route.Path, -1) {
@@ -49,8 +50,8 @@ func middlewareStep(middleware http.Handler, route Route) func(huma.Context, fun
 
 var errContextReplaced = errors.New("an HTTP middleware replaced the request's context: derive the new context from r.Context()")
 
-// resumeChain is the handler at the end of a surface's middleware. It runs the remaining steps of the route's chain, with the request
-// and the writer that the middleware has passed on.
+// resumeChain is the inner handler of a module's own middleware (Surface.Middleware). It runs the route's remaining steps, with the
+// request and the writer that the middleware has passed on.
 func (cv *conventions) resumeChain(w http.ResponseWriter, r *http.Request) {
 	s, ok := r.Context().Value(suspendedChainKey{}).(*suspendedChain)
 	if !ok {

@@ -47,7 +47,8 @@ func newObserver(p Params) observer {
 	return o
 }
 
-// begin assigns the request's ID, and returns a context with its trace and the journal that collects its calls.
+// begin assigns the request's ID and starts its trace. The returned context also holds the journal, which lists the request's calls to
+// modules.
 func (o *observer) begin(w *response, r *http.Request) context.Context {
 	state := &w.state
 	state.start, state.route = time.Now(), routestats.NoRoute

@@ -12,23 +12,30 @@ import (
 
 // Admission protects the node from overload. While the node has no free capacity, a request waits before its token is checked and its
 // body is read.
+//
+// The gateway's package guard (modules/gateway/internal/guard) implements it, and the gateway's edge.New passes it to [New] as
+// Params.Doorman.
+//
+// Despite its name, Admission is unrelated to [Admit] and Guard.Admit. They run later, and decide whether a particular caller may
+// proceed, by its token and its rate limits.
 type Admission interface {
-	// Busy reports whether a request must call Come before it proceeds. The API calls it once for each request.
+	// Busy reports whether the node lacks free capacity, so that a request must wait in Come. The API calls it once for each request.
 	Busy() bool
-	// Come waits for free capacity, and reports whether the request may proceed. If it may and at is not 0, the API calls Leave(at)
-	// when the request ends. Once leaving is closed, which means that the server drains, all requests may proceed.
+	// Come waits for free capacity, and reports whether the request may proceed. at is a ticket: unless it is 0, the API passes it to
+	// Leave when an admitted request ends. leaving is closed when the server drains, and all requests may then proceed.
 	Come(says AdmissionHints, leaving <-chan struct{}) (at int64, ok bool)
 	Leave(at int64)
 }
 
-// AdmissionHints describes a request by its headers, which have not been verified yet.
+// AdmissionHints helps to decide which requests to serve first under overload. The hints come from headers that have not been verified
+// yet.
 type AdmissionHints struct {
-	// Known is true if the request has an Authorization header or the Cookie. Keyed is true if it has an Idempotency-Key.
+	// Known is true if the request has an Authorization header or the sign-in cookie. Keyed is true if it has an Idempotency-Key.
 	Known, Keyed bool
 }
 
-// exemptFromShedding reports whether a request must be served even under overload. That holds for Vital proxy routes, and for Alone
-// routes without path parameters.
+// exemptFromShedding reports whether a request must be served even under overload. That holds for proxy routes marked Vital, and for
+// routes that call no module (Route.Alone) and have no path parameters.
 func (d *dispatcher) exemptFromShedding(r *http.Request) bool {
 	if p := d.findProxyRoute(r); p != nil {
 		return p.Vital
@@ -38,12 +45,12 @@ func (d *dispatcher) exemptFromShedding(r *http.Request) bool {
 	})
 }
 
-// awaitAdmission calls Admission.Come for a request.
+// awaitAdmission makes a request wait until the overloaded node has capacity, and reports whether the request may proceed.
 func (d *dispatcher) awaitAdmission(r *http.Request) (ticket int64, admitted bool) {
 	return d.admission.Come(AdmissionHints{Known: r.Header["Authorization"] != nil || d.conventions.cookies.presentIn(r), Keyed: r.Header["Idempotency-Key"] != nil}, drainContext(r.Context()).Done())
 }
 
-// rejectOverloaded sends 503 for a request that Admission has rejected.
+// rejectOverloaded sends 503 for a request that was rejected because the node is overloaded.
 func (d *dispatcher) rejectOverloaded(w *response, r *http.Request) {
 	if _, hasOrigin := r.Header["Origin"]; hasOrigin {
 		d.selectCORS(w, r, d.findProxyRoute(r))

@@ -29,7 +29,8 @@ type Problem struct {
 	TraceID string       `json:"trace_id,omitempty" doc:"Find the request in the logs by it."`
 	Errors  []FieldError `json:"errors,omitempty" doc:"What is wrong where, when the request was invalid."`
 
-	// Details are those of the status.Error, or the JSON members of an error with GetStatus. They are for the function of ErrorsAs.
+	// Details holds the details of the status.Error, or the JSON members of an error that has a GetStatus method. They are not sent,
+	// but a custom error format (see ErrorsAs) can use them.
 	Details map[string]string `json:"-"`
 
 	header http.Header
@@ -82,7 +83,7 @@ func ProblemOf(ctx context.Context, err error) *Problem {
 	if headersErr, ok := asOutsideStatus[huma.HeadersError](err); ok {
 		for name, values := range errorHeader(headersErr) {
 			if name = http.CanonicalHeaderKey(name); name != "Www-Authenticate" || !slices.Equal(values, []string{defaultConventions.challenge()}) {
-				// skips the default challenge of huma.Error401Unauthorized, since the API may have another
+				// Leave out huma's default WWW-Authenticate challenge, since the API may use another scheme.
 				p.GetHeaders()[name] = slices.Clone(values)
 			}
 		}
@@ -194,7 +195,8 @@ var configureHuma = sync.OnceFunc(func() {
 	huma.NewErrorWithContext = func(c huma.Context, s int, detail string, errs ...error) huma.StatusError {
 		return humaProblem(c.Context(), s, detail, errs)
 	}
-	// Otherwise a member "Password" would skip the schema of "password", and still be decoded into that field.
+	// Make validation case-sensitive. Otherwise a member "Password" would skip the schema of "password", and still be decoded into
+	// that field.
 	huma.ValidateStrictCasing = true
 	// An absent list is an empty list. Null is refused in requests, and never sent in responses.
 	huma.DefaultArrayNullable = false

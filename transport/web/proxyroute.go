@@ -35,14 +35,15 @@ type ProxyRoute struct {
 	// GRPC restricts the route to gRPC calls, whose request bodies may pause for any time. Handler reports each call's status with
 	// SetGRPCStatus.
 	GRPC bool
-	// Vital exempts the route from Admission, so that it is served even while the node is overloaded.
+	// Vital exempts the route from load shedding, so that it is served even while the node is overloaded.
 	Vital bool
-	// Token is true if Handler checks or forwards the request's token. A token in the Cookie is then moved into the Authorization
-	// header.
+	// Token is true if Handler checks or forwards the request's token. A token in the sign-in cookie is then moved into the
+	// Authorization header.
 	Token bool
-	// Module is true if the route leads to a module's plain handler. That handler's problems are converted to the API's ErrorFormat.
+	// Module is true if the route leads to a module's own http.Handler. That handler's problem+json responses are converted to the
+	// API's ErrorFormat.
 	Module bool
-	// Owner is the name of that module, if Module is set.
+	// Owner is the name of the module that the route leads to, if Module is set.
 	Owner string
 	// CORS is the route's policy. It is nil if the upstream handles CORS itself.
 	CORS *CORS
@@ -124,7 +125,7 @@ func (d *dispatcher) serveProxyRoute(w *response, r *http.Request, p *ProxyRoute
 	s.finish(r, d.conventions)
 }
 
-// serveModule implements API.ServeModule.
+// serveModule serves a request with the routes of the named module only.
 func (d *dispatcher) serveModule(w http.ResponseWriter, r *http.Request, module string) {
 	matches := func(r *http.Request) bool {
 		_, pattern := d.table.mux.Handler(r)

@@ -64,8 +64,8 @@ type Request struct {
 	MoreCalls int             `json:"more_calls,omitempty"`
 }
 
-// Recorder keeps the failed, slow and refused requests of the last minutes in memory. Each kind has its own buffer. Clients can cause
-// any number of failures, so these have a separate buffer too, and cannot evict the server's failures.
+// Recorder keeps the failed, slow and refused requests of the last minutes in memory. Each kind has its own buffer. Failures that
+// clients cause are kept apart from the server's failures, so that a flood of them cannot evict the latter.
 type Recorder struct {
 	slowThreshold time.Duration
 
@@ -165,7 +165,8 @@ func (r *Recorder) Await(traceID string) (result <-chan Request, stop func()) {
 	return ch, func() { r.takeWaiter(traceID) }
 }
 
-// waiterFor removes and returns the channel that waits for the context's trace. Usually there is none, and it returns nil.
+// waiterFor removes and returns the channel that Await has registered for the context's trace ID. Usually there is none, and it
+// returns nil.
 func (r *Recorder) waiterFor(ctx context.Context) chan<- Request {
 	if r.waiterCount.Load() == 0 {
 		return nil
@@ -173,7 +174,7 @@ func (r *Recorder) waiterFor(ctx context.Context) chan<- Request {
 	return r.takeWaiter(trace.SpanContextFromContext(ctx).TraceID().String())
 }
 
-// takeWaiter removes and returns the channel that waits for a trace, or nil.
+// takeWaiter removes and returns the channel that Await has registered for a trace ID, or nil if there is none.
 func (r *Recorder) takeWaiter(traceID string) chan<- Request {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -23,7 +23,8 @@ type response struct {
 	http.ResponseWriter
 	// status is 0 until the response begins.
 	status int
-	// exchange is nil unless a Server has passed the request directly to this response.
+	// exchange is the HTTP server's state for this request. It is nil unless a Server has passed the request directly to this
+	// response.
 	exchange *httpserver.Exchange
 	// signedInByCookie is true if the token came from a cookie. The response must then be marked private, because caches recognize a
 	// personal response only by the request's Authorization header.
@@ -36,7 +37,7 @@ type response struct {
 	cors   *CORS
 	origin string
 	state  requestState
-	// sampling is nil unless the request is sampled.
+	// sampling records the request's calls to modules. It is nil unless the request was chosen as a sample.
 	sampling *routestats.Sampling
 }
 
@@ -107,7 +108,8 @@ func (w *response) Hijack() (net.Conn, *bufio.ReadWriter, error) {
 // Unwrap lets http.ResponseController find the connection.
 func (w *response) Unwrap() http.ResponseWriter { return w.ResponseWriter }
 
-// startSample begins to sample the request. It returns nil if the route needs no further sample at present.
+// startSample begins to record the request's calls to modules as a sample of its route. It returns nil if the route has enough samples
+// for now.
 func (w *response) startSample(ctx context.Context, m *routestats.Route, module string, mayStream bool) *routestats.Sampling {
 	s := m.StartSampling(ctx, w.state.journal, w.state.start, module, mayStream)
 	if s != nil {
@@ -116,7 +118,8 @@ func (w *response) startSample(ctx context.Context, m *routestats.Route, module 
 	return s
 }
 
-// endSample stores the sample, if there is one. It is called when the route returns or panics.
+// endSample stores the recorded calls of a sampled request, and does nothing if s is nil. It is called when the route returns or
+// panics.
 func (w *response) endSample(s *routestats.Sampling) {
 	s.End(cmp.Or(w.reportedStatus(), http.StatusInternalServerError))
 }
@@ -153,8 +156,8 @@ func (w *response) reportedStatus() int {
 	return w.status
 }
 
-// endSampleAtStream ends a request's sample before its stream runs. Behind middleware there are several nested responses, so it visits
-// all of them.
+// endSampleAtStream stops recording a sampled request before its response starts to stream. Middleware nests several response values,
+// so it visits all of them.
 func endSampleAtStream(w http.ResponseWriter) {
 	for a := findWriter[*response](w); a != nil; a = findWriter[*response](a.ResponseWriter) {
 		a.sampling.End(http.StatusOK)
@@ -164,7 +167,7 @@ func endSampleAtStream(w http.ResponseWriter) {
 // requestState collects the facts about a request that its span, log message and record need at the end.
 type requestState struct {
 	start time.Time
-	// queueTime is how long the request waited for admission before start.
+	// queueTime is how long the request had to wait because the node was overloaded. The wait precedes the time in start.
 	queueTime time.Duration
 	// duration is set by recordStats. For a request without a route it is 0 until observer.end.
 	duration time.Duration
@@ -182,7 +185,7 @@ type requestState struct {
 	// denialCode is the error code with which the client's token was refused.
 	denialCode string
 	grpc       grpcResult
-	// journal is nil without a Recorder, and span is nil unless the trace is recorded.
+	// journal lists the request's calls to modules, and is nil if the API has no Recorder. span is nil unless the trace is recorded.
 	journal *contract.Journal
 	span    trace.Span
 }

@@ -14,8 +14,8 @@ import (
 type Surface struct {
 	Module string
 	Routes func(*API)
-	// Middleware wraps the routes, the first outermost. It runs on the gateway's node, after authentication and rate limits and before the
-	// body is read.
+	// Middleware runs around each of the module's routes, the first outermost. It runs on the gateway's node, after authentication and
+	// rate limits and before the body is read.
 	Middleware []func(http.Handler) http.Handler
 }
 
@@ -35,7 +35,8 @@ type Route struct {
 	// Alone says that the route calls no module, so it cannot fail because one is unavailable or slow. The gateway serves it even under
 	// overload, if its path has no parameters.
 	Alone bool
-	// Scope is a kind of scope that admits an API key, besides module: and route:. The module must check the scope's name itself.
+	// Scope lets further API keys use the route: any key with a scope of the form "<Scope>:NAME". Keys with a matching module: or
+	// route: scope are admitted anyway. The module itself must check NAME.
 	Scope string
 	// NeedsClient makes the client's address available to the handler, through [ClientOf].
 	NeedsClient bool
@@ -53,14 +54,15 @@ type Route struct {
 	Roles []string
 	// NeedsToken makes the request's token available to the handler, through TokenOf.
 	NeedsToken bool
-	// Yields leaves the route out, instead of failing the start, when another module serves its method and path, has its ID, or is a
-	// handler whose prefix covers it. The prefix / does not count.
+	// Yields makes the route optional: if it conflicts with another module, it is left out instead of failing the start. A conflict is
+	// a route with the same method and path or the same ID, or an http.Handler whose prefix covers the path. The prefix / does not
+	// count.
 	Yields bool
 	// Lenient ignores unknown query parameters and unknown members of a JSON body. By default they are refused with 422.
 	Lenient bool
 
 	// takesJSON is true if the input has a Body field. takesBody is true if the request body is read. That includes every POST, PUT
-	// and PATCH, because the body is part of an idempotency key's fingerprint.
+	// and PATCH, because a repeated Idempotency-Key is checked against a hash of the body.
 	takesJSON, takesBody bool
 	// takesRaw is true if the input has a RawBody field, and takesForm if that field is a form.
 	takesRaw, takesForm bool
@@ -99,18 +101,19 @@ func Add[In, Out any](a *API, r Route, fn func(context.Context, *In) (*Out, erro
 	addRoute(a.table, r, fn)
 }
 
-// RouteInfo summarizes a route for the Guard and for `holon describe`.
+// RouteInfo summarizes a route, for the checks of scopes and limits and for `holon describe`.
 type RouteInfo struct {
 	Module, Method, Path, ID string
 	Access                   Access
 	Keyed                    bool
-	// Alone is Route.Alone: the route calls no module.
+	// Alone is true if the route calls no module.
 	Alone bool
-	// Scope is Route.Scope.
+	// Scope is a further kind of API key scope that gives access to the route; see Route.Scope.
 	Scope string
-	// Yields and Knows are Route.Yields and Route.Knows.
+	// Yields is true if the route is left out when it conflicts with another module. Knows is true if the route is public, but
+	// authenticates a token that is sent.
 	Yields, Knows bool
-	// Roles is Route.Roles, separated by commas.
+	// Roles lists the roles of which a caller needs at least one, separated by commas.
 	Roles string
 }
 

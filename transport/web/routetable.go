@@ -35,7 +35,7 @@ type routeTable struct {
 	limits      Limits
 	log         *slog.Logger
 	chains      *chainConfig
-	// lenient is Params.Lenient.
+	// lenient is true if all routes ignore unknown query parameters and JSON members.
 	lenient bool
 	// lenientByID records for each route ID whether the route ignores unknown input.
 	lenientByID map[string]bool
@@ -47,12 +47,12 @@ type routeTable struct {
 	// module is the module whose routes are being added. middleware is that module's Surface.Middleware, or nil.
 	module     string
 	middleware http.Handler
-	// yieldingRoutes are added after all other routes.
+	// yieldingRoutes are the routes that give way in a conflict (Route.Yields). They are added after all other routes.
 	yieldingRoutes []yieldingRoute
 }
 
-// newRouteTable returns a table that serves only the OpenAPI document and its page. It completes chains with the bodyReader, which
-// needs huma's schemas.
+// newRouteTable returns a table that so far serves only the OpenAPI document and its page. It also sets chains.body, because reading a
+// body needs huma's schemas, which are created here.
 func newRouteTable(p Params, chains *chainConfig) *routeTable {
 	t := &routeTable{mux: http.NewServeMux(), conventions: chains.conventions, limits: p.Limits, log: p.Log, chains: chains,
 		lenient: p.Lenient, lenientByID: make(map[string]bool)}
@@ -82,7 +82,8 @@ func newRouteTable(p Params, chains *chainConfig) *routeTable {
 	return t
 }
 
-// yieldingRoute is a route with Yields, which is mounted after all others.
+// yieldingRoute is a route that is left out if it conflicts with another module (Route.Yields). It is therefore added after all other
+// routes.
 type yieldingRoute struct {
 	route      Route
 	module     string
@@ -90,7 +91,7 @@ type yieldingRoute struct {
 	mount      func()
 }
 
-// mount adds the routes of the surfaces. Huma and the mux panic on an invalid route. mount returns such a panic as an error that names
+// mount adds the routes of all modules. Huma and the mux panic on an invalid route. mount returns such a panic as an error that names
 // the module.
 func (t *routeTable) mount(a *API, surfaces []Surface, prefixes []string) (err error) {
 	defer func() {
@@ -119,15 +120,14 @@ func (t *routeTable) mount(a *API, surfaces []Surface, prefixes []string) (err e
 	return nil
 }
 
-// findConflict returns the prefix or the pattern of another module to which a route of the current module must yield. It returns "" if
-// there is none.
+// findConflict returns the path prefix or the route pattern of another module that conflicts with r, or "" if there is none.
 func (t *routeTable) findConflict(r Route, prefixes []string) string {
 	for _, prefix := range prefixes {
 		if prefix != "/" && strings.HasPrefix(r.Path+"/", prefix) {
 			return prefix
 		}
 	}
-	// a wildcard such as "{id}" matches like a literal segment
+	// Find the route that would serve r's path. The lookup treats a wildcard in that path, such as "{id}", as literal text.
 	_, servingPattern := t.mux.Handler(&http.Request{Method: r.Method, URL: &url.URL{Path: r.Path}})
 	for _, other := range t.routes {
 		if pattern := other.Method + " " + other.Path; other.Module != t.module && (other.ID == r.ID || pattern == servingPattern || patternsConflict(r, pattern)) {
@@ -146,8 +146,8 @@ func patternsConflict(r Route, pattern string) (conflict bool) {
 	return false
 }
 
-// addRoute builds a route's chain and its OpenAPI operation, and registers them with huma. The closure that it registers calls the
-// module's handler fn.
+// addRoute registers a route with huma, together with its middleware and its OpenAPI operation. The closure that it registers calls
+// the module's handler fn.
 func addRoute[In, Out any](t *routeTable, r Route, fn func(context.Context, *In) (*Out, error)) {
 	if err := r.validate(); err != nil {
 		panic(err) // mount returns it as an error
@@ -168,7 +168,7 @@ func addRoute[In, Out any](t *routeTable, r Route, fn func(context.Context, *In)
 		OperationID: r.ID, Method: r.Method, Path: r.Path, Summary: r.Summary, Description: r.About,
 		Tags: []string{t.module}, DefaultStatus: r.Status, Responses: t.documentedResponses(r),
 		Middlewares: chain.steps(), RejectUnknownQueryParameters: !r.Lenient, Security: t.conventions.securityRequirements(r),
-		// The chain has already read the body within holon's limits, so huma's limits are off.
+		// routeChain.readBody has already read the body within holon's limits, so huma's limits are off.
 		MaxBodyBytes: -1, BodyReadTimeout: -1,
 	}
 	if r.takesForm {
@@ -239,7 +239,7 @@ func (t *routeTable) encodeResponse(c huma.Context, httpStatus string, body any)
 // the same type name. If another type has the resulting name already, it appends a number.
 func (t *routeTable) schemaName(typ reflect.Type, hint string) string {
 	base := huma.DefaultSchemaNamer(typ, hint)
-	// all modules share these two types
+	// Problem and FieldError get no module prefix, because all modules share them.
 	if typ = binding.Deref(typ); t.module != "" && typ != reflect.TypeFor[Problem]() && typ != reflect.TypeFor[FieldError]() {
 		base = strings.ToUpper(t.module[:1]) + t.module[1:] + base
 	}

@@ -85,7 +85,7 @@ func OnDrain(ctx context.Context, f func()) (stop func() bool) {
 // package httpserver into problems and metrics.
 type serverHandler struct {
 	handler http.Handler
-	// servesAPI is true if the handler is an API. Only then may hints name the gateway's settings.
+	// servesAPI is true if the handler is an API. Only then may an error response suggest changing a setting of the gateway.
 	servesAPI   bool
 	maxConns    int
 	conventions *conventions
@@ -103,7 +103,8 @@ var limitByCause = [...]limitID{
 	httpserver.TooManyFromAddress: limitConnectionsPerAddress, httpserver.TooManyStreams: limitConnections,
 }
 
-// settingHints replace the hints of refusals that a setting of the gateway can prevent.
+// settingHints holds, for each refusal that a gateway setting can prevent, a hint that names the setting. It replaces the error's
+// general hint.
 var settingHints = map[httpserver.Cause]string{
 	httpserver.LargeHeaders:   "the limits are gateway.max_header_size and gateway.max_url",
 	httpserver.UnwantedHTTP2:  "send HTTP/1.1, or set gateway.http2 to always for HTTP/2 without TLS",

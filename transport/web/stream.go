@@ -24,7 +24,7 @@ type Stream struct {
 	draining <-chan struct{}
 }
 
-// OpenStream begins a stream as the response of a plain handler. It ends with the request, or when the server stops.
+// OpenStream begins a streaming response in an ordinary http.Handler. The stream ends with the request, or when the server stops.
 func OpenStream(w http.ResponseWriter, r *http.Request, mediaType string) *Stream {
 	h := w.Header()
 	h.Set("Content-Type", mediaType)
@@ -127,7 +127,7 @@ type accessChecker struct {
 	ctx      context.Context
 	check    func(context.Context) error
 	onDenied func(error)
-	// pending counts a check from when its timer is set until the check returns.
+	// pending lets stop wait for a scheduled or running access check.
 	pending sync.WaitGroup
 
 	mu    sync.Mutex

@@ -151,8 +151,8 @@ func (s *Server) authenticate(nc net.Conn) (net.Conn, error) {
 	return secured, nil
 }
 
-// readMagic reads until it has all bytes of magic, or until they differ from magic. It returns the bytes read, and never reads more
-// than len(magic).
+// readMagic reads the protocol's opening bytes, "HOLON/1\n", and stops early if the input differs from them. It returns the bytes
+// read, and never reads beyond the opening bytes.
 func readMagic(nc net.Conn) ([]byte, error) {
 	var prefix [len(magic)]byte
 	got := 0
@@ -169,7 +169,7 @@ func readMagic(nc net.Conn) ([]byte, error) {
 	return prefix[:], nil
 }
 
-// magicReadError classifies a read error that occurred after got bytes of magic.
+// magicReadError classifies an error from reading the protocol's opening bytes. got is how many of them had arrived.
 func magicReadError(err error, got int) error {
 	switch {
 	case errors.Is(err, os.ErrDeadlineExceeded):
@@ -190,9 +190,10 @@ const notHTTPResponse = "HTTP/1.1 400 Bad Request\r\nContent-Type: text/plain; c
 const forbiddenResponseFormat = "HTTP/1.1 403 Forbidden\r\nContent-Type: text/plain; charset=utf-8\r\nConnection: close\r\n" +
 	"Content-Length: %d\r\n\r\n%s\n"
 
-// serveOtherProtocol handles a connection whose first bytes, prefix, are not magic. It either returns an error that refuses the
-// connection, or passes the connection to ServerParams.Other. In that case it first calls forget, so that Server.Close does not close
-// the connection.
+// serveOtherProtocol handles a connection that does not begin with this protocol's opening bytes. prefix holds the bytes read so far.
+//
+// It either returns an error that refuses the connection, or passes the connection to ServerParams.Other. In that case it first calls
+// forget, so that Server.Close does not close the connection.
 func (s *Server) serveOtherProtocol(nc net.Conn, prefix []byte, forget func()) error {
 	opening := string(prefix)
 	switch {
@@ -217,8 +218,8 @@ func (s *Server) serveOtherProtocol(nc net.Conn, prefix []byte, forget func()) e
 	}
 }
 
-// handshake reads and checks the dialer's hello, and responds with this node's. The caller has already read magic. If the dialer is
-// refused, it receives the reason in an error frame.
+// handshake reads and checks the dialer's hello frame, and responds with this node's. The caller has already read the protocol's
+// opening bytes. If the dialer is refused, it receives the reason in an error frame.
 func (s *Server) handshake(l *link) (Hello, error) {
 	h, err := l.in.readHello(s.params.Hello().Release)
 	if err == nil {
@@ -259,8 +260,8 @@ func (s *Server) checkPeer(nc net.Conn, h Hello) error {
 	return nil
 }
 
-// serveCalls serves the calls of a peer until the connection ends and all handlers have returned. renewals is the value that
-// Server.renewals had before the handshake.
+// serveCalls serves the calls of a peer until the connection ends and all handlers have returned. renewals is how often Renew had been
+// called before the handshake, which reveals a Renew during the handshake.
 func (s *Server) serveCalls(l *link, hello Hello, renewals int) {
 	conn := &serverConn{link: l, exec: s.exec, hello: hello, connectedAt: time.Now(), names: newInterner(), identity: trust.PeerOf(l.nc), calls: make(map[uint64]*task)}
 	conn.start()

@@ -11,14 +11,14 @@ type pendingCall struct {
 	done chan struct{}
 	body []byte
 	err  error
-	// report is the report that the server has sent for a measured call.
+	// report is the encoded list of calls that the remote handler has made. The server sends it only if Request.Measured is set.
 	report []byte
 	// header is the buffer in which the call's header is encoded.
 	header []byte
 	// streamOffset is the position of the call's last frame in the outgoing byte stream. The server cannot have run the call unless
 	// the writer has reached that position. The writer's lock guards the field.
 	streamOffset uint64
-	// repeatable is a copy of Request.Repeatable.
+	// repeatable is true if the caller will retry on another node when the response is lost.
 	repeatable bool
 }
 
@@ -86,8 +86,8 @@ func (t *callTable) has(id uint64) bool {
 	return t.byID[id] != nil
 }
 
-// setReport stores a copy of the report that precedes the response of a measured call. The lock prevents a caller that cancels
-// from reusing the call's memory meanwhile.
+// setReport stores a copy of a report frame, which lists the calls that the remote handler has made and precedes its response. The
+// lock prevents a caller that cancels from reusing the call's memory meanwhile.
 func (t *callTable) setReport(id uint64, report []byte) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

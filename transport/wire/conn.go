@@ -155,8 +155,8 @@ func (c *Conn) send(ctx context.Context, r *Request, call *pendingCall) (id uint
 	if deadline, ok := ctx.Deadline(); ok {
 		timeLeft = max(time.Until(deadline), 0)
 	}
-	// The header follows its own length, which is not known yet. So reserve space for the longest varint, and fill in its end
-	// afterwards.
+	// The header is preceded by its length as a varint, which is not known yet. So reserve space for the longest varint, and write the
+	// length into the end of that space afterwards.
 	call.header = appendHeader(append(call.header[:0], make([]byte, binary.MaxVarintLen32)...), r, timeLeft)
 	headerSize := len(call.header) - binary.MaxVarintLen32
 	from := binary.MaxVarintLen32 - varintLen(uint64(headerSize))
@@ -273,7 +273,7 @@ func (c *Conn) recycle(call *pendingCall) {
 	c.callPool.Put(call)
 }
 
-// suspectPingTimeout is how long Suspect waits for any data from the peer.
+// suspectPingTimeout is how long a peer that is reported as gone has to send any data after a ping.
 const suspectPingTimeout = time.Second
 
 var errSuspected = errors.New("the node is reported as gone, and does not respond to a ping")

@@ -13,7 +13,7 @@ import (
 type NotSentError struct {
 	// Peer is the node's name if that is known, and otherwise its address.
 	Peer string
-	// Why is one of the Why constants.
+	// Why says at which stage the call failed, such as WhyDial or WhyRefused.
 	Why string
 	Err error
 }

@@ -149,8 +149,8 @@ func (t *task) sendFrame(k frameKind, payload []byte) {
 	}
 }
 
-// appendReport appends the handler's report, if there is one that was not sent yet. The report precedes the first frame of the
-// response, so that both are sent in one write.
+// appendReport appends the frame that lists the calls which the handler has made, unless there is no such list or it was already sent.
+// This frame precedes the first frame of the response, so that both are sent in one write.
 func (t *task) appendReport(b []byte) []byte {
 	report := t.request.Report
 	if len(report) == 0 || len(report) > maxFramePayload {

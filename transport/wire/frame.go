@@ -92,7 +92,8 @@ func (r *frameReader) next() (frame, error) {
 	}
 }
 
-// readOpeningFrame reads the frame that follows magic, which must be a hello or an error. Unlike next, it allocates the payload.
+// readOpeningFrame reads the first frame of a connection, which must be a hello or an error. Unlike later frames, it gets a newly
+// allocated payload.
 func (r *frameReader) readOpeningFrame() (frame, error) {
 	var head [frameHeadSize]byte
 	if n, err := io.ReadFull(r.in, head[:]); err != nil {
@@ -112,7 +113,8 @@ func (r *frameReader) readOpeningFrame() (frame, error) {
 	return frame{kind: k, id: id, payload: payload}, nil
 }
 
-// unexpectedEOF converts io.EOF to io.ErrUnexpectedEOF if got bytes of a frame had already been read.
+// unexpectedEOF converts io.EOF to io.ErrUnexpectedEOF if the stream ended inside a frame. got is how many bytes of the frame had been
+// read.
 func unexpectedEOF(err error, got int) error {
 	if got > 0 && errors.Is(err, io.EOF) {
 		return io.ErrUnexpectedEOF

@@ -26,11 +26,13 @@ type Request struct {
 	Peer *trust.Peer
 	// Repeatable means that the caller will retry on another node if the response is lost; see Conn.Suspect. It is not sent.
 	Repeatable bool
-	// Measured requests a Report of the calls that the handler makes. The Handler sets Report to at most 65536 bytes, and Conn.Call
-	// sets it to the report that arrived with the reply or error. Nodes of older releases send no report.
+	// Measured makes the serving node return a Report, the encoded list of calls that the handler makes in turn. On that node, the
+	// Handler sets Report to at most 65536 bytes. On the calling node, Conn.Call sets Report when it arrives with the reply or error.
+	// Nodes of older releases send no report.
 	Measured bool
 	Report   []byte
-	// Brief means that the report may omit the call site and the goroutine of each handler's first call.
+	// Brief makes recording the handler's own calls cheaper: Report may omit the source line and the goroutine of each handler's first
+	// call.
 	Brief bool
 }
 
@@ -55,7 +57,8 @@ const (
 // traceSize is the size of a trace id, a span id and the trace flags.
 const traceSize = 16 + 8 + 1
 
-// noDeadline stands for the time left of a call without a deadline. A received time above maxTimeLeft is reduced to it.
+// noDeadline is the value of the remaining time for a call that has no deadline. maxTimeLeft caps the remaining time that is accepted
+// from a peer.
 const (
 	noDeadline  time.Duration = -1
 	maxTimeLeft               = 365 * 24 * time.Hour
@@ -205,7 +208,7 @@ const (
 type interner struct {
 	texts map[string]string
 	lists map[string][]string
-	// lastLongText is the most recent result of longText.
+	// lastLongText caches the most recent long value, usually a certificate chain.
 	lastLongText string
 }
 
@@ -224,7 +227,8 @@ func (n *interner) text(b []byte) string {
 	return s
 }
 
-// longText caches only the most recent value. It is for certificate chains, which are long and rarely differ between calls.
+// longText returns b as a string, and reuses the previous result if it is equal. It is for certificate chains, which are long and
+// rarely differ between calls.
 func (n *interner) longText(b []byte) string {
 	if string(b) != n.lastLongText {
 		n.lastLongText = string(b)

@@ -31,7 +31,7 @@ func (v versionRange) String() string {
 // magic is the first bytes that each side sends on a connection.
 const magic = "HOLON/1\n"
 
-// magicPrefix is the part of magic that is the same in every major version of the format.
+// magicPrefix is how a connection's opening bytes begin in every major version of the format.
 const magicPrefix = "HOLON/"
 
 // Hello is the description of a node that it sends in the handshake. Boot identifies one start of the node's process.
@@ -67,7 +67,7 @@ const (
 	moduleMethod = 3
 )
 
-// appendOpening appends magic and a hello frame.
+// appendOpening appends the first data that a node sends on a connection: the bytes "HOLON/1\n" and a hello frame.
 func appendOpening(b []byte, h Hello) ([]byte, error) {
 	payload := appendHello(nil, h, supportedVersions)
 	if len(payload) > maxHelloSize {
@@ -165,7 +165,7 @@ func releaseSuffix(release string) string {
 	return fmt.Sprintf(" (release %.64s)", release)
 }
 
-// handshake sends this node's hello, and reads and checks the server's. With an error it also returns one of the Why constants.
+// handshake exchanges hello frames with the server, and checks the server's. After a failure, why is the value for NotSentError.Why.
 func (c *Conn) handshake(ctx context.Context, p DialParams) (why string, err error) {
 	deadline, _ := ctx.Deadline()
 	if err := c.nc.SetDeadline(deadline); err != nil {
@@ -204,7 +204,8 @@ func (c *Conn) handshake(ctx context.Context, p DialParams) (why string, err err
 	return "", c.nc.SetDeadline(time.Time{})
 }
 
-// readOpening reads the server's magic and hello. ownRelease is used only in error messages.
+// readOpening reads the first data from the server: the bytes "HOLON/1\n" and a hello frame. ownRelease is used only in error
+// messages.
 func (c *Conn) readOpening(ownRelease string) (Hello, error) {
 	var prefix [len(magic)]byte
 	if n, err := io.ReadFull(c.in.in, prefix[:]); err != nil {

@@ -46,7 +46,8 @@ func (l *link) start() {
 	l.goroutines.Go(l.keepAlive)
 }
 
-// fail closes the link. The error of the first call becomes cause, which may be read once closed is closed.
+// fail closes the connection because of err. Only the first error is kept, in l.cause. That field may be read once the channel
+// l.closed is closed.
 func (l *link) fail(err error) {
 	l.failOnce.Do(func() {
 		l.cause = err

@@ -49,7 +49,7 @@ type Server struct {
 	peers    map[*serverConn]struct{}
 	draining bool
 	closed   bool
-	// renewals counts how often Renew was called.
+	// renewals counts how often Renew has made all peers reconnect.
 	renewals int
 	// drained is closed when the server is draining and the last peer has disconnected.
 	drained     chan struct{}
@@ -131,8 +131,8 @@ func (s *Server) Drain(ctx context.Context) error {
 	}
 }
 
-// Review sends a go-away to each peer for which isTrusted returns false. If such a peer has already received a go-away, for example in
-// the previous Review, its connection is closed.
+// Review disconnects peers that are no longer trusted. A peer for which isTrusted returns false first gets a go-away, which lets its
+// calls finish. If it already got one, for example in the previous Review, its connection is closed.
 func (s *Server) Review(isTrusted func(net.Conn) bool) {
 	s.mu.Lock()
 	peers := slices.Collect(maps.Keys(s.peers))
@@ -178,8 +178,8 @@ func (s *Server) Close() error {
 	return nil
 }
 
-// addPeer registers a connection after its handshake. If Drain or Renew was called during the handshake, the peer gets the go-away
-// that it has missed.
+// addPeer registers a connection after its handshake. If the server began to drain or made all peers reconnect during the handshake,
+// the peer now gets the go-away frame that it has missed.
 func (s *Server) addPeer(p *serverConn, renewals int) {
 	s.mu.Lock()
 	s.peers[p] = struct{}{}

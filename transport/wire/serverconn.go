@@ -118,8 +118,8 @@ func (c *serverConn) handleChunk(f frame, arriving partialMessages) error {
 	return m.add(total, piece)
 }
 
-// acceptCallID checks the id in the first frame of a call, which must be higher than all before. It reports drop for a call after the
-// go-away. Such a call needs no response, because the dialer fails it when it receives the go-away.
+// acceptCallID checks that a new call's id is higher than all earlier ids. drop is true for a call that arrives after the server has
+// sent its go-away. Such a call needs no response, because the dialer fails it when it receives the go-away.
 func (c *serverConn) acceptCallID(id uint64, chunked bool) (drop bool, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -14,8 +14,9 @@ const (
 	// maxPendingBeforeChunk makes a large message wait with its next chunk until the queue is short. A small frame is thus delayed by
 	// little more than one chunk.
 	maxPendingBeforeChunk = maxFramePayload
-	// maxDirectWriteBytes limits the bytes that senders write on their own goroutines after data was last received from the peer. The
-	// socket accepts this much even if the peer does not read. A further write might block, and a caller must remain able to cancel.
+	// maxDirectWriteBytes limits how much callers write to the socket on their own goroutines. The count restarts whenever data
+	// arrives from the peer. The socket accepts this much even if the peer does not read. A further write might block, and a caller
+	// must remain able to cancel.
 	maxDirectWriteBytes = 64 << 10
 	// maxDirectWrites limits how many writes a sender makes for other senders, before writeLoop takes over.
 	maxDirectWrites = 4
@@ -31,7 +32,7 @@ type frameWriter struct {
 	maxPending int
 	metrics    *Metrics
 	onError    func(error)
-	// closed is closed when the connection has ended. wakeup passes the job of writing to writeLoop.
+	// closed is closed when the connection has ended. wakeup signals writeLoop that there are frames to write.
 	closed <-chan struct{}
 	wakeup chan struct{}
 	// chunkedSlots is a semaphore that enforces maxChunkedMessages.
@@ -80,8 +81,10 @@ func (w *frameWriter) lockWithSpace(cancel <-chan struct{}, limit int) (ok bool,
 // position returns the offset in the outgoing stream at which the next frame begins. The caller holds mu.
 func (w *frameWriter) position() uint64 { return w.startedBytes + uint64(len(w.pending)) }
 
-// unlockAndFlush unlocks mu and makes sure that the pending frames get written. If no write is in progress, the calling goroutine
-// writes them itself, provided that writeDirectly is true and maxDirectWriteBytes allows it. Otherwise writeLoop does.
+// unlockAndFlush unlocks mu and makes sure that the pending frames get written.
+//
+// The calling goroutine writes them itself if writeDirectly is true, no write is in progress, and maxDirectWriteBytes allows it.
+// Otherwise the goroutine that is already writing, or writeLoop, does so.
 func (w *frameWriter) unlockAndFlush(writeDirectly bool) {
 	if w.writing || (len(w.pending) == 0 && !w.closeRequested) {
 		w.mu.Unlock()

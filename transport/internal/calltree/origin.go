@@ -26,19 +26,21 @@ func (b *briefContext) Value(key any) any {
 	return b.Context.Value(key)
 }
 
-// Brief returns a context whose first call gets no site and goroutine in its [Origin]. Finding them is the main cost of a measured
-// call, and they are needed only to order several calls. Package rpc passes the mark on to the handlers that it calls with this
-// context.
+// Brief returns a context that makes tracing a handler's calls cheaper: the [Origin] of the first call omits the source line and the
+// goroutine. Finding them is the main cost of recording a call, and they are needed only to order several calls.
+//
+// The handlers that package rpc calls with this context get such a context too.
 func Brief(ctx context.Context) context.Context { return &briefContext{Context: ctx} }
 
-// IsBrief reports whether ctx comes from [Brief].
+// IsBrief reports whether ctx comes from [Brief], so that the source line of its first call is not looked up.
 func IsBrief(ctx context.Context) bool { return ctx.Value(briefKey{}) != nil }
 
-// Origin is where a call was made. It supplies the Site and Goroutine of a contract.Branch.
+// Origin is the source line and the goroutine from which a call was made. They go into the call's contract.Branch.
 type Origin struct {
 	Site      string
 	Goroutine uint64
-	// Brief is true if the caller's context comes from the function Brief.
+	// Brief is true if the caller's context comes from the function Brief, which skips the lookup of Site and Goroutine for the first
+	// call.
 	Brief bool
 }
 
@@ -52,9 +54,10 @@ func OriginOf(ctx context.Context) Origin {
 	return o
 }
 
-// findCallSite walks up the stack, past package rpc and the generated client, to the line that made the call. It then looks for the
-// transport package that runs the handler, and returns goroutine 0 if it finds one. Otherwise the handler has started this goroutine,
-// and findCallSite returns its ID.
+// findCallSite returns the source line that made the current call, skipping package rpc and the generated client on the stack.
+//
+// goroutine is 0 if the call runs on the handler's own goroutine, which shows as a transport package further up the stack. Otherwise
+// the handler has started this goroutine, and the result is its ID.
 func findCallSite() (site string, goroutine uint64) {
 	var pcs [8]uintptr // a small batch, because each frame costs time and most walks end early
 	for skip, n := 4, len(pcs); n == len(pcs); skip += n {

@@ -12,9 +12,11 @@ import (
 	"holon/transport/contract"
 )
 
-// A report that exceeds one of these limits is ignored.
+// These limits apply to a report, the encoded list of calls that a handler on another node has made. A report that exceeds a limit is
+// ignored.
 const (
-	// MaxReport is the maximum size in bytes. Such a report fits in one wire frame and, as base64, in the headers of an HTTP response.
+	// MaxReport is the maximum size in bytes of an encoded call tree. That much fits in one frame between nodes and, as base64, in the
+	// headers of an HTTP response.
 	MaxReport = 64 << 10
 	// maxTextBytes limits the total size of one call's strings. A route keeps thousands of calls, and each may come from another
 	// report.
@@ -26,13 +28,14 @@ const (
 // decoder allows enough nesting for a chain of 256 calls, the most that a tree holds. The constant options cannot cause an error.
 var decoder, _ = cbor.DecOptions{MaxNestedLevels: 3*256 + 1}.DecMode()
 
-// Recorder records the calls that the handler of a measured call makes. An unmeasured call has the zero Recorder.
+// Recorder records the calls that one handler makes in turn. It is used only for sampled requests; other requests have the zero
+// Recorder.
 type Recorder struct {
 	began   time.Time
 	journal *contract.Journal
 }
 
-// Begin starts recording, and returns the context to pass to the handler.
+// Begin starts recording the calls that a handler makes. It returns the context to pass to that handler.
 func Begin(ctx context.Context, now time.Time, brief bool) (context.Context, Recorder) {
 	if brief {
 		ctx = Brief(ctx)
@@ -45,9 +48,11 @@ func Begin(ctx context.Context, now time.Time, brief bool) (context.Context, Rec
 // End stops measuring, and returns the calls that the handler has made.
 func (r Recorder) End() contract.Tree { return r.journal.End() }
 
-// Report calls End, and encodes the result for the caller's node. A report is the handler's duration so far, in nanoseconds as a
-// varint, followed by its tree unless that is empty. The tree is CBOR with the names of the JSON tags. Report returns nil for the zero
-// Recorder, and if the report would exceed MaxReport.
+// Report ends the recording, and encodes the handler's duration and calls for the caller's node. It returns nil for the zero Recorder,
+// and if the result would exceed MaxReport.
+//
+// The encoding is the duration so far, in nanoseconds as a varint, followed by the call tree unless that is empty. The tree is CBOR
+// with the names of the JSON tags.
 func (r Recorder) Report() []byte {
 	if r.journal == nil {
 		return nil
@@ -64,7 +69,8 @@ func (r Recorder) Report() []byte {
 	return append(report, encoded...)
 }
 
-// ApplyReport fills in b from the report of the node that served the call. It marks b as Unseen if the report is missing or invalid.
+// ApplyReport decodes the duration and the nested calls that another node has reported for a call, and stores them in b. If the report
+// is missing or invalid, it sets b.Unseen.
 func ApplyReport(b *contract.Branch, report []byte) {
 	b.Served, b.Unseen = b.Took, true
 	served, n := binary.Uvarint(report)

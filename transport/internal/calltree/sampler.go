@@ -12,25 +12,26 @@ import (
 	"time"
 )
 
-// Rate says how many requests each route measures.
+// Rate says how often the requests of a route are sampled, which records the tree of their calls.
 type Rate struct {
 	// A route measures Burst requests in a row, and then one in each Interval.
 	Burst    int64
 	Interval time.Duration
-	// PerCall is the request time that a route must accumulate for each measured call. Measuring a call costs up to 15 µs, which is
-	// under 1 % of 2 ms.
+	// PerCall bounds the overhead of sampling: a route records about one call for each PerCall that its requests take. Recording a
+	// call costs up to 15 µs, which is under 1 % of 2 ms.
 	PerCall time.Duration
 }
 
-// Sampling is the rate of all routes. Only benchmarks change it, while no request runs. It is not in an export_test.go, because Go
-// would then compile every package between this one and the gateway a second time for the tests.
+// Sampling is the sampling rate of all routes. Only benchmarks change it, while no request runs.
+//
+// It is exported here rather than in an export_test.go. Such a file would make the tests compile every package between this package
+// and the gateway a second time.
 var Sampling = Rate{Burst: 64, Interval: 50 * time.Millisecond, PerCall: 2 * time.Millisecond}
 
-// maxSkipDuration limits how long requests are skipped after a measured one, so that the meter shows every request that is sent by
-// hand.
+// maxSkipDuration limits the pause in sampling after a sampled request. Requests that a developer sends by hand are thus all sampled.
 const maxSkipDuration = time.Second
 
-// epoch makes the sampler use the monotonic clock.
+// epoch is the zero point of the sampler's times. Durations since it use the monotonic clock.
 var epoch = time.Now()
 
 // Sampler chooses which requests of one route are measured. It is a token bucket built on atomics, because a rate.Limiter would make
@@ -38,7 +39,7 @@ var epoch = time.Now()
 type Sampler struct {
 	// fullAt is when the bucket will be full again, in nanoseconds since epoch. It is 0 before the first request.
 	fullAt atomic.Int64
-	// measured counts the measured requests. The next toSkip requests are not measured, unless they begin after resumeAt.
+	// measured counts the sampled requests. toSkip is how many further requests are not sampled. The skipping ends early at resumeAt.
 	measured, toSkip, resumeAt atomic.Int64
 }
 
@@ -64,8 +65,9 @@ func (s *Sampler) ShouldMeasure(now time.Time) bool {
 	}
 }
 
-// Charge accounts for the cost of a measured request. After the route's first burst, it skips enough requests to add up to
-// Rate.PerCall for each call. So a fast route measures few of its requests, and a slow route measures all.
+// Charge limits the overhead of sampling, by skipping requests after a sampled request. The skipped requests should take about
+// Rate.PerCall for each call that was recorded. So a fast route samples few of its requests, and a slow route samples all. Nothing is
+// skipped during the route's first burst.
 func (s *Sampler) Charge(began time.Time, took time.Duration, calls int) {
 	if s.measured.Add(1) >= Sampling.Burst {
 		s.resumeAt.Store(int64(began.Sub(epoch) + maxSkipDuration))

@@ -16,8 +16,8 @@ import (
 	"time"
 )
 
-// Wrap builds the chain once. The first middleware is the outermost. The handler can flush, hijack and set deadlines even if a middleware's
-// ResponseWriter has neither those methods nor Unwrap.
+// Wrap returns h with the middleware around it, the first outermost. The middleware is applied once, not for each request. The handler
+// can flush, hijack and set deadlines even if a middleware's ResponseWriter has neither those methods nor Unwrap.
 func Wrap(h http.Handler, middleware []func(http.Handler) http.Handler) http.Handler {
 	next := http.Handler(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if o, ok := r.Context().Value(outerWriterKey{}).(*outerWriter); ok && w != http.ResponseWriter(o) {
@@ -35,7 +35,8 @@ func Wrap(h http.Handler, middleware []func(http.Handler) http.Handler) http.Han
 	})
 }
 
-// serveAndRemoveUploads removes the temporary files of a form that h has parsed. The server does that only for its own request, and r is a copy.
+// serveAndRemoveUploads calls h, and then deletes the temporary files of any form that h has parsed. net/http does that only for the
+// original request, and r is a copy.
 func serveAndRemoveUploads(h http.Handler, w http.ResponseWriter, r *http.Request) {
 	before := r.MultipartForm
 	defer func() {

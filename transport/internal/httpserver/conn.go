@@ -13,8 +13,9 @@ import (
 	"holon/transport/internal/linger"
 )
 
-// conn is a client's connection while it uses HTTP/1.1. It follows net/http's reads, writes and deadlines, so that it can time the
-// client, and can count and reword the refusals of requests that reach no handler.
+// conn is a client's connection while it uses HTTP/1.1. It observes net/http's reads, writes and deadlines for two purposes. It
+// disconnects clients that are too slow. It also counts and replaces the errors that net/http sends for requests that reach no
+// handler.
 type conn struct {
 	net.Conn
 	server  *Server
@@ -27,7 +28,7 @@ type conn struct {
 	used     bool
 	exchange Exchange
 
-	// phase holds a value of the type phase.
+	// phase is how far the current request has progressed, such as phaseReadingBody.
 	phase atomic.Uint32
 	// idleSince is when the connection last became idle. It holds nil if the server has no connection limit.
 	idleSince atomic.Pointer[time.Time]
@@ -41,12 +42,13 @@ type conn struct {
 	bodyAbandoned atomic.Bool
 	// refused is true if the client was refused in the middle of a request, and may still be sending it.
 	refused atomic.Bool
-	// framing scans the headers of the arriving request. It needs no lock, because only one goroutine uses the connection during that
-	// phase.
+	// framing checks the raw headers of the arriving request for Content-Length and Transfer-Encoding. It needs no lock, because only
+	// one goroutine uses the connection while headers arrive.
 	framing framingScanner
 }
 
-// Read reads from the client. It scans headers for their framing, and applies the time budget to a body.
+// Read reads from the client. It checks arriving headers for Content-Length and Transfer-Encoding, and limits how slowly a body may
+// arrive.
 func (c *conn) Read(p []byte) (int, error) {
 	if c.bodyAbandoned.Load() {
 		return 0, http.ErrBodyReadAfterClose
@@ -77,7 +79,7 @@ func (c *conn) handshakeAndRead(p []byte) (int, error) {
 	return c.Conn.Read(p)
 }
 
-// readBody reads a part of the request body, within the client's time budget.
+// readBody reads a part of the request body. It fails if the client stalls or sends too slowly.
 func (c *conn) readBody(p []byte) (int, error) {
 	start := time.Now()
 	if until, changed := c.exchange.bodyDeadline(start); changed {
@@ -107,7 +109,7 @@ func (c *conn) Write(p []byte) (int, error) {
 	}
 }
 
-// writeChunk writes a part of a response, within the client's time budget.
+// writeChunk writes a part of a response. It fails if the client stalls or reads too slowly.
 func (c *conn) writeChunk(p []byte) (int, error) {
 	start := time.Now()
 	c.extendDeadline(net.Conn.SetWriteDeadline, c.exchange.responseDeadline(start), &c.hasWriteDeadline)
@@ -119,8 +121,10 @@ func (c *conn) writeChunk(p []byte) (int, error) {
 	return n, err
 }
 
-// extendDeadline gives the client more time, unless the handler or net/http has set its own deadline. Both abort another goroutine's
-// read or write with a deadline in the past, as Hijack does after the HTTP/2 preface. Overwriting it would leave them waiting.
+// extendDeadline gives the client more time, unless the handler or net/http has set its own deadline.
+//
+// Such a deadline may lie in the past, to interrupt another goroutine's read or write. Hijack does that after the HTTP/2 preface. If
+// the deadline were overwritten, that goroutine would stay blocked.
 func (c *conn) extendDeadline(set func(net.Conn, time.Time) error, until time.Time, overridden *atomic.Bool) {
 	c.deadlineMu.Lock()
 	defer c.deadlineMu.Unlock()
@@ -129,8 +133,8 @@ func (c *conn) extendDeadline(set func(net.Conn, time.Time) error, until time.Ti
 	}
 }
 
-// SetReadDeadline sets the deadline of the next reads. While a body is arriving, the deadline replaces the time budget for the
-// remaining body.
+// SetReadDeadline sets the deadline of the next reads. If a body is arriving, this deadline replaces the server's own limit on slow
+// clients for the rest of the body.
 func (c *conn) SetReadDeadline(t time.Time) error {
 	c.deadlineMu.Lock()
 	defer c.deadlineMu.Unlock()
@@ -139,7 +143,8 @@ func (c *conn) SetReadDeadline(t time.Time) error {
 	return c.Conn.SetReadDeadline(t)
 }
 
-// SetWriteDeadline replaces the time budget for the whole response. net/http clears the deadline after the response.
+// SetWriteDeadline sets a deadline that replaces the server's own limit on slow clients for the whole response. net/http clears the
+// deadline after the response.
 func (c *conn) SetWriteDeadline(t time.Time) error {
 	c.deadlineMu.Lock()
 	defer c.deadlineMu.Unlock()
@@ -155,8 +160,8 @@ func (c *conn) CloseWrite() error {
 	return nil
 }
 
-// Close closes the connection and frees its slot. A client that is still sending its request gets some time to finish, because many
-// clients read the response only afterwards.
+// Close closes the connection, which then no longer counts towards the connection limits. A client that is still sending its request
+// gets some time to finish, because many clients read the response only afterwards.
 func (c *conn) Close() error {
 	defer c.releaseSlot() // after closing, so that the limit is never exceeded
 	sending := c.currentPhase() == phaseReadingBody || c.refused.Load() || c.bodyAbandoned.Load() && c.exchange.cause.Load() == 0
@@ -224,8 +229,8 @@ func (c *conn) advanceOnDeadline(cleared bool) {
 	case now == phaseIdle:
 		c.setPhase(phaseAwaitingRequest)
 	case now == phaseAwaitingRequest:
-		// No byte was read between the two deadlines, so at least four bytes of this request arrived together with the previous
-		// request.
+		// net/http has set two deadlines without a read in between. So it had already buffered the start of this request, at least
+		// four bytes, together with the previous request.
 		c.framing.pipelined = true
 		c.setPhase(phaseReadingHeaders)
 	case cleared && (now == phaseReadingHeaders || now == phaseReadingBody):

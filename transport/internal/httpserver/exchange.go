@@ -13,8 +13,8 @@ type Exchange struct {
 	server *Server
 	// conn is nil for an HTTP/2 stream.
 	conn *conn
-	// bodyBudget and responseBudget limit how long the server waits for the client. For a streaming request they are refilled for each
-	// chunk, except while net/http discards the remaining body after the response has begun.
+	// bodyBudget and responseBudget limit how long the server waits for the client to send and to read. A streaming request gets the
+	// full time again for each chunk. The exception is a leftover body that net/http discards after the response has begun.
 	bodyBudget, responseBudget timeBudget
 	// chunkTimeout is how long each chunk of a streaming request's body may take. It is 0 for other requests.
 	chunkTimeout time.Duration
@@ -65,7 +65,7 @@ func (x *Exchange) ClientWait() (body, response time.Duration) {
 	return time.Duration(x.bodyBudget.waited.Load()), time.Duration(x.responseBudget.waited.Load())
 }
 
-// EndedBy reports whether c has ended the request.
+// EndedBy reports whether the request was refused or aborted for the reason c.
 func (x *Exchange) EndedBy(c Cause) bool { return x.cause.Load() == uint32(c) }
 
 // PrepareHeader sets or removes the response headers that concern the connection. Call it before each status is written.
@@ -75,7 +75,8 @@ func (x *Exchange) PrepareHeader(h http.Header, httpStatus int) {
 		for _, name := range [...]string{"Connection", "Keep-Alive", "Proxy-Connection", "Upgrade"} {
 			delete(h, name)
 		}
-		// net/http removes this header only with HTTP/1.1. An HTTP/2 client would report a missing body.
+		// Remove Content-Length from a response that has no body. net/http does that only with HTTP/1.1, and an HTTP/2 client would
+		// report a missing body.
 		if httpStatus == http.StatusNoContent || httpStatus == http.StatusNotModified {
 			delete(h, "Content-Length")
 		}
@@ -107,8 +108,8 @@ func (x *Exchange) responseDeadline(now time.Time) time.Time {
 	return until
 }
 
-// fail records why the request has ended, and reports the first such cause to the Handler. With HTTP/1.1 it also puts the connection
-// into phaseFailed.
+// fail records why the request was refused or aborted. Only the first cause is reported to the Handler. With HTTP/1.1, it also marks
+// the connection as failed.
 func (x *Exchange) fail(c Cause) {
 	first := x.cause.CompareAndSwap(0, uint32(c))
 	if x.conn != nil {
@@ -155,7 +156,7 @@ func (b *timeBudget) reset(maxStall time.Duration) {
 	b.waited.Store(0)
 }
 
-// refill restores the full budget, as for a new chunk of a stream.
+// refill gives the client the full maxStall to wait again, as for a new chunk of a stream.
 func (b *timeBudget) refill(maxStall time.Duration) { b.max, b.remaining = maxStall, maxStall }
 
 // deadline returns the deadline for the next transfer, and whether it has changed. To keep updates rare, the deadline moves only by a
@@ -169,7 +170,8 @@ func (b *timeBudget) deadline(now time.Time) (until time.Time, changed bool) {
 	return until, true
 }
 
-// recordTransfer charges the time that a transfer took, and credits its n bytes.
+// recordTransfer subtracts the duration of a read or write from the client's remaining time, and adds time for the n bytes that were
+// transferred.
 func (b *timeBudget) recordTransfer(n int, elapsed time.Duration) {
 	b.waited.Add(int64(elapsed))
 	b.remaining = min(b.max, b.remaining-elapsed+time.Duration(n)*time.Second/MinBytesPerSecond)

@@ -22,7 +22,7 @@ type framingScanner struct {
 	pipelined bool
 }
 
-// scan processes the next bytes. It ignores the bytes after the headers.
+// scan looks for Content-Length and Transfer-Encoding in the next bytes of a request. It ignores the bytes after the headers.
 func (f *framingScanner) scan(p []byte) {
 	for !f.complete && len(p) > 0 {
 		end := bytes.IndexByte(p, '\n')
@@ -43,13 +43,13 @@ func (f *framingScanner) scan(p []byte) {
 	}
 }
 
-// endLine processes a complete line.
+// endLine examines the header line that has just ended, and detects the end of the headers.
 func (f *framingScanner) endLine() {
 	line := f.prefix[:min(f.length, len(f.prefix))]
 	switch {
 	case !f.hasContent:
-		// net/http skips carriage returns before a request. Within a request, a line with at most one carriage return ends the
-		// headers, and a line with more is refused.
+		// An empty line ends the headers, unless it comes before the request, where net/http skips it. A line with one carriage return
+		// counts as empty. net/http refuses a line with more.
 		f.complete = f.started && len(line) <= 1
 	case bytes.EqualFold(line, []byte("transfer-encoding:")):
 		f.hasTransferEncoding = true
@@ -66,13 +66,15 @@ const (
 	unsupportedVersionHint   = "send HTTP/1.1"
 )
 
-// validate returns a refusal if the end of a request's body is ambiguous, and nil otherwise. It also refuses the HTTP/2 preface, which
-// net/http passes to handlers as a request.
+// validate prevents request smuggling: it returns a refusal if the end of a request's body is ambiguous, and nil otherwise. It also
+// refuses the HTTP/2 preface, which net/http passes to handlers as a request.
 //
-// A pipelined request was not scanned, so it could have both headers. In practice only proxies pipeline requests, and they are the
-// targets of smuggling. Closing the connection after the response would be too late, because the body may have swallowed another
-// client's request. So a pipelined request must not be chunked; with only a Content-Length, net/http and the proxy agree. HTTP/1.0 has
-// no chunks: net/http would ignore Transfer-Encoding and parse the body as the next request.
+// A pipelined request must not be chunked. Its headers were not scanned, so it could have both Content-Length and Transfer-Encoding.
+// With only a Content-Length, net/http and a proxy agree. In practice only proxies pipeline requests, and they are the targets of
+// smuggling. Closing the connection after the response would be too late, because the body may have swallowed another client's
+// request.
+//
+// HTTP/1.0 has no chunks: net/http would ignore Transfer-Encoding and parse the body as the next request.
 func (f *framingScanner) validate(r *http.Request) *Refusal {
 	beforeHTTP11 := !r.ProtoAtLeast(1, 1)
 	switch {

@@ -20,8 +20,8 @@ func newHTTP1(l Limits) *http.Server {
 	h := &http.Server{
 		Handler:           http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { Of(r.Context()).conn.serve(w, r) }),
 		ReadHeaderTimeout: l.ReadHeaderTimeout,
-		// The conn sets the real deadlines of a body. Without a ReadTimeout, net/http would clear the deadline of the headers before
-		// the handler starts.
+		// This timeout is only a placeholder, since conn sets the real deadlines of a body. Without it, net/http would clear the
+		// deadline of the headers before the handler starts.
 		ReadTimeout:    l.ReadHeaderTimeout + MaxBodyStall,
 		MaxHeaderBytes: l.MaxHeadBytes,
 		ConnContext: func(ctx context.Context, c net.Conn) context.Context {
@@ -124,7 +124,7 @@ func (c *conn) writeWithoutHandler(p []byte) (int, error) {
 	return len(p), c.writeRefusal(c.Conn, refusalForStatus(httpStatus))
 }
 
-// writeRefusal lets the Handler build the response to a request that could not be parsed, and writes it to the connection to.
+// writeRefusal sends the error response for a request that could not be parsed. The Handler builds the response.
 func (c *conn) writeRefusal(to net.Conn, refusal *Refusal) error {
 	c.exchange.fail(refusal.Cause)
 	w := &bufferedResponse{Response: http.Response{ProtoMajor: 1, ProtoMinor: 1, Close: true, Header: make(http.Header)}}

@@ -14,14 +14,14 @@ import (
 const (
 	// streamWindow is how many bytes of a body a client may send before the handler reads them.
 	streamWindow = 256 << 10
-	// connWindow is the same limit for all streams of a connection, and the maximum that net/http allows. It is exhausted only when 16
-	// handlers do not read.
+	// connWindow is how many unread body bytes a client may send on all streams of a connection together. It is the maximum that
+	// net/http allows, and is exhausted only when 16 handlers do not read.
 	connWindow = 4<<20 - 1
 	// maxFrameSize is the largest frame that the server accepts, and the minimum that HTTP/2 allows. It is small because each
 	// connection keeps a buffer of this size, and a handler gets no byte of a frame before the frame is complete.
 	maxFrameSize = 16 << 10
-	// http2HeadFactor multiplies Limits.MaxHeadBytes for HTTP/2. Beyond its own limit net/http may end the connection with all its
-	// streams, so moderately oversized headers are left for the Handler to refuse.
+	// http2HeadFactor is how many times Limits.MaxHeadBytes net/http accepts over HTTP/2. When net/http itself refuses headers, it may
+	// end the connection with all its streams. The margin lets the Handler refuse moderately oversized headers instead.
 	http2HeadFactor = 4
 )
 
@@ -90,8 +90,8 @@ func (l *oneConnListener) Accept() (net.Conn, error) {
 func (l *oneConnListener) Close() error   { return nil }
 func (l *oneConnListener) Addr() net.Addr { return l.addr }
 
-// http2Conn is a client's connection that uses HTTP/2. It keeps its connection slot until its last handler has returned, so a client
-// cannot start more work by disconnecting and reconnecting.
+// http2Conn is a client's connection that uses HTTP/2. It counts towards the connection limits until its last handler has returned, so
+// a client cannot start more work by disconnecting and reconnecting.
 type http2Conn struct {
 	net.Conn
 	conn      *conn
@@ -153,8 +153,8 @@ func (h *http2Conn) onStateChange(state http.ConnState) {
 	}
 }
 
-// beginHandler counts a handler until endHandler, and decides whether its request is admitted. If the connection is closed, it counts
-// nothing and returns false.
+// beginHandler counts a handler as running, until endHandler. It also decides whether the limit on HTTP/2 requests admits the request.
+// If the connection is closed, it counts nothing and returns false.
 func (h *http2Conn) beginHandler() (v decision, ok bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -188,8 +188,8 @@ func (h *http2Conn) concurrency() int {
 	return max(h.handlers, 1)
 }
 
-// updateState sets the phase and the flush timer from the handlers and streams. It releases a closed connection once its last handler
-// has returned. The caller holds mu.
+// updateState brings the connection's phase and flushTimer up to date after a handler or stream has begun or ended. It releases a
+// closed connection once its last handler has returned. The caller holds mu.
 func (h *http2Conn) updateState() {
 	h.flushTimer.Stop()
 	switch {
@@ -207,7 +207,7 @@ func (h *http2Conn) updateState() {
 	}
 }
 
-// Close closes the connection. Its slot is freed when no handler runs any more.
+// Close closes the connection. It keeps counting towards the connection limits until its last handler has returned.
 func (h *http2Conn) Close() error {
 	h.stopDrainNotice()
 	err := h.Conn.Close()
@@ -220,7 +220,7 @@ func (h *http2Conn) Close() error {
 	return err
 }
 
-// decision is the streamLimiter's result for an HTTP/2 request.
+// decision says whether an HTTP/2 request is served, refused with an error, or reset without a response.
 type decision uint8
 
 const (
@@ -233,8 +233,8 @@ const (
 // streamLimiter limits the open HTTP/2 requests of all connections together. The first request of each connection is not counted,
 // because the connection limit covers it.
 type streamLimiter struct {
-	// capacity is how many requests are admitted; 0 means any number. The limit in byAddress is the share that one address can rely
-	// on.
+	// capacity is how many concurrent requests are admitted; 0 means any number. byAddress holds how many of them one client address
+	// can rely on.
 	capacity  int64
 	used      atomic.Int64
 	byAddress addressCounter
@@ -251,9 +251,10 @@ func newStreamLimiter(l Limits) *streamLimiter {
 	return r
 }
 
-// acquire counts a request until release, whatever the decision is. An address may exceed its share while less than a quarter of the
-// capacity is in use, as several browsers behind one address do for a moment. Including its refused requests, the address then uses at
-// most half of the capacity.
+// acquire decides whether a request is admitted. It counts the request until release, even if the request is refused.
+//
+// An address may exceed its own limit while less than a quarter of the capacity is in use. That allows for short bursts from several
+// browsers behind one address. Including its refused requests, the address then uses at most half of the capacity.
 func (l *streamLimiter) acquire(from netip.Addr) decision {
 	used, size := l.used.Add(1), l.capacity
 	if !l.byAddress.add(from, 1, true) {

@@ -33,7 +33,8 @@ type http2Transport struct {
 	// buffered holds the bytes that were read before the switch to HTTP/2.
 	buffered []byte
 	received frameScanner
-	// timedBlock is 1 plus the number of the header block that the read deadline applies to. It is 0 if there is no deadline.
+	// timedBlock identifies the incomplete header block for which a read deadline is set: it is the block's number plus 1. It is 0 if
+	// no deadline is set.
 	timedBlock uint64
 
 	writeMu     sync.Mutex
@@ -42,8 +43,9 @@ type http2Transport struct {
 
 	// goAwayDue is true once the client should get gracefulGoAway.
 	goAwayDue atomic.Bool
-	// granted is the sum of the client's increments of the connection window, and dataSent is how much of that window was used. window
-	// is the initial window of each stream. They copy values of the scanners, so that streams can read them without a lock.
+	// These fields track the client's flow control. granted is the sum of its increments of the connection window, and dataSent is how
+	// much of that window was used. window is the initial window of each stream. They are copied from the frameScanners, so that
+	// streams can read them without a lock.
 	granted, dataSent, window atomic.Int64
 }
 
@@ -131,8 +133,8 @@ func (t *http2Transport) write(p []byte) (int, error) {
 	return t.conn.Conn.Write(p)
 }
 
-// fitsWindows reports whether a response of total bytes fits the stream's initial window, and its last unsent bytes fit the
-// connection's window.
+// fitsWindows reports whether HTTP/2 flow control lets a response be sent without waiting. Its total bytes must fit the stream's
+// initial window, and its unsent bytes the connection's window.
 func (t *http2Transport) fitsWindows(total, unsent int64) bool {
 	return total <= t.window.Load() && unsent <= initialWindow+t.granted.Load()-t.dataSent.Load()
 }
@@ -147,7 +149,7 @@ type frameScanner struct {
 	// kind and stream describe the current frame.
 	kind   http2.FrameType
 	stream uint32
-	// buf collects a frame header or an item of a payload. bufLen is how many bytes it holds.
+	// buf collects a frame header, a setting or a window increment, which may arrive in pieces. bufLen is how many bytes it holds.
 	buf    [frameHeaderSize]byte
 	bufLen int
 	// continued is true if a header block continues in another frame.
@@ -173,7 +175,7 @@ func (f *frameScanner) inHeaderBlock() bool {
 	return f.frameCount == 0 || f.continued || f.remaining > 0 && (f.frameCount == 1 || f.kind == http2.FrameHeaders || f.kind == http2.FrameContinuation)
 }
 
-// scan processes the next bytes.
+// scan takes the next bytes of the connection, and updates the scanner's position in the sequence of frames.
 func (f *frameScanner) scan(p []byte) {
 	for len(p) > 0 {
 		if f.remaining == 0 {
@@ -217,7 +219,8 @@ func (f *frameScanner) parseHeader() {
 	}
 }
 
-// itemSize returns the size of the items in the current payload, or 0 if the payload is skipped.
+// itemSize returns the size of one setting or window increment in the current frame. It returns 0 for a frame whose payload is
+// skipped.
 func (f *frameScanner) itemSize() int {
 	switch {
 	case f.kind == http2.FrameSettings:

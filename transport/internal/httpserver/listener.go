@@ -68,12 +68,11 @@ func (l *limitListener) Accept() (net.Conn, error) {
 // Close stops accepting. Open connections stay open.
 func (l *limitListener) Close() error { return l.close() }
 
-// acquireSlot waits for a connection slot, and reports whether it took one. If none is free, it evicts the connection that has been
-// idle longest.
+// acquireSlot waits until Limits.MaxConns allows another connection, and reports whether the connection now counts towards that limit.
+// At the limit, it evicts the connection that has been idle longest.
 //
-// It runs after a connection has been accepted, so that the metric counts clients that really wait, and not a server that is exactly
-// full. If the server stops, the waiting client is served without a slot, because no other server can get a connection that has been
-// accepted.
+// It runs after a connection has been accepted, so that the metric counts only clients that really wait. If the server stops, the
+// waiting client is served without being counted, because no other server can take over an accepted connection.
 func (l *limitListener) acquireSlot() bool {
 	slots := l.server.slots
 	if slots == nil {

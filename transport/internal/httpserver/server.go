@@ -52,7 +52,8 @@ type Server struct {
 
 	inFlight    atomic.Int64
 	streamLimit *streamLimiter
-	// openConns counts all connections, and openHTTP2Conns those that use HTTP/2. The server never calls their Close methods.
+	// openConns counts all connections, and openHTTP2Conns the HTTP/2 connections. They are used only for counting and waiting, so
+	// InFlight.Close is never called.
 	openConns, openHTTP2Conns wake.InFlight
 }
 
@@ -170,7 +171,7 @@ type Handler interface {
 	Refuse(w http.ResponseWriter, r *http.Request, f *Refusal)
 	// LimitExceeded is called for a request or a connection that exceeded a limit.
 	LimitExceeded(c Cause)
-	// ClientWaiting is called when a client of the listener at this address must wait for a connection slot.
+	// ClientWaiting is called when a new client must wait because Limits.MaxConns connections are open. at is the listener's address.
 	ClientWaiting(at net.Addr)
 	// ConnectionsChanged is called with 1 when a connection opens, and with -1 when it closes.
 	ConnectionsChanged(change int)

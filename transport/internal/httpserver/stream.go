@@ -26,8 +26,8 @@ const resetDelay = 100 * time.Millisecond
 // expiredDeadline is a time in the past. As a deadline, it makes net/http abort a read or write at once.
 var expiredDeadline = time.Unix(1, 0)
 
-// stream is the ResponseWriter of an HTTP/2 request. It applies the same time budgets as a conn, but a timeout ends only this stream
-// and not the connection.
+// stream is the ResponseWriter of an HTTP/2 request. It limits slow clients as an HTTP/1.1 connection does, but a timeout ends only
+// this stream and not the connection.
 type stream struct {
 	http.ResponseWriter
 	conn     *http2Conn
@@ -81,8 +81,8 @@ func serveStream(m *http2Conn, w http.ResponseWriter, r *http.Request) {
 	*r = *r.WithContext(ctx) // in place, which saves an allocation
 	r.Body = body
 	server.serveRequest(s, r, &s.exchange, refusal)
-	// net/http sends the buffered bytes after the handler has returned, without a deadline. Flushing them here applies the time
-	// budget, but costs a frame, so it is done only if the client's windows may be too small.
+	// net/http sends the buffered bytes after the handler has returned, without a deadline. Flushing them here puts a time limit on a
+	// slow client. That costs an extra frame, so it is done only if flow control might block the write.
 	if s.unflushed > 0 && !m.transport.fitsWindows(s.written, min(s.unflushed, responseBufferSize)) {
 		_ = s.FlushError() // an error means that the stream has ended
 	}
@@ -125,8 +125,8 @@ func (s *stream) WriteHeader(httpStatus int) {
 	s.ResponseWriter.WriteHeader(httpStatus)
 }
 
-// Write sends a part of the response, within the client's time budget. The requests of a connection share its bandwidth, so each needs
-// only its share of the minimum throughput.
+// Write sends a part of the response, and fails if the client stalls or reads too slowly. The requests of a connection share its
+// bandwidth, so each needs only its share of the minimum throughput.
 func (s *stream) Write(p []byte) (sent int, err error) {
 	if s.exceedsLength(len(p)) {
 		return 0, http.ErrContentLength
@@ -164,7 +164,7 @@ func (s *stream) exceedsLength(more int) bool {
 	return s.written > s.contentLength
 }
 
-// FlushError sends the buffered bytes, within the client's time budget.
+// FlushError sends the buffered bytes. It fails if the client stalls or reads too slowly.
 func (s *stream) FlushError() error {
 	start := time.Now()
 	s.writeTimer.setWait(s.exchange.responseDeadline(start))
@@ -183,13 +183,13 @@ func asNetError(err error) error {
 	return &net.OpError{Op: "write", Net: "http2", Err: err}
 }
 
-// SetReadDeadline replaces the time budget for the remaining body.
+// SetReadDeadline sets a deadline that replaces the server's own limit on slow clients for the rest of the body.
 func (s *stream) SetReadDeadline(t time.Time) error {
 	s.readTimer.setHandlerDeadline(t)
 	return nil
 }
 
-// SetWriteDeadline replaces the time budget for the whole response.
+// SetWriteDeadline sets a deadline that replaces the server's own limit on slow clients for the whole response.
 func (s *stream) SetWriteDeadline(t time.Time) error {
 	s.writeTimer.setHandlerDeadline(t)
 	return nil
@@ -198,7 +198,7 @@ func (s *stream) SetWriteDeadline(t time.Time) error {
 // Unwrap lets http.ResponseController find the other methods of net/http's writer.
 func (s *stream) Unwrap() http.ResponseWriter { return s.ResponseWriter }
 
-// streamBody reads the body of an HTTP/2 request, within the client's time budget.
+// streamBody reads the body of an HTTP/2 request. A read fails if the client stalls or sends too slowly.
 type streamBody struct {
 	io.ReadCloser
 	stream *stream

@@ -30,7 +30,7 @@ type Inspector struct {
 	Log     *slog.Logger
 }
 
-// Params returns the parameters of an input type that Params.Check must examine in each request.
+// Params returns the parameters of an input type that huma could misread, and that must therefore be checked in each request.
 func (x Inspector) Params(input reflect.Type) Params { return x.structParams(input, false) }
 
 // structParams returns the parameters of an input struct, or the fields of a form, that need checks. It warns about fields that no

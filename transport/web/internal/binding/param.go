@@ -12,7 +12,7 @@ import (
 	"holon/transport/status"
 )
 
-// Params are the parameters of a route that need checks.
+// Params are the parameters of a route that huma could misread, and that are therefore checked in each request.
 type Params []param
 
 // param is a parameter of a route, or a text field of the route's form.
@@ -28,14 +28,16 @@ type param struct {
 	defaults []string
 }
 
-// Check keeps huma from giving the handler other values than the client sent. On its own, huma truncates a number to the size of its
-// field, and reads only one of several values. Check rewrites the request so that huma reads all values, or returns an error.
+// Check makes sure that the handler gets exactly the parameter values that the client sent. On its own, huma truncates a number to the
+// size of its field, and reads only one of several values. Check rewrites the request so that huma reads all values, or returns an
+// error.
 func (params Params) Check(r *http.Request) error {
 	query, _ := url.ParseQuery(r.URL.RawQuery) // package web has validated the query
 	rewrite := false
 	for _, p := range params {
 		source := p.requestValues(r, query)
-		// Huma reads a name without "=" as "true", whatever the field's type, and misses such a name if another parameter follows.
+		// bare means that the query has the name without "=", as in "?flag". Huma reads that as "true" whatever the field's type, and
+		// misses it if another parameter follows.
 		bare := p.in == "query" && slices.Equal(query[p.name], []string{""}) && slices.Contains(strings.Split(r.URL.RawQuery, "&"), p.name)
 		if values := p.normalize(source[p.name], bare); bare || !slices.Equal(values, source[p.name]) {
 			source[p.name], rewrite = values, rewrite || p.in == "query"
@@ -51,8 +53,8 @@ func (params Params) Check(r *http.Request) error {
 	return nil
 }
 
-// requestValues returns all values of the part of the request that holds the parameter. For the path and for cookies the result is a
-// copy, so changing it does not change the request.
+// requestValues returns all values from the parameter's location in the request, such as the whole query or all headers. For the path
+// and for cookies the result is a copy, so changing it does not change the request.
 func (p param) requestValues(r *http.Request, query url.Values) url.Values {
 	switch p.in {
 	case "query":

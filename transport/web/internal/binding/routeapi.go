@@ -25,8 +25,8 @@ type RouteAPI struct {
 	defaults map[[2]any]any
 }
 
-// OpenAPI returns a stub document that makes huma get its schemas from the RouteAPI. Huma uses no other part of the stub, because
-// RouteAPI implements DocumentOperation.
+// OpenAPI returns a stub document whose only purpose is to route huma's schema lookups to RouteAPI.Schema. The route still reaches the
+// real document, through DocumentOperation.
 func (api *RouteAPI) OpenAPI() *huma.OpenAPI {
 	return &huma.OpenAPI{Components: &huma.Components{Schemas: api}}
 }
@@ -45,8 +45,10 @@ func (api *RouteAPI) DocumentOperation(op *huma.Operation) {
 	}
 }
 
-// Schema turns huma's defaults off, for which huma has no option. Once a route with a JSON body is documented, huma requests schemas
-// only to parse defaults, and it skips a default whose schema it cannot resolve.
+// Schema returns the schema of a type, with one exception that stops huma from applying default values. Huma has no option for that.
+//
+// After a route with a JSON body is documented, huma requests schemas only to parse defaults. Schema then returns a reference that
+// cannot be resolved, so huma skips the default.
 func (api *RouteAPI) Schema(t reflect.Type, allowRef bool, hint string) *huma.Schema {
 	if api.defaults != nil {
 		return &huma.Schema{Ref: "none"}
@@ -65,8 +67,8 @@ func (api *RouteAPI) Unmarshal(contentType string, data []byte, v any) error {
 	return err
 }
 
-// setDefaults sets the defaults of the fields that are absent in sent, which is the JSON that v was decoded from. Null counts as absent,
-// unless the field is declared as nullable.
+// setDefaults gives their default values to the fields of v that the client did not send. sent is the JSON that v was decoded from.
+// Null counts as not sent, unless the field is declared as nullable.
 func (api *RouteAPI) setDefaults(v reflect.Value, sent any) {
 	members, _ := sent.(map[string]any)
 	switch items, _ := sent.([]any); v.Kind() {

@@ -40,7 +40,7 @@ func Mount(mux *http.ServeMux, title string, document func() []byte) {
 // SchemaPrefix is the prefix of a reference to a schema in the document.
 const SchemaPrefix = "#/components/schemas/"
 
-// Render encodes the document as JSON, with corrections for the tools that read it. It removes unused schemas, and a keyword of huma
+// Render encodes the OpenAPI document as JSON, adjusted for the tools that read it. It removes unused schemas, and a keyword of huma
 // that OpenAPI lacks.
 //
 // Huma forbids additional properties in all schemas. Render keeps that rule only for request bodies, because a response may gain

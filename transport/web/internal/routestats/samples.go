@@ -63,15 +63,18 @@ type sampleSet struct {
 	kept RouteSamples
 	// largestCalls is the number of calls of kept.Largest.
 	largestCalls int
-	// goodCount counts the good samples. sawSiblings is true once a sample has shown a handler that makes several calls.
+	// goodCount counts the samples with a status below 400. sawSiblings is true once a sample has shown a handler that makes several
+	// calls.
 	goodCount   int
 	sawSiblings bool
 }
 
-// fullSampleEvery is how often a route without sibling calls still takes a full sample, which records where each call comes from.
+// fullSampleEvery is how often a sample records the source line of every call, on a route whose handlers make at most one call each.
+// The other samples of such a route skip that costly lookup.
 const fullSampleEvery = 16
 
-// canBeBrief reports whether the next sample may skip finding the origin of its calls (see calltree.Brief).
+// canBeBrief reports whether the next sample may skip the costly lookup of the source line of each handler's first call (see
+// calltree.Brief).
 func (s *sampleSet) canBeBrief() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -83,7 +86,7 @@ func hasSiblings(t contract.Tree) bool {
 	return len(t.Calls) > 1 || len(t.Calls) == 1 && hasSiblings(t.Calls[0].Inside)
 }
 
-// add stores a sample, and charges its cost to the sampler.
+// add stores a sample. It also reports the sample's cost to the sampler, which may then skip some requests.
 func (s *sampleSet) add(module string, sample Sample, brief bool) {
 	calls := sample.Tree.Count()
 	s.sampler.Charge(sample.Time, sample.Took, calls)
@@ -113,7 +116,7 @@ func (s *sampleSet) snapshot() RouteSamples {
 	return out
 }
 
-// Sampling is a sample in progress. The methods of a nil Sampling do nothing.
+// Sampling records the duration and the calls of one sampled request while it runs. The methods of a nil Sampling do nothing.
 type Sampling struct {
 	samples  *sampleSet
 	module   string
@@ -126,7 +129,7 @@ type Sampling struct {
 	ended     atomic.Bool
 }
 
-// IsBrief reports whether the caller should run the request with calltree.Brief.
+// IsBrief reports whether this sample skips the lookup of call sites. The caller should then run the request with calltree.Brief.
 func (s *Sampling) IsBrief() bool { return s != nil && s.brief }
 
 // ResponseBegins ends the sample if the response may be a stream and has a successful status.
@@ -149,7 +152,8 @@ func (s *Sampling) End(httpStatus int) {
 	s.samples.add(s.module, Sample{Time: s.start, Status: httpStatus, Took: duration, Tree: s.journal.End()}, s.brief)
 }
 
-// StartSampling begins to sample a request. It returns nil if journal is nil, or if the route has taken enough samples for now.
+// StartSampling begins to sample a request, whose calls to modules are collected in journal. It returns nil if journal is nil, or if
+// the route has taken enough samples for now.
 func (r *Route) StartSampling(ctx context.Context, journal *contract.Journal, start time.Time, module string, mayStream bool) *Sampling {
 	if journal == nil || !r.samples.sampler.ShouldMeasure(start) && !journal.Measured() {
 		return nil

@@ -105,7 +105,8 @@ type Route struct {
 	inFlight   prometheus.Gauge
 	recent     recentRate
 	errors     atomic.Uint64
-	// requests and totalNanos repeat the count and the sum of durations, because reading the histogram is too expensive for Counts.
+	// requests and totalNanos hold the number of requests and their total duration. The histogram has both too, but is too expensive
+	// to read every second.
 	requests   atomic.Uint64
 	totalNanos atomic.Int64
 	samples    sampleSet

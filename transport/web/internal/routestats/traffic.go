@@ -101,7 +101,7 @@ func (r *recentRate) add(at time.Time) {
 	r.current.Add(1)
 }
 
-// advance moves the counts on if the minute has changed. to is the current minute since the Unix epoch.
+// advance starts a new count if the minute has changed. to is the current minute since the Unix epoch.
 func (r *recentRate) advance(to int64) {
 	switch was := r.minute.Load(); {
 	case was == to || !r.minute.CompareAndSwap(was, to):
