@@ -27,7 +27,7 @@ type guardedCall struct {
 	began         time.Time
 	// block is the group of requests in which this call is counted. It is nil if there was no choice between ready versions, because
 	// such a call is useless for comparing versions.
-	block *block
+	block *requestBlock
 	// result is the success or failure that has been counted for this call so far. Guard.mu protects it.
 	result requestCounts
 }
@@ -50,7 +50,7 @@ func (a Attempt) MarkHealthy() {
 // MarkResponding records that the response has begun successfully. The guard counts the call as a success unless it fails later.
 func (a Attempt) MarkResponding() {
 	if a.guarded != nil {
-		a.guarded.guard.count(a, requestCounts{worked: 1})
+		a.guarded.guard.recordAndCompare(a, requestCounts{worked: 1})
 	}
 }
 
@@ -58,7 +58,7 @@ func (a Attempt) MarkResponding() {
 // ends.
 func (a Attempt) MarkErrorResponse() {
 	if a.guarded != nil {
-		a.guarded.guard.count(a, requestCounts{failed: 1})
+		a.guarded.guard.recordAndCompare(a, requestCounts{failed: 1})
 	}
 }
 
@@ -72,8 +72,8 @@ func (a Attempt) Done(o Outcome) {
 	if o == Failed && a.guarded.isStream() {
 		judged = Broken // a shared fault ends all streams, and may hit one version just before the other
 	}
-	blamesVersion := a.blamesVersion(judged, a.guarded.breaks)
-	a.end(o, o != Unreached)
+	blamesVersion := a.countsAgainstVersion(judged, a.guarded.breaks)
+	a.endCall(o, o != Unreached)
 	switch {
 	case o == Worked:
 		a.MarkResponding()
@@ -94,7 +94,7 @@ func (sh Share) canPick(repeatable bool, exclude []*Entry, worstRank int) bool {
 	sh.Set.mu.Lock()
 	defer sh.Set.mu.Unlock()
 	return slices.ContainsFunc(sh.Set.entries, func(e *Entry) bool {
-		return e.version == sh.Version && !slices.Contains(exclude, e) && (currentRank(e) <= worstRank || e.mayProbe(time.Now(), repeatable))
+		return e.version == sh.Version && !slices.Contains(exclude, e) && (healthRank(e) <= worstRank || e.mayProbe(time.Now(), repeatable))
 	})
 }
 
@@ -124,8 +124,8 @@ func newRandom() *rand.Rand {
 	return rand.New(rand.NewPCG(binary.BigEndian.Uint64(seed[:8]), binary.BigEndian.Uint64(seed[8:])))
 }
 
-// drawShare chooses one of the versions at random, with a probability proportional to its weight.
-func drawShare(random *rand.Rand, shares []Share) Share {
+// weightedRandomShare chooses one of the versions at random, with a probability proportional to its weight.
+func weightedRandomShare(random *rand.Rand, shares []Share) Share {
 	sum := 0
 	for _, s := range shares {
 		sum += s.Weight

@@ -101,11 +101,11 @@ func (e *Entry) endEjection() {
 }
 
 // Done ends a call that one of the Pick methods has begun, and records its outcome. Call it exactly once.
-func (e *Entry) Done(o Outcome) { e.end(o, false) }
+func (e *Entry) Done(o Outcome) { e.endCall(o, false) }
 
-// end records the outcome of a call, and ejects the instance if it keeps failing. With spareLast, the last ready instance of a version
-// is not ejected, because a Guard needs further calls to compare that version with others.
-func (e *Entry) end(o Outcome, spareLast bool) {
+// endCall records the outcome of a call, and ejects the instance if it keeps failing. With keepLastOfVersion, the last ready instance
+// of a version is not ejected, because a Guard needs further calls to compare that version with others.
+func (e *Entry) endCall(o Outcome, keepLastOfVersion bool) {
 	s := e.set
 	s.mu.Lock()
 	e.inFlight--
@@ -118,7 +118,7 @@ func (e *Entry) end(o Outcome, spareLast bool) {
 		e.calls++
 		e.failedCalls++
 		e.consecutiveFailures++
-		spared := spareLast && e.isLastOfVersion()
+		spared := keepLastOfVersion && e.isLastReadyOfVersion()
 		switch {
 		case spared && e.probing: // only a probe ends the ejection: if an older call did, the next ejection would last twice as long
 			e.endEjection()
@@ -145,9 +145,9 @@ func (e *Entry) mayProbe(now time.Time, repeatable bool) bool {
 	return repeatable && !now.Before(e.ejectedUntil) || !now.Before(e.anyProbeAt)
 }
 
-// currentRank classifies the instance as ready, draining, ejected or unreachable. Lower ranks are picked first. The caller holds the
+// healthRank classifies the instance as ready, draining, ejected or unreachable. Lower ranks are picked first. The caller holds the
 // set's lock.
-func currentRank(e *Entry) int {
+func healthRank(e *Entry) int {
 	switch {
 	case e.Unreachable():
 		return rankUnreachable
@@ -160,22 +160,22 @@ func currentRank(e *Entry) int {
 	}
 }
 
-// isLastOfVersion reports whether no other instance of the entry's version is ready. The caller holds the set's lock.
-func (e *Entry) isLastOfVersion() bool {
-	return !slices.ContainsFunc(e.set.entries, func(o *Entry) bool { return o != e && o.version == e.version && currentRank(o) == rankReady })
+// isLastReadyOfVersion reports whether no other instance of the entry's version is ready. The caller holds the set's lock.
+func (e *Entry) isLastReadyOfVersion() bool {
+	return !slices.ContainsFunc(e.set.entries, func(o *Entry) bool { return o != e && o.version == e.version && healthRank(o) == rankReady })
 }
 
 // maxBreaksPerCrash is how many times in a row one crash can break an instance's connections, before the instance refuses new
 // connections.
 const maxBreaksPerCrash = 3
 
-// blamesVersion reports whether an outcome counts against the instance's version. breaksAtStart is the value of e.breaks when the call
-// began.
+// countsAgainstVersion reports whether an outcome counts against the instance's version. breaksAtStart is the value of e.breaks when
+// the call began.
 //
 // A broken connection is ambiguous. A handler that panics breaks its own connection, but a crashing instance breaks all of its
 // connections at once. Calls that break together therefore count as one failure, until that has happened more than maxBreaksPerCrash
 // times in a row.
-func (e *Entry) blamesVersion(o Outcome, breaksAtStart int) bool {
+func (e *Entry) countsAgainstVersion(o Outcome, breaksAtStart int) bool {
 	e.set.mu.Lock()
 	defer e.set.mu.Unlock()
 	switch o {

@@ -35,45 +35,45 @@ const (
 	maxBlocks  = 4096
 )
 
-// failureCounter counts the failures of about the last alarmPeriod, with exponential decay.
+// decayingFailureCounter counts the failures of about the last alarmPeriod, with exponential decay.
 //
 // Each failure triggers a statistical test that could wrongly blame a healthy version, so falseAlarmRate is divided by this count.
 // False alarms thus stay rare at any request rate, and a quiet service needs less evidence.
-type failureCounter struct {
+type decayingFailureCounter struct {
 	failures  float64
 	updatedAt time.Time
 }
 
-func (c *failureCounter) add(now time.Time) {
+func (c *decayingFailureCounter) add(now time.Time) {
 	c.failures, c.updatedAt = 1+c.failures*math.Exp(-now.Sub(c.updatedAt).Seconds()/alarmPeriod.Seconds()), now
 }
 
 // evidenceThreshold returns the log likelihood ratio above which a version loses its traffic. Equally good versions reach the value x
 // with a probability of at most exp(-x).
-func (c *failureCounter) evidenceThreshold() float64 {
+func (c *decayingFailureCounter) evidenceThreshold() float64 {
 	return math.Log(max(c.failures, minFailures) / falseAlarmRate)
 }
 
 // oddsRatios are the test's hypotheses of how much higher a bad version's odds of failure are. Each is tested separately.
 var oddsRatios = [...]float64{4, 16, 256}
 
-// comparison holds the request counts of a suspect version and of the version that it is compared with.
-type comparison struct{ suspect, other requestCounts }
+// versionComparison holds the request counts of a suspect version and of the version that it is compared with.
+type versionComparison struct{ suspect, other requestCounts }
 
-func (c *comparison) add(o comparison) {
+func (c *versionComparison) add(o versionComparison) {
 	c.suspect.add(o.suspect)
 	c.other.add(o.other)
 }
 
-// differs reports whether the suspect's failure rate exceeds the other's by at least minRateDifference.
-func (c comparison) differs() bool {
+// suspectFailsMore reports whether the suspect's failure rate exceeds the other's by at least minRateDifference.
+func (c versionComparison) suspectFailsMore() bool {
 	return c.suspect.begun > 0 && c.other.begun > 0 && c.suspect.minFailureRate()-c.other.maxFailureRate() >= minRateDifference
 }
 
 // blockEvidence compares two versions within one group of requests. It holds their counts and, for each of oddsRatios, the log
 // likelihood ratio that the suspect version is worse.
 type blockEvidence struct {
-	comparison
+	versionComparison
 
 	evidence [len(oddsRatios)]float64
 }
@@ -90,11 +90,11 @@ func (c *requestCounts) add(o requestCounts) {
 func (c requestCounts) minFailureRate() float64 { return float64(c.failed) / float64(c.begun) }
 func (c requestCounts) maxFailureRate() float64 { return float64(c.begun-c.worked) / float64(c.begun) }
 
-func (c requestCounts) results() int { return c.worked + c.failed }
+func (c requestCounts) finishedCount() int { return c.worked + c.failed }
 
-// block counts the results of a group of consecutive requests, within which versions are compared. All its requests were split between
-// the versions with the same weights. Guard.mu protects it.
-type block struct {
+// requestBlock counts the results of a group of consecutive requests, within which versions are compared. All its requests were split
+// between the versions with the same weights. Guard.mu protects it.
+type requestBlock struct {
 	// number is the position of this group of requests among all that the Guard has created, starting at 0.
 	number int
 	shares []Share
@@ -105,17 +105,17 @@ type block struct {
 	evidenceCache map[[2]string]blockEvidence
 }
 
-func newBlock(number int, shares []Share) *block {
+func newRequestBlock(number int, shares []Share) *requestBlock {
 	sum, smallest := 0, math.MaxInt
 	for _, s := range shares {
 		sum, smallest = sum+s.Weight, min(smallest, s.Weight)
 	}
-	return &block{number: number, shares: slices.Clone(shares), capacityLeft: max(minShareRequests*sum/smallest, minBlockSize),
+	return &requestBlock{number: number, shares: slices.Clone(shares), capacityLeft: max(minShareRequests*sum/smallest, minBlockSize),
 		countsByEntry: make(map[*Entry]*requestCounts), evidenceCache: make(map[[2]string]blockEvidence)}
 }
 
-// count adds change to the counts of an instance.
-func (b *block) count(e *Entry, change requestCounts) {
+// addCounts adds change to the counts of an instance.
+func (b *requestBlock) addCounts(e *Entry, change requestCounts) {
 	if b.countsByEntry[e] == nil {
 		b.countsByEntry[e] = new(requestCounts)
 	}
@@ -124,7 +124,7 @@ func (b *block) count(e *Entry, change requestCounts) {
 	clear(b.evidenceCache)
 }
 
-func (b *block) versionCounts(version string) (sum requestCounts) {
+func (b *requestBlock) versionCounts(version string) (sum requestCounts) {
 	for e, t := range b.countsByEntry {
 		if e.version == version {
 			sum.add(*t)
@@ -133,80 +133,82 @@ func (b *block) versionCounts(version string) (sum requestCounts) {
 	return sum
 }
 
-// evidence measures how strongly this group of requests indicates that the version suspect fails more often than the version other.
+// evidenceAgainst measures how strongly this group of requests indicates that the suspect version fails more often than the other
+// version.
 //
 // A request without a result counts in the suspect's favor: as a success of suspect, or as a failure of other. Otherwise a version
 // that fails fast would appear worse than a version that hangs.
-func (b *block) evidence(suspect, other string) blockEvidence {
-	pair := [2]string{suspect, other}
+func (b *requestBlock) evidenceAgainst(suspectVersion, otherVersion string) blockEvidence {
+	pair := [2]string{suspectVersion, otherVersion}
 	result, known := b.evidenceCache[pair]
 	if !known {
-		s, o := b.versionCounts(suspect), b.versionCounts(other)
+		s, o := b.versionCounts(suspectVersion), b.versionCounts(otherVersion)
 		result.suspect, result.other = s, o
 		for i, ratio := range oddsRatios {
-			result.evidence[i] = logRatio(s.begun, s.failed, o.begun, o.begun-o.worked, ratio)
+			result.evidence[i] = logLikelihoodRatio(s.begun, s.failed, o.begun, o.begun-o.worked, ratio)
 		}
 		b.evidenceCache[pair] = result
 	}
 	return result
 }
 
-// hasEvidence reports whether this group of requests gives any sign that the version suspect fails more often than the version other.
-func (b *block) hasEvidence(suspect, other string) bool {
+// hasEvidenceAgainst reports whether this group of requests gives any sign that the suspect version fails more often than the other
+// version.
+func (b *requestBlock) hasEvidenceAgainst(suspectVersion, otherVersion string) bool {
 	if b.failed == 0 {
 		return false
 	}
-	result := b.evidence(suspect, other)
+	result := b.evidenceAgainst(suspectVersion, otherVersion)
 	return result.suspect.failed > 0 && slices.Max(result.evidence[:]) > 0
 }
 
-// logRatio measures how strongly the counts indicate that one group of requests fails more often than another. The first group has x
-// failures in n requests, and the second y in m.
+// logLikelihoodRatio measures how strongly the counts indicate that the requests of group A fail more often than those of group B.
 //
-// The result is the log likelihood ratio of two hypotheses, given the total x+y. One says that the first group's odds of failure are
-// ratio times the second's. The other says that the odds are equal.
-func logRatio(n, x, m, y int, ratio float64) float64 {
-	failed := x + y
-	first, last := max(0, failed-m), min(n, failed)
+// It compares two hypotheses, given the total number of failures. One says that A's odds of failure are oddsRatio times B's. The other
+// says that the odds are equal.
+func logLikelihoodRatio(requestsA, failuresA, requestsB, failuresB int, oddsRatio float64) float64 {
+	failed := failuresA + failuresB
+	first, last := max(0, failed-requestsB), min(requestsA, failed)
 	// The loop visits every way to split the failures between the two groups, and derives each probability from the previous one.
 	// Logarithms prevent an overflow.
 	var chance, equal, worse float64
-	step := math.Log(ratio)
+	step := math.Log(oddsRatio)
 	for k := first; k < last; k++ {
-		chance += math.Log(float64(n-k) * float64(failed-k) / (float64(k+1) * float64(m-failed+k+1)))
-		equal, worse = logSum(equal, chance), logSum(worse, chance+float64(k+1-first)*step)
+		chance += math.Log(float64(requestsA-k) * float64(failed-k) / (float64(k+1) * float64(requestsB-failed+k+1)))
+		equal, worse = logSumExp(equal, chance), logSumExp(worse, chance+float64(k+1-first)*step)
 	}
-	return float64(x-first)*step - worse + equal
+	return float64(failuresA-first)*step - worse + equal
 }
 
-// logSum is log(exp(a) + exp(b)).
-func logSum(a, b float64) float64 { return max(a, b) + math.Log1p(math.Exp(-math.Abs(a-b))) }
+// logSumExp is log(exp(a) + exp(b)).
+func logSumExp(a, b float64) float64 { return max(a, b) + math.Log1p(math.Exp(-math.Abs(a-b))) }
 
-// blockRange sums up consecutive groups of requests (blocks): the counts of two versions, and the evidence that one of them is worse.
-type blockRange struct {
-	comparison
+// evidenceRange sums up consecutive groups of requests (blocks): the counts of two versions, and the evidence that one of them is
+// worse.
+type evidenceRange struct {
+	versionComparison
 
 	from, to int
 	evidence float64
 }
 
-// strongestRange finds the consecutive blocks of requests that show most clearly that the version suspect fails more often than other.
-// It considers only ranges that meet minFailures and minRateDifference.
+// strongestEvidenceRange finds the consecutive blocks of requests that show most clearly that the version suspect fails more often
+// than other. It considers only ranges that meet minFailures and minRateDifference.
 //
 // A range ends when the difference in failure rate falls below minRateDifference. Otherwise the successes after one stray failure
 // would hide later failures.
-func strongestRange(blocks []*block, suspect, other string) (best blockRange) {
-	var open [len(oddsRatios)]blockRange
+func strongestEvidenceRange(blocks []*requestBlock, suspect, other string) (best evidenceRange) {
+	var open [len(oddsRatios)]evidenceRange
 	for at, b := range blocks {
-		w := b.evidence(suspect, other)
+		w := b.evidenceAgainst(suspect, other)
 		for i := range open {
 			s := &open[i]
-			if s.evidence <= 0 || !s.differs() {
-				*s = blockRange{from: at}
+			if s.evidence <= 0 || !s.suspectFailsMore() {
+				*s = evidenceRange{from: at}
 			}
-			s.add(w.comparison)
+			s.add(w.versionComparison)
 			s.to, s.evidence = at+1, s.evidence+w.evidence[i]
-			if s.evidence > best.evidence && s.suspect.failed >= minFailures && s.differs() {
+			if s.evidence > best.evidence && s.suspect.failed >= minFailures && s.suspectFailsMore() {
 				best = *s
 			}
 		}
@@ -214,10 +216,10 @@ func strongestRange(blocks []*block, suspect, other string) (best blockRange) {
 	return best
 }
 
-// pullReason decides whether the version suspect should lose its traffic, because it fails more often than the version other. It
-// returns the reason as a sentence, or "" if the version should keep its traffic.
-func pullReason(blocks []*block, suspect, other string, threshold float64) string {
-	best := strongestRange(blocks, suspect, other)
+// reasonToPullVersion decides whether the version suspect should lose its traffic, because it fails more often than the version other.
+// It returns the reason as a sentence, or "" if the version should keep its traffic.
+func reasonToPullVersion(blocks []*requestBlock, suspect, other string, threshold float64) string {
+	best := strongestEvidenceRange(blocks, suspect, other)
 	if best.evidence <= threshold {
 		return ""
 	}
@@ -236,7 +238,7 @@ func pullReason(blocks []*block, suspect, other string, threshold float64) strin
 		return ""
 	}
 	return fmt.Sprintf("version %s failed %d of %d requests (%d%%) while version %s failed %d of %d (%d%%)",
-		suspect, s.failed, s.results(), failurePercent(s), other, o.failed, o.results(), failurePercent(o))
+		suspect, s.failed, s.finishedCount(), failurePercent(s), other, o.failed, o.finishedCount(), failurePercent(o))
 }
 
 // explainedByOneInstance reports whether a version's failures come from a single bad instance, rather than from the version itself.
@@ -249,12 +251,12 @@ func explainedByOneInstance(instances map[*Entry]requestCounts, suspect, other r
 			worst = e
 		}
 	}
-	failed, results := suspect.failed-instances[worst].failed, suspect.results()-instances[worst].results()
+	failed, results := suspect.failed-instances[worst].failed, suspect.finishedCount()-instances[worst].finishedCount()
 	worst.set.mu.Lock()
 	defer worst.set.mu.Unlock()
-	return !worst.isLastOfVersion() && float64(failed) <= float64(results)*(suspect.minFailureRate()+other.maxFailureRate())/2
+	return !worst.isLastReadyOfVersion() && float64(failed) <= float64(results)*(suspect.minFailureRate()+other.maxFailureRate())/2
 }
 
-func failurePercent(t requestCounts) int {
-	return int(math.Round(100 * float64(t.failed) / float64(max(t.results(), 1))))
+func failurePercent(counts requestCounts) int {
+	return int(math.Round(100 * float64(counts.failed) / float64(max(counts.finishedCount(), 1))))
 }

@@ -19,8 +19,8 @@ type Guard struct {
 	// sources holds the functions that were passed to Follow, by caller. Each lists the versions that currently have instances.
 	sources map[any]func() []Share
 	// blocks holds the results of recent requests, in groups of consecutive requests. The oldest group comes first.
-	blocks         []*block
-	recentFailures failureCounter
+	blocks         []*requestBlock
+	recentFailures decayingFailureCounter
 	random         *rand.Rand
 	// round counts how often a version was given its traffic back, which resets the comparison. Calls that began before the latest
 	// reset are not counted.
@@ -58,21 +58,21 @@ func (g *Guard) Pick(shares []Share, repeatable bool, exclude []*Entry) Attempt 
 	for i, step := range pickOrder {
 		candidates := buffer[:0]
 		for _, s := range shares {
-			if s.Weight > 0 && g.pulledLocked(s.Version) == step.pulled && s.canPick(repeatable, exclude, step.worstRank) {
+			if s.Weight > 0 && g.isPulledLocked(s.Version) == step.pulled && s.canPick(repeatable, exclude, step.worstRank) {
 				candidates = append(candidates, s)
 			}
 		}
 		if len(candidates) == 0 {
 			continue
 		}
-		e, breaks := drawShare(g.random, candidates).pick(repeatable, exclude, step.worstRank)
+		e, breaks := weightedRandomShare(g.random, candidates).pick(repeatable, exclude, step.worstRank)
 		if e == nil {
 			continue // the set has changed since canPick
 		}
 		call := &guardedCall{guard: g, round: g.round, breaks: breaks, began: time.Now()}
 		if i == 0 && len(candidates) > 1 {
-			call.block = g.blockFor(candidates)
-			call.block.count(e, requestCounts{begun: 1})
+			call.block = g.openBlockFor(candidates)
+			call.block.addCounts(e, requestCounts{begun: 1})
 		}
 		return Attempt{Entry: e, guarded: call}
 	}
@@ -83,11 +83,11 @@ func (g *Guard) Pick(shares []Share, repeatable bool, exclude []*Entry) Attempt 
 // Retried calls and the different routes of a module use different sets.
 const maxOpenBlocks = 4
 
-// blockFor returns the group of requests in which to count a new request. The group must have free capacity, and the same versions and
-// weights as shares. blockFor starts a new group if none fits. The caller holds mu.
-func (g *Guard) blockFor(shares []Share) *block {
+// openBlockFor returns the group of requests in which to count a new request. The group must have free capacity, and the same versions
+// and weights as shares. openBlockFor starts a new group if none fits. The caller holds mu.
+func (g *Guard) openBlockFor(shares []Share) *requestBlock {
 	for _, b := range g.blocks[max(len(g.blocks)-maxOpenBlocks, 0):] {
-		if b.capacityLeft > 0 && slices.EqualFunc(b.shares, shares, sameShare) {
+		if b.capacityLeft > 0 && slices.EqualFunc(b.shares, shares, sameVersionAndWeight) {
 			return b
 		}
 	}
@@ -95,14 +95,14 @@ func (g *Guard) blockFor(shares []Share) *block {
 	if len(g.blocks) > 0 {
 		number = g.blocks[len(g.blocks)-1].number + 1
 	}
-	b := newBlock(number, shares)
+	b := newRequestBlock(number, shares)
 	g.blocks = append(g.blocks[max(len(g.blocks)+1-maxBlocks, 0):], b)
 	return b
 }
 
-// blocksNear returns the groups of requests just before and after b, including b. A late result, such as a timeout, is thus compared
-// with requests that began at about the same time. It returns nil if b is too old to be kept. The caller holds mu.
-func (g *Guard) blocksNear(b *block) []*block {
+// neighboringBlocks returns the groups of requests just before and after b, including b. A late result, such as a timeout, is thus
+// compared with requests that began at about the same time. It returns nil if b is too old to be kept. The caller holds mu.
+func (g *Guard) neighboringBlocks(b *requestBlock) []*requestBlock {
 	at := b.number - g.blocks[0].number
 	if at < 0 {
 		return nil
@@ -110,15 +110,15 @@ func (g *Guard) blocksNear(b *block) []*block {
 	return g.blocks[max(at-nearBlocks, 0):min(at+nearBlocks, len(g.blocks))]
 }
 
-func sameShare(a, b Share) bool { return a.Version == b.Version && a.Weight == b.Weight }
+func sameVersionAndWeight(a, b Share) bool { return a.Version == b.Version && a.Weight == b.Weight }
 
-// count records the success or failure of a call. It then takes the traffic away from any version that now clearly fails more often
-// than another.
-func (g *Guard) count(a Attempt, result requestCounts) {
+// recordAndCompare records the success or failure of a call. It then takes the traffic away from any version that now clearly fails
+// more often than another.
+func (g *Guard) recordAndCompare(a Attempt, result requestCounts) {
 	var pulls []Pull
 	g.mu.Lock()
-	if g.record(a, result) {
-		pulls = g.judge(a.guarded.block, a.version, result.failed > 0)
+	if g.recordResult(a, result) {
+		pulls = g.pullFailingVersions(a.guarded.block, a.version, result.failed > 0)
 	}
 	g.mu.Unlock()
 	for _, p := range pulls {
@@ -126,15 +126,15 @@ func (g *Guard) count(a Attempt, result requestCounts) {
 	}
 }
 
-// record adds the result of a call to the counts, and reports whether the versions need to be compared again. A failure replaces an
-// earlier success of the same call, and is final. The caller holds mu.
-func (g *Guard) record(a Attempt, result requestCounts) bool {
+// recordResult adds the result of a call to the counts, and reports whether the versions need to be compared again. A failure replaces
+// an earlier success of the same call, and is final. The caller holds mu.
+func (g *Guard) recordResult(a Attempt, result requestCounts) bool {
 	call := a.guarded
 	if call.round != g.round || call.result == result || call.result.failed > 0 {
 		return false
 	}
 	v, before := g.versionState(a.version), call.result
-	if call.result = result; before.results() == 0 {
+	if call.result = result; before.finishedCount() == 0 {
 		v.Requests++
 	}
 	if result.failed > 0 {
@@ -143,27 +143,27 @@ func (g *Guard) record(a Attempt, result requestCounts) bool {
 	if call.block == nil {
 		return false
 	}
-	call.block.count(a.Entry, requestCounts{worked: result.worked - before.worked, failed: result.failed})
+	call.block.addCounts(a.Entry, requestCounts{worked: result.worked - before.worked, failed: result.failed})
 	if result.failed > 0 {
 		g.recentFailures.add(time.Now())
 	}
 	return true
 }
 
-// judge compares the versions after a new result, and takes the traffic away from any version that is clearly worse. The last
-// remaining version always keeps its traffic. The caller holds mu.
+// pullFailingVersions compares the versions after a new result, and takes the traffic away from any version that is clearly worse. The
+// last remaining version always keeps its traffic. The caller holds mu.
 //
 // A failure is evidence against its own version. A success is evidence against the other versions, whose failures may be much older.
-func (g *Guard) judge(b *block, version string, failed bool) (pulls []Pull) {
+func (g *Guard) pullFailingVersions(b *requestBlock, version string, failed bool) (pulls []Pull) {
 	for _, share := range b.shares {
 		suspect, other := share.Version, version
 		if failed {
 			suspect, other = other, suspect
 		}
-		if suspect == other || !b.hasEvidence(suspect, other) || g.pulledLocked(suspect) || g.pulledLocked(other) {
+		if suspect == other || !b.hasEvidenceAgainst(suspect, other) || g.isPulledLocked(suspect) || g.isPulledLocked(other) {
 			continue
 		}
-		if why := pullReason(g.blocksNear(b), suspect, other, g.recentFailures.evidenceThreshold()); why != "" {
+		if why := reasonToPullVersion(g.neighboringBlocks(b), suspect, other, g.recentFailures.evidenceThreshold()); why != "" {
 			v := g.versionState(suspect)
 			v.Pulled, v.Why = time.Now(), why
 			pulls = append(pulls, g.newPull(v))
@@ -179,11 +179,11 @@ func (g *Guard) Pulled(version string) bool {
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return g.pulledLocked(version)
+	return g.isPulledLocked(version)
 }
 
-// pulledLocked reports whether the guard has taken the traffic away from a version. The caller holds mu.
-func (g *Guard) pulledLocked(version string) bool {
+// isPulledLocked reports whether the guard has taken the traffic away from a version. The caller holds mu.
+func (g *Guard) isPulledLocked(version string) bool {
 	v := g.versions[version]
 	return v != nil && !v.Pulled.IsZero()
 }
@@ -218,9 +218,9 @@ func (g *Guard) versionState(name string) *VersionState {
 	return g.versions[name]
 }
 
-// retry gives the traffic back to a version that lost it for failing, or to all such versions if version is "". It returns one Pull
-// for each restored version.
-func (g *Guard) retry(version string) (ended []Pull) {
+// restoreVersion gives the traffic back to a version that lost it for failing, or to all such versions if version is "". It returns
+// one Pull for each restored version.
+func (g *Guard) restoreVersion(version string) (ended []Pull) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	for _, name := range slices.Sorted(maps.Keys(g.versions)) {

@@ -66,13 +66,13 @@ type Guards struct {
 func NewGuards(log *slog.Logger, modules ...string) *Guards {
 	gs := &Guards{log: log, modules: make(map[string]*Guard), routes: make(map[string]*Guard)}
 	for _, name := range modules {
-		gs.modules[name] = newGuard(KindModule, name, gs.logPull)
+		gs.modules[name] = newGuard(KindModule, name, gs.logPulledVersion)
 	}
 	return gs
 }
 
-// logPull logs that a failing version has lost its traffic. The same message serves as the entry in the audit log.
-func (gs *Guards) logPull(p Pull) {
+// logPulledVersion logs that a failing version has lost its traffic. The same message serves as the entry in the audit log.
+func (gs *Guards) logPulledVersion(p Pull) {
 	gs.log.Warn("version pulled, because it fails more than another", "audit", "canary", "kind", p.Kind, "name", p.Name, "version", p.Version, "why", p.Why)
 }
 
@@ -92,15 +92,15 @@ func (gs *Guards) Routes(names []string) map[string]*Guard {
 	next := make(map[string]*Guard, len(names))
 	for _, name := range names {
 		if next[name] = gs.routes[name]; next[name] == nil {
-			next[name] = newGuard(KindRoute, name, gs.logPull)
+			next[name] = newGuard(KindRoute, name, gs.logPulledVersion)
 		}
 	}
 	gs.routes = next
 	return maps.Clone(next)
 }
 
-// all returns the guards sorted by name, a module before a route of the same name.
-func (gs *Guards) all() []*Guard {
+// sortedGuards returns the guards sorted by name, a module before a route of the same name.
+func (gs *Guards) sortedGuards() []*Guard {
 	if gs == nil {
 		return nil
 	}
@@ -114,7 +114,7 @@ func (gs *Guards) all() []*Guard {
 // States returns the state of the versions of every guarded route and module, sorted by name. gs may be nil.
 func (gs *Guards) States() []GuardState {
 	var out []GuardState
-	for _, g := range gs.all() {
+	for _, g := range gs.sortedGuards() {
 		out = append(out, g.state())
 	}
 	return out
@@ -128,14 +128,14 @@ func (gs *Guards) States() []GuardState {
 func (gs *Guards) Retry(name, version string) ([]Pull, error) {
 	var ended []Pull
 	var names, known []string
-	for _, g := range gs.all() {
+	for _, g := range gs.sortedGuards() {
 		if names = append(names, g.name); g.name != name {
 			continue
 		}
 		for _, v := range g.state().Versions {
 			known = append(known, v.Version)
 		}
-		ended = append(ended, g.retry(version)...)
+		ended = append(ended, g.restoreVersion(version)...)
 	}
 	switch {
 	case !slices.Contains(names, name):

@@ -184,11 +184,11 @@ func (s *Set) pickLocked(key string, repeatable bool, exclude []*Entry, worstRan
 			e.inFlight++
 			return e
 		}
-		e.rank = currentRank(e)
+		e.rank = healthRank(e)
 	}
 	// Try the ready instances first, then the draining, ejected and unreachable instances, as far as worstRank allows.
 	for rank := range worstRank + 1 {
-		if e := s.choose(key, rank, exclude); e != nil {
+		if e := s.chooseInRank(key, rank, exclude); e != nil {
 			e.inFlight++
 			return e
 		}
@@ -196,11 +196,11 @@ func (s *Set) pickLocked(key string, repeatable bool, exclude []*Entry, worstRan
 	return nil
 }
 
-// choose returns an instance in the state that rank names, such as rankReady, or nil. Without a key, it takes the less busy of two
-// random instances. With a key, it uses rendezvous hashing. The caller holds mu.
-func (s *Set) choose(key string, rank int, exclude []*Entry) *Entry {
+// chooseInRank returns an instance in the state that rank names, such as rankReady, or nil. Without a key, it takes the less busy of
+// two random instances. With a key, it uses rendezvous hashing. The caller holds mu.
+func (s *Set) chooseInRank(key string, rank int, exclude []*Entry) *Entry {
 	if key == "" {
-		one, other := s.sampleTwo(rank, exclude)
+		one, other := s.twoRandomEntries(rank, exclude)
 		if other != nil && other.inFlight < one.inFlight {
 			return other
 		}
@@ -231,9 +231,9 @@ func (s *Set) PickAt(node string) *Entry {
 	return nil
 }
 
-// sampleTwo returns two different random instances in the state that rank names, such as rankReady. If there are fewer, the missing
-// results are nil. The caller holds mu.
-func (s *Set) sampleTwo(rank int, exclude []*Entry) (one, other *Entry) {
+// twoRandomEntries returns two different random instances in the state that rank names, such as rankReady. If there are fewer, the
+// missing results are nil. The caller holds mu.
+func (s *Set) twoRandomEntries(rank int, exclude []*Entry) (one, other *Entry) {
 	seen := 0
 	for _, e := range s.entries {
 		if e.rank != rank || slices.Contains(exclude, e) {
@@ -302,7 +302,7 @@ func (s *Set) Shares() (shares []Share) {
 		if at < 0 {
 			at, shares = len(shares), append(shares, Share{Version: e.version, Set: s})
 		}
-		if currentRank(e) == rankReady {
+		if healthRank(e) == rankReady {
 			shares[at].Weight++
 		}
 	}

@@ -50,39 +50,39 @@ func New[K, V comparable](p Params[K, V]) *Checker[K, V] {
 	return &Checker[K, V]{params: p, targets: make(map[K]*watchedTarget[K, V]), wakeup: make(chan struct{}, 1), slots: make(chan struct{}, maxConcurrentProbes)}
 }
 
-// Watch starts probing an instance, and takes h as its current health. If the instance is already watched with the same version and
+// Watch starts probing an instance, starting from the given health. If the instance is already watched with the same version and
 // target, Watch only updates its health, which another node may have determined.
-func (c *Checker[K, V]) Watch(k K, version V, target Target, h Health) {
+func (c *Checker[K, V]) Watch(instance K, version V, target Target, health Health) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	t := c.targets[k]
+	t := c.targets[instance]
 	if t != nil && t.version == version && t.Target == target {
-		if t.health != h {
-			t.health, t.successes, t.failures = h, 0, 0
+		if t.health != health {
+			t.health, t.successes, t.failures = health, 0, 0
 		}
 		return
 	}
-	c.forget(k)
-	t = &watchedTarget[K, V]{Target: target, key: k, version: version, health: h}
+	c.forget(instance)
+	t = &watchedTarget[K, V]{Target: target, key: instance, version: version, health: health}
 	t.due = time.Now().Add(rand.N(min(t.Every, 2*time.Second))) // early, because the health may be unknown until the first probe
-	c.targets[k] = t
+	c.targets[instance] = t
 	heap.Push(&c.queue, t)
 	wake.Notify(c.wakeup)
 }
 
 // Forget stops probing an instance.
-func (c *Checker[K, V]) Forget(k K) {
+func (c *Checker[K, V]) Forget(instance K) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.forget(k)
+	c.forget(instance)
 }
 
-func (c *Checker[K, V]) forget(k K) {
-	t := c.targets[k]
+func (c *Checker[K, V]) forget(instance K) {
+	t := c.targets[instance]
 	if t == nil {
 		return
 	}
-	delete(c.targets, k)
+	delete(c.targets, instance)
 	if t.heapIndex >= 0 {
 		heap.Remove(&c.queue, t.heapIndex)
 	}

@@ -47,7 +47,7 @@ func newProber(control Control, roots *x509.CertPool) *prober {
 	if control != nil {
 		p.dialer.Control = func(network, address string, c syscall.RawConn) error {
 			if err := control(network, address, c); err != nil {
-				return &forbiddenError{err}
+				return &forbiddenAddressError{err}
 			}
 			return nil
 		}
@@ -111,15 +111,15 @@ func (t Target) newRequest(ctx context.Context, method, path string, body io.Rea
 	return req, nil
 }
 
-// forbiddenError wraps the error with which Control refused an address.
-type forbiddenError struct{ error }
+// forbiddenAddressError wraps the error with which Control refused an address.
+type forbiddenAddressError struct{ error }
 
 // failureReason describes why an instance was not reached. The same cause always gives the same text, because a new text counts as a
 // change of health.
 func failureReason(err error) error {
 	var timeoutErr interface{ Timeout() bool }
 	_, isDNSError := errors.AsType[*net.DNSError](err)
-	forbidden, isForbidden := errors.AsType[*forbiddenError](err)
+	forbidden, isForbidden := errors.AsType[*forbiddenAddressError](err)
 	tlsReason := TLSFailureReason(err)
 	switch {
 	case errors.Is(err, syscall.ECONNREFUSED):

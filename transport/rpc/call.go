@@ -25,9 +25,11 @@ func Bind[Req, Resp any](l Link, m contract.Method[Req, Resp]) func(context.Cont
 	c, err := newBoundCall(l, m)
 	switch {
 	case err != nil:
-		return func(ctx context.Context, _ Req) (resp Resp, _ error) { return resp, c.refuse(ctx, status.Wrap(err)) }
+		return func(ctx context.Context, _ Req) (resp Resp, _ error) {
+			return resp, c.recordRefusal(ctx, status.Wrap(err))
+		}
 	case c.permission == denied:
-		return c.deny
+		return c.denyCaller
 	default:
 		return c.invoke
 	}
@@ -37,7 +39,7 @@ func Bind[Req, Resp any](l Link, m contract.Method[Req, Resp]) func(context.Cont
 // but not in Traffic, so that an idle program looks idle in the console.
 func BindBackground[Req, Resp any](l Link, m contract.Method[Req, Resp]) func(context.Context, Req) (Resp, error) {
 	for _, place := range []string{placeLocal, placeRemote} {
-		l.d.metrics.stats.bind(l.caller, m.Name, place).background.Store(true)
+		l.d.metrics.stats.statsFor(l.caller, m.Name, place).background.Store(true)
 	}
 	return Bind(l, m)
 }
@@ -59,9 +61,9 @@ func BindAt[Req, Resp any](l Link, m contract.Method[Req, Resp]) func(ctx contex
 	return func(ctx context.Context, node string, req Req) (resp Resp, _ error) {
 		switch {
 		case err != nil:
-			return resp, local.refuse(ctx, status.Wrap(err))
+			return resp, local.recordRefusal(ctx, status.Wrap(err))
 		case local.permission == denied:
-			return local.deny(ctx, req)
+			return local.denyCaller(ctx, req)
 		case remote.remoteModule == nil || node == self:
 			return local.invoke(ctx, req)
 		default:
@@ -75,7 +77,7 @@ type boundCall[Req, Resp any] struct {
 	d            *Dispatcher
 	caller       contract.Caller
 	method       string
-	slot         *slot[Req, Resp]
+	slot         *methodSlot[Req, Resp]
 	localMetrics callMetrics
 	permission   permission
 
@@ -89,7 +91,7 @@ type boundCall[Req, Resp any] struct {
 // newBoundCall prepares the calls of one caller to one method, both local and remote. If m contradicts an earlier description of the
 // same method, it returns an error, together with a boundCall that can only refuse calls.
 func newBoundCall[Req, Resp any](l Link, m contract.Method[Req, Resp]) (*boundCall[Req, Resp], error) {
-	c := &boundCall[Req, Resp]{d: l.d, caller: l.caller, method: m.Name, localMetrics: l.d.metrics.bind(l.caller, m.Name, placeLocal)}
+	c := &boundCall[Req, Resp]{d: l.d, caller: l.caller, method: m.Name, localMetrics: l.d.metrics.seriesFor(l.caller, m.Name, placeLocal)}
 	l.d.mu.Lock()
 	defer l.d.mu.Unlock()
 	s, err := findOrAddSlot(l.d, m)
@@ -99,7 +101,7 @@ func newBoundCall[Req, Resp any](l Link, m contract.Method[Req, Resp]) (*boundCa
 	}
 	c.slot, c.permission = s, l.d.permissionFor(l.caller, s.info)
 	if c.remoteModule = l.d.remoteModule(m.Name); c.remoteModule != nil {
-		c.remoteMetrics, c.onceField = l.d.metrics.bind(l.caller, m.Name, placeRemote), findOnceField(s.info.Req)
+		c.remoteMetrics, c.onceField = l.d.metrics.seriesFor(l.caller, m.Name, placeRemote), findIdempotencyKeyField(s.info.Req)
 	}
 	return c, nil
 }
@@ -109,10 +111,10 @@ func newBoundCall[Req, Resp any](l Link, m contract.Method[Req, Resp]) (*boundCa
 func (c *boundCall[Req, Resp]) invoke(ctx context.Context, req Req) (resp Resp, err error) {
 	inTx, caused, journal := contract.CallState(ctx)
 	if err := ctx.Err(); err != nil {
-		return resp, c.refuse(ctx, status.From(err))
+		return resp, c.recordRefusal(ctx, status.From(err))
 	}
 	if inTx {
-		return resp, c.refuse(ctx, inTransactionError(c.method))
+		return resp, c.recordRefusal(ctx, inTransactionError(c.method))
 	}
 	if caused {
 		ctx = contract.WithCause(ctx, "") // the cause is not sent to other nodes, so a local handler must not see it either
@@ -130,21 +132,21 @@ func (c *boundCall[Req, Resp]) invoke(ctx context.Context, req Req) (resp Resp, 
 		if c.remoteModule != nil {
 			return c.invokeRemote(ctx, req, journal, "")
 		}
-		return resp, c.refuse(ctx, moduleUnavailableError(moduleOf(c.method)))
+		return resp, c.recordRefusal(ctx, moduleUnavailableError(moduleOf(c.method)))
 	}
 	var span trace.Span
 	if parent := trace.SpanFromContext(ctx); parent.IsRecording() {
 		ctx, span = startSpan(ctx, parent, c.method, placeLocal)
 	}
 	rec := newCallRecord(ctx, journal)
-	started := c.d.clock()
+	started := c.d.elapsed()
 	// Everything after the handler happens in this one deferred function. A wrapper around the handler would copy the request and the
 	// reply once more.
 	defer func() {
 		if r := recover(); r != nil {
 			err = c.d.panicError(c.method, r)
 		}
-		took := c.d.clock() - started
+		took := c.d.elapsed() - started
 		c.localMetrics.observe(took)
 		if c.slot.active.Load() == nil {
 			c.d.callReturned.Send()
@@ -156,7 +158,7 @@ func (c *boundCall[Req, Resp]) invoke(ctx context.Context, req Req) (resp Resp, 
 	}()
 	handlerCtx := ctx
 	if c.d.strict {
-		handlerCtx = isolate(ctx)
+		handlerCtx = isolateContext(ctx)
 	}
 	if rec.measured {
 		handlerCtx, rec.recorder = calltree.Begin(handlerCtx, c.d.epoch.Add(started), rec.origin.Brief)
@@ -214,8 +216,8 @@ type isolatedContext struct{ context.Context }
 
 func (isolatedContext) Value(any) any { return nil }
 
-// isolate returns a context that has only what a call takes to another node: the deadline, cancellation, principal and trace.
-func isolate(ctx context.Context) context.Context {
+// isolateContext returns a context that has only what a call takes to another node: the deadline, cancellation, principal and trace.
+func isolateContext(ctx context.Context) context.Context {
 	out := contract.WithPrincipal(isolatedContext{ctx}, contract.PrincipalOf(ctx))
 	if span := trace.SpanFromContext(ctx); span.SpanContext().IsValid() {
 		out = trace.ContextWithSpan(out, span)
@@ -245,18 +247,19 @@ func (c *boundCall[Req, Resp]) finish(ctx context.Context, m *callMetrics, span 
 	return none, failure
 }
 
-// refuse records a call that has failed before it reached a handler, in the metrics and in the request's list of calls. It returns e.
-func (c *boundCall[Req, Resp]) refuse(ctx context.Context, e *status.Error) error {
+// recordRefusal records a call that has failed before it reached a handler, in the metrics and in the request's list of calls. It
+// returns e.
+func (c *boundCall[Req, Resp]) recordRefusal(ctx context.Context, e *status.Error) error {
 	c.localMetrics.countFailure(e.Code)
 	rec := newCallRecord(ctx, contract.JournalOf(ctx))
-	c.addToJournal(&rec, placeLocal, c.d.clock(), 0, e)
+	c.addToJournal(&rec, placeLocal, c.d.elapsed(), 0, e)
 	return e
 }
 
-// deny logs and refuses a call from a caller that has no permission for the method.
-func (c *boundCall[Req, Resp]) deny(ctx context.Context, _ Req) (resp Resp, err error) {
+// denyCaller logs and refuses a call from a caller that has no permission for the method.
+func (c *boundCall[Req, Resp]) denyCaller(ctx context.Context, _ Req) (resp Resp, err error) {
 	c.d.log.WarnContext(ctx, "call refused: the method's Callers do not name the caller", "method", c.method, "caller", string(c.caller))
-	return resp, c.refuse(ctx, callerNotAllowedError(c.caller, c.method))
+	return resp, c.recordRefusal(ctx, callerNotAllowedError(c.caller, c.method))
 }
 
 // callRecord collects the data of one call for the journal, the list of calls that a request has made. journal is nil if the context

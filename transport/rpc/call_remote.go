@@ -18,10 +18,10 @@ import (
 func (c *boundCall[Req, Resp]) invokeAt(ctx context.Context, node string, req Req) (resp Resp, err error) {
 	inTx, caused, journal := contract.CallState(ctx)
 	if err := ctx.Err(); err != nil {
-		return resp, c.refuse(ctx, status.From(err))
+		return resp, c.recordRefusal(ctx, status.From(err))
 	}
 	if inTx {
-		return resp, c.refuse(ctx, inTransactionError(c.method))
+		return resp, c.recordRefusal(ctx, inTransactionError(c.method))
 	}
 	if caused {
 		ctx = contract.WithCause(ctx, "")
@@ -51,7 +51,7 @@ func (c *boundCall[Req, Resp]) invokeRemote(ctx context.Context, req Req, journa
 		ctx, span = startSpan(ctx, parent, c.method, placeRemote)
 	}
 	rec := newCallRecord(ctx, journal)
-	started := c.d.clock()
+	started := c.d.elapsed()
 	defer func() {
 		if errors.Is(err, errServedLocally) {
 			if span != nil {
@@ -60,7 +60,7 @@ func (c *boundCall[Req, Resp]) invokeRemote(ctx context.Context, req Req, journa
 			resp, err = c.invoke(ctx, req)
 			return
 		}
-		took := c.d.clock() - started
+		took := c.d.elapsed() - started
 		c.remoteMetrics.observe(took)
 		if err != nil || span != nil {
 			resp, err = c.finish(ctx, &c.remoteMetrics, span, resp, err)
@@ -110,8 +110,8 @@ func (c *boundCall[Req, Resp]) hasIdempotencyKey(req *Req) bool {
 	return c.onceField != nil && reflect.ValueOf(req).Elem().FieldByIndex(c.onceField).FieldByName("Key").Len() > 0
 }
 
-// findOnceField returns the index of the contract.Once field of a request type, or nil if there is none.
-func findOnceField(t reflect.Type) []int {
+// findIdempotencyKeyField returns the index of the contract.Once field of a request type, or nil if there is none.
+func findIdempotencyKeyField(t reflect.Type) []int {
 	if t.Kind() != reflect.Struct {
 		return nil
 	}

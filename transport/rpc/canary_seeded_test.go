@@ -22,7 +22,7 @@ import (
 	"holon/transport/status"
 )
 
-// notServedLocally is the localMethod of a method that this node does not serve.
+// notServedLocally is the localServingState of a method that this node does not serve.
 type notServedLocally struct{}
 
 func (notServedLocally) isServing() bool                 { return false }

@@ -27,12 +27,12 @@ var (
 	}.DecMode()
 )
 
-// encodeBody appends the CBOR encoding of a request or reply to a buffer. from is a pointer to the value. form converts the value's
-// text marshalers, and is nil for most types.
-func encodeBody(form *textForm, from any, to *bytes.Buffer) error {
-	if form != nil {
-		wireValue := reflect.New(form.wireType)
-		if err := form.encode(wireValue.Elem(), reflect.ValueOf(from).Elem()); err != nil {
+// encodeBody appends the CBOR encoding of a request or reply to a buffer. from is a pointer to the value. converter converts the
+// value's text marshalers, and is nil for most types.
+func encodeBody(converter *textConverter, from any, to *bytes.Buffer) error {
+	if converter != nil {
+		wireValue := reflect.New(converter.wireType)
+		if err := converter.encode(wireValue.Elem(), reflect.ValueOf(from).Elem()); err != nil {
 			return err
 		}
 		from = wireValue.Interface()
@@ -41,13 +41,13 @@ func encodeBody(form *textForm, from any, to *bytes.Buffer) error {
 }
 
 // decodeBody decodes a request or reply from CBOR. The parameter to must point to a zero value.
-func decodeBody(form *textForm, from []byte, to any) error {
-	if form == nil {
+func decodeBody(converter *textConverter, from []byte, to any) error {
+	if converter == nil {
 		return bodyDecoder.Unmarshal(from, to)
 	}
-	wireValue := reflect.New(form.wireType)
+	wireValue := reflect.New(converter.wireType)
 	if err := bodyDecoder.Unmarshal(from, wireValue.Interface()); err != nil {
 		return err
 	}
-	return form.decode(reflect.ValueOf(to).Elem(), wireValue.Elem())
+	return converter.decode(reflect.ValueOf(to).Elem(), wireValue.Elem())
 }

@@ -49,12 +49,12 @@ type Dispatcher struct {
 	tracer  trace.Tracer
 	grants  map[string][]contract.Caller
 	allows  map[string][]contract.Caller
-	// epoch is when the dispatcher was created. The method clock measures from this time.
+	// epoch is when the dispatcher was created. The method elapsed measures from this time.
 	epoch time.Time
 
 	// mu guards slots, withdrawn and bindErrors. A local call does not take it.
 	mu    sync.RWMutex
-	slots map[string]anySlot
+	slots map[string]untypedSlot
 	// servingChanged is signaled when a module starts or stops taking calls on this node.
 	servingChanged wake.Signal
 	// callReturned is signaled when a call returns from a module that no longer takes new calls. Hold and Unregister wait for it.
@@ -73,7 +73,7 @@ func New(p Params) (*Dispatcher, error) {
 		return nil, fmt.Errorf("register call metrics: %w", err)
 	}
 	d := &Dispatcher{
-		strict: p.Strict, log: p.Log, metrics: m, remote: p.Remote, epoch: time.Now(), slots: make(map[string]anySlot),
+		strict: p.Strict, log: p.Log, metrics: m, remote: p.Remote, epoch: time.Now(), slots: make(map[string]untypedSlot),
 		grants: p.Grants, allows: p.Allows, bindErrors: make(map[string]error), withdrawn: make(map[string]chan struct{}),
 	}
 	if p.Tracer != nil {
@@ -161,7 +161,7 @@ func (d *Dispatcher) Offered(contracts []contract.Contract) []wire.Module {
 	byModule := make(map[string][]string)
 	d.mu.RLock()
 	for name, s := range d.slots {
-		if s.isOffered() {
+		if s.wasEverRegistered() {
 			byModule[moduleOf(name)] = append(byModule[moduleOf(name)], name)
 		}
 	}
@@ -173,7 +173,7 @@ func (d *Dispatcher) Offered(contracts []contract.Contract) []wire.Module {
 			continue
 		}
 		slices.Sort(handled)
-		majors := methodMajors(c)
+		majors := majorVersionsByMethod(c)
 		for _, version := range c.Majors() {
 			out = append(out, wire.Module{Name: c.Module, Major: version.Major, Methods: slices.DeleteFunc(slices.Clone(handled), func(name string) bool {
 				major, isMethod := majors[name]
@@ -184,8 +184,8 @@ func (d *Dispatcher) Offered(contracts []contract.Contract) []wire.Module {
 	return out
 }
 
-// methodMajors returns the major version of each method of a contract.
-func methodMajors(c contract.Contract) map[string]int {
+// majorVersionsByMethod returns the major version of each method of a contract.
+func majorVersionsByMethod(c contract.Contract) map[string]int {
 	majors := make(map[string]int, len(c.Methods))
 	for _, version := range c.Majors() {
 		for _, m := range version.Methods {
@@ -196,11 +196,11 @@ func methodMajors(c contract.Contract) map[string]int {
 }
 
 // Serve lets calls reach the registered handlers of a module.
-func (d *Dispatcher) Serve(module string) { d.setServing(module, true, anySlot.serve) }
+func (d *Dispatcher) Serve(module string) { d.setServing(module, true, untypedSlot.startServing) }
 
 // Withdraw stops new calls from reaching a module's handlers. They are treated as if the module did not run on this node. Running
 // calls continue.
-func (d *Dispatcher) Withdraw(module string) { d.setServing(module, false, anySlot.withdraw) }
+func (d *Dispatcher) Withdraw(module string) { d.setServing(module, false, untypedSlot.stopServing) }
 
 // Hold stops new calls to a module, and waits until its running calls have returned. If ctx ends first, the error names the methods
 // that are still running. In both cases, Serve lets calls in again.
@@ -222,7 +222,7 @@ func (d *Dispatcher) Hold(ctx context.Context, module string) error {
 //
 // In both cases the module can be registered and served again, and functions that callers have already bound reach the new handlers.
 func (d *Dispatcher) Unregister(ctx context.Context, module string) error {
-	d.setServing(module, false, anySlot.unregister)
+	d.setServing(module, false, untypedSlot.unregister)
 	var n int64
 	for _, calls := range d.waitForCalls(ctx, module) {
 		n += calls
@@ -269,7 +269,7 @@ func (d *Dispatcher) runningCalls(module string) map[string]int64 {
 
 // setServing starts or stops the calls to a module, by applying change to each of its methods and raw handlers. It also updates the
 // channel of Link.Withdrawn, and wakes the calls that wait for an instance.
-func (d *Dispatcher) setServing(module string, serving bool, change func(anySlot)) {
+func (d *Dispatcher) setServing(module string, serving bool, change func(untypedSlot)) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for name, s := range d.slots {
@@ -388,8 +388,8 @@ func moduleOf(method string) string {
 	return module
 }
 
-// clock returns the time since the dispatcher was created. It reads only the monotonic clock, which costs half as much as time.Now.
-func (d *Dispatcher) clock() time.Duration { return time.Since(d.epoch) }
+// elapsed returns the time since the dispatcher was created. It reads only the monotonic clock, which costs half as much as time.Now.
+func (d *Dispatcher) elapsed() time.Duration { return time.Since(d.epoch) }
 
 // errorForCaller returns a handler's error without its cause, which the caller must not see. It logs an Internal error, because the
 // cause would otherwise be lost.

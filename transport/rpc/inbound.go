@@ -45,7 +45,7 @@ func (d *Dispatcher) HandleRequest(ctx context.Context, r *wire.Request, reply *
 // handleRequest checks the caller and the principal of a call from another node, decodes the request, runs the handler and encodes the
 // reply. It repeats the permission check of the calling node, which it cannot trust. Like a local call, it converts a panic to an
 // error, and removes the cause from every error.
-func (s *slot[Req, Resp]) handleRequest(ctx context.Context, d *Dispatcher, r *wire.Request, reply *bytes.Buffer) (err error) {
+func (s *methodSlot[Req, Resp]) handleRequest(ctx context.Context, d *Dispatcher, r *wire.Request, reply *bytes.Buffer) (err error) {
 	handler := s.active.Load()
 	if handler == nil {
 		return wire.NotBegun(moduleUnavailableError(moduleOf(r.Method)))
@@ -65,7 +65,7 @@ func (s *slot[Req, Resp]) handleRequest(ctx context.Context, d *Dispatcher, r *w
 			d.log.WarnContext(ctx, "call refused: the certificate of the node does not name the caller", "audit", "refusal",
 				"node", r.Peer.Node, "method", s.info.Name, "caller", r.Caller)
 		})
-		return callerUnprovedError(r)
+		return callerNotInCertificateError(r)
 	}
 	principal, err := s.verifyPrincipal(ctx, d, r)
 	if err != nil {
@@ -110,7 +110,7 @@ func (s *slot[Req, Resp]) handleRequest(ctx context.Context, d *Dispatcher, r *w
 
 // verifyPrincipal returns the principal of a call from another node. It refuses the call if the node cannot prove that a gateway has
 // authenticated that user.
-func (s *slot[Req, Resp]) verifyPrincipal(ctx context.Context, d *Dispatcher, r *wire.Request) (contract.Principal, error) {
+func (s *methodSlot[Req, Resp]) verifyPrincipal(ctx context.Context, d *Dispatcher, r *wire.Request) (contract.Principal, error) {
 	principal, proof, err := r.Peer.Admit(r.Principal, r.Word)
 	if err == nil {
 		if proof != "" {
@@ -127,8 +127,8 @@ func (s *slot[Req, Resp]) verifyPrincipal(ctx context.Context, d *Dispatcher, r 
 		r.Peer.Node, s.info.Name, principal.Subject, err)
 }
 
-// callerUnprovedError returns the error for a node whose certificate does not cover the caller that it names.
-func callerUnprovedError(r *wire.Request) error {
+// callerNotInCertificateError returns the error for a node whose certificate does not cover the caller that it names.
+func callerNotInCertificateError(r *wire.Request) error {
 	if r.Caller == string(contract.Node) {
 		return status.New(status.PermissionDenied, "no_operator", "the certificate of node %s does not allow it to control other nodes", r.Peer.Node).
 			With(status.DetailHint, "use the data dir where the cluster was started, or give the node a token or a bundle made with --operator")

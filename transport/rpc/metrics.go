@@ -65,9 +65,9 @@ type callMetrics struct {
 	failures *prometheus.CounterVec
 }
 
-func (m *metrics) bind(caller contract.Caller, method, place string) callMetrics {
+func (m *metrics) seriesFor(caller contract.Caller, method, place string) callMetrics {
 	return callMetrics{
-		callStats: m.stats.bind(caller, method, place),
+		callStats: m.stats.statsFor(caller, method, place),
 		failures:  m.failures.MustCurryWith(prometheus.Labels{"caller": string(caller), "method": method, "place": place}),
 	}
 }
@@ -106,13 +106,13 @@ type callStats struct {
 	_ [12]byte
 }
 
-func (s *callStats) observe(d time.Duration) {
+func (s *callStats) observe(duration time.Duration) {
 	i := 0
-	for i < len(durationBuckets) && d > durationBuckets[i] {
+	for i < len(durationBuckets) && duration > durationBuckets[i] {
 		i++
 	}
 	s.buckets[i].Add(1)
-	s.sum.Add(int64(d))
+	s.sum.Add(int64(duration))
 }
 
 // endedCalls returns the number of observed calls.
@@ -138,9 +138,9 @@ type callStatsCollector struct {
 	all []*callStats
 }
 
-// bind returns the statistics for one caller's calls to one method, and creates them on first use. place says whether the calls are
+// statsFor returns the statistics for one caller's calls to one method, and creates them on first use. place says whether the calls are
 // local or remote.
-func (c *callStatsCollector) bind(caller contract.Caller, method, place string) *callStats {
+func (c *callStatsCollector) statsFor(caller contract.Caller, method, place string) *callStats {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	at := slices.IndexFunc(c.all, func(o *callStats) bool { return o.caller == caller && o.method == method && o.place == place })

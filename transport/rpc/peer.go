@@ -114,7 +114,7 @@ func (p *peer) connection(ctx context.Context, deadline time.Time) (*wire.Conn, 
 		case p.closed:
 			p.mu.Unlock()
 			return nil, errInstanceGone
-		case p.conn != nil && p.endedTooSoon():
+		case p.conn != nil && p.connEndedTooSoon():
 			p.dialErr, p.nextDialAt = errConnClosedEarly, p.connectedAt.Add(minDialDelay)
 			p.retireConn()
 			fallthrough
@@ -143,9 +143,9 @@ func (p *peer) connection(ctx context.Context, deadline time.Time) (*wire.Conn, 
 // that many times in a row, the next dial waits for minDialDelay.
 const maxQuickRenewals = 3
 
-// endedTooSoon reports whether the next dial must wait, because the current connection became unusable right after it was made. The
+// connEndedTooSoon reports whether the next dial must wait, because the current connection became unusable right after it was made. The
 // caller holds mu.
-func (p *peer) endedTooSoon() bool {
+func (p *peer) connEndedTooSoon() bool {
 	if time.Since(p.connectedAt) >= minDialDelay {
 		p.shortLivedConns = 0
 		return false

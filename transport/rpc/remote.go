@@ -46,7 +46,7 @@ type Remote struct {
 	metrics     *remoteMetrics
 	peers       *peerPool
 
-	// stops holds the functions that end the service discovery of each module. mu makes sure that only one call of Stop runs them.
+	// mu makes sure that only one call of Stop runs the functions in stops, which end the service discovery of each module.
 	// Start fills the slice without the lock, so it must return before Stop is called.
 	mu    sync.Mutex
 	stops []func()
@@ -91,7 +91,7 @@ func NewRemote(p RemoteParams) (*Remote, error) {
 }
 
 func (r *Remote) newRemoteModule(c contract.Contract) *remoteModule {
-	m := &remoteModule{name: c.Module, major: c.Major, majors: methodMajors(c), guard: r.params.Guards.Module(c.Module)}
+	m := &remoteModule{name: c.Module, major: c.Major, majors: majorVersionsByMethod(c), guard: r.params.Guards.Module(c.Module)}
 	p := balance.Params{Factory: r.peers.acquire, Self: r.params.Self, Ejected: r.reportEjection}
 	if m.guard != nil {
 		p.Version = func(in balance.Instance) string { return r.params.Version(c.Module, in) }

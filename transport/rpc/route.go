@@ -24,7 +24,7 @@ type outgoingCall struct {
 	repeatable bool
 	// local reports whether the module has started on this node meanwhile. It is nil for messages from SendRaw, which are never
 	// handled locally.
-	local localMethod
+	local localServingState
 	// waitDeadline is when the call stops waiting for an instance or a connection.
 	waitDeadline time.Time
 	// waiting is incremented while the call waits for an instance. It may be nil.
@@ -39,9 +39,9 @@ type outgoingCall struct {
 	instance balance.Instance
 }
 
-// localMethod reports whether this node serves a method itself. It is an interface, which boundCall implements, because a pair of
+// localServingState reports whether this node serves a method itself. It is an interface, which boundCall implements, because a pair of
 // function values would be allocated for each call.
-type localMethod interface {
+type localServingState interface {
 	isServing() bool
 	// servingChanged returns a channel that is closed when the result of isServing may have changed.
 	servingChanged() <-chan struct{}

@@ -18,29 +18,29 @@ import (
 // handlerFunc is the function that serves a method.
 type handlerFunc[Req, Resp any] func(context.Context, Req) (Resp, error)
 
-// slot connects the callers of one method to its handler. Bind or Register creates it, whichever comes first, and it outlives restarts
-// of the module.
-type slot[Req, Resp any] struct {
+// methodSlot connects the callers of one method to its handler. Bind or Register creates it, whichever comes first, and it outlives
+// restarts of the module.
+type methodSlot[Req, Resp any] struct {
 	handlerHolder[handlerFunc[Req, Resp]]
 
 	info contract.Info
 	// reqForm and respForm convert the text marshalers in the request and the reply to strings, for encoding. Each is nil if its type
 	// has no text marshalers.
-	reqForm, respForm *textForm
+	reqForm, respForm *textConverter
 	// refusalLog throttles the log of refused calls from other nodes.
 	refusalLog rate.Sometimes
 	// needsCallInfo is set if the handler has middleware or is an endpoint, either of which may use CallOf.
 	needsCallInfo atomic.Bool
 }
 
-// anySlot lets the dispatcher manage the handler of a method or of raw messages, without knowing the request and reply types. serve,
-// withdraw, unregister and isOffered need the dispatcher's lock.
-type anySlot interface {
-	serve()
-	withdraw()
+// untypedSlot lets the dispatcher manage the handler of a method or of raw messages, without knowing the request and reply types.
+// serve, withdraw, unregister and wasEverRegistered need the dispatcher's lock.
+type untypedSlot interface {
+	startServing()
+	stopServing()
 	unregister()
 	isServing() bool
-	isOffered() bool
+	wasEverRegistered() bool
 	remoteCallCount() *atomic.Int64
 	handleRequest(ctx context.Context, d *Dispatcher, r *wire.Request, reply *bytes.Buffer) error
 }
@@ -49,15 +49,15 @@ type anySlot interface {
 //
 // It fails if m differs from an earlier description with the same name. Otherwise a caller could give itself permission, by binding a
 // description with other Callers.
-func findOrAddSlot[Req, Resp any](d *Dispatcher, m contract.Method[Req, Resp]) (*slot[Req, Resp], error) {
+func findOrAddSlot[Req, Resp any](d *Dispatcher, m contract.Method[Req, Resp]) (*methodSlot[Req, Resp], error) {
 	found, ok := d.slots[m.Name]
 	if !ok {
-		s := &slot[Req, Resp]{info: m.Info(), refusalLog: rate.Sometimes{Interval: time.Minute}}
-		s.reqForm, s.respForm = newTextForm(s.info.Req), newTextForm(s.info.Resp)
+		s := &methodSlot[Req, Resp]{info: m.Info(), refusalLog: rate.Sometimes{Interval: time.Minute}}
+		s.reqForm, s.respForm = newTextConverter(s.info.Req), newTextConverter(s.info.Resp)
 		d.slots[m.Name] = s
 		return s, nil
 	}
-	s, ok := found.(*slot[Req, Resp])
+	s, ok := found.(*methodSlot[Req, Resp])
 	if !ok {
 		return nil, fmt.Errorf("method %q is described twice with different types", m.Name)
 	}
@@ -77,7 +77,7 @@ func checkSameMethod(a, b contract.Info) error {
 }
 
 // decodeRequest decodes the body of a call.
-func (s *slot[Req, Resp]) decodeRequest(body []byte) (req Req, err error) {
+func (s *methodSlot[Req, Resp]) decodeRequest(body []byte) (req Req, err error) {
 	if err := decodeBody(s.reqForm, body, &req); err != nil {
 		return req, status.New(status.Malformed, "", "the request of %s cannot be read", s.info.Name).WithCause(err)
 	}
@@ -86,7 +86,7 @@ func (s *slot[Req, Resp]) decodeRequest(body []byte) (req Req, err error) {
 
 // withCallInfo adds the method and the caller to ctx, for CallOf. To save the allocation, it does so only for handlers with middleware
 // and for go-kit endpoints.
-func (s *slot[Req, Resp]) withCallInfo(ctx context.Context, caller contract.Caller) context.Context {
+func (s *methodSlot[Req, Resp]) withCallInfo(ctx context.Context, caller contract.Caller) context.Context {
 	if !s.needsCallInfo.Load() {
 		return ctx
 	}
@@ -110,18 +110,18 @@ type handlerHolder[H any] struct {
 
 func (h *handlerHolder[H]) register(handler H) { h.registered, h.everRegistered = &handler, true }
 
-func (h *handlerHolder[H]) serve() { h.active.Store(h.registered) }
+func (h *handlerHolder[H]) startServing() { h.active.Store(h.registered) }
 
-func (h *handlerHolder[H]) withdraw() { h.active.Store(nil) }
+func (h *handlerHolder[H]) stopServing() { h.active.Store(nil) }
 
 func (h *handlerHolder[H]) unregister() {
-	h.withdraw()
+	h.stopServing()
 	h.registered = nil
 }
 
 func (h *handlerHolder[H]) isServing() bool { return h.active.Load() != nil }
 
-// isOffered reports whether a handler was ever registered.
-func (h *handlerHolder[H]) isOffered() bool { return h.everRegistered }
+// wasEverRegistered reports whether a handler was ever registered.
+func (h *handlerHolder[H]) wasEverRegistered() bool { return h.everRegistered }
 
 func (h *handlerHolder[H]) remoteCallCount() *atomic.Int64 { return &h.remoteCalls }

@@ -8,95 +8,96 @@ import (
 	"holon/transport/contract"
 )
 
-// textForm makes values with a MarshalText method travel as strings. It converts a type that contains such values to and from a wire
-// type, which is then encoded as CBOR. The wire type has the same structure, with a *string in place of each marshaler.
+// textConverter makes values with a MarshalText method travel as strings. It converts a type that contains such values to and from a
+// wire type, which is then encoded as CBOR. The wire type has the same structure, with a *string in place of each marshaler.
 //
 // The CBOR library has an option for text marshalers, but it would apply to all of them. That includes enums with an integer type,
 // which nodes of earlier releases send and expect as numbers.
-type textForm struct {
+type textConverter struct {
 	wireType reflect.Type
 	// encode fills a zero value of the wire type from the original type, and decode does the reverse.
-	encode, decode conversion
+	encode, decode convertFunc
 }
 
-// conversion converts the value from, and stores the result in to, which must be zero.
-type conversion func(to, from reflect.Value) error
+// convertFunc converts the value from, and stores the result in to, which must be zero.
+type convertFunc func(to, from reflect.Value) error
 
-// newTextForm returns the conversion that replaces the text marshalers in t with strings. It returns nil if t has none, or if t is a
-// type that Register will refuse.
-func newTextForm(t reflect.Type) *textForm {
+// newTextConverter returns the conversion that replaces the text marshalers in t with strings. It returns nil if t has none, or if t
+// is a type that Register will refuse.
+func newTextConverter(t reflect.Type) *textConverter {
 	if contract.ValidatePlain("", t) != nil {
 		return nil
 	}
-	if f := typeForm(t); f.wireType != t {
+	if f := converterForType(t); f.wireType != t {
 		return &f
 	}
 	return nil
 }
 
-// typeForm returns the type in which t is sent to other nodes, with the conversions to and from it. A type without text marshalers is
-// sent as itself.
-func typeForm(t reflect.Type) textForm {
+// converterForType returns the type in which t is sent to other nodes, with the conversions to and from it. A type without text
+// marshalers is sent as itself.
+func converterForType(t reflect.Type) textConverter {
 	if contract.EncodesAsText(t) {
-		return textForm{reflect.TypeFor[*string](), encodeText, decodeText}
+		return textConverter{reflect.TypeFor[*string](), encodeText, decodeText}
 	}
 	if !reflect.PointerTo(t).Implements(reflect.TypeFor[encoding.BinaryMarshaler]()) { // the codec handles binary marshalers itself
-		if f, differs := compositeForm(t); differs {
+		if f, differs := converterForComposite(t); differs {
 			return f
 		}
 	}
-	return textForm{t, assign, assign}
+	return textConverter{t, assignValue, assignValue}
 }
 
-// compositeForm builds the conversion of a container or struct type from the conversions of its elements or fields. differs is false
-// if none of them contains a text marshaler.
-func compositeForm(t reflect.Type) (_ textForm, differs bool) {
+// converterForComposite builds the conversion of a container or struct type from the conversions of its elements or fields. differs is
+// false if none of them contains a text marshaler.
+func converterForComposite(t reflect.Type) (_ textConverter, differs bool) {
 	switch t.Kind() {
 	case reflect.Pointer:
-		e := typeForm(t.Elem())
-		return textForm{reflect.PointerTo(e.wireType), eachPointee(e.encode), eachPointee(e.decode)}, e.wireType != t.Elem()
+		e := converterForType(t.Elem())
+		return textConverter{reflect.PointerTo(e.wireType), convertPointee(e.encode), convertPointee(e.decode)}, e.wireType != t.Elem()
 	case reflect.Slice:
-		e := typeForm(t.Elem())
-		return textForm{reflect.SliceOf(e.wireType), eachElement(e.encode), eachElement(e.decode)}, e.wireType != t.Elem()
+		e := converterForType(t.Elem())
+		return textConverter{reflect.SliceOf(e.wireType), convertEachElement(e.encode), convertEachElement(e.decode)}, e.wireType != t.Elem()
 	case reflect.Array:
-		e := typeForm(t.Elem())
-		return textForm{reflect.ArrayOf(t.Len(), e.wireType), eachElement(e.encode), eachElement(e.decode)}, e.wireType != t.Elem()
+		e := converterForType(t.Elem())
+		return textConverter{reflect.ArrayOf(t.Len(), e.wireType), convertEachElement(e.encode), convertEachElement(e.decode)}, e.wireType != t.Elem()
 	case reflect.Map:
-		k, e := keyForm(t.Key()), typeForm(t.Elem())
-		return textForm{reflect.MapOf(k.wireType, e.wireType), eachEntry(k.encode, e.encode), eachEntry(k.decode, e.decode)},
+		k, e := converterForMapKey(t.Key()), converterForType(t.Elem())
+		return textConverter{reflect.MapOf(k.wireType, e.wireType), convertEachMapEntry(k.encode, e.encode), convertEachMapEntry(k.decode, e.decode)},
 			k.wireType != t.Key() || e.wireType != t.Elem()
 	case reflect.Struct:
-		return structForm(t)
+		return converterForStruct(t)
 	default:
-		return textForm{}, false
+		return textConverter{}, false
 	}
 }
 
-// keyForm returns how a map key is converted for sending. Strings and integers stay as they are, and other keys become their text.
-func keyForm(t reflect.Type) textForm {
+// converterForMapKey returns how a map key is converted for sending. Strings and integers stay as they are, and other keys become
+// their text.
+func converterForMapKey(t reflect.Type) textConverter {
 	if zero := reflect.Zero(t); t.Kind() == reflect.String || zero.CanInt() || zero.CanUint() {
-		return textForm{t, assign, assign}
+		return textConverter{t, assignValue, assignValue}
 	}
-	return textForm{reflect.TypeFor[string](), marshalText, unmarshalText}
+	return textConverter{reflect.TypeFor[string](), marshalText, unmarshalText}
 }
 
-func structForm(t reflect.Type) (_ textForm, differs bool) {
+func converterForStruct(t reflect.Type) (_ textConverter, differs bool) {
 	var fields []reflect.StructField
-	var forms []textForm
+	var forms []textConverter
 	for i := range t.NumField() {
 		field := t.Field(i)
 		if !field.IsExported() { // only contract.Principal may have such fields
 			continue
 		}
-		f := typeForm(field.Type)
+		f := converterForType(field.Type)
 		differs = differs || f.wireType != field.Type
 		if field.Anonymous {
-			f, field.Anonymous = embeddedForm(field, f)
+			f, field.Anonymous = converterForEmbedded(field, f)
 		}
 		field.Type = f.wireType
 		fields, forms = append(fields, field), append(forms, f)
 	}
-	return textForm{
+	return textConverter{
 		wireType: reflect.StructOf(fields),
 		encode: func(to, from reflect.Value) (err error) {
 			for i := 0; i < len(forms) && err == nil; i++ {
@@ -113,31 +114,31 @@ func structForm(t reflect.Type) (_ textForm, differs bool) {
 	}, differs
 }
 
-// embeddedForm returns how an embedded field is converted for sending, and whether the field stays embedded. It stays embedded only if
-// the encoding promotes its fields into the outer struct. It then always gets a new type, because reflect.StructOf cannot embed a type
-// that has methods.
-func embeddedForm(field reflect.StructField, named textForm) (_ textForm, embedded bool) {
+// converterForEmbedded returns how an embedded field is converted for sending, and whether the field stays embedded. It stays embedded
+// only if the encoding promotes its fields into the outer struct. It then always gets a new type, because reflect.StructOf cannot
+// embed a type that has methods.
+func converterForEmbedded(field reflect.StructField, named textConverter) (_ textConverter, embedded bool) {
 	if tag := field.Tag.Get("json"); tag != "" && tag[0] != ',' {
 		return named, false
 	}
 	switch t := field.Type; {
 	case t.Kind() == reflect.Struct:
-		f, _ := structForm(t)
+		f, _ := converterForStruct(t)
 		return f, true
 	case t.Kind() == reflect.Pointer && t.Elem().Kind() == reflect.Struct:
-		f, _ := structForm(t.Elem())
-		return textForm{reflect.PointerTo(f.wireType), eachPointee(f.encode), eachPointee(f.decode)}, true
+		f, _ := converterForStruct(t.Elem())
+		return textConverter{reflect.PointerTo(f.wireType), convertPointee(f.encode), convertPointee(f.decode)}, true
 	default:
 		return named, false
 	}
 }
 
-func assign(to, from reflect.Value) error {
+func assignValue(to, from reflect.Value) error {
 	to.Set(from)
 	return nil
 }
 
-func eachPointee(convert conversion) conversion {
+func convertPointee(convert convertFunc) convertFunc {
 	return func(to, from reflect.Value) error {
 		if from.IsNil() {
 			return nil
@@ -147,7 +148,7 @@ func eachPointee(convert conversion) conversion {
 	}
 }
 
-func eachElement(convert conversion) conversion {
+func convertEachElement(convert convertFunc) convertFunc {
 	return func(to, from reflect.Value) (err error) {
 		if from.Kind() == reflect.Slice && !from.IsNil() {
 			to.Set(reflect.MakeSlice(to.Type(), from.Len(), from.Len()))
@@ -159,7 +160,7 @@ func eachElement(convert conversion) conversion {
 	}
 }
 
-func eachEntry(convertKey, convert conversion) conversion {
+func convertEachMapEntry(convertKey, convert convertFunc) convertFunc {
 	return func(to, from reflect.Value) error {
 		if from.IsNil() {
 			return nil

@@ -11,11 +11,11 @@ import (
 	"holon/transport/wire"
 )
 
-// rawSlot holds a handler for raw messages from other nodes, such as batches of events. They are not part of the module's contract,
-// and this package does not interpret their bytes.
-type rawSlot struct{ handlerHolder[wire.Handler] }
+// rawHandlerSlot holds a handler for raw messages from other nodes, such as batches of events. They are not part of the module's
+// contract, and this package does not interpret their bytes.
+type rawHandlerSlot struct{ handlerHolder[wire.Handler] }
 
-func (r *rawSlot) handleRequest(ctx context.Context, _ *Dispatcher, req *wire.Request, reply *bytes.Buffer) error {
+func (r *rawHandlerSlot) handleRequest(ctx context.Context, _ *Dispatcher, req *wire.Request, reply *bytes.Buffer) error {
 	handler := r.active.Load()
 	if handler == nil {
 		return wire.NotBegun(moduleUnavailableError(moduleOf(req.Method)))
@@ -30,9 +30,9 @@ func (d *Dispatcher) HandleRaw(name string, h wire.Handler) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.slots[name] == nil {
-		d.slots[name] = new(rawSlot)
+		d.slots[name] = new(rawHandlerSlot)
 	}
-	r, isRaw := d.slots[name].(*rawSlot)
+	r, isRaw := d.slots[name].(*rawHandlerSlot)
 	if !isRaw || r.registered != nil {
 		return fmt.Errorf("%q is handled twice", name)
 	}
@@ -102,7 +102,7 @@ func (d *Dispatcher) Forward(send func(ctx context.Context, method string, reque
 	}
 }
 
-func (s *slot[Req, Resp]) forward(send sendFunc) {
+func (s *methodSlot[Req, Resp]) forward(send sendFunc) {
 	s.register(func(ctx context.Context, req Req) (resp Resp, _ error) {
 		var request bytes.Buffer
 		if err := encodeBody(s.reqForm, &req, &request); err != nil {
@@ -117,7 +117,7 @@ func (s *slot[Req, Resp]) forward(send sendFunc) {
 		}
 		return resp, nil
 	})
-	s.serve()
+	s.startServing()
 }
 
 // CallEncoded makes a call that another process has forwarded, with all the checks of Bind. The method must have been bound or
@@ -132,7 +132,7 @@ func (l Link) CallEncoded(ctx context.Context, method string, request []byte) (r
 	return s.callEncoded(ctx, l, request)
 }
 
-func (s *slot[Req, Resp]) callEncoded(ctx context.Context, l Link, request []byte) ([]byte, error) {
+func (s *methodSlot[Req, Resp]) callEncoded(ctx context.Context, l Link, request []byte) ([]byte, error) {
 	req, err := s.decodeRequest(request)
 	if err != nil {
 		return nil, err

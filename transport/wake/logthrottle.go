@@ -20,12 +20,12 @@ type LogThrottle[K comparable] struct {
 	MaxKeys int
 
 	mu       sync.Mutex
-	keys     map[K]*suppression
-	overflow suppression
+	keys     map[K]*throttleState
+	overflow throttleState
 }
 
-// suppression records until when the log messages with one key are dropped, and how many were.
-type suppression struct {
+// throttleState records until when the log messages with one key are dropped, and how many were.
+type throttleState struct {
 	// until is when the key may be logged again, and resetAt when its interval falls back to the minimum.
 	until, resetAt time.Time
 	// logged counts the messages written since the interval last fell back to its minimum. suppressed counts the messages dropped
@@ -49,7 +49,7 @@ func (t *LogThrottle[K]) Allow(key K) (suppressed int, ok bool) {
 	}
 	interval := t.Interval.Delay(s.logged)
 	suppressed = s.suppressed
-	*s = suppression{until: now.Add(interval), resetAt: now.Add(interval), logged: s.logged + 1}
+	*s = throttleState{until: now.Add(interval), resetAt: now.Add(interval), logged: s.logged + 1}
 	if t.Interval.Max > t.Interval.Min {
 		s.resetAt = s.until.Add(resetAfterIntervals * interval)
 	}
@@ -57,19 +57,19 @@ func (t *LogThrottle[K]) Allow(key K) (suppressed int, ok bool) {
 }
 
 // stateOf returns the state of a key, and adds a new key if there is space for it. The caller holds mu.
-func (t *LogThrottle[K]) stateOf(key K, now time.Time) *suppression {
+func (t *LogThrottle[K]) stateOf(key K, now time.Time) *throttleState {
 	if s := t.keys[key]; s != nil {
 		return s
 	}
 	if len(t.keys) >= t.MaxKeys {
-		maps.DeleteFunc(t.keys, func(_ K, s *suppression) bool { return !now.Before(s.resetAt) })
+		maps.DeleteFunc(t.keys, func(_ K, s *throttleState) bool { return !now.Before(s.resetAt) })
 	}
 	if len(t.keys) >= t.MaxKeys {
 		return &t.overflow
 	}
 	if t.keys == nil {
-		t.keys = make(map[K]*suppression)
+		t.keys = make(map[K]*throttleState)
 	}
-	t.keys[key] = new(suppression)
+	t.keys[key] = new(throttleState)
 	return t.keys[key]
 }

@@ -81,7 +81,7 @@ func New(p Params) (*API, error) {
 	routes := newRouteTable(p, &chainConfig{auth: p.Auth, guard: p.Guard, clientAddr: p.Client, conventions: d, stats: stats, metrics: metrics})
 	a := &API{table: routes, stats: stats, dispatcher: &dispatcher{
 		table: routes, conventions: d, customConventions: d.isCustom(), limits: p.Limits, log: p.Log, stats: stats, metrics: metrics,
-		frontPage: p.Front, admission: p.Doorman, overloadWarning: rate.Sometimes{Interval: time.Minute}, observer: newObserver(p),
+		frontPage: p.Front, admission: p.Doorman, overloadWarning: rate.Sometimes{Interval: time.Minute}, observer: newRequestObserver(p),
 	}}
 	// The API's own paths are registered first, so that a module which uses such a path gets the usual error for a conflict.
 	routes.mux.HandleFunc("/", a.dispatcher.serveUnmatched)

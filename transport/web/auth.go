@@ -54,7 +54,7 @@ func Identify(ctx context.Context, a Authenticator, header []string) (contract.P
 
 // identify returns the principal of the token in an Authorization header. An error's hint may suggest the sign-in route; identify
 // replaces that hint if the API has no such route.
-func (cv *conventions) identify(ctx context.Context, a Authenticator, header []string) (contract.Principal, error) {
+func (cv *apiConventions) identify(ctx context.Context, a Authenticator, header []string) (contract.Principal, error) {
 	token, err := cv.parseToken(header)
 	if err != nil {
 		return contract.Principal{}, err
@@ -72,20 +72,20 @@ func (cv *conventions) identify(ctx context.Context, a Authenticator, header []s
 
 // parseToken returns the token in an Authorization header with one of the API's schemes. If there is none, it returns Unauthenticated
 // with a hint.
-func (cv *conventions) parseToken(header []string) (string, error) {
+func (cv *apiConventions) parseToken(header []string) (string, error) {
 	if len(header) == 0 || header[0] == "" {
 		hint := "send it as "
 		if cv.hasSignInRoute {
 			hint = "get one from " + signInRoute + " and " + hint
 		}
-		return "", status.New(status.Unauthenticated, "", "this route needs a %s", cv.tokenNoun()).With(status.DetailHint, hint+cv.exampleHeader()).WithCause(ErrNoToken)
+		return "", status.New(status.Unauthenticated, "", "this route needs a %s", cv.tokenNameForErrors()).With(status.DetailHint, hint+cv.exampleAuthHeader()).WithCause(ErrNoToken)
 	}
 	_, token, _ := strings.Cut(header[0], " ")
 	knownScheme := cv.hasKnownScheme(header[0])
 	if len(header) == 1 && knownScheme && token != "" && !strings.ContainsAny(token, " ,") {
 		return token, nil
 	}
-	err := status.New(status.Unauthenticated, "", "the Authorization header is not a %s", cv.tokenNoun()).With(status.DetailHint, "send "+cv.exampleHeader())
+	err := status.New(status.Unauthenticated, "", "the Authorization header is not a %s", cv.tokenNameForErrors()).With(status.DetailHint, "send "+cv.exampleAuthHeader())
 	if knownScheme || token == "" { // a header with another scheme counts as no token
 		return "", err.With(status.DetailTokenFault, faultInvalidRequest)
 	}
@@ -93,29 +93,31 @@ func (cv *conventions) parseToken(header []string) (string, error) {
 }
 
 // hasKnownScheme reports whether an Authorization header begins with one of the API's schemes.
-func (cv *conventions) hasKnownScheme(header string) bool {
+func (cv *apiConventions) hasKnownScheme(header string) bool {
 	scheme, _, _ := strings.Cut(header, " ")
 	return slices.ContainsFunc(cv.schemes, func(own string) bool { return strings.EqualFold(scheme, own) })
 }
 
-func (cv *conventions) tokenNoun() string {
+func (cv *apiConventions) tokenNameForErrors() string {
 	if cv.schemes[0] == bearerScheme {
 		return "bearer token"
 	}
 	return "token with the scheme " + cv.schemes[0]
 }
 
-func (cv *conventions) exampleHeader() string { return "Authorization: " + cv.schemes[0] + " TOKEN" }
+func (cv *apiConventions) exampleAuthHeader() string {
+	return "Authorization: " + cv.schemes[0] + " TOKEN"
+}
 
-// challenge returns the value of the WWW-Authenticate header for a request without a token.
-func (cv *conventions) challenge() string { return cv.challengeWith("") }
+// authChallenge returns the value of the WWW-Authenticate header for a request without a token.
+func (cv *apiConventions) authChallenge() string { return cv.authChallengeWith("") }
 
-// challengeWith returns the value of a WWW-Authenticate header, with one challenge for each accepted scheme. fault holds further
-// parameters, which are appended to each challenge.
-func (cv *conventions) challengeWith(fault string) string {
+// authChallengeWith returns the value of a WWW-Authenticate header, with one challenge for each accepted scheme. extraParams holds
+// further parameters, which are appended to each challenge.
+func (cv *apiConventions) authChallengeWith(extraParams string) string {
 	all := make([]string, len(cv.schemes))
 	for i, scheme := range cv.schemes {
-		all[i] = scheme + ` realm="` + cv.realm + `"` + fault
+		all[i] = scheme + ` realm="` + cv.realm + `"` + extraParams
 	}
 	return strings.Join(all, ", ")
 }

@@ -50,7 +50,7 @@ func (b *bodyReader) readAndNormalize(r *http.Request, route Route, op *huma.Ope
 		return nil, err
 	}
 	if route.takesJSON && route.Lenient {
-		normalized = jsonbody.WithoutUnknown(normalized, jsonbody.Schema(op), b.schemas)
+		normalized = jsonbody.WithoutUnknownMembers(normalized, jsonbody.Schema(op), b.schemas)
 	}
 	r.Body = io.NopCloser(bytes.NewReader(normalized))
 	normalizeContentType(r.Header)
@@ -92,9 +92,9 @@ func (b *bodyReader) tooLargeError(limit int64) error {
 	return status.New(status.TooLarge, "", "the request body is over %d bytes", limit).With(status.DetailHint, "the limit is "+setting)
 }
 
-// explainEncoding turns the error of a malformed body into 415 if the body is compressed. The header alone is no reason to refuse a
-// request: some clients put a character set there, and a middleware may have decompressed the body.
-func explainEncoding(r *http.Request, err error) error {
+// explainCompressedBody turns the error of a malformed body into 415 if the body is compressed. The header alone is no reason to
+// refuse a request: some clients put a character set there, and a middleware may have decompressed the body.
+func explainCompressedBody(r *http.Request, err error) error {
 	if coding := r.Header.Get("Content-Encoding"); coding == "" || coding == "identity" || status.From(err).Code != status.Malformed {
 		return err
 	}
@@ -120,14 +120,14 @@ func normalizeContentType(h http.Header) {
 // BodyTimedOut reports whether a request has ended because its body stalled or arrived too slowly. The request's context has then
 // ended too, and reading the body fails with os.ErrDeadlineExceeded.
 func BodyTimedOut(r *http.Request) bool {
-	x := httpserver.Of(r.Context())
+	x := httpserver.ExchangeOf(r.Context())
 	return x != nil && x.EndedBy(httpserver.SlowBody)
 }
 
 // WriteBodyTimeout sends 408 for a request whose body did not arrive in time.
 func WriteBodyTimeout(w http.ResponseWriter, r *http.Request) {
 	rule := "it may pause for " + httpserver.MaxBodyStall.String() + " and must average " + formatBytes(httpserver.MinBytesPerSecond) + " a second"
-	if x := httpserver.Of(r.Context()); x != nil && x.IsStreaming() {
+	if x := httpserver.ExchangeOf(r.Context()); x != nil && x.IsStreaming() {
 		rule = "each chunk may take " + httpserver.StreamChunkTimeout.String()
 	}
 	WriteRefusal(w, r, http.StatusRequestTimeout, "request_timeout", "the request body did not arrive in time: "+rule)

@@ -25,7 +25,7 @@ type chainConfig struct {
 	auth        Authenticator
 	guard       Guard
 	clientAddr  func(*http.Request) netip.Addr
-	conventions *conventions
+	conventions *apiConventions
 	body        bodyReader
 	stats       *routestats.Table
 	metrics     *serverMetrics
@@ -47,7 +47,7 @@ type routeChain struct {
 // If the route takes a body, the route's timeout starts after the body has been read, so that a slow network does not use up the
 // handler's time.
 func (ch *routeChain) steps() huma.Middlewares {
-	r, chain := ch.route, huma.Middlewares{ch.measure}
+	r, chain := ch.route, huma.Middlewares{ch.measureRequest}
 	if !r.takesBody && r.streamType == "" {
 		chain = append(chain, ch.setDeadline)
 	}
@@ -55,9 +55,9 @@ func (ch *routeChain) steps() huma.Middlewares {
 		chain = append(chain, acceptQueryToken)
 	}
 	if r.Access == SignedIn {
-		chain = append(chain, ch.admit)
+		chain = append(chain, ch.authenticateAndLimit)
 	} else if ch.guard != nil {
-		chain = append(chain, ch.admitPublic)
+		chain = append(chain, ch.limitPublicRoute)
 	}
 	if r.NeedsToken {
 		chain = append(chain, ch.provideToken)
@@ -69,7 +69,7 @@ func (ch *routeChain) steps() huma.Middlewares {
 		chain = append(chain, ch.readBody, ch.setDeadline)
 	}
 	if ch.guard != nil && r.streamType == "" {
-		chain = append(chain, ch.guardEnter)
+		chain = append(chain, ch.limitConcurrency)
 	}
 	if r.NeedsClient && ch.clientAddr != nil {
 		chain = append(chain, ch.provideClientAddr)
@@ -86,8 +86,9 @@ func (ch *routeChain) steps() huma.Middlewares {
 	return chain
 }
 
-// measure counts, times and samples the route's requests. If a later step panics, the response has no status yet, and counts as 500.
-func (ch *routeChain) measure(c huma.Context, next func(huma.Context)) {
+// measureRequest counts, times and samples the route's requests. If a later step panics, the response has no status yet, and counts as
+// 500.
+func (ch *routeChain) measureRequest(c huma.Context, next func(huma.Context)) {
 	_, rw := humago.Unwrap(c)
 	w := rw.(*response)
 	w.state.setRoute(ch.route.Method, ch.route.Path)
@@ -118,8 +119,9 @@ func acceptQueryToken(c huma.Context, next func(huma.Context)) {
 	next(c)
 }
 
-// admit authenticates the request, applies the rate limits and checks the route's roles. It then puts the principal into the context.
-func (ch *routeChain) admit(c huma.Context, next func(huma.Context)) {
+// authenticateAndLimit authenticates the request, applies the rate limits and checks the route's roles. It then puts the principal
+// into the context.
+func (ch *routeChain) authenticateAndLimit(c huma.Context, next func(huma.Context)) {
 	r, w := humago.Unwrap(c)
 	principal, err := Admit(w,
 		func() (contract.Principal, error) { return ch.identify(c.Context(), r.Header["Authorization"]) },
@@ -127,13 +129,13 @@ func (ch *routeChain) admit(c huma.Context, next func(huma.Context)) {
 	if err == nil {
 		c, err = huma.WithContext(c, contract.WithPrincipal(c.Context(), principal)), CheckRoles(principal, ch.route.Roles)
 	}
-	ch.continueUnless(err, c, next)
+	ch.rejectOrContinue(err, c, next)
 }
 
-// admitPublic applies the limits to a route that needs no token.
-func (ch *routeChain) admitPublic(c huma.Context, next func(huma.Context)) {
+// limitPublicRoute applies the limits to a route that needs no token.
+func (ch *routeChain) limitPublicRoute(c huma.Context, next func(huma.Context)) {
 	r, w := humago.Unwrap(c)
-	ch.continueUnless(ch.applyLimits(w, r, contract.PrincipalOf(c.Context())), c, next)
+	ch.rejectOrContinue(ch.applyLimits(w, r, contract.PrincipalOf(c.Context())), c, next)
 }
 
 // identify returns the principal of a token. If ctx has no deadline yet, the route's timeout limits the check.
@@ -159,8 +161,8 @@ func (ch *routeChain) applyLimits(w http.ResponseWriter, r *http.Request, princi
 	return ch.guard.Admit(w.Header(), r, ch.info, principal)
 }
 
-// continueUnless ends a step. It sends err, or calls next if err is nil.
-func (ch *routeChain) continueUnless(err error, c huma.Context, next func(huma.Context)) {
+// rejectOrContinue ends a step. It sends err, or calls next if err is nil.
+func (ch *routeChain) rejectOrContinue(err error, c huma.Context, next func(huma.Context)) {
 	if err != nil {
 		ch.conventions.errors.reject(c, err)
 		return
@@ -210,19 +212,19 @@ func (ch *routeChain) readBody(c huma.Context, next func(huma.Context)) {
 		return
 	}
 	if err != nil {
-		ch.conventions.errors.reject(c, explainEncoding(r, err))
+		ch.conventions.errors.reject(c, explainCompressedBody(r, err))
 		return
 	}
 	if once.Key != "" {
-		once.Fingerprint = fingerprint(r.URL, body)
-		c = huma.WithValue(c, onceKey{}, &requestOnce{once: once})
+		once.Fingerprint = requestFingerprint(r.URL, body)
+		c = huma.WithValue(c, idempotencyStateKey{}, &idempotencyKeyState{once: once})
 	}
 	next(c)
 }
 
-// guardEnter applies the concurrency limit, through Guard.Enter. If the request is admitted, it reports the response's status to the
-// Guard at the end.
-func (ch *routeChain) guardEnter(c huma.Context, next func(huma.Context)) {
+// limitConcurrency applies the concurrency limit, through Guard.Enter. If the request is admitted, it reports the response's status to
+// the Guard at the end.
+func (ch *routeChain) limitConcurrency(c huma.Context, next func(huma.Context)) {
 	r, w := humago.Unwrap(c)
 	done, err := ch.guard.Enter(c.Context(), r, ch.info, contract.PrincipalOf(c.Context()))
 	if err != nil {
@@ -263,12 +265,12 @@ func (ch *routeChain) authenticateOptionally(c huma.Context, next func(huma.Cont
 // checkParams rejects a request with parameters that huma would silently change.
 func (ch *routeChain) checkParams(c huma.Context, next func(huma.Context)) {
 	r, _ := humago.Unwrap(c)
-	ch.continueUnless(ch.params.Check(r), c, next)
+	ch.rejectOrContinue(ch.params.Check(r), c, next)
 }
 
-// accessCheck returns a function that authenticates the header again, for RecheckAccess. The function also fails if the caller's roles
-// have changed.
-func (c *chainConfig) accessCheck(principal contract.Principal, header []string) func(context.Context) error {
+// newAccessCheck returns a function that authenticates the header again, for RecheckAccess. The function also fails if the caller's
+// roles have changed.
+func (c *chainConfig) newAccessCheck(principal contract.Principal, header []string) func(context.Context) error {
 	return func(ctx context.Context) error {
 		current, err := c.conventions.identify(ctx, c.auth, header)
 		if err == nil && !slices.Equal(current.Roles, principal.Roles) {

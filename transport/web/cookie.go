@@ -43,7 +43,7 @@ type Tokens struct {
 func SetTokens(ctx context.Context, t Tokens) {
 	if j := cookieJarOf(ctx); j.header != nil {
 		j.set(j.Name, t.Access, t.AccessTTL)
-		j.set(j.refreshName(), t.Refresh, t.RefreshTTL) // an empty token deletes the cookie of an earlier user
+		j.set(j.refreshCookieName(), t.Refresh, t.RefreshTTL) // an empty token deletes the cookie of an earlier user
 	}
 }
 
@@ -82,16 +82,16 @@ func newCookieConfig(c Cookie) (*cookieConfig, error) {
 	return out, nil
 }
 
-func (c *cookieConfig) refreshName() string { return c.Name + "_refresh" }
+func (c *cookieConfig) refreshCookieName() string { return c.Name + "_refresh" }
 
 // presentIn reports whether a request seems to have the cookie. It is cheap, because it parses nothing.
 func (c *cookieConfig) presentIn(r *http.Request) bool {
 	return c != nil && slices.ContainsFunc(r.Header["Cookie"], func(field string) bool { return strings.Contains(field, c.Name+"=") })
 }
 
-// extract removes the access and refresh cookies from a request's headers and returns their values. Other cookies stay as the client
-// wrote them.
-func (c *cookieConfig) extract(h http.Header) (access, refresh []string) {
+// extractTokens removes the access and refresh cookies from a request's headers and returns their values. Other cookies stay as the
+// client wrote them.
+func (c *cookieConfig) extractTokens(h http.Header) (access, refresh []string) {
 	var others []string
 	for _, field := range h["Cookie"] {
 		for pair := range strings.SplitSeq(field, ";") {
@@ -99,7 +99,7 @@ func (c *cookieConfig) extract(h http.Header) (access, refresh []string) {
 			switch textproto.TrimString(name) { // trims only ASCII spaces: a name that begins with a Unicode space is another cookie
 			case c.Name:
 				access = append(access, value)
-			case c.refreshName():
+			case c.refreshCookieName():
 				refresh = append(refresh, value)
 			default:
 				others = append(others, textproto.TrimString(pair))
@@ -120,7 +120,7 @@ func (c *cookieConfig) removeSetCookie(h http.Header) {
 	h["Set-Cookie"] = slices.DeleteFunc(slices.Clone(h["Set-Cookie"]), func(field string) bool {
 		name, _, _ := strings.Cut(field, "=")
 		name = textproto.TrimString(name)
-		return name == c.Name || name == c.refreshName()
+		return name == c.Name || name == c.refreshCookieName()
 	})
 }
 
@@ -148,9 +148,9 @@ func (c *cookieConfig) isUntrustedOrigin(r *http.Request, cors *CORS) bool {
 
 // authenticateByCookie moves the token from a request's cookie into its Authorization header, where all later steps expect it. It
 // returns a problem if another site has forged the request. p is nil for the routes of modules.
-func (cv *conventions) authenticateByCookie(w *response, r *http.Request, p *ProxyRoute) (*http.Request, *Problem) {
+func (cv *apiConventions) authenticateByCookie(w *response, r *http.Request, p *ProxyRoute) (*http.Request, *Problem) {
 	c := cv.cookies
-	access, refresh := c.extract(r.Header)
+	access, refresh := c.extractTokens(r.Header)
 	if p != nil && !p.Token && !p.Module {
 		return r, nil
 	}
@@ -171,21 +171,21 @@ func (cv *conventions) authenticateByCookie(w *response, r *http.Request, p *Pro
 		w.signedInByCookie = true
 	}
 	// browsers require Secure in the first two cases
-	secure := c.SameSite == http.SameSiteNoneMode || strings.HasPrefix(c.Name, "__") || !isPlainLoopback(w, r)
+	secure := c.SameSite == http.SameSiteNoneMode || strings.HasPrefix(c.Name, "__") || !isDirectHTTPLoopback(w, r)
 	return r.WithContext(context.WithValue(r.Context(), cookieJarKey{}, cookieJar{cookieConfig: c, refresh: singleCookieValue(refresh), secure: secure})), nil
 }
 
-// markPrivate keeps a response out of shared caches, unless its Cache-Control header already says who may store it.
-func markPrivate(h http.Header) {
+// markCachePrivate keeps a response out of shared caches, unless its Cache-Control header already says who may store it.
+func markCachePrivate(h http.Header) {
 	cacheControl := strings.ToLower(strings.Join(h["Cache-Control"], ","))
 	if !slices.ContainsFunc([]string{"public", "s-maxage", "private", "no-store"}, func(directive string) bool { return strings.Contains(cacheControl, directive) }) {
 		h.Add("Cache-Control", "private")
 	}
 }
 
-// isPlainLoopback reports whether the client connects directly to an address such as http://localhost. Some clients discard a Secure
-// cookie there.
-func isPlainLoopback(w *response, r *http.Request) bool {
+// isDirectHTTPLoopback reports whether the client connects directly to an address such as http://localhost. Some clients discard a
+// Secure cookie there.
+func isDirectHTTPLoopback(w *response, r *http.Request) bool {
 	host := (&url.URL{Host: r.Host}).Hostname()
 	addr, _ := netip.ParseAddr(host)
 	encrypted := IsTLS(r) || strings.HasPrefix(w.origin, "https:")

@@ -33,7 +33,7 @@ type dispatcher struct {
 	middleware http.Handler
 	// cors is the policy for the routes of modules. It holds nil if there is none.
 	cors        atomic.Pointer[CORS]
-	conventions *conventions
+	conventions *apiConventions
 	// customConventions is true if the program has customized how tokens are accepted or errors are written. Only then are these
 	// settings put into every request's context, which costs an allocation.
 	customConventions bool
@@ -41,7 +41,7 @@ type dispatcher struct {
 	admission         Admission
 	overloadWarning   rate.Sometimes
 
-	observer observer
+	observer requestObserver
 	stats    *routestats.Table
 	metrics  *serverMetrics
 	log      *slog.Logger
@@ -55,7 +55,7 @@ func (d *dispatcher) serve(rw http.ResponseWriter, r *http.Request) {
 		w = &response{ResponseWriter: rw}
 	}
 	if d.customConventions {
-		r = d.conventions.attach(r)
+		r = d.conventions.attachToRequest(r)
 	}
 	if d.admission != nil && d.admission.Busy() && !d.exemptFromShedding(r) {
 		arrived := time.Now()
@@ -292,7 +292,7 @@ func (d *dispatcher) serveThroughMiddleware(w *response, r *http.Request) {
 func (d *dispatcher) resumeAfterMiddleware(w http.ResponseWriter, r *http.Request) {
 	p, ok := r.Context().Value(middlewareCallKey{}).(*middlewareCall)
 	if !ok {
-		r = d.conventions.attach(r)
+		r = d.conventions.attachToRequest(r)
 		writeProblem(w, r, d.conventions.errors.logAndConvert(r.Context(), status.Wrap(errContextReplaced)))
 		return
 	}

@@ -11,7 +11,7 @@
 //     the OpenAPI document.
 //   - The server. [Server] (server.go) owns the connections. dispatcher (dispatch.go) runs the steps that all requests share, and
 //     routeChain (chain.go) runs the steps of one route.
-//   - The recorder. observer (observer.go) traces and logs each request, and passes failed and slow requests to the [Recorder]
+//   - The recorder. requestObserver (observer.go) traces and logs each request, and passes failed and slow requests to the [Recorder]
 //     (recorder.go). Package internal/routestats counts and samples the requests of each route.
 //
 // # The path of a request
@@ -30,7 +30,7 @@
 //     converts an error into a [Problem] (problem.go).
 //   - routeTable.encodeResponse encodes the output or the problem, and huma writes it. response.begin adds the CORS, cache and
 //     connection headers just before the status is sent.
-//   - As the calls return, routeChain.measure counts the request, and observer.end ends the span and records the request.
+//   - As the calls return, routeChain.measureRequest counts the request, and requestObserver.end ends the span and records the request.
 //
 // A step that rejects a request sends the error with writeProblem (errors.go), and the later steps do not run.
 package web

@@ -39,7 +39,7 @@ func WriteRefusal(w http.ResponseWriter, r *http.Request, httpStatus int, code, 
 // writeProblem sends a problem without huma, and stores its code and reason for the Recorder. A gRPC call gets a grpc-status instead.
 func writeProblem(w http.ResponseWriter, r *http.Request, p *Problem) {
 	contract.JournalOf(r.Context()).Fail(p.Code)
-	switch state := stateOf(w); {
+	switch state := requestStateOf(w); {
 	case p.denialReason != "":
 		state.denialCode, state.reason = p.Code, p.denialReason
 	case p.Status >= http.StatusInternalServerError || p.Status == http.StatusRequestTimeout:
@@ -55,7 +55,7 @@ func writeProblem(w http.ResponseWriter, r *http.Request, p *Problem) {
 			s.passThrough = true
 		}
 	}
-	body := d.errors.prepare(w.Header(), r, p)
+	body := d.errors.prepareResponse(w.Header(), r, p)
 	w.WriteHeader(p.Status)
 	if r.Method != http.MethodHead {
 		_, _ = w.Write(body) // fails only if the client has disconnected
@@ -92,8 +92,8 @@ func (ew errorWriter) reject(c huma.Context, err error) {
 	writeProblem(w, r, ew.logAndConvert(c.Context(), err))
 }
 
-// prepare sets the headers of an error response and returns its body.
-func (ew errorWriter) prepare(h http.Header, r *http.Request, p *Problem) []byte {
+// prepareResponse sets the headers of an error response and returns its body.
+func (ew errorWriter) prepareResponse(h http.Header, r *http.Request, p *Problem) []byte {
 	mediaType, body, err := ew.format.encode(r, p)
 	if err != nil {
 		ew.log.ErrorContext(r.Context(), "the gateway's Errors function failed: the client gets a problem document", "err", err)
@@ -241,19 +241,19 @@ func (pc *problemConverter) sendBuffer() {
 }
 
 // finish converts and sends a buffered problem. It is called when the handler has returned.
-func (pc *problemConverter) finish(r *http.Request, cv *conventions) {
+func (pc *problemConverter) finish(r *http.Request, cv *apiConventions) {
 	if pc.status == 0 {
 		return
 	}
 	var p Problem
 	if json.Unmarshal(pc.buffer.Bytes(), &p) == nil && p.Type == blankProblemType && p.Code != "" { // converts only documents that WriteProblem made
 		p.Status = pc.status
-		if p.Status == http.StatusUnauthorized && pc.Header().Get("WWW-Authenticate") == defaultConventions.challenge() {
-			p.GetHeaders().Set("WWW-Authenticate", cv.challenge())
+		if p.Status == http.StatusUnauthorized && pc.Header().Get("WWW-Authenticate") == defaultConventions.authChallenge() {
+			p.GetHeaders().Set("WWW-Authenticate", cv.authChallenge())
 		}
 		pc.Header().Del("Content-Length")
 		pc.buffer.Reset()
-		pc.buffer.Write(cv.errors.prepare(pc.Header(), r, &p))
+		pc.buffer.Write(cv.errors.prepareResponse(pc.Header(), r, &p))
 		pc.status = p.Status
 	}
 	pc.sendBuffer()

@@ -50,7 +50,7 @@ func SetGRPCStatus(w http.ResponseWriter, code uint32) (httpStatus int) {
 		code = uint32(codes.Unknown)
 	}
 	known := grpcCodes[code]
-	state := stateOf(w)
+	state := requestStateOf(w)
 	state.grpc = grpcResult{known.httpStatus, uint8(code)}
 	if code != uint32(codes.OK) {
 		state.journal.Fail(strings.ToLower(known.name))

@@ -14,10 +14,10 @@ import (
 
 const idempotencyKeyHeader = "Idempotency-Key"
 
-type onceKey struct{}
+type idempotencyStateKey struct{}
 
-// requestOnce holds a request's idempotency key, and records whether the handler has called OnceOf.
-type requestOnce struct {
+// idempotencyKeyState holds a request's idempotency key, and records whether the handler has called OnceOf.
+type idempotencyKeyState struct {
 	once  contract.Once
 	taken bool
 }
@@ -25,7 +25,7 @@ type requestOnce struct {
 // OnceOf returns the request's Idempotency-Key, or the zero Once if there is none. The handler should pass it on in the request that
 // it sends to the module. On a route with Keyed set, a request with a key fails if the handler does not call OnceOf.
 func OnceOf(ctx context.Context) contract.Once {
-	a, ok := ctx.Value(onceKey{}).(*requestOnce)
+	a, ok := ctx.Value(idempotencyStateKey{}).(*idempotencyKeyState)
 	if !ok {
 		return contract.Once{}
 	}
@@ -36,9 +36,9 @@ func OnceOf(ctx context.Context) contract.Once {
 // errKeyIgnored reports a bug in a module: the handler of a Keyed route has not called OnceOf.
 var errKeyIgnored = errors.New("the route accepts an Idempotency-Key, but its handler ignores the key: use web.OnceOf")
 
-// keyIgnored reports whether the request has an idempotency key that the handler has not read.
-func keyIgnored(ctx context.Context) bool {
-	a, ok := ctx.Value(onceKey{}).(*requestOnce)
+// isIdempotencyKeyUnread reports whether the request has an idempotency key that the handler has not read.
+func isIdempotencyKeyUnread(ctx context.Context) bool {
+	a, ok := ctx.Value(idempotencyStateKey{}).(*idempotencyKeyState)
 	return ok && !a.taken
 }
 
@@ -61,9 +61,9 @@ func parseIdempotencyKey(h http.Header) (string, error) {
 	return key, nil
 }
 
-// fingerprint returns a hash that shows whether a repeated Idempotency-Key comes with the same request. It is the SHA-256 of the path,
-// a zero byte and the raw body. It is computed here, because later layers see only the parsed request.
-func fingerprint(u *url.URL, body []byte) []byte {
+// requestFingerprint returns a hash that shows whether a repeated Idempotency-Key comes with the same request. It is the SHA-256 of
+// the path, a zero byte and the raw body. It is computed here, because later layers see only the parsed request.
+func requestFingerprint(u *url.URL, body []byte) []byte {
 	sum := sha256.New()
 	sum.Write([]byte(u.EscapedPath()))
 	sum.Write([]byte{0})

@@ -113,8 +113,8 @@ func (l Limits) Describe() []Limit {
 		limitBodyTimeout:           {Name: "body_timeout", Now: describeStallLimit(httpserver.MaxBodyStall), Refusal: "408 request_timeout"},
 		limitRequestTimeout:        set("request_timeout", l.RequestTimeout.String(), "504 deadline_exceeded"),
 		limitHeaderTimeout:         set("read_header_timeout", l.ReadHeaderTimeout.String(), "connection closed"),
-		limitConnections:           set("max_connections", countOrNone(l.MaxConns), "waits"),
-		limitConnectionsPerAddress: set("max_connections_per_address", countOrNone(l.MaxConnsPerAddress), "connection closed"),
+		limitConnections:           set("max_connections", formatCountOrNone(l.MaxConns), "waits"),
+		limitConnectionsPerAddress: set("max_connections_per_address", formatCountOrNone(l.MaxConnsPerAddress), "connection closed"),
 		limitWriteTimeout:          {Name: "write_timeout", Now: describeStallLimit(httpserver.MaxResponseStall), Refusal: "connection closed"},
 		limitMalformed:             {Name: "malformed", Refusal: "400 malformed"},
 		limitOverload:              {Name: "overload", Setting: "gateway.shed", Now: "the node's CPU capacity, if set to node or all", Refusal: "503 crowded"},
@@ -126,7 +126,7 @@ func describeStallLimit(maxIdle time.Duration) string {
 	return strconv.Itoa(int(maxIdle.Seconds())) + "s without a byte, or less than " + formatBytes(httpserver.MinBytesPerSecond) + " a second"
 }
 
-func countOrNone(n int) string {
+func formatCountOrNone(n int) string {
 	if n == 0 {
 		return "none"
 	}

@@ -42,7 +42,7 @@ func middlewareStep(middleware http.Handler, route Route) func(huma.Context, fun
 		s := &suspendedChain{operation: c.Operation(), next: next, request: r, wildcards: wildcards}
 		middleware.ServeHTTP(w, r.WithContext(context.WithValue(c.Context(), suspendedChainKey{}, s)))
 		if result := s.state.Load(); result != nil {
-			state := stateOf(w)
+			state := requestStateOf(w)
 			state.subject, state.reason, state.denialCode = cmp.Or(result.subject, state.subject), cmp.Or(result.reason, state.reason), cmp.Or(result.denialCode, state.denialCode)
 		}
 	}
@@ -50,9 +50,9 @@ func middlewareStep(middleware http.Handler, route Route) func(huma.Context, fun
 
 var errContextReplaced = errors.New("an HTTP middleware replaced the request's context: derive the new context from r.Context()")
 
-// resumeChain is the inner handler of a module's own middleware (Surface.Middleware). It runs the route's remaining steps, with the
-// request and the writer that the middleware has passed on.
-func (cv *conventions) resumeChain(w http.ResponseWriter, r *http.Request) {
+// resumeAfterModuleMiddleware is the inner handler of a module's own middleware (Surface.Middleware). It runs the route's remaining
+// steps, with the request and the writer that the middleware has passed on.
+func (cv *apiConventions) resumeAfterModuleMiddleware(w http.ResponseWriter, r *http.Request) {
 	s, ok := r.Context().Value(suspendedChainKey{}).(*suspendedChain)
 	if !ok {
 		writeProblem(w, r, cv.errors.logAndConvert(r.Context(), status.Wrap(errContextReplaced)))

@@ -29,8 +29,8 @@ const RequestIDHeader = "X-Request-Id"
 
 const tracerName = "holon/transport/web"
 
-// observer traces each request, logs it, and passes it to the Recorder.
-type observer struct {
+// requestObserver traces each request, logs it, and passes it to the Recorder.
+type requestObserver struct {
 	tracer   trace.Tracer
 	recorder *Recorder
 	log      *slog.Logger
@@ -38,9 +38,9 @@ type observer struct {
 	denialLogLimit *rate.Limiter
 }
 
-// newObserver leaves the tracer nil if tracing is off. Requests then get only trace IDs, which are cheaper than spans.
-func newObserver(p Params) observer {
-	o := observer{recorder: p.Recorder, log: p.Log, denialLogLimit: rate.NewLimiter(rate.Every(6*time.Second), 10)}
+// newRequestObserver leaves the tracer nil if tracing is off. Requests then get only trace IDs, which are cheaper than spans.
+func newRequestObserver(p Params) requestObserver {
+	o := requestObserver{recorder: p.Recorder, log: p.Log, denialLogLimit: rate.NewLimiter(rate.Every(6*time.Second), 10)}
 	if _, off := p.Tracer.(noop.TracerProvider); !off && p.Tracer != nil {
 		o.tracer = p.Tracer.Tracer(tracerName)
 	}
@@ -49,7 +49,7 @@ func newObserver(p Params) observer {
 
 // begin assigns the request's ID and starts its trace. The returned context also holds the journal, which lists the request's calls to
 // modules.
-func (o *observer) begin(w *response, r *http.Request) context.Context {
+func (o *requestObserver) begin(w *response, r *http.Request) context.Context {
 	state := &w.state
 	state.start, state.route = time.Now(), routestats.NoRoute
 	id, _ := uuid.NewV7() // sorts by time; without randomness it is the nil UUID, and the request is served anyway
@@ -66,7 +66,7 @@ func (o *observer) begin(w *response, r *http.Request) context.Context {
 }
 
 // end ends the request's span, logs the request and records it. It is the last step of a request, and also runs during a panic.
-func (o *observer) end(w *response, r *http.Request) {
+func (o *requestObserver) end(w *response, r *http.Request) {
 	state, httpStatus := &w.state, w.reportedStatus()
 	if httpStatus == 0 && state.abortCode == "" {
 		httpStatus = http.StatusOK // net/http is about to send this status
@@ -91,14 +91,14 @@ func (o *observer) end(w *response, r *http.Request) {
 		return
 	}
 	if w.exchange != nil {
-		state.bodyWait, state.responseWait = w.exchange.ClientWait()
+		state.bodyWait, state.responseWait = w.exchange.ClientWaitTimes()
 	}
 	ring, kind := o.recorder.classify(state, httpStatus)
-	waiter := o.recorder.waiterFor(r.Context())
+	waiter := o.recorder.takeWaiterForContext(r.Context())
 	if ring == nil && waiter == nil {
 		return
 	}
-	record := newRecord(state, r, httpStatus)
+	record := newRequestRecord(state, r, httpStatus)
 	record.Kind = kind
 	if ring != nil {
 		o.recorder.add(ring, record)
@@ -113,14 +113,14 @@ const codeTokenExpired = "token_expired"
 
 // logDenial logs why a token was refused, in more detail than the client gets. It is rate-limited, but the debug message of each
 // request has the reason too.
-func (o *observer) logDenial(ctx context.Context, state *requestState) {
+func (o *requestObserver) logDenial(ctx context.Context, state *requestState) {
 	if state.denialCode != codeTokenExpired && o.denialLogLimit.Allow() {
 		o.log.InfoContext(ctx, "token refused", "route", state.route, "why", state.reason)
 	}
 }
 
-// newRecord builds the Recorder's entry for a request. Few requests need one, so it may allocate.
-func newRecord(state *requestState, r *http.Request, httpStatus int) Request {
+// newRequestRecord builds the Recorder's entry for a request. Few requests need one, so it may allocate.
+func newRequestRecord(state *requestState, r *http.Request, httpStatus int) Request {
 	out := Request{
 		Time: state.start, Method: truncateText(r.Method, maxRecordedMethod), Route: state.route, Path: truncateText(r.URL.Path, maxRecordedPath),
 		Status: httpStatus, Code: state.journal.Code(), Took: state.duration, Waited: state.bodyWait, Read: state.responseWait,
@@ -143,7 +143,7 @@ func newRecord(state *requestState, r *http.Request, httpStatus int) Request {
 // The default sampler follows the sampled flag of the client's traceparent header, and records requests without that header. To keep
 // clients from deciding, set OTEL_TRACES_SAMPLER to always_on, or to traceidratio with the share in OTEL_TRACES_SAMPLER_ARG. With
 // parentbased_traceidratio, a client that sends the header still decides.
-func (o *observer) startTrace(state *requestState, r *http.Request) context.Context {
+func (o *requestObserver) startTrace(state *requestState, r *http.Request) context.Context {
 	ctx := r.Context()
 	if r.Header.Get("Traceparent") != "" {
 		ctx = propagation.TraceContext{}.Extract(ctx, propagation.HeaderCarrier(r.Header))

@@ -80,9 +80,9 @@ func ProblemOf(ctx context.Context, err error) *Problem {
 	} else {
 		p = problemFromStatus(ctx, status.From(err))
 	}
-	if headersErr, ok := asOutsideStatus[huma.HeadersError](err); ok {
+	if headersErr, ok := asUnlessWrappedByStatus[huma.HeadersError](err); ok {
 		for name, values := range errorHeader(headersErr) {
-			if name = http.CanonicalHeaderKey(name); name != "Www-Authenticate" || !slices.Equal(values, []string{defaultConventions.challenge()}) {
+			if name = http.CanonicalHeaderKey(name); name != "Www-Authenticate" || !slices.Equal(values, []string{defaultConventions.authChallenge()}) {
 				// Leave out huma's default WWW-Authenticate challenge, since the API may use another scheme.
 				p.GetHeaders()[name] = slices.Clone(values)
 			}
@@ -109,7 +109,7 @@ func problemFromStatus(ctx context.Context, e *status.Error) *Problem {
 		p.GetHeaders().Set("Retry-After", after)
 	}
 	if fault := e.Details[status.DetailTokenFault]; fault != "" {
-		p.GetHeaders().Set("WWW-Authenticate", conventionsOf(ctx).challengeWith(challengeParams(fault, e)))
+		p.GetHeaders().Set("WWW-Authenticate", conventionsOf(ctx).authChallengeWith(challengeParams(fault, e)))
 		p.denialReason = e.Message
 		if why := e.Unwrap(); why != nil {
 			p.denialReason += ": " + why.Error()
@@ -128,7 +128,7 @@ func newProblem(ctx context.Context, httpStatus int, detail string) *Problem {
 		p.Title = "Client Closed Request"
 	}
 	if httpStatus == http.StatusUnauthorized {
-		p.GetHeaders().Set("WWW-Authenticate", conventionsOf(ctx).challenge())
+		p.GetHeaders().Set("WWW-Authenticate", conventionsOf(ctx).authChallenge())
 	}
 	p.Code = defaultCode(httpStatus)
 	if id := trace.SpanContextFromContext(ctx).TraceID(); id.IsValid() {
@@ -214,16 +214,16 @@ var configureHuma = sync.OnceFunc(func() {
 // asHTTPError returns the error in err's chain that has its own HTTP status of 300 to 599, such as huma.Error404NotFound. It returns
 // nil if there is none.
 func asHTTPError(err error) huma.StatusError {
-	httpErr, ok := asOutsideStatus[huma.StatusError](err)
+	httpErr, ok := asUnlessWrappedByStatus[huma.StatusError](err)
 	if !ok || httpErr.GetStatus() < http.StatusMultipleChoices || httpErr.GetStatus() > 599 {
 		return nil
 	}
 	return httpErr
 }
 
-// asOutsideStatus is like errors.AsType, but ignores errors that a status.Error wraps. Such an error is an internal cause, which
-// clients must not see.
-func asOutsideStatus[E error](err error) (E, bool) {
+// asUnlessWrappedByStatus is like errors.AsType, but ignores errors that a status.Error wraps. Such an error is an internal cause,
+// which clients must not see.
+func asUnlessWrappedByStatus[E error](err error) (E, bool) {
 	found, ok := errors.AsType[E](err)
 	if !ok {
 		return found, false

@@ -106,7 +106,7 @@ func (d *dispatcher) serveProxyRoute(w *response, r *http.Request, p *ProxyRoute
 		writeProblem(w, r, wrong)
 		return
 	}
-	switch x := httpserver.Of(r.Context()); {
+	switch x := httpserver.ExchangeOf(r.Context()); {
 	case x == nil:
 	case p.GRPC:
 		x.SetStreaming(httpserver.NoTimeout) // a streaming call may be silent for hours
@@ -114,7 +114,7 @@ func (d *dispatcher) serveProxyRoute(w *response, r *http.Request, p *ProxyRoute
 		x.SetStreaming(httpserver.StreamChunkTimeout)
 	}
 	if !d.customConventions && !d.conventions.hasSignInRoute && p.Token {
-		r = d.conventions.attach(r) // so that the hints of Identify name no sign-in route
+		r = d.conventions.attachToRequest(r) // so that the hints of Identify name no sign-in route
 	}
 	if !p.Module || !d.conventions.errors.isCustom() {
 		p.Handler.ServeHTTP(w, r)
@@ -145,24 +145,24 @@ func (d *dispatcher) serveModule(w http.ResponseWriter, r *http.Request, module 
 }
 
 // SetSubject reports the authenticated caller of a request on a ProxyRoute, for the Recorder.
-func SetSubject(w http.ResponseWriter, subject string) { stateOf(w).subject = subject }
+func SetSubject(w http.ResponseWriter, subject string) { requestStateOf(w).subject = subject }
 
 // ArrivalTime returns when a request arrived, before any wait for admission. Outside of an API it returns the current time.
 func ArrivalTime(w http.ResponseWriter) time.Time {
-	state := stateOf(w)
+	state := requestStateOf(w)
 	return state.start.Add(-state.queueTime)
 }
 
 // SetFailureReason sets the reason that `holon requests` shows for a failed request, unless the request has one already. The client
 // does not get the reason.
 func SetFailureReason(w http.ResponseWriter, why string) {
-	if state := stateOf(w); state.reason == "" {
+	if state := requestStateOf(w); state.reason == "" {
 		state.reason = why
 	}
 }
 
 // SetAbortReason reports why a response is about to be aborted, as an error code and a sentence for the Recorder.
 func SetAbortReason(w http.ResponseWriter, code, why string) {
-	state := stateOf(w)
+	state := requestStateOf(w)
 	state.abortCode, state.reason = code, why
 }

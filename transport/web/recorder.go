@@ -77,8 +77,10 @@ type Recorder struct {
 	waiterCount atomic.Int64
 }
 
-// NewRecorder returns a recorder that counts a request as slow if it takes longer than slow. With 0, no request is slow.
-func NewRecorder(slow time.Duration) *Recorder { return &Recorder{slowThreshold: slow} }
+// NewRecorder returns a recorder that counts a request as slow if it takes longer than slowThreshold. With 0, no request is slow.
+func NewRecorder(slowThreshold time.Duration) *Recorder {
+	return &Recorder{slowThreshold: slowThreshold}
+}
 
 // Filter selects recorded requests. The zero Filter selects all.
 type Filter struct {
@@ -144,11 +146,11 @@ func (r *Recorder) add(buffer *requestRing, q Request) {
 	buffer.next = (buffer.next + 1) % ringSize
 }
 
-// truncateText returns a copy of at most the first n bytes of s, without splitting a character. It replaces invalid UTF-8, because
-// trace collectors reject a whole batch that contains any.
-func truncateText(s string, n int) string {
+// truncateText returns a copy of at most the first maxBytes bytes of s, without splitting a character. It replaces invalid UTF-8,
+// because trace collectors reject a whole batch that contains any.
+func truncateText(s string, maxBytes int) string {
 	s = strings.ToValidUTF8(s, "\uFFFD")
-	return strings.Clone(strings.ToValidUTF8(s[:min(len(s), n)], "")) // drops a character that was cut in half
+	return strings.Clone(strings.ToValidUTF8(s[:min(len(s), maxBytes)], "")) // drops a character that was cut in half
 }
 
 // Await returns a channel that receives the record of the next request with this trace ID, even if that request succeeds quickly. Call
@@ -165,9 +167,9 @@ func (r *Recorder) Await(traceID string) (result <-chan Request, stop func()) {
 	return ch, func() { r.takeWaiter(traceID) }
 }
 
-// waiterFor removes and returns the channel that Await has registered for the context's trace ID. Usually there is none, and it
-// returns nil.
-func (r *Recorder) waiterFor(ctx context.Context) chan<- Request {
+// takeWaiterForContext removes and returns the channel that Await has registered for the context's trace ID. Usually there is none,
+// and it returns nil.
+func (r *Recorder) takeWaiterForContext(ctx context.Context) chan<- Request {
 	if r.waiterCount.Load() == 0 {
 		return nil
 	}

@@ -77,7 +77,7 @@ func (w *response) begin(code int) {
 		w.cors.setHeaders(w.Header(), w.origin)
 	}
 	if w.signedInByCookie && code >= http.StatusOK {
-		markPrivate(w.Header())
+		markCachePrivate(w.Header())
 	}
 	if w.blockedCookies != nil {
 		w.blockedCookies.removeSetCookie(w.Header())
@@ -156,9 +156,9 @@ func (w *response) reportedStatus() int {
 	return w.status
 }
 
-// endSampleAtStream stops recording a sampled request before its response starts to stream. Middleware nests several response values,
-// so it visits all of them.
-func endSampleAtStream(w http.ResponseWriter) {
+// endSampleBeforeStream stops recording a sampled request before its response starts to stream. Middleware nests several response
+// values, so it visits all of them.
+func endSampleBeforeStream(w http.ResponseWriter) {
 	for a := findWriter[*response](w); a != nil; a = findWriter[*response](a.ResponseWriter) {
 		a.sampling.End(http.StatusOK)
 	}
@@ -169,7 +169,7 @@ type requestState struct {
 	start time.Time
 	// queueTime is how long the request had to wait because the node was overloaded. The wait precedes the time in start.
 	queueTime time.Duration
-	// duration is set by recordStats. For a request without a route it is 0 until observer.end.
+	// duration is set by recordStats. For a request without a route it is 0 until requestObserver.end.
 	duration time.Duration
 	// bodyWait and responseWait are the parts of duration that were spent waiting for the client to send the body and to read the
 	// response.
@@ -207,9 +207,9 @@ func (s *requestState) setRoute(method, route string) {
 	}
 }
 
-// stateOf returns the request state of a response, even if middleware has wrapped the writer. Outside of an API it returns a throwaway
-// state, so callers need no nil check.
-func stateOf(w http.ResponseWriter) *requestState {
+// requestStateOf returns the request state of a response, even if middleware has wrapped the writer. Outside of an API it returns a
+// throwaway state, so callers need no nil check.
+func requestStateOf(w http.ResponseWriter) *requestState {
 	if a := findWriter[*response](w); a != nil {
 		return &a.state
 	}

@@ -95,7 +95,7 @@ const (
 // huma.Error404NotFound. Any other error is logged and answered with 500.
 func Add[In, Out any](a *API, r Route, fn func(context.Context, *In) (*Out, error)) {
 	if t := a.table; r.Yields {
-		t.yieldingRoutes = append(t.yieldingRoutes, yieldingRoute{r, t.module, t.middleware, func() { addRoute(t, r, fn) }})
+		t.optionalRoutes = append(t.optionalRoutes, optionalRoute{r, t.module, t.middleware, func() { addRoute(t, r, fn) }})
 		return
 	}
 	addRoute(a.table, r, fn)

@@ -31,7 +31,7 @@ type routeTable struct {
 	mux         *http.ServeMux
 	huma        huma.API
 	routes      []*RouteInfo
-	conventions *conventions
+	conventions *apiConventions
 	limits      Limits
 	log         *slog.Logger
 	chains      *chainConfig
@@ -47,8 +47,8 @@ type routeTable struct {
 	// module is the module whose routes are being added. middleware is that module's Surface.Middleware, or nil.
 	module     string
 	middleware http.Handler
-	// yieldingRoutes are the routes that give way in a conflict (Route.Yields). They are added after all other routes.
-	yieldingRoutes []yieldingRoute
+	// optionalRoutes are the routes that give way in a conflict (Route.Yields). They are added after all other routes.
+	optionalRoutes []optionalRoute
 }
 
 // newRouteTable returns a table that so far serves only the OpenAPI document and its page. It also sets chains.body, because reading a
@@ -82,9 +82,9 @@ func newRouteTable(p Params, chains *chainConfig) *routeTable {
 	return t
 }
 
-// yieldingRoute is a route that is left out if it conflicts with another module (Route.Yields). It is therefore added after all other
+// optionalRoute is a route that is left out if it conflicts with another module (Route.Yields). It is therefore added after all other
 // routes.
-type yieldingRoute struct {
+type optionalRoute struct {
 	route      Route
 	module     string
 	middleware http.Handler
@@ -103,11 +103,11 @@ func (t *routeTable) mount(a *API, surfaces []Surface, prefixes []string) (err e
 	for _, s := range sorted {
 		t.module, t.middleware = s.Module, nil
 		if len(s.Middleware) > 0 {
-			t.middleware = httpchain.Wrap(http.HandlerFunc(t.conventions.resumeChain), s.Middleware)
+			t.middleware = httpchain.Wrap(http.HandlerFunc(t.conventions.resumeAfterModuleMiddleware), s.Middleware)
 		}
 		s.Routes(a)
 	}
-	for _, y := range t.yieldingRoutes {
+	for _, y := range t.optionalRoutes {
 		t.module, t.middleware = y.module, y.middleware
 		if conflict := t.findConflict(y.route, prefixes); conflict != "" {
 			t.log.Info("a route is left out, because it conflicts with a route of another module",
@@ -116,7 +116,7 @@ func (t *routeTable) mount(a *API, surfaces []Surface, prefixes []string) (err e
 		}
 		y.mount()
 	}
-	t.yieldingRoutes = nil
+	t.optionalRoutes = nil
 	return nil
 }
 
@@ -188,7 +188,7 @@ func addRoute[In, Out any](t *routeTable, r Route, fn func(context.Context, *In)
 			reflect.ValueOf(in).Elem().FieldByIndex(raw.Index).SetBytes(sent)
 		}
 		out, err := fn(ctx, in)
-		if err == nil && keyIgnored(ctx) {
+		if err == nil && isIdempotencyKeyUnread(ctx) {
 			err = errKeyIgnored
 		}
 		if err != nil {
@@ -230,7 +230,7 @@ func (t *routeTable) encodeResponse(c huma.Context, httpStatus string, body any)
 	if p.denialReason != "" {
 		resp.state.denialCode, resp.state.reason = p.Code, p.denialReason
 	}
-	encoded := t.conventions.errors.prepare(w.Header(), r.WithContext(c.Context()), p)
+	encoded := t.conventions.errors.prepareResponse(w.Header(), r.WithContext(c.Context()), p)
 	resp.statusOverride = int16(p.Status) // huma has chosen the status already
 	return bytes.NewBuffer(encoded), nil
 }
@@ -261,7 +261,7 @@ func (t *routeTable) documentedResponses(r Route) map[string]*huma.Response {
 			Content:     t.errorContent,
 		}
 	}
-	for _, code := range slices.Concat(r.Codes, r.gatewayCodes()) {
+	for _, code := range slices.Concat(r.Codes, r.gatewayErrorCodes()) {
 		add(code.HTTP())
 	}
 	if len(r.Roles) > 0 {
@@ -285,8 +285,8 @@ func (t *routeTable) documentedResponses(r Route) map[string]*huma.Response {
 	return out
 }
 
-// gatewayCodes returns the errors that the gateway itself may send for the route, whatever the handler does.
-func (r Route) gatewayCodes() []status.Code {
+// gatewayErrorCodes returns the errors that the gateway itself may send for the route, whatever the handler does.
+func (r Route) gatewayErrorCodes() []status.Code {
 	codes := []status.Code{status.Invalid}
 	if !r.Alone {
 		codes = append(codes, status.Unavailable, status.DeadlineExceeded)

@@ -47,9 +47,9 @@ func NewServer(h http.Handler, l Limits, log *slog.Logger) *Server {
 // EnableTLS makes the server use TLS, and offer HTTP/2 if its Limits allow that. Call it before Start.
 func (s *Server) EnableTLS(c *tls.Config) { s.server.EnableTLS(c) }
 
-// Start serves on ln until Shutdown, in addition to the listeners of earlier calls. If serving on ln fails before Shutdown, died is
-// called once. The caller must react, because a node without its listener would only seem to be alive.
-func (s *Server) Start(ln net.Listener, died func(error)) { s.server.Start(ln, died) }
+// Start serves on ln until Shutdown, in addition to the listeners of earlier calls. If serving on ln fails before Shutdown, onFailure
+// is called once. The caller must react, because a node without its listener would only seem to be alive.
+func (s *Server) Start(ln net.Listener, onFailure func(error)) { s.server.Start(ln, onFailure) }
 
 // InFlight returns how many requests are being served.
 func (s *Server) InFlight() int { return s.server.InFlight() }
@@ -72,7 +72,7 @@ func (s *Server) Shutdown(ctx context.Context) error { return s.server.Shutdown(
 
 // IsTLS reports whether a request arrived over TLS.
 func IsTLS(r *http.Request) bool {
-	x := httpserver.Of(r.Context())
+	x := httpserver.ExchangeOf(r.Context())
 	return r.TLS != nil || x != nil && x.IsTLS()
 }
 
@@ -88,7 +88,7 @@ type serverHandler struct {
 	// servesAPI is true if the handler is an API. Only then may an error response suggest changing a setting of the gateway.
 	servesAPI   bool
 	maxConns    int
-	conventions *conventions
+	conventions *apiConventions
 	metrics     *serverMetrics
 	fullWarning rate.Sometimes
 	log         *slog.Logger
@@ -120,7 +120,7 @@ func (h *serverHandler) Serve(rw http.ResponseWriter, r *http.Request, x *httpse
 }
 
 func (h *serverHandler) Refuse(w http.ResponseWriter, r *http.Request, refusal *httpserver.Refusal) {
-	r = h.conventions.attach(r)
+	r = h.conventions.attachToRequest(r)
 	p := newProblem(r.Context(), refusal.Status, refusal.Detail).withHint(refusal.Hint)
 	if hint := settingHints[refusal.Cause]; hint != "" && h.servesAPI {
 		p.Hint = hint

@@ -54,15 +54,15 @@ func (s *Stream) Write(p []byte) (int, error) {
 	return n, err
 }
 
-// Wait returns nil when it receives from wakeup or when d has passed, and ErrStreamOver when the stream must end.
-func (s *Stream) Wait(wakeup <-chan struct{}, d time.Duration) error {
+// Wait returns nil when it receives from wakeup or when timeout has passed, and ErrStreamOver when the stream must end.
+func (s *Stream) Wait(wakeup <-chan struct{}, timeout time.Duration) error {
 	select {
 	case <-s.done:
 		return ErrStreamOver
 	case <-s.draining:
 		return ErrStreamOver
 	case <-wakeup:
-	case <-time.After(d):
+	case <-time.After(timeout):
 	}
 	return nil
 }
@@ -82,11 +82,11 @@ func AddStream[In any](a *API, r Route, mediaType string, fn func(context.Contex
 		principal := contract.PrincipalOf(ctx)
 		return &huma.StreamResponse{Body: func(c huma.Context) {
 			req, w := humago.Unwrap(c)
-			endSampleAtStream(w)
+			endSampleBeforeStream(w)
 			streamCtx, end := context.WithCancel(req.Context())
 			defer end()
 			if principal.Subject != "" {
-				defer RecheckAccess(req.Context(), a.table.chains.accessCheck(principal, req.Header.Values("Authorization")), func(error) { end() })()
+				defer RecheckAccess(req.Context(), a.table.chains.newAccessCheck(principal, req.Header.Values("Authorization")), func(error) { end() })()
 			}
 			if req.Method == http.MethodHead {
 				end() // a HEAD response has only headers
@@ -98,7 +98,7 @@ func AddStream[In any](a *API, r Route, mediaType string, fn func(context.Contex
 
 // drainContext returns a context that ends when the request's server begins to drain. Outside of a Server it never ends.
 func drainContext(ctx context.Context) context.Context {
-	x := httpserver.Of(ctx)
+	x := httpserver.ExchangeOf(ctx)
 	if x == nil {
 		return context.Background()
 	}
@@ -142,7 +142,7 @@ func (c *accessChecker) run() {
 	defer c.pending.Done()
 	ctx, cancel := context.WithTimeout(c.ctx, recheckInterval)
 	defer cancel()
-	if !c.begin(cancel) {
+	if !c.beginCheck(cancel) {
 		return
 	}
 	err := c.check(ctx)
@@ -158,8 +158,8 @@ func (c *accessChecker) run() {
 	}
 }
 
-// begin stores the cancel function of a check, and reports whether the check may run.
-func (c *accessChecker) begin(cancel context.CancelFunc) bool {
+// beginCheck stores the cancel function of a check, and reports whether the check may run.
+func (c *accessChecker) beginCheck(cancel context.CancelFunc) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.cancel = cancel

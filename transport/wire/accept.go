@@ -54,7 +54,7 @@ func (s *Server) admitConn(nc net.Conn) bool {
 	if closed {
 		evicted = nc
 	} else if open >= s.params.Limits.Connections {
-		evicted = s.oldestUnidentified(nc)
+		evicted = s.oldestConnInHandshake(nc)
 		delete(s.conns, evicted)
 	}
 	if evicted != nc {
@@ -71,8 +71,8 @@ func (s *Server) admitConn(nc net.Conn) bool {
 	return evicted != nc
 }
 
-// oldestUnidentified returns the oldest connection that has not finished its handshake, or latest if all have. The caller holds mu.
-func (s *Server) oldestUnidentified(latest net.Conn) net.Conn {
+// oldestConnInHandshake returns the oldest connection that has not finished its handshake, or latest if all have. The caller holds mu.
+func (s *Server) oldestConnInHandshake(latest net.Conn) net.Conn {
 	oldest, since := latest, time.Now()
 	for nc, acceptedAt := range s.conns {
 		if !acceptedAt.IsZero() && acceptedAt.Before(since) {
@@ -82,8 +82,8 @@ func (s *Server) oldestUnidentified(latest net.Conn) net.Conn {
 	return oldest
 }
 
-// markIdentified records that a connection has finished its handshake, which protects it from eviction.
-func (s *Server) markIdentified(nc net.Conn) {
+// markHandshakeDone records that a connection has finished its handshake, which protects it from eviction.
+func (s *Server) markHandshakeDone(nc net.Conn) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if _, ok := s.conns[nc]; ok {
@@ -102,7 +102,7 @@ func (s *Server) serveConn(nc net.Conn) {
 	accepted := nc
 	defer s.forgetConn(accepted)
 	nc, err := s.authenticate(nc)
-	l := newLink(nc, s.params.Limits, s.params.Metrics)
+	l := newFramedConn(nc, s.params.Limits, s.params.Metrics)
 	var prefix []byte
 	if err == nil {
 		prefix, err = readMagic(nc)
@@ -121,7 +121,7 @@ func (s *Server) serveConn(nc net.Conn) {
 		hello, err = s.handshake(l)
 	}
 	if err == nil {
-		s.markIdentified(accepted)
+		s.markHandshakeDone(accepted)
 		err = nc.SetDeadline(time.Time{})
 	}
 	if err != nil {
@@ -169,13 +169,13 @@ func readMagic(nc net.Conn) ([]byte, error) {
 	return prefix[:], nil
 }
 
-// magicReadError classifies an error from reading the protocol's opening bytes. got is how many of them had arrived.
-func magicReadError(err error, got int) error {
+// magicReadError classifies an error from reading the protocol's opening bytes. bytesRead is how many of them had arrived.
+func magicReadError(err error, bytesRead int) error {
 	switch {
 	case errors.Is(err, os.ErrDeadlineExceeded):
 		return refusalf(reasonSlowHandshake, "the peer did not begin the handshake in time")
-	case got > 0:
-		return unexpectedEOF(err, got)
+	case bytesRead > 0:
+		return unexpectedEOF(err, bytesRead)
 	default:
 		return errClosedLocally // probably a port check, which is not worth a log line
 	}
@@ -220,7 +220,7 @@ func (s *Server) serveOtherProtocol(nc net.Conn, prefix []byte, forget func()) e
 
 // handshake reads and checks the dialer's hello frame, and responds with this node's. The caller has already read the protocol's
 // opening bytes. If the dialer is refused, it receives the reason in an error frame.
-func (s *Server) handshake(l *link) (Hello, error) {
+func (s *Server) handshake(l *framedConn) (Hello, error) {
 	h, err := l.in.readHello(s.params.Hello().Release)
 	if err == nil {
 		err = s.checkPeer(l.nc, h)
@@ -234,7 +234,7 @@ func (s *Server) handshake(l *link) (Hello, error) {
 		}
 		return h, rejectHandshake(l.nc, err)
 	}
-	opening, err := appendOpening(nil, s.params.Hello())
+	opening, err := appendMagicAndHello(nil, s.params.Hello())
 	if err != nil {
 		return h, err
 	}
@@ -262,8 +262,8 @@ func (s *Server) checkPeer(nc net.Conn, h Hello) error {
 
 // serveCalls serves the calls of a peer until the connection ends and all handlers have returned. renewals is how often Renew had been
 // called before the handshake, which reveals a Renew during the handshake.
-func (s *Server) serveCalls(l *link, hello Hello, renewals int) {
-	conn := &serverConn{link: l, exec: s.exec, hello: hello, connectedAt: time.Now(), names: newInterner(), identity: trust.PeerOf(l.nc), calls: make(map[uint64]*task)}
+func (s *Server) serveCalls(l *framedConn, hello Hello, renewals int) {
+	conn := &serverConn{framedConn: l, exec: s.exec, hello: hello, connectedAt: time.Now(), names: newStringInterner(), identity: trust.PeerOf(l.nc), calls: make(map[uint64]*callTask)}
 	conn.start()
 	s.params.Metrics.acceptedConns.Add(1)
 	s.addPeer(conn, renewals)

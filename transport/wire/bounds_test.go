@@ -26,11 +26,11 @@ func TestErrorTextIsBounded(t *testing.T) {
 
 func TestNamesAreBounded(t *testing.T) {
 	t.Parallel()
-	n := newInterner()
+	n := newStringInterner()
 	for i := range 3 * maxInternedNames {
 		name := []byte{byte(i), byte(i >> 8), 'x'}
-		require.Equal(t, string(name), n.text(name))
-		_, err := n.list(append([]byte{3}, name...))
+		require.Equal(t, string(name), n.intern(name))
+		_, err := n.internList(append([]byte{3}, name...))
 		require.NoError(t, err)
 	}
 	require.LessOrEqual(t, len(n.texts), maxInternedNames)

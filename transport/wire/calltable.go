@@ -49,7 +49,7 @@ func (t *callTable) add(call *pendingCall, limit int) (id uint64) {
 	}
 	t.lastID++
 	t.byID[t.lastID] = call
-	t.addToCounts(1)
+	t.addToInFlightCounts(1)
 	return t.lastID
 }
 
@@ -60,7 +60,7 @@ func (t *callTable) take(id uint64) *pendingCall {
 	delete(t.byID, id)
 	t.mu.Unlock()
 	if call != nil {
-		t.addToCounts(-1)
+		t.addToInFlightCounts(-1)
 	}
 	return call
 }
@@ -76,7 +76,7 @@ func (t *callTable) takeAll(match func(id uint64, call *pendingCall) bool) map[u
 		}
 	}
 	t.mu.Unlock()
-	t.addToCounts(-len(taken))
+	t.addToInFlightCounts(-len(taken))
 	return taken
 }
 
@@ -96,7 +96,7 @@ func (t *callTable) setReport(id uint64, report []byte) {
 	}
 }
 
-func (t *callTable) addToCounts(n int) {
-	t.count.Add(int64(n))
-	t.nodeCount.Add(int64(n))
+func (t *callTable) addToInFlightCounts(delta int) {
+	t.count.Add(int64(delta))
+	t.nodeCount.Add(int64(delta))
 }

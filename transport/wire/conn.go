@@ -42,7 +42,7 @@ type Expect struct{ Node, Boot string }
 
 // Conn is the dialer's end of a connection, on which this node makes calls. It is safe for concurrent use.
 type Conn struct {
-	*link
+	*framedConn
 	peer      Hello
 	name      string // the peer's name and address, for errors and logs
 	log       *slog.Logger
@@ -64,7 +64,7 @@ func Dial(ctx context.Context, p DialParams) (*Conn, error) {
 	if err != nil {
 		return nil, &NotSentError{Peer: p.Addr, Why: WhyDial, Err: err}
 	}
-	c := &Conn{link: newLink(nc, p.Limits, p.Metrics), log: p.Log}
+	c := &Conn{framedConn: newFramedConn(nc, p.Limits, p.Metrics), log: p.Log}
 	c.callPool.New = func() any { return &pendingCall{done: make(chan struct{}, 1)} }
 	c.calls = callTable{byID: make(map[uint64]*pendingCall), nodeCount: &p.Metrics.outgoingCalls}
 	if why, err := c.handshake(ctx, p); err != nil {
@@ -157,7 +157,7 @@ func (c *Conn) send(ctx context.Context, r *Request, call *pendingCall) (id uint
 	}
 	// The header is preceded by its length as a varint, which is not known yet. So reserve space for the longest varint, and write the
 	// length into the end of that space afterwards.
-	call.header = appendHeader(append(call.header[:0], make([]byte, binary.MaxVarintLen32)...), r, timeLeft)
+	call.header = appendCallHeader(append(call.header[:0], make([]byte, binary.MaxVarintLen32)...), r, timeLeft)
 	headerSize := len(call.header) - binary.MaxVarintLen32
 	from := binary.MaxVarintLen32 - varintLen(uint64(headerSize))
 	binary.PutUvarint(call.header[from:], uint64(headerSize))
@@ -176,8 +176,8 @@ func (c *Conn) send(ctx context.Context, r *Request, call *pendingCall) (id uint
 		c.out.unlockAndFlush(true)
 		return 0, err
 	}
-	call.streamOffset = c.out.position()
-	b := appendHead(c.out.pending, kindCall, id, len(head)+len(r.Body))
+	call.streamOffset = c.out.nextFrameOffset()
+	b := appendFrameHead(c.out.pending, kindCall, id, len(head)+len(r.Body))
 	c.out.pending = append(append(b, head...), r.Body...)
 	c.out.unlockAndFlush(true)
 	return id, nil
@@ -193,7 +193,7 @@ func (c *Conn) sendLarge(ctx context.Context, head, body []byte, call *pendingCa
 	case <-c.closed:
 		return 0, c.notSentError(WhyDown, c.cause)
 	}
-	var chunks chunker
+	var chunks messageChunker
 	for ended := false; !ended; {
 		if err := c.lockWriter(ctx, maxPendingBeforeChunk); err != nil {
 			return c.abortLargeCall(id, err)
@@ -205,14 +205,14 @@ func (c *Conn) sendLarge(ctx context.Context, head, body []byte, call *pendingCa
 				return 0, err
 			}
 			call.streamOffset = math.MaxUint64 // the call cannot run before its last frame is written
-			chunks = newChunker(id, head, body)
+			chunks = newMessageChunker(id, head, body)
 		case !c.calls.has(id):
 			// The call was completed before it was fully sent, for example by a refusal. The cancel frame ends the partial message.
 			c.out.unlockAndFlush(false)
 			c.out.enqueue(kindCancel, id, nil)
 			return id, nil
 		}
-		position := c.out.position()
+		position := c.out.nextFrameOffset()
 		c.out.pending, ended = chunks.appendNextFrame(c.out.pending, kindCall)
 		if ended {
 			call.streamOffset = position
@@ -235,9 +235,9 @@ func (c *Conn) abortLargeCall(id uint64, err error) (uint64, error) {
 	return 0, err
 }
 
-// lockWriter locks the writer as soon as fewer than limit bytes are pending. After an error the writer is not locked.
-func (c *Conn) lockWriter(ctx context.Context, limit int) error {
-	ok, connErr := c.out.lockWithSpace(ctx.Done(), limit)
+// lockWriter locks the writer as soon as fewer than maxPendingBytes bytes are pending. After an error the writer is not locked.
+func (c *Conn) lockWriter(ctx context.Context, maxPendingBytes int) error {
+	ok, connErr := c.out.lockWhenQueueBelow(ctx.Done(), maxPendingBytes)
 	switch {
 	case ok:
 		return nil

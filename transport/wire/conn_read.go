@@ -116,16 +116,16 @@ func (c *Conn) handleError(f frame, arriving partialMessages) error {
 	return nil
 }
 
-// handleGoAway stops new calls, fails the calls after last, which the server will not run, and acknowledges the go-away. It sets
-// goingAway under the writer's lock, so that no new call can follow the acknowledgement.
-func (c *Conn) handleGoAway(last uint64) {
+// handleGoAway stops new calls, fails the calls after lastAcceptedID, which the server will not run, and acknowledges the go-away. It
+// sets goingAway under the writer's lock, so that no new call can follow the acknowledgement.
+func (c *Conn) handleGoAway(lastAcceptedID uint64) {
 	c.out.mu.Lock()
 	c.goingAway.Store(true)
 	c.out.mu.Unlock()
-	for _, call := range c.calls.takeAll(func(id uint64, _ *pendingCall) bool { return id > last }) {
+	for _, call := range c.calls.takeAll(func(id uint64, _ *pendingCall) bool { return id > lastAcceptedID }) {
 		call.complete(c.notSentError(WhyGoing, errGoingAway))
 	}
-	c.out.enqueue(kindGoAwayAck, last, nil)
+	c.out.enqueue(kindGoAwayAck, lastAcceptedID, nil)
 }
 
 // failPendingCalls fails all calls of a connection that has ended. A call whose last frame was never written gets a *NotSentError, so

@@ -10,11 +10,11 @@
 //     (accept.go), and creates a serverConn for it.
 //  2. [Conn.Call] encodes the header (header.go), adds the call to the callTable, passes the frame to the frameWriter (writer.go),
 //     and waits.
-//  3. serverConn.readLoop reads the frame (frame.go), checks the [Limits], and submits a task to the executor.
+//  3. serverConn.readLoop reads the frame (frame.go), checks the [Limits], and submits a callTask to the callExecutor.
 //  4. A worker of the executor runs the [Handler], and passes the reply or error to the frameWriter of that side.
 //  5. Conn.readLoop (conn_read.go) takes the call out of the table and wakes Conn.Call, which decodes the reply.
 //
-// Both ends embed a link, which holds the reader and the writer and detects a dead peer. If the connection ends first, the call
+// Both ends embed a framedConn, which holds the reader and the writer and detects a dead peer. If the connection ends first, the call
 // fails with a [NotSentError] if it has certainly not run, and otherwise with a [LostError].
 //
 // The remaining sections specify the format.

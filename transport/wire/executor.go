@@ -16,9 +16,9 @@ import (
 // costs more than a short call.
 const maxIdleWorkers = 256
 
-// executor runs the calls of all connections of a Server on worker goroutines, and accounts for their memory. A call never waits for
-// a worker: only Limits restricts the number of calls.
-type executor struct {
+// callExecutor runs the calls of all connections of a Server on worker goroutines, and accounts for their memory. A call never waits
+// for a worker: only Limits restricts the number of calls.
+type callExecutor struct {
 	handler Handler
 	log     *slog.Logger
 	// heldBytes is the size in bytes of all calls that are arriving or running. inFlight is the number of running calls.
@@ -26,14 +26,14 @@ type executor struct {
 	taskPool            sync.Pool
 
 	// tasks passes a task to an idle worker.
-	tasks    chan *task
+	tasks    chan *callTask
 	idle     atomic.Int32
 	workers  sync.WaitGroup
 	stopOnce sync.Once
 }
 
 // submit runs a task on an idle worker, or on a new one if none is idle.
-func (e *executor) submit(t *task) {
+func (e *callExecutor) submit(t *callTask) {
 	select {
 	case e.tasks <- t:
 	default:
@@ -42,7 +42,7 @@ func (e *executor) submit(t *task) {
 }
 
 // runWorker runs t and then further tasks, until the executor stops or has too many idle workers.
-func (e *executor) runWorker(t *task) {
+func (e *callExecutor) runWorker(t *callTask) {
 	for ok := true; ok; {
 		t.run()
 		if e.idle.Add(1) > maxIdleWorkers {
@@ -55,13 +55,13 @@ func (e *executor) runWorker(t *task) {
 }
 
 // stop ends the workers and waits for them. All connections must have ended, so that no more tasks are submitted.
-func (e *executor) stop() {
+func (e *callExecutor) stop() {
 	e.stopOnce.Do(func() { close(e.tasks) })
 	e.workers.Wait()
 }
 
 // recycle clears a task and returns it to the pool. The task keeps its buffers unless they are large.
-func (e *executor) recycle(t *task) {
+func (e *callExecutor) recycle(t *callTask) {
 	t.conn, t.ctx, t.request = nil, nil, Request{}
 	t.body = reusableBuffer(t.body)
 	t.canceled.Store(false)
@@ -72,9 +72,9 @@ func (e *executor) recycle(t *task) {
 	e.taskPool.Put(t)
 }
 
-// task is an incoming call while it runs. Tasks and their buffers are reused. Only the context is new for each call, because
+// callTask is an incoming call while it runs. Tasks and their buffers are reused. Only the context is new for each call, because
 // goroutines that the handler has started may use it after the call has ended.
-type task struct {
+type callTask struct {
 	conn      *serverConn
 	id        uint64
 	request   Request
@@ -87,7 +87,7 @@ type task struct {
 }
 
 // cancel cancels the handler's context and suppresses the response. The task must still be in serverConn.calls.
-func (t *task) cancel() {
+func (t *callTask) cancel() {
 	t.canceled.Store(true)
 	t.ctx.stop()
 }
@@ -96,7 +96,7 @@ func (t *task) cancel() {
 var errHandlerExited = errors.New("the handler did not return")
 
 // run calls the handler and sends the response, even if the handler panics or exits its goroutine.
-func (t *task) run() {
+func (t *callTask) run() {
 	err := errHandlerExited
 	defer func() {
 		t.ctx.stop()
@@ -107,7 +107,7 @@ func (t *task) run() {
 }
 
 // callHandler calls the handler, and converts a panic to an Internal error of this one call.
-func (t *task) callHandler() (err error) {
+func (t *callTask) callHandler() (err error) {
 	defer func() {
 		if r := recover(); r != nil {
 			t.conn.metrics.panics.Inc()
@@ -119,12 +119,12 @@ func (t *task) callHandler() (err error) {
 }
 
 // respond sends the reply or the error, unless the call was canceled.
-func (t *task) respond(err error) {
+func (t *callTask) respond(err error) {
 	if t.canceled.Load() {
 		return
 	}
 	if size := t.reply.Len(); err == nil && size > MaxMessage {
-		if _, ok := t.conn.metrics.logThrottle.Allow(logKey{t.request.Method, "reply"}); ok {
+		if _, ok := t.conn.metrics.logThrottle.Allow(logThrottleKey{t.request.Method, "reply"}); ok {
 			t.conn.exec.log.Error("reply too large", "method", t.request.Method, "bytes", size, "most", MaxMessage)
 		}
 		err = status.New(status.Internal, "reply_too_large", "the reply of %s has %d bytes, at most %d may be sent", t.request.Method, size, MaxMessage)
@@ -141,9 +141,9 @@ func (t *task) respond(err error) {
 }
 
 // sendFrame passes one frame to the writer, and waits for space if necessary. It drops the frame if the connection has ended.
-func (t *task) sendFrame(k frameKind, payload []byte) {
+func (t *callTask) sendFrame(k frameKind, payload []byte) {
 	out := t.conn.out
-	if ok, _ := out.lockWithSpace(nil, out.maxPending); ok {
+	if ok, _ := out.lockWhenQueueBelow(nil, out.maxPending); ok {
 		out.pending = appendFrame(t.appendReport(out.pending), k, t.id, payload)
 		out.unlockAndFlush(true)
 	}
@@ -151,7 +151,7 @@ func (t *task) sendFrame(k frameKind, payload []byte) {
 
 // appendReport appends the frame that lists the calls which the handler has made, unless there is no such list or it was already sent.
 // This frame precedes the first frame of the response, so that both are sent in one write.
-func (t *task) appendReport(b []byte) []byte {
+func (t *callTask) appendReport(b []byte) []byte {
 	report := t.request.Report
 	if len(report) == 0 || len(report) > maxFramePayload {
 		return b
@@ -162,7 +162,7 @@ func (t *task) appendReport(b []byte) []byte {
 
 // sendLargeReply sends the reply in chunks, between which frames of other calls can go. If the call is canceled meanwhile, an error
 // frame ends the partial message, so that the dialer can free it.
-func (t *task) sendLargeReply() {
+func (t *callTask) sendLargeReply() {
 	out := t.conn.out
 	select {
 	case out.chunkedSlots <- struct{}{}:
@@ -170,13 +170,13 @@ func (t *task) sendLargeReply() {
 	case <-out.closed:
 		return
 	}
-	chunks := newChunker(t.id, nil, t.reply.Bytes())
+	chunks := newMessageChunker(t.id, nil, t.reply.Bytes())
 	for ended := false; !ended; {
 		if t.canceled.Load() {
 			t.sendFrame(kindError, appendError(nil, &status.Error{Code: status.Canceled}, false))
 			return
 		}
-		if ok, _ := out.lockWithSpace(nil, maxPendingBeforeChunk); !ok {
+		if ok, _ := out.lockWhenQueueBelow(nil, maxPendingBeforeChunk); !ok {
 			return
 		}
 		out.pending, ended = chunks.appendNextFrame(t.appendReport(out.pending), kindReply)
@@ -185,7 +185,7 @@ func (t *task) sendLargeReply() {
 }
 
 // finish removes the task from its connection and from all counters, and recycles it.
-func (t *task) finish() {
+func (t *callTask) finish() {
 	conn := t.conn
 	conn.inFlight.Add(-1)
 	conn.exec.inFlight.Add(-1)

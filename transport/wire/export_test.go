@@ -28,7 +28,7 @@ type (
 
 var (
 	AppendFrame = appendFrame
-	AppendHead  = appendHead
+	AppendHead  = appendFrameHead
 	NewReader   = newFrameReader
 )
 
@@ -38,7 +38,7 @@ func AppendHello(b []byte, h Hello, oldest, newest uint64) []byte {
 }
 
 func Opening(h Hello) []byte {
-	b, err := appendOpening(nil, h)
+	b, err := appendMagicAndHello(nil, h)
 	if err != nil {
 		panic(err)
 	}
@@ -47,7 +47,7 @@ func Opening(h Hello) []byte {
 
 // CallMessage encodes a call's message.
 func CallMessage(r *Request, timeLeft time.Duration) []byte {
-	return append(appendText(nil, string(appendHeader(nil, r, timeLeft))), r.Body...)
+	return append(appendLengthPrefixed(nil, string(appendCallHeader(nil, r, timeLeft))), r.Body...)
 }
 
 // Next returns the fields of the next frame.

@@ -12,11 +12,11 @@ import (
 
 // appendField appends a field whose value is a string. The package comment describes the format.
 func appendField(b []byte, tag byte, value string) []byte {
-	return appendText(append(b, tag), value)
+	return appendLengthPrefixed(append(b, tag), value)
 }
 
-// appendOptional is appendField for a field that is left out if its value is empty.
-func appendOptional(b []byte, tag byte, value string) []byte {
+// appendFieldIfSet is appendField for a field that is left out if its value is empty.
+func appendFieldIfSet(b []byte, tag byte, value string) []byte {
 	if value == "" {
 		return b
 	}
@@ -37,8 +37,8 @@ func appendNumber(b []byte, tag byte, value uint64) []byte {
 	return binary.AppendUvarint(b, value)
 }
 
-// appendText appends a length and a string, without a tag. Lists and error details use this form inside a field's value.
-func appendText(b []byte, text string) []byte {
+// appendLengthPrefixed appends a length and a string, without a tag. Lists and error details use this form inside a field's value.
+func appendLengthPrefixed(b []byte, text string) []byte {
 	b = binary.AppendUvarint(b, uint64(len(text)))
 	return append(b, text...)
 }
@@ -48,12 +48,12 @@ func varintLen(v uint64) int { return max((bits.Len64(v)+6)/7, 1) }
 
 // cutField splits the first field from b, which must not be empty.
 func cutField(b []byte) (tag byte, value, remaining []byte, err error) {
-	value, remaining, err = cutText(b[1:])
+	value, remaining, err = cutLengthPrefixed(b[1:])
 	return b[0], value, remaining, err
 }
 
-// cutText splits a length-prefixed byte string from the start of b.
-func cutText(b []byte) (text, remaining []byte, err error) {
+// cutLengthPrefixed splits a length-prefixed byte string from the start of b.
+func cutLengthPrefixed(b []byte) (text, remaining []byte, err error) {
 	size, n := binary.Uvarint(b)
 	if n <= 0 || size > uint64(len(b)-n) {
 		return nil, nil, malformedf("a length that exceeds the remaining data")
@@ -89,10 +89,10 @@ func appendError(b []byte, e *status.Error, notBegun bool) []byte {
 		e = &status.Error{Code: e.Code, Reason: truncateText(e.Reason, 1<<10), Message: truncateText(e.Message, 8<<10)}
 	}
 	b = appendNumber(b, errorCode, uint64(e.Code))
-	b = appendOptional(b, errorReason, e.Reason)
+	b = appendFieldIfSet(b, errorReason, e.Reason)
 	b = appendField(b, errorMessage, e.Message)
 	for _, name := range slices.Sorted(maps.Keys(e.Details)) {
-		b = appendField(b, errorDetail, string(appendText(nil, name))+e.Details[name])
+		b = appendField(b, errorDetail, string(appendLengthPrefixed(nil, name))+e.Details[name])
 	}
 	b = appendFlag(b, errorNotBegun, notBegun)
 	return b
@@ -137,7 +137,7 @@ func parseError(b []byte) (e *status.Error, notBegun bool, err error) {
 		case errorMessage:
 			e.Message = string(value)
 		case errorDetail:
-			name, text, err := cutText(value)
+			name, text, err := cutLengthPrefixed(value)
 			if err != nil {
 				return nil, false, err
 			}

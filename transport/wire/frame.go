@@ -38,19 +38,19 @@ type frame struct {
 	payload []byte
 }
 
-// appendHead appends the head of a frame whose payload has size bytes.
-func appendHead(b []byte, k frameKind, id uint64, size int) []byte {
+// appendFrameHead appends the head of a frame whose payload has size bytes.
+func appendFrameHead(b []byte, k frameKind, id uint64, size int) []byte {
 	b = binary.BigEndian.AppendUint32(b, uint32(size))
 	b = append(b, byte(k))
 	return binary.BigEndian.AppendUint64(b, id)
 }
 
 func appendFrame(b []byte, k frameKind, id uint64, payload []byte) []byte {
-	return append(appendHead(b, k, id, len(payload)), payload...)
+	return append(appendFrameHead(b, k, id, len(payload)), payload...)
 }
 
-// parseHead decodes the first frameHeadSize bytes of b.
-func parseHead(b []byte) (k frameKind, id uint64, size int) {
+// parseFrameHead decodes the first frameHeadSize bytes of b.
+func parseFrameHead(b []byte) (k frameKind, id uint64, size int) {
 	return frameKind(b[4]), binary.BigEndian.Uint64(b[5:]), int(binary.BigEndian.Uint32(b))
 }
 
@@ -77,7 +77,7 @@ func (r *frameReader) next() (frame, error) {
 		if err != nil {
 			return frame{}, unexpectedEOF(err, len(head))
 		}
-		k, id, size := parseHead(head)
+		k, id, size := parseFrameHead(head)
 		if size > maxFramePayload {
 			return frame{}, refusalf(reasonOversized, "a frame of %d bytes", size)
 		}
@@ -99,7 +99,7 @@ func (r *frameReader) readOpeningFrame() (frame, error) {
 	if n, err := io.ReadFull(r.in, head[:]); err != nil {
 		return frame{}, unexpectedEOF(err, n)
 	}
-	k, id, size := parseHead(head[:])
+	k, id, size := parseFrameHead(head[:])
 	if k != kindHello && k != kindError {
 		return frame{}, malformedf("a frame of kind %d before the hello", k)
 	}
@@ -113,10 +113,10 @@ func (r *frameReader) readOpeningFrame() (frame, error) {
 	return frame{kind: k, id: id, payload: payload}, nil
 }
 
-// unexpectedEOF converts io.EOF to io.ErrUnexpectedEOF if the stream ended inside a frame. got is how many bytes of the frame had been
-// read.
-func unexpectedEOF(err error, got int) error {
-	if got > 0 && errors.Is(err, io.EOF) {
+// unexpectedEOF converts io.EOF to io.ErrUnexpectedEOF if the stream ended inside a frame. bytesRead is how many bytes of the frame
+// had been read.
+func unexpectedEOF(err error, bytesRead int) error {
+	if bytesRead > 0 && errors.Is(err, io.EOF) {
 		return io.ErrUnexpectedEOF
 	}
 	return err
@@ -149,26 +149,26 @@ func (r *frameReader) readHello(ownRelease string) (Hello, error) {
 // chunkPrefixSize is the size of the message's total length, with which the payload of a chunk frame begins.
 const chunkPrefixSize = 4
 
-// chunker splits a large message into frames. head and body hold the part of the message that has not been sent yet.
-type chunker struct {
+// messageChunker splits a large message into frames. head and body hold the part of the message that has not been sent yet.
+type messageChunker struct {
 	id         uint64
 	total      uint32
 	head, body []byte
 }
 
-func newChunker(id uint64, head, body []byte) chunker {
-	return chunker{id: id, total: uint32(len(head) + len(body)), head: head, body: body}
+func newMessageChunker(id uint64, head, body []byte) messageChunker {
+	return messageChunker{id: id, total: uint32(len(head) + len(body)), head: head, body: body}
 }
 
 // appendNextFrame appends a chunk frame. If the remainder fits in one frame, it appends a frame of finalKind instead, and reports
 // that the message has ended.
-func (c *chunker) appendNextFrame(b []byte, finalKind frameKind) (out []byte, ended bool) {
+func (c *messageChunker) appendNextFrame(b []byte, finalKind frameKind) (out []byte, ended bool) {
 	if len(c.head)+len(c.body) <= maxFramePayload {
-		b = appendHead(b, finalKind, c.id, len(c.head)+len(c.body))
+		b = appendFrameHead(b, finalKind, c.id, len(c.head)+len(c.body))
 		return append(append(b, c.head...), c.body...), true
 	}
 	size := maxFramePayload - chunkPrefixSize
-	b = appendHead(b, kindChunk, c.id, maxFramePayload)
+	b = appendFrameHead(b, kindChunk, c.id, maxFramePayload)
 	b = binary.BigEndian.AppendUint32(b, c.total)
 	n := min(size, len(c.head))
 	b = append(b, c.head[:n]...)

@@ -19,7 +19,7 @@ import (
 func FuzzReader(f *testing.F) {
 	f.Add(appendFrame(nil, kindPing, 7, nil))
 	f.Add(appendFrame(appendFrame(nil, kindCall, 1, []byte("message")), 200, 2, []byte("from tomorrow")))
-	f.Add(appendHead(nil, kindReply, 1, maxFramePayload+1))
+	f.Add(appendFrameHead(nil, kindReply, 1, maxFramePayload+1))
 	f.Add([]byte("GET / HTTP/1.1\r\n\r\n"))
 	f.Fuzz(func(t *testing.T, stream []byte) {
 		r := newFrameReader(bytes.NewReader(stream))
@@ -61,18 +61,18 @@ func fuzzChunk(fr frame, arriving partialMessages) {
 
 // FuzzHeader checks that a parsed header is unchanged after it is encoded and parsed again.
 func FuzzHeader(f *testing.F) {
-	f.Add(appendHeader(nil, fullRequest(), time.Second))
-	f.Add(appendHeader(nil, &Request{Method: "user.get"}, noDeadline))
+	f.Add(appendCallHeader(nil, fullRequest(), time.Second))
+	f.Add(appendCallHeader(nil, &Request{Method: "user.get"}, noDeadline))
 	f.Add([]byte("\x01\x03a.b\x06\x190000000000000000\x00\x00\x00\x00\x00\x00\x00\x000")) // a trace without a span
-	f.Add(append(appendHeader(nil, &Request{Method: "user.get"}, 0), 99, 3, 1, 2, 3))
+	f.Add(append(appendCallHeader(nil, &Request{Method: "user.get"}, 0), 99, 3, 1, 2, 3))
 	f.Fuzz(func(t *testing.T, raw []byte) {
 		var one, two Request
-		timeLeft, err := parseHeader(raw, &one, newInterner())
+		timeLeft, err := parseCallHeader(raw, &one, newStringInterner())
 		if err != nil {
 			requireCounted(t, err)
 			return
 		}
-		again, err := parseHeader(appendHeader(nil, &one, timeLeft), &two, newInterner())
+		again, err := parseCallHeader(appendCallHeader(nil, &one, timeLeft), &two, newStringInterner())
 		require.NoError(t, err)
 		require.Equal(t, timeLeft, again)
 		require.Equal(t, one, two)

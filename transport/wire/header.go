@@ -64,16 +64,16 @@ const (
 	maxTimeLeft               = 365 * 24 * time.Hour
 )
 
-// appendHeader encodes the header of a call.
-func appendHeader(b []byte, r *Request, timeLeft time.Duration) []byte {
+// appendCallHeader encodes the header of a call.
+func appendCallHeader(b []byte, r *Request, timeLeft time.Duration) []byte {
 	b = appendField(b, headerMethod, r.Method)
-	b = appendOptional(b, headerCaller, r.Caller)
-	b = appendOptional(b, headerSubject, r.Principal.Subject)
+	b = appendFieldIfSet(b, headerCaller, r.Caller)
+	b = appendFieldIfSet(b, headerSubject, r.Principal.Subject)
 	b = appendList(b, headerRoles, r.Principal.Roles)
 	b = appendList(b, headerScopes, r.Principal.Scopes)
-	b = appendOptional(b, headerKey, r.Principal.Key)
-	b = appendOptional(b, headerSignature, r.Word.Text)
-	b = appendOptional(b, headerSigner, r.Word.By)
+	b = appendFieldIfSet(b, headerKey, r.Principal.Key)
+	b = appendFieldIfSet(b, headerSignature, r.Word.Text)
+	b = appendFieldIfSet(b, headerSigner, r.Word.By)
 	if timeLeft != noDeadline {
 		b = appendNumber(b, headerTimeLeft, uint64(timeLeft/time.Microsecond))
 	}
@@ -105,13 +105,13 @@ func appendList(b []byte, tag byte, list []string) []byte {
 	b = append(b, tag)
 	b = binary.AppendUvarint(b, uint64(size))
 	for _, text := range list {
-		b = appendText(b, text)
+		b = appendLengthPrefixed(b, text)
 	}
 	return b
 }
 
-// parseHeader resets r, fills it from a call's header, and returns the time left until the deadline. It interns names in n.
-func parseHeader(b []byte, r *Request, n *interner) (timeLeft time.Duration, err error) {
+// parseCallHeader resets r, fills it from a call's header, and returns the time left until the deadline. It interns names in n.
+func parseCallHeader(b []byte, r *Request, n *stringInterner) (timeLeft time.Duration, err error) {
 	*r, timeLeft = Request{}, noDeadline
 	var state []byte
 	for len(b) > 0 {
@@ -122,21 +122,21 @@ func parseHeader(b []byte, r *Request, n *interner) (timeLeft time.Duration, err
 		}
 		switch tag {
 		case headerMethod:
-			r.Method = n.text(value)
+			r.Method = n.intern(value)
 		case headerCaller:
-			r.Caller = n.text(value)
+			r.Caller = n.intern(value)
 		case headerSubject:
 			r.Principal.Subject = string(value)
 		case headerRoles:
-			r.Principal.Roles, err = n.list(value)
+			r.Principal.Roles, err = n.internList(value)
 		case headerScopes:
-			r.Principal.Scopes, err = n.list(value)
+			r.Principal.Scopes, err = n.internList(value)
 		case headerKey:
 			r.Principal.Key = string(value)
 		case headerSignature:
 			r.Word.Text = string(value)
 		case headerSigner:
-			r.Word.By = n.longText(value)
+			r.Word.By = n.internLong(value)
 		case headerTimeLeft:
 			timeLeft, err = parseTimeLeft(value)
 		case headerTrace:
@@ -188,9 +188,9 @@ func parseTrace(value []byte) (trace.SpanContext, error) {
 	return sc, nil
 }
 
-// cutHeader splits a call's message into its header and its body.
-func cutHeader(message []byte) (header, body []byte, err error) {
-	header, body, err = cutText(message)
+// cutCallHeader splits a call's message into its header and its body.
+func cutCallHeader(message []byte) (header, body []byte, err error) {
+	header, body, err = cutLengthPrefixed(message)
 	if err == nil && len(header) > maxHeaderSize {
 		err = refusalf(reasonOversized, "a header of %d bytes", len(header))
 	}
@@ -203,20 +203,20 @@ const (
 	maxInternedLength = 128
 )
 
-// interner returns the same string for the same bytes, so that the names in a call's header need no allocation. Each connection has
-// one, which only its read loop uses.
-type interner struct {
+// stringInterner returns the same string for the same bytes, so that the names in a call's header need no allocation. Each connection
+// has one, which only its read loop uses.
+type stringInterner struct {
 	texts map[string]string
 	lists map[string][]string
 	// lastLongText caches the most recent long value, usually a certificate chain.
 	lastLongText string
 }
 
-func newInterner() *interner {
-	return &interner{texts: make(map[string]string), lists: make(map[string][]string)}
+func newStringInterner() *stringInterner {
+	return &stringInterner{texts: make(map[string]string), lists: make(map[string][]string)}
 }
 
-func (n *interner) text(b []byte) string {
+func (n *stringInterner) intern(b []byte) string {
 	if s, ok := n.texts[string(b)]; ok {
 		return s
 	}
@@ -227,27 +227,27 @@ func (n *interner) text(b []byte) string {
 	return s
 }
 
-// longText returns b as a string, and reuses the previous result if it is equal. It is for certificate chains, which are long and
+// internLong returns b as a string, and reuses the previous result if it is equal. It is for certificate chains, which are long and
 // rarely differ between calls.
-func (n *interner) longText(b []byte) string {
+func (n *stringInterner) internLong(b []byte) string {
 	if string(b) != n.lastLongText {
 		n.lastLongText = string(b)
 	}
 	return n.lastLongText
 }
 
-// list decodes and interns a list of names, such as roles. Calls share the slice, so it is clipped to make append copy it.
-func (n *interner) list(b []byte) ([]string, error) {
+// internList decodes and interns a list of names, such as roles. Calls share the slice, so it is clipped to make append copy it.
+func (n *stringInterner) internList(b []byte) ([]string, error) {
 	if list, ok := n.lists[string(b)]; ok {
 		return list, nil
 	}
 	var list []string
 	for remaining := b; len(remaining) > 0; {
-		text, after, err := cutText(remaining)
+		text, after, err := cutLengthPrefixed(remaining)
 		if err != nil {
 			return nil, err
 		}
-		list, remaining = append(list, n.text(text)), after
+		list, remaining = append(list, n.intern(text)), after
 	}
 	list = slices.Clip(list)
 	if len(n.lists) < maxInternedNames && len(b) <= maxInternedLength {

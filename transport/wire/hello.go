@@ -67,8 +67,8 @@ const (
 	moduleMethod = 3
 )
 
-// appendOpening appends the first data that a node sends on a connection: the bytes "HOLON/1\n" and a hello frame.
-func appendOpening(b []byte, h Hello) ([]byte, error) {
+// appendMagicAndHello appends the first data that a node sends on a connection: the bytes "HOLON/1\n" and a hello frame.
+func appendMagicAndHello(b []byte, h Hello) ([]byte, error) {
 	payload := appendHello(nil, h, supportedVersions)
 	if len(payload) > maxHelloSize {
 		return nil, fmt.Errorf("a hello of %d bytes, at most %d may be sent", len(payload), maxHelloSize)
@@ -84,7 +84,7 @@ func appendHello(b []byte, h Hello, v versionRange) []byte {
 	b = appendField(b, helloCluster, h.Cluster)
 	b = appendField(b, helloNode, h.Node)
 	b = appendField(b, helloBoot, h.Boot)
-	b = appendOptional(b, helloRelease, h.Release)
+	b = appendFieldIfSet(b, helloRelease, h.Release)
 	for _, m := range h.Modules {
 		inner := appendField(nil, moduleName, m.Name)
 		inner = appendNumber(inner, moduleMajor, uint64(m.Major))
@@ -155,10 +155,10 @@ func parseModule(b []byte) (m Module, err error) {
 // versionMismatchError names the releases of both nodes, so that an operator knows which one to upgrade.
 func versionMismatchError(peer Hello, theirs versionRange, ownRelease string) error {
 	return refusalf(reasonVersion, "node %s%s speaks protocol %v, this node%s protocol %v: upgrade the older one",
-		peer.Node, releaseSuffix(peer.Release), theirs, releaseSuffix(ownRelease), supportedVersions)
+		peer.Node, formatReleaseSuffix(peer.Release), theirs, formatReleaseSuffix(ownRelease), supportedVersions)
 }
 
-func releaseSuffix(release string) string {
+func formatReleaseSuffix(release string) string {
 	if release == "" {
 		return ""
 	}
@@ -174,14 +174,14 @@ func (c *Conn) handshake(ctx context.Context, p DialParams) (why string, err err
 	stop := context.AfterFunc(ctx, func() { c.nc.SetDeadline(time.Unix(1, 0)) }) //nolint:errcheck // the handshake is being aborted
 	defer stop()
 	own := p.Hello()
-	opening, err := appendOpening(nil, own)
+	opening, err := appendMagicAndHello(nil, own)
 	if err != nil {
 		return WhyHandshake, err
 	}
 	if _, err := c.nc.Write(opening); err != nil {
 		return WhyHandshake, err
 	}
-	if c.peer, err = c.readOpening(own.Release); err != nil {
+	if c.peer, err = c.readMagicAndHello(own.Release); err != nil {
 		if ctx.Err() != nil {
 			err = fmt.Errorf("%w: %w", ctx.Err(), err)
 		}
@@ -204,9 +204,9 @@ func (c *Conn) handshake(ctx context.Context, p DialParams) (why string, err err
 	return "", c.nc.SetDeadline(time.Time{})
 }
 
-// readOpening reads the first data from the server: the bytes "HOLON/1\n" and a hello frame. ownRelease is used only in error
+// readMagicAndHello reads the first data from the server: the bytes "HOLON/1\n" and a hello frame. ownRelease is used only in error
 // messages.
-func (c *Conn) readOpening(ownRelease string) (Hello, error) {
+func (c *Conn) readMagicAndHello(ownRelease string) (Hello, error) {
 	var prefix [len(magic)]byte
 	if n, err := io.ReadFull(c.in.in, prefix[:]); err != nil {
 		return Hello{}, unexpectedEOF(err, n)

@@ -10,15 +10,15 @@ import (
 // lingerTimeout is how long a peer has to close the connection after this node has closed it for writing.
 const lingerTimeout = time.Second
 
-// link is the part of a connection that Conn and serverConn have in common: the frame reader, the frame writer, the keep-alive and the
-// closed state.
-type link struct {
+// framedConn is the part of a connection that Conn and serverConn have in common: the frame reader, the frame writer, the keep-alive
+// and the closed state.
+type framedConn struct {
 	nc      net.Conn
 	in      *frameReader
 	out     *frameWriter
 	limits  Limits
 	metrics *Metrics
-	// epoch is when the link was created. lastReceived is when data last arrived, in nanoseconds since epoch.
+	// epoch is when the connection was created. lastReceived is when data last arrived, in nanoseconds since epoch.
 	epoch        time.Time
 	lastReceived atomic.Int64
 
@@ -29,8 +29,8 @@ type link struct {
 	goroutines sync.WaitGroup
 }
 
-func newLink(nc net.Conn, limits Limits, m *Metrics) *link {
-	l := &link{nc: nc, limits: limits, metrics: m, epoch: time.Now(), closed: make(chan struct{})}
+func newFramedConn(nc net.Conn, limits Limits, m *Metrics) *framedConn {
+	l := &framedConn{nc: nc, limits: limits, metrics: m, epoch: time.Now(), closed: make(chan struct{})}
 	l.in = newFrameReader(activityReader{l})
 	l.out = &frameWriter{
 		nc: nc, maxPending: limits.Pending, metrics: m, onError: l.fail, closed: l.closed, epoch: l.epoch,
@@ -39,8 +39,8 @@ func newLink(nc net.Conn, limits Limits, m *Metrics) *link {
 	return l
 }
 
-// start starts the writer's loop and the keep-alive. The owner of the link runs the read loop.
-func (l *link) start() {
+// start starts the writer's loop and the keep-alive. The owner of the connection runs the read loop.
+func (l *framedConn) start() {
 	l.lastReceived.Store(int64(time.Since(l.epoch)))
 	l.goroutines.Go(l.out.writeLoop)
 	l.goroutines.Go(l.keepAlive)
@@ -48,7 +48,7 @@ func (l *link) start() {
 
 // fail closes the connection because of err. Only the first error is kept, in l.cause. That field may be read once the channel
 // l.closed is closed.
-func (l *link) fail(err error) {
+func (l *framedConn) fail(err error) {
 	l.failOnce.Do(func() {
 		l.cause = err
 		l.out.fail(err)
@@ -57,9 +57,9 @@ func (l *link) fail(err error) {
 	})
 }
 
-// keepAlive pings a peer that has been silent for Limits.Quiet. It closes the link if nothing arrives within Limits.Answer after that,
-// or if a write blocks for the sum of both. Without pings, a dead peer or a broken network would look like an idle connection.
-func (l *link) keepAlive() {
+// keepAlive pings a peer that has been silent for Limits.Quiet. It closes the connection if nothing arrives within Limits.Answer after
+// that, or if a write blocks for the sum of both. Without pings, a dead peer or a broken network would look like an idle connection.
+func (l *framedConn) keepAlive() {
 	timer := time.NewTimer(l.limits.Quiet)
 	defer timer.Stop()
 	var pingedAt time.Duration // time of the last ping, or 0 if data has arrived since
@@ -92,8 +92,8 @@ func (l *link) keepAlive() {
 	}
 }
 
-// activityReader reads from the link's connection, and records when data last arrived.
-type activityReader struct{ l *link }
+// activityReader reads from the network connection, and records when data last arrived.
+type activityReader struct{ l *framedConn }
 
 func (r activityReader) Read(p []byte) (int, error) {
 	n, err := r.l.nc.Read(p)

@@ -18,7 +18,7 @@ type Metrics struct {
 	outgoingCalls, incomingCalls, dialedConns, acceptedConns atomic.Int64
 	panics                                                   prometheus.Counter
 	refused                                                  *prometheus.CounterVec
-	logThrottle                                              *wake.LogThrottle[logKey]
+	logThrottle                                              *wake.LogThrottle[logThrottleKey]
 	// server is the node's Server, or nil until NewServer is called.
 	server atomic.Pointer[Server]
 }
@@ -31,7 +31,7 @@ func NewMetrics(r prometheus.Registerer) (*Metrics, error) {
 		refused: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "holon_wire_refused_total", Help: "Connections ended or not taken, and calls not taken, by reason.",
 		}, []string{"reason"}),
-		logThrottle: &wake.LogThrottle[logKey]{Interval: wake.Backoff{Min: logInterval, Max: logInterval}, MaxKeys: maxLogKeys},
+		logThrottle: &wake.LogThrottle[logThrottleKey]{Interval: wake.Backoff{Min: logInterval, Max: logInterval}, MaxKeys: maxLogKeys},
 	}
 	bytes := prometheus.NewCounterVec(prometheus.CounterOpts{
 		Name: "holon_wire_bytes_total", Help: "Bytes on connections between nodes, by direction (in, out).",
@@ -91,8 +91,8 @@ const (
 	maxLogKeys = 1024
 )
 
-// logKey is the key of the log throttle. For a reply that is too large, peer holds the method.
-type logKey struct{ peer, reason string }
+// logThrottleKey is the key of the log throttle. For a reply that is too large, peer holds the method.
+type logThrottleKey struct{ peer, reason string }
 
 // reportRefusal counts the error that has ended or refused a connection, and logs it subject to the throttle. It ignores a normal end.
 func (m *Metrics) reportRefusal(log *slog.Logger, peer string, err error) {
@@ -100,7 +100,7 @@ func (m *Metrics) reportRefusal(log *slog.Logger, peer string, err error) {
 	if reason == "" {
 		return
 	}
-	if _, ok := m.logThrottle.Allow(logKey{peer, reason}); ok {
+	if _, ok := m.logThrottle.Allow(logThrottleKey{peer, reason}); ok {
 		attrs := []any{"peer", peer, "reason", reason, "err", err}
 		if reason == reasonUnproved {
 			attrs = append(attrs, "audit", "refusal")

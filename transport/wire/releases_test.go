@@ -17,7 +17,7 @@ func TestFirstRelease(t *testing.T) {
 	t.Parallel()
 	kept := formatstest.ReleaseMessages(t, "0.1")
 	payload := func(name string, from int, want frameKind, id uint64) []byte {
-		k, got, size := parseHead(kept[name][from:])
+		k, got, size := parseFrameHead(kept[name][from:])
 		require.Equal(t, []any{want, id}, []any{k, got})
 		require.Len(t, kept[name], from+frameHeadSize+size)
 		return kept[name][from+frameHeadSize:]
@@ -30,11 +30,11 @@ func TestFirstRelease(t *testing.T) {
 		{"order", 1, []string{"order.get", "order.place"}}, {"user", 2, []string{"user.get"}},
 	}}, h)
 
-	header, body, err := cutHeader(payload("call", 0, kindCall, 1))
+	header, body, err := cutCallHeader(payload("call", 0, kindCall, 1))
 	require.NoError(t, err)
 	require.Equal(t, "body", string(body))
 	var r Request
-	timeLeft, err := parseHeader(header, &r, newInterner())
+	timeLeft, err := parseCallHeader(header, &r, newStringInterner())
 	require.NoError(t, err)
 	require.Equal(t, 1500*time.Millisecond, timeLeft)
 	require.Equal(t, Request{

@@ -40,7 +40,7 @@ type ServerParams struct {
 // Accept to the end of the handshake.
 type Server struct {
 	params ServerParams
-	exec   *executor
+	exec   *callExecutor
 
 	// mu guards the fields from here to drained. No other lock is taken while it is held.
 	mu       sync.Mutex
@@ -75,10 +75,10 @@ func NewServer(p ServerParams) (*Server, error) {
 		return nil, err
 	}
 	s := &Server{
-		params: p, exec: &executor{handler: p.Handler, log: p.Log, tasks: make(chan *task)},
+		params: p, exec: &callExecutor{handler: p.Handler, log: p.Log, tasks: make(chan *callTask)},
 		conns: make(map[net.Conn]time.Time), peers: make(map[*serverConn]struct{}), drained: make(chan struct{}),
 	}
-	s.exec.taskPool.New = func() any { return new(task) }
+	s.exec.taskPool.New = func() any { return new(callTask) }
 	p.Metrics.server.Store(s)
 	return s, nil
 }

@@ -12,11 +12,11 @@ import (
 // serverConn is the server's end of a connection, after the handshake. It reads calls, checks them against the limits, and submits
 // them to the executor.
 type serverConn struct {
-	*link
-	exec        *executor
+	*framedConn
+	exec        *callExecutor
 	hello       Hello
 	connectedAt time.Time
-	names       *interner
+	names       *stringInterner
 	// identity is the authenticated identity of the dialer, or nil if the connection is not authenticated.
 	identity *trust.Peer
 	inFlight atomic.Int64
@@ -27,7 +27,7 @@ type serverConn struct {
 
 	// mu guards the fields below. The writer's lock is never taken while it is held.
 	mu    sync.Mutex
-	calls map[uint64]*task
+	calls map[uint64]*callTask
 	// highestID is the highest call id received so far. goAwayID is the id in the go-away: later calls are dropped.
 	highestID, goAwayID     uint64
 	goAwaySent, goAwayAcked bool
@@ -164,11 +164,11 @@ var errDeadlinePassed = status.New(status.DeadlineExceeded, "", "the deadline pa
 // buffer, and the body is copied.
 func (c *serverConn) startCall(id uint64, message []byte, ownsMessage bool, arrived time.Time) error {
 	size := int64(len(message))
-	t := c.exec.taskPool.Get().(*task)
-	header, body, err := cutHeader(message)
+	t := c.exec.taskPool.Get().(*callTask)
+	header, body, err := cutCallHeader(message)
 	var timeLeft time.Duration
 	if err == nil {
-		timeLeft, err = parseHeader(header, &t.request, c.names)
+		timeLeft, err = parseCallHeader(header, &t.request, c.names)
 	}
 	if err != nil || timeLeft == 0 {
 		c.exec.heldBytes.Add(-size)
@@ -242,15 +242,15 @@ func (c *serverConn) cancelAllCalls() {
 // goAway sends a go-away. Only the calls that have already begun to arrive are still served.
 func (c *serverConn) goAway() { c.goAwayAfter(0) }
 
-// goAwayAfter sends a go-away, unless one was sent before. Calls with ids up to id are still served, and so are all calls that have
-// already begun to arrive.
-func (c *serverConn) goAwayAfter(id uint64) {
+// goAwayAfter sends a go-away, unless one was sent before. Calls with ids up to lastAcceptedID are still served, and so are all calls
+// that have already begun to arrive.
+func (c *serverConn) goAwayAfter(lastAcceptedID uint64) {
 	c.mu.Lock()
 	if c.goAwaySent {
 		c.mu.Unlock()
 		return
 	}
-	c.goAwaySent, c.goAwayID = true, max(c.highestID, id)
+	c.goAwaySent, c.goAwayID = true, max(c.highestID, lastAcceptedID)
 	last := c.goAwayID
 	c.mu.Unlock()
 	c.out.enqueue(kindGoAway, last, nil)

@@ -24,7 +24,7 @@ const (
 	maxIdleBuffer = 64 << 10
 )
 
-// frameWriter batches the frames of many goroutines into few writes. A sender calls lockWithSpace, appends frames to pending, and
+// frameWriter batches the frames of many goroutines into few writes. A sender calls lockWhenQueueBelow, appends frames to pending, and
 // calls unlockAndFlush. If no write is in progress, that sender writes everything that is pending. Otherwise the goroutine that is
 // writing picks up the new frames. writeLoop does the writes that senders must not do themselves.
 type frameWriter struct {
@@ -55,9 +55,9 @@ type frameWriter struct {
 	startedBytes uint64
 }
 
-// lockWithSpace locks mu as soon as fewer than limit bytes are pending. If ok is false, mu is not locked: either the connection has
-// ended with connErr, or cancel was closed and connErr is nil.
-func (w *frameWriter) lockWithSpace(cancel <-chan struct{}, limit int) (ok bool, connErr error) {
+// lockWhenQueueBelow locks mu as soon as fewer than limit bytes are pending. If locked is false, mu is not locked: either the
+// connection has ended with connErr, or cancel was closed and connErr is nil.
+func (w *frameWriter) lockWhenQueueBelow(cancel <-chan struct{}, limit int) (locked bool, connErr error) {
 	for {
 		w.mu.Lock()
 		if w.err != nil {
@@ -78,8 +78,8 @@ func (w *frameWriter) lockWithSpace(cancel <-chan struct{}, limit int) (ok bool,
 	}
 }
 
-// position returns the offset in the outgoing stream at which the next frame begins. The caller holds mu.
-func (w *frameWriter) position() uint64 { return w.startedBytes + uint64(len(w.pending)) }
+// nextFrameOffset returns the offset in the outgoing stream at which the next frame begins. The caller holds mu.
+func (w *frameWriter) nextFrameOffset() uint64 { return w.startedBytes + uint64(len(w.pending)) }
 
 // unlockAndFlush unlocks mu and makes sure that the pending frames get written.
 //

@@ -63,7 +63,7 @@ func findCallSite() (site string, goroutine uint64) {
 	for skip, n := 4, len(pcs); n == len(pcs); skip += n {
 		n = runtime.Callers(skip, pcs[:])
 		for _, pc := range pcs[:n] {
-			switch f := frameAt(pc); {
+			switch f := stackFrameAt(pc); {
 			case site != "" && f.inTransport:
 				return site, 0
 			case site == "" && !f.inTransport && !f.generated:
@@ -74,8 +74,8 @@ func findCallSite() (site string, goroutine uint64) {
 	return site, goroutineID()
 }
 
-// frame is the information that findCallSite needs about a program counter.
-type frame struct {
+// stackFrame is the information that findCallSite needs about a program counter.
+type stackFrame struct {
 	site                   string
 	inTransport, generated bool
 }
@@ -83,14 +83,14 @@ type frame struct {
 // frameCache maps a program counter to its *frame. The size of the program bounds it.
 var frameCache sync.Map
 
-func frameAt(pc uintptr) *frame {
+func stackFrameAt(pc uintptr) *stackFrame {
 	if known, ok := frameCache.Load(pc); ok {
-		return known.(*frame)
+		return known.(*stackFrame)
 	}
 	at, _ := runtime.CallersFrames([]uintptr{pc}).Next()
 	pkg, _, _ := strings.Cut(at.Function, ".")
 	parts := strings.Split(at.File, "/") // the last four identify order/internal/core/orders.go, and reveal little about the build machine
-	f := &frame{
+	f := &stackFrame{
 		site:        path.Join(parts[max(len(parts)-4, 0):]...) + ":" + strconv.Itoa(at.Line),
 		inTransport: pkg == "holon/transport/rpc" || pkg == "holon/transport/web" || pkg == "holon/transport/adapter",
 		generated:   strings.HasSuffix(at.File, ".gen.go"),

@@ -65,10 +65,10 @@ func (s *Sampler) ShouldMeasure(now time.Time) bool {
 	}
 }
 
-// Charge limits the overhead of sampling, by skipping requests after a sampled request. The skipped requests should take about
+// RecordCost limits the overhead of sampling, by skipping requests after a sampled request. The skipped requests should take about
 // Rate.PerCall for each call that was recorded. So a fast route samples few of its requests, and a slow route samples all. Nothing is
 // skipped during the route's first burst.
-func (s *Sampler) Charge(began time.Time, took time.Duration, calls int) {
+func (s *Sampler) RecordCost(began time.Time, took time.Duration, calls int) {
 	if s.measured.Add(1) >= Sampling.Burst {
 		s.resumeAt.Store(int64(began.Sub(epoch) + maxSkipDuration))
 		s.toSkip.Store(int64(time.Duration(calls) * Sampling.PerCall / max(took, 1)))

@@ -58,8 +58,8 @@ type outerWriter struct {
 	begun, finished bool
 }
 
-// unlessFinished runs fn unless the response has ended.
-func (o *outerWriter) unlessFinished(fn func() error) error {
+// runUnlessFinished runs fn unless the response has ended.
+func (o *outerWriter) runUnlessFinished(fn func() error) error {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if o.finished {
@@ -79,7 +79,7 @@ func (o *outerWriter) controller() *http.ResponseController {
 }
 
 func (o *outerWriter) WriteHeader(code int) {
-	_ = o.unlessFinished(func() error { // WriteHeader has no way to report an error
+	_ = o.runUnlessFinished(func() error { // WriteHeader has no way to report an error
 		o.begun = o.begun || code >= http.StatusOK
 		o.ResponseWriter.WriteHeader(code)
 		return nil
@@ -87,7 +87,7 @@ func (o *outerWriter) WriteHeader(code int) {
 }
 
 func (o *outerWriter) Write(p []byte) (n int, err error) {
-	err = o.unlessFinished(func() error {
+	err = o.runUnlessFinished(func() error {
 		o.begun = true
 		n, err = o.ResponseWriter.Write(p)
 		return err
@@ -96,7 +96,7 @@ func (o *outerWriter) Write(p []byte) (n int, err error) {
 }
 
 func (o *outerWriter) FlushError() error {
-	return o.unlessFinished(func() error {
+	return o.runUnlessFinished(func() error {
 		o.begun = true
 		return o.controller().Flush()
 	})
@@ -105,7 +105,7 @@ func (o *outerWriter) FlushError() error {
 func (o *outerWriter) Flush() { _ = o.FlushError() } // the next Write reports it
 
 func (o *outerWriter) Hijack() (c net.Conn, rw *bufio.ReadWriter, err error) {
-	err = o.unlessFinished(func() error {
+	err = o.runUnlessFinished(func() error {
 		c, rw, err = o.controller().Hijack()
 		o.finished = err == nil
 		return err
@@ -143,7 +143,7 @@ func (i *innerWriter) FlushError() error {
 	if !i.begun {
 		i.WriteHeader(http.StatusOK)
 	}
-	return i.outer.unlessFinished(func() error {
+	return i.outer.runUnlessFinished(func() error {
 		if !i.outer.begun { // a middleware buffers the response, so a flush would send the wrong status
 			return err
 		}
@@ -177,7 +177,7 @@ func (i *innerWriter) withController(set func(*http.ResponseController) error) e
 	if err := set(http.NewResponseController(i.ResponseWriter)); !errors.Is(err, http.ErrNotSupported) {
 		return err
 	}
-	return i.outer.unlessFinished(func() error { return set(i.outer.controller()) })
+	return i.outer.runUnlessFinished(func() error { return set(i.outer.controller()) })
 }
 
 func (i *innerWriter) Unwrap() http.ResponseWriter { return i.ResponseWriter }

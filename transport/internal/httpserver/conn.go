@@ -44,7 +44,7 @@ type conn struct {
 	refused atomic.Bool
 	// framing checks the raw headers of the arriving request for Content-Length and Transfer-Encoding. It needs no lock, because only
 	// one goroutine uses the connection while headers arrive.
-	framing framingScanner
+	framing bodyFramingScanner
 }
 
 // Read reads from the client. It checks arriving headers for Content-Length and Transfer-Encoding, and limits how slowly a body may
@@ -97,7 +97,7 @@ func (c *conn) readBody(p []byte) (int, error) {
 // waiting for the client is limited. A handler may thus work for any time, but a client that reads nothing cannot hold the connection.
 func (c *conn) Write(p []byte) (int, error) {
 	if c.currentPhase() < phaseReadingBody {
-		return c.writeWithoutHandler(p)
+		return c.writeOutsideHandler(p)
 	}
 	sent := 0
 	for {
@@ -139,7 +139,7 @@ func (c *conn) SetReadDeadline(t time.Time) error {
 	c.deadlineMu.Lock()
 	defer c.deadlineMu.Unlock()
 	c.hasReadDeadline.Store(!t.IsZero() && c.currentPhase() == phaseReadingBody)
-	c.advanceOnDeadline(t.IsZero())
+	c.advancePhaseOnDeadline(t.IsZero())
 	return c.Conn.SetReadDeadline(t)
 }
 
@@ -163,7 +163,7 @@ func (c *conn) CloseWrite() error {
 // Close closes the connection, which then no longer counts towards the connection limits. A client that is still sending its request
 // gets some time to finish, because many clients read the response only afterwards.
 func (c *conn) Close() error {
-	defer c.releaseSlot() // after closing, so that the limit is never exceeded
+	defer c.releaseConnSlot() // after closing, so that the limit is never exceeded
 	sending := c.currentPhase() == phaseReadingBody || c.refused.Load() || c.bodyAbandoned.Load() && c.exchange.cause.Load() == 0
 	if sending && !c.server.stopping.Load() {
 		return linger.Close(c.Conn)
@@ -171,8 +171,8 @@ func (c *conn) Close() error {
 	return c.Conn.Close()
 }
 
-// releaseSlot removes the connection from the server's counts, which lets a waiting client in.
-func (c *conn) releaseSlot() {
+// releaseConnSlot removes the connection from the server's counts, which lets a waiting client in.
+func (c *conn) releaseConnSlot() {
 	c.server.tracked.remove(c)
 	c.release()
 }
@@ -185,13 +185,13 @@ func (c *conn) markIdle() {
 	}
 }
 
-// phase is the progress of a connection's current request. It determines what a missed deadline means, and whether a response is a
-// handler's or net/http's own.
-type phase uint32
+// requestPhase is the progress of a connection's current request. It determines what a missed deadline means, and whether a response
+// is a handler's or net/http's own.
+type requestPhase uint32
 
 const (
 	// phaseIdle: the connection is new, or its last response has ended.
-	phaseIdle phase = iota
+	phaseIdle requestPhase = iota
 	// phaseAwaitingRequest: net/http has set a deadline for the next request, but no byte has arrived. A timeout is not the client's
 	// fault.
 	phaseAwaitingRequest
@@ -205,11 +205,11 @@ const (
 	phaseFailed
 )
 
-func (c *conn) currentPhase() phase { return phase(c.phase.Load()) }
+func (c *conn) currentPhase() requestPhase { return requestPhase(c.phase.Load()) }
 
 // setPhase changes the phase. The phase is atomic because net/http's background read, which detects a disconnect during a response,
 // loads it concurrently.
-func (c *conn) setPhase(p phase) { c.phase.Store(uint32(p)) }
+func (c *conn) setPhase(p requestPhase) { c.phase.Store(uint32(p)) }
 
 // beginRequest prepares the connection for a handler.
 func (c *conn) beginRequest(hasBody bool) {
@@ -222,9 +222,9 @@ func (c *conn) beginRequest(hasBody bool) {
 	c.setPhase(phaseResponding)
 }
 
-// advanceOnDeadline infers net/http's progress from the read deadlines that it sets. On a reused connection, net/http sets one for the
-// first four bytes of a request, and another for the headers. On a new connection it sets only the second.
-func (c *conn) advanceOnDeadline(cleared bool) {
+// advancePhaseOnDeadline infers net/http's progress from the read deadlines that it sets. On a reused connection, net/http sets one
+// for the first four bytes of a request, and another for the headers. On a new connection it sets only the second.
+func (c *conn) advancePhaseOnDeadline(deadlineCleared bool) {
 	switch now := c.currentPhase(); {
 	case now == phaseIdle:
 		c.setPhase(phaseAwaitingRequest)
@@ -233,7 +233,7 @@ func (c *conn) advanceOnDeadline(cleared bool) {
 		// four bytes, together with the previous request.
 		c.framing.pipelined = true
 		c.setPhase(phaseReadingHeaders)
-	case cleared && (now == phaseReadingHeaders || now == phaseReadingBody):
+	case deadlineCleared && (now == phaseReadingHeaders || now == phaseReadingBody):
 		c.setPhase(phaseResponding) // the request is complete, and net/http starts its background read
 	}
 }

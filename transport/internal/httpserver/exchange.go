@@ -27,8 +27,8 @@ type Exchange struct {
 
 type exchangeKey struct{}
 
-// Of returns the Exchange of a request's context, or nil if the request did not come through a Server.
-func Of(ctx context.Context) *Exchange {
+// ExchangeOf returns the Exchange of a request's context, or nil if the request did not come through a Server.
+func ExchangeOf(ctx context.Context) *Exchange {
 	x, _ := ctx.Value(exchangeKey{}).(*Exchange)
 	return x
 }
@@ -60,8 +60,8 @@ func (x *Exchange) IsStreaming() bool { return x.chunkTimeout > 0 }
 // next request.
 func (x *Exchange) EnableDuplex() { x.duplex = true }
 
-// ClientWait returns how long the server has waited for the client to send the body, and to read the response.
-func (x *Exchange) ClientWait() (body, response time.Duration) {
+// ClientWaitTimes returns how long the server has waited for the client to send the body, and to read the response.
+func (x *Exchange) ClientWaitTimes() (body, response time.Duration) {
 	return time.Duration(x.bodyBudget.waited.Load()), time.Duration(x.responseBudget.waited.Load())
 }
 
@@ -113,7 +113,7 @@ func (x *Exchange) responseDeadline(now time.Time) time.Time {
 func (x *Exchange) fail(c Cause) {
 	first := x.cause.CompareAndSwap(0, uint32(c))
 	if x.conn != nil {
-		first = phase(x.conn.phase.Swap(uint32(phaseFailed))) != phaseFailed
+		first = requestPhase(x.conn.phase.Swap(uint32(phaseFailed))) != phaseFailed
 	}
 	if first {
 		x.server.handler.LimitExceeded(c)
@@ -170,9 +170,9 @@ func (b *timeBudget) deadline(now time.Time) (until time.Time, changed bool) {
 	return until, true
 }
 
-// recordTransfer subtracts the duration of a read or write from the client's remaining time, and adds time for the n bytes that were
+// recordTransfer subtracts the duration of a read or write from the client's remaining time, and adds time for the bytes that were
 // transferred.
-func (b *timeBudget) recordTransfer(n int, elapsed time.Duration) {
+func (b *timeBudget) recordTransfer(byteCount int, elapsed time.Duration) {
 	b.waited.Add(int64(elapsed))
-	b.remaining = min(b.max, b.remaining-elapsed+time.Duration(n)*time.Second/MinBytesPerSecond)
+	b.remaining = min(b.max, b.remaining-elapsed+time.Duration(byteCount)*time.Second/MinBytesPerSecond)
 }

@@ -5,10 +5,10 @@ import (
 	"net/http"
 )
 
-// framingScanner scans the raw headers of an HTTP/1.1 request for Content-Length and Transfer-Encoding. A request with both can
+// bodyFramingScanner scans the raw headers of an HTTP/1.1 request for Content-Length and Transfer-Encoding. A request with both can
 // smuggle another request past a proxy that uses the other header. net/http uses Transfer-Encoding and removes Content-Length, so only
 // the raw bytes show the conflict. The scan may continue beyond the headers, but never ends before them.
-type framingScanner struct {
+type bodyFramingScanner struct {
 	// prefix holds the first bytes of the current header line, and length is the line's length so far.
 	prefix [len("transfer-encoding:")]byte
 	length int
@@ -23,7 +23,7 @@ type framingScanner struct {
 }
 
 // scan looks for Content-Length and Transfer-Encoding in the next bytes of a request. It ignores the bytes after the headers.
-func (f *framingScanner) scan(p []byte) {
+func (f *bodyFramingScanner) scan(p []byte) {
 	for !f.complete && len(p) > 0 {
 		end := bytes.IndexByte(p, '\n')
 		part := p
@@ -44,7 +44,7 @@ func (f *framingScanner) scan(p []byte) {
 }
 
 // endLine examines the header line that has just ended, and detects the end of the headers.
-func (f *framingScanner) endLine() {
+func (f *bodyFramingScanner) endLine() {
 	line := f.prefix[:min(f.length, len(f.prefix))]
 	switch {
 	case !f.hasContent:
@@ -75,7 +75,7 @@ const (
 // request.
 //
 // HTTP/1.0 has no chunks: net/http would ignore Transfer-Encoding and parse the body as the next request.
-func (f *framingScanner) validate(r *http.Request) *Refusal {
+func (f *bodyFramingScanner) validate(r *http.Request) *Refusal {
 	beforeHTTP11 := !r.ProtoAtLeast(1, 1)
 	switch {
 	case r.ProtoMajor > 1:

@@ -18,7 +18,7 @@ import (
 // newHTTP1 returns the http.Server that serves each conn.
 func newHTTP1(l Limits) *http.Server {
 	h := &http.Server{
-		Handler:           http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { Of(r.Context()).conn.serve(w, r) }),
+		Handler:           http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { ExchangeOf(r.Context()).conn.serve(w, r) }),
 		ReadHeaderTimeout: l.ReadHeaderTimeout,
 		// This timeout is only a placeholder, since conn sets the real deadlines of a body. Without it, net/http would clear the
 		// deadline of the headers before the handler starts.
@@ -40,7 +40,7 @@ func (c *conn) serve(w http.ResponseWriter, r *http.Request) {
 	refusal := c.framing.validate(r)
 	first := !c.used
 	c.used = true
-	switch preface := first && isPreface(r); {
+	switch preface := first && isHTTP2Preface(r); {
 	case preface && (c.negotiatedHTTP2 || c.server.tls == nil && c.server.limits.HTTP2Cleartext):
 		c.switchToHTTP2(w)
 		return
@@ -69,7 +69,7 @@ func (c *conn) bodyPending() bool { return c.exchange.duplex && c.currentPhase()
 func (c *conn) onStateChange(state http.ConnState) {
 	switch state {
 	case http.StateIdle:
-		c.framing = framingScanner{}
+		c.framing = bodyFramingScanner{}
 		c.markIdle()
 		c.setPhase(phaseIdle)
 	case http.StateHijacked:
@@ -105,10 +105,10 @@ func startsWithMethod(p []byte) bool {
 	return len(method) >= len("GET") && !bytes.ContainsFunc(method, func(r rune) bool { return r < 'A' || r > 'Z' })
 }
 
-// writeWithoutHandler handles a write that happens while no handler runs. If net/http cannot parse a request, it writes a plain-text
-// error in one piece and closes the connection. writeWithoutHandler replaces that error with the Handler's refusal. It passes other
+// writeOutsideHandler handles a write that happens while no handler runs. If net/http cannot parse a request, it writes a plain-text
+// error in one piece and closes the connection. writeOutsideHandler replaces that error with the Handler's refusal. It passes other
 // bytes on unchanged.
-func (c *conn) writeWithoutHandler(p []byte) (int, error) {
+func (c *conn) writeOutsideHandler(p []byte) (int, error) {
 	httpStatus, ok := parseErrorStatus(p)
 	switch {
 	case !ok:

@@ -31,7 +31,7 @@ const (
 	preface     = prefaceHead + "SM\r\n\r\n"
 )
 
-func isPreface(r *http.Request) bool {
+func isHTTP2Preface(r *http.Request) bool {
 	return r.ProtoMajor == 2 && r.ProtoMinor == 0 && r.Method == "PRI" && r.RequestURI == "*" && len(r.Header) == 0
 }
 
@@ -132,7 +132,7 @@ const smallWriteBytes = 1000
 // Write returns, and sends them with one system call. grpc-go's writer does the same.
 func (h *http2Conn) Write(p []byte) (int, error) {
 	n, err := h.transport.send(p)
-	if n < smallWriteBytes && h.concurrency() > 1 {
+	if n < smallWriteBytes && h.concurrentRequests() > 1 {
 		runtime.Gosched()
 	}
 	return n, err
@@ -155,7 +155,7 @@ func (h *http2Conn) onStateChange(state http.ConnState) {
 
 // beginHandler counts a handler as running, until endHandler. It also decides whether the limit on HTTP/2 requests admits the request.
 // If the connection is closed, it counts nothing and returns false.
-func (h *http2Conn) beginHandler() (v decision, ok bool) {
+func (h *http2Conn) beginHandler() (admission streamAdmission, connOpen bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.closed {
@@ -181,8 +181,8 @@ func (h *http2Conn) endHandler() {
 	h.updateState()
 }
 
-// concurrency returns how many requests share the connection, at least 1.
-func (h *http2Conn) concurrency() int {
+// concurrentRequests returns how many requests share the connection, at least 1.
+func (h *http2Conn) concurrentRequests() int {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return max(h.handlers, 1)
@@ -196,7 +196,7 @@ func (h *http2Conn) updateState() {
 	case h.handlers > 0:
 		h.conn.setPhase(phaseResponding)
 	case h.closed:
-		h.conn.releaseSlot()
+		h.conn.releaseConnSlot()
 		h.conn.server.openHTTP2Conns.End()
 	case h.hasStreams:
 		h.conn.setPhase(phaseResponding)
@@ -220,11 +220,11 @@ func (h *http2Conn) Close() error {
 	return err
 }
 
-// decision says whether an HTTP/2 request is served, refused with an error, or reset without a response.
-type decision uint8
+// streamAdmission says whether an HTTP/2 request is served, refused with an error, or reset without a response.
+type streamAdmission uint8
 
 const (
-	admitStream decision = iota
+	admitStream streamAdmission = iota
 	refuseStream
 	// resetStream sends no response. It applies when there are too many refusals in flight, as when clients do not read them.
 	resetStream
@@ -255,7 +255,7 @@ func newStreamLimiter(l Limits) *streamLimiter {
 //
 // An address may exceed its own limit while less than a quarter of the capacity is in use. That allows for short bursts from several
 // browsers behind one address. Including its refused requests, the address then uses at most half of the capacity.
-func (l *streamLimiter) acquire(from netip.Addr) decision {
+func (l *streamLimiter) acquire(from netip.Addr) streamAdmission {
 	used, size := l.used.Add(1), l.capacity
 	if !l.byAddress.add(from, 1, true) {
 		size /= 4

@@ -44,7 +44,7 @@ type http2Transport struct {
 	// goAwayDue is true once the client should get gracefulGoAway.
 	goAwayDue atomic.Bool
 	// These fields track the client's flow control. granted is the sum of its increments of the connection window, and dataSent is how
-	// much of that window was used. window is the initial window of each stream. They are copied from the frameScanners, so that
+	// much of that window was used. window is the initial window of each stream. They are copied from the frame scanners, so that
 	// streams can read them without a lock.
 	granted, dataSent, window atomic.Int64
 }
@@ -133,9 +133,9 @@ func (t *http2Transport) write(p []byte) (int, error) {
 	return t.conn.Conn.Write(p)
 }
 
-// fitsWindows reports whether HTTP/2 flow control lets a response be sent without waiting. Its total bytes must fit the stream's
-// initial window, and its unsent bytes the connection's window.
-func (t *http2Transport) fitsWindows(total, unsent int64) bool {
+// fitsFlowControlWindows reports whether HTTP/2 flow control lets a response be sent without waiting. Its total bytes must fit the
+// stream's initial window, and its unsent bytes the connection's window.
+func (t *http2Transport) fitsFlowControlWindows(total, unsent int64) bool {
 	return total <= t.window.Load() && unsent <= initialWindow+t.granted.Load()-t.dataSent.Load()
 }
 
@@ -186,10 +186,10 @@ func (f *frameScanner) scan(p []byte) {
 			continue
 		}
 		n := min(f.remaining, len(p))
-		if size := f.itemSize(); size > 0 {
+		if size := f.payloadItemSize(); size > 0 {
 			n = copy(f.buf[f.bufLen:size], p[:n])
 			if f.bufLen += n; f.bufLen == size {
-				f.parseItem()
+				f.parseSettingOrIncrement()
 			}
 		}
 		if p, f.remaining = p[n:], f.remaining-n; f.remaining == 0 {
@@ -219,9 +219,9 @@ func (f *frameScanner) parseHeader() {
 	}
 }
 
-// itemSize returns the size of one setting or window increment in the current frame. It returns 0 for a frame whose payload is
+// payloadItemSize returns the size of one setting or window increment in the current frame. It returns 0 for a frame whose payload is
 // skipped.
-func (f *frameScanner) itemSize() int {
+func (f *frameScanner) payloadItemSize() int {
 	switch {
 	case f.kind == http2.FrameSettings:
 		return 6
@@ -232,8 +232,8 @@ func (f *frameScanner) itemSize() int {
 	}
 }
 
-// parseItem processes the complete setting or window increment in buf.
-func (f *frameScanner) parseItem() {
+// parseSettingOrIncrement processes the complete setting or window increment in buf.
+func (f *frameScanner) parseSettingOrIncrement() {
 	f.bufLen = 0
 	if f.kind == http2.FrameWindowUpdate {
 		f.granted += int64(binary.BigEndian.Uint32(f.buf[:]) &^ (1 << 31))

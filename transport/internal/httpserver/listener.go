@@ -40,13 +40,13 @@ func (l *limitListener) Accept() (net.Conn, error) {
 			_ = c.Close() // the connection is refused, so the error does not matter
 			continue
 		}
-		limitUnsent(c)
+		limitUnsentBytes(c)
 		var secure *tls.Conn
 		if l.server.tls != nil {
 			secure = tls.Server(c, l.server.tls)
 			c = secure
 		}
-		slot := l.acquireSlot()
+		slot := l.acquireConnSlot()
 		l.server.openConns.Begin()
 		l.server.handler.ConnectionsChanged(1)
 		accepted := &conn{Conn: c, server: l.server, pendingTLS: secure, release: sync.OnceFunc(func() {
@@ -68,12 +68,12 @@ func (l *limitListener) Accept() (net.Conn, error) {
 // Close stops accepting. Open connections stay open.
 func (l *limitListener) Close() error { return l.close() }
 
-// acquireSlot waits until Limits.MaxConns allows another connection, and reports whether the connection now counts towards that limit.
-// At the limit, it evicts the connection that has been idle longest.
+// acquireConnSlot waits until Limits.MaxConns allows another connection, and reports whether the connection now counts towards that
+// limit. At the limit, it evicts the connection that has been idle longest.
 //
 // It runs after a connection has been accepted, so that the metric counts only clients that really wait. If the server stops, the
 // waiting client is served without being counted, because no other server can take over an accepted connection.
-func (l *limitListener) acquireSlot() bool {
+func (l *limitListener) acquireConnSlot() bool {
 	slots := l.server.slots
 	if slots == nil {
 		return false
@@ -107,18 +107,18 @@ type addressCounter struct {
 	counts map[netip.Addr]int
 }
 
-// add changes the count of an address, and reports whether the new count is within the limit. If it is not, the change is stored only
-// if force is true.
-func (c *addressCounter) add(a netip.Addr, change int, force bool) bool {
+// add changes the count of an address by delta, and reports whether the new count is within the limit. If it is not, the change is
+// stored only if evenOverLimit is true.
+func (c *addressCounter) add(a netip.Addr, delta int, evenOverLimit bool) bool {
 	if c.max <= 0 || !a.IsValid() {
 		return true
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	n := c.counts[a] + change
+	n := c.counts[a] + delta
 	if n == 0 {
 		delete(c.counts, a)
-	} else if n <= c.max || force {
+	} else if n <= c.max || evenOverLimit {
 		c.counts[a] = n
 	}
 	return n <= c.max

@@ -44,14 +44,14 @@ type stream struct {
 }
 
 // serveStream serves an HTTP/2 request.
-func serveStream(m *http2Conn, w http.ResponseWriter, r *http.Request) {
+func serveStream(conn *http2Conn, w http.ResponseWriter, r *http.Request) {
 	growStack(0)
-	server := m.conn.server
-	outcome, ok := m.beginHandler()
+	server := conn.conn.server
+	outcome, ok := conn.beginHandler()
 	if !ok {
 		panic(http.ErrAbortHandler)
 	}
-	defer m.endHandler()
+	defer conn.endHandler()
 	refusal := validateHTTP2Head(r)
 	switch outcome {
 	case resetStream:
@@ -62,7 +62,7 @@ func serveStream(m *http2Conn, w http.ResponseWriter, r *http.Request) {
 	case admitStream:
 	}
 
-	s := &stream{ResponseWriter: w, conn: m, exchange: Exchange{server: server}}
+	s := &stream{ResponseWriter: w, conn: conn, exchange: Exchange{server: server}}
 	s.exchange.reset()
 	s.writeTimer.onExpire = s.abortResponse
 	defer s.writeTimer.stop()
@@ -83,7 +83,7 @@ func serveStream(m *http2Conn, w http.ResponseWriter, r *http.Request) {
 	server.serveRequest(s, r, &s.exchange, refusal)
 	// net/http sends the buffered bytes after the handler has returned, without a deadline. Flushing them here puts a time limit on a
 	// slow client. That costs an extra frame, so it is done only if flow control might block the write.
-	if s.unflushed > 0 && !m.transport.fitsWindows(s.written, min(s.unflushed, responseBufferSize)) {
+	if s.unflushed > 0 && !conn.transport.fitsFlowControlWindows(s.written, min(s.unflushed, responseBufferSize)) {
 		_ = s.FlushError() // an error means that the stream has ended
 	}
 	if s.isError && s.written > 0 && s.unreadBody.Load() > maxFrameSize && ctx.Err() == nil && s.FlushError() == nil {
@@ -128,7 +128,7 @@ func (s *stream) WriteHeader(httpStatus int) {
 // Write sends a part of the response, and fails if the client stalls or reads too slowly. The requests of a connection share its
 // bandwidth, so each needs only its share of the minimum throughput.
 func (s *stream) Write(p []byte) (sent int, err error) {
-	if s.exceedsLength(len(p)) {
+	if s.exceedsContentLength(len(p)) {
 		return 0, http.ErrContentLength
 	}
 	if s.unflushed+int64(len(p)) <= responseBufferSize { // the bytes are only buffered, so the write cannot block
@@ -137,10 +137,10 @@ func (s *stream) Write(p []byte) (sent int, err error) {
 		return n, asNetError(err)
 	}
 	for {
-		concurrency, start := s.conn.concurrency(), time.Now()
-		s.writeTimer.setWait(s.exchange.responseDeadline(start))
+		concurrency, start := s.conn.concurrentRequests(), time.Now()
+		s.writeTimer.setWaitDeadline(s.exchange.responseDeadline(start))
 		n, err := s.ResponseWriter.Write(p[sent:min(len(p), sent+max(maxFrameSize, writeChunkSize/concurrency))])
-		s.writeTimer.setWait(time.Time{})
+		s.writeTimer.setWaitDeadline(time.Time{})
 		s.exchange.responseBudget.recordTransfer(n*concurrency, time.Since(start))
 		s.unflushed += int64(n)
 		if sent += n; err != nil || sent == len(p) {
@@ -149,9 +149,9 @@ func (s *stream) Write(p []byte) (sent int, err error) {
 	}
 }
 
-// exceedsLength counts more bytes as written, and reports whether the total exceeds the response's Content-Length. With HTTP/2,
+// exceedsContentLength counts more bytes as written, and reports whether the total exceeds the response's Content-Length. With HTTP/2,
 // net/http would send some of the excess.
-func (s *stream) exceedsLength(more int) bool {
+func (s *stream) exceedsContentLength(newBytes int) bool {
 	if s.written == 0 {
 		s.contentLength = math.MaxInt64
 		if declared := s.Header()["Content-Length"]; len(declared) > 0 {
@@ -160,16 +160,16 @@ func (s *stream) exceedsLength(more int) bool {
 			}
 		}
 	}
-	s.written += int64(more)
+	s.written += int64(newBytes)
 	return s.written > s.contentLength
 }
 
 // FlushError sends the buffered bytes. It fails if the client stalls or reads too slowly.
 func (s *stream) FlushError() error {
 	start := time.Now()
-	s.writeTimer.setWait(s.exchange.responseDeadline(start))
+	s.writeTimer.setWaitDeadline(s.exchange.responseDeadline(start))
 	err := http.NewResponseController(s.ResponseWriter).Flush()
-	s.writeTimer.setWait(time.Time{})
+	s.writeTimer.setWaitDeadline(time.Time{})
 	s.exchange.responseBudget.recordTransfer(0, time.Since(start))
 	s.unflushed = 0
 	return asNetError(err)
@@ -207,13 +207,13 @@ type streamBody struct {
 func (b *streamBody) Read(p []byte) (int, error) {
 	s, start := b.stream, time.Now()
 	until, _ := s.exchange.bodyDeadline(start)
-	s.readTimer.setWait(until)
+	s.readTimer.setWaitDeadline(until)
 	n, err := b.ReadCloser.Read(p)
-	s.readTimer.setWait(time.Time{})
+	s.readTimer.setWaitDeadline(time.Time{})
 	if s.unreadBody.Add(-int64(n)); err != nil {
 		s.unreadBody.Store(0)
 	}
-	s.exchange.bodyBudget.recordTransfer(n*s.conn.concurrency(), time.Since(start))
+	s.exchange.bodyBudget.recordTransfer(n*s.conn.concurrentRequests(), time.Since(start))
 	return n, err
 }
 
@@ -232,12 +232,12 @@ type stallTimer struct {
 	stopped bool
 }
 
-// setWait begins a wait that expires at due. The zero time ends the wait.
-func (t *stallTimer) setWait(due time.Time) {
+// setWaitDeadline begins a wait that expires at due. The zero time ends the wait.
+func (t *stallTimer) setWaitDeadline(due time.Time) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.due = due
-	t.update()
+	t.expireOrReschedule()
 }
 
 // setHandlerDeadline sets the handler's own deadline. The zero time clears it.
@@ -245,18 +245,18 @@ func (t *stallTimer) setHandlerDeadline(deadline time.Time) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.handlerDeadline = deadline
-	t.update()
+	t.expireOrReschedule()
 }
 
 func (t *stallTimer) stop() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.stopped = true
-	t.update()
+	t.expireOrReschedule()
 }
 
-// update calls onExpire if the deadline has passed, and otherwise sets or stops the timer. The caller holds mu.
-func (t *stallTimer) update() {
+// expireOrReschedule calls onExpire if the deadline has passed, and otherwise sets or stops the timer. The caller holds mu.
+func (t *stallTimer) expireOrReschedule() {
 	if t.stopped || t.due.IsZero() {
 		if t.timer != nil {
 			t.timer.Stop()
@@ -277,7 +277,7 @@ func (t *stallTimer) update() {
 		t.timer = time.AfterFunc(left, func() {
 			t.mu.Lock()
 			defer t.mu.Unlock()
-			t.update()
+			t.expireOrReschedule()
 		})
 	}
 }

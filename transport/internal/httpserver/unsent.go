@@ -12,9 +12,10 @@ import (
 // maxUnsent limits how many unsent bytes the kernel buffers for a connection.
 const maxUnsent = 128 << 10
 
-// limitUnsent keeps the kernel from buffering much more of a response than it can send. By default it buffers megabytes, and accepts
-// more only when a third of them have been sent. With a slow client, that can be a minute in which the server sees no progress.
-func limitUnsent(c net.Conn) {
+// limitUnsentBytes keeps the kernel from buffering much more of a response than it can send. By default it buffers megabytes, and
+// accepts more only when a third of them have been sent. With a slow client, that can be a minute in which the server sees no
+// progress.
+func limitUnsentBytes(c net.Conn) {
 	tcp, ok := c.(*net.TCPConn)
 	if !ok {
 		return

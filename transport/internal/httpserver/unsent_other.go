@@ -4,5 +4,5 @@ package httpserver
 
 import "net"
 
-// limitUnsent does nothing on this system.
-func limitUnsent(net.Conn) {}
+// limitUnsentBytes does nothing on this system.
+func limitUnsentBytes(net.Conn) {}

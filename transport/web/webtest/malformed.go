@@ -12,7 +12,7 @@ import (
 // numbers give the same bytes.
 func Malformed(rng *rand.Rand, routes ...string) []byte {
 	if rng.IntN(20) == 0 {
-		return []byte(pick(rng, otherProtocols()))
+		return []byte(pick(rng, nonHTTPOpenings()))
 	}
 	method, target, _ := strings.Cut(pick(rng, routes), " ")
 	m := &message{method: method, target: target, version: "HTTP/1.1", eol: "\r\n", headers: []string{"Host: x"}}
@@ -34,7 +34,7 @@ func Malformed(rng *rand.Rand, routes ...string) []byte {
 		}
 		return raw
 	case 2: // appends bytes of another protocol
-		return append(raw, pick(rng, otherProtocols())...)
+		return append(raw, pick(rng, nonHTTPOpenings())...)
 	default:
 		return raw
 	}
@@ -68,8 +68,8 @@ func (m *message) addFraming(headers ...string) {
 
 func pick[T any](rng *rand.Rand, from []T) T { return from[rng.IntN(len(from))] }
 
-// otherProtocols returns the first bytes that clients of other protocols send.
-func otherProtocols() []string {
+// nonHTTPOpenings returns the first bytes that clients of other protocols send.
+func nonHTTPOpenings() []string {
 	return []string{
 		"\x16\x03\x01\x02\x00\x01\x00\x01\xfc\x03\x03" + strings.Repeat("\xa5", 200), // TLS
 		"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\x00\x00\x00\x04\x00\x00\x00\x00\x00",       // HTTP/2

@@ -15,35 +15,35 @@ func mutations() []mutation {
 	return slices.Concat(requestLineMutations(), headerMutations(), lengthMutations(), lengthMutations(), chunkMutations())
 }
 
-// setOneOf returns a mutation that calls set with a random one of the texts.
-func setOneOf(set func(*message, string), from ...string) mutation {
+// randomValueMutation returns a mutation that calls set with a random one of the texts.
+func randomValueMutation(set func(*message, string), from ...string) mutation {
 	return func(rng *rand.Rand, m *message) { set(m, pick(rng, from)) }
 }
 
 func requestLineMutations() []mutation {
 	return []mutation{
-		setOneOf(func(m *message, s string) { m.method = s },
+		randomValueMutation(func(m *message, s string) { m.method = s },
 			"", "get", "G\x00T", "GE T", "TRACE", "CONNECT", "OPTIONS", "PROPFIND", "\xff\xfe", "POST\t", strings.Repeat("M", 5000)),
-		setOneOf(func(m *message, s string) { m.version = s },
+		randomValueMutation(func(m *message, s string) { m.version = s },
 			"", "HTTP/0.9", "HTTP/1.0", "HTTP/1.2", "HTTP/2.0", "HTTP/3", "HTTP/9.9", "HTTP/1.1.1", "http/1.1", "HTTP/-1.1", "XTTP/1.1", "HTTP/1.1 x"),
-		setOneOf(func(m *message, s string) { m.target += s },
+		randomValueMutation(func(m *message, s string) { m.target += s },
 			"/%", "/%zz", "/%00", "/%ff%fe", "/\xff", "/\x00", "/../../etc/passwd", "//", "/%2e%2e/", "?a=%zz", "?a=1;b=2", "?\x01", " ", "#x",
 			"?"+strings.Repeat("x", 9000), "/"+strings.Repeat("%41", 3000)),
-		setOneOf(func(m *message, s string) { m.target = s },
+		randomValueMutation(func(m *message, s string) { m.target = s },
 			"", "*", "x", "http://", "http://[::1", "http://user:pw@x/", "//x", "\\", "/\\..\\", "localhost:443", "https://other.example/health"),
-		setOneOf(func(m *message, s string) { m.eol = s }, "\n", "\r", "\n\r", "\r\r\n", ""),
+		randomValueMutation(func(m *message, s string) { m.eol = s }, "\n", "\r", "\n\r", "\r\r\n", ""),
 	}
 }
 
 func headerMutations() []mutation {
 	add := func(m *message, s string) { m.headers = append(m.headers, s) }
 	return []mutation{
-		setOneOf(func(m *message, s string) { m.headers[0] = s },
+		randomValueMutation(func(m *message, s string) { m.headers[0] = s },
 			"Host:", "Host: ", "Host: a b", "Host: x\x00", "Host: [::1", "Host: x\r\nHost: y", "Host: \xff", "Host: x/y", "X-No-Host: x", "Host : x"),
-		setOneOf(add, "X", ": x", " X: folded", "X Y: z", "X\x00: y", "X: \x00", "X: a\rb", "X: a\nb", "\xff: x", "X:\x7f", "Expect: wonders",
+		randomValueMutation(add, "X", ": x", " X: folded", "X Y: z", "X\x00: y", "X: \x00", "X: a\rb", "X: a\nb", "\xff: x", "X:\x7f", "Expect: wonders",
 			"Expect: 100-continue", "Connection: upgrade", "Upgrade: h2c", "Range: bytes=9-1", "Traceparent: 00-zz-zz-01", "Accept: \x01",
 			"Authorization: Bearer \xff", "Authorization: Basic Og==", "Idempotency-Key: \x80", "Content-Encoding: gzip", "Cookie: "+strings.Repeat("a", 20000)),
-		setOneOf(add, "Content-Type: text/plain; charset=\xff", "Content-Type: application/json; charset=utf-16", "Content-Type: ;;;",
+		randomValueMutation(add, "Content-Type: text/plain; charset=\xff", "Content-Type: application/json; charset=utf-16", "Content-Type: ;;;",
 			"Content-Type: multipart/form-data", "Content-Type: application/vnd.x+json", "Content-Type: "),
 		func(rng *rand.Rand, m *message) {
 			for i := range rng.IntN(300) {

@@ -79,7 +79,7 @@ func (x Inspector) fieldParams(f reflect.StructField, in string) (params []param
 		return params
 	case deep && p.item.Kind() == reflect.Map:
 		p.isMap, p.item = true, p.item.Elem()
-	case !humaCanParse(p.item, schema):
+	case !canHumaParse(p.item, schema):
 		p.unsupported = true
 		x.warnAboutField(f, "use a string, a bool, a number, a list of strings or of built-in numbers, or a struct with UnmarshalText")
 	case p.item.Kind() == reflect.Slice && schema.Type == huma.TypeArray:
@@ -99,8 +99,8 @@ func (x Inspector) fieldParams(f reflect.StructField, in string) (params []param
 	return []param{p}
 }
 
-// humaCanParse reports whether huma can parse a parameter of a type and validate it. Otherwise huma panics, or refuses every value.
-func humaCanParse(t reflect.Type, schema *huma.Schema) bool {
+// canHumaParse reports whether huma can parse a parameter of a type and validate it. Otherwise huma panics, or refuses every value.
+func canHumaParse(t reflect.Type, schema *huma.Schema) bool {
 	switch isSlice := t.Kind() == reflect.Slice; {
 	case isNumber(t), t.Kind() == reflect.Bool, isSlice && t.Elem().Kind() == reflect.String:
 		return schema.Type != huma.TypeString

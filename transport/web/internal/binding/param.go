@@ -73,8 +73,9 @@ func (p param) requestValues(r *http.Request, query url.Values) url.Values {
 	return values
 }
 
-// normalize rewrites the values of a parameter so that huma reads all of them. bare is true if the query has the name without "=".
-func (p param) normalize(values []string, bare bool) []string {
+// normalize rewrites the values of a parameter so that huma reads all of them. lacksEqualsSign is true if the query has the name
+// without "=".
+func (p param) normalize(values []string, lacksEqualsSign bool) []string {
 	isString, isJoined := p.item.Kind() == reflect.String && !p.isList, p.in == "query" && p.isList && !p.exploded
 	if isJoined { // an HTML form also sends the fields that were left blank
 		values = slices.DeleteFunc(slices.Clone(values), func(v string) bool { return v == "" })
@@ -83,7 +84,7 @@ func (p param) normalize(values []string, bare bool) []string {
 		values = slices.Clone(p.defaults) // the handler may change its list
 	}
 	switch {
-	case bare && p.item.Kind() == reflect.Bool:
+	case lacksEqualsSign && p.item.Kind() == reflect.Bool:
 		return []string{"true"}
 	case p.in == "header" && p.isList && len(values) > 0:
 		return []string{strings.ReplaceAll(strings.Join(values, ","), ", ", ",")}

@@ -1,5 +1,5 @@
 // Package jsonbody prepares JSON request bodies for huma, and has the JSON codec that huma uses. [Normalize] repairs or refuses what Go's
-// decoder would misread, and [WithoutUnknown] removes unknown members for lenient routes. It is machinery of package web.
+// decoder would misread, and [WithoutUnknownMembers] removes unknown members for lenient routes. It is machinery of package web.
 package jsonbody
 
 import (
@@ -48,24 +48,24 @@ func unmarshal(data []byte, v any) error {
 	return errors.New("a value does not match the schema")
 }
 
-// WithoutUnknown returns a JSON body without the members that its schema would refuse as unknown. Merely allowing such members would
-// be unsafe: the decoder ignores case, and would put an unvalidated "Title" into the field for "title".
-func WithoutUnknown(body []byte, schema *huma.Schema, schemas huma.Registry) []byte {
+// WithoutUnknownMembers returns a JSON body without the members that its schema would refuse as unknown. Merely allowing such members
+// would be unsafe: the decoder ignores case, and would put an unvalidated "Title" into the field for "title".
+func WithoutUnknownMembers(body []byte, schema *huma.Schema, schemas huma.Registry) []byte {
 	if !json.Valid(body) {
 		return body // huma reports the syntax error
 	}
 	d := json.NewDecoder(bytes.NewReader(body))
 	d.UseNumber() // keeps numbers as they were written
 	var value any
-	if d.Decode(&value) != nil || !dropUnknown(value, schema, schemas) {
+	if d.Decode(&value) != nil || !dropUnknownMembers(value, schema, schemas) {
 		return body
 	}
 	known, _ := Marshal(value) // cannot fail for a decoded value
 	return known
 }
 
-// dropUnknown removes the unknown members from a decoded JSON value, and reports whether there were any.
-func dropUnknown(value any, s *huma.Schema, schemas huma.Registry) (dropped bool) {
+// dropUnknownMembers removes the unknown members from a decoded JSON value, and reports whether there were any.
+func dropUnknownMembers(value any, s *huma.Schema, schemas huma.Registry) (dropped bool) {
 	if s != nil && s.Ref != "" {
 		s = schemas.SchemaFromRef(s.Ref)
 	}
@@ -75,7 +75,7 @@ func dropUnknown(value any, s *huma.Schema, schemas huma.Registry) (dropped bool
 	switch value := value.(type) {
 	case []any:
 		for _, item := range value {
-			dropped = dropUnknown(item, s.Items, schemas) || dropped
+			dropped = dropUnknownMembers(item, s.Items, schemas) || dropped
 		}
 	case map[string]any:
 		for name, member := range value {
@@ -87,7 +87,7 @@ func dropUnknown(value any, s *huma.Schema, schemas huma.Registry) (dropped bool
 				delete(value, name)
 				dropped = true
 			}
-			dropped = dropUnknown(member, memberSchema, schemas) || dropped
+			dropped = dropUnknownMembers(member, memberSchema, schemas) || dropped
 		}
 	}
 	return dropped

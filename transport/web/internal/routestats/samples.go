@@ -73,23 +73,23 @@ type sampleSet struct {
 // The other samples of such a route skip that costly lookup.
 const fullSampleEvery = 16
 
-// canBeBrief reports whether the next sample may skip the costly lookup of the source line of each handler's first call (see
+// canSkipCallSites reports whether the next sample may skip the costly lookup of the source line of each handler's first call (see
 // calltree.Brief).
-func (s *sampleSet) canBeBrief() bool {
+func (s *sampleSet) canSkipCallSites() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return !s.sawSiblings && s.goodCount > fullSampleEvery && s.goodCount%fullSampleEvery != 0
 }
 
-// hasSiblings reports whether any handler in the tree has made more than one call.
-func hasSiblings(t contract.Tree) bool {
-	return len(t.Calls) > 1 || len(t.Calls) == 1 && hasSiblings(t.Calls[0].Inside)
+// hasSiblingCalls reports whether any handler in the tree has made more than one call.
+func hasSiblingCalls(t contract.Tree) bool {
+	return len(t.Calls) > 1 || len(t.Calls) == 1 && hasSiblingCalls(t.Calls[0].Inside)
 }
 
 // add stores a sample. It also reports the sample's cost to the sampler, which may then skip some requests.
 func (s *sampleSet) add(module string, sample Sample, brief bool) {
 	calls := sample.Tree.Count()
-	s.sampler.Charge(sample.Time, sample.Took, calls)
+	s.sampler.RecordCost(sample.Time, sample.Took, calls)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	list, limit := &s.kept.Good, maxGoodSamples
@@ -98,7 +98,7 @@ func (s *sampleSet) add(module string, sample Sample, brief bool) {
 	} else {
 		s.goodCount++
 	}
-	s.sawSiblings = s.sawSiblings || hasSiblings(sample.Tree)
+	s.sawSiblings = s.sawSiblings || hasSiblingCalls(sample.Tree)
 	if len(*list) == limit {
 		*list = slices.Delete(*list, 0, 1)
 	}
@@ -146,7 +146,7 @@ func (s *Sampling) End(httpStatus int) {
 	}
 	duration := time.Since(s.start)
 	if s.exchange != nil {
-		waited, read := s.exchange.ClientWait()
+		waited, read := s.exchange.ClientWaitTimes()
 		duration = max(duration-waited-read, 0)
 	}
 	s.samples.add(s.module, Sample{Time: s.start, Status: httpStatus, Took: duration, Tree: s.journal.End()}, s.brief)
@@ -158,7 +158,7 @@ func (r *Route) StartSampling(ctx context.Context, journal *contract.Journal, st
 	if journal == nil || !r.samples.sampler.ShouldMeasure(start) && !journal.Measured() {
 		return nil
 	}
-	brief := !journal.Measured() && r.samples.canBeBrief() // a test's own journal always gets the full tree
+	brief := !journal.Measured() && r.samples.canSkipCallSites() // a test's own journal always gets the full tree
 	journal.Measure()
-	return &Sampling{samples: &r.samples, module: module, start: start, journal: journal, exchange: httpserver.Of(ctx), mayStream: mayStream, brief: brief}
+	return &Sampling{samples: &r.samples, module: module, start: start, journal: journal, exchange: httpserver.ExchangeOf(ctx), mayStream: mayStream, brief: brief}
 }

@@ -97,15 +97,15 @@ const secondsPerMinute = int64(time.Minute / time.Second)
 
 // add counts one event. If two goroutines see the minute change at the same time, a count may be lost, which is acceptable.
 func (r *recentRate) add(at time.Time) {
-	r.advance(at.Unix() / secondsPerMinute)
+	r.advanceToMinute(at.Unix() / secondsPerMinute)
 	r.current.Add(1)
 }
 
-// advance starts a new count if the minute has changed. to is the current minute since the Unix epoch.
-func (r *recentRate) advance(to int64) {
+// advanceToMinute starts a new count if the minute has changed. to is the current minute since the Unix epoch.
+func (r *recentRate) advanceToMinute(minute int64) {
 	switch was := r.minute.Load(); {
-	case was == to || !r.minute.CompareAndSwap(was, to):
-	case was == to-1:
+	case was == minute || !r.minute.CompareAndSwap(was, minute):
+	case was == minute-1:
 		r.previous.Store(r.current.Swap(0))
 	default:
 		r.current.Store(0)
@@ -116,7 +116,7 @@ func (r *recentRate) advance(to int64) {
 // rate returns the events per second over the last 60 seconds. It adds to the current minute's count a proportional part of the
 // previous minute's.
 func (r *recentRate) rate(at time.Time) float64 {
-	r.advance(at.Unix() / secondsPerMinute)
+	r.advanceToMinute(at.Unix() / secondsPerMinute)
 	secondsLeft := float64(secondsPerMinute - at.Unix()%secondsPerMinute)
 	return math.Round(100*(float64(r.current.Load())+float64(r.previous.Load())*secondsLeft/float64(secondsPerMinute))/float64(secondsPerMinute)) / 100
 }
