@@ -27,7 +27,7 @@ type Cache[V any] struct {
 type cacheEntry[V any] struct {
 	value V
 	valid bool
-	// changedBy is the number of the transaction that changes the key, or 0 if there is none.
+	// changedBy is the sequence number of the SQLite transaction that changes the key, or 0 if no transaction does.
 	changedBy uint64
 }
 

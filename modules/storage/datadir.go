@@ -25,8 +25,8 @@ var Suffixes = [...]string{"-wal", "-shm", "-journal"}
 // LockFile returns the path of a module's lock. A process holds this lock while it uses the module's SQLite file.
 func LockFile(dataDir, module string) string { return filepath.Join(dataDir, module+".lock") }
 
-// IsModule reports whether name is valid for a module; see contract.IsModuleName. It also accepts names in snake_case of up to 63
-// characters.
+// IsModule reports whether name is a valid module name. It accepts every name that contract.IsModuleName accepts, and also any
+// snake_case name of up to 63 characters.
 func IsModule(name string) bool {
 	return contract.IsModuleName(name) || snakeCasePattern.MatchString(name)
 }
@@ -89,8 +89,9 @@ func MakeReplacedDir(dataDir string) (name string, err error) {
 	}
 }
 
-// Swap marks a restore that is exchanging files. The restore writes it before it exchanges the first file, and removes it after the
-// last. While it exists, the listed modules have a mix of old and restored files, and must not be opened.
+// Swap is the content of a marker file that exists while a restore replaces database files with those of a backup. The restore writes
+// the marker before it replaces the first file, and removes it after the last. Meanwhile the listed modules have a mix of old and
+// restored files, and must not be opened.
 type Swap struct {
 	formats.Mark
 	// From names the backup that is being restored.
@@ -100,13 +101,14 @@ type Swap struct {
 	Replaced string `json:"replaced,omitempty"`
 }
 
-// SwapFormat is the format version with which a Swap is written, and the newest one that this release reads.
+// SwapFormat is the format version of swap.json, the marker file of a running restore. This release writes that version, and reads no
+// later version.
 const SwapFormat = 1
 
 // RestoreDir returns the working folder of a restore in a data dir.
 func RestoreDir(dataDir string) string { return filepath.Join(dataDir, "restoring") }
 
-// SwapFile returns the path of the JSON file that holds a restore's [Swap].
+// SwapFile returns the path of the marker file that exists while a restore replaces database files. The file holds a [Swap] as JSON.
 func SwapFile(dataDir string) string { return filepath.Join(RestoreDir(dataDir), "swap.json") }
 
 // UnfinishedRestoreError reports that a restore was interrupted while it exchanged files. Running the restore again finishes it.

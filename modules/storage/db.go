@@ -27,11 +27,12 @@ type Params struct {
 	Migrations fs.FS
 	// Node is this node's name. It appears in the error of a process that finds the file locked. It may be empty.
 	Node string
-	// Release is the program's version. The store records it when a migration locks older releases out. It may be empty.
+	// Release is the program's version. When a migration makes the database unusable for older releases, this version is saved in the
+	// database for their error message. It may be empty.
 	Release string
 	Log     *slog.Logger
-	// NewStore makes Open ignore which store the data dir has recorded. Open then creates a missing file, or accepts a different
-	// store, and records the store that it has opened.
+	// NewStore makes Open accept a missing or replaced database. Normally Open requires the database whose ID the data dir has saved.
+	// With NewStore, Open creates a missing file or accepts a different database, and saves its ID.
 	NewStore bool
 	// Metrics is the registry that holds the module's storage metrics until Close. It may be nil.
 	Metrics prometheus.Registerer
@@ -42,8 +43,8 @@ type Params struct {
 	Twice bool
 }
 
-// DB is one module's database. A constructor can take it if the module has modules.Storage, and passes it to [SQL] or [Bind]. It is
-// safe for concurrent use.
+// DB is one module's database. If the module has the option modules.Storage, its constructor can take a *DB as a parameter, and pass
+// it to [SQL] or [Bind]. A DB is safe for concurrent use.
 //
 // holon's kernel creates the DB with [New] and calls its methods. Reads and writes work between Open and Close. After Close, a new DB
 // can open the same data, also in the same process.
@@ -105,7 +106,7 @@ func New(p Params) (*DB, error) {
 	return d, nil
 }
 
-// newDB connects the parts of a DB. It does not validate p, and registers no metrics.
+// newDB builds a DB and its engine. It does not validate p, and registers no metrics.
 func newDB(p Params) *DB {
 	d := &DB{
 		module: p.Module, log: p.Log, metrics: newMetrics(), lifecycleLock: semaphore.NewWeighted(1),
@@ -129,8 +130,8 @@ func newDB(p Params) *DB {
 // LimitCache must be called before Open.
 func (d *DB) LimitCache(bytes int64) { d.engine.limitCache(bytes) }
 
-// SetOwnershipCheck sets a function that returns an error once another node's store has replaced this one. The SQLite engine calls
-// check before and after each transaction, and after each read. If check fails, the caller gets Unavailable and no further transaction
+// SetOwnershipCheck sets a function that returns an error once another node has taken over the module. The SQLite engine calls check
+// before and after each transaction, and after each read. If check fails, the caller gets Unavailable and no further transaction
 // begins. check must be fast when it succeeds.
 func (d *DB) SetOwnershipCheck(check func(context.Context) error) { d.ownership.fn.Store(&check) }
 
@@ -196,9 +197,11 @@ func (d *DB) start(ctx context.Context) error {
 	return d.migrations.explainCollision(d.engine.start(ctx, d.bindings))
 }
 
-// Admit decides whether the node may use a schema of another program, which Open has accepted provisionally because of Server.Joining.
-// The caller sets shared if another node of the same cluster has this store open, because the two programs then form one system.
-// Otherwise Admit returns an *OtherProgramError, and the caller must close the database. For all other stores Admit does nothing.
+// Admit decides whether this node may use a PostgreSQL schema that another program has created. With Server.Joining, Open accepts such
+// a schema provisionally. For all other databases Admit does nothing.
+//
+// The caller sets usedByCluster if another node of the same cluster has the schema open. The two programs then form one system, and
+// Admit succeeds. Otherwise Admit returns an *OtherProgramError, and the caller must close the database.
 func (d *DB) Admit(ctx context.Context, shared bool) error {
 	e, ok := d.engine.(*postgresEngine)
 	switch {
@@ -228,9 +231,12 @@ func (d *DB) submit(ctx context.Context, r *writeRequest) (reusable bool, err er
 	return d.engine.submit(ctx, r)
 }
 
-// Follow returns a [Follower] of an open SQLite store. If closed is empty, all pages count as changed at first. To resume instead,
-// pass the Changes.Closed of the store's previous run. That works only while the database file is unchanged, which is from Open until
-// the first checkpoint, after some megabytes of writes. Otherwise all pages count as changed.
+// Follow starts to track which pages of the open SQLite file change, for example for a continuous backup. If resumeToken is empty, all
+// pages count as changed at first.
+//
+// To resume after a restart, pass the Changes.Closed that was read when the database last closed. That works only while the database
+// file is unchanged: from Open until the first checkpoint, which follows some megabytes of writes. Otherwise all pages count as
+// changed.
 func (d *DB) Follow(ctx context.Context, closed string) (*Follower, error) {
 	f := &Follower{module: d.module}
 	if err := f.attach(ctx, d, closed); err != nil {

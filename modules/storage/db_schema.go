@@ -27,13 +27,14 @@ func (d *DB) Attach(name string, migrations fs.FS) {
 	d.migrations.parts = append(d.migrations.parts, p)
 }
 
-// Versions returns the number of this binary's last migration for the module and for each part, by name. It may be called before Open.
+// Versions returns the number of this binary's last migration, by name, for the module and for each component that was added with
+// [DB.Attach]. It may be called before Open.
 func (d *DB) Versions() (map[string]int64, error) { return d.migrations.latestVersions(), nil }
 
 // LaterSchemaError reports that a later release has run migrations that this release does not have.
 type LaterSchemaError struct {
-	// Part is the name of the module, or of one of its parts such as the event log. Has is that part's schema version in the database,
-	// and Knows is the number of its last migration in this binary.
+	// Part names the owner of the migrations: the module, or a component in its database such as the event log. Has is the number of
+	// the last migration in the database, and Knows is the number of the last migration in this binary.
 	Module, Part, Path string
 	Has, Knows         int64
 }

@@ -11,10 +11,11 @@ func (d *DB) Module() string { return d.module }
 // Dir returns the data dir.
 func (d *DB) Dir() string { return d.store.dir }
 
-// Shared reports whether the data is on PostgreSQL, where several nodes may use it at once.
+// Shared reports whether the module's data is on PostgreSQL, and not in an SQLite file. The name comes from the fact that several
+// nodes can share a PostgreSQL schema.
 func (d *DB) Shared() bool { return d.store.server != nil }
 
-// StoreID returns the UUIDv7 that the store got when it was created. It returns "" before Open.
+// StoreID returns the ID of the module's database, a UUIDv7 that was assigned at its creation. It returns "" before Open.
 func (d *DB) StoreID() string { return d.store.current().storeID }
 
 // Progress describes the step that Open or Validate is running, and how far it has come. It returns "" while neither is running, and
@@ -51,7 +52,7 @@ type ServerStats struct {
 	// Schema is the name of the schema that holds the module's tables.
 	Schema string
 	// Writers is the maximum number of write functions that run at once, and Busy is the current number. Retries counts the reads and
-	// writes that ran again after a conflict or a wrong speculation.
+	// writes that ran again, after a conflict or because the driver had guessed a statement's result wrongly.
 	Writers, Busy int
 	Retries       int64
 }
@@ -65,37 +66,39 @@ func (d *DB) Free() (int64, error) { return d.engine.diskFree() }
 // Reusable returns the size in bytes of the free pages in the SQLite file. The module can store that much without growing the file.
 func (d *DB) Reusable() int64 { return d.engine.reusableBytes() }
 
-// Tenure is a store's record of having been its module's home. A home is the one node that runs a module on SQLite.
+// Tenure is the history, kept in an SQLite file, of that file's use as its module's live database. A module on SQLite runs on one node
+// only, its home. The cluster compares tenures when several nodes have a file for the same module.
 type Tenure struct {
-	// Since is when the store first became the home, in whole microseconds. It is zero if the store never was the home.
+	// Since is when the file first became its module's live database, in whole microseconds. It is zero if that never happened.
 	Since time.Time
-	// Marks are the last 1,000 marks that were passed to RecordHome, oldest first. They distinguish two copies of one store, because a
-	// copy lacks all marks that were added after it was made.
+	// Marks are the last 1,000 unique tokens that were passed to RecordHome, oldest first. They distinguish two copies of one
+	// database, because a copy lacks all tokens that were added after it was made.
 	Marks []string
 }
 
-// Tenure returns what RecordHome has recorded so far, also in earlier runs. Before Open it returns the zero Tenure.
+// Tenure returns the file's history as the module's live database: everything that RecordHome has saved, also before a restart. Before
+// Open it returns the zero Tenure.
 func (d *DB) Tenure() Tenure { return d.store.current().tenure }
 
-// RecordHome records that this store is its module's home, and adds mark to Tenure.Marks. The first call also sets Tenure.Since, to
-// the microsecond. Later calls ignore since, so that Tenure.Since gives the home's age. On PostgreSQL, where a module has no home,
-// RecordHome does nothing.
+// RecordHome saves in the SQLite file that it is now its module's live database, so that this node is the module's home. It appends
+// mark, a unique token, to Tenure.Marks. The first call also saves since as Tenure.Since, to the microsecond. Later calls ignore
+// since. On PostgreSQL, where any node can run the module, RecordHome does nothing.
 func (d *DB) RecordHome(ctx context.Context, since time.Time, mark string) error {
 	return d.engine.recordHome(ctx, since, mark)
 }
 
-// Placed reports whether an operator has deliberately put this store in the place of another, by a restore or with Params.NewStore. It
-// stays true until ClearPlaced.
+// Placed reports whether an operator has deliberately installed this database as a replacement, by a restore or with Params.NewStore.
+// The cluster then prefers it to other databases of the module. Placed stays true until ClearPlaced is called.
 func (d *DB) Placed() bool { return d.store.placed.Load() }
 
-// ClearPlaced records that the cluster has accepted this store as the module's. From then on the store has no precedence over other
-// stores.
+// ClearPlaced records that the cluster has accepted this database, which an operator had installed as a replacement. From then on
+// [DB.Placed] is false, and the cluster no longer prefers this database to others of the module.
 func (d *DB) ClearPlaced() {
 	if !d.store.placed.Swap(false) {
 		return
 	}
 	if err := d.store.writeRecord(false); err != nil {
-		// harmless: the next start treats the store as placed once more
+		// The failure is harmless: after the next start, DB.Placed only reports true once more.
 		d.log.Warn("cannot record that the cluster has accepted the store", "err", err)
 	}
 }

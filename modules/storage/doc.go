@@ -2,6 +2,8 @@
 // *sql.DB, and [Transact]; or use [Bind] for prepared queries, such as sqlc's. docs/sql.md explains the column types, and docs/reference.md
 // lists the names that a module author needs. All other names are holon's machinery.
 //
+// [DB.Shared] means "on PostgreSQL", where several nodes can share the module's data.
+//
 // A commit is durable, only one process opens an SQLite file, and a full disk causes an error but never a loss. The package does not
 // interpret the stored data, and builds no queries.
 //
@@ -29,21 +31,25 @@
 //
 // # The path of a write
 //
-// [Queries.Write] wraps its function in a writeRequest. DB.submit counts the request as in flight, so that Close waits for it, and passes it
-// to the engine.
+// A module calls [Queries.Write], or [Rows.Update], which only converts the queries and calls Queries.Write. Write wraps its function in a
+// writeRequest. DB.submit counts the request as in flight, so that Close waits for it, and passes it to the engine.
+//
+// Both engines run the function through writeRequest.call. If the function succeeds, call then flushes each [Tally] that the function has
+// used. So the changes that a Tally has accumulated are written after the function and before the commit, in the same transaction.
 //
 // On SQLite:
 //
 //  1. sqliteEngine.submit rejects the write if the disk is full. Otherwise writeQueue.submit queues it, and the caller waits.
 //  2. sqliteWriter.loop takes all queued writes as one batch. It never waits for more writes to arrive.
-//  3. sqliteWriter.runBatch begins a transaction, and sqliteTransaction.runWrite runs each function inside a savepoint. If all writes of the
-//     batch may repeat, the writer skips the savepoints, and runs the writes again with savepoints if one fails.
+//  3. sqliteWriter.runBatch begins a transaction, and sqliteTransaction.runWrite runs each function and flushes its tallies inside a
+//     savepoint. If all writes of the batch may repeat, the writer skips the savepoints, and runs the writes again with savepoints if one fails.
 //  4. sqliteWriter.finishTransaction commits with one sync, calls the [AfterCommit] functions, and wakes each caller.
 //
 // On PostgreSQL the function runs on the caller's goroutine:
 //
 //  1. postgresWriter.write runs the next steps under the conflictRetrier, which repeats them after a conflict with another transaction.
-//  2. postgresWriter.transact checks the lease. runFunction then takes a free writeSlot and runs the function in a SERIALIZABLE transaction.
+//  2. postgresWriter.transact checks the lease. runFunction then takes a free writeSlot, runs the function in a SERIALIZABLE transaction,
+//     and flushes its tallies.
 //  3. If the function may repeat, the driver holds its statements back and speculates on their results. groupCommitter sends the held
 //     statements of many writes in one transaction, and verifies the results. Any other function goes to postgresWriter.finishTransaction.
 //  4. In both cases postgresWriter.commit checks the lease again and commits. If the response is lost, resolveCommit finds out whether the

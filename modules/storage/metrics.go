@@ -14,14 +14,16 @@ import (
 // metrics holds one module's storage metrics. The labelled counters are resolved in advance, so that a write needs no lookup.
 type metrics struct {
 	commits prometheus.Counter
-	// Each submitted write increments exactly one of these counters.
+	// These counters count writes by result: committed, failed in its own function, lost with its transaction, or abandoned by a
+	// caller that stopped waiting. Each write increments exactly one counter.
 	committed, failed, lost, abandoned prometheus.Counter
-	// writes is the family of these four counters.
+	// writes is the metric holon_storage_writes_total, with one series for each result of a write.
 	writes *prometheus.CounterVec
-	// retries counts the retries on PostgreSQL.
+	// retries counts the transactions on PostgreSQL that had to run again, usually after a conflict.
 	retries prometheus.Counter
 
-	// The histograms observe every write, but are exported only once used is set. The first write that is not upkeep sets it.
+	// The histograms observe every write, but are exported only once used is set. The module's first real write sets it; holon's
+	// background writes, such as health checks, do not.
 	batchSize, commitDuration, queueWait prometheus.Histogram
 	used                                 atomic.Bool
 
@@ -30,21 +32,22 @@ type metrics struct {
 	unregister func()
 }
 
-// lazyCollector exports no series until the module is used.
+// lazyCollector wraps a collector, and exports no series until the module has made its first write.
 type lazyCollector struct {
 	prometheus.Collector
 
 	used *atomic.Bool
 }
 
-// Collect implements prometheus.Collector.
+// Collect sends the wrapped collector's metrics, or nothing if the module has not written yet.
 func (l lazyCollector) Collect(to chan<- prometheus.Metric) {
 	if l.used.Load() {
 		l.Collector.Collect(to)
 	}
 }
 
-// markUsed is called for each write, and sets used unless the write is upkeep. A write that frees space counts as upkeep.
+// markUsed turns on the export of the histograms at the module's first real write. It ignores holon's background writes, such as
+// health checks and deletions that free space.
 func (m *metrics) markUsed(ctx context.Context) {
 	if !m.used.Load() && !writeflag.Upkeep.IsSet(ctx) && ctx.Value(freeingKey{}) == nil {
 		m.used.Store(true)

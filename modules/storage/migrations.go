@@ -19,8 +19,8 @@ import (
 	"holon/modules/storage/internal/pgdriver"
 )
 
-// migrationSet holds all migrations that this binary has for one store: those of the module and those of its parts. Both engines use
-// it to compare a database with this binary.
+// migrationSet holds all migrations that this binary has for one database: the module's own, and those of attached components such as
+// the event log. Both engines use it to compare a database with this binary.
 type migrationSet struct {
 	module, release string
 	// moduleFiles are the migrations of the module itself.
@@ -30,33 +30,34 @@ type migrationSet struct {
 	log         *slog.Logger
 	// location returns the path or address of the store, for error messages.
 	location func() string
-	// isPortable reports whether a migration has portable.Directive. Then both engines return the same Go values.
+	// isPortable reports whether a migration of the module contains the line portable.Directive, which makes SQLite and PostgreSQL
+	// return the same Go values for a column.
 	isPortable func() bool
-	// problems is the result of DB.Problems.
+	// problems holds the portability problems that Open has found in the SQLite schema, for DB.Problems.
 	problems atomic.Pointer[[]Problem]
 }
 
-// part is a component with its own tables and migrations in a module's database; see DB.Attach. Where both are treated alike, a part
-// also stands for the module itself.
+// part is a component with its own tables and migrations in a module's database, such as the event log. DB.Attach adds it. Code that
+// loops over all migrations also uses a part for the module's own.
 type part struct {
-	// name identifies the part, and table is where goose records the migrations that have run.
+	// name is the name of the component or module. table is the table in which goose records its applied migrations.
 	name, table string
 	migrations  fs.FS
 }
 
-// partPrefix is put before the name of a part that has the same name as its module, to keep the two apart.
+// partPrefix is put before the name of an attached component, such as the event log, if the module has the same name.
 const partPrefix = "part "
 
 // versionSuffix ends the name of each table in which goose records migrations.
 const versionSuffix = "_version"
 
-// partsAndModule returns the parts and then the module, which is the order in which they are migrated.
+// partsAndModule returns the attached components, such as the event log, and then the module itself. They are migrated in this order.
 func (s *migrationSet) partsAndModule() []part {
 	return append(slices.Clone(s.parts), part{s.module, goose.DefaultTablename, s.moduleFiles})
 }
 
-// latestVersions returns the number of this binary's last migration for the module and for each part, by name. The number is 0 if
-// there is no migration.
+// latestVersions returns the number of this binary's last migration, by name, for the module and for each attached component. The
+// number is 0 if there is no migration.
 func (s *migrationSet) latestVersions() map[string]int64 {
 	versions := make(map[string]int64)
 	for _, p := range s.partsAndModule() {
@@ -72,7 +73,8 @@ func (s *migrationSet) latestVersions() map[string]int64 {
 	return versions
 }
 
-// needsMigration implements DB.NeedsMigration.
+// needsMigration reports whether this binary has migrations that have not run on db. It returns a *LaterSchemaError if db has run
+// migrations that this binary lacks.
 func (s *migrationSet) needsMigration(ctx context.Context, db querier) (pending bool, err error) {
 	latest := s.latestVersions()
 	for _, p := range s.partsAndModule() {
@@ -92,15 +94,16 @@ func (s *migrationSet) needsMigration(ctx context.Context, db querier) (pending 
 	return pending, nil
 }
 
-// migrationHistory combines the migrations of the module or of one part with the database's record of those that have run.
+// migrationHistory pairs a set of migration files with the database table that lists which of them have run. The module and each
+// attached component have their own history.
 type migrationHistory struct {
 	name       string
 	migrations fs.FS
 	provider   *goose.Provider
 	// versions is the table of the migrations that have run.
 	versions database.Store
-	// allowsOutOfOrder reports whether a migration may run after one with a higher number. A part with a postgres folder needs this,
-	// so that its author can add the files that warnMissingForPostgres lists.
+	// allowsOutOfOrder reports whether a migration may run after another with a higher number. Migrations with a separate folder for
+	// PostgreSQL need this, so that their author can later add a file that was forgotten there.
 	allowsOutOfOrder func(*goose.Source) bool
 }
 
@@ -179,7 +182,8 @@ func hasPostgresFolder(migrations fs.FS) bool {
 	return !errors.Is(err, fs.ErrNotExist)
 }
 
-// postgresMigrations returns the migrations for PostgreSQL: those in postgresFolder if it exists, and otherwise the shared ones.
+// postgresMigrations returns the migrations to run on PostgreSQL. They are in the subfolder "postgres" if it exists. Otherwise both
+// engines use the same files.
 func postgresMigrations(migrations fs.FS) fs.FS {
 	if hasPostgresFolder(migrations) {
 		migrations, _ = fs.Sub(migrations, postgresFolder) // Sub fails only for an invalid name

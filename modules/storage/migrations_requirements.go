@@ -15,20 +15,23 @@ import (
 // write.
 const Format = 1
 
-// formatPart is the key of the row in holon_needs that holds the store's Format. No part or module has this name.
+// formatPart is the key of the row in the table holon_needs that holds the layout version of this package's own tables. All other keys
+// are names of modules or components, which are never empty.
 const formatPart = ""
 
-// createRequirementsTable creates holon_needs in an SQLite file. The files of early releases lack it, which means format 1 and no other
-// requirement.
+// createRequirementsTable creates holon_needs, the table that says which releases may write to an SQLite file. The files of early
+// releases lack the table. They have format 1, and any release may write to them.
 const createRequirementsTable = `CREATE TABLE holon_needs (
 	part    TEXT PRIMARY KEY,
 	version INTEGER NOT NULL,
 	release TEXT NOT NULL
 ) STRICT`
 
-// requirement is a row of the table holon_needs. A binary may write to a store only if it meets all requirements. For the module or a
-// part, version is the last breaking migration, which the binary must have. For formatPart it is the store's Format. release is the
-// version of the program that added the requirement.
+// requirement is a condition that a binary must meet to write to a database. It is a row of the table holon_needs.
+//
+// Usually part names the module or an attached component, and the binary must have its migration with the number version. That is the
+// last migration that was marked as breaking older releases. If part is formatPart, the binary must support version as its [Format].
+// release is the version of the program that added the row.
 type requirement struct {
 	part    string
 	version int64
@@ -39,7 +42,8 @@ type requirement struct {
 // the store unchanged.
 type NewerStoreError struct {
 	Module, Path string
-	// Part names the module or part whose schema was changed. It is empty if the store's own [Format] was changed.
+	// Part names the module, or the component such as the event log, whose schema was changed. It is empty if the layout of this
+	// package's own tables was changed.
 	Part string
 	// Needs is the version that the store requires, and Knows is the latest version that this binary has.
 	Needs, Knows int64
@@ -76,8 +80,9 @@ func (s *migrationSet) checkRequirements(requirements []requirement) error {
 	return nil
 }
 
-// updateRequirement records the last breaking migration of h that has run. With includePending it also counts the migrations that are
-// about to run. owner is passed to setRequirement.
+// updateRequirement saves in the database which migration a binary must have in order to write: the last applied migration of h that
+// breaks older releases. With includePending, the migrations that are about to run count as applied. owner is the name for
+// holon_store, as in setRequirement.
 func (s *migrationSet) updateRequirement(ctx context.Context, db *sql.DB, owner string, h migrationHistory, includePending bool) error {
 	dbVersion, binaryVersion, err := h.provider.GetVersions(ctx)
 	if err != nil {
@@ -96,10 +101,12 @@ func (s *migrationSet) updateRequirement(ctx context.Context, db *sql.DB, owner 
 	return s.setRequirement(ctx, db, owner, h.name, version)
 }
 
-// setRequirement records that a binary must have the given migration of a part. Version 0 removes the requirement.
+// setRequirement saves in the table holon_needs that a binary may write only if it has the given migration. part names the module or
+// component of that migration. Version 0 removes the requirement.
 //
-// Release 0.1 ignores holon_needs, and so does 0.2 on PostgreSQL, but both reject the store of another module. To lock them out, the
-// release is appended to the owner's name in holon_store while any requirement exists. If owner is empty, that name stays unchanged.
+// Release 0.1 ignores holon_needs, and so does 0.2 on PostgreSQL, but both reject the database of another module. To lock them out,
+// the module name in holon_store becomes "<owner> of release <release> or later" while any requirement exists. If owner is empty, that
+// name stays unchanged.
 func (s *migrationSet) setRequirement(ctx context.Context, db *sql.DB, owner, part string, version int64) error {
 	var current int64
 	err := db.QueryRowContext(ctx, `SELECT coalesce(max(version), 0) FROM holon_needs WHERE part = $1`, part).Scan(&current)
@@ -127,7 +134,8 @@ func (s *migrationSet) setRequirement(ctx context.Context, db *sql.DB, owner, pa
 	return nil
 }
 
-// releaseSeparator separates the module's name from the release in holon_store.module; see setRequirement.
+// releaseSeparator follows the module's name in the column holon_store.module, as in "users of release 1.2 or later". The longer name
+// makes early releases reject a database that they must not write to.
 const releaseSeparator = " of release "
 
 // lastBreakingVersion returns the number of the last migration up to version that is marked as breaking older releases, or 0 if there
@@ -151,8 +159,8 @@ func (h migrationHistory) lastBreakingVersion(version int64) (last int64, err er
 	return last, nil
 }
 
-// readRequirements reads the requirements from table. It returns a *NewerStoreError for a store of a later Format, because nothing
-// else in such a store can be interpreted.
+// readRequirements reads from table the conditions that a binary must meet to write to the database. It returns a *NewerStoreError if
+// this package's own tables have a later [Format], because nothing else in such a database can be interpreted.
 func readRequirements(ctx context.Context, db querier, table, path, module string) ([]requirement, error) {
 	rows, err := db.QueryContext(ctx, `SELECT part, version, release FROM `+table+` ORDER BY part`)
 	if err != nil {
@@ -161,7 +169,8 @@ func readRequirements(ctx context.Context, db querier, table, path, module strin
 	return scanRequirements(rows, path, module)
 }
 
-// scanRequirements implements readRequirements for rows with the columns part, version and release. It closes rows.
+// scanRequirements reads rows of holon_needs, with the columns part, version and release, and closes them. It returns a
+// *NewerStoreError if the database has a later [Format].
 func scanRequirements(rows *sql.Rows, path, module string) (requirements []requirement, err error) {
 	defer func() { _ = rows.Close() }() // rows.Err reports any error
 	for rows.Next() {

@@ -89,7 +89,8 @@ func (s *migrationSet) holonTables() (names []string) {
 	return slices.DeleteFunc(names, func(name string) bool { return strings.HasPrefix(name, holonTablePrefix) })
 }
 
-// holonTablePrefix begins the names of the tables that describe one particular store. The command db copy does not copy them.
+// holonTablePrefix begins the names of the tables with holon's metadata about one database, such as its ID. The command `holon db
+// copy` does not copy that metadata.
 const holonTablePrefix = "holon_"
 
 // nameCollisions returns a Problem for each table of the module that has the same name as one of holon's. Some of holon's tables exist
@@ -107,7 +108,7 @@ func (s *migrationSet) nameCollisions() (found []Problem) {
 	return found
 }
 
-// explainCollision adds the name collisions to the error of a migration that failed because a table already exists.
+// explainCollision improves a migration's "already exists" error: it names the module's tables whose names holon also uses.
 func (s *migrationSet) explainCollision(err error) error {
 	if err == nil || !strings.Contains(err.Error(), "already exists") {
 		return err
@@ -118,9 +119,9 @@ func (s *migrationSet) explainCollision(err error) error {
 	return err
 }
 
-// warnMissingForPostgres logs the module's migrations that have no counterpart in postgresFolder. It also runs on SQLite, where the
-// author sees the warning first. Such migrations can be neither rejected nor run, because the folder may contain their changes under
-// another number.
+// warnMissingForPostgres logs the module's migrations whose numbers are missing from its subfolder "postgres", and which therefore
+// never run on PostgreSQL. It also warns on SQLite, which authors usually try first. It is only a warning, because the subfolder may
+// contain the same changes under another number.
 func (s *migrationSet) warnMissingForPostgres() {
 	missing := sortedMigrations(s.moduleFiles)
 	for _, name := range sortedMigrations(postgresMigrations(s.moduleFiles)) {
@@ -135,8 +136,8 @@ func (s *migrationSet) warnMissingForPostgres() {
 // sqlFilePattern matches the names of files that an author may have meant as migrations.
 var sqlFilePattern = regexp.MustCompile(`(?i)\.\w*sql(\.|$)`)
 
-// warnAboutIgnoredFiles logs a part's SQL files that never run, and its holon directives that have no effect. It does not run or
-// reject them, because existing databases were created without them.
+// warnAboutIgnoredFiles logs the SQL files among p's migrations that never run because of their name or folder. It also logs unknown
+// "+holon" comment lines. It neither runs nor rejects such files, because existing databases were created without them.
 func warnAboutIgnoredFiles(log *slog.Logger, p part) {
 	_ = fs.WalkDir(p.migrations, ".", func(name string, entry fs.DirEntry, readErr error) error { // the callback never returns an error
 		switch {
@@ -158,8 +159,8 @@ func warnAboutIgnoredFiles(log *slog.Logger, p part) {
 
 const directivesHint = `use "` + portable.BreakingDirective + `" or "` + portable.Directive + `"`
 
-// migrationsColumns defines the table holon_migrations, which holds a digest of each migration that has run. The stores of early
-// releases lack the table. The start that creates it records the digests of the files as they are at that time.
+// migrationsColumns defines the table holon_migrations, which holds a hash of each applied migration, to detect later edits. Databases
+// of early releases lack the table. Open then creates it, with the hashes of the current files.
 const migrationsColumns = `part TEXT NOT NULL, version BIGINT NOT NULL, digest TEXT NOT NULL, PRIMARY KEY (part, version)`
 
 // warnAboutEdits logs the migrations that were edited after they had run, and records the digests of new ones. An edit has no effect
@@ -202,8 +203,9 @@ func (s *migrationSet) warnAboutEdits(ctx context.Context, db *sql.DB, h migrati
 	return nil
 }
 
-// digestKey returns the key of a part or module in holon_migrations. A module with the same name as a part gets a new key, because
-// earlier releases mixed the digests of both under the plain name.
+// digestKey returns the key under which the table holon_migrations holds the migration hashes of a module or component. The key is
+// normally the name. A module with the same name as a component gets "module <name>", because earlier releases mixed the hashes of
+// both under the plain name.
 func (s *migrationSet) digestKey(name string) string {
 	if slices.ContainsFunc(s.parts, func(p part) bool { return p.name == partPrefix+name }) {
 		return "module " + name

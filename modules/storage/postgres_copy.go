@@ -8,7 +8,8 @@ import (
 	"strings"
 )
 
-// unfinishedCopySuffix is appended to the module's name in holon_store while db copy is filling the schema, so that no node opens it.
+// unfinishedCopySuffix marks a schema that `holon db copy` is still filling. It is appended to the module's name in the table
+// holon_store, so that no node opens the schema.
 const unfinishedCopySuffix = " (unfinished copy)"
 
 // UnfinishedCopyError reports that a schema holds only some of a module's data, because a copy is still running or was interrupted.
@@ -16,7 +17,7 @@ type UnfinishedCopyError struct {
 	Module, Where string
 }
 
-// Error says what to do.
+// Error names the module and the database, and advises waiting for the copy or repeating it.
 func (e *UnfinishedCopyError) Error() string {
 	return fmt.Sprintf(`the copy of module %s to the database at %s is not complete: wait for "db copy", or type it again if it was interrupted`, e.Module, e.Where)
 }
@@ -35,7 +36,8 @@ func (p Server) SchemaStateOf(ctx context.Context, db DBTX, module string) (Sche
 	return readSchemaState(ctx, db, p.Database.Where(), module, p.Prefix+module)
 }
 
-// readSchemaState implements Server.SchemaStateOf. where is the address of the database, for the error.
+// readSchemaState reports whether a schema exists, and the ID of the module's data in it. It returns a *ForeignError if the schema
+// holds other data. where is the address of the database, for that error.
 func readSchemaState(ctx context.Context, db DBTX, where, module, schema string) (SchemaState, error) {
 	info, err := inspectSchema(ctx, db, schema)
 	s := SchemaState{Schema: info.exists}
@@ -64,9 +66,9 @@ func CompleteCopy(ctx context.Context, tx DBTX, module, storeID string) error {
 	return nil
 }
 
-// ReplacedSchema returns the new name for a module's schema that is set aside. replacedDir is a folder name as [MakeReplacedDir]
-// returns it. If the module's name is too long, its end is replaced by a checksum, so that names with the same beginning stay
-// distinct.
+// ReplacedSchema returns the name under which a module's old schema is kept after its data was copied to SQLite. The name joins module
+// and replacedDir, which has the form "replaced-<time>". The end of a long module name is replaced by a checksum, so that names with
+// the same beginning stay distinct.
 func ReplacedSchema(module, replacedDir string) string {
 	if len(module) > maxReplacedNameLength {
 		sum := fmt.Sprintf("_%08x", crc32.ChecksumIEEE([]byte(module)))

@@ -29,11 +29,11 @@ type Server struct {
 	Copy bool
 	// Prefix is put before a module's name to form the name of its schema, so that several programs can use one database.
 	Prefix string
-	// Program identifies the program across its releases. Open rejects a schema of another program, unless the data dir has a record
-	// of that store. If Program is empty, Open accepts any schema.
+	// Program is a name for the program that stays the same across its releases. Open rejects a schema that another program has
+	// created, unless this data dir has used the schema before. If Program is empty, Open accepts any schema.
 	Program string
-	// Joining makes Open provisionally accept another program's schema that needs no migration. The node calls DB.Admit to decide,
-	// once it has joined its cluster.
+	// Joining is set while the node is about to join a cluster. Open then provisionally accepts a schema that another program has
+	// created, if it needs no migration. After joining, the node calls DB.Admit for the final decision.
 	Joining bool
 }
 
@@ -56,12 +56,13 @@ func (p Server) Schema(module string) (string, error) {
 // SERIALIZABLE, so they behave as if there were a single writer. When PostgreSQL aborts one because of a conflict, the engine runs it
 // again.
 type postgresEngine struct {
-	// The engine shares these fields with its DB.
+	// These fields point to the logger and the state of the DB that owns the engine.
 	log      *slog.Logger
 	progress *openProgress
 	diskFull *diskFullState
 
-	// id is a random token that identifies this run in the lease and in the migration lock. node is the node's name.
+	// id is a random token for this engine, which identifies it as the holder of its lease and of the migration lock. node is the
+	// node's name.
 	id, node string
 	schema   *postgresSchema
 	pools    postgresPools
@@ -69,7 +70,7 @@ type postgresEngine struct {
 	lease    schemaLease
 	writer   postgresWriter
 	retrier  conflictRetrier
-	// serving is set when start has succeeded. From then on errors go to clients instead of the operator.
+	// serving is set once the engine has started. From then on, translateError words errors for clients instead of for the operator.
 	serving atomic.Bool
 }
 
@@ -94,7 +95,8 @@ const connectRetryDelay = time.Second
 // claim takes no lock, because several nodes may have the module open, even with the same data dir.
 func (*postgresEngine) claim() error { return nil }
 
-// validate implements DB.Validate.
+// validate returns the error with which start would reject the schema, and changes nothing. It waits for an unreachable server, and
+// closes its connections afterwards.
 func (e *postgresEngine) validate(ctx context.Context) error {
 	record, err := e.setup.store.expectedStore()
 	if err == nil {
@@ -148,7 +150,7 @@ func (e *postgresEngine) prepareSchema(ctx context.Context, record *storeRecord)
 	return migrator.migrate(ctx)
 }
 
-// bind connects the write slots, and prepares the bound queries on them and on the read pools.
+// bind opens the sessions for writing, and prepares the module's queries on them and on the read pools.
 func (e *postgresEngine) bind(ctx context.Context, bindings []binding) error {
 	writers, err := e.writer.connect(ctx)
 	for i := 0; err == nil && i < len(bindings); i++ {
@@ -280,7 +282,7 @@ var errNoLocalDisk = errors.New("the data is on a database server, whose free di
 func (e *postgresEngine) internalQuerier() querier { return e.pools.internal }
 
 // The methods from here to recordHome matter only on SQLite. The PostgreSQL server manages its own disk and cache, and takes writes
-// from all nodes, so no node is the module's home.
+// from all nodes.
 
 func (*postgresEngine) diskFree() (int64, error) { return 0, errNoLocalDisk }
 

@@ -12,34 +12,40 @@ import (
 )
 
 const (
-	// maxConcurrentGroups is how many groups of a module are in flight at once: one is sent while the other waits for the disk.
+	// maxConcurrentGroups is how many group commits of a module are in flight at once. A group commit is one transaction with the
+	// statements of many writes. With two, the node sends the next while the previous waits for the disk.
 	maxConcurrentGroups = 2
-	// groupLockTimeout is how long one write may make its group wait for a lock. It also resolves deadlocks between groups.
+	// groupLockTimeout limits the wait for a lock in a transaction that combines many writes, because all of them wait too. The
+	// timeout also resolves deadlocks between such transactions.
 	groupLockTimeout = 100 * time.Millisecond
-	// maxGroupAttempts is how often a group's statements are sent before each write falls back to its own transaction.
+	// maxGroupAttempts is how many times a transaction that combines many writes is tried. After that, each write runs in its own
+	// transaction.
 	maxGroupAttempts = 4
 )
 
-// groupCommitter commits many speculative writes in one transaction, with two round trips. The write functions have already returned,
-// and their statements were held back. The statements run write by write, and every speculated result is verified before the commit.
-// So each function has seen exactly what it would have seen if the functions had run in that order.
+// groupCommitter commits a group of writes in one PostgreSQL transaction, with two round trips.
+//
+// The write functions have already returned. The driver has buffered their statements, and has given the functions guessed results.
+// groupCommitter sends the statements write by write, and verifies every guess before the commit. So each function has seen exactly
+// what it would have seen if the functions had run in that order.
 type groupCommitter struct {
 	module string
 	pools  *postgresPools
-	// commitSession is the method postgresWriter.commit.
+	// commitSession checks the node's lease, and commits the session's transaction. It is postgresWriter.commit.
 	commitSession func(ctx context.Context, session *pgdriver.Session, last []pgdriver.CommitStatement, writes int) error
 	running       sync.WaitGroup
 
 	mu      sync.Mutex
 	waiting []*pendingWrite
-	// senders is the number of goroutines that are committing groups. Like waiting and maxGroupSize, it is guarded by mu.
+	// senders is the number of goroutines that are committing groups of writes. mu guards senders, waiting and maxGroupSize.
 	senders int
-	// maxGroupSize is the current limit of writes in a group. A conflict or a lock timeout halves it. Any other outcome raises it by
-	// one, up to maxBatchSize.
+	// maxGroupSize is the current limit of writes in one transaction. A conflict or a lock timeout halves the limit. Any other outcome
+	// adds 1, up to maxBatchSize.
 	maxGroupSize int
 }
 
-// pendingWrite is a write that waits to be committed in a group.
+// pendingWrite holds the buffered statements of a write function that has returned. They wait to be committed together with those of
+// other writes.
 type pendingWrite struct {
 	statements       *pgdriver.HeldStatements
 	commitStatements []pgdriver.CommitStatement
@@ -47,8 +53,9 @@ type pendingWrite struct {
 	done             chan error
 }
 
-// commit commits the statements of one write, together with the other waiting writes. If it returns pgdriver.ErrSpeculation, the write must
-// run again in its own transaction. If ctx ends, the write is withdrawn, unless a group has already taken it.
+// commit commits the buffered statements of one write, in one transaction with the other waiting writes. If it returns
+// pgdriver.ErrSpeculation, the write function must run again in its own transaction. If ctx ends before the statements are taken for
+// sending, the write is withdrawn.
 func (g *groupCommitter) commit(ctx context.Context, held *pgdriver.HeldStatements, commitStatements []pgdriver.CommitStatement) error {
 	w := &pendingWrite{statements: held, commitStatements: commitStatements, queuedAt: time.Now(), done: make(chan error, 1)}
 	g.mu.Lock()
@@ -75,8 +82,8 @@ func (g *groupCommitter) commit(ctx context.Context, held *pgdriver.HeldStatemen
 	return <-w.done
 }
 
-// maxSenders returns how many groups may be in flight. After a conflict that is only one, because the node's own groups may be
-// conflicting with each other. The caller holds mu.
+// maxSenders returns how many transactions with groups of writes may be in flight. After a conflict the limit is 1, because the node's
+// own transactions may be conflicting with each other. The caller holds mu.
 func (g *groupCommitter) maxSenders() int {
 	if g.maxGroupSize < maxBatchSize {
 		return 1
@@ -84,7 +91,7 @@ func (g *groupCommitter) maxSenders() int {
 	return maxConcurrentGroups
 }
 
-// runSender commits groups as long as writes wait.
+// runSender is a goroutine that commits the waiting writes, one group per transaction, until none are left.
 func (g *groupCommitter) runSender() {
 	ctx := context.Background() // the server limits the duration of each statement
 	for g.keepSending() {
@@ -103,7 +110,8 @@ func (g *groupCommitter) runSender() {
 	}
 }
 
-// keepSending reports whether the calling sender should commit another group. If not, it removes the sender from the count.
+// keepSending reports whether a runSender goroutine should commit another group of writes. If not, it decrements senders, and the
+// goroutine must exit.
 func (g *groupCommitter) keepSending() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -127,8 +135,11 @@ func (g *groupCommitter) takeGroup() []*pendingWrite {
 	return group
 }
 
-// commitGroup sends and commits a group. It returns the writes that have no result yet, and the error that they all get. A write whose
-// speculation was wrong leaves the group. The statements of the others are then sent again, without running their functions again.
+// commitGroup sends the buffered statements of several writes, and commits them in one transaction. It returns the writes that have no
+// result yet, and the error that they all get.
+//
+// If the driver had guessed a write's results wrongly, that write leaves the group. The statements of the other writes are sent again,
+// without running their functions again.
 func (g *groupCommitter) commitGroup(ctx context.Context, session *pgdriver.Session, group []*pendingWrite) ([]*pendingWrite, error) {
 	for try := 0; try < maxGroupAttempts && len(group) > 0; try++ {
 		session.Begin(false, true)
@@ -165,7 +176,7 @@ func (g *groupCommitter) commitGroup(ctx context.Context, session *pgdriver.Sess
 	return group, pgdriver.ErrSpeculation
 }
 
-// adjustGroupSize adapts the size of later groups to the outcome of one attempt.
+// adjustGroupSize sets how many writes later transactions may combine. It halves the limit after a conflict, and otherwise adds 1.
 func (g *groupCommitter) adjustGroupSize(conflict bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()

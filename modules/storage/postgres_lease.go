@@ -15,8 +15,8 @@ import (
 
 const (
 	leaseRenewInterval = presence.LeaseDuration / 3
-	// leaseCommitWindow is for how long after the start of a renewal the node may begin commits. The rest of the lease gives these
-	// commits time to reach the server.
+	// leaseCommitWindow is how long a lease renewal allows the node to begin commits, measured from the start of the renewal. It is
+	// shorter than the lease, so that the commits reach the server before the lease expires.
 	leaseCommitWindow = presence.LeaseDuration - 2*time.Second
 	// leaseCheckTimeout limits how long a health check waits for a renewal, leaseRenewTimeout limits the renewal itself, and
 	// leaseReleaseTimeout limits how long a stop waits for the server.
@@ -29,27 +29,29 @@ const (
 // while the node is healthy.
 const localCommit = `set_config('synchronous_commit', 'local', true)`
 
-// schemaLease is a node's lease on a schema that it has open: a row in presence.Table, which one goroutine renews. The node commits
-// only while its lease is valid. Breaking migrations and db copy wait until no lease is left.
+// schemaLease shows other nodes that this node is using a PostgreSQL schema. The lease is a row in presence.Table, which one goroutine
+// renews. The node commits only while its lease is valid. A migration that breaks older releases waits until no lease is left, and so
+// does `holon db copy`.
 type schemaLease struct {
 	schema   *postgresSchema
 	pools    *postgresPools
 	id, node string
 
-	// renewedAt is when the last successful renewal began. writableAt is when the last renewal began that found all requirements met.
-	// writableAt is nil after a renewal has found an unmet requirement, or has found the schema gone.
+	// renewedAt is the start time of the last successful renewal. writableAt is the start time of the last renewal that confirmed that
+	// this release may write to the schema. writableAt is nil if the schema requires a later release, or is gone.
 	renewedAt, writableAt atomic.Pointer[time.Time]
 	// serverFailed is set if a statement or renewal has failed to reach the server since the last successful renewal.
 	serverFailed atomic.Bool
 	// renewRequests receives a result channel from each goroutine that waits for a renewal.
 	renewRequests chan chan error
-	// release gives up the lease and waits for the renewing goroutine, which closes stopped. It is nil while that goroutine does not
-	// run.
+	// release gives up the lease, and waits until the renewing goroutine has exited and closed stopped. release is nil while no such
+	// goroutine runs.
 	release func()
 	stopped chan struct{}
 }
 
-// acquire starts the renewals and waits for the first one. The caller must call release if that is set, even after an error.
+// acquire starts the goroutine that renews the lease, and waits for the first renewal. Even after an error, the caller must call
+// l.release unless it is nil.
 func (l *schemaLease) acquire(ctx context.Context) error {
 	if err := l.deleteOwnAndExpired(ctx); err != nil {
 		return fmt.Errorf("remove the leases of nodes that have gone: %w", err)
@@ -102,11 +104,11 @@ func (l *schemaLease) renewLoop(ctx context.Context, stop <-chan struct{}) {
 	}
 }
 
-// renew extends the lease, and records whether the node may write.
+// renew extends the lease, and checks whether the schema still allows this release to write.
 //
-// The statement reads the requirements before its own row is committed. So a migrating node could miss the row while the statement
-// misses the new requirement. The requirements therefore count only if the previous lease lasted until the statement was done.
-// Otherwise renew runs the statement again.
+// One statement does both, but it reads the release requirements before its lease row is committed. If the node had no valid lease at
+// that moment, a migrating node could miss the row while the statement misses the new requirement. So renew repeats the statement,
+// unless the previous lease lasted until the statement was done.
 func (l *schemaLease) renew(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, leaseRenewTimeout)
 	defer cancel()
@@ -137,7 +139,7 @@ func (l *schemaLease) renew(ctx context.Context) error {
 	}
 }
 
-// extend inserts or updates the node's row, and returns the schema's requirements.
+// extend inserts or updates the node's lease row. It returns the conditions that a release must meet to write to the schema.
 func (l *schemaLease) extend(ctx context.Context) ([]requirement, error) {
 	rows, err := l.pools.internal.QueryContext(ctx, `WITH renewed AS (
 			INSERT INTO `+l.schema.table(presence.Table)+` (id, node, release, until) VALUES ($1, $2, $3, clock_timestamp() + make_interval(secs => $4))
@@ -157,8 +159,8 @@ func (l *schemaLease) deleteOwnAndExpired(ctx context.Context) error {
 	return err
 }
 
-// checkWritable returns an error if this node must not commit. It contacts the server only if leaseCommitWindow has passed since
-// writableAt, or if writableAt is nil.
+// checkWritable returns an error if this node must not commit, because it has no valid lease or the schema requires a later release.
+// It contacts the server only if no renewal within leaseCommitWindow has allowed writes.
 func (l *schemaLease) checkWritable(ctx context.Context) error {
 	if isRecent(l.writableAt.Load(), leaseCommitWindow) {
 		return nil
@@ -208,8 +210,8 @@ func (l *schemaLease) requestRenewal(ctx context.Context) error {
 	}
 }
 
-// isRecent reports whether since is set and less than d ago. It checks the wall clock too, because the monotonic clock stops while a
-// machine is suspended.
+// isRecent reports whether since is set and less than maxAge ago. It checks the wall clock too, because the monotonic clock stops
+// while a machine is suspended.
 func isRecent(since *time.Time, d time.Duration) bool {
 	now := time.Now()
 	return since != nil && now.Sub(*since) < d && now.Round(0).Sub(*since) < d

@@ -25,8 +25,9 @@ const (
 
 var errLockLost = errors.New("this node has lost the lock for migrations")
 
-// migrationLock lets one node at a time migrate a schema. The lock is a row in the table of goose's locker, which earlier releases
-// use. goose's locker itself is not used, because it continues after it has lost the row.
+// migrationLock lets one node at a time migrate a schema. The lock is a row in the lock table of the migration library goose, so it
+// also excludes earlier releases, which use goose's locker. This release avoids that locker, because it keeps migrating after it has
+// lost the lock.
 type migrationLock struct {
 	table, id string
 	// renewPool is the pool on which the lock is renewed, because the migration occupies its own connection.
@@ -119,8 +120,8 @@ func execAffectsRows(ctx context.Context, db database.DBTxConn, statement string
 	return n > 0, err
 }
 
-// fencedVersions is goose's table of applied migrations, with a schema-qualified name. It records a migration only while the node
-// holds the lock.
+// fencedVersions wraps goose's table of applied migrations, so that a migration can commit only while this node holds the migration
+// lock. The table's name is schema-qualified.
 type fencedVersions struct {
 	database.Store
 	lock *migrationLock

@@ -40,12 +40,13 @@ type postgresMigrator struct {
 	lock     migrationLock
 	log      *slog.Logger
 	progress *openProgress
-	// pendingAdmission is a copy of postgresSetup.pendingAdmission. If it is set, the schema belongs to another program and must not
-	// be migrated.
+	// pendingAdmission is the error to return for a pending migration if the schema belongs to another program, and so must not be
+	// migrated. Otherwise it is nil.
 	pendingAdmission *OtherProgramError
 }
 
-// migrate runs all pending migrations of the parts and the module. If several nodes start at once, one runs them and the others wait.
+// migrate runs all pending migrations of the attached components and of the module. If several nodes start at once, one node migrates
+// and the others wait.
 func (m *postgresMigrator) migrate(ctx context.Context) error {
 	for _, p := range m.schema.migrations.partsAndModule() {
 		err := m.apply(ctx, p)
@@ -60,7 +61,8 @@ func (m *postgresMigrator) migrate(ctx context.Context) error {
 	return nil
 }
 
-// apply runs the pending migrations of one part. It takes the migration lock only if there is something to do.
+// apply runs the pending migrations of the module or of one attached component. It takes the migration lock only if there is something
+// to do.
 func (m *postgresMigrator) apply(ctx context.Context, p part) error {
 	files := postgresMigrations(p.migrations)
 	h := migrationHistory{name: p.name, migrations: files}
@@ -96,16 +98,17 @@ func (m *postgresMigrator) apply(ctx context.Context, p part) error {
 	return m.schema.migrations.warnAboutEdits(ctx, m.pool, h)
 }
 
-// needsUpgrade reports whether upgrade has work to do. It writes nothing.
+// needsUpgrade reports whether h has pending migrations, or has a migration that breaks older releases but is not yet listed in
+// holon_needs. It writes nothing.
 func (m *postgresMigrator) needsUpgrade(ctx context.Context, h migrationHistory) (bool, error) {
-	// goose would create the table without holding the lock
+	// Check for the version table first, because goose would create a missing table without holding the migration lock.
 	if exists, err := tableExists(ctx, m.pool, h.versions.Tablename()); err != nil || !exists {
 		return true, err
 	}
 	if pending, _, err := h.pending(ctx, m.pool); err != nil || len(pending) > 0 {
 		return true, err
 	}
-	// All migrations have run, but the requirement of a breaking one may not be recorded yet.
+	// All migrations have run. But if a migration breaks older releases, the table holon_needs may not list it yet.
 	breaking, err := h.lastBreakingVersion(math.MaxInt64)
 	if err != nil || breaking == 0 {
 		return false, err
@@ -114,7 +117,8 @@ func (m *postgresMigrator) needsUpgrade(ctx context.Context, h migrationHistory)
 	return !slices.ContainsFunc(requirements, func(r requirement) bool { return r.part == h.name && r.version >= breaking }), err
 }
 
-// retryWhileOlderNodesRun repeats work as long as it returns an *olderNodesError.
+// retryWhileOlderNodesRun repeats work until no node of an older release blocks it any more, which work reports with an
+// *olderNodesError.
 func (m *postgresMigrator) retryWhileOlderNodesRun(ctx context.Context, work func() error) error {
 	for lastLogged := ""; ; {
 		err := work()
@@ -133,8 +137,8 @@ func (m *postgresMigrator) retryWhileOlderNodesRun(ctx context.Context, work fun
 	}
 }
 
-// upgrade runs the pending migrations of h, and records the requirement that they add. It returns an *olderNodesError if a breaking
-// migration must wait for other nodes to stop. The caller holds the migration lock.
+// upgrade runs the pending migrations of h. If a migration breaks older releases, upgrade first locks those releases out, and returns
+// an *olderNodesError while other nodes still use the schema. The caller holds the migration lock.
 func (m *postgresMigrator) upgrade(ctx context.Context, h migrationHistory) error {
 	if err := m.schema.checkRequirements(ctx, m.pool); err != nil {
 		return err
@@ -151,8 +155,8 @@ func (m *postgresMigrator) upgrade(ctx context.Context, h migrationHistory) erro
 		return m.runPending(ctx, h)
 	}
 	owner, noOlderNodes := m.schema.owner, func() error { return m.schema.checkUnused(ctx, m.pool) }
-	// The breaking migration has already run. If its requirement is missing, it was run by a release that ignores requirements. Leave
-	// the owner's name unchanged, because a new name would lock out the nodes of that release.
+	// The migration that breaks older releases has already run. If holon_needs does not list it, it was run by a release that ignores
+	// that table. Leave the module name in holon_store unchanged, because a new name would lock out the nodes of that release.
 	if breaking <= dbVersion {
 		owner, noOlderNodes = "", func() error { return nil }
 	}
@@ -219,9 +223,9 @@ func (m *postgresMigrator) retryWhileBlocked(ctx context.Context, file string, r
 	}
 }
 
-// runWithoutTransaction runs a migration that has no transaction, and so cannot be rolled back and retried. It sets no lock timeout,
-// which would also leave the index of a CREATE INDEX CONCURRENTLY invalid. Instead it first waits until the transactions that
-// currently use the schema have ended.
+// runWithoutTransaction runs a migration that is marked NO TRANSACTION, and so cannot be rolled back and retried. The migration gets
+// no lock timeout, because a timeout in CREATE INDEX CONCURRENTLY would leave an invalid index. Instead, the method first waits until
+// the transactions that currently use the schema have ended.
 func (m *postgresMigrator) runWithoutTransaction(ctx context.Context, h migrationHistory, source *goose.Source, text string, options postgres.SessionOptions) error {
 	holders, err := m.schema.lockHolders(ctx, m.pool, nil)
 	for lastLogged, attempt := "", 0; err == nil && len(holders) > 0; attempt++ {

@@ -24,8 +24,8 @@ var (
 	sqlNamePattern = regexp.MustCompile(`(?:"[^"]+"|[\pL_][\pL\d_$]*)(?:\.(?:"[^"]+"|[\pL_][\pL\d_$]*))*`)
 )
 
-// selectForeignObjects returns those of the names $1 that resolve to an object outside the schema $2. It ignores objects of PostgreSQL
-// itself and of extensions.
+// selectForeignObjects lists the tables, types and functions outside the schema $2 to which the names in $1 resolve. It ignores
+// objects of PostgreSQL itself and of extensions.
 const selectForeignObjects = `SELECT coalesce(string_agg(DISTINCT format('%s.%I', space::regnamespace, name), ', '), '') FROM (
 		SELECT oid, relname, relnamespace FROM pg_class WHERE relname = ANY($1) AND pg_table_is_visible(oid)
 		UNION ALL SELECT oid, typname, typnamespace FROM pg_type WHERE typname = ANY($1) AND pg_type_is_visible(oid)
@@ -63,8 +63,8 @@ var (
 	otherSchemaPattern = regexp.MustCompile(`(?i)search_path|\bSET\s+(LOCAL\s+|SESSION\s+)?SCHEMA\b|\bCREATE\s+SCHEMA\b`)
 )
 
-// selectTablesOutside finds the tables and sequences with one of the names $1 that are in no module's schema and belong to no extension.
-// A name without a schema counts if $2 is true and the module's schema $3 does not have it.
+// selectTablesOutside finds the tables and sequences that are named in $1 but lie outside every module's schema. It ignores those of
+// extensions. An unqualified name is searched for only if $2 is true and the module's schema $3 has no such table.
 const selectTablesOutside = `SELECT coalesce(string_agg(DISTINCT format('%I.%I', nspname, relname), ', '), '')
 	FROM unnest($1::text[]) AS name, parse_ident(name) AS parts, pg_class c JOIN pg_namespace n ON n.oid = relnamespace
 	WHERE relname = parts[cardinality(parts)] AND relkind IN ('r', 'p', 'm', 'S') AND nspname !~ '^(pg_|information_schema$)'
@@ -101,8 +101,10 @@ func (m *postgresMigrator) warnOutsideSchema(ctx context.Context) {
 // SQLite. Each line has TABLE.COLUMN, or TABLE for all columns of a table. # begins a comment.
 const bytewiseFile = "bytewise.txt"
 
-// applyBytewiseCollation sets the collation "C" on the columns in a part's bytewiseFile, unless the database sorts by bytes anyway. It
-// runs at every start. A migration could not do this, because a dump carries the record of applied migrations into a database with
+// applyBytewiseCollation makes the columns that are listed in bytewise.txt sort by bytes, by giving them the collation "C". It does
+// nothing if the database sorts by bytes anyway.
+//
+// It runs at every start. A migration would not be enough: it would not run again after a dump is restored into a database with
 // another collation.
 func (m *postgresMigrator) applyBytewiseCollation(ctx context.Context, p part) error {
 	list, err := fs.ReadFile(p.migrations, bytewiseFile)

@@ -31,11 +31,12 @@ func (s *postgresSchema) migrationOptions() postgres.SessionOptions {
 	return postgres.SessionOptions{Schema: s.name, Name: name, Loose: true, Patient: true, LockTimeout: migrationLockTimeout}
 }
 
-// An SQLite file has only one process, so an older release has stopped before a breaking migration runs. On PostgreSQL the migrating
-// node must ensure that. It first records the requirement, and then runs the migration only if no other node has a lease. Every node
-// reads the requirements when it renews its lease. So at least one of the two nodes sees the other, at no cost to writes.
+// A migration that breaks older releases must not run while such a release uses the database. On SQLite that is certain, because only
+// one process opens the file. On PostgreSQL the migrating node first saves the release requirement, and then migrates only if no other
+// node has a lease. Every node reads the requirements when it renews its lease. So at least one of the two nodes sees the other, at no
+// cost to writes.
 
-// requirements reads the schema's requirements.
+// requirements reads the conditions that a binary must meet to write to the schema.
 func (s *postgresSchema) requirements(ctx context.Context, db querier) ([]requirement, error) {
 	return readRequirements(ctx, db, s.table("holon_needs"), s.database.Where(), s.module)
 }
@@ -49,7 +50,7 @@ func (s *postgresSchema) checkRequirements(ctx context.Context, db querier) erro
 	return s.migrations.checkRequirements(requirements)
 }
 
-// olderNodesError reports that nodes which lack a breaking migration are still using the schema.
+// olderNodesError reports that a migration has to wait, because it would break nodes of an older release that still use the schema.
 type olderNodesError struct{ nodes string }
 
 func (e *olderNodesError) Error() string { return "nodes of an older release are running: " + e.nodes }
@@ -64,8 +65,8 @@ func (s *postgresSchema) checkUnused(ctx context.Context, db querier) error {
 	return err
 }
 
-// lockHolders returns a description of each client transaction that holds a table lock in the schema, by transaction id. If among is
-// not nil, it returns only transactions that are also in among.
+// lockHolders lists the client transactions that hold a table lock in the schema. It maps each transaction ID to a description. If
+// among, an earlier result, is not nil, only the transactions in it are listed.
 func (s *postgresSchema) lockHolders(ctx context.Context, db querier, among map[string]string) (map[string]string, error) {
 	const query = `SELECT virtualtransaction, format('process %s of role %s (%s) on %s', pid, usename,
 			coalesce(nullif(application_name, ''), 'unnamed'), string_agg(DISTINCT relname::text, ', '))
@@ -86,8 +87,8 @@ func (s *postgresSchema) lockHolders(ctx context.Context, db querier, among map[
 	return found, nil
 }
 
-// dropInvalidIndexes drops the invalid indexes that an interrupted run of migration has left. Otherwise the next run would fail, or
-// with IF NOT EXISTS would succeed without a usable index.
+// dropInvalidIndexes drops the invalid indexes that an interrupted CREATE INDEX CONCURRENTLY in migration has left. Otherwise the next
+// attempt would fail, or with IF NOT EXISTS would succeed without a usable index.
 func (s *postgresSchema) dropInvalidIndexes(ctx context.Context, db *sql.DB, migration string) error {
 	var names string
 	err := db.QueryRowContext(ctx, `SELECT coalesce(string_agg(relname::text, ' '), '') FROM pg_index JOIN pg_class c ON c.oid = indexrelid
@@ -209,7 +210,8 @@ type schemaInfo struct {
 	// replacedSchema is the latest schema that was set aside when the module's data moved to SQLite. createGrant is the SQL that the
 	// role needs in order to create a schema. Each is empty if it does not apply.
 	replacedSchema, createGrant string
-	// owner and storeID are empty before a node has used the schema.
+	// owner is the name of the module whose data the schema holds, and storeID is the ID of that data. Both are empty before a node
+	// has used the schema.
 	owner, storeID string
 	programs       []string
 }

@@ -33,7 +33,7 @@ type postgresPools struct {
 	writing, reading, readCommitted *sql.DB
 	// internal is for this package's own tables. Each statement commits by itself.
 	internal *sql.DB
-	// grouping is for groupCommitter.
+	// grouping has the sessions on which groupCommitter commits many writes in one transaction.
 	grouping *sql.DB
 }
 
@@ -82,7 +82,7 @@ var conflictBackoff = wake.Backoff{Min: time.Millisecond, Max: 250 * time.Millis
 // conflictRetrier runs a read or a write again when PostgreSQL has aborted it because of a conflict with another transaction.
 type conflictRetrier struct {
 	metric prometheus.Counter
-	// retries counts the same as metric, for DB.Stats.
+	// retries counts the retried transactions for DB.Stats, which cannot read the Prometheus counter.
 	retries atomic.Int64
 }
 

@@ -34,22 +34,25 @@ var postgresTables = [...][2]string{
 // share its data, such as user accounts.
 const programsTable = "holon_programs"
 
-// postgresSetup makes sure at a start that a schema holds the store that the node expects, and that this program may use it. It creates
-// the schema and holon's own tables if they are missing.
+// postgresSetup checks a module's PostgreSQL schema when the module starts. The schema must hold the data that the node expects, and
+// this program must be allowed to use it. postgresSetup creates the schema and holon's own tables if they are missing.
 type postgresSetup struct {
 	schema *postgresSchema
 	pools  *postgresPools
 	store  *storeTracker
 	log    *slog.Logger
-	// program and joining are Server.Program and Server.Joining.
+	// program is this program's name. joining is set if another program's schema is accepted provisionally, until the node has joined
+	// its cluster.
 	program string
 	joining bool
-	// pendingAdmission is set from Open until DB.Admit, if the schema belongs to another program.
+	// pendingAdmission is set if Open has provisionally accepted a schema of another program. DB.Admit then either clears it, or
+	// returns it as the error.
 	pendingAdmission *OtherProgramError
 }
 
-// loadIdentity creates the schema and this package's tables if they are missing, and reads the store's identity. It then records this
-// program in the schema, or sets pendingAdmission if DB.Admit must decide on that.
+// loadIdentity reads the ID of the module's data, after creating the schema and this package's tables if they are missing. It then
+// adds this program to the schema's list of programs. If the schema belongs to another program, it sets pendingAdmission instead, and
+// DB.Admit decides later.
 func (s *postgresSetup) loadIdentity(ctx context.Context, db *sql.DB, record *storeRecord) error {
 	var info schemaInfo
 	err := retryOnCreateRace(ctx, func() (err error) { // nodes that start at once try to create the same tables
@@ -99,7 +102,7 @@ func (s *postgresSetup) validate(ctx context.Context, db querier, record *storeR
 }
 
 // checkSchemaUsable returns an error if the schema holds the wrong data, or if the role lacks the privilege to create or use it.
-// record is the store that the data dir expects, or nil.
+// record holds the database ID that the data dir expects. If record is nil, any ID is accepted.
 func (s *postgresSetup) checkSchemaUsable(ctx context.Context, db querier, info schemaInfo, record *storeRecord) error {
 	module, where, path := s.schema.module, s.schema.database.Where(), databasePath(s.store.dir, s.schema.module)
 	isOtherStore := record != nil && record.StoreID != info.storeID
@@ -147,7 +150,8 @@ func (s *postgresSetup) droppedSettingError(setting, want, got string) error {
 		"use the address of the server itself", s.schema.database.Where(), setting, got, want)
 }
 
-// isComplete reports whether createMissing has nothing to do.
+// isComplete reports whether the schema already has all of this package's tables, an ID and, if this program has a name, a list of
+// programs.
 func (s *postgresSetup) isComplete(info schemaInfo) bool {
 	return info.storeID != "" && (s.program == "" || len(info.programs) > 0) &&
 		!slices.ContainsFunc(postgresTables[:], func(t [2]string) bool { return !info.hasTable(t[0]) })
@@ -195,7 +199,7 @@ func (s *postgresSetup) createMissing(ctx context.Context, tx *sql.Tx, info sche
 }
 
 // checkProgram returns an *OtherProgramError if the schema belongs to another program and this node has not used it before. record is
-// the data dir's record of this store, or nil.
+// the content of the file <module>.store, and is nil if the node has not used the schema.
 func (s *postgresSetup) checkProgram(info schemaInfo, record *storeRecord) error {
 	if s.program == "" || len(info.programs) == 0 || slices.Contains(info.programs, s.program) || record != nil || s.store.newStore {
 		return nil
@@ -203,8 +207,8 @@ func (s *postgresSetup) checkProgram(info schemaInfo, record *storeRecord) error
 	return &OtherProgramError{Module: s.schema.module, Where: s.schema.database.Where(), Schema: s.schema.name, Program: s.program, Others: info.programs}
 }
 
-// recordFirstProgram records this program if the schema has no program yet. If two programs start at once, the table lock lets only
-// one of them do so.
+// recordFirstProgram saves this program's name as the schema's first user, unless the schema already lists a program. If two programs
+// start at once, the table lock lets only one of them do so.
 func (s *postgresSetup) recordFirstProgram(ctx context.Context, tx *sql.Tx) error {
 	table := s.schema.table(programsTable)
 	_, err := tx.ExecContext(ctx, `LOCK TABLE `+table+` IN SHARE ROW EXCLUSIVE MODE`)
@@ -239,7 +243,7 @@ func (s *postgresSetup) recordAdditionalProgram(ctx context.Context, db *sql.DB,
 	return nil
 }
 
-// admitProgram records that this program shares the schema with the programs in pendingAdmission.
+// admitProgram adds this program to the users of a schema that another program has created, and saves the schema's ID in the data dir.
 func (s *postgresSetup) admitProgram(ctx context.Context) error {
 	if err := s.recordAdditionalProgram(ctx, s.pools.internal, s.pendingAdmission.Others); err != nil {
 		return err

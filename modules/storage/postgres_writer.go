@@ -14,9 +14,9 @@ import (
 
 // postgresWriter runs write functions on PostgreSQL, each on its caller's goroutine.
 //
-// A function that may repeat runs speculatively: package pgdriver holds its statements back, and reports one changed row for each. If
-// the function returns without having needed the server, groupCommitter commits its statements together with those of other writes.
-// After a wrong speculation the function runs again in its own transaction, as all other functions do.
+// A function of queries with [Queries.MayRepeat] runs speculatively: package pgdriver buffers its statements, and guesses that each
+// changes one row. If the function returns without having needed the server, groupCommitter commits its statements together with those
+// of other writes. After a wrong guess the function runs again in its own transaction, as all other functions do.
 type postgresWriter struct {
 	module  string
 	pools   *postgresPools
@@ -25,13 +25,13 @@ type postgresWriter struct {
 	metrics *metrics
 
 	slots []*writeSlot
-	// free holds the slots that no write function is using.
+	// free holds the database sessions that no write function is using.
 	free   chan *writeSlot
 	groups groupCommitter
 }
 
-// writeSlot is a session on which one write function runs at a time. index selects the queries that were prepared on it, in
-// Queries.writers.
+// writeSlot is a database session on which one write function runs at a time. index is the position, in Queries.writers, of the
+// queries that were prepared on this session.
 type writeSlot struct {
 	index int
 	conn  *pinnedConn
@@ -45,7 +45,7 @@ func (slot *writeSlot) use(work func(*pgdriver.Session)) error {
 	})
 }
 
-// init creates the slots, so that n write functions can run at once.
+// init creates one writeSlot for each write function that may run at once. A maxWriters below 1 selects the default.
 func (w *postgresWriter) init(n int) {
 	if n < 1 {
 		n = defaultWriters
@@ -57,7 +57,7 @@ func (w *postgresWriter) init(n int) {
 	w.groups = groupCommitter{module: w.module, pools: w.pools, commitSession: w.commit, maxGroupSize: maxBatchSize}
 }
 
-// connect gives each slot a session, and returns the sessions in the order of the slots.
+// connect opens a database session for each writeSlot, and returns the sessions in the order of w.slots.
 func (w *postgresWriter) connect(ctx context.Context) (conns []DBTX, err error) {
 	for _, slot := range w.slots {
 		conn, err := w.pools.writing.Conn(ctx)
@@ -71,7 +71,7 @@ func (w *postgresWriter) connect(ctx context.Context) (conns []DBTX, err error) 
 	return conns, nil
 }
 
-// disconnect waits for the groups that are being committed, and closes the sessions of the slots. No write may be running.
+// disconnect waits for the commits that are in flight, and closes the sessions for writing. No write function may be running.
 func (w *postgresWriter) disconnect() (err error) {
 	w.groups.running.Wait()
 	for _, slot := range w.slots {
@@ -113,8 +113,8 @@ func (w *postgresWriter) write(ctx context.Context, r *writeRequest) error {
 	return err
 }
 
-// attempt runs a request. It runs the request again without speculation if the speculation was wrong. Unless runOnce is set, it also
-// runs the request once more if the connection was lost and nothing was committed.
+// attempt runs a write, and repeats it in two cases. If the driver had guessed a statement's result wrongly, the write runs again with
+// real results. If the connection was lost and nothing was committed, it runs once more, unless r.neverRetry is set.
 func (w *postgresWriter) attempt(ctx context.Context, r *writeRequest) error {
 	for reconnected := false; ; {
 		speculated := r.speculative
@@ -152,8 +152,9 @@ func (w *postgresWriter) transact(ctx context.Context, r *writeRequest) error {
 	return w.groups.commit(ctx, held, r.commitStatements)
 }
 
-// runFunction runs a request's function on a free slot. If the function has sent nothing to the server, runFunction returns the held
-// statements for a group to commit. Otherwise it ends the transaction and returns the result.
+// runFunction waits for a free session, and runs the write function on it. If the driver has only buffered the function's statements,
+// runFunction returns them, so that they can be committed with other writes. Otherwise it commits or rolls back, and returns the
+// result.
 func (w *postgresWriter) runFunction(ctx context.Context, r *writeRequest) (held *pgdriver.HeldStatements, err error) {
 	var slot *writeSlot
 	select {
@@ -258,9 +259,11 @@ func (e *unconfirmedCommitError) Error() string {
 
 func (e *unconfirmedCommitError) Unwrap() error { return e.cause }
 
-// resolveCommit finds out whether an unconfirmed commit took effect, once the server is reachable again. It waits for the transaction
-// to end, and then runs the proof of one of its commit statements: a unique violation means that the transaction was committed. The
-// outcome stays unknown if the write has no proof, or if the synchronous standby does not confirm what the primary has.
+// resolveCommit finds out whether a commit whose response was lost took effect. It waits until the server is reachable and the
+// transaction has ended. It then runs a CommitStatement.Proof, a statement that violates a unique index only if the transaction was
+// committed.
+//
+// The outcome stays unknown if the write has no such statement, or if the synchronous standby does not confirm what the primary has.
 func (w *postgresWriter) resolveCommit(ctx context.Context, lockKey int64, commitStatements []pgdriver.CommitStatement) (committed, known bool) {
 	proof := slices.IndexFunc(commitStatements, func(l pgdriver.CommitStatement) bool { return l.Proof != "" })
 	if proof < 0 {

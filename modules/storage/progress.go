@@ -29,7 +29,7 @@ func (o *openProgress) setStep(step string, bytesToCheck int64) {
 	o.step.Store(&openStep{name: step, bytesToCheck: bytesToCheck, ioAtStart: before})
 }
 
-// String implements DB.Progress.
+// String describes the running step of Open and how many bytes it has processed. It returns "" if no step is running.
 func (o *openProgress) String() string {
 	p := o.step.Load()
 	if p == nil {

@@ -23,7 +23,7 @@ type Queries[Q any] struct {
 	prepare func(context.Context, DBTX) (Q, error)
 	// readCommitted makes Read use READ COMMITTED instead of SERIALIZABLE on PostgreSQL.
 	readCommitted bool
-	// mayRepeat is set by MayRepeat. calls is a pool of *writeCall[Q].
+	// mayRepeat is set if the write functions can safely run more than once. calls is a pool of *writeCall[Q].
 	mayRepeat bool
 	calls     sync.Pool
 
@@ -33,7 +33,7 @@ type Queries[Q any] struct {
 	readers Q
 }
 
-// binding is a Queries of any type, as the engines use it.
+// binding is a *Queries[Q] without its type parameter, so that an engine can prepare all of a module's queries from one list.
 type binding interface {
 	// bind prepares the queries on each connection that writes, and on one of the two pools that read.
 	bind(ctx context.Context, writers []DBTX, readers, readCommitted DBTX) error
@@ -48,21 +48,22 @@ func Bind[Q any](db *DB, prepare func(context.Context, DBTX) (Q, error)) *Querie
 	return q
 }
 
-// BindReadCommitted is like [Bind], for the bookkeeping of a part such as the event log. On PostgreSQL its reads are READ COMMITTED:
-// they see what was committed when they began, never cause a conflict, and never run again. A module whose rules depend on what it
-// reads must use Bind.
+// BindReadCommitted is like [Bind], for the bookkeeping of a component such as the event log. On PostgreSQL its reads are READ
+// COMMITTED: they see what was committed when they began, never cause a conflict, and never run again. A module whose rules depend on
+// what it reads must use Bind.
 func BindReadCommitted[Q any](db *DB, prepare func(context.Context, DBTX) (Q, error)) *Queries[Q] {
 	q := Bind(db, prepare)
 	q.readCommitted = true
 	return q
 }
 
-// MayRepeat declares that a write function of these queries may run more than once before its outcome counts, as it may on PostgreSQL
-// in any case. The function must have no effect outside the database, or reset that effect each time. Writes that share a transaction
-// then cost less. MayRepeat must be called before Open.
+// MayRepeat declares that the write functions of these queries can safely run more than once, which makes writes cheaper. Such a
+// function must have no effect outside the database, or must reset that effect each time. On PostgreSQL any write function may be
+// repeated anyway. MayRepeat must be called before Open.
 //
 // On PostgreSQL an INSERT, UPDATE or DELETE is then not sent at once, and reports one changed row. If that turns out to be wrong, the
-// function runs again with the true results. This also applies to event handlers, as long as they join only queries that may repeat.
+// function runs again with the true results. This also applies to event handlers, as long as all the queries that they use have
+// MayRepeat.
 func (q *Queries[Q]) MayRepeat() *Queries[Q] {
 	q.mayRepeat = true
 	return q
@@ -174,23 +175,26 @@ func (c *writeCall[Q]) invoke(ctx context.Context) error {
 	return c.fn(ctx, c.queries.writers[c.slot])
 }
 
-// Rows wraps bound queries in a type R that the module defines, such as the store interface that its core declares.
+// Rows runs transactions in which the module sees its own type R instead of the generated queries Q. R is typically a repository
+// interface that the module's business logic declares.
 type Rows[Q, R any] struct {
 	queries *Queries[Q]
 	convert func(Q) R
 }
 
-// As returns Rows that call as to convert the queries to an R before each use.
+// As returns a [Rows] for q. Before each read or write, the Rows calls the function as, which wraps the generated queries in the
+// module's own type R.
 func As[Q, R any](q *Queries[Q], as func(Q) R) *Rows[Q, R] {
 	return &Rows[Q, R]{queries: q, convert: as}
 }
 
-// View is like [Queries.Read], but passes an R to fn.
+// View calls [Queries.Read] to run fn with queries that cannot write. fn gets the queries converted to an R.
 func (r *Rows[Q, R]) View(ctx context.Context, fn func(context.Context, R) error) error {
 	return r.queries.Read(ctx, func(ctx context.Context, q Q) error { return fn(ctx, r.convert(q)) })
 }
 
-// Update is like [Queries.Write], but passes an R to fn.
+// Update calls [Queries.Write] to run fn in a transaction, and returns when the outcome is durable. fn gets the queries converted to
+// an R.
 func (r *Rows[Q, R]) Update(ctx context.Context, fn func(context.Context, R) error) error {
 	return r.queries.Write(ctx, func(ctx context.Context, q Q) error { return fn(ctx, r.convert(q)) })
 }

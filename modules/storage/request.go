@@ -27,38 +27,41 @@ type writeRequest struct {
 	ctx   context.Context // the context that run gets: it refers to the transaction and is never cancelled
 	run   func(context.Context) error
 	state atomic.Int32
-	// mayRepeat is set if run may be called again; see Queries.MayRepeat. speculative is set while run executes speculatively on
-	// PostgreSQL; see postgresWriter.
+	// mayRepeat is set if the write function can safely run more than once. speculative is set while the PostgreSQL driver buffers the
+	// function's statements and guesses their results.
 	mayRepeat, speculative bool
-	// runOnce is set if run must never be called again, not even in strict mode or after a conflict.
+	// runOnce is set if the write function must be called at most once. It is then not repeated after a conflict or a lost connection,
+	// nor by Params.Twice.
 	runOnce bool
 	// The caller sets queuedAt. The writer sets begunAt and err before it signals done.
 	queuedAt, begunAt time.Time
 	err               error
 	done              chan struct{}
-	// generation counts how often run has returned. A context from an earlier generation no longer belongs to a transaction.
+	// generation counts how often the write function has returned. The function's context carries the count, so that a context that is
+	// used after the function has returned can be recognized as stale.
 	generation atomic.Uint64
-	// endMu is held to change generation or sqlTx. sqlTx is the state that the statements of the [SQL] handle share during one run.
-	// It is nil before the first such statement.
+	// endMu is held to change generation or sqlTx. sqlTx is the transaction state for statements that the write function runs through
+	// the *sql.DB of [SQL]. It is nil before the first such statement.
 	endMu sync.Mutex
 	sqlTx *sqldriver.StoreTx
-	// tallies are written when run returns. The first sealedTallies of them were begun before the latest savepoint, and take no more
-	// changes.
+	// tallies hold the changes that each [Tally] has accumulated, to be written when the write function returns. The first
+	// sealedTallies entries are older than the latest savepoint, and take no more changes.
 	tallies       []tallyEntry
 	sealedTallies int
-	// afterCommit holds the functions that were passed to AfterCommit.
+	// afterCommit holds the callbacks to run once the transaction has committed.
 	afterCommit []func()
-	// commitStatements holds the statements that were passed to WithCommit.
+	// commitStatements are sent to PostgreSQL in the same round trip as the COMMIT. WithCommit adds them.
 	commitStatements []pgdriver.CommitStatement
-	// slot is the index of the connection on which run writes, and session is that connection on PostgreSQL. On SQLite slot is always
-	// 0.
+	// slot is the index of the connection that the write function uses, and is always 0 on SQLite. session is that connection on
+	// PostgreSQL.
 	slot    int
 	session *writeSlot
-	// runFirst makes the SQLite writer run this request before the others in its batch; see writeflag.Interruptible.
+	// runFirst makes the SQLite writer run this request before the others in its batch. It is set if the write's statements may be
+	// interrupted, which rolls back the whole transaction.
 	runFirst bool
 }
 
-// The values of writeRequest.state.
+// The states of a write in the SQLite queue: waiting, taken by the writer, or abandoned by its caller.
 const (
 	requestWaiting int32 = iota
 	requestClaimed
@@ -76,7 +79,8 @@ func (r *writeRequest) abandon() bool {
 // signalDone wakes the caller. The writer must not touch the request afterwards.
 func (r *writeRequest) signalDone() { r.done <- struct{}{} }
 
-// call runs the write function and then writes its tallies. It converts a panic into an error.
+// call runs the write function, and then flushes the changes that each [Tally] has accumulated, in the same transaction. It converts a
+// panic into an error.
 func (r *writeRequest) call() (err error) {
 	defer func() {
 		if endErr := r.endRun(); err == nil {
@@ -112,8 +116,8 @@ func (r *writeRequest) endRun() error {
 	return run.End()
 }
 
-// savepoint is called when the write function sets a savepoint. The returned function, called at a rollback to that savepoint, drops
-// the tallies, commit statements and AfterCommit functions that were added since.
+// savepoint is called when the write function sets an SQL savepoint. It returns the function to call at a rollback to that savepoint.
+// That function drops what the write has registered since: [Tally] values, [WithCommit] statements and [AfterCommit] callbacks.
 func (r *writeRequest) savepoint() (undo func()) {
 	callbacks, statements, tallies := len(r.afterCommit), len(r.commitStatements), len(r.tallies)
 	r.sealedTallies = tallies
@@ -129,7 +133,8 @@ func (r *writeRequest) resetForRerun() {
 	r.afterCommit, r.ctx = r.afterCommit[:0], withTransaction(r.ctx, r)
 }
 
-// stopSpeculating makes the rest of the write function see real results from PostgreSQL.
+// stopSpeculating makes the PostgreSQL driver stop buffering statements and guessing their results. The rest of the write function
+// sees real results.
 func (r *writeRequest) stopSpeculating() {
 	if r.speculative {
 		r.speculative = false
@@ -149,13 +154,14 @@ func (r *writeRequest) runAfterCommit() {
 }
 
 // transactionRef is the context value that links a write function to its request. Requests are reused, so the reference is valid only
-// for one generation.
+// while its generation equals the request's, which is until the function returns.
 type transactionRef struct {
 	request    *writeRequest
 	generation uint64
 }
 
-// withTransaction returns a context that belongs to the next run of r's write function.
+// withTransaction returns the context for the next call of r's write function. The context identifies the transaction until that call
+// returns.
 func withTransaction(ctx context.Context, r *writeRequest) context.Context {
 	return contract.WithinTransaction(ctx, transactionRef{r, r.generation.Load()})
 }
@@ -199,8 +205,8 @@ func WithCommit(ctx context.Context, last postgres.CommitStatement) error {
 
 type freeingKey struct{}
 
-// Freeing marks the writes of ctx as ones that free space: they delete more than they add. Such writes are accepted even when only the
-// disk's reserve is left, so that a store which has filled the disk can recover without help.
+// Freeing marks the writes of ctx as freeing disk space: they delete more than they add. Only such writes may use the last few
+// megabytes of the disk, so that a database which has filled the disk can recover without help.
 //
 // On PostgreSQL these writes are READ COMMITTED and not SERIALIZABLE, so data that such a write has read may change before it commits.
 func Freeing(ctx context.Context) context.Context { return context.WithValue(ctx, freeingKey{}, true) }

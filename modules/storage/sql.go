@@ -63,14 +63,14 @@ func (s *sqlHandle) get(d *DB) *sqldriver.Handle {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.handle == nil {
-		if s.handle = sqldriver.New(sqlStore{d}, d.module, d.Shared(), d.log); s.closed {
+		if s.handle = sqldriver.New(sqlStore{d}, d.module, d.Shared(), d.log); s.closed { // Shared means on PostgreSQL
 			s.handle.Shutdown()
 		}
 	}
 	return s.handle
 }
 
-// stop applies stop to the handle, if one exists. A handle that is created later is shut down at once.
+// stop calls stopHandle on the module's *sql.DB handle, if [SQL] has created it. A handle that is created later is shut down at once.
 func (s *sqlHandle) stop(stop func(*sqldriver.Handle)) {
 	s.mu.Lock()
 	h := s.handle
@@ -95,7 +95,7 @@ func (s sqlStore) RetryConflicts(ctx context.Context, work func() error) error {
 }
 
 func (s sqlStore) ReserveStream() (done func(), ok bool) {
-	if !s.db.Shared() {
+	if !s.db.Shared() { // not on PostgreSQL
 		return func() {}, true
 	}
 	_, pool := s.db.engine.sqlReaders()

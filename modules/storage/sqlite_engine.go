@@ -31,10 +31,10 @@ const MaxOpenFiles = 2*(sqliteReaders+1) + 2 + 2
 // defaultCacheSize is the total page cache in bytes, unless DB.LimitCache sets another size.
 const defaultCacheSize = 48 << 20
 
-// sqliteEngine keeps a module's data in one SQLite file, with a single writer and a pool of readers. It opens, connects and closes the
-// parts that do the work.
+// sqliteEngine keeps a module's data in one SQLite file, with a single writer and a pool of readers. The engine itself only creates,
+// wires and closes the types that do the work.
 type sqliteEngine struct {
-	// The engine shares these fields with its DB.
+	// These fields point to the state of the DB that owns the engine.
 	migrations *migrationSet
 	store      *storeTracker
 	ownership  *ownershipCheck
@@ -55,15 +55,16 @@ type sqliteEngine struct {
 	writeConn *pinnedConn
 	readPool  *sql.DB
 	writer    *sqliteWriter
-	// preparedWrite and preparedRead wrap writeConn and readPool for the [SQL] handle.
+	// preparedWrite and preparedRead are the write connection and the read pool, each with a cache of prepared statements. They serve
+	// the *sql.DB that [SQL] returns.
 	preparedWrite, preparedRead sqldriver.Conn
 	// openedFile identifies the file that was opened, so that check can detect a replacement.
 	openedFile os.FileInfo
 
 	// endedTransactions counts the writer's transactions that were committed or rolled back.
 	endedTransactions atomic.Uint64
-	// lastProbe is when check last saw a write reach the disk. It is a time.Time with a monotonic reading, so that setting the wall
-	// clock back does not prolong a cached success.
+	// lastProbe is when a health check last saw its write reach the disk. It is a time.Time with a monotonic reading, so that setting
+	// the wall clock back does not prolong a cached success.
 	lastProbe atomic.Pointer[time.Time]
 }
 
@@ -111,7 +112,7 @@ func (e *sqliteEngine) start(ctx context.Context, bindings []binding) (err error
 	if err := e.writer.tx.prepare(ctx); err != nil {
 		return err
 	}
-	// Record the store last, when the file and its identity are on disk and have passed all checks.
+	// Save the database's ID in the data dir last, when the file is on disk and has passed all checks.
 	if err := e.store.updateRecord(); err != nil {
 		return err
 	}
@@ -159,8 +160,8 @@ func (e *sqliteEngine) newWriter(ctx context.Context) (*sqliteWriter, error) {
 		return nil, fmt.Errorf("take the writer's connection: %w", err)
 	}
 	e.writeConn = &pinnedConn{Conn: conn}
-	// Until now runMigration has turned foreign keys on or off for each migration, and temporary data went to files, because
-	// migrations sort more than fits into memory. From now on it stays in memory: otherwise SQLite would create a file for the
+	// Switch from the settings for migrations to those for normal writes. Foreign keys are now always enforced. Temporary data went to
+	// files, because migrations sort more than fits into memory. It now stays in memory, or SQLite would create a file for the
 	// savepoints of every large batch.
 	for _, pragma := range []string{"foreign_keys = ON", "temp_store = MEMORY", e.writerCache.Pragma(), "wal_autocheckpoint = " + strconv.Itoa(checkpointPages)} {
 		if _, err := conn.ExecContext(ctx, "PRAGMA "+pragma); err != nil {
@@ -199,7 +200,7 @@ func (e *sqliteEngine) submit(ctx context.Context, r *writeRequest) (reusable bo
 	return reusable, e.translateError(err)
 }
 
-// read runs work, and then checks that the store still belongs to this node.
+// read runs work, and then checks that no other node has taken over the module.
 func (e *sqliteEngine) read(ctx context.Context, work func(context.Context) error) error {
 	err := work(ctx)
 	if ownershipErr := e.ownership.run(ctx); ownershipErr != nil {
@@ -208,7 +209,8 @@ func (e *sqliteEngine) read(ctx context.Context, work func(context.Context) erro
 	return e.translateError(err)
 }
 
-// stop lets the writer drain its queue, lets the followers save their unread pages, checkpoints the journal and closes the file.
+// stop finishes the queued writes, lets each [Follower] save the changed pages that it has not read yet, checkpoints the journal and
+// closes the file.
 func (e *sqliteEngine) stop(ctx context.Context) error {
 	close(e.queue.requests)
 	<-e.writer.stopped
@@ -265,7 +267,7 @@ func (e *sqliteEngine) check(ctx context.Context) error {
 	return nil
 }
 
-// maxTenureMarks is how many Tenure.Marks a store keeps.
+// maxTenureMarks is how many of the tokens from DB.RecordHome an SQLite file keeps. Older tokens are deleted.
 const maxTenureMarks = 1000
 
 func (e *sqliteEngine) recordHome(ctx context.Context, since time.Time, mark string) error {
@@ -324,8 +326,8 @@ func (e *sqliteEngine) diskFree() (int64, error) {
 
 func (e *sqliteEngine) reusableBytes() int64 { return e.space.reusableBytes.Load() }
 
-// unnumberingConn prepares a statement with ? in place of $1, $2 and so on, if each parameter occurs once and in order. SQLite treats
-// $1 as a name, and the driver looks up named parameters at every execution, which takes a tenth of a short statement's time. Modules
+// unnumberingConn speeds up prepared statements on SQLite by rewriting $1, $2 and so on to ?. It does so only if each parameter occurs
+// once and in order. SQLite treats $1 as a name, and the driver's lookup of names takes a tenth of a short statement's time. Modules
 // write $1 because PostgreSQL has no other form.
 type unnumberingConn struct{ DBTX }
 

@@ -35,7 +35,8 @@ type sqliteFile struct {
 
 	// corruption holds the first error that reported the file as damaged, lost or replaced. While it is set, nothing is written.
 	corruption atomic.Pointer[error]
-	// openSnapshots counts the open snapshots and running ReadChanges calls. Each of them prevents a restart of the journal.
+	// openSnapshots counts the open snapshots and running ReadChanges calls. While any is open, SQLite cannot reuse the write-ahead
+	// log from its beginning.
 	openSnapshots atomic.Int32
 }
 
@@ -109,8 +110,8 @@ func (f *sqliteFile) checkRestoreFinished() error {
 	return &UnfinishedRestoreError{Dir: f.dir, Swap: s}
 }
 
-// checkStoreID returns an error if the file is not the store in record. A nil record accepts any store, and id is nil for an unused
-// file.
+// checkStoreID returns an error unless the file has the database ID that the data dir has saved in record. If record is nil, any file
+// is accepted. id is nil for a file without tables.
 func (f *sqliteFile) checkStoreID(record *storeRecord, id *identity) error {
 	switch {
 	case record == nil:
@@ -125,7 +126,8 @@ func (f *sqliteFile) checkStoreID(record *storeRecord, id *identity) error {
 	return nil
 }
 
-// markLost records and returns a *LostStoreError. condition describes the state of the file, such as "is missing".
+// markLost blocks all writes because the expected database is gone, and returns a *LostStoreError. condition describes the state of
+// the file, such as "is missing".
 func (f *sqliteFile) markLost(record *storeRecord, condition string, hasJournal bool) error {
 	return f.markUnusable(&LostStoreError{
 		Module: f.module, Path: f.path, StoreID: record.StoreID, Since: record.Since, What: condition, Journal: hasJournal,
@@ -178,7 +180,8 @@ func (f *sqliteFile) checkAfterCrash(ctx context.Context, bytes int64) error {
 	return err
 }
 
-// checkStopped checks the file of a stopped node. It returns the errors with which a node of any release would refuse to start.
+// checkStopped checks the file of a stopped node for an unfinished restore, a wrong database ID and damage from a crash. Any release
+// would refuse to start with such a file.
 func (f *sqliteFile) checkStopped(ctx context.Context) error {
 	if err := f.checkRestoreFinished(); err != nil {
 		return err
@@ -189,7 +192,8 @@ func (f *sqliteFile) checkStopped(ctx context.Context) error {
 	return f.checkAfterCrash(ctx, sqlitefile.Size(f.path))
 }
 
-// peek checks that the file is the module's recorded store, and then runs fn with a read-only connection to it.
+// peek runs fn with a read-only connection to the file. It first checks that the file belongs to the module, and has the ID that the
+// data dir expects.
 func (f *sqliteFile) peek(ctx context.Context, fn func(context.Context, *sql.DB) error) error {
 	if _, err := os.Stat(f.path); err != nil {
 		return fmt.Errorf("stat database file: %w", err)

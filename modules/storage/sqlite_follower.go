@@ -20,15 +20,16 @@ import (
 )
 
 const (
-	// maxBytesKeptAtClose is how many bytes of unread pages a follower keeps in memory when its store closes.
+	// maxBytesKeptAtClose limits the changed but unread pages that a [Follower] copies into memory when its database closes.
 	maxBytesKeptAtClose = 64 << 20
 	// pagesPerQuery is how many pages one query reads.
 	pagesPerQuery = 256
-	// followerCacheSize is small, because a follower reads each page once.
+	// followerCacheSize is the SQLite page cache of a [Follower]'s connection. It is small, because each changed page is read only
+	// once.
 	followerCacheSize sqlitefile.CacheSize = 512 << 10
 )
 
-// ErrChangesLost reports that a store was closed before its follower could read or save the last changes.
+// ErrChangesLost reports that a database was closed before its [Follower] could read or save the last changed pages.
 var ErrChangesLost = errors.New("the store was closed before its last changes were read")
 
 var errFollowerClosed = errors.New("the follower is closed")
@@ -39,10 +40,11 @@ type Follower struct {
 	module   string
 	pageSize int
 	changed  wal.PageSet
-	// storeWaiting is set while a store waits for a running read, in order to close or to begin its next run.
+	// storeWaiting is set while the database waits for a running ReadChanges, in order to close or to be followed again after a
+	// restart.
 	storeWaiting atomic.Bool
 
-	// readMu is held during a read, and guards the fields below. It is locked before the lock of the wal.Tail.
+	// readMu is held during ReadChanges, and guards the fields below. Lock order: readMu first, then the lock of wal.Tail.
 	readMu sync.Mutex
 	db     *DB
 	file   *sqliteFile
@@ -52,17 +54,18 @@ type Follower struct {
 	// pool is nil once the store or the follower is closed.
 	pool *sql.DB
 	conn *sql.Conn
-	// These fields are set when the store closes. closedStamp is the fileStamp of the closed file, lastPages holds its unread pages,
-	// and lastSize is its size in pages.
+	// These fields are set when the database closes. closedStamp is a fingerprint of the closed file, which shows whether it changes
+	// later. lastPages holds the changed pages that were not read yet, and lastSize is the file's size in pages.
 	closedStamp string
 	lastPages   map[uint32][]byte
 	lastSize    uint32
-	// err is set if the follower can no longer be read: it is closed, has lost changes, or has failed to attach.
+	// err is set if ReadChanges can no longer use this Follower: it is closed, has lost changes, or could not connect to its database.
 	err error
 }
 
-// Continue attaches the follower to d, the module's next run, after the previous store has closed. Unread pages stay unread. If the
-// file has changed since it was closed, all pages count as changed. After an error the follower can only be closed.
+// Continue resumes the tracking of changed pages after the module has restarted. d is the module's new DB, and the previous DB must be
+// closed. Unread pages stay unread. If the file has changed since it was closed, all pages count as changed. After an error the
+// follower can only be closed.
 func (f *Follower) Continue(ctx context.Context, d *DB) error {
 	f.storeWaiting.Store(true)
 	f.readMu.Lock()
@@ -74,7 +77,8 @@ func (f *Follower) Continue(ctx context.Context, d *DB) error {
 	return f.attach(ctx, d, closedStamp)
 }
 
-// attach connects the follower to the open store d. If the file's fileStamp differs from closedStamp, all pages count as changed.
+// attach starts to track the changed pages of the open database d. closedStamp is the file's fingerprint from when it was last closed.
+// If the fingerprint differs now, all pages count as changed.
 func (f *Follower) attach(ctx context.Context, d *DB, closedStamp string) error {
 	e, ok := d.engine.(*sqliteEngine)
 	if !ok {
@@ -95,8 +99,8 @@ func (f *Follower) attach(ctx context.Context, d *DB, closedStamp string) error 
 	return f.err
 }
 
-// start opens the follower's connection, and registers the follower with the tail. The caller holds readMu, and must call disconnect
-// after an error.
+// start opens a read connection, and registers f to receive the page numbers of each commit. The caller holds readMu, and must call
+// disconnect after an error.
 func (f *Follower) start(ctx context.Context, closedStamp string) (err error) {
 	if f.pool, err = sqlitefile.OpenPool(sqlitefile.ReaderDSN(f.file.path, followerCacheSize), 1); err != nil {
 		return err
@@ -113,7 +117,8 @@ func (f *Follower) start(ctx context.Context, closedStamp string) (err error) {
 	}
 	defer f.set.tail.Unlock()
 	if f.pageSize == 0 {
-		// Begin with the pages of the database file. Pages beyond its end are in the journal, which add reads.
+		// Size the page set for the database file. Pages beyond the file's end are in the journal, and followerSet.add finds them
+		// below.
 		f.pageSize = pageSize
 		f.changed.Init(uint32(sqlitefile.Size(f.file.path) / int64(pageSize)))
 	} else if f.pageSize != pageSize {
@@ -128,10 +133,11 @@ func (f *Follower) start(ctx context.Context, closedStamp string) (err error) {
 	return nil
 }
 
-// unknownStamp is the fileStamp of a file that cannot be examined. It never counts as a match.
+// unknownStamp stands for the fingerprint of a file that cannot be examined. Such a file always counts as changed.
 const unknownStamp = "unknown"
 
-// fileStamp returns a string that changes whenever the file is written to or replaced.
+// fileStamp returns a fingerprint of a file: its inode, size and modification time. It changes whenever the file is written to or
+// replaced.
 func fileStamp(path string) string {
 	info, err := os.Stat(path)
 	if err != nil {
@@ -145,7 +151,7 @@ func fileStamp(path string) string {
 }
 
 // Pending returns the size in bytes of the changed pages that are not read yet, and the time of the oldest such change. The time is
-// zero if only [DB.Check] has written.
+// zero if the only writes were health checks.
 func (f *Follower) Pending() (bytes int64, since time.Time) {
 	count, since := f.changed.Pending()
 	if count == 0 {
@@ -154,7 +160,7 @@ func (f *Follower) Pending() (bytes int64, since time.Time) {
 	return int64(count) * int64(f.pageSize), since
 }
 
-// Close stops the follower. It may be called before or after its store is closed.
+// Close stops the tracking of changed pages. It may be called before or after the database is closed.
 func (f *Follower) Close() error {
 	f.readMu.Lock()
 	defer f.readMu.Unlock()
@@ -188,7 +194,8 @@ func (f *Follower) endRead(ctx context.Context) {
 	_, _ = f.conn.ExecContext(ctx, "ROLLBACK") // fails harmlessly if no transaction has begun
 }
 
-// readPages calls each for every page in numbers. The page's bytes are valid until each returns.
+// readPages reads the database pages with the given numbers, and passes each page to the callback. A page's bytes are valid until the
+// callback returns.
 func (f *Follower) readPages(ctx context.Context, numbers []uint32, each func(number uint32, page []byte) error) error {
 	if f.conn == nil {
 		for _, n := range numbers {
@@ -253,14 +260,14 @@ func (f *Follower) readLastPages(ctx context.Context) (err error) {
 	return nil
 }
 
-// followerSet holds the followers of one open database file.
+// followerSet holds each [Follower] that tracks the changed pages of one open database file.
 type followerSet struct {
 	tail *wal.Tail
-	// followers is guarded by the lock of tail.
+	// followers is guarded by tail.Lock, which also blocks commits.
 	followers []*Follower
 }
 
-// add starts to record changed pages for f. The caller holds the lock of the tail.
+// add starts to record the pages that each commit changes for f. The caller holds s.tail.Lock.
 func (s *followerSet) add(f *Follower) error {
 	if err := s.tail.Add(&f.changed, sqlitefile.JournalPath(f.file.path), f.pageSize); err != nil {
 		return err
@@ -276,8 +283,8 @@ func (s *followerSet) remove(f *Follower) {
 	s.tail.Remove(&f.changed)
 }
 
-// closeStore is called after the writer's last transaction. It makes each follower save its unread pages, runs checkpoint, and then
-// gives each follower the stamp of the final file.
+// closeStore lets each [Follower] survive the closing of the database, and is called after the last transaction. Each follower first
+// copies its unread pages into memory. closeStore then runs checkpoint, and gives each follower the fingerprint of the final file.
 func (s *followerSet) closeStore(ctx context.Context, checkpoint func(context.Context)) {
 	s.tail.Lock()
 	s.tail.End()
@@ -299,13 +306,15 @@ func (s *followerSet) closeStore(ctx context.Context, checkpoint func(context.Co
 
 // Changes holds the changed pages of one file, as they were at one instant. The pages can be read until ReadChanges returns.
 type Changes struct {
-	// At is that instant, and Since is the time of the oldest change. Since is zero if only [DB.Check] has written.
+	// At is the instant that the pages show, and Since is the time of their oldest change. Since is zero if the only writes were
+	// health checks.
 	At, Since time.Time
 	// PageSize is in bytes. Pages is the size of the file in pages, and Count is the number of pages that Each yields.
 	PageSize int
 	Pages    uint32
 	Count    int
-	// Closed is set only if the store is closed and these are its last pages. Pass it to [DB.Follow] to resume from here.
+	// Closed is a token that lets [DB.Follow] resume from here after a restart. It is set only if the database is closed and these are
+	// its last changed pages.
 	Closed string
 
 	each func(func(number uint32, page []byte) error) error
@@ -317,19 +326,20 @@ func (c Changes) Each(fn func(number uint32, page []byte) error) error { return 
 const (
 	// lockPageOffset is the byte offset of the page that SQLite uses only for locks.
 	lockPageOffset = 1 << 30
-	// initialCommitWait is how long blockCommits at first holds up some files while it waits for another file's commit. It then
-	// releases them, and tries again with twice the wait. With a fixed wait, busy files on a slow disk might never be between commits
-	// at the same time.
+	// initialCommitWait limits how long ReadChanges blocks the commits of some databases while it waits for another database to finish
+	// a commit. It then unblocks them, and tries again with twice the limit. With a fixed limit, busy databases on a slow disk might
+	// never all be between commits.
 	initialCommitWait = 20 * time.Millisecond
 )
 
-// ReadChanges calls read with the changes of each follower, in the order of followers, all as of one instant. If read returns an
-// error, the pages still count as changed. If limit is above 0, each follower yields at most that many bytes, and the next call
-// continues after them.
+// ReadChanges passes the changed pages of several SQLite databases to read, all as of one instant. read gets one [Changes] for each
+// follower, in the same order. If read returns an error, the pages still count as changed. If maxBytes is above 0, each follower
+// yields at most that many bytes, and the next call continues after them.
 //
-// While read runs, journals grow and stores cannot close. So read must not wait for the network.
+// While read runs, journals grow and the databases cannot close. So read must not wait for the network.
 //
-// Errors: ErrChangesLost; Unavailable if a store closes or restarts during a large read; ErrCorrupt; and the errors of read and ctx.
+// Errors: ErrChangesLost; Unavailable if a database closes or restarts during a large read; ErrCorrupt; and the errors of read and
+// ctx.
 func ReadChanges(ctx context.Context, followers []*Follower, limit int64, read func([]Changes) error) (err error) {
 	sorted := slices.SortedFunc(slices.Values(followers), func(a, b *Follower) int { return cmp.Compare(a.module, b.module) })
 	r := changesRead{followers: followers, limit: limit}
@@ -359,7 +369,7 @@ func ReadChanges(ctx context.Context, followers []*Follower, limit int64, read f
 // changesRead holds the state of one call of ReadChanges.
 type changesRead struct {
 	followers []*Follower
-	// open are the followers whose store is open.
+	// open lists the followers whose database is still open. The others serve their last pages from memory.
 	open    []*Follower
 	limit   int64
 	changes []Changes
@@ -387,8 +397,8 @@ func (r *changesRead) begin(ctx context.Context) error {
 	}
 }
 
-// blockCommits locks the tail of every open store, so that none can commit. It waits only for running commits, not for whole
-// transactions. If a commit is slow, it unlocks the other stores and starts again.
+// blockCommits takes the commit lock of every open database, so that all can be read at one instant. It waits only for running
+// commits, not for whole transactions. If a commit is slow, it unlocks the other databases and starts again.
 func (r *changesRead) blockCommits(ctx context.Context) error {
 	for held, timeout := 0, initialCommitWait; held < len(r.open); {
 		waitCtx, cancel := ctx, func() {}
@@ -413,8 +423,8 @@ func (r *changesRead) blockCommits(ctx context.Context) error {
 	return nil
 }
 
-// takePages begins the read transactions and takes the changed pages. If another program has written to a file, it takes nothing and
-// returns that file's follower.
+// takePages begins a read transaction in each database, and moves the numbers of its changed pages to r.changes. If another program
+// has written to a file, takePages moves nothing and returns that file's follower.
 func (r *changesRead) takePages(ctx context.Context) (stale *Follower, err error) {
 	noCancel := context.WithoutCancel(ctx) // a cancellable context costs a goroutine for each statement
 	sizes := make([]uint32, len(r.followers))
@@ -436,7 +446,8 @@ func (r *changesRead) takePages(ctx context.Context) (stale *Follower, err error
 	return nil, nil
 }
 
-// takeChanges takes the changed pages of f, up to the limit. pages is the size of the file in pages at the instant at.
+// takeChanges removes up to r.limit bytes of changed pages from f's set, and returns them as Changes. pageCount is the size of the
+// file in pages at the time at.
 func (r *changesRead) takeChanges(ctx context.Context, f *Follower, at time.Time, pages uint32) Changes {
 	limit := 0
 	if r.limit > 0 {
@@ -464,7 +475,8 @@ func (r *changesRead) takeChanges(ctx context.Context, f *Follower, at time.Time
 	return c
 }
 
-// abortIfStoreWaits returns an error if a store is waiting for this read, and the read's size in bytes is too large to finish first.
+// abortIfStoreWaits keeps a large ReadChanges from delaying a shutdown or restart. It returns an error if a database is waiting for
+// the read to end, and the read's size in bytes is large.
 func (r *changesRead) abortIfStoreWaits(bytes int) error {
 	for _, f := range r.followers {
 		if bytes > maxBytesKeptAtClose/4 && f.storeWaiting.Load() {

@@ -19,18 +19,18 @@ const (
 	// checkpointPages is the number of journal pages, of 4 KiB each, after which SQLite checkpoints. With SQLite's default of 1000,
 	// frequently changed pages would be written to the file three times as often.
 	checkpointPages = 3000
-	// checkpointPagesNearFull replaces checkpointPages on a nearly full disk. A checkpoint can grow the file, and must fit into the
-	// reserve.
+	// checkpointPagesNearFull is the smaller checkpoint interval, in pages, for a nearly full disk. A checkpoint can grow the file,
+	// and must fit into the few megabytes that are kept free.
 	checkpointPagesNearFull = 1000
 	// sizeCheckInterval is how often a busy writer checks the size of the journal and the free space on the disk.
 	sizeCheckInterval = 100 * time.Millisecond
-	// restartPauseFactor sets the pause after a failed restart of the journal, as a multiple of the time for which writes were
-	// blocked.
+	// restartPauseFactor sets how long to wait after a failed wal_checkpoint(RESTART), as a multiple of the time for which the attempt
+	// blocked writes.
 	restartPauseFactor = 20
 )
 
-// restartBackoff is how long a restart of the journal blocks writes while it waits for older reads. The wait doubles after each
-// failure.
+// restartBackoff is how long wal_checkpoint(RESTART) may block writes while it waits for older reads to end. The wait doubles after
+// each failure.
 var restartBackoff = wake.Backoff{Min: 50 * time.Millisecond, Max: 400 * time.Millisecond}
 
 // checkpointer keeps the journal of an SQLite file small. It runs on the writer's goroutine, between transactions.
@@ -40,9 +40,9 @@ type checkpointer struct {
 	journalPath string
 	// nextCheck is the earliest time at which limitJournal checks the journal's size again.
 	nextCheck time.Time
-	// failures counts the consecutive failed restarts of the journal.
+	// failures counts how many times in a row wal_checkpoint(RESTART) has failed.
 	failures int
-	// nearFull is set while checkpointPagesNearFull is in effect.
+	// nearFull is set while checkpoints run more often because the disk is nearly full.
 	nearFull bool
 }
 
@@ -73,8 +73,9 @@ func (c *checkpointer) setNearFull(ctx context.Context, nearFull bool) {
 	c.nearFull = nearFull
 }
 
-// limitJournal restarts the journal if it has grown too large. Reads are not blocked: a read that begins after the checkpoint does not
-// use the journal. Only the writer waits, for the reads that began earlier. now may be slightly in the past.
+// limitJournal keeps the write-ahead log from growing without limit. If the log is too large, it checkpoints the log, so that the next
+// write starts at its beginning. The writer waits for the reads that began earlier, but no read is blocked. now may be slightly in the
+// past.
 func (c *checkpointer) limitJournal(ctx context.Context, now time.Time) {
 	if now.Before(c.nextCheck) {
 		return
@@ -125,7 +126,8 @@ const (
 
 var errReserved = errors.New("the remaining space is reserved for writes that free space")
 
-// freeSpaceWatcher measures the free space on the disk and in an SQLite file, and rejects writes that would use the disk's reserve.
+// freeSpaceWatcher measures the free space on the disk and inside an SQLite file. It keeps a few megabytes of the disk in reserve for
+// writes that delete data, and rejects other writes that would need them.
 type freeSpaceWatcher struct {
 	log      *slog.Logger
 	diskFull *diskFullState
@@ -134,8 +136,8 @@ type freeSpaceWatcher struct {
 	dir  string
 	// nextCheck is the earliest time at which checkIfDue checks the disk again. Only the writer's goroutine uses it.
 	nextCheck time.Time
-	// onlyReserveLeft is set if the last check found no space beyond the reserve, and nearFull if it found less than
-	// nearFullThreshold.
+	// onlyReserveLeft is set if the last check found only the space that is reserved for deleting data. nearFull is set if it found
+	// less than nearFullThreshold.
 	onlyReserveLeft, nearFull atomic.Bool
 	// reusableBytes is the size of the file's free pages at the last count.
 	reusableBytes atomic.Int64
@@ -151,7 +153,8 @@ func (s *freeSpaceWatcher) start(ctx context.Context, conn *pinnedConn, path str
 	return nil
 }
 
-// admit returns StorageFull if only the reserve is left, unless ctx is marked with Freeing. It runs on the caller's goroutine.
+// admit returns StorageFull if the disk has only the space left that is reserved for deleting data. A write that is marked with
+// Freeing may use that space. admit runs on the caller's goroutine.
 func (s *freeSpaceWatcher) admit(ctx context.Context) error {
 	if !s.onlyReserveLeft.Load() || ctx.Value(freeingKey{}) != nil || !s.checkDisk() {
 		return nil
@@ -177,8 +180,8 @@ func (s *freeSpaceWatcher) checkIfDue(ctx context.Context, now time.Time) (nearF
 	return nearFull, true
 }
 
-// checkDisk measures the free space, and reports whether only the reserve is left. The file's free pages count as free space, as long
-// as the disk has some space left for the journal.
+// checkDisk measures the free space, and reports whether only the space that is reserved for deleting data is left. The file's free
+// pages count as free space, as long as the disk has some space left for the journal.
 func (s *freeSpaceWatcher) checkDisk() bool {
 	free, size, err := disk.Space(s.dir)
 	if err != nil {
@@ -191,7 +194,7 @@ func (s *freeSpaceWatcher) checkDisk() bool {
 	return onlyReserveLeft
 }
 
-// recordCommit is called after a successful commit. It ends the disk-full state, unless only the reserve is left.
+// recordCommit is called after a successful commit. If the disk was full and has space for normal writes again, it logs the recovery.
 func (s *freeSpaceWatcher) recordCommit() {
 	if !s.onlyReserveLeft.Load() {
 		s.diskFull.recovered()
@@ -240,7 +243,8 @@ type vacuumer struct {
 	timer *time.Timer
 	// needsCheckpoint is set if pages were freed but the file has not been truncated yet.
 	needsCheckpoint bool
-	// idle is set if the last count found no excess and no write has run since, so that counting again is pointless.
+	// idle is set if the file had no free pages to give back at the last count, and no write has run since. Counting again is then
+	// pointless.
 	idle bool
 }
 

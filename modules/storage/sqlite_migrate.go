@@ -27,9 +27,10 @@ type sqliteMigrator struct {
 	pool *sql.DB
 }
 
-// migrate runs all pending migrations of the parts and the module. It accepts a file that a later release has migrated further,
-// because a release first adds to the schema and removes only later, so that the previous release still works. If that is not so, the
-// file has a requirement, and sqliteSetup has already rejected it.
+// migrate runs all pending migrations of the attached components and of the module.
+//
+// It accepts a file that a later release has migrated further, because migrations normally keep the previous release working. A
+// migration that breaks older releases is listed in holon_needs, and sqliteSetup has then already rejected the file.
 func (m *sqliteMigrator) migrate(ctx context.Context) error {
 	histories, err := m.histories()
 	if err != nil {
@@ -61,7 +62,8 @@ func (m *sqliteMigrator) migrate(ctx context.Context) error {
 	return nil
 }
 
-// histories returns the migration histories of the parts and then of the module. It validates the names of the parts.
+// histories returns the migration history of each attached component, and then that of the module. It fails if a component's name is
+// invalid or used twice.
 func (m *sqliteMigrator) histories() (all []migrationHistory, err error) {
 	tables := map[string]bool{goose.DefaultTablename: true}
 	for _, p := range m.migrations.partsAndModule() {
@@ -97,7 +99,8 @@ func (m *sqliteMigrator) newHistory(p part) (migrationHistory, error) {
 	return h, nil
 }
 
-// apply runs the pending migrations of h, and keeps the store's requirement in step with them.
+// apply runs the pending migrations of h. If a migration breaks older releases, apply also saves in the file that those releases must
+// not write.
 func (m *sqliteMigrator) apply(ctx context.Context, h migrationHistory) error {
 	pending, _, err := h.pending(ctx, m.pool)
 	if err == nil && len(pending) > 0 {
@@ -191,7 +194,7 @@ func (m *sqliteMigrator) checkReferences(ctx context.Context) error {
 	return m.setUnchecked(ctx, false)
 }
 
-// setUnchecked records in the file whether checkReferences still has to run.
+// setUnchecked saves in the file whether its foreign keys still have to be checked after a migration.
 func (m *sqliteMigrator) setUnchecked(ctx context.Context, unchecked bool) error {
 	if _, err := m.pool.ExecContext(ctx, `UPDATE holon_store SET unchecked = $1`, unchecked); err != nil {
 		return fmt.Errorf("record whether foreign keys were checked: %w", err)
@@ -227,9 +230,9 @@ func (v guardedVersions) Insert(ctx context.Context, db database.DBTxConn, r dat
 	return nil
 }
 
-// runUntilRepaired is called when the migration with the number violatingVersion has violated a foreign key. It runs the following
-// migrations in the same transaction until one repairs the violation, and reports whether one did. Release 0.3 checked only after the
-// last migration, so existing modules may rely on this.
+// runUntilRepaired lets later migrations repair a foreign key that the migration numbered violatingVersion has violated. It runs them
+// in the same transaction until the violation is gone, and reports whether that happened. Existing modules may rely on this, because
+// release 0.3 checked only after the last migration.
 func (v guardedVersions) runUntilRepaired(ctx context.Context, db database.DBTxConn, violatingVersion int64) bool {
 	for _, m := range v.pending[slices.IndexFunc(v.pending, func(m *goose.Source) bool { return m.Version == violatingVersion })+1:] {
 		text, err := fs.ReadFile(v.files, m.Path)

@@ -106,8 +106,8 @@ func Fill(ctx context.Context, dataDir, module, storeID string, fn func(context.
 	return errors.Join(f.Sync(), f.Close())
 }
 
-// AssignNewID turns a copy of a store into an independent store: it sets a new store id, and clears the [Tenure]. It returns the new
-// id.
+// AssignNewID makes the copy of an SQLite database independent of its original. It gives the copy a new ID, which it returns, and
+// clears the copy's [Tenure], the history of its use as the live database.
 func AssignNewID(ctx context.Context, path, module string, tx DBTX) (storeID string, err error) {
 	old, err := requireIdentity(ctx, tx, path, module)
 	switch {
@@ -174,9 +174,9 @@ func Compact(ctx context.Context, dataDir, module string) (c Compacted, err erro
 	return c, nil
 }
 
-// CutStopped is like [TakeCut], for modules that no node has open. It holds their locks while use runs, so that no node can start with
-// them, and closes the cut afterwards. The cut includes everything that a killed node had committed. The DBs passed to use only
-// identify the files, and cannot be read or written.
+// CutStopped takes snapshots of the SQLite files of modules that no node has open, and passes them to use. It holds the modules' locks
+// while use runs, so that no node can start with them, and closes the snapshots afterwards. The snapshots include everything that a
+// killed node had committed. The DBs passed to use only identify the files, and cannot be read or written.
 //
 // Errors: *LockedError if a node has a module open, *UnfinishedRestoreError, *ForeignError, *OtherStoreError, *CorruptError, and
 // errors of use, ctx and the file system.
@@ -214,14 +214,15 @@ func CutStopped(ctx context.Context, dataDir string, modules []string, use func(
 	return use(c.dbs, c)
 }
 
-// moduleVersionPrefix is followed by versionSuffix in the name of the module's version table. The version table of a part begins with
-// the part's name instead.
+// moduleVersionPrefix begins goose_db_version, the table of the module's own applied migrations. The table of an attached component is
+// called <component>_version.
 const moduleVersionPrefix = "goose_db"
 
 // Contents summarizes an SQLite file, in enough detail to compare a copy with its original.
 type Contents struct {
 	StoreID string
-	// Schema holds the schema versions of the module and of its parts, by name.
+	// Schema holds the number of the last applied migration, by name, for the module and for each attached component such as the event
+	// log.
 	Schema map[string]int64
 	// Rows counts the rows of every table.
 	Rows map[string]int64

@@ -21,7 +21,7 @@ type writeQueue struct {
 	module   string
 	metrics  *metrics
 	requests chan *writeRequest
-	// batchSize is maxBatchSize, except in tests.
+	// batchSize is the most writes that share one transaction. Only tests set it to anything but maxBatchSize.
 	batchSize int
 	// pause is the current request to pause the writer, or nil.
 	pause atomic.Pointer[pauseRequest]
@@ -63,13 +63,15 @@ type pauseRequest struct {
 	resume chan struct{} // closed by the requester to let the writer continue
 }
 
-// requestPause makes the writer pause before its next transaction. It returns false if another pause is already requested. The caller
-// must be counted in DB.inFlight. After a success it must call endPause, whether or not the writer has paused by then.
+// requestPause makes the writer pause before its next transaction. It returns false if another pause is already requested. After a
+// success the caller must call endPause, whether or not the writer has paused by then. The caller must have called DB.inFlight.Begin,
+// so that the queue stays open.
 func (q *writeQueue) requestPause(p *pauseRequest) bool {
 	if !q.pause.CompareAndSwap(nil, p) {
 		return false
 	}
-	// Wake an idle writer with an abandoned request, which it skips. If the queue is full, the writer is not idle.
+	// Wake an idle writer with a dummy request. It is marked as abandoned, so the writer skips it. If the queue is full, the writer is
+	// not idle.
 	wakeUp := &writeRequest{}
 	wakeUp.state.Store(requestAbandoned)
 	select {

@@ -17,8 +17,8 @@ import (
 	"holon/modules/storage/internal/sqlitefile"
 )
 
-// createIdentityTable creates holon_store, which has one row. Its times are microseconds since 1970. unchecked is 1 from the start of
-// a migration until the foreign keys have been verified.
+// createIdentityTable creates holon_store, whose single row holds the module's name and the database's ID. Its times are microseconds
+// since 1970. The column unchecked is 1 from the start of a migration until the foreign keys have been verified.
 const createIdentityTable = `CREATE TABLE holon_store (
 	id         INTEGER PRIMARY KEY CHECK (id = 1),
 	module     TEXT NOT NULL,
@@ -29,24 +29,25 @@ const createIdentityTable = `CREATE TABLE holon_store (
 	probed_at  INTEGER
 ) STRICT`
 
-// createMarksTable creates holon_marks, which holds Tenure.Marks. The files of early releases lack it.
+// createMarksTable creates holon_marks, which holds the tokens from DB.RecordHome that distinguish copies of one database. The files
+// of early releases lack the table.
 const createMarksTable = `CREATE TABLE holon_marks (
 	id   INTEGER PRIMARY KEY,
 	mark TEXT NOT NULL UNIQUE
 ) STRICT`
 
-// sqliteSetup makes sure at a start that the file is the store that the data dir expects. It creates the file and its identity if the
-// store is new.
+// sqliteSetup checks a module's SQLite file when the module starts. The file must have the database ID that the data dir has saved.
+// For a new module, sqliteSetup creates the file and assigns an ID.
 type sqliteSetup struct {
 	file       *sqliteFile
 	migrations *migrationSet
 	store      *storeTracker
-	// expected is the data dir's record of the store, or nil if any store is accepted.
+	// expected holds the database ID that the data dir has saved in <module>.store. If it is nil, any database is accepted.
 	expected *storeRecord
 }
 
-// checkOrCreateFile checks the file before anything can write to it. It rejects a damaged file, another module's file and an
-// unexpected store. It creates a missing file only if the data dir expects no store.
+// checkOrCreateFile checks the file before anything can write to it. It rejects a file that is damaged, belongs to another module, or
+// has an unexpected ID. It creates a missing file only if the data dir expects no existing database.
 func (s *sqliteSetup) checkOrCreateFile(ctx context.Context) error {
 	info, err := os.Stat(s.file.path)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -78,7 +79,8 @@ func (s *sqliteSetup) checkOrCreateFile(ctx context.Context) error {
 	return errors.Join(created.Close(), SyncDir(filepath.Dir(sqlitefile.Resolve(s.file.path))))
 }
 
-// checkExistingFile validates the file's identity on a read-only connection.
+// checkExistingFile checks, on a read-only connection, that the file belongs to the module, has the expected ID, and allows this
+// release to write.
 func (s *sqliteSetup) checkExistingFile(ctx context.Context) error {
 	return sqlitefile.WithPool(s.file.readOnlyDSN(), func(db *sql.DB) error {
 		id, err := readIdentity(ctx, db, s.file.path, s.file.module)
@@ -92,7 +94,7 @@ func (s *sqliteSetup) checkExistingFile(ctx context.Context) error {
 	})
 }
 
-// validate rejects an unexpected store, and a store that requires a later release. id is nil for an unused file.
+// validate rejects a file that has an unexpected database ID, or that requires a later release. id is nil for a file without tables.
 func (s *sqliteSetup) validate(id *identity) error {
 	err := s.file.checkStoreID(s.expected, id)
 	if id == nil {
@@ -101,7 +103,8 @@ func (s *sqliteSetup) validate(id *identity) error {
 	return errors.Join(err, s.migrations.checkRequirements(id.requirements))
 }
 
-// loadIdentity reads and validates the file's identity. It gives a new file an identity, and adds the tables that older files lack.
+// loadIdentity reads and validates the file's metadata, such as its module and ID. It assigns an ID to a new file, and adds the
+// metadata tables that older files lack.
 func (s *sqliteSetup) loadIdentity(ctx context.Context, pool *sql.DB) error {
 	tx, err := pool.BeginTx(ctx, nil)
 	if err != nil {
@@ -135,8 +138,8 @@ func (s *sqliteSetup) loadIdentity(ctx context.Context, pool *sql.DB) error {
 	return nil
 }
 
-// writeIdentity creates holon_store in a new file, with a new store id. The caller must still create the tables that the returned
-// identity lacks.
+// writeIdentity creates the table holon_store in a new file, with the module's name and a new database ID. The caller must still
+// create holon_marks and holon_needs.
 func (s *sqliteSetup) writeIdentity(ctx context.Context, tx *sql.Tx) (*identity, error) {
 	id, err := uuid.NewV7()
 	if err != nil {
@@ -150,7 +153,7 @@ func (s *sqliteSetup) writeIdentity(ctx context.Context, tx *sql.Tx) (*identity,
 	return &identity{storeID: id.String(), lacksMarks: true, lacksRequirements: true}, err
 }
 
-// writeFormat creates the requirements table, and records the file's Format in it.
+// writeFormat creates the table holon_needs, and saves in it the layout version of this package's own tables.
 func (s *sqliteSetup) writeFormat(ctx context.Context, tx *sql.Tx) error {
 	if _, err := tx.ExecContext(ctx, createRequirementsTable); err != nil {
 		return err
@@ -159,8 +162,8 @@ func (s *sqliteSetup) writeFormat(ctx context.Context, tx *sql.Tx) error {
 	return err
 }
 
-// readIdentity reads the identity of an SQLite file. It returns nil for an unused file, and a *ForeignError for a file that is not the
-// module's.
+// readIdentity reads holon's metadata from an SQLite file: its ID, its history of use, and which releases may write. It returns nil
+// for a file without tables, and a *ForeignError for a file that is not the module's.
 func readIdentity(ctx context.Context, db querier, path, module string) (*identity, error) {
 	var tables, identityTables, marksTables, requirementsTables int
 	err := db.QueryRowContext(ctx, `SELECT count(*), count(*) FILTER (WHERE name = 'holon_store'),
@@ -198,7 +201,8 @@ func readIdentity(ctx context.Context, db querier, path, module string) (*identi
 	return &id, nil
 }
 
-// requireIdentity is readIdentity, but also returns a *ForeignError for an unused file.
+// requireIdentity reads holon's metadata from an SQLite file. Unlike readIdentity, it returns a *ForeignError for a file without
+// tables.
 func requireIdentity(ctx context.Context, db querier, path, module string) (*identity, error) {
 	id, err := readIdentity(ctx, db, path, module)
 	if id == nil && err == nil {

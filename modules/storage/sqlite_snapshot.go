@@ -15,14 +15,14 @@ import (
 	"holon/modules/storage/internal/sqlitefile"
 )
 
-// pauseTimeout is how long a cut waits for all writers to pause. Writers that have already paused are blocked that long, so it is well
-// below the usual timeout of a write. A transaction normally takes some milliseconds.
+// pauseTimeout is how long TakeCut waits for the writers of all databases to pause. Writers that have already paused are blocked that
+// long, so it is well below the usual timeout of a write. A transaction normally takes some milliseconds.
 const pauseTimeout = 2 * time.Second
 
 // Cut is a consistent view of several SQLite databases at one instant. If one database contains the effect of another's commit, the
 // cut also contains that commit.
 type Cut struct {
-	// At is the instant, and Held is the longest time for which a writer was paused.
+	// At is the instant that all snapshots show. Held is the longest time for which a writer was paused to take them.
 	At   time.Time
 	Held time.Duration
 	// Snapshots are in the order of their modules' names.
@@ -31,11 +31,12 @@ type Cut struct {
 	dbs []*DB
 }
 
-// TakeCut pauses the writers of all the databases, begins a read transaction in each, and resumes the writers. The caller must close
-// the Cut, and may close each Snapshot earlier. A database's journal grows for as long as its snapshot is open.
+// TakeCut takes snapshots of several SQLite databases at one instant. It pauses all their writers, begins a read transaction in each
+// database, and resumes the writers. The caller must close the Cut, and may close each Snapshot earlier. A database's journal grows
+// for as long as its snapshot is open.
 //
-// Errors: Unavailable if a database is not open, is being cut by another caller, or does not pause within two seconds; ErrCorrupt; and
-// ctx's error.
+// Errors: Unavailable if a database is not open, is being paused by another TakeCut, or does not pause within two seconds; ErrCorrupt;
+// and ctx's error.
 func TakeCut(ctx context.Context, dbs []*DB) (_ *Cut, err error) {
 	c := &Cut{}
 	defer func() {
@@ -102,7 +103,7 @@ func (c *Cut) beginSnapshots(ctx context.Context) error {
 	return nil
 }
 
-// Snapshot is a read-only view of one database at the instant of its Cut. It is not safe for concurrent use.
+// Snapshot is a read-only view of one SQLite database at the instant at which [TakeCut] took it. It is not safe for concurrent use.
 type Snapshot struct {
 	db    *DB
 	file  *sqliteFile
@@ -112,7 +113,8 @@ type Snapshot struct {
 	conn  *sql.Conn
 }
 
-// newSnapshot connects a snapshot that has not begun yet. The snapshot is counted in d.inFlight until it is closed.
+// newSnapshot opens the connection for a snapshot of d, but does not begin its read transaction yet. DB.Close waits until the snapshot
+// is closed.
 func newSnapshot(ctx context.Context, d *DB) (_ *Snapshot, err error) {
 	e, ok := d.engine.(*sqliteEngine)
 	if !ok {

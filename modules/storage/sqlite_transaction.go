@@ -73,7 +73,7 @@ func (t *sqliteTransaction) prepare(ctx context.Context) error {
 	})
 }
 
-// beginChecked is begin, but fails if the file is damaged or another node has taken over the module.
+// beginChecked begins a transaction, unless the file is damaged or another node has taken over the module.
 func (t *sqliteTransaction) beginChecked(ctx context.Context) error {
 	if err := t.file.corruption.Load(); err != nil {
 		return *err
@@ -103,8 +103,8 @@ func (t *sqliteTransaction) begin(ctx context.Context) error {
 	return err
 }
 
-// runWrite runs r in the open transaction. If r fails, it rolls back to a savepoint that it has set before r, unless noSavepoint is
-// set. writeErr is r's own error, and fatal is set if the whole transaction cannot continue.
+// runWrite runs one write function in the open transaction. It sets a savepoint first, and rolls back to it if the function fails.
+// noSavepoint skips both steps. writeErr is the function's own error, and fatal is set if the whole transaction cannot continue.
 func (t *sqliteTransaction) runWrite(ctx context.Context, r *writeRequest, noSavepoint bool) (writeErr, fatal error) {
 	t.tail.Writes++
 	twice := t.runTwice && !r.runOnce
@@ -162,8 +162,8 @@ func (t *sqliteTransaction) rollbackIfActive(ctx context.Context) {
 	}
 }
 
-// transactionLostError returns the error for the other writes of a lost transaction. It keeps only SQLite's part of err, because the
-// rest belongs to the write that failed.
+// transactionLostError returns the error for the writes whose transaction SQLite has rolled back because another write failed with
+// err. It keeps only the SQLite error in err, because the rest concerns only the write that failed.
 func transactionLostError(err error) error {
 	if e, ok := errors.AsType[*sqlite.Error](err); ok {
 		return fmt.Errorf("%w: %w", errTransactionLost, e)

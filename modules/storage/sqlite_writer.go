@@ -21,13 +21,14 @@ type sqliteWriter struct {
 	checkpointer *checkpointer
 	space        *freeSpaceWatcher
 	vacuumer     *vacuumer
-	// endedTransactions points to sqliteEngine.endedTransactions.
+	// endedTransactions counts the commits and rollbacks. A [Cache] reads it to learn when a change is complete.
 	endedTransactions *atomic.Uint64
 
 	// batch[next:] are the writes that have not run yet. running are the writes in the open transaction.
 	batch, running []*writeRequest
 	next           int
-	// savepointsLeft is how many more transactions must use savepoints, because one without them had to be run again.
+	// savepointsLeft is how many more transactions must use savepoints. It is set when a batch that ran without savepoints had to be
+	// repeated.
 	savepointsLeft int
 	beganAt        time.Time
 	drained        bool          // set when loop ends normally, and not by runtime.Goexit
@@ -86,7 +87,7 @@ func (w *sqliteWriter) collectBatch(ctx context.Context) bool {
 	return true
 }
 
-// addToBatch appends r to the batch. A runFirst request goes before all requests that are not runFirst.
+// addToBatch appends r to the batch. If r.runFirst is set, r is inserted ahead of all requests without that flag.
 func (w *sqliteWriter) addToBatch(r *writeRequest) {
 	at := len(w.batch)
 	for r.runFirst && at > 0 && !w.batch[at-1].runFirst {
@@ -140,8 +141,9 @@ func (w *sqliteWriter) runBatch(ctx context.Context) {
 // transactionsWithSavepoints is how many transactions use savepoints after a write has failed in a transaction without them.
 const transactionsWithSavepoints = 64
 
-// canSkipSavepoints reports whether the batch can run without savepoints, which cost a copy of each page that a write changes. All its
-// writes must be able to repeat, because if one fails, all are rolled back and run again. first is the write that is already claimed.
+// canSkipSavepoints reports whether the batch can run without savepoints, which cost a copy of each page that a write changes. Every
+// write must then be safe to repeat, because a single failure makes all of them run again. first is the write that was already taken
+// from the batch.
 func (w *sqliteWriter) canSkipSavepoints(first *writeRequest) bool {
 	if w.savepointsLeft > 0 {
 		w.savepointsLeft--
@@ -162,7 +164,8 @@ func (w *sqliteWriter) rerunWithSavepoints(ctx context.Context) (fatal error) {
 	return fatal
 }
 
-// claimNext claims the next write of the batch that is not abandoned, and adds it to running. It returns nil at the end of the batch.
+// claimNext takes the next write from the batch, and adds it to w.running. It skips writes whose callers have stopped waiting, and
+// returns nil at the end of the batch.
 func (w *sqliteWriter) claimNext() *writeRequest {
 	for w.next < len(w.batch) {
 		r := w.batch[w.next]

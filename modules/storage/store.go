@@ -10,7 +10,8 @@ import (
 	"holon/transport/formats"
 )
 
-// identity is the data that a store keeps about itself. On PostgreSQL only storeID is set.
+// identity is holon's metadata inside a module's database: its ID, its history of use, and which releases may write. On PostgreSQL
+// only storeID is set.
 type identity struct {
 	storeID string
 	tenure  Tenure
@@ -20,20 +21,22 @@ type identity struct {
 	lacksMarks, lacksRequirements bool
 }
 
-// storeTracker holds the identity of the open store, and keeps the data dir's record of that store up to date.
+// storeTracker holds the ID and other metadata of the open database. It also saves that ID in the data dir, in the file
+// <module>.store, so that a later start notices a missing or replaced database.
 type storeTracker struct {
 	module, dir, release string
-	// newStore and server are Params.NewStore and Params.Server.
+	// newStore makes Open accept a missing or replaced database. server is the PostgreSQL database, or nil on SQLite.
 	newStore bool
 	server   *Server
 	log      *slog.Logger
 
-	// identity is nil until Open has read it. placed is the result of DB.Placed.
+	// identity is nil until Open has read it from the database. placed is set while the database is an operator's replacement that the
+	// cluster has not accepted yet.
 	identity atomic.Pointer[identity]
 	placed   atomic.Bool
 }
 
-// expectedStore returns the record of the store that Open must find, or nil if any store is acceptable.
+// expectedStore reads from <module>.store which database ID Open must find. It returns nil if any database is acceptable.
 func (t *storeTracker) expectedStore() (*storeRecord, error) {
 	if t.newStore {
 		return nil, nil
@@ -41,9 +44,10 @@ func (t *storeTracker) expectedStore() (*storeRecord, error) {
 	return readRecord(t.dir, t.module)
 }
 
-// updateRecord records the open store in the data dir, unless the record is already correct. It also sets placed. A failed write, as
-// on a full disk, is only logged, so that the node can start. But if the write fails and the existing record names another store or is
-// unreadable, updateRecord returns the error, because the next Open would reject this store.
+// updateRecord saves the open database's ID in the file <module>.store, unless that file is already correct. It also sets t.placed.
+//
+// A failure to save, as on a full disk, is normally only logged, so that the node can start. It is returned if the existing file has
+// another ID or is unreadable, because the next Open would then reject this database.
 func (t *storeTracker) updateRecord() error {
 	record, readErr := readRecord(t.dir, t.module)
 	same := record != nil && record.StoreID == t.current().storeID
@@ -59,7 +63,7 @@ func (t *storeTracker) updateRecord() error {
 	return err
 }
 
-// current returns the identity of the open store, or the zero identity before Open.
+// current returns the ID and other metadata of the open database, or zero values before Open.
 func (t *storeTracker) current() identity {
 	if id := t.identity.Load(); id != nil {
 		return *id
@@ -80,18 +84,19 @@ func (t *storeTracker) location() string {
 	return cmp.Or(t.serverAddress(), databasePath(t.dir, t.module))
 }
 
-// writeRecord replaces the data dir's record with one for the open store.
+// writeRecord overwrites the file <module>.store with the ID and the location of the open database.
 func (t *storeTracker) writeRecord(placed bool) error {
 	return saveRecord(t.dir, storeRecord{
 		Mark: formats.Mark{Release: t.release}, Module: t.module, StoreID: t.current().storeID, Placed: placed, Server: t.serverAddress(),
 	})
 }
 
-// LostStoreError reports that the store which the data dir has recorded is missing. Open does not create an empty store in its place,
-// because users would find all their data gone. Params.NewStore overrides that. The error matches ErrCorrupt.
+// LostStoreError reports that a module's database is missing, although the data dir shows that it existed. Open does not create an
+// empty database in its place, because users would find all their data gone. Params.NewStore overrides that. The error matches
+// ErrCorrupt.
 type LostStoreError struct {
 	Module, Path string
-	// StoreID is the id of the missing store, and Since is when the data dir's record of it was written.
+	// StoreID is the ID of the missing database, and Since is when the data dir saved that ID.
 	StoreID string
 	Since   time.Time
 	// What describes the state of the file, such as "is missing" or "is empty".
@@ -122,12 +127,12 @@ func (e *LostStoreError) Error() string {
 // Is makes the error match ErrCorrupt.
 func (e *LostStoreError) Is(target error) bool { return target == ErrCorrupt }
 
-// OtherStoreError reports that the file or schema holds a different store of the module than the data dir has recorded. With
-// Params.NewStore, Open accepts that store instead. The error matches ErrCorrupt.
+// OtherStoreError reports that a module's database was replaced: the file or schema has another ID than the data dir has saved. With
+// Params.NewStore, Open accepts the database instead. The error matches ErrCorrupt.
 type OtherStoreError struct {
 	Module, Path string
-	// StoreID is the id of the store that was found, or "" if the PostgreSQL database has none. Known is the id of the recorded store,
-	// and Since is when that record was written.
+	// StoreID is the ID of the database that was found, or "" if PostgreSQL has no data of the module. Known is the ID that the data
+	// dir expects, and Since is when it saved that ID.
 	StoreID, Known string
 	Since          time.Time
 }

@@ -12,33 +12,33 @@ import (
 	"holon/transport/formats"
 )
 
-// storeRecord is the content of the file <module>.store, in which a data dir records which store it uses for a module. It is a
-// separate file, so that the loss of the database can be detected.
+// storeRecord is the content of the file <module>.store in a data dir, which holds the ID of the module's database. It is a separate
+// file, so that the loss of the database can be detected.
 type storeRecord struct {
 	formats.Mark
 	Module  string `json:"module"`
 	StoreID string `json:"store_id"`
-	// Since is when the record was written.
+	// Since is when the file <module>.store was written.
 	Since time.Time `json:"since"`
-	// Placed is set if an operator has deliberately put the store here, by a restore or with NewStore, and the cluster has not
-	// accepted it as the home yet. Such a store takes precedence over any other store that nodes remember for the module.
+	// Placed is set if an operator has deliberately installed this database, by a restore or with Params.NewStore. The cluster then
+	// prefers it to any other database of the module. The flag is cleared once the cluster has accepted the database.
 	Placed bool `json:"placed,omitempty"`
 	// Server is the address of the PostgreSQL database that holds the store. It is empty for a store on SQLite.
 	Server string `json:"server,omitempty"`
 }
 
-// recordFormat is the format version with which a storeRecord is written, and the newest one that this release reads.
+// recordFormat is the format version of the file <module>.store. This release writes that version, and reads no later version.
 const recordFormat = 1
 
-// tempRecordSuffix ends the name of a record file until it is completely on disk.
+// tempRecordSuffix is appended to the name <module>.store while a new version of that file is being written.
 const tempRecordSuffix = ".new"
 
-// RecordFileOf returns the name of the file in which a data dir records a module's store.
+// RecordFileOf returns the name of the file in which a data dir saves the ID of a module's database.
 func RecordFileOf(module string) string { return module + ".store" }
 
-// RecordStore records that the module's SQLite file holds the store with this id, and marks the store as [DB.Placed]. The record is on
-// disk when RecordStore returns. The database file must already be on disk, because a record without its file prevents the module from
-// opening. The caller holds the module's lock.
+// RecordStore saves in the data dir that the module's SQLite file has the ID storeID, and that an operator has installed it (see
+// [DB.Placed]). The ID is on disk when RecordStore returns. The database file must already be on disk, because a saved ID without its
+// file prevents the module from opening. The caller holds the module's lock.
 func RecordStore(dataDir, module, storeID string) error {
 	return saveRecord(dataDir, storeRecord{Module: module, StoreID: storeID, Placed: true})
 }
@@ -49,13 +49,14 @@ func RecordServerStore(dataDir, module, storeID, server string) error {
 	return saveRecord(dataDir, storeRecord{Module: module, StoreID: storeID, Server: server})
 }
 
-// RecordedStoreID returns the id of the store that a data dir has recorded for a module, or "" if there is no record.
+// RecordedStoreID returns the database ID that a data dir has saved for a module, or "" if it has saved none.
 func RecordedStoreID(dataDir, module string) (storeID string, err error) {
 	storeID, _, err = RecordedStore(dataDir, module)
 	return storeID, err
 }
 
-// RecordedStore is like [RecordedStoreID], but also returns the address of the store's PostgreSQL database, or "" for SQLite.
+// RecordedStore returns the database ID that a data dir has saved for a module, and the address of its PostgreSQL database. The
+// address is "" for SQLite, and both are "" if nothing is saved.
 func RecordedStore(dataDir, module string) (storeID, server string, err error) {
 	record, err := readRecord(dataDir, module)
 	if record == nil || err != nil {
@@ -64,7 +65,7 @@ func RecordedStore(dataDir, module string) (storeID, server string, err error) {
 	return record.StoreID, record.Server, nil
 }
 
-// saveRecord replaces a module's record file atomically and durably.
+// saveRecord replaces the file <module>.store, which holds the ID of the module's database, atomically and durably.
 func saveRecord(dataDir string, record storeRecord) error {
 	module := record.Module
 	record.Format = recordFormat
@@ -112,7 +113,7 @@ func writeRecordFile(path string, text []byte) error {
 	return nil
 }
 
-// readRecord reads a module's record. It returns nil if there is none.
+// readRecord reads the file <module>.store, which holds the ID of the module's database. It returns nil if the file does not exist.
 func readRecord(dataDir, module string) (*storeRecord, error) {
 	path := filepath.Join(dataDir, RecordFileOf(module))
 	text, err := os.ReadFile(path)

@@ -5,26 +5,28 @@ import (
 	"fmt"
 )
 
-// Tally gathers changes during a write function, and writes them once at its end. A hundred events about one row then update it once.
+// Tally accumulates changes in memory during a write function, and flushes them once when the function returns, before the commit. For
+// example, a hundred increments of one counter become a single UPDATE.
 type Tally[T any] struct {
 	begin func() T
 	write func(ctx context.Context, t T) error
 }
 
-// NewTally returns a Tally. begin creates the value for each write function that calls Within. If the function succeeds, write is
-// called at its end, in its transaction. An error of write rolls the function back. After a savepoint of [SQL], Within begins a new
-// value.
+// NewTally returns a Tally, which accumulates changes in a value of type T. begin creates that value when a write function first calls
+// Within. If the function succeeds, write flushes the value in the same transaction. An error of write rolls back the function's
+// changes. After a savepoint that was set through [SQL], Within begins a new value.
 func NewTally[T any](begin func() T, write func(ctx context.Context, t T) error) *Tally[T] {
 	return &Tally[T]{begin, write}
 }
 
-// tallyEntry is the value of one Tally in one write function.
+// tallyEntry holds the changes that one [Tally] has accumulated during one write function, and the function that flushes them.
 type tallyEntry struct {
 	tally, value any
 	write        func(context.Context) error
 }
 
-// Within returns the tally's value for the write function that ctx belongs to.
+// Within returns the value in which the running write function accumulates its changes, and creates it on first use. ctx must be that
+// function's context.
 func (t *Tally[T]) Within(ctx context.Context) (T, error) {
 	var none T
 	r := currentRequest(ctx)

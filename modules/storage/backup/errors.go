@@ -45,7 +45,7 @@ func (e *TargetError) Unwrap() error { return e.Err }
 type NoSpaceError struct {
 	Dir        string
 	Need, Free int64
-	// Journals is true if Dir is a data dir, whose journals grow while its databases are copied.
+	// Journals is true if the disk that is too full holds the live databases. Their write-ahead logs grow while a backup copies them.
 	Journals bool
 }
 

@@ -30,22 +30,24 @@ type RestoreParams struct {
 	Node string
 	// Release is the program's version. It may be empty.
 	Release string
-	// Prepare adjusts a module's copy before the copy is swapped in. Its counts are returned in RestoredStore.Prepared. It may be nil.
+	// Prepare can change a module's restored database before it replaces the live file. It returns named counts of what it changed,
+	// which appear in RestoredStore.Prepared. It may be nil.
 	Prepare func(ctx context.Context, module string, tx storage.DBTX) (map[string]int64, error)
-	// Fetch, if not nil, provides a backup that is not in a folder. From is then only the backup's name, and Only must list the
-	// modules. Restore calls Fetch while the modules are locked. Fetch must write their files into dir, verify them and return their
-	// manifest. The name of an unfinished file may end in .db.tmp. Restore does not copy the files again, so the data dir needs space
-	// for them only once.
+	// Fetch, if not nil, downloads a backup that is not in a local folder. It must write the modules' files into dir, verify them and
+	// return their manifest. The name of an unfinished file may end in .db.tmp.
+	//
+	// With Fetch, From is only the backup's name, and Only must list the modules. Restore calls Fetch while the modules are locked. It
+	// does not copy the files again, so the data dir needs space for them only once.
 	Fetch func(ctx context.Context, dir string) (Manifest, error)
-	// Placed, if not nil, is called when all files are in place and before a node can open them. After an error or a crash, the next
-	// restore calls its own Placed with the Memo of the interrupted restore.
+	// Placed, if not nil, is called when all restored files are in the data dir, and before a node can open them. memo is the field
+	// Memo. If this restore is interrupted, the next restore finishes it, and calls its own Placed with this restore's Memo.
 	Placed func(r RestoreResult, memo json.RawMessage) error
-	// Memo is saved with the plan of the swap, and passed to Placed.
+	// Memo is the caller's own data for the callback Placed. It is saved on disk, so that it survives an interrupted restore.
 	Memo json.RawMessage
 	// Log may be nil.
 	Log *slog.Logger
 
-	// beforeStep is a test hook that runs before each step of the swap. An error ends the restore as a crash would.
+	// beforeStep is a test hook that runs before each step of replacing the live files. An error ends the restore as a crash would.
 	beforeStep func(step string) error
 }
 
@@ -67,7 +69,7 @@ type RestoredStore struct {
 	Module string `json:"module"`
 	// StoreID is the new ID that the copy was given.
 	StoreID string `json:"store_id"`
-	// Prepared holds the counts that RestoreParams.Prepare returned.
+	// Prepared holds the named counts of the changes that the callback RestoreParams.Prepare made to the restored database.
 	Prepared map[string]int64 `json:"prepared,omitempty"`
 }
 
@@ -132,7 +134,8 @@ func Restore(ctx context.Context, params RestoreParams) (result RestoreResult, e
 	return result, nil
 }
 
-// restorer is one call of Restore. It verifies the backup, stages the copies, and then runs a plan that swaps them in.
+// restorer holds the state of one call of Restore. It verifies the backup, copies its files into a staging folder, and then moves them
+// into the data dir.
 type restorer struct {
 	RestoreParams
 	// owner is the owner of all files that the restore creates in the data dir.
@@ -152,8 +155,8 @@ func (r *restorer) checkBackupLocation() error {
 	return err
 }
 
-// finishInterrupted executes the plan of an interrupted restore, if there is one. same reports whether that restore was the same
-// request as this one.
+// finishInterrupted completes an earlier restore that was interrupted while it replaced files, if there is such a restore. sameRequest
+// reports whether that restore had the same backup and modules as the current call.
 func (r *restorer) finishInterrupted() (_ RestoreResult, same bool, err error) {
 	text, err := os.ReadFile(storage.SwapFile(r.DataDir))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -185,8 +188,8 @@ func (r *restorer) finishInterrupted() (_ RestoreResult, same bool, err error) {
 	return result, same, nil
 }
 
-// isSameRequest reports whether plan came from the same request as this restore. If the path and the modules match but the manifest
-// cannot be read now, the backup is assumed to be the same.
+// isSameRequest reports whether the interrupted restore in plan had the same backup and modules as the current call. If the path and
+// the modules match but the manifest cannot be read now, the backup is assumed to be the same.
 func (r *restorer) isSameRequest(plan *swapPlan) bool {
 	wanted := slices.Sorted(slices.Values(r.Only))
 	if len(wanted) == 0 {
@@ -202,7 +205,7 @@ func (r *restorer) isSameRequest(plan *swapPlan) bool {
 	return err != nil || m.TakenAt.Equal(plan.Manifest.TakenAt)
 }
 
-// restore locks the modules, verifies the backup, stages the copies and swaps them in.
+// restore locks the modules, verifies the backup, copies it into the staging folder, and replaces the live files with the copies.
 func (r *restorer) restore(ctx context.Context) (_ RestoreResult, err error) {
 	if err := r.selectModules(); err != nil {
 		return RestoreResult{}, err
@@ -222,7 +225,7 @@ func (r *restorer) restore(ctx context.Context) (_ RestoreResult, err error) {
 	if err := verifyStores(ctx, r.From, r.selectedStores()); err != nil { // with Fetch the list is empty: Fetch verifies the files
 		return RestoreResult{}, err
 	}
-	// Without a saved plan, the files that an earlier restore has staged were never used and can be deleted.
+	// No restore is half done, so any files in the staging folder were never used and can be deleted.
 	if err := r.removeStagingDir(); err != nil {
 		return RestoreResult{}, err
 	}
@@ -258,7 +261,8 @@ func (r *restorer) existingFiles() (files []string, err error) {
 	return files, nil
 }
 
-// stage copies the stores into the staging folder, where no module opens them, and prepares them. It returns the plan for the swap.
+// stage copies the backup's databases into the staging folder, where no module opens them, and gives each a new ID. It returns the
+// plan for moving them into the data dir.
 func (r *restorer) stage(ctx context.Context) (*swapPlan, error) {
 	dir := storage.RestoreDir(r.DataDir)
 	if err := disk.MkdirForOwner(dir); err != nil {
@@ -291,7 +295,7 @@ func (r *restorer) stage(ctx context.Context) (*swapPlan, error) {
 	return plan, errors.Join(storage.SyncDir(dir), storage.SyncDir(r.DataDir))
 }
 
-// prepareCopy gives a staged copy a new store ID, and calls Prepare in the same transaction.
+// prepareCopy gives a database in the staging folder a new ID, and calls RestoreParams.Prepare in the same transaction.
 func (r *restorer) prepareCopy(ctx context.Context, s Store) (RestoredStore, error) {
 	path := filepath.Join(storage.RestoreDir(r.DataDir), s.File)
 	restored := RestoredStore{Module: s.Module}

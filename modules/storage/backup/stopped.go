@@ -43,9 +43,9 @@ func TakeStopped(ctx context.Context, p Params, s StoppedModules) (m Manifest, r
 	return m, replacedDir, err
 }
 
-// moveToReplacedDir moves the files of a backup's modules to a new folder in the data dir, and adds a copy of the manifest to show
-// why. The data dir keeps its records of the stores, so that a node of any release reports them as missing and does not create empty
-// ones.
+// moveToReplacedDir moves the files of the backed-up modules to a new folder replaced-<time> in the data dir, with a copy of the
+// manifest to show why. The files <module>.store stay, so that a node of any release reports the databases as missing and does not
+// create empty databases.
 func moveToReplacedDir(dataDir string, m Manifest, owner storage.FileOwner) (string, error) {
 	name, err := storage.MakeReplacedDir(dataDir)
 	if err != nil {
@@ -72,8 +72,8 @@ func moveToReplacedDir(dataDir string, m Manifest, owner storage.FileOwner) (str
 	return replacedDir, errors.Join(storage.SyncDir(replacedDir), storage.SyncDir(dataDir))
 }
 
-// FindMovedStore finds the backup with which a store was moved out of a data dir. It returns the backup's manifest and the folder that
-// holds the store's files. The folder is "" if the store was not moved, or if the files are no longer there.
+// FindMovedStore finds a database that TakeStopped has moved aside after backing it up. It returns the backup's manifest, and the
+// folder that now holds the database's files. The folder is "" if the database was not moved, or if its files are no longer there.
 func FindMovedStore(dataDir, storeID string) (m Manifest, replacedDir string) {
 	entries, _ := os.ReadDir(dataDir) // an unreadable data dir gives no result
 	for _, e := range slices.Backward(entries) {

@@ -12,23 +12,23 @@ import (
 	"holon/modules/storage"
 )
 
-// swapPlan describes how the staged copies replace the existing files. It is saved as swap.json, and holds everything that a later
-// process needs to finish an interrupted restore.
+// swapPlan describes the last phase of a restore, in which the copies in the staging folder replace the live files. It is saved as
+// swap.json, and holds everything that a later process needs to finish an interrupted restore.
 type swapPlan struct {
 	storage.Swap
 	Manifest Manifest        `json:"manifest"`
 	Stores   []RestoredStore `json:"stores"`
 	// Staged holds the inode number of each module's copy, which identifies the copy after it has been moved into place.
 	Staged map[string]uint64 `json:"staged,omitempty"`
-	// Memo is passed to RestoreParams.Placed.
+	// Memo is the caller's own data for the callback RestoreParams.Placed.
 	Memo json.RawMessage `json:"memo,omitempty"`
 }
 
-// unsavedSuffix ends the name of the plan's file until the file is completely on disk.
+// unsavedSuffix is appended to the name swap.json until that file is completely on disk.
 const unsavedSuffix = ".new"
 
-// save writes the plan to disk. After the final rename, no module opens until the plan has been executed. If replaces is true, save
-// first creates the folder for the replaced files.
+// save writes the plan to swap.json. Once that file exists, no module opens until the plan has been executed. If hasOldFiles is true,
+// save first creates the folder to which the old files will move.
 func (p *swapPlan) save(r *restorer, replaces bool) (err error) {
 	if replaces {
 		if p.Replaced, err = storage.MakeReplacedDir(r.DataDir); err != nil {
@@ -53,8 +53,8 @@ func (p *swapPlan) save(r *restorer, replaces bool) (err error) {
 	return nil
 }
 
-// execute swaps the files of all modules. It can be run again after an interruption at any point. It takes no context, because
-// stopping halfway is the worst outcome.
+// execute replaces the live files of all modules with the restored copies. It can be run again after an interruption at any point. It
+// takes no context, because stopping halfway is the worst outcome.
 func (p *swapPlan) execute(r *restorer) (RestoreResult, error) {
 	err := storage.SyncDir(storage.RestoreDir(r.DataDir))
 	for _, module := range p.Modules {
@@ -85,8 +85,8 @@ func (p *swapPlan) execute(r *restorer) (RestoreResult, error) {
 	return result, nil
 }
 
-// swapModule replaces a module's files with the staged copy, and records the new store ID in the data dir. No module opens until the
-// whole plan is done, so no node sees the new file with the old record.
+// swapModule replaces a module's files with the restored copy, and saves the copy's ID in the data dir. No module opens until the
+// whole plan is done, so no node sees the new file with the old ID.
 func (p *swapPlan) swapModule(r *restorer, module string) error {
 	if err := p.swapFiles(r, module); err != nil {
 		return err
@@ -132,8 +132,8 @@ func (p *swapPlan) swapFiles(r *restorer, module string) error {
 	return storage.SyncDir(r.DataDir)
 }
 
-// checkAlreadySwapped is called when a module's staged copy is missing. It returns nil if the copy is already in place, and an error
-// if the copy was removed before it was swapped in.
+// checkAlreadySwapped is called when a module's restored copy is missing from the staging folder. It returns nil if the copy is
+// already at livePath, and an error if the copy was lost.
 func (p *swapPlan) checkAlreadySwapped(module, livePath string) error {
 	inode, err := inodeNumber(livePath)
 	if err != nil {

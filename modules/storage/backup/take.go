@@ -21,11 +21,11 @@ type Params struct {
 	To string
 	// Node and Version are written into the manifest.
 	Node, Version string
-	// Topology is written into the manifest without being read. It records where the modules are that the backup does not contain.
+	// Topology records where the modules that are not in this backup keep their data. Take copies it into the manifest unchanged.
 	Topology json.RawMessage
 	// Reserve is how many bytes must stay free on the disk of To, and on the disks of the stores.
 	Reserve int64
-	// Summary computes Store.Summary from the copy of a store. It may be nil.
+	// Summary computes statistics for the manifest, such as the number of events, from the copy of one database. It may be nil.
 	Summary func(context.Context, storage.DBTX) (map[string]int64, error)
 	// Progress is called with the number of bytes of a module's file that have been copied so far. It may be nil.
 	Progress func(module string, done, total int64)
@@ -34,7 +34,8 @@ type Params struct {
 
 	// onPublish is a test hook that runs just before and just after the folder gets its final name.
 	onPublish func(after bool)
-	// stoppedCut holds the snapshots of stores that no node runs, and owner is the owner of their backup. Only TakeStopped sets them.
+	// stoppedCut holds the snapshots to copy if the node is stopped, and owner is the user who must own the backup's files. Only
+	// TakeStopped sets them.
 	stoppedCut *storage.Cut
 	owner      storage.FileOwner
 }
@@ -74,7 +75,7 @@ func Take(ctx context.Context, p Params) (m Manifest, err error) {
 	return m, nil
 }
 
-// writeBackup fills the partial folder with the copies and the manifest.
+// writeBackup writes the copies of the databases and the manifest into the temporary folder <name>.partial.
 func writeBackup(ctx context.Context, p Params, t *targetDir) (Manifest, error) {
 	m, err := copyStores(ctx, p, t)
 	if err != nil {
@@ -190,8 +191,8 @@ func (p *Params) progressFunc(module string) func(done, total int64) error {
 	}
 }
 
-// attributeCorruption rewrites a *storage.CorruptError about a module's copy so that it names the original store. The copy consists of
-// the store's own pages and will be deleted, so the operator has to repair the store.
+// attributeCorruption makes a *storage.CorruptError about a copy name the original database file instead. The copy has the same pages
+// and will be deleted, so the operator has to repair the original.
 func (p *Params) attributeCorruption(module string, err error) error {
 	corrupt, ok := errors.AsType[*storage.CorruptError](err)
 	if !ok {

@@ -24,11 +24,13 @@ type targetDir struct {
 
 const (
 	partialSuffix = ".partial"
-	// lockFileName is the lock in the partial folder. A finished backup may still contain it, briefly or after a crash.
+	// lockFileName is the lock file in the folder of a backup that is being written. A finished backup may still contain it, briefly
+	// or after a crash.
 	lockFileName = "lock"
 )
 
-// createTarget creates and locks the partial folder, and removes the files that a crashed backup has left in it.
+// createTarget creates and locks <p.To>.partial, the temporary folder for a backup. It removes the files that a crashed backup has
+// left there.
 func createTarget(p Params) (_ *targetDir, err error) {
 	dir, err := filepath.Abs(p.To)
 	if err != nil {
@@ -55,8 +57,8 @@ func createTarget(p Params) (_ *targetDir, err error) {
 	return t, nil
 }
 
-// createAndLock creates the partial folder, or reuses one that a crash has left, and locks it. It retries, because a concurrent backup
-// may rename or remove the folder between the two steps.
+// createAndLock creates and locks the temporary folder <name>.partial. It reuses a folder that a crash has left. It retries, because a
+// concurrent backup may rename or remove the folder between the two steps.
 func (t *targetDir) createAndLock(node string) (err error) {
 	for range 3 {
 		if err = os.Mkdir(t.partialDir, 0o700); errors.Is(err, fs.ErrExist) {
@@ -79,9 +81,8 @@ func (t *targetDir) createAndLock(node string) (err error) {
 	return nil
 }
 
-// publish renames the partial folder to its final name. The lock file stays in the folder until after the rename, because another
-// backup of this name would treat a folder without it as left by a crash. After the rename the backup is complete, so later errors are
-// only logged.
+// publish renames the temporary folder <name>.partial to its final name. The lock file stays until after the rename, or another backup
+// of this name would treat the folder as left by a crash. After the rename the backup is complete, so later errors are only logged.
 func (t *targetDir) publish(p Params) error {
 	if err := storage.SyncDir(t.partialDir); err != nil {
 		return err
@@ -120,7 +121,7 @@ func (t *targetDir) setOwner(m Manifest, owner storage.FileOwner) error {
 	return owner.GiveDir(t.partialDir)
 }
 
-// discard removes the partial folder and its files after a failure.
+// discard removes the temporary folder of a failed backup, with its files.
 func (t *targetDir) discard() error {
 	err := t.removeContents()
 	if err := errors.Join(err, t.unlock()); err != nil {
@@ -133,8 +134,8 @@ func (t *targetDir) discard() error {
 	return nil
 }
 
-// removeContents removes the files of a backup from the partial folder. If the folder holds any other file, it fails and removes
-// nothing, because the folder may be a user's own.
+// removeContents removes the files of a backup from the temporary folder <name>.partial. If the folder holds any other file, it fails
+// and removes nothing, because the folder may be a user's own.
 func (t *targetDir) removeContents() error {
 	unknownFile, err := removeKnownFiles(t.partialDir, func(name string) bool { return isStoreFile(name) || name == manifestFile }, lockFileName)
 	switch {
@@ -156,8 +157,8 @@ func (t *targetDir) unlock() error {
 	return errors.Join(err, t.lock.Release())
 }
 
-// checkPartial rejects an existing partial folder that a crashed backup of this user cannot have left. This matters because the
-// folder's contents will be removed.
+// checkPartial checks that an existing <name>.partial is a folder that belongs to this user. Only then can it be the leftover of a
+// crashed backup, whose contents are safe to remove.
 func (t *targetDir) checkPartial() error {
 	info, err := os.Lstat(t.partialDir)
 	switch {
@@ -212,7 +213,7 @@ func checkTarget(dir string, stores []*storage.DB) error {
 	case len(entries) > 0:
 		return &TargetError{Dir: dir, Reason: "it is not empty; a backup needs a folder of its own"}
 	}
-	// publish replaces the folder, which is impossible for a mount point.
+	// The finished backup is renamed to dir, which is impossible if dir is a mount point.
 	if mounted, err := isMountPoint(dir); err != nil || mounted {
 		return errors.Join(err, &TargetError{Dir: dir, Reason: "a disk is mounted there; name a folder in it"})
 	}

@@ -23,8 +23,8 @@ type Params struct {
 	Server postgres.Config
 	// Prefix begins the name of each module's schema, as in storage.Server.
 	Prefix string
-	// Store returns a module's database with all its parts attached, without opening it. The database is on PostgreSQL if server is
-	// not nil, and otherwise an SQLite file in dataDir.
+	// Store returns a module's database, not yet opened, with the migrations of all its components such as the event log. The database
+	// is on PostgreSQL if server is not nil, and otherwise an SQLite file in dataDir.
 	Store func(module, dataDir string, server *storage.Server) (*storage.DB, error)
 	// Node is the name that other processes report when they find the data locked. It may be empty.
 	Node string
@@ -35,12 +35,12 @@ type Params struct {
 	beforeStep func(step string) error
 }
 
-// Result describes the copy, or the check, of one module's data.
+// Result describes the outcome of copying one module's data, or of a dry run that only checks it.
 type Result struct {
 	Module string `json:"module"`
 	// StoreID identifies the copied store. It is empty if there was nothing to copy.
 	StoreID string `json:"store_id,omitempty"`
-	// Already is true if an earlier run had copied the data.
+	// Already is true if an earlier `holon db copy` had already copied the data.
 	Already bool `json:"already,omitempty"`
 	// Tables lists the tables that were verified to be equal on both engines. After a check, it lists the tables that were read.
 	Tables []Table `json:"tables,omitempty"`
@@ -170,7 +170,7 @@ func removeStagingDir(dataDir string) error {
 	return nil
 }
 
-// moduleCopy is one copy, or one check, of one module's data.
+// moduleCopy holds the state for copying one module's data, or for a dry run that only checks it.
 type moduleCopy struct {
 	Params
 	module string
@@ -206,9 +206,8 @@ func (c *moduleCopy) migrate(ctx context.Context, dataDir string, server *storag
 	return db.StoreID(), errors.Join(err, db.Close(context.WithoutCancel(ctx)))
 }
 
-// migrateInStagingDir empties the staging folder, and migrates the module's store with that folder as its data dir. With a nil server,
-// this creates a new SQLite file there. Otherwise it migrates the PostgreSQL schema, and the real data dir gets no record of the
-// store.
+// migrateInStagingDir runs the module's migrations with the emptied staging folder as the data dir, so that the real data dir stays
+// unchanged. If server is nil, this creates a new SQLite file in that folder. Otherwise it migrates the PostgreSQL schema.
 func (c *moduleCopy) migrateInStagingDir(ctx context.Context, server *storage.Server) error {
 	if err := removeStagingDir(c.DataDir); err != nil {
 		return err
@@ -288,7 +287,8 @@ func (c *moduleCopy) compareTables(ctx context.Context, server storage.DBTX) (eq
 	return equal, err
 }
 
-// checkMigrated returns ErrPendingMigrations if db has migrations that have not been applied to data.
+// checkMigrated returns ErrPendingMigrations if this binary has migrations that have not run on the database that data reads. db
+// supplies the migrations.
 func checkMigrated(ctx context.Context, db *storage.DB, data storage.DBTX) error {
 	behind, err := db.NeedsMigration(ctx, data)
 	if behind {

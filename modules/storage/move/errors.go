@@ -21,7 +21,7 @@ func (e *RunningError) Error() string {
 	return fmt.Sprintf("%s the data of module %s on %s", nodes, e.Module, e.Where)
 }
 
-// ExistsError reports that the destination of a copy holds another store of the module.
+// ExistsError reports that the destination of a copy already holds a different database of the module.
 type ExistsError struct {
 	Module, Where string
 	// StoreID identifies the other store. It is empty if the ID is unknown.
@@ -61,6 +61,6 @@ func (e *IncompatibleError) Error() string {
 	return fmt.Sprintf("table %s of module %s cannot be copied: %s", e.Table, e.Module, e.Reason)
 }
 
-// ErrPendingMigrations is wrapped in the error of a check if some migrations have not been applied to the data. A copy applies them
-// first, but a check must not change the data.
+// ErrPendingMigrations reports that a dry run cannot check the data, because some migrations have not been applied to it. A real copy
+// applies them first, but a dry run must not change the data.
 var ErrPendingMigrations = errors.New("this release has migrations that have not been applied to the data")

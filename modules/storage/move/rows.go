@@ -27,7 +27,8 @@ type tableReader struct {
 	// row holds the normalized values of the current row, and scanTargets points to its elements.
 	row         []any
 	scanTargets []any
-	// keyIndex is the position of the column "key" in row. It is set only for a copy to a table with a shard column.
+	// keyIndex is the position of the column "key" in row. It is set only when event deliveries are copied to PostgreSQL, whose column
+	// "shard" is computed from the key.
 	keyIndex int
 	// convert is convertForPostgres or convertForSQLite. It is nil if only the checksum is needed.
 	convert converter
@@ -132,7 +133,8 @@ func (r *tableReader) describeRow() string {
 	return "the row with " + strings.Join(keys, " and ")
 }
 
-// Values returns the converted values of the current row, followed by the shard if the table has that column.
+// Values returns the converted values of the current row. For PostgreSQL's table of event deliveries, it appends the shard number of
+// the row's key.
 func (r *tableReader) Values() ([]any, error) {
 	if !r.table.hasShardColumn {
 		return r.converted, nil

@@ -17,8 +17,8 @@ type sequence struct {
 	name, table, column string
 }
 
-// postgresSequences returns the sequences of serial and identity columns, those that column defaults use, and the sequence of delivery
-// IDs.
+// postgresSequences returns the schema's sequences that generate IDs: for serial and identity columns, for column defaults, and for
+// the table of event deliveries.
 func postgresSequences(ctx context.Context, server storage.DBTX) (found []sequence, err error) {
 	const query = `SELECT s.seqrelid::regclass::text, c.relname::text, a.attname::text
 		FROM (SELECT objid, refobjid, refobjsubid FROM pg_depend WHERE classid = 'pg_class'::regclass AND deptype IN ('a', 'i')
@@ -35,8 +35,8 @@ func postgresSequences(ctx context.Context, server storage.DBTX) (found []sequen
 	return found, nil
 }
 
-// sqliteCounter reports whether SQLite can keep a counter for the column, and returns the counter's last value. A table without
-// AUTOINCREMENT ignores its counter.
+// sqliteCounter returns SQLite's AUTOINCREMENT counter for the column. hasCounter is false if SQLite cannot keep such a counter for
+// it. A table without AUTOINCREMENT ignores its counter.
 func (s sequence) sqliteCounter(ctx context.Context, file storage.DBTX) (hasCounter bool, last int64, err error) {
 	err = file.QueryRowContext(ctx, `SELECT count(*) FROM pragma_table_info($1)
 		WHERE name = $2 AND pk = 1 AND EXISTS (SELECT 1 FROM sqlite_schema WHERE name = 'sqlite_sequence')`, s.table, s.column).Scan(&hasCounter)

@@ -16,8 +16,8 @@ import (
 type table struct {
 	module, name string
 	columns      []column
-	// hasShardColumn is true if the PostgreSQL table has the column shard. That column is computed from the key, and is not in
-	// columns.
+	// hasShardColumn is true for PostgreSQL's table of event deliveries, which has an extra column "shard". Its value is computed from
+	// each row's key, so columns leaves it out.
 	hasShardColumn bool
 }
 
@@ -36,15 +36,16 @@ type column struct {
 	sqliteType portable.Type
 }
 
-// postgresOnlyTables coordinate the nodes that share a schema, and are not copied. They hold the running relays, the counter that
-// makes relays reload, the claims to schedules, and the migration lock.
+// postgresOnlyTables are not copied, because they only coordinate the nodes that use one schema. They hold the running relays, the
+// counter that makes relays reload, the leases on schedules, and the migration lock.
 var postgresOnlyTables = []string{"relays", "desk_changes", "schedule_keepers", "goose_lock"}
 
 const (
 	// On PostgreSQL, the table of deliveries has a shard column, by which the keys are divided among the nodes.
 	deliveriesTable = "deliveries"
 	shardColumn     = "shard"
-	// inletReceiptsTable is the only table with the prefix holon_ whose rows are copied.
+	// inletReceiptsTable lists the messages that the module has received from outside the system. It is the only table with the prefix
+	// holon_ whose rows are copied.
 	inletReceiptsTable = "holon_inlet_receipts"
 )
 
@@ -118,11 +119,11 @@ func forEachRow(ctx context.Context, db storage.DBTX, query string, dest []any, 
 
 func quoteName(name string) string { return `"` + strings.ReplaceAll(name, `"`, `""`) + `"` }
 
-// matchTables compares PostgreSQL's tables with those in the SQLite file, and sets sqliteType in their columns. The error holds an
-// *IncompatibleError for each table or column that cannot be copied, and the returned tables have all other columns. toSQLite is the
-// direction of the copy.
+// matchTables checks that PostgreSQL's tables match those in the SQLite file, and returns the tables and columns that can be copied.
+// It sets sqliteType in those columns. The error holds an *IncompatibleError for each other table or column. toSQLite is the direction
+// of the copy.
 //
-// If only one engine has the table of inlet receipts, it is skipped: the module no longer has Inbound topics.
+// The table holon_inlet_receipts is skipped if only one engine has it: the module no longer has Inbound topics.
 func matchTables(ctx context.Context, file storage.DBTX, module string, tables []*table, toSQLite bool) (compatible []*table, err error) {
 	unmatched, err := sqliteTables(ctx, file, module)
 	if err != nil {

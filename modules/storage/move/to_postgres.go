@@ -13,7 +13,8 @@ import (
 	"holon/modules/storage/postgres"
 )
 
-// copyToPostgres implements Copier.CopyToPostgres.
+// copyToPostgres copies the module's SQLite file into its PostgreSQL schema, and moves the file aside. If an earlier copy has already
+// filled the schema, it only compares the two before it moves the file.
 func (c *moduleCopy) copyToPostgres(ctx context.Context) (err error) {
 	fileExists, err := c.hasFile()
 	if err != nil {
@@ -168,7 +169,7 @@ func (c *moduleCopy) moveFileToReplaced() (to string, err error) {
 	return to, errors.Join(storage.SyncDir(to), storage.SyncDir(c.DataDir))
 }
 
-// checkCopyToPostgres implements Copier.CheckCopyToPostgres.
+// checkCopyToPostgres is a dry run of the copy to PostgreSQL. It reads and converts every row of the SQLite file, and changes nothing.
 func (c *moduleCopy) checkCopyToPostgres(ctx context.Context) (err error) {
 	if fileExists, err := c.hasFile(); err != nil || !fileExists {
 		return err

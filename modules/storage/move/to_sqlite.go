@@ -16,7 +16,8 @@ import (
 	"holon/transport/wake"
 )
 
-// copyToSQLite implements Copier.CopyToSQLite.
+// copyToSQLite copies the module's PostgreSQL schema into a new SQLite file, and renames the schema. If an earlier copy has already
+// made the file, it only compares the two before the rename.
 func (c *moduleCopy) copyToSQLite(ctx context.Context) (err error) {
 	fileExists, err := c.hasFile()
 	if err != nil {
@@ -107,9 +108,11 @@ const (
 	nodePollInterval = 100 * time.Millisecond
 )
 
-// waitForNodesToStop returns a *RunningError if nodes are using the module. A node counts as running if it takes or renews a lease, or
-// if it has no lease and its sessions outlast deadSessionGrace. The method waits for all other leases to expire: they belong to killed
-// nodes, or were restored from a dump.
+// waitForNodesToStop waits until the leases that dead nodes have left on the module's schema have expired. Such leases come from
+// killed nodes, or from a restored dump.
+//
+// It returns a *RunningError if a node is alive. That is a node which takes or renews a lease, or which has no lease but keeps its
+// sessions for longer than deadSessionGrace.
 func (c *moduleCopy) waitForNodesToStop(ctx context.Context) error {
 	var first []presence.Node
 	for start, reported := time.Now(), false; ; {
@@ -246,7 +249,7 @@ func (c *moduleCopy) installFile(path string) error {
 	return storage.RecordStore(c.DataDir, c.module, c.result.StoreID)
 }
 
-// checkCopyToSQLite implements Copier.CheckCopyToSQLite.
+// checkCopyToSQLite is a dry run of the copy to SQLite. It reads and converts every row of the PostgreSQL schema, and changes no data.
 func (c *moduleCopy) checkCopyToSQLite(ctx context.Context) error {
 	if c.result.StoreID = c.schemaState.StoreID; c.result.StoreID == "" {
 		return nil

@@ -141,8 +141,8 @@ func parseURL(scheme, remainder string) (address, error) {
 	return a, nil
 }
 
-// cutCredentials splits a URL at the @ that follows the user and the password. libpq splits at the first @ before any slash, which can
-// leave it with an invalid host. In that case cutCredentials splits at the last @, or not at all if the @ is in a parameter, as in
+// cutCredentials splits a URL at the @ that follows the user and the password. It splits at the last @ before the path or query,
+// because libpq's choice of the first @ can leave an invalid host. It does not split if the @ is in a parameter, as in
 // postgres://db?user=ada@example.
 func cutCredentials(text string) (credentials, remainder string, found bool) {
 	beforePath, _, _ := strings.Cut(text, "/")

@@ -27,7 +27,7 @@ type Config struct {
 	origin *configOrigin
 	// statementTimeout is how long a statement may run. responseTimeout is how long the client waits for any data from the server.
 	statementTimeout, responseTimeout time.Duration
-	// sharedPool serves the shared sessions of this Config and of its copies.
+	// sharedPool is the node-wide connection pool. This Config and its copies use it for sessions with SessionOptions.Shared.
 	sharedPool *sharedPool
 }
 
@@ -57,7 +57,8 @@ func Parse(text string) (Config, error) {
 	return c, nil
 }
 
-// resolve fills in the settings and the hosts, and returns the driver's configuration.
+// resolve derives the connection settings and the list of hosts from the address, saves both in o, and returns the driver's
+// configuration.
 func (o *configOrigin) resolve() (*pgx.ConnConfig, error) {
 	s, err := o.address.resolveSettings()
 	if err != nil {
@@ -170,8 +171,9 @@ func (c Config) withDatabase(database string) Config {
 	return c
 }
 
-// ownPassword returns the password of c's user, or "" if that user has none. PGPASSWORD, or a wildcard line in the password file,
-// gives admin and c the same password. Such a password counts as the admin's, unless c's address contains it.
+// ownPassword returns the password that is meant for c's user and not for admin, or "" if there is none. This keeps a new role from
+// getting the admin's password, which PGPASSWORD or a wildcard line in the password file would give to both. A password in c's address
+// always counts as c's own.
 func (c Config) ownPassword(admin Config) string {
 	written := slices.ContainsFunc(c.origin.address.parameters, func(p parameter) bool { return p.key == "password" && p.value != "" })
 	if written || c.pgx.Password != admin.pgx.Password {

@@ -27,20 +27,21 @@ type sharedPool struct {
 	pool  *pgdriver.Pool
 }
 
-// WithConnections returns a copy of c with a new shared pool of at most n connections. 0 selects the default.
+// WithConnections returns a copy of c with a new connection pool for all modules of the node. The pool has at most maxConns
+// connections, and 0 selects the default.
 func (c Config) WithConnections(n int) Config {
 	c.sharedPool = &sharedPool{limit: n}
 	return c
 }
 
-// WithStatementTimeout returns a copy of c with a new shared pool, in which a statement may run for d. 0 selects the default of 15 s.
-// A write waits for a synchronous standby 5 s longer than that, and at least 20 s.
+// WithStatementTimeout returns a copy of c, with a new connection pool, in which a statement may run for timeout. 0 selects the
+// default of 15 s. A write waits for a synchronous standby 5 s longer than that, and at least 20 s.
 func (c Config) WithStatementTimeout(d time.Duration) Config {
 	c.statementTimeout, c.responseTimeout = cmp.Or(d, defaultStatementTimeout), max(d, defaultStatementTimeout)+responseGrace
 	return c.WithConnections(c.sharedPool.limit)
 }
 
-// Connections returns how many connections of the shared pool are in use or being waited for, and the pool's limit.
+// Connections returns how many connections of the node-wide pool are in use or being waited for, and the pool's limit.
 func (c Config) Connections() (used, limit int) {
 	return c.poolFor(SessionOptions{Shared: true}, 0).Usage()
 }
@@ -54,11 +55,13 @@ type SessionOptions struct {
 	// Reads makes the sessions read-only. Loose selects READ COMMITTED: each statement sees the data that was committed when it began,
 	// and is not serialized with other transactions.
 	Reads, Loose bool
-	// Patient turns off the time limits, which migrations require.
+	// Patient turns off the timeouts for statements, idle transactions and responses, so that a migration can run for any length of
+	// time.
 	Patient bool
 	// LockTimeout is how long a statement waits for a lock, even with Patient. 0 selects the default, which is no limit with Patient.
 	LockTimeout time.Duration
-	// Shared makes the sessions borrow a connection for each transaction, from the pool that a Config and its copies share.
+	// Shared makes each session borrow a connection from the node-wide pool for one transaction at a time, instead of keeping its own.
+	// A Config and its copies use the same pool. This is unrelated to storage.DB.Shared, which means "on PostgreSQL".
 	Shared bool
 	// OnlySchema limits the search path to Schema, which also hides extensions.
 	OnlySchema bool
@@ -86,7 +89,7 @@ func (c Config) Open(options SessionOptions, size int) *sql.DB {
 	return db
 }
 
-// poolFor returns the shared connection pool, or else a new dedicated pool of the given size.
+// poolFor returns the node-wide connection pool if options.Shared is set, and otherwise a new pool of the given size.
 func (c Config) poolFor(options SessionOptions, size int) *pgdriver.Pool {
 	config := pgdriver.Config{Server: c.pgx, BeforeConnect: c.reloadPassword, OnError: recordError, ResponseTimeout: c.responseTimeout}
 	if options.Shared {

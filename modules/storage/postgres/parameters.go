@@ -68,7 +68,8 @@ func (s settings) set(key, value string) {
 	s[key] = value
 }
 
-// resolveSettings merges and validates the parameters. The address overrides its service's entry, which overrides the environment.
+// resolveSettings merges and validates the connection parameters from three sources. The address has the highest priority, then its
+// entry in the service file (pg_service.conf), then the environment.
 func (a address) resolveSettings() (settings, error) {
 	s, inAddress := settings{}, settings{}
 	s.set("requiressl", os.Getenv("PGREQUIRESSL"))
@@ -94,7 +95,8 @@ func (a address) resolveSettings() (settings, error) {
 	return s, s.validate()
 }
 
-// findService searches for a service in the user's service file, and then in the system's.
+// findService returns the connection parameters of a named service, and the file that defines it. It searches the user's service file
+// first, and then the system's pg_service.conf.
 func findService(name, userFile string) (file string, _ map[string]string, err error) {
 	home, _ := os.UserHomeDir() // without a home folder, the file is simply not found
 	files := []string{
@@ -167,8 +169,8 @@ func (s settings) intValue(key string) (int, error) {
 	return max(int(n), 0), nil
 }
 
-// isServerParameter reports whether to send the server a parameter that the driver does not use itself. A key that is not one of
-// libpq's is a server setting, such as timezone.
+// isServerParameter reports whether a connection parameter that the driver does not use must be sent to the server. Any key that libpq
+// does not define is a server setting, such as timezone.
 func isServerParameter(key, value string) bool {
 	if key == "client_encoding" { // Go strings are UTF-8, and with any other encoding the server would garble them
 		return strings.EqualFold(strings.ReplaceAll(value, "-", ""), "UTF8")

@@ -78,7 +78,8 @@ func (p *provisioner) connectAnywhere(ctx context.Context) (inTargetDatabase boo
 		p.admin.pgx.User, refusal)
 }
 
-// createIfMissing calls create if query returns false for name, and adds the description to p.created.
+// createIfMissing creates a role, database or schema unless it exists. query reports whether an object called name exists. If not,
+// createIfMissing calls create, and adds the returned description to p.created.
 func (p *provisioner) createIfMissing(ctx context.Context, query, name string, create func() (description string, _ error)) error {
 	var exists bool
 	if err := p.db.QueryRowContext(ctx, query, name).Scan(&exists); err != nil || exists {

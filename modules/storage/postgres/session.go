@@ -20,8 +20,8 @@ type CommitStatement struct {
 	Args []any
 	// Row is called for a row of the result. It is nil for a statement that returns no rows.
 	Row func(scan func(into ...any) error) error
-	// Proof is an optional statement, with the arguments Proven, that shows whether a commit happened if the response was lost. It
-	// must violate a unique index if this statement was committed, and succeed otherwise.
+	// Proof is an optional SQL statement that finds out whether the commit took effect, if its response was lost. Proof must violate a
+	// unique index if the statement in the field SQL was committed, and succeed otherwise. Proven holds the arguments of Proof.
 	Proof  string
 	Proven []any
 }

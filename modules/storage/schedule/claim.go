@@ -15,17 +15,20 @@ import (
 // it sent the request, so the clocks of two machines are never compared.
 
 const (
-	// claimInterval is how often a node renews its claim or tries to get one. claimDuration is how long a claim lasts without renewal.
+	// A claim is a lease that lets one node run a schedule. claimInterval is how often a node renews its claim or tries to get one.
+	// claimDuration is how long a claim lasts without renewal.
 	claimInterval = time.Second
 	claimDuration = 10 * time.Second
-	// returnGrace is the time that a run has to return. The run's context ends this long before an unrenewed claim expires.
+	// returnGrace is how long scheduled work has to return after its context is cancelled. The context is cancelled this long before
+	// the node's lease on the schedule expires.
 	returnGrace = 3 * time.Second
 
 	acquireClaimSQL = `INSERT INTO schedule_keepers (name, node, until, asked) VALUES ($1, $2, now() + $3 * interval '1 microsecond', 0)
 		ON CONFLICT (name) DO UPDATE SET node = excluded.node, until = excluded.until
 		WHERE schedule_keepers.node = excluded.node OR schedule_keepers.until < now()`
 	isClaimedSQL = `SELECT EXISTS (SELECT FROM schedule_keepers WHERE name = $1 AND node <> $2 AND until >= now())`
-	// renewClaimSQL changes no row if another node has taken the claim meanwhile, even if that node's claim has expired.
+	// renewClaimSQL extends this node's lease on a schedule. It changes no row if another node has taken the lease meanwhile, even if
+	// that node's lease has expired.
 	renewClaimSQL     = `UPDATE schedule_keepers SET until = now() + $3 * interval '1 microsecond' WHERE name = $1 AND node = $2`
 	releaseClaimSQL   = `UPDATE schedule_keepers SET until = now() WHERE name = $1 AND node = $2`
 	requestRunSQL     = `UPDATE schedule_keepers SET asked = 1 WHERE name = $1`
@@ -37,7 +40,8 @@ var (
 	errClaimNotRenewed = errors.New("the database has not renewed this node's claim to the schedule in time")
 )
 
-// claimLoop tries to claim a schedule, and runs the schedule while it holds the claim. It returns when ctx ends.
+// claimLoop keeps trying to get the claim to a schedule: the lease that lets only one node run it. While it holds the claim, it runs
+// the schedule. It returns when ctx ends.
 func (s *Scheduler) claimLoop(ctx context.Context, e *entry) {
 	tick := time.NewTicker(claimInterval)
 	defer tick.Stop()
@@ -63,8 +67,8 @@ func (s *Scheduler) claimLoop(ctx context.Context, e *entry) {
 	}
 }
 
-// tryClaim tries to take a schedule's claim, and reports whether it succeeded. It reads before it writes, because usually another node
-// holds the claim.
+// tryClaim tries to take the lease that lets this node run a schedule, and reports whether it succeeded. It reads before it writes,
+// because usually another node holds the lease.
 func (s *Scheduler) tryClaim(ctx context.Context, e *entry) bool {
 	var taken bool
 	err := s.claimReads.Read(ctx, func(ctx context.Context, q storage.DBTX) error {
@@ -78,13 +82,15 @@ func (s *Scheduler) tryClaim(ctx context.Context, e *entry) bool {
 	return claimed
 }
 
-// safeRunTime returns how much longer a run may continue under a claim whose request or renewal was sent at sentAt.
+// safeRunTime returns how much longer scheduled work may run before it must be cancelled. sentAt is when the node sent its last
+// successful request to take or renew its lease on the schedule.
 func safeRunTime(sentAt time.Time) time.Duration {
 	return claimDuration - returnGrace - time.Since(sentAt)
 }
 
-// runWhileClaimed runs a schedule until ctx ends or the claim is lost, and returns when no run is in progress. A timer cancels the
-// run's context, because a renewal may hang for longer than the claim lasts. Renewals continue until the run has returned.
+// runWhileClaimed runs a schedule until ctx ends or the node loses its lease on the schedule. It renews the lease until the work has
+// returned, and only then returns itself. A timer cancels the work's context, because a renewal may hang for longer than the lease
+// lasts.
 func (s *Scheduler) runWhileClaimed(ctx context.Context, e *entry, sentAt time.Time) {
 	runCtx, cancelRun := context.WithCancelCause(ctx)
 	expiry := time.AfterFunc(safeRunTime(sentAt), func() { cancelRun(errClaimNotRenewed) })
@@ -119,7 +125,8 @@ func (s *Scheduler) runWhileClaimed(ctx context.Context, e *entry, sentAt time.T
 	}
 }
 
-// renewClaim renews the claim. If acceptsRuns is true, it also picks up a run that was requested on another node.
+// renewClaim extends this node's lease on a schedule. If acceptsRuns is true, it also picks up a request for an immediate run that was
+// made on another node.
 func (s *Scheduler) renewClaim(ctx context.Context, e *entry, acceptsRuns bool) error {
 	runRequested := false
 	err := s.queries.Write(storage.Freeing(ctx), func(ctx context.Context, q storage.DBTX) (err error) {
@@ -143,8 +150,8 @@ func (s *Scheduler) warnIfRunLingers(holdCtx, runCtx context.Context, e *entry) 
 	}
 }
 
-// fence renews this node's claim within the transaction q, and returns errClaimLost if another node has taken it. The row stays
-// locked, so no other node can take the claim before the commit. On SQLite, fence does nothing.
+// fence makes the transaction q depend on this node's lease on the schedule. It renews the lease, or returns errClaimLost if another
+// node has taken it. The row stays locked, so no other node can take the lease before the commit. On SQLite, fence does nothing.
 func (s *Scheduler) fence(ctx context.Context, q storage.DBTX, e *entry) error {
 	if s.claimantID == "" {
 		return nil

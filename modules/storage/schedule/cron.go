@@ -22,10 +22,11 @@ type valueSet struct {
 	values uint64
 	// isWildcard is true if the field has a * or ? without a step above 1.
 	isWildcard bool
-	// last has one bit for each weekday that matches in the last week of a month. In the field of days, bit 0 means the month's last
-	// day.
+	// last has one bit for each weekday that matches only on its last occurrence in a month, as in FRIL. In the day-of-month field,
+	// bit 0 stands for L, the month's last day.
 	last uint64
-	// nth holds, for each of the five weeks of a month, one bit for each weekday that matches in that week.
+	// nth[i] has one bit for each weekday that matches on its occurrence number i+1 in a month. For example, MON#2 sets Monday's bit
+	// in nth[1].
 	nth [5]uint64
 }
 

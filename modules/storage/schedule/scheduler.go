@@ -26,8 +26,8 @@ type Schedule struct {
 	// Cron has five fields: minute, hour, day of the month, month, day of the week. It can also be @daily, or @every 10m or 1d. Zone is its
 	// time zone, such as Europe/Berlin; empty means UTC.
 	Cron, Zone string
-	// Run does the work. Its context ends when the node stops, or when the node has not reached PostgreSQL for 7 s. The run then
-	// starts again, at the next start or on another node. Run has 3 s to return, or it may overlap with the new run.
+	// Run does the work. Its context ends when the node stops, or when the node has not reached PostgreSQL for 7 s. Run must then
+	// return within 3 s, or it may overlap with its repetition. Interrupted work is repeated after the next start, or on another node.
 	Run func(ctx context.Context) error
 }
 
@@ -59,11 +59,12 @@ const (
 type Scheduler struct {
 	entries []*entry
 	queries *storage.Queries[storage.DBTX]
-	// claimReads reads which node holds a claim. These reads need no transaction.
+	// claimReads reads which node holds the lease on a schedule. These reads need no transaction.
 	claimReads *storage.Queries[storage.DBTX]
 	log        *slog.Logger
 	now        func() time.Time
-	// claimantID identifies this scheduler in the claims on PostgreSQL. It is empty on SQLite, where no claims are needed.
+	// claimantID identifies this scheduler as the holder of leases on schedules in PostgreSQL. It is empty on SQLite, where only one
+	// node runs the module.
 	claimantID string
 	cancel     context.CancelFunc
 	running    sync.WaitGroup
@@ -82,7 +83,7 @@ type entry struct {
 // it. now returns the current time.
 func New(db *storage.DB, list []Schedule, log *slog.Logger, now func() time.Time) (*Scheduler, error) {
 	s := &Scheduler{log: log, now: now}
-	if db.Shared() {
+	if db.Shared() { // on PostgreSQL, where other nodes run the same schedules
 		s.claimantID = rand.Text()
 	}
 	seen := make(map[string]bool)
@@ -197,9 +198,9 @@ func (s *Scheduler) runIfDue(ctx context.Context, e *entry) (time.Duration, erro
 	return min(max(state.Next.Sub(now), 0), clockCheckInterval), nil
 }
 
-// isTooFarAhead reports whether the stored time next lies beyond the next two scheduled times. That happens when the clock has been
-// set back by more than the time between two runs. After a smaller correction the stored time stays, so that a run does not happen
-// twice.
+// isTooFarAhead detects that the clock was set back by more than the time between two runs. It reports whether next, the saved time of
+// the next run, lies beyond the next two scheduled times. After a smaller clock change the saved time stays valid, so that the work
+// does not run twice.
 func (e *entry) isTooFarAhead(next, now time.Time) bool {
 	first := e.nextTime(now)
 	if first.IsZero() || !next.After(first) {
@@ -250,7 +251,8 @@ func callRun(ctx context.Context, e *entry) (err error) {
 	return e.Run(ctx)
 }
 
-// spec is stored with the state, to detect that the schedule's definition has changed.
+// spec returns the schedule's time zone and cron expression as one string. The string is saved in the database, to detect that the
+// definition has changed.
 func (e *entry) spec() string { return e.Zone + " " + e.Cron }
 
 // readState returns a schedule's stored state and spec. The times are zero and spec is empty if nothing is stored yet.

@@ -66,9 +66,10 @@ func nextTimeInZone(c *calendar, location *time.Location, after time.Time) (firs
 	return first
 }
 
-// dueInstants returns the instants at which work for a wall-clock time is due. Work for every hour is due whenever the clock shows
-// that time, which can be twice or never around a clock change. Other work is due exactly once: at the first occurrence, or when the
-// clock would have shown that time without the change.
+// dueInstants converts a scheduled wall-clock time to the instants at which the work is due, allowing for daylight saving time.
+//
+// Hourly work (everyHour) is due whenever the clock shows that time, which can be twice or never. Other work is due exactly once. A
+// repeated time counts at its first occurrence, and a skipped time counts when the clock would have shown it.
 func dueInstants(wall time.Time, location *time.Location, everyHour bool) (due []time.Time) {
 	before, later := offsetsAround(wall, location)
 	for _, zoneOffset := range []time.Duration{before, later} {

@@ -6,17 +6,18 @@ import (
 	"time"
 )
 
-// PageSet holds the numbers of the pages that a follower has not read yet, with one bit for each page of the file. After Init it is
-// safe for concurrent use.
+// PageSet holds the numbers of the database pages that have changed since a reader, such as the continuous backup, last read them. It
+// uses one bit for each page of the file. After Init it is safe for concurrent use.
 type PageSet struct {
 	mu     sync.Mutex
 	bitmap []uint64
 	count  int
-	// pages is the size of the file in pages, and next is the page at which a Take with a limit continues.
+	// pages is the size of the file in pages. next is the page number at which Take continues, if its previous call stopped at the
+	// limit.
 	pages, next uint32
-	// since is the time of the oldest change in the set. The writes of health probes do not count.
+	// since is the time of the oldest change in the set. The writes of health checks do not count.
 	since time.Time
-	// taken are the pages between Take and Finish, and takenSince is the time of their oldest change.
+	// taken are the pages that Take has removed and whose read has not finished yet. takenSince is the time of their oldest change.
 	taken      []uint32
 	takenSince time.Time
 }
@@ -24,7 +25,8 @@ type PageSet struct {
 // Init prepares an empty set for a file with the given number of pages.
 func (s *PageSet) Init(pages uint32) { s.pages, s.bitmap = pages, make([]uint64, pages/64+1) }
 
-// add adds the pages of a commit, after which the file has the given number of pages.
+// add marks the pages that a commit wrote as changed. pageCount is the file's size after the commit. countsAsChange is false for the
+// commit of a health check, which does not set the time of the oldest change.
 func (s *PageSet) add(numbers []uint32, pages uint32, countsAsChange bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -115,7 +117,7 @@ func (s *PageSet) Take(pages uint32, limit int) (numbers []uint32, since time.Ti
 	return s.taken, s.takenSince, s.count
 }
 
-// Finish ends a Take. If the read has not succeeded, the taken pages return to the set.
+// Finish reports whether the pages from the last Take were read successfully. If not, they return to the set.
 func (s *PageSet) Finish(succeeded bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -128,14 +130,14 @@ func (s *PageSet) Finish(succeeded bool) {
 	s.taken, s.takenSince = nil, time.Time{}
 }
 
-// Pending returns the number of unread pages, including taken ones, and the time of their oldest change.
+// Pending returns the number of changed pages that are unread or still being read, and the time of their oldest change.
 func (s *PageSet) Pending() (count int, since time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.count + len(s.taken), s.oldestChange()
 }
 
-// oldestChange returns the time of the oldest unread change, including the taken pages. The caller holds mu.
+// oldestChange returns the time of the oldest change among the pages that are unread or still being read. The caller holds mu.
 func (s *PageSet) oldestChange() time.Time {
 	if s.takenSince.IsZero() {
 		return s.since

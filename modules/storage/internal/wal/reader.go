@@ -25,10 +25,11 @@ type Reader struct {
 	// end is the offset after the last commit that was read, and endSum is the checksum at that offset.
 	end    int64
 	endSum frameSum
-	// begin and beginSum are the offset and the checksum before that commit.
+	// begin is the offset at which the last commit that was read begins, and beginSum is the checksum at that offset.
 	begin    int64
 	beginSum frameSum
-	// commitFailed is set once a commit has failed; see TransactionEnded.
+	// commitFailed is set once any commit has failed. From then on Read always reads the last commit again, because SQLite may have
+	// overwritten it.
 	commitFailed bool
 
 	buffer      []byte
@@ -61,7 +62,7 @@ func (r *Reader) Read(commit func(numbers []uint32, pages uint32)) (restarted bo
 	return restarted, r.readFrames(header[3]&1 == 1, commit)
 }
 
-// TransactionEnded must be called after each transaction of the writer, before Read.
+// TransactionEnded tells the Reader whether a transaction's commit has failed. It must be called after each transaction, before Read.
 //
 // A commit whose sync has failed looks complete in the journal. A shorter commit may overwrite it and leave its last frame in place,
 // which lastFrameUnchanged cannot detect. So once a commit has failed, Read always reports the last commit again.

@@ -13,27 +13,28 @@ import (
 	"slices"
 )
 
-// Tail adds the pages of each commit to the page sets of a file's followers. It reads the journal after every transaction. That misses
-// no commit, whichever connection checkpoints, because the journal restarts only with a write. Without followers it reads nothing.
+// Tail finds out which pages each commit changes, by reading SQLite's write-ahead log after every transaction. It adds the page
+// numbers to each registered PageSet, and reads nothing if there is none. A checkpoint cannot make it miss a commit, because only a
+// later write overwrites the log.
 type Tail struct {
 	// lock is a mutex whose wait can be cancelled: a send locks it. It guards the unexported fields. The writer holds it during each
 	// commit, so any other holder blocks commits.
 	lock chan struct{}
 	// writing is set while the writer has a transaction open. No other program can commit during that time.
 	writing bool
-	// ended is set by End.
+	// ended is set once the database is closing, and the journal has been read for the last time.
 	ended   bool
 	sets    []*PageSet
 	journal *os.File
 	reader  Reader
 
-	// Writes counts the writes in the open transaction, and HasProbe is set if one of them is a health probe. Only the writer's
+	// Writes counts the writes in the open transaction, and HasProbe is set if a health check is among them. Only the writer's
 	// goroutine uses these fields, so they need no lock.
 	Writes   int
 	HasProbe bool
 }
 
-// NewTail returns a Tail without followers.
+// NewTail returns a Tail that has no PageSet to update yet.
 func NewTail() *Tail { return &Tail{lock: make(chan struct{}, 1)} }
 
 // Lock waits for a running commit, and blocks further commits until Unlock.
@@ -52,8 +53,8 @@ func (t *Tail) LockContext(ctx context.Context) error {
 	}
 }
 
-// Began must be called when the writer has begun a transaction. Any new commit that it finds in the journal comes from another
-// program.
+// Began must be called when the writer has begun a transaction. It reads the commits that other programs have added to the journal
+// since the writer's last transaction.
 func (t *Tail) Began() {
 	t.Lock()
 	defer t.Unlock()
@@ -61,7 +62,8 @@ func (t *Tail) Began() {
 	t.writing, t.Writes, t.HasProbe = true, 0, false
 }
 
-// Finish runs end, which is the writer's commit or rollback, under the lock. It then reads the new commit.
+// Finish ends the writer's transaction: it calls commitOrRollback under the lock, and then adds the pages of the new commit to all
+// sets.
 func (t *Tail) Finish(end func() error) error {
 	t.Lock()
 	defer t.Unlock()
@@ -72,8 +74,8 @@ func (t *Tail) Finish(end func() error) error {
 	return err
 }
 
-// readCommits adds the pages of new commits to all sets. With onlyProbe they do not count as a change, because a probe writes no data
-// that matters.
+// readCommits adds the pages of new commits to all sets. onlyProbe is true if only a health check has written. That does not set the
+// time of the oldest change, because such data does not matter.
 func (t *Tail) readCommits(onlyProbe bool) {
 	if len(t.sets) == 0 {
 		return

@@ -24,12 +24,12 @@ type Link struct {
 	delay      time.Duration
 
 	roundTrips, openConns atomic.Int64
-	// silenceEnd is closed when the current silence ends. It is nil while the link forwards data.
+	// silenceEnd is set while Silence makes the proxy forward nothing, and is closed when forwarding resumes. Otherwise it is nil.
 	silenceEnd atomic.Pointer[chan struct{}]
 	cutIf      atomic.Pointer[func([]byte) bool]
 
 	mu sync.Mutex
-	// connCtx is the context of all connections that were opened since the last Cut. The next Cut cancels it.
+	// connCtx is the context of the currently open connections. Cut cancels it to drop them all.
 	connCtx     context.Context
 	cancelConns context.CancelFunc
 }

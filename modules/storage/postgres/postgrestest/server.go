@@ -27,7 +27,7 @@ func Database(t testing.TB) string {
 	return directDatabase(t)
 }
 
-// directDatabase creates a database on the shared server, and returns its address without a pooler.
+// directDatabase creates a database on the PostgreSQL server that all tests use. The returned address bypasses PgBouncer.
 func directDatabase(t testing.TB) string {
 	t.Helper()
 	return pgserver.Shared(t, findBinaries(t)).Database(t)
