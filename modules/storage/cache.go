@@ -33,7 +33,7 @@ type cacheEntry[V any] struct {
 
 // NewCache returns a cache for db that holds about size keys.
 func NewCache[V any](db *DB, size int) *Cache[V] {
-	return &Cache[V]{endedTransactions: db.engine.transactionCounter(), maxKeys: size, entries: make(map[string]*cacheEntry[V])}
+	return &Cache[V]{endedTransactions: db.engine.endedTransactionCounter(), maxKeys: size, entries: make(map[string]*cacheEntry[V])}
 }
 
 // Get returns the cached value for key, or calls find to load it. Inside a transaction it always calls find. All callers share the

@@ -54,13 +54,13 @@ type DB struct {
 
 	engine     engine
 	migrations migrationSet
-	store      storeTracker
+	store      storeIDTracker
 	metrics    *metrics
 	progress   openProgress
 	diskFull   diskFullState
 	ownership  ownershipCheck
 
-	bindings []binding
+	bindings []boundQueries
 	sql      sqlHandle
 	// inFlight counts the running reads, writes and snapshots. It accepts new ones only between Open and Close.
 	inFlight wake.InFlight
@@ -68,14 +68,14 @@ type DB struct {
 	// lifecycleLock is a mutex whose wait can be cancelled. Claim, Validate, Open and Close hold it. It guards phase,
 	// and the engine's connections and file lock.
 	lifecycleLock *semaphore.Weighted
-	phase         phase
+	phase         lifecyclePhase
 }
 
-// phase is the stage of a DB's life. It only moves forward, and a failed Open leaves it at phaseNew.
-type phase int
+// lifecyclePhase is the stage of a DB's life. It only moves forward, and a failed Open leaves it at phaseNew.
+type lifecyclePhase int
 
 const (
-	phaseNew phase = iota
+	phaseNew lifecyclePhase = iota
 	phaseOpen
 	phaseClosed
 )
@@ -111,7 +111,7 @@ func newDB(p Params) *DB {
 	d := &DB{
 		module: p.Module, log: p.Log, metrics: newMetrics(), lifecycleLock: semaphore.NewWeighted(1),
 		migrations: migrationSet{module: p.Module, release: p.Release, log: p.Log, moduleFiles: portable.InUTF8(p.Migrations), onPostgres: p.Server != nil},
-		store:      storeTracker{module: p.Module, release: p.Release, log: p.Log, dir: p.Dir, newStore: p.NewStore, server: p.Server},
+		store:      storeIDTracker{module: p.Module, release: p.Release, log: p.Log, dir: p.Dir, newStore: p.NewStore, server: p.Server},
 		diskFull:   diskFullState{module: p.Module, log: p.Log},
 		ownership:  ownershipCheck{module: p.Module},
 	}
@@ -139,13 +139,13 @@ func (d *DB) SetOwnershipCheck(check func(context.Context) error) { d.ownership.
 // data. Close releases the lock.
 //
 // Errors: *LockedError, and errors of the file system.
-func (d *DB) Claim(ctx context.Context) error { return d.whileNew(ctx, "claim", d.claim) }
+func (d *DB) Claim(ctx context.Context) error { return d.runOpeningStep(ctx, "claim", d.lockDataFiles) }
 
-func (d *DB) claim() error {
+func (d *DB) lockDataFiles() error {
 	if err := MkdirAllSynced(d.store.dir); err != nil {
 		return fmt.Errorf("make data dir: %w", err)
 	}
-	return d.engine.claim()
+	return d.engine.acquireFileLock()
 }
 
 // Validate returns the error with which Open would reject the module's PostgreSQL schema, and changes nothing. A node validates all
@@ -156,7 +156,7 @@ func (d *DB) Validate(ctx context.Context) error {
 	if !ok {
 		return nil
 	}
-	return d.whileNew(ctx, "validate", func() error { return e.validate(ctx) })
+	return d.runOpeningStep(ctx, "validate", func() error { return e.validate(ctx) })
 }
 
 // Open creates the data dir, takes the module's lock, opens or creates the store, checks that the store belongs to this module,
@@ -175,9 +175,9 @@ func (d *DB) Validate(ctx context.Context) error {
 //     ErrCorrupt
 //   - StorageFull, and errors of the file system and of migrations
 func (d *DB) Open(ctx context.Context) error {
-	return d.whileNew(ctx, "open", func() error {
+	return d.runOpeningStep(ctx, "open", func() error {
 		if err := d.start(ctx); err != nil {
-			return errors.Join(d.engine.translateError(err), d.engine.release())
+			return errors.Join(d.engine.translateError(err), d.engine.releaseResources())
 		}
 		d.phase = phaseOpen
 		d.inFlight.Open()
@@ -187,14 +187,14 @@ func (d *DB) Open(ctx context.Context) error {
 }
 
 func (d *DB) start(ctx context.Context) error {
-	if err := d.claim(); err != nil {
+	if err := d.lockDataFiles(); err != nil {
 		return err
 	}
-	for _, part := range d.migrations.partsAndModule() {
+	for _, part := range d.migrations.componentsAndModule() {
 		warnAboutIgnoredFiles(d.log, part)
 	}
-	d.migrations.warnMissingForPostgres()
-	return d.migrations.explainCollision(d.engine.start(ctx, d.bindings))
+	d.migrations.warnAboutMissingPostgresMigrations()
+	return d.migrations.explainTableNameCollision(d.engine.start(ctx, d.bindings))
 }
 
 // Admit decides whether this node may use a PostgreSQL schema that another program has created. With Server.Joining, Open accepts such
@@ -202,12 +202,12 @@ func (d *DB) start(ctx context.Context) error {
 //
 // The caller sets usedByCluster if another node of the same cluster has the schema open. The two programs then form one system, and
 // Admit succeeds. Otherwise Admit returns an *OtherProgramError, and the caller must close the database.
-func (d *DB) Admit(ctx context.Context, shared bool) error {
+func (d *DB) Admit(ctx context.Context, usedByCluster bool) error {
 	e, ok := d.engine.(*postgresEngine)
 	switch {
 	case !ok || e.setup.pendingAdmission == nil:
 		return nil
-	case !shared:
+	case !usedByCluster:
 		return e.setup.pendingAdmission
 	}
 	return d.whileOpen(func() error { return e.setup.admitProgram(ctx) })
@@ -220,13 +220,13 @@ func (d *DB) submit(ctx context.Context, r *writeRequest) (reusable bool, err er
 		return true, fmt.Errorf("write to the storage of %s: %w", d.module, ErrInTransaction)
 	}
 	if err := ctx.Err(); err != nil {
-		return true, notBegunError(d.module, err)
+		return true, writeNotBegunError(d.module, err)
 	}
 	if !d.inFlight.Begin() {
 		return true, d.notOpenError()
 	}
 	defer d.inFlight.End()
-	d.metrics.markUsed(ctx)
+	d.metrics.markModuleUsed(ctx)
 	r.db = d
 	return d.engine.submit(ctx, r)
 }
@@ -237,9 +237,9 @@ func (d *DB) submit(ctx context.Context, r *writeRequest) (reusable bool, err er
 // To resume after a restart, pass the Changes.Closed that was read when the database last closed. That works only while the database
 // file is unchanged: from Open until the first checkpoint, which follows some megabytes of writes. Otherwise all pages count as
 // changed.
-func (d *DB) Follow(ctx context.Context, closed string) (*Follower, error) {
+func (d *DB) Follow(ctx context.Context, resumeToken string) (*Follower, error) {
 	f := &Follower{module: d.module}
-	if err := f.attach(ctx, d, closed); err != nil {
+	if err := f.attach(ctx, d, resumeToken); err != nil {
 		return nil, err
 	}
 	return f, nil
@@ -258,7 +258,7 @@ func (d *DB) Close(ctx context.Context) error {
 	if d.phase != phaseOpen {
 		d.sql.stop((*sqldriver.Handle).Shutdown)
 		d.markClosed()
-		return d.engine.release() // Claim may have taken the lock
+		return d.engine.releaseResources() // Claim may have taken the lock
 	}
 	d.inFlight.Close()
 	d.sql.stop((*sqldriver.Handle).Stop)
@@ -275,15 +275,15 @@ func (d *DB) markClosed() {
 	d.metrics.unregister()
 }
 
-// whileNew runs a step of opening the database, such as Claim. It excludes all other steps and Close. It fails after a successful
+// runOpeningStep runs a step of opening the database, such as Claim. It excludes all other steps and Close. It fails after a successful
 // Open, and after Close.
-func (d *DB) whileNew(ctx context.Context, verb string, step func() error) error {
+func (d *DB) runOpeningStep(ctx context.Context, stepName string, step func() error) error {
 	if err := d.lockLifecycle(ctx); err != nil {
 		return err
 	}
 	defer d.lifecycleLock.Release(1)
 	if d.phase != phaseNew {
-		return fmt.Errorf("%s storage of %s: it was opened before", verb, d.module)
+		return fmt.Errorf("%s storage of %s: it was opened before", stepName, d.module)
 	}
 	defer d.progress.step.Store(nil)
 	if err := step(); err != nil {

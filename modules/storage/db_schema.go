@@ -20,7 +20,7 @@ import (
 // Parts are migrated in the order in which they were attached, and before the module. So a module may use the tables of its parts, but
 // a part cannot depend on the module.
 func (d *DB) Attach(name string, migrations fs.FS) {
-	p := part{name, name + versionSuffix, portable.InUTF8(migrations)}
+	p := schemaComponent{name, name + versionSuffix, portable.InUTF8(migrations)}
 	if name == d.module {
 		p.name = partPrefix + name
 	}
@@ -81,7 +81,7 @@ func (d *DB) Rehearse(ctx context.Context, tx DBTX) error {
 	if err != nil {
 		return err
 	}
-	for _, p := range d.migrations.partsAndModule() {
+	for _, p := range d.migrations.componentsAndModule() {
 		files := postgresMigrations(p.migrations)
 		for _, name := range sortedMigrations(files) {
 			text, err := fs.ReadFile(files, name)

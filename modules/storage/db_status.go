@@ -16,7 +16,7 @@ func (d *DB) Dir() string { return d.store.dir }
 func (d *DB) Shared() bool { return d.store.server != nil }
 
 // StoreID returns the ID of the module's database, a UUIDv7 that was assigned at its creation. It returns "" before Open.
-func (d *DB) StoreID() string { return d.store.current().storeID }
+func (d *DB) StoreID() string { return d.store.currentIdentity().storeID }
 
 // Progress describes the step that Open or Validate is running, and how far it has come. It returns "" while neither is running, and
 // may be called at any time.
@@ -28,7 +28,7 @@ func (d *DB) Progress() string { return d.progress.String() }
 // It also detects a file that was moved or replaced while open. A success is cached for one second. On PostgreSQL the renewal of the
 // node's lease serves as that write.
 func (d *DB) Check(ctx context.Context) error {
-	return d.whileOpen(func() error { return d.engine.check(ctx) })
+	return d.whileOpen(func() error { return d.engine.checkWritable(ctx) })
 }
 
 // Stats describes the state of a database, as far as it is known without a query.
@@ -78,7 +78,7 @@ type Tenure struct {
 
 // Tenure returns the file's history as the module's live database: everything that RecordHome has saved, also before a restart. Before
 // Open it returns the zero Tenure.
-func (d *DB) Tenure() Tenure { return d.store.current().tenure }
+func (d *DB) Tenure() Tenure { return d.store.currentIdentity().tenure }
 
 // RecordHome saves in the SQLite file that it is now its module's live database, so that this node is the module's home. It appends
 // mark, a unique token, to Tenure.Marks. The first call also saves since as Tenure.Since, to the microsecond. Later calls ignore
@@ -97,7 +97,7 @@ func (d *DB) ClearPlaced() {
 	if !d.store.placed.Swap(false) {
 		return
 	}
-	if err := d.store.writeRecord(false); err != nil {
+	if err := d.store.writeStoreIDFile(false); err != nil {
 		// The failure is harmless: after the next start, DB.Placed only reports true once more.
 		d.log.Warn("cannot record that the cluster has accepted the store", "err", err)
 	}

@@ -20,7 +20,7 @@
 //
 // A store is one module's database, with an id that it keeps for life. A [DB] opens a store for one run of its module (db.go). The DB holds
 // everything that is the same on both databases: the bound queries (queries.go), the migrations (migrationSet), the store's identity
-// (storeTracker) and the metrics. It leaves the rest to an engine (engine.go).
+// (storeIDTracker) and the metrics. It leaves the rest to an engine (engine.go).
 //
 // sqliteEngine is in the files sqlite_*.go. At Open, sqliteSetup checks or creates the sqliteFile, and sqliteMigrator migrates it. Then
 // sqliteWriter runs all writes, and a pool of connections serves the reads. Between its transactions the writer runs the checkpointer, the
@@ -34,8 +34,8 @@
 // A module calls [Queries.Write], or [Rows.Update], which only converts the queries and calls Queries.Write. Write wraps its function in a
 // writeRequest. DB.submit counts the request as in flight, so that Close waits for it, and passes it to the engine.
 //
-// Both engines run the function through writeRequest.call. If the function succeeds, call then flushes each [Tally] that the function has
-// used. So the changes that a Tally has accumulated are written after the function and before the commit, in the same transaction.
+// Both engines run the function through writeRequest.runAndFlushTallies. If the function succeeds, that method flushes each [Tally] that
+// the function has used. So a Tally's changes are written after the function and before the commit, in the same transaction.
 //
 // On SQLite:
 //
@@ -48,12 +48,12 @@
 // On PostgreSQL the function runs on the caller's goroutine:
 //
 //  1. postgresWriter.write runs the next steps under the conflictRetrier, which repeats them after a conflict with another transaction.
-//  2. postgresWriter.transact checks the lease. runFunction then takes a free writeSlot, runs the function in a SERIALIZABLE transaction,
-//     and flushes its tallies.
+//  2. postgresWriter.runAndCommit checks the lease. runWriteFunction then takes a free writeSlot, runs the function in a SERIALIZABLE
+//     transaction, and flushes its tallies.
 //  3. If the function may repeat, the driver holds its statements back and speculates on their results. groupCommitter sends the held
 //     statements of many writes in one transaction, and verifies the results. Any other function goes to postgresWriter.finishTransaction.
-//  4. In both cases postgresWriter.commit checks the lease again and commits. If the response is lost, resolveCommit finds out whether the
-//     commit took effect.
+//  4. In both cases postgresWriter.commit checks the lease again and commits. If the response is lost, resolveUnconfirmedCommit finds out
+//     whether the commit took effect.
 //
 // # Files
 //

@@ -15,21 +15,21 @@ import (
 // engine is the part of a DB that depends on the database product: a *sqliteEngine or a *postgresEngine. The errors of submit and
 // check are already translated for callers.
 type engine interface {
-	// claim takes the file lock that keeps other processes from opening the database. A second call does nothing.
-	claim() error
+	// acquireFileLock takes the file lock that keeps other processes from opening the database. A second call does nothing.
+	acquireFileLock() error
 	// start migrates the store and prepares the bound queries. translateError converts a database error, such as one from start, into
 	// the error that callers get.
-	start(context.Context, []binding) error
+	start(context.Context, []boundQueries) error
 	translateError(error) error
-	// stop closes a started engine after all reads and writes have ended. release frees the lock and the connections of an engine that
-	// was never started, or whose start has failed.
+	// stop closes a started engine after all reads and writes have ended. releaseResources frees the lock and the connections of an
+	// engine that was never started, or whose start has failed.
 	stop(context.Context) error
-	release() error
+	releaseResources() error
 
-	// submit runs a write and waits for its result. check returns an error if the database is not writable. The caller of either must
-	// have called DB.inFlight.Begin, so that Close waits.
+	// submit runs a write and waits for its result. checkWritable returns an error if the database is not writable. The caller of
+	// either must have called DB.inFlight.Begin, so that Close waits.
 	submit(context.Context, *writeRequest) (reusable bool, err error)
-	check(context.Context) error
+	checkWritable(context.Context) error
 	// internalQuerier returns a pool for reading this package's own tables. The caller must have called DB.inFlight.Begin, so that
 	// Close waits.
 	internalQuerier() querier
@@ -39,16 +39,16 @@ type engine interface {
 	sqlReaders() (sqldriver.Conn, *sql.DB)
 	// recordHome saves in an SQLite file that it is the module's live database, with the time of first use and a unique token.
 	recordHome(ctx context.Context, since time.Time, mark string) error
-	// transactionCounter returns the counter of ended transactions, with which a [Cache] invalidates its keys. It returns nil on
+	// endedTransactionCounter returns the counter of ended transactions, with which a [Cache] invalidates its keys. It returns nil on
 	// PostgreSQL, where other nodes write too.
-	transactionCounter() *atomic.Uint64
+	endedTransactionCounter() *atomic.Uint64
 
 	limitCache(bytes int64)
 
 	stats() Stats
-	// writeLoad returns how much of the write capacity is in use: places in the queue on SQLite, sessions for writing on PostgreSQL.
+	// writeCapacity returns how much of the write capacity is in use: places in the queue on SQLite, sessions for writing on PostgreSQL.
 	// At the limit a new write waits.
-	writeLoad() (used, limit int)
+	writeCapacity() (used, limit int)
 	// diskFree returns the free bytes on the database's disk. reusableBytes returns the size of the free pages inside the SQLite file.
 	diskFree() (int64, error)
 	reusableBytes() int64

@@ -132,14 +132,14 @@ func (s *diskFullState) fullError(cause error) error {
 		WithCause(cause)
 }
 
-// recovered records that a commit has reached the disk.
-func (s *diskFullState) recovered() {
+// markRecovered records that a commit has reached the disk.
+func (s *diskFullState) markRecovered() {
 	if s.wasFull.Load() && s.wasFull.CompareAndSwap(true, false) {
 		s.log.Info("the disk has free space again: writes are accepted")
 	}
 }
 
 // unavailableError returns an Unavailable error that tells the client to retry after some seconds. cause may be nil.
-func unavailableError(reason string, retryAfter int, cause error, format string, args ...any) error {
-	return status.New(status.Unavailable, reason, format, args...).With(status.DetailRetryAfter, strconv.Itoa(retryAfter)).WithCause(cause)
+func unavailableError(reason string, retryAfterSeconds int, cause error, format string, args ...any) error {
+	return status.New(status.Unavailable, reason, format, args...).With(status.DetailRetryAfter, strconv.Itoa(retryAfterSeconds)).WithCause(cause)
 }

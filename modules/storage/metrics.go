@@ -46,9 +46,9 @@ func (l lazyCollector) Collect(to chan<- prometheus.Metric) {
 	}
 }
 
-// markUsed turns on the export of the histograms at the module's first real write. It ignores holon's background writes, such as
+// markModuleUsed turns on the export of the histograms at the module's first real write. It ignores holon's background writes, such as
 // health checks and deletions that free space.
-func (m *metrics) markUsed(ctx context.Context) {
+func (m *metrics) markModuleUsed(ctx context.Context) {
 	if !m.used.Load() && !writeflag.Upkeep.IsSet(ctx) && ctx.Value(freeingKey{}) == nil {
 		m.used.Store(true)
 	}
@@ -107,7 +107,7 @@ func (m *metrics) register(to prometheus.Registerer, d *DB) error {
 		gauge("holon_storage_journal_bytes", "Size of the journal. It grows while a backup or a long read uses it.",
 			func() int64 { return d.Stats().Journal }),
 	)
-	all.MustRegister(capacity.Of("writes", d.module, d.engine.writeLoad)) // no module label: other packages share these metric families
+	all.MustRegister(capacity.Of("writes", d.module, d.engine.writeCapacity)) // no module label: other packages share these metric families
 	m.unregister = sync.OnceFunc(func() { to.Unregister(all) })
 	return to.Register(all)
 }

@@ -25,7 +25,7 @@ type migrationSet struct {
 	module, release string
 	// moduleFiles are the migrations of the module itself.
 	moduleFiles fs.FS
-	parts       []part
+	parts       []schemaComponent
 	onPostgres  bool
 	log         *slog.Logger
 	// location returns the path or address of the store, for error messages.
@@ -37,9 +37,9 @@ type migrationSet struct {
 	problems atomic.Pointer[[]Problem]
 }
 
-// part is a component with its own tables and migrations in a module's database, such as the event log. DB.Attach adds it. Code that
-// loops over all migrations also uses a part for the module's own.
-type part struct {
+// schemaComponent is a component with its own tables and migrations in a module's database, such as the event log. DB.Attach adds it.
+// Code that loops over all migrations also uses this type for the module's own.
+type schemaComponent struct {
 	// name is the name of the component or module. table is the table in which goose records its applied migrations.
 	name, table string
 	migrations  fs.FS
@@ -51,16 +51,16 @@ const partPrefix = "part "
 // versionSuffix ends the name of each table in which goose records migrations.
 const versionSuffix = "_version"
 
-// partsAndModule returns the attached components, such as the event log, and then the module itself. They are migrated in this order.
-func (s *migrationSet) partsAndModule() []part {
-	return append(slices.Clone(s.parts), part{s.module, goose.DefaultTablename, s.moduleFiles})
+// componentsAndModule returns the attached components, such as the event log, and then the module itself. They are migrated in this order.
+func (s *migrationSet) componentsAndModule() []schemaComponent {
+	return append(slices.Clone(s.parts), schemaComponent{s.module, goose.DefaultTablename, s.moduleFiles})
 }
 
 // latestVersions returns the number of this binary's last migration, by name, for the module and for each attached component. The
 // number is 0 if there is no migration.
 func (s *migrationSet) latestVersions() map[string]int64 {
 	versions := make(map[string]int64)
-	for _, p := range s.partsAndModule() {
+	for _, p := range s.componentsAndModule() {
 		files := p.migrations
 		if s.onPostgres {
 			files = postgresMigrations(files)
@@ -77,7 +77,7 @@ func (s *migrationSet) latestVersions() map[string]int64 {
 // migrations that this binary lacks.
 func (s *migrationSet) needsMigration(ctx context.Context, db querier) (pending bool, err error) {
 	latest := s.latestVersions()
-	for _, p := range s.partsAndModule() {
+	for _, p := range s.componentsAndModule() {
 		binaryVersion := latest[p.name]
 		if binaryVersion == 0 {
 			continue // a module that only subscribes to events has no tables of its own
@@ -107,11 +107,11 @@ type migrationHistory struct {
 	allowsOutOfOrder func(*goose.Source) bool
 }
 
-// newProvider returns goose's migration runner. The order of migrations is checked by migrationHistory.pending instead of goose, so
+// newGooseProvider returns goose's migration runner. The order of migrations is checked by migrationHistory.pending instead of goose, so
 // that the error can name the file.
-func newProvider(db *sql.DB, migrations fs.FS, versions database.Store) (*goose.Provider, error) {
+func newGooseProvider(db *sql.DB, migrations fs.FS, versions database.Store) (*goose.Provider, error) {
 	p, err := goose.NewProvider(goose.DialectCustom, db, migrations, goose.WithStore(versions), goose.WithDisableGlobalRegistry(true))
-	return p, withRemedy(err)
+	return p, withMigrationAdvice(err)
 }
 
 // pending returns the migrations that have not run, in order, and the highest number that has run. It fails if a pending migration has
@@ -154,17 +154,17 @@ func (h migrationHistory) runPending(ctx context.Context, db *sql.DB, log *slog.
 			err = partial.Err // PartialError adds only the migration's number
 		}
 		if err != nil {
-			return fmt.Errorf("%s: %w", m.Path, withRemedy(err))
+			return fmt.Errorf("%s: %w", m.Path, withMigrationAdvice(err))
 		}
 		log.Debug("migration applied", "version", m.Version, "of", h.name, "took", time.Since(began).String())
 	}
 	return err
 }
 
-// runAndReset runs a PostgreSQL migration on the single connection of pool, and then resets any session state that the migration has
+// runAndResetSession runs a PostgreSQL migration on the single connection of pool, and then resets any session state that the migration has
 // left.
-func (h migrationHistory) runAndReset(ctx context.Context, pool *sql.DB, m *goose.Source) error {
-	provider, err := newProvider(pool, h.migrations, h.versions)
+func (h migrationHistory) runAndResetSession(ctx context.Context, pool *sql.DB, m *goose.Source) error {
+	provider, err := newGooseProvider(pool, h.migrations, h.versions)
 	if err == nil {
 		_, err = provider.ApplyVersion(ctx, m.Version, true)
 	}
@@ -215,8 +215,8 @@ var remedies = [...][2]string{
 	{`inside a transaction|within a transaction`, `put the statement into a file of its own, with the line "-- +goose NO TRANSACTION"`},
 }
 
-// withRemedy appends the matching advice from remedies to an error from reading or running migrations.
-func withRemedy(err error) error {
+// withMigrationAdvice appends the matching advice from remedies to an error from reading or running migrations.
+func withMigrationAdvice(err error) error {
 	for _, r := range remedies {
 		if err != nil && regexp.MustCompile(r[0]).MatchString(err.Error()) {
 			return fmt.Errorf("%w; %s", err, r[1])

@@ -27,12 +27,12 @@ const createRequirementsTable = `CREATE TABLE holon_needs (
 	release TEXT NOT NULL
 ) STRICT`
 
-// requirement is a condition that a binary must meet to write to a database. It is a row of the table holon_needs.
+// releaseRequirement is a condition that a binary must meet to write to a database. It is a row of the table holon_needs.
 //
 // Usually part names the module or an attached component, and the binary must have its migration with the number version. That is the
 // last migration that was marked as breaking older releases. If part is formatPart, the binary must support version as its [Format].
 // release is the version of the program that added the row.
-type requirement struct {
+type releaseRequirement struct {
 	part    string
 	version int64
 	release string
@@ -68,7 +68,7 @@ func (e *NewerStoreError) Error() string {
 }
 
 // checkRequirements returns a *NewerStoreError if this binary lacks a migration that the store requires.
-func (s *migrationSet) checkRequirements(requirements []requirement) error {
+func (s *migrationSet) checkRequirements(requirements []releaseRequirement) error {
 	latest := s.latestVersions()
 	for _, r := range requirements {
 		if binaryVersion := latest[r.part]; r.part != formatPart && r.version > binaryVersion { // scanRequirements has checked the format
@@ -161,7 +161,7 @@ func (h migrationHistory) lastBreakingVersion(version int64) (last int64, err er
 
 // readRequirements reads from table the conditions that a binary must meet to write to the database. It returns a *NewerStoreError if
 // this package's own tables have a later [Format], because nothing else in such a database can be interpreted.
-func readRequirements(ctx context.Context, db querier, table, path, module string) ([]requirement, error) {
+func readRequirements(ctx context.Context, db querier, table, path, module string) ([]releaseRequirement, error) {
 	rows, err := db.QueryContext(ctx, `SELECT part, version, release FROM `+table+` ORDER BY part`)
 	if err != nil {
 		return nil, fmt.Errorf("read which releases may write: %w", err)
@@ -171,10 +171,10 @@ func readRequirements(ctx context.Context, db querier, table, path, module strin
 
 // scanRequirements reads rows of holon_needs, with the columns part, version and release, and closes them. It returns a
 // *NewerStoreError if the database has a later [Format].
-func scanRequirements(rows *sql.Rows, path, module string) (requirements []requirement, err error) {
+func scanRequirements(rows *sql.Rows, path, module string) (requirements []releaseRequirement, err error) {
 	defer func() { _ = rows.Close() }() // rows.Err reports any error
 	for rows.Next() {
-		var r requirement
+		var r releaseRequirement
 		if err := rows.Scan(&r.part, &r.version, &r.release); err != nil {
 			return nil, fmt.Errorf("read which releases may write: %w", err)
 		}

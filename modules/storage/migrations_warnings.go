@@ -76,7 +76,7 @@ func (s *migrationSet) columnProblems(ctx context.Context, db querier) (found []
 // holonTables returns the names of the tables that holon adds to a module's database on either engine. It leaves out those that begin
 // with holonTablePrefix.
 func (s *migrationSet) holonTables() (names []string) {
-	for _, p := range s.partsAndModule() {
+	for _, p := range s.componentsAndModule() {
 		names = append(names, p.table)
 	}
 	for _, p := range s.parts {
@@ -108,8 +108,8 @@ func (s *migrationSet) nameCollisions() (found []Problem) {
 	return found
 }
 
-// explainCollision improves a migration's "already exists" error: it names the module's tables whose names holon also uses.
-func (s *migrationSet) explainCollision(err error) error {
+// explainTableNameCollision improves a migration's "already exists" error: it names the module's tables whose names holon also uses.
+func (s *migrationSet) explainTableNameCollision(err error) error {
 	if err == nil || !strings.Contains(err.Error(), "already exists") {
 		return err
 	}
@@ -119,10 +119,10 @@ func (s *migrationSet) explainCollision(err error) error {
 	return err
 }
 
-// warnMissingForPostgres logs the module's migrations whose numbers are missing from its subfolder "postgres", and which therefore
-// never run on PostgreSQL. It also warns on SQLite, which authors usually try first. It is only a warning, because the subfolder may
-// contain the same changes under another number.
-func (s *migrationSet) warnMissingForPostgres() {
+// warnAboutMissingPostgresMigrations logs the module's migrations whose numbers are missing from its subfolder "postgres", and which
+// therefore never run on PostgreSQL. It also warns on SQLite, which authors usually try first. It is only a warning, because the
+// subfolder may contain the same changes under another number.
+func (s *migrationSet) warnAboutMissingPostgresMigrations() {
 	missing := sortedMigrations(s.moduleFiles)
 	for _, name := range sortedMigrations(postgresMigrations(s.moduleFiles)) {
 		missing = slices.DeleteFunc(missing, func(other string) bool { return migrationVersion(other) == migrationVersion(name) })
@@ -138,7 +138,7 @@ var sqlFilePattern = regexp.MustCompile(`(?i)\.\w*sql(\.|$)`)
 
 // warnAboutIgnoredFiles logs the SQL files among p's migrations that never run because of their name or folder. It also logs unknown
 // "+holon" comment lines. It neither runs nor rejects such files, because existing databases were created without them.
-func warnAboutIgnoredFiles(log *slog.Logger, p part) {
+func warnAboutIgnoredFiles(log *slog.Logger, p schemaComponent) {
 	_ = fs.WalkDir(p.migrations, ".", func(name string, entry fs.DirEntry, readErr error) error { // the callback never returns an error
 		switch {
 		case readErr != nil:
@@ -163,10 +163,10 @@ const directivesHint = `use "` + portable.BreakingDirective + `" or "` + portabl
 // of early releases lack the table. Open then creates it, with the hashes of the current files.
 const migrationsColumns = `part TEXT NOT NULL, version BIGINT NOT NULL, digest TEXT NOT NULL, PRIMARY KEY (part, version)`
 
-// warnAboutEdits logs the migrations that were edited after they had run, and records the digests of new ones. An edit has no effect
-// on this database, so code that relies on it will fail. The store still opens, because an earlier release may have left it in this
-// state.
-func (s *migrationSet) warnAboutEdits(ctx context.Context, db *sql.DB, h migrationHistory) error {
+// warnAboutEditedMigrations logs the migrations that were edited after they had run, and records the digests of new ones. An edit has
+// no effect on this database, so code that relies on it will fail. The store still opens, because an earlier release may have left it
+// in this state.
+func (s *migrationSet) warnAboutEditedMigrations(ctx context.Context, db *sql.DB, h migrationHistory) error {
 	dbVersion, _, err := h.provider.GetVersions(ctx)
 	if err != nil {
 		return fmt.Errorf("read schema version: %w", err)
@@ -207,7 +207,7 @@ func (s *migrationSet) warnAboutEdits(ctx context.Context, db *sql.DB, h migrati
 // normally the name. A module with the same name as a component gets "module <name>", because earlier releases mixed the hashes of
 // both under the plain name.
 func (s *migrationSet) digestKey(name string) string {
-	if slices.ContainsFunc(s.parts, func(p part) bool { return p.name == partPrefix+name }) {
+	if slices.ContainsFunc(s.parts, func(p schemaComponent) bool { return p.name == partPrefix+name }) {
 		return "module " + name
 	}
 	return name

@@ -84,7 +84,7 @@ func newPostgresEngine(d *DB, p Params) *postgresEngine {
 	e.lease = schemaLease{schema: schema, pools: &e.pools, id: e.id, node: p.Node}
 	e.retrier.metric = d.metrics.retries
 	e.writer = postgresWriter{module: p.Module, pools: &e.pools, lease: &e.lease, retrier: &e.retrier, metrics: d.metrics}
-	e.writer.init(p.Server.Writers)
+	e.writer.createSlots(p.Server.Writers)
 	return e
 }
 
@@ -92,8 +92,8 @@ func newPostgresEngine(d *DB, p Params) *postgresEngine {
 // engine are this value or a fraction of it.
 const connectRetryDelay = time.Second
 
-// claim takes no lock, because several nodes may have the module open, even with the same data dir.
-func (*postgresEngine) claim() error { return nil }
+// acquireFileLock takes no lock, because several nodes may have the module open, even with the same data dir.
+func (*postgresEngine) acquireFileLock() error { return nil }
 
 // validate returns the error with which start would reject the schema, and changes nothing. It waits for an unreachable server, and
 // closes its connections afterwards.
@@ -105,11 +105,11 @@ func (e *postgresEngine) validate(ctx context.Context) error {
 			return err
 		})
 	}
-	return errors.Join(e.translateError(err), e.release())
+	return errors.Join(e.translateError(err), e.releaseResources())
 }
 
 // start creates and migrates the schema, takes the node's lease on it, and prepares the bound queries.
-func (e *postgresEngine) start(ctx context.Context, bindings []binding) error {
+func (e *postgresEngine) start(ctx context.Context, bindings []boundQueries) error {
 	record, err := e.setup.store.expectedStore()
 	if err != nil {
 		return err
@@ -121,7 +121,7 @@ func (e *postgresEngine) start(ctx context.Context, bindings []binding) error {
 		if err := e.lease.acquire(ctx); err != nil {
 			return err
 		}
-		if err := e.bind(ctx, bindings); err != nil {
+		if err := e.prepareQueries(ctx, bindings); err != nil {
 			return err
 		}
 		if err := e.setup.warnAboutMissingGrants(ctx, e.pools.internal); err != nil {
@@ -130,14 +130,14 @@ func (e *postgresEngine) start(ctx context.Context, bindings []binding) error {
 		return e.setup.warnIfFsyncOff(ctx, e.pools.internal)
 	})
 	if err == nil && e.setup.pendingAdmission == nil { // a recorded store would count as admitted at the next start
-		err = e.setup.store.updateRecord()
+		err = e.setup.store.updateStoreIDFile()
 	}
 	e.serving.Store(err == nil)
 	return err
 }
 
 // prepareSchema creates and migrates the schema, on a connection of its own.
-func (e *postgresEngine) prepareSchema(ctx context.Context, record *storeRecord) error {
+func (e *postgresEngine) prepareSchema(ctx context.Context, record *storeIDFile) error {
 	pool := e.schema.database.Open(e.schema.migrationOptions(), 1)
 	defer func() { _ = pool.Close() }() // a failure to close loses nothing
 	if err := e.setup.loadIdentity(ctx, pool, record); err != nil {
@@ -150,11 +150,11 @@ func (e *postgresEngine) prepareSchema(ctx context.Context, record *storeRecord)
 	return migrator.migrate(ctx)
 }
 
-// bind opens the sessions for writing, and prepares the module's queries on them and on the read pools.
-func (e *postgresEngine) bind(ctx context.Context, bindings []binding) error {
+// prepareQueries opens the sessions for writing, and prepares the module's queries on them and on the read pools.
+func (e *postgresEngine) prepareQueries(ctx context.Context, bindings []boundQueries) error {
 	writers, err := e.writer.connect(ctx)
 	for i := 0; err == nil && i < len(bindings); i++ {
-		err = bindings[i].bind(ctx, writers, numberingConn{e.pools.reading}, numberingConn{e.pools.readCommitted})
+		err = bindings[i].bind(ctx, writers, dollarParamsConn{e.pools.reading}, dollarParamsConn{e.pools.readCommitted})
 	}
 	return err
 }
@@ -173,7 +173,7 @@ func (e *postgresEngine) retryUntilReachable(ctx context.Context, work func() er
 		if ctx.Err() != nil || kind != postgres.Unavailable && kind != postgres.Conflict && !busy && !errors.Is(err, errLockLost) {
 			return e.explainStartError(e.schema.explainPermissionError(ctx, e.pools.internal, err))
 		}
-		_ = e.release() // the connections are broken, or other nodes need them more
+		_ = e.releaseResources() // the connections are broken, or other nodes need them more
 		switch {
 		case kind != postgres.Unavailable:
 			e.log.Info("another session blocked the start, trying again", "err", err)
@@ -214,14 +214,14 @@ func (e *postgresEngine) read(ctx context.Context, work func(context.Context) er
 	return err
 }
 
-func (e *postgresEngine) check(ctx context.Context) error {
+func (e *postgresEngine) checkWritable(ctx context.Context) error {
 	return e.translateError(e.lease.checkHealth(ctx))
 }
 
-func (e *postgresEngine) stop(context.Context) error { return e.release() }
+func (e *postgresEngine) stop(context.Context) error { return e.releaseResources() }
 
-// release gives up the lease and closes all sessions.
-func (e *postgresEngine) release() error {
+// releaseResources gives up the lease and closes all sessions.
+func (e *postgresEngine) releaseResources() error {
 	if e.lease.release != nil {
 		e.lease.release()
 	}
@@ -290,7 +290,7 @@ func (*postgresEngine) reusableBytes() int64 { return 0 }
 
 func (*postgresEngine) limitCache(int64) {}
 
-func (*postgresEngine) transactionCounter() *atomic.Uint64 { return nil }
+func (*postgresEngine) endedTransactionCounter() *atomic.Uint64 { return nil }
 
 func (*postgresEngine) recordHome(context.Context, time.Time, string) error { return nil }
 
@@ -300,12 +300,12 @@ func (e *postgresEngine) sqlReaders() (sqldriver.Conn, *sql.DB) {
 	return e.pools.reading, e.pools.reading
 }
 
-func (e *postgresEngine) writeLoad() (used, limit int) {
+func (e *postgresEngine) writeCapacity() (used, limit int) {
 	return len(e.writer.slots) - len(e.writer.free), len(e.writer.slots)
 }
 
 func (e *postgresEngine) stats() Stats {
-	busy, writers := e.writeLoad()
+	busy, writers := e.writeCapacity()
 	return Stats{Free: -1, Server: &ServerStats{At: e.schema.database.Where(), Schema: e.schema.name, Writers: writers, Busy: busy, Retries: e.retrier.retries.Load()}}
 }
 

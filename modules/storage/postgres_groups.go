@@ -56,8 +56,8 @@ type pendingWrite struct {
 // commit commits the buffered statements of one write, in one transaction with the other waiting writes. If it returns
 // pgdriver.ErrSpeculation, the write function must run again in its own transaction. If ctx ends before the statements are taken for
 // sending, the write is withdrawn.
-func (g *groupCommitter) commit(ctx context.Context, held *pgdriver.HeldStatements, commitStatements []pgdriver.CommitStatement) error {
-	w := &pendingWrite{statements: held, commitStatements: commitStatements, queuedAt: time.Now(), done: make(chan error, 1)}
+func (g *groupCommitter) commit(ctx context.Context, buffered *pgdriver.HeldStatements, commitStatements []pgdriver.CommitStatement) error {
+	w := &pendingWrite{statements: buffered, commitStatements: commitStatements, queuedAt: time.Now(), done: make(chan error, 1)}
 	g.mu.Lock()
 	g.waiting = append(g.waiting, w)
 	if g.senders < g.maxSenders() {
@@ -77,7 +77,7 @@ func (g *groupCommitter) commit(ctx context.Context, held *pgdriver.HeldStatemen
 	}
 	g.mu.Unlock()
 	if at >= 0 {
-		return notBegunError(g.module, ctx.Err())
+		return writeNotBegunError(g.module, ctx.Err())
 	}
 	return <-w.done
 }
@@ -94,7 +94,7 @@ func (g *groupCommitter) maxSenders() int {
 // runSender is a goroutine that commits the waiting writes, one group per transaction, until none are left.
 func (g *groupCommitter) runSender() {
 	ctx := context.Background() // the server limits the duration of each statement
-	for g.keepSending() {
+	for g.shouldSenderContinue() {
 		var group []*pendingWrite
 		err := withSession(ctx, g.pools.grouping, func(session *pgdriver.Session) (err error) {
 			session.Begin(false, true)
@@ -110,9 +110,9 @@ func (g *groupCommitter) runSender() {
 	}
 }
 
-// keepSending reports whether a runSender goroutine should commit another group of writes. If not, it decrements senders, and the
+// shouldSenderContinue reports whether a runSender goroutine should commit another group of writes. If not, it decrements senders, and the
 // goroutine must exit.
-func (g *groupCommitter) keepSending() bool {
+func (g *groupCommitter) shouldSenderContinue() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if len(g.waiting) == 0 || g.senders > g.maxSenders() {
@@ -177,10 +177,10 @@ func (g *groupCommitter) commitGroup(ctx context.Context, session *pgdriver.Sess
 }
 
 // adjustGroupSize sets how many writes later transactions may combine. It halves the limit after a conflict, and otherwise adds 1.
-func (g *groupCommitter) adjustGroupSize(conflict bool) {
+func (g *groupCommitter) adjustGroupSize(hadConflict bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if conflict {
+	if hadConflict {
 		g.maxGroupSize = max(g.maxGroupSize/2, 1)
 	} else {
 		g.maxGroupSize = min(g.maxGroupSize+1, maxBatchSize)

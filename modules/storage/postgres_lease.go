@@ -53,7 +53,7 @@ type schemaLease struct {
 // acquire starts the goroutine that renews the lease, and waits for the first renewal. Even after an error, the caller must call
 // l.release unless it is nil.
 func (l *schemaLease) acquire(ctx context.Context) error {
-	if err := l.deleteOwnAndExpired(ctx); err != nil {
+	if err := l.deleteOwnAndExpiredLeases(ctx); err != nil {
 		return fmt.Errorf("remove the leases of nodes that have gone: %w", err)
 	}
 	renewCtx, cancel := context.WithCancel(context.Background()) // without the values of ctx, which belong to the start
@@ -71,7 +71,7 @@ func (l *schemaLease) acquire(ctx context.Context) error {
 	go func() { //nolint:contextcheck // it outlives the start
 		defer close(l.stopped)
 		l.renewLoop(renewCtx, stop)
-		_ = l.deleteOwnAndExpired(renewCtx) // if this fails, the lease expires by itself
+		_ = l.deleteOwnAndExpiredLeases(renewCtx) // if this fails, the lease expires by itself
 	}()
 	return l.requestRenewal(ctx)
 }
@@ -114,7 +114,7 @@ func (l *schemaLease) renew(ctx context.Context) error {
 	defer cancel()
 	for retried := false; ; {
 		began := time.Now()
-		requirements, err := l.extend(ctx)
+		requirements, err := l.upsertLeaseRow(ctx)
 		switch {
 		case err == nil:
 			if !isRecent(l.renewedAt.Swap(&began), leaseCommitWindow) {
@@ -139,8 +139,8 @@ func (l *schemaLease) renew(ctx context.Context) error {
 	}
 }
 
-// extend inserts or updates the node's lease row. It returns the conditions that a release must meet to write to the schema.
-func (l *schemaLease) extend(ctx context.Context) ([]requirement, error) {
+// upsertLeaseRow inserts or updates the node's lease row. It returns the conditions that a release must meet to write to the schema.
+func (l *schemaLease) upsertLeaseRow(ctx context.Context) ([]releaseRequirement, error) {
 	rows, err := l.pools.internal.QueryContext(ctx, `WITH renewed AS (
 			INSERT INTO `+l.schema.table(presence.Table)+` (id, node, release, until) VALUES ($1, $2, $3, clock_timestamp() + make_interval(secs => $4))
 			ON CONFLICT (id) DO UPDATE SET until = excluded.until)
@@ -152,8 +152,8 @@ func (l *schemaLease) extend(ctx context.Context) ([]requirement, error) {
 	return scanRequirements(rows, l.schema.database.Where(), l.schema.module)
 }
 
-// deleteOwnAndExpired deletes this node's lease and all expired leases.
-func (l *schemaLease) deleteOwnAndExpired(ctx context.Context) error {
+// deleteOwnAndExpiredLeases deletes this node's lease and all expired leases.
+func (l *schemaLease) deleteOwnAndExpiredLeases(ctx context.Context) error {
 	_, err := l.pools.internal.ExecContext(ctx, `DELETE FROM `+l.schema.table(presence.Table)+`
 		WHERE (id = $1 OR until < clock_timestamp()) AND `+localCommit+` IS NOT NULL`, l.id)
 	return err
@@ -212,7 +212,7 @@ func (l *schemaLease) requestRenewal(ctx context.Context) error {
 
 // isRecent reports whether since is set and less than maxAge ago. It checks the wall clock too, because the monotonic clock stops
 // while a machine is suspended.
-func isRecent(since *time.Time, d time.Duration) bool {
+func isRecent(since *time.Time, maxAge time.Duration) bool {
 	now := time.Now()
-	return since != nil && now.Sub(*since) < d && now.Round(0).Sub(*since) < d
+	return since != nil && now.Sub(*since) < maxAge && now.Round(0).Sub(*since) < maxAge
 }

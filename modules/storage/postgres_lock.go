@@ -120,21 +120,21 @@ func execAffectsRows(ctx context.Context, db database.DBTxConn, statement string
 	return n > 0, err
 }
 
-// fencedVersions wraps goose's table of applied migrations, so that a migration can commit only while this node holds the migration
-// lock. The table's name is schema-qualified.
-type fencedVersions struct {
+// lockCheckingVersionTable wraps goose's table of applied migrations, so that a migration can commit only while this node holds the
+// migration lock. The table's name is schema-qualified.
+type lockCheckingVersionTable struct {
 	database.Store
 	lock *migrationLock
 }
 
 // TableExists replaces goose's implementation, which cannot handle a quoted name.
-func (v fencedVersions) TableExists(ctx context.Context, db database.DBTxConn) (bool, error) {
+func (v lockCheckingVersionTable) TableExists(ctx context.Context, db database.DBTxConn) (bool, error) {
 	return tableExists(ctx, db, v.Tablename())
 }
 
 // Insert checks the lock before it records a migration. goose calls it as the last step of the migration's transaction, so a node that
 // has lost the lock cannot commit, even if it has not noticed the loss yet.
-func (v fencedVersions) Insert(ctx context.Context, db database.DBTxConn, r database.InsertRequest) error {
+func (v lockCheckingVersionTable) Insert(ctx context.Context, db database.DBTxConn, r database.InsertRequest) error {
 	if err := v.lock.extend(ctx, db, "true"); err != nil {
 		return err
 	}

@@ -48,8 +48,8 @@ type postgresMigrator struct {
 // migrate runs all pending migrations of the attached components and of the module. If several nodes start at once, one node migrates
 // and the others wait.
 func (m *postgresMigrator) migrate(ctx context.Context) error {
-	for _, p := range m.schema.migrations.partsAndModule() {
-		err := m.apply(ctx, p)
+	for _, p := range m.schema.migrations.componentsAndModule() {
+		err := m.migrateComponent(ctx, p)
 		if err == nil {
 			err = m.applyBytewiseCollation(ctx, p)
 		}
@@ -57,13 +57,13 @@ func (m *postgresMigrator) migrate(ctx context.Context) error {
 			return fmt.Errorf("migrate %s: %w", p.name, err)
 		}
 	}
-	m.warnOutsideSchema(ctx)
+	m.warnAboutTablesOutsideSchema(ctx)
 	return nil
 }
 
-// apply runs the pending migrations of the module or of one attached component. It takes the migration lock only if there is something
-// to do.
-func (m *postgresMigrator) apply(ctx context.Context, p part) error {
+// migrateComponent runs the pending migrations of the module or of one attached component. It takes the migration lock only if there is
+// something to do.
+func (m *postgresMigrator) migrateComponent(ctx context.Context, p schemaComponent) error {
 	files := postgresMigrations(p.migrations)
 	h := migrationHistory{name: p.name, migrations: files}
 	h.allowsOutOfOrder = func(*goose.Source) bool { return hasPostgresFolder(p.migrations) }
@@ -71,8 +71,8 @@ func (m *postgresMigrator) apply(ctx context.Context, p part) error {
 	if err != nil {
 		return err
 	}
-	h.versions = fencedVersions{store, &m.lock}
-	h.provider, err = newProvider(m.pool, files, h.versions)
+	h.versions = lockCheckingVersionTable{store, &m.lock}
+	h.provider, err = newGooseProvider(m.pool, files, h.versions)
 	if errors.Is(err, goose.ErrNoMigrations) {
 		return nil
 	}
@@ -95,7 +95,7 @@ func (m *postgresMigrator) apply(ctx context.Context, p part) error {
 			return err
 		}
 	}
-	return m.schema.migrations.warnAboutEdits(ctx, m.pool, h)
+	return m.schema.migrations.warnAboutEditedMigrations(ctx, m.pool, h)
 }
 
 // needsUpgrade reports whether h has pending migrations, or has a migration that breaks older releases but is not yet listed in
@@ -114,7 +114,7 @@ func (m *postgresMigrator) needsUpgrade(ctx context.Context, h migrationHistory)
 		return false, err
 	}
 	requirements, err := m.schema.requirements(ctx, m.pool)
-	return !slices.ContainsFunc(requirements, func(r requirement) bool { return r.part == h.name && r.version >= breaking }), err
+	return !slices.ContainsFunc(requirements, func(r releaseRequirement) bool { return r.part == h.name && r.version >= breaking }), err
 }
 
 // retryWhileOlderNodesRun repeats work until no node of an older release blocks it any more, which work reports with an
@@ -154,7 +154,7 @@ func (m *postgresMigrator) upgrade(ctx context.Context, h migrationHistory) erro
 	if breaking == 0 {
 		return m.runPending(ctx, h)
 	}
-	owner, noOlderNodes := m.schema.owner, func() error { return m.schema.checkUnused(ctx, m.pool) }
+	owner, noOlderNodes := m.schema.owner, func() error { return m.schema.checkNoNodeUsesSchema(ctx, m.pool) }
 	// The migration that breaks older releases has already run. If holon_needs does not list it, it was run by a release that ignores
 	// that table. Leave the module name in holon_store unchanged, because a new name would lock out the nodes of that release.
 	if breaking <= dbVersion {
@@ -185,7 +185,7 @@ func (m *postgresMigrator) runPending(ctx context.Context, h migrationHistory) e
 	return h.runPending(ctx, m.pool, m.log, func(source *goose.Source, text string) (err error) {
 		m.progress.setStep("migrating "+h.name, 0)
 		options := m.schema.migrationOptions()
-		if options.OnlySchema, err = m.namesForeignObjects(ctx, source.Path, text); err != nil {
+		if options.OnlySchema, err = m.refersToOtherSchemas(ctx, source.Path, text); err != nil {
 			return err
 		}
 		if portable.NoTransaction.MatchString(text) {
@@ -195,7 +195,7 @@ func (m *postgresMigrator) runPending(ctx context.Context, h migrationHistory) e
 			if options.OnlySchema {
 				return m.runInOwnSession(ctx, h, source, options)
 			}
-			return h.runAndReset(ctx, m.pool, source)
+			return h.runAndResetSession(ctx, m.pool, source)
 		})
 	})
 }
@@ -209,7 +209,7 @@ func (m *postgresMigrator) retryWhileBlocked(ctx context.Context, file string, r
 		if err != nil {
 			return err
 		}
-		if err := run(); !isBlocked(err) {
+		if err := run(); !isLockTimeoutOrConflict(err) {
 			return err
 		}
 		remaining, err := m.schema.lockHolders(ctx, m.pool, before)
@@ -253,7 +253,7 @@ func (m *postgresMigrator) runInOwnSession(ctx context.Context, h migrationHisto
 	defer m.pool.SetMaxIdleConns(1)
 	pool := m.schema.database.Open(options, 1)
 	defer func() { _ = pool.Close() }() // a failure to close loses nothing
-	return h.runAndReset(ctx, pool, source)
+	return h.runAndResetSession(ctx, pool, source)
 }
 
 // reportBlocked reports which transactions block a migration. It logs them only if their description differs from lastLogged, and
@@ -268,7 +268,7 @@ func (m *postgresMigrator) reportBlocked(file string, holders map[string]string,
 	return blockedBy
 }
 
-// isBlocked reports whether err is a lock timeout (55P03), or a deadlock or conflict that the server has resolved.
-func isBlocked(err error) bool {
+// isLockTimeoutOrConflict reports whether err is a lock timeout (55P03), or a deadlock or conflict that the server has resolved.
+func isLockTimeoutOrConflict(err error) bool {
 	return sqlState(err) == "55P03" || postgres.KindOf(err) == postgres.Conflict
 }

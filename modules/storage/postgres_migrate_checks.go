@@ -33,9 +33,9 @@ const selectForeignObjects = `SELECT coalesce(string_agg(DISTINCT format('%s.%I'
 	) AS found (id, name, space)
 	WHERE space NOT IN (to_regnamespace($2), 'pg_catalog'::regnamespace) AND NOT EXISTS (SELECT FROM pg_depend WHERE objid = id AND deptype = 'e')`
 
-// namesForeignObjects reports whether a name after IF EXISTS in a migration resolves to another application's object. Such a migration
+// refersToOtherSchemas reports whether a name after IF EXISTS in a migration resolves to another application's object. Such a migration
 // must run with only its own schema in the search path.
-func (m *postgresMigrator) namesForeignObjects(ctx context.Context, file, text string) (bool, error) {
+func (m *postgresMigrator) refersToOtherSchemas(ctx context.Context, file, text string) (bool, error) {
 	var names []string
 	for _, statement := range ifExistsPattern.FindAllStringSubmatch(portable.UpSection(text), -1) {
 		for _, name := range sqlNamePattern.FindAllString(statement[1], -1) {
@@ -72,15 +72,15 @@ const selectTablesOutside = `SELECT coalesce(string_agg(DISTINCT format('%I.%I',
 		AND NOT EXISTS (SELECT FROM pg_class WHERE relnamespace = n.oid AND relname = 'holon_store')
 		AND NOT EXISTS (SELECT FROM pg_depend WHERE objid = c.oid AND deptype = 'e')`
 
-// warnOutsideSchema logs the tables that migrations have created outside the module's schema. It runs at every start, because the
-// tables stay there.
-func (m *postgresMigrator) warnOutsideSchema(ctx context.Context) {
+// warnAboutTablesOutsideSchema logs the tables that migrations have created outside the module's schema. It runs at every start,
+// because the tables stay there.
+func (m *postgresMigrator) warnAboutTablesOutsideSchema(ctx context.Context) {
 	var names []string
 	var unqualified bool
-	for _, p := range m.schema.migrations.partsAndModule() {
+	for _, p := range m.schema.migrations.componentsAndModule() {
 		files := postgresMigrations(p.migrations)
 		for _, file := range sortedMigrations(files) {
-			text, _ := fs.ReadFile(files, file) // apply has already read every file
+			text, _ := fs.ReadFile(files, file) // migrateComponent has already read every file
 			up := portable.UpSection(string(text))
 			unqualified = unqualified || otherSchemaPattern.MatchString(up)
 			for _, found := range targetTablePattern.FindAllStringSubmatch(up, -1) {
@@ -106,7 +106,7 @@ const bytewiseFile = "bytewise.txt"
 //
 // It runs at every start. A migration would not be enough: it would not run again after a dump is restored into a database with
 // another collation.
-func (m *postgresMigrator) applyBytewiseCollation(ctx context.Context, p part) error {
+func (m *postgresMigrator) applyBytewiseCollation(ctx context.Context, p schemaComponent) error {
 	list, err := fs.ReadFile(p.migrations, bytewiseFile)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil

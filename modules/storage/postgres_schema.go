@@ -37,7 +37,7 @@ func (s *postgresSchema) migrationOptions() postgres.SessionOptions {
 // cost to writes.
 
 // requirements reads the conditions that a binary must meet to write to the schema.
-func (s *postgresSchema) requirements(ctx context.Context, db querier) ([]requirement, error) {
+func (s *postgresSchema) requirements(ctx context.Context, db querier) ([]releaseRequirement, error) {
 	return readRequirements(ctx, db, s.table("holon_needs"), s.database.Where(), s.module)
 }
 
@@ -55,9 +55,9 @@ type olderNodesError struct{ nodes string }
 
 func (e *olderNodesError) Error() string { return "nodes of an older release are running: " + e.nodes }
 
-// checkUnused returns an *olderNodesError if any node has the module open. A node that is still starting, or is copying data, does not
-// count.
-func (s *postgresSchema) checkUnused(ctx context.Context, db querier) error {
+// checkNoNodeUsesSchema returns an *olderNodesError if any node has the module open. A node that is still starting, or is copying data,
+// does not count.
+func (s *postgresSchema) checkNoNodeUsesSchema(ctx context.Context, db querier) error {
 	nodes, err := presence.Nodes(ctx, db, s.name)
 	if err == nil && len(nodes) > 0 {
 		return &olderNodesError{strings.Join(presence.Names(nodes), ", ")}
@@ -66,8 +66,8 @@ func (s *postgresSchema) checkUnused(ctx context.Context, db querier) error {
 }
 
 // lockHolders lists the client transactions that hold a table lock in the schema. It maps each transaction ID to a description. If
-// among, an earlier result, is not nil, only the transactions in it are listed.
-func (s *postgresSchema) lockHolders(ctx context.Context, db querier, among map[string]string) (map[string]string, error) {
+// onlyAmong, an earlier result, is not nil, only the transactions in it are listed.
+func (s *postgresSchema) lockHolders(ctx context.Context, db querier, onlyAmong map[string]string) (map[string]string, error) {
 	const query = `SELECT virtualtransaction, format('process %s of role %s (%s) on %s', pid, usename,
 			coalesce(nullif(application_name, ''), 'unnamed'), string_agg(DISTINCT relname::text, ', '))
 		FROM pg_locks JOIN pg_stat_activity USING (pid) JOIN pg_class c ON c.oid = relation
@@ -77,7 +77,7 @@ func (s *postgresSchema) lockHolders(ctx context.Context, db querier, among map[
 	found := make(map[string]string)
 	var id, description string
 	err := forEachRow(ctx, db, query, []any{quoteName(s.name)}, []any{&id, &description}, func() {
-		if _, listed := among[id]; listed || among == nil {
+		if _, listed := onlyAmong[id]; listed || onlyAmong == nil {
 			found[id] = description
 		}
 	})

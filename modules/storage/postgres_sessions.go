@@ -43,7 +43,7 @@ func (p *postgresPools) open(schema *postgresSchema, node string, writers int) {
 		options.Schema, options.Name, options.Shared, options.UTC = schema.name, presence.SessionName(schema.name, presence.LeasedPrefix+node), true, schema.migrations.isPortable()
 		return schema.database.Open(options, size)
 	}
-	p.writing = open(postgres.SessionOptions{}, 2*writers) // half of the sessions are for resolveCommit
+	p.writing = open(postgres.SessionOptions{}, 2*writers) // half of the sessions are for resolveUnconfirmedCommit
 	p.reading = open(postgres.SessionOptions{Reads: true}, maxPostgresReaders)
 	p.readCommitted = open(postgres.SessionOptions{Reads: true, Loose: true}, maxPostgresReaders)
 	p.internal = open(postgres.SessionOptions{Loose: true}, writers)
@@ -121,22 +121,22 @@ func retryDeadline(ctx context.Context) time.Time {
 	return deadline
 }
 
-// numberingConn rewrites the ? parameters of each statement to $1, $2 and so on, as PostgreSQL requires.
-type numberingConn struct{ DBTX }
+// dollarParamsConn rewrites the ? parameters of each statement to $1, $2 and so on, as PostgreSQL requires.
+type dollarParamsConn struct{ DBTX }
 
-func (n numberingConn) ExecContext(ctx context.Context, query string, args ...any) (sql.Result, error) {
+func (n dollarParamsConn) ExecContext(ctx context.Context, query string, args ...any) (sql.Result, error) {
 	return n.DBTX.ExecContext(ctx, numberParameters(query, len(args) > 0), args...)
 }
 
-func (n numberingConn) PrepareContext(ctx context.Context, query string) (*sql.Stmt, error) {
+func (n dollarParamsConn) PrepareContext(ctx context.Context, query string) (*sql.Stmt, error) {
 	return n.DBTX.PrepareContext(ctx, numberParameters(query, true))
 }
 
-func (n numberingConn) QueryContext(ctx context.Context, query string, args ...any) (*sql.Rows, error) {
+func (n dollarParamsConn) QueryContext(ctx context.Context, query string, args ...any) (*sql.Rows, error) {
 	return n.DBTX.QueryContext(ctx, numberParameters(query, len(args) > 0), args...)
 }
 
-func (n numberingConn) QueryRowContext(ctx context.Context, query string, args ...any) *sql.Row {
+func (n dollarParamsConn) QueryRowContext(ctx context.Context, query string, args ...any) *sql.Row {
 	return n.DBTX.QueryRowContext(ctx, numberParameters(query, len(args) > 0), args...)
 }
 

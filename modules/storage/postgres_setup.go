@@ -39,7 +39,7 @@ const programsTable = "holon_programs"
 type postgresSetup struct {
 	schema *postgresSchema
 	pools  *postgresPools
-	store  *storeTracker
+	store  *storeIDTracker
 	log    *slog.Logger
 	// program is this program's name. joining is set if another program's schema is accepted provisionally, until the node has joined
 	// its cluster.
@@ -53,13 +53,13 @@ type postgresSetup struct {
 // loadIdentity reads the ID of the module's data, after creating the schema and this package's tables if they are missing. It then
 // adds this program to the schema's list of programs. If the schema belongs to another program, it sets pendingAdmission instead, and
 // DB.Admit decides later.
-func (s *postgresSetup) loadIdentity(ctx context.Context, db *sql.DB, record *storeRecord) error {
+func (s *postgresSetup) loadIdentity(ctx context.Context, db *sql.DB, record *storeIDFile) error {
 	var info schemaInfo
 	err := retryOnCreateRace(ctx, func() (err error) { // nodes that start at once try to create the same tables
-		if info, err = s.validate(ctx, db, record); err != nil || s.isComplete(info) {
+		if info, err = s.validate(ctx, db, record); err != nil || s.hasAllMetadata(info) {
 			return err
 		}
-		if err := withTx(ctx, db, func(tx *sql.Tx) error { return s.createMissing(ctx, tx, info) }); err != nil {
+		if err := withTx(ctx, db, func(tx *sql.Tx) error { return s.createMissingMetadata(ctx, tx, info) }); err != nil {
 			return fmt.Errorf("make the tables of the store: %w", err)
 		}
 		info, err = s.validate(ctx, db, record)
@@ -68,7 +68,7 @@ func (s *postgresSetup) loadIdentity(ctx context.Context, db *sql.DB, record *st
 	if err != nil {
 		return err
 	}
-	s.store.identity.Store(&identity{storeID: info.storeID})
+	s.store.identity.Store(&storeIdentity{storeID: info.storeID})
 	if s.pendingAdmission, _ = errors.AsType[*OtherProgramError](s.checkProgram(info, record)); s.pendingAdmission != nil {
 		return nil
 	}
@@ -87,7 +87,7 @@ func retryOnCreateRace(ctx context.Context, do func() error) error {
 }
 
 // validate inspects the schema, and returns an error if this node must not use it. It changes nothing.
-func (s *postgresSetup) validate(ctx context.Context, db querier, record *storeRecord) (schemaInfo, error) {
+func (s *postgresSetup) validate(ctx context.Context, db querier, record *storeIDFile) (schemaInfo, error) {
 	info, err := inspectSchema(ctx, db, s.schema.name)
 	if err == nil {
 		err = s.checkSchemaUsable(ctx, db, info, record)
@@ -103,7 +103,7 @@ func (s *postgresSetup) validate(ctx context.Context, db querier, record *storeR
 
 // checkSchemaUsable returns an error if the schema holds the wrong data, or if the role lacks the privilege to create or use it.
 // record holds the database ID that the data dir expects. If record is nil, any ID is accepted.
-func (s *postgresSetup) checkSchemaUsable(ctx context.Context, db querier, info schemaInfo, record *storeRecord) error {
+func (s *postgresSetup) checkSchemaUsable(ctx context.Context, db querier, info schemaInfo, record *storeIDFile) error {
 	module, where, path := s.schema.module, s.schema.database.Where(), databasePath(s.store.dir, s.schema.module)
 	isOtherStore := record != nil && record.StoreID != info.storeID
 	switch {
@@ -150,15 +150,15 @@ func (s *postgresSetup) droppedSettingError(setting, want, got string) error {
 		"use the address of the server itself", s.schema.database.Where(), setting, got, want)
 }
 
-// isComplete reports whether the schema already has all of this package's tables, an ID and, if this program has a name, a list of
+// hasAllMetadata reports whether the schema already has all of this package's tables, an ID and, if this program has a name, a list of
 // programs.
-func (s *postgresSetup) isComplete(info schemaInfo) bool {
+func (s *postgresSetup) hasAllMetadata(info schemaInfo) bool {
 	return info.storeID != "" && (s.program == "" || len(info.programs) > 0) &&
 		!slices.ContainsFunc(postgresTables[:], func(t [2]string) bool { return !info.hasTable(t[0]) })
 }
 
-// createMissing creates the schema, tables and rows that info lacks, in tx.
-func (s *postgresSetup) createMissing(ctx context.Context, tx *sql.Tx, info schemaInfo) error {
+// createMissingMetadata creates the schema, tables and rows that info lacks, in tx.
+func (s *postgresSetup) createMissingMetadata(ctx context.Context, tx *sql.Tx, info schemaInfo) error {
 	id, err := uuid.NewV7()
 	if err != nil {
 		return err
@@ -200,7 +200,7 @@ func (s *postgresSetup) createMissing(ctx context.Context, tx *sql.Tx, info sche
 
 // checkProgram returns an *OtherProgramError if the schema belongs to another program and this node has not used it before. record is
 // the content of the file <module>.store, and is nil if the node has not used the schema.
-func (s *postgresSetup) checkProgram(info schemaInfo, record *storeRecord) error {
+func (s *postgresSetup) checkProgram(info schemaInfo, record *storeIDFile) error {
 	if s.program == "" || len(info.programs) == 0 || slices.Contains(info.programs, s.program) || record != nil || s.store.newStore {
 		return nil
 	}
@@ -249,7 +249,7 @@ func (s *postgresSetup) admitProgram(ctx context.Context) error {
 		return err
 	}
 	s.pendingAdmission = nil
-	return s.store.updateRecord()
+	return s.store.updateStoreIDFile()
 }
 
 // warnAboutMissingGrants logs the privileges that requests may lack. It does not fail the start, because an administrator may have

@@ -37,20 +37,20 @@ type writeSlot struct {
 	conn  *pinnedConn
 }
 
-// use runs work with exclusive access to the slot's driver session. It fails if the session is closed.
-func (slot *writeSlot) use(work func(*pgdriver.Session)) error {
+// withSession runs work with exclusive access to the slot's driver session. It fails if the session is closed.
+func (slot *writeSlot) withSession(work func(*pgdriver.Session)) error {
 	return pgdriver.WithSession(slot.conn.Conn, func(session *pgdriver.Session) error {
 		work(session)
 		return nil
 	})
 }
 
-// init creates one writeSlot for each write function that may run at once. A maxWriters below 1 selects the default.
-func (w *postgresWriter) init(n int) {
-	if n < 1 {
-		n = defaultWriters
+// createSlots creates one writeSlot for each write function that may run at once. A maxWriters below 1 selects the default.
+func (w *postgresWriter) createSlots(maxWriters int) {
+	if maxWriters < 1 {
+		maxWriters = defaultWriters
 	}
-	w.slots, w.free = make([]*writeSlot, n), make(chan *writeSlot, n)
+	w.slots, w.free = make([]*writeSlot, maxWriters), make(chan *writeSlot, maxWriters)
 	for i := range w.slots {
 		w.slots[i] = &writeSlot{index: i}
 	}
@@ -65,7 +65,7 @@ func (w *postgresWriter) connect(ctx context.Context) (conns []DBTX, err error) 
 			return nil, err
 		}
 		slot.conn = &pinnedConn{Conn: conn}
-		conns = append(conns, numberingConn{slot.conn})
+		conns = append(conns, dollarParamsConn{slot.conn})
 		w.free <- slot
 	}
 	return conns, nil
@@ -90,14 +90,14 @@ func (w *postgresWriter) write(ctx context.Context, r *writeRequest) error {
 	m := w.metrics
 	r.speculative, r.queuedAt, r.begunAt = r.mayRepeat, time.Now(), time.Time{}
 	var err error
-	if r.runOnce {
-		err = w.attempt(ctx, r)
+	if r.neverRetry {
+		err = w.attemptWrite(ctx, r)
 	} else {
-		err = w.retrier.run(ctx, func() error { return w.attempt(ctx, r) })
+		err = w.retrier.run(ctx, func() error { return w.attemptWrite(ctx, r) })
 	}
 	if r.begunAt.IsZero() && ctx.Err() != nil {
 		m.abandoned.Inc()
-		return notBegunError(w.module, ctx.Err())
+		return writeNotBegunError(w.module, ctx.Err())
 	}
 	if !r.begunAt.IsZero() {
 		m.queueWait.Observe(r.begunAt.Sub(r.queuedAt).Seconds())
@@ -113,14 +113,14 @@ func (w *postgresWriter) write(ctx context.Context, r *writeRequest) error {
 	return err
 }
 
-// attempt runs a write, and repeats it in two cases. If the driver had guessed a statement's result wrongly, the write runs again with
+// attemptWrite runs a write, and repeats it in two cases. If the driver had guessed a statement's result wrongly, the write runs again with
 // real results. If the connection was lost and nothing was committed, it runs once more, unless r.neverRetry is set.
-func (w *postgresWriter) attempt(ctx context.Context, r *writeRequest) error {
+func (w *postgresWriter) attemptWrite(ctx context.Context, r *writeRequest) error {
 	for reconnected := false; ; {
 		speculated := r.speculative
-		err := w.transact(ctx, r)
+		err := w.runAndCommit(ctx, r)
 		if unconfirmed, unknown := errors.AsType[*unconfirmedCommitError](err); unknown {
-			switch committed, known := w.resolveCommit(ctx, unconfirmed.lockKey, r.commitStatements); {
+			switch committed, known := w.resolveUnconfirmedCommit(ctx, unconfirmed.lockKey, r.commitStatements); {
 			case !known:
 				return err
 			case committed:
@@ -132,7 +132,7 @@ func (w *postgresWriter) attempt(ctx context.Context, r *writeRequest) error {
 		case kind == postgres.Other && speculated && errors.Is(err, pgdriver.ErrSpeculation):
 			r.speculative = false
 			w.retrier.countRetry()
-		case kind == postgres.Unavailable && postgres.WasConnected(err) && !reconnected && !r.runOnce:
+		case kind == postgres.Unavailable && postgres.WasConnected(err) && !reconnected && !r.neverRetry:
 			reconnected, r.speculative = true, false // the combined statements may have taken too long for one response
 		default:
 			return err
@@ -140,22 +140,22 @@ func (w *postgresWriter) attempt(ctx context.Context, r *writeRequest) error {
 	}
 }
 
-// transact runs a request's function once, and commits its changes.
-func (w *postgresWriter) transact(ctx context.Context, r *writeRequest) error {
+// runAndCommit runs a request's function once, and commits its changes.
+func (w *postgresWriter) runAndCommit(ctx context.Context, r *writeRequest) error {
 	if err := w.lease.checkWritable(ctx); err != nil {
 		return err
 	}
-	held, err := w.runFunction(ctx, r)
+	held, err := w.runWriteFunction(ctx, r)
 	if held == nil {
 		return err
 	}
 	return w.groups.commit(ctx, held, r.commitStatements)
 }
 
-// runFunction waits for a free session, and runs the write function on it. If the driver has only buffered the function's statements,
-// runFunction returns them, so that they can be committed with other writes. Otherwise it commits or rolls back, and returns the
+// runWriteFunction waits for a free session, and runs the write function on it. If the driver has only buffered the function's statements,
+// runWriteFunction returns them, so that they can be committed with other writes. Otherwise it commits or rolls back, and returns the
 // result.
-func (w *postgresWriter) runFunction(ctx context.Context, r *writeRequest) (held *pgdriver.HeldStatements, err error) {
+func (w *postgresWriter) runWriteFunction(ctx context.Context, r *writeRequest) (held *pgdriver.HeldStatements, err error) {
 	var slot *writeSlot
 	select {
 	case slot = <-w.free:
@@ -163,11 +163,11 @@ func (w *postgresWriter) runFunction(ctx context.Context, r *writeRequest) (held
 		return nil, ctx.Err()
 	}
 	defer func() { // also runs if the function calls runtime.Goexit
-		_ = slot.use((*pgdriver.Session).End) // a closed session has no transaction to end
+		_ = slot.withSession((*pgdriver.Session).End) // a closed session has no transaction to end
 		w.free <- slot
 	}()
 	readCommitted := ctx.Value(freeingKey{}) != nil
-	sessionErr := slot.use(func(session *pgdriver.Session) {
+	sessionErr := slot.withSession(func(session *pgdriver.Session) {
 		if session.Begin(readCommitted, r.speculative); !r.speculative {
 			err = session.AcquireConn(ctx)
 		}
@@ -183,8 +183,8 @@ func (w *postgresWriter) runFunction(ctx context.Context, r *writeRequest) (held
 	ctx = context.WithoutCancel(ctx) // cancelling a statement would cost the connection; the server limits its duration
 	r.afterCommit, r.commitStatements, r.ctx = r.afterCommit[:0], r.commitStatements[:0], withTransaction(ctx, r)
 	r.slot, r.session = slot.index, slot
-	err = r.call()
-	sessionErr = slot.use(func(session *pgdriver.Session) {
+	err = r.runAndFlushTallies()
+	sessionErr = slot.withSession(func(session *pgdriver.Session) {
 		if err == nil && !readCommitted {
 			held = session.Detach()
 		}
@@ -259,12 +259,12 @@ func (e *unconfirmedCommitError) Error() string {
 
 func (e *unconfirmedCommitError) Unwrap() error { return e.cause }
 
-// resolveCommit finds out whether a commit whose response was lost took effect. It waits until the server is reachable and the
+// resolveUnconfirmedCommit finds out whether a commit whose response was lost took effect. It waits until the server is reachable and the
 // transaction has ended. It then runs a CommitStatement.Proof, a statement that violates a unique index only if the transaction was
 // committed.
 //
 // The outcome stays unknown if the write has no such statement, or if the synchronous standby does not confirm what the primary has.
-func (w *postgresWriter) resolveCommit(ctx context.Context, lockKey int64, commitStatements []pgdriver.CommitStatement) (committed, known bool) {
+func (w *postgresWriter) resolveUnconfirmedCommit(ctx context.Context, lockKey int64, commitStatements []pgdriver.CommitStatement) (committed, known bool) {
 	proof := slices.IndexFunc(commitStatements, func(l pgdriver.CommitStatement) bool { return l.Proof != "" })
 	if proof < 0 {
 		return false, false

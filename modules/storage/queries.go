@@ -33,8 +33,8 @@ type Queries[Q any] struct {
 	readers Q
 }
 
-// binding is a *Queries[Q] without its type parameter, so that an engine can prepare all of a module's queries from one list.
-type binding interface {
+// boundQueries is a *Queries[Q] without its type parameter, so that an engine can prepare all of a module's queries from one list.
+type boundQueries interface {
 	// bind prepares the queries on each connection that writes, and on one of the two pools that read.
 	bind(ctx context.Context, writers []DBTX, readers, readCommitted DBTX) error
 }
@@ -127,7 +127,7 @@ func (q *Queries[Q]) Within(ctx context.Context) (Q, error) {
 		return none, q.unboundError()
 	}
 	if !q.mayRepeat {
-		r.stopSpeculating()
+		r.stopGuessingResults()
 	}
 	return q.writers[r.slot], nil
 }

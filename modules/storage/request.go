@@ -30,9 +30,9 @@ type writeRequest struct {
 	// mayRepeat is set if the write function can safely run more than once. speculative is set while the PostgreSQL driver buffers the
 	// function's statements and guesses their results.
 	mayRepeat, speculative bool
-	// runOnce is set if the write function must be called at most once. It is then not repeated after a conflict or a lost connection,
+	// neverRetry is set if the write function must be called at most once. It is then not repeated after a conflict or a lost connection,
 	// nor by Params.Twice.
-	runOnce bool
+	neverRetry bool
 	// The caller sets queuedAt. The writer sets begunAt and err before it signals done.
 	queuedAt, begunAt time.Time
 	err               error
@@ -68,8 +68,10 @@ const (
 	requestAbandoned
 )
 
-// claim reserves the request for the writer. It returns false if the caller has abandoned the request.
-func (r *writeRequest) claim() bool { return r.state.CompareAndSwap(requestWaiting, requestClaimed) }
+// tryClaimForWriter reserves the request for the writer. It returns false if the caller has abandoned the request.
+func (r *writeRequest) tryClaimForWriter() bool {
+	return r.state.CompareAndSwap(requestWaiting, requestClaimed)
+}
 
 // abandon withdraws the request, so that the writer never runs it. It returns false if the writer has already claimed the request.
 func (r *writeRequest) abandon() bool {
@@ -79,11 +81,11 @@ func (r *writeRequest) abandon() bool {
 // signalDone wakes the caller. The writer must not touch the request afterwards.
 func (r *writeRequest) signalDone() { r.done <- struct{}{} }
 
-// call runs the write function, and then flushes the changes that each [Tally] has accumulated, in the same transaction. It converts a
-// panic into an error.
-func (r *writeRequest) call() (err error) {
+// runAndFlushTallies runs the write function, and then flushes the changes that each [Tally] has accumulated, in the same transaction.
+// It converts a panic into an error.
+func (r *writeRequest) runAndFlushTallies() (err error) {
 	defer func() {
-		if endErr := r.endRun(); err == nil {
+		if endErr := r.detachContext(); err == nil {
 			err = endErr
 		}
 		clear(r.tallies)
@@ -103,8 +105,8 @@ func (r *writeRequest) call() (err error) {
 	return nil
 }
 
-// endRun detaches the function's context from the transaction. It returns an error if the function's changes must not be committed.
-func (r *writeRequest) endRun() error {
+// detachContext detaches the function's context from the transaction. It returns an error if the function's changes must not be committed.
+func (r *writeRequest) detachContext() error {
 	r.endMu.Lock()
 	run := r.sqlTx
 	r.sqlTx = nil
@@ -116,9 +118,9 @@ func (r *writeRequest) endRun() error {
 	return run.End()
 }
 
-// savepoint is called when the write function sets an SQL savepoint. It returns the function to call at a rollback to that savepoint.
+// onSavepoint is called when the write function sets an SQL savepoint. It returns the function to call at a rollback to that savepoint.
 // That function drops what the write has registered since: [Tally] values, [WithCommit] statements and [AfterCommit] callbacks.
-func (r *writeRequest) savepoint() (undo func()) {
+func (r *writeRequest) onSavepoint() (undo func()) {
 	callbacks, statements, tallies := len(r.afterCommit), len(r.commitStatements), len(r.tallies)
 	r.sealedTallies = tallies
 	return func() {
@@ -133,12 +135,12 @@ func (r *writeRequest) resetForRerun() {
 	r.afterCommit, r.ctx = r.afterCommit[:0], withTransaction(r.ctx, r)
 }
 
-// stopSpeculating makes the PostgreSQL driver stop buffering statements and guessing their results. The rest of the write function
+// stopGuessingResults makes the PostgreSQL driver stop buffering statements and guessing their results. The rest of the write function
 // sees real results.
-func (r *writeRequest) stopSpeculating() {
+func (r *writeRequest) stopGuessingResults() {
 	if r.speculative {
 		r.speculative = false
-		_ = r.session.use((*pgdriver.Session).StopSpeculating) // if the session is closed, the next statement fails
+		_ = r.session.withSession((*pgdriver.Session).StopSpeculating) // if the session is closed, the next statement fails
 	}
 }
 
@@ -197,7 +199,7 @@ func WithCommit(ctx context.Context, last postgres.CommitStatement) error {
 		return fmt.Errorf("write with a commit: %w", errNoTransaction)
 	}
 	if !writeflag.AnyOrder.IsSet(ctx) { // in a group, other writes would run between this write's statements and this one
-		r.stopSpeculating()
+		r.stopGuessingResults()
 	}
 	r.commitStatements = append(r.commitStatements, pgdriver.CommitStatement(last))
 	return nil
@@ -211,7 +213,7 @@ type freeingKey struct{}
 // On PostgreSQL these writes are READ COMMITTED and not SERIALIZABLE, so data that such a write has read may change before it commits.
 func Freeing(ctx context.Context) context.Context { return context.WithValue(ctx, freeingKey{}, true) }
 
-// notBegunError wraps the context error of a caller that gave up before its write began.
-func notBegunError(module string, err error) error {
+// writeNotBegunError wraps the context error of a caller that gave up before its write began.
+func writeNotBegunError(module string, err error) error {
 	return fmt.Errorf("write to the storage of %s was not begun: %w", module, err)
 }

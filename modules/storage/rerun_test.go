@@ -25,8 +25,8 @@ import (
 	"holon/transport/status"
 )
 
-// runOnce uses a store as a node does for one run of its module. The run leaves a row and a run of its schedule.
-func runOnce(t *testing.T, p storage.Params, row string) weak.Pointer[storage.DB] {
+// openUseAndCloseStore uses a store as a node does for one run of its module. The run leaves a row and a run of its schedule.
+func openUseAndCloseStore(t *testing.T, p storage.Params, row string) weak.Pointer[storage.DB] {
 	t.Helper()
 	ctx, ran := t.Context(), make(chan struct{}, 1)
 	s := newStore(t, p)
@@ -71,7 +71,7 @@ func rerun(t *testing.T, p storage.Params, closed func()) {
 	}
 	metrics := prometheus.NewPedanticRegistry()
 	p.Metrics = metrics
-	runOnce(t, p, "first") // the process keeps some things from their first use on
+	openUseAndCloseStore(t, p, "first") // the process keeps some things from their first use on
 	goroutines, files := goleak.IgnoreCurrent(), descriptors(t)
 
 	other := p
@@ -96,7 +96,7 @@ func rerun(t *testing.T, p storage.Params, closed func()) {
 	var stores []weak.Pointer[storage.DB]
 	for i := range runs {
 		require.NoError(t, newStore(t, p).Close(t.Context()), "a store that is never opened")
-		stores = append(stores, runOnce(t, p, strconv.Itoa(i)))
+		stores = append(stores, openUseAndCloseStore(t, p, strconv.Itoa(i)))
 		closed()
 		for series := range gatherMetrics(t, metrics) {
 			require.NotContains(t, series, "=order")

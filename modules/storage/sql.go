@@ -71,13 +71,13 @@ func (s *sqlHandle) get(d *DB) *sqldriver.Handle {
 }
 
 // stop calls stopHandle on the module's *sql.DB handle, if [SQL] has created it. A handle that is created later is shut down at once.
-func (s *sqlHandle) stop(stop func(*sqldriver.Handle)) {
+func (s *sqlHandle) stop(stopHandle func(*sqldriver.Handle)) {
 	s.mu.Lock()
 	h := s.handle
 	s.closed = true
 	s.mu.Unlock()
 	if h != nil {
-		stop(h)
+		stopHandle(h)
 	}
 }
 
@@ -116,14 +116,14 @@ func (s sqlStore) Join(ctx context.Context) (*sqldriver.StoreTx, error) {
 	case r.db != s.db:
 		return nil, fmt.Errorf("use the storage of %s in a transaction of %s: %w", s.db.module, r.db.module, ErrInTransaction)
 	case r.sqlTx == nil:
-		r.stopSpeculating()
-		r.sqlTx = &sqldriver.StoreTx{Conn: s.db.engine.sqlWriter(r), OnSavepoint: r.savepoint, Interruptible: writeflag.Interruptible.IsSet(r.ctx)}
+		r.stopGuessingResults()
+		r.sqlTx = &sqldriver.StoreTx{Conn: s.db.engine.sqlWriter(r), OnSavepoint: r.onSavepoint, Interruptible: writeflag.Interruptible.IsSet(r.ctx)}
 	}
 	return r.sqlTx, nil
 }
 
-func (s sqlStore) Write(ctx context.Context, once bool, fn func(context.Context, sqldriver.Conn) error) error {
-	r := &writeRequest{done: make(chan struct{}, 1), runOnce: once}
+func (s sqlStore) Write(ctx context.Context, neverRetry bool, fn func(context.Context, sqldriver.Conn) error) error {
+	r := &writeRequest{done: make(chan struct{}, 1), neverRetry: neverRetry}
 	r.run = func(ctx context.Context) error { return fn(ctx, s.db.engine.sqlWriter(r)) }
 	_, err := s.db.submit(ctx, r)
 	return err

@@ -36,7 +36,7 @@ const defaultCacheSize = 48 << 20
 type sqliteEngine struct {
 	// These fields point to the state of the DB that owns the engine.
 	migrations *migrationSet
-	store      *storeTracker
+	store      *storeIDTracker
 	ownership  *ownershipCheck
 
 	node                     string
@@ -58,7 +58,7 @@ type sqliteEngine struct {
 	// preparedWrite and preparedRead are the write connection and the read pool, each with a cache of prepared statements. They serve
 	// the *sql.DB that [SQL] returns.
 	preparedWrite, preparedRead sqldriver.Conn
-	// openedFile identifies the file that was opened, so that check can detect a replacement.
+	// openedFile identifies the file that was opened, so that a health check can detect a replacement.
 	openedFile os.FileInfo
 
 	// endedTransactions counts the writer's transactions that were committed or rolled back.
@@ -86,25 +86,25 @@ func (e *sqliteEngine) limitCache(bytes int64) {
 	e.writerCache, e.readerCache = sqlitefile.CacheSize(bytes/3), sqlitefile.CacheSize(bytes*2/3/sqliteReaders)
 }
 
-func (e *sqliteEngine) claim() (err error) {
+func (e *sqliteEngine) acquireFileLock() (err error) {
 	if e.lock == nil {
 		e.lock, err = Acquire(LockFile(e.file.dir, e.file.module), ThisProcess(e.node))
 	}
 	return err
 }
 
-func (e *sqliteEngine) start(ctx context.Context, bindings []binding) (err error) {
+func (e *sqliteEngine) start(ctx context.Context, bindings []boundQueries) (err error) {
 	if err := e.prepareFile(ctx); err != nil {
 		return err
 	}
 	if e.writer, err = e.newWriter(ctx); err != nil {
 		return err
 	}
-	if e.readPool, err = e.openForModule(sqlitefile.ReaderDSN(e.file.path, e.readerCache), sqliteReaders); err != nil {
+	if e.readPool, err = e.openModulePool(sqlitefile.ReaderDSN(e.file.path, e.readerCache), sqliteReaders); err != nil {
 		return err
 	}
 	for _, b := range bindings {
-		if err := b.bind(ctx, []DBTX{unnumberingConn{e.writeConn}}, unnumberingConn{e.readPool}, unnumberingConn{e.readPool}); err != nil {
+		if err := b.bind(ctx, []DBTX{questionMarkParamsConn{e.writeConn}}, questionMarkParamsConn{e.readPool}, questionMarkParamsConn{e.readPool}); err != nil {
 			return err
 		}
 	}
@@ -113,7 +113,7 @@ func (e *sqliteEngine) start(ctx context.Context, bindings []binding) (err error
 		return err
 	}
 	// Save the database's ID in the data dir last, when the file is on disk and has passed all checks.
-	if err := e.store.updateRecord(); err != nil {
+	if err := e.store.updateStoreIDFile(); err != nil {
 		return err
 	}
 	go e.writer.loop(context.WithoutCancel(ctx))
@@ -134,10 +134,10 @@ func (e *sqliteEngine) prepareFile(ctx context.Context) (err error) {
 	if err := setup.checkOrCreateFile(ctx); err != nil {
 		return err
 	}
-	if err := e.file.useSpillDir(ctx); err != nil {
+	if err := e.file.setUpTempDir(ctx); err != nil {
 		return err
 	}
-	if e.writePool, err = e.openForModule(sqlitefile.WriterDSN(e.file.path), 1); err != nil {
+	if e.writePool, err = e.openModulePool(sqlitefile.WriterDSN(e.file.path), 1); err != nil {
 		return err
 	}
 	if err := setup.loadIdentity(ctx, e.writePool); err != nil {
@@ -183,9 +183,9 @@ func (e *sqliteEngine) newWriter(ctx context.Context) (*sqliteWriter, error) {
 	}, nil
 }
 
-// openForModule opens a pool for the module's own statements. If the migrations ask for portable columns, its connections convert
+// openModulePool opens a pool for the module's own statements. If the migrations ask for portable columns, its connections convert
 // their values.
-func (e *sqliteEngine) openForModule(dsn string, size int) (*sql.DB, error) {
+func (e *sqliteEngine) openModulePool(dsn string, size int) (*sql.DB, error) {
 	if e.migrations.isPortable() {
 		return sqlitefile.OpenPool(dsn, size, portable.WrapConnector)
 	}
@@ -193,7 +193,7 @@ func (e *sqliteEngine) openForModule(dsn string, size int) (*sql.DB, error) {
 }
 
 func (e *sqliteEngine) submit(ctx context.Context, r *writeRequest) (reusable bool, err error) {
-	if err := e.space.admit(ctx); err != nil {
+	if err := e.space.checkSpaceForWrite(ctx); err != nil {
 		return true, err
 	}
 	reusable, err = e.queue.submit(ctx, r)
@@ -214,16 +214,16 @@ func (e *sqliteEngine) read(ctx context.Context, work func(context.Context) erro
 func (e *sqliteEngine) stop(ctx context.Context) error {
 	close(e.queue.requests)
 	<-e.writer.stopped
-	e.followers.closeStore(ctx, e.writer.checkpointer.truncateJournal)
-	if err := e.release(); err != nil {
+	e.followers.detachForClose(ctx, e.writer.checkpointer.truncateJournal)
+	if err := e.releaseResources(); err != nil {
 		return fmt.Errorf("close storage of %s: %w", e.file.module, err)
 	}
 	return nil
 }
 
-// release closes the connections and releases the lock. The readers close first, because the last connection to close removes the
+// releaseResources closes the connections and releases the lock. The readers close first, because the last connection to close removes the
 // journal files, and only the writer's connection can do that.
-func (e *sqliteEngine) release() error {
+func (e *sqliteEngine) releaseResources() error {
 	var errs []error
 	if e.readPool != nil {
 		errs = append(errs, e.readPool.Close())
@@ -241,10 +241,10 @@ func (e *sqliteEngine) release() error {
 	return errors.Join(errs...)
 }
 
-// probeInterval is how long check caches a success, so that frequent health checks cost at most one sync a second.
+// probeInterval is how long checkWritable caches a success, so that frequent health checks cost at most one sync a second.
 const probeInterval = time.Second
 
-func (e *sqliteEngine) check(ctx context.Context) error {
+func (e *sqliteEngine) checkWritable(ctx context.Context) error {
 	now := time.Now()
 	if last := e.lastProbe.Load(); last != nil && now.Sub(*last) < probeInterval {
 		return nil
@@ -286,11 +286,11 @@ func (e *sqliteEngine) recordHome(ctx context.Context, since time.Time, mark str
 	if err != nil {
 		return err
 	}
-	t := Tenure{Since: time.UnixMicro(settledAt).UTC(), Marks: slices.Clone(e.store.current().tenure.Marks)}
+	t := Tenure{Since: time.UnixMicro(settledAt).UTC(), Marks: slices.Clone(e.store.currentIdentity().tenure.Marks)}
 	if !slices.Contains(t.Marks, mark) {
 		t.Marks = append(t.Marks, mark)
 	}
-	e.store.identity.Store(&identity{storeID: e.store.current().storeID, tenure: t})
+	e.store.identity.Store(&storeIdentity{storeID: e.store.currentIdentity().storeID, tenure: t})
 	return nil
 }
 
@@ -308,9 +308,9 @@ func (e *sqliteEngine) stats() Stats {
 
 func (e *sqliteEngine) internalQuerier() querier { return e.readPool }
 
-func (e *sqliteEngine) transactionCounter() *atomic.Uint64 { return &e.endedTransactions }
+func (e *sqliteEngine) endedTransactionCounter() *atomic.Uint64 { return &e.endedTransactions }
 
-func (e *sqliteEngine) writeLoad() (used, limit int) {
+func (e *sqliteEngine) writeCapacity() (used, limit int) {
 	return len(e.queue.requests), cap(e.queue.requests)
 }
 
@@ -326,12 +326,12 @@ func (e *sqliteEngine) diskFree() (int64, error) {
 
 func (e *sqliteEngine) reusableBytes() int64 { return e.space.reusableBytes.Load() }
 
-// unnumberingConn speeds up prepared statements on SQLite by rewriting $1, $2 and so on to ?. It does so only if each parameter occurs
-// once and in order. SQLite treats $1 as a name, and the driver's lookup of names takes a tenth of a short statement's time. Modules
-// write $1 because PostgreSQL has no other form.
-type unnumberingConn struct{ DBTX }
+// questionMarkParamsConn speeds up prepared statements on SQLite by rewriting $1, $2 and so on to ?. It does so only if each parameter
+// occurs once and in order. SQLite treats $1 as a name, and the driver's lookup of names takes a tenth of a short statement's time.
+// Modules write $1 because PostgreSQL has no other form.
+type questionMarkParamsConn struct{ DBTX }
 
 // PrepareContext rewrites the parameters and prepares the statement.
-func (u unnumberingConn) PrepareContext(ctx context.Context, query string) (*sql.Stmt, error) {
+func (u questionMarkParamsConn) PrepareContext(ctx context.Context, query string) (*sql.Stmt, error) {
 	return u.DBTX.PrepareContext(ctx, sqlscan.Unnumbered(query))
 }

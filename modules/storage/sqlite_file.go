@@ -112,7 +112,7 @@ func (f *sqliteFile) checkRestoreFinished() error {
 
 // checkStoreID returns an error unless the file has the database ID that the data dir has saved in record. If record is nil, any file
 // is accepted. id is nil for a file without tables.
-func (f *sqliteFile) checkStoreID(record *storeRecord, id *identity) error {
+func (f *sqliteFile) checkStoreID(record *storeIDFile, id *storeIdentity) error {
 	switch {
 	case record == nil:
 		return nil
@@ -128,7 +128,7 @@ func (f *sqliteFile) checkStoreID(record *storeRecord, id *identity) error {
 
 // markLost blocks all writes because the expected database is gone, and returns a *LostStoreError. condition describes the state of
 // the file, such as "is missing".
-func (f *sqliteFile) markLost(record *storeRecord, condition string, hasJournal bool) error {
+func (f *sqliteFile) markLost(record *storeIDFile, condition string, hasJournal bool) error {
 	return f.markUnusable(&LostStoreError{
 		Module: f.module, Path: f.path, StoreID: record.StoreID, Since: record.Since, What: condition, Journal: hasJournal,
 		Server: record.Server,
@@ -144,14 +144,14 @@ const (
 
 // checkAfterCrash checks the file for damage if the last process did not close it. A power loss can destroy data that the disk had
 // reported as written, and writing to a damaged page makes the damage worse. A journal that is not empty shows the crash, because
-// Close leaves none. bytes is the size of the file.
+// Close leaves none. fileSize is in bytes.
 //
 // It runs SQLite's quick_check, which reads every page and row but does not compare indexes with their tables. Only a backup finds an
 // index with a missing or extra row.
 //
 // SQLite reads the journal up to its first invalid frame. Normally the rest was never synced, so no caller was told that it was
 // committed. Damage inside the synced part looks the same, and also cuts the journal short.
-func (f *sqliteFile) checkAfterCrash(ctx context.Context, bytes int64) error {
+func (f *sqliteFile) checkAfterCrash(ctx context.Context, fileSize int64) error {
 	journal, err := os.Stat(sqlitefile.JournalPath(f.path))
 	if errors.Is(err, fs.ErrNotExist) || err == nil && journal.Size() == 0 {
 		return nil
@@ -159,20 +159,20 @@ func (f *sqliteFile) checkAfterCrash(ctx context.Context, bytes int64) error {
 	if err != nil {
 		return fmt.Errorf("stat journal: %w", err)
 	}
-	bytes += journal.Size()
-	if bytes > largeFileSize {
-		f.log.Info("checking the database, which was not closed", "bytes", bytes)
+	fileSize += journal.Size()
+	if fileSize > largeFileSize {
+		f.log.Info("checking the database, which was not closed", "bytes", fileSize)
 	}
 	began := time.Now()
-	f.progress.setStep("checking", bytes)
+	f.progress.setStep("checking", fileSize)
 	err = sqlitefile.WithPool(sqlitefile.ReaderDSN(f.path, sqlitefile.ScanCacheSize), func(db *sql.DB) error {
 		return sqlitefile.FindDamage(ctx, db, "quick_check")
 	})
 	if sqlitefile.PrimaryCode(err) == codes.SQLITE_READONLY {
 		return nil // a rollback journal is left; see checkExistingFile
 	}
-	if elapsed := time.Since(began); err == nil && (bytes > largeFileSize || elapsed > longCheckDuration) {
-		f.log.Info("database checked", "bytes", bytes, "took", elapsed.String())
+	if elapsed := time.Since(began); err == nil && (fileSize > largeFileSize || elapsed > longCheckDuration) {
+		f.log.Info("database checked", "bytes", fileSize, "took", elapsed.String())
 	}
 	if _, found := errors.AsType[*sqlitefile.DamageError](err); found {
 		return f.markCorrupt(err)
@@ -180,25 +180,25 @@ func (f *sqliteFile) checkAfterCrash(ctx context.Context, bytes int64) error {
 	return err
 }
 
-// checkStopped checks the file of a stopped node for an unfinished restore, a wrong database ID and damage from a crash. Any release
+// checkForOfflineUse checks the file of a stopped node for an unfinished restore, a wrong database ID and damage from a crash. Any release
 // would refuse to start with such a file.
-func (f *sqliteFile) checkStopped(ctx context.Context) error {
+func (f *sqliteFile) checkForOfflineUse(ctx context.Context) error {
 	if err := f.checkRestoreFinished(); err != nil {
 		return err
 	}
-	if err := f.peek(ctx, func(context.Context, *sql.DB) error { return nil }); err != nil {
+	if err := f.withReadOnlyPool(ctx, func(context.Context, *sql.DB) error { return nil }); err != nil {
 		return err
 	}
 	return f.checkAfterCrash(ctx, sqlitefile.Size(f.path))
 }
 
-// peek runs fn with a read-only connection to the file. It first checks that the file belongs to the module, and has the ID that the
-// data dir expects.
-func (f *sqliteFile) peek(ctx context.Context, fn func(context.Context, *sql.DB) error) error {
+// withReadOnlyPool runs fn with a read-only connection to the file. It first checks that the file belongs to the module, and has the ID
+// that the data dir expects.
+func (f *sqliteFile) withReadOnlyPool(ctx context.Context, fn func(context.Context, *sql.DB) error) error {
 	if _, err := os.Stat(f.path); err != nil {
 		return fmt.Errorf("stat database file: %w", err)
 	}
-	record, err := readRecord(f.dir, f.module)
+	record, err := readStoreIDFile(f.dir, f.module)
 	if err != nil {
 		return err
 	}
@@ -243,8 +243,8 @@ func (f *sqliteFile) checkpointAfterSnapshot(ctx context.Context) {
 	}
 }
 
-// useSpillDir creates spillDir in the data dir, and makes SQLite use it for temporary files.
-func (f *sqliteFile) useSpillDir(ctx context.Context) error {
+// setUpTempDir creates spillDir in the data dir, and makes SQLite use it for temporary files.
+func (f *sqliteFile) setUpTempDir(ctx context.Context) error {
 	dir := filepath.Join(f.dir, spillDir)
 	if err := disk.MkdirForOwner(dir); err != nil && !errors.Is(err, fs.ErrExist) {
 		return fmt.Errorf("create the folder for temporary files: %w", err)

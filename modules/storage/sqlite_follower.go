@@ -54,11 +54,11 @@ type Follower struct {
 	// pool is nil once the store or the follower is closed.
 	pool *sql.DB
 	conn *sql.Conn
-	// These fields are set when the database closes. closedStamp is a fingerprint of the closed file, which shows whether it changes
+	// These fields are set when the database closes. closedFingerprint is a fingerprint of the closed file, which shows whether it changes
 	// later. lastPages holds the changed pages that were not read yet, and lastSize is the file's size in pages.
-	closedStamp string
-	lastPages   map[uint32][]byte
-	lastSize    uint32
+	closedFingerprint string
+	lastPages         map[uint32][]byte
+	lastSize          uint32
 	// err is set if ReadChanges can no longer use this Follower: it is closed, has lost changes, or could not connect to its database.
 	err error
 }
@@ -69,17 +69,17 @@ type Follower struct {
 func (f *Follower) Continue(ctx context.Context, d *DB) error {
 	f.storeWaiting.Store(true)
 	f.readMu.Lock()
-	closedStamp, followerClosed := f.closedStamp, errors.Is(f.err, errFollowerClosed)
+	closedFingerprint, followerClosed := f.closedFingerprint, errors.Is(f.err, errFollowerClosed)
 	f.readMu.Unlock()
-	if closedStamp == "" || followerClosed || d.module != f.module {
+	if closedFingerprint == "" || followerClosed || d.module != f.module {
 		return fmt.Errorf("follow the storage of %s: the follower does not belong to the module's previous run", d.module)
 	}
-	return f.attach(ctx, d, closedStamp)
+	return f.attach(ctx, d, closedFingerprint)
 }
 
-// attach starts to track the changed pages of the open database d. closedStamp is the file's fingerprint from when it was last closed.
-// If the fingerprint differs now, all pages count as changed.
-func (f *Follower) attach(ctx context.Context, d *DB, closedStamp string) error {
+// attach starts to track the changed pages of the open database d. closedFingerprint is the file's fingerprint from when it was last
+// closed. If the fingerprint differs now, all pages count as changed.
+func (f *Follower) attach(ctx context.Context, d *DB, closedFingerprint string) error {
 	e, ok := d.engine.(*sqliteEngine)
 	if !ok {
 		return fmt.Errorf("module %s has no file to follow: a database server keeps its data", d.module)
@@ -91,9 +91,9 @@ func (f *Follower) attach(ctx context.Context, d *DB, closedStamp string) error 
 	f.readMu.Lock()
 	defer f.readMu.Unlock()
 	f.db, f.file, f.set, f.internalQueries = d, e.file, &e.followers, e.internalQueries
-	f.closedStamp, f.lastPages, f.err = "", nil, nil
+	f.closedFingerprint, f.lastPages, f.err = "", nil, nil
 	f.storeWaiting.Store(false)
-	if err := f.start(ctx, closedStamp); err != nil {
+	if err := f.start(ctx, closedFingerprint); err != nil {
 		f.err = fmt.Errorf("follow the storage of %s: %w", d.module, errors.Join(e.translateError(err), f.disconnect()))
 	}
 	return f.err
@@ -101,7 +101,7 @@ func (f *Follower) attach(ctx context.Context, d *DB, closedStamp string) error 
 
 // start opens a read connection, and registers f to receive the page numbers of each commit. The caller holds readMu, and must call
 // disconnect after an error.
-func (f *Follower) start(ctx context.Context, closedStamp string) (err error) {
+func (f *Follower) start(ctx context.Context, closedFingerprint string) (err error) {
 	if f.pool, err = sqlitefile.OpenPool(sqlitefile.ReaderDSN(f.file.path, followerCacheSize), 1); err != nil {
 		return err
 	}
@@ -127,25 +127,25 @@ func (f *Follower) start(ctx context.Context, closedStamp string) (err error) {
 	if err := f.set.add(f); err != nil {
 		return err
 	}
-	if closedStamp != fileStamp(f.file.path) || closedStamp == unknownStamp {
+	if closedFingerprint != fileFingerprint(f.file.path) || closedFingerprint == unknownFingerprint {
 		f.changed.AddAll()
 	}
 	return nil
 }
 
-// unknownStamp stands for the fingerprint of a file that cannot be examined. Such a file always counts as changed.
-const unknownStamp = "unknown"
+// unknownFingerprint stands for the fingerprint of a file that cannot be examined. Such a file always counts as changed.
+const unknownFingerprint = "unknown"
 
-// fileStamp returns a fingerprint of a file: its inode, size and modification time. It changes whenever the file is written to or
+// fileFingerprint returns a fingerprint of a file: its inode, size and modification time. It changes whenever the file is written to or
 // replaced.
-func fileStamp(path string) string {
+func fileFingerprint(path string) string {
 	info, err := os.Stat(path)
 	if err != nil {
-		return unknownStamp
+		return unknownFingerprint
 	}
 	inode, ok := info.Sys().(*syscall.Stat_t)
 	if !ok {
-		return unknownStamp
+		return unknownFingerprint
 	}
 	return fmt.Sprintf("%d-%d-%d", inode.Ino, info.Size(), info.ModTime().UnixNano())
 }
@@ -230,18 +230,18 @@ func (f *Follower) readPages(ctx context.Context, numbers []uint32, each func(nu
 	return nil
 }
 
-// keepLastPages copies the unread pages into memory and disconnects, because the store is closing. The caller holds readMu.
-func (f *Follower) keepLastPages(ctx context.Context) {
+// saveUnreadPagesAndDisconnect copies the unread pages into memory and disconnects, because the store is closing. The caller holds readMu.
+func (f *Follower) saveUnreadPagesAndDisconnect(ctx context.Context) {
 	f.storeWaiting.Store(false)
 	if f.conn == nil {
 		return
 	}
-	if err := errors.Join(f.readLastPages(ctx), f.disconnect()); err != nil {
+	if err := errors.Join(f.loadUnreadPages(ctx), f.disconnect()); err != nil {
 		f.lastPages, f.err = nil, fmt.Errorf("%w: module %s: %w", ErrChangesLost, f.module, err)
 	}
 }
 
-func (f *Follower) readLastPages(ctx context.Context) (err error) {
+func (f *Follower) loadUnreadPages(ctx context.Context) (err error) {
 	if bytes, _ := f.Pending(); bytes > maxBytesKeptAtClose {
 		return fmt.Errorf("the unread pages take %d MiB, and at most %d MiB are kept", bytes>>20, maxBytesKeptAtClose>>20)
 	}
@@ -250,7 +250,7 @@ func (f *Follower) readLastPages(ctx context.Context) (err error) {
 		return err
 	}
 	numbers, _, _ := f.changed.Take(f.lastSize, 0)
-	defer f.changed.Finish(false)
+	defer f.changed.FinishTake(false)
 	f.lastPages = make(map[uint32][]byte, len(numbers))
 	for chunk := range slices.Chunk(numbers, pagesPerQuery) {
 		if err := f.readPages(ctx, chunk, func(n uint32, page []byte) error { f.lastPages[n] = slices.Clone(page); return nil }); err != nil {
@@ -269,7 +269,7 @@ type followerSet struct {
 
 // add starts to record the pages that each commit changes for f. The caller holds s.tail.Lock.
 func (s *followerSet) add(f *Follower) error {
-	if err := s.tail.Add(&f.changed, sqlitefile.JournalPath(f.file.path), f.pageSize); err != nil {
+	if err := s.tail.AddPageSet(&f.changed, sqlitefile.JournalPath(f.file.path), f.pageSize); err != nil {
 		return err
 	}
 	s.followers = append(s.followers, f)
@@ -280,14 +280,14 @@ func (s *followerSet) remove(f *Follower) {
 	s.tail.Lock()
 	defer s.tail.Unlock()
 	s.followers = slices.DeleteFunc(s.followers, func(other *Follower) bool { return other == f })
-	s.tail.Remove(&f.changed)
+	s.tail.RemovePageSet(&f.changed)
 }
 
-// closeStore lets each [Follower] survive the closing of the database, and is called after the last transaction. Each follower first
-// copies its unread pages into memory. closeStore then runs checkpoint, and gives each follower the fingerprint of the final file.
-func (s *followerSet) closeStore(ctx context.Context, checkpoint func(context.Context)) {
+// detachForClose lets each [Follower] survive the closing of the database, and is called after the last transaction. Each follower first
+// copies its unread pages into memory. detachForClose then runs checkpoint, and gives each follower the fingerprint of the final file.
+func (s *followerSet) detachForClose(ctx context.Context, checkpoint func(context.Context)) {
 	s.tail.Lock()
-	s.tail.End()
+	s.tail.ReadFinalCommits()
 	followers := slices.Clone(s.followers)
 	s.tail.Unlock()
 	for _, f := range followers {
@@ -296,11 +296,11 @@ func (s *followerSet) closeStore(ctx context.Context, checkpoint func(context.Co
 	for _, f := range followers {
 		f.readMu.Lock()
 		defer f.readMu.Unlock()
-		f.keepLastPages(context.WithoutCancel(ctx))
+		f.saveUnreadPagesAndDisconnect(context.WithoutCancel(ctx))
 	}
 	checkpoint(ctx)
 	for _, f := range followers {
-		f.closedStamp = fileStamp(f.file.path)
+		f.closedFingerprint = fileFingerprint(f.file.path)
 	}
 }
 
@@ -340,9 +340,9 @@ const (
 //
 // Errors: ErrChangesLost; Unavailable if a database closes or restarts during a large read; ErrCorrupt; and the errors of read and
 // ctx.
-func ReadChanges(ctx context.Context, followers []*Follower, limit int64, read func([]Changes) error) (err error) {
+func ReadChanges(ctx context.Context, followers []*Follower, maxBytes int64, read func([]Changes) error) (err error) {
 	sorted := slices.SortedFunc(slices.Values(followers), func(a, b *Follower) int { return cmp.Compare(a.module, b.module) })
-	r := changesRead{followers: followers, limit: limit}
+	r := changedPagesReader{followers: followers, limit: maxBytes}
 	for _, f := range sorted {
 		f.readMu.Lock()
 		defer f.readMu.Unlock()
@@ -355,19 +355,19 @@ func ReadChanges(ctx context.Context, followers []*Follower, limit int64, read f
 			defer f.file.openSnapshots.Add(-1)
 		}
 	}
-	defer r.end(ctx)
-	if err := r.begin(ctx); err != nil {
+	defer r.endSnapshots(ctx)
+	if err := r.beginSnapshots(ctx); err != nil {
 		return err
 	}
 	err = read(r.changes)
 	for _, f := range followers {
-		f.changed.Finish(err == nil)
+		f.changed.FinishTake(err == nil)
 	}
 	return err
 }
 
-// changesRead holds the state of one call of ReadChanges.
-type changesRead struct {
+// changedPagesReader holds the state of one call of ReadChanges.
+type changedPagesReader struct {
 	followers []*Follower
 	// open lists the followers whose database is still open. The others serve their last pages from memory.
 	open    []*Follower
@@ -375,13 +375,13 @@ type changesRead struct {
 	changes []Changes
 }
 
-// begin starts a read transaction in every open store at one instant, and takes the changed pages as of that instant.
-func (r *changesRead) begin(ctx context.Context) error {
+// beginSnapshots starts a read transaction in every open store at one instant, and takes the changed pages as of that instant.
+func (r *changedPagesReader) beginSnapshots(ctx context.Context) error {
 	for {
 		if err := r.blockCommits(ctx); err != nil {
 			return err
 		}
-		stale, err := r.takePages(ctx)
+		stale, err := r.takeChangedPages(ctx)
 		for _, f := range r.open {
 			f.set.tail.Unlock()
 		}
@@ -390,7 +390,7 @@ func (r *changesRead) begin(ctx context.Context) error {
 		}
 		// Another program has written to the file. Only the writer can read those commits reliably, so make it run an empty
 		// transaction, and try again.
-		r.end(ctx)
+		r.endSnapshots(ctx)
 		if err := stale.internalQueries.Write(Freeing(writeflag.Upkeep.Set(ctx)), func(context.Context, DBTX) error { return nil }); err != nil {
 			return err
 		}
@@ -399,7 +399,7 @@ func (r *changesRead) begin(ctx context.Context) error {
 
 // blockCommits takes the commit lock of every open database, so that all can be read at one instant. It waits only for running
 // commits, not for whole transactions. If a commit is slow, it unlocks the other databases and starts again.
-func (r *changesRead) blockCommits(ctx context.Context) error {
+func (r *changedPagesReader) blockCommits(ctx context.Context) error {
 	for held, timeout := 0, initialCommitWait; held < len(r.open); {
 		waitCtx, cancel := ctx, func() {}
 		if held > 0 {
@@ -423,9 +423,9 @@ func (r *changesRead) blockCommits(ctx context.Context) error {
 	return nil
 }
 
-// takePages begins a read transaction in each database, and moves the numbers of its changed pages to r.changes. If another program
-// has written to a file, takePages moves nothing and returns that file's follower.
-func (r *changesRead) takePages(ctx context.Context) (stale *Follower, err error) {
+// takeChangedPages begins a read transaction in each database, and moves the numbers of its changed pages to r.changes. If another program
+// has written to a file, takeChangedPages moves nothing and returns that file's follower.
+func (r *changedPagesReader) takeChangedPages(ctx context.Context) (stale *Follower, err error) {
 	noCancel := context.WithoutCancel(ctx) // a cancellable context costs a goroutine for each statement
 	sizes := make([]uint32, len(r.followers))
 	for i, f := range r.followers {
@@ -448,22 +448,22 @@ func (r *changesRead) takePages(ctx context.Context) (stale *Follower, err error
 
 // takeChanges removes up to r.limit bytes of changed pages from f's set, and returns them as Changes. pageCount is the size of the
 // file in pages at the time at.
-func (r *changesRead) takeChanges(ctx context.Context, f *Follower, at time.Time, pages uint32) Changes {
+func (r *changedPagesReader) takeChanges(ctx context.Context, f *Follower, at time.Time, pageCount uint32) Changes {
 	limit := 0
 	if r.limit > 0 {
 		limit = int(max(r.limit/int64(f.pageSize), 1))
 	}
-	numbers, since, left := f.changed.Take(pages, limit)
-	c := Changes{At: at, Since: since, PageSize: f.pageSize, Pages: pages}
+	numbers, since, left := f.changed.Take(pageCount, limit)
+	c := Changes{At: at, Since: since, PageSize: f.pageSize, Pages: pageCount}
 	if i, found := slices.BinarySearch(numbers, uint32(lockPageOffset/f.pageSize+1)); found {
 		numbers = slices.Concat(numbers[:i], numbers[i+1:])
 	}
 	if c.Count = len(numbers); left == 0 {
-		c.Closed = f.closedStamp
+		c.Closed = f.closedFingerprint
 	}
 	c.each = func(fn func(uint32, []byte) error) error {
 		for chunk := range slices.Chunk(numbers, pagesPerQuery) {
-			if err := errors.Join(ctx.Err(), r.abortIfStoreWaits(len(numbers)*f.pageSize)); err != nil {
+			if err := errors.Join(ctx.Err(), r.abortIfDelayingClose(len(numbers)*f.pageSize)); err != nil {
 				return err
 			}
 			if err := f.readPages(context.WithoutCancel(ctx), chunk, fn); err != nil {
@@ -475,9 +475,9 @@ func (r *changesRead) takeChanges(ctx context.Context, f *Follower, at time.Time
 	return c
 }
 
-// abortIfStoreWaits keeps a large ReadChanges from delaying a shutdown or restart. It returns an error if a database is waiting for
+// abortIfDelayingClose keeps a large ReadChanges from delaying a shutdown or restart. It returns an error if a database is waiting for
 // the read to end, and the read's size in bytes is large.
-func (r *changesRead) abortIfStoreWaits(bytes int) error {
+func (r *changedPagesReader) abortIfDelayingClose(bytes int) error {
 	for _, f := range r.followers {
 		if bytes > maxBytesKeptAtClose/4 && f.storeWaiting.Load() {
 			return f.db.notOpenError()
@@ -486,7 +486,7 @@ func (r *changesRead) abortIfStoreWaits(bytes int) error {
 	return nil
 }
 
-func (r *changesRead) end(ctx context.Context) {
+func (r *changedPagesReader) endSnapshots(ctx context.Context) {
 	for _, f := range r.open {
 		f.endRead(context.WithoutCancel(ctx))
 	}

@@ -19,13 +19,13 @@ func TestInstantIsFoundBetweenSlowCommits(t *testing.T) {
 		var writers sync.WaitGroup
 		defer writers.Wait()
 		defer stop()
-		var r changesRead
+		var r changedPagesReader
 		for range 3 { // each is always in a commit, and no two commits end together
 			tail := wal.NewTail()
 			r.open = append(r.open, &Follower{set: &followerSet{tail: tail}})
 			writers.Go(func() {
 				for ctx.Err() == nil {
-					_ = tail.Finish(func() error { <-time.After(200 * time.Millisecond); return nil })
+					_ = tail.EndTransaction(func() error { <-time.After(200 * time.Millisecond); return nil })
 				}
 			})
 			<-time.After(67 * time.Millisecond)

@@ -38,7 +38,7 @@ type checkpointer struct {
 	file        *sqliteFile
 	conn        *pinnedConn
 	journalPath string
-	// nextCheck is the earliest time at which limitJournal checks the journal's size again.
+	// nextCheck is the earliest time at which limitJournalSize checks the journal's size again.
 	nextCheck time.Time
 	// failures counts how many times in a row wal_checkpoint(RESTART) has failed.
 	failures int
@@ -73,10 +73,10 @@ func (c *checkpointer) setNearFull(ctx context.Context, nearFull bool) {
 	c.nearFull = nearFull
 }
 
-// limitJournal keeps the write-ahead log from growing without limit. If the log is too large, it checkpoints the log, so that the next
+// limitJournalSize keeps the write-ahead log from growing without limit. If the log is too large, it checkpoints the log, so that the next
 // write starts at its beginning. The writer waits for the reads that began earlier, but no read is blocked. now may be slightly in the
 // past.
-func (c *checkpointer) limitJournal(ctx context.Context, now time.Time) {
+func (c *checkpointer) limitJournalSize(ctx context.Context, now time.Time) {
 	if now.Before(c.nextCheck) {
 		return
 	}
@@ -109,9 +109,9 @@ func (c *checkpointer) restartJournal(ctx context.Context, wait time.Duration) (
 }
 
 // setBusyTimeout sets how long the writer's connection waits for the locks of other connections.
-func (c *checkpointer) setBusyTimeout(ctx context.Context, d time.Duration) error {
+func (c *checkpointer) setBusyTimeout(ctx context.Context, timeout time.Duration) error {
 	var set int
-	return c.conn.QueryRowContext(ctx, fmt.Sprintf("PRAGMA busy_timeout = %d", d.Milliseconds())).Scan(&set)
+	return c.conn.QueryRowContext(ctx, fmt.Sprintf("PRAGMA busy_timeout = %d", timeout.Milliseconds())).Scan(&set)
 }
 
 const (
@@ -153,9 +153,9 @@ func (s *freeSpaceWatcher) start(ctx context.Context, conn *pinnedConn, path str
 	return nil
 }
 
-// admit returns StorageFull if the disk has only the space left that is reserved for deleting data. A write that is marked with
-// Freeing may use that space. admit runs on the caller's goroutine.
-func (s *freeSpaceWatcher) admit(ctx context.Context) error {
+// checkSpaceForWrite returns StorageFull if the disk has only the space left that is reserved for deleting data. A write that is marked
+// with Freeing may use that space. The check runs on the caller's goroutine.
+func (s *freeSpaceWatcher) checkSpaceForWrite(ctx context.Context) error {
 	if !s.onlyReserveLeft.Load() || ctx.Value(freeingKey{}) != nil || !s.checkDisk() {
 		return nil
 	}
@@ -197,7 +197,7 @@ func (s *freeSpaceWatcher) checkDisk() bool {
 // recordCommit is called after a successful commit. If the disk was full and has space for normal writes again, it logs the recovery.
 func (s *freeSpaceWatcher) recordCommit() {
 	if !s.onlyReserveLeft.Load() {
-		s.diskFull.recovered()
+		s.diskFull.markRecovered()
 	}
 }
 
@@ -256,7 +256,7 @@ func (v *vacuumer) step(ctx context.Context) {
 	if v.tx.file.corruption.Load() != nil {
 		return
 	}
-	v.checkpointer.limitJournal(ctx, time.Now())
+	v.checkpointer.limitJournalSize(ctx, time.Now())
 	if v.idle {
 		return
 	}
@@ -283,7 +283,7 @@ func (v *vacuumer) step(ctx context.Context) {
 
 // vacuum moves pages from the end of the file into free pages, for at most maxVacuumStep. It reports whether it freed any page.
 func (v *vacuumer) vacuum(ctx context.Context) (freed bool, err error) {
-	if err := v.tx.beginChecked(ctx); err != nil {
+	if err := v.tx.beginIfWritable(ctx); err != nil {
 		return false, err
 	}
 	began := time.Now()

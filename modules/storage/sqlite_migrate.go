@@ -37,11 +37,11 @@ func (m *sqliteMigrator) migrate(ctx context.Context) error {
 		return err
 	}
 	for _, h := range histories {
-		if err := m.apply(ctx, h); err != nil {
+		if err := m.applyPending(ctx, h); err != nil {
 			return fmt.Errorf("migrate %s: %w", h.name, err)
 		}
 	}
-	if err := m.checkReferences(ctx); err != nil {
+	if err := m.checkForeignKeys(ctx); err != nil {
 		return err
 	}
 	for _, h := range histories {
@@ -55,7 +55,7 @@ func (m *sqliteMigrator) migrate(ctx context.Context) error {
 		if _, err := m.pool.ExecContext(ctx, `CREATE TABLE IF NOT EXISTS holon_migrations (`+migrationsColumns+`)`); err != nil {
 			return fmt.Errorf("make the table of migrations: %w", err)
 		}
-		if err := m.migrations.warnAboutEdits(ctx, m.pool, h); err != nil {
+		if err := m.migrations.warnAboutEditedMigrations(ctx, m.pool, h); err != nil {
 			return err
 		}
 	}
@@ -66,7 +66,7 @@ func (m *sqliteMigrator) migrate(ctx context.Context) error {
 // invalid or used twice.
 func (m *sqliteMigrator) histories() (all []migrationHistory, err error) {
 	tables := map[string]bool{goose.DefaultTablename: true}
-	for _, p := range m.migrations.partsAndModule() {
+	for _, p := range m.migrations.componentsAndModule() {
 		isModule := p.name == m.migrations.module
 		if !isModule && (!snakeCasePattern.MatchString(strings.TrimSuffix(p.table, versionSuffix)) || tables[p.table]) {
 			return nil, fmt.Errorf("part %q is attached twice or has no lower-case snake_case name", p.name)
@@ -82,7 +82,7 @@ func (m *sqliteMigrator) histories() (all []migrationHistory, err error) {
 	return all, nil
 }
 
-func (m *sqliteMigrator) newHistory(p part) (migrationHistory, error) {
+func (m *sqliteMigrator) newHistory(p schemaComponent) (migrationHistory, error) {
 	versions, err := database.NewStore(goose.DialectSQLite3, p.table)
 	if err != nil {
 		return migrationHistory{}, fmt.Errorf("set up the version table of %s: %w", p.name, err)
@@ -92,19 +92,19 @@ func (m *sqliteMigrator) newHistory(p part) (migrationHistory, error) {
 		text, err := fs.ReadFile(p.migrations, source.Path)
 		return err == nil && hasPostgresFolder(p.migrations) && !foreignkeys.NeedsOff(portable.UpSection(string(text)))
 	}}
-	h.provider, err = newProvider(m.pool, portable.ForSQLite(p.migrations), versions)
+	h.provider, err = newGooseProvider(m.pool, portable.ForSQLite(p.migrations), versions)
 	if err != nil {
 		return migrationHistory{}, fmt.Errorf("read migrations of %s: %w", p.name, err)
 	}
 	return h, nil
 }
 
-// apply runs the pending migrations of h. If a migration breaks older releases, apply also saves in the file that those releases must
-// not write.
-func (m *sqliteMigrator) apply(ctx context.Context, h migrationHistory) error {
+// applyPending runs the pending migrations of h. If a migration breaks older releases, apply also saves in the file that those releases
+// must not write.
+func (m *sqliteMigrator) applyPending(ctx context.Context, h migrationHistory) error {
 	pending, _, err := h.pending(ctx, m.pool)
 	if err == nil && len(pending) > 0 {
-		err = m.setUnchecked(ctx, true)
+		err = m.setForeignKeysUnchecked(ctx, true)
 	}
 	if err == nil { // record the requirement first, so that an older release never finds a migrated store without it
 		err = m.migrations.updateRequirement(ctx, m.pool, m.migrations.module, h, len(pending) > 0)
@@ -116,7 +116,7 @@ func (m *sqliteMigrator) apply(ctx context.Context, h migrationHistory) error {
 	err = h.runPending(ctx, m.pool, m.file.log, func(source *goose.Source, _ string) error {
 		m.file.progress.setStep(fmt.Sprintf("migration %d of %d of %s", slices.Index(all, source.Path)+1, len(all), h.name), 0)
 		if _, err := h.versions.GetMigration(ctx, m.pool, source.Version); !errors.Is(err, database.ErrVersionNotFound) {
-			return err // nil if runUntilRepaired has already run the migration
+			return err // nil if migrateUntilForeignKeysHold has already run the migration
 		}
 		return m.runMigration(ctx, h, source, pending, true)
 	})
@@ -126,27 +126,28 @@ func (m *sqliteMigrator) apply(ctx context.Context, h migrationHistory) error {
 	return err
 }
 
-// runMigration runs one migration. Foreign keys are enforced if enforce is set and the migration allows it; see package foreignkeys. A
-// migration that violates a foreign key is retried without enforcement, because only its final state has to be consistent.
-func (m *sqliteMigrator) runMigration(ctx context.Context, h migrationHistory, source *goose.Source, pending []*goose.Source, enforce bool) error {
+// runMigration runs one migration. Foreign keys are enforced if enforceForeignKeys is set and the migration allows it; see package
+// foreignkeys. A migration that violates a foreign key is retried without enforcement, because only its final state has to be
+// consistent.
+func (m *sqliteMigrator) runMigration(ctx context.Context, h migrationHistory, source *goose.Source, pending []*goose.Source, enforceForeignKeys bool) error {
 	files := portable.ForSQLite(h.migrations)
 	text, err := fs.ReadFile(files, source.Path)
 	if err != nil {
 		return err
 	}
 	up, atomic, versions := portable.UpSection(string(text)), !portable.NoTransaction.Match(text), h.versions
-	if enforce = enforce && !foreignkeys.NeedsOff(up); !enforce {
+	if enforceForeignKeys = enforceForeignKeys && !foreignkeys.NeedsOff(up); !enforceForeignKeys {
 		guard, err := foreignkeys.NewGuard(ctx, m.pool, up, atomic)
 		if err != nil {
 			return err
 		}
 		if atomic {
-			versions = guardedVersions{versions, guard, files, pending, &up}
+			versions = foreignKeyCheckingVersionTable{versions, guard, files, pending, &up}
 		}
 	}
-	provider, err := newProvider(m.pool, files, versions)
+	provider, err := newGooseProvider(m.pool, files, versions)
 	if err == nil {
-		_, err = m.pool.ExecContext(ctx, "PRAGMA foreign_keys = "+strconv.FormatBool(enforce))
+		_, err = m.pool.ExecContext(ctx, "PRAGMA foreign_keys = "+strconv.FormatBool(enforceForeignKeys))
 	}
 	if err == nil {
 		_, err = provider.ApplyVersion(ctx, source.Version, true)
@@ -154,7 +155,7 @@ func (m *sqliteMigrator) runMigration(ctx context.Context, h migrationHistory, s
 	if err != nil || connectionStatePattern.MatchString(up) { // a failed commit leaves its transaction open
 		err = cmp.Or(err, m.reconnect(ctx))
 	}
-	if err != nil && enforce && atomic && foreignKeyErrorPattern.MatchString(err.Error()) {
+	if err != nil && enforceForeignKeys && atomic && foreignKeyErrorPattern.MatchString(err.Error()) {
 		return m.runMigration(ctx, h, source, pending, false)
 	}
 	return err
@@ -168,10 +169,10 @@ func (m *sqliteMigrator) reconnect(ctx context.Context) error {
 	return err
 }
 
-// checkReferences checks all foreign keys after migrations. Violations can remain if a migration could not be rolled back, or if an
+// checkForeignKeys checks all foreign keys after migrations. Violations can remain if a migration could not be rolled back, or if an
 // earlier release ran it. The check reads every referencing row, so it runs only after a migration, and then at every start until it
 // passes.
-func (m *sqliteMigrator) checkReferences(ctx context.Context) error {
+func (m *sqliteMigrator) checkForeignKeys(ctx context.Context) error {
 	m.file.progress.setStep("checking references", 0)
 	var unchecked bool
 	if err := m.pool.QueryRowContext(ctx, `SELECT unchecked FROM holon_store`).Scan(&unchecked); err != nil {
@@ -191,11 +192,11 @@ func (m *sqliteMigrator) checkReferences(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("migrations left %w; add a migration that repairs the foreign key, or the unique index that it needs", err)
 	}
-	return m.setUnchecked(ctx, false)
+	return m.setForeignKeysUnchecked(ctx, false)
 }
 
-// setUnchecked saves in the file whether its foreign keys still have to be checked after a migration.
-func (m *sqliteMigrator) setUnchecked(ctx context.Context, unchecked bool) error {
+// setForeignKeysUnchecked saves in the file whether its foreign keys still have to be checked after a migration.
+func (m *sqliteMigrator) setForeignKeysUnchecked(ctx context.Context, unchecked bool) error {
 	if _, err := m.pool.ExecContext(ctx, `UPDATE holon_store SET unchecked = $1`, unchecked); err != nil {
 		return fmt.Errorf("record whether foreign keys were checked: %w", err)
 	}
@@ -209,9 +210,9 @@ var (
 	foreignKeyErrorPattern = regexp.MustCompile(`(?i)foreign key|REFERENCES column|no such table: main\.`)
 )
 
-// guardedVersions is goose's version table for a migration that runs without foreign key enforcement. It checks the foreign keys when
-// goose records the migration, which is the last step of the migration's transaction.
-type guardedVersions struct {
+// foreignKeyCheckingVersionTable is goose's version table for a migration that runs without foreign key enforcement. It checks the
+// foreign keys when goose records the migration, which is the last step of the migration's transaction.
+type foreignKeyCheckingVersionTable struct {
 	database.Store
 	guard   foreignkeys.Guard
 	files   fs.FS
@@ -220,20 +221,20 @@ type guardedVersions struct {
 	executedSQL *string
 }
 
-func (v guardedVersions) Insert(ctx context.Context, db database.DBTxConn, r database.InsertRequest) error {
+func (v foreignKeyCheckingVersionTable) Insert(ctx context.Context, db database.DBTxConn, r database.InsertRequest) error {
 	if err := v.Store.Insert(ctx, db, r); err != nil {
 		return err
 	}
-	if err := v.guard.Check(ctx, db); err != nil && !v.runUntilRepaired(ctx, db, r.Version) {
+	if err := v.guard.Check(ctx, db); err != nil && !v.migrateUntilForeignKeysHold(ctx, db, r.Version) {
 		return fmt.Errorf("rolled back, because it leaves %w; %s", err, foreignkeys.Remedy)
 	}
 	return nil
 }
 
-// runUntilRepaired lets later migrations repair a foreign key that the migration numbered violatingVersion has violated. It runs them
-// in the same transaction until the violation is gone, and reports whether that happened. Existing modules may rely on this, because
-// release 0.3 checked only after the last migration.
-func (v guardedVersions) runUntilRepaired(ctx context.Context, db database.DBTxConn, violatingVersion int64) bool {
+// migrateUntilForeignKeysHold lets later migrations repair a foreign key that the migration numbered violatingVersion has violated. It
+// runs them in the same transaction until the violation is gone, and reports whether that happened. Existing modules may rely on this,
+// because release 0.3 checked only after the last migration.
+func (v foreignKeyCheckingVersionTable) migrateUntilForeignKeysHold(ctx context.Context, db database.DBTxConn, violatingVersion int64) bool {
 	for _, m := range v.pending[slices.IndexFunc(v.pending, func(m *goose.Source) bool { return m.Version == violatingVersion })+1:] {
 		text, err := fs.ReadFile(v.files, m.Path)
 		if err != nil || portable.NoTransaction.Match(text) || strings.Contains(strings.ToUpper(string(text)), "ENVSUB") { // only goose can run these

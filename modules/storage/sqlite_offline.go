@@ -31,7 +31,7 @@ func newOfflineDB(dataDir, module string) (*DB, *sqliteEngine) {
 // ctx.
 func Peek(ctx context.Context, dataDir, module string, fn func(context.Context, DBTX) error) error {
 	_, e := newOfflineDB(dataDir, module)
-	return e.file.peek(ctx, func(ctx context.Context, db *sql.DB) error { return fn(ctx, db) })
+	return e.file.withReadOnlyPool(ctx, func(ctx context.Context, db *sql.DB) error { return fn(ctx, db) })
 }
 
 // ViewLocked runs fn with a read-only connection to a module's SQLite file, including the commits in its journal. Unlike [Peek], it
@@ -55,7 +55,7 @@ func Examine(ctx context.Context, path, module string) (c Contents, err error) {
 		if err := sqlitefile.FindDamage(ctx, db, "integrity_check"); err != nil {
 			return err
 		}
-		if err := sqlitefile.FindOrphans(ctx, db); err != nil {
+		if err := sqlitefile.CheckForeignKeys(ctx, db); err != nil {
 			return err
 		}
 		c, err = readContents(ctx, db, path, module)
@@ -143,23 +143,23 @@ func Compact(ctx context.Context, dataDir, module string) (c Compacted, err erro
 	_, e := newOfflineDB(dataDir, module)
 	f := e.file
 	defer func() {
-		if err = errors.Join(err, e.release()); err != nil {
+		if err = errors.Join(err, e.releaseResources()); err != nil {
 			err = fmt.Errorf("compact the storage of %s: %w", module, f.translateError(err))
 		}
 	}()
 	if _, err := os.Stat(f.path); err != nil {
 		return c, err
 	}
-	if err := e.claim(); err != nil {
+	if err := e.acquireFileLock(); err != nil {
 		return c, err
 	}
 	// Rewriting the file would hide that it is damaged or belongs to another store.
 	findDamage := func(ctx context.Context, db *sql.DB) error { return sqlitefile.FindDamage(ctx, db, "integrity_check") }
-	if err := errors.Join(f.checkRestoreFinished(), f.peek(ctx, findDamage)); err != nil {
+	if err := errors.Join(f.checkRestoreFinished(), f.withReadOnlyPool(ctx, findDamage)); err != nil {
 		return c, err
 	}
 	c = Compacted{Module: module, Before: sqlitefile.Size(f.path) + sqlitefile.Size(sqlitefile.JournalPath(f.path))}
-	if err := f.useSpillDir(ctx); err != nil {
+	if err := f.setUpTempDir(ctx); err != nil {
 		return c, err
 	}
 	if e.writePool, err = sqlitefile.OpenPool(sqlitefile.WriterDSN(f.path), 1); err != nil {
@@ -186,19 +186,19 @@ func CutStopped(ctx context.Context, dataDir string, modules []string, use func(
 	defer func() {
 		err = errors.Join(err, c.Close(ctx))
 		for _, e := range engines {
-			err = errors.Join(err, e.release())
+			err = errors.Join(err, e.releaseResources())
 		}
 	}()
 	for _, module := range slices.Compact(slices.Sorted(slices.Values(modules))) {
 		d, e := newOfflineDB(dataDir, module)
-		if err := e.claim(); err != nil {
+		if err := e.acquireFileLock(); err != nil {
 			return err
 		}
 		engines, c.dbs = append(engines, e), append(c.dbs, d)
 	}
 	c.At = time.Now().UTC()
 	for i, e := range engines {
-		if err := e.file.checkStopped(ctx); err != nil {
+		if err := e.file.checkForOfflineUse(ctx); err != nil {
 			return e.translateError(err)
 		}
 		c.dbs[i].inFlight.Open()

@@ -41,7 +41,7 @@ func (q *writeQueue) submit(ctx context.Context, r *writeRequest) (reusable bool
 		case q.requests <- r:
 		case <-ctx.Done():
 			q.metrics.abandoned.Inc()
-			return true, notBegunError(q.module, ctx.Err())
+			return true, writeNotBegunError(q.module, ctx.Err())
 		}
 	}
 	select {
@@ -49,7 +49,7 @@ func (q *writeQueue) submit(ctx context.Context, r *writeRequest) (reusable bool
 	case <-ctx.Done():
 		if r.abandon() {
 			q.metrics.abandoned.Inc()
-			return false, notBegunError(q.module, ctx.Err())
+			return false, writeNotBegunError(q.module, ctx.Err())
 		}
 		<-r.done
 	}

@@ -41,9 +41,9 @@ const createMarksTable = `CREATE TABLE holon_marks (
 type sqliteSetup struct {
 	file       *sqliteFile
 	migrations *migrationSet
-	store      *storeTracker
+	store      *storeIDTracker
 	// expected holds the database ID that the data dir has saved in <module>.store. If it is nil, any database is accepted.
-	expected *storeRecord
+	expected *storeIDFile
 }
 
 // checkOrCreateFile checks the file before anything can write to it. It rejects a file that is damaged, belongs to another module, or
@@ -95,7 +95,7 @@ func (s *sqliteSetup) checkExistingFile(ctx context.Context) error {
 }
 
 // validate rejects a file that has an unexpected database ID, or that requires a later release. id is nil for a file without tables.
-func (s *sqliteSetup) validate(id *identity) error {
+func (s *sqliteSetup) validate(id *storeIdentity) error {
 	err := s.file.checkStoreID(s.expected, id)
 	if id == nil {
 		return err
@@ -140,7 +140,7 @@ func (s *sqliteSetup) loadIdentity(ctx context.Context, pool *sql.DB) error {
 
 // writeIdentity creates the table holon_store in a new file, with the module's name and a new database ID. The caller must still
 // create holon_marks and holon_needs.
-func (s *sqliteSetup) writeIdentity(ctx context.Context, tx *sql.Tx) (*identity, error) {
+func (s *sqliteSetup) writeIdentity(ctx context.Context, tx *sql.Tx) (*storeIdentity, error) {
 	id, err := uuid.NewV7()
 	if err != nil {
 		return nil, err
@@ -150,7 +150,7 @@ func (s *sqliteSetup) writeIdentity(ctx context.Context, tx *sql.Tx) (*identity,
 	}
 	_, err = tx.ExecContext(ctx, `INSERT INTO holon_store (id, module, store_id, created_at) VALUES (1, $1, $2, $3)`,
 		s.file.module, id.String(), time.Now().UnixMicro())
-	return &identity{storeID: id.String(), lacksMarks: true, lacksRequirements: true}, err
+	return &storeIdentity{storeID: id.String(), lacksMarks: true, lacksRequirements: true}, err
 }
 
 // writeFormat creates the table holon_needs, and saves in it the layout version of this package's own tables.
@@ -164,7 +164,7 @@ func (s *sqliteSetup) writeFormat(ctx context.Context, tx *sql.Tx) error {
 
 // readIdentity reads holon's metadata from an SQLite file: its ID, its history of use, and which releases may write. It returns nil
 // for a file without tables, and a *ForeignError for a file that is not the module's.
-func readIdentity(ctx context.Context, db querier, path, module string) (*identity, error) {
+func readIdentity(ctx context.Context, db querier, path, module string) (*storeIdentity, error) {
 	var tables, identityTables, marksTables, requirementsTables int
 	err := db.QueryRowContext(ctx, `SELECT count(*), count(*) FILTER (WHERE name = 'holon_store'),
 		count(*) FILTER (WHERE name = 'holon_marks'), count(*) FILTER (WHERE name = 'holon_needs')
@@ -178,7 +178,7 @@ func readIdentity(ctx context.Context, db querier, path, module string) (*identi
 		return nil, &ForeignError{Path: path, Module: module}
 	}
 	var owner string
-	var id identity
+	var id storeIdentity
 	var settledAt sql.NullInt64
 	err = db.QueryRowContext(ctx, `SELECT module, store_id, settled_at FROM holon_store`).Scan(&owner, &id.storeID, &settledAt)
 	if id.lacksMarks = marksTables == 0; err == nil && !id.lacksMarks {
@@ -203,7 +203,7 @@ func readIdentity(ctx context.Context, db querier, path, module string) (*identi
 
 // requireIdentity reads holon's metadata from an SQLite file. Unlike readIdentity, it returns a *ForeignError for a file without
 // tables.
-func requireIdentity(ctx context.Context, db querier, path, module string) (*identity, error) {
+func requireIdentity(ctx context.Context, db querier, path, module string) (*storeIdentity, error) {
 	id, err := readIdentity(ctx, db, path, module)
 	if id == nil && err == nil {
 		return nil, &ForeignError{Path: path, Module: module}

@@ -36,8 +36,8 @@ type sqliteTransaction struct {
 	committing bool // set while the commit hook must allow the commit
 }
 
-// hookRegistry is the part of the driver's connection that registers hooks.
-type hookRegistry interface {
+// sqliteHookRegistry is the part of the driver's connection that registers hooks.
+type sqliteHookRegistry interface {
 	RegisterCommitHook(sqlite.CommitHookFn)
 	RegisterRollbackHook(sqlite.RollbackHookFn)
 }
@@ -58,7 +58,7 @@ func (t *sqliteTransaction) prepare(ctx context.Context) error {
 		}
 	}
 	return t.conn.Raw(func(driver any) error {
-		h, ok := driver.(hookRegistry)
+		h, ok := driver.(sqliteHookRegistry)
 		if !ok {
 			return fmt.Errorf("the driver's connection %T has no hooks", driver)
 		}
@@ -73,8 +73,8 @@ func (t *sqliteTransaction) prepare(ctx context.Context) error {
 	})
 }
 
-// beginChecked begins a transaction, unless the file is damaged or another node has taken over the module.
-func (t *sqliteTransaction) beginChecked(ctx context.Context) error {
+// beginIfWritable begins a transaction, unless the file is damaged or another node has taken over the module.
+func (t *sqliteTransaction) beginIfWritable(ctx context.Context) error {
 	if err := t.file.corruption.Load(); err != nil {
 		return *err
 	}
@@ -98,7 +98,7 @@ func (t *sqliteTransaction) begin(ctx context.Context) error {
 	}
 	t.rolledBack = false
 	if err == nil {
-		t.tail.Began()
+		t.tail.TransactionBegan()
 	}
 	return err
 }
@@ -107,19 +107,19 @@ func (t *sqliteTransaction) begin(ctx context.Context) error {
 // noSavepoint skips both steps. writeErr is the function's own error, and fatal is set if the whole transaction cannot continue.
 func (t *sqliteTransaction) runWrite(ctx context.Context, r *writeRequest, noSavepoint bool) (writeErr, fatal error) {
 	t.tail.Writes++
-	twice := t.runTwice && !r.runOnce
+	twice := t.runTwice && !r.neverRetry
 	noSavepoint = noSavepoint && !twice
 	if !noSavepoint {
 		if _, err := t.savepointStmt.ExecContext(ctx); err != nil {
 			return nil, transactionLostError(err)
 		}
 	}
-	if writeErr = r.call(); writeErr == nil && twice && !t.rolledBack {
+	if writeErr = r.runAndFlushTallies(); writeErr == nil && twice && !t.rolledBack {
 		if _, err := t.undoStmt.ExecContext(ctx); err != nil {
 			return writeErr, transactionLostError(err)
 		}
 		r.resetForRerun()
-		writeErr = r.call()
+		writeErr = r.runAndFlushTallies()
 	}
 	switch {
 	case t.rolledBack:
@@ -139,7 +139,7 @@ func (t *sqliteTransaction) runWrite(ctx context.Context, r *writeRequest, noSav
 
 // commit commits the transaction. If that fails, it rolls back and returns the error, so that no transaction stays open.
 func (t *sqliteTransaction) commit(ctx context.Context) error {
-	return t.tail.Finish(func() error {
+	return t.tail.EndTransaction(func() error {
 		t.committing = true
 		_, err := t.commitStmt.ExecContext(ctx)
 		t.committing = false
@@ -153,7 +153,7 @@ func (t *sqliteTransaction) commit(ctx context.Context) error {
 
 // rollback rolls back the transaction if it is still open. It ignores a failure, because the next begin tries again.
 func (t *sqliteTransaction) rollback(ctx context.Context) {
-	_ = t.tail.Finish(func() error { t.rollbackIfActive(ctx); return nil })
+	_ = t.tail.EndTransaction(func() error { t.rollbackIfActive(ctx); return nil })
 }
 
 func (t *sqliteTransaction) rollbackIfActive(ctx context.Context) {

@@ -50,7 +50,7 @@ func (w *sqliteWriter) loop(ctx context.Context) {
 	for w.collectBatch(ctx) {
 		w.queue.pauseIfRequested()
 		w.runBatch(ctx)
-		w.checkpointer.limitJournal(ctx, w.beganAt)
+		w.checkpointer.limitJournalSize(ctx, w.beganAt)
 		if nearFull, checked := w.space.checkIfDue(ctx, w.beganAt); checked {
 			w.checkpointer.setNearFull(ctx, nearFull)
 		}
@@ -112,7 +112,7 @@ func (w *sqliteWriter) nextRequest(ctx context.Context) (*writeRequest, bool) {
 // runBatch runs the batch in one transaction. If the transaction is lost, the writes that have not run yet stay in the batch for the
 // next one.
 func (w *sqliteWriter) runBatch(ctx context.Context) {
-	r := w.claimNext()
+	r := w.claimNextWrite()
 	if r == nil {
 		return
 	}
@@ -120,9 +120,9 @@ func (w *sqliteWriter) runBatch(ctx context.Context) {
 	alone := w.next == len(w.batch)
 	skipSavepoints := !alone && w.canSkipSavepoints(r)
 	w.beganAt = time.Now()
-	fatal := w.tx.beginChecked(ctx)
+	fatal := w.tx.beginIfWritable(ctx)
 	if fatal != nil {
-		for w.claimNext() != nil { // the transaction cannot begin, so all writes of the batch fail
+		for w.claimNextWrite() != nil { // the transaction cannot begin, so all writes of the batch fail
 		}
 	}
 	for fatal == nil && r != nil {
@@ -132,7 +132,7 @@ func (w *sqliteWriter) runBatch(ctx context.Context) {
 			fatal = w.rerunWithSavepoints(ctx)
 		}
 		if fatal == nil {
-			r = w.claimNext()
+			r = w.claimNextWrite()
 		}
 	}
 	w.finishTransaction(ctx, fatal)
@@ -164,14 +164,14 @@ func (w *sqliteWriter) rerunWithSavepoints(ctx context.Context) (fatal error) {
 	return fatal
 }
 
-// claimNext takes the next write from the batch, and adds it to w.running. It skips writes whose callers have stopped waiting, and
+// claimNextWrite takes the next write from the batch, and adds it to w.running. It skips writes whose callers have stopped waiting, and
 // returns nil at the end of the batch.
-func (w *sqliteWriter) claimNext() *writeRequest {
+func (w *sqliteWriter) claimNextWrite() *writeRequest {
 	for w.next < len(w.batch) {
 		r := w.batch[w.next]
 		w.batch[w.next] = nil
 		w.next++
-		if r.claim() {
+		if r.tryClaimForWriter() {
 			w.running = append(w.running, r)
 			return r
 		}

@@ -10,20 +10,20 @@ import (
 	"holon/transport/formats"
 )
 
-// identity is holon's metadata inside a module's database: its ID, its history of use, and which releases may write. On PostgreSQL
+// storeIdentity is holon's metadata inside a module's database: its ID, its history of use, and which releases may write. On PostgreSQL
 // only storeID is set.
-type identity struct {
+type storeIdentity struct {
 	storeID string
 	tenure  Tenure
 	// requirements are the conditions that a binary must meet to write to the store.
-	requirements []requirement
+	requirements []releaseRequirement
 	// lacksMarks and lacksRequirements are set if an SQLite file does not yet have the table holon_marks or holon_needs.
 	lacksMarks, lacksRequirements bool
 }
 
-// storeTracker holds the ID and other metadata of the open database. It also saves that ID in the data dir, in the file
+// storeIDTracker holds the ID and other metadata of the open database. It also saves that ID in the data dir, in the file
 // <module>.store, so that a later start notices a missing or replaced database.
-type storeTracker struct {
+type storeIDTracker struct {
 	module, dir, release string
 	// newStore makes Open accept a missing or replaced database. server is the PostgreSQL database, or nil on SQLite.
 	newStore bool
@@ -32,30 +32,30 @@ type storeTracker struct {
 
 	// identity is nil until Open has read it from the database. placed is set while the database is an operator's replacement that the
 	// cluster has not accepted yet.
-	identity atomic.Pointer[identity]
+	identity atomic.Pointer[storeIdentity]
 	placed   atomic.Bool
 }
 
 // expectedStore reads from <module>.store which database ID Open must find. It returns nil if any database is acceptable.
-func (t *storeTracker) expectedStore() (*storeRecord, error) {
+func (t *storeIDTracker) expectedStore() (*storeIDFile, error) {
 	if t.newStore {
 		return nil, nil
 	}
-	return readRecord(t.dir, t.module)
+	return readStoreIDFile(t.dir, t.module)
 }
 
-// updateRecord saves the open database's ID in the file <module>.store, unless that file is already correct. It also sets t.placed.
+// updateStoreIDFile saves the open database's ID in the file <module>.store, unless that file is already correct. It also sets t.placed.
 //
 // A failure to save, as on a full disk, is normally only logged, so that the node can start. It is returned if the existing file has
 // another ID or is unreadable, because the next Open would then reject this database.
-func (t *storeTracker) updateRecord() error {
-	record, readErr := readRecord(t.dir, t.module)
-	same := record != nil && record.StoreID == t.current().storeID
+func (t *storeIDTracker) updateStoreIDFile() error {
+	record, readErr := readStoreIDFile(t.dir, t.module)
+	same := record != nil && record.StoreID == t.currentIdentity().storeID
 	t.placed.Store(t.newStore || same && record.Placed)
 	if same && record.Server == t.serverAddress() {
 		return nil
 	}
-	err := t.writeRecord(t.placed.Load())
+	err := t.writeStoreIDFile(t.placed.Load())
 	if err != nil && (same || record == nil && readErr == nil) {
 		t.log.Warn("cannot record the store, so the next start will not notice a missing database file", "err", err)
 		return nil
@@ -63,16 +63,16 @@ func (t *storeTracker) updateRecord() error {
 	return err
 }
 
-// current returns the ID and other metadata of the open database, or zero values before Open.
-func (t *storeTracker) current() identity {
+// currentIdentity returns the ID and other metadata of the open database, or zero values before Open.
+func (t *storeIDTracker) currentIdentity() storeIdentity {
 	if id := t.identity.Load(); id != nil {
 		return *id
 	}
-	return identity{}
+	return storeIdentity{}
 }
 
 // serverAddress returns the address of the PostgreSQL database, or "" on SQLite.
-func (t *storeTracker) serverAddress() string {
+func (t *storeIDTracker) serverAddress() string {
 	if t.server == nil {
 		return ""
 	}
@@ -80,14 +80,14 @@ func (t *storeTracker) serverAddress() string {
 }
 
 // location returns the address of the PostgreSQL database or the path of the SQLite file, for error messages.
-func (t *storeTracker) location() string {
+func (t *storeIDTracker) location() string {
 	return cmp.Or(t.serverAddress(), databasePath(t.dir, t.module))
 }
 
-// writeRecord overwrites the file <module>.store with the ID and the location of the open database.
-func (t *storeTracker) writeRecord(placed bool) error {
-	return saveRecord(t.dir, storeRecord{
-		Mark: formats.Mark{Release: t.release}, Module: t.module, StoreID: t.current().storeID, Placed: placed, Server: t.serverAddress(),
+// writeStoreIDFile overwrites the file <module>.store with the ID and the location of the open database.
+func (t *storeIDTracker) writeStoreIDFile(placed bool) error {
+	return saveStoreIDFile(t.dir, storeIDFile{
+		Mark: formats.Mark{Release: t.release}, Module: t.module, StoreID: t.currentIdentity().storeID, Placed: placed, Server: t.serverAddress(),
 	})
 }
 

@@ -12,9 +12,9 @@ import (
 	"holon/transport/formats"
 )
 
-// storeRecord is the content of the file <module>.store in a data dir, which holds the ID of the module's database. It is a separate
+// storeIDFile is the content of the file <module>.store in a data dir, which holds the ID of the module's database. It is a separate
 // file, so that the loss of the database can be detected.
-type storeRecord struct {
+type storeIDFile struct {
 	formats.Mark
 	Module  string `json:"module"`
 	StoreID string `json:"store_id"`
@@ -40,13 +40,13 @@ func RecordFileOf(module string) string { return module + ".store" }
 // [DB.Placed]). The ID is on disk when RecordStore returns. The database file must already be on disk, because a saved ID without its
 // file prevents the module from opening. The caller holds the module's lock.
 func RecordStore(dataDir, module, storeID string) error {
-	return saveRecord(dataDir, storeRecord{Module: module, StoreID: storeID, Placed: true})
+	return saveStoreIDFile(dataDir, storeIDFile{Module: module, StoreID: storeID, Placed: true})
 }
 
 // RecordServerStore records that the module's store has moved from its SQLite file to the PostgreSQL database at the address server.
 // The caller holds the module's lock.
 func RecordServerStore(dataDir, module, storeID, server string) error {
-	return saveRecord(dataDir, storeRecord{Module: module, StoreID: storeID, Server: server})
+	return saveStoreIDFile(dataDir, storeIDFile{Module: module, StoreID: storeID, Server: server})
 }
 
 // RecordedStoreID returns the database ID that a data dir has saved for a module, or "" if it has saved none.
@@ -58,22 +58,22 @@ func RecordedStoreID(dataDir, module string) (storeID string, err error) {
 // RecordedStore returns the database ID that a data dir has saved for a module, and the address of its PostgreSQL database. The
 // address is "" for SQLite, and both are "" if nothing is saved.
 func RecordedStore(dataDir, module string) (storeID, server string, err error) {
-	record, err := readRecord(dataDir, module)
+	record, err := readStoreIDFile(dataDir, module)
 	if record == nil || err != nil {
 		return "", "", err
 	}
 	return record.StoreID, record.Server, nil
 }
 
-// saveRecord replaces the file <module>.store, which holds the ID of the module's database, atomically and durably.
-func saveRecord(dataDir string, record storeRecord) error {
+// saveStoreIDFile replaces the file <module>.store, which holds the ID of the module's database, atomically and durably.
+func saveStoreIDFile(dataDir string, record storeIDFile) error {
 	module := record.Module
 	record.Format = recordFormat
 	record.Since = time.Now().UTC().Truncate(time.Second)
 	path := filepath.Join(dataDir, RecordFileOf(module))
 	text, err := json.Marshal(record)
 	if err == nil {
-		err = writeRecordFile(path+tempRecordSuffix, append(text, '\n'))
+		err = writePrivateFile(path+tempRecordSuffix, append(text, '\n'))
 	}
 	if err == nil {
 		err = os.Rename(path+tempRecordSuffix, path)
@@ -87,9 +87,9 @@ func saveRecord(dataDir string, record storeRecord) error {
 	return nil
 }
 
-// writeRecordFile creates and syncs a file that only the data dir's owner can read. It first removes any file that a crash has left at
+// writePrivateFile creates and syncs a file that only the data dir's owner can read. It first removes any file that a crash has left at
 // path. That could also be a symbolic link, through which root would write to a file of someone else's choice.
-func writeRecordFile(path string, text []byte) error {
+func writePrivateFile(path string, text []byte) error {
 	if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
@@ -113,14 +113,14 @@ func writeRecordFile(path string, text []byte) error {
 	return nil
 }
 
-// readRecord reads the file <module>.store, which holds the ID of the module's database. It returns nil if the file does not exist.
-func readRecord(dataDir, module string) (*storeRecord, error) {
+// readStoreIDFile reads the file <module>.store, which holds the ID of the module's database. It returns nil if the file does not exist.
+func readStoreIDFile(dataDir, module string) (*storeIDFile, error) {
 	path := filepath.Join(dataDir, RecordFileOf(module))
 	text, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
-	record := &storeRecord{}
+	record := &storeIDFile{}
 	if err == nil {
 		err = formats.Decode(path, text, recordFormat, record)
 	}

@@ -6,5 +6,5 @@ func (p *RestoreParams) BeforeStep(fn func(step string) error) { p.beforeStep = 
 // OnPublish sets a hook that runs just before and just after a backup gets its final name.
 func (p *Params) OnPublish(fn func(after bool)) { p.onPublish = fn }
 
-// ExplainDenied exports explainDenied for tests.
-var ExplainDenied = explainDenied
+// ExplainDenied exports explainPermissionError for tests.
+var ExplainDenied = explainPermissionError

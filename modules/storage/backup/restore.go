@@ -117,7 +117,7 @@ func Restore(ctx context.Context, params RestoreParams) (result RestoreResult, e
 		return RestoreResult{}, fmt.Errorf("restore: %w", err)
 	}
 	defer func() { err = errors.Join(err, lock.Release()) }()
-	earlier, same, err := r.finishInterrupted()
+	earlier, same, err := r.finishInterruptedRestore()
 	if result = earlier; err == nil && !same {
 		result, err = r.restore(ctx)
 	}
@@ -155,9 +155,9 @@ func (r *restorer) checkBackupLocation() error {
 	return err
 }
 
-// finishInterrupted completes an earlier restore that was interrupted while it replaced files, if there is such a restore. sameRequest
-// reports whether that restore had the same backup and modules as the current call.
-func (r *restorer) finishInterrupted() (_ RestoreResult, same bool, err error) {
+// finishInterruptedRestore completes an earlier restore that was interrupted while it replaced files, if there is such a restore.
+// sameRequest reports whether that restore had the same backup and modules as the current call.
+func (r *restorer) finishInterruptedRestore() (_ RestoreResult, sameRequest bool, err error) {
 	text, err := os.ReadFile(storage.SwapFile(r.DataDir))
 	if errors.Is(err, fs.ErrNotExist) {
 		return RestoreResult{}, false, nil
@@ -173,19 +173,19 @@ func (r *restorer) finishInterrupted() (_ RestoreResult, same bool, err error) {
 	if err != nil {
 		return RestoreResult{}, false, err
 	}
-	defer func() { err = errors.Join(err, releaseAll(locks)) }()
+	defer func() { err = errors.Join(err, releaseLocks(locks)) }()
 	r.Log.Info("finishing an interrupted restore", "from", interrupted.From, "modules", interrupted.Modules)
 	result, err := interrupted.execute(r)
 	if err != nil {
 		return RestoreResult{}, false, err
 	}
 	result.Finished = true
-	if same = r.isSameRequest(&interrupted); !same {
+	if sameRequest = r.isSameRequest(&interrupted); !sameRequest {
 		r.Log.Warn("finished an interrupted restore first", "from", interrupted.From, "data_dir", r.DataDir,
 			"taken_at", result.Manifest.TakenAt, "replaced", result.Replaced)
 	}
 	result.backupDir = interrupted.From
-	return result, same, nil
+	return result, sameRequest, nil
 }
 
 // isSameRequest reports whether the interrupted restore in plan had the same backup and modules as the current call. If the path and
@@ -214,7 +214,7 @@ func (r *restorer) restore(ctx context.Context) (_ RestoreResult, err error) {
 	if err != nil {
 		return RestoreResult{}, err
 	}
-	defer func() { err = errors.Join(err, releaseAll(locks)) }()
+	defer func() { err = errors.Join(err, releaseLocks(locks)) }()
 	existing, err := r.existingFiles()
 	if err != nil {
 		return RestoreResult{}, err
@@ -229,7 +229,7 @@ func (r *restorer) restore(ctx context.Context) (_ RestoreResult, err error) {
 	if err := r.removeStagingDir(); err != nil {
 		return RestoreResult{}, err
 	}
-	plan, err := r.stage(ctx)
+	plan, err := r.stageCopies(ctx)
 	if err == nil {
 		err = plan.save(r, len(existing) > 0)
 	}
@@ -261,9 +261,9 @@ func (r *restorer) existingFiles() (files []string, err error) {
 	return files, nil
 }
 
-// stage copies the backup's databases into the staging folder, where no module opens them, and gives each a new ID. It returns the
+// stageCopies copies the backup's databases into the staging folder, where no module opens them, and gives each a new ID. It returns the
 // plan for moving them into the data dir.
-func (r *restorer) stage(ctx context.Context) (*swapPlan, error) {
+func (r *restorer) stageCopies(ctx context.Context) (*swapPlan, error) {
 	dir := storage.RestoreDir(r.DataDir)
 	if err := disk.MkdirForOwner(dir); err != nil {
 		return nil, fmt.Errorf("create the staging folder: %w", err)
@@ -273,7 +273,7 @@ func (r *restorer) stage(ctx context.Context) (*swapPlan, error) {
 	}
 	copyTo := r.copyFromFolder
 	if r.Fetch != nil {
-		copyTo = r.fetch
+		copyTo = r.fetchFiles
 	}
 	if err := copyTo(ctx, dir); err != nil {
 		return nil, err
@@ -350,14 +350,14 @@ func (r *restorer) lockModules(modules []string) (locks []*storage.Lock, err err
 	for _, m := range modules {
 		l, err := storage.Acquire(storage.LockFile(r.DataDir, m), storage.ThisProcess(r.Node))
 		if err != nil {
-			return nil, errors.Join(err, releaseAll(locks))
+			return nil, errors.Join(err, releaseLocks(locks))
 		}
 		locks = append(locks, l)
 	}
 	return locks, nil
 }
 
-func releaseAll(locks []*storage.Lock) (err error) {
+func releaseLocks(locks []*storage.Lock) (err error) {
 	for _, l := range locks {
 		err = errors.Join(err, l.Release())
 	}

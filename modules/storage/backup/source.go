@@ -57,9 +57,9 @@ func (r *restorer) copyFromFolder(ctx context.Context, dir string) error {
 	return nil
 }
 
-// fetch downloads the backup's files into dir with RestoreParams.Fetch. It validates the manifest, and sets the mode and the owner of
+// fetchFiles downloads the backup's files into dir with RestoreParams.Fetch. It validates the manifest, and sets the mode and the owner of
 // each file.
-func (r *restorer) fetch(ctx context.Context, dir string) (err error) {
+func (r *restorer) fetchFiles(ctx context.Context, dir string) (err error) {
 	if r.manifest, err = r.Fetch(ctx, dir); err != nil {
 		return err
 	}

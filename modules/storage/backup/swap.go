@@ -29,8 +29,8 @@ const unsavedSuffix = ".new"
 
 // save writes the plan to swap.json. Once that file exists, no module opens until the plan has been executed. If hasOldFiles is true,
 // save first creates the folder to which the old files will move.
-func (p *swapPlan) save(r *restorer, replaces bool) (err error) {
-	if replaces {
+func (p *swapPlan) save(r *restorer, hasOldFiles bool) (err error) {
+	if hasOldFiles {
 		if p.Replaced, err = storage.MakeReplacedDir(r.DataDir); err != nil {
 			return err
 		}
@@ -116,7 +116,7 @@ func (p *swapPlan) swapFiles(r *restorer, module string) error {
 		names = append(names, storage.RecordFileOf(module))
 	}
 	for _, name := range names {
-		if err := p.moveToReplaced(r, name); err != nil {
+		if err := p.moveToReplacedDir(r, name); err != nil {
 			return err
 		}
 	}
@@ -146,8 +146,8 @@ func (p *swapPlan) checkAlreadySwapped(module, livePath string) error {
 	return nil
 }
 
-// moveToReplaced moves a file, if it exists, to the folder for replaced files. It never overwrites a file there.
-func (p *swapPlan) moveToReplaced(r *restorer, name string) error {
+// moveToReplacedDir moves a file, if it exists, to the folder for replaced files. It never overwrites a file there.
+func (p *swapPlan) moveToReplacedDir(r *restorer, name string) error {
 	from := filepath.Join(r.DataDir, name)
 	if _, err := os.Lstat(from); errors.Is(err, fs.ErrNotExist) {
 		return nil

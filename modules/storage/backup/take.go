@@ -60,12 +60,12 @@ func Take(ctx context.Context, p Params) (m Manifest, err error) {
 	if err := p.checkJournalSpace(); err != nil {
 		return Manifest{}, fmt.Errorf("take a backup: %w", err)
 	}
-	t, err := createTarget(p)
+	t, err := createTargetDir(p)
 	if err != nil {
 		return Manifest{}, fmt.Errorf("take a backup: %w", err)
 	}
 	if m, err = writeBackup(ctx, p, t); err == nil {
-		err = t.publish(p)
+		err = t.renameToFinalName(p)
 	}
 	if err != nil {
 		return Manifest{}, errors.Join(fmt.Errorf("take a backup: %w", explainFullDisk(t.partialDir, err)), t.discard())
@@ -84,7 +84,7 @@ func writeBackup(ctx context.Context, p Params, t *targetDir) (Manifest, error) 
 	// All snapshots are closed now, so the journals do not grow while the copies are checked.
 	for i := range m.Stores {
 		if err := m.Stores[i].readContents(ctx, p, t); err != nil {
-			return Manifest{}, fmt.Errorf("copy of module %s: %w", m.Stores[i].Module, p.attributeCorruption(m.Stores[i].Module, err))
+			return Manifest{}, fmt.Errorf("copy of module %s: %w", m.Stores[i].Module, p.reportCorruptionOfOriginal(m.Stores[i].Module, err))
 		}
 	}
 	if err := writeJSON(filepath.Join(t.partialDir, manifestFile), m, p.owner); err != nil {
@@ -191,9 +191,9 @@ func (p *Params) progressFunc(module string) func(done, total int64) error {
 	}
 }
 
-// attributeCorruption makes a *storage.CorruptError about a copy name the original database file instead. The copy has the same pages
-// and will be deleted, so the operator has to repair the original.
-func (p *Params) attributeCorruption(module string, err error) error {
+// reportCorruptionOfOriginal makes a *storage.CorruptError about a copy name the original database file instead. The copy has the same
+// pages and will be deleted, so the operator has to repair the original.
+func (p *Params) reportCorruptionOfOriginal(module string, err error) error {
 	corrupt, ok := errors.AsType[*storage.CorruptError](err)
 	if !ok {
 		return err

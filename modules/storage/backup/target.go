@@ -29,15 +29,15 @@ const (
 	lockFileName = "lock"
 )
 
-// createTarget creates and locks <p.To>.partial, the temporary folder for a backup. It removes the files that a crashed backup has
+// createTargetDir creates and locks <p.To>.partial, the temporary folder for a backup. It removes the files that a crashed backup has
 // left there.
-func createTarget(p Params) (_ *targetDir, err error) {
+func createTargetDir(p Params) (_ *targetDir, err error) {
 	dir, err := filepath.Abs(p.To)
 	if err != nil {
 		return nil, fmt.Errorf("find the folder for the backup: %w", err)
 	}
-	defer func() { err = explainDenied(dir, err) }()
-	if err := checkTarget(dir, p.Stores); err != nil {
+	defer func() { err = explainPermissionError(dir, err) }()
+	if err := checkTargetDir(dir, p.Stores); err != nil {
 		return nil, err
 	}
 	t := &targetDir{dir: dir, partialDir: dir + partialSuffix}
@@ -45,7 +45,7 @@ func createTarget(p Params) (_ *targetDir, err error) {
 		return nil, err
 	}
 	// Check again: the previous holder of the lock may have finished a backup of this name.
-	if err := checkTarget(dir, p.Stores); err != nil {
+	if err := checkTargetDir(dir, p.Stores); err != nil {
 		return nil, errors.Join(err, t.discard())
 	}
 	if err = t.removeContents(); err == nil {
@@ -62,7 +62,7 @@ func createTarget(p Params) (_ *targetDir, err error) {
 func (t *targetDir) createAndLock(node string) (err error) {
 	for range 3 {
 		if err = os.Mkdir(t.partialDir, 0o700); errors.Is(err, fs.ErrExist) {
-			err = t.checkPartial()
+			err = t.checkExistingPartialDir()
 		}
 		if err == nil {
 			t.lock, err = storage.Acquire(filepath.Join(t.partialDir, lockFileName), storage.ThisProcess(node))
@@ -81,9 +81,10 @@ func (t *targetDir) createAndLock(node string) (err error) {
 	return nil
 }
 
-// publish renames the temporary folder <name>.partial to its final name. The lock file stays until after the rename, or another backup
-// of this name would treat the folder as left by a crash. After the rename the backup is complete, so later errors are only logged.
-func (t *targetDir) publish(p Params) error {
+// renameToFinalName renames the temporary folder <name>.partial to its final name. The lock file stays until after the rename, or
+// another backup of this name would treat the folder as left by a crash. After the rename the backup is complete, so later errors are
+// only logged.
+func (t *targetDir) renameToFinalName(p Params) error {
 	if err := storage.SyncDir(t.partialDir); err != nil {
 		return err
 	}
@@ -157,9 +158,9 @@ func (t *targetDir) unlock() error {
 	return errors.Join(err, t.lock.Release())
 }
 
-// checkPartial checks that an existing <name>.partial is a folder that belongs to this user. Only then can it be the leftover of a
-// crashed backup, whose contents are safe to remove.
-func (t *targetDir) checkPartial() error {
+// checkExistingPartialDir checks that an existing <name>.partial is a folder that belongs to this user. Only then can it be the
+// leftover of a crashed backup, whose contents are safe to remove.
+func (t *targetDir) checkExistingPartialDir() error {
 	info, err := os.Lstat(t.partialDir)
 	switch {
 	case err != nil:
@@ -178,13 +179,13 @@ func isLockUnsupported(err error) bool {
 	return errors.Is(err, syscall.ENOLCK) || errors.Is(err, syscall.ENOSYS) || errors.Is(err, syscall.EOPNOTSUPP)
 }
 
-// checkTarget returns a *TargetError if dir cannot become a backup, for example because it is not empty or its name is reserved.
-func checkTarget(dir string, stores []*storage.DB) error {
+// checkTargetDir returns a *TargetError if dir cannot become a backup, for example because it is not empty or its name is reserved.
+func checkTargetDir(dir string, stores []*storage.DB) error {
 	parent, err := os.Stat(filepath.Dir(dir))
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		return &TargetError{Dir: dir, Reason: "its parent folder does not exist"}
-	case err != nil && !isDenied(err):
+	case err != nil && !isPermissionError(err):
 		return &TargetError{Dir: dir, Reason: fmt.Sprintf("its parent folder cannot be used: %v", err), Err: err}
 	case err != nil:
 		return fmt.Errorf("check the parent folder: %w", err)
@@ -240,15 +241,15 @@ func isMountPoint(dir string) (bool, error) {
 	return own.Dev != parent.Dev, nil
 }
 
-// isDenied reports whether err is a permission error, or comes from a read-only file system.
-func isDenied(err error) bool {
+// isPermissionError reports whether err is a permission error, or comes from a read-only file system.
+func isPermissionError(err error) bool {
 	return errors.Is(err, fs.ErrPermission) || errors.Is(err, syscall.EROFS)
 }
 
-// explainDenied turns a permission error into a *TargetError that names the node's user. The operator who requests a backup is often
-// another user, who may be allowed to write to the folder.
-func explainDenied(dir string, err error) error {
-	if _, isTargetError := errors.AsType[*TargetError](err); isTargetError || !isDenied(err) {
+// explainPermissionError turns a permission error into a *TargetError that names the node's user. The operator who requests a backup is
+// often another user, who may be allowed to write to the folder.
+func explainPermissionError(dir string, err error) error {
+	if _, isTargetError := errors.AsType[*TargetError](err); isTargetError || !isPermissionError(err) {
 		return err
 	}
 	return &TargetError{Dir: dir, Reason: fmt.Sprintf("%v; the node writes it itself, as %s", err, currentUserName()), Err: err}

@@ -219,8 +219,8 @@ func (c *moduleCopy) migrateInStagingDir(ctx context.Context, server *storage.Se
 	return err
 }
 
-// hasFile reports whether the data dir holds the module's SQLite file. A journal without its database file is an error.
-func (c *moduleCopy) hasFile() (bool, error) {
+// hasSQLiteFile reports whether the data dir holds the module's SQLite file. A journal without its database file is an error.
+func (c *moduleCopy) hasSQLiteFile() (bool, error) {
 	path := filepath.Join(c.DataDir, storage.FileOf(c.module))
 	switch _, err := os.Stat(path); {
 	case err == nil:
@@ -299,7 +299,7 @@ func checkMigrated(ctx context.Context, db *storage.DB, data storage.DBTX) error
 
 // checkTables reads and converts all tables, and adds them to the result. It continues after a table with invalid values, so that the
 // error names every such column.
-func (r *Result) checkTables(ctx context.Context, db storage.DBTX, tables []*table, selectExpr func(column) string, convert converter) (incompatible error) {
+func (r *Result) checkTables(ctx context.Context, db storage.DBTX, tables []*table, selectExpr func(column) string, convert valueConverter) (incompatible error) {
 	for _, t := range tables {
 		s, err := checksumTable(ctx, db, t, selectExpr, convert)
 		if _, ok := errors.AsType[*IncompatibleError](err); err != nil && !ok {

@@ -31,7 +31,7 @@ type tableReader struct {
 	// "shard" is computed from the key.
 	keyIndex int
 	// convert is convertForPostgres or convertForSQLite. It is nil if only the checksum is needed.
-	convert converter
+	convert valueConverter
 	// converted holds the values of the current row, converted for the destination.
 	converted []any
 	// rowCount counts all rows that have been read, including the invalid ones.
@@ -41,8 +41,8 @@ type tableReader struct {
 	err      error
 }
 
-// converter converts a normalized value for the destination, or returns why the destination cannot store it.
-type converter func(column, any) (any, error)
+// valueConverter converts a normalized value for the destination, or returns why the destination cannot store it.
+type valueConverter func(column, any) (any, error)
 
 // invalidValues counts the values of a column that cannot be copied. reason describes the first of them.
 type invalidValues struct {
@@ -51,7 +51,7 @@ type invalidValues struct {
 }
 
 // newTableReader starts to read a table. selectExpr is selectFromSQLite or selectFromPostgres, whichever matches db.
-func newTableReader(ctx context.Context, db storage.DBTX, t *table, selectExpr func(column) string, convert converter) (*tableReader, error) {
+func newTableReader(ctx context.Context, db storage.DBTX, t *table, selectExpr func(column) string, convert valueConverter) (*tableReader, error) {
 	columns := make([]string, len(t.columns))
 	n := len(t.columns)
 	r := &tableReader{table: t, row: make([]any, n), scanTargets: make([]any, n), converted: make([]any, n), invalid: make([]invalidValues, n), convert: convert}
@@ -90,11 +90,11 @@ func (r *tableReader) Next() bool {
 }
 
 // convertRow normalizes and converts the current row, and reports whether all its values can be copied.
-func (r *tableReader) convertRow() (ok bool) {
-	ok = true
+func (r *tableReader) convertRow() (copyable bool) {
+	copyable = true
 	for i, c := range r.table.columns {
 		v, err := c.normalize(r.row[i])
-		if text, ok := v.(string); ok && isErrorColumn(r.table.name, c.name) {
+		if text, copyable := v.(string); copyable && isErrorColumn(r.table.name, c.name) {
 			v = sanitizeText(text)
 		}
 		if err == nil {
@@ -106,12 +106,12 @@ func (r *tableReader) convertRow() (ok bool) {
 		if err == nil {
 			continue
 		}
-		ok = false
+		copyable = false
 		if r.invalid[i].rows++; r.invalid[i].rows == 1 {
 			r.invalid[i].reason = fmt.Sprintf("column %s of %s %v", c.name, r.describeRow(), err)
 		}
 	}
-	return ok
+	return copyable
 }
 
 // describeRow identifies the current row for an error message, by its primary key or else by its position.
@@ -163,7 +163,7 @@ func (r *tableReader) Err() error {
 func (r *tableReader) close() error { return errors.Join(r.Err(), r.rows.Close()) }
 
 // checksumTable reads a whole table and returns its checksum. If convert is not nil, it also checks that each value can be converted.
-func checksumTable(ctx context.Context, db storage.DBTX, t *table, selectExpr func(column) string, convert converter) (*checksum, error) {
+func checksumTable(ctx context.Context, db storage.DBTX, t *table, selectExpr func(column) string, convert valueConverter) (*checksum, error) {
 	r, err := newTableReader(ctx, db, t, selectExpr, convert)
 	if err != nil {
 		return nil, err
@@ -256,15 +256,15 @@ func (s *checksum) add(row []any) {
 		case float64:
 			b = binary.BigEndian.AppendUint64(append(b, 3), math.Float64bits(v))
 		case string:
-			b = appendSized(b, 4, v)
+			b = appendWithLength(b, 4, v)
 		case []byte:
-			b = appendSized(b, 5, v)
+			b = appendWithLength(b, 5, v)
 		case time.Time:
 			b = binary.BigEndian.AppendUint64(append(b, 6), uint64(v.UnixMicro()))
 		case portable.Decimal:
-			b = appendSized(b, 7, v.Key())
+			b = appendWithLength(b, 7, v.Key())
 		case jsonDocument:
-			b = appendSized(b, 8, v.canonical)
+			b = appendWithLength(b, 8, v.canonical)
 		}
 	}
 	s.buffer = b
@@ -275,7 +275,7 @@ func (s *checksum) add(row []any) {
 	s.rows++
 }
 
-func appendSized[T string | []byte](b []byte, tag byte, v T) []byte {
+func appendWithLength[T string | []byte](b []byte, tag byte, v T) []byte {
 	return append(binary.BigEndian.AppendUint64(append(b, tag), uint64(len(v))), v...)
 }
 

@@ -16,7 +16,7 @@ import (
 // copyToPostgres copies the module's SQLite file into its PostgreSQL schema, and moves the file aside. If an earlier copy has already
 // filled the schema, it only compares the two before it moves the file.
 func (c *moduleCopy) copyToPostgres(ctx context.Context) (err error) {
-	fileExists, err := c.hasFile()
+	fileExists, err := c.hasSQLiteFile()
 	if err != nil {
 		return err
 	}
@@ -58,7 +58,7 @@ func (c *moduleCopy) copyToPostgres(ctx context.Context) (err error) {
 	if err := c.beforeStep("move away " + c.module); err != nil {
 		return err
 	}
-	c.result.Replaced, err = c.moveFileToReplaced()
+	c.result.Replaced, err = c.moveFileToReplacedDir()
 	return err
 }
 
@@ -151,9 +151,9 @@ func (c *moduleCopy) fillTables(ctx context.Context, file, tx storage.DBTX, tabl
 	return verifyTables(ctx, tx, selectFromPostgres, tables, sourceSums)
 }
 
-// moveFileToReplaced records in the data dir that the store is now on PostgreSQL, and moves the SQLite file to a folder where no node
+// moveFileToReplacedDir records in the data dir that the store is now on PostgreSQL, and moves the SQLite file to a folder where no node
 // opens it. The caller holds the module's lock.
-func (c *moduleCopy) moveFileToReplaced() (to string, err error) {
+func (c *moduleCopy) moveFileToReplacedDir() (to string, err error) {
 	if to, err = c.replacedDir(); err != nil {
 		return "", err
 	}
@@ -171,7 +171,7 @@ func (c *moduleCopy) moveFileToReplaced() (to string, err error) {
 
 // checkCopyToPostgres is a dry run of the copy to PostgreSQL. It reads and converts every row of the SQLite file, and changes nothing.
 func (c *moduleCopy) checkCopyToPostgres(ctx context.Context) (err error) {
-	if fileExists, err := c.hasFile(); err != nil || !fileExists {
+	if fileExists, err := c.hasSQLiteFile(); err != nil || !fileExists {
 		return err
 	}
 	if c.result.StoreID, err = storage.RecordedStoreID(c.DataDir, c.module); err != nil {

@@ -19,7 +19,7 @@ import (
 // copyToSQLite copies the module's PostgreSQL schema into a new SQLite file, and renames the schema. If an earlier copy has already
 // made the file, it only compares the two before the rename.
 func (c *moduleCopy) copyToSQLite(ctx context.Context) (err error) {
-	fileExists, err := c.hasFile()
+	fileExists, err := c.hasSQLiteFile()
 	if err != nil {
 		return err
 	}
@@ -73,7 +73,7 @@ func (c *moduleCopy) copyToSQLite(ctx context.Context) (err error) {
 			c.result.Tables, err = c.compareTables(ctx, tx)
 		} else {
 			c.Tell("copying " + c.module)
-			c.result.Tables, err = c.fillFile(ctx, tx, tables)
+			c.result.Tables, err = c.fillSQLiteFile(ctx, tx, tables)
 		}
 		if err != nil {
 			return err
@@ -185,9 +185,9 @@ func lockTables(ctx context.Context, tx storage.DBTX, module string) ([]*table, 
 	return tables, nil
 }
 
-// fillFile creates an SQLite file in the staging folder, fills and verifies it, and moves it into the data dir. The caller holds the
+// fillSQLiteFile creates an SQLite file in the staging folder, fills and verifies it, and moves it into the data dir. The caller holds the
 // module's lock.
-func (c *moduleCopy) fillFile(ctx context.Context, server storage.DBTX, tables []*table) (copied []Table, err error) {
+func (c *moduleCopy) fillSQLiteFile(ctx context.Context, server storage.DBTX, tables []*table) (copied []Table, err error) {
 	if err := c.migrateInStagingDir(ctx, nil); err != nil {
 		return nil, err
 	}

@@ -24,15 +24,15 @@ import (
 // Config describes how to connect to a database. Use Parse to create one.
 type Config struct {
 	pgx    *pgx.ConnConfig
-	origin *configOrigin
+	origin *parsedAddress
 	// statementTimeout is how long a statement may run. responseTimeout is how long the client waits for any data from the server.
 	statementTimeout, responseTimeout time.Duration
 	// sharedPool is the node-wide connection pool. This Config and its copies use it for sessions with SessionOptions.Shared.
 	sharedPool *sharedPool
 }
 
-// configOrigin holds the parsed address that a Config was made from, and the settings and hosts that were derived from it.
-type configOrigin struct {
+// parsedAddress holds the parsed address that a Config was made from, and the settings and hosts that were derived from it.
+type parsedAddress struct {
 	address  address
 	settings settings
 	hosts    []host
@@ -50,7 +50,7 @@ func Parse(text string) (Config, error) {
 	if a.scheme != "" && a.scheme != "postgres" && a.scheme != "postgresql" {
 		return Config{}, fmt.Errorf("%q is not the address of a database: %w", a.redacted(), errNoAddress)
 	}
-	c := Config{origin: &configOrigin{address: a}, sharedPool: &sharedPool{}}.WithStatementTimeout(defaultStatementTimeout)
+	c := Config{origin: &parsedAddress{address: a}, sharedPool: &sharedPool{}}.WithStatementTimeout(defaultStatementTimeout)
 	if c.pgx, err = c.origin.resolve(); err != nil {
 		return Config{}, fmt.Errorf("read the address of the database: %w", err)
 	}
@@ -59,7 +59,7 @@ func Parse(text string) (Config, error) {
 
 // resolve derives the connection settings and the list of hosts from the address, saves both in o, and returns the driver's
 // configuration.
-func (o *configOrigin) resolve() (*pgx.ConnConfig, error) {
+func (o *parsedAddress) resolve() (*pgx.ConnConfig, error) {
 	s, err := o.address.resolveSettings()
 	if err != nil {
 		return nil, err
@@ -122,7 +122,7 @@ func (s settings) driverConfig(hosts []host) (*pgx.ConnConfig, error) {
 
 // passwordInFile returns the password file's entry for the host of c, or else for another host of the address. It returns "" if there
 // is none.
-func (o *configOrigin) passwordInFile(c *pgx.ConnConfig) string {
+func (o *parsedAddress) passwordInFile(c *pgx.ConnConfig) string {
 	home, _ := os.UserHomeDir() // without a home folder, the file is simply not found
 	file, err := pgpassfile.ReadPassfile(cmp.Or(o.settings["passfile"], filepath.Join(cmp.Or(home, "/"), ".pgpass")))
 	if err != nil {
@@ -171,10 +171,10 @@ func (c Config) withDatabase(database string) Config {
 	return c
 }
 
-// ownPassword returns the password that is meant for c's user and not for admin, or "" if there is none. This keeps a new role from
+// nonAdminPassword returns the password that is meant for c's user and not for admin, or "" if there is none. This keeps a new role from
 // getting the admin's password, which PGPASSWORD or a wildcard line in the password file would give to both. A password in c's address
 // always counts as c's own.
-func (c Config) ownPassword(admin Config) string {
+func (c Config) nonAdminPassword(admin Config) string {
 	written := slices.ContainsFunc(c.origin.address.parameters, func(p parameter) bool { return p.key == "password" && p.value != "" })
 	if written || c.pgx.Password != admin.pgx.Password {
 		return c.pgx.Password

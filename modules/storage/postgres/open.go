@@ -29,15 +29,15 @@ type sharedPool struct {
 
 // WithConnections returns a copy of c with a new connection pool for all modules of the node. The pool has at most maxConns
 // connections, and 0 selects the default.
-func (c Config) WithConnections(n int) Config {
-	c.sharedPool = &sharedPool{limit: n}
+func (c Config) WithConnections(maxConns int) Config {
+	c.sharedPool = &sharedPool{limit: maxConns}
 	return c
 }
 
 // WithStatementTimeout returns a copy of c, with a new connection pool, in which a statement may run for timeout. 0 selects the
 // default of 15 s. A write waits for a synchronous standby 5 s longer than that, and at least 20 s.
-func (c Config) WithStatementTimeout(d time.Duration) Config {
-	c.statementTimeout, c.responseTimeout = cmp.Or(d, defaultStatementTimeout), max(d, defaultStatementTimeout)+responseGrace
+func (c Config) WithStatementTimeout(timeout time.Duration) Config {
+	c.statementTimeout, c.responseTimeout = cmp.Or(timeout, defaultStatementTimeout), max(timeout, defaultStatementTimeout)+responseGrace
 	return c.WithConnections(c.sharedPool.limit)
 }
 

@@ -24,15 +24,15 @@ func Prepare(ctx context.Context, admin, c Config, schemas []string) (made []str
 			err = errors.Join(err, p.db.Close())
 		}
 	}()
-	inTargetDatabase, err := p.connectAnywhere(ctx)
+	inTargetDatabase, err := p.connectToAnyDatabase(ctx)
 	if err != nil {
 		return nil, err
 	}
-	if err := p.createRole(ctx, c.ownPassword(admin)); err != nil {
+	if err := p.createRole(ctx, c.nonAdminPassword(admin)); err != nil {
 		return nil, err
 	}
 	if !inTargetDatabase {
-		if err := p.createAndEnterDatabase(ctx); err != nil {
+		if err := p.createAndConnectToDatabase(ctx); err != nil {
 			return nil, err
 		}
 	}
@@ -62,9 +62,9 @@ func (p *provisioner) connect(ctx context.Context, database string) error {
 	return p.db.PingContext(ctx)
 }
 
-// connectAnywhere connects to the database that is to be prepared. If the server rejects that, it tries other databases that the admin
+// connectToAnyDatabase connects to the database that is to be prepared. If the server rejects that, it tries other databases that the admin
 // may have access to.
-func (p *provisioner) connectAnywhere(ctx context.Context) (inTargetDatabase bool, _ error) {
+func (p *provisioner) connectToAnyDatabase(ctx context.Context) (inTargetDatabase bool, _ error) {
 	refusal := p.connect(ctx, p.database)
 	if code := sqlState(refusal); code == "" || code == "28P01" { // another database would not help with a network error or a wrong password
 		return refusal == nil, refusal
@@ -107,9 +107,9 @@ func (p *provisioner) createRole(ctx context.Context, password string) error {
 	})
 }
 
-// joinRole lets the admin act as the role, which PostgreSQL requires before the admin can give the role a database or a schema. Since
-// version 16, the creator of a role is automatically its member, but does not have this right.
-func (p *provisioner) joinRole(ctx context.Context) error {
+// grantRoleToAdmin lets the admin act as the role, which PostgreSQL requires before the admin can give the role a database or a schema.
+// Since version 16, the creator of a role is automatically its member, but does not have this right.
+func (p *provisioner) grantRoleToAdmin(ctx context.Context) error {
 	const canActAsRole = `SELECT pg_has_role($1::name, CASE WHEN current_setting('server_version_num')::int < 160000 THEN 'MEMBER' ELSE 'SET' END)`
 	return p.createIfMissing(ctx, canActAsRole, p.role, func() (string, error) {
 		_, err := p.db.ExecContext(ctx, "GRANT "+quoteName(p.role)+" TO "+quoteName(p.admin.pgx.User))
@@ -117,9 +117,9 @@ func (p *provisioner) joinRole(ctx context.Context) error {
 	})
 }
 
-// createAndEnterDatabase creates the database if it is missing, and connects to it.
-func (p *provisioner) createAndEnterDatabase(ctx context.Context) error {
-	if err := p.joinRole(ctx); err != nil {
+// createAndConnectToDatabase creates the database if it is missing, and connects to it.
+func (p *provisioner) createAndConnectToDatabase(ctx context.Context) error {
+	if err := p.grantRoleToAdmin(ctx); err != nil {
 		return err
 	}
 	err := p.createIfMissing(ctx, `SELECT EXISTS (SELECT FROM pg_database WHERE datname = $1)`, p.database, func() (string, error) { return p.createDatabase(ctx) })
@@ -153,7 +153,7 @@ func (p *provisioner) createDatabase(ctx context.Context) (description string, e
 func (p *provisioner) createSchema(ctx context.Context, schema string) error {
 	return p.createIfMissing(ctx, `SELECT EXISTS (SELECT FROM pg_namespace WHERE nspname = $1)`, schema, func() (description string, _ error) {
 		description = "schema " + schema
-		if err := p.joinRole(ctx); err != nil {
+		if err := p.grantRoleToAdmin(ctx); err != nil {
 			return description, err
 		}
 		tx, err := p.db.BeginTx(ctx, nil)

@@ -52,7 +52,7 @@ func (s settings) configureTLS(c *pgconn.Config, hosts []host) error {
 		}
 		if verify && s["sslrootcert"] == "" && t.RootCAs != nil {
 			var err error
-			if t.RootCAs, err = defaultRoots(); err != nil {
+			if t.RootCAs, err = defaultRootCAs(); err != nil {
 				return fmt.Errorf("read the certificate authorities: %w", err)
 			}
 		}
@@ -64,8 +64,8 @@ func (s settings) configureTLS(c *pgconn.Config, hosts []host) error {
 	return nil
 }
 
-// defaultRoots returns the system's certificate authorities, together with those in libpq's ~/.postgresql/root.crt.
-func defaultRoots() (*x509.CertPool, error) {
+// defaultRootCAs returns the system's certificate authorities, together with those in libpq's ~/.postgresql/root.crt.
+func defaultRootCAs() (*x509.CertPool, error) {
 	roots, err := x509.SystemCertPool()
 	if err != nil {
 		return nil, err

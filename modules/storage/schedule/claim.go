@@ -42,12 +42,12 @@ var (
 
 // claimLoop keeps trying to get the claim to a schedule: the lease that lets only one node run it. While it holds the claim, it runs
 // the schedule. It returns when ctx ends.
-func (s *Scheduler) claimLoop(ctx context.Context, e *entry) {
+func (s *Scheduler) claimLoop(ctx context.Context, e *parsedSchedule) {
 	tick := time.NewTicker(claimInterval)
 	defer tick.Stop()
 	for runRequested := false; ; {
 		sentAt := time.Now()
-		if s.tryClaim(ctx, e) && safeRunTime(sentAt) > 0 {
+		if s.tryClaim(ctx, e) && timeUntilRunMustStop(sentAt) > 0 {
 			if runRequested {
 				s.Run(e.Name)
 			}
@@ -69,7 +69,7 @@ func (s *Scheduler) claimLoop(ctx context.Context, e *entry) {
 
 // tryClaim tries to take the lease that lets this node run a schedule, and reports whether it succeeded. It reads before it writes,
 // because usually another node holds the lease.
-func (s *Scheduler) tryClaim(ctx context.Context, e *entry) bool {
+func (s *Scheduler) tryClaim(ctx context.Context, e *parsedSchedule) bool {
 	var taken bool
 	err := s.claimReads.Read(ctx, func(ctx context.Context, q storage.DBTX) error {
 		return q.QueryRowContext(ctx, isClaimedSQL, e.Name, s.claimantID).Scan(&taken)
@@ -82,18 +82,18 @@ func (s *Scheduler) tryClaim(ctx context.Context, e *entry) bool {
 	return claimed
 }
 
-// safeRunTime returns how much longer scheduled work may run before it must be cancelled. sentAt is when the node sent its last
+// timeUntilRunMustStop returns how much longer scheduled work may run before it must be cancelled. sentAt is when the node sent its last
 // successful request to take or renew its lease on the schedule.
-func safeRunTime(sentAt time.Time) time.Duration {
+func timeUntilRunMustStop(sentAt time.Time) time.Duration {
 	return claimDuration - returnGrace - time.Since(sentAt)
 }
 
 // runWhileClaimed runs a schedule until ctx ends or the node loses its lease on the schedule. It renews the lease until the work has
 // returned, and only then returns itself. A timer cancels the work's context, because a renewal may hang for longer than the lease
 // lasts.
-func (s *Scheduler) runWhileClaimed(ctx context.Context, e *entry, sentAt time.Time) {
+func (s *Scheduler) runWhileClaimed(ctx context.Context, e *parsedSchedule, sentAt time.Time) {
 	runCtx, cancelRun := context.WithCancelCause(ctx)
-	expiry := time.AfterFunc(safeRunTime(sentAt), func() { cancelRun(errClaimNotRenewed) })
+	expiry := time.AfterFunc(timeUntilRunMustStop(sentAt), func() { cancelRun(errClaimNotRenewed) })
 	holdCtx, endHold := context.WithCancel(context.WithoutCancel(ctx))
 	var background sync.WaitGroup
 	defer func() {
@@ -105,14 +105,14 @@ func (s *Scheduler) runWhileClaimed(ctx context.Context, e *entry, sentAt time.T
 		defer cancel()
 		_, _ = s.execInTransaction(releaseCtx, releaseClaimSQL, e.Name, s.claimantID) // if this fails, the claim expires by itself
 	}()
-	background.Go(func() { s.warnIfRunLingers(holdCtx, runCtx, e) })
+	background.Go(func() { s.warnIfRunIgnoresCancel(holdCtx, runCtx, e) })
 	background.Go(func() {
 		renewing, stopRenewing := context.WithCancel(holdCtx)
 		defer stopRenewing()
 		wake.Every(renewing, claimInterval, func(ctx context.Context) {
 			sentAt := time.Now()
 			if err := s.renewClaim(ctx, e, runCtx.Err() == nil); err == nil {
-				expiry.Reset(safeRunTime(sentAt))
+				expiry.Reset(timeUntilRunMustStop(sentAt))
 			} else if errors.Is(err, errClaimLost) {
 				cancelRun(errClaimLost)
 				stopRenewing()
@@ -127,10 +127,10 @@ func (s *Scheduler) runWhileClaimed(ctx context.Context, e *entry, sentAt time.T
 
 // renewClaim extends this node's lease on a schedule. If acceptsRuns is true, it also picks up a request for an immediate run that was
 // made on another node.
-func (s *Scheduler) renewClaim(ctx context.Context, e *entry, acceptsRuns bool) error {
+func (s *Scheduler) renewClaim(ctx context.Context, e *parsedSchedule, acceptsRuns bool) error {
 	runRequested := false
 	err := s.queries.Write(storage.Freeing(ctx), func(ctx context.Context, q storage.DBTX) (err error) {
-		if err = s.fence(ctx, q, e); err == nil && acceptsRuns {
+		if err = s.renewClaimInTx(ctx, q, e); err == nil && acceptsRuns {
 			runRequested, err = execChangesRow(ctx, q, takeRunRequestSQL, e.Name)
 		}
 		return err
@@ -141,8 +141,8 @@ func (s *Scheduler) renewClaim(ctx context.Context, e *entry, acceptsRuns bool) 
 	return err
 }
 
-// warnIfRunLingers logs a warning if a run has not returned within returnGrace after its context ended.
-func (s *Scheduler) warnIfRunLingers(holdCtx, runCtx context.Context, e *entry) {
+// warnIfRunIgnoresCancel logs a warning if a run has not returned within returnGrace after its context ended.
+func (s *Scheduler) warnIfRunIgnoresCancel(holdCtx, runCtx context.Context, e *parsedSchedule) {
 	<-runCtx.Done()
 	if wake.Sleep(holdCtx, returnGrace) == nil {
 		s.log.Warn("scheduled work has not returned since its context ended, and may overlap with a run on another node",
@@ -150,9 +150,9 @@ func (s *Scheduler) warnIfRunLingers(holdCtx, runCtx context.Context, e *entry) 
 	}
 }
 
-// fence makes the transaction q depend on this node's lease on the schedule. It renews the lease, or returns errClaimLost if another
-// node has taken it. The row stays locked, so no other node can take the lease before the commit. On SQLite, fence does nothing.
-func (s *Scheduler) fence(ctx context.Context, q storage.DBTX, e *entry) error {
+// renewClaimInTx makes the transaction q depend on this node's lease on the schedule. It renews the lease, or returns errClaimLost if
+// another node has taken it. The row stays locked, so no other node can take the lease before the commit. On SQLite it does nothing.
+func (s *Scheduler) renewClaimInTx(ctx context.Context, q storage.DBTX, e *parsedSchedule) error {
 	if s.claimantID == "" {
 		return nil
 	}

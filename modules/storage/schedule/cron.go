@@ -9,15 +9,15 @@ import (
 	"time"
 )
 
-// calendar is a parsed cron expression. It has no time zone: it works on wall-clock times, which are represented as times in UTC.
-type calendar struct {
-	minutes, hours, days, months, weekdays valueSet
+// cronExpression is a parsed cron expression. It has no time zone: it works on wall-clock times, which are represented as times in UTC.
+type cronExpression struct {
+	minutes, hours, days, months, weekdays cronValueSet
 	// warning explains why the expression is unlikely to be what its author meant. It is usually empty.
 	warning string
 }
 
-// valueSet is the set of values that one field of a cron expression matches.
-type valueSet struct {
+// cronValueSet is the set of values that one field of a cron expression matches.
+type cronValueSet struct {
 	// values has one bit for each matching value.
 	values uint64
 	// isWildcard is true if the field has a * or ? without a step above 1.
@@ -56,7 +56,7 @@ var shorthands = map[string]string{
 }
 
 // parseCron parses a cron expression with five fields, or a shorthand such as @daily.
-func parseCron(spec string) (*calendar, error) {
+func parseCron(spec string) (*cronExpression, error) {
 	spec = strings.ToLower(strings.TrimSpace(spec))
 	texts := strings.Fields(cmp.Or(shorthands[spec], spec))
 	switch {
@@ -65,8 +65,8 @@ func parseCron(spec string) (*calendar, error) {
 	case len(texts) != 5:
 		return nil, fmt.Errorf("it has %d fields, and needs five: minute, hour, day, month, weekday", len(texts))
 	}
-	c := new(calendar)
-	into := []*valueSet{&c.minutes, &c.hours, &c.days, &c.months, &c.weekdays}
+	c := new(cronExpression)
+	into := []*cronValueSet{&c.minutes, &c.hours, &c.days, &c.months, &c.weekdays}
 	for i, f := range []*cronField{&minuteField, &hourField, &dayField, &monthField, &weekdayField} {
 		for item := range strings.FieldsFuncSeq(texts[i], func(r rune) bool { return r == ',' }) {
 			step, ok := f.addItem(into[i], item)
@@ -92,21 +92,21 @@ func (f *cronField) longStepWarning(step int) string {
 	return why
 }
 
-// addItem adds one item of a field's comma-separated list to s, and returns the item's step. ok is false if the item is invalid.
-func (f *cronField) addItem(s *valueSet, item string) (step int, ok bool) {
+// addItem adds one item of a field's comma-separated list to s, and returns the item's step. valid is false if the item cannot be parsed.
+func (f *cronField) addItem(s *cronValueSet, item string) (step int, valid bool) {
 	if f == &dayField && item == "l" {
 		s.last = 1
 		return 1, true
 	}
 	if name, last := strings.CutSuffix(item, "l"); last && f == &weekdayField {
-		weekday, ok := f.parseValue(name)
+		weekday, valid := f.parseValue(name)
 		s.last |= 1 << (weekday % 7)
-		return 1, ok
+		return 1, valid
 	}
 	if name, week, nth := strings.Cut(item, "#"); nth && f == &weekdayField {
-		weekday, ok := f.parseValue(name)
+		weekday, valid := f.parseValue(name)
 		n, err := strconv.Atoi(week)
-		if !ok || err != nil || n < 1 || n > len(s.nth) {
+		if !valid || err != nil || n < 1 || n > len(s.nth) {
 			return 0, false
 		}
 		s.nth[n-1] |= 1 << (weekday % 7)
@@ -116,7 +116,7 @@ func (f *cronField) addItem(s *valueSet, item string) (step int, ok bool) {
 }
 
 // addRange adds a *, a value or a range to s, each with an optional step. A range may wrap around, as 22-2 and FRI-MON do.
-func (f *cronField) addRange(s *valueSet, item string) (step int, ok bool) {
+func (f *cronField) addRange(s *cronValueSet, item string) (step int, valid bool) {
 	span, stepText, stepped := strings.Cut(item, "/")
 	step = 1
 	if stepped {
@@ -163,13 +163,13 @@ func (f *cronField) parseValue(text string) (int, bool) {
 
 func hasBit(bits uint64, value int) bool { return bits>>value&1 == 1 }
 
-func (c *calendar) matchesEveryHour() bool { return c.hours.values == 1<<24-1 }
+func (c *cronExpression) matchesEveryHour() bool { return c.hours.values == 1<<24-1 }
 
 // maxSearchYears limits the search for the next matching date. A fifth Monday in February can be 40 years away.
 const maxSearchYears = 41
 
 // nextMatch returns the first wall-clock time after wall that matches the calendar, or the zero time if there is none.
-func (c *calendar) nextMatch(wall time.Time) time.Time {
+func (c *cronExpression) nextMatch(wall time.Time) time.Time {
 	if c.minutes.values == 0 || c.hours.values == 0 {
 		return time.Time{}
 	}
@@ -192,7 +192,7 @@ func (c *calendar) nextMatch(wall time.Time) time.Time {
 }
 
 // matchesDay reports whether the date of t matches. As in cron, if both the day and the weekday are restricted, one match is enough.
-func (c *calendar) matchesDay(t time.Time) bool {
+func (c *cronExpression) matchesDay(t time.Time) bool {
 	weekday := int(t.Weekday())
 	byDay := hasBit(c.days.values, t.Day()) || c.days.last != 0 && t.Add(day).Day() == 1
 	byWeekday := hasBit(c.weekdays.values|c.weekdays.nth[(t.Day()-1)/7], weekday) || hasBit(c.weekdays.last, weekday) && t.Add(7*day).Month() != t.Month()

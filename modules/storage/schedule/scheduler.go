@@ -57,7 +57,7 @@ const (
 
 // Scheduler runs the schedules of one module, each in its own goroutine.
 type Scheduler struct {
-	entries []*entry
+	entries []*parsedSchedule
 	queries *storage.Queries[storage.DBTX]
 	// claimReads reads which node holds the lease on a schedule. These reads need no transaction.
 	claimReads *storage.Queries[storage.DBTX]
@@ -70,8 +70,8 @@ type Scheduler struct {
 	running    sync.WaitGroup
 }
 
-// entry is a parsed schedule.
-type entry struct {
+// parsedSchedule is a parsed schedule.
+type parsedSchedule struct {
 	Schedule
 	// nextTime returns the first scheduled time after the given one, or the zero time if there is none.
 	nextTime func(time.Time) time.Time
@@ -99,7 +99,7 @@ func New(db *storage.DB, list []Schedule, log *slog.Logger, now func() time.Time
 		if warning != "" {
 			log.Warn("a schedule may not run as meant", "schedule", schedule.Name, "cron", schedule.Cron, "why", warning)
 		}
-		s.entries = append(s.entries, &entry{Schedule: schedule, nextTime: next, runRequests: make(chan struct{}, 1)})
+		s.entries = append(s.entries, &parsedSchedule{Schedule: schedule, nextTime: next, runRequests: make(chan struct{}, 1)})
 	}
 	migrations, err := fs.Sub(migrationFiles, "migrations")
 	if err != nil {
@@ -157,7 +157,7 @@ func (s *Scheduler) Run(name string) bool {
 }
 
 // runLoop runs a schedule when it is due or requested, until ctx ends.
-func (s *Scheduler) runLoop(ctx context.Context, e *entry) {
+func (s *Scheduler) runLoop(ctx context.Context, e *parsedSchedule) {
 	for ctx.Err() == nil {
 		wait, err := s.runIfDue(ctx, e)
 		if err != nil && ctx.Err() == nil {
@@ -168,7 +168,7 @@ func (s *Scheduler) runLoop(ctx context.Context, e *entry) {
 		case <-ctx.Done():
 		case <-time.After(wait):
 		case <-e.runRequests:
-			if err := s.runOnce(ctx, e); err != nil && ctx.Err() == nil {
+			if err := s.runAndRecord(ctx, e); err != nil && ctx.Err() == nil {
 				s.log.Error("cannot record a requested run", "schedule", e.Name, "err", err)
 			}
 		}
@@ -176,7 +176,7 @@ func (s *Scheduler) runLoop(ctx context.Context, e *entry) {
 }
 
 // runIfDue runs the schedule if it is due or its last run was interrupted. It returns how long to wait before the next check.
-func (s *Scheduler) runIfDue(ctx context.Context, e *entry) (time.Duration, error) {
+func (s *Scheduler) runIfDue(ctx context.Context, e *parsedSchedule) (time.Duration, error) {
 	state, spec, err := s.readState(ctx, e)
 	if err != nil {
 		return 0, err
@@ -184,13 +184,13 @@ func (s *Scheduler) runIfDue(ctx context.Context, e *entry) (time.Duration, erro
 	now := s.now()
 	interrupted := !state.Began.IsZero() && state.Ended.IsZero()
 	switch {
-	case spec != e.spec() || e.isTooFarAhead(state.Next, now):
+	case spec != e.definition() || e.isNextRunTooFarAhead(state.Next, now):
 		state.Next = e.nextTime(now)
 		if err := s.writeState(ctx, e, state); err != nil {
 			return 0, err
 		}
 	case interrupted || !state.Next.IsZero() && !state.Next.After(now):
-		return 0, s.runOnce(ctx, e)
+		return 0, s.runAndRecord(ctx, e)
 	}
 	if state.Next.IsZero() {
 		return clockCheckInterval, nil
@@ -198,10 +198,10 @@ func (s *Scheduler) runIfDue(ctx context.Context, e *entry) (time.Duration, erro
 	return min(max(state.Next.Sub(now), 0), clockCheckInterval), nil
 }
 
-// isTooFarAhead detects that the clock was set back by more than the time between two runs. It reports whether next, the saved time of
-// the next run, lies beyond the next two scheduled times. After a smaller clock change the saved time stays valid, so that the work
-// does not run twice.
-func (e *entry) isTooFarAhead(next, now time.Time) bool {
+// isNextRunTooFarAhead detects that the clock was set back by more than the time between two runs. It reports whether next, the saved
+// time of the next run, lies beyond the next two scheduled times. After a smaller clock change the saved time stays valid, so that the
+// work does not run twice.
+func (e *parsedSchedule) isNextRunTooFarAhead(next, now time.Time) bool {
 	first := e.nextTime(now)
 	if first.IsZero() || !next.After(first) {
 		return false
@@ -210,9 +210,9 @@ func (e *entry) isTooFarAhead(next, now time.Time) bool {
 	return !second.IsZero() && next.After(second)
 }
 
-// runOnce records the start of a run, does the work and records the result. A requested run does not change the time of the next
+// runAndRecord records the start of a run, does the work and records the result. A requested run does not change the time of the next
 // scheduled run. If scheduled times pass during the run, one further run makes up for them.
-func (s *Scheduler) runOnce(ctx context.Context, e *entry) error {
+func (s *Scheduler) runAndRecord(ctx context.Context, e *parsedSchedule) error {
 	state, _, err := s.readState(ctx, e)
 	if err != nil {
 		return err
@@ -224,7 +224,7 @@ func (s *Scheduler) runOnce(ctx context.Context, e *entry) error {
 	if err := s.writeState(ctx, e, state); err != nil {
 		return err
 	}
-	err = callRun(ctx, e)
+	err = callWithRecover(ctx, e)
 	if err != nil && ctx.Err() != nil {
 		return ctx.Err() // the run stays recorded as unfinished, so it starts again
 	}
@@ -238,8 +238,8 @@ func (s *Scheduler) runOnce(ctx context.Context, e *entry) error {
 	return s.writeState(context.WithoutCancel(ctx), e, state) // record a finished run even while the node stops
 }
 
-// callRun calls the schedule's Run function, and turns a panic into an error.
-func callRun(ctx context.Context, e *entry) (err error) {
+// callWithRecover calls the schedule's Run function, and turns a panic into an error.
+func callWithRecover(ctx context.Context, e *parsedSchedule) (err error) {
 	defer func() {
 		if r := recover(); r != nil {
 			err = fmt.Errorf("panic: %v\n%s", r, debug.Stack())
@@ -251,12 +251,13 @@ func callRun(ctx context.Context, e *entry) (err error) {
 	return e.Run(ctx)
 }
 
-// spec returns the schedule's time zone and cron expression as one string. The string is saved in the database, to detect that the
+// definition returns the schedule's time zone and cron expression as one string. The string is saved in the database, to detect that the
 // definition has changed.
-func (e *entry) spec() string { return e.Zone + " " + e.Cron }
+func (e *parsedSchedule) definition() string { return e.Zone + " " + e.Cron }
 
-// readState returns a schedule's stored state and spec. The times are zero and spec is empty if nothing is stored yet.
-func (s *Scheduler) readState(ctx context.Context, e *entry) (state State, spec string, err error) {
+// readState returns a schedule's stored state, and its time zone and cron expression as spec. The times are zero and spec is empty if
+// nothing is stored yet.
+func (s *Scheduler) readState(ctx context.Context, e *parsedSchedule) (state State, spec string, err error) {
 	var next, began, ended int64
 	err = s.queries.Read(ctx, func(ctx context.Context, q storage.DBTX) error {
 		err := q.QueryRowContext(ctx, "SELECT spec, next, began, ended, outcome FROM schedules WHERE name = $1", e.Name).
@@ -272,14 +273,14 @@ func (s *Scheduler) readState(ctx context.Context, e *entry) (state State, spec 
 }
 
 // writeState stores a schedule's state. It returns errClaimLost if another node has taken the schedule over.
-func (s *Scheduler) writeState(ctx context.Context, e *entry, state State) error {
+func (s *Scheduler) writeState(ctx context.Context, e *parsedSchedule, state State) error {
 	return s.queries.Write(writeflag.Upkeep.Set(ctx), func(ctx context.Context, q storage.DBTX) error {
-		if err := s.fence(ctx, q, e); err != nil {
+		if err := s.renewClaimInTx(ctx, q, e); err != nil {
 			return err
 		}
 		_, err := q.ExecContext(ctx, `INSERT INTO schedules (name, spec, next, began, ended, outcome) VALUES ($1, $2, $3, $4, $5, $6)
 			ON CONFLICT (name) DO UPDATE SET spec = excluded.spec, next = excluded.next, began = excluded.began, ended = excluded.ended,
-				outcome = excluded.outcome`, e.Name, e.spec(), toMicros(state.Next), toMicros(state.Began), toMicros(state.Ended), state.Fault)
+				outcome = excluded.outcome`, e.Name, e.definition(), toMicros(state.Next), toMicros(state.Began), toMicros(state.Ended), state.Fault)
 		return err
 	})
 }

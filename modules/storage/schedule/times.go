@@ -50,10 +50,10 @@ func parseInterval(text string, location *time.Location) (next func(after time.T
 
 // nextTimeInZone returns the first instant later than after at which the wall clock in location matches the calendar. Around a clock
 // change, a later wall-clock time can be an earlier instant, so the function examines every match that could come first.
-func nextTimeInZone(c *calendar, location *time.Location, after time.Time) (first time.Time) {
-	before, later := offsetsAround(after, location)
+func nextTimeInZone(c *cronExpression, location *time.Location, after time.Time) (first time.Time) {
+	before, later := utcOffsetsAround(after, location)
 	for wall := c.nextMatch(after.Add(min(before, later)).UTC()); !wall.IsZero(); wall = c.nextMatch(wall) {
-		before, later = offsetsAround(wall, location)
+		before, later = utcOffsetsAround(wall, location)
 		if !first.IsZero() && !wall.Add(-max(before, later)).Before(first) {
 			break
 		}
@@ -71,7 +71,7 @@ func nextTimeInZone(c *calendar, location *time.Location, after time.Time) (firs
 // Hourly work (everyHour) is due whenever the clock shows that time, which can be twice or never. Other work is due exactly once. A
 // repeated time counts at its first occurrence, and a skipped time counts when the clock would have shown it.
 func dueInstants(wall time.Time, location *time.Location, everyHour bool) (due []time.Time) {
-	before, later := offsetsAround(wall, location)
+	before, later := utcOffsetsAround(wall, location)
 	for _, zoneOffset := range []time.Duration{before, later} {
 		if at := wall.Add(-zoneOffset); utcOffset(at, location) == zoneOffset {
 			due = append(due, at)
@@ -83,8 +83,8 @@ func dueInstants(wall time.Time, location *time.Location, everyHour bool) (due [
 	return append(due, wall.Add(-before))[:1]
 }
 
-// offsetsAround returns the UTC offsets of a location one day before t and one day after t.
-func offsetsAround(t time.Time, location *time.Location) (before, later time.Duration) {
+// utcOffsetsAround returns the UTC offsets of a location one day before t and one day after t.
+func utcOffsetsAround(t time.Time, location *time.Location) (before, later time.Duration) {
 	return utcOffset(t.Add(-day), location), utcOffset(t.Add(day), location)
 }
 

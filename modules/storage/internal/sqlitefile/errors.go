@@ -38,8 +38,8 @@ func FindDamage(ctx context.Context, db *sql.DB, check string) error {
 	return nil
 }
 
-// FindOrphans returns a *DamageError if any row violates a foreign key.
-func FindOrphans(ctx context.Context, db *sql.DB) error {
+// CheckForeignKeys returns a *DamageError if any row violates a foreign key.
+func CheckForeignKeys(ctx context.Context, db *sql.DB) error {
 	var table, parent string
 	err := db.QueryRowContext(ctx, `SELECT "table", "parent" FROM pragma_foreign_key_check LIMIT 1`).Scan(&table, &parent)
 	switch {

@@ -23,16 +23,18 @@ type PageSet struct {
 }
 
 // Init prepares an empty set for a file with the given number of pages.
-func (s *PageSet) Init(pages uint32) { s.pages, s.bitmap = pages, make([]uint64, pages/64+1) }
+func (s *PageSet) Init(pageCount uint32) {
+	s.pages, s.bitmap = pageCount, make([]uint64, pageCount/64+1)
+}
 
 // add marks the pages that a commit wrote as changed. pageCount is the file's size after the commit. countsAsChange is false for the
 // commit of a health check, which does not set the time of the oldest change.
-func (s *PageSet) add(numbers []uint32, pages uint32, countsAsChange bool) {
+func (s *PageSet) add(numbers []uint32, pageCount uint32, countsAsChange bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.resize(pages)
+	s.resize(pageCount)
 	for _, n := range numbers {
-		s.set(n)
+		s.addPage(n)
 	}
 	if countsAsChange {
 		s.recordChangeTime()
@@ -50,52 +52,52 @@ func (s *PageSet) AddAll() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for n := range s.pages {
-		s.set(n + 1)
+		s.addPage(n + 1)
 	}
 	s.recordChangeTime()
 }
 
 // resize adapts the set to a new file size. New pages count as changed, because SQLite can add a free page to the file without writing
 // it.
-func (s *PageSet) resize(pages uint32) {
-	for n := s.pages; n > pages; n-- {
-		s.clear(n)
+func (s *PageSet) resize(pageCount uint32) {
+	for n := s.pages; n > pageCount; n-- {
+		s.removePage(n)
 	}
 	before := s.pages
-	s.pages = pages
-	s.bitmap = append(s.bitmap, make([]uint64, max(int(pages/64)+1-len(s.bitmap), 0))...)
-	for n := before; n < pages; n++ {
-		s.set(n + 1)
+	s.pages = pageCount
+	s.bitmap = append(s.bitmap, make([]uint64, max(int(pageCount/64)+1-len(s.bitmap), 0))...)
+	for n := before; n < pageCount; n++ {
+		s.addPage(n + 1)
 	}
 }
 
-func (s *PageSet) set(n uint32) {
-	if n == 0 || n > s.pages || s.bitmap[n/64]&(1<<(n%64)) != 0 {
+func (s *PageSet) addPage(page uint32) {
+	if page == 0 || page > s.pages || s.bitmap[page/64]&(1<<(page%64)) != 0 {
 		return
 	}
-	s.bitmap[n/64] |= 1 << (n % 64)
+	s.bitmap[page/64] |= 1 << (page % 64)
 	s.count++
 }
 
-func (s *PageSet) clear(n uint32) {
-	if s.bitmap[n/64]&(1<<(n%64)) != 0 {
-		s.bitmap[n/64] &^= 1 << (n % 64)
+func (s *PageSet) removePage(page uint32) {
+	if s.bitmap[page/64]&(1<<(page%64)) != 0 {
+		s.bitmap[page/64] &^= 1 << (page % 64)
 		s.count--
 	}
 }
 
-// nextFrom returns the lowest page number in the set that is at least n, or 0 if there is none.
-func (s *PageSet) nextFrom(n uint32) uint32 {
-	for ; int(n/64) < len(s.bitmap); n = (n/64 + 1) * 64 {
-		if bitsFromN := s.bitmap[n/64] >> (n % 64); bitsFromN != 0 {
-			return n + uint32(bits.TrailingZeros64(bitsFromN))
+// nextPageFrom returns the lowest page number in the set that is at least n, or 0 if there is none.
+func (s *PageSet) nextPageFrom(page uint32) uint32 {
+	for ; int(page/64) < len(s.bitmap); page = (page/64 + 1) * 64 {
+		if bitsFromN := s.bitmap[page/64] >> (page % 64); bitsFromN != 0 {
+			return page + uint32(bits.TrailingZeros64(bitsFromN))
 		}
 	}
 	return 0
 }
 
 // Take removes pages from the set, and returns them in ascending order, with the time of the oldest change and the number of pages
-// left. pages is the current size of the file. The caller must call Finish afterwards.
+// left. pages is the current size of the file. The caller must call FinishTake afterwards.
 //
 // If limit is above 0, Take returns at most that many pages, and the next call continues after them. So frequently changed pages
 // cannot starve the others.
@@ -103,12 +105,12 @@ func (s *PageSet) Take(pages uint32, limit int) (numbers []uint32, since time.Ti
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.resize(pages)
-	if limit <= 0 || s.count <= limit || s.nextFrom(s.next) == 0 {
+	if limit <= 0 || s.count <= limit || s.nextPageFrom(s.next) == 0 {
 		s.next = 0
 	}
 	s.taken, s.takenSince = nil, s.since
-	for n := s.nextFrom(s.next); n != 0 && (limit <= 0 || len(s.taken) < limit); n = s.nextFrom(n) {
-		s.clear(n)
+	for n := s.nextPageFrom(s.next); n != 0 && (limit <= 0 || len(s.taken) < limit); n = s.nextPageFrom(n) {
+		s.removePage(n)
 		s.taken, s.next = append(s.taken, n), n+1
 	}
 	if s.count == 0 {
@@ -117,14 +119,14 @@ func (s *PageSet) Take(pages uint32, limit int) (numbers []uint32, since time.Ti
 	return s.taken, s.takenSince, s.count
 }
 
-// Finish reports whether the pages from the last Take were read successfully. If not, they return to the set.
-func (s *PageSet) Finish(succeeded bool) {
+// FinishTake reports whether the pages from the last Take were read successfully. If not, they return to the set.
+func (s *PageSet) FinishTake(succeeded bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if !succeeded && len(s.taken) > 0 {
 		s.since = s.oldestChange()
 		for _, n := range s.taken {
-			s.set(n)
+			s.addPage(n)
 		}
 	}
 	s.taken, s.takenSince = nil, time.Time{}

@@ -24,10 +24,10 @@ type Reader struct {
 	salt uint64
 	// end is the offset after the last commit that was read, and endSum is the checksum at that offset.
 	end    int64
-	endSum frameSum
+	endSum frameChecksum
 	// begin is the offset at which the last commit that was read begins, and beginSum is the checksum at that offset.
 	begin    int64
-	beginSum frameSum
+	beginSum frameChecksum
 	// commitFailed is set once any commit has failed. From then on Read always reads the last commit again, because SQLite may have
 	// overwritten it.
 	commitFailed bool
@@ -56,7 +56,7 @@ func (r *Reader) Read(commit func(numbers []uint32, pages uint32)) (restarted bo
 	if same, err := r.lastFrameUnchanged(); err != nil {
 		return false, err
 	} else if restarted || !same {
-		r.salt, r.end, r.endSum = salt, journalHeaderSize, decodeSum(header[24:])
+		r.salt, r.end, r.endSum = salt, journalHeaderSize, decodeChecksum(header[24:])
 		r.begin, r.beginSum = r.end, r.endSum
 	}
 	return restarted, r.readFrames(header[3]&1 == 1, commit)
@@ -81,7 +81,7 @@ func (r *Reader) lastFrameUnchanged() (bool, error) {
 	}
 	var last [frameHeaderSize]byte
 	_, err := r.readAt(last[:], r.end-int64(frameHeaderSize+r.pageSize))
-	return decodeSum(last[16:]) == r.endSum, err
+	return decodeChecksum(last[16:]) == r.endSum, err
 }
 
 func (r *Reader) readFrames(bigEndian bool, commit func([]uint32, uint32)) error {
@@ -97,7 +97,7 @@ func (r *Reader) readFrames(bigEndian bool, commit func([]uint32, uint32)) error
 			if binary.BigEndian.Uint64(remaining[8:]) != r.salt {
 				return nil
 			}
-			if sum = sum.add(remaining[:8], bigEndian).add(remaining[frameHeaderSize:size], bigEndian); sum != decodeSum(remaining[16:]) {
+			if sum = sum.add(remaining[:8], bigEndian).add(remaining[frameHeaderSize:size], bigEndian); sum != decodeChecksum(remaining[16:]) {
 				return nil
 			}
 			at, r.pageNumbers = at+int64(size), append(r.pageNumbers, binary.BigEndian.Uint32(remaining))
@@ -122,14 +122,14 @@ func (r *Reader) readAt(into []byte, at int64) (int, error) {
 	return n, err
 }
 
-// frameSum is the running checksum over a frame and everything before it.
-type frameSum [2]uint32
+// frameChecksum is the running checksum over a frame and everything before it.
+type frameChecksum [2]uint32
 
-func decodeSum(b []byte) frameSum {
-	return frameSum{binary.BigEndian.Uint32(b), binary.BigEndian.Uint32(b[4:])}
+func decodeChecksum(b []byte) frameChecksum {
+	return frameChecksum{binary.BigEndian.Uint32(b), binary.BigEndian.Uint32(b[4:])}
 }
 
-func (s frameSum) add(b []byte, bigEndian bool) frameSum {
+func (s frameChecksum) add(b []byte, bigEndian bool) frameChecksum {
 	x, y := s[0], s[1]
 	for ; !bigEndian && len(b) >= 32; b = b[32:] { // unrolled, because it runs for every commit: three times as fast as the loop below
 		x += binary.LittleEndian.Uint32(b) + y
@@ -149,5 +149,5 @@ func (s frameSum) add(b []byte, bigEndian bool) frameSum {
 		x += first + y
 		y += second + x
 	}
-	return frameSum{x, y}
+	return frameChecksum{x, y}
 }

@@ -17,7 +17,7 @@ func journalOfPages(numbers ...uint32) []byte {
 }
 
 func journalOfCommits(commits ...[]uint32) []byte {
-	journal, sum := make([]byte, journalHeaderSize), frameSum{}
+	journal, sum := make([]byte, journalHeaderSize), frameChecksum{}
 	journal[16] = 1 // the salt
 	for _, numbers := range commits {
 		for i, n := range numbers {

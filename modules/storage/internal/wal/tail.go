@@ -53,36 +53,36 @@ func (t *Tail) LockContext(ctx context.Context) error {
 	}
 }
 
-// Began must be called when the writer has begun a transaction. It reads the commits that other programs have added to the journal
-// since the writer's last transaction.
-func (t *Tail) Began() {
+// TransactionBegan must be called when the writer has begun a transaction. It reads the commits that other programs have added to the
+// journal since the writer's last transaction.
+func (t *Tail) TransactionBegan() {
 	t.Lock()
 	defer t.Unlock()
 	t.readCommits(false)
 	t.writing, t.Writes, t.HasProbe = true, 0, false
 }
 
-// Finish ends the writer's transaction: it calls commitOrRollback under the lock, and then adds the pages of the new commit to all
+// EndTransaction ends the writer's transaction: it calls commitOrRollback under the lock, and then adds the pages of the new commit to all
 // sets.
-func (t *Tail) Finish(end func() error) error {
+func (t *Tail) EndTransaction(commitOrRollback func() error) error {
 	t.Lock()
 	defer t.Unlock()
-	err := end()
+	err := commitOrRollback()
 	t.reader.TransactionEnded(err != nil)
 	t.readCommits(t.HasProbe && t.Writes == 1)
 	t.writing = false
 	return err
 }
 
-// readCommits adds the pages of new commits to all sets. onlyProbe is true if only a health check has written. That does not set the
+// readCommits adds the pages of new commits to all sets. onlyHealthCheck is true if only a health check has written. That does not set the
 // time of the oldest change, because such data does not matter.
-func (t *Tail) readCommits(onlyProbe bool) {
+func (t *Tail) readCommits(onlyHealthCheck bool) {
 	if len(t.sets) == 0 {
 		return
 	}
 	restarted, err := t.reader.Read(func(numbers []uint32, pages uint32) {
 		for _, set := range t.sets {
-			set.add(numbers, pages, !onlyProbe)
+			set.add(numbers, pages, !onlyHealthCheck)
 		}
 	})
 	if err != nil || restarted && !t.writing { // commits may have been missed, so any page may have changed
@@ -92,8 +92,8 @@ func (t *Tail) readCommits(onlyProbe bool) {
 	}
 }
 
-// HasUnreadCommit reports whether another program has committed since the writer's last transaction. After End it returns false. The
-// caller holds the lock.
+// HasUnreadCommit reports whether another program has committed since the writer's last transaction. After ReadFinalCommits it returns
+// false. The caller holds the lock.
 func (t *Tail) HasUnreadCommit() bool {
 	if t.writing || t.ended {
 		return false
@@ -103,9 +103,9 @@ func (t *Tail) HasUnreadCommit() bool {
 	return found || restarted
 }
 
-// Add adds the pages of all commits in the journal to set, and registers set for all later commits. The caller holds the lock, and
-// must call Remove even after an error.
-func (t *Tail) Add(set *PageSet, journalPath string, pageSize int) (err error) {
+// AddPageSet adds the pages of all commits in the journal to set, and registers set for all later commits. The caller holds the lock, and
+// must call RemovePageSet even after an error.
+func (t *Tail) AddPageSet(set *PageSet, journalPath string, pageSize int) (err error) {
 	if t.journal == nil {
 		// It is safe to open and close the journal here. Unlike the database and its index, it has no locks that a close would
 		// release.
@@ -123,8 +123,8 @@ func (t *Tail) Add(set *PageSet, journalPath string, pageSize int) (err error) {
 	return err
 }
 
-// Remove unregisters set, and closes the journal if no set is left. The caller holds the lock.
-func (t *Tail) Remove(set *PageSet) {
+// RemovePageSet unregisters set, and closes the journal if no set is left. The caller holds the lock.
+func (t *Tail) RemovePageSet(set *PageSet) {
 	t.sets = slices.DeleteFunc(t.sets, func(other *PageSet) bool { return other == set })
 	if len(t.sets) == 0 && t.journal != nil {
 		_ = t.journal.Close() // the file was only read
@@ -132,8 +132,8 @@ func (t *Tail) Remove(set *PageSet) {
 	}
 }
 
-// End reads the journal for the last time, after the writer's last transaction. The caller holds the lock.
-func (t *Tail) End() {
+// ReadFinalCommits reads the journal for the last time, after the writer's last transaction. The caller holds the lock.
+func (t *Tail) ReadFinalCommits() {
 	t.readCommits(false)
 	t.ended = true
 }

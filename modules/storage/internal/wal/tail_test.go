@@ -14,16 +14,16 @@ func TestFailedCommitIsRememberedBetweenFollowers(t *testing.T) {
 	path, tail := filepath.Join(t.TempDir(), "order.db-wal"), NewTail()
 	journal := journalOfCommits([]uint32{2, 3, 4})
 	write := func() error { return os.WriteFile(path, journal, 0o600) }
-	require.Error(t, tail.Finish(func() error { return errors.Join(write(), errors.New("the sync has failed")) }))
+	require.Error(t, tail.EndTransaction(func() error { return errors.Join(write(), errors.New("the sync has failed")) }))
 	var first, second PageSet
-	require.NoError(t, tail.Add(&first, path, smallPage))
-	tail.Remove(&first)
-	require.NoError(t, tail.Add(&second, path, smallPage))
-	defer tail.Remove(&second)
+	require.NoError(t, tail.AddPageSet(&first, path, smallPage))
+	tail.RemovePageSet(&first)
+	require.NoError(t, tail.AddPageSet(&second, path, smallPage))
+	defer tail.RemovePageSet(&second)
 	second.Take(100, 0)
 
 	copy(journal, journalOfCommits([]uint32{2, 5}))
-	require.NoError(t, tail.Finish(write))
+	require.NoError(t, tail.EndTransaction(write))
 	numbers, _, _ := second.Take(100, 0)
 	require.Equal(t, []uint32{2, 5}, numbers)
 }

@@ -7,23 +7,23 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// alarm sleeps on a kernel timer. On Linux, Go's own timers wake an idle process up to a millisecond late, which would distort a
+// preciseTimer sleeps on a kernel timer. On Linux, Go's own timers wake an idle process up to a millisecond late, which would distort a
 // Link's delay.
-type alarm struct {
+type preciseTimer struct {
 	fd   int
 	file *os.File
 }
 
-func newAlarm() (alarm, error) {
+func newPreciseTimer() (preciseTimer, error) {
 	fd, err := unix.TimerfdCreate(unix.CLOCK_MONOTONIC, unix.TFD_NONBLOCK|unix.TFD_CLOEXEC)
 	if err != nil {
-		return alarm{}, os.NewSyscallError("timerfd_create", err)
+		return preciseTimer{}, os.NewSyscallError("timerfd_create", err)
 	}
-	return alarm{fd, os.NewFile(uintptr(fd), "timer")}, nil
+	return preciseTimer{fd, os.NewFile(uintptr(fd), "timer")}, nil
 }
 
 // sleep waits for d, which must be positive.
-func (a alarm) sleep(d time.Duration) error {
+func (a preciseTimer) sleep(d time.Duration) error {
 	if err := unix.TimerfdSettime(a.fd, 0, &unix.ItimerSpec{Value: unix.NsecToTimespec(d.Nanoseconds())}, nil); err != nil {
 		return os.NewSyscallError("timerfd_settime", err)
 	}
@@ -32,4 +32,4 @@ func (a alarm) sleep(d time.Duration) error {
 	return err
 }
 
-func (a alarm) close() { _ = a.file.Close() } // nothing was written
+func (a preciseTimer) close() { _ = a.file.Close() } // nothing was written

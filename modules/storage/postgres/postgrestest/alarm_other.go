@@ -4,14 +4,14 @@ package postgrestest
 
 import "time"
 
-// alarm sleeps on Go's own timers.
-type alarm struct{}
+// preciseTimer sleeps on Go's own timers.
+type preciseTimer struct{}
 
-func newAlarm() (alarm, error) { return alarm{}, nil }
+func newPreciseTimer() (preciseTimer, error) { return preciseTimer{}, nil }
 
-func (alarm) sleep(d time.Duration) error {
+func (preciseTimer) sleep(d time.Duration) error {
 	time.Sleep(d)
 	return nil
 }
 
-func (alarm) close() {}
+func (preciseTimer) close() {}

@@ -147,19 +147,19 @@ func (l *Link) serve(ctx context.Context, client net.Conn) error {
 	send := func(to net.Conn, chunks <-chan chunk, mayPass func(chunk) bool) {
 		defer end()
 		for p := range chunks {
-			if !l.waitWhileSilent(ctx) || !mayPass(p) {
+			if !l.waitUntilForwarding(ctx) || !mayPass(p) {
 				return
 			}
 			_, _ = to.Write(p.bytes) // if this side has closed, the other direction ends the connection
 		}
-		l.waitWhileSilent(ctx)
+		l.waitUntilForwarding(ctx)
 	}
 
 	requests := receive(client)
-	if !l.waitWhileSilent(ctx) {
+	if !l.waitUntilForwarding(ctx) {
 		return nil
 	}
-	timer, err := newAlarm()
+	timer, err := newPreciseTimer()
 	if err != nil {
 		return err
 	}
@@ -182,13 +182,13 @@ func (l *Link) serve(ctx context.Context, client net.Conn) error {
 		if remaining := l.delay - time.Since(p.readAt); remaining > 0 {
 			err = timer.sleep(remaining)
 		}
-		return err == nil && l.waitWhileSilent(ctx)
+		return err == nil && l.waitUntilForwarding(ctx)
 	})
 	return err
 }
 
-// waitWhileSilent waits until the link forwards data again, and reports whether the connection is still open.
-func (l *Link) waitWhileSilent(ctx context.Context) bool {
+// waitUntilForwarding waits until the link forwards data again, and reports whether the connection is still open.
+func (l *Link) waitUntilForwarding(ctx context.Context) bool {
 	if silenceEnd := l.silenceEnd.Load(); silenceEnd != nil {
 		select {
 		case <-*silenceEnd:

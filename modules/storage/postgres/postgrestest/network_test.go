@@ -39,7 +39,7 @@ func TestPooler(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
 	for mode, shares := range map[string]bool{"transaction": true, "session": false} {
-		address := Pooler(t, directDatabase(t), mode)
+		address := Pooler(t, databaseWithoutPooler(t), mode)
 		const backend = "SELECT pg_backend_pid()"
 		first, second := connect(t, address), connect(t, address)
 		require.Equal(t, shares, value(t, first, backend) == value(t, second, backend), mode)
@@ -52,7 +52,7 @@ func TestLinkDelaysAndCounts(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
 	const delay = 20 * time.Millisecond
-	link := StartLink(t, directDatabase(t), delay)
+	link := StartLink(t, databaseWithoutPooler(t), delay)
 	c := connect(t, link.Address)
 	require.Equal(t, 1, link.Connections())
 	before, began := link.RoundTrips(), time.Now()
@@ -73,7 +73,7 @@ func TestLinkDelaysAndCounts(t *testing.T) {
 func TestLinkGoesSilent(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
-	address := directDatabase(t)
+	address := databaseWithoutPooler(t)
 	link, direct := StartLink(t, address, 0), connect(t, address)
 	waiting, leaving := connect(t, link.Address), connect(t, link.Address)
 	left := "SELECT count(*) FROM pg_stat_activity WHERE pid = " + value(t, leaving, "SELECT pg_backend_pid()")
@@ -96,7 +96,7 @@ func TestLinkGoesSilent(t *testing.T) {
 func TestLinkCuts(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
-	link := StartLink(t, directDatabase(t), 0)
+	link := StartLink(t, databaseWithoutPooler(t), 0)
 	committing, other := connect(t, link.Address), connect(t, link.Address)
 	link.CutIf(func(response []byte) bool { return bytes.Contains(response, []byte("COMMIT")) })
 	require.Error(t, committing.Exec(t.Context(), "BEGIN; CREATE TABLE made (); COMMIT").Close())
@@ -110,7 +110,7 @@ func TestLinkCuts(t *testing.T) {
 
 // BenchmarkLink shows how close a round trip comes to the delay that was asked for.
 func BenchmarkLink(b *testing.B) {
-	address := directDatabase(b)
+	address := databaseWithoutPooler(b)
 	for _, delay := range []time.Duration{0, time.Millisecond} {
 		b.Run(delay.String(), func(b *testing.B) {
 			c := connect(b, StartLink(b, address, delay).Address)

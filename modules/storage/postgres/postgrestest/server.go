@@ -22,13 +22,13 @@ type Server struct{ process *pgserver.Server }
 func Database(t testing.TB) string {
 	t.Helper()
 	if mode := os.Getenv("HOLON_TEST_POOLER"); mode != "" {
-		return Pooler(t, directDatabase(t), mode)
+		return Pooler(t, databaseWithoutPooler(t), mode)
 	}
-	return directDatabase(t)
+	return databaseWithoutPooler(t)
 }
 
-// directDatabase creates a database on the PostgreSQL server that all tests use. The returned address bypasses PgBouncer.
-func directDatabase(t testing.TB) string {
+// databaseWithoutPooler creates a database on the PostgreSQL server that all tests use. The returned address bypasses PgBouncer.
+func databaseWithoutPooler(t testing.TB) string {
 	t.Helper()
 	return pgserver.Shared(t, findBinaries(t)).Database(t)
 }
