@@ -18,7 +18,7 @@ const updateTimeout = 2 * time.Second
 // pushTimeout is how long PushState and Release wait for responses. The exchange with a slower node continues in the background.
 const pushTimeout = 100 * time.Millisecond
 
-// announcer gossips this node's own record whenever it changes.
+// announcer gossips this node's description of itself, such as its modules and their states, whenever that changes.
 type announcer struct {
 	*nodeEnv
 	gossip *gossip
@@ -26,19 +26,21 @@ type announcer struct {
 	// this node has left.
 	group sync.WaitGroup
 
-	// changes counts the changes of the record, and sentChanges is how many of them were sent. progress fires when either grows.
+	// changes counts the changes of this node's description, and sentChanges is how many of them were gossiped. progress fires when
+	// either grows.
 	changes, sentChanges atomic.Uint64
 	progress             wake.Signal
 }
 
-// announce schedules the sending of this node's record, and a new view. Changes that follow within a short time are sent together.
+// announce schedules gossip about this node's changed description, and a new View. Changes that follow within a short time are sent
+// together.
 func (a *announcer) announce() {
 	a.changes.Add(1)
 	a.progress.Send()
 	a.viewOutdated.Send()
 }
 
-// run sends the record after each change, until ctx ends. It can block in memberlist until this node has left.
+// run gossips this node's description after each change, until ctx ends. It can block in memberlist until this node has left.
 func (a *announcer) run(ctx context.Context) {
 	for {
 		if changed := a.progress.Next(); a.changes.Load() == a.sentChanges.Load() {

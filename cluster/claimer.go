@@ -7,13 +7,15 @@ import (
 )
 
 const (
-	// claimTimeout is how long a claim waits for the response of a peer, and how long it waits for the previous home to stop.
+	// claimTimeout limits two waits of a node that wants to become a module's home: the wait for a peer's response, and the wait for
+	// the module's current node to stop.
 	claimTimeout = 15 * time.Second
-	// claimDelay is how long a claim must be gossiped without meeting a better claim before it succeeds.
+	// claimDelay is how long a node gossips its request to become a module's home. The request succeeds if no request that takes
+	// precedence arrives in that time.
 	claimDelay = time.Second
 )
 
-// claimer runs the protocol by which this node becomes the home of a module.
+// claimer runs the protocol by which this node becomes a module's home: the only node that serves the module, from its own disk.
 type claimer struct {
 	*nodeEnv
 	gossip     *gossip
@@ -25,7 +27,8 @@ type claimer struct {
 	files      *stateFiles
 }
 
-// claimHome implements Cluster.ClaimHome.
+// claimHome makes this node the one that serves a module from its own disk. It waits for the peers, competes with other nodes for the
+// module, and then announces the result. Cluster.ClaimHome documents the waits and errors.
 func (c *claimer) claimHome(ctx context.Context, claim Claim) (Home, error) {
 	held, isHeld := c.ownHomes.get(claim.Module)
 	if isHeld && !claim.NewStore && held.StoreID == claim.StoreID && slices.Contains(claim.Marks, held.Mark) {
@@ -68,9 +71,9 @@ func (c *claimer) claimHome(ctx context.Context, claim Claim) (Home, error) {
 	return home, err
 }
 
-// awaitPeers waits until this node has received the homes that its peers remember, and has claimed its own name. A node with seeds
-// waits for a peer to respond. A node without seeds waits only until it has tried the peers of its last run. Cluster.ClaimHome lists
-// the cases in which a node proceeds without any response.
+// awaitPeers waits until the peers have reported which nodes have the modules' data, and until this process has verified that no other
+// process uses its node name. A node with seeds waits for a peer to respond. A node without seeds waits only until it has tried the
+// peers that it knew before its restart. Cluster.ClaimHome lists the cases in which a node proceeds without any response.
 func (c *claimer) awaitPeers(ctx context.Context, claim Claim) error {
 	known, hasKnown, _, _ := c.homes.lookup(claim.Module)
 	mayClaimAlone := !claim.Settled.IsZero() || claim.NewStore || hasKnown && known.StoreID == claim.StoreID
@@ -92,19 +95,22 @@ func (c *claimer) awaitPeers(ctx context.Context, claim Claim) error {
 	})
 }
 
-// pendingClaim is the state of one claim while it competes with the homes and claims of other nodes.
+// pendingClaim is this node's undecided request to become the home of a module. Other nodes may be serving or requesting the same
+// module.
 type pendingClaim struct {
 	claimer *claimer
 	claim   Claim
 	home    Home
-	// leadingSince is when this claim became the best one for its module. It is zero while a rival is ahead.
+	// leadingSince is when this node's request for the module took precedence over all competing requests. It is zero while another
+	// node is ahead.
 	leadingSince time.Time
-	// peersChecked is true if this node has exchanged state with its peers since leadingSince, to find out whether the previous home
-	// is back.
+	// peersChecked is true once this node has checked with its peers whether the module's previous node is back. It is reset together
+	// with leadingSince.
 	peersChecked bool
 }
 
-// run gossips the claim until it succeeds or fails, and returns the new home. It checks the table of homes again after each change.
+// run gossips this node's request for the module until the request succeeds or fails. It decides again whenever gossip brings new
+// information, and returns the Home that names this node.
 func (p *pendingClaim) run(ctx context.Context) (Home, error) {
 	deadline := time.Now().Add(claimTimeout)
 	for {
@@ -133,8 +139,8 @@ func (p *pendingClaim) run(ctx context.Context) (Home, error) {
 			if p.leadingSince.IsZero() {
 				p.leadingSince = time.Now()
 			}
-			// Declare the claim on every pass. The table may lack it, for example because the claim of a node that has since died was
-			// ahead.
+			// Gossip the request on every iteration. The table keeps only one request per module, and may have dropped this request
+			// for that of a node which has since died.
 			p.claimer.homeGossip.declare(homeUpdate{Home: p.home, isClaim: true})
 			if wait = time.Until(p.leadingSince.Add(p.requiredDelay(known, hasKnown))); wait <= 0 {
 				if p.peersChecked || !p.previousMayResume(known, hasKnown) {
@@ -151,25 +157,27 @@ func (p *pendingClaim) run(ctx context.Context) (Home, error) {
 	}
 }
 
-// previousMayResume reports whether the previous home is on another node that may only be suspended. When that node resumes, it learns
-// of this claim from its peers and waits for the result. This node must therefore exchange state with the peers too before the claim
-// succeeds.
+// previousMayResume reports whether the node that last served the module may only be suspended. When that node resumes, its peers
+// inform it of this node's request, and it waits for the result. This node must therefore check with the peers once more before it
+// takes the module.
 func (p *pendingClaim) previousMayResume(known Home, hasKnown bool) bool {
 	return hasKnown && known.Node != p.home.Node && !known.isClosed()
 }
 
-// inheritsReleasedStore reports whether the claim is for exactly the store that the previous home has released. The previous home has
-// ensured that only one node gets that store, so the claim need not wait for claimDelay.
+// inheritsReleasedStore reports whether this node has exactly the store that the module's previous node has handed over. That node has
+// ensured that only one node gets the store, so there is no need to wait for competitors.
 func (p *pendingClaim) inheritsReleasedStore(known Home) bool {
 	return known.isReleased() && !p.claim.NewStore && known.StoreID == p.claim.StoreID && known.isCoveredBy(p.claim.Marks)
 }
 
-// isRival reports whether a home or claim belongs to another live node that has not released it.
+// isRival reports whether h names another live node that competes for the module. A node that has handed the store over does not
+// compete.
 func (p *pendingClaim) isRival(h Home) bool {
 	return h.Node != p.home.Node && !h.isReleased() && p.claimer.roster.isAlive(h.Node, h.Boot)
 }
 
-// checkStore returns an error if the claimed store is not the one that the cluster remembers, or is an old copy of it.
+// checkStore returns an error if this node's database for the module is not the database that the cluster last used, or is an outdated
+// copy of it.
 func (p *pendingClaim) checkStore(known Home, hasKnown bool) error {
 	switch {
 	case !hasKnown || p.claim.NewStore && (p.claim.Replaces == nil || p.claim.Replaces(known)):
@@ -186,15 +194,15 @@ func (p *pendingClaim) checkStore(known Home, hasKnown bool) error {
 	}
 }
 
-// isOldCopy reports whether the claimed store lacks the last mark that the cluster remembers, which means that it was copied before
-// that mark was written.
+// isOldCopy reports whether this node's store is an outdated copy. Such a copy lacks the latest Home.Mark, a unique string that nodes
+// write to the store and gossip.
 func (p *pendingClaim) isOldCopy(known Home) bool {
 	return len(p.claim.Marks) > 0 && (known.Boot != p.home.Boot || known.isReleased()) && !known.isCoveredBy(p.claim.Marks)
 }
 
-// updateHome derives the epoch, turn and settle time of the claim from the known home, which can change while the claim waits. A store
-// that replaces another gets the current time as its epoch. It thus also wins against homes that are remembered only by nodes which
-// this node has not met.
+// updateHome recomputes the Epoch, Turn and Settled that this node will announce. They depend on known, the cluster's current record
+// for the module, which can change while this node waits. A store that replaces another gets the current time as its Epoch, so that it
+// also wins against stores that only unreachable nodes remember.
 func (p *pendingClaim) updateHome(known Home, hasKnown bool) {
 	switch {
 	case hasKnown && known.StoreID == p.claim.StoreID:
@@ -207,8 +215,8 @@ func (p *pendingClaim) updateHome(known Home, hasKnown bool) {
 	}
 }
 
-// requiredDelay returns how long the claim must lead before it succeeds. No delay is needed if this node has no peers, or was itself
-// the last home of this store, because no other node can compete then.
+// requiredDelay returns how long this node must wait for competing nodes before it takes the module. No node can compete if this node
+// has no peers or was itself the last to serve this store, so the delay is then zero.
 func (p *pendingClaim) requiredDelay(known Home, hasKnown bool) time.Duration {
 	if p.claimer.roster.peerCount() == 0 || hasKnown && known.StoreID == p.claim.StoreID && known.Node == p.home.Node {
 		return 0

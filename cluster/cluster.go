@@ -14,8 +14,8 @@ import (
 	"holon/transport/wake"
 )
 
-// Cluster is this node's membership in the cluster. A node without peers forms a cluster of one. The methods that concern homes are in
-// cluster_homes.go, and the package comment explains the parts.
+// Cluster is this node's membership in the cluster. A node without peers forms a cluster of one. The methods that decide which node
+// serves a module from its own disk are in cluster_homes.go.
 type Cluster struct {
 	*nodeEnv
 
@@ -30,7 +30,7 @@ type Cluster struct {
 	nameGuard *nameGuard
 	views     *viewPublisher
 
-	// These parts keep track of the homes.
+	// These components track which node has each module's data on its disk.
 	homes     *homeTable
 	ownHomes  *ownHomes
 	claimer   *claimer
@@ -151,7 +151,7 @@ func (c *Cluster) Start(ctx context.Context) (err error) {
 func (c *Cluster) Addr() string { return c.gossip.addr }
 
 // Fault returns a channel of errors after which the process should exit: *DoubleError, *SupersededError, *ForeignError, and
-// *TakenError for a home that this node has lost.
+// *TakenError if another node has taken over one of this node's modules.
 func (c *Cluster) Fault() <-chan error { return c.life.faults }
 
 // View returns the current view.
@@ -165,9 +165,9 @@ func (c *Cluster) Watch() (<-chan *View, func()) { return c.views.feed.watch() }
 // restarts inside a running node stays listed as draining, so that callers notice its return without waiting for gossip.
 func (c *Cluster) Instancer(module string) sd.Instancer { return c.views.instancer(module) }
 
-// AwaitMembers waits until the view shows which nodes run the shared modules (see [Module.Shared]). With seeds, it waits for the
-// response of a peer, and then for a view that includes the nodes in that response. It does not wait if the seeds lead to no other
-// node, and gives up after 15 s if no seed responds.
+// AwaitMembers waits until the View lists the cluster's other nodes, so that callers can find the modules that run on several nodes
+// ([Module.Shared]). With seeds, it waits for the response of a peer, and then for a View that includes the nodes in that response. It
+// does not wait if the seeds lead to no other node, and gives up after 15 s if no seed responds.
 func (c *Cluster) AwaitMembers(ctx context.Context) error {
 	start := time.Now()
 	err := c.waitUntil(ctx, func() bool {
@@ -191,15 +191,16 @@ func (c *Cluster) JoinError() error { return c.contact.joinError() }
 // JoinAttempted reports whether this node has tried all seeds and remembered peers at least once.
 func (c *Cluster) JoinAttempted() bool { return c.joiner.attempted() }
 
-// Seeded reports whether the node has seeds. A node without seeds searches only for the peers of its last run.
+// Seeded reports whether the node has configured addresses to join. A node without them searches only for the peers that it knew
+// before its restart.
 func (c *Cluster) Seeded() bool { return c.params.hasSeeds() }
 
 // Alone reports whether no peer has responded and none is expected: there are no seeds, they lead only to this node, or their names do
 // not resolve. It is false until JoinAttempted is true.
 func (c *Cluster) Alone() bool { return !c.Joined() && c.joiner.outcome() >= seedsUnresolved }
 
-// Missing returns, in random order, the gossip addresses of the nodes that were lost in the last hour. This includes peers of an
-// earlier run that this run has not met.
+// Missing returns, in random order, the gossip addresses of the nodes that vanished in the last hour. This includes peers from before
+// this node's restart that have not responded since.
 func (c *Cluster) Missing() []string { return c.lost.pickRandom(maxLostPeers, time.Now()) }
 
 // UncertifiedNodes returns the sorted names of the members that have no certificate of this node's cluster.
@@ -258,8 +259,8 @@ func (c *Cluster) Unplace(name string) {
 // Announce waits until all earlier changes of the state of this node and its modules were sent to the other nodes.
 func (c *Cluster) Announce(ctx context.Context) error { return c.announcer.flush(ctx) }
 
-// PushState sends this node's modules, their states and the homes directly to all members, which is faster than gossip by some tenths
-// of a second. It returns when all members have responded, or after 100 ms.
+// PushState sends this node's cluster state, including its modules and their states, directly to all members. That is faster than
+// gossip by some tenths of a second. It returns when all members have responded, or after 100 ms.
 func (c *Cluster) PushState(ctx context.Context) { c.announcer.pushState(ctx, c.roster.peerAddrs()) }
 
 const (
@@ -315,8 +316,8 @@ func (c *Cluster) leaveGossip(ctx context.Context) error {
 	return nil
 }
 
-// stopLoops ends the goroutines of lifecycle.group and of the instancers. memberlist keeps responding to peers. A second call does
-// nothing.
+// stopLoops ends this package's background goroutines, except for the announcer's. memberlist keeps responding to peers. A second call
+// does nothing.
 func (c *Cluster) stopLoops() {
 	select {
 	case <-c.life.stopping:

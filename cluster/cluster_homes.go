@@ -5,24 +5,28 @@ import (
 	"time"
 )
 
-// Claim is a request to make this node the home of a module.
+// Claim is a request to make this node the home of a module: the only node that serves the module, from a store on its own disk.
 type Claim struct {
 	Module string
-	// StoreID is the id that is saved in the store.
+	// StoreID identifies the module's database on this node. The id is saved in the database, so every copy has the same id.
 	StoreID string
-	// Settled is when the store first became a home, as saved in the store. It is zero if the store has never been a home.
+	// Settled is when any node first served the module from this store, as saved in the store. It is zero for a store that was never
+	// served.
 	Settled time.Time
-	// Marks are the values of Home.Mark that the store has saved so far. If there are none, the store is not checked for being an old
-	// copy.
+	// Marks are the unique strings (Home.Mark) that nodes have written to this store so far. They show whether the store is an
+	// outdated copy. If there are none, that check is skipped.
 	Marks []string
 	// NewStore makes this store replace the one that the cluster remembers. The data of the old store is no longer served.
 	NewStore bool
-	// Replaces limits NewStore to the homes for which it returns true. Against any other home, the claim is treated as if NewStore
-	// were false. If Replaces is set and no peer has responded, the new home is provisional: it later yields to a node that was
-	// already serving another store. If Replaces is nil, NewStore applies to every home.
+	// Replaces selects which existing stores NewStore may replace. If it returns false for the cluster's current Home, NewStore is
+	// ignored. If Replaces is nil, any store may be replaced.
+	//
+	// If Replaces is set and no peer has responded, the replacement is provisional: this node later yields to a node that was already
+	// serving another store.
 	Replaces func(Home) bool
-	// Keep saves the home's Settled and Mark in the store. It is called before any peer learns that the claim has succeeded, so that
-	// no earlier copy of the store can pass for this one. If Keep fails, ClaimHome returns its error. Keep may be nil.
+	// Keep writes Home.Settled and Home.Mark to the module's store, so that earlier copies of the store can be recognized as outdated.
+	// It is called before any peer learns that this node has taken the module. If Keep fails, ClaimHome returns its error. Keep may be
+	// nil.
 	Keep func(context.Context, Home) error
 }
 
@@ -45,9 +49,9 @@ func (c *Cluster) ClaimHome(ctx context.Context, claim Claim) (Home, error) {
 	return c.claimer.claimHome(ctx, claim)
 }
 
-// CheckHome returns a *TakenError if this node has lost the home of a module to another node, and otherwise nil. Call it before each
-// response that depends on the module's data. It normally only reads the clock. If the process has stalled, CheckHome first exchanges
-// state with the peers.
+// CheckHome returns a *TakenError if another node has taken over a module that this node served from its own disk, and otherwise nil.
+// Call it before each response that depends on the module's data. It normally only reads the clock. If the process was suspended or
+// starved, CheckHome first exchanges state with the peers.
 func (c *Cluster) CheckHome(module string) error {
 	if err := c.ownHomes.lostError(module); err != nil {
 		return err
@@ -59,25 +63,28 @@ func (c *Cluster) CheckHome(module string) error {
 	return c.ownHomes.lostError(module)
 }
 
-// Homes returns all known homes, sorted by module. This includes homes whose node is gone.
+// Homes returns, for each module with data on a node's disk, which node has that data. The list is sorted by module, and includes
+// nodes that are gone.
 func (c *Cluster) Homes() []Home { return c.homes.list() }
 
-// Lost returns one error for each home that this node has lost to another node, sorted by module.
+// Lost returns one error for each module that another node has taken over from this node, sorted by module.
 func (c *Cluster) Lost() []*TakenError { return c.ownHomes.allLost() }
 
-// MarkGiven prepares the hand-over of a module's store. It calls keep to save a new mark in the store, and Release later declares that
-// mark, so that no earlier copy can pass for the store that is handed over. MarkGiven notifies no peer, and is harmless if the module
-// stays. Each call creates a new mark. It does nothing if this node is not the module's home.
+// MarkGiven prepares a module's store for a hand-over to another node. It calls keep to write a new unique string (Home.Mark) to the
+// store. Release later gossips that string, so that earlier copies of the store are refused.
+//
+// MarkGiven notifies no peer, and is harmless if the module stays. Each call creates a new string. It does nothing if this node is not
+// the module's home.
 func (c *Cluster) MarkGiven(ctx context.Context, module string, keep func(context.Context, Home) error) error {
 	return c.ownHomes.saveReleaseMark(ctx, module, keep)
 }
 
-// Release ends this node's tenure as the home of a module, while the node keeps running. The module's store must be closed. Release
-// directly notifies the module's next node, whose name is in the parameter to, and waits up to 100 ms for its response.
+// Release gives up a module so that another node can take over its store, while this node keeps running. The store must be closed.
+// Release directly notifies the node named to, and waits up to 100 ms for its response.
 //
-// A node that then claims the store with the mark from MarkGiven becomes the home at once. If MarkGiven was not called, for example
-// because the store could not be opened, any copy from this tenure is accepted. Release does nothing if this node is not the module's
-// home.
+// A node that then claims the store as MarkGiven left it becomes the module's home at once. If MarkGiven was not called, for example
+// because the store could not be opened, any copy made since this node took the store is accepted. Release does nothing if this node
+// is not the module's home.
 func (c *Cluster) Release(ctx context.Context, module, to string) {
 	if !c.ownHomes.release(module) {
 		return
@@ -91,9 +98,9 @@ func (c *Cluster) Release(ctx context.Context, module, to string) {
 	c.announcer.pushState(ctx, addrs)
 }
 
-// Close ends this node's tenure as the home of all its modules. Call it after the last write, while the stores are still open. It
-// calls keep to save a final mark in each store, which copies made while the node ran will lack. If keep fails for a store, that home
-// keeps its previous mark, and the returned error names the module.
+// Close gives up all modules that this node serves from its own disk. Call it after the last write, while the stores are still open.
+// It calls keep to write a final Home.Mark to each store, so that copies made while the node ran count as outdated. If keep fails for
+// a store, the previous value stays valid, and the returned error names the module.
 func (c *Cluster) Close(ctx context.Context, keep func(context.Context, Home) error) error {
 	return c.ownHomes.closeAll(ctx, keep)
 }

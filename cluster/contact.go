@@ -17,7 +17,8 @@ type peerContact struct {
 	joinErr  error
 }
 
-// recordResponse records that a peer has responded. withHomes is true if the peer has a cluster id, and so could remember homes.
+// recordResponse records that a peer has responded. withHomes is true if the peer has a cluster id, and so can report which nodes have
+// the modules' data.
 func (p *peerContact) recordResponse(withHomes bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -41,7 +42,7 @@ func (p *peerContact) joinedFor(d time.Duration) bool {
 	return !p.joinedAt.IsZero() && time.Since(p.joinedAt) >= d
 }
 
-// receivedHomes reports whether a peer of this cluster has sent the homes that it remembers.
+// receivedHomes reports whether a peer of this cluster has reported which nodes have the modules' data.
 func (p *peerContact) receivedHomes() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -20,7 +20,8 @@ type delegate struct {
 	homes      *homeTable
 }
 
-// NodeMeta returns this node's metadata. It always fits memberlist's limit, because further modules go onto pages.
+// NodeMeta returns this node's metadata. It always fits memberlist's limit, because the modules that do not fit are gossiped
+// separately.
 func (d *delegate) NodeMeta(int) []byte { return d.roster.metadata() }
 
 // NotifyAlive refuses nodes of other clusters, nodes with unreadable metadata, and nodes whose loopback address is not confirmed yet.
@@ -75,7 +76,8 @@ func (d *delegate) NotifyLeave(n *memberlist.Node) {
 	d.viewOutdated.Send()
 }
 
-// NotifyMsg handles a broadcast of homes or pages. It must not block, because it runs on memberlist's goroutine for packets.
+// NotifyMsg handles a peer's broadcast about where modules run. It must not block, because it runs on memberlist's goroutine for
+// packets.
 func (d *delegate) NotifyMsg(b []byte) {
 	if m, ok := d.acceptMessage(b); ok {
 		d.homeGossip.mergeAndForward(m.homes...)
@@ -87,14 +89,15 @@ func (d *delegate) GetBroadcasts(overhead, limit int) [][]byte {
 	return d.gossip.broadcasts.GetBroadcasts(overhead, limit)
 }
 
-// LocalState returns all homes, claims and pages for a push/pull, which is memberlist's exchange of the full state.
+// LocalState encodes this node's side of memberlist's exchange of the full state. It contains which nodes serve or request each
+// module, and the module lists that do not fit into node metadata.
 func (d *delegate) LocalState(bool) []byte {
 	m := homeMessage{clusterID: d.roster.copySelf().clusterID, from: d.gossipName, homes: d.homes.homesAndClaims(), pages: d.roster.allPages()}
 	return m.encode()
 }
 
-// MergeRemoteState merges the state that a peer sent in a push/pull, and records that a peer has responded. New homes are not
-// broadcast, because push/pulls reach all nodes eventually.
+// MergeRemoteState merges the full state that a peer has sent, and records that a peer has responded. It does not broadcast the new
+// Home records, because such exchanges reach all nodes eventually.
 func (d *delegate) MergeRemoteState(b []byte, _ bool) {
 	m, ok := d.acceptMessage(b)
 	if !ok || m.from == d.gossipName {
@@ -105,8 +108,8 @@ func (d *delegate) MergeRemoteState(b []byte, _ bool) {
 	d.contact.recordResponse(m.clusterID != "")
 }
 
-// acceptMessage decodes a peer's message and removes the homes that this node must not accept. It returns false if the whole message
-// is to be ignored, for example because it comes from another cluster.
+// acceptMessage decodes a peer's message and removes the Home records that this node must not trust. It returns false if the whole
+// message is to be ignored, for example because it comes from another cluster.
 func (d *delegate) acceptMessage(b []byte) (homeMessage, bool) {
 	m, err := decodeHomeMessage(b)
 	if err != nil {
@@ -117,7 +120,8 @@ func (d *delegate) acceptMessage(b []byte) (homeMessage, bool) {
 	case m.clusterID == "":
 		m.homes = nil // a sender without a cluster id cannot know this cluster's homes
 	case own == "":
-		// This node adopts its id from the sender's metadata, which may arrive later. It then joins again and so gets the homes.
+		// This node has no cluster id yet. It adopts the id from the sender's metadata, which may arrive later. It then joins again,
+		// and so receives this message's content again.
 		return m, false
 	case !trust.SameCluster(m.clusterID, own):
 		d.reportRefusal(d.admission.foreignClusterError(m.clusterID), m.from)

@@ -9,8 +9,8 @@ import (
 	"holon/transport/wake"
 )
 
-// nodeEnv holds what the parts of a Cluster share: the parameters, the log, the lifecycle, the signals, and the roster, which each of
-// them reads. It refers to no other part. A part that needs another one has a field for it (see assemble).
+// nodeEnv holds what all components of a Cluster share: the parameters, the log, the lifecycle, the wake-up signals and the member
+// list. It refers to no other component. A component that needs another has its own field for it.
 type nodeEnv struct {
 	params     Params
 	gossipName string // node~boot
@@ -18,13 +18,14 @@ type nodeEnv struct {
 	life       *lifecycle
 	log        *gossiplog.Logger
 
-	// viewOutdated wakes the viewPublisher after a change of the roster or the homes.
+	// viewOutdated triggers a new View after the members have changed, or the node that serves a module.
 	viewOutdated wake.Signal
-	// stateChanged wakes the goroutines that wait for a change of the view, the homes or the progress of joining.
+	// stateChanged wakes all goroutines that wait for a change in the cluster: a new View, an update about a module's node, or
+	// progress in joining.
 	stateChanged wake.Signal
-	// homeMoved makes the viewPublisher skip its delay, because calls may be waiting for the new home.
+	// homeMoved triggers a new View without the usual delay when a module has a new node, because calls may be waiting for that node.
 	homeMoved wake.Signal
-	// rejoinNow makes the joiner start a full round at once.
+	// rejoinNow makes this node dial its seeds and some vanished peers at once.
 	rejoinNow wake.Signal
 }
 
@@ -75,7 +76,7 @@ func (env *nodeEnv) reportRefusal(err error, from string) {
 	env.log.Warn("refused "+reason, "refused a node", attrs...)
 }
 
-// probeResult is the result of checking whether a particular run of a node is alive.
+// probeResult is the result of checking whether a particular process is alive.
 type probeResult int
 
 const (
@@ -84,8 +85,8 @@ const (
 	probeAlive
 )
 
-// probe checks whether a run of a node responds at its node address. A run with this node's own address is gone, because this process
-// now has the port.
+// probe checks whether a member's process responds at its address. A process with this node's own address is gone, because this
+// process now has the port.
 func (env *nodeEnv) probe(ctx context.Context, e member) (result probeResult) {
 	if env.params.Probe == nil || e.addr == env.params.Addr {
 		return probeGone

@@ -47,12 +47,12 @@ func (e *SupersededError) Error() string {
 	return fmt.Sprintf("node %q was taken over by a newer process at %s", e.Node, e.Addr)
 }
 
-// TakenError means that another live node is the home of a module.
+// TakenError means that another live node serves the module from its own disk, so this node must not serve it.
 type TakenError struct {
 	Module string
-	// Winner is the home on the other node.
+	// Winner names the other node and its store.
 	Winner Home
-	// Lost is the home that this node had until now. It is the zero Home if this node never was the home.
+	// Lost is the record under which this node served the module until now. It is zero if this node never served the module.
 	Lost Home
 }
 
@@ -60,12 +60,12 @@ func (e *TakenError) Error() string {
 	return fmt.Sprintf("module %s already runs on node %s at %s, and its data can be on one node only", e.Module, e.Winner.Node, e.Winner.Addr)
 }
 
-// OtherStoreError means that the cluster remembers a different store for the module than the claimed one.
+// OtherStoreError means that this node's database for a module is not the database that the cluster last used.
 type OtherStoreError struct {
 	Module string
-	// Known is the home that the cluster remembers, including the node that last had it.
+	// Known describes the database that the cluster last used for the module, and the node that had it.
 	Known Home
-	// StoreID is the id of the claimed store.
+	// StoreID is the id of this node's database for the module.
 	StoreID string
 }
 
@@ -74,11 +74,11 @@ func (e *OtherStoreError) Error() string {
 		e.Module, e.Known.StoreID, e.Known.Node, e.Known.Addr, e.StoreID)
 }
 
-// OldStoreError means that the claimed store lacks the writes of a run that the cluster remembers. The store is either an earlier
-// copy, or the original of a copy that has since been used elsewhere.
+// OldStoreError means that this node's database for a module is outdated: the cluster has since written to another copy of it. This
+// node has either an earlier copy, or the original of a copy that was then used elsewhere.
 type OldStoreError struct {
 	Module string
-	// Known is the home that the cluster remembers, including the node that last had the store.
+	// Known describes the up-to-date copy of the module's database, and the node that last had it.
 	Known Home
 	// StoreID is the id that both copies of the store have.
 	StoreID string

@@ -188,7 +188,8 @@ func (g *gossip) exchange(addrs []string) (responded []string) {
 	return g.exchangeWithin(context.Background(), exchangeTimeout, addrs)
 }
 
-// exchangeWithin is like exchange, but waits until the timeout or the end of ctx. Unfinished exchanges continue in the background.
+// exchangeWithin exchanges the full state with the given nodes in parallel, and returns the addresses that responded before the
+// timeout or the end of ctx. Unfinished exchanges continue in the background.
 func (g *gossip) exchangeWithin(ctx context.Context, timeout time.Duration, addrs []string) (responded []string) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
@@ -218,7 +219,7 @@ func (g *gossip) exchangeWithin(ctx context.Context, timeout time.Duration, addr
 	return responded
 }
 
-// presentAndLostAddrs returns the gossip addresses of all peers, and of a few randomly chosen lost nodes.
+// presentAndLostAddrs returns the gossip addresses of all peers, and of a few randomly chosen nodes that have vanished.
 func (g *gossip) presentAndLostAddrs() []string {
 	return append(g.lost.pickRandom(lostBeforeJoin, time.Now()), g.roster.peerAddrs()...)
 }
@@ -244,7 +245,7 @@ func (g *gossip) sendToAll(msg []byte) {
 	}()
 }
 
-// broadcastPages queues one broadcast for each page of modules.
+// broadcastPages queues one broadcast for each packet-sized part of a node's module list.
 func (g *gossip) broadcastPages(pages []modulePage) {
 	for _, p := range pages {
 		m := homeMessage{clusterID: g.roster.copySelf().clusterID, from: g.gossipName, pages: []modulePage{p}}
@@ -252,7 +253,7 @@ func (g *gossip) broadcastPages(pages []modulePage) {
 	}
 }
 
-// receivePages merges pages into the roster, and forwards those that were new.
+// receivePages stores received parts of the peers' module lists, and forwards the parts that were new.
 func (g *gossip) receivePages(pages []modulePage) {
 	if newPages := g.roster.mergePages(pages); len(newPages) > 0 {
 		g.viewOutdated.Send()
@@ -265,7 +266,7 @@ func (g *gossip) isOwnInOtherIPVersion(addr string) bool {
 	return strings.HasPrefix(addr, "[") != strings.HasPrefix(g.addr, "[") && isOnThisMachine(addr)
 }
 
-// broadcast is a queued message about one home, claim or page. A newer broadcast with the same name replaces it in the queue.
+// broadcast is a gossip message in memberlist's queue. A newer broadcast with the same name replaces it in the queue.
 type broadcast struct {
 	name string
 	msg  []byte

@@ -6,19 +6,20 @@ import (
 	"time"
 )
 
-// maxBroadcastSize is the size of the largest message that certainly fits into a sealed packet. A home that is signed with an RSA key,
-// or that has a long certificate chain, is larger.
+// maxBroadcastSize is the size of the largest message that certainly fits into an encrypted gossip packet. A Home record is larger if
+// it is signed with an RSA key or has a long certificate chain.
 const maxBroadcastSize = 1300
 
-// homeGossip connects the table of homes to gossip. It signs and broadcasts this node's homes, and verifies and forwards those of peers.
+// homeGossip spreads the records of which node has each module's data. It signs and broadcasts this node's records, and verifies and
+// forwards the records of peers.
 type homeGossip struct {
 	*nodeEnv
 	gossip *gossip
 	homes  *homeTable
 }
 
-// declare records and broadcasts a home or claim of this node. It adds a signature which proves that the node may run the module. With
-// a cluster secret it adds none, because no peer would verify it.
+// declare stores and broadcasts that this node serves or requests a module. It adds a signature which proves that the node may run the
+// module. With a cluster secret it adds none, because no peer would verify it.
 func (g *homeGossip) declare(h homeUpdate) {
 	h.Proof, h.Chain = "", ""
 	if g.params.Trust != nil && !g.params.Trust.HasSecret() && !g.homes.contains(h) {
@@ -31,15 +32,15 @@ func (g *homeGossip) declare(h homeUpdate) {
 	g.mergeAndForward(h)
 }
 
-// mergeAndForward merges homes into the table, and broadcasts those that were new. Gossip spreads because every node forwards what it
-// did not know before.
+// mergeAndForward applies updates to the homeTable, and broadcasts the updates that were new. Gossip spreads because every node
+// forwards new information.
 func (g *homeGossip) mergeAndForward(homes ...homeUpdate) {
 	for _, h := range g.merge(homes...) {
 		g.broadcast(h)
 	}
 }
 
-// merge merges homes into the table, schedules a new view if needed, and returns the updates that changed the table.
+// merge applies updates to the homeTable, and returns the updates that changed it. After a change it schedules a new View.
 func (g *homeGossip) merge(homes ...homeUpdate) []homeUpdate {
 	changed := g.homes.merge(time.Now(), homes...)
 	if len(changed) > 0 {
@@ -51,7 +52,8 @@ func (g *homeGossip) merge(homes ...homeUpdate) []homeUpdate {
 	return changed
 }
 
-// broadcast gossips one home or claim. If the message is too large for a packet, the home's node sends it to each member directly.
+// broadcast gossips that a node serves or requests a module. If the message is too large for a packet, the node that it names sends it
+// to each member directly.
 func (g *homeGossip) broadcast(h homeUpdate) {
 	kind := "home "
 	if h.isClaim {
@@ -67,11 +69,12 @@ func (g *homeGossip) broadcast(h homeUpdate) {
 	}
 }
 
-// dropUnverified removes the homes that lack a valid signature from a node that may run the module. Homes that are already in the
+// dropUnverified removes the updates that lack a valid signature from a node that may run the module. Updates that are already in the
 // table pass unchecked.
 //
-// A node that announces loopback verifies nothing: all its peers are on the same machine, and earlier releases cannot sign. Nor does a
-// node with a cluster secret, because every member could sign for any node, and a home outlives the secret under which it was signed.
+// A node with a loopback address verifies nothing: all its peers are on the same machine, and earlier releases cannot sign. A node
+// with a cluster secret verifies nothing either. Every member could sign for any node, and a record outlives the secret under which it
+// was signed.
 func (g *homeGossip) dropUnverified(homes []homeUpdate, from string) []homeUpdate {
 	if g.params.Trust == nil || g.params.Trust.HasSecret() || g.params.Trust.Plain(g.roster.copySelf().addr) {
 		return homes
@@ -81,8 +84,8 @@ func (g *homeGossip) dropUnverified(homes []homeUpdate, from string) []homeUpdat
 			return false
 		}
 		if h.Proof == "" {
-			// Peers may remember an unsigned home from before the cluster had certificates. Accept it only if the module has no known
-			// home. It then overrides nothing, but keeps an empty store from replacing the module's data.
+			// Peers may remember an unsigned record from before the cluster had certificates. Accept it only if there is no other
+			// record for the module. It then overrides nothing, but keeps an empty store from replacing the module's data.
 			_, has, _, _ := g.homes.lookup(h.Module)
 			return h.isClaim || has
 		}

@@ -10,11 +10,11 @@ import (
 	"holon/transport/wake"
 )
 
-// reassertInterval is the shortest time between two repeated declarations of the same home.
+// reassertInterval limits how often this node gossips again that it serves a module, while the cluster's record names another process.
 const reassertInterval = time.Second
 
-// guardInterval is the longest time between two passes of the homeGuard. It also limits how late a change of this node's keys is
-// announced.
+// guardInterval is the longest time between two checks of whether another node has taken over one of this node's modules. The same
+// loop announces changed gossip keys, so it also limits that delay.
 const guardInterval = time.Second
 
 const (
@@ -26,13 +26,14 @@ const (
 	// exchangeTimeout is how long gossip.exchange waits for peers. A stalled node that gets no response keeps serving, because it may
 	// be the last node.
 	exchangeTimeout = time.Second
-	// rivalTimeout is how long a node waits after a stall for a rival to either replace it or notice its return. It covers claimDelay
-	// or two probes that time out, plus the time for the result to arrive.
+	// rivalTimeout is how long a node that was suspended waits for another node that is taking over its name or modules. The other
+	// node either finishes or notices that this node is back. The time covers claimDelay or two probes that time out, plus the time
+	// for the result to arrive.
 	rivalTimeout = 3 * time.Second
 )
 
-// homeGuard detects when another node has replaced a home of this node. If the other node has to yield instead, homeGuard declares the
-// home again.
+// homeGuard detects when another node has taken over a module that this node serves from its own disk. If this node has the better
+// right to the module, homeGuard gossips that again, so that the other node yields.
 type homeGuard struct {
 	*nodeEnv
 	gossip    *gossip
@@ -44,7 +45,8 @@ type homeGuard struct {
 	catchUpMu sync.Mutex
 }
 
-// run checks this node's homes after each change, until ctx ends. It also expires claims and announces changed gossip keys.
+// run checks after each change in the cluster whether this node still has the right to serve its modules, until ctx ends. It also
+// removes other nodes' obsolete requests for modules, and announces changed gossip keys.
 func (g *homeGuard) run(ctx context.Context) {
 	reassertedAt := make(map[string]time.Time)
 	for {
@@ -60,8 +62,8 @@ func (g *homeGuard) run(ctx context.Context) {
 	}
 }
 
-// checkHome compares one home of this node with the table. If the table has another home, checkHome gives up this node's home or
-// declares it again. reassertedAt holds the time of the last such declaration for each module.
+// checkHome resolves a conflict over a module that this node serves. If the cluster's record names another process, this node either
+// gives up the module or gossips its own record again. reassertedAt holds, by module, when it last did the latter.
 func (g *homeGuard) checkHome(mine Home, reassertedAt map[string]time.Time) {
 	known, hasKnown, _, _ := g.homes.lookup(mine.Module)
 	if hasKnown && known.sameRun(mine) {
@@ -72,7 +74,7 @@ func (g *homeGuard) checkHome(mine Home, reassertedAt map[string]time.Time) {
 	case lost:
 		g.ownHomes.markLost(mine, winner)
 	case time.Since(reassertedAt[mine.Module]) >= reassertInterval:
-		// The other home is gone, or has to yield and does not know that yet.
+		// The other process is gone, or it must give up the module and has not found that out yet.
 		reassertedAt[mine.Module] = time.Now()
 		if hasKnown && known.StoreID == mine.StoreID {
 			mine.succeed(known)
@@ -83,38 +85,39 @@ func (g *homeGuard) checkHome(mine Home, reassertedAt map[string]time.Time) {
 	}
 }
 
-// replacedBy reports whether a home of this node has to yield to the home in the table, and returns that home as winner.
+// replacedBy reports whether this node must give up a module to another process. winner is the cluster's record that names that
+// process.
 func (g *homeGuard) replacedBy(mine Home) (winner Home, lost bool) {
 	known, hasKnown, _, _ := g.homes.lookup(mine.Module)
 	switch {
 	case !hasKnown || known.sameRun(mine):
 		return Home{}, false
 	case known.Node == mine.Node && known.Boot > mine.Boot:
-		// The other home is a newer run of this node with a copy of its data. That run has claimed the name, or it could not be a
-		// home. Its home may arrive before its membership does, so probe it if the roster lacks it.
+		// A newer process with this node's name serves a copy of the data, so it has already taken over the name. That information may
+		// arrive before the process is listed as a member. In that case, probe whether it is alive.
 		return known, g.roster.hasPeer(known.Node, known.Boot) || g.probe(context.Background(), known.asMember()) == probeAlive
 	case known.StoreID != mine.StoreID:
-		// Do not require that the other node is alive, which is unknown right after a partition has healed. If it is dead, the next
-		// claim finds that out.
+		// The nodes serve different stores. Do not require that the other node is alive, which is unknown right after a partition has
+		// healed. If it is dead, the next attempt to take the module finds that out.
 		return known, known.compareStores(mine) < 0 && !g.overrules(mine, known)
 	default:
-		// Both homes have copies of the same store. The older run wins, unless it has released the store.
+		// The two processes serve copies of the same store. The older process wins, unless it has handed the store over.
 		return known, !known.isReleased() && known.Boot < mine.Boot && g.roster.isAlive(known.Node, known.Boot)
 	}
 }
 
-// overrules reports whether a home of this node wins although another store has replaced it. This happens when another node has
-// restored a backup without knowing of this node, which was already serving and so has the newer data.
+// overrules reports whether this node keeps a module although another node has replaced its store. That happens when the other node
+// has restored a backup without knowing of this node. This node was already serving, and so has the newer data.
 //
-// Both homes may be provisional, so the settle times decide and not the epochs. A home that overrules raises its epoch, and the two
+// Both nodes may have restored a backup, so Home.Settled decides and not Home.Epoch. The winner raises its Epoch, and the two nodes
 // would otherwise outbid each other forever.
 func (g *homeGuard) overrules(mine, other Home) bool {
 	servedBefore := g.gossip.startedAt.Before(other.Settled) && mine.Settled.Before(other.Settled)
 	return other.isProvisional() && other.Node != mine.Node && servedBefore && !g.stalls.hasStalled(time.Now())
 }
 
-// catchUp fetches from the peers what happened while this node was stalled, and gives up the homes that were replaced. It works for
-// all concurrent callers, so it takes no caller's context.
+// catchUp fetches the cluster's state from the peers after this process was suspended or starved. It gives up the modules that other
+// nodes have taken over in the meantime. It works for all concurrent callers, so it takes no caller's context.
 func (g *homeGuard) catchUp() {
 	g.catchUpMu.Lock()
 	defer g.catchUpMu.Unlock()
@@ -139,8 +142,8 @@ func (g *homeGuard) catchUp() {
 	g.stalls.stalled.Store(false)
 }
 
-// awaitRivals waits while other nodes are about to replace this one, for rivalTimeout at most. By then each rival has either replaced
-// this node or noticed its return. awaitRivals reports whether there were any rivals.
+// awaitRivals waits while other processes are trying to take over this node's name or modules, for rivalTimeout at most. By then each
+// of them has either succeeded or noticed that this node is back. The result is true if there was any such process.
 func (g *homeGuard) awaitRivals() (foundRivals bool) {
 	deadline := time.Now().Add(rivalTimeout)
 	for {
@@ -150,14 +153,15 @@ func (g *homeGuard) awaitRivals() (foundRivals bool) {
 			return foundRivals
 		}
 		foundRivals = true
-		// Poll as well, because a change of the roster does not signal stateChanged directly.
+		// Poll as well, because a change of the member list does not signal stateChanged directly.
 		if g.life.wait(context.Background(), changed, min(wait, rivalTimeout/20)) != nil {
 			return foundRivals
 		}
 	}
 }
 
-// hasRivals reports whether a newer run is about to claim this node's name, or another node is claiming one of its homes.
+// hasRivals reports whether another process is trying to take over this node's name, or a module that this node serves from its own
+// disk.
 func (g *homeGuard) hasRivals() bool {
 	for _, e := range g.roster.newerRuns() {
 		if !e.nameClaimed && g.probe(context.Background(), e) == probeAlive {
@@ -170,7 +174,7 @@ func (g *homeGuard) hasRivals() bool {
 	})
 }
 
-// findSuccessor returns an error that names the newer run which has taken over this node's name, or nil if there is none.
+// findSuccessor returns an error that names the newer process which has taken over this node's name, or nil if there is none.
 func (g *homeGuard) findSuccessor() *SupersededError {
 	for _, e := range g.roster.newerRuns() {
 		if e.nameClaimed && g.probe(context.Background(), e) == probeAlive {
@@ -202,7 +206,8 @@ func (s *stallDetector) heartbeat(context.Context) {
 	s.lastHeartbeat.Store(&now)
 }
 
-// hasStalled reports whether the process has stalled and has not caught up since.
+// hasStalled reports whether this process was suspended or starved for longer than stallThreshold, and has not checked with its peers
+// since.
 func (s *stallDetector) hasStalled(now time.Time) bool {
 	last := s.lastHeartbeat.Load()
 	return last != nil && (s.stalled.Load() || elapsed(*last, now) > stallThreshold)

@@ -9,19 +9,22 @@ import (
 	"holon/transport/trust"
 )
 
-// maxHomes limits how many homes a node remembers, and separately how many claims. A message may carry that many of each.
+// maxHomes limits for how many modules a node remembers where their data is. The same limit applies separately to pending requests for
+// modules. A message may carry that many of each.
 const maxHomes = 256
 
-// flagPending marks a claim in the wire format.
+// flagPending means, in the wire format, that a node has only requested a module and does not serve it yet.
 const flagPending = 1
 
-// homeUpdate is a home as it is gossiped. isClaim is true while the home's node is still claiming it.
+// homeUpdate is the gossiped statement that a node has a module's data. isClaim is true if the node has only requested the module and
+// does not serve it yet.
 type homeUpdate struct {
 	Home
 	isClaim bool
 }
 
-// homeMessage is the message in which nodes send each other homes, claims and pages of modules. doc.go describes the format.
+// homeMessage is the gossip message that says which nodes serve or request which modules. It also carries the module lists that do not
+// fit into a node's metadata. doc.go describes the format.
 type homeMessage struct {
 	clusterID, from string
 	homes           []homeUpdate
@@ -101,7 +104,8 @@ func decodeHomeMessage(b []byte) (homeMessage, error) {
 	return m, err
 }
 
-// signedBytes returns the bytes that a node signs for a home. The encoding is unambiguous, because no field can contain a line break.
+// signedBytes returns the encoding of the update that its node signs. The encoding is unambiguous, because no field can contain a line
+// break.
 func (h homeUpdate) signedBytes() []byte {
 	return fmt.Appendf(nil, "holon home 1\n%t\n%s\n%s\n%d\n%d\n%d\n%s\n%s\n%s\n%s",
 		h.isClaim, h.Module, h.StoreID, h.Settled.UnixMicro(), h.Epoch, h.Turn, h.Node, h.Boot, h.Addr, h.Mark)

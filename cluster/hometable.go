@@ -10,12 +10,13 @@ import (
 	"holon/transport/wake"
 )
 
-// claimRetention is how long a claim is kept at least, even if its node is not a member. A claim may arrive before the membership of
-// its node does.
+// claimRetention is the minimum time for which a node's request to serve a module is kept. The request may arrive before gossip lists
+// its node as a member.
 const claimRetention = 10 * time.Second
 
-// homeTable holds, for each module, the winning home and the best pending claim. It never forgets a home. memberlist's callbacks take
-// its mutex, so code that holds the mutex must not call memberlist.
+// homeTable records which node has each module's data on its disk (the module's home). For each module it also keeps the leading
+// claim, which is a node's pending request to become the home. A home is replaced but never deleted. memberlist's callbacks take the
+// mutex, so code that holds it must not call memberlist.
 type homeTable struct {
 	stateChanged *wake.Signal
 
@@ -24,7 +25,7 @@ type homeTable struct {
 	claims map[string]receivedClaim
 }
 
-// receivedClaim is a pending claim of any node, with the time at which it entered the table.
+// receivedClaim is a node's pending request to become a module's home, with the time at which the request entered the table.
 type receivedClaim struct {
 	Home
 	receivedAt time.Time
@@ -34,7 +35,7 @@ func newHomeTable(changed *wake.Signal) *homeTable {
 	return &homeTable{stateChanged: changed, homes: make(map[string]Home), claims: make(map[string]receivedClaim)}
 }
 
-// merge adds homes and claims, of this node or of peers, and returns those that changed the table.
+// merge applies updates about which node serves or requests a module. It returns the updates that changed the table.
 func (t *homeTable) merge(now time.Time, from ...homeUpdate) []homeUpdate {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -64,7 +65,8 @@ func (t *homeTable) merge(now time.Time, from ...homeUpdate) []homeUpdate {
 	return changed
 }
 
-// mergeClaim stores a claim if it is the best one for its module, and reports whether it did. The caller holds mu.
+// mergeClaim stores a node's request to serve a module, if it takes precedence over the stored request. It reports whether the table
+// changed. The caller holds mu.
 func (t *homeTable) mergeClaim(h Home, now time.Time) bool {
 	if s, ok := t.homes[h.Module]; ok && s.resolvesClaim(h) {
 		return false // the claim has already succeeded
@@ -77,7 +79,8 @@ func (t *homeTable) mergeClaim(h Home, now time.Time) bool {
 	return true
 }
 
-// lookup returns the home of a module and its best pending claim, as of the same moment.
+// lookup returns which node has a module's data (home), and which node leads among those that request the module (claim). Both are
+// read under one lock.
 func (t *homeTable) lookup(module string) (home Home, hasHome bool, claim Home, hasClaim bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -86,7 +89,8 @@ func (t *homeTable) lookup(module string) (home Home, hasHome bool, claim Home, 
 	return home, hasHome, p.Home, hasClaim
 }
 
-// contains reports whether the table already has this home or claim, or the home that resulted from this claim.
+// contains reports whether the table already has this update. A request for a module also counts as known if the table shows that it
+// has succeeded.
 func (t *homeTable) contains(h homeUpdate) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -97,7 +101,7 @@ func (t *homeTable) contains(h homeUpdate) bool {
 	return ok && h.isClaim && p.compare(h.Home) == 0
 }
 
-// withdrawClaim removes a failed claim of this node.
+// withdrawClaim removes this node's request to serve a module, after the request has failed.
 func (t *homeTable) withdrawClaim(h Home) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -106,8 +110,8 @@ func (t *homeTable) withdrawClaim(h Home) {
 	}
 }
 
-// expireClaims removes the claims whose node is gone, or whose store has reached a later turn, so that other claims need not wait for
-// them.
+// expireClaims removes obsolete requests to serve a module, so that other nodes need not wait for them. A request is obsolete if its
+// node is gone, or if the table has a newer record of the same store.
 func (t *homeTable) expireClaims(now time.Time, alive func(node, boot string) bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -119,14 +123,15 @@ func (t *homeTable) expireClaims(now time.Time, alive func(node, boot string) bo
 	}
 }
 
-// list returns the homes, sorted by module.
+// list returns the Home record of each module, sorted by module.
 func (t *homeTable) list() []Home {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return slices.SortedFunc(maps.Values(t.homes), func(a, b Home) int { return strings.Compare(a.Module, b.Module) })
 }
 
-// nodesByModule maps each module to the name of its home node. It omits homes whose run is not in the view.
+// nodesByModule maps each module to the name of the node that has its data. It omits a module if the process that has the data is not
+// in the view.
 func (t *homeTable) nodesByModule(v *View) map[string]string {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -141,7 +146,7 @@ func (t *homeTable) nodesByModule(v *View) map[string]string {
 	return byModule
 }
 
-// homesAndClaims returns the whole table, for a push/pull.
+// homesAndClaims returns the whole table as updates, for memberlist's exchange of the full state with a peer.
 func (t *homeTable) homesAndClaims() []homeUpdate {
 	t.mu.Lock()
 	defer t.mu.Unlock()

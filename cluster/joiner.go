@@ -26,15 +26,16 @@ const (
 var firstRetryDelays = [...]time.Duration{200 * time.Millisecond, 500 * time.Millisecond, time.Second, 2 * time.Second, 5 * time.Second}
 
 const (
-	// These limit how many lost peers a round tries: all of them in the first round, a few until a peer has responded, and one after
-	// that.
+	// These limit how many vanished peers one round of join attempts dials. The first round dials all of them. Later rounds dial three
+	// until a peer has responded, and one after that.
 	lostInFirstRound, lostBeforeJoin, lostAfterJoin = maxLostPeers, 3, 1
-	// maxNewAddrsPerSeed limits how many non-member addresses of one seed a round tries. maxMembersPerRound limits how many members it
-	// joins again.
+	// maxNewAddrsPerSeed limits how many addresses of one seed are dialed in one round of join attempts, not counting members.
+	// maxMembersPerRound limits how many existing members that round joins again.
 	maxNewAddrsPerSeed, maxMembersPerRound = 32, 2
 )
 
-// seedOutcome is what a round of joins has found out about the seeds. If the seeds differ, the lowest value applies.
+// seedOutcome says whether the seed addresses lead to other nodes, according to the latest join attempts. If the seeds differ, the
+// lowest value applies.
 type seedOutcome int
 
 const (
@@ -55,7 +56,8 @@ type joiner struct {
 
 	mu          sync.Mutex
 	lastOutcome seedOutcome
-	// inProgress holds the addresses that are being joined. joined holds those that have responded since the last full round began.
+	// inProgress holds the addresses that are being joined. joined holds the addresses that have responded; it is cleared about once
+	// per rejoinInterval, so that they are joined again.
 	inProgress, joined map[string]bool
 }
 
@@ -81,7 +83,7 @@ func (j *joiner) run(ctx context.Context) {
 	}
 }
 
-// delayAfter returns the delay between round n and the next round.
+// delayAfter returns the pause after the nth round of join attempts, counted from 0.
 func (j *joiner) delayAfter(n int) time.Duration {
 	delay := rejoinInterval
 	switch {
@@ -98,7 +100,7 @@ func (j *joiner) delayAfter(n int) time.Duration {
 
 var errJoinInProgress = errors.New("a join of this address is already in progress")
 
-// joinOnce joins an address, unless a join of it is in progress or has succeeded since the last full round began.
+// joinOnce joins the node at an address, unless a join of that address is in progress or has recently succeeded.
 func (j *joiner) joinOnce(addr string) error {
 	j.mu.Lock()
 	busy, done := j.inProgress[addr], j.joined[addr]
@@ -158,7 +160,8 @@ func (j *joiner) waitedLongEnough(start time.Time) bool {
 // other.
 type joinRound struct {
 	joiner *joiner
-	// A full round also joins some members and some lost peers. Other rounds join only new addresses.
+	// isFirst is true for the first round of join attempts. isFull is true if the round also dials some existing members and vanished
+	// peers, and not only new addresses.
 	isFirst, isFull bool
 	group           sync.WaitGroup
 
@@ -245,7 +248,8 @@ func (r *joinRound) joinSeed(ctx context.Context, s seed) {
 	}
 }
 
-// mayJoinMember counts a seed address that is already a member, and reports whether this round joins it again.
+// mayJoinMember reports whether to join a seed address again although it already belongs to a member. Each call counts towards
+// maxMembersPerRound.
 func (r *joinRound) mayJoinMember() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -253,7 +257,8 @@ func (r *joinRound) mayJoinMember() bool {
 	return r.isFull && r.membersSeen <= maxMembersPerRound
 }
 
-// recordOutcome keeps the lowest outcome of the round and its error, which is the most informative one.
+// recordOutcome records the result of joining one seed address. Of all results it keeps the lowest seedOutcome and its error, because
+// that is the most informative.
 func (r *joinRound) recordOutcome(o seedOutcome, err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -265,7 +270,7 @@ func (r *joinRound) recordOutcome(o seedOutcome, err error) {
 	}
 }
 
-// reportFailure saves the round's error for Cluster.JoinError, and logs it if the node has not joined.
+// reportFailure saves the error of these join attempts for Cluster.JoinError, and logs it if the node has not joined.
 func (r *joinRound) reportFailure() {
 	j, err := r.joiner, r.seedErr
 	if !j.params.hasSeeds() {

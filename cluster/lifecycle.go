@@ -31,7 +31,8 @@ func newLifecycle() *lifecycle {
 	return &lifecycle{cancel: func() {}, stopping: make(chan struct{}), stopped: make(chan struct{}), faults: make(chan error, 8)}
 }
 
-// startOnce reports whether the caller is the one to start the cluster. A cluster that runs or has stopped keeps its stage.
+// startOnce marks the cluster as started, and reports whether the caller should start it. It changes nothing and returns false if the
+// cluster already runs or has stopped.
 func (l *lifecycle) startOnce() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()

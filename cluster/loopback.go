@@ -98,7 +98,8 @@ func (l *loopbackPeers) run(ctx context.Context) {
 	}
 }
 
-// dropUnreachable removes the sender's own homes if they have a loopback address and the sender is not a member yet.
+// dropUnreachable removes the sender's updates about itself if they name a loopback address and the sender is not a member yet. That
+// address may be on another machine.
 func (l *loopbackPeers) dropUnreachable(homes []homeUpdate, from string) []homeUpdate {
 	return slices.DeleteFunc(homes, func(h homeUpdate) bool {
 		return from == gossipName(h.Node, h.Boot) && l.needsConfirmation(h.asMember())

@@ -23,7 +23,8 @@ type lostPeers struct {
 
 func newLostPeers() *lostPeers { return &lostPeers{lostAt: make(map[string]time.Time)} }
 
-// update records the nodes that disappeared between two consecutive views without draining, and forgets those that are back.
+// update compares two consecutive views. It records the nodes that vanished without a graceful shutdown, and forgets the nodes that
+// are back.
 func (l *lostPeers) update(before, v *View, now time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -38,7 +39,7 @@ func (l *lostPeers) update(before, v *View, now time.Time) {
 	maps.DeleteFunc(l.lostAt, func(_ string, at time.Time) bool { return now.Sub(at) > lostPeerRetention })
 }
 
-// add records addresses as lost, for example the peers of an earlier run.
+// add records the addresses of peers to search for, such as the peers that this node knew before its restart.
 func (l *lostPeers) add(now time.Time, addrs ...string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

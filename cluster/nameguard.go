@@ -11,7 +11,7 @@ import (
 const (
 	// probeTimeout is how long a probe waits for a response.
 	probeTimeout = time.Second
-	// probeInterval is the time between two probes of a newer run that has not responded.
+	// probeInterval is the time between two probes of a newer process that uses this node's name and has not responded.
 	probeInterval = 5 * time.Second
 )
 
@@ -25,11 +25,11 @@ type nameGuard struct {
 	ownHomes  *ownHomes
 }
 
-// run watches for other runs of this node, and reports a fault if this run has to exit.
+// run watches for other processes with this node's name, and reports a fault if this process has to exit.
 //
-// After joining, a run claims its name, provided that no older run responds. If an older run is alive, this run exits. This run also
-// exits if a newer run has claimed the name, which means that this run was suspended or cut off when it was probed. Of two runs, at
-// most one exits.
+// After joining, this process takes the name if no older process responds, and otherwise exits. It also exits if a newer process has
+// taken the name. That happens if this process was suspended or cut off while the newer process probed it. Of two processes, at most
+// one exits.
 func (g *nameGuard) run(ctx context.Context) {
 	probedAt := make(map[string]time.Time) // by boot id, for newer runs that did not respond
 	for {
@@ -49,8 +49,8 @@ func (g *nameGuard) run(ctx context.Context) {
 	}
 }
 
-// checkName returns an error if another live run has the right to this node's name. Otherwise it claims the name, if this run has not
-// done so yet.
+// checkName returns an error if another live process has the right to this node's name. Otherwise it takes the name for this process,
+// if that has not happened yet.
 func (g *nameGuard) checkName(ctx context.Context, probedAt map[string]time.Time) error {
 	own := g.roster.copySelf()
 	for _, e := range g.roster.newerRuns() {
@@ -68,13 +68,15 @@ func (g *nameGuard) checkName(ctx context.Context, probedAt map[string]time.Time
 	return g.claimName(ctx)
 }
 
-// claimName claims this node's name for this run. It returns a *DoubleError if an older run responds.
+// claimName announces that this process owns its node name. It returns a *DoubleError instead if an older process with that name
+// responds.
 func (g *nameGuard) claimName(ctx context.Context) error {
 	older := g.olderRuns()
 	result, duplicateErr := g.probeAll(ctx, older)
 	if result == probeTimedOut {
-		// The older run may be suspended, and will consult its peers when it resumes. So make this run known to the peers before the
-		// last probe. The older run then either responds to the probe, or learns of its successor before it serves any request.
+		// The older process may be suspended, and will consult its peers when it resumes. So make this process known to the peers
+		// before the last probe. The older process then either responds to the probe, or learns of its successor before it serves any
+		// request.
 		g.gossip.exchange(g.roster.peerAddrs())
 		result, duplicateErr = g.probeAll(ctx, older)
 	}
@@ -89,8 +91,8 @@ func (g *nameGuard) claimName(ctx context.Context) error {
 	return nil
 }
 
-// olderRuns returns the older runs of this node that may still be alive: those in the roster, and those that were a home and have not
-// closed the store.
+// olderRuns returns the older processes with this node's name that may still be alive. A process counts if gossip lists it as a
+// member, or if it served a module and has not closed the store.
 func (g *nameGuard) olderRuns() []member {
 	own := g.roster.copySelf()
 	runs := make(map[string]member)
@@ -107,7 +109,8 @@ func (g *nameGuard) olderRuns() []member {
 	return slices.Collect(maps.Values(runs))
 }
 
-// probeAll probes the runs in parallel and returns the highest result. If a run is alive, it also returns a *DoubleError for that run.
+// probeAll probes other processes with this node's name in parallel, and returns the strongest sign of life. If a process is alive, it
+// also returns a *DoubleError for that process.
 func (g *nameGuard) probeAll(ctx context.Context, runs []member) (best probeResult, duplicateErr error) {
 	results := make([]probeResult, len(runs))
 	var group sync.WaitGroup

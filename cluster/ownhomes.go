@@ -12,26 +12,27 @@ import (
 	"sync/atomic"
 )
 
-// ownHomes tracks the homes that this node holds or has lost. It declares the start and the end of each tenure, which is the time
-// during which this node is the home of a module.
+// ownHomes tracks the modules that this node serves from its own disk, and the modules that it has lost to other nodes. It gossips
+// when this node begins or ceases to be a module's home.
 type ownHomes struct {
 	life       *lifecycle
 	homeGossip *homeGossip
 	homes      *homeTable
 	markGen    markGenerator
 
-	// declareMu is held while a home is added, released or declared again, so that the declarations keep their order. Take it before
+	// declareMu keeps this node's announcements about its modules' stores in order. add, release and reassert hold it. Take it before
 	// mu.
 	declareMu sync.Mutex
 
 	mu        sync.Mutex
 	held      map[string]Home        // by module
 	lostHomes map[string]*TakenError // by module
-	// anyLost is true once lostHomes has an entry. It lets lostError, which runs before each response, avoid the lock.
+	// anyLost is true once this node has lost a module to another node. While it is false, lostError needs no lock, which matters
+	// because it runs before each response.
 	anyLost atomic.Bool
 }
 
-// add begins a tenure: it records the home as this node's and declares it to the cluster.
+// add records that this node now serves a module from its own disk, and gossips that to the cluster.
 func (o *ownHomes) add(home Home) {
 	o.declareMu.Lock()
 	defer o.declareMu.Unlock()
@@ -41,7 +42,7 @@ func (o *ownHomes) add(home Home) {
 	o.homeGossip.declare(homeUpdate{Home: home})
 }
 
-// get returns the home of a module, if this node holds it.
+// get returns the Home record of a module, and whether this node currently serves that module from its own disk.
 func (o *ownHomes) get(module string) (Home, bool) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -49,14 +50,15 @@ func (o *ownHomes) get(module string) (Home, bool) {
 	return h, ok
 }
 
-// list returns the homes that this node holds.
+// list returns the Home record of each module that this node serves from its own disk.
 func (o *ownHomes) list() []Home {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return slices.Collect(maps.Values(o.held))
 }
 
-// reassert declares a home again, unless its tenure has ended in the meantime.
+// reassert gossips again that this node serves a module. It does nothing if the node has given up the module since the caller read
+// mine.
 func (o *ownHomes) reassert(mine Home) {
 	o.declareMu.Lock()
 	defer o.declareMu.Unlock()
@@ -65,7 +67,8 @@ func (o *ownHomes) reassert(mine Home) {
 	}
 }
 
-// saveReleaseMark implements Cluster.MarkGiven.
+// saveReleaseMark prepares a module's store for a hand-over. It calls keep to write a new Home.Mark to the store, so that all earlier
+// copies count as outdated. release gossips that value later.
 func (o *ownHomes) saveReleaseMark(ctx context.Context, module string, keep func(context.Context, Home) error) error {
 	h, held := o.get(module)
 	if !held {
@@ -79,7 +82,8 @@ func (o *ownHomes) saveReleaseMark(ctx context.Context, module string, keep func
 	return nil
 }
 
-// release ends the tenure for a module, and reports whether it has declared the home as released.
+// release records that this node no longer serves a module, so that another node can take its store. It reports whether it has
+// gossiped that.
 func (o *ownHomes) release(module string) bool {
 	o.declareMu.Lock()
 	defer o.declareMu.Unlock()
@@ -100,7 +104,8 @@ func (o *ownHomes) release(module string) bool {
 	return true
 }
 
-// closeAll implements Cluster.Close.
+// closeAll gives up all modules that this node serves from its own disk. For each module it calls keep to write a final Home.Mark to
+// the store, and then gossips that the store is closed.
 func (o *ownHomes) closeAll(ctx context.Context, keep func(context.Context, Home) error) error {
 	o.mu.Lock()
 	own := slices.Collect(maps.Values(o.held))
@@ -122,8 +127,8 @@ func (o *ownHomes) closeAll(ctx context.Context, keep func(context.Context, Home
 	return errors.Join(errs...)
 }
 
-// markLost ends a tenure because another home has won, and reports a fault. Cluster.CheckHome fails from now on, even before the node
-// stops.
+// markLost records that another node has taken a module from this node, and reports a fault. Cluster.CheckHome fails from now on, even
+// before the node stops.
 func (o *ownHomes) markLost(mine, winner Home) {
 	err := &TakenError{Module: mine.Module, Winner: winner, Lost: mine}
 	o.mu.Lock()
@@ -136,7 +141,8 @@ func (o *ownHomes) markLost(mine, winner Home) {
 	}
 }
 
-// yieldAll marks all homes as lost to a newer run of this node, which has taken over with a copy of the data.
+// yieldAll gives up all modules on this node's disk, because a newer process with the same node name has taken over with a copy of the
+// data.
 func (o *ownHomes) yieldAll(to *SupersededError) {
 	for _, mine := range o.list() {
 		winner := mine
@@ -145,7 +151,7 @@ func (o *ownHomes) yieldAll(to *SupersededError) {
 	}
 }
 
-// lostError returns the *TakenError of a lost home, or nil if the module's home was not lost.
+// lostError returns a *TakenError if another node has taken the module from this node, and otherwise nil.
 func (o *ownHomes) lostError(module string) error {
 	if !o.anyLost.Load() {
 		return nil
@@ -164,17 +170,18 @@ func (o *ownHomes) allLost() []*TakenError {
 	return slices.SortedFunc(maps.Values(o.lostHomes), func(a, b *TakenError) int { return strings.Compare(a.Module, b.Module) })
 }
 
-// markGenerator creates the values of Home.Mark for this run. At first the mark of a tenure is just the boot id. A released store may
-// return within the same run, so after the first attempt to release a home each mark also gets a unique number.
+// markGenerator creates the values of Home.Mark, the unique strings that are written to a store to distinguish it from older copies.
+// At first the value is just the boot id. A store that was handed over may return to the same process, so after the first attempt at a
+// hand-over each value also gets a number.
 type markGenerator struct {
 	mu    sync.Mutex
 	count int
-	// releaseMarks holds, by module, the last mark that Cluster.MarkGiven has saved in the store.
+	// releaseMarks holds, by module, the Home.Mark that was last written to the store in preparation for a hand-over.
 	releaseMarks map[string]string
 }
 
-// forClaim returns the mark for a new claim. It forgets the module's release mark, because the claim may be for another store that
-// lacks that mark.
+// forClaim returns the Home.Mark to write when this node takes a module. It forgets any value that was prepared for a hand-over of the
+// module, because the node may now have another store that lacks that value.
 func (m *markGenerator) forClaim(module, boot string) string {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -185,28 +192,28 @@ func (m *markGenerator) forClaim(module, boot string) string {
 	return m.next(boot)
 }
 
-// newReleaseMark returns the mark for one attempt to release a store.
+// newReleaseMark returns a new Home.Mark for one attempt to hand a store over to another node.
 func (m *markGenerator) newReleaseMark(boot string) string {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.next(boot) + releasedSuffix
 }
 
-// next returns a new numbered mark. The caller holds mu.
+// next returns a unique Home.Mark: the boot id followed by a counter. The caller holds mu.
 func (m *markGenerator) next(boot string) string {
 	m.count++
 	return boot + "." + strconv.Itoa(m.count)
 }
 
-// recordReleaseMark records that the module's store has saved this release mark.
+// recordReleaseMark remembers the Home.Mark that was written to the module's store for a hand-over.
 func (m *markGenerator) recordReleaseMark(module, mark string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.releaseMarks[module] = mark
 }
 
-// takeReleaseMark returns and forgets the mark with which a home is released. If the store has saved none, the mark is derived from
-// that of the tenure.
+// takeReleaseMark returns the Home.Mark to gossip when a store is handed over, and forgets it. If none was written to the store for
+// the hand-over, the result is h.Mark with releasedSuffix.
 func (m *markGenerator) takeReleaseMark(h Home) string {
 	m.mu.Lock()
 	defer m.mu.Unlock()

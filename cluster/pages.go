@@ -6,23 +6,24 @@ import (
 	"fmt"
 )
 
-// modulePage lists modules of a node that do not fit into the node's metadata. Pages follow the homes in a homeMessage. Releases
-// without support for pages ignore them, and see only the modules in the metadata.
+// modulePage is a packet-sized part of a node's module list, for the modules that do not fit into memberlist's node metadata. Such
+// pages are sent at the end of a homeMessage. Older releases ignore them, and see only the modules in the metadata.
 type modulePage struct {
 	gossipName string // of the run that has the modules
 	number     uint8
-	// revision grows with each change of the node's record. The page with the highest revision wins.
+	// revision grows whenever the node changes its description of itself. Of two versions of a modulePage, the higher revision wins.
 	revision uint32
 	modules  []moduleRecord
 }
 
-// maxPageSize limits the bytes of a page's modules, so that the page fits into a packet. maxPages limits the pages in one message.
+// maxPageSize limits the bytes of the module list in one modulePage, so that it fits into a packet. maxPages limits how many of them
+// one message carries.
 const (
 	maxPageSize = 900
 	maxPages    = 4096
 )
 
-// sizeOnPage returns how many bytes the module takes on a page.
+// sizeOnPage returns the module's encoded size in a modulePage, in bytes.
 func (m *moduleRecord) sizeOnPage() int { return 7 + len(m.version) }
 
 func (m *moduleRecord) sizeInMetadata() int {
@@ -53,8 +54,8 @@ func (r *nodeRecord) modulesInMetadata() int {
 	return len(r.modules)
 }
 
-// pages distributes the modules that do not fit into the metadata over pages. A module never changes its page while the node runs. A
-// page whose modules were all removed remains as an empty page.
+// pages splits the modules that do not fit into memberlist's node metadata into packet-sized lists. A module stays in the same list
+// while the node runs. A list whose modules were all removed remains, empty.
 func (r *nodeRecord) pages(name string, revision uint32) (all []modulePage) {
 	free := 0
 	for _, m := range r.modules[r.modulesInMetadata():] {
@@ -87,7 +88,7 @@ func appendPages(b []byte, pages []modulePage) []byte {
 	return b
 }
 
-// readPages reads the optional pages at the end of a homeMessage.
+// readPages decodes the optional module lists at the end of a homeMessage.
 func readPages(in *fieldReader) (all []modulePage, err error) {
 	if len(in.unread) == 0 {
 		return nil, nil

@@ -23,7 +23,8 @@ type Module struct {
 	Major int
 	// Version is the module's own version, of at most 32 bytes. It is empty for most modules, which have only the node's version.
 	Version string
-	// Shared is true if the module's data is in PostgreSQL. Such a module runs on any number of nodes and has no home.
+	// Shared is true if the module's data is in PostgreSQL. Such a module is not tied to one node's disk, and may run on any number of
+	// nodes.
 	Shared bool
 }
 
@@ -35,7 +36,8 @@ type IDStore interface {
 	Adopt(id string) (string, error)
 }
 
-// Probe dials a node address and reports whether exactly that run of the node responds. Its context ends after one second.
+// Probe dials a node's address and reports whether the process with exactly this node name and boot id responds. Its context ends
+// after one second.
 type Probe func(ctx context.Context, addr, node, boot string) (alive bool)
 
 // Params are the parameters of New.
@@ -53,23 +55,25 @@ type Params struct {
 	Advertise string
 	// Seeds are the hosts or host:port addresses to join. The default port is 7946. Names are resolved again for each join.
 	Seeds []string
-	// Nearby are further gossip addresses (ip:port) to join. Like the peers of the last run, they are tried for an hour, and failures
-	// cause no warning.
+	// Nearby are further gossip addresses (ip:port) to join. Unlike seeds, they are tried for only an hour, and failures cause no
+	// warning.
 	Nearby []string
-	// StartAlone lets a new store become a home even if no seed responds.
+	// StartAlone lets this node serve a module from a new, empty database even if no seed responds. Otherwise the node waits, because
+	// the cluster may already have data for the module.
 	StartAlone bool
 	// Modules are the modules placed on this node. Known lists the names of all modules in this binary.
 	Modules []Module
 	Known   []string
-	// Folder is the directory for peers.json and homes.json. If it is empty, peers and homes are not saved.
+	// Folder is the directory in which the node saves its peers and the locations of the modules' data. If it is empty, they are not
+	// saved.
 	Folder string
-	// Others are the folders of other nodes that have used the same data dir. Their saved peers and homes are loaded too, because the
-	// data may have belonged to those nodes, and may be a copy.
+	// Others are the Folder values of other nodes that have used the same data directory. Their saved state is loaded too, because the
+	// modules' data may have belonged to those nodes, and may be a copy.
 	Others []string
 	// ID saves the cluster id.
 	ID IDStore
-	// Probe checks whether another run with this node's name is still alive, and whether a peer can be reached at the loopback
-	// address that it announces. If Probe is nil, every other run counts as gone, and loopback addresses are not checked.
+	// Probe checks whether a process is alive. It is used for other processes with this node's name, and for peers that announce a
+	// loopback address. If Probe is nil, the former count as gone, and the latter are not checked.
 	Probe Probe
 	// MaxStale is how long the view keeps offering peers after all of them were lost at once (see View.Stale). The default is five
 	// minutes.
@@ -83,7 +87,7 @@ type Params struct {
 	// Transport replaces the network, for tests.
 	Transport memberlist.Transport
 	Log       *slog.Logger
-	// Metrics may be nil.
+	// Metrics receives the cluster's Prometheus metrics. It may be nil.
 	Metrics *Metrics
 }
 
@@ -151,7 +155,7 @@ func (p *Params) moduleNamesByHash() (map[uint32]string, error) {
 	return names, nil
 }
 
-// initialRecord returns the record that this node announces at its start.
+// initialRecord returns the description of itself that this node gossips at its start.
 func (p *Params) initialRecord() (nodeRecord, error) {
 	r := nodeRecord{addr: p.Addr, version: p.Version}
 	if p.Trust != nil {

@@ -26,12 +26,12 @@ type nodeRecord struct {
 	nameClaimed              bool
 	clusterID, addr, version string
 	modules                  []moduleRecord
-	// keys has the numbers of the gossip keys that the node accepts, beginning with the one that peers should prefer. It is empty if
-	// the node cannot open sealed packets.
+	// keys has the ids of the gossip encryption keys that the node accepts, beginning with the preferred key. It is empty if the node
+	// cannot decrypt packets.
 	keys []uint32
 }
 
-// moduleRecord describes one module in a nodeRecord or on a modulePage.
+// moduleRecord describes one module of a node, as gossip carries it.
 type moduleRecord struct {
 	hash  uint32
 	major uint8
@@ -40,12 +40,13 @@ type moduleRecord struct {
 	shared bool
 	// version is empty unless the module has its own version.
 	version string
-	// removed is true if the module has left this node. Its entry stays, so that no other module moves to another page.
+	// removed is true if the module has left this node. Its entry stays, so that the other modules keep their positions in the
+	// gossiped lists.
 	removed bool
 }
 
-// flagShared is set in the state byte of a shared module. A release that does not know the flag treats the module as starting, and
-// never calls it. All nodes must therefore be upgraded before the first module uses PostgreSQL.
+// flagShared is set in the state byte of a module whose data is in PostgreSQL. A release that does not know the flag treats the module
+// as starting, and never calls it. All nodes must therefore be upgraded before the first module uses PostgreSQL.
 const flagShared = 0x10
 
 func (m *moduleRecord) flags() byte {
@@ -185,7 +186,7 @@ func isVisibleASCII(s string) bool {
 	return !strings.ContainsFunc(s, func(r rune) bool { return r <= ' ' || r > '~' })
 }
 
-// gossipName returns the name under which memberlist knows one run of a node.
+// gossipName returns a process's name in memberlist. The boot id distinguishes the processes that use one node name over time.
 func gossipName(node, boot string) string { return node + "~" + boot }
 
 // splitGossipName is the inverse of gossipName. It also validates both parts.
@@ -215,7 +216,7 @@ func (r *nodeRecord) module(name string) *moduleRecord {
 	return nil
 }
 
-// withoutRemoved returns the modules that are still placed. It does not modify its argument.
+// withoutRemoved returns the modules that are still on the node. It does not modify its argument.
 func withoutRemoved(modules []moduleRecord) []moduleRecord {
 	removed := func(m moduleRecord) bool { return m.removed }
 	if !slices.ContainsFunc(modules, removed) {

@@ -15,15 +15,16 @@ type member struct {
 	node, boot, gossipAddr string
 }
 
-// roster holds this node's own record, and the peers that memberlist considers alive, by gossip name. memberlist's callbacks take its
-// mutex, so code that holds the mutex must not block or call memberlist.
+// roster is the member list: this node, and the peers that memberlist considers alive. memberlist's callbacks take its mutex, so code
+// that holds the mutex must not block or call memberlist.
 type roster struct {
 	mu              sync.Mutex
 	moduleNames     map[uint32]string // known module names by hash
 	self            member
 	appliedMetadata []byte // this node's metadata as memberlist currently has it
 	peers           map[string]member
-	// pages holds the pages of the peers, by gossip name and page number. revision is the revision of this node's own pages.
+	// pages holds the peers' modules that did not fit into their metadata, by gossip name and page number. revision versions this
+	// node's own such pages.
 	pages    map[string]map[uint8]modulePage
 	revision uint32
 }
@@ -45,7 +46,7 @@ func (r *roster) remove(name string) {
 	delete(r.pages, name)
 }
 
-// editSelf calls f to change this node's own record. f runs under the roster's mutex.
+// editSelf calls f to change the description that this node gossips about itself. f runs under mu.
 func (r *roster) editSelf(f func(*nodeRecord)) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -82,14 +83,14 @@ func (r *roster) isMetadataApplied() bool {
 	return bytes.Equal(r.appliedMetadata, r.self.metadata())
 }
 
-// listPeers returns all peers. The result may contain several runs of one node, including other runs of this node.
+// listPeers returns all peers. The result may contain several processes with the same node name, including this node's name.
 func (r *roster) listPeers() []member {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return slices.Collect(maps.Values(r.peers))
 }
 
-// newerRuns returns the runs of this node that have a later boot id than this run.
+// newerRuns returns the processes that use this node's name and started later than this process.
 func (r *roster) newerRuns() []member {
 	own := r.copySelf()
 	return slices.DeleteFunc(r.listPeers(), func(e member) bool { return e.node != own.node || e.boot <= own.boot })
@@ -101,7 +102,7 @@ func (r *roster) peerCount() int {
 	return len(r.peers)
 }
 
-// hasPeer reports whether the given run is among the peers, even if another run has superseded it.
+// hasPeer reports whether the process with this node name and boot id is a peer, even if another process has taken over the name.
 func (r *roster) hasPeer(node, boot string) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -109,7 +110,7 @@ func (r *roster) hasPeer(node, boot string) bool {
 	return ok
 }
 
-// KeysOf implements gossipnet.Peers.
+// KeysOf returns the ids of the gossip encryption keys that the named member accepts. known is false if there is no such member.
 func (r *roster) KeysOf(name string) (keys []uint32, known bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -117,7 +118,7 @@ func (r *roster) KeysOf(name string) (keys []uint32, known bool) {
 	return e.keys, known
 }
 
-// SharesKey implements gossipnet.Peers.
+// SharesKey reports whether the member at a gossip address accepts one of the given encryption keys.
 func (r *roster) SharesKey(addr string, keys []uint32) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -129,7 +130,8 @@ func (r *roster) SharesKey(addr string, keys []uint32) bool {
 	return false
 }
 
-// peersWithoutKey returns the sorted names of the peers that announce no key for which has returns true.
+// peersWithoutKey returns the sorted names of the peers that share no gossip encryption key with this node. has reports whether this
+// node has a key.
 func (r *roster) peersWithoutKey(has func(key uint32) bool) (names []string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -142,7 +144,7 @@ func (r *roster) peersWithoutKey(has func(key uint32) bool) (names []string) {
 	return names
 }
 
-// isAlive reports whether a run of a node is a member that no other run has superseded.
+// isAlive reports whether the process with this node name and boot id is a member, and no other process has taken over the name.
 func (r *roster) isAlive(node, boot string) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -161,8 +163,8 @@ func (r *roster) isAlive(node, boot string) bool {
 	return true
 }
 
-// supersedes reports whether e takes precedence over o, another run of the same node. A run that has claimed the name wins; otherwise
-// the newer run does.
+// supersedes decides between two processes with the same node name, and reports whether e wins. A process that has announced that it
+// owns the name wins. Otherwise the newer process wins.
 func (e *member) supersedes(o *member) bool {
 	if e.nameClaimed != o.nameClaimed {
 		return e.nameClaimed
@@ -170,8 +172,8 @@ func (e *member) supersedes(o *member) bool {
 	return e.boot > o.boot
 }
 
-// view returns a snapshot of the roster with one run for each node, sorted by name. For this node it always shows this run. The result
-// does not depend on the order in which the roster was filled.
+// view returns a snapshot of the members, sorted by name. If several processes use one name, only the winner is listed, but this
+// process always stands for its own name. The result does not depend on the order in which the members were added.
 func (r *roster) view() *View {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -190,7 +192,7 @@ func (r *roster) view() *View {
 	return v
 }
 
-// toNode converts a member to a Node, including the modules on its pages. The caller holds mu.
+// toNode converts a member to a Node, including the modules that did not fit into the member's metadata. The caller holds mu.
 func (r *roster) toNode(e *member) Node {
 	n := Node{Name: e.node, Boot: e.boot, Addr: e.addr, Gossip: e.gossipAddr, Version: e.version, State: e.state,
 		Modules: make([]ModuleState, 0, len(e.modules))}
@@ -223,7 +225,8 @@ func (r *roster) peerAddrs() (addrs []string) {
 	return addrs
 }
 
-// placeModule adds a module to this node's record. A module that was placed before in the same version gets its old position back.
+// placeModule adds a module to the list that this node gossips. A module that was listed before in the same version gets its old
+// position back.
 func (r *roster) placeModule(name string, m moduleRecord) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -244,8 +247,8 @@ func (r *roster) placeModule(name string, m moduleRecord) error {
 	return nil
 }
 
-// mergePages stores the pages of members, and returns those that were new. It drops a page that arrives before its node, because a
-// later push/pull delivers the page again.
+// mergePages stores received parts of the members' module lists, and returns the parts that were new. It drops a part whose node is
+// not a member yet, because a later exchange of the full state delivers it again.
 func (r *roster) mergePages(pages []modulePage) (newPages []modulePage) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -266,14 +269,15 @@ func (r *roster) mergePages(pages []modulePage) (newPages []modulePage) {
 	return newPages
 }
 
-// ownPages returns the pages of this node.
+// ownPages returns this node's modules that do not fit into its metadata, split into packet-sized lists.
 func (r *roster) ownPages() []modulePage {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.self.pages(gossipName(r.self.node, r.self.boot), r.revision)
 }
 
-// allPages returns the pages of all nodes, up to the limit of one message.
+// allPages returns, for all nodes, the lists of modules that do not fit into the node's metadata. It returns no more lists than one
+// message may carry.
 func (r *roster) allPages() []modulePage {
 	all := r.ownPages()
 	r.mu.Lock()

@@ -30,7 +30,8 @@ const (
 // diskFormat is the format number written to homes.json and peers.json. Files with a higher number are rejected.
 const diskFormat = 1
 
-// homesOnDisk is the content of homes.json. The homes are ignored if Cluster is the id of another cluster.
+// homesOnDisk is the content of homes.json, which records which node has each module's data. The file is ignored if Cluster is the id
+// of another cluster.
 type homesOnDisk struct {
 	formats.Mark
 	Cluster string `json:"cluster"`
@@ -44,7 +45,7 @@ type peersOnDisk struct {
 	Peers []string `json:"peers"`
 }
 
-// stateFiles saves the cluster id, the peers and the homes in the node's folder, and loads them at the next start.
+// stateFiles keeps the cluster's state across restarts: the cluster id, the peers' addresses, and which node has each module's data.
 type stateFiles struct {
 	*nodeEnv
 	admission  *admission
@@ -56,7 +57,7 @@ type stateFiles struct {
 	// savedID and savedPeers are the values that were written last. Only the goroutine that saves them uses these fields.
 	savedID    string
 	savedPeers []string
-	// mu guards savedHomes and is held while homes.json is written, because a claim writes that file too.
+	// mu guards savedHomes and is held while homes.json is written, because Cluster.ClaimHome writes that file too.
 	mu         sync.Mutex
 	savedHomes homesOnDisk
 }
@@ -84,7 +85,7 @@ func (f *stateFiles) load() error {
 	return nil
 }
 
-// loadHomes merges the homes saved in a folder into the table, if they belong to this cluster.
+// loadHomes reads from a folder's homes.json which node has each module's data. It ignores the file of another cluster.
 func (f *stateFiles) loadHomes(folder string) error {
 	var saved homesOnDisk
 	if err := readJSON(filepath.Join(folder, homesFile), &saved); err != nil {
@@ -102,7 +103,8 @@ func (f *stateFiles) loadHomes(folder string) error {
 	return nil
 }
 
-// loadPeers records the peers saved in a folder as lost, so that the joiner tries them for an hour.
+// loadPeers reads the addresses in a folder's peers.json, and adds them to the vanished peers that this node tries to join for an
+// hour.
 func (f *stateFiles) loadPeers(folder string) {
 	peers, err := LastPeers(folder)
 	if err != nil {
@@ -125,7 +127,7 @@ func LastPeers(folder string) ([]string, error) {
 	return saved.Peers[:min(maxSavedPeers, len(saved.Peers))], nil
 }
 
-// run saves the cluster id, the peers and the homes after they change, and once more when the cluster stops.
+// run writes the cluster id, peers.json and homes.json after their content changes, and once more when the cluster stops.
 func (f *stateFiles) run(ctx context.Context) {
 	defer f.save()
 	for {
@@ -179,7 +181,7 @@ func (f *stateFiles) savePeers() {
 	f.savedPeers = peers
 }
 
-// saveHomes writes the homes to homes.json if they have changed.
+// saveHomes writes to homes.json which node has each module's data, if that has changed.
 func (f *stateFiles) saveHomes() error {
 	f.mu.Lock()
 	defer f.mu.Unlock()

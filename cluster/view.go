@@ -19,13 +19,14 @@ type View struct {
 	// Stale lists the last known peers after all of them were lost at once. The fault is then most likely in this node's gossip, so
 	// calls to them may still succeed.
 	Stale []Node
-	// homeNodes maps each module to the name of its home node. Another node that runs the same module has different data.
+	// homeNodes maps a module to the node that has the module's data on its disk. Another node that runs the same module has different
+	// data.
 	homeNodes map[string]string
 }
 
 // Node is one process of the cluster.
 type Node struct {
-	// Name is the node's name, and Boot is the UUIDv7 of this run of the node.
+	// Name is the node's name. Boot is a UUIDv7 that is new for each start of the node's process.
 	Name, Boot string
 	// Addr is the host:port for calls to the node, and Gossip is the host:port for gossip.
 	Addr, Gossip string
@@ -79,11 +80,12 @@ func (v *View) Node(name string) (Node, bool) {
 func (v *View) Peers() int { return max(len(v.Nodes)-1, 0) }
 
 // Instances returns the instances at which a module can be called, in the order of Nodes and then Stale. It omits instances that are
-// still starting. A module with a home is offered only there, and a shared module on every node that runs it.
+// still starting. If the module's data is on one node's disk, only that node is listed. If it is in PostgreSQL, every node that runs
+// the module is listed.
 func (v *View) Instances(module string) []Instance { return v.instances(module, false) }
 
-// instances implements Instances. With includeRestarting it also returns modules that are Starting on a node that has finished
-// starting.
+// instances returns the instances at which a module can be called. With includeRestarting it also returns a module that is Starting on
+// a node that has finished starting.
 func (v *View) instances(module string, includeRestarting bool) []Instance {
 	var found []Instance
 	home, has := v.homeNodes[module]

@@ -12,7 +12,7 @@ import (
 // coalesceDelay is how long changes are collected, so that they result in one view or one message.
 const coalesceDelay = 50 * time.Millisecond
 
-// viewPublisher turns the roster and the table of homes into views, and publishes them to watchers and instancers.
+// viewPublisher builds a new View whenever the cluster changes, and delivers it to the watchers.
 type viewPublisher struct {
 	*nodeEnv
 	homes *homeTable
@@ -24,7 +24,7 @@ type viewPublisher struct {
 	instancers map[string]*instancer
 }
 
-// run publishes a view after each change of the roster or the homes, and when the stale nodes expire.
+// run publishes a View after each change of the members or of a module's node, and when View.Stale expires.
 func (p *viewPublisher) run(ctx context.Context) {
 	for {
 		outdated, homeMoved := p.viewOutdated.Next(), p.homeMoved.Next()
@@ -44,7 +44,8 @@ func (p *viewPublisher) publish(now time.Time) time.Duration {
 	if p.feed.publish(v) {
 		p.params.Metrics.recordView(v)
 	}
-	// Signal even if the view is unchanged: nameGuard and homeGuard also watch superseded runs, which views omit.
+	// Signal even if the View is unchanged. Some waiters also watch processes that have lost their node name to another process, and a
+	// View omits such processes.
 	p.stateChanged.Send()
 	return expires
 }
@@ -109,7 +110,7 @@ func (f *viewFeed) publish(v *View) bool {
 	return true
 }
 
-// watch implements Cluster.Watch.
+// watch returns a channel that delivers the current View and later ones, and a function that ends the watch.
 func (f *viewFeed) watch() (<-chan *View, func()) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -141,11 +142,12 @@ func (f *viewFeed) close() {
 	}
 }
 
-// lostTogetherWindow defines which peers count as lost at once: those lost within this time before the last peer.
+// lostTogetherWindow defines a loss of all peers at once. When the last peer vanishes, the peers that vanished within this time before
+// it count as lost with it.
 const lostTogetherWindow = 30 * time.Second
 
-// staleNodes remembers the nodes that disappeared without leaving, in case all peers do. Then the fault is most likely in this node's
-// gossip, and the last known addresses are better than none.
+// staleNodes remembers the peers that vanished without leaving. If all peers vanish, the fault is most likely in this node's gossip,
+// and calls should still try their last known addresses.
 type staleNodes struct {
 	gone map[string]goneNode // by node name
 	// aloneSince is when the last peer was lost. It is zero while the node has a peer.
@@ -157,7 +159,8 @@ type goneNode struct {
 	lostAt time.Time
 }
 
-// addTo fills v.Stale, given the previous view before. It returns the time until the stale nodes expire.
+// addTo fills v.Stale with the last known peers if all peers have vanished. before is the previous View. The result is the time until
+// those peers expire.
 func (s *staleNodes) addTo(before, v *View, now time.Time, maxStale time.Duration) time.Duration {
 	for _, n := range before.Nodes {
 		// A node that was draining has left on purpose.

@@ -122,7 +122,7 @@ func (n *Node) MustLeave() {
 	n.fleet.Net.removeResponder(n.Addr, n.Name+"~"+n.Boot)
 }
 
-// Await calls the function [Await] with the fleet's test.
+// Await polls until ok returns true, and returns how long that took. After d it fails the fleet's test with the description what.
 func (f *Fleet) Await(d time.Duration, what string, ok func() bool) time.Duration {
 	f.t.Helper()
 	return Await(f.t, d, what, ok)

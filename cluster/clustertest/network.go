@@ -57,7 +57,7 @@ func (n *Network) Cut(addrs ...string) {
 	}
 }
 
-// Heal undoes all cuts.
+// Heal ends all network partitions that Cut has created.
 func (n *Network) Heal() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -71,15 +71,15 @@ func (n *Network) Lose(share float64) {
 	n.lossRate = share
 }
 
-// SetProbeResponder makes the run with the given name (node~boot) respond to probes at a node address. With an empty name, probes of
-// that address time out.
+// SetProbeResponder sets which process responds to liveness probes at a node address. name has the form node~boot. With an empty name,
+// probes of that address time out.
 func (n *Network) SetProbeResponder(addr, name string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.responders[addr] = name
 }
 
-// Probe implements cluster.Probe. It reports whether the given run responds at the node address.
+// Probe reports whether the process with this node name and boot id responds at the address. It can be used as a cluster.Probe.
 func (n *Network) Probe(ctx context.Context, addr, node, boot string) bool {
 	n.mu.Lock()
 	name, exists := n.responders[addr]
@@ -90,7 +90,7 @@ func (n *Network) Probe(ctx context.Context, addr, node, boot string) bool {
 	return name == node+"~"+boot
 }
 
-// removeResponder stops a run from responding to probes, unless another run has taken over the address.
+// removeResponder stops the named process from responding to probes, unless another process has taken over the address.
 func (n *Network) removeResponder(addr, name string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -99,7 +99,7 @@ func (n *Network) removeResponder(addr, name string) {
 	}
 }
 
-// route returns the transport at the address to, if any, and whether both addresses are on the same side of all cuts.
+// route returns the transport at the destination address, if any. open is false if a network partition separates the two addresses.
 func (n *Network) route(from, to string) (t *Transport, open bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -153,7 +153,8 @@ func (t *Transport) WriteTo(b []byte, addr string) (time.Time, error) {
 // PacketCh returns the channel of incoming packets.
 func (t *Transport) PacketCh() <-chan *memberlist.Packet { return t.packets }
 
-// DialTimeout opens a stream. It fails after the timeout if a cut is in between, and at once if the address has no listener.
+// DialTimeout opens a stream. It fails after the timeout if a network partition is in between, and at once if the address has no
+// listener.
 func (t *Transport) DialTimeout(addr string, timeout time.Duration) (net.Conn, error) {
 	to, open := t.net.route(t.addr, addr)
 	expired := time.After(timeout)

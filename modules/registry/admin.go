@@ -2,10 +2,11 @@ package registry
 
 import "context"
 
-// Admin is the registry of one node, as the admin API of that node uses it. Other modules cannot call it.
+// Admin is the interface through which a node's admin API inspects and controls the registry on that node. Other modules cannot call
+// it.
 type Admin interface {
 	State() State
-	// Release removes the overdue leases that the guards keep, on all registry nodes.
+	// Release removes, on all registry nodes, the expired leases that were kept because most heartbeats stopped at once.
 	Release(context.Context) Released
 }
 
@@ -13,7 +14,8 @@ type Admin interface {
 type State struct {
 	Leases  int `json:"leases"`
 	Overdue int `json:"overdue"`
-	// Guard is true while the guard keeps overdue leases. Since is when that began.
+	// Guard is true while the registry keeps expired leases because most heartbeats stopped at once, which suggests a network fault.
+	// Since is when that began.
 	Guard    bool        `json:"guard_holds"`
 	Since    string      `json:"guard_since,omitempty"`
 	Seq      uint64      `json:"seq"`
@@ -28,8 +30,8 @@ type PeerState struct {
 	Behind bool `json:"behind"`
 }
 
-// Released is the result of a release: how many leases were removed on each registry node (Ended), and which nodes could not be
-// reached, with the error (Unasked).
+// Released is the result of [Admin.Release]. Ended is how many expired leases each registry node removed. Unasked has the error for
+// each node that could not be reached.
 type Released struct {
 	Ended   map[string]int    `json:"ended"`
 	Unasked map[string]string `json:"unasked,omitempty"`

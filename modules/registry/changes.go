@@ -7,12 +7,13 @@ type ChangesRequest struct {
 	Seq  uint64 `json:"seq,omitempty"`
 	// Wait is for how many milliseconds the registry may delay its reply while there is no change. It is capped at MaxWait.
 	Wait int `json:"wait_ms,omitempty"`
-	// Recall returns leases to a registry node that restarted and lost them. A node accepts them only while it is learning.
+	// Recall has leases from the caller's cache, for a registry node that restarted and lost them. A node accepts them only shortly
+	// after its start, while it may still lack leases.
 	Recall *Recall `json:"recall,omitempty"`
 }
 
-// Recall holds leases that a follower remembers from before the registry restarted. The registry lists each of them until the instance
-// registers again or the lease expires. The records have no stamp, owner or check.
+// Recall holds leases that a client has cached from before the registry restarted. The registry lists each lease until the instance
+// registers again or the lease expires. The records have no version stamp, owner or health check.
 type Recall struct {
 	Records []Record `json:"records"`
 }
@@ -38,8 +39,8 @@ type ChangesReply struct {
 	// instances.
 	Snapshot bool     `json:"snapshot,omitempty"`
 	Changes  []Change `json:"changes,omitempty"`
-	// Recalled has the remaining time of each lease in Changes that came from a Recall. Followers keep that time, so that another
-	// restart of the registry does not extend the lease.
+	// Recalled has the remaining time of each lease in Changes that the registry restored from a client's cache. Clients keep that
+	// time, so that another restart of the registry does not extend the lease.
 	Recalled []Pulse `json:"recalled,omitempty"`
 	// Learning is true if the node started recently and may not have all leases yet. An instance that is missing from its replies may
 	// still exist.

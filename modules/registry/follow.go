@@ -20,20 +20,22 @@ type Follower struct {
 	Failed func(error)
 
 	known map[instanceKey]*Instance
-	// cursor is the position of the last reply, and node is the registry node that sent it. If node is empty, any node may reply.
+	// cursor is the position in the registry's change log from which to poll next. node is the registry node whose log that is. If
+	// node is empty, any node may reply.
 	cursor      ChangesRequest
 	node        string
 	firstUpdate bool
-	// maybeIncomplete is true if the last snapshot came from a node that was still learning. The follower's copy may then have
-	// instances that no longer exist, so it requests a new snapshot when the node has finished learning.
+	// maybeIncomplete is true if the last snapshot came from a registry node that had just started and might lack leases. The follower
+	// then keeps instances that may no longer exist. It requests a new snapshot once that node has caught up.
 	maybeIncomplete bool
 	// retained has the leases from before the registry restarted whose instances have not registered again.
 	retained map[instanceKey]retainedLease
-	// pendingRecall lists the retained leases that still have to be sent back to the registry.
+	// pendingRecall lists the cached leases that a restarted registry has lost, and that still have to be sent back to it.
 	pendingRecall []instanceKey
 }
 
-// retainedLease records when a lease from before the registry's restart expires, unless its instance registers again.
+// retainedLease describes a lease that the follower keeps although a restarted registry has lost it. It expires unless its instance
+// registers again.
 type retainedLease struct {
 	until time.Time
 	// restored is true if the registry has the lease again, and will therefore report its expiry.
@@ -105,7 +107,8 @@ func (f *Follower) poll(ctx context.Context) error {
 	return nil
 }
 
-// recallRequest builds a Recall from those of the given leases that the registry still lacks. It returns nil if keys is empty.
+// recallRequest builds the message that sends cached leases back to a restarted registry. It skips the leases that the registry has
+// again, and returns nil if keys is empty.
 func (f *Follower) recallRequest(keys []instanceKey) *Recall {
 	if len(keys) == 0 {
 		return nil
@@ -123,8 +126,8 @@ func (f *Follower) recallRequest(keys []instanceKey) *Recall {
 	return r
 }
 
-// expireRetained returns a removal for each retained lease that has expired. It leaves out restored leases, because the registry
-// reports their expiry itself.
+// expireRetained expires the leases that the follower has kept across a restart of the registry, and returns a removal for each. It
+// skips the leases that the registry has again, because the registry reports their expiry itself.
 func (f *Follower) expireRetained() (gone []Change) {
 	for n, s := range f.retained {
 		switch {
@@ -163,11 +166,11 @@ func (f *Follower) requestChanges(ctx context.Context, r ChangesRequest) (reply 
 	return reply, err
 }
 
-// diffSnapshot turns a snapshot into changes to the follower's copy. An instance that is missing from the snapshot is removed, with
-// two exceptions:
-//   - A lease whose TTL exceeds both the default and the node's Hears may not have been renewed yet. It is retained for the rest of
-//     its TTL, and queued for a Recall.
-//   - Any other instance stays while the node is learning.
+// diffSnapshot turns a snapshot into changes to the follower's copy. An instance that is missing from the snapshot is removed. There
+// are two exceptions for a registry node that has started recently:
+//   - A lease whose TTL exceeds both the default and ChangesReply.Hears may just not have been renewed yet. The follower keeps it for
+//     the rest of its TTL, and sends it back to the registry.
+//   - Any other instance stays while ChangesReply.Learning is true.
 func (f *Follower) diffSnapshot(snapshot []Change, last ChangesReply) (changes []Change) {
 	inSnapshot := make(map[instanceKey]bool, len(snapshot))
 	for _, c := range snapshot {
@@ -191,8 +194,9 @@ func (f *Follower) diffSnapshot(snapshot []Change, last ChangesReply) (changes [
 	return append(changes, snapshot...)
 }
 
-// applyChanges updates the copy and passes the real changes to Told. If an instance occurs twice, the later change wins. Unchanged
-// instances are left out, because a snapshot from another node mostly repeats the copy, and would otherwise be sent to every watcher.
+// applyChanges updates the follower's copy, and passes the changes to the callback Told. If an instance occurs twice, the later change
+// wins. Unchanged instances are left out, because a snapshot from another node mostly repeats the copy, and would otherwise be sent to
+// every watcher.
 func (f *Follower) applyChanges(changes []Change) {
 	last := make(map[instanceKey]int, len(changes))
 	for i, c := range changes {

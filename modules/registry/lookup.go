@@ -11,8 +11,8 @@ type ListRequest struct {
 	// The page begins after the service named After, and has at most Limit services. A Limit of 0 means as many as fit into one reply.
 	After string `json:"after,omitempty"`
 	Limit int    `json:"limit,omitempty"`
-	// Public is true if the reply is for a client that may read only an open registry. If registry.anonymous_read is false, such a
-	// request fails with PermissionDenied.
+	// Public is true if the request is made for a client without permission to read the registry. If the setting
+	// registry.anonymous_read is false, such a request fails with PermissionDenied.
 	Public bool `json:"public,omitempty"`
 }
 
@@ -31,13 +31,13 @@ type GetRequest struct {
 	Version string `json:"version,omitempty"`
 	Healthy bool   `json:"healthy,omitempty"`
 	Tag     string `json:"tag,omitempty"`
-	// Public is as in ListRequest.
+	// Public is true if the client has no permission to read the registry. The request then requires registry.anonymous_read.
 	Public bool `json:"public,omitempty"`
 }
 
 // NodesRequest requests the nodes of the cluster.
 type NodesRequest struct {
-	// Public is as in ListRequest.
+	// Public is true if the client has no permission to read the registry. The request then requires registry.anonymous_read.
 	Public bool `json:"public,omitempty"`
 }
 
@@ -58,7 +58,7 @@ type NodesReply struct {
 
 // GraphRequest requests the graph of dependencies between services.
 type GraphRequest struct {
-	// Public is as in ListRequest.
+	// Public is true if the client has no permission to read the registry. The request then requires registry.anonymous_read.
 	Public bool `json:"public,omitempty"`
 }
 

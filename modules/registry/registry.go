@@ -26,7 +26,8 @@ type Instance struct {
 	// Address is the host:port at which the instance accepts requests. For a module it is the address at which its node accepts calls.
 	Address string `json:"address,omitempty"`
 	// State is "starting", "ready", "failing" (its own health check fails), "draining" (still serving, but about to stop) or
-	// "stopping" for a module. A lease is "ready", or "overdue" if it has expired but the guard keeps it (see State.Guard).
+	// "stopping" for a module. A lease is "ready" or "overdue". An overdue lease has expired, but is kept because most heartbeats
+	// stopped at once (see State.Guard).
 	State  string `json:"state"`
 	Health Health `json:"health"`
 	// Dependencies lists the services that the instance calls.
@@ -109,7 +110,7 @@ type Service interface {
 	// Changes returns the changes on any one registry node. If there are none, it waits for one as long as the request allows.
 	Changes(ctx context.Context, r ChangesRequest) (ChangesReply, error)
 
-	// ChangesAt is Changes on the named node. Use it after the first reply, because a reply's Boot and Seq are valid only on the node
-	// that sent it.
+	// ChangesAt returns the changes on the named registry node. Use it after the first reply from Changes, because a reply's position
+	// (Boot and Seq) is valid only on the node that sent it.
 	ChangesAt(ctx context.Context, node string, r ChangesRequest) (ChangesReply, error)
 }

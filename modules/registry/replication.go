@@ -25,8 +25,8 @@ type Record struct {
 	Registration Registration `json:"registration,omitzero"`
 	// Since is when the instance registered, by the clock of the node that accepted it. It is never used for ordering.
 	Since time.Time `json:"since,omitzero"`
-	// Health is the latest result of the health check, and Checked is its stamp. The node that records a new result increments the
-	// count.
+	// Health is the latest result of the health check. Checked is the version of that result: the node that records a new result
+	// increments its count.
 	Health  Health `json:"health,omitzero"`
 	Checked Stamp  `json:"checked,omitzero"`
 }
@@ -45,10 +45,10 @@ type SyncRequest struct {
 	Pulses  []Pulse  `json:"pulses,omitempty"`
 	// Drop names a lease to remove. A node sets it when it gets a DropRequest for a lease that it does not have.
 	Drop *LeaseName `json:"drop,omitempty"`
-	// For is the user who requested the Drop, or empty for an admin. Nodes of earlier releases do not check owners, and leave it
-	// empty.
+	// For is the user on whose behalf the lease named in Drop is to be removed, or empty for an admin. Nodes of earlier releases do
+	// not check owners, and leave it empty.
 	For string `json:"for,omitempty"`
-	// Release makes the receiver remove the overdue leases that its guards keep.
+	// Release makes the receiver remove the expired leases that it has kept because most heartbeats stopped at once.
 	Release bool `json:"release,omitempty"`
 }
 
@@ -58,14 +58,15 @@ type LeaseName struct {
 	ID      string `json:"id"`
 }
 
-// SyncReply is the reply to a SyncRequest. Wanted lists the pulses whose full records the receiver lacks.
+// SyncReply is the reply to a SyncRequest. Wanted lists the heartbeats for which the receiver lacks the current lease, so that the
+// sender sends those leases in full.
 type SyncReply struct {
 	Wanted []Pulse `json:"wanted,omitempty"`
 	// Dropped is true if the receiver removed the lease named in Drop.
 	Dropped bool `json:"dropped,omitempty"`
 	// Anothers is true if the lease named in Drop exists but belongs to another user.
 	Anothers bool `json:"anothers,omitempty"`
-	// Released is how many leases the receiver removed because of Release.
+	// Released is how many expired leases the receiver removed because SyncRequest.Release was set.
 	Released int `json:"released,omitempty"`
 }
 
@@ -82,6 +83,7 @@ type FetchReply struct {
 	More    bool     `json:"more,omitempty"`
 	// Learning is true if the node started recently and may not have all leases yet.
 	Learning bool `json:"learning,omitempty"`
-	// Hears is as in ChangesReply.
+	// Hears is for how many seconds the node has been receiving leases, or 0 if it has all of them. The node may lack leases with a
+	// longer TTL.
 	Hears int `json:"hears_seconds,omitempty"`
 }

@@ -118,7 +118,7 @@ func (a *Authority) Encode() ([]byte, error) {
 	return pemBlocks{certs: a.certs(), key: a.key, secrets: a.previousSecrets, removals: a.removals}.encode()
 }
 
-// certs returns the authority certificates that go into every node's bundle.
+// certs returns the CA certificates that every node receives with its own certificate.
 func (a *Authority) certs() []certificate {
 	return slices.Concat([]certificate{{Certificate: a.cert}}, a.bridges, a.previous)
 }
@@ -147,8 +147,8 @@ func (a *Authority) issue(s Subject, key crypto.Signer, now time.Time, lifetime 
 // NewKey generates a private key for a node.
 func NewKey() (crypto.Signer, error) { return ecdsa.GenerateKey(elliptic.P256(), rand.Reader) }
 
-// certify returns all parts of a node's bundle except the private key: the node's certificate, the authority's certificates, and the
-// gossip secrets. extraNames are added to the certificate's DNS names.
+// certify issues a certificate for a node's public key. It returns that certificate together with the CA certificates and the gossip
+// secrets. extraNames are added to the certificate's DNS names.
 func (a *Authority) certify(s Subject, public crypto.PublicKey, now time.Time, lifetime time.Duration, extraNames ...string) (blocks pemBlocks, err error) {
 	if err := s.validate(); err != nil {
 		return blocks, err
@@ -169,7 +169,8 @@ func nodeTemplate(cluster string, s Subject, from, until time.Time, extraNames .
 	}
 }
 
-// verifierBundle returns a bundle that has no certificate of its own, and can only verify the certificates of the cluster's nodes.
+// verifierBundle returns a Bundle that contains only the CA certificates. It can verify the certificates of nodes, but cannot identify
+// a node.
 func (a *Authority) verifierBundle() *Bundle {
 	return &Bundle{Cluster: a.Cluster(), blocks: pemBlocks{certs: a.certs()}}
 }
@@ -203,8 +204,8 @@ func (a *Authority) NewToken() Token {
 	return Token{secret: secret, pin: publicKeyHash(a.cert)}
 }
 
-// previousRetention is for how long a replaced authority is kept, so that a node which was offline can still renew a certificate from
-// it.
+// previousRetention is for how long a replaced CA is kept, so that a node which was offline can still renew a certificate that this CA
+// issued.
 const previousRetention = renewalGrace
 
 // Next creates the authority that replaces this one. Nodes trust this authority and all earlier ones no longer than until, so every
@@ -222,8 +223,8 @@ func (a *Authority) Next(now, until time.Time, removed ...string) (*Authority, e
 	for _, node := range removed {
 		next.removals = append(next.removals, removal{node: node, at: now, lastAuthority: fingerprint(a.cert)})
 	}
-	// Nodes of earlier releases distinguish authorities by name, so two that are created within one second must differ in more than
-	// the time.
+	// Nodes of earlier releases distinguish CAs by name. Two CAs may be created within one second, so the name also contains the
+	// predecessor's fingerprint.
 	name := fmt.Sprintf("holon cluster %s since %s after %.8s", a.Cluster(), now.UTC().Format(time.RFC3339), fingerprint(a.cert))
 	template := authorityTemplate(a.Cluster(), name)
 	if next.cert, err = createCertificate(template, template, key.Public(), key); err != nil {
@@ -260,8 +261,8 @@ func (a *Authority) Next(now, until time.Time, removed ...string) (*Authority, e
 	return next, nil
 }
 
-// capExpiries makes each previous authority and gossip secret expire no later than its successor. Both lists have the newest first.
-// Without the cap, a removed node could use an older certificate for as long as an earlier rotation allowed.
+// capExpiries ensures that no replaced CA or gossip secret stays valid longer than its successor. Both lists have the newest first.
+// Without the cap, a node that was removed from the cluster could go on using an older certificate.
 func capExpiries(certs []certificate, secrets []gossipSecret) {
 	var limit time.Time
 	shorten := func(until *time.Time) {
@@ -281,8 +282,8 @@ func capExpiries(certs []certificate, secrets []gossipSecret) {
 	}
 }
 
-// findRemoval returns the removal that forbids the renewal of a node's certificate, or nil. A removal does not apply to a certificate
-// that the node got by joining again later.
+// findRemoval returns the record of the node's removal from the cluster, if that forbids renewing the certificate c. It returns nil if
+// the node was not removed, or got c by joining again later.
 func (a *Authority) findRemoval(node string, c *x509.Certificate) *removal {
 	for _, r := range slices.Backward(a.removals) {
 		if r.node == node && !a.signedAfter(r, c) {
@@ -292,8 +293,8 @@ func (a *Authority) findRemoval(node string, c *x509.Certificate) *removal {
 	return nil
 }
 
-// signedAfter reports whether a certificate was issued after a removal. It goes by the signing authority, or by the time if the
-// removal was written by an earlier release.
+// signedAfter reports whether a certificate was issued after a node's removal from the cluster. It decides by which CA signed the
+// certificate. Earlier releases did not record the CA of a removal, and then it compares the times.
 func (a *Authority) signedAfter(r removal, c *x509.Certificate) bool {
 	if r.lastAuthority == "" {
 		return c.NotBefore.Add(certBackdate).After(r.at)

@@ -22,10 +22,11 @@ type Bundle struct {
 	From, Until time.Time
 
 	tlsCert tls.Certificate
-	// chain has the first maxForwardedCerts certificates of tlsCert, as concatenated DER. It accompanies the principals that this node
-	// signs.
+	// chain has the first maxForwardedCerts certificates of tlsCert, as concatenated DER. When this node signs a caller's identity, it
+	// sends chain along so that other nodes can verify the signature.
 	chain string
-	// compactChain, if not empty, accompanies signed principals instead of chain. See Subject.compact.
+	// compactChain is a smaller replacement for chain, whose certificate names only the gateway module. It is empty if chain is small
+	// enough.
 	compactChain string
 	gossipKeys   []*gossipKey
 	blocks       pemBlocks
@@ -141,8 +142,8 @@ func (b *Bundle) verifyFromSecret(chain []*x509.Certificate, now time.Time) (Sub
 	return Subject{}, fmt.Errorf("%w: it has another %w than this node (all nodes need one in common)", errOtherCluster, errSecretMismatch)
 }
 
-// verifyAt verifies a chain as of the time at, against the authorities that are trusted at trustedAt. A zero trustedAt accepts every
-// authority in the bundle, including replaced ones.
+// verifyAt verifies a certificate chain as of the time at. It accepts the CAs that are still trusted at trustedAt. A zero trustedAt
+// accepts every CA in the bundle, including replaced CAs.
 func (b *Bundle) verifyAt(chain []*x509.Certificate, at, trustedAt time.Time) (Subject, error) {
 	if len(chain) == 0 {
 		return Subject{}, errors.New("it shows no certificate")
@@ -171,8 +172,8 @@ func (b *Bundle) verifyAt(chain []*x509.Certificate, at, trustedAt time.Time) (S
 	return s, err
 }
 
-// trustedUntil returns when the trust in an authority's certificate ends, or the zero time if it does not end. A bridge certificate
-// ends together with the authority that has the same key.
+// trustedUntil returns when this node stops trusting a CA certificate, or the zero time for never. A cross-signed certificate ends
+// together with the CA that has the same key.
 func (b *Bundle) trustedUntil(c certificate) time.Time {
 	for _, own := range b.blocks.certs {
 		if !own.until.IsZero() && bytes.Equal(own.RawSubjectPublicKeyInfo, c.RawSubjectPublicKeyInfo) {
@@ -205,7 +206,8 @@ func explainVerifyError(err error, c *x509.Certificate, now time.Time) error {
 // errOtherCluster is wrapped by the error for a certificate from an unknown authority.
 var errOtherCluster = errors.New("not of this cluster")
 
-// errSecretMismatch is wrapped in addition if the cause is a cluster secret, in which case a join token would not help.
+// errSecretMismatch marks a certificate error that is caused by a differing cluster secret. A join token would not help in that case.
+// The error wraps errOtherCluster too.
 var errSecretMismatch = errors.New("cluster_secret")
 
 // sign signs the text with the node's private key. Ed25519 signs the text itself, and other keys sign its SHA-256 hash.

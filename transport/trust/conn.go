@@ -11,7 +11,8 @@ import (
 type tlsConn struct {
 	*tls.Conn
 	remote *Peer
-	// passedRechecks is the value of credentials.rechecks at which this connection was last found to be trusted.
+	// passedRechecks is the value of the counter credentials.rechecks when this connection's peer was last verified. If the counter
+	// has moved on, the peer must be verified again.
 	passedRechecks atomic.Uint64
 }
 
@@ -69,8 +70,8 @@ func (p *Peeked) CloseWrite() error {
 
 var errSecretDropped = errors.New("the other node has only a cluster_secret that this node has dropped")
 
-// checkStillTrusted verifies the peer again if a recheck has completed since the last call, and closes the connection if the peer is
-// no longer trusted.
+// checkStillTrusted closes the connection if its peer is no longer trusted. It verifies the peer only if a cluster secret was removed
+// since the last verification.
 func (c *tlsConn) checkStillTrusted() error {
 	creds := c.remote.creds
 	if creds == nil {

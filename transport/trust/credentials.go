@@ -13,28 +13,29 @@ import (
 // informed them of the change.
 const retiredKeyGrace = 10 * time.Second
 
-// credentials tracks the node's current bundle, and handles the transition when the Source replaces it. It keeps dropped gossip keys
-// for a grace period, and has connections verified again after a cluster secret was dropped.
+// credentials holds the node's current certificate and keys, and handles their replacement. It accepts replaced gossip keys for a
+// grace period. After a cluster secret was removed, it makes all connections verify their peers again.
 type credentials struct {
 	source Source
-	// signed caches this node's signatures of principals, and verified the successful verifications. Both are on the path of every
-	// call between nodes, and are cleared whenever the bundle changes.
+	// signed caches this node's signatures of caller identities, and verified caches successful verifications. Every call between
+	// nodes uses these caches. They are cleared whenever the node's certificate or keys change.
 	signed, verified signatureCache
 
 	// mu guards the fields below, except for rechecks. It is locked before the locks of the Source and of the caches.
 	mu      sync.Mutex
 	current *Bundle
-	// keys has the gossip keys of the current bundle, followed by the retired ones.
+	// keys has the node's current gossip encryption keys, followed by recently replaced keys that it still accepts.
 	keys []*gossipKey
-	// recheckPending is true from the moment a cluster secret is dropped until recheck completes. confirmed has the public keys of the
-	// peers that presented a valid certificate in that time.
+	// recheckPending is true after a cluster secret was removed, until the peers have been verified again. confirmed has the public
+	// keys of the peers that presented a valid certificate in that time.
 	recheckPending bool
 	confirmed      map[string]bool
-	// rechecks counts the completed rechecks. When it changes, every connection verifies its peer again.
+	// rechecks counts how often the peers were verified again after the removal of a cluster secret. When it changes, every open
+	// connection checks whether its peer is still trusted.
 	rechecks atomic.Uint64
 }
 
-// bundle returns the node's current bundle. All code must get the bundle here, so that a change of the Source is detected.
+// bundle returns the node's current certificate and keys. All code must get them here, so that a replacement is detected.
 func (c *credentials) bundle() (*Bundle, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -63,7 +64,8 @@ func (c *credentials) bundle() (*Bundle, error) {
 	return b, nil
 }
 
-// gossipKeys returns the current and the retired gossip keys, or nil if the bundle cannot be read.
+// gossipKeys returns the current gossip encryption keys and the recently replaced keys. It returns nil if the node's credentials
+// cannot be read.
 func (c *credentials) gossipKeys() []*gossipKey {
 	if _, err := c.bundle(); err != nil {
 		return nil
@@ -83,7 +85,7 @@ func (c *credentials) findGossipKey(id uint32) *gossipKey {
 	return nil
 }
 
-// trusts implements PeerAuth.Trusts.
+// trusts reports whether the peer of an open connection would still be accepted with the node's current credentials.
 func (c *credentials) trusts(peer *Peer) bool {
 	if peer == nil || len(peer.certs) == 0 {
 		return true // The peer has no certificate that could become invalid.
@@ -101,7 +103,8 @@ func (c *credentials) trusts(peer *Peer) bool {
 	return err == nil || c.isConfirmed(peer.certs[0])
 }
 
-// recheck implements PeerAuth.Recheck.
+// recheck verifies the peers again if a cluster secret was removed. It calls reconnect so that they present their current
+// certificates, and then makes all open connections check their peers.
 func (c *credentials) recheck(reconnect func()) {
 	before, err := c.bundle()
 	if err != nil || !c.isRecheckPending() {
@@ -116,7 +119,8 @@ func (c *credentials) recheck(reconnect func()) {
 	}
 }
 
-// confirm records, while a recheck is pending, that a peer has presented a certificate that is valid under the current bundle.
+// confirm records that a peer still has a valid certificate after a cluster secret was removed. The peer's older connections may then
+// stay open.
 func (c *credentials) confirm(verifiedWith *Bundle, cert *x509.Certificate) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

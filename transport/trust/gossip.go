@@ -13,8 +13,8 @@ import (
 	"time"
 )
 
-// A sealed packet consists of a magic byte that begins no other packet, the 4-byte id of the key, a random nonce, and the packet
-// encrypted with AES-256-GCM.
+// An encrypted gossip packet consists of a magic byte that begins no other packet, the 4-byte id of the key, a random nonce, and the
+// AES-256-GCM ciphertext.
 const (
 	sealedMagic      = 0xE5
 	sealedHeaderSize = 1 + 4
@@ -25,8 +25,8 @@ const (
 // keySwitchLead is how long before a gossip key expires a node stops advertising it, so that senders switch to the next key in time.
 const keySwitchLead = 15 * time.Second
 
-// Key returns the id of the gossip key with which other nodes should seal packets for this node, or 0 if the node has none. While a
-// previous authority is still trusted, this is the key of that authority, because all nodes have it.
+// Key returns the id of the key with which other nodes should encrypt gossip for this node, or 0 if the node has none. After a CA
+// rotation it stays the old CA's key while that CA is trusted, because all nodes have that key.
 func (a *PeerAuth) Key() uint32 {
 	if keys := a.Keys(); len(keys) > 0 {
 		return keys[0]
@@ -34,8 +34,8 @@ func (a *PeerAuth) Key() uint32 {
 	return 0
 }
 
-// Keys returns the ids of up to four gossip keys that this node will continue to accept, beginning with Key. A sender uses the first
-// one that it has.
+// Keys returns the ids of up to four gossip keys that this node will continue to accept, with the preferred key first. A sender uses
+// the first of these keys that it has.
 func (a *PeerAuth) Keys() (ids []uint32) {
 	soon := time.Now().Add(keySwitchLead)
 	for _, s := range slices.Backward(a.creds.gossipKeys()) {
@@ -58,8 +58,8 @@ func (a *PeerAuth) Seal(packet []byte, key uint32) ([]byte, bool) {
 	return s.seal(packet), true
 }
 
-// Open decrypts and authenticates a gossip packet. An unsealed packet is accepted under the same conditions as a connection without a
-// certificate.
+// Open decrypts and authenticates a gossip packet. An unencrypted packet is accepted only from a sender that would be trusted without
+// a certificate.
 func (a *PeerAuth) Open(packet []byte, from net.Addr) ([]byte, error) {
 	if a.links != nil && a.links.Drops(from) {
 		return nil, net.ErrClosed
@@ -86,8 +86,8 @@ func (a *PeerAuth) Open(packet []byte, from net.Addr) ([]byte, error) {
 	return packet, nil
 }
 
-// Retired reports whether a packet is sealed with a key that this node has recently dropped. Open still accepts such a packet, because
-// its sender may not have learnt of the change yet.
+// Retired reports whether a packet is encrypted with a key that this node has recently stopped using. Open still accepts such a
+// packet, because its sender may not have learnt of the change yet.
 func (a *PeerAuth) Retired(packet []byte) bool {
 	if len(packet) < sealedHeaderSize || packet[0] != sealedMagic {
 		return false
@@ -101,7 +101,7 @@ type gossipKey struct {
 	id    uint32
 	aead  cipher.AEAD
 	until time.Time
-	// retired is true if the key is no longer in the node's bundle.
+	// retired is true if the key was removed from the node's credentials, and is accepted only for a grace period.
 	retired bool
 }
 

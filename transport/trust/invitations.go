@@ -27,11 +27,12 @@ type Invitation struct {
 	Uses int `json:"uses"`
 }
 
-// invitationRecord is the content of an invitation's file. Earlier releases read only the Invitation, and decide by its Until.
+// invitationRecord is the content of the file that stores a join token's permissions. Earlier releases read only the embedded
+// Invitation, and go by its Until to decide whether the token is valid.
 type invitationRecord struct {
 	Invitation
 	Created time.Time `json:"created,omitzero"`
-	// Authority is the fingerprint of the authority that the token pins.
+	// Authority is the fingerprint of the CA that created the join token.
 	Authority string `json:"authority,omitempty"`
 	// Ended is TokenRevoked or TokenRemoval if a command has ended the token, and otherwise empty.
 	Ended string `json:"ended,omitempty"`
@@ -41,7 +42,7 @@ type invitationRecord struct {
 // each node that has used it. Any process that uses the data dir may write there at any time.
 type Invitations struct{ dir string }
 
-// InvitationsIn returns the store in the given folder, which need not exist yet.
+// InvitationsIn returns the store of join tokens in the given folder, which need not exist yet.
 func InvitationsIn(dir string) Invitations { return Invitations{dir} }
 
 const (
@@ -52,7 +53,7 @@ const (
 	invitationRetention = 30 * 24 * time.Hour
 )
 
-// Add stores the invitation for a token. It also deletes tokens that expired more than 30 days ago.
+// Add stores what a join token permits. It also deletes tokens that expired more than 30 days ago.
 func (s Invitations) Add(t Token, i Invitation, now time.Time) error {
 	if err := s.deleteOld(now); err != nil {
 		return err
@@ -83,7 +84,8 @@ func (s Invitations) deleteOld(now time.Time) error {
 	return err
 }
 
-// End ends all unexpired tokens, with the state TokenRemoval. It skips unreadable tokens, because no node can join with them anyway.
+// End invalidates all unexpired join tokens when a node is removed from the cluster. They get the state TokenRemoval. It skips
+// unreadable tokens, because no node can join with them anyway.
 func (s Invitations) End(now time.Time) error {
 	entries, err := os.ReadDir(s.dir)
 	if errors.Is(err, os.ErrNotExist) {
@@ -222,9 +224,9 @@ func writeFile(path string, flags int, text []byte) error {
 	return errors.Join(err, f.Sync(), f.Close())
 }
 
-// grantedModules returns the modules to name in the certificate of a node that currently runs the given ones. These are all modules of
-// the invitation, because any of them may move to the node later. The gateway is the exception: it never moves, and it lets a node
-// sign for any user, so only a node that runs it gets it.
+// grantedModules returns the modules to name in a joining node's certificate. runs lists the modules that the node runs now. The node
+// gets all modules that its token allows, because any of them may move there later. The gateway is granted only if the node runs it:
+// it never moves, and it lets a node sign for any user.
 func (i Invitation) grantedModules(runs []string) []string {
 	return slices.DeleteFunc(slices.Clone(i.Modules), func(m string) bool { return m == gatewayModule && !slices.Contains(runs, gatewayModule) })
 }
@@ -290,7 +292,8 @@ func (s Invitations) List(a *Authority, now time.Time) ([]TokenInfo, error) {
 func (s Invitations) info(id string, a *Authority, now time.Time) (TokenInfo, error) {
 	r, err := s.read(id)
 	t := TokenInfo{ID: id, Invitation: r.Invitation, Created: r.Created, State: TokenValid}
-	// Earlier releases did not mark tokens when a node was removed. They relied on the new authority to invalidate them.
+	// Earlier releases did not invalidate join tokens when a node was removed, but relied on the CA being replaced. So check whether a
+	// removal happened during the token's lifetime.
 	removal := slices.IndexFunc(a.removals, func(x removal) bool { return r.Authority == "" && r.Created.Before(x.at) && x.at.Before(r.Until) })
 	switch {
 	case r.Ended != "":

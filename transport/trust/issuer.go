@@ -30,7 +30,7 @@ type joinRequest struct {
 	Secret  []byte   `json:"secret,omitempty"`
 	Node    string   `json:"node"`
 	Modules []string `json:"modules"`
-	// Signs is true if the node's release signs principals and forwards their signatures.
+	// Signs is true if the requesting node's holon version signs the identities of callers, and forwards such signatures.
 	Signs bool `json:"signs,omitempty"`
 	// Request is a PKCS #10 certificate request. Only its public key is used.
 	Request []byte    `json:"request"`
@@ -40,7 +40,7 @@ type joinRequest struct {
 type joinReply struct {
 	// Refused is the reason why no certificate was issued. It is empty on success.
 	Refused string `json:"refused,omitempty"`
-	// Bundle is the node's new bundle as PEM text, without the private key.
+	// Bundle is PEM text with the node's new certificate, the CA certificates and the gossip secrets.
 	Bundle string `json:"bundle,omitempty"`
 }
 
@@ -62,7 +62,8 @@ func NewCertIssuer(current func() (*Authority, error), i Invitations, log *slog.
 // used. Several goroutines may call f at once.
 func (c *CertIssuer) OnAdmit(f func(Subject)) { c.onAdmit = f }
 
-// handle processes one request, and logs an admission. A refusal is returned both in the reply and as the error.
+// handle processes one request for a certificate, and logs it if it is granted. A refusal is returned both in the reply and as the
+// error.
 func (c *CertIssuer) handle(req *joinRequest, chain []*x509.Certificate, from net.Addr) (joinReply, error) {
 	blocks, subject, err := c.admit(req, chain, c.clock())
 	if err != nil {
@@ -81,7 +82,7 @@ func (c *CertIssuer) handle(req *joinRequest, chain []*x509.Certificate, from ne
 	return joinReply{Bundle: string(text)}, nil
 }
 
-// admit validates a request, and returns the node's new bundle without the private key.
+// admit validates a request for a certificate, and issues the certificate. blocks also has the CA certificates and the gossip secrets.
 func (c *CertIssuer) admit(req *joinRequest, chain []*x509.Certificate, now time.Time) (blocks pemBlocks, subject Subject, err error) {
 	csr, err := x509.ParseCertificateRequest(req.Request)
 	if err == nil {
@@ -110,7 +111,8 @@ func (c *CertIssuer) admit(req *joinRequest, chain []*x509.Certificate, now time
 		return blocks, subject, err
 	}
 	var extraNames []string
-	// The marker is kept, so that a stolen certificate cannot be exchanged for one that needs no signatures.
+	// A renewed certificate keeps the DNS name which says that its node signs caller identities. Otherwise a thief could exchange a
+	// stolen certificate for a certificate that needs no such signatures.
 	if req.Signs || len(chain) > 0 && hasSigningMarker(chain[0]) {
 		extraNames = []string{signingMarker}
 	}

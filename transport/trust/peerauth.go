@@ -25,18 +25,19 @@ const (
 	handshakeTimeout = 2 * time.Second
 )
 
-// PeerAuth authenticates a node's connections and gossip packets, in both directions, with the bundle from its Source.
+// PeerAuth authenticates a node's incoming and outgoing connections and gossip packets. It gets the node's certificate and keys from a
+// Source.
 type PeerAuth struct {
 	creds      *credentials
 	principals *principalSigner
-	// links is nil except in holon chaos.
+	// links injects network faults for the command holon chaos. It is nil otherwise.
 	links faultyLinks
 	// insecure makes the node trust every peer that has no certificate.
 	insecure bool
 	// fromSecret is true if the node's certificates are derived from cluster secrets.
 	fromSecret bool
-	// These functions return nil if another process runs as the same user as this one. They find the process by the connection that it
-	// dialed, the address at which it listens, or the address from which it sends packets.
+	// checkDialer and the following functions return nil if a local peer runs as the same OS user as this process. They identify the
+	// peer's process by its connection, by its listening address, or by the source address of its packets.
 	checkDialer                func(net.Conn) error
 	checkListener, checkSender func(net.Addr) error
 	issuer                     *CertIssuer
@@ -215,7 +216,7 @@ func (a *PeerAuth) Dial(dial DialFunc) DialFunc {
 	}
 }
 
-// DialPlain is like Dial, for a node that is known to have no certificate of this cluster.
+// DialPlain wraps a DialFunc for a node that is known to have no certificate of this cluster. The connection uses no TLS.
 func (a *PeerAuth) DialPlain(dial DialFunc) DialFunc {
 	return func(ctx context.Context, network, addr string) (net.Conn, error) {
 		switch {
@@ -277,7 +278,7 @@ type faultyLinks interface {
 	Drops(from net.Addr) bool
 }
 
-// connect opens the underlying connection, through the faulty links if there are any.
+// connect opens the underlying connection. Under the command holon chaos, the connection is subject to injected network faults.
 func (a *PeerAuth) connect(ctx context.Context, dial DialFunc, network, addr string) (net.Conn, error) {
 	if a.links != nil {
 		return a.links.Connect(ctx, addr, func() (net.Conn, error) { return dial(ctx, network, addr) })
@@ -285,7 +286,7 @@ func (a *PeerAuth) connect(ctx context.Context, dial DialFunc, network, addr str
 	return dial(ctx, network, addr)
 }
 
-// Trusts reports whether the peer of a connection would still be accepted under the node's current bundle.
+// Trusts reports whether the peer of an open connection would still be accepted with the node's current credentials.
 func (a *PeerAuth) Trusts(c net.Conn) bool { return a.creds.trusts(PeerOf(c)) }
 
 // Recheck ends the connections that depend on a cluster secret which this node has dropped. It does nothing if no secret was dropped.
@@ -347,8 +348,8 @@ func (a *PeerAuth) tlsConfig(peer *Peer) *tls.Config {
 	}
 }
 
-// joinHint returns advice for a peer that has no certificate of this cluster. A cluster with group certificates may have no node with
-// the authority's key, which tokens require.
+// joinHint returns advice for the error message to a peer that has no certificate of this cluster. Join tokens need a node with the
+// CA's key. A cluster whose replicas share certificates may have no such node, so the advice differs there.
 func (a *PeerAuth) joinHint() string {
 	if a.inGroup() {
 		return "it needs a bundle from the authority of this node"

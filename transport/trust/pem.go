@@ -17,10 +17,11 @@ const (
 	blockRemoved     = "HOLON REMOVED NODE"
 	// minGossipSecretBytes is the minimum length of a gossip secret. With an empty or short secret, anybody could seal packets.
 	minGossipSecretBytes = 16
-	// headerTrustedUntil is the PEM header that holds the expiry of a previous authority or gossip secret. On a removed node's block
-	// it holds the time of the removal.
+	// headerTrustedUntil is the PEM header that says when a replaced CA certificate or gossip secret expires. In the PEM block that
+	// records a node's removal from the cluster, it holds the time of the removal.
 	headerTrustedUntil = "Trusted-Until"
-	// headerLastAuthority is the PEM header of a removed node that holds the fingerprint of the authority which the removal replaced.
+	// headerLastAuthority is a header of the PEM block that records a node's removal from the cluster. A removal replaces the CA, and
+	// the header holds the fingerprint of the replaced CA.
 	headerLastAuthority = "Last-Authority"
 )
 
@@ -37,12 +38,13 @@ type pemBlocks struct {
 type removal struct {
 	node string
 	at   time.Time
-	// lastAuthority is the fingerprint of the newest authority that issued certificates before the removal. Earlier releases did not
+	// lastAuthority is the fingerprint of the CA that was current when the node was removed from the cluster. Earlier releases did not
 	// write it.
 	lastAuthority string
 }
 
-// certificate is an X.509 certificate with an optional, earlier end of trust. A zero until means no such end.
+// certificate is an X.509 certificate that this node may stop trusting before it expires, at the time until. A zero until sets no such
+// limit.
 type certificate struct {
 	*x509.Certificate
 	until time.Time

@@ -22,9 +22,8 @@ import (
 const (
 	// gatewayModule is the module that authenticates requests. Only a node whose certificate names it may sign principals.
 	gatewayModule = "gateway"
-	// cacheTTL is for how long a signature is reused for the same principal, and a successful verification is remembered. A signature
-	// is valid for at least minSignatureLifetime. It is valid for at most maxSignatureLifetime, which calls without a deadline and
-	// streams get.
+	// cacheTTL is for how long a signature of a caller's identity is reused, and a successful verification is remembered. A signature
+	// is valid for a time between minSignatureLifetime and maxSignatureLifetime. Streams and calls without a deadline get the maximum.
 	cacheTTL             = 30 * time.Second
 	minSignatureLifetime = time.Minute
 	maxSignatureLifetime = 24 * time.Hour
@@ -33,17 +32,17 @@ const (
 	// maxForwardedCerts is how many of a gateway's certificates accompany a signature. The chain grows with each rotation, and the
 	// header of a call has limited space. A receiver needs only the certificates of authorities that it does not have yet.
 	maxForwardedCerts = 8
-	// maxForwardedModules is how many modules a forwarded certificate may name. With more, a node that issues its own certificates
-	// uses a compact one. See Subject.compact.
+	// maxForwardedModules limits the size of the gateway's certificate, which accompanies forwarded calls. If a self-issued
+	// certificate names more modules than this, the node sends a second certificate that names only the gateway.
 	maxForwardedModules = 32
 )
 
-// The values that [Peer.Admit] returns for how a principal from a node without a gateway was verified.
+// These values, returned by [Peer.Admit], say how a caller's identity was verified when it came from a node without a gateway.
 const (
 	// Signed means that the principal has a valid signature of a gateway.
 	Signed = "signed"
-	// Unsigned means that the principal was accepted without a signature. Either the gateway or the calling node runs a release that
-	// does not sign principals, or the calling process could read this node's keys anyway.
+	// Unsigned means that the caller's identity was accepted without a signature. That happens if the gateway or the calling node runs
+	// a release that cannot sign, or if the calling process could read this node's keys anyway.
 	Unsigned = "unsigned"
 )
 
@@ -67,8 +66,8 @@ type principalSigner struct {
 	now   func() time.Time
 }
 
-// sign implements PeerAuth.Vouch. The lifetime is rounded up by doubling, so that calls with similar deadlines share one cached
-// signature.
+// sign signs a caller's identity with this node's key, valid at least until the deadline or for maxSignatureLifetime. The lifetime is
+// rounded up by doubling, so that calls with similar deadlines share one cached signature.
 func (s *principalSigner) sign(principal contract.Principal, deadline time.Time) contract.Signature {
 	now, lifetime := s.now(), minSignatureLifetime
 	for lifetime < maxSignatureLifetime && (deadline.IsZero() || lifetime < deadline.Sub(now)+cacheTTL) {
@@ -93,8 +92,8 @@ func (s *principalSigner) sign(principal contract.Principal, deadline time.Time)
 	return signed
 }
 
-// Admit checks that the peer may call on behalf of the principal. It returns the principal with its signature attached, for
-// forwarding. If the peer had to prove the principal, because it is a node without a gateway, proof is Signed or Unsigned.
+// Admit checks that the peer may call on behalf of the principal, the authenticated user or API key. It returns the principal with its
+// signature attached, for forwarding. If the peer runs no gateway, proof says how the principal was verified: Signed or Unsigned.
 func (p *Peer) Admit(principal contract.Principal, sig contract.Signature) (_ contract.Principal, proof string, err error) {
 	switch {
 	case p == nil || len(p.certs) == 0 || principal.Anonymous():

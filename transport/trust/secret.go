@@ -126,8 +126,8 @@ func (s *secretSource) Bundle() (_ *Bundle, err error) {
 	return s.cached, err
 }
 
-// deriveBundle builds a bundle with one certificate for the key from each secret's authority. The certificates do not expire, because
-// anybody who has the secret can create new ones.
+// deriveBundle builds a node's credentials from cluster secrets. Each secret yields a CA, which issues one certificate for key. The
+// certificates do not expire, because anybody who has the secret can create new certificates.
 func deriveBundle(secrets []string, subject Subject, key crypto.Signer) (*Bundle, error) {
 	if err := subject.validateNode(); err != nil {
 		return nil, err
@@ -178,7 +178,7 @@ func deriveKeys(text string) (ed25519.PrivateKey, []byte, error) {
 	return ed25519.NewKeyFromSeed(seed), gossip, err
 }
 
-// claimsSecretIssuer reports whether a certificate names an authority derived from a cluster secret as its issuer. The name is not
+// claimsSecretIssuer reports whether a certificate's issuer name is that of a CA derived from a cluster secret. The name is not
 // verified, so the result must not grant trust.
 func claimsSecretIssuer(c *x509.Certificate) bool { return c.Issuer.CommonName == secretAuthorityName }
 

@@ -12,7 +12,7 @@ import (
 	"time"
 )
 
-// Source provides a node's current bundle. Implementations must be safe for concurrent use.
+// Source provides a node's current certificate and keys. Implementations must be safe for concurrent use.
 type Source interface{ Bundle() (*Bundle, error) }
 
 // authoritySource issues the node's certificate itself, with the authority's key. It issues a new one when half of the validity period
@@ -27,12 +27,14 @@ type authoritySource struct {
 	cached *Bundle
 }
 
-// Issued returns the Source for a node that can read its cluster's authority. The node's private key is never written to disk.
+// Issued returns a Source for a node that has the CA's key, and so issues its own certificate. The node's private key is never written
+// to disk.
 func Issued(a *Authority, s Subject) Source {
 	return IssuedBy(func() (*Authority, error) { return a, nil }, s)
 }
 
-// IssuedBy is like Issued, but calls current each time the bundle is used, so that it follows rotations of the authority.
+// IssuedBy returns a Source for a node that issues its own certificate. It calls current for the CA on each use, so that it follows CA
+// rotations.
 func IssuedBy(current func() (*Authority, error), s Subject) Source {
 	return &authoritySource{authority: current, subject: s, clock: time.Now}
 }
@@ -63,13 +65,14 @@ func (i *authoritySource) Bundle() (*Bundle, error) {
 	return b, nil
 }
 
-// bundleDirFiles are the files of a bundle that is a folder, as cert-manager and Kubernetes secrets name them.
+// bundleDirFiles are the files that hold a node's certificate, key and CA certificates in a folder. cert-manager and Kubernetes
+// secrets use these names.
 var bundleDirFiles = []string{"tls.crt", "tls.key", "ca.crt"}
 
 // gossipKeyFile is an optional file in a bundle's folder. It holds the gossip secret, which must be the same on all nodes.
 const gossipKeyFile = "gossip.key"
 
-// fileSource reads a bundle that another program renews, and reloads it when its files change.
+// fileSource reads a node's certificate and keys from files that another program renews. It reloads them when they change.
 type fileSource struct {
 	path string
 	log  *slog.Logger
@@ -171,13 +174,13 @@ func WithGossipKeys(s Source, read func() (string, error), log *slog.Logger) (So
 	return k, nil
 }
 
-// gossipKeySource adds the gossip keys from a secretList to the bundles of another source.
+// gossipKeySource wraps a Source, and adds separately configured gossip encryption keys to its credentials.
 type gossipKeySource struct {
 	source Source
 
 	mu   sync.Mutex
 	list secretList
-	// cached is the bundle that was built from base.
+	// base is the Bundle that the wrapped Source returned last, and cached is a copy of it with the gossip keys added.
 	base, cached *Bundle
 }
 
@@ -196,7 +199,7 @@ func (k *gossipKeySource) Bundle() (*Bundle, error) {
 	for _, text := range k.list.secrets {
 		all.secrets = append(all.secrets, gossipSecret{value: []byte(text)})
 	}
-	// The bundle's own secrets come last, because nodes of earlier releases use only the last one.
+	// The wrapped Source's own gossip secrets come last, because nodes of earlier releases use only the last secret.
 	all.secrets = slices.Concat(all.secrets, from.blocks.secrets)
 	b, err := newBundle(all)
 	if err != nil {

@@ -12,8 +12,8 @@ import (
 	"time"
 )
 
-// Proof shows which node has signed a statement, so that other nodes can forward the statement. It consists of the length of the
-// signer's certificate in 2 bytes, the certificate, and the signature.
+// Proof is a node's signature of a text, together with the node's certificate. Any node can verify it, so the text may be forwarded.
+// It consists of the certificate's length in 2 bytes, the certificate, and the signature.
 type Proof string
 
 // MarshalText encodes the proof as base64.
@@ -28,7 +28,7 @@ func (p *Proof) UnmarshalText(text []byte) error {
 	return err
 }
 
-// Sign signs a statement with this node's key. Other nodes verify the proof with [PeerAuth.Said].
+// Sign signs a text with this node's key. The result includes the node's certificate, and other nodes verify it with [PeerAuth.Said].
 func (a *PeerAuth) Sign(text []byte) (Proof, error) {
 	b, err := a.creds.bundle()
 	if err != nil {
@@ -54,7 +54,7 @@ func checkSignature(c *x509.Certificate, text, signature []byte) error {
 	return c.CheckSignature(algorithm, text, signature)
 }
 
-// maxIntermediates is how many certificates of intermediate authorities may accompany a proof.
+// maxIntermediates is how many intermediate CA certificates may accompany a node's signature.
 const maxIntermediates = 3
 
 // Chain returns the certificates of the intermediate authorities above this node's certificate, as concatenated DER. A node that has
@@ -69,11 +69,12 @@ func (a *PeerAuth) Chain() Proof {
 	return Proof(slices.Concat(intermediates[:min(len(intermediates), maxIntermediates)]...))
 }
 
-// Said verifies the proof of a statement, and returns the node that signed it. A proof stays valid after the signer's certificate has
-// expired, because the statements of a node that has left remain true.
+// Said verifies that p is a valid signature of the text, and returns the node that signed it. A signature stays valid after the
+// signer's certificate has expired, because the statements of a node that has left remain true.
 func (a *PeerAuth) Said(text []byte, p Proof) (Subject, error) { return a.SaidUnder(text, p, "") }
 
-// SaidUnder is like Said, for a proof that arrived together with the signer's [PeerAuth.Chain].
+// SaidUnder verifies that p is a valid signature of the text, and returns the node that signed it. chain has the signer's intermediate
+// CA certificates, from [PeerAuth.Chain].
 func (a *PeerAuth) SaidUnder(text []byte, p, chain Proof) (Subject, error) {
 	errMalformed := errors.New("its proof cannot be read")
 	if len(p) < 2 {

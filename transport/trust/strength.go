@@ -120,8 +120,8 @@ func charKind(r rune) int {
 // letterFrequency is roughly how often each letter from a to z occurs in a thousand letters of English.
 var letterFrequency = [26]float64{80, 16, 32, 40, 120, 22, 20, 48, 72, 2, 8, 42, 26, 68, 75, 22, 2, 64, 66, 88, 30, 11, 19, 4, 20, 3}
 
-// kindTransitions has the probability that one kind of character follows another in joined words. There is one table each for lower
-// case, camel case and upper case.
+// kindTransitions models secrets that consist of words. It has the probability that one class of character, such as a digit or an
+// upper-case letter, follows another. There is one table each for lower case, camel case and upper case.
 var kindTransitions = [...][kindInvalid][kindInvalid]float64{
 	{{.84, .01, .03, .12}, {.85, .05, .05, .05}, {.25, .05, .6, .1}, {.75, .1, .13, .02}},
 	{{.76, .19, .03, .02}, {.9, .06, .02, .02}, {.2, .2, .55, .05}, {.1, .75, .13, .02}},

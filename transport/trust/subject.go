@@ -16,7 +16,8 @@ const (
 	groupPath    = "/group/"
 	moduleSuffix = ".module.holon"
 	operatorName = "operator.holon"
-	// signingMarker is the DNS name in the certificates of nodes whose release signs principals and forwards their signatures.
+	// signingMarker is a DNS name in a node's certificate that serves as a flag. It says that the node's holon version signs the
+	// identities of callers, and forwards such signatures.
 	signingMarker = "signs.holon"
 	// maxNodeNameBytes limits the length of a node's name.
 	maxNodeNameBytes = 128
@@ -26,14 +27,15 @@ const (
 // in the names of other nodes or of groups, so a replica cannot take the name of a node outside its group.
 const (
 	groupSeparator = "+"
-	// groupWildcard stands for the replica's own part of the name, in the Subject of a group.
+	// groupWildcard ends the node name in a certificate that a group of replicas shares, as in "order+*". The star stands for each
+	// replica's own suffix.
 	groupWildcard = groupSeparator + "*"
 	maxGroupBytes = 32
 )
 
 // Subject is the identity and the permissions that a certificate gives to a node.
 type Subject struct {
-	// Node is the node's name, or the result of AnyOf for a group's certificate.
+	// Node is the node's name. In a certificate that a group of replicas shares, it is a pattern such as "order+*" (see AnyOf).
 	Node    string
 	Modules []string
 	// Operator lets the node make the calls of an operator, such as draining a node or making a user an admin.
@@ -43,7 +45,7 @@ type Subject struct {
 // AnyOf returns the pattern for all nodes of a group, such as "order+*". It is the Subject.Node of the group's certificate.
 func AnyOf(group string) string { return group + groupWildcard }
 
-// Group returns the name of the certificate's group, or "" for the certificate of a single node.
+// Group returns the name of the group of replicas that share the certificate, or "" for the certificate of a single node.
 func (s Subject) Group() string {
 	if group, ok := strings.CutSuffix(s.Node, groupWildcard); ok {
 		return group
@@ -51,7 +53,8 @@ func (s Subject) Group() string {
 	return ""
 }
 
-// NamePrefix returns the prefix of the names of the group's nodes, or "" for the certificate of a single node.
+// NamePrefix returns how the node names of the replicas that share this certificate begin, such as "order+". It returns "" for the
+// certificate of a single node.
 func (s Subject) NamePrefix() string {
 	if s.Group() == "" {
 		return ""
@@ -78,7 +81,8 @@ func (s Subject) dnsNames() (out []string) {
 	return out
 }
 
-// validateNode validates the subject of a single node. It rejects groups, so that a token cannot be used to get a group's certificate.
+// validateNode checks that the Subject is valid and names a single node. A join token must not yield a certificate for a whole group
+// of replicas.
 func (s Subject) validateNode() error {
 	if s.Node == "" || len(s.Node) > maxNodeNameBytes || strings.ContainsAny(s.Node, "/?#%"+groupWildcard) {
 		return fmt.Errorf("a certificate cannot name the node %.64q", s.Node)
@@ -103,9 +107,9 @@ func (s Subject) validateModules() error {
 	return nil
 }
 
-// compact returns a subject that names only the gateway, and reports whether the node needs a second certificate with that subject. A
-// gateway's certificate accompanies every forwarded call, and a self-issued one names all modules of the program, which can make it
-// too large.
+// compact returns a copy of the Subject that names only the gateway module, and reports whether the node needs a second certificate
+// for it. A gateway's certificate accompanies every forwarded call. A self-issued certificate names all modules of the program, and
+// can be too large for that.
 func (s Subject) compact() (Subject, bool) {
 	return Subject{Node: s.Node, Modules: []string{gatewayModule}}, len(s.Modules) > maxForwardedModules && slices.Contains(s.Modules, gatewayModule)
 }

@@ -59,8 +59,8 @@ func publicKeyHash(authority *x509.Certificate) []byte {
 // Of reports whether the token was created by the given authority or by one of its predecessors.
 func (t Token) Of(a *Authority) bool { return a.hasFingerprint(hex.EncodeToString(t.pin)) }
 
-// findTrustedIssuer returns the authority that signed chain[0], provided that it is the token's pinned authority or a successor of
-// that. Otherwise it returns nil. In each rotation the old authority signs the new one, so the search follows those signatures.
+// findTrustedIssuer returns the CA certificate that signed chain[0], if that CA created the token or succeeded the CA that did.
+// Otherwise it returns nil. In each rotation the old CA signs its successor, so the search follows those signatures.
 func (t Token) findTrustedIssuer(chain []*x509.Certificate) *x509.Certificate {
 	pinned := slices.IndexFunc(chain[1:], t.matchesPin)
 	if pinned < 0 {

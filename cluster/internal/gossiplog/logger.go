@@ -17,7 +17,7 @@ const (
 	// queueSize is how many entries can wait for a slow log. Further entries are dropped, because their writers may hold memberlist's
 	// locks.
 	queueSize = 64
-	// maxKinds limits how many kinds of entries are throttled separately.
+	// maxKinds limits the memory for throttling: at most this many kinds of log messages have their own rate limit.
 	maxKinds = 64
 	// After an entry is written, its kind is suppressed for minInterval. The interval doubles up to maxInterval while such entries
 	// keep coming.
@@ -70,17 +70,17 @@ func (l *Logger) Stop() {
 	l.group.Wait()
 }
 
-// Debug queues an entry at the debug level, unless its kind is throttled.
+// Debug queues a log entry at the debug level. It drops the entry if another with the same kind was logged recently.
 func (l *Logger) Debug(kind, message string, attrs ...any) {
 	l.add(kind, entry{slog.LevelDebug, message, attrs})
 }
 
-// Info queues an entry at the info level, unless its kind is throttled.
+// Info queues a log entry at the info level. It drops the entry if another with the same kind was logged recently.
 func (l *Logger) Info(kind, message string, attrs ...any) {
 	l.add(kind, entry{slog.LevelInfo, message, attrs})
 }
 
-// Warn queues a warning, unless its kind is throttled.
+// Warn queues a warning. It drops the warning if another entry with the same kind was logged recently.
 func (l *Logger) Warn(kind, message string, attrs ...any) {
 	l.add(kind, entry{slog.LevelWarn, message, attrs})
 }

@@ -16,8 +16,8 @@ import (
 	"holon/transport/trust"
 )
 
-// AuthTransport lets only authenticated nodes reach memberlist. trust.PeerAuth authenticates each connection and opens each packet.
-// Outgoing packets are sealed, except for nodes on the same machine that have no key in common with this node.
+// AuthTransport lets only authenticated nodes reach memberlist. It authenticates each connection and decrypts each packet. It encrypts
+// outgoing packets, except for nodes on the same machine that have no key in common with this node.
 type AuthTransport struct {
 	*Transport
 	auth          *trust.PeerAuth
@@ -74,7 +74,7 @@ func (t *AuthTransport) StreamCh() <-chan net.Conn           { return t.streams 
 
 var errRetiredKey = errors.New("it has only a cluster_secret or gossip key that this node has dropped")
 
-// readPackets opens incoming packets and passes the authentic ones to memberlist.
+// readPackets decrypts incoming packets, and passes the authentic packets to memberlist.
 func (t *AuthTransport) readPackets() {
 	for {
 		select {
@@ -184,8 +184,8 @@ func (t *AuthTransport) WriteTo(b []byte, addr string) (time.Time, error) {
 // errNoTrustedKey is the error for a packet that could be sent to another machine only unencrypted.
 var errNoTrustedKey = errors.New("the node there has no trusted key, and unencrypted packets must not go to another machine")
 
-// WriteToAddress seals a packet with a key that the receiver accepts, and sends it. It sends a packet unsealed only if trust.PeerAuth
-// allows that for the address.
+// WriteToAddress encrypts a packet with a key that the receiver accepts, and sends it. It sends a packet unencrypted only if
+// trust.PeerAuth allows that for the address.
 func (t *AuthTransport) WriteToAddress(b []byte, a memberlist.Address) (time.Time, error) {
 	keys, known := t.peers.KeysOf(a.Name)
 	plaintextAllowed := t.auth.Plain(a.Addr)

@@ -47,8 +47,8 @@ func Module() modules.Module {
 	}
 }
 
-// optionalSettings injects the registry's settings if they exist. They are absent if a Placement has only the settings of the modules
-// placed on its node.
+// optionalSettings injects the registry's settings if the node has them. A node may have only the settings of the modules that run on
+// it.
 type optionalSettings struct {
 	fx.In
 	*Settings `optional:"true"`
@@ -109,5 +109,5 @@ func (a *Admin) State() State { return a.core.State() }
 // Released is the result of [Admin.Release].
 type Released = registry.Released
 
-// Release removes the overdue leases that the guards keep, on all registry nodes.
+// Release removes, on all registry nodes, the expired leases that were kept because most heartbeats stopped at once.
 func (a *Admin) Release(ctx context.Context) Released { return a.core.Release(ctx) }

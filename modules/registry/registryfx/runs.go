@@ -11,14 +11,16 @@ import (
 	"holon/modules/registry"
 )
 
-// runID identifies one run of the registry. Each run numbers its changes from the start, so followers must be able to detect a new
-// run.
+// runID identifies one start of the registry module. The module numbers its changes anew after each start, so polling clients must be
+// able to detect a restart.
 type runID string
 
-// runIDs assigns run ids. It remembers the boot ids of the nodes on which the registry has already run.
+// runIDs assigns an id to each start of the registry module. It remembers the boot ids of the nodes on which the module has already
+// started.
 type runIDs struct{ seenBoots sync.Map }
 
-// next returns the node's boot id for its first run, and a new id for each later one.
+// next returns the id for a start of the registry module. The first start on a node uses the node's boot id, and each restart gets a
+// new id.
 func (r *runIDs) next(n modules.Node) (runID, error) {
 	if _, again := r.seenBoots.LoadOrStore(n.Boot, true); !again {
 		return runID(n.Boot), nil
@@ -27,7 +29,8 @@ func (r *runIDs) next(n modules.Node) (runID, error) {
 	return runID(id.String()), err
 }
 
-// adminPointers are the optional pointers through which a node gets the Admin of the current run. See Module.
+// adminPointers are optional pointers that the module sets to its Admin while it runs. Through them a node keeps access when the
+// module restarts.
 type adminPointers struct {
 	fx.In
 

@@ -18,7 +18,8 @@ import (
 	"holon/transport/wake"
 )
 
-// view implements core.View. It reads this node's modules from the status table, and those of other nodes from gossip.
+// view supplies the registry with the cluster's modules and nodes. It reads this node's modules from the local status table, and the
+// modules of other nodes from gossip.
 type view struct {
 	node         modules.Node
 	statuses     *modules.StatusTable
@@ -151,9 +152,9 @@ func (v *view) Peers() (out []replication.Peer) {
 	return out
 }
 
-// concurrentStartWait is how long a starting registry waits for other starting registries whose processes are younger than its own.
-// The wait is short, because they may be waiting for this one. For an older process it waits until its own load times out, because
-// that registry may be ready before gossip reports it.
+// concurrentStartWait is how long a starting registry waits for another starting registry in a younger process. The wait is short,
+// because the two may be waiting for each other. A registry in an older process may be ready before gossip reports it, so that wait
+// lasts until loading times out.
 const concurrentStartWait = 500 * time.Millisecond
 
 // ExpectsPeers reports whether another registry node, from which this node could load leases, may still appear.

@@ -21,11 +21,12 @@ type ReadPolicy struct {
 	Closed bool
 }
 
-// readRouteIDs lists the read-only routes. An API key with a scope for any of them may read a closed registry.
+// readRouteIDs lists the read-only routes. An API key with a scope for any of them may read the registry even if anonymous reading is
+// off.
 var readRouteIDs = []string{"list-services", "get-service", "list-nodes", "get-graph", "list-targets", "watch-services"}
 
-// mayReadClosed reports whether a principal may read a closed registry. Admins may, and so may API keys whose scopes name the
-// registry. The scope * is not enough, because it grants only what the key's owner may do.
+// mayReadClosed reports whether a caller may read the registry when anonymous reading is off. Admins may, and so may API keys whose
+// scopes name the registry. The scope * is not enough, because it grants only what the key's owner may do.
 func mayReadClosed(principal contract.Principal) bool {
 	if principal.Key == "" {
 		return principal.Admin()
@@ -50,8 +51,8 @@ func (policy ReadPolicy) withAccess(r web.Route) web.Route {
 	return r
 }
 
-// checkAtGateway wraps an HTTP handler with the policy of the gateway's node. The handler's public argument is true if the client may
-// read only an open registry. The handler must pass it on in its request to the registry.
+// checkAtGateway wraps an HTTP handler with the read permission check of the gateway's node. The handler's argument public is true if
+// the client has no read permission. The handler must forward that flag, because the registry's node may forbid anonymous reading too.
 func checkAtGateway[In, Out any](policy ReadPolicy, read func(ctx context.Context, in In, public bool) (Out, error)) func(context.Context, In) (Out, error) {
 	return func(ctx context.Context, in In) (out Out, err error) {
 		public := !mayReadClosed(contract.PrincipalOf(ctx))
@@ -62,8 +63,8 @@ func checkAtGateway[In, Out any](policy ReadPolicy, read func(ctx context.Contex
 	}
 }
 
-// checkAtRegistry wraps a method with the policy of the registry's node. It matters when the gateway's policy is open and the
-// registry's is closed.
+// checkAtRegistry wraps a method with the read permission check of the registry's node. It matters when the gateway allows anonymous
+// reading and the registry's node does not.
 func checkAtRegistry[Q, R any](policy ReadPolicy, isPublic func(Q) bool, read func(context.Context, Q) (R, error)) func(context.Context, Q) (R, error) {
 	return func(ctx context.Context, req Q) (reply R, err error) {
 		if policy.Closed && isPublic(req) {
@@ -88,8 +89,8 @@ func rejectOwnPort(ctx context.Context, ports *modules.Ports, r registry.PutRequ
 		With(status.DetailHint, "give the host:port where the service itself takes requests")
 }
 
-// hideReasons clears the reasons of a service's health, unless the caller may register instances of that service. The status stays
-// visible.
+// hideReasons removes the texts that explain failed health checks, unless the caller may register instances of the service. The health
+// status stays visible.
 func hideReasons(ctx context.Context, l *registry.Listing) {
 	if core.MayLease(contract.PrincipalOf(ctx), l.Name) {
 		return

@@ -16,8 +16,8 @@ const maxTombstones = 8192
 // Catalog holds the current state of all instances, and the order in which they changed. It is safe for concurrent use.
 type Catalog struct {
 	mu sync.RWMutex
-	// seq is the number of the last change. It starts at 1, because a follower sends 0 to request a snapshot. With 0, the follower of
-	// an empty catalog would get snapshots endlessly.
+	// seq is the sequence number of the last change. It starts at 1, because a polling client sends 0 to request a snapshot. If it
+	// started at 0, the client of an empty catalog would get snapshots endlessly.
 	seq        uint64
 	services   map[string]map[string]*entry
 	index      index

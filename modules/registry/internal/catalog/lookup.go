@@ -62,7 +62,8 @@ func estimateSize(all []registry.Instance) (bytes int) {
 	return bytes
 }
 
-// Get returns one service. registry.Service documents its errors.
+// Get returns the instances of one service that match the request. It fails with NotFound if there are none, and with Invalid for a
+// malformed version.
 func (c *Catalog) Get(r registry.GetRequest) (registry.Listing, error) {
 	choice, err := parseChoice(r.Version)
 	if err != nil {

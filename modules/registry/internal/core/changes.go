@@ -53,9 +53,9 @@ func (c *Core) Changes(ctx context.Context, r registry.ChangesRequest) (registry
 	}
 }
 
-// recall restores leases that a gateway remembers from before this node started, so that all readers see the instances to which the
-// gateway still routes. It does so only while the node is learning. A gateway that calls later was disconnected for a while, and may
-// have leases that were deleted in that time.
+// recall restores leases that a gateway has cached from before this node started, so that all readers see the instances to which the
+// gateway still routes. It does so only shortly after the start, while this node may still lack leases. A gateway that calls later was
+// disconnected for a while, and may have leases that were deleted in that time.
 func (c *Core) recall(records []registry.Record) {
 	if !c.coverage.isLearning() {
 		return

@@ -60,7 +60,8 @@ type Params struct {
 	FindRevoked func(ctx context.Context, r user.GoneRequest) (user.GoneReply, error)
 	// Withdrawn returns a channel that is closed when the module stops accepting calls, so that long polls end. It may be nil.
 	Withdrawn func() <-chan struct{}
-	// MaxLeases limits the number of leases. GuardMin is how many leases must be silent before the guard holds.
+	// MaxLeases limits the number of leases. GuardMin is how many leases must miss their heartbeats before the registry suspects a
+	// network fault and keeps expired leases.
 	MaxLeases, GuardMin int
 	// Control may refuse the address of a health check, and nil allows all addresses. Roots verifies the certificates of checked
 	// instances, and nil selects the system's roots.
@@ -128,7 +129,7 @@ func (c *Core) Stop() {
 }
 
 // loadFromPeers loads all leases from another registry node. If none responds in time, this node has only the leases that are renewed
-// from now on, and its replies say that it is learning.
+// from now on, and its replies say that they may be incomplete.
 func (c *Core) loadFromPeers(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, learnTimeout)
 	defer cancel()

@@ -14,7 +14,8 @@ type coverage struct {
 	since atomic.Int64
 }
 
-// adopt takes over the coverage of the node from which the leases were loaded. Zero seconds means that that node had all leases.
+// adopt is called after this node has loaded the leases of another node. seconds is for how long that node had been receiving leases,
+// or 0 if it had all of them.
 func (c *coverage) adopt(seconds int) {
 	if seconds == 0 {
 		c.since.Store(0)

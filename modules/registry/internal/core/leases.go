@@ -108,8 +108,8 @@ func (c *Core) Sync(_ context.Context, r registry.SyncRequest) (registry.SyncRep
 	return reply, nil
 }
 
-// Fetch returns a page of this node's records to another registry node. The reply says whether this node is still learning. Otherwise
-// the receiver would take the records for complete, and make its followers drop all other leases.
+// Fetch returns a page of this node's leases and tombstones to another registry node. The reply says whether this node has just
+// started and may lack leases. Otherwise the receiver would take the list for complete, and its clients would drop all other leases.
 func (c *Core) Fetch(_ context.Context, r registry.FetchRequest) (registry.FetchReply, error) {
 	reply := replication.ServeFetch(c.table, r)
 	reply.Learning, reply.Hears = c.coverage.isLearning(), c.coverage.seconds()
@@ -151,7 +151,8 @@ func healthCheckTarget(r registry.Registration) check.Target {
 	}
 }
 
-// logGuardChange logs that a guard has begun to hold, or that the last one has ended.
+// logGuardChange logs that the registry has begun to keep expired leases because most heartbeats stopped, or that it has ceased to
+// keep them.
 func (c *Core) logGuardChange(g lease.GuardState) {
 	if g.Holding {
 		c.params.Log.Error("REGISTRY GUARD HOLDS: most instances of these owners have stopped sending heartbeats. The registry keeps them until the heartbeats are back; "+
@@ -178,7 +179,7 @@ func loggedNames(keys []lease.Key) (names []string) {
 // maxLoggedNames is how many instances or owners one log message lists.
 const maxLoggedNames = 10
 
-// Release removes the overdue leases that the guards keep, on all registry nodes.
+// Release removes, on all registry nodes, the expired leases that were kept because most heartbeats stopped at once.
 func (c *Core) Release(ctx context.Context) registry.Released {
 	out := registry.Released{Ended: map[string]int{c.params.Node: c.table.Release()}, Unasked: make(map[string]string)}
 	for _, result := range c.replicator.Broadcast(ctx, registry.SyncRequest{Release: true}) {
@@ -194,7 +195,7 @@ func (c *Core) Release(ctx context.Context) registry.Released {
 const (
 	// revocationInterval is how often the node checks that the API keys and accounts behind its leases still exist.
 	revocationInterval = 2 * time.Second
-	// revocationTimeout limits each call of that check.
+	// revocationTimeout limits each call that checks whether the API keys and accounts behind the leases still exist.
 	revocationTimeout = 3 * time.Second
 )
 

@@ -46,7 +46,8 @@ func (m *viewMirror) run(ctx context.Context) {
 	}
 }
 
-// refresh copies the current view. Reads call it first, so that they never return outdated states of this node's own modules.
+// refresh copies the current instances of all modules into the catalog. Every read of the catalog calls it first, so that the states
+// of this node's own modules are never outdated.
 func (m *viewMirror) refresh() {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -2,48 +2,52 @@ package lease
 
 import "time"
 
-// GuardState reports to operators and metrics whether expired leases are being kept.
+// GuardState reports whether expired leases are being kept because most heartbeats stopped at once. It is for operators and metrics.
 type GuardState struct {
 	Holding bool
-	// Since is when the first guard began to hold, by the wall clock. It is zero while no guard holds.
+	// Since is when the table began to keep expired leases, by the wall clock. It is zero while expiry works normally.
 	Since time.Time
 	// Overdue counts the leases that have expired but are kept, and Total counts all leases.
 	Overdue, Total int
-	// Owners lists the owners whose guards hold, sorted by name.
+	// Owners lists the users whose expired leases are being kept, sorted by name.
 	Owners []string
 }
 
-// guard decides whether the expired leases of one owner are removed or kept. Each owner has a separate guard, so that one owner's
+// guard suspends the expiry of one owner's leases when most of their heartbeats stop at once, which suggests a network fault rather
+// than dead instances. While expiry is suspended, the guard is said to hold. Each owner has a separate guard, so that one owner's
 // thousand dead instances do not keep the dead instances of others listed.
 //
-// A lease is due when its deadline has passed, and silent when it has not been renewed for half of its TTL. The guard counts silent
-// leases, because counting due ones would react too late: heartbeats are spread out, so after they all stop, the leases fall due one
-// by one over a third of the TTL or more. An instance that sends a heartbeat every third of its TTL, as instructed, is never silent.
-// When all heartbeats stop, all leases are silent a sixth of the TTL before the first one is due, so the guard holds before any lease
-// is lost. If only a part of the instances is dead, only that part is silent, and it expires on time. An instance that renews less
-// often, at any interval up to its TTL, is silent for less than half of the time. Even many such instances form no majority unless
-// they renew at the same moment.
-//
-// Leases that expired within guardWindow count as silent too, and as part of the total. Otherwise heartbeats that fail gradually, over
-// several TTLs, would never reach a majority.
+// A lease is due when its deadline has passed, and silent when it has not been renewed for half of its TTL. Leases that expired within
+// guardWindow count as silent too, and as part of the total. Otherwise heartbeats that fail gradually, over several TTLs, would never
+// reach a majority.
 //
 // The guard begins to hold when a lease is due and more than half of the owner's leases are silent. Their number must reach
-// Params.GuardMin, unless there is a general outage (see guardSet.isGeneralOutage). Due leases are then kept. The guard ends when the
-// silence has been over for guardWindow, or on Release. An overdue lease then gets half of its TTL, counted from the start of the
-// recovery, for its next heartbeat. Without that grace, the half of the instances that is not back yet would expire as soon as the
-// other half is back.
+// Params.GuardMin, unless there is a general outage (see guardSet.isGeneralOutage).
+//
+// The guard ends when the silence has been over for guardWindow, or on Release. An overdue lease then gets half of its TTL, counted
+// from the start of the recovery, for its next heartbeat. Without that grace, the instances that are not back yet would expire as soon
+// as half are back.
+//
+// Counting due leases instead of silent leases would react too late. Heartbeats are spread out, so after they all stop, the leases
+// fall due one by one over a third of the TTL or more. But all leases are silent a sixth of the TTL before the first is due, so the
+// guard holds before any is lost.
+//
+// Healthy instances do not trigger the guard. An instance that sends a heartbeat every third of its TTL, as instructed, is never
+// silent, so a dead minority expires on time. An instance that renews less often, at any interval up to its TTL, is silent for less
+// than half of the time. Even many such instances form no majority unless they renew at the same moment.
 //
 // The guard has two costs. If most instances really are dead, they stay until an operator releases them. And a lease of one hour
 // becomes silent only after half an hour, so where such leases are the majority, leases of ten seconds are not protected.
 type guard struct {
 	holding bool
-	// recovering is true while the guard holds although the heartbeats are back. recoveredAt is when the current or the last recovery
-	// began.
+	// recovering is true while the heartbeats are back after an outage, but expiry is still suspended. recoveredAt is when the
+	// heartbeats last came back.
 	recovering  bool
 	recoveredAt time.Duration
 }
 
-// update starts or ends the hold. alarming is true if too many leases are silent, and due is true if any lease is past its deadline.
+// update suspends or resumes the expiry of the owner's leases. alarming is true if too many leases have missed their heartbeats, and
+// due is true if any lease is past its deadline.
 func (g *guard) update(alarming, due bool, now time.Duration) {
 	switch {
 	case !g.holding:
@@ -62,18 +66,19 @@ func (g *guard) allowsExpiry(e *entry, now time.Duration) bool {
 	return !g.holding && now >= g.recoveredAt+e.ttl()/2
 }
 
-// guardSet runs the guards of all owners, and detects outages that affect several owners. Table.mu guards it.
+// guardSet decides for each owner whether to suspend the expiry of leases, and detects outages that affect several owners. Table.mu
+// protects it.
 type guardSet struct {
 	owners    *ownerIndex
 	minSilent int
 	wallClock func() time.Time
-	// holding counts the guards that hold, and since is when the first of them began to hold.
+	// holding counts the owners whose leases currently do not expire. since is when that count last rose above zero.
 	holding int
 	since   time.Time
 }
 
-// update updates every guard from its owner's latest counts. It reports whether a guard has begun to hold, or the last holding guard
-// has ended.
+// update suspends or resumes the expiry of each owner's leases, based on the missed heartbeats. It reports whether expiry was newly
+// suspended for any owner, or has resumed for all.
 func (gs *guardSet) update(now time.Duration) (changed bool) {
 	before, outage := gs.holding, gs.isGeneralOutage()
 	gs.holding = 0
@@ -95,8 +100,9 @@ func (gs *guardSet) update(now time.Duration) (changed bool) {
 	return changed
 }
 
-// isGeneralOutage reports whether most heartbeats are missing, and not only those of one owner. The test must pass with each owner
-// left out in turn: more than half of the remaining leases are silent, and the silent ones are at least minSilent or all that remain.
+// isGeneralOutage reports whether most heartbeats are missing across owners, and not only for one large owner. It leaves out each
+// owner in turn. More than half of the other leases must then have missed their heartbeats, and those must be at least minSilent or
+// all of the other leases.
 func (gs *guardSet) isGeneralOutage() bool {
 	var all leaseCounts
 	for _, o := range gs.owners.byName {
@@ -114,7 +120,7 @@ func (gs *guardSet) isGeneralOutage() bool {
 	return true
 }
 
-// releaseAll ends the hold of every guard, and reports whether any guard was holding.
+// releaseAll resumes the expiry of leases for all owners, and reports whether it was suspended for any.
 func (gs *guardSet) releaseAll() (wasHolding bool) {
 	wasHolding = gs.holding > 0
 	for _, o := range gs.owners.byName {
@@ -124,13 +130,13 @@ func (gs *guardSet) releaseAll() (wasHolding bool) {
 	return wasHolding
 }
 
-// leaseCounts is the input of a guard. silent is a part of total, and due is a part of silent. expired counts the leases that were
-// removed within guardWindow, which are not in total.
+// leaseCounts counts leases by how late their heartbeats are. Of the total, silent have missed a heartbeat, and of those, due are past
+// their deadline. expired counts the leases that were removed within guardWindow, which are not in total.
 type leaseCounts struct{ total, silent, due, expired int }
 
 func (a leaseCounts) lost() int { return a.silent + a.expired }
 
-// mostAreLost reports whether more than half of the leases are silent or have expired recently.
+// mostAreLost reports whether more than half of the leases have missed a heartbeat or have expired recently.
 func (a leaseCounts) mostAreLost() bool { return 2*a.lost() > a.total+a.expired }
 
 func (a leaseCounts) add(b leaseCounts) leaseCounts {

@@ -34,7 +34,7 @@ type State struct {
 	// Since is when the instance registered, by the clock of the node that accepted it.
 	Since  time.Time
 	Health registry.Health
-	// Overdue is true if the lease has expired but a guard keeps it. See GuardState.
+	// Overdue is true if the lease has expired, but is kept because most heartbeats stopped at once.
 	Overdue bool
 	// Left is the time until the lease expires, or 0 if it has expired.
 	Left time.Duration
@@ -97,7 +97,7 @@ const (
 
 func (e *entry) isTombstone() bool { return e.registration == nil }
 
-// isRecalled reports whether the lease was restored from a follower's copy. See Table.Recall.
+// isRecalled reports whether the lease was restored from a client's cache after the registry restarted.
 func (e *entry) isRecalled() bool { return e.stamp.Count == 0 }
 
 // ttl returns how long the lease stays valid after a renewal. It must not be called on a tombstone.
@@ -111,7 +111,7 @@ func (e *entry) hasRevision(revision string) bool {
 	return err == nil && len(revision) == 16 && n == e.revision
 }
 
-// holderAfter returns the holder that the lease has after the caller has replaced or renewed it.
+// holderAfter returns the owner and API key that the lease will have once the caller has replaced or renewed it.
 func (e *entry) holderAfter(caller Caller) holder {
 	if caller.Admin && e.holder.owner != caller.Owner {
 		return e.holder
@@ -148,7 +148,8 @@ func (e *entry) record(now time.Duration) registry.Record {
 	return r
 }
 
-// timeLeft returns the remaining time to send to other nodes. A deadline that came from another node is reduced by transitAllowance.
+// timeLeft returns the lease's remaining time, as it is sent to other nodes. If the deadline itself came from another node,
+// transitAllowance is subtracted.
 func (e *entry) timeLeft(now time.Duration) time.Duration {
 	left := e.deadline - now
 	if !e.renewedLocally {

@@ -1,6 +1,6 @@
 package lease
 
-// owner holds the counters and the guard of one owner of leases.
+// owner holds the state of one user who owns leases: the counters for quotas, and whether expiry is suspended for that user.
 type owner struct {
 	name string
 	// live counts the owner's leases. leasesByAPIKey counts them by the API key that last renewed them.
@@ -9,11 +9,11 @@ type owner struct {
 	// entries counts the owner's leases and tombstones, and expired counts its items in the expiryHistory.
 	entries, expired int
 	guard            guard
-	// counts is the result of the last scan.
+	// counts says how many of the owner's leases were late or expired when the table was last scanned.
 	counts leaseCounts
 }
 
-// ownerIndex counts the entries of each owner, for quotas and guards. Table.mu guards it.
+// ownerIndex counts the leases and tombstones of each owner, to enforce quotas and detect outages. Table.mu protects it.
 type ownerIndex struct {
 	byName map[string]*owner
 	// live counts the leases of all owners, without tombstones.
@@ -24,8 +24,8 @@ type ownerIndex struct {
 // the next owner leaves a sixteenth of that, and so a new owner still finds capacity.
 const quotaFactor = 15
 
-// withinQuota reports whether an owner may take one more slot. own is how many slots the owner has, and taken how many all owners
-// have.
+// withinQuota reports whether an owner may add one more entry to a collection of limited capacity. own is how many entries the owner
+// has, and taken how many all owners have.
 func withinQuota(own, taken, capacity int) bool { return own < quotaFactor*(capacity-taken) }
 
 // add counts an entry for its owner, and creates the owner if necessary.
@@ -44,7 +44,7 @@ func (x *ownerIndex) add(e *entry) {
 	}
 }
 
-// remove undoes add.
+// remove subtracts an entry from its owner's counters.
 func (x *ownerIndex) remove(e *entry) {
 	o := e.owner
 	o.entries--

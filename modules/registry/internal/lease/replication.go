@@ -10,7 +10,8 @@ import (
 )
 
 // TakeChanges returns the local changes since its last call, for sending to other nodes. Each key occurs once. A lease that was
-// created, replaced or dropped, or whose health changed, yields a record. A lease that was only renewed yields a pulse.
+// created, replaced or dropped, or whose health changed, is returned in full in records. A lease that was only renewed is returned as
+// a heartbeat in pulses.
 //
 // Each change is returned only once, so the caller must keep it until it is delivered. The next heartbeat repairs a lost registration,
 // but not a lost tombstone or health result. Call TakeChanges even if there are no other nodes, because the changes accumulate until
@@ -79,11 +80,11 @@ func (t *Table) Merge(records []registry.Record) {
 	}
 }
 
-// MergeHeartbeats applies heartbeats that another node has received. It returns the pulses whose full records this node needs, because
-// it lacks the lease or has an older version.
+// MergeHeartbeats applies heartbeats that another node has received. It returns the heartbeats whose lease this node needs in full,
+// because it lacks the lease or has an older version.
 //
-// A pulse for an older version still shows that the instance is alive. It also shows that the sender has missed a write, so the newer
-// record or tombstone is queued for sending.
+// A heartbeat for an older version still shows that the instance is alive. It also shows that the sender has missed a write, so the
+// newer lease or tombstone is queued for sending.
 func (t *Table) MergeHeartbeats(pulses []registry.Pulse) (wanted []registry.Pulse) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -115,11 +116,12 @@ func (t *Table) MergeHeartbeats(pulses []registry.Pulse) (wanted []registry.Puls
 	return wanted
 }
 
-// Recall restores leases that a follower remembers from before this node started. coverage is for how long this node has been
-// receiving leases. A lease that the node lacks was not renewed in that time, which limits its remaining time.
+// Recall restores leases that a client has cached from before this node started. coverage is for how long this node has been receiving
+// leases. A lease that the node lacks was not renewed in that time, which limits its remaining time.
 //
-// A recalled lease has the zero stamp, so any record that a node has written replaces it, and nodes of earlier releases ignore it. Its
-// owner and its check are unknown. The instance therefore has to register again instead of renewing, and no guard keeps the lease.
+// A restored lease has the lowest version (a zero Stamp), so any write replaces it, and nodes of earlier releases ignore it. Its owner
+// and its health check are unknown. The instance therefore has to register again instead of renewing, and the lease expires even
+// during an outage.
 func (t *Table) Recall(records []registry.Record, coverage time.Duration) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -137,7 +139,7 @@ func (t *Table) Recall(records []registry.Record, coverage time.Duration) {
 	}
 }
 
-// Recalled returns the remaining time of each recalled lease among the changes.
+// Recalled returns the remaining time of each changed lease that was restored from a client's cache after a restart.
 func (t *Table) Recalled(changes []registry.Change) (recalled []registry.Pulse) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -177,14 +179,14 @@ func entryFromRecord(r *registry.Record) *entry {
 	return e
 }
 
-// maxNodeBytes limits the length of the node name in a stamp.
+// maxNodeBytes limits the length of the writer's name in a replicated lease.
 const maxNodeBytes = 256
 
 func validStamp(s registry.Stamp) bool {
 	return s.Count <= maxStampCount && len(s.Node) <= maxNodeBytes
 }
 
-// mergeEntry locks the table and merges one entry from entryFromRecord.
+// mergeEntry locks the table and merges one lease or tombstone from another node.
 func (t *Table) mergeEntry(e *entry) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -193,8 +195,8 @@ func (t *Table) mergeEntry(e *entry) {
 	e.deadline, e.lastRenewal = e.deadline+now, e.lastRenewal+now
 	old := t.store.entries[e.key]
 	if old == nil {
-		// Other nodes may accept more leases than this one would, so the limit here is higher. An expired record is accepted only if
-		// it has not already expired here. A new node needs such records, because its guard may keep them.
+		// Other nodes may accept more leases than this node would, so the limit here is higher. An expired lease is accepted only if
+		// it has not already expired here. A new node needs such leases, because it may have to keep them during an outage.
 		expiredCount := t.expired.count(e.key)
 		if len(t.store.entries) < 4*t.params.MaxLeases && (!isExpired || e.stamp.Count > expiredCount) && (!e.isRecalled() || expiredCount == 0) {
 			t.store.set(nil, e, now)
@@ -215,9 +217,10 @@ func (t *Table) mergeEntry(e *entry) {
 	}
 }
 
-// inheritDeadline extends the winning entry e by the latest heartbeat of the losing entry, and reports whether its deadline moved. Two
-// disconnected nodes may each have written one of them. Without this step the winner could expire just after it replaced the loser,
-// and a live instance would be removed. A winning tombstone is kept long enough to reach the nodes that lack it.
+// inheritDeadline keeps a heartbeat from being lost when two versions of a lease conflict. It extends the winner e by the latest
+// heartbeat of the loser, and reports whether the deadline moved. Otherwise the winner could expire right after the merge, although
+// the instance has been sending heartbeats to the loser's node. A winning tombstone is kept long enough to reach the nodes that lack
+// it.
 func (s *store) inheritDeadline(e, other *entry, now time.Duration) (longer bool) {
 	if !other.isRecalled() { // A recalled lease is no evidence of a heartbeat.
 		e.lastRenewal = max(e.lastRenewal, other.lastRenewal)
@@ -233,7 +236,7 @@ func (s *store) inheritDeadline(e, other *entry, now time.Duration) (longer bool
 	return true
 }
 
-// mergeEqual merges two entries with the same stamp and content into e. It keeps the later deadline and the winning health result. It
+// mergeEqual merges another copy of the same version of a lease into e. It keeps the later deadline and the winning health result. It
 // also takes the owner and the gRPC check from other if e lacks them, because earlier releases drop both.
 func (s *store) mergeEqual(e, other *entry, now time.Duration) {
 	if other.deadline > e.deadline {
@@ -272,15 +275,15 @@ func compareStamps(a, b registry.Stamp) int {
 	return cmp.Or(cmp.Compare(a.Count, b.Count), strings.Compare(a.Node, b.Node))
 }
 
-// compareContent orders two entries of one key, ignoring deadline and health. The greater entry wins. With equal stamps a tombstone
-// wins (see DropRevoked), and then the greater revision, although only a fault produces that case. Different contents never compare
-// equal, so all nodes choose the same winner.
+// compareContent decides between two versions of one lease, ignoring deadline and health. The greater entry wins. It compares the
+// write counters (Stamp) first. If they are equal, a tombstone wins (see DropRevoked), and then the greater hash of the registration,
+// although only a fault produces that case. Different contents never compare equal, so all nodes choose the same winner.
 func compareContent(a, b *entry) int {
 	return cmp.Or(compareStamps(a.stamp, b.stamp), cmp.Compare(tombstoneRank(a), tombstoneRank(b)), cmp.Compare(a.revision, b.revision))
 }
 
-// grpcCheckKey returns an entry's gRPC check as a comparable string, or "" if it has none. The revision does not cover that check, and
-// a record that has passed through a registry of an earlier release lacks it.
+// grpcCheckKey returns a lease's gRPC health check as a comparable string, or "" if it has none. It must be compared separately,
+// because the registration's hash does not cover it, and registries of earlier releases drop it.
 func grpcCheckKey(e *entry) string {
 	if e.isTombstone() || !e.registration.Check.GRPC {
 		return ""

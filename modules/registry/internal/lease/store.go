@@ -109,8 +109,8 @@ func (s *store) sorted() []*entry {
 	return s.sortedCache
 }
 
-// scan returns the leases that are past their deadline. It also recomputes each owner's counts and nextSweep, and removes old
-// tombstones.
+// scan returns the leases that are past their deadline. It also counts each owner's late leases, removes old tombstones, and sets when
+// the next scan is needed.
 func (s *store) scan(now time.Duration) (due []*entry) {
 	s.nextSweep = math.MaxInt64
 	for _, o := range s.owners.byName {

@@ -6,8 +6,9 @@ import (
 	"time"
 )
 
-// Sweep removes expired leases, unless their guard keeps them, and deletes old tombstones. Call it about once a second. It returns at
-// once while nothing can be due. Otherwise it scans all entries, because the guards need the number of silent leases too.
+// Sweep removes expired leases and old tombstones. It keeps an owner's expired leases while most of that owner's heartbeats are
+// missing. Call it about once a second. It returns at once while nothing can have expired. Otherwise it scans all entries, because it
+// must count the missed heartbeats too.
 func (t *Table) Sweep() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -35,8 +36,9 @@ func (t *Table) Sweep() {
 	}
 }
 
-// Release removes all expired leases regardless of the guards, and returns their number. An operator calls it to confirm that those
-// instances are dead. The guards end, and hold again if too many of the remaining leases fall silent.
+// Release removes the expired leases that were kept because of a suspected outage, and returns their number. An operator calls it to
+// confirm that those instances are dead. Expiry resumes, and is suspended again if too many of the remaining leases miss their
+// heartbeats.
 func (t *Table) Release() int {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -52,7 +54,7 @@ func (t *Table) Release() int {
 	return len(due)
 }
 
-// Guard returns the combined state of all guards.
+// Guard reports whether expired leases are being kept because of a suspected outage, and for which owners.
 func (t *Table) Guard() GuardState {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -76,25 +78,25 @@ func (t *Table) expire(e *entry, at, now time.Duration) {
 	t.store.remove(e)
 }
 
-// expiryHistory remembers leases that expired, which leave no tombstone. The guards count the recent ones. Also, an instance that
-// registers again gets a higher stamp than its expired lease, so that it wins on nodes that still have that lease. Table.mu guards the
-// history.
+// expiryHistory remembers leases that expired, which leave no tombstone. Recent expiries help to detect an outage. The history also
+// gives an instance that registers again a higher version than its expired lease, so that it wins on nodes that still have that lease.
+// Table.mu protects the history.
 type expiryHistory struct {
 	owners   *ownerIndex
 	capacity int
 	byKey    map[Key]expiry
 }
 
-// expiry is the history's item for one expired lease. count is the count of the lease's stamp.
+// expiry records one expired lease. count is the lease's last version number (Stamp.Count).
 type expiry struct {
 	count               uint64
 	expiredAt, forgetAt time.Duration
 	owner               *owner
 }
 
-// scan deletes old items, and adds to each owner's counts the leases that expired within guardWindow and have not returned. It returns
-// when the next item is to be deleted. Each key counts once, even if another node has sent the lease again and it has expired a second
-// time.
+// scan deletes old items from the history, and returns when the next item is to be deleted. It also counts, for each owner, the leases
+// that expired within guardWindow and have not returned. Each lease counts once, even if another node has sent it again and it has
+// expired a second time.
 func (h *expiryHistory) scan(now time.Duration, find func(Key) *entry) (next time.Duration) {
 	next = math.MaxInt64
 	for k, p := range h.byKey {
@@ -112,8 +114,8 @@ func (h *expiryHistory) scan(now time.Duration, find func(Key) *entry) (next tim
 	return next
 }
 
-// add records an expired lease for as long as its tombstone would be kept. A new key is skipped if the lease was recalled, or if its
-// owner has used up its quota of the history.
+// add remembers an expired lease for its TTL plus tombstoneGrace. It adds no new key if the lease was restored from a client's cache,
+// or if its owner has used up its quota of the history.
 func (h *expiryHistory) add(e *entry, at, now time.Duration) {
 	before, known := h.byKey[e.key]
 	if known || !e.isRecalled() && withinQuota(e.owner.expired, len(h.byKey), h.capacity) {
@@ -126,5 +128,5 @@ func (h *expiryHistory) add(e *entry, at, now time.Duration) {
 	}
 }
 
-// count returns the stamp count with which a key's lease expired, or 0 if the key is not in the history.
+// count returns the version number (Stamp.Count) that a lease had when it expired, or 0 if the key is not in the history.
 func (h *expiryHistory) count(k Key) uint64 { return h.byKey[k].count }

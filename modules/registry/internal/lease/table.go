@@ -11,23 +11,25 @@ import (
 
 // Params configures a Table. Zero fields get the defaults that are named below.
 type Params struct {
-	// Node is the writer's name in this table's stamps. It should identify the process and not only the machine, because a restarted
-	// process would write the same stamps again under the same name.
+	// Node names this table as the writer in the version (Stamp) of each lease that it writes. It should identify the process and not
+	// only the machine. Otherwise a restarted process would reuse versions that it has written before.
 	Node string
 	// Now is the clock, by default time.Now. Expiry depends only on the time between two readings.
 	Now func() time.Time
 	// MaxLeases limits the number of leases that Put accepts. The default is 65,536.
 	MaxLeases int
-	// GuardMin is how many leases must be silent before a guard holds, so that a few dead instances do not trigger it. The default is
-	// 10.
+	// GuardMin is how many leases must miss their heartbeats before the table suspects an outage and keeps expired leases. A few dead
+	// instances should not cause that. The default is 10.
 	GuardMin int
 	// OnChange is called when a lease is created, gets another registration, owner or health, becomes overdue or recovers, or is
 	// removed (the state is then nil). A heartbeat alone is not a change. OnChange runs under the table's lock, so the last call for a
 	// key has its current state. It must not block or call the table. It may be nil.
 	OnChange func(key Key, now *State)
-	// OnGuardChange is called when a guard begins to hold, and when the last one ends. The rules of OnChange apply.
+	// OnGuardChange is called when expiry is suspended for an owner because of a suspected outage, and when it has resumed for all
+	// owners. It runs under the table's lock, and must not block or call the table. It may be nil.
 	OnGuardChange func(GuardState)
-	// OnExpire is called with the leases that were removed because they were not renewed. The rules of OnChange apply.
+	// OnExpire is called with the leases that were removed because they were not renewed. It runs under the table's lock, and must not
+	// block or call the table. It may be nil.
 	OnExpire func([]Key)
 }
 
@@ -50,7 +52,8 @@ func (p Params) withDefaults() Params {
 
 const (
 	defaultMaxLeases = 65_536
-	// guardWindow is for how long an expired lease counts as silent, and how long heartbeats must be back before a guard ends.
+	// guardWindow is for how long an expired lease still counts as a sign of an outage. It is also how long heartbeats must be back
+	// before expiry resumes.
 	guardWindow     = 10 * time.Second
 	defaultGuardMin = 10
 	// tombstoneGrace is how much longer than its lease a tombstone is kept, to cover copies that are still in transit.
@@ -59,7 +62,8 @@ const (
 	transitAllowance = time.Second
 	// maxLifetime is the longest remaining time that any lease or tombstone can have.
 	maxLifetime = registry.MaxTTL*time.Second + tombstoneGrace
-	// maxStampCount is the highest count accepted from other nodes. A corrupt, huge count must not win against all later writes.
+	// maxStampCount is the highest version number of a lease that is accepted from other nodes. A corrupt, huge number must not win
+	// against all later writes.
 	maxStampCount = 1 << 62
 )
 
@@ -179,10 +183,9 @@ func (t *Table) Holders() (all []Caller) {
 	return all
 }
 
-// DropRevoked removes the leases of the given holders, and returns their keys.
-//
-// Each tombstone gets the stamp of the lease that it replaces, and wins against that lease. So every node may write the same
-// tombstone, and it does not remove a lease that another API key has meanwhile renewed on another node.
+// DropRevoked removes the leases of revoked API keys and accounts, and returns the keys of those leases. Each tombstone gets the same
+// version as its lease, and wins the tie. So every node may write the same tombstone. A lease that another API key has meanwhile
+// renewed on another node has a higher version, and survives.
 func (t *Table) DropRevoked(revoked map[Caller]bool) (ended []Key) {
 	if len(revoked) == 0 {
 		return nil
@@ -199,9 +202,9 @@ func (t *Table) DropRevoked(revoked map[Caller]bool) (ended []Key) {
 	return ended
 }
 
-// SetHealth records the result of a local health check of the registration with the given stamp, and reports whether the health
-// changed. The result is ignored if that registration was replaced or removed, or has no check. It is also ignored if status and
-// reason are unchanged, so that Health.Since stays the same.
+// SetHealth records the result of a local health check, and reports whether the health changed. stamp is the version of the lease that
+// was checked. The result is ignored if that version was replaced or removed, or has no check. It is also ignored if status and reason
+// are unchanged, so that Health.Since stays the same.
 func (t *Table) SetHealth(k Key, stamp registry.Stamp, h registry.Health) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -236,7 +239,7 @@ func (t *Table) All() []State {
 // now returns the time since the table's start, in which all deadlines are measured.
 func (t *Table) now() time.Duration { return t.params.Now().Sub(t.start) }
 
-// nextStamp returns a stamp that is greater than every known stamp of the key. The caller holds mu.
+// nextStamp returns the version for the next write to a lease, which is greater than all of its known versions. The caller holds mu.
 func (t *Table) nextStamp(k Key) registry.Stamp {
 	count := t.expired.count(k)
 	if e := t.store.entries[k]; e != nil {
@@ -245,8 +248,8 @@ func (t *Table) nextStamp(k Key) registry.Stamp {
 	return registry.Stamp{Count: count + 1, Node: t.params.Node}
 }
 
-// renew applies a heartbeat. If the holder changes, for example to a new API key, the lease is written with a new stamp. All nodes
-// then have the new holder, and revoking the old key does not remove the lease. The caller holds mu.
+// renew applies a heartbeat. If the lease's owner or API key changes, the lease gets a new version and is replicated. Revoking the old
+// API key then does not remove the lease on any node. The caller holds mu.
 func (t *Table) renew(e *entry, caller Caller, now time.Duration) {
 	if held := e.holderAfter(caller); held != e.holder {
 		next := *e

@@ -74,8 +74,8 @@ func (rep *Replicator) Stop() {
 	rep.group.Wait()
 }
 
-// run starts a round at each interval until ctx ends, and then runs a final one. The calls have their own context, so that they can
-// finish after ctx has ended.
+// run sends the local changes to the peers at each interval, and once more when ctx ends. The calls have their own context, so that
+// they can finish after ctx has ended.
 func (rep *Replicator) run(ctx context.Context) {
 	calls, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer cancel()
@@ -140,9 +140,9 @@ func (rep *Replicator) Broadcast(ctx context.Context, r registry.SyncRequest) []
 // ErrLearning means that the node from which leases were loaded may not have all of them itself.
 var ErrLearning = status.New(status.Unavailable, "still_learning", "this node was started a short while ago and may not know all leases yet")
 
-// Load fetches all leases from the other nodes, trying one after another until one has sent a complete table. In that case loaded is
-// true, and coverageSeconds is that node's FetchReply.Hears. Otherwise retry reports whether another attempt may succeed. It is false
-// if all other nodes are still learning themselves.
+// Load fetches all leases from the other nodes, trying one after another until a node has sent a complete table. In that case loaded
+// is true, and coverageSeconds is for how long that node has been receiving leases (FetchReply.Hears). Otherwise retry reports whether
+// another attempt may succeed. It is false if all other nodes have only just started themselves.
 func (rep *Replicator) Load(ctx context.Context) (coverageSeconds int, loaded, retry bool) {
 	peers := rep.params.Peers()
 	retry = len(peers) == 0

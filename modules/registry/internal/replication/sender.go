@@ -32,8 +32,8 @@ type peerSender struct {
 
 type key struct{ service, id string }
 
-// queued is a record or pulse that waits to be sent. expiresAt is its deadline by the local clock, from which the remaining time is
-// computed at the moment of sending.
+// queued is a lease or heartbeat that waits to be sent to a peer. expiresAt is its deadline by the local clock, from which the
+// remaining time is computed at the moment of sending.
 type queued[T any] struct {
 	value     T
 	expiresAt time.Time
@@ -99,7 +99,7 @@ func (p *peerSender) startSend(ctx context.Context, final bool) {
 	})
 }
 
-// send sends the whole table if all is true, and otherwise the given records and pulses.
+// send sends the whole table to the peer if all is true. Otherwise it sends the given leases (records) and heartbeats (pulses).
 func (p *peerSender) send(ctx context.Context, all bool, records map[key]queued[registry.Record], pulses map[key]queued[registry.Pulse]) error {
 	if all {
 		return p.sendAll(ctx)
@@ -142,8 +142,8 @@ func (p *peerSender) sendAll(ctx context.Context) error {
 	return nil
 }
 
-// sync sends one request, and then the records that the peer has requested in its reply. That may take several calls, because the peer
-// may request a record for every pulse.
+// sync sends one request, and then the leases that the peer has requested in its reply. That may take several calls, because the peer
+// may request the full lease for every heartbeat.
 func (p *peerSender) sync(ctx context.Context, r registry.SyncRequest) error {
 	reply, err := p.call(ctx, r)
 	if err != nil {

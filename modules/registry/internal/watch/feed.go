@@ -12,8 +12,8 @@ import (
 	"holon/transport/wake"
 )
 
-// feed holds the current instances and the most recent events. Each event is encoded once, without the reasons of health results, and
-// shared by all watchers. For the few watchers that may see reasons, it is encoded again.
+// feed holds the current instances and the most recent events, for streaming to clients. Each event is encoded once for all clients,
+// without the texts that explain failed health checks. It is encoded again for the few clients that may see those texts.
 type feed struct {
 	id string
 
@@ -48,7 +48,7 @@ type Delta struct {
 	Changes []registry.Change `json:"changes"`
 }
 
-// apply updates the instances with a batch of changes from the follower, and appends an event.
+// apply updates the instances with a batch of changes from the registry, and appends an event.
 func (f *feed) apply(changes []registry.Change, _ bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -103,11 +103,11 @@ func (f *feed) next(after uint64, seesReasons func(service string) bool) (event 
 	return f.snapshot, f.snapshotSeq, nil
 }
 
-// noReasons is the seesReasons function that selects no service.
+// noReasons is the filter for a client that may not see why any service's health checks fail.
 func noReasons(string) bool { return false }
 
-// redactReasons returns a copy of the changes without the health reasons that the watcher may not see. It does not modify the
-// instances, which belong to the follower.
+// redactReasons returns a copy of the changes without the explanations of failed health checks that the client may not see. It does
+// not modify the instances, which belong to the registry.Follower.
 func redactReasons(changes []registry.Change, seesReasons func(service string) bool) []registry.Change {
 	out := slices.Clone(changes)
 	for n, c := range out {
@@ -120,7 +120,8 @@ func redactReasons(changes []registry.Change, seesReasons func(service string) b
 	return out
 }
 
-// buildSnapshot lists all instances, without the health reasons that the watcher may not see. The caller holds mu.
+// buildSnapshot lists all instances, without the explanations of failed health checks that the client may not see. The caller holds
+// mu.
 func (f *feed) buildSnapshot(seesReasons func(service string) bool) Snapshot {
 	s := Snapshot{Seq: f.seq, Services: []registry.Listing{}}
 	for _, service := range slices.Sorted(maps.Keys(f.instances)) {

@@ -18,7 +18,7 @@ const (
 	maxSnapshotLag = 256
 )
 
-// Hub shares one follower of the registry among all watchers of a gateway. It is safe for concurrent use.
+// Hub polls the registry once for all clients that watch it through one gateway. It is safe for concurrent use.
 type Hub struct {
 	service registry.Service
 	// id distinguishes this hub's event ids from those of other hubs.
@@ -26,9 +26,10 @@ type Hub struct {
 
 	mu       sync.Mutex
 	watchers int
-	// feedCount is the number of feeds created so far. It is part of each feed's id, because each feed numbers its events from 1.
+	// feedCount counts how often polling has started. It is part of the event ids, because events are numbered from 1 after each
+	// start.
 	feedCount int
-	// cancel stops the running follower, and followerDone waits for it.
+	// cancel stops the goroutine that polls the registry, and followerDone waits for it.
 	cancel       context.CancelFunc
 	followerDone sync.WaitGroup
 	feed         *feed
@@ -50,18 +51,18 @@ func (h *Hub) Join() (*Watcher, error) {
 	return &Watcher{hub: h, feed: h.feed}, nil
 }
 
-// startFollower creates a new feed, and starts a follower that fills it. The caller holds mu.
+// startFollower starts a goroutine that polls the registry and writes the changes to a new event feed. The caller holds mu.
 func (h *Hub) startFollower() {
 	h.feedCount++
 	f := newFeed(fmt.Sprintf("%s.%d", h.id, h.feedCount))
 	follower := registry.Follower{Service: h.service, Told: f.apply}
-	// The follower does not use the first watcher's context, because all of its calls would be recorded in that request's journal.
+	// Polling does not use the first client's context, because all polls would then be recorded as part of that client's request.
 	ctx, cancel := context.WithCancel(context.Background())
 	h.feed, h.cancel = f, cancel
 	h.followerDone.Go(func() { follower.Run(ctx) })
 }
 
-// leave removes a watcher. When the last watcher leaves, it stops the follower and waits for it.
+// leave removes a watching client. When the last client leaves, it stops polling the registry and waits for that to end.
 func (h *Hub) leave() {
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -16,7 +16,7 @@ type Watcher struct {
 	hub  *Hub
 	feed *feed
 	seq  uint64
-	// seesReasons selects the services whose health reasons the client may see. It is nil if there are none.
+	// seesReasons selects the services for which the client may see why a health check fails. It is nil if there are none.
 	seesReasons func(service string) bool
 	leaveOnce   sync.Once
 }
@@ -33,8 +33,8 @@ func (w *Watcher) Resume(id string) {
 	}
 }
 
-// ShowReasons includes health reasons in the events of the services that seesReasons selects. By default, events have only the health
-// status.
+// ShowReasons lets the client see why a health check fails, for the services that seesReasons selects. By default, events have only
+// the health status.
 func (w *Watcher) ShowReasons(seesReasons func(service string) bool) { w.seesReasons = seesReasons }
 
 // Stream is the response to which a watcher writes its events.
