@@ -14,15 +14,16 @@ import (
 // createIDAfter is how long nodes that have joined each other wait for a cluster id before one of them creates it.
 const createIDAfter = 5 * time.Second
 
-// admission uses the cluster id to decide which nodes may become members. It also loads, adopts or creates that id for this node.
-type admission struct {
+// clusterAdmission uses the cluster id to decide which nodes may become members. It also loads, adopts or creates that id for this
+// node.
+type clusterAdmission struct {
 	*nodeEnv
 	contact   *peerContact
 	announcer *announcer
 }
 
 // loadID reads the cluster id from the data folder. If there is none, a node without seeds creates one.
-func (a *admission) loadID() error {
+func (a *clusterAdmission) loadID() error {
 	id, err := a.params.ID.Get()
 	if err == nil && id == "" && !a.params.hasSeeds() {
 		id, err = a.params.ID.Adopt(a.newID())
@@ -42,7 +43,7 @@ func (a *admission) loadID() error {
 //
 // While this node has no id and has not joined a peer, it refuses all nodes that have an id. Otherwise it would permanently adopt the
 // id of the first stranger whose gossip reaches it.
-func (a *admission) admit(id string) error {
+func (a *clusterAdmission) admit(id string) error {
 	ownID := a.roster.copySelf().clusterID
 	switch {
 	case id == "" || ownID != "" && trust.SameCluster(id, ownID):
@@ -58,7 +59,7 @@ func (a *admission) admit(id string) error {
 
 // admitAll returns an error unless all live nodes on the other side of a join belong to this node's cluster. If this node has no id
 // yet, it adopts theirs. Both sides of a join run this check, so a refusal is mutual. admitAll also returns those nodes, decoded.
-func (a *admission) admitAll(nodes []*memberlist.Node) (live []member, err error) {
+func (a *clusterAdmission) admitAll(nodes []*memberlist.Node) (live []member, err error) {
 	ownID := a.roster.copySelf().clusterID
 	peerID := ""
 	for _, n := range nodes {
@@ -88,7 +89,7 @@ func (a *admission) admitAll(nodes []*memberlist.Node) (live []member, err error
 
 // adoptID makes id this node's cluster id, unless the node already has one. It returns an error if that one belongs to another
 // cluster. stateFiles saves the id in the background.
-func (a *admission) adoptID(id string) error {
+func (a *clusterAdmission) adoptID(id string) error {
 	var got string
 	a.roster.editSelf(func(r *nodeRecord) {
 		if r.clusterID == "" {
@@ -107,9 +108,9 @@ func (a *admission) adoptID(id string) error {
 
 // createIDIfNeeded creates the id of a cluster whose nodes all started with seeds and without an id. Only the node with the lowest
 // boot id creates it, and the others adopt it.
-func (a *admission) createIDIfNeeded() {
+func (a *clusterAdmission) createIDIfNeeded() {
 	own := a.roster.copySelf()
-	if !a.contact.joinedFor(createIDAfter) || own.clusterID != "" {
+	if !a.contact.hasBeenJoinedFor(createIDAfter) || own.clusterID != "" {
 		return
 	}
 	for _, e := range a.roster.listPeers() {
@@ -125,7 +126,7 @@ func (a *admission) createIDIfNeeded() {
 
 // newID returns the cluster id in this node's certificate, so that nodes of the data dir that issued the certificate can join. Without
 // such an id it returns 16 random letters and digits (80 bits).
-func (a *admission) newID() string {
+func (a *clusterAdmission) newID() string {
 	if a.params.Trust != nil {
 		if id := a.params.Trust.Cluster(); id != "" && len(id) <= maxIDLen {
 			return id
@@ -135,7 +136,7 @@ func (a *admission) newID() string {
 }
 
 // foreignClusterError returns the refusal for a node that has the id of another cluster.
-func (a *admission) foreignClusterError(id string) refusalError {
+func (a *clusterAdmission) foreignClusterError(id string) refusalError {
 	return refusalError{reasonOtherCluster, fmt.Sprintf("it belongs to cluster %s, and this node's data dir to cluster %s: use another data dir, or another seed",
 		id, a.roster.copySelf().clusterID)}
 }

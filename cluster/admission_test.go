@@ -66,7 +66,7 @@ func TestFolderOfAnotherCluster(t *testing.T) {
 		f.Start(1)
 		n := f.Add(func(p *cluster.Params) { p.ID = otherID{} })
 		err := awaitFault(f, n, 5*time.Second)
-		require.Equal(t, &cluster.ForeignError{Joined: f.Nodes[0].View().Cluster, Kept: "taken-meanwhile"}, err)
+		require.Equal(t, &cluster.ClusterIDConflictError{Joined: f.Nodes[0].View().Cluster, Kept: "taken-meanwhile"}, err)
 	})
 }
 

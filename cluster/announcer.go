@@ -55,7 +55,7 @@ func (a *announcer) run(ctx context.Context) {
 			return
 		}
 		changes := a.changes.Load()
-		a.gossip.broadcastPages(a.roster.ownPages())
+		a.gossip.broadcastModuleLists(a.roster.ownModuleListPages())
 		err := a.gossip.list.UpdateNode(updateTimeout)
 		if ctx.Err() != nil {
 			return
@@ -100,12 +100,12 @@ func (a *announcer) awaitAllSent(ctx context.Context) {
 
 // pushState exchanges the full state, including this node's current record, with the nodes at the given gossip addresses.
 func (a *announcer) pushState(ctx context.Context, addrs []string) {
-	a.applyRecord()
-	a.gossip.exchangeWithin(ctx, pushTimeout, addrs)
+	a.updateMemberlistMetadata()
+	a.gossip.exchangeStateWithin(ctx, pushTimeout, addrs)
 }
 
-// applyRecord passes this node's current metadata to memberlist, without waiting until memberlist has sent it.
-func (a *announcer) applyRecord() {
+// updateMemberlistMetadata passes this node's current metadata to memberlist, without waiting until memberlist has sent it.
+func (a *announcer) updateMemberlistMetadata() {
 	if a.roster.copySelf().gossipAddr == "" || !a.life.beginTasks(1) { // the task keeps memberlist from leaving during the update
 		return
 	}

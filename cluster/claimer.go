@@ -51,7 +51,7 @@ func (c *claimer) claimHome(ctx context.Context, claim Claim) (Home, error) {
 		return Home{}, err
 	}
 	known, _, _, _ := c.homes.lookup(claim.Module)
-	if claim.NewStore && claim.Replaces != nil && !c.contact.receivedHomes() || known.StoreID == claim.StoreID && known.isProvisional() {
+	if claim.NewStore && claim.Replaces != nil && !c.contact.hasReceivedHomes() || known.StoreID == claim.StoreID && known.isProvisionalRestore() {
 		newHome.Mark += provisionalTag
 	}
 	pending := pendingClaim{claimer: c, claim: claim, home: newHome}
@@ -81,11 +81,11 @@ func (c *claimer) awaitPeers(ctx context.Context, claim Claim) error {
 	return c.waitUntil(ctx, func() bool {
 		switch {
 		case c.contact.joined():
-			return c.contact.receivedHomes() && c.roster.copySelf().nameClaimed
-		case !c.joiner.attempted():
+			return c.contact.hasReceivedHomes() && c.roster.copySelf().nameClaimed
+		case !c.joiner.hasTriedSeeds():
 			return false
 		case mayClaimAlone:
-			return c.joiner.outcome() == seedsOnlySelf || c.joiner.waitedLongEnough(start)
+			return c.joiner.lastSeedOutcome() == seedsOnlySelf || c.joiner.waitedLongEnough(start)
 		case !c.params.hasSeeds() || c.params.StartAlone:
 			return true
 		}
@@ -122,15 +122,15 @@ func (p *pendingClaim) run(ctx context.Context) (Home, error) {
 		p.updateHome(known, hasKnown)
 		var wait time.Duration
 		switch {
-		case hasKnown && p.inheritsReleasedStore(known) && (!hasClaim || !p.isRival(firstClaim) || firstClaim.compareStores(known) >= 0):
+		case hasKnown && p.inheritsReleasedStore(known) && (!hasClaim || !p.isLiveCompetitor(firstClaim) || firstClaim.compareStores(known) >= 0):
 			return p.home, nil
-		case hasKnown && p.isRival(known):
+		case hasKnown && p.isLiveCompetitor(known):
 			p.leadingSince, p.peersChecked = time.Time{}, false
 			if wait = time.Until(deadline); wait <= 0 {
 				return Home{}, &TakenError{Module: p.claim.Module, Winner: known}
 			}
 			p.claimer.log.Info("home", "another node runs this module, waiting for it to stop", "module", known.Module, "node", known.Node, "addr", known.Addr)
-		case hasClaim && p.isRival(firstClaim) && firstClaim.compare(p.home) < 0:
+		case hasClaim && p.isLiveCompetitor(firstClaim) && firstClaim.compare(p.home) < 0:
 			p.leadingSince, p.peersChecked = time.Time{}, false
 			if wait = time.Until(deadline); wait <= 0 {
 				return Home{}, &TakenError{Module: p.claim.Module, Winner: firstClaim}
@@ -141,12 +141,12 @@ func (p *pendingClaim) run(ctx context.Context) (Home, error) {
 			}
 			// Gossip the request on every iteration. The table keeps only one request per module, and may have dropped this request
 			// for that of a node which has since died.
-			p.claimer.homeGossip.declare(homeUpdate{Home: p.home, isClaim: true})
+			p.claimer.homeGossip.signAndBroadcast(homeUpdate{Home: p.home, isClaim: true})
 			if wait = time.Until(p.leadingSince.Add(p.requiredDelay(known, hasKnown))); wait <= 0 {
-				if p.peersChecked || !p.previousMayResume(known, hasKnown) {
+				if p.peersChecked || !p.previousNodeMayResume(known, hasKnown) {
 					return p.home, nil
 				}
-				p.claimer.gossip.exchange(p.claimer.gossip.presentAndLostAddrs())
+				p.claimer.gossip.exchangeState(p.claimer.gossip.currentAndLostPeerAddrs())
 				p.peersChecked = true
 				continue
 			}
@@ -157,23 +157,23 @@ func (p *pendingClaim) run(ctx context.Context) (Home, error) {
 	}
 }
 
-// previousMayResume reports whether the node that last served the module may only be suspended. When that node resumes, its peers
+// previousNodeMayResume reports whether the node that last served the module may only be suspended. When that node resumes, its peers
 // inform it of this node's request, and it waits for the result. This node must therefore check with the peers once more before it
 // takes the module.
-func (p *pendingClaim) previousMayResume(known Home, hasKnown bool) bool {
-	return hasKnown && known.Node != p.home.Node && !known.isClosed()
+func (p *pendingClaim) previousNodeMayResume(known Home, hasKnown bool) bool {
+	return hasKnown && known.Node != p.home.Node && !known.isStoreClosed()
 }
 
 // inheritsReleasedStore reports whether this node has exactly the store that the module's previous node has handed over. That node has
 // ensured that only one node gets the store, so there is no need to wait for competitors.
 func (p *pendingClaim) inheritsReleasedStore(known Home) bool {
-	return known.isReleased() && !p.claim.NewStore && known.StoreID == p.claim.StoreID && known.isCoveredBy(p.claim.Marks)
+	return known.isStoreReleased() && !p.claim.NewStore && known.StoreID == p.claim.StoreID && known.isUpToDateCopy(p.claim.Marks)
 }
 
-// isRival reports whether h names another live node that competes for the module. A node that has handed the store over does not
-// compete.
-func (p *pendingClaim) isRival(h Home) bool {
-	return h.Node != p.home.Node && !h.isReleased() && p.claimer.roster.isAlive(h.Node, h.Boot)
+// isLiveCompetitor reports whether h names another live node that competes for the module. A node that has handed the store over does
+// not compete.
+func (p *pendingClaim) isLiveCompetitor(h Home) bool {
+	return h.Node != p.home.Node && !h.isStoreReleased() && p.claimer.roster.isAlive(h.Node, h.Boot)
 }
 
 // checkStore returns an error if this node's database for the module is not the database that the cluster last used, or is an outdated
@@ -183,21 +183,21 @@ func (p *pendingClaim) checkStore(known Home, hasKnown bool) error {
 	case !hasKnown || p.claim.NewStore && (p.claim.Replaces == nil || p.claim.Replaces(known)):
 		return nil
 	case known.StoreID == p.claim.StoreID:
-		if p.isOldCopy(known) && !p.isRival(known) {
+		if p.hasOutdatedStore(known) && !p.isLiveCompetitor(known) {
 			return &OldStoreError{Module: p.claim.Module, Known: known, StoreID: p.claim.StoreID}
 		}
 		return nil
-	case p.isRival(known):
+	case p.isLiveCompetitor(known):
 		return &TakenError{Module: p.claim.Module, Winner: known}
 	default:
 		return &OtherStoreError{Module: p.claim.Module, Known: known, StoreID: p.claim.StoreID}
 	}
 }
 
-// isOldCopy reports whether this node's store is an outdated copy. Such a copy lacks the latest Home.Mark, a unique string that nodes
-// write to the store and gossip.
-func (p *pendingClaim) isOldCopy(known Home) bool {
-	return len(p.claim.Marks) > 0 && (known.Boot != p.home.Boot || known.isReleased()) && !known.isCoveredBy(p.claim.Marks)
+// hasOutdatedStore reports whether this node's store is an outdated copy. Such a copy lacks the latest Home.Mark, a unique string that
+// nodes write to the store and gossip.
+func (p *pendingClaim) hasOutdatedStore(known Home) bool {
+	return len(p.claim.Marks) > 0 && (known.Boot != p.home.Boot || known.isStoreReleased()) && !known.isUpToDateCopy(p.claim.Marks)
 }
 
 // updateHome recomputes the Epoch, Turn and Settled that this node will announce. They depend on known, the cluster's current record
@@ -206,7 +206,7 @@ func (p *pendingClaim) isOldCopy(known Home) bool {
 func (p *pendingClaim) updateHome(known Home, hasKnown bool) {
 	switch {
 	case hasKnown && known.StoreID == p.claim.StoreID:
-		p.home.succeed(known)
+		p.home.continueFrom(known)
 	case p.claim.NewStore:
 		p.home.Epoch, p.home.Turn = max(known.Epoch+1, uint32(time.Now().Unix())), 0
 	}

@@ -59,17 +59,17 @@ func New(p Params) (*Cluster, error) {
 	env := &nodeEnv{params: p, gossipName: gossipName(p.Node, p.Boot), life: newLifecycle(),
 		roster: newRoster(member{nodeRecord: ownRecord, node: p.Node, boot: p.Boot}, names),
 		log:    gossiplog.New(p.Log, func() { p.Metrics.refused.WithLabelValues(reasonGarbage).Inc() })}
-	return assemble(env, seeds), nil
+	return assembleCluster(env, seeds), nil
 }
 
-// assemble creates the parts of a Cluster. Each part depends only on parts that are created before it.
-func assemble(env *nodeEnv, seeds []seed) *Cluster {
+// assembleCluster creates the parts of a Cluster. Each part depends only on parts that are created before it.
+func assembleCluster(env *nodeEnv, seeds []seed) *Cluster {
 	c := &Cluster{nodeEnv: env, contact: &peerContact{stateChanged: &env.stateChanged}, lost: newLostPeers(), homes: newHomeTable(&env.stateChanged)}
 	feed := newViewFeed(env.roster.view())
 	c.gossip = &gossip{nodeEnv: env, contact: c.contact, lost: c.lost, lookupHost: net.DefaultResolver.LookupHost,
 		broadcasts: memberlist.TransmitLimitedQueue{NumNodes: func() int { return env.roster.peerCount() + 1 }, RetransmitMult: 4}}
 	c.announcer = &announcer{nodeEnv: env, gossip: c.gossip}
-	admission := &admission{nodeEnv: env, contact: c.contact, announcer: c.announcer}
+	admission := &clusterAdmission{nodeEnv: env, contact: c.contact, announcer: c.announcer}
 	c.joiner = &joiner{nodeEnv: env, gossip: c.gossip, contact: c.contact, admission: admission, lost: c.lost, seeds: seeds,
 		inProgress: make(map[string]bool), joined: make(map[string]bool)}
 	c.loopback = &loopbackPeers{nodeEnv: env, gossip: c.gossip, confirmed: make(map[string]bool), unconfirmed: make(map[string]member)}
@@ -79,7 +79,7 @@ func assemble(env *nodeEnv, seeds []seed) *Cluster {
 	homeGossip := &homeGossip{nodeEnv: env, gossip: c.gossip, homes: c.homes}
 	c.files = &stateFiles{nodeEnv: env, admission: admission, homeGossip: homeGossip, homes: c.homes, lost: c.lost, feed: feed}
 	c.ownHomes = &ownHomes{life: env.life, homeGossip: homeGossip, homes: c.homes,
-		markGen: markGenerator{releaseMarks: make(map[string]string)}, held: make(map[string]Home), lostHomes: make(map[string]*TakenError)}
+		markGen: storeMarkGenerator{releaseMarks: make(map[string]string)}, held: make(map[string]Home), lostHomes: make(map[string]*TakenError)}
 	c.claimer = &claimer{nodeEnv: env, gossip: c.gossip, contact: c.contact, joiner: c.joiner,
 		homeGossip: homeGossip, homes: c.homes, ownHomes: c.ownHomes, files: c.files}
 	c.homeGuard = &homeGuard{nodeEnv: env, gossip: c.gossip, announcer: c.announcer, homes: c.homes, ownHomes: c.ownHomes}
@@ -150,8 +150,8 @@ func (c *Cluster) Start(ctx context.Context) (err error) {
 // Addr returns the address to which other nodes send gossip. It is set once Start has returned.
 func (c *Cluster) Addr() string { return c.gossip.addr }
 
-// Fault returns a channel of errors after which the process should exit: *DoubleError, *SupersededError, *ForeignError, and
-// *TakenError if another node has taken over one of this node's modules.
+// Fault returns a channel of errors after which the process should exit: *DuplicateNodeError, *SupersededError,
+// *ClusterIDConflictError, and *TakenError if another node has taken over one of this node's modules.
 func (c *Cluster) Fault() <-chan error { return c.life.faults }
 
 // View returns the current view.
@@ -172,7 +172,7 @@ func (c *Cluster) AwaitMembers(ctx context.Context) error {
 	start := time.Now()
 	err := c.waitUntil(ctx, func() bool {
 		if c.Joined() {
-			return c.roster.copySelf().nameClaimed && (c.contact.receivedHomes() || c.joiner.attempted())
+			return c.roster.copySelf().nameClaimed && (c.contact.hasReceivedHomes() || c.joiner.hasTriedSeeds())
 		}
 		return c.Alone() || c.joiner.waitedLongEnough(start)
 	})
@@ -189,31 +189,31 @@ func (c *Cluster) Joined() bool { return c.contact.joined() }
 func (c *Cluster) JoinError() error { return c.contact.joinError() }
 
 // JoinAttempted reports whether this node has tried all seeds and remembered peers at least once.
-func (c *Cluster) JoinAttempted() bool { return c.joiner.attempted() }
+func (c *Cluster) JoinAttempted() bool { return c.joiner.hasTriedSeeds() }
 
-// Seeded reports whether the node has configured addresses to join. A node without them searches only for the peers that it knew
+// HasSeeds reports whether the node has configured addresses to join. A node without them searches only for the peers that it knew
 // before its restart.
-func (c *Cluster) Seeded() bool { return c.params.hasSeeds() }
+func (c *Cluster) HasSeeds() bool { return c.params.hasSeeds() }
 
 // Alone reports whether no peer has responded and none is expected: there are no seeds, they lead only to this node, or their names do
 // not resolve. It is false until JoinAttempted is true.
-func (c *Cluster) Alone() bool { return !c.Joined() && c.joiner.outcome() >= seedsUnresolved }
+func (c *Cluster) Alone() bool { return !c.Joined() && c.joiner.lastSeedOutcome() >= seedsUnresolved }
 
-// Missing returns, in random order, the gossip addresses of the nodes that vanished in the last hour. This includes peers from before
-// this node's restart that have not responded since.
-func (c *Cluster) Missing() []string { return c.lost.pickRandom(maxLostPeers, time.Now()) }
+// LostPeerAddrs returns, in random order, the gossip addresses of the nodes that vanished in the last hour. This includes peers from
+// before this node's restart that have not responded since.
+func (c *Cluster) LostPeerAddrs() []string { return c.lost.pickRandom(maxLostPeers, time.Now()) }
 
 // UncertifiedNodes returns the sorted names of the members that have no certificate of this node's cluster.
 func (c *Cluster) UncertifiedNodes() []string {
 	if c.params.Trust == nil {
 		return nil
 	}
-	return c.roster.peersWithoutKey(c.params.Trust.Has)
+	return c.roster.peersWithoutKey(c.params.Trust.HasGossipKey)
 }
 
 // SetState changes the state of this node and gossips it in the background. Call Announce to wait until the change was sent.
 func (c *Cluster) SetState(s State) {
-	c.roster.editSelf(func(r *nodeRecord) { r.state = knownState(s) })
+	c.roster.editSelf(func(r *nodeRecord) { r.state = stateOrStarting(s) })
 	c.announcer.announce()
 }
 
@@ -222,7 +222,7 @@ func (c *Cluster) SetModule(name string, s State) error {
 	found := false
 	c.roster.editSelf(func(r *nodeRecord) {
 		if m := r.module(name); m != nil {
-			m.state, found = knownState(s), true
+			m.state, found = stateOrStarting(s), true
 		}
 	})
 	if !found {
@@ -242,7 +242,7 @@ func (c *Cluster) Place(m Module) error {
 		return err
 	}
 	c.announcer.announce()
-	c.announcer.applyRecord() // a peer that receives the module's new home must also see the module on this node
+	c.announcer.updateMemberlistMetadata() // a peer that receives the module's new home must also see the module on this node
 	return nil
 }
 

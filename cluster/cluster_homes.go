@@ -53,45 +53,45 @@ func (c *Cluster) ClaimHome(ctx context.Context, claim Claim) (Home, error) {
 // Call it before each response that depends on the module's data. It normally only reads the clock. If the process was suspended or
 // starved, CheckHome first exchanges state with the peers.
 func (c *Cluster) CheckHome(module string) error {
-	if err := c.ownHomes.lostError(module); err != nil {
+	if err := c.ownHomes.takeoverError(module); err != nil {
 		return err
 	}
 	if !c.homeGuard.stalls.hasStalled(time.Now()) {
 		return nil
 	}
-	c.homeGuard.catchUp()
-	return c.ownHomes.lostError(module)
+	c.homeGuard.syncAfterStall()
+	return c.ownHomes.takeoverError(module)
 }
 
 // Homes returns, for each module with data on a node's disk, which node has that data. The list is sorted by module, and includes
 // nodes that are gone.
 func (c *Cluster) Homes() []Home { return c.homes.list() }
 
-// Lost returns one error for each module that another node has taken over from this node, sorted by module.
-func (c *Cluster) Lost() []*TakenError { return c.ownHomes.allLost() }
+// LostHomes returns one error for each module that another node has taken over from this node, sorted by module.
+func (c *Cluster) LostHomes() []*TakenError { return c.ownHomes.takeoverErrors() }
 
-// MarkGiven prepares a module's store for a hand-over to another node. It calls keep to write a new unique string (Home.Mark) to the
-// store. Release later gossips that string, so that earlier copies of the store are refused.
+// PrepareHandOver prepares a module's store for a hand-over to another node. It calls saveInStore to write a new unique string
+// (Home.Mark) to the store. Release later gossips that string, so that earlier copies of the store are refused.
 //
-// MarkGiven notifies no peer, and is harmless if the module stays. Each call creates a new string. It does nothing if this node is not
-// the module's home.
-func (c *Cluster) MarkGiven(ctx context.Context, module string, keep func(context.Context, Home) error) error {
-	return c.ownHomes.saveReleaseMark(ctx, module, keep)
+// PrepareHandOver notifies no peer, and is harmless if the module stays. Each call creates a new string. It does nothing if this node
+// is not the module's home.
+func (c *Cluster) PrepareHandOver(ctx context.Context, module string, saveInStore func(context.Context, Home) error) error {
+	return c.ownHomes.prepareHandOver(ctx, module, saveInStore)
 }
 
 // Release gives up a module so that another node can take over its store, while this node keeps running. The store must be closed.
-// Release directly notifies the node named to, and waits up to 100 ms for its response.
+// Release directly notifies the node named nextNode, and waits up to 100 ms for its response.
 //
-// A node that then claims the store as MarkGiven left it becomes the module's home at once. If MarkGiven was not called, for example
-// because the store could not be opened, any copy made since this node took the store is accepted. Release does nothing if this node
-// is not the module's home.
-func (c *Cluster) Release(ctx context.Context, module, to string) {
+// A node that then claims the store as PrepareHandOver left it becomes the module's home at once. If PrepareHandOver was not called,
+// for example because the store could not be opened, any copy made since this node took the store is accepted. Release does nothing if
+// this node is not the module's home.
+func (c *Cluster) Release(ctx context.Context, module, nextNode string) {
 	if !c.ownHomes.release(module) {
 		return
 	}
 	var addrs []string
 	for _, e := range c.roster.listPeers() {
-		if e.node == to {
+		if e.node == nextNode {
 			addrs = append(addrs, e.gossipAddr)
 		}
 	}
@@ -99,8 +99,8 @@ func (c *Cluster) Release(ctx context.Context, module, to string) {
 }
 
 // Close gives up all modules that this node serves from its own disk. Call it after the last write, while the stores are still open.
-// It calls keep to write a final Home.Mark to each store, so that copies made while the node ran count as outdated. If keep fails for
-// a store, the previous value stays valid, and the returned error names the module.
-func (c *Cluster) Close(ctx context.Context, keep func(context.Context, Home) error) error {
-	return c.ownHomes.closeAll(ctx, keep)
+// It calls saveInStore to write a final Home.Mark to each store, so that copies made while the node ran count as outdated. If
+// saveInStore fails for a store, the previous value stays valid, and the returned error names the module.
+func (c *Cluster) Close(ctx context.Context, saveInStore func(context.Context, Home) error) error {
+	return c.ownHomes.closeAll(ctx, saveInStore)
 }

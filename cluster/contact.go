@@ -33,17 +33,17 @@ func (p *peerContact) recordResponse(withHomes bool) {
 }
 
 // joined reports whether a peer has responded.
-func (p *peerContact) joined() bool { return p.joinedFor(0) }
+func (p *peerContact) joined() bool { return p.hasBeenJoinedFor(0) }
 
-// joinedFor reports whether the first response of a peer came at least d ago.
-func (p *peerContact) joinedFor(d time.Duration) bool {
+// hasBeenJoinedFor reports whether the first response of a peer came at least minDuration ago.
+func (p *peerContact) hasBeenJoinedFor(minDuration time.Duration) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return !p.joinedAt.IsZero() && time.Since(p.joinedAt) >= d
+	return !p.joinedAt.IsZero() && time.Since(p.joinedAt) >= minDuration
 }
 
-// receivedHomes reports whether a peer of this cluster has reported which nodes have the modules' data.
-func (p *peerContact) receivedHomes() bool {
+// hasReceivedHomes reports whether a peer of this cluster has reported which nodes have the modules' data.
+func (p *peerContact) hasReceivedHomes() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.hasHomes

@@ -336,7 +336,7 @@ func TestCopyOfAFolderDoesNotServe(t *testing.T) {
 
 		double := f.Add(func(p *cluster.Params) { p.Folder, p.ID, p.Node, p.Seeds = copy, id, "data", nil })
 		claim := claimAsync(t.Context(), double, copied.claim("s1"))
-		var twin *cluster.DoubleError
+		var twin *cluster.DuplicateNodeError
 		require.ErrorAs(t, awaitFault(f, double, 10*time.Second), &twin)
 		double.Crash()
 		require.ErrorIs(t, (<-claim).err, cluster.ErrStopped)

@@ -14,7 +14,7 @@ type delegate struct {
 	*nodeEnv
 	gossip     *gossip
 	contact    *peerContact
-	admission  *admission
+	admission  *clusterAdmission
 	loopback   *loopbackPeers
 	homeGossip *homeGossip
 	homes      *homeTable
@@ -33,7 +33,7 @@ func (d *delegate) NotifyAlive(n *memberlist.Node) error {
 	if err == nil {
 		err = d.admission.admit(e.clusterID)
 	}
-	if err == nil && !d.loopback.checkOrEnqueue(e) {
+	if err == nil && !d.loopback.isReachableOrQueueProbe(e) {
 		return errUnconfirmed
 	}
 	if err != nil {
@@ -52,7 +52,7 @@ func (d *delegate) NotifyMerge(nodes []*memberlist.Node) error {
 		d.reportRefusal(err, "")
 		return err
 	}
-	d.loopback.confirm(context.Background(), live)
+	d.loopback.probeUnconfirmed(context.Background(), live)
 	return nil
 }
 
@@ -81,7 +81,7 @@ func (d *delegate) NotifyLeave(n *memberlist.Node) {
 func (d *delegate) NotifyMsg(b []byte) {
 	if m, ok := d.acceptMessage(b); ok {
 		d.homeGossip.mergeAndForward(m.homes...)
-		d.gossip.receivePages(m.pages)
+		d.gossip.receiveModuleLists(m.pages)
 	}
 }
 
@@ -92,7 +92,7 @@ func (d *delegate) GetBroadcasts(overhead, limit int) [][]byte {
 // LocalState encodes this node's side of memberlist's exchange of the full state. It contains which nodes serve or request each
 // module, and the module lists that do not fit into node metadata.
 func (d *delegate) LocalState(bool) []byte {
-	m := homeMessage{clusterID: d.roster.copySelf().clusterID, from: d.gossipName, homes: d.homes.homesAndClaims(), pages: d.roster.allPages()}
+	m := homeMessage{clusterID: d.roster.copySelf().clusterID, from: d.gossipName, homes: d.homes.homesAndClaims(), pages: d.roster.allModuleListPages()}
 	return m.encode()
 }
 
@@ -104,7 +104,7 @@ func (d *delegate) MergeRemoteState(b []byte, _ bool) {
 		return
 	}
 	d.homeGossip.merge(m.homes...)
-	d.gossip.receivePages(m.pages)
+	d.gossip.receiveModuleLists(m.pages)
 	d.contact.recordResponse(m.clusterID != "")
 }
 

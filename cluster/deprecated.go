@@ -33,3 +33,35 @@ func (c *Cluster) Settle(ctx context.Context, claim Claim) (Home, error) {
 //
 //go:fix inline
 func (c *Cluster) Holds(module string) error { return c.CheckHome(module) }
+
+// Deprecated: Use [Cluster.HasSeeds].
+//
+//go:fix inline
+func (c *Cluster) Seeded() bool { return c.HasSeeds() }
+
+// Deprecated: Use [Cluster.LostPeerAddrs].
+//
+//go:fix inline
+func (c *Cluster) Missing() []string { return c.LostPeerAddrs() }
+
+// Deprecated: Use [Cluster.LostHomes].
+//
+//go:fix inline
+func (c *Cluster) Lost() []*TakenError { return c.LostHomes() }
+
+// Deprecated: Use [Cluster.PrepareHandOver].
+//
+//go:fix inline
+func (c *Cluster) MarkGiven(ctx context.Context, module string, saveInStore func(context.Context, Home) error) error {
+	return c.PrepareHandOver(ctx, module, saveInStore)
+}
+
+// Deprecated: Use [DuplicateNodeError].
+//
+//go:fix inline
+type DoubleError = DuplicateNodeError
+
+// Deprecated: Use [ClusterIDConflictError].
+//
+//go:fix inline
+type ForeignError = ClusterIDConflictError

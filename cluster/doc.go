@@ -15,7 +15,8 @@
 //   - gossip owns memberlist and the gossip port, and delegate handles memberlist's callbacks.
 //   - roster holds the records of this node and its peers.
 //   - joiner joins the seeds and lost peers, and peerContact (contact.go) records whether a peer has responded.
-//   - admission refuses nodes of other clusters, and loopbackPeers (loopback.go) refuses nodes that cannot be reached.
+//   - clusterAdmission (admission.go) refuses nodes of other clusters.
+//   - loopbackPeers (loopback.go) refuses nodes that cannot be reached.
 //   - announcer gossips this node's record when it changes.
 //   - nameGuard ensures that only one live process uses this node's name.
 //   - viewPublisher turns the roster into a [View] for watchers and instancers.

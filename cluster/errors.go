@@ -24,14 +24,14 @@ func (e *BindError) Error() string { return fmt.Sprintf("open gossip port %s: %v
 
 func (e *BindError) Unwrap() error { return e.Err }
 
-// DoubleError means that an older process with this node's name is still alive. This node must exit.
-type DoubleError struct {
+// DuplicateNodeError means that an older process with this node's name is still alive. This node must exit.
+type DuplicateNodeError struct {
 	Node, Boot string
 	// Addr is the node address of the older process.
 	Addr string
 }
 
-func (e *DoubleError) Error() string {
+func (e *DuplicateNodeError) Error() string {
 	return fmt.Sprintf("a node named %q already runs at %s: give this one another name", e.Node, e.Addr)
 }
 
@@ -89,12 +89,12 @@ func (e *OldStoreError) Error() string {
 		e.Module, e.StoreID, e.Known.Node, e.Known.Addr)
 }
 
-// ForeignError means that this node joined one cluster, while another node saved the id of a different cluster in the shared data
-// folder.
-type ForeignError struct {
+// ClusterIDConflictError means that this node joined one cluster, while another node saved the id of a different cluster in the shared
+// data folder.
+type ClusterIDConflictError struct {
 	Joined, Kept string
 }
 
-func (e *ForeignError) Error() string {
+func (e *ClusterIDConflictError) Error() string {
 	return fmt.Sprintf("this node joined cluster %s, but its data folder belongs to cluster %s", e.Joined, e.Kept)
 }

@@ -125,10 +125,10 @@ func (m *Metrics) Refused(reason string) float64 {
 	return 0
 }
 
-// StaleTracker returns the addTo method of a new staleNodes.
+// StaleTracker returns the addToView method of a new staleNodes.
 func StaleTracker(maxStale time.Duration) func(before, v *View, now time.Time) time.Duration {
 	s := staleNodes{gone: make(map[string]goneNode)}
-	return func(before, v *View, now time.Time) time.Duration { return s.addTo(before, v, now, maxStale) }
+	return func(before, v *View, now time.Time) time.Duration { return s.addToView(before, v, now, maxStale) }
 }
 
 // Receive handles a message as if it had arrived by gossip.
@@ -139,8 +139,8 @@ func (c *Cluster) SimulateStall() { c.homeGuard.stalls.stalled.Store(true) }
 
 // SplitRecord returns the metadata of a record, and one message for each page of the modules that do not fit into it.
 func SplitRecord(r *Record, name string) (meta []byte, messages [][]byte) {
-	for _, p := range r.pages(name, 1) {
-		m := homeMessage{from: name, pages: []modulePage{p}}
+	for _, p := range r.moduleListPages(name, 1) {
+		m := homeMessage{from: name, pages: []moduleListPage{p}}
 		messages = append(messages, m.encode())
 	}
 	return r.metadata(), messages

@@ -182,15 +182,15 @@ func (g *gossip) checkJoinable(addr string) error {
 	return fmt.Errorf("%s is %w", addr, errPeerOnOtherMachine)
 }
 
-// exchange exchanges the full state with the nodes at the given gossip addresses, in parallel. It returns the addresses that responded
-// within exchangeTimeout.
-func (g *gossip) exchange(addrs []string) (responded []string) {
-	return g.exchangeWithin(context.Background(), exchangeTimeout, addrs)
+// exchangeState exchanges the full state with the nodes at the given gossip addresses, in parallel. It returns the addresses that
+// responded within exchangeTimeout.
+func (g *gossip) exchangeState(addrs []string) (responded []string) {
+	return g.exchangeStateWithin(context.Background(), exchangeTimeout, addrs)
 }
 
-// exchangeWithin exchanges the full state with the given nodes in parallel, and returns the addresses that responded before the
+// exchangeStateWithin exchanges the full state with the given nodes in parallel, and returns the addresses that responded before the
 // timeout or the end of ctx. Unfinished exchanges continue in the background.
-func (g *gossip) exchangeWithin(ctx context.Context, timeout time.Duration, addrs []string) (responded []string) {
+func (g *gossip) exchangeStateWithin(ctx context.Context, timeout time.Duration, addrs []string) (responded []string) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	results := make(chan string, len(addrs))
@@ -219,8 +219,8 @@ func (g *gossip) exchangeWithin(ctx context.Context, timeout time.Duration, addr
 	return responded
 }
 
-// presentAndLostAddrs returns the gossip addresses of all peers, and of a few randomly chosen nodes that have vanished.
-func (g *gossip) presentAndLostAddrs() []string {
+// currentAndLostPeerAddrs returns the gossip addresses of all peers, and of a few randomly chosen nodes that have vanished.
+func (g *gossip) currentAndLostPeerAddrs() []string {
 	return append(g.lost.pickRandom(lostBeforeJoin, time.Now()), g.roster.peerAddrs()...)
 }
 
@@ -245,24 +245,24 @@ func (g *gossip) sendToAll(msg []byte) {
 	}()
 }
 
-// broadcastPages queues one broadcast for each packet-sized part of a node's module list.
-func (g *gossip) broadcastPages(pages []modulePage) {
+// broadcastModuleLists queues one broadcast for each packet-sized part of a node's module list.
+func (g *gossip) broadcastModuleLists(pages []moduleListPage) {
 	for _, p := range pages {
-		m := homeMessage{clusterID: g.roster.copySelf().clusterID, from: g.gossipName, pages: []modulePage{p}}
+		m := homeMessage{clusterID: g.roster.copySelf().clusterID, from: g.gossipName, pages: []moduleListPage{p}}
 		g.broadcasts.QueueBroadcast(&broadcast{name: "modules " + strconv.Itoa(int(p.number)) + " " + p.gossipName, msg: m.encode()})
 	}
 }
 
-// receivePages stores received parts of the peers' module lists, and forwards the parts that were new.
-func (g *gossip) receivePages(pages []modulePage) {
-	if newPages := g.roster.mergePages(pages); len(newPages) > 0 {
+// receiveModuleLists stores received parts of the peers' module lists, and forwards the parts that were new.
+func (g *gossip) receiveModuleLists(pages []moduleListPage) {
+	if newPages := g.roster.mergeModuleListPages(pages); len(newPages) > 0 {
 		g.viewOutdated.Send()
-		g.broadcastPages(newPages)
+		g.broadcastModuleLists(newPages)
 	}
 }
 
-// isOwnInOtherIPVersion reports whether addr belongs to this machine, but has the IP version on which this node does not listen.
-func (g *gossip) isOwnInOtherIPVersion(addr string) bool {
+// isOwnAddrInOtherIPVersion reports whether addr belongs to this machine, but has the IP version on which this node does not listen.
+func (g *gossip) isOwnAddrInOtherIPVersion(addr string) bool {
 	return strings.HasPrefix(addr, "[") != strings.HasPrefix(g.addr, "[") && isOnThisMachine(addr)
 }
 

@@ -61,18 +61,18 @@ func (h Home) compareStores(o Home) int {
 	)
 }
 
-// sameRun reports whether h and o name the same process: the same node with the same boot id.
-func (h Home) sameRun(o Home) bool { return h.Node == o.Node && h.Boot == o.Boot }
+// isSameProcess reports whether h and o name the same process: the same node with the same boot id.
+func (h Home) isSameProcess(o Home) bool { return h.Node == o.Node && h.Boot == o.Boot }
 
 // resolvesClaim reports whether h shows that the claim, a node's request to become the module's home, has succeeded. The claim is then
 // obsolete. A process may hand a module over and claim it again, so the record of a hand-over does not resolve a later claim.
 func (h Home) resolvesClaim(claim Home) bool {
-	return h.sameRun(claim) && (!h.isReleased() || h.compare(claim) < 0)
+	return h.isSameProcess(claim) && (!h.isStoreReleased() || h.compare(claim) < 0)
 }
 
-// succeed makes h the next record of the store that previous describes. h gets the same Epoch, the next Turn, and the earlier of the
-// two Settled times.
-func (h *Home) succeed(previous Home) {
+// continueFrom makes h the next record of the store that previous describes. h gets the same Epoch, the next Turn, and the earlier of
+// the two Settled times.
+func (h *Home) continueFrom(previous Home) {
 	h.Epoch, h.Turn = previous.Epoch, previous.Turn+1
 	if h.Settled.IsZero() || previous.Settled.Before(h.Settled) {
 		h.Settled = previous.Settled
@@ -95,21 +95,21 @@ const (
 	provisionalTag = ".provisional"
 )
 
-func (h Home) isProvisional() bool { return strings.Contains(h.Mark, provisionalTag) }
+func (h Home) isProvisionalRestore() bool { return strings.Contains(h.Mark, provisionalTag) }
 
-// isReleased reports whether the process that served the module has given up the store, so that another node can take it. That process
-// may still be alive.
-func (h Home) isReleased() bool { return strings.HasSuffix(h.Mark, releasedSuffix) }
+// isStoreReleased reports whether the process that served the module has given up the store, so that another node can take it. That
+// process may still be alive.
+func (h Home) isStoreReleased() bool { return strings.HasSuffix(h.Mark, releasedSuffix) }
 
-// isCoveredBy reports whether a copy of the store is up to date, given the Home.Mark values that the copy contains. The copy must
+// isUpToDateCopy reports whether a copy of the store is up to date, given the Home.Mark values that the copy contains. The copy must
 // contain h.Mark. If the node handed the store over without writing a final value, the value from when that node took the store is
 // enough.
-func (h Home) isCoveredBy(marks []string) bool {
+func (h Home) isUpToDateCopy(marks []string) bool {
 	return slices.Contains(marks, h.Mark) || slices.Contains(marks, strings.TrimSuffix(h.Mark, releasedSuffix))
 }
 
-// isClosed reports whether the process that served the module has closed the module's store.
-func (h Home) isClosed() bool { return strings.HasSuffix(h.Mark, closedSuffix) }
+// isStoreClosed reports whether the process that served the module has closed the module's store.
+func (h Home) isStoreClosed() bool { return strings.HasSuffix(h.Mark, closedSuffix) }
 
 // validate returns an error if a name or the address of the home is malformed.
 func (h Home) validate() error {

@@ -18,9 +18,9 @@ type homeGossip struct {
 	homes  *homeTable
 }
 
-// declare stores and broadcasts that this node serves or requests a module. It adds a signature which proves that the node may run the
-// module. With a cluster secret it adds none, because no peer would verify it.
-func (g *homeGossip) declare(h homeUpdate) {
+// signAndBroadcast stores and broadcasts that this node serves or requests a module. It adds a signature which proves that the node
+// may run the module. With a cluster secret it adds none, because no peer would verify it.
+func (g *homeGossip) signAndBroadcast(h homeUpdate) {
 	h.Proof, h.Chain = "", ""
 	if g.params.Trust != nil && !g.params.Trust.HasSecret() && !g.homes.contains(h) {
 		proof, err := g.params.Trust.Sign(h.signedBytes())
@@ -46,7 +46,7 @@ func (g *homeGossip) merge(homes ...homeUpdate) []homeUpdate {
 	if len(changed) > 0 {
 		g.viewOutdated.Send()
 	}
-	if slices.ContainsFunc(changed, func(h homeUpdate) bool { return !h.isClaim && !h.isClosed() }) {
+	if slices.ContainsFunc(changed, func(h homeUpdate) bool { return !h.isClaim && !h.isStoreClosed() }) {
 		g.homeMoved.Send()
 	}
 	return changed
@@ -76,7 +76,7 @@ func (g *homeGossip) broadcast(h homeUpdate) {
 // with a cluster secret verifies nothing either. Every member could sign for any node, and a record outlives the secret under which it
 // was signed.
 func (g *homeGossip) dropUnverified(homes []homeUpdate, from string) []homeUpdate {
-	if g.params.Trust == nil || g.params.Trust.HasSecret() || g.params.Trust.Plain(g.roster.copySelf().addr) {
+	if g.params.Trust == nil || g.params.Trust.HasSecret() || g.params.Trust.AllowsPlaintext(g.roster.copySelf().addr) {
 		return homes
 	}
 	return slices.DeleteFunc(homes, func(h homeUpdate) bool {
@@ -89,7 +89,7 @@ func (g *homeGossip) dropUnverified(homes []homeUpdate, from string) []homeUpdat
 			_, has, _, _ := g.homes.lookup(h.Module)
 			return h.isClaim || has
 		}
-		signer, err := g.params.Trust.SaidUnder(h.signedBytes(), h.Proof, h.Chain)
+		signer, err := g.params.Trust.VerifyStatementWithChain(h.signedBytes(), h.Proof, h.Chain)
 		if err == nil && (!signer.Covers(h.Node) || !slices.Contains(signer.Modules, h.Module)) {
 			err = fmt.Errorf("it is signed by node %s, whose certificate is for %v", signer.Node, signer.Modules)
 		}

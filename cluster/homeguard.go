@@ -23,7 +23,7 @@ const (
 	// probe it twice.
 	stallThreshold    = 3 * time.Second / 2
 	heartbeatInterval = stallThreshold / 3
-	// exchangeTimeout is how long gossip.exchange waits for peers. A stalled node that gets no response keeps serving, because it may
+	// exchangeTimeout is how long gossip.exchangeState waits for peers. A stalled node that gets no response keeps serving, because it may
 	// be the last node.
 	exchangeTimeout = time.Second
 	// rivalTimeout is how long a node that was suspended waits for another node that is taking over its name or modules. The other
@@ -41,7 +41,7 @@ type homeGuard struct {
 	homes     *homeTable
 	ownHomes  *ownHomes
 	stalls    stallDetector
-	// catchUpMu lets one caller of catchUp do the work while concurrent callers wait for it.
+	// catchUpMu lets one caller of syncAfterStall do the work while concurrent callers wait for it.
 	catchUpMu sync.Mutex
 }
 
@@ -54,7 +54,7 @@ func (g *homeGuard) run(ctx context.Context) {
 		g.homes.expireClaims(time.Now(), g.roster.isAlive)
 		g.announcer.updateKeys()
 		for _, mine := range g.ownHomes.list() {
-			g.checkHome(mine, reassertedAt)
+			g.resolveHomeConflict(mine, reassertedAt)
 		}
 		if g.life.wait(ctx, changed, guardInterval) != nil {
 			return
@@ -62,11 +62,11 @@ func (g *homeGuard) run(ctx context.Context) {
 	}
 }
 
-// checkHome resolves a conflict over a module that this node serves. If the cluster's record names another process, this node either
-// gives up the module or gossips its own record again. reassertedAt holds, by module, when it last did the latter.
-func (g *homeGuard) checkHome(mine Home, reassertedAt map[string]time.Time) {
+// resolveHomeConflict resolves a conflict over a module that this node serves. If the cluster's record names another process, this
+// node either gives up the module or gossips its own record again. reassertedAt holds, by module, when it last did the latter.
+func (g *homeGuard) resolveHomeConflict(mine Home, reassertedAt map[string]time.Time) {
 	known, hasKnown, _, _ := g.homes.lookup(mine.Module)
-	if hasKnown && known.sameRun(mine) {
+	if hasKnown && known.isSameProcess(mine) {
 		return
 	}
 	winner, lost := g.replacedBy(mine)
@@ -77,11 +77,11 @@ func (g *homeGuard) checkHome(mine Home, reassertedAt map[string]time.Time) {
 		// The other process is gone, or it must give up the module and has not found that out yet.
 		reassertedAt[mine.Module] = time.Now()
 		if hasKnown && known.StoreID == mine.StoreID {
-			mine.succeed(known)
-		} else if g.overrules(mine, known) {
+			mine.continueFrom(known)
+		} else if g.winsAgainstRestoredBackup(mine, known) {
 			mine.Epoch = max(mine.Epoch, known.Epoch+1)
 		}
-		g.ownHomes.reassert(mine)
+		g.ownHomes.announceAgain(mine)
 	}
 }
 
@@ -90,7 +90,7 @@ func (g *homeGuard) checkHome(mine Home, reassertedAt map[string]time.Time) {
 func (g *homeGuard) replacedBy(mine Home) (winner Home, lost bool) {
 	known, hasKnown, _, _ := g.homes.lookup(mine.Module)
 	switch {
-	case !hasKnown || known.sameRun(mine):
+	case !hasKnown || known.isSameProcess(mine):
 		return Home{}, false
 	case known.Node == mine.Node && known.Boot > mine.Boot:
 		// A newer process with this node's name serves a copy of the data, so it has already taken over the name. That information may
@@ -99,38 +99,38 @@ func (g *homeGuard) replacedBy(mine Home) (winner Home, lost bool) {
 	case known.StoreID != mine.StoreID:
 		// The nodes serve different stores. Do not require that the other node is alive, which is unknown right after a partition has
 		// healed. If it is dead, the next attempt to take the module finds that out.
-		return known, known.compareStores(mine) < 0 && !g.overrules(mine, known)
+		return known, known.compareStores(mine) < 0 && !g.winsAgainstRestoredBackup(mine, known)
 	default:
 		// The two processes serve copies of the same store. The older process wins, unless it has handed the store over.
-		return known, !known.isReleased() && known.Boot < mine.Boot && g.roster.isAlive(known.Node, known.Boot)
+		return known, !known.isStoreReleased() && known.Boot < mine.Boot && g.roster.isAlive(known.Node, known.Boot)
 	}
 }
 
-// overrules reports whether this node keeps a module although another node has replaced its store. That happens when the other node
-// has restored a backup without knowing of this node. This node was already serving, and so has the newer data.
+// winsAgainstRestoredBackup reports whether this node keeps a module although another node has replaced its store. That happens when
+// the other node has restored a backup without knowing of this node. This node was already serving, and so has the newer data.
 //
 // Both nodes may have restored a backup, so Home.Settled decides and not Home.Epoch. The winner raises its Epoch, and the two nodes
 // would otherwise outbid each other forever.
-func (g *homeGuard) overrules(mine, other Home) bool {
+func (g *homeGuard) winsAgainstRestoredBackup(mine, other Home) bool {
 	servedBefore := g.gossip.startedAt.Before(other.Settled) && mine.Settled.Before(other.Settled)
-	return other.isProvisional() && other.Node != mine.Node && servedBefore && !g.stalls.hasStalled(time.Now())
+	return other.isProvisionalRestore() && other.Node != mine.Node && servedBefore && !g.stalls.hasStalled(time.Now())
 }
 
-// catchUp fetches the cluster's state from the peers after this process was suspended or starved. It gives up the modules that other
-// nodes have taken over in the meantime. It works for all concurrent callers, so it takes no caller's context.
-func (g *homeGuard) catchUp() {
+// syncAfterStall fetches the cluster's state from the peers after this process was suspended or starved. It gives up the modules that
+// other nodes have taken over in the meantime. It works for all concurrent callers, so it takes no caller's context.
+func (g *homeGuard) syncAfterStall() {
 	g.catchUpMu.Lock()
 	defer g.catchUpMu.Unlock()
 	if !g.stalls.hasStalled(time.Now()) {
 		return // a concurrent caller has already caught up
 	}
-	peers := g.gossip.exchange(g.gossip.presentAndLostAddrs())
-	peers = g.gossip.exchange(peers) // peers that declared this node dead accept its refutation only in a second exchange
-	if g.awaitRivals() {
-		g.gossip.exchange(peers)
+	peers := g.gossip.exchangeState(g.gossip.currentAndLostPeerAddrs())
+	peers = g.gossip.exchangeState(peers) // peers that declared this node dead accept its refutation only in a second exchange
+	if g.awaitPendingTakeovers() {
+		g.gossip.exchangeState(peers)
 	}
-	if newer := g.findSuccessor(); newer != nil { // peers may know the newer run before they know its homes
-		g.ownHomes.yieldAll(newer)
+	if newer := g.findNewerNameOwner(); newer != nil { // peers may know the newer run before they know its homes
+		g.ownHomes.yieldToNewerProcess(newer)
 	}
 	for _, mine := range g.ownHomes.list() {
 		if winner, lost := g.replacedBy(mine); lost {
@@ -142,14 +142,14 @@ func (g *homeGuard) catchUp() {
 	g.stalls.stalled.Store(false)
 }
 
-// awaitRivals waits while other processes are trying to take over this node's name or modules, for rivalTimeout at most. By then each
-// of them has either succeeded or noticed that this node is back. The result is true if there was any such process.
-func (g *homeGuard) awaitRivals() (foundRivals bool) {
+// awaitPendingTakeovers waits while other processes are trying to take over this node's name or modules, for rivalTimeout at most. By
+// then each of them has either succeeded or noticed that this node is back. The result is true if there was any such process.
+func (g *homeGuard) awaitPendingTakeovers() (foundRivals bool) {
 	deadline := time.Now().Add(rivalTimeout)
 	for {
 		changed := g.stateChanged.Next()
 		wait := time.Until(deadline)
-		if !g.hasRivals() || wait <= 0 {
+		if !g.isTakeoverPending() || wait <= 0 {
 			return foundRivals
 		}
 		foundRivals = true
@@ -160,10 +160,10 @@ func (g *homeGuard) awaitRivals() (foundRivals bool) {
 	}
 }
 
-// hasRivals reports whether another process is trying to take over this node's name, or a module that this node serves from its own
-// disk.
-func (g *homeGuard) hasRivals() bool {
-	for _, e := range g.roster.newerRuns() {
+// isTakeoverPending reports whether another process is trying to take over this node's name, or a module that this node serves from
+// its own disk.
+func (g *homeGuard) isTakeoverPending() bool {
+	for _, e := range g.roster.newerProcessesWithOwnName() {
 		if !e.nameClaimed && g.probe(context.Background(), e) == probeAlive {
 			return true
 		}
@@ -174,9 +174,9 @@ func (g *homeGuard) hasRivals() bool {
 	})
 }
 
-// findSuccessor returns an error that names the newer process which has taken over this node's name, or nil if there is none.
-func (g *homeGuard) findSuccessor() *SupersededError {
-	for _, e := range g.roster.newerRuns() {
+// findNewerNameOwner returns an error that names the newer process which has taken over this node's name, or nil if there is none.
+func (g *homeGuard) findNewerNameOwner() *SupersededError {
+	for _, e := range g.roster.newerProcessesWithOwnName() {
 		if e.nameClaimed && g.probe(context.Background(), e) == probeAlive {
 			return &SupersededError{Node: e.node, Boot: e.boot, Addr: e.addr}
 		}
@@ -187,7 +187,7 @@ func (g *homeGuard) findSuccessor() *SupersededError {
 // stallDetector notices when this process has not run for a while, for example because it was suspended.
 type stallDetector struct {
 	// lastHeartbeat is when the process was last seen running. stalled is set when a heartbeat comes late, and cleared by
-	// homeGuard.catchUp.
+	// homeGuard.syncAfterStall.
 	lastHeartbeat atomic.Pointer[time.Time]
 	stalled       atomic.Bool
 }

@@ -28,7 +28,7 @@ type homeUpdate struct {
 type homeMessage struct {
 	clusterID, from string
 	homes           []homeUpdate
-	pages           []modulePage
+	pages           []moduleListPage
 }
 
 func (m *homeMessage) encode() []byte {
@@ -59,7 +59,7 @@ func (m *homeMessage) encode() []byte {
 		}
 		b = append(binary.BigEndian.AppendUint16(b, uint16(len(extension))), extension...)
 	}
-	return appendPages(b, m.pages)
+	return appendModuleListPages(b, m.pages)
 }
 
 func decodeHomeMessage(b []byte) (homeMessage, error) {
@@ -100,7 +100,7 @@ func decodeHomeMessage(b []byte) (homeMessage, error) {
 		return homeMessage{}, fmt.Errorf("homes: %w", in.err)
 	}
 	var err error
-	m.pages, err = readPages(&in)
+	m.pages, err = readModuleListPages(&in)
 	return m, err
 }
 

@@ -105,7 +105,7 @@ func (t *homeTable) contains(h homeUpdate) bool {
 func (t *homeTable) withdrawClaim(h Home) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if p, ok := t.claims[h.Module]; ok && p.sameRun(h) {
+	if p, ok := t.claims[h.Module]; ok && p.isSameProcess(h) {
 		delete(t.claims, h.Module)
 	}
 }

@@ -50,7 +50,7 @@ type joiner struct {
 	*nodeEnv
 	gossip    *gossip
 	contact   *peerContact
-	admission *admission
+	admission *clusterAdmission
 	lost      *lostPeers
 	seeds     []seed
 
@@ -73,7 +73,7 @@ func (j *joiner) run(ctx context.Context) {
 		}
 		j.life.group.Go(func() { r.run(ctx) })
 		select {
-		case <-time.After(j.delayAfter(n)):
+		case <-time.After(j.delayAfterRound(n)):
 		case <-rejoin:
 			nextFull = time.Time{}
 		case <-ctx.Done():
@@ -83,14 +83,14 @@ func (j *joiner) run(ctx context.Context) {
 	}
 }
 
-// delayAfter returns the pause after the nth round of join attempts, counted from 0.
-func (j *joiner) delayAfter(n int) time.Duration {
+// delayAfterRound returns the pause after the given round of join attempts, counted from 0.
+func (j *joiner) delayAfterRound(round int) time.Duration {
 	delay := rejoinInterval
 	switch {
 	case j.contact.joined() && j.roster.copySelf().clusterID == "":
 		delay = createIDAfter / 4 // no node has a cluster id yet
-	case n < len(firstRetryDelays) && !j.contact.joined():
-		delay = firstRetryDelays[n]
+	case round < len(firstRetryDelays) && !j.contact.joined():
+		delay = firstRetryDelays[round]
 	}
 	if j.params.hasSeeds() && time.Since(j.gossip.startedAt) < searchDuration {
 		delay = min(delay, searchInterval)
@@ -142,18 +142,18 @@ func (j *joiner) resolveSeed(ctx context.Context, s seed) ([]string, error) {
 	return addrs, nil
 }
 
-func (j *joiner) outcome() seedOutcome {
+func (j *joiner) lastSeedOutcome() seedOutcome {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	return j.lastOutcome
 }
 
-// attempted reports whether the first round of joins has finished.
-func (j *joiner) attempted() bool { return j.outcome() != seedsUntried }
+// hasTriedSeeds reports whether the first round of joins has finished.
+func (j *joiner) hasTriedSeeds() bool { return j.lastSeedOutcome() != seedsUntried }
 
 // waitedLongEnough reports whether a node that has been waiting for a peer since start may proceed without one.
 func (j *joiner) waitedLongEnough(start time.Time) bool {
-	return j.attempted() && (!j.params.hasSeeds() || j.params.StartAlone || time.Since(start) >= claimTimeout)
+	return j.hasTriedSeeds() && (!j.params.hasSeeds() || j.params.StartAlone || time.Since(start) >= claimTimeout)
 }
 
 // joinRound is one round of joins. It resolves all seeds and dials their addresses in parallel, so that a silent address delays no
@@ -239,7 +239,7 @@ func (r *joinRound) joinSeed(ctx context.Context, s seed) {
 		}
 		r.group.Go(func() {
 			err := r.joiner.joinOnce(addr)
-			if errors.Is(err, ErrOnlySelf) || err != nil && slices.Contains(addrs, r.joiner.gossip.addr) && r.joiner.gossip.isOwnInOtherIPVersion(addr) {
+			if errors.Is(err, ErrOnlySelf) || err != nil && slices.Contains(addrs, r.joiner.gossip.addr) && r.joiner.gossip.isOwnAddrInOtherIPVersion(addr) {
 				r.recordOutcome(seedsOnlySelf, ErrOnlySelf)
 				return
 			}

@@ -15,14 +15,14 @@ type lifecycle struct {
 	faults   chan error
 
 	mu    sync.Mutex
-	stage stage
+	stage lifecycleStage
 }
 
-// stage is the phase of a Cluster's life.
-type stage int
+// lifecycleStage is the phase of a Cluster's life.
+type lifecycleStage int
 
 const (
-	stageNew stage = iota
+	stageNew lifecycleStage = iota
 	stageRunning
 	stageStopping
 )
@@ -73,13 +73,13 @@ func (l *lifecycle) isRunning() bool {
 	return l.stage == stageRunning
 }
 
-// beginTasks adds n tasks to group, each of which must call group.Done. It adds none and returns false unless the cluster is running,
-// because the shutdown would not wait for them.
-func (l *lifecycle) beginTasks(n int) bool {
+// beginTasks adds count tasks to group, each of which must call group.Done. It adds none and returns false unless the cluster is
+// running, because the shutdown would not wait for them.
+func (l *lifecycle) beginTasks(count int) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.stage == stageRunning {
-		l.group.Add(n)
+		l.group.Add(count)
 	}
 	return l.stage == stageRunning
 }

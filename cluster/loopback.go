@@ -37,9 +37,9 @@ func (l *loopbackPeers) needsConfirmation(e member) bool {
 	return l.params.Probe != nil && isLoopback(e.addr) && !isLoopback(l.params.Addr) && !l.roster.hasPeer(e.node, e.boot)
 }
 
-// checkOrEnqueue reports whether a peer is known to be reachable at the address that it announces. If not, it queues the peer for a
-// probe in the background. It cannot probe itself, because it runs under memberlist's node lock.
-func (l *loopbackPeers) checkOrEnqueue(e member) bool {
+// isReachableOrQueueProbe reports whether a peer is known to be reachable at the address that it announces. If not, it queues the peer
+// for a probe in the background. It cannot probe itself, because it runs under memberlist's node lock.
+func (l *loopbackPeers) isReachableOrQueueProbe(e member) bool {
 	if !l.needsConfirmation(e) {
 		return true
 	}
@@ -56,9 +56,9 @@ func (l *loopbackPeers) checkOrEnqueue(e member) bool {
 	return false
 }
 
-// confirm probes those nodes that announce a loopback address and are not members yet. It returns the gossip addresses of the nodes
-// that responded.
-func (l *loopbackPeers) confirm(ctx context.Context, nodes []member) (responded []string) {
+// probeUnconfirmed probes those nodes that announce a loopback address and are not members yet. It returns the gossip addresses of the
+// nodes that responded.
+func (l *loopbackPeers) probeUnconfirmed(ctx context.Context, nodes []member) (responded []string) {
 	var group sync.WaitGroup
 	for _, e := range nodes {
 		if !l.needsConfirmation(e) {
@@ -91,7 +91,7 @@ func (l *loopbackPeers) run(ctx context.Context) {
 		nodes := slices.Collect(maps.Values(l.unconfirmed))
 		clear(l.unconfirmed)
 		l.mu.Unlock()
-		l.gossip.exchange(l.confirm(ctx, nodes))
+		l.gossip.exchangeState(l.probeUnconfirmed(ctx, nodes))
 		if l.life.wait(ctx, more, noTimeout) != nil || l.life.wait(ctx, nil, coalesceDelay) != nil {
 			return
 		}

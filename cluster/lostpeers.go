@@ -50,12 +50,12 @@ func (l *lostPeers) add(now time.Time, addrs ...string) {
 	}
 }
 
-// pickRandom returns up to n randomly chosen addresses.
-func (l *lostPeers) pickRandom(n int, now time.Time) []string {
+// pickRandom returns up to maxCount randomly chosen addresses.
+func (l *lostPeers) pickRandom(maxCount int, now time.Time) []string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	maps.DeleteFunc(l.lostAt, func(_ string, at time.Time) bool { return now.Sub(at) > lostPeerRetention })
 	addrs := slices.Collect(maps.Keys(l.lostAt))
 	rand.Shuffle(len(addrs), func(i, j int) { addrs[i], addrs[j] = addrs[j], addrs[i] })
-	return addrs[:min(n, len(addrs))]
+	return addrs[:min(maxCount, len(addrs))]
 }

@@ -37,7 +37,7 @@ func (g *nameGuard) run(ctx context.Context) {
 		if g.contact.joined() {
 			if fault := g.checkName(ctx, probedAt); fault != nil {
 				if newer, ok := fault.(*SupersededError); ok { //nolint:errorlint // never wrapped
-					g.ownHomes.yieldAll(newer)
+					g.ownHomes.yieldToNewerProcess(newer)
 				}
 				g.life.reportFault(fault)
 				return
@@ -53,7 +53,7 @@ func (g *nameGuard) run(ctx context.Context) {
 // if that has not happened yet.
 func (g *nameGuard) checkName(ctx context.Context, probedAt map[string]time.Time) error {
 	own := g.roster.copySelf()
-	for _, e := range g.roster.newerRuns() {
+	for _, e := range g.roster.newerProcessesWithOwnName() {
 		if !e.nameClaimed || time.Since(probedAt[e.boot]) < probeInterval {
 			continue
 		}
@@ -68,16 +68,16 @@ func (g *nameGuard) checkName(ctx context.Context, probedAt map[string]time.Time
 	return g.claimName(ctx)
 }
 
-// claimName announces that this process owns its node name. It returns a *DoubleError instead if an older process with that name
+// claimName announces that this process owns its node name. It returns a *DuplicateNodeError instead if an older process with that name
 // responds.
 func (g *nameGuard) claimName(ctx context.Context) error {
-	older := g.olderRuns()
+	older := g.olderProcessesWithOwnName()
 	result, duplicateErr := g.probeAll(ctx, older)
 	if result == probeTimedOut {
 		// The older process may be suspended, and will consult its peers when it resumes. So make this process known to the peers
 		// before the last probe. The older process then either responds to the probe, or learns of its successor before it serves any
 		// request.
-		g.gossip.exchange(g.roster.peerAddrs())
+		g.gossip.exchangeState(g.roster.peerAddrs())
 		result, duplicateErr = g.probeAll(ctx, older)
 	}
 	if result == probeAlive {
@@ -91,13 +91,13 @@ func (g *nameGuard) claimName(ctx context.Context) error {
 	return nil
 }
 
-// olderRuns returns the older processes with this node's name that may still be alive. A process counts if gossip lists it as a
-// member, or if it served a module and has not closed the store.
-func (g *nameGuard) olderRuns() []member {
+// olderProcessesWithOwnName returns the older processes with this node's name that may still be alive. A process counts if gossip
+// lists it as a member, or if it served a module and has not closed the store.
+func (g *nameGuard) olderProcessesWithOwnName() []member {
 	own := g.roster.copySelf()
 	runs := make(map[string]member)
 	for _, h := range g.homes.list() {
-		if h.Node == own.node && h.Boot < own.boot && !h.isClosed() {
+		if h.Node == own.node && h.Boot < own.boot && !h.isStoreClosed() {
 			runs[h.Boot] = h.asMember()
 		}
 	}
@@ -110,17 +110,17 @@ func (g *nameGuard) olderRuns() []member {
 }
 
 // probeAll probes other processes with this node's name in parallel, and returns the strongest sign of life. If a process is alive, it
-// also returns a *DoubleError for that process.
-func (g *nameGuard) probeAll(ctx context.Context, runs []member) (best probeResult, duplicateErr error) {
-	results := make([]probeResult, len(runs))
+// also returns a *DuplicateNodeError for that process.
+func (g *nameGuard) probeAll(ctx context.Context, processes []member) (best probeResult, duplicateErr error) {
+	results := make([]probeResult, len(processes))
 	var group sync.WaitGroup
-	for i, e := range runs {
+	for i, e := range processes {
 		group.Go(func() { results[i] = g.probe(ctx, e) })
 	}
 	group.Wait()
-	for i, e := range runs {
+	for i, e := range processes {
 		if best = max(best, results[i]); results[i] == probeAlive {
-			duplicateErr = &DoubleError{Node: e.node, Boot: e.boot, Addr: e.addr}
+			duplicateErr = &DuplicateNodeError{Node: e.node, Boot: e.boot, Addr: e.addr}
 		}
 	}
 	return best, duplicateErr

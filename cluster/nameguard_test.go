@@ -46,7 +46,7 @@ func TestDuplicateNodeExits(t *testing.T) {
 		old := f.Nodes[1]
 		double := f.Add(named(old.Name))
 		err := awaitFault(f, double, 5*time.Second)
-		require.Equal(t, &cluster.DoubleError{Node: old.Name, Boot: old.Boot, Addr: old.Addr}, err)
+		require.Equal(t, &cluster.DuplicateNodeError{Node: old.Name, Boot: old.Boot, Addr: old.Addr}, err)
 		require.ErrorContains(t, err, old.Addr)
 		n, ok := f.Nodes[0].View().Node(old.Name)
 		require.True(t, ok)

@@ -18,16 +18,16 @@ type ownHomes struct {
 	life       *lifecycle
 	homeGossip *homeGossip
 	homes      *homeTable
-	markGen    markGenerator
+	markGen    storeMarkGenerator
 
-	// declareMu keeps this node's announcements about its modules' stores in order. add, release and reassert hold it. Take it before
+	// declareMu keeps this node's announcements about its modules' stores in order. add, release and announceAgain hold it. Take it before
 	// mu.
 	declareMu sync.Mutex
 
 	mu        sync.Mutex
 	held      map[string]Home        // by module
 	lostHomes map[string]*TakenError // by module
-	// anyLost is true once this node has lost a module to another node. While it is false, lostError needs no lock, which matters
+	// anyLost is true once this node has lost a module to another node. While it is false, takeoverError needs no lock, which matters
 	// because it runs before each response.
 	anyLost atomic.Bool
 }
@@ -39,7 +39,7 @@ func (o *ownHomes) add(home Home) {
 	o.mu.Lock()
 	o.held[home.Module] = home
 	o.mu.Unlock()
-	o.homeGossip.declare(homeUpdate{Home: home})
+	o.homeGossip.signAndBroadcast(homeUpdate{Home: home})
 }
 
 // get returns the Home record of a module, and whether this node currently serves that module from its own disk.
@@ -57,25 +57,25 @@ func (o *ownHomes) list() []Home {
 	return slices.Collect(maps.Values(o.held))
 }
 
-// reassert gossips again that this node serves a module. It does nothing if the node has given up the module since the caller read
+// announceAgain gossips again that this node serves a module. It does nothing if the node has given up the module since the caller read
 // mine.
-func (o *ownHomes) reassert(mine Home) {
+func (o *ownHomes) announceAgain(mine Home) {
 	o.declareMu.Lock()
 	defer o.declareMu.Unlock()
 	if current, held := o.get(mine.Module); held && current.Mark == mine.Mark {
-		o.homeGossip.declare(homeUpdate{Home: mine})
+		o.homeGossip.signAndBroadcast(homeUpdate{Home: mine})
 	}
 }
 
-// saveReleaseMark prepares a module's store for a hand-over. It calls keep to write a new Home.Mark to the store, so that all earlier
-// copies count as outdated. release gossips that value later.
-func (o *ownHomes) saveReleaseMark(ctx context.Context, module string, keep func(context.Context, Home) error) error {
+// prepareHandOver prepares a module's store for a hand-over. It calls saveInStore to write a new Home.Mark to the store, so that all
+// earlier copies count as outdated. release gossips that value later.
+func (o *ownHomes) prepareHandOver(ctx context.Context, module string, saveInStore func(context.Context, Home) error) error {
 	h, held := o.get(module)
 	if !held {
 		return nil
 	}
 	h.Mark = o.markGen.newReleaseMark(h.Boot)
-	if err := keep(ctx, h); err != nil {
+	if err := saveInStore(ctx, h); err != nil {
 		return fmt.Errorf("mark the store of %s as released: %w", module, err)
 	}
 	o.markGen.recordReleaseMark(module, h.Mark)
@@ -96,17 +96,17 @@ func (o *ownHomes) release(module string) bool {
 	}
 	mark := o.markGen.takeReleaseMark(h)
 	known, hasKnown, _, _ := o.homes.lookup(module)
-	if !hasKnown || !known.sameRun(h) {
+	if !hasKnown || !known.isSameProcess(h) {
 		return false // another home has already replaced this one
 	}
 	known.Turn, known.Mark = known.Turn+1, mark
-	o.homeGossip.declare(homeUpdate{Home: known})
+	o.homeGossip.signAndBroadcast(homeUpdate{Home: known})
 	return true
 }
 
-// closeAll gives up all modules that this node serves from its own disk. For each module it calls keep to write a final Home.Mark to
-// the store, and then gossips that the store is closed.
-func (o *ownHomes) closeAll(ctx context.Context, keep func(context.Context, Home) error) error {
+// closeAll gives up all modules that this node serves from its own disk. For each module it calls saveInStore to write a final
+// Home.Mark to the store, and then gossips that the store is closed.
+func (o *ownHomes) closeAll(ctx context.Context, saveInStore func(context.Context, Home) error) error {
 	o.mu.Lock()
 	own := slices.Collect(maps.Values(o.held))
 	clear(o.held)
@@ -114,15 +114,15 @@ func (o *ownHomes) closeAll(ctx context.Context, keep func(context.Context, Home
 	var errs []error
 	for _, h := range own {
 		known, hasKnown, _, _ := o.homes.lookup(h.Module)
-		if !hasKnown || !known.sameRun(h) {
+		if !hasKnown || !known.isSameProcess(h) {
 			continue
 		}
 		known.Turn, known.Mark = known.Turn+1, h.Mark+closedSuffix
-		if err := keep(ctx, known); err != nil {
+		if err := saveInStore(ctx, known); err != nil {
 			errs = append(errs, fmt.Errorf("mark the store of %s as closed: %w", h.Module, err))
 			continue
 		}
-		o.homeGossip.declare(homeUpdate{Home: known})
+		o.homeGossip.signAndBroadcast(homeUpdate{Home: known})
 	}
 	return errors.Join(errs...)
 }
@@ -141,9 +141,9 @@ func (o *ownHomes) markLost(mine, winner Home) {
 	}
 }
 
-// yieldAll gives up all modules on this node's disk, because a newer process with the same node name has taken over with a copy of the
-// data.
-func (o *ownHomes) yieldAll(to *SupersededError) {
+// yieldToNewerProcess gives up all modules on this node's disk, because a newer process with the same node name has taken over with a
+// copy of the data.
+func (o *ownHomes) yieldToNewerProcess(to *SupersededError) {
 	for _, mine := range o.list() {
 		winner := mine
 		winner.Boot, winner.Addr = to.Boot, to.Addr
@@ -151,8 +151,8 @@ func (o *ownHomes) yieldAll(to *SupersededError) {
 	}
 }
 
-// lostError returns a *TakenError if another node has taken the module from this node, and otherwise nil.
-func (o *ownHomes) lostError(module string) error {
+// takeoverError returns a *TakenError if another node has taken the module from this node, and otherwise nil.
+func (o *ownHomes) takeoverError(module string) error {
 	if !o.anyLost.Load() {
 		return nil
 	}
@@ -164,16 +164,16 @@ func (o *ownHomes) lostError(module string) error {
 	return nil
 }
 
-func (o *ownHomes) allLost() []*TakenError {
+func (o *ownHomes) takeoverErrors() []*TakenError {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return slices.SortedFunc(maps.Values(o.lostHomes), func(a, b *TakenError) int { return strings.Compare(a.Module, b.Module) })
 }
 
-// markGenerator creates the values of Home.Mark, the unique strings that are written to a store to distinguish it from older copies.
-// At first the value is just the boot id. A store that was handed over may return to the same process, so after the first attempt at a
-// hand-over each value also gets a number.
-type markGenerator struct {
+// storeMarkGenerator creates the values of Home.Mark, the unique strings that are written to a store to distinguish it from older
+// copies. At first the value is just the boot id. A store that was handed over may return to the same process, so after the first
+// attempt at a hand-over each value also gets a number.
+type storeMarkGenerator struct {
 	mu    sync.Mutex
 	count int
 	// releaseMarks holds, by module, the Home.Mark that was last written to the store in preparation for a hand-over.
@@ -182,7 +182,7 @@ type markGenerator struct {
 
 // forClaim returns the Home.Mark to write when this node takes a module. It forgets any value that was prepared for a hand-over of the
 // module, because the node may now have another store that lacks that value.
-func (m *markGenerator) forClaim(module, boot string) string {
+func (m *storeMarkGenerator) forClaim(module, boot string) string {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	delete(m.releaseMarks, module)
@@ -193,20 +193,20 @@ func (m *markGenerator) forClaim(module, boot string) string {
 }
 
 // newReleaseMark returns a new Home.Mark for one attempt to hand a store over to another node.
-func (m *markGenerator) newReleaseMark(boot string) string {
+func (m *storeMarkGenerator) newReleaseMark(boot string) string {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.next(boot) + releasedSuffix
 }
 
 // next returns a unique Home.Mark: the boot id followed by a counter. The caller holds mu.
-func (m *markGenerator) next(boot string) string {
+func (m *storeMarkGenerator) next(boot string) string {
 	m.count++
 	return boot + "." + strconv.Itoa(m.count)
 }
 
 // recordReleaseMark remembers the Home.Mark that was written to the module's store for a hand-over.
-func (m *markGenerator) recordReleaseMark(module, mark string) {
+func (m *storeMarkGenerator) recordReleaseMark(module, mark string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.releaseMarks[module] = mark
@@ -214,7 +214,7 @@ func (m *markGenerator) recordReleaseMark(module, mark string) {
 
 // takeReleaseMark returns the Home.Mark to gossip when a store is handed over, and forgets it. If none was written to the store for
 // the hand-over, the result is h.Mark with releasedSuffix.
-func (m *markGenerator) takeReleaseMark(h Home) string {
+func (m *storeMarkGenerator) takeReleaseMark(h Home) string {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.count++

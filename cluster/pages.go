@@ -6,25 +6,25 @@ import (
 	"fmt"
 )
 
-// modulePage is a packet-sized part of a node's module list, for the modules that do not fit into memberlist's node metadata. Such
+// moduleListPage is a packet-sized part of a node's module list, for the modules that do not fit into memberlist's node metadata. Such
 // pages are sent at the end of a homeMessage. Older releases ignore them, and see only the modules in the metadata.
-type modulePage struct {
+type moduleListPage struct {
 	gossipName string // of the run that has the modules
 	number     uint8
-	// revision grows whenever the node changes its description of itself. Of two versions of a modulePage, the higher revision wins.
+	// revision grows whenever the node changes its description of itself. Of two versions of a moduleListPage, the higher revision wins.
 	revision uint32
 	modules  []moduleRecord
 }
 
-// maxPageSize limits the bytes of the module list in one modulePage, so that it fits into a packet. maxPages limits how many of them
-// one message carries.
+// maxPageSize limits the bytes of the module list in one moduleListPage, so that it fits into a packet. maxPages limits how many of
+// them one message carries.
 const (
 	maxPageSize = 900
 	maxPages    = 4096
 )
 
-// sizeOnPage returns the module's encoded size in a modulePage, in bytes.
-func (m *moduleRecord) sizeOnPage() int { return 7 + len(m.version) }
+// sizeInModuleList returns the module's encoded size in a moduleListPage, in bytes.
+func (m *moduleRecord) sizeInModuleList() int { return 7 + len(m.version) }
 
 func (m *moduleRecord) sizeInMetadata() int {
 	if m.version == "" {
@@ -36,7 +36,7 @@ func (m *moduleRecord) sizeInMetadata() int {
 // metadata encodes the record with only those modules that fit into the metadata.
 func (r *nodeRecord) metadata() []byte {
 	short := *r
-	short.modules = withoutRemoved(r.modules[:r.modulesInMetadata()])
+	short.modules = withoutRemovedModules(r.modules[:r.modulesInMetadata()])
 	return short.encode()
 }
 
@@ -54,14 +54,14 @@ func (r *nodeRecord) modulesInMetadata() int {
 	return len(r.modules)
 }
 
-// pages splits the modules that do not fit into memberlist's node metadata into packet-sized lists. A module stays in the same list
-// while the node runs. A list whose modules were all removed remains, empty.
-func (r *nodeRecord) pages(name string, revision uint32) (all []modulePage) {
+// moduleListPages splits the modules that do not fit into memberlist's node metadata into packet-sized lists. A module stays in the
+// same list while the node runs. A list whose modules were all removed remains, empty.
+func (r *nodeRecord) moduleListPages(name string, revision uint32) (all []moduleListPage) {
 	free := 0
 	for _, m := range r.modules[r.modulesInMetadata():] {
-		if free -= m.sizeOnPage(); free < 0 {
-			all = append(all, modulePage{gossipName: name, number: uint8(len(all)), revision: revision})
-			free = maxPageSize - m.sizeOnPage()
+		if free -= m.sizeInModuleList(); free < 0 {
+			all = append(all, moduleListPage{gossipName: name, number: uint8(len(all)), revision: revision})
+			free = maxPageSize - m.sizeInModuleList()
 		}
 		if last := &all[len(all)-1]; !m.removed {
 			last.modules = append(last.modules, m)
@@ -70,7 +70,7 @@ func (r *nodeRecord) pages(name string, revision uint32) (all []modulePage) {
 	return all
 }
 
-func appendPages(b []byte, pages []modulePage) []byte {
+func appendModuleListPages(b []byte, pages []moduleListPage) []byte {
 	if len(pages) == 0 {
 		return b
 	}
@@ -88,8 +88,8 @@ func appendPages(b []byte, pages []modulePage) []byte {
 	return b
 }
 
-// readPages decodes the optional module lists at the end of a homeMessage.
-func readPages(in *fieldReader) (all []modulePage, err error) {
+// readModuleListPages decodes the optional module lists at the end of a homeMessage.
+func readModuleListPages(in *fieldReader) (all []moduleListPage, err error) {
 	if len(in.unread) == 0 {
 		return nil, nil
 	}
@@ -98,7 +98,7 @@ func readPages(in *fieldReader) (all []modulePage, err error) {
 		return nil, errors.New("too many pages of modules")
 	}
 	for range n {
-		p := modulePage{gossipName: in.string(), number: in.uint8(), revision: in.uint32()}
+		p := moduleListPage{gossipName: in.string(), number: in.uint8(), revision: in.uint32()}
 		for range in.uint8() {
 			m := moduleRecord{hash: in.uint32(), major: in.uint8()}
 			m.setFlags(in.uint8())

@@ -57,7 +57,7 @@ func (m *moduleRecord) flags() byte {
 }
 
 func (m *moduleRecord) setFlags(b byte) {
-	m.state, m.shared = knownState(State(b&^flagShared)), b&flagShared != 0
+	m.state, m.shared = stateOrStarting(State(b&^flagShared)), b&flagShared != 0
 }
 
 func hashModuleName(module string) uint32 {
@@ -216,8 +216,8 @@ func (r *nodeRecord) module(name string) *moduleRecord {
 	return nil
 }
 
-// withoutRemoved returns the modules that are still on the node. It does not modify its argument.
-func withoutRemoved(modules []moduleRecord) []moduleRecord {
+// withoutRemovedModules returns the modules that are still on the node. It does not modify its argument.
+func withoutRemovedModules(modules []moduleRecord) []moduleRecord {
 	removed := func(m moduleRecord) bool { return m.removed }
 	if !slices.ContainsFunc(modules, removed) {
 		return modules

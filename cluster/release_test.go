@@ -49,7 +49,7 @@ func takeOverHome(t *testing.T, n *clustertest.Node, d *fakeStore) {
 // releaseHome is the source's part, up to the point of no return.
 func releaseHome(t *testing.T, from, to *clustertest.Node, d *fakeStore) {
 	t.Helper()
-	require.NoError(t, from.MarkGiven(t.Context(), "order", d.keep))
+	require.NoError(t, from.PrepareHandOver(t.Context(), "order", d.keep))
 	require.NoError(t, from.SetModule("order", cluster.Starting))
 	from.Release(t.Context(), "order", to.Name)
 }
@@ -77,7 +77,7 @@ func TestHomeMovesThereAndBack(t *testing.T) {
 		from, to := f.Nodes[0], f.Nodes[1]
 		var old []fakeStore
 		for range 4 {
-			require.NoError(t, from.MarkGiven(t.Context(), "order", d.keep))
+			require.NoError(t, from.PrepareHandOver(t.Context(), "order", d.keep))
 			old = append(old, *d) // the copy from an abandoned move
 			require.NoError(t, (<-claimAsync(t.Context(), from, d.claim("s1"))).err)
 
@@ -137,7 +137,7 @@ func TestReleasedHome(t *testing.T) {
 			within(t, 10*time.Millisecond, b, d.claim("s1"))
 		},
 		"a store that was replaced after an attempt": func(t *testing.T, _ *clustertest.Fleet, a, b *clustertest.Node, d *fakeStore) {
-			require.NoError(t, a.MarkGiven(t.Context(), "order", d.keep))
+			require.NoError(t, a.PrepareHandOver(t.Context(), "order", d.keep))
 			var restored fakeStore
 			claim := restored.claim("s2")
 			claim.NewStore = true
@@ -149,7 +149,7 @@ func TestReleasedHome(t *testing.T) {
 		"the target never settles and gives it back": func(t *testing.T, _ *clustertest.Fleet, a, b *clustertest.Node, d *fakeStore) {
 			releaseHome(t, a, b, d)
 			give := *d
-			require.NoError(t, b.MarkGiven(t.Context(), "order", d.keep))
+			require.NoError(t, b.PrepareHandOver(t.Context(), "order", d.keep))
 			require.Equal(t, give, *d)
 			b.Release(t.Context(), "order", a.Name)
 			within(t, 0, a, d.claim("s1"))
@@ -163,12 +163,12 @@ func TestReleasedHome(t *testing.T) {
 			within(t, 2*time.Second, f.Nodes[2], restored)
 		},
 		"the source dies before it has released": func(t *testing.T, _ *clustertest.Fleet, a, b *clustertest.Node, d *fakeStore) {
-			require.NoError(t, a.MarkGiven(t.Context(), "order", d.keep))
+			require.NoError(t, a.PrepareHandOver(t.Context(), "order", d.keep))
 			a.Crash()
 			within(t, 10*time.Second, b, d.claim("s1"))
 		},
 		"a marked store is not released": func(t *testing.T, _ *clustertest.Fleet, a, b *clustertest.Node, d *fakeStore) {
-			require.NoError(t, a.MarkGiven(t.Context(), "order", d.keep))
+			require.NoError(t, a.PrepareHandOver(t.Context(), "order", d.keep))
 			require.ErrorAs(t, (<-claimAsync(t.Context(), b, d.claim("s1"))).err, new(*cluster.TakenError))
 		},
 		"the source is cut off as it releases": func(t *testing.T, f *clustertest.Fleet, a, b *clustertest.Node, d *fakeStore) {

@@ -25,12 +25,12 @@ type roster struct {
 	peers           map[string]member
 	// pages holds the peers' modules that did not fit into their metadata, by gossip name and page number. revision versions this
 	// node's own such pages.
-	pages    map[string]map[uint8]modulePage
+	pages    map[string]map[uint8]moduleListPage
 	revision uint32
 }
 
 func newRoster(self member, names map[uint32]string) *roster {
-	return &roster{moduleNames: names, self: self, peers: make(map[string]member), pages: make(map[string]map[uint8]modulePage)}
+	return &roster{moduleNames: names, self: self, peers: make(map[string]member), pages: make(map[string]map[uint8]moduleListPage)}
 }
 
 func (r *roster) put(name string, e member) {
@@ -90,8 +90,8 @@ func (r *roster) listPeers() []member {
 	return slices.Collect(maps.Values(r.peers))
 }
 
-// newerRuns returns the processes that use this node's name and started later than this process.
-func (r *roster) newerRuns() []member {
+// newerProcessesWithOwnName returns the processes that use this node's name and started later than this process.
+func (r *roster) newerProcessesWithOwnName() []member {
 	own := r.copySelf()
 	return slices.DeleteFunc(r.listPeers(), func(e member) bool { return e.node != own.node || e.boot <= own.boot })
 }
@@ -196,7 +196,7 @@ func (r *roster) view() *View {
 func (r *roster) toNode(e *member) Node {
 	n := Node{Name: e.node, Boot: e.boot, Addr: e.addr, Gossip: e.gossipAddr, Version: e.version, State: e.state,
 		Modules: make([]ModuleState, 0, len(e.modules))}
-	modules := withoutRemoved(e.modules)
+	modules := withoutRemovedModules(e.modules)
 	for _, p := range r.pages[gossipName(e.node, e.boot)] {
 		modules = append(slices.Clip(modules), p.modules...)
 	}
@@ -247,9 +247,9 @@ func (r *roster) placeModule(name string, m moduleRecord) error {
 	return nil
 }
 
-// mergePages stores received parts of the members' module lists, and returns the parts that were new. It drops a part whose node is
-// not a member yet, because a later exchange of the full state delivers it again.
-func (r *roster) mergePages(pages []modulePage) (newPages []modulePage) {
+// mergeModuleListPages stores received parts of the members' module lists, and returns the parts that were new. It drops a part whose
+// node is not a member yet, because a later exchange of the full state delivers it again.
+func (r *roster) mergeModuleListPages(pages []moduleListPage) (newPages []moduleListPage) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, p := range pages {
@@ -258,7 +258,7 @@ func (r *roster) mergePages(pages []modulePage) (newPages []modulePage) {
 		}
 		known := r.pages[p.gossipName]
 		if known == nil {
-			known = make(map[uint8]modulePage)
+			known = make(map[uint8]moduleListPage)
 			r.pages[p.gossipName] = known
 		}
 		if old, has := known[p.number]; !has || p.revision > old.revision {
@@ -269,17 +269,17 @@ func (r *roster) mergePages(pages []modulePage) (newPages []modulePage) {
 	return newPages
 }
 
-// ownPages returns this node's modules that do not fit into its metadata, split into packet-sized lists.
-func (r *roster) ownPages() []modulePage {
+// ownModuleListPages returns this node's modules that do not fit into its metadata, split into packet-sized lists.
+func (r *roster) ownModuleListPages() []moduleListPage {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.self.pages(gossipName(r.self.node, r.self.boot), r.revision)
+	return r.self.moduleListPages(gossipName(r.self.node, r.self.boot), r.revision)
 }
 
-// allPages returns, for all nodes, the lists of modules that do not fit into the node's metadata. It returns no more lists than one
-// message may carry.
-func (r *roster) allPages() []modulePage {
-	all := r.ownPages()
+// allModuleListPages returns, for all nodes, the lists of modules that do not fit into the node's metadata. It returns no more lists
+// than one message may carry.
+func (r *roster) allModuleListPages() []moduleListPage {
+	all := r.ownModuleListPages()
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, pages := range r.pages {

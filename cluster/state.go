@@ -29,8 +29,8 @@ func (s State) String() string {
 	}
 }
 
-// knownState maps a state that this release does not know to Starting. That is the safe choice, because it gets no calls.
-func knownState(s State) State {
+// stateOrStarting maps a state that this release does not know to Starting. That is the safe choice, because it gets no calls.
+func stateOrStarting(s State) State {
 	if s > Failing {
 		return Starting
 	}

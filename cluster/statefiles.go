@@ -48,7 +48,7 @@ type peersOnDisk struct {
 // stateFiles keeps the cluster's state across restarts: the cluster id, the peers' addresses, and which node has each module's data.
 type stateFiles struct {
 	*nodeEnv
-	admission  *admission
+	admission  *clusterAdmission
 	homeGossip *homeGossip
 	homes      *homeTable
 	lost       *lostPeers
@@ -147,7 +147,7 @@ func (f *stateFiles) save() {
 			f.log.Warn("keep id", "could not save the cluster id", "err", err.Error())
 		case !trust.SameCluster(got, id):
 			f.savedID = id
-			f.life.reportFault(&ForeignError{Joined: id, Kept: got})
+			f.life.reportFault(&ClusterIDConflictError{Joined: id, Kept: got})
 		default:
 			f.savedID = id
 		}

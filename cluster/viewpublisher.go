@@ -38,7 +38,7 @@ func (p *viewPublisher) run(ctx context.Context) {
 // publish builds and publishes a view. It returns the time after which the view expires even without a change.
 func (p *viewPublisher) publish(now time.Time) time.Duration {
 	before, v := p.feed.view(), p.roster.view()
-	expires := p.stale.addTo(before, v, now, p.params.MaxStale)
+	expires := p.stale.addToView(before, v, now, p.params.MaxStale)
 	p.lost.update(before, v, now)
 	v.homeNodes = p.homes.nodesByModule(v)
 	if p.feed.publish(v) {
@@ -159,9 +159,9 @@ type goneNode struct {
 	lostAt time.Time
 }
 
-// addTo fills v.Stale with the last known peers if all peers have vanished. before is the previous View. The result is the time until
-// those peers expire.
-func (s *staleNodes) addTo(before, v *View, now time.Time, maxStale time.Duration) time.Duration {
+// addToView fills v.Stale with the last known peers if all peers have vanished. before is the previous View. The result is the time
+// until those peers expire.
+func (s *staleNodes) addToView(before, v *View, now time.Time, maxStale time.Duration) time.Duration {
 	for _, n := range before.Nodes {
 		// A node that was draining has left on purpose.
 		if _, here := v.Node(n.Name); !here && n.State != Draining && n.Name != v.Self.Name {

@@ -48,11 +48,11 @@ func Run(t *testing.T, test func(t *testing.T, f *Fleet)) {
 // NewFleet returns an empty fleet. Unlike Run, it creates no synctest bubble.
 func NewFleet(t testing.TB) *Fleet { return &Fleet{t: t, Net: NewNetwork()} }
 
-// Start adds n nodes, each with a module "work". The first node of a fleet has no seeds, and is the seed of all others.
-func (f *Fleet) Start(n int) []*Node {
+// Start adds nodeCount nodes, each with a module "work". The first node of a fleet has no seeds, and is the seed of all others.
+func (f *Fleet) Start(nodeCount int) []*Node {
 	f.t.Helper()
 	from := len(f.Nodes)
-	for range n {
+	for range nodeCount {
 		f.Add(nil)
 	}
 	return f.Nodes[from:]
@@ -122,18 +122,19 @@ func (n *Node) MustLeave() {
 	n.fleet.Net.removeResponder(n.Addr, n.Name+"~"+n.Boot)
 }
 
-// Await polls until ok returns true, and returns how long that took. After d it fails the fleet's test with the description what.
-func (f *Fleet) Await(d time.Duration, what string, ok func() bool) time.Duration {
+// Await polls until condition returns true, and returns how long that took. After the timeout it fails the fleet's test with the
+// description.
+func (f *Fleet) Await(timeout time.Duration, description string, condition func() bool) time.Duration {
 	f.t.Helper()
-	return Await(f.t, d, what, ok)
+	return Await(f.t, timeout, description, condition)
 }
 
-// AwaitAll is like Await, but waits until ok returns true for the views of all given nodes.
-func (f *Fleet) AwaitAll(nodes []*Node, d time.Duration, what string, ok func(*cluster.View) bool) time.Duration {
+// AwaitAll is like Await, but waits until condition returns true for the views of all given nodes.
+func (f *Fleet) AwaitAll(nodes []*Node, timeout time.Duration, description string, condition func(*cluster.View) bool) time.Duration {
 	f.t.Helper()
-	return Await(f.t, d, what, func() bool {
+	return Await(f.t, timeout, description, func() bool {
 		for _, n := range nodes {
-			if !ok(n.View()) {
+			if !condition(n.View()) {
 				return false
 			}
 		}
@@ -141,15 +142,15 @@ func (f *Fleet) AwaitAll(nodes []*Node, d time.Duration, what string, ok func(*c
 	})
 }
 
-// Await polls until ok returns true, and returns how long that took. After d it fails the test with the description what.
-func Await(t testing.TB, d time.Duration, what string, ok func() bool) time.Duration {
+// Await polls until condition returns true, and returns how long that took. After the timeout it fails the test with the description.
+func Await(t testing.TB, timeout time.Duration, description string, condition func() bool) time.Duration {
 	t.Helper()
 	start := time.Now()
 	tick := time.NewTicker(10 * time.Millisecond)
 	defer tick.Stop()
-	for !ok() {
-		if time.Since(start) > d {
-			require.FailNow(t, "timed out waiting for a condition", "%s, for %s", what, d)
+	for !condition() {
+		if time.Since(start) > timeout {
+			require.FailNow(t, "timed out waiting for a condition", "%s, for %s", description, timeout)
 		}
 		<-tick.C
 	}

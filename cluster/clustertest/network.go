@@ -48,11 +48,11 @@ func (n *Network) Transport(addr string) *Transport {
 
 // Cut partitions the network, so that the given gossip addresses reach only each other. Across the cut, packets are dropped and dials
 // time out.
-func (n *Network) Cut(addrs ...string) {
+func (n *Network) Cut(isolatedAddrs ...string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	cut := 1 + slices.Max(append(slices.Collect(maps.Values(n.partitions)), 0))
-	for _, addr := range addrs {
+	for _, addr := range isolatedAddrs {
 		n.partitions[addr] = cut
 	}
 }
@@ -65,10 +65,10 @@ func (n *Network) Heal() {
 }
 
 // Lose makes the network drop the given share of packets, from 0 to 1. Streams are not affected.
-func (n *Network) Lose(share float64) {
+func (n *Network) Lose(packetFraction float64) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.lossRate = share
+	n.lossRate = packetFraction
 }
 
 // SetProbeResponder sets which process responds to liveness probes at a node address. name has the form node~boot. With an empty name,

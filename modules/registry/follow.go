@@ -76,7 +76,7 @@ func (f *Follower) Run(ctx context.Context) {
 // poll requests the next changes, with all their pages, and applies them.
 func (f *Follower) poll(ctx context.Context) error {
 	r, batch := f.cursor, f.pendingRecall[:min(len(f.pendingRecall), recallPageSize)]
-	r.Recall = f.recallRequest(batch)
+	r.Recall = f.buildLeaseRestoreRequest(batch)
 	reply, err := f.requestChanges(ctx, r)
 	if err != nil {
 		return err
@@ -100,16 +100,16 @@ func (f *Follower) poll(ctx context.Context) error {
 	} else if f.maybeIncomplete && !reply.Learning {
 		f.cursor = ChangesRequest{}
 	}
-	f.applyChanges(append(f.expireRetained(), changes...)) // Removals come first, so that an instance which has registered again stays.
+	f.applyChanges(append(f.expireRetainedLeases(), changes...)) // Removals come first, so that an instance which has registered again stays.
 	for _, p := range recalled {
 		f.retained[instanceKey{p.Service, p.ID}] = retainedLease{until: time.Now().Add(p.Left), restored: true}
 	}
 	return nil
 }
 
-// recallRequest builds the message that sends cached leases back to a restarted registry. It skips the leases that the registry has
-// again, and returns nil if keys is empty.
-func (f *Follower) recallRequest(keys []instanceKey) *Recall {
+// buildLeaseRestoreRequest builds the message that sends cached leases back to a restarted registry. It skips the leases that the
+// registry has again, and returns nil if keys is empty.
+func (f *Follower) buildLeaseRestoreRequest(keys []instanceKey) *Recall {
 	if len(keys) == 0 {
 		return nil
 	}
@@ -126,9 +126,9 @@ func (f *Follower) recallRequest(keys []instanceKey) *Recall {
 	return r
 }
 
-// expireRetained expires the leases that the follower has kept across a restart of the registry, and returns a removal for each. It
-// skips the leases that the registry has again, because the registry reports their expiry itself.
-func (f *Follower) expireRetained() (gone []Change) {
+// expireRetainedLeases expires the leases that the follower has kept across a restart of the registry, and returns a removal for each.
+// It skips the leases that the registry has again, because the registry reports their expiry itself.
+func (f *Follower) expireRetainedLeases() (gone []Change) {
 	for n, s := range f.retained {
 		switch {
 		case time.Now().Before(s.until):

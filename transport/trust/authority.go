@@ -42,7 +42,7 @@ type Authority struct {
 	// previous lists the authorities before this one, newest first. previousSecrets lists their gossip secrets.
 	previous        []certificate
 	previousSecrets []gossipSecret
-	removals        []removal
+	removals        []nodeRemoval
 }
 
 // NewAuthority creates the first authority of the cluster with the given id.
@@ -169,9 +169,9 @@ func nodeTemplate(cluster string, s Subject, from, until time.Time, extraNames .
 	}
 }
 
-// verifierBundle returns a Bundle that contains only the CA certificates. It can verify the certificates of nodes, but cannot identify
-// a node.
-func (a *Authority) verifierBundle() *Bundle {
+// verifyOnlyBundle returns a Bundle that contains only the CA certificates. It can verify the certificates of nodes, but cannot
+// identify a node.
+func (a *Authority) verifyOnlyBundle() *Bundle {
 	return &Bundle{Cluster: a.Cluster(), blocks: pemBlocks{certs: a.certs()}}
 }
 
@@ -219,9 +219,9 @@ func (a *Authority) Next(now, until time.Time, removed ...string) (*Authority, e
 		return nil, err
 	}
 	next := &Authority{key: key.(*ecdsa.PrivateKey)}
-	next.removals = slices.DeleteFunc(slices.Clone(a.removals), func(r removal) bool { return now.Sub(r.at) >= previousRetention+Lifetime })
+	next.removals = slices.DeleteFunc(slices.Clone(a.removals), func(r nodeRemoval) bool { return now.Sub(r.at) >= previousRetention+Lifetime })
 	for _, node := range removed {
-		next.removals = append(next.removals, removal{node: node, at: now, lastAuthority: fingerprint(a.cert)})
+		next.removals = append(next.removals, nodeRemoval{node: node, at: now, lastAuthority: fingerprint(a.cert)})
 	}
 	// Nodes of earlier releases distinguish CAs by name. Two CAs may be created within one second, so the name also contains the
 	// predecessor's fingerprint.
@@ -243,7 +243,7 @@ func (a *Authority) Next(now, until time.Time, removed ...string) (*Authority, e
 	}
 	next.bridges = []certificate{{Certificate: bridge}}
 	for _, c := range a.bridges {
-		if next.previousIndex(fingerprint(c.Certificate)) >= 0 { // A bridge has no expiry of its own, and is dropped together with its authority.
+		if next.previousAuthorityIndex(fingerprint(c.Certificate)) >= 0 { // A bridge has no expiry of its own, and is dropped together with its authority.
 			next.bridges = append(next.bridges, c)
 		}
 	}
@@ -257,13 +257,13 @@ func (a *Authority) Next(now, until time.Time, removed ...string) (*Authority, e
 			next.previousSecrets = append(next.previousSecrets, s)
 		}
 	}
-	capExpiries(next.previous, next.previousSecrets)
+	limitExpiriesToSuccessors(next.previous, next.previousSecrets)
 	return next, nil
 }
 
-// capExpiries ensures that no replaced CA or gossip secret stays valid longer than its successor. Both lists have the newest first.
-// Without the cap, a node that was removed from the cluster could go on using an older certificate.
-func capExpiries(certs []certificate, secrets []gossipSecret) {
+// limitExpiriesToSuccessors ensures that no replaced CA or gossip secret stays valid longer than its successor. Both lists have the
+// newest first. Without the cap, a node that was removed from the cluster could go on using an older certificate.
+func limitExpiriesToSuccessors(certs []certificate, secrets []gossipSecret) {
 	var limit time.Time
 	shorten := func(until *time.Time) {
 		if !until.IsZero() {
@@ -282,33 +282,33 @@ func capExpiries(certs []certificate, secrets []gossipSecret) {
 	}
 }
 
-// findRemoval returns the record of the node's removal from the cluster, if that forbids renewing the certificate c. It returns nil if
-// the node was not removed, or got c by joining again later.
-func (a *Authority) findRemoval(node string, c *x509.Certificate) *removal {
+// findNodeRemoval returns the record of the node's removal from the cluster, if that forbids renewing the certificate c. It returns
+// nil if the node was not removed, or got c by joining again later.
+func (a *Authority) findNodeRemoval(node string, c *x509.Certificate) *nodeRemoval {
 	for _, r := range slices.Backward(a.removals) {
-		if r.node == node && !a.signedAfter(r, c) {
+		if r.node == node && !a.isIssuedAfterRemoval(r, c) {
 			return &r
 		}
 	}
 	return nil
 }
 
-// signedAfter reports whether a certificate was issued after a node's removal from the cluster. It decides by which CA signed the
-// certificate. Earlier releases did not record the CA of a removal, and then it compares the times.
-func (a *Authority) signedAfter(r removal, c *x509.Certificate) bool {
+// isIssuedAfterRemoval reports whether a certificate was issued after a node's removal from the cluster. It decides by which CA signed
+// the certificate. Earlier releases did not record the CA of a removal, and then it compares the times.
+func (a *Authority) isIssuedAfterRemoval(r nodeRemoval, c *x509.Certificate) bool {
 	if r.lastAuthority == "" {
 		return c.NotBefore.Add(certBackdate).After(r.at)
 	}
 	later := a.previous
-	if i := a.previousIndex(r.lastAuthority); i >= 0 {
+	if i := a.previousAuthorityIndex(r.lastAuthority); i >= 0 {
 		later = a.previous[:i]
 	}
 	signer := func(by certificate) bool { return c.CheckSignatureFrom(by.Certificate) == nil }
 	return signer(certificate{Certificate: a.cert}) || slices.ContainsFunc(later, signer)
 }
 
-// previousIndex returns the index in a.previous of the authority with the given fingerprint, or -1.
-func (a *Authority) previousIndex(key string) int {
+// previousAuthorityIndex returns the index in a.previous of the authority with the given fingerprint, or -1.
+func (a *Authority) previousAuthorityIndex(key string) int {
 	return slices.IndexFunc(a.previous, func(c certificate) bool { return fingerprint(c.Certificate) == key })
 }
 
@@ -317,5 +317,5 @@ func fingerprint(c *x509.Certificate) string { return hex.EncodeToString(publicK
 
 // hasFingerprint reports whether the fingerprint belongs to this authority or to a previous one.
 func (a *Authority) hasFingerprint(key string) bool {
-	return key == fingerprint(a.cert) || a.previousIndex(key) >= 0
+	return key == fingerprint(a.cert) || a.previousAuthorityIndex(key) >= 0
 }

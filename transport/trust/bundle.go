@@ -116,16 +116,16 @@ func (b *Bundle) authorities() []certificate {
 
 // verify checks a peer's certificate chain against the trusted authorities, and returns the peer's identity.
 func (b *Bundle) verify(chain []*x509.Certificate, now time.Time) (Subject, error) {
-	if len(chain) > 0 && (b.fromSecret || claimsSecretIssuer(chain[0])) {
-		return b.verifyFromSecret(chain, now)
+	if len(chain) > 0 && (b.fromSecret || namesSecretDerivedIssuer(chain[0])) {
+		return b.verifySecretDerivedChain(chain, now)
 	}
 	return b.verifyAt(chain, now, now)
 }
 
-// verifyFromSecret verifies a chain if either side uses cluster secrets. Such a node presents one certificate for each of its secrets,
-// and one valid certificate is enough. TLS proves possession of only the first certificate's key, so the others count only if they
-// have the same key.
-func (b *Bundle) verifyFromSecret(chain []*x509.Certificate, now time.Time) (Subject, error) {
+// verifySecretDerivedChain verifies a chain if either side uses cluster secrets. Such a node presents one certificate for each of its
+// secrets, and one valid certificate is enough. TLS proves possession of only the first certificate's key, so the others count only if
+// they have the same key.
+func (b *Bundle) verifySecretDerivedChain(chain []*x509.Certificate, now time.Time) (Subject, error) {
 	for _, c := range chain[:min(len(chain), maxSecrets)] {
 		if bytes.Equal(c.RawSubjectPublicKeyInfo, chain[0].RawSubjectPublicKeyInfo) {
 			if subject, err := b.verifyAt([]*x509.Certificate{c}, now, now); err == nil {
@@ -136,7 +136,7 @@ func (b *Bundle) verifyFromSecret(chain []*x509.Certificate, now time.Time) (Sub
 	switch {
 	case !b.fromSecret:
 		return Subject{}, fmt.Errorf("%w: it has a %w, and this node has none", errOtherCluster, errSecretMismatch)
-	case !claimsSecretIssuer(chain[0]):
+	case !namesSecretDerivedIssuer(chain[0]):
 		return Subject{}, fmt.Errorf("%w: this node has a %w, and that one has none", errOtherCluster, errSecretMismatch)
 	}
 	return Subject{}, fmt.Errorf("%w: it has another %w than this node (all nodes need one in common)", errOtherCluster, errSecretMismatch)

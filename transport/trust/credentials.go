@@ -100,12 +100,12 @@ func (c *credentials) trusts(peer *Peer) bool {
 		_, err := b.verify(peer.certs, now)
 		return err
 	})
-	return err == nil || c.isConfirmed(peer.certs[0])
+	return err == nil || c.isPeerReverified(peer.certs[0])
 }
 
-// recheck verifies the peers again if a cluster secret was removed. It calls reconnect so that they present their current
+// reverifyPeers verifies the peers again if a cluster secret was removed. It calls reconnect so that they present their current
 // certificates, and then makes all open connections check their peers.
-func (c *credentials) recheck(reconnect func()) {
+func (c *credentials) reverifyPeers(reconnect func()) {
 	before, err := c.bundle()
 	if err != nil || !c.isRecheckPending() {
 		return
@@ -119,9 +119,9 @@ func (c *credentials) recheck(reconnect func()) {
 	}
 }
 
-// confirm records that a peer still has a valid certificate after a cluster secret was removed. The peer's older connections may then
-// stay open.
-func (c *credentials) confirm(verifiedWith *Bundle, cert *x509.Certificate) {
+// recordVerifiedPeer records that a peer still has a valid certificate after a cluster secret was removed. The peer's older
+// connections may then stay open.
+func (c *credentials) recordVerifiedPeer(verifiedWith *Bundle, cert *x509.Certificate) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.recheckPending && verifiedWith == c.current {
@@ -129,7 +129,7 @@ func (c *credentials) confirm(verifiedWith *Bundle, cert *x509.Certificate) {
 	}
 }
 
-func (c *credentials) isConfirmed(cert *x509.Certificate) bool {
+func (c *credentials) isPeerReverified(cert *x509.Certificate) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.confirmed[string(cert.RawSubjectPublicKeyInfo)]

@@ -46,8 +46,8 @@ func (a *PeerAuth) Keys() (ids []uint32) {
 	return ids
 }
 
-// Has reports whether this node has the gossip key with the given id.
-func (a *PeerAuth) Has(key uint32) bool { return a.creds.findGossipKey(key) != nil }
+// HasGossipKey reports whether this node has the gossip key with the given id.
+func (a *PeerAuth) HasGossipKey(key uint32) bool { return a.creds.findGossipKey(key) != nil }
 
 // Seal encrypts a gossip packet with the key that has the given id. It returns false if this node lacks that key.
 func (a *PeerAuth) Seal(packet []byte, key uint32) ([]byte, bool) {
@@ -86,9 +86,9 @@ func (a *PeerAuth) Open(packet []byte, from net.Addr) ([]byte, error) {
 	return packet, nil
 }
 
-// Retired reports whether a packet is encrypted with a key that this node has recently stopped using. Open still accepts such a
+// UsesRetiredKey reports whether a packet is encrypted with a key that this node has recently stopped using. Open still accepts such a
 // packet, because its sender may not have learnt of the change yet.
-func (a *PeerAuth) Retired(packet []byte) bool {
+func (a *PeerAuth) UsesRetiredKey(packet []byte) bool {
 	if len(packet) < sealedHeaderSize || packet[0] != sealedMagic {
 		return false
 	}

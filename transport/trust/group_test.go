@@ -76,7 +76,7 @@ func TestGossipKeysFromAFile(t *testing.T) {
 		require.NoError(t, err)
 		return newPeerAuth(t, source, false), s
 	}
-	common := func(a, b *trust.PeerAuth) bool { return slices.ContainsFunc(a.Keys(), b.Has) }
+	common := func(a, b *trust.PeerAuth) bool { return slices.ContainsFunc(a.Keys(), b.HasGossipKey) }
 	a := authority(t, "shop")
 	one, its := keyed(a, old)
 	other, _ := keyed(authority(t, "shop"), next)

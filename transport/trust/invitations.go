@@ -55,7 +55,7 @@ const (
 
 // Add stores what a join token permits. It also deletes tokens that expired more than 30 days ago.
 func (s Invitations) Add(t Token, i Invitation, now time.Time) error {
-	if err := s.deleteOld(now); err != nil {
+	if err := s.deleteLongExpired(now); err != nil {
 		return err
 	}
 	dir := filepath.Join(s.dir, t.ID())
@@ -69,7 +69,7 @@ func (s Invitations) Add(t Token, i Invitation, now time.Time) error {
 	return writeExclusive(filepath.Join(dir, invitationFile), text)
 }
 
-func (s Invitations) deleteOld(now time.Time) error {
+func (s Invitations) deleteLongExpired(now time.Time) error {
 	entries, err := os.ReadDir(s.dir)
 	if errors.Is(err, os.ErrNotExist) {
 		return nil
@@ -84,16 +84,16 @@ func (s Invitations) deleteOld(now time.Time) error {
 	return err
 }
 
-// End invalidates all unexpired join tokens when a node is removed from the cluster. They get the state TokenRemoval. It skips
-// unreadable tokens, because no node can join with them anyway.
-func (s Invitations) End(now time.Time) error {
+// InvalidateAll invalidates all unexpired join tokens when a node is removed from the cluster. They get the state TokenRemoval. It
+// skips unreadable tokens, because no node can join with them anyway.
+func (s Invitations) InvalidateAll(now time.Time) error {
 	entries, err := os.ReadDir(s.dir)
 	if errors.Is(err, os.ErrNotExist) {
 		return nil
 	}
 	for _, e := range entries {
 		if r, unread := s.read(e.Name()); unread == nil && r.Until.After(now) {
-			err = errors.Join(err, s.end(e.Name(), r, TokenRemoval, now))
+			err = errors.Join(err, s.invalidateToken(e.Name(), r, TokenRemoval, now))
 		}
 	}
 	return err
@@ -108,12 +108,12 @@ func (s Invitations) Revoke(id string, now time.Time) error {
 	if err != nil {
 		return err
 	}
-	return s.end(id, r, TokenRevoked, now)
+	return s.invalidateToken(id, r, TokenRevoked, now)
 }
 
-// end marks a token as ended. It overwrites the file in place, so that the file keeps its owner. An interrupted write leaves the token
-// unreadable, which ends it too.
-func (s Invitations) end(id string, r invitationRecord, state string, now time.Time) error {
+// invalidateToken marks a token as ended. It overwrites the file in place, so that the file keeps its owner. An interrupted write
+// leaves the token unreadable, which ends it too.
+func (s Invitations) invalidateToken(id string, r invitationRecord, state string, now time.Time) error {
 	if r.Ended = state; r.Until.After(now) {
 		r.Until = now.UTC().Truncate(time.Second)
 	}
@@ -158,7 +158,7 @@ func (s Invitations) Nodes() (names []string) {
 // redeem checks that a node may join with a token, and records the use. A repeated request with the same public key counts as one use.
 func (s Invitations) redeem(a *Authority, tokenSecret []byte, subject Subject, key []byte, now time.Time) (Invitation, error) {
 	id := tokenID(tokenSecret)
-	t, err := s.info(id, a, now)
+	t, err := s.tokenInfo(id, a, now)
 	i := t.Invitation
 	switch {
 	case errors.Is(err, os.ErrNotExist):
@@ -190,7 +190,7 @@ func (s Invitations) redeem(a *Authority, tokenSecret []byte, subject Subject, k
 		}
 		users = append(users, before.Node)
 	}
-	return i, usedUpError(users)
+	return i, tokenUsedUpError(users)
 }
 
 func readJSON[T any](path string) (value T, err error) {
@@ -274,7 +274,7 @@ func (s Invitations) List(a *Authority, now time.Time) ([]TokenInfo, error) {
 	}
 	all := []TokenInfo{}
 	for _, e := range entries {
-		t, err := s.info(e.Name(), a, now)
+		t, err := s.tokenInfo(e.Name(), a, now)
 		if err != nil {
 			continue
 		}
@@ -288,13 +288,13 @@ func (s Invitations) List(a *Authority, now time.Time) ([]TokenInfo, error) {
 	return all, nil
 }
 
-// info reads a token and computes its state, without counting its uses.
-func (s Invitations) info(id string, a *Authority, now time.Time) (TokenInfo, error) {
+// tokenInfo reads a token and computes its state, without counting its uses.
+func (s Invitations) tokenInfo(id string, a *Authority, now time.Time) (TokenInfo, error) {
 	r, err := s.read(id)
 	t := TokenInfo{ID: id, Invitation: r.Invitation, Created: r.Created, State: TokenValid}
 	// Earlier releases did not invalidate join tokens when a node was removed, but relied on the CA being replaced. So check whether a
 	// removal happened during the token's lifetime.
-	removal := slices.IndexFunc(a.removals, func(x removal) bool { return r.Authority == "" && r.Created.Before(x.at) && x.at.Before(r.Until) })
+	removal := slices.IndexFunc(a.removals, func(x nodeRemoval) bool { return r.Authority == "" && r.Created.Before(x.at) && x.at.Before(r.Until) })
 	switch {
 	case r.Ended != "":
 		t.State = r.Ended
@@ -326,8 +326,8 @@ func (t TokenInfo) stateError() error {
 	return errors.New(tokenErrorPrefix + "is of an authority that the cluster does not have any more")
 }
 
-// usedUpError returns the error for a token whose uses were all taken by the given nodes.
-func usedUpError(users []string) error {
+// tokenUsedUpError returns the error for a token whose uses were all taken by the given nodes.
+func tokenUsedUpError(users []string) error {
 	const maxNames = 3
 	if len(users) > maxNames {
 		return fmt.Errorf(tokenErrorPrefix+"was used by %d nodes, and is used up; the last were %s", len(users), strings.Join(users[len(users)-maxNames:], ", "))

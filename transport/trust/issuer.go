@@ -113,7 +113,7 @@ func (c *CertIssuer) admit(req *joinRequest, chain []*x509.Certificate, now time
 	var extraNames []string
 	// A renewed certificate keeps the DNS name which says that its node signs caller identities. Otherwise a thief could exchange a
 	// stolen certificate for a certificate that needs no such signatures.
-	if req.Signs || len(chain) > 0 && hasSigningMarker(chain[0]) {
+	if req.Signs || len(chain) > 0 && declaresPrincipalSigning(chain[0]) {
 		extraNames = []string{signingMarker}
 	}
 	blocks, err = a.certify(subject, csr.PublicKey, now, Lifetime, extraNames...)
@@ -142,11 +142,11 @@ func (c *CertIssuer) verifyRenewal(a *Authority, chain []*x509.Certificate, now 
 	if now.After(own.NotAfter) && now.Sub(own.NotAfter) < renewalGrace {
 		now = own.NotAfter
 	}
-	subject, err := a.verifierBundle().verifyAt(chain, now, time.Time{})
+	subject, err := a.verifyOnlyBundle().verifyAt(chain, now, time.Time{})
 	if err != nil {
 		return subject, err
 	}
-	if r := a.findRemoval(subject.Node, own); r != nil {
+	if r := a.findNodeRemoval(subject.Node, own); r != nil {
 		return subject, fmt.Errorf("node %s was removed at %s: it needs a token to come back", r.node, r.at.UTC().Format(time.RFC3339))
 	}
 	return subject, nil

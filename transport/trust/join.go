@@ -18,7 +18,7 @@ import (
 func (t Token) Join(ctx context.Context, dial DialFunc, addr, cluster string, subject Subject, key crypto.Signer) (*Bundle, error) {
 	verifyServer := func(chain []*x509.Certificate) error {
 		c := t.findTrustedIssuer(chain)
-		if c == nil && claimsSecretIssuer(chain[0]) {
+		if c == nil && namesSecretDerivedIssuer(chain[0]) {
 			return &RefusedError{"it uses a cluster_secret, and takes no tokens: give this node the same secret"}
 		}
 		if c == nil {

@@ -31,7 +31,7 @@ type PeerAuth struct {
 	creds      *credentials
 	principals *principalSigner
 	// links injects network faults for the command holon chaos. It is nil otherwise.
-	links faultyLinks
+	links networkFaultInjector
 	// insecure makes the node trust every peer that has no certificate.
 	insecure bool
 	// fromSecret is true if the node's certificates are derived from cluster secrets.
@@ -53,7 +53,7 @@ func NewPeerAuth(s Source, insecure bool) (*PeerAuth, error) {
 		creds: creds, principals: &principalSigner{creds: creds, now: time.Now},
 		insecure: insecure, checkDialer: checkDialerUser, checkListener: checkListenerUser, checkSender: checkSenderUser,
 	}
-	a.links, _ = s.(faultyLinks)
+	a.links, _ = s.(networkFaultInjector)
 	b, err := a.creds.bundle()
 	if err != nil {
 		return nil, err
@@ -78,13 +78,13 @@ func (a *PeerAuth) Cluster() string {
 	return b.Cluster
 }
 
-// Outdated reports whether, since the last call, a peer has presented an authority that this node does not have. The node should then
-// renew its certificate.
-func (a *PeerAuth) Outdated() bool { return a.outdated.Swap(false) }
+// SawUnknownAuthority reports whether, since the last call, a peer has presented an authority that this node does not have. The node
+// should then renew its certificate.
+func (a *PeerAuth) SawUnknownAuthority() bool { return a.outdated.Swap(false) }
 
-// Plain reports whether this node may communicate with an address without certificates. That is allowed for any address in insecure
-// mode, and otherwise for loopback addresses, unless the node has a cluster secret.
-func (a *PeerAuth) Plain(to string) bool {
+// AllowsPlaintext reports whether this node may communicate with an address without certificates. That is allowed for any address in
+// insecure mode, and otherwise for loopback addresses, unless the node has a cluster secret.
+func (a *PeerAuth) AllowsPlaintext(to string) bool {
 	host, _, err := net.SplitHostPort(to)
 	return a.insecure || !a.fromSecret && err == nil && net.ParseIP(host).IsLoopback()
 }
@@ -146,7 +146,7 @@ func (a *PeerAuth) plainPeer(c net.Conn) *Peer {
 		return &Peer{fullyTrusted: true}
 	}
 	hint := "run it as the user of this node, or with its data dir"
-	if !a.Plain(c.RemoteAddr().String()) {
+	if !a.AllowsPlaintext(c.RemoteAddr().String()) {
 		hint = a.joinHint()
 	}
 	return &Peer{rejection: fmt.Errorf("%w (%s)", err, hint)}
@@ -207,7 +207,7 @@ func (a *PeerAuth) Dial(dial DialFunc) DialFunc {
 		}
 		_ = c.Close() // No data was sent, so an error does not matter.
 		if !a.mayFallBackToPlain(c, handshakeErr) || ctx.Err() != nil {
-			if errors.Is(handshakeErr, errOtherCluster) && !errors.Is(handshakeErr, errSecretMismatch) && !a.inGroup() {
+			if errors.Is(handshakeErr, errOtherCluster) && !errors.Is(handshakeErr, errSecretMismatch) && !a.hasGroupCertificate() {
 				handshakeErr = fmt.Errorf("%w (a token lets this one join: holon token create, where that cluster was started)", handshakeErr)
 			}
 			return nil, fmt.Errorf("authenticate the node at %s: %w", addr, handshakeErr)
@@ -220,7 +220,7 @@ func (a *PeerAuth) Dial(dial DialFunc) DialFunc {
 func (a *PeerAuth) DialPlain(dial DialFunc) DialFunc {
 	return func(ctx context.Context, network, addr string) (net.Conn, error) {
 		switch {
-		case a.Plain(addr):
+		case a.AllowsPlaintext(addr):
 		case a.fromSecret:
 			return nil, fmt.Errorf("%s has no cluster_secret in common with this node", addr)
 		default:
@@ -259,7 +259,7 @@ func (a *PeerAuth) DialModule(dial DialFunc, module string) DialFunc {
 // mayFallBackToPlain reports whether to retry without TLS after a failed handshake. An invalid certificate of this cluster, such as an
 // expired one, allows no retry.
 func (a *PeerAuth) mayFallBackToPlain(c net.Conn, handshakeErr error) bool {
-	if !a.Plain(c.RemoteAddr().String()) {
+	if !a.AllowsPlaintext(c.RemoteAddr().String()) {
 		return false
 	}
 	// A node with a secret would refuse a plain connection, and this error explains why.
@@ -270,10 +270,10 @@ func (a *PeerAuth) mayFallBackToPlain(c net.Conn, handshakeErr error) bool {
 	return !badCert || errors.Is(handshakeErr, errOtherCluster)
 }
 
-// faultyLinks injects network faults. Only the Source of a node in holon chaos implements it. All connections and packets between
-// nodes pass through PeerAuth, so this is the one place to delay and drop them. The faults apply below TLS, and do not affect who is
-// trusted.
-type faultyLinks interface {
+// networkFaultInjector injects network faults. Only the Source of a node in holon chaos implements it. All connections and packets
+// between nodes pass through PeerAuth, so this is the one place to delay and drop them. The faults apply below TLS, and do not affect
+// who is trusted.
+type networkFaultInjector interface {
 	Connect(ctx context.Context, addr string, dial func() (net.Conn, error)) (net.Conn, error)
 	Drops(from net.Addr) bool
 }
@@ -295,7 +295,7 @@ func (a *PeerAuth) Trusts(c net.Conn) bool { return a.creds.trusts(PeerOf(c)) }
 // An open connection has only the certificates that its peer had during the handshake. Recheck therefore first calls reconnect, which
 // must open a new connection to every member. Peers that now present a valid certificate keep their old connections, with the calls
 // and streams on them. Every other connection that depends on the secret is closed before it carries another byte.
-func (a *PeerAuth) Recheck(reconnect func()) { a.creds.recheck(reconnect) }
+func (a *PeerAuth) Recheck(reconnect func()) { a.creds.reverifyPeers(reconnect) }
 
 // Vouch signs a principal with the key of this node, which must be a gateway. The signature stays valid until the deadline, but for 24
 // hours at most, which is also its lifetime for a zero deadline. It is empty if the node's bundle cannot be read, and a receiver that
@@ -336,7 +336,7 @@ func (a *PeerAuth) tlsConfig(peer *Peer) *tls.Config {
 				return &peerCertError{err}
 			}
 			peer.certs = s.PeerCertificates
-			a.creds.confirm(b, peer.certs[0])
+			a.creds.recordVerifiedPeer(b, peer.certs[0])
 			for _, c := range peer.certs[:min(len(peer.certs), maxForwardedCerts)] {
 				peer.chain += string(c.Raw)
 			}
@@ -351,13 +351,13 @@ func (a *PeerAuth) tlsConfig(peer *Peer) *tls.Config {
 // joinHint returns advice for the error message to a peer that has no certificate of this cluster. Join tokens need a node with the
 // CA's key. A cluster whose replicas share certificates may have no such node, so the advice differs there.
 func (a *PeerAuth) joinHint() string {
-	if a.inGroup() {
+	if a.hasGroupCertificate() {
 		return "it needs a bundle from the authority of this node"
 	}
 	return "a token lets it join: holon token create, where this cluster was started"
 }
 
-func (a *PeerAuth) inGroup() bool {
+func (a *PeerAuth) hasGroupCertificate() bool {
 	b, err := a.creds.bundle()
 	return err == nil && b.Group() != ""
 }

@@ -31,11 +31,11 @@ type pemBlocks struct {
 	key   crypto.Signer
 	// secrets are the secrets from which gossip keys are derived, with the current one first.
 	secrets  []gossipSecret
-	removals []removal
+	removals []nodeRemoval
 }
 
-// removal records that a node was removed from the cluster. Its certificates from before that time cannot be renewed.
-type removal struct {
+// nodeRemoval records that a node was removed from the cluster. Its certificates from before that time cannot be renewed.
+type nodeRemoval struct {
 	node string
 	at   time.Time
 	// lastAuthority is the fingerprint of the CA that was current when the node was removed from the cluster. Earlier releases did not
@@ -91,13 +91,13 @@ func parseBlocks(text []byte) (b pemBlocks, err error) {
 			}
 			b.secrets = append(b.secrets, gossipSecret{block.Bytes, until})
 		case blockRemoved:
-			b.removals = append(b.removals, removal{node: string(block.Bytes), at: until, lastAuthority: block.Headers[headerLastAuthority]})
+			b.removals = append(b.removals, nodeRemoval{node: string(block.Bytes), at: until, lastAuthority: block.Headers[headerLastAuthority]})
 		}
 	}
 	if len(b.certs) == 0 {
 		return b, errors.New("there is no certificate in PEM form (-----BEGIN CERTIFICATE-----)")
 	}
-	capExpiries(b.certs, b.secrets) // Earlier releases wrote the expiries without this cap.
+	limitExpiriesToSuccessors(b.certs, b.secrets) // Earlier releases wrote the expiries without this cap.
 	return b, nil
 }
 

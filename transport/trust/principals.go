@@ -103,7 +103,7 @@ func (p *Peer) Admit(principal contract.Principal, sig contract.Signature) (_ co
 		}
 	case sig.Text != "":
 		proof, err = Signed, p.principals.verify(principal, sig)
-	case !hasSigningMarker(p.certs[0]) || p.principals.isLegacyGateway(sig.By) || p.trustedWithoutCert():
+	case !declaresPrincipalSigning(p.certs[0]) || p.principals.isLegacyGateway(sig.By) || p.trustedWithoutCert():
 		proof = Unsigned
 	default:
 		err = errors.New("the principal has no signature of a gateway (a node that was rolled back to an earlier release needs a new token)")
@@ -140,7 +140,7 @@ func (s *principalSigner) verify(principal contract.Principal, sig contract.Sign
 func (s *principalSigner) isLegacyGateway(chain string) bool {
 	return chain != "" && s.creds.verified.verifyOnce([]byte("holon gateway\n"+chain), s.now(), func() error {
 		signer, _, err := s.verifyGateway(chain)
-		if err == nil && hasSigningMarker(signer) {
+		if err == nil && declaresPrincipalSigning(signer) {
 			err = errors.New("the gateway is of a release that signs principals")
 		}
 		return err

@@ -54,7 +54,7 @@ func requireRenews(t *testing.T, holder *trust.PeerAuth, at string, s trust.Sour
 	t.Helper()
 	node := newPeerAuth(t, s, false).OwnedBy(errOther)
 	require.NoError(t, handshake(t, holder, node.Dial(dialer())).dialErr)
-	require.True(t, node.Outdated())
+	require.True(t, node.SawUnknownAuthority())
 	old, err := s.Bundle()
 	require.NoError(t, err)
 	renewed, err := old.Renew(t.Context(), dialer(), at)
@@ -136,7 +136,7 @@ func TestNodeMissesManyRotations(t *testing.T) {
 	holder, at := startIssuerOf(t, a)
 	node := newPeerAuth(t, off, false).OwnedBy(errOther)
 	handshake(t, holder, node.Dial(dialer()))
-	require.True(t, node.Outdated())
+	require.True(t, node.SawUnknownAuthority())
 	_, err := off.bundle.Renew(t.Context(), dialer(), at)
 	require.NoError(t, err)
 }

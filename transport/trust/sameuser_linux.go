@@ -38,18 +38,18 @@ func checkDialerUser(c net.Conn) error {
 // checkListenerUser returns nil if the process that listens at the address runs as the same user as this process.
 func checkListenerUser(a net.Addr) error {
 	at := toAddrPort(a)
-	return checkSocketUser(tcpTables, at, func(f []string) bool { return f[3] == stateListening && bindingCovers(parseAddr(f[1]), at) })
+	return checkSocketUser(tcpTables, at, func(f []string) bool { return f[3] == stateListening && boundAddrCovers(parseAddr(f[1]), at) })
 }
 
 // checkSenderUser returns nil if the process that sends packets from the address runs as the same user as this process.
 func checkSenderUser(a net.Addr) error {
 	at := toAddrPort(a)
-	return checkSocketUser(udpTables, at, func(f []string) bool { return bindingCovers(parseAddr(f[1]), at) })
+	return checkSocketUser(udpTables, at, func(f []string) bool { return boundAddrCovers(parseAddr(f[1]), at) })
 }
 
-// bindingCovers reports whether a socket that is bound to the address bound also owns the address at. A wildcard covers its port on
+// boundAddrCovers reports whether a socket that is bound to the address bound also owns the address at. A wildcard covers its port on
 // all addresses, except that 0.0.0.0 covers no IPv6 address: another user may have the same port there.
-func bindingCovers(bound, at netip.AddrPort) bool {
+func boundAddrCovers(bound, at netip.AddrPort) bool {
 	everywhere := bound.Addr().IsUnspecified() && (bound.Addr().Is6() || at.Addr().Is4())
 	return bound == at || bound.Port() == at.Port() && everywhere
 }

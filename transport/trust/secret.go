@@ -73,11 +73,11 @@ func splitSecrets(list string) ([]string, error) {
 		return nil, errors.New("there is no secret")
 	}
 	for i, one := range all {
-		switch why := weakness(one); {
+		switch why := secretWeakness(one); {
 		case why == "":
 		case len(all) == 1:
 			return nil, errors.New("the secret " + why)
-		case i > 0 && len(one) < minSecretLength && hasWrapWidth(all[i-1]):
+		case i > 0 && len(one) < minSecretLength && hasBase64LineWidth(all[i-1]):
 			return nil, fmt.Errorf("secret %d of %d %s; if it is the rest of a wrapped line, join the two", i+1, len(all), why)
 		default:
 			return nil, fmt.Errorf("secret %d of %d %s", i+1, len(all), why)
@@ -86,8 +86,8 @@ func splitSecrets(list string) ([]string, error) {
 	return all, nil
 }
 
-// hasWrapWidth reports whether a line has the width at which openssl rand -base64 or base64 wraps its output.
-func hasWrapWidth(line string) bool { return len(line) == 64 || len(line) == 76 }
+// hasBase64LineWidth reports whether a line has the width at which openssl rand -base64 or base64 wraps its output.
+func hasBase64LineWidth(line string) bool { return len(line) == 64 || len(line) == 76 }
 
 // FromSecrets returns the Source for a node that uses cluster secrets. Any two nodes that share a secret trust each other. The node's
 // key and everything that is derived stay in memory.
@@ -158,7 +158,7 @@ func deriveBundle(secrets []string, subject Subject, key crypto.Signer) (*Bundle
 	}
 	slices.Reverse(chain) // newBundle has chosen the last certificate as the leaf, which must come first.
 	b.fromSecret, b.tlsCert.Certificate, b.chain = true, chain, string(slices.Concat(chain...))
-	if short, needed := subject.compact(); needed {
+	if short, needed := subject.gatewayOnlySubject(); needed {
 		second, err := deriveBundle(secrets, short, key)
 		if err != nil {
 			return nil, err
@@ -178,9 +178,11 @@ func deriveKeys(text string) (ed25519.PrivateKey, []byte, error) {
 	return ed25519.NewKeyFromSeed(seed), gossip, err
 }
 
-// claimsSecretIssuer reports whether a certificate's issuer name is that of a CA derived from a cluster secret. The name is not
+// namesSecretDerivedIssuer reports whether a certificate's issuer name is that of a CA derived from a cluster secret. The name is not
 // verified, so the result must not grant trust.
-func claimsSecretIssuer(c *x509.Certificate) bool { return c.Issuer.CommonName == secretAuthorityName }
+func namesSecretDerivedIssuer(c *x509.Certificate) bool {
+	return c.Issuer.CommonName == secretAuthorityName
+}
 
 // secretList is a list of secrets that an operator may replace at any time. It has no lock, so the source that contains it must guard
 // it.

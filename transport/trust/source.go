@@ -54,7 +54,7 @@ func (i *authoritySource) Bundle() (*Bundle, error) {
 	if err != nil {
 		return nil, err
 	}
-	if short, needed := i.subject.compact(); needed {
+	if short, needed := i.subject.gatewayOnlySubject(); needed {
 		second, err := a.issue(short, b.blocks.key, now, Lifetime)
 		if err != nil {
 			return nil, err

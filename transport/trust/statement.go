@@ -28,7 +28,8 @@ func (p *Proof) UnmarshalText(text []byte) error {
 	return err
 }
 
-// Sign signs a text with this node's key. The result includes the node's certificate, and other nodes verify it with [PeerAuth.Said].
+// Sign signs a text with this node's key. The result includes the node's certificate, and other nodes verify it with
+// [PeerAuth.VerifyStatement].
 func (a *PeerAuth) Sign(text []byte) (Proof, error) {
 	b, err := a.creds.bundle()
 	if err != nil {
@@ -69,13 +70,15 @@ func (a *PeerAuth) Chain() Proof {
 	return Proof(slices.Concat(intermediates[:min(len(intermediates), maxIntermediates)]...))
 }
 
-// Said verifies that p is a valid signature of the text, and returns the node that signed it. A signature stays valid after the
-// signer's certificate has expired, because the statements of a node that has left remain true.
-func (a *PeerAuth) Said(text []byte, p Proof) (Subject, error) { return a.SaidUnder(text, p, "") }
+// VerifyStatement verifies that p is a valid signature of the text, and returns the node that signed it. A signature stays valid after
+// the signer's certificate has expired, because the statements of a node that has left remain true.
+func (a *PeerAuth) VerifyStatement(text []byte, p Proof) (Subject, error) {
+	return a.VerifyStatementWithChain(text, p, "")
+}
 
-// SaidUnder verifies that p is a valid signature of the text, and returns the node that signed it. chain has the signer's intermediate
-// CA certificates, from [PeerAuth.Chain].
-func (a *PeerAuth) SaidUnder(text []byte, p, chain Proof) (Subject, error) {
+// VerifyStatementWithChain verifies that p is a valid signature of the text, and returns the node that signed it. chain has the
+// signer's intermediate CA certificates, from [PeerAuth.Chain].
+func (a *PeerAuth) VerifyStatementWithChain(text []byte, p, chain Proof) (Subject, error) {
 	errMalformed := errors.New("its proof cannot be read")
 	if len(p) < 2 {
 		return Subject{}, errMalformed

@@ -27,16 +27,16 @@ func TestStatements(t *testing.T) {
 	require.NoError(t, err)
 	var again trust.Proof
 	require.NoError(t, json.Unmarshal(raw, &again))
-	who, err := here.Said(text, again)
+	who, err := here.VerifyStatement(text, again)
 	require.NoError(t, err)
 	require.Equal(t, order, who)
 
-	_, err = here.Said([]byte("user is here"), p)
+	_, err = here.VerifyStatement([]byte("user is here"), p)
 	require.ErrorContains(t, err, "the signature of node order-1 is not valid")
-	_, err = newPeerAuth(t, trust.Issued(authority(t, "shop"), admin), false).Said(text, p)
+	_, err = newPeerAuth(t, trust.Issued(authority(t, "shop"), admin), false).VerifyStatement(text, p)
 	require.ErrorContains(t, err, "not of this cluster")
 	for n := range len(p) {
-		_, err := here.Said(text, p[:n])
+		_, err := here.VerifyStatement(text, p[:n])
 		require.Error(t, err)
 	}
 }
@@ -57,7 +57,7 @@ func TestKeysOfCompanies(t *testing.T) {
 		d := newPeerAuth(t, fixedSource{b}, false)
 		p, err := d.Sign([]byte("it"))
 		require.NoError(t, err)
-		who, err := d.Said([]byte("it"), p)
+		who, err := d.VerifyStatement([]byte("it"), p)
 		require.NoError(t, err)
 		require.Equal(t, order, who)
 	}

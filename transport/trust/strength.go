@@ -23,9 +23,9 @@ var (
 	removePunctuation = strings.NewReplacer("-", "", "_", "", ".", "")
 )
 
-// weakness returns why a secret must not be used, as the rest of a sentence that begins with "the secret". It returns "" for an
+// secretWeakness returns why a secret must not be used, as the rest of a sentence that begins with "the secret". It returns "" for an
 // acceptable secret.
-func weakness(s string) string {
+func secretWeakness(s string) string {
 	if strings.ContainsAny(s, " \t") {
 		return "has blanks: it must be random text, not a phrase (commas or lines separate several secrets)"
 	}
@@ -47,12 +47,12 @@ func weakness(s string) string {
 		return fmt.Sprintf("is too short: it has %d characters, and needs %d or more", len(s), minSecretLength)
 	case len(s) > maxSecretLength:
 		return fmt.Sprintf("is longer than %d characters", maxSecretLength)
-	case isPatterned(strings.ToLower(s)):
+	case hasPredictablePattern(strings.ToLower(s)):
 		return "repeats itself or follows a pattern"
-	case resemblesLanguage(s):
+	case resemblesWords(s):
 		return "looks like words or a placeholder, not like random text"
 	}
-	if inner, ok := decodePrintable(s); ok && weakness(inner) != "" {
+	if inner, ok := decodePrintable(s); ok && secretWeakness(inner) != "" {
 		return "is only the hex or base64 form of a text that can be guessed"
 	}
 	return ""
@@ -73,9 +73,9 @@ func decodePrintable(s string) (string, bool) {
 const keyboardSequences = "abcdefghijklmnopqrstuvwxyz 01234567890 89abcdef01 qwertyuiopasdfghjklzxcvbnm qwertzuiop azertyuiopqsdfghjklmwxcvbn " +
 	"1qaz2wsx3edc4rfv5tgb6yhn7ujm8ik9ol0p 1q2w3e4r5t6y7u8i9o0p"
 
-// isPatterned reports whether at least two in five characters are predictable from the preceding ones. A character is predictable if
-// it repeats an earlier run, continues a keyboard sequence, or counts up in pairs, as in a1b2c3.
-func isPatterned(s string) bool {
+// hasPredictablePattern reports whether at least two in five characters are predictable from the preceding ones. A character is
+// predictable if it repeats an earlier run, continues a keyboard sequence, or counts up in pairs, as in a1b2c3.
+func hasPredictablePattern(s string) bool {
 	counted := func(i int) bool { return s[i] == s[i-2] || s[i] == s[i-2]+1 }
 	predictable := 0
 	for i := 2; i < len(s); i++ {
@@ -128,13 +128,13 @@ var kindTransitions = [...][kindInvalid][kindInvalid]float64{
 	{{.05, .85, .05, .05}, {.01, .84, .03, .12}, {.05, .25, .6, .1}, {.1, .75, .13, .02}},
 }
 
-// maxLanguageOddsBits is the threshold of resemblesLanguage: a text is rejected if it is over 2^maxLanguageOddsBits times more likely
+// maxLanguageOddsBits is the threshold of resemblesWords: a text is rejected if it is over 2^maxLanguageOddsBits times more likely
 // as words than as random characters. For each table, at most one in that many random texts exceeds the threshold.
 const maxLanguageOddsBits = 20
 
-// resemblesLanguage reports whether a text contains a placeholder, or is far more likely to be words than random characters of its
+// resemblesWords reports whether a text contains a placeholder, or is far more likely to be words than random characters of its
 // alphabet.
-func resemblesLanguage(s string) bool {
+func resemblesWords(s string) bool {
 	s = strings.TrimRight(s, "=")
 	lower := strings.ToLower(s)
 	joined := removePunctuation.Replace(lower)

@@ -107,10 +107,10 @@ func (s Subject) validateModules() error {
 	return nil
 }
 
-// compact returns a copy of the Subject that names only the gateway module, and reports whether the node needs a second certificate
-// for it. A gateway's certificate accompanies every forwarded call. A self-issued certificate names all modules of the program, and
-// can be too large for that.
-func (s Subject) compact() (Subject, bool) {
+// gatewayOnlySubject returns a copy of the Subject that names only the gateway module, and reports whether the node needs a second
+// certificate for it. A gateway's certificate accompanies every forwarded call. A self-issued certificate names all modules of the
+// program, and can be too large for that.
+func (s Subject) gatewayOnlySubject() (Subject, bool) {
 	return Subject{Node: s.Node, Modules: []string{gatewayModule}}, len(s.Modules) > maxForwardedModules && slices.Contains(s.Modules, gatewayModule)
 }
 
@@ -121,7 +121,9 @@ func nodeURI(cluster, node string) *url.URL {
 	return &url.URL{Scheme: uriScheme, Host: cluster, Path: nodePath + node}
 }
 
-func hasSigningMarker(c *x509.Certificate) bool { return slices.Contains(c.DNSNames, signingMarker) }
+func declaresPrincipalSigning(c *x509.Certificate) bool {
+	return slices.Contains(c.DNSNames, signingMarker)
+}
 
 // CheckCluster checks that a cluster id can be used in a certificate. The id must be a valid SPIFFE trust domain.
 func CheckCluster(id string) error {

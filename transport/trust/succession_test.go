@@ -28,7 +28,7 @@ func TestSuccession(t *testing.T) {
 	gone := issue(t, first, trust.Subject{Node: "gone", Modules: []string{"order"}}, time.Now(), time.Hour)
 	node := newPeerAuth(t, old, false).OwnedBy(errOther)
 	require.NoError(t, handshake(t, holder, node.Dial(dialer())).dialErr)
-	require.False(t, node.Outdated())
+	require.False(t, node.SawUnknownAuthority())
 	key := node.Key()
 
 	// Both sides keep working, and the node with the old certificate detects the new authority.
@@ -42,8 +42,8 @@ func TestSuccession(t *testing.T) {
 	m := handshake(t, holder, node.Dial(dialer()))
 	require.NoError(t, m.dialErr)
 	require.True(t, holder.Trusts(m.acceptor) && node.Trusts(m.dialer))
-	require.True(t, node.Outdated())
-	require.False(t, node.Outdated(), "it was said")
+	require.True(t, node.SawUnknownAuthority())
+	require.False(t, node.SawUnknownAuthority(), "it was said")
 	require.NoError(t, handshake(t, node, holder.Dial(dialer())).dialErr)
 	far := &net.UDPAddr{IP: net.IPv4(192, 0, 2, 1), Port: 7946}
 	packet, ok := holder.Seal([]byte("hello"), key)
@@ -54,7 +54,7 @@ func TestSuccession(t *testing.T) {
 	renewed, err := old.bundle.Renew(t.Context(), dialer(), at)
 	require.NoError(t, err)
 	node = newPeerAuth(t, fixedSource{renewed}, false).OwnedBy(errOther)
-	require.True(t, node.Has(key) && node.Has(holder.Key()))
+	require.True(t, node.HasGossipKey(key) && node.HasGossipKey(holder.Key()))
 	_, err = gone.bundle.Renew(t.Context(), dialer(), at)
 	require.ErrorContains(t, err, "node gone was removed at")
 	back, err := next.Issue(trust.Subject{Node: "gone", Modules: []string{"order"}}, time.Now().Add(time.Second), time.Hour)

@@ -56,8 +56,8 @@ func publicKeyHash(authority *x509.Certificate) []byte {
 	return sum[:]
 }
 
-// Of reports whether the token was created by the given authority or by one of its predecessors.
-func (t Token) Of(a *Authority) bool { return a.hasFingerprint(hex.EncodeToString(t.pin)) }
+// IsIssuedBy reports whether the token was created by the given authority or by one of its predecessors.
+func (t Token) IsIssuedBy(a *Authority) bool { return a.hasFingerprint(hex.EncodeToString(t.pin)) }
 
 // findTrustedIssuer returns the CA certificate that signed chain[0], if that CA created the token or succeeded the CA that did.
 // Otherwise it returns nil. In each rotation the old CA signs its successor, so the search follows those signatures.

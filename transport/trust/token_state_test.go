@@ -37,13 +37,13 @@ func TestTokenOutlivesRotations(t *testing.T) {
 	for range 5 {
 		a, err = a.Next(now, now.Add(-time.Second)) // The certificates of the previous authority expire at once.
 		require.NoError(t, err)
-		require.True(t, token.Of(a))
+		require.True(t, token.IsIssuedBy(a))
 		require.Equal(t, trust.TokenValid, stateOf(t, tokens, a))
 		require.NoError(t, joinWith(t, token, startIssuer(t, a, tokens)))
 	}
 	require.Equal(t, trust.TokenUsedUp, stateOf(t, tokens, a))
 	require.ErrorContains(t, joinWith(t, token, startIssuer(t, a, tokens)), "the token was used by 5 nodes, and is used up")
-	require.False(t, a.NewToken().Of(first))
+	require.False(t, a.NewToken().IsIssuedBy(first))
 }
 
 // The certificate of an authority is public, so a stranger can show it beside its own.

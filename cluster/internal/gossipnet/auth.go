@@ -83,7 +83,7 @@ func (t *AuthTransport) readPackets() {
 			if isDisconnect(err) { // holon chaos has cut the link
 				continue
 			}
-			if err == nil && t.auth.Retired(p.Buf) && !t.peers.SharesKey(p.From.String(), t.auth.Keys()) {
+			if err == nil && t.auth.UsesRetiredKey(p.Buf) && !t.peers.SharesKey(p.From.String(), t.auth.Keys()) {
 				err = errRetiredKey // the sender is being locked out, and would report all other nodes as dead
 			}
 			if err != nil {
@@ -188,7 +188,7 @@ var errNoTrustedKey = errors.New("the node there has no trusted key, and unencry
 // trust.PeerAuth allows that for the address.
 func (t *AuthTransport) WriteToAddress(b []byte, a memberlist.Address) (time.Time, error) {
 	keys, known := t.peers.KeysOf(a.Name)
-	plaintextAllowed := t.auth.Plain(a.Addr)
+	plaintextAllowed := t.auth.AllowsPlaintext(a.Addr)
 	if !known && !plaintextAllowed {
 		keys = t.auth.Keys()
 	}
@@ -224,7 +224,7 @@ func (t *AuthTransport) DialAddressTimeout(a memberlist.Address, timeout time.Du
 	dial := func(_ context.Context, _, addr string) (net.Conn, error) {
 		return t.Transport.DialTimeout(addr, timeout)
 	}
-	if keys, known := t.peers.KeysOf(a.Name); known && t.auth.Plain(a.Addr) && !slices.ContainsFunc(keys, t.auth.Has) {
+	if keys, known := t.peers.KeysOf(a.Name); known && t.auth.AllowsPlaintext(a.Addr) && !slices.ContainsFunc(keys, t.auth.HasGossipKey) {
 		return t.auth.DialPlain(dial)(ctx, "tcp", a.Addr)
 	}
 	return t.auth.Dial(dial)(ctx, "tcp", a.Addr)

@@ -18,7 +18,7 @@ func (h *ClusterHandler) members() admin.MemberList {
 	c := h.Cluster
 	v := c.View()
 	out := admin.MemberList{Asked: h.Node, Cluster: v.Cluster, Nodes: []admin.ClusterNode{}, Homes: []admin.MemberHome{}, Seeds: h.Settings.Config.Join}
-	if err := c.JoinError(); err != nil && c.Seeded() {
+	if err := c.JoinError(); err != nil && c.HasSeeds() {
 		out.JoinFault = err.Error()
 	}
 	for _, m := range v.Nodes {

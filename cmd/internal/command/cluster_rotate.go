@@ -71,7 +71,7 @@ func succeed(c *cobra.Command, dir string, ttl lifetime, removed []string) error
 		return err
 	}
 	if len(removed) > 0 { // or a removed node could come back with the secret of its token
-		if err := credentials.InvitationsOf(dir).End(time.Now()); err != nil {
+		if err := credentials.InvitationsOf(dir).InvalidateAll(time.Now()); err != nil {
 			return fmt.Errorf("the authority is replaced, but tokens could not be ended: %w", err)
 		}
 	}

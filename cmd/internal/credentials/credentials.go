@@ -140,7 +140,7 @@ func (l *Loader) needed(text string) (*trust.Token, error) {
 		return nil, &exit.Error{Code: exit.Config, Text: err.Error(), Next: "holon token create, where the cluster was started"}
 	}
 	a, err := ReadAuthority(l.Settings.Config.Data.Dir)
-	if errors.Is(err, trust.ErrNoKey) || err == nil && (a == nil || !token.Of(a)) {
+	if errors.Is(err, trust.ErrNoKey) || err == nil && (a == nil || !token.IsIssuedBy(a)) {
 		return &token, nil
 	}
 	return nil, err

@@ -117,7 +117,7 @@ func (r *Renewer) others() (addrs []string) {
 			addrs = append(addrs, at.Gossip)
 		}
 	}
-	for _, seed := range append(known(r.Settings, r.Folder), r.Cluster.Missing()...) {
+	for _, seed := range append(known(r.Settings, r.Folder), r.Cluster.LostPeerAddrs()...) {
 		if addr := cluster.SeedAddr(seed); !slices.Contains(addrs, addr) {
 			addrs = append(addrs, addr)
 		}

@@ -98,7 +98,7 @@ func (l *Local) Hold(ctx context.Context, module string) (time.Time, error) {
 	if _, running := l.State(module); running {
 		db := l.Host.Store(module)
 		// Freeing, because a full disk is a reason to move.
-		err := l.Cluster.MarkGiven(ctx, module, func(ctx context.Context, h cluster.Home) error {
+		err := l.Cluster.PrepareHandOver(ctx, module, func(ctx context.Context, h cluster.Home) error {
 			return db.RecordHome(storage.Freeing(ctx), h.Settled, h.Mark)
 		})
 		if err != nil {

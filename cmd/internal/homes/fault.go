@@ -19,13 +19,13 @@ func ClusterFault(err error) error {
 		return &exit.Error{Code: exit.Taken, Text: err.Error(),
 			Next: fmt.Sprintf("stop node %s, or run this node without module %s", taken.Winner.Node, taken.Module)}
 	}
-	if double, ok := errors.AsType[*cluster.DoubleError](err); ok {
+	if double, ok := errors.AsType[*cluster.DuplicateNodeError](err); ok {
 		return &exit.Error{Code: exit.Taken, Text: err.Error(), Next: "the same with --name " + double.Node + "-2"}
 	}
 	if superseded, ok := errors.AsType[*cluster.SupersededError](err); ok {
 		return &exit.Error{Code: exit.Taken, Text: err.Error(), Next: "nothing to do; to run both, give one another name: --name " + superseded.Node + "-2"}
 	}
-	if _, ok := errors.AsType[*cluster.ForeignError](err); ok {
+	if _, ok := errors.AsType[*cluster.ClusterIDConflictError](err); ok {
 		return &exit.Error{Code: exit.Config, Text: err.Error(), Next: "run with a data dir of this cluster (--data-dir), or join the other (--join)"}
 	}
 	return err

@@ -24,7 +24,7 @@ func (n *node) newContinuous() (*continuous.Writer, error) {
 		Cluster: func() string { return cluster.View().Cluster },
 		Replaced: func() bool {
 			_ = cluster.CheckHome("") // a node that has stood still asks its peers first
-			return len(cluster.Lost()) > 0
+			return len(cluster.LostHomes()) > 0
 		},
 		ClockJumped: func() bool { return host.Events().ClockJump().By != 0 },
 		Moves:       func() continuous.Moves { return movesOf(n.book) },

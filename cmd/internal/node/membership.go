@@ -153,7 +153,7 @@ func (m *membership) watchFaults() {
 	for {
 		select {
 		case err := <-m.network.cluster.Fault():
-			for _, taken := range m.network.cluster.Lost() {
+			for _, taken := range m.network.cluster.LostHomes() {
 				m.host.Withdraw(taken.Module) // the node stops in order, and must not answer for it meanwhile
 			}
 			m.fail(homes.ClusterFault(err))

@@ -223,7 +223,7 @@ func (n *node) explainReplaced(ctx context.Context, fault error) error {
 	if fault == nil {
 		return nil
 	}
-	lost, modules := n.graph.Network.cluster.Lost(), slices.Clone(n.refused)
+	lost, modules := n.graph.Network.cluster.LostHomes(), slices.Clone(n.refused)
 	for _, taken := range lost {
 		modules = append(modules, taken.Module)
 	}

@@ -58,7 +58,7 @@ func (n *node) wire(ctx context.Context) error {
 	g.Board.SetAwaitedFunc(n.state.Awaited)
 	n.boot = &boot{state: n.state, signals: n.signals, faults: n.fault, stopTimeout: n.stopTimeout, log: n.log}
 	renewer := &credentials.Renewer{
-		Credentials: n.credentials, Settings: s, Folder: n.folder, Cluster: w.cluster, Outdated: w.door.Outdated, Review: w.review, Log: n.log,
+		Credentials: n.credentials, Settings: s, Folder: n.folder, Cluster: w.cluster, Outdated: w.door.SawUnknownAuthority, Review: w.review, Log: n.log,
 	}
 	n.member = &membership{
 		network: w, settings: s, opener: opener, renewer: renewer, host: g.Host, calls: g.Calls, fail: n.broken, log: n.log,

@@ -130,7 +130,7 @@ func (s *State) Awaited() string {
 		at.routes, at.keys = r.List(), r.HasKeys()
 	}
 	what := ""
-	if w.Seeded() {
+	if w.HasSeeds() {
 		what = at.awaited()
 	}
 	if what == "" {

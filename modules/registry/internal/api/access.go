@@ -25,9 +25,9 @@ type ReadPolicy struct {
 // off.
 var readRouteIDs = []string{"list-services", "get-service", "list-nodes", "get-graph", "list-targets", "watch-services"}
 
-// mayReadClosed reports whether a caller may read the registry when anonymous reading is off. Admins may, and so may API keys whose
+// hasReadPermission reports whether a caller may read the registry when anonymous reading is off. Admins may, and so may API keys whose
 // scopes name the registry. The scope * is not enough, because it grants only what the key's owner may do.
-func mayReadClosed(principal contract.Principal) bool {
+func hasReadPermission(principal contract.Principal) bool {
 	if principal.Key == "" {
 		return principal.Admin()
 	}
@@ -51,11 +51,12 @@ func (policy ReadPolicy) withAccess(r web.Route) web.Route {
 	return r
 }
 
-// checkAtGateway wraps an HTTP handler with the read permission check of the gateway's node. The handler's argument public is true if
-// the client has no read permission. The handler must forward that flag, because the registry's node may forbid anonymous reading too.
-func checkAtGateway[In, Out any](policy ReadPolicy, read func(ctx context.Context, in In, public bool) (Out, error)) func(context.Context, In) (Out, error) {
+// checkReadAccessAtGateway wraps an HTTP handler with the read permission check of the gateway's node. The handler's argument public
+// is true if the client has no read permission. The handler must forward that flag, because the registry's node may forbid anonymous
+// reading too.
+func checkReadAccessAtGateway[In, Out any](policy ReadPolicy, read func(ctx context.Context, in In, public bool) (Out, error)) func(context.Context, In) (Out, error) {
 	return func(ctx context.Context, in In) (out Out, err error) {
-		public := !mayReadClosed(contract.PrincipalOf(ctx))
+		public := !hasReadPermission(contract.PrincipalOf(ctx))
 		if public && policy.Closed {
 			return out, errMayNotRead
 		}
@@ -63,9 +64,9 @@ func checkAtGateway[In, Out any](policy ReadPolicy, read func(ctx context.Contex
 	}
 }
 
-// checkAtRegistry wraps a method with the read permission check of the registry's node. It matters when the gateway allows anonymous
-// reading and the registry's node does not.
-func checkAtRegistry[Q, R any](policy ReadPolicy, isPublic func(Q) bool, read func(context.Context, Q) (R, error)) func(context.Context, Q) (R, error) {
+// checkReadAccessAtRegistry wraps a method with the read permission check of the registry's node. It matters when the gateway allows
+// anonymous reading and the registry's node does not.
+func checkReadAccessAtRegistry[Q, R any](policy ReadPolicy, isPublic func(Q) bool, read func(context.Context, Q) (R, error)) func(context.Context, Q) (R, error) {
 	return func(ctx context.Context, req Q) (reply R, err error) {
 		if policy.Closed && isPublic(req) {
 			return reply, errClosedOnRegistryNode
@@ -78,7 +79,7 @@ func checkAtRegistry[Q, R any](policy ReadPolicy, isPublic func(Q) bool, read fu
 // the gateway would call itself in a loop. A caller that may not register the service passes here and is rejected by the core, so that
 // the error reveals nothing about the node's ports.
 func rejectOwnPort(ctx context.Context, ports *modules.Ports, r registry.PutRequest) error {
-	if !core.MayLease(contract.PrincipalOf(ctx), r.Service) {
+	if !core.MayRegister(contract.PrincipalOf(ctx), r.Service) {
 		return nil
 	}
 	own, is := errors.AsType[*modules.OwnPortError](ports.Check(ctx, r.Registration.Address))
@@ -89,10 +90,10 @@ func rejectOwnPort(ctx context.Context, ports *modules.Ports, r registry.PutRequ
 		With(status.DetailHint, "give the host:port where the service itself takes requests")
 }
 
-// hideReasons removes the texts that explain failed health checks, unless the caller may register instances of the service. The health
-// status stays visible.
-func hideReasons(ctx context.Context, l *registry.Listing) {
-	if core.MayLease(contract.PrincipalOf(ctx), l.Name) {
+// hideHealthReasons removes the texts that explain failed health checks, unless the caller may register instances of the service. The
+// health status stays visible.
+func hideHealthReasons(ctx context.Context, l *registry.Listing) {
+	if core.MayRegister(contract.PrincipalOf(ctx), l.Name) {
 		return
 	}
 	for i := range l.Instances {

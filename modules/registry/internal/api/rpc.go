@@ -22,10 +22,10 @@ func Methods(c *core.Core, n modules.Node, policy ReadPolicy) []rpc.Handler {
 		return c.Put(ctx, r)
 	}
 	return []rpc.Handler{
-		rpc.Handle(registry.List, checkAtRegistry(policy, func(r registry.ListRequest) bool { return r.Public }, c.List)),
-		rpc.Handle(registry.Get, checkAtRegistry(policy, func(r registry.GetRequest) bool { return r.Public }, c.Get)),
-		rpc.Handle(registry.Nodes, checkAtRegistry(policy, func(r registry.NodesRequest) bool { return r.Public }, c.Nodes)),
-		rpc.Handle(registry.Graph, checkAtRegistry(policy, func(r registry.GraphRequest) bool { return r.Public }, c.Graph)),
+		rpc.Handle(registry.List, checkReadAccessAtRegistry(policy, func(r registry.ListRequest) bool { return r.Public }, c.List)),
+		rpc.Handle(registry.Get, checkReadAccessAtRegistry(policy, func(r registry.GetRequest) bool { return r.Public }, c.Get)),
+		rpc.Handle(registry.Nodes, checkReadAccessAtRegistry(policy, func(r registry.NodesRequest) bool { return r.Public }, c.Nodes)),
+		rpc.Handle(registry.Graph, checkReadAccessAtRegistry(policy, func(r registry.GraphRequest) bool { return r.Public }, c.Graph)),
 		rpc.Handle(registry.Put, put), rpc.Handle(registry.Beat, c.Beat),
 		rpc.Handle(registry.Drop, c.Drop), rpc.Handle(registry.Changes, c.Changes), rpc.Handle(registry.Sync, c.Sync),
 		rpc.Handle(registry.Fetch, c.Fetch),

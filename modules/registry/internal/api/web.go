@@ -36,15 +36,15 @@ type routes struct {
 
 func (r *routes) addReadRoutes(a *web.API) {
 	web.Add(a, r.policy.withAccess(web.Route{Method: http.MethodGet, Path: "/registry/services", ID: "list-services",
-		Summary: "List services and their instances", About: reasonsDoc, Knows: true}), checkAtGateway(r.policy, r.list))
+		Summary: "List services and their instances", About: reasonsDoc, Knows: true}), checkReadAccessAtGateway(r.policy, r.list))
 	web.Add(a, r.policy.withAccess(web.Route{Method: http.MethodGet, Path: "/registry/services/{name}", ID: "get-service",
-		Summary: "Read one service", About: reasonsDoc, Knows: true, Codes: []status.Code{status.NotFound}}), checkAtGateway(r.policy, r.get))
+		Summary: "Read one service", About: reasonsDoc, Knows: true, Codes: []status.Code{status.NotFound}}), checkReadAccessAtGateway(r.policy, r.get))
 	web.Add(a, r.policy.withAccess(web.Route{Method: http.MethodGet, Path: "/registry/nodes", ID: "list-nodes",
-		Summary: "List the nodes of the cluster"}), checkAtGateway(r.policy, r.nodes))
+		Summary: "List the nodes of the cluster"}), checkReadAccessAtGateway(r.policy, r.nodes))
 	web.Add(a, r.policy.withAccess(web.Route{Method: http.MethodGet, Path: "/registry/graph", ID: "get-graph",
-		Summary: "Read who depends on whom"}), checkAtGateway(r.policy, r.graph))
+		Summary: "Read who depends on whom"}), checkReadAccessAtGateway(r.policy, r.graph))
 	web.Add(a, r.policy.withAccess(web.Route{Method: http.MethodGet, Path: "/registry/prometheus", ID: "list-targets",
-		Summary: "List instances for Prometheus (http_sd)"}), checkAtGateway(r.policy, r.prometheus))
+		Summary: "List instances for Prometheus (http_sd)"}), checkReadAccessAtGateway(r.policy, r.prometheus))
 }
 
 // reasonsDoc is part of several route descriptions in the OpenAPI document.
@@ -55,7 +55,7 @@ func (r *routes) addWatchRoute(a *web.API) {
 		Summary: "Watch all services",
 		About: "Server-sent events: `snapshot` has all there is, each `change` behind it what is new, with numbers that have no gaps. " +
 			"Whoever is too slow, or comes back after too long, gets a snapshot again. " + reasonsDoc,
-		Knows: true, Codes: []status.Code{status.Exhausted}}), "text/event-stream", checkAtGateway(r.policy, r.watch))
+		Knows: true, Codes: []status.Code{status.Exhausted}}), "text/event-stream", checkReadAccessAtGateway(r.policy, r.watch))
 }
 
 type listIn struct {
@@ -87,7 +87,7 @@ func (r *routes) list(ctx context.Context, in *listIn, public bool) (*etagRespon
 		return nil, err
 	}
 	for i := range reply.Services {
-		hideReasons(ctx, &reply.Services[i])
+		hideHealthReasons(ctx, &reply.Services[i])
 	}
 	return withETag(Page{reply.Services, nextCursor(reply)}, in.IfNoneMatch)
 }
@@ -105,15 +105,15 @@ func (r *routes) get(ctx context.Context, in *getIn, public bool) (*etagResponse
 	if err != nil {
 		return nil, err
 	}
-	hideReasons(ctx, &service)
+	hideHealthReasons(ctx, &service)
 	return withETag(service, in.IfNoneMatch)
 }
 
-type matchIn struct {
+type ifNoneMatchIn struct {
 	IfNoneMatch string `header:"If-None-Match" maxLength:"200" doc:"The ETag of an answer before."`
 }
 
-func (r *routes) nodes(ctx context.Context, in *matchIn, public bool) (*etagResponse[registry.NodesReply], error) {
+func (r *routes) nodes(ctx context.Context, in *ifNoneMatchIn, public bool) (*etagResponse[registry.NodesReply], error) {
 	reply, err := r.service.Nodes(ctx, registry.NodesRequest{Public: public})
 	if err != nil {
 		return nil, err
@@ -121,7 +121,7 @@ func (r *routes) nodes(ctx context.Context, in *matchIn, public bool) (*etagResp
 	return withETag(reply, in.IfNoneMatch)
 }
 
-func (r *routes) graph(ctx context.Context, in *matchIn, public bool) (*etagResponse[registry.GraphReply], error) {
+func (r *routes) graph(ctx context.Context, in *ifNoneMatchIn, public bool) (*etagResponse[registry.GraphReply], error) {
 	reply, err := r.service.Graph(ctx, registry.GraphRequest{Public: public})
 	if err != nil {
 		return nil, err
@@ -143,7 +143,7 @@ func (r *routes) watch(ctx context.Context, in *watchIn, public bool) (func(*web
 	}
 	w.Resume(strings.TrimSpace(in.LastEventID))
 	if principal := contract.PrincipalOf(ctx); principal.HasScopeKind(core.Scope) || principal.Admin() {
-		w.ShowReasons(func(service string) bool { return core.MayLease(principal, service) })
+		w.ShowHealthReasons(func(service string) bool { return core.MayRegister(principal, service) })
 	}
 	return func(s *web.Stream) {
 		defer w.Leave()

@@ -21,7 +21,7 @@ const (
 // passed, or the module stops.
 func (c *Core) Changes(ctx context.Context, r registry.ChangesRequest) (registry.ChangesReply, error) {
 	if r.Recall != nil {
-		c.recall(r.Recall.Records)
+		c.restoreCachedLeases(r.Recall.Records)
 	}
 	seq := r.Seq
 	if r.Boot != c.params.Boot {
@@ -53,22 +53,22 @@ func (c *Core) Changes(ctx context.Context, r registry.ChangesRequest) (registry
 	}
 }
 
-// recall restores leases that a gateway has cached from before this node started, so that all readers see the instances to which the
-// gateway still routes. It does so only shortly after the start, while this node may still lack leases. A gateway that calls later was
-// disconnected for a while, and may have leases that were deleted in that time.
-func (c *Core) recall(records []registry.Record) {
-	if !c.coverage.isLearning() {
+// restoreCachedLeases restores leases that a gateway has cached from before this node started, so that all readers see the instances
+// to which the gateway still routes. It does so only shortly after the start, while this node may still lack leases. A gateway that
+// calls later was disconnected for a while, and may have leases that were deleted in that time.
+func (c *Core) restoreCachedLeases(records []registry.Record) {
+	if !c.coverage.mayLackLeases() {
 		return
 	}
 	records = slices.DeleteFunc(slices.Clone(records), func(r registry.Record) bool {
 		return c.catalog.IsDeleted(r.Service, r.ID) || c.params.View.IsModule(r.Service)
 	})
-	c.table.Recall(records, time.Duration(c.coverage.seconds())*time.Second)
+	c.table.RestoreFromCache(records, time.Duration(c.coverage.seconds())*time.Second)
 }
 
 func (c *Core) changesReply(changes catalog.Changes) registry.ChangesReply {
 	return registry.ChangesReply{
 		Node: c.params.Node, Boot: c.params.Boot, Seq: changes.Seq, Snapshot: changes.Snapshot, More: changes.More, Changes: changes.List,
-		Recalled: c.table.Recalled(changes.List), Learning: c.coverage.isLearning(), Hears: c.coverage.seconds(),
+		Recalled: c.table.RestoredLeaseTimes(changes.List), Learning: c.coverage.mayLackLeases(), Hears: c.coverage.seconds(),
 	}
 }

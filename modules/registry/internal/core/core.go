@@ -1,8 +1,8 @@
 // Package core implements the methods of one registry node. It is internal machinery.
 //
 // [Core] connects the parts: a lease.Table holds the leases of external services, a replication.Replicator exchanges them with other
-// registry nodes, and a check.Checker runs their health checks. A viewMirror adds the modules known from gossip. Leases and modules
-// meet in a catalog.Catalog, which serves all reads.
+// registry nodes, and a check.Checker runs their health checks. A moduleInstanceMirror adds the modules known from gossip. Leases and
+// modules meet in a catalog.Catalog, which serves all reads.
 //
 // core.go has the life cycle and the reads, leases.go the writes and their authorization, and changes.go the long poll for followers.
 package core
@@ -77,8 +77,8 @@ type Core struct {
 	table      *lease.Table
 	checker    *check.Checker[lease.Key, registry.Stamp]
 	replicator *replication.Replicator
-	mirror     *viewMirror
-	coverage   coverage
+	mirror     *moduleInstanceMirror
+	coverage   leaseCoverage
 
 	group  sync.WaitGroup
 	cancel context.CancelFunc
@@ -89,12 +89,12 @@ type Core struct {
 // New returns a Core that is ready for Start.
 func New(p Params) *Core {
 	c := &Core{params: p, catalog: catalog.New(), stopping: make(chan struct{})}
-	c.mirror = &viewMirror{node: p.Node, view: p.View, catalog: c.catalog}
+	c.mirror = &moduleInstanceMirror{node: p.Node, view: p.View, catalog: c.catalog}
 	c.table = lease.New(lease.Params{
 		Node: p.Node + "~" + p.Boot, MaxLeases: p.MaxLeases, GuardMin: p.GuardMin, OnChange: c.onLeaseChange, OnGuardChange: c.logGuardChange, OnExpire: c.logExpired,
 	})
 	c.checker = check.New(check.Params[lease.Key, registry.Stamp]{
-		Mine: c.mirror.isAssignedHere, Control: p.Control, Roots: p.Roots, Found: func(k lease.Key, stamp registry.Stamp, h check.Health) {
+		Mine: c.mirror.isHealthCheckedHere, Control: p.Control, Roots: p.Roots, Found: func(k lease.Key, stamp registry.Stamp, h check.Health) {
 			c.table.SetHealth(k, stamp, registry.Health(h))
 		},
 	})
@@ -136,7 +136,7 @@ func (c *Core) loadFromPeers(ctx context.Context) {
 	for ctx.Err() == nil && (c.params.View.ExpectsPeers() || len(c.params.View.Peers()) > 0) {
 		coverageSeconds, loaded, retry := c.replicator.Load(ctx)
 		if loaded {
-			c.coverage.adopt(coverageSeconds)
+			c.coverage.adoptFromPeer(coverageSeconds)
 		}
 		if !retry {
 			return
@@ -149,7 +149,7 @@ func (c *Core) loadFromPeers(ctx context.Context) {
 func (c *Core) List(_ context.Context, r registry.ListRequest) (registry.ListReply, error) {
 	c.mirror.refresh()
 	reply := c.catalog.List(r)
-	reply.Learning = c.coverage.isLearning()
+	reply.Learning = c.coverage.mayLackLeases()
 	return reply, nil
 }
 
@@ -172,9 +172,9 @@ func (c *Core) Graph(context.Context, registry.GraphRequest) (registry.GraphRepl
 
 // State returns the status of this registry node for operators.
 func (c *Core) State() registry.State {
-	g := c.table.Guard()
+	g := c.table.ExpiryGuardState()
 	s := registry.State{
-		Leases: g.Total, Overdue: g.Overdue, Guard: g.Holding, Seq: c.catalog.Seq(), Learning: c.coverage.isLearning(), Peers: c.replicator.States(),
+		Leases: g.Total, Overdue: g.Overdue, Guard: g.Holding, Seq: c.catalog.Seq(), Learning: c.coverage.mayLackLeases(), Peers: c.replicator.States(),
 	}
 	if g.Holding {
 		s.Since = g.Since.Format(time.RFC3339)

@@ -17,15 +17,15 @@ import (
 // Scope is the kind of API key scope that allows registering instances, as in registry:NAME.
 const Scope = "registry"
 
-// MayLease reports whether a principal may register instances of a service. Admins may, and so may API keys that were issued for that
-// service. A key with the scope * may not, because a registered instance receives the service's traffic.
-func MayLease(who contract.Principal, service string) bool {
+// MayRegister reports whether a principal may register instances of a service. Admins may, and so may API keys that were issued for
+// that service. A key with the scope * may not, because a registered instance receives the service's traffic.
+func MayRegister(who contract.Principal, service string) bool {
 	return who.HasScopeKind(Scope) && who.Covers(Scope, service) || who.Key == "" && who.Admin()
 }
 
 // authorize returns PermissionDenied unless the caller may register instances of the service.
 func (c *Core) authorize(ctx context.Context, service string) error {
-	if MayLease(contract.PrincipalOf(ctx), service) {
+	if MayRegister(contract.PrincipalOf(ctx), service) {
 		return nil
 	}
 	return status.New(status.PermissionDenied, "out_of_scope", "leases of %.64q are for API keys with the scope %s:%.64s, and for admins", service, Scope, service).
@@ -55,7 +55,7 @@ func (c *Core) Beat(ctx context.Context, r registry.BeatRequest) (registry.Lease
 	if err := c.authorize(ctx, r.Service); err != nil {
 		return registry.Lease{}, err
 	}
-	return c.table.Beat(callerFrom(ctx), r.Service, r.ID, r.Revision)
+	return c.table.Heartbeat(callerFrom(ctx), r.Service, r.ID, r.Revision)
 }
 
 // Drop removes a lease, on whichever registry node has it.
@@ -103,7 +103,7 @@ func (c *Core) Sync(_ context.Context, r registry.SyncRequest) (registry.SyncRep
 		reply.Anothers = err != nil
 	}
 	if r.Release {
-		reply.Released = c.table.Release()
+		reply.Released = c.table.RemoveOverdue()
 	}
 	return reply, nil
 }
@@ -112,7 +112,7 @@ func (c *Core) Sync(_ context.Context, r registry.SyncRequest) (registry.SyncRep
 // started and may lack leases. Otherwise the receiver would take the list for complete, and its clients would drop all other leases.
 func (c *Core) Fetch(_ context.Context, r registry.FetchRequest) (registry.FetchReply, error) {
 	reply := replication.ServeFetch(c.table, r)
-	reply.Learning, reply.Hears = c.coverage.isLearning(), c.coverage.seconds()
+	reply.Learning, reply.Hears = c.coverage.mayLackLeases(), c.coverage.seconds()
 	return reply, nil
 }
 
@@ -153,7 +153,7 @@ func healthCheckTarget(r registry.Registration) check.Target {
 
 // logGuardChange logs that the registry has begun to keep expired leases because most heartbeats stopped, or that it has ceased to
 // keep them.
-func (c *Core) logGuardChange(g lease.GuardState) {
+func (c *Core) logGuardChange(g lease.ExpiryGuardState) {
 	if g.Holding {
 		c.params.Log.Error("REGISTRY GUARD HOLDS: most instances of these owners have stopped sending heartbeats. The registry keeps them until the heartbeats are back; "+
 			"to remove those that are really gone: holon registry release", "owners", g.Owners[:min(len(g.Owners), maxLoggedNames)], "overdue", g.Overdue, "leases", g.Total)
@@ -181,7 +181,7 @@ const maxLoggedNames = 10
 
 // Release removes, on all registry nodes, the expired leases that were kept because most heartbeats stopped at once.
 func (c *Core) Release(ctx context.Context) registry.Released {
-	out := registry.Released{Ended: map[string]int{c.params.Node: c.table.Release()}, Unasked: make(map[string]string)}
+	out := registry.Released{Ended: map[string]int{c.params.Node: c.table.RemoveOverdue()}, Unasked: make(map[string]string)}
 	for _, result := range c.replicator.Broadcast(ctx, registry.SyncRequest{Release: true}) {
 		if result.Err != nil {
 			out.Unasked[result.Node] = result.Err.Error()

@@ -12,8 +12,8 @@ import (
 	"holon/transport/rendezvous"
 )
 
-// viewMirror copies the modules' instances from the View into the catalog, and keeps the list of registry nodes.
-type viewMirror struct {
+// moduleInstanceMirror copies the modules' instances from the View into the catalog, and keeps the list of registry nodes.
+type moduleInstanceMirror struct {
 	node    string
 	view    View
 	catalog *catalog.Catalog
@@ -26,14 +26,14 @@ type viewMirror struct {
 	registryNodes atomic.Pointer[[]string]
 }
 
-// isAssignedHere reports whether this node runs the health check of an instance. All nodes compute the same assignment by rendezvous
-// hashing.
-func (m *viewMirror) isAssignedHere(k lease.Key) bool {
+// isHealthCheckedHere reports whether this node runs the health check of an instance. All nodes compute the same assignment by
+// rendezvous hashing.
+func (m *moduleInstanceMirror) isHealthCheckedHere(k lease.Key) bool {
 	return rendezvous.Owner(k.Service, k.ID, *m.registryNodes.Load()) == m.node
 }
 
 // run refreshes the mirror whenever the view changes, until ctx ends.
-func (m *viewMirror) run(ctx context.Context) {
+func (m *moduleInstanceMirror) run(ctx context.Context) {
 	changed, stop := m.view.Watch()
 	defer stop()
 	for {
@@ -48,7 +48,7 @@ func (m *viewMirror) run(ctx context.Context) {
 
 // refresh copies the current instances of all modules into the catalog. Every read of the catalog calls it first, so that the states
 // of this node's own modules are never outdated.
-func (m *viewMirror) refresh() {
+func (m *moduleInstanceMirror) refresh() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	current := m.view.Services()

@@ -43,7 +43,7 @@ func BenchmarkTable(b *testing.B) {
 		b.ReportAllocs()
 		for i := 0; b.Loop(); i++ {
 			k := all[i%n]
-			if _, err := table.Beat(anonymous, k.Service, k.ID, ""); err != nil {
+			if _, err := table.Heartbeat(anonymous, k.Service, k.ID, ""); err != nil {
 				b.Fatal(err)
 			}
 			if i%n == n-1 {

@@ -6,7 +6,7 @@
 // MergeHeartbeats.
 //
 // Table has the only lock and all exported operations: for clients in table.go, for other nodes in replication.go, and for expiry in
-// sweep.go. Its state is in four parts. The store holds the entries, the ownerIndex counts them for each owner, the guardSet decides
+// sweep.go. Its state is in four parts. The store holds the entries, the ownerIndex counts them for each owner, the expiryGuards decide
 // when expiry is suspended, and the expiryHistory remembers leases that expired.
 //
 // # Replication
@@ -28,7 +28,7 @@
 //
 // A lease that is not renewed expires. But if most heartbeats stop at the same time, the network has probably failed and not the
 // instances, and a list that is a minute old is more useful than an empty one. The guard then holds (guard.go): expired leases stay
-// and are shown as overdue, until the heartbeats return or an operator calls Release.
+// and are shown as overdue, until the heartbeats return or an operator calls RemoveOverdue.
 //
 // # Owners
 //

@@ -2,8 +2,9 @@ package lease
 
 import "time"
 
-// GuardState reports whether expired leases are being kept because most heartbeats stopped at once. It is for operators and metrics.
-type GuardState struct {
+// ExpiryGuardState reports whether expired leases are being kept because most heartbeats stopped at once. It is for operators and
+// metrics.
+type ExpiryGuardState struct {
 	Holding bool
 	// Since is when the table began to keep expired leases, by the wall clock. It is zero while expiry works normally.
 	Since time.Time
@@ -13,20 +14,20 @@ type GuardState struct {
 	Owners []string
 }
 
-// guard suspends the expiry of one owner's leases when most of their heartbeats stop at once, which suggests a network fault rather
-// than dead instances. While expiry is suspended, the guard is said to hold. Each owner has a separate guard, so that one owner's
-// thousand dead instances do not keep the dead instances of others listed.
+// expiryGuard suspends the expiry of one owner's leases when most of their heartbeats stop at once, which suggests a network fault
+// rather than dead instances. While expiry is suspended, the guard is said to hold. Each owner has a separate guard, so that one
+// owner's thousand dead instances do not keep the dead instances of others listed.
 //
 // A lease is due when its deadline has passed, and silent when it has not been renewed for half of its TTL. Leases that expired within
 // guardWindow count as silent too, and as part of the total. Otherwise heartbeats that fail gradually, over several TTLs, would never
 // reach a majority.
 //
 // The guard begins to hold when a lease is due and more than half of the owner's leases are silent. Their number must reach
-// Params.GuardMin, unless there is a general outage (see guardSet.isGeneralOutage).
+// Params.GuardMin, unless there is a general outage (see expiryGuards.isGeneralOutage).
 //
-// The guard ends when the silence has been over for guardWindow, or on Release. An overdue lease then gets half of its TTL, counted
-// from the start of the recovery, for its next heartbeat. Without that grace, the instances that are not back yet would expire as soon
-// as half are back.
+// The guard ends when the silence has been over for guardWindow, or on Table.RemoveOverdue. An overdue lease then gets half of its
+// TTL, counted from the start of the recovery, for its next heartbeat. Without that grace, the instances that are not back yet would
+// expire as soon as half are back.
 //
 // Counting due leases instead of silent leases would react too late. Heartbeats are spread out, so after they all stop, the leases
 // fall due one by one over a third of the TTL or more. But all leases are silent a sixth of the TTL before the first is due, so the
@@ -38,7 +39,7 @@ type GuardState struct {
 //
 // The guard has two costs. If most instances really are dead, they stay until an operator releases them. And a lease of one hour
 // becomes silent only after half an hour, so where such leases are the majority, leases of ten seconds are not protected.
-type guard struct {
+type expiryGuard struct {
 	holding bool
 	// recovering is true while the heartbeats are back after an outage, but expiry is still suspended. recoveredAt is when the
 	// heartbeats last came back.
@@ -46,13 +47,13 @@ type guard struct {
 	recoveredAt time.Duration
 }
 
-// update suspends or resumes the expiry of the owner's leases. alarming is true if too many leases have missed their heartbeats, and
-// due is true if any lease is past its deadline.
-func (g *guard) update(alarming, due bool, now time.Duration) {
+// update suspends or resumes the expiry of the owner's leases. mostAreSilent is true if too many leases have missed their heartbeats,
+// and anyPastDeadline is true if any lease is past its deadline.
+func (g *expiryGuard) update(mostAreSilent, anyPastDeadline bool, now time.Duration) {
 	switch {
 	case !g.holding:
-		g.holding, g.recovering = alarming && due, false
-	case alarming:
+		g.holding, g.recovering = mostAreSilent && anyPastDeadline, false
+	case mostAreSilent:
 		g.recovering = false
 	case !g.recovering:
 		g.recovering, g.recoveredAt = true, now
@@ -62,13 +63,13 @@ func (g *guard) update(alarming, due bool, now time.Duration) {
 }
 
 // allowsExpiry reports whether a lease that is past its deadline may be removed now.
-func (g *guard) allowsExpiry(e *entry, now time.Duration) bool {
+func (g *expiryGuard) allowsExpiry(e *entry, now time.Duration) bool {
 	return !g.holding && now >= g.recoveredAt+e.ttl()/2
 }
 
-// guardSet decides for each owner whether to suspend the expiry of leases, and detects outages that affect several owners. Table.mu
+// expiryGuards decides for each owner whether to suspend the expiry of leases, and detects outages that affect several owners. Table.mu
 // protects it.
-type guardSet struct {
+type expiryGuards struct {
 	owners    *ownerIndex
 	minSilent int
 	wallClock func() time.Time
@@ -79,12 +80,12 @@ type guardSet struct {
 
 // update suspends or resumes the expiry of each owner's leases, based on the missed heartbeats. It reports whether expiry was newly
 // suspended for any owner, or has resumed for all.
-func (gs *guardSet) update(now time.Duration) (changed bool) {
+func (gs *expiryGuards) update(now time.Duration) (changed bool) {
 	before, outage := gs.holding, gs.isGeneralOutage()
 	gs.holding = 0
 	for _, o := range gs.owners.byName {
 		wasHolding := o.guard.holding
-		o.guard.update(o.counts.mostAreLost() && (o.counts.lost() >= gs.minSilent || outage), o.counts.due > 0, now)
+		o.guard.update(o.counts.mostAreSilentOrExpired() && (o.counts.silentOrExpired() >= gs.minSilent || outage), o.counts.due > 0, now)
 		if o.guard.holding {
 			gs.holding++
 			changed = changed || !wasHolding
@@ -103,25 +104,25 @@ func (gs *guardSet) update(now time.Duration) (changed bool) {
 // isGeneralOutage reports whether most heartbeats are missing across owners, and not only for one large owner. It leaves out each
 // owner in turn. More than half of the other leases must then have missed their heartbeats, and those must be at least minSilent or
 // all of the other leases.
-func (gs *guardSet) isGeneralOutage() bool {
+func (gs *expiryGuards) isGeneralOutage() bool {
 	var all leaseCounts
 	for _, o := range gs.owners.byName {
 		all = all.add(o.counts)
 	}
-	if !all.mostAreLost() || all.lost() < gs.minSilent {
+	if !all.mostAreSilentOrExpired() || all.silentOrExpired() < gs.minSilent {
 		return false
 	}
 	for _, o := range gs.owners.byName {
 		others := all.subtract(o.counts)
-		if !others.mostAreLost() || others.lost() < gs.minSilent && others.silent < others.total {
+		if !others.mostAreSilentOrExpired() || others.silentOrExpired() < gs.minSilent && others.silent < others.total {
 			return false
 		}
 	}
 	return true
 }
 
-// releaseAll resumes the expiry of leases for all owners, and reports whether it was suspended for any.
-func (gs *guardSet) releaseAll() (wasHolding bool) {
+// resumeAllExpiry resumes the expiry of leases for all owners, and reports whether it was suspended for any.
+func (gs *expiryGuards) resumeAllExpiry() (wasHolding bool) {
 	wasHolding = gs.holding > 0
 	for _, o := range gs.owners.byName {
 		o.guard.holding = false
@@ -134,10 +135,10 @@ func (gs *guardSet) releaseAll() (wasHolding bool) {
 // their deadline. expired counts the leases that were removed within guardWindow, which are not in total.
 type leaseCounts struct{ total, silent, due, expired int }
 
-func (a leaseCounts) lost() int { return a.silent + a.expired }
+func (a leaseCounts) silentOrExpired() int { return a.silent + a.expired }
 
-// mostAreLost reports whether more than half of the leases have missed a heartbeat or have expired recently.
-func (a leaseCounts) mostAreLost() bool { return 2*a.lost() > a.total+a.expired }
+// mostAreSilentOrExpired reports whether more than half of the leases have missed a heartbeat or have expired recently.
+func (a leaseCounts) mostAreSilentOrExpired() bool { return 2*a.silentOrExpired() > a.total+a.expired }
 
 func (a leaseCounts) add(b leaseCounts) leaseCounts {
 	return leaseCounts{a.total + b.total, a.silent + b.silent, a.due + b.due, a.expired + b.expired}

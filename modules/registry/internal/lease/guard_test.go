@@ -16,7 +16,7 @@ import (
 type simulatedService struct {
 	*clock
 	table *lease.Table
-	told  []lease.GuardState
+	told  []lease.ExpiryGuardState
 	// beats reports whether an instance sends heartbeats. A step is a tenth of a second.
 	beats func(i int) bool
 	size  int
@@ -25,7 +25,7 @@ type simulatedService struct {
 
 func newSimulatedService(t *testing.T, size int) *simulatedService {
 	c := &simulatedService{clock: newClock(), size: size, beats: func(int) bool { return true }}
-	c.table = lease.New(lease.Params{Node: "a", Now: c.now, OnGuardChange: func(s lease.GuardState) { c.told = append(c.told, s) }})
+	c.table = lease.New(lease.Params{Node: "a", Now: c.now, OnGuardChange: func(s lease.ExpiryGuardState) { c.told = append(c.told, s) }})
 	for i := range size {
 		put(t, c.table, c.key(i), plainRegistration)
 	}
@@ -46,7 +46,7 @@ func (c *simulatedService) run(lasts time.Duration) {
 		c.step++
 		for i := range c.size {
 			if i%100 == c.step%100 && c.beats(i) {
-				_, _ = c.table.Beat(anonymous, "svc", strconv.Itoa(i), "") // An expired instance does not register again.
+				_, _ = c.table.Heartbeat(anonymous, "svc", strconv.Itoa(i), "") // An expired instance does not register again.
 			}
 		}
 		if c.step%10 == 0 {
@@ -74,7 +74,7 @@ func TestGuardHoldsWhenAllFallSilent(t *testing.T) {
 	require.True(t, c.told[0].Holding)
 	require.Equal(t, 1000, c.told[0].Total)
 	c.run(10 * time.Minute)
-	require.Equal(t, lease.GuardState{Holding: true, Since: c.told[0].Since, Overdue: 1000, Total: 1000}, c.table.Guard())
+	require.Equal(t, lease.ExpiryGuardState{Holding: true, Since: c.told[0].Since, Overdue: 1000, Total: 1000}, c.table.ExpiryGuardState())
 	require.Equal(t, 1000, c.overdue())
 
 	t.Run("a newcomer keeps them too", func(t *testing.T) {
@@ -82,8 +82,8 @@ func TestGuardHoldsWhenAllFallSilent(t *testing.T) {
 		records, _ := c.table.Fetch("", "", 0)
 		b.Merge(records)
 		b.Sweep()
-		require.Equal(t, 1000, b.Guard().Overdue)
-		require.True(t, b.Guard().Holding)
+		require.Equal(t, 1000, b.ExpiryGuardState().Overdue)
+		require.True(t, b.ExpiryGuardState().Holding)
 	})
 
 	// Nine in ten come back.
@@ -94,8 +94,8 @@ func TestGuardHoldsWhenAllFallSilent(t *testing.T) {
 	c.run(15 * time.Second)
 	require.Equal(t, 900, c.table.Len())
 	require.Len(t, c.told, 2)
-	require.Equal(t, lease.GuardState{Overdue: 100, Total: 1000}, c.told[1])
-	require.Zero(t, c.table.Guard().Overdue)
+	require.Equal(t, lease.ExpiryGuardState{Overdue: 100, Total: 1000}, c.told[1])
+	require.Zero(t, c.table.ExpiryGuardState().Overdue)
 	require.Len(t, c.told, 2, "it holds no more")
 }
 
@@ -129,7 +129,7 @@ func TestGuardDetectsGradualFailure(t *testing.T) {
 	c.run(3 * time.Minute)
 	t.Logf("%d of 1000 are kept", c.table.Len())
 	require.Greater(t, c.table.Len(), 600)
-	require.Equal(t, c.table.Len(), c.table.Guard().Overdue)
+	require.Equal(t, c.table.Len(), c.table.ExpiryGuardState().Overdue)
 	require.Len(t, c.told, 1)
 }
 
@@ -143,22 +143,22 @@ func TestGuardAfterAPause(t *testing.T) {
 	c.run(30 * time.Second)
 	require.Equal(t, 1000, c.table.Len())
 	require.Zero(t, c.overdue())
-	require.False(t, c.table.Guard().Holding)
+	require.False(t, c.table.ExpiryGuardState().Holding)
 }
 
 func TestRelease(t *testing.T) {
 	t.Parallel()
 	c := newSimulatedService(t, 1000)
-	require.Zero(t, c.table.Release())
+	require.Zero(t, c.table.RemoveOverdue())
 	c.beats = func(i int) bool { return i >= 600 }
 	c.run(35 * time.Second)
 	c.beats = func(i int) bool { return i >= 650 }
 	c.run(18 * time.Second) // the fifty are silent, and not due
-	require.Equal(t, 600, c.table.Guard().Overdue)
-	require.Equal(t, 600, c.table.Release())
+	require.Equal(t, 600, c.table.ExpiryGuardState().Overdue)
+	require.Equal(t, 600, c.table.RemoveOverdue())
 	require.Equal(t, 400, c.table.Len())
 	require.Len(t, c.told, 2)
-	require.Equal(t, lease.GuardState{Total: 400}, c.told[1])
+	require.Equal(t, lease.ExpiryGuardState{Total: 400}, c.told[1])
 	c.run(time.Minute)
 	require.Equal(t, 350, c.table.Len(), "those that were released are no reason to keep others")
 	require.Len(t, c.told, 2)
@@ -171,9 +171,9 @@ func TestGuardMinimum(t *testing.T) {
 		c := newSimulatedService(t, size)
 		c.beats = func(int) bool { return false }
 		c.run(time.Minute)
-		require.Equal(t, holds, c.table.Guard().Holding)
+		require.Equal(t, holds, c.table.ExpiryGuardState().Holding)
 		require.Equal(t, holds, c.table.Len() == size)
-		require.Equal(t, lease.GuardState{}, table.Guard())
+		require.Equal(t, lease.ExpiryGuardState{}, table.ExpiryGuardState())
 	}
 }
 
@@ -195,13 +195,13 @@ func TestOverdueIsReported(t *testing.T) {
 	require.Equal(t, 3, s.calls)
 	require.False(t, s.last[firstKey].Overdue)
 	require.Equal(t, 30*time.Second, s.last[firstKey].Left)
-	require.True(t, table.Guard().Holding)
+	require.True(t, table.ExpiryGuardState().Holding)
 	c.advance(30 * time.Second)
 	table.Sweep()
-	require.Equal(t, 1, table.Release())
+	require.Equal(t, 1, table.RemoveOverdue())
 	require.Nil(t, s.last[firstKey])
 	require.Equal(t, 5, s.calls)
-	require.Equal(t, lease.GuardState{}, table.Guard())
+	require.Equal(t, lease.ExpiryGuardState{}, table.ExpiryGuardState())
 }
 
 // A node that lags behind may send a lease that has already expired here. The guard must count that lease once.

@@ -50,12 +50,12 @@ type Caller struct {
 	Admin bool
 }
 
-// holder is the owner of a lease, and the API key that last renewed it. Nodes of earlier releases send no owner, and any caller may
-// change a lease without one.
-type holder struct{ owner, apiKey string }
+// leaseHolder is the owner of a lease, and the API key that last renewed it. Nodes of earlier releases send no owner, and any caller
+// may change a lease without one.
+type leaseHolder struct{ owner, apiKey string }
 
 // compare orders holders so that a known owner is greater than an empty one.
-func (h holder) compare(other holder) int {
+func (h leaseHolder) compare(other leaseHolder) int {
 	return cmp.Or(strings.Compare(h.owner, other.owner), strings.Compare(h.apiKey, other.apiKey))
 }
 
@@ -68,7 +68,7 @@ var ErrOtherOwner = status.New(status.PermissionDenied, "anothers_instance", "th
 type entry struct {
 	key    Key
 	stamp  registry.Stamp
-	holder holder
+	holder leaseHolder
 	// owner points to the counters of holder.owner. It is set when the entry is added to the store.
 	owner *owner
 	// registration is nil in a tombstone. revision is the hash of the registration.
@@ -97,26 +97,26 @@ const (
 
 func (e *entry) isTombstone() bool { return e.registration == nil }
 
-// isRecalled reports whether the lease was restored from a client's cache after the registry restarted.
-func (e *entry) isRecalled() bool { return e.stamp.Count == 0 }
+// isRestoredFromCache reports whether the lease was restored from a client's cache after the registry restarted.
+func (e *entry) isRestoredFromCache() bool { return e.stamp.Count == 0 }
 
 // ttl returns how long the lease stays valid after a renewal. It must not be called on a tombstone.
 func (e *entry) ttl() time.Duration { return time.Duration(e.registration.TTL) * time.Second }
 
-// isSilent reports whether the lease has not been renewed for half of its TTL, and so has missed a heartbeat.
-func (e *entry) isSilent(now time.Duration) bool { return e.deadline-now < e.ttl()/2 }
+// hasMissedHeartbeat reports whether the lease has not been renewed for half of its TTL, and so has missed a heartbeat.
+func (e *entry) hasMissedHeartbeat(now time.Duration) bool { return e.deadline-now < e.ttl()/2 }
 
 func (e *entry) hasRevision(revision string) bool {
 	n, err := strconv.ParseUint(revision, 16, 64)
 	return err == nil && len(revision) == 16 && n == e.revision
 }
 
-// holderAfter returns the owner and API key that the lease will have once the caller has replaced or renewed it.
-func (e *entry) holderAfter(caller Caller) holder {
+// holderAfterWriteBy returns the owner and API key that the lease will have once the caller has replaced or renewed it.
+func (e *entry) holderAfterWriteBy(caller Caller) leaseHolder {
 	if caller.Admin && e.holder.owner != caller.Owner {
 		return e.holder
 	}
-	return holder{caller.Owner, caller.APIKey}
+	return leaseHolder{caller.Owner, caller.APIKey}
 }
 
 // checkOwner returns ErrOtherOwner unless the caller owns the lease, the caller is an admin, or the lease has no owner.

@@ -139,7 +139,7 @@ func TestTablesAgree(t *testing.T) {
 			},
 			"beat": func(t *rapid.T) {
 				at, k := table(t), key.Draw(t, "key")
-				checkOwnership(t, at, k, func(by lease.Caller) error { _, err := at.Beat(by, k.Service, k.ID, ""); return err })
+				checkOwnership(t, at, k, func(by lease.Caller) error { _, err := at.Heartbeat(by, k.Service, k.ID, ""); return err })
 			},
 			"drop": func(t *rapid.T) {
 				at, k := table(t), key.Draw(t, "key")
@@ -291,7 +291,7 @@ func (i *instance) live(t *rapid.T, f *fleet, node *rapid.Generator[int]) {
 		return
 	}
 	at := f.tables[node.Draw(t, "at")]
-	_, err := at.Beat(anonymous, i.key.Service, i.key.ID, "")
+	_, err := at.Heartbeat(anonymous, i.key.Service, i.key.ID, "")
 	require.NoError(t, err)
 	require.Contains(t, keys(at), i.key)
 	i.next = f.at.Add(time.Duration(rapid.IntRange(0, 4000).Draw(t, "pause")) * time.Millisecond)

@@ -8,7 +8,7 @@ type owner struct {
 	leasesByAPIKey map[string]int
 	// entries counts the owner's leases and tombstones, and expired counts its items in the expiryHistory.
 	entries, expired int
-	guard            guard
+	guard            expiryGuard
 	// counts says how many of the owner's leases were late or expired when the table was last scanned.
 	counts leaseCounts
 }
@@ -32,7 +32,7 @@ func withinQuota(own, taken, capacity int) bool { return own < quotaFactor*(capa
 func (x *ownerIndex) add(e *entry) {
 	o := x.byName[e.holder.owner]
 	if o == nil {
-		o = &owner{name: e.holder.owner, leasesByAPIKey: make(map[string]int), guard: guard{recoveredAt: -maxLifetime}}
+		o = &owner{name: e.holder.owner, leasesByAPIKey: make(map[string]int), guard: expiryGuard{recoveredAt: -maxLifetime}}
 		x.byName[o.name] = o
 	}
 	e.owner, e.holder.owner = o, o.name // All entries of an owner share one copy of the name.

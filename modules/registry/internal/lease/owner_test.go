@@ -94,7 +94,7 @@ func (c *simulatedOwners) run(seconds int) {
 		for o, size := range c.sizes {
 			for i := c.dead[o]; i < size; i++ {
 				if (int(c.at.Unix())+i)%10 == 0 {
-					_, _ = c.table.Beat(c.owner(o), "s", c.id(o, i), "") // An expired instance does not register again.
+					_, _ = c.table.Heartbeat(c.owner(o), "s", c.id(o, i), "") // An expired instance does not register again.
 				}
 			}
 		}
@@ -164,9 +164,9 @@ func TestGuardNamesOwners(t *testing.T) {
 	c := newSimulatedOwners(t, 20, 20, 20)
 	c.dead = []int{20, 0, 20}
 	c.run(60)
-	g := c.table.Guard()
-	require.Equal(t, lease.GuardState{Holding: true, Since: g.Since, Overdue: 40, Total: 60, Owners: []string{"0", "2"}}, g)
+	g := c.table.ExpiryGuardState()
+	require.Equal(t, lease.ExpiryGuardState{Holding: true, Since: g.Since, Overdue: 40, Total: 60, Owners: []string{"0", "2"}}, g)
 	require.NotZero(t, g.Since)
-	require.Equal(t, 40, c.table.Release())
-	require.Equal(t, lease.GuardState{Total: 20}, c.table.Guard())
+	require.Equal(t, 40, c.table.RemoveOverdue())
+	require.Equal(t, lease.ExpiryGuardState{Total: 20}, c.table.ExpiryGuardState())
 }

@@ -29,7 +29,7 @@ func TestOnlyOwnerOrAdminChangesLease(t *testing.T) {
 		before := table.All()
 		_, same := table.Put(eve, firstKey.Service, firstKey.ID, plainRegistration)
 		_, others := table.Put(eve, firstKey.Service, firstKey.ID, otherRegistration)
-		_, beat := table.Beat(eve, firstKey.Service, firstKey.ID, "")
+		_, beat := table.Heartbeat(eve, firstKey.Service, firstKey.ID, "")
 		_, drop := table.Drop(eve, firstKey.Service, firstKey.ID)
 		for _, err := range []error{same, others, beat, drop} {
 			require.NotEmpty(t, modulestest.Refused(t, err, status.PermissionDenied, "anothers_instance").Details[status.DetailHint])
@@ -85,11 +85,11 @@ func TestAnyCallerChangesUnownedLease(t *testing.T) {
 	e, _ := newTable("e", c)
 	e.Merge(old)
 	c.advance(time.Second)
-	_, err = e.Beat(root, firstKey.Service, firstKey.ID, "")
+	_, err = e.Heartbeat(root, firstKey.Service, firstKey.ID, "")
 	require.NoError(t, err)
 	require.Empty(t, e.All()[0].Owner, "an admin takes nothing")
 	calls := seen.calls
-	_, err = e.Beat(eve, firstKey.Service, firstKey.ID, "")
+	_, err = e.Heartbeat(eve, firstKey.Service, firstKey.ID, "")
 	require.NoError(t, err)
 	require.Equal(t, "eve", e.All()[0].Owner)
 	records, pulses := e.TakeChanges()
@@ -99,7 +99,7 @@ func TestAnyCallerChangesUnownedLease(t *testing.T) {
 	require.Equal(t, "eve", a.All()[0].Owner)
 	require.Equal(t, calls+1, seen.calls, "whoever checks it has to know the new stamp")
 	require.Equal(t, full[0].Since, a.All()[0].Since, "it is as it was")
-	_, err = a.Beat(ada, firstKey.Service, firstKey.ID, "")
+	_, err = a.Heartbeat(ada, firstKey.Service, firstKey.ID, "")
 	require.ErrorIs(t, err, lease.ErrOtherOwner)
 }
 
@@ -125,7 +125,7 @@ func TestDropRevoked(t *testing.T) {
 	require.ElementsMatch(t, []lease.Key{firstKey, {Service: "svc", ID: "two"}}, z.DropRevoked(gone))
 	require.Empty(t, z.Holders())
 	z.TakeChanges() // The changes are lost.
-	_, err = a.Beat(former, "svc", "two", "")
+	_, err = a.Heartbeat(former, "svc", "two", "")
 	require.NoError(t, err)
 	_, pulses := a.TakeChanges()
 	require.Empty(t, z.MergeHeartbeats(pulses))

@@ -54,7 +54,7 @@ func (t *Table) Records(wanted []registry.Pulse) []registry.Record {
 func (t *Table) Fetch(afterService, afterID string, limit int) (records []registry.Record, more bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	now, all := t.now(), t.store.sorted()
+	now, all := t.now(), t.store.sortedEntries()
 	at, found := slices.BinarySearchFunc(all, Key{afterService, afterID}, func(e *entry, k Key) int { return e.key.compare(k) })
 	if found {
 		at++
@@ -116,13 +116,13 @@ func (t *Table) MergeHeartbeats(pulses []registry.Pulse) (wanted []registry.Puls
 	return wanted
 }
 
-// Recall restores leases that a client has cached from before this node started. coverage is for how long this node has been receiving
-// leases. A lease that the node lacks was not renewed in that time, which limits its remaining time.
+// RestoreFromCache restores leases that a client has cached from before this node started. coverage is for how long this node has been
+// receiving leases. A lease that the node lacks was not renewed in that time, which limits its remaining time.
 //
 // A restored lease has the lowest version (a zero Stamp), so any write replaces it, and nodes of earlier releases ignore it. Its owner
 // and its health check are unknown. The instance therefore has to register again instead of renewing, and the lease expires even
 // during an outage.
-func (t *Table) Recall(records []registry.Record, coverage time.Duration) {
+func (t *Table) RestoreFromCache(records []registry.Record, coverage time.Duration) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	now := t.now()
@@ -130,7 +130,7 @@ func (t *Table) Recall(records []registry.Record, coverage time.Duration) {
 		r.Stamp, r.Checked, r.Owner, r.APIKey, r.Registration.Check = registry.Stamp{}, registry.Stamp{}, "", "", registry.Check{}
 		r.Left = min(r.Left, time.Duration(r.Registration.TTL)*time.Second-coverage)
 		e := entryFromRecord(&r)
-		if e == nil || e.deadline == 0 || t.store.entries[e.key] != nil || t.expired.count(e.key) > 0 || t.owners.live >= t.params.MaxLeases {
+		if e == nil || e.deadline == 0 || t.store.entries[e.key] != nil || t.expired.lastStampCount(e.key) > 0 || t.owners.live >= t.params.MaxLeases {
 			continue
 		}
 		e.deadline, e.lastRenewal, e.renewedLocally = e.deadline+now, e.lastRenewal+now, true
@@ -139,13 +139,13 @@ func (t *Table) Recall(records []registry.Record, coverage time.Duration) {
 	}
 }
 
-// Recalled returns the remaining time of each changed lease that was restored from a client's cache after a restart.
-func (t *Table) Recalled(changes []registry.Change) (recalled []registry.Pulse) {
+// RestoredLeaseTimes returns the remaining time of each changed lease that was restored from a client's cache after a restart.
+func (t *Table) RestoredLeaseTimes(changes []registry.Change) (recalled []registry.Pulse) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	now := t.now()
 	for _, c := range changes {
-		if e := t.store.findLease(Key{c.Service, c.ID}); e != nil && e.isRecalled() && c.Instance != nil {
+		if e := t.store.findLease(Key{c.Service, c.ID}); e != nil && e.isRestoredFromCache() && c.Instance != nil {
 			recalled = append(recalled, registry.Pulse{Service: c.Service, ID: c.ID, Left: e.deadline - now})
 		}
 	}
@@ -155,7 +155,7 @@ func (t *Table) Recalled(changes []registry.Change) (recalled []registry.Pulse) 
 // entryFromRecord converts a record to an entry whose times are relative to the present moment. It returns nil if the record is
 // invalid.
 func entryFromRecord(r *registry.Record) *entry {
-	e := &entry{key: Key{r.Service, r.ID}, stamp: r.Stamp, holder: holder{owner: r.Owner}, deadline: min(max(r.Left, 0), maxLifetime), lastRenewal: -maxLifetime}
+	e := &entry{key: Key{r.Service, r.ID}, stamp: r.Stamp, holder: leaseHolder{owner: r.Owner}, deadline: min(max(r.Left, 0), maxLifetime), lastRenewal: -maxLifetime}
 	if !e.key.valid() || !validStamp(r.Stamp) || r.Stamp.Count == 0 && (r.Gone || r.Stamp.Node != "") {
 		return nil
 	}
@@ -197,15 +197,15 @@ func (t *Table) mergeEntry(e *entry) {
 	if old == nil {
 		// Other nodes may accept more leases than this node would, so the limit here is higher. An expired lease is accepted only if
 		// it has not already expired here. A new node needs such leases, because it may have to keep them during an outage.
-		expiredCount := t.expired.count(e.key)
-		if len(t.store.entries) < 4*t.params.MaxLeases && (!isExpired || e.stamp.Count > expiredCount) && (!e.isRecalled() || expiredCount == 0) {
+		expiredCount := t.expired.lastStampCount(e.key)
+		if len(t.store.entries) < 4*t.params.MaxLeases && (!isExpired || e.stamp.Count > expiredCount) && (!e.isRestoredFromCache() || expiredCount == 0) {
 			t.store.set(nil, e, now)
 		}
 		return
 	}
 	switch c := compareContent(e, old); {
 	case c == 0:
-		t.store.mergeEqual(old, e, now)
+		t.store.mergeSameVersion(old, e, now)
 	case c > 0:
 		t.store.set(old, e, now)
 		if t.store.inheritDeadline(e, old, now) {
@@ -222,7 +222,7 @@ func (t *Table) mergeEntry(e *entry) {
 // the instance has been sending heartbeats to the loser's node. A winning tombstone is kept long enough to reach the nodes that lack
 // it.
 func (s *store) inheritDeadline(e, other *entry, now time.Duration) (longer bool) {
-	if !other.isRecalled() { // A recalled lease is no evidence of a heartbeat.
+	if !other.isRestoredFromCache() { // A recalled lease is no evidence of a heartbeat.
 		e.lastRenewal = max(e.lastRenewal, other.lastRenewal)
 	}
 	until := now + tombstoneGrace
@@ -232,15 +232,15 @@ func (s *store) inheritDeadline(e, other *entry, now time.Duration) (longer bool
 	if until <= e.deadline {
 		return false
 	}
-	s.extend(e, until, other.renewedLocally, now)
+	s.setDeadline(e, until, other.renewedLocally, now)
 	return true
 }
 
-// mergeEqual merges another copy of the same version of a lease into e. It keeps the later deadline and the winning health result. It
-// also takes the owner and the gRPC check from other if e lacks them, because earlier releases drop both.
-func (s *store) mergeEqual(e, other *entry, now time.Duration) {
+// mergeSameVersion merges another copy of the same version of a lease into e. It keeps the later deadline and the winning health
+// result. It also takes the owner and the gRPC check from other if e lacks them, because earlier releases drop both.
+func (s *store) mergeSameVersion(e, other *entry, now time.Duration) {
 	if other.deadline > e.deadline {
-		s.extend(e, other.deadline, false, now)
+		s.setDeadline(e, other.deadline, false, now)
 	}
 	if grpcCheckKey(other) > grpcCheckKey(e) {
 		e.registration = other.registration
@@ -266,7 +266,7 @@ func (s *store) mergeEqual(e, other *entry, now time.Duration) {
 // extendIfLater moves an entry's deadline to until, unless the deadline is already later.
 func (s *store) extendIfLater(e *entry, until, now time.Duration) {
 	if until > e.deadline {
-		s.extend(e, until, false, now)
+		s.setDeadline(e, until, false, now)
 	}
 }
 

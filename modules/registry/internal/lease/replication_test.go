@@ -19,7 +19,7 @@ func TestTakeChanges(t *testing.T) {
 	two := lease.Key{Service: "svc", ID: "two"}
 	put(t, a, firstKey, checkedRegistration)
 	put(t, a, two, plainRegistration)
-	_, err := a.Beat(anonymous, two.Service, two.ID, "")
+	_, err := a.Heartbeat(anonymous, two.Service, two.ID, "")
 	require.NoError(t, err)
 	records, pulses := a.TakeChanges()
 	require.Len(t, records, 2)
@@ -37,7 +37,7 @@ func TestTakeChanges(t *testing.T) {
 
 	t.Run("a heartbeat elsewhere", func(t *testing.T) {
 		c.advance(10 * time.Second)
-		_, err := b.Beat(anonymous, firstKey.Service, firstKey.ID, "")
+		_, err := b.Heartbeat(anonymous, firstKey.Service, firstKey.ID, "")
 		require.NoError(t, err)
 		records, pulses := b.TakeChanges()
 		require.Empty(t, records)
@@ -89,7 +89,7 @@ func TestWanted(t *testing.T) {
 	b, _ := newTable("b", c)
 	put(t, a, firstKey, plainRegistration)
 	a.TakeChanges() // the record is lost
-	_, err := a.Beat(anonymous, firstKey.Service, firstKey.ID, "")
+	_, err := a.Heartbeat(anonymous, firstKey.Service, firstKey.ID, "")
 	require.NoError(t, err)
 	_, pulses := a.TakeChanges()
 	require.Equal(t, pulses, b.MergeHeartbeats(pulses))
@@ -100,7 +100,7 @@ func TestWanted(t *testing.T) {
 
 	put(t, a, firstKey, otherRegistration)
 	a.TakeChanges()
-	_, err = a.Beat(anonymous, firstKey.Service, firstKey.ID, "")
+	_, err = a.Heartbeat(anonymous, firstKey.Service, firstKey.ID, "")
 	require.NoError(t, err)
 	_, pulses = a.TakeChanges()
 	require.Equal(t, pulses, b.MergeHeartbeats(pulses), "another version of it")

@@ -59,8 +59,8 @@ func (s *store) remove(e *entry) {
 	s.onChange(e.key, nil)
 }
 
-// extend sets an entry's deadline. If the deadline is in the future, the lease is no longer overdue.
-func (s *store) extend(e *entry, until time.Duration, renewedLocally bool, now time.Duration) {
+// setDeadline sets an entry's deadline. If the deadline is in the future, the lease is no longer overdue.
+func (s *store) setDeadline(e *entry, until time.Duration, renewedLocally bool, now time.Duration) {
 	e.deadline, e.renewedLocally = until, renewedLocally
 	if !e.isTombstone() {
 		e.lastRenewal = until - e.ttl()
@@ -101,17 +101,17 @@ func (s *store) markDirty(e *entry, update pendingUpdate) {
 	e.pending = max(e.pending, update)
 }
 
-// sorted returns all entries, sorted by key. The result is cached, because a new node fetches the table page by page.
-func (s *store) sorted() []*entry {
+// sortedEntries returns all entries, sorted by key. The result is cached, because a new node fetches the table page by page.
+func (s *store) sortedEntries() []*entry {
 	if s.sortedCache == nil {
 		s.sortedCache = slices.SortedFunc(maps.Values(s.entries), func(a, b *entry) int { return a.key.compare(b.key) })
 	}
 	return s.sortedCache
 }
 
-// scan returns the leases that are past their deadline. It also counts each owner's late leases, removes old tombstones, and sets when
-// the next scan is needed.
-func (s *store) scan(now time.Duration) (due []*entry) {
+// scanDeadlines returns the leases that are past their deadline. It also counts each owner's late leases, removes old tombstones, and
+// sets when the next scan is needed.
+func (s *store) scanDeadlines(now time.Duration) (due []*entry) {
 	s.nextSweep = math.MaxInt64
 	for _, o := range s.owners.byName {
 		o.counts = leaseCounts{total: o.live}
@@ -124,7 +124,7 @@ func (s *store) scan(now time.Duration) (due []*entry) {
 		s.nextSweep = min(s.nextSweep, e.deadline)
 		switch {
 		case e.isTombstone():
-		case e.isRecalled(): // A recalled lease gets no heartbeats, so its silence is no sign of an outage.
+		case e.isRestoredFromCache(): // A recalled lease gets no heartbeats, so its silence is no sign of an outage.
 			e.owner.counts.total--
 			if now >= e.deadline {
 				due = append(due, e)
@@ -133,7 +133,7 @@ func (s *store) scan(now time.Duration) (due []*entry) {
 			due = append(due, e)
 			e.owner.counts.due++
 			e.owner.counts.silent++
-		case e.isSilent(now):
+		case e.hasMissedHeartbeat(now):
 			e.owner.counts.silent++
 		}
 	}

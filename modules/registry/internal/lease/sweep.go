@@ -16,12 +16,12 @@ func (t *Table) Sweep() {
 	if now < t.store.nextSweep && t.guards.holding == 0 {
 		return
 	}
-	due := t.store.scan(now)
+	due := t.store.scanDeadlines(now)
 	t.store.nextSweep = min(t.store.nextSweep, t.expired.scan(now, t.store.findLease))
 	changed := t.guards.update(now)
 	var expired []Key
 	for _, e := range due {
-		if e.isRecalled() || e.owner.guard.allowsExpiry(e, now) {
+		if e.isRestoredFromCache() || e.owner.guard.allowsExpiry(e, now) {
 			t.expire(e, now, now)
 			expired = append(expired, e.key)
 		} else if t.store.setOverdue(e, true) {
@@ -32,37 +32,37 @@ func (t *Table) Sweep() {
 		t.params.OnExpire(expired)
 	}
 	if changed {
-		t.params.OnGuardChange(t.guardState())
+		t.params.OnGuardChange(t.expiryGuardStateLocked())
 	}
 }
 
-// Release removes the expired leases that were kept because of a suspected outage, and returns their number. An operator calls it to
-// confirm that those instances are dead. Expiry resumes, and is suspended again if too many of the remaining leases miss their
+// RemoveOverdue removes the expired leases that were kept because of a suspected outage, and returns their number. An operator calls
+// it to confirm that those instances are dead. Expiry resumes, and is suspended again if too many of the remaining leases miss their
 // heartbeats.
-func (t *Table) Release() int {
+func (t *Table) RemoveOverdue() int {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	now := t.now()
-	due := t.store.scan(now)
+	due := t.store.scanDeadlines(now)
 	longAgo := now - guardWindow // Backdated, so that released leases do not count towards a new hold.
 	for _, e := range due {
 		t.expire(e, longAgo, now)
 	}
-	if t.guards.releaseAll() {
-		t.params.OnGuardChange(t.guardState())
+	if t.guards.resumeAllExpiry() {
+		t.params.OnGuardChange(t.expiryGuardStateLocked())
 	}
 	return len(due)
 }
 
-// Guard reports whether expired leases are being kept because of a suspected outage, and for which owners.
-func (t *Table) Guard() GuardState {
+// ExpiryGuardState reports whether expired leases are being kept because of a suspected outage, and for which owners.
+func (t *Table) ExpiryGuardState() ExpiryGuardState {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return t.guardState()
+	return t.expiryGuardStateLocked()
 }
 
-func (t *Table) guardState() GuardState {
-	g := GuardState{Holding: t.guards.holding > 0, Since: t.guards.since, Overdue: t.store.overdue, Total: t.owners.live}
+func (t *Table) expiryGuardStateLocked() ExpiryGuardState {
+	g := ExpiryGuardState{Holding: t.guards.holding > 0, Since: t.guards.since, Overdue: t.store.overdue, Total: t.owners.live}
 	for _, o := range t.owners.byName {
 		if o.guard.holding && o.name != "" {
 			g.Owners = append(g.Owners, o.name)
@@ -84,11 +84,11 @@ func (t *Table) expire(e *entry, at, now time.Duration) {
 type expiryHistory struct {
 	owners   *ownerIndex
 	capacity int
-	byKey    map[Key]expiry
+	byKey    map[Key]expiredLease
 }
 
-// expiry records one expired lease. count is the lease's last version number (Stamp.Count).
-type expiry struct {
+// expiredLease records one expired lease. count is the lease's last version number (Stamp.Count).
+type expiredLease struct {
 	count               uint64
 	expiredAt, forgetAt time.Duration
 	owner               *owner
@@ -118,8 +118,8 @@ func (h *expiryHistory) scan(now time.Duration, find func(Key) *entry) (next tim
 // or if its owner has used up its quota of the history.
 func (h *expiryHistory) add(e *entry, at, now time.Duration) {
 	before, known := h.byKey[e.key]
-	if known || !e.isRecalled() && withinQuota(e.owner.expired, len(h.byKey), h.capacity) {
-		h.byKey[e.key] = expiry{max(before.count, e.stamp.Count), at, now + e.ttl() + tombstoneGrace, e.owner}
+	if known || !e.isRestoredFromCache() && withinQuota(e.owner.expired, len(h.byKey), h.capacity) {
+		h.byKey[e.key] = expiredLease{max(before.count, e.stamp.Count), at, now + e.ttl() + tombstoneGrace, e.owner}
 		e.owner.expired++
 	}
 	if known {
@@ -128,5 +128,5 @@ func (h *expiryHistory) add(e *entry, at, now time.Duration) {
 	}
 }
 
-// count returns the version number (Stamp.Count) that a lease had when it expired, or 0 if the key is not in the history.
-func (h *expiryHistory) count(k Key) uint64 { return h.byKey[k].count }
+// lastStampCount returns the version number (Stamp.Count) that a lease had when it expired, or 0 if the key is not in the history.
+func (h *expiryHistory) lastStampCount(k Key) uint64 { return h.byKey[k].count }

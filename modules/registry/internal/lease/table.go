@@ -27,7 +27,7 @@ type Params struct {
 	OnChange func(key Key, now *State)
 	// OnGuardChange is called when expiry is suspended for an owner because of a suspected outage, and when it has resumed for all
 	// owners. It runs under the table's lock, and must not block or call the table. It may be nil.
-	OnGuardChange func(GuardState)
+	OnGuardChange func(ExpiryGuardState)
 	// OnExpire is called with the leases that were removed because they were not renewed. It runs under the table's lock, and must not
 	// block or call the table. It may be nil.
 	OnExpire func([]Key)
@@ -42,7 +42,7 @@ func (p Params) withDefaults() Params {
 		p.OnChange = func(Key, *State) {}
 	}
 	if p.OnGuardChange == nil {
-		p.OnGuardChange = func(GuardState) {}
+		p.OnGuardChange = func(ExpiryGuardState) {}
 	}
 	if p.OnExpire == nil {
 		p.OnExpire = func([]Key) {}
@@ -77,7 +77,7 @@ type Table struct {
 	store   *store
 	owners  *ownerIndex
 	expired *expiryHistory
-	guards  guardSet
+	guards  expiryGuards
 }
 
 // New returns an empty table.
@@ -87,8 +87,8 @@ func New(p Params) *Table {
 	return &Table{
 		params: p, start: p.Now(), owners: owners,
 		store:   &store{owners: owners, onChange: p.OnChange, entries: make(map[Key]*entry)},
-		expired: &expiryHistory{owners: owners, capacity: 2 * p.MaxLeases, byKey: make(map[Key]expiry)},
-		guards:  guardSet{owners: owners, minSilent: p.GuardMin, wallClock: p.Now},
+		expired: &expiryHistory{owners: owners, capacity: 2 * p.MaxLeases, byKey: make(map[Key]expiredLease)},
+		guards:  expiryGuards{owners: owners, minSilent: p.GuardMin, wallClock: p.Now},
 	}
 }
 
@@ -104,9 +104,9 @@ func (t *Table) Put(caller Caller, service, id string, r registry.Registration) 
 	defer t.mu.Unlock()
 	now := t.now()
 	old := t.store.entries[k]
-	recalled := old != nil && old.isRecalled()
+	recalled := old != nil && old.isRestoredFromCache()
 	created := old == nil || old.isTombstone() || recalled
-	held := holder{caller.Owner, caller.APIKey}
+	held := leaseHolder{caller.Owner, caller.APIKey}
 	if !created {
 		if err := old.checkOwner(caller); err != nil {
 			return registry.Lease{}, err
@@ -115,7 +115,7 @@ func (t *Table) Put(caller Caller, service, id string, r registry.Registration) 
 			t.renew(old, caller, now)
 			return old.reply(), nil
 		}
-		held = old.holderAfter(caller)
+		held = old.holderAfterWriteBy(caller)
 	}
 	if created && !recalled { // A recalled lease already occupies a slot.
 		if err := t.checkQuota(held.owner, old != nil); err != nil {
@@ -134,14 +134,14 @@ func (t *Table) Put(caller Caller, service, id string, r registry.Registration) 
 	return reply, nil
 }
 
-// Beat renews a lease. An empty revision matches any. The error is NotFound "unknown_lease" if the lease has expired, was dropped, has
-// another revision, or has not reached this node. The instance must then register again. For another owner's lease the error is
-// ErrOtherOwner.
-func (t *Table) Beat(caller Caller, service, id, revision string) (registry.Lease, error) {
+// Heartbeat renews a lease. An empty revision matches any. The error is NotFound "unknown_lease" if the lease has expired, was
+// dropped, has another revision, or has not reached this node. The instance must then register again. For another owner's lease the
+// error is ErrOtherOwner.
+func (t *Table) Heartbeat(caller Caller, service, id, revision string) (registry.Lease, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	e := t.store.findLease(Key{service, id})
-	if e == nil || e.isRecalled() || revision != "" && !e.hasRevision(revision) {
+	if e == nil || e.isRestoredFromCache() || revision != "" && !e.hasRevision(revision) {
 		return registry.Lease{}, status.New(status.NotFound, "unknown_lease", "unknown instance of %.64q", service).
 			With(status.DetailHint, "register the instance again, with its full registration")
 	}
@@ -228,7 +228,7 @@ func (t *Table) All() []State {
 	defer t.mu.Unlock()
 	now := t.now()
 	all := make([]State, 0, t.owners.live)
-	for _, e := range t.store.sorted() {
+	for _, e := range t.store.sortedEntries() {
 		if !e.isTombstone() {
 			all = append(all, *e.state(now))
 		}
@@ -241,7 +241,7 @@ func (t *Table) now() time.Duration { return t.params.Now().Sub(t.start) }
 
 // nextStamp returns the version for the next write to a lease, which is greater than all of its known versions. The caller holds mu.
 func (t *Table) nextStamp(k Key) registry.Stamp {
-	count := t.expired.count(k)
+	count := t.expired.lastStampCount(k)
 	if e := t.store.entries[k]; e != nil {
 		count = max(count, e.stamp.Count)
 	}
@@ -251,21 +251,21 @@ func (t *Table) nextStamp(k Key) registry.Stamp {
 // renew applies a heartbeat. If the lease's owner or API key changes, the lease gets a new version and is replicated. Revoking the old
 // API key then does not remove the lease on any node. The caller holds mu.
 func (t *Table) renew(e *entry, caller Caller, now time.Duration) {
-	if held := e.holderAfter(caller); held != e.holder {
+	if held := e.holderAfterWriteBy(caller); held != e.holder {
 		next := *e
 		next.stamp, next.holder, next.overdue, next.pending = t.nextStamp(e.key), held, false, noUpdate
 		t.store.set(e, &next, now)
 		t.store.markDirty(&next, recordUpdate)
 		e = &next
 	}
-	t.store.extend(e, now+e.ttl(), true, now)
+	t.store.setDeadline(e, now+e.ttl(), true, now)
 	t.store.markDirty(e, pulseUpdate)
 }
 
 // writeTombstone replaces a lease with a tombstone, which stays for as long as another node could have a copy of the lease. The caller
 // holds mu.
 func (t *Table) writeTombstone(e *entry, stamp registry.Stamp, now time.Duration) {
-	tombstone := &entry{key: e.key, stamp: stamp, holder: holder{owner: e.holder.owner}, deadline: now + e.ttl() + tombstoneGrace, lastRenewal: e.lastRenewal, renewedLocally: true}
+	tombstone := &entry{key: e.key, stamp: stamp, holder: leaseHolder{owner: e.holder.owner}, deadline: now + e.ttl() + tombstoneGrace, lastRenewal: e.lastRenewal, renewedLocally: true}
 	t.store.set(e, tombstone, now)
 	t.store.markDirty(tombstone, recordUpdate)
 }

@@ -150,7 +150,7 @@ func TestBeat(t *testing.T) {
 	table, seen := newTable("a", c)
 	unknown := func(revision string) {
 		t.Helper()
-		_, err := table.Beat(anonymous, firstKey.Service, firstKey.ID, revision)
+		_, err := table.Heartbeat(anonymous, firstKey.Service, firstKey.ID, revision)
 		require.NotEmpty(t, modulestest.Refused(t, err, status.NotFound, "unknown_lease").Details[status.DetailHint])
 	}
 	unknown("")
@@ -158,7 +158,7 @@ func TestBeat(t *testing.T) {
 	for _, revision := range []string{"", e.Revision} {
 		c.advance(29 * time.Second)
 		table.Sweep()
-		got, err := table.Beat(anonymous, firstKey.Service, firstKey.ID, revision)
+		got, err := table.Heartbeat(anonymous, firstKey.Service, firstKey.ID, revision)
 		require.NoError(t, err)
 		require.Equal(t, registry.Lease{Revision: e.Revision, TTL: 30, Beat: 10}, got)
 	}
@@ -217,7 +217,7 @@ func TestConcurrentUse(t *testing.T) {
 			k := lease.Key{Service: "svc", ID: strconv.Itoa(i % 2)}
 			for n := range 50 {
 				_, _ = table.Put(anonymous, k.Service, k.ID, registry.Registration{Address: "h:" + strconv.Itoa(n/10+1)})
-				_, _ = table.Beat(anonymous, k.Service, k.ID, "")
+				_, _ = table.Heartbeat(anonymous, k.Service, k.ID, "")
 				records, pulses := table.TakeChanges()
 				other.Merge(records)
 				other.Merge(table.Records(other.MergeHeartbeats(pulses)))
@@ -226,7 +226,7 @@ func TestConcurrentUse(t *testing.T) {
 					drop(t, table, k.Service, k.ID)
 				}
 				_, _ = table.Fetch("", "", 0)
-				_, _, _ = table.All(), table.Guard(), table.Release()
+				_, _, _ = table.All(), table.ExpiryGuardState(), table.RemoveOverdue()
 			}
 		})
 	}

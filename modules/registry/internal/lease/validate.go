@@ -29,7 +29,7 @@ const (
 // sorted without duplicates, and empty collections are nil. The result shares no memory with r, and validating it again does not
 // change it. The error has the code Invalid, and lists the problems.
 func Validate(service, id string, r registry.Registration) (registry.Registration, error) {
-	var p problems
+	var p validationErrors
 	p.require(validService(service), "service must be 1 to %d of a-z, 0-9, '.', '-', '_' and begin with a letter or digit", registry.MaxName)
 	p.require(validID(id), "id must be 1 to %d printable ASCII characters without spaces and / ? # %%, and not . or ..", registry.MaxID)
 	address, err := normalizeAddress(r.Address)
@@ -54,19 +54,21 @@ func Validate(service, id string, r registry.Registration) (registry.Registratio
 	return r, nil
 }
 
-// problems collects the validation errors of a registration. Each one names its field.
-type problems []string
+// validationErrors collects the validation errors of a registration. Each one names its field.
+type validationErrors []string
 
-func (p *problems) add(format string, args ...any) { *p = append(*p, fmt.Sprintf(format, args...)) }
+func (p *validationErrors) add(format string, args ...any) {
+	*p = append(*p, fmt.Sprintf(format, args...))
+}
 
-// require adds a problem unless ok is true.
-func (p *problems) require(ok bool, format string, args ...any) {
-	if !ok {
+// require adds a problem unless condition is true.
+func (p *validationErrors) require(condition bool, format string, args ...any) {
+	if !condition {
 		p.add(format, args...)
 	}
 }
 
-func (p *problems) err() error {
+func (p *validationErrors) err() error {
 	all := *p
 	if len(all) == 0 {
 		return nil
@@ -78,7 +80,7 @@ func (p *problems) err() error {
 }
 
 // checkList validates a list of at most upper values, and returns a sorted copy without duplicates.
-func (p *problems) checkList(field string, values []string, upper int, what string, valid func(string) bool) []string {
+func (p *validationErrors) checkList(field string, values []string, upper int, what string, valid func(string) bool) []string {
 	if len(values) == 0 {
 		return nil
 	}
@@ -95,7 +97,7 @@ func (p *problems) checkList(field string, values []string, upper int, what stri
 }
 
 // checkMetadata validates the metadata, and returns a copy.
-func (p *problems) checkMetadata(m map[string]string) map[string]string {
+func (p *validationErrors) checkMetadata(m map[string]string) map[string]string {
 	if len(m) == 0 {
 		return nil
 	}
@@ -112,7 +114,7 @@ func (p *problems) checkMetadata(m map[string]string) map[string]string {
 }
 
 // checkNumber replaces a zero with the default, and checks that the number is within its bounds.
-func (p *problems) checkNumber(field string, n *int, def, lower, upper int) {
+func (p *validationErrors) checkNumber(field string, n *int, def, lower, upper int) {
 	if *n == 0 {
 		*n = def
 	}
@@ -127,7 +129,7 @@ const (
 )
 
 // checkHealthCheck validates a health check and fills in its defaults. If no kind of check is selected, all other fields must be zero.
-func (p *problems) checkHealthCheck(c *registry.Check) {
+func (p *validationErrors) checkHealthCheck(c *registry.Check) {
 	if c.HTTP == "" && !c.TCP && !c.GRPC {
 		p.require(*c == registry.Check{}, "check must have http or tcp, or grpc")
 		return

@@ -79,11 +79,11 @@ func (rep *Replicator) Stop() {
 func (rep *Replicator) run(ctx context.Context) {
 	calls, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer cancel()
-	wake.Every(ctx, roundInterval, func(context.Context) { rep.round(calls, false) })
+	wake.Every(ctx, roundInterval, func(context.Context) { rep.sendPendingChanges(calls, false) })
 
 	defer time.AfterFunc(callTimeout, cancel).Stop()
 	rep.waitForSends()
-	rep.round(calls, true)
+	rep.sendPendingChanges(calls, true)
 	rep.waitForSends()
 }
 
@@ -97,8 +97,9 @@ func (rep *Replicator) waitForSends() {
 	}
 }
 
-// round updates the set of peers, queues the latest changes for each, and starts a send to each peer that has none in flight.
-func (rep *Replicator) round(ctx context.Context, final bool) {
+// sendPendingChanges updates the set of peers, queues the latest changes for each, and starts a send to each peer that has none in
+// flight.
+func (rep *Replicator) sendPendingChanges(ctx context.Context, final bool) {
 	records, pulses := rep.params.Table.TakeChanges()
 	rep.mu.Lock()
 	defer rep.mu.Unlock()

@@ -31,7 +31,7 @@ func TestChangesReplicateWithinASecond(t *testing.T) {
 		}
 		b := w.all()[1]
 		advanceTime(20 * time.Second)
-		_, err := b.table.Beat(anonymous, "shop", "0", "")
+		_, err := b.table.Heartbeat(anonymous, "shop", "0", "")
 		require.NoError(t, err)
 		advanceTime(time.Second)
 		for _, n := range w.all() {
@@ -133,7 +133,7 @@ func TestLostRecordIsRequested(t *testing.T) {
 		}
 		a.table.TakeChanges() // The changes are lost.
 		for i := range 1000 {
-			_, err := a.table.Beat(anonymous, "shop", fmt.Sprint(i), "")
+			_, err := a.table.Heartbeat(anonymous, "shop", fmt.Sprint(i), "")
 			require.NoError(t, err)
 		}
 		advanceTime(time.Second)

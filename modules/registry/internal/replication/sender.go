@@ -19,8 +19,8 @@ type peerSender struct {
 	mu sync.Mutex
 	// needsFullSync is true if the whole table must be sent, because the peer is new, a send has failed, or the queue has overflowed.
 	needsFullSync bool
-	records       map[key]queued[registry.Record]
-	pulses        map[key]queued[registry.Pulse]
+	records       map[key]queuedUpdate[registry.Record]
+	pulses        map[key]queuedUpdate[registry.Pulse]
 	sending       bool
 	// sendingAll is true while the whole table is being sent.
 	sendingAll bool
@@ -32,9 +32,9 @@ type peerSender struct {
 
 type key struct{ service, id string }
 
-// queued is a lease or heartbeat that waits to be sent to a peer. expiresAt is its deadline by the local clock, from which the
+// queuedUpdate is a lease or heartbeat that waits to be sent to a peer. expiresAt is its deadline by the local clock, from which the
 // remaining time is computed at the moment of sending.
-type queued[T any] struct {
+type queuedUpdate[T any] struct {
 	value     T
 	expiresAt time.Time
 }
@@ -48,11 +48,11 @@ func (p *peerSender) enqueue(records []registry.Record, pulses []registry.Pulse)
 		return
 	}
 	if p.records == nil {
-		p.records, p.pulses = make(map[key]queued[registry.Record]), make(map[key]queued[registry.Pulse])
+		p.records, p.pulses = make(map[key]queuedUpdate[registry.Record]), make(map[key]queuedUpdate[registry.Pulse])
 	}
 	now := time.Now()
 	for _, r := range records {
-		p.records[key{r.Service, r.ID}] = queued[registry.Record]{r, now.Add(r.Left)}
+		p.records[key{r.Service, r.ID}] = queuedUpdate[registry.Record]{r, now.Add(r.Left)}
 		delete(p.pulses, key{r.Service, r.ID})
 	}
 	for _, pulse := range pulses {
@@ -62,7 +62,7 @@ func (p *peerSender) enqueue(records []registry.Record, pulses []registry.Pulse)
 			p.records[k] = r
 			continue
 		}
-		p.pulses[k] = queued[registry.Pulse]{pulse, now.Add(pulse.Left)}
+		p.pulses[k] = queuedUpdate[registry.Pulse]{pulse, now.Add(pulse.Left)}
 	}
 	if len(p.records)+len(p.pulses) > maxQueued {
 		p.needsFullSync, p.records, p.pulses = true, nil, nil
@@ -100,7 +100,7 @@ func (p *peerSender) startSend(ctx context.Context, final bool) {
 }
 
 // send sends the whole table to the peer if all is true. Otherwise it sends the given leases (records) and heartbeats (pulses).
-func (p *peerSender) send(ctx context.Context, all bool, records map[key]queued[registry.Record], pulses map[key]queued[registry.Pulse]) error {
+func (p *peerSender) send(ctx context.Context, all bool, records map[key]queuedUpdate[registry.Record], pulses map[key]queuedUpdate[registry.Pulse]) error {
 	if all {
 		return p.sendAll(ctx)
 	}

@@ -67,7 +67,7 @@ func (f *feed) apply(changes []registry.Change, _ bool) {
 	}
 	f.seq++
 	f.changes[f.seq%eventBufferSize] = changes
-	f.events[f.seq%eventBufferSize] = f.encode("change", f.seq, Delta{f.seq, redactReasons(changes, noReasons)})
+	f.events[f.seq%eventBufferSize] = f.encode("change", f.seq, Delta{f.seq, redactHealthReasons(changes, hideAllHealthReasons)})
 	f.changed.Send()
 }
 
@@ -91,24 +91,24 @@ func (f *feed) next(after uint64, seesReasons func(service string) bool) (event 
 		return nil, after, f.changed.Next()
 	case after > 0 && after < f.seq && f.seq-after < eventBufferSize:
 		if seq = after + 1; seesReasons != nil {
-			return f.encode("change", seq, Delta{seq, redactReasons(f.changes[seq%eventBufferSize], seesReasons)}), seq, nil
+			return f.encode("change", seq, Delta{seq, redactHealthReasons(f.changes[seq%eventBufferSize], seesReasons)}), seq, nil
 		}
 		return f.events[seq%eventBufferSize], seq, nil
 	case seesReasons != nil:
 		return f.encode("snapshot", f.seq, f.buildSnapshot(seesReasons)), f.seq, nil
 	}
 	if f.snapshot == nil || f.seq-f.snapshotSeq > maxSnapshotLag {
-		f.snapshot, f.snapshotSeq = f.encode("snapshot", f.seq, f.buildSnapshot(noReasons)), f.seq
+		f.snapshot, f.snapshotSeq = f.encode("snapshot", f.seq, f.buildSnapshot(hideAllHealthReasons)), f.seq
 	}
 	return f.snapshot, f.snapshotSeq, nil
 }
 
-// noReasons is the filter for a client that may not see why any service's health checks fail.
-func noReasons(string) bool { return false }
+// hideAllHealthReasons is the filter for a client that may not see why any service's health checks fail.
+func hideAllHealthReasons(string) bool { return false }
 
-// redactReasons returns a copy of the changes without the explanations of failed health checks that the client may not see. It does
-// not modify the instances, which belong to the registry.Follower.
-func redactReasons(changes []registry.Change, seesReasons func(service string) bool) []registry.Change {
+// redactHealthReasons returns a copy of the changes without the explanations of failed health checks that the client may not see. It
+// does not modify the instances, which belong to the registry.Follower.
+func redactHealthReasons(changes []registry.Change, seesReasons func(service string) bool) []registry.Change {
 	out := slices.Clone(changes)
 	for n, c := range out {
 		if c.Instance != nil && c.Instance.Health.Reason != "" && !seesReasons(c.Service) {

@@ -106,7 +106,7 @@ func (r *reader) join(t require.TestingT, h *watch.Hub, last string) *reader {
 	w, err := h.Join()
 	require.NoError(t, err)
 	w.Resume(last)
-	w.ShowReasons(r.shown)
+	w.ShowHealthReasons(r.shown)
 	go func() {
 		defer close(r.ended)
 		defer w.Leave()

@@ -33,9 +33,11 @@ func (w *Watcher) Resume(id string) {
 	}
 }
 
-// ShowReasons lets the client see why a health check fails, for the services that seesReasons selects. By default, events have only
-// the health status.
-func (w *Watcher) ShowReasons(seesReasons func(service string) bool) { w.seesReasons = seesReasons }
+// ShowHealthReasons lets the client see why a health check fails, for the services that seesReasons selects. By default, events have
+// only the health status.
+func (w *Watcher) ShowHealthReasons(seesReasons func(service string) bool) {
+	w.seesReasons = seesReasons
+}
 
 // Stream is the response to which a watcher writes its events.
 type Stream interface {
