@@ -21,15 +21,18 @@ type admin struct {
 	deliveries *deliveryWriter
 }
 
-// List returns the entries that match the filter, newest event first. The entries of one event stay together: first those of its
-// subscribers at the time of publishing, then its unfinished replays. The last event's entries are always complete, so the result may
-// exceed f.Limit. To get the next page, set f.Before to that event's id.
+// List returns the state of each delivery that matches the filter, with one entry per event and subscriber. The newest event comes
+// first. Within an event, its subscribers at the time of publishing come first, and then its unfinished replays. Finished replays are
+// not listed.
 //
-// An entry is Delivered if its delivery no longer exists, even if an operator has dropped it. Only an outlet's entry is Dropped in
-// that case, until the event is replayed. Finished replays are not listed.
+// The last event's entries are always complete, so the result may exceed f.Limit. To get the next page, set f.Before to that event's
+// id.
 //
-// A filter by time finds only events whose id is within an hour of their time. That holds for all events, unless the clock was set
-// back by more.
+// A delivery that no longer exists is listed as Delivered, even if an operator has dropped it. The exception is a dropped delivery to
+// an outlet (a broker or webhook), which is listed as Dropped until the event is replayed.
+//
+// A filter by time finds only events whose time is within an hour of the timestamp in their id. That holds for all events, unless the
+// clock was set back by more.
 func (a *admin) List(ctx context.Context, f events.Filter) (entries []events.Entry, err error) {
 	if f.Limit <= 0 {
 		f.Limit = math.MaxInt
@@ -43,8 +46,8 @@ func (a *admin) List(ctx context.Context, f events.Filter) (entries []events.Ent
 	return entries, wrapError(err, "list events")
 }
 
-// selectEntries lists the entries in a state that only an existing delivery can have. It starts from the deliveries, which are few
-// even if there are millions of events. The inner query finds the event of entry number $9 + 1, where the result ends.
+// selectEntries lists waiting, retrying or parked deliveries with their events. It starts from the table deliveries, which is small
+// even if there are millions of events. The inner query applies the limit: the result ends with the event of match number $9 + 1.
 var selectEntries = logSQL.perEngine(
 	`SELECT d.event, coalesce(e.topic, ''), d.key, coalesce(e.version, 0), coalesce(e.schema, 0),
 		coalesce(e.time, 0), coalesce(e.trace, ''), coalesce(e.cause, ''),
@@ -61,7 +64,7 @@ var selectEntries = logSQL.perEngine(
 		(SELECT d.event FROM deliveries d WHERE `+deliveryFilterPostgres+` ORDER BY d.event DESC LIMIT 1 OFFSET $9), '')
 	ORDER BY d.event DESC, d.id`)
 
-// scanEntry scans a row of selectEntries.
+// scanEntry scans an event without its payload, followed by the state of one of its deliveries.
 func scanEntry(r row, e *events.Entry) error {
 	var at, due int64
 	v := &e.Event
@@ -71,19 +74,19 @@ func scanEntry(r row, e *events.Entry) error {
 	return err
 }
 
-// These bound the number of events in a page of listByEvent. Each page scans the whole table of deliveries once, so the page size
-// doubles as long as too few entries match the filter.
+// These constants bound how many events listByEvent reads per query. Each query scans the whole table of deliveries once, so the
+// number doubles as long as too few events match the filter.
 const (
 	minPageSize = 128
 	maxPageSize = 4096
 )
 
 var (
-	// selectEventPage reads a page of events, newest first. The filter's subscriber matches an original subscriber of the event, or
-	// one with an unfinished replay of it.
+	// selectEventPage reads the next batch of events that match a filter, newest first. A filter by subscriber matches an event that
+	// was published to that subscriber, or that is being replayed to it.
 	//
-	// If the filter selects Delivered, SQLite skips the events without a finished delivery, because a long backlog would produce many
-	// pages without a match. On PostgreSQL, listByEvent discards those events itself.
+	// If the filter selects the state Delivered, the SQLite text skips events without a finished delivery. A long backlog would
+	// otherwise produce many batches without a match. On PostgreSQL, listByEvent discards such events itself.
 	selectEventPage = logSQL.perEngine(
 		`SELECT id, topic, key, version, schema, time, trace, cause, subscribers FROM events
 			WHERE `+eventFilterSQLite+` AND ($7 = '' OR instr(',' || subscribers || ',', ',' || $7 || ',')
@@ -104,10 +107,12 @@ var (
 )
 
 const (
-	// hasFinishedDelivery matches an event if at least one of the filter's subscribers no longer has its original delivery.
+	// hasFinishedDelivery is an SQL condition for events that were delivered to the subscriber $7, or to any subscriber if $7 is
+	// empty. A finished delivery is deleted, so the condition looks for a missing row.
 	hasFinishedDelivery = `(id, CASE $7 WHEN '' THEN 1 + length(subscribers) - length(replace(subscribers, ',', '')) ELSE 1 END)
 			NOT IN (SELECT event, count(*) FROM deliveries WHERE replay = '' AND $7 IN ('', subscriber) GROUP BY event)`
-	// isOutlet matches the rows of outlets. A dropped delivery of any other subscriber is listed as delivered, as in earlier releases.
+	// isOutlet is an SQL condition for subscribers that forward events to a broker or webhook. Only their dropped deliveries are
+	// listed as dropped. Those of other subscribers are listed as delivered, as in earlier releases.
 	isOutlet = `subscriber LIKE 'outlet.%'`
 )
 
@@ -117,8 +122,8 @@ type eventWithSubscribers struct {
 	subscribers string
 }
 
-// listByEvent lists entries in any state. A finished delivery has no row, so the function reads the events page by page, newest first,
-// and adds their remaining deliveries.
+// listByEvent lists the deliveries that match f, including finished deliveries. Those have no row any more. So it reads the events in
+// batches, newest first, and looks up which of their deliveries still exist.
 func listByEvent(ctx context.Context, q statements, f events.Filter) (entries []events.Entry, err error) {
 	for size := minPageSize; ; size = min(2*size, maxPageSize) {
 		page, err := queryAll(ctx, q[selectEventPage], scanEventWithSubscribers, filterArgs(f, size)...)
@@ -162,12 +167,13 @@ func listByEvent(ctx context.Context, q statements, f events.Filter) (entries []
 	}
 }
 
-// entriesForEvent returns one entry for each subscriber of an event, followed by its replays. open has the event's unfinished
-// deliveries, and is modified.
+// entriesForEvent returns the state of an event's delivery to each of its subscribers, followed by its unfinished replays. unfinished
+// holds the event's deliveries that still exist, and is modified.
 func entriesForEvent(event *eventWithSubscribers, open []events.Entry) []events.Entry {
 	var entries []events.Entry
 	for name := range strings.SplitSeq(event.subscribers, ",") {
-		// The match is usually the first element. Only a delivery that a catch-up has created or moved comes later.
+		// The match is usually the first element. It comes later only if CatchUp has created or renumbered the delivery after the
+		// event was published.
 		i := slices.IndexFunc(open, func(e events.Entry) bool { return e.Subscriber == name && e.Replay == "" })
 		if i >= 0 {
 			entries = append(entries, open[i])
@@ -183,7 +189,7 @@ func entriesForEvent(event *eventWithSubscribers, open []events.Entry) []events.
 	return entries
 }
 
-// scanEventWithSubscribers scans a row of selectEventPage.
+// scanEventWithSubscribers scans an event without its payload, followed by the names of its subscribers.
 func scanEventWithSubscribers(r row, p *eventWithSubscribers) error {
 	var at int64
 	err := r.Scan(&p.ID, &p.Topic, &p.Key, &p.Version, &p.Schema, &at, &p.Trace, &p.Cause, &p.subscribers)
@@ -194,7 +200,7 @@ func scanEventWithSubscribers(r row, p *eventWithSubscribers) error {
 // scanDropped scans an event id and a subscriber.
 func scanDropped(r row, d *[2]string) error { return r.Scan(&d[0], &d[1]) }
 
-// scanDeliveryEntry scans a row of selectPageDeliveries. It sets only the id of the entry's event.
+// scanDeliveryEntry scans the state of an unfinished delivery. Of the delivery's event, it sets only the id.
 func scanDeliveryEntry(r row, e *events.Entry) error {
 	var due int64
 	err := r.Scan(&e.Event.ID, &e.Subscriber, &e.Replay, &e.State, &e.Attempts, &due, &e.Reason)
@@ -228,11 +234,12 @@ func (a *admin) Event(ctx context.Context, id string) (*events.Event, error) {
 	return &found[0], nil
 }
 
-// changeBatchSize limits the deliveries that an operator's command changes in one transaction. A write function blocks the module's
-// other writers, so a command works in batches of a few milliseconds each.
+// changeBatchSize limits how many deliveries an operator's command changes in one transaction. A transaction blocks the module's other
+// writers, so a command works in batches of a few milliseconds each.
 const changeBatchSize = 500
 
-// changeTimeout is how long a batch waits for the database. It is longer than a handler may hold its transaction by default.
+// changeTimeout is how long an operator's command, such as a retry or drop, waits for the database to write one batch. It is longer
+// than an event handler may hold its transaction by default.
 const changeTimeout = 45 * time.Second
 
 // errWritesBlocked is the error of a command whose batch has exceeded changeTimeout.
@@ -247,8 +254,8 @@ var (
 			AND `+deliveryState+` <> $11 ORDER BY d.id LIMIT $12`,
 		`SELECT d.id FROM deliveries d WHERE d.id > $9 AND d.id <= $10 AND `+deliveryFilterPostgres+`
 			AND `+deliveryState+` <> $11 ORDER BY d.id LIMIT $12`)
-	// resetAttempts, insertDropped and deleteDropped check the state $2 again, because it may have changed since the ids were
-	// selected.
+	// resetAttempts makes the listed deliveries due again. Like insertDropped and deleteDropped, it checks that each delivery is still
+	// in the state $2, which may have changed since the ids were selected.
 	resetAttempts = logSQL.perEngine(
 		`UPDATE deliveries AS d SET attempts = 0, due = 0, parked = 0, reason = ''
 			WHERE `+idInListSQLite+` AND ($2 = '' OR `+deliveryState+` = $2) AND `+deliveryState+` <> 'waiting'
@@ -261,7 +268,8 @@ var (
 			WHERE `+idInListSQLite+` AND ($2 = '' OR `+deliveryState+` = $2) ON CONFLICT DO NOTHING`,
 		`INSERT INTO dropped (event, subscriber) SELECT event, subscriber FROM deliveries AS d
 			WHERE `+idInListPostgres+` AND ($2 = '' OR `+deliveryState+` = $2) ON CONFLICT DO NOTHING`)
-	// selectOldestDeliveries hides its conditions from PostgreSQL's planner. The comment above selectPoll explains why.
+	// selectOldestDeliveries selects the oldest deliveries of the subscriber $1 with ids above $2. The subqueries and the CASE hide
+	// the conditions from PostgreSQL's planner, whose statistics of a queue table are usually wrong.
 	selectOldestDeliveries = logSQL.both(`SELECT d.id, d.event, coalesce((SELECT time FROM events WHERE id = d.event), 0) FROM deliveries d
 		WHERE d.id > (SELECT CAST($2 AS bigint)) AND CASE WHEN d.subscriber = $1 THEN d.replay = '' OR d.parked <> 0 ELSE false END
 		ORDER BY d.id LIMIT (SELECT CAST($3 AS bigint))`)
@@ -329,9 +337,11 @@ func dropDeliveries(ctx context.Context, q statements, ids string, state events.
 	return dropped, err
 }
 
-// DropOldest drops and returns up to limit of a subscriber's oldest deliveries with ids above after. It includes parked deliveries,
-// but not open replays. Their events have only an id, and a time if the log still has the event. Unlike Drop, it does not make other
-// nodes reload their deliveries.
+// DropOldest drops and returns up to limit of a subscriber's oldest deliveries with ids above afterID. It includes parked deliveries
+// (dead letters), but skips replays that are still being attempted.
+//
+// The Event of each returned delivery has only an id, and a time if the log still has the event. Unlike Drop, DropOldest does not make
+// other nodes reload their deliveries.
 func (a *admin) DropOldest(ctx context.Context, subscriber string, after int64, limit int) (oldest []events.Delivery, err error) {
 	scan := func(r row, d *events.Delivery) error {
 		var at int64
@@ -355,7 +365,7 @@ func (a *admin) DropOldest(ctx context.Context, subscriber string, after int64, 
 	return slices.DeleteFunc(oldest, func(d events.Delivery) bool { return !slices.Contains(dropped, d.ID) }), nil
 }
 
-// forEachBatch calls fn for each batch of deliveries that match f and are not in the state except. fn gets their ids as a JSON array.
+// forEachBatch calls fn for each batch of deliveries that match f and are not in skipState. fn gets their ids as a JSON array.
 // Deliveries that are added after the start are ignored, so the loop ends however fast they arrive.
 func (a *admin) forEachBatch(ctx context.Context, f events.Filter, except events.State, fn func(ctx context.Context, ids string) error) error {
 	f.Before = ""
@@ -392,11 +402,12 @@ var (
 			AND $7::text || $8::text IS NOT NULL ORDER BY id LIMIT $10`)
 )
 
-// Replay creates a new delivery to one subscriber for each matching event of the topics, oldest first and under the given replay id.
-// It returns their number. It ignores the filter's Subscriber and State, and events that are published after it has begun.
+// Replay delivers past events to one subscriber again. It creates a delivery for each event of the topics that matches f, oldest
+// first, and returns their number. replayID labels these deliveries, so that the subscriber does not discard them as duplicates.
+// Replay ignores f.Subscriber, f.State, and events that are published after it has begun.
 //
-// Replay commits the deliveries in batches, and calls committed after each. The deliveries have no events, which could take too much
-// memory. After an error, the deliveries that were counted remain.
+// Replay commits the deliveries in batches, and calls committed after each. Their field Event is nil, because the events could take
+// too much memory. After an error, the deliveries that were counted remain.
 func (a *admin) Replay(
 	ctx context.Context, subscriber, replay string, topics []string, f events.Filter, committed func([]events.Delivery),
 ) (n int, err error) {
@@ -418,7 +429,8 @@ func (a *admin) Replay(
 	}
 }
 
-// replayBatch creates deliveries for the events that selectEventsToReplay selects with args, and returns them after the commit.
+// replayBatch creates new deliveries for one batch of past events, and returns them after the commit. args are the parameters of
+// selectEventsToReplay, which selects the events.
 func (a *admin) replayBatch(
 	ctx context.Context, subscriber, replay string, args []any, committed func([]events.Delivery),
 ) (batch []events.Delivery, err error) {

@@ -13,8 +13,9 @@ import (
 )
 
 var (
-	// insertInletReceipts inserts one receipt on SQLite, and a whole batch on PostgreSQL. It sorts the batch, so that two nodes with
-	// overlapping batches take their locks in the same order and cannot deadlock.
+	// insertInletReceipts records the ids of messages from a broker or webhook, so that duplicates are recognized. It inserts one id
+	// on SQLite, and a whole batch on PostgreSQL. It sorts the batch, so that two nodes with overlapping batches take their locks in
+	// the same order and cannot deadlock.
 	insertInletReceipts = inletSQL.perEngine(
 		`INSERT INTO holon_inlet_receipts (inlet, source, id, stored_at) VALUES (?, ?, ?, ?) ON CONFLICT DO NOTHING`,
 		`INSERT INTO holon_inlet_receipts (inlet, source, id, stored_at)
@@ -24,8 +25,8 @@ var (
 		(SELECT inlet, source, id FROM holon_inlet_receipts WHERE stored_at < $1 ORDER BY stored_at LIMIT $2)`)
 )
 
-// insertArrivalEvents is like insertEventWithDeliveries, for many events. PostgreSQL calls nextval after it has sorted the rows, so
-// the delivery ids follow the order of the batch.
+// insertArrivalEvents inserts a batch of events and their deliveries in one statement. PostgreSQL calls nextval after it has sorted
+// the rows, so the delivery ids follow the order of the batch.
 const insertArrivalEvents = `WITH batch AS (
 		SELECT * FROM unnest($1::text[], $2::text[], $3::text[], $4::bigint[], $5::bigint[], $6::bigint[], $7::text[], $8::text[], $9::text[],
 			$10::bytea[], $11::bigint[], $12::text[])
@@ -37,8 +38,8 @@ const insertArrivalEvents = `WITH batch AS (
 	SELECT nextval('delivery_ids'), id, name, key, shard, '', 0, 0, (reason <> '')::int, reason
 	FROM batch, unnest(string_to_array(subscribers, ',')) AS name ORDER BY place`
 
-// Arrivals writes the messages that a module's inlets receive into its Log as events. It stores a receipt for each message that has an
-// id, to recognize duplicates. It is holon's machinery.
+// Arrivals stores the messages that a module receives from brokers and webhooks (its inlets) as events in the module's Log. It also
+// records the id of each message that has one, as a receipt, to recognize duplicates. Module authors do not need this type.
 type Arrivals struct {
 	db         *database
 	ids        *eventIDGenerator
@@ -47,8 +48,8 @@ type Arrivals struct {
 	queries    *storage.Queries[statements]
 }
 
-// NewArrivals adds the table of inlet receipts to the database of a log. It must be called before db is opened. The table has its own
-// migrations, so that a release without inlets can ignore it.
+// NewArrivals returns the store for the messages that a module receives from brokers and webhooks. It adds a table for their ids to
+// db, and must be called before db is opened. The table has its own migrations, so that a release without this feature can ignore it.
 func NewArrivals(db *storage.DB, log *Log) *Arrivals {
 	attachMigrations(db, "holon_inlet", "arrivals")
 	queries := storage.BindReadCommitted(db, func(ctx context.Context, db storage.DBTX) (statements, error) {
@@ -57,8 +58,8 @@ func NewArrivals(db *storage.DB, log *Log) *Arrivals {
 	return &Arrivals{db: log.db, ids: log.ids, deliveries: log.deliveries, events: log.events, queries: queries}
 }
 
-// Receive implements [events.ArrivalLog]. In one transaction it adds the receipts of a batch, sets New of each arrival, and appends
-// the events of the new ones. On PostgreSQL that takes two round trips.
+// Receive stores a batch of incoming messages as events, and skips duplicates. It sets the field New of each message that was not seen
+// before. All this happens in one transaction, which takes two round trips on PostgreSQL. Receive implements [events.ArrivalLog].
 func (s *Arrivals) Receive(ctx context.Context, batch []*events.Arrival, committed func(*events.Arrival, []events.Delivery)) error {
 	addReceipts, appendEvents := s.addReceiptsSQLite, s.appendEventsSQLite
 	if s.db.shared {
@@ -76,7 +77,8 @@ func (s *Arrivals) Receive(ctx context.Context, batch []*events.Arrival, committ
 	})
 }
 
-// addReceiptsSQLite inserts the receipts one by one, and sets New of each arrival. A message without an id is always new.
+// addReceiptsSQLite records the id of each incoming message, and sets the message's field New if the id was not recorded before. A
+// message without an id is always new.
 func (s *Arrivals) addReceiptsSQLite(ctx context.Context, q statements, batch []*events.Arrival) error {
 	now := s.db.now().UnixMicro()
 	for _, a := range batch {
@@ -108,8 +110,8 @@ func (s *Arrivals) addReceiptsPostgres(ctx context.Context, q statements, batch 
 	return err
 }
 
-// appendEventsSQLite appends the events one by one. It parks the deliveries of an arrival that has a Reason, and does not pass them to
-// committed.
+// appendEventsSQLite appends an event for each incoming message. If a message has a Reason, its deliveries are parked as dead letters
+// at once, and committed does not get them.
 func (s *Arrivals) appendEventsSQLite(ctx context.Context, batch []*events.Arrival, committed func(*events.Arrival, []events.Delivery)) error {
 	q, err := s.db.Within(ctx)
 	if err != nil {
@@ -168,7 +170,8 @@ func (s *Arrivals) appendEventsPostgres(ctx context.Context, batch []*events.Arr
 	})
 }
 
-// ForgetReceipts removes up to limit receipts that are older than before, and returns their number.
+// ForgetReceipts deletes up to limit recorded message ids that are older than cutoff, and returns their number. A duplicate of such a
+// message is no longer recognized.
 func (s *Arrivals) ForgetReceipts(ctx context.Context, before time.Time, limit int) (int, error) {
 	var n int64
 	err := s.queries.Write(storage.Freeing(ctx), func(ctx context.Context, q statements) (err error) {

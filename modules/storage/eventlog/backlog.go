@@ -20,17 +20,20 @@ var (
 )
 
 const (
-	// countedRows is a subquery for the deliveries with the ids in $2, and up to $4 of those above the floor $1. If the epoch is no
-	// longer $3, it ignores both and starts at the first delivery.
+	// countedRows is a subquery for the deliveries that a backlog count reads: those whose ids are listed in $2, and up to $4 with ids
+	// above $1. $3 is the value of currentEpoch for which $1 and $2 were computed. If the database was restarted or restored since,
+	// the subquery ignores both and starts at the first delivery.
 	countedRows = `(SELECT d.* FROM json_array_elements_text($2::json) AS value, LATERAL (
 				SELECT id, event, subscriber, replay, parked FROM deliveries WHERE ` + idEqualsValue + `
 			) AS d WHERE $3 = (SELECT ` + currentEpoch + `)
 		UNION ALL (SELECT id, event, subscriber, replay, parked FROM deliveries
 			WHERE id > (SELECT CASE WHEN $3 = ` + currentEpoch + ` THEN $1::bigint ELSE 0 END) ORDER BY id LIMIT (SELECT $4::bigint))
 		) AS deliveries`
-	// maxIDsBelowFloor limits the deliveries that a count reads by id. If there are more, the floor stays below the others.
+	// maxIDsBelowFloor limits how many old deliveries a backlog count looks up by id instead of scanning for them. If there are more,
+	// the scan starts early enough to cover the rest.
 	maxIDsBelowFloor = 1000
-	// fullCountInterval is how often the floor is reset to 0, so that rows which an operator has inserted with SQL are counted too.
+	// fullCountInterval is how often a backlog count scans the whole table of deliveries, so that rows which an operator has inserted
+	// with SQL are counted too.
 	fullCountInterval = time.Minute
 )
 
@@ -39,24 +42,25 @@ const backlogColumns = `SELECT subscriber, count(*) FILTER (WHERE parked = 0) AS
 	count(*) FILTER (WHERE parked = 0 AND replay <> '') AS replays, count(*) FILTER (WHERE parked <> 0) AS parked,
 	min(CASE WHEN parked = 0 AND replay = '' THEN event END) AS oldest`
 
-// backlogCounter counts the backlog on PostgreSQL without scanning the table of deliveries from its start.
+// backlogCounter counts the unfinished deliveries on PostgreSQL without scanning their table from its start. Such a scan would also
+// read all deleted rows, which PostgreSQL keeps while any older transaction is open.
 //
-// PostgreSQL keeps deleted rows while any older transaction is open, and such a scan would read them all. No new delivery can appear
-// below the horizon. So the counter scans only the ids above a floor, which follows the horizon, and reads the few remaining
-// deliveries below the floor by id.
+// The counter scans only the ids above a lower bound, the floor. It raises the floor only to ids below which no new delivery can
+// appear. It remembers the few deliveries that remain below the floor, and looks them up by id.
 type backlogCounter struct {
 	horizon *horizon
 
 	mu sync.Mutex
-	// During epoch, the only deliveries up to floor that can still exist are those in idsBelowFloor. resetAt is when floor was last
-	// set to 0. mu guards these four fields.
+	// floor is the id above which the count scans. idsBelowFloor lists the only deliveries up to floor that can still exist. Both are
+	// valid until the database is restarted or restored, which changes epoch. resetAt is when floor was last set to 0. mu guards these
+	// four fields.
 	epoch         string
 	floor         int64
 	idsBelowFloor []int64
 	resetAt       time.Time
 }
 
-// count raises the floor towards the horizon, and returns the backlog of each subscriber.
+// count returns the backlog of each subscriber. It first moves the start of its scan forward as far as is safe.
 func (c *backlogCounter) count(ctx context.Context, q statements) ([]events.Backlog, error) {
 	horizon, epoch := c.horizon.current()
 	c.mu.Lock()

@@ -15,7 +15,8 @@ import (
 	"holon/transport/wake"
 )
 
-// catchUpStore creates the deliveries that a subscriber lacks because the publishing release did not know it yet.
+// catchUpStore gives a new subscriber the events that it has missed. It misses an event if the publishing node ran an older release,
+// which did not have that subscriber.
 type catchUpStore struct {
 	db         *database
 	deliveries *deliveryWriter
@@ -42,8 +43,8 @@ var (
 	updateSubscribers = logSQL.both(`UPDATE events SET subscribers = CASE subscribers WHEN '' THEN $1 ELSE subscribers || ',' || $1 END WHERE id = $2`)
 	setLockTimeout    = logSQL.postgres(`SET LOCAL lock_timeout = '250ms'`)
 	lockDeliveries    = logSQL.postgres(`LOCK TABLE deliveries IN SHARE ROW EXCLUSIVE MODE`)
-	// reorderDeliveries assigns new ids to a key's open deliveries, in the order of their events. It begins at the first delivery
-	// whose id is lower than that of an earlier event's delivery.
+	// reorderDeliveries assigns new ids to a subscriber's unfinished deliveries, so that the deliveries of each key are in the order
+	// of their events. For each key, it renumbers the first delivery that is out of order and all later deliveries.
 	reorderDeliveries = logSQL.postgres(`WITH open AS (
 			SELECT id, key, event, id < max(id) OVER (PARTITION BY key ORDER BY event) AS early FROM deliveries
 			WHERE subscriber = $1 AND event >= $2 AND replay = '' AND parked = 0
@@ -54,8 +55,9 @@ var (
 		) UPDATE deliveries AS d SET id = moved.next FROM moved WHERE d.id = moved.id`)
 )
 
-// upsertCaughtUpText sets a row of caught_up. Besides the progress of catch-ups, that table holds the positions of inlets and SQLite's
-// checkpoints.
+// upsertCaughtUpText sets a row of the table caught_up, which serves as a key-value store. The table records how far the log was
+// searched for each subscriber's missed events. It also holds the offsets read from brokers and, on SQLite, how far the log was
+// checked for the effects of a restore.
 const upsertCaughtUpText = `INSERT INTO caught_up (subscriber, event) VALUES ($1, $2) ON CONFLICT (subscriber) DO UPDATE SET event = excluded.event`
 
 // Listen returns since when a subscriber of the module has listened to a topic. The first call stores and returns the current time.
@@ -70,7 +72,8 @@ func (c *catchUpStore) Listen(ctx context.Context, subscriber, topic string) (si
 	return fromMicros(micros), nil
 }
 
-// Rejoin implements [Log.Rejoin].
+// Rejoin returns the time from which a subscriber that forwards to a broker or webhook gets a topic's events. If the subscriber has
+// missed an event older than maxAbsence, it starts again from now. [Log.Rejoin] has the details.
 func (c *catchUpStore) Rejoin(ctx context.Context, subscriber, topic string, absence time.Duration) (since, missed time.Time, err error) {
 	if since, err = c.Listen(ctx, subscriber, topic); err != nil {
 		return since, missed, err
@@ -100,24 +103,26 @@ func (c *catchUpStore) Rejoin(ctx context.Context, subscriber, topic string, abs
 	return since, missed, nil
 }
 
-// maxCommitDelay is how long after the time in its id another node's event may still appear in a shared log. The causes are long
-// transactions and differences between the nodes' clocks.
+// maxCommitDelay is how late another node's event may appear in a log on PostgreSQL, counted from the timestamp in its id. The causes
+// are long transactions and differences between the nodes' clocks.
 const maxCommitDelay = time.Minute
 
 // catchUpProgress records how far the log has been searched for events that a subscriber has missed. The subscriber has missed none up
 // to the event id upTo. If a search above upTo finds none either, the progress can move to newest.
 type catchUpProgress struct {
 	upTo, newest string
-	// rowNames are the subscriber's rows in caught_up. Rejoin gives an outlet one row for each topic, because a replica whose release
-	// lacks a topic must not advance the progress of that topic.
+	// rowNames are the keys of the subscriber's rows in the table caught_up. A subscriber that forwards to a broker or webhook
+	// (isOutlet) has one row for each topic. A node whose release lacks a topic then cannot advance the progress of that topic.
 	rowNames []string
 	isOutlet bool
 }
 
-// outletRowName returns the name of the row in caught_up for one topic of an outlet.
+// outletRowName returns the key in the table caught_up for one topic of an outlet, a subscriber that forwards events to a broker or
+// webhook.
 func outletRowName(subscriber, topic string) string { return subscriber + "," + topic }
 
-// readProgress reads a subscriber's progress. For an outlet, that is the lowest progress of its topics.
+// readProgress reads how far the log has been searched for events that a subscriber has missed. If that is recorded for each topic, it
+// returns the lowest value.
 func (c *catchUpStore) readProgress(ctx context.Context, q statements, subscriber string, topics ...string) (p catchUpProgress, err error) {
 	names := []string{subscriber}
 	for _, topic := range topics {
@@ -161,8 +166,8 @@ type missingEvent struct{ id, key, topic string }
 
 func scanMissingEvent(r row, e *missingEvent) error { return r.Scan(&e.id, &e.key, &e.topic) }
 
-// Lacks reports whether a subscriber has missed events of the topics, because the release that published them did not know the
-// subscriber. It reads only the events since the last search that found none.
+// Lacks reports whether a subscriber has missed events of the topics. That happens when the publishing node ran an older release
+// without that subscriber. Lacks reads only the events since the last search that found none missing.
 func (c *catchUpStore) Lacks(ctx context.Context, subscriber string, topics []string) (lacks bool, err error) {
 	var p catchUpProgress
 	lacks, err = read(ctx, c.db, func(ctx context.Context, q statements) (_ bool, err error) {
@@ -178,9 +183,9 @@ func (c *catchUpStore) Lacks(ctx context.Context, subscriber string, topics []st
 	return lacks, wrapError(err, "check whether %s has missed events", subscriber)
 }
 
-// CatchUp creates the deliveries that Lacks has found missing, and returns their number. since has the time from which the subscriber
-// wants each topic. The subscriber's open deliveries of later events get new ids, so that all its deliveries are in the order of their
-// events. All this happens in one transaction.
+// CatchUp creates deliveries for the events that a subscriber has missed, and returns their number. since maps each topic to the time
+// from which the subscriber wants its events. The subscriber's unfinished deliveries of later events get new ids, so that all its
+// deliveries are in the order of their events. All this happens in one transaction.
 //
 // On SQLite, none of the subscriber's deliveries may be in flight meanwhile. On PostgreSQL they may, and can then be delivered again.
 func (c *catchUpStore) CatchUp(ctx context.Context, subscriber string, since map[string]time.Time) (n int, err error) {
@@ -215,23 +220,23 @@ func (c *catchUpStore) CatchUp(ctx context.Context, subscriber string, since map
 	if err != nil {
 		return 0, fmt.Errorf("create the deliveries that %s has missed: %w", subscriber, err)
 	}
-	// Only an outlet's order is restored. Other subscribers may already have received later events, because their deliveries do not wait
-	// for the replicas that lack the subscriber.
+	// Restore the order only for a subscriber that forwards to a broker or webhook. Any other subscriber may already have received
+	// later events, because its deliveries do not wait until all nodes run a release that has it.
 	if c.db.shared && p.isOutlet && n > 0 {
 		err = c.restoreOrder(ctx, subscriber, oldest)
 	}
 	return n, wrapError(err, "put the deliveries of %s in order", subscriber)
 }
 
-// maxReorderAttempts is how often restoreOrder tries to get its lock, with a pause of one second.
+// maxReorderAttempts is how often restoreOrder tries to lock the table of deliveries, with a pause of one second between attempts.
 const maxReorderAttempts = 60
 
-// restoreOrder moves a subscriber's deliveries behind those of earlier events with the same key, beginning at the event id from. A
-// shared log needs this because an event that is published during a catch-up can get a lower delivery id than the older events of the
-// catch-up.
+// restoreOrder renumbers a subscriber's deliveries so that those of each key are in the order of their events, beginning at
+// fromEventID. PostgreSQL needs this after CatchUp: an event that another node publishes meanwhile can get a lower delivery id than
+// the older, missed events.
 //
-// restoreOrder locks the table, so that the same cannot happen during its own statement. Publishers are also blocked while it waits
-// for the lock, so it uses a short lock timeout and retries.
+// restoreOrder locks the table, so that no event is published during its own statement. Waiting for the lock blocks publishers too, so
+// it uses a short lock timeout and retries.
 func (c *catchUpStore) restoreOrder(ctx context.Context, subscriber, from string) error {
 	for try := 1; ; try++ {
 		err := c.db.Write(storage.Freeing(ctx), func(ctx context.Context, q statements) error { // the update must see every commit before the lock
@@ -251,8 +256,8 @@ func (c *catchUpStore) restoreOrder(ctx context.Context, subscriber, from string
 	}
 }
 
-// addMissingDeliveries creates a delivery for each missing event. It moves the open deliveries of later events behind the new ones, to
-// keep the order of events.
+// addMissingDeliveries creates a delivery for each event that a subscriber has missed. To keep the order of events, it gives higher
+// ids to the subscriber's unfinished deliveries of later events.
 func (c *catchUpStore) addMissingDeliveries(ctx context.Context, q statements, subscriber string, missing []missingEvent) error {
 	open, err := queryAll(ctx, q[selectOpenAfter], scanDeliveryAndEventID, subscriber, missing[0].id)
 	if err != nil {

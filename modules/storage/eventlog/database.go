@@ -11,7 +11,7 @@ import (
 	"holon/transport/events"
 )
 
-// database is the module's database, with the log's prepared statements. All parts of a Log share one.
+// database is the module's database, with the prepared statements of the event log. The stores within a Log all use the same value.
 type database struct {
 	*storage.Queries[statements]
 	// shared is true on PostgreSQL, where other nodes write to the log too.
@@ -28,9 +28,11 @@ func (db *database) exec(ctx context.Context, s *statement, args ...any) error {
 // row is a *sql.Row or a *sql.Rows.
 type row interface{ Scan(into ...any) error }
 
-// read calls fn with the statements of the readers. After an error it returns the zero value, even if fn has succeeded.
+// read calls fn with the statements that are prepared on the read-only connections. After an error it returns the zero value, even if
+// fn has succeeded.
 //
-// There is no transaction, so the statements of one call do not share a snapshot. On PostgreSQL, fn may be called again after a failure.
+// There is no transaction, so the statements of one call do not share a snapshot. On PostgreSQL, fn may be called again after a
+// failure.
 func read[T any](ctx context.Context, db *database, fn func(context.Context, statements) (T, error)) (T, error) {
 	var result, zero T
 	err := db.Read(ctx, func(ctx context.Context, q statements) (err error) {
@@ -43,12 +45,12 @@ func read[T any](ctx context.Context, db *database, fn func(context.Context, sta
 	return result, nil
 }
 
-// readAll runs a statement on a reader, and returns its rows.
+// readAll runs a query on a read-only connection, and returns its rows.
 func readAll[T any](ctx context.Context, db *database, s *statement, scan func(row, *T) error, args ...any) ([]T, error) {
 	return read(ctx, db, func(ctx context.Context, q statements) ([]T, error) { return queryAll(ctx, q[s], scan, args...) })
 }
 
-// readValue runs a statement on a reader, and returns the only column of its only row.
+// readValue runs a query on a read-only connection, and returns the only column of its only row.
 func readValue[T any](ctx context.Context, db *database, s *statement, args ...any) (T, error) {
 	return read(ctx, db, func(ctx context.Context, q statements) (value T, err error) {
 		err = q[s].QueryRowContext(ctx, args...).Scan(&value)
@@ -56,7 +58,7 @@ func readValue[T any](ctx context.Context, db *database, s *statement, args ...a
 	})
 }
 
-// queryAll runs a prepared statement, and returns its rows. Its caller is inside a read or write function.
+// queryAll runs a prepared statement, and returns its rows. It must be called inside a callback of the database's Read or Write.
 func queryAll[T any](ctx context.Context, stmt *sql.Stmt, scan func(row, *T) error, args ...any) (out []T, err error) {
 	rows, err := stmt.QueryContext(ctx, args...)
 	if err != nil {
@@ -136,11 +138,11 @@ func fromMicrosOrZero(us int64) time.Time {
 
 func fromMicros(us int64) time.Time { return time.UnixMicro(us).UTC() }
 
-// futureMargin is how far an id must lie in the future to count as the result of a clock that was ahead.
+// futureMargin is how far the timestamp in an event id must lie in the future to count as the result of a clock that was set wrongly.
 const futureMargin = time.Hour
 
-// futureThreshold returns the time from which ids count as lying in the future. That is futureMargin after now, or after before if
-// that is later.
+// futureThreshold returns the time above which the timestamp in an event id counts as the result of a wrong clock. That is
+// futureMargin after the later of now and cutoff.
 func (db *database) futureThreshold(before time.Time) time.Time {
 	now := db.now()
 	if before.After(now) {

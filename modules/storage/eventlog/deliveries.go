@@ -11,11 +11,12 @@ import (
 // deliveryWriter adds single rows to the table of deliveries, and assigns their ids.
 type deliveryWriter struct {
 	db *database
-	// lastID is the highest id of a delivery on SQLite. It needs no lock, because it is used only while the database opens and inside write
-	// functions, which run one at a time. PostgreSQL uses the sequence delivery_ids instead.
+	// lastID is the highest id of a delivery on SQLite. It needs no lock, because it is used only while the database opens and inside
+	// write transactions, which run one at a time. PostgreSQL uses the sequence delivery_ids instead.
 	lastID int64
-	// retentionMu prevents the removal of an old event while it gets a new delivery. Both operations hold it from the read that selects the events
-	// until the end of their write. It must be locked before the write, and never inside a write function.
+	// retentionMu keeps an expired event from being deleted while a new delivery is added for it. The deleting code and the adding
+	// code both hold it from selecting the events until the end of their write. It must be locked before a write transaction begins,
+	// never inside one.
 	retentionMu sync.Mutex
 }
 
@@ -33,7 +34,7 @@ var (
 		`DELETE FROM dropped WHERE event IN (SELECT value FROM json_array_elements_text($1::json) AS value) AND subscriber = $2 AND `+isOutlet)
 )
 
-// add assigns an id to a new delivery, and inserts it. The caller is inside a write function.
+// add assigns an id to a new delivery, and inserts it. It must be called inside a write transaction.
 func (w *deliveryWriter) add(ctx context.Context, q statements, d *events.Delivery) (err error) {
 	if d.ID, err = w.nextID(ctx, q); err != nil {
 		return err
@@ -45,8 +46,9 @@ func (w *deliveryWriter) add(ctx context.Context, q statements, d *events.Delive
 	return wrapError(q.exec(ctx, insertDelivery, args...), "append delivery")
 }
 
-// addReplays inserts deliveries of existing events under a replay id, in one transaction. The caller sets the EventID and Key of each
-// delivery, and holds retentionMu. An outlet's replayed events no longer count as dropped.
+// addReplays inserts new deliveries of past events in one transaction, labelled with replayID. The caller sets the EventID and Key of
+// each delivery, and holds retentionMu. If the subscriber forwards to a broker or webhook, these events are no longer listed as
+// dropped for it.
 func (w *deliveryWriter) addReplays(ctx context.Context, subscriber, replay string, deliveries []events.Delivery, committed func([]events.Delivery)) error {
 	return w.db.Write(ctx, func(ctx context.Context, q statements) error {
 		ids := make([]string, len(deliveries))
@@ -64,7 +66,7 @@ func (w *deliveryWriter) addReplays(ctx context.Context, subscriber, replay stri
 	})
 }
 
-// nextID returns the id for a new delivery. The caller is inside a write function.
+// nextID returns the id for a new delivery. It must be called inside a write transaction.
 func (w *deliveryWriter) nextID(ctx context.Context, q statements) (int64, error) {
 	if !w.db.shared {
 		w.lastID++
@@ -84,8 +86,8 @@ func (w *deliveryWriter) moveToEnd(ctx context.Context, q statements, id int64) 
 	return err
 }
 
-// incrementRevision makes the relays of all nodes reload their deliveries. It does nothing on SQLite. The caller is inside the write
-// function that has changed the deliveries.
+// incrementRevision increments a change counter, which makes the relays of all nodes reload their deliveries. It does nothing on
+// SQLite. It must be called in the transaction that has changed the deliveries.
 func (w *deliveryWriter) incrementRevision(ctx context.Context, q statements) error {
 	if !w.db.shared {
 		return nil

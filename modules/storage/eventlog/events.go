@@ -14,7 +14,7 @@ import (
 	"holon/transport/events"
 )
 
-// eventStore appends events with their deliveries, reads the open deliveries, saves their results, and removes expired events.
+// eventStore appends events with their deliveries, reads the pending deliveries, saves their results, and removes expired events.
 type eventStore struct {
 	db         *database
 	ids        *eventIDGenerator
@@ -36,8 +36,8 @@ var (
 		SELECT nextval('delivery_ids'), $1, name, $3, $11, '', 0, 0, 0, '' FROM unnest(string_to_array($9, ',')) AS name RETURNING id, subscriber`)
 )
 
-// probeEvent finds out whether a commit has succeeded after its connection was lost. The statement fails if the event $1 exists, and
-// is rolled back otherwise.
+// probeEvent finds out whether a commit has succeeded, after the connection was lost during that commit. It tries to insert the event
+// id $1 again. A duplicate key shows that the commit has succeeded. Otherwise the insert is rolled back.
 const probeEvent = `INSERT INTO events (id, topic, key, version, schema, time, trace, cause, subscribers, data)
 		VALUES ($1, '', '', 0, 0, 0, '', '', '', '')`
 
@@ -71,8 +71,9 @@ func (s *eventStore) Append(ctx context.Context, e *events.Event, subscribers []
 	return storage.AfterCommit(ctx, func() { committed(deliveries) })
 }
 
-// AppendLast is like Append, for a caller that does not need e.ID. On PostgreSQL the event gets its id only with the commit. The
-// transaction's deferred statements have taken their locks by then, so the ids of one key's events ascend in the order of commits.
+// AppendLast is like Append, but assigns the event's id as late as possible, and so is for a caller that does not need e.ID. On
+// PostgreSQL the id is assigned with the commit, when the transaction's other statements hold their locks. So the ids of one key's
+// events ascend in the order of commits.
 func (s *eventStore) AppendLast(ctx context.Context, e *events.Event, subscribers []string, committed func([]events.Delivery)) error {
 	if !s.db.shared {
 		return s.Append(ctx, e, subscribers, committed)
@@ -108,7 +109,8 @@ func (s *eventStore) appendWithCommit(ctx context.Context, e *events.Event, id a
 	return storage.AfterCommit(ctx, func() { committed(deliveries) })
 }
 
-// cloneEvent returns a copy of an event with the time as the log stores it. The publisher may then change the original.
+// cloneEvent returns a deep copy of an event, so that the publisher may change the original. The copy's time is truncated to
+// microseconds, as in the database.
 func cloneEvent(e *events.Event) *events.Event {
 	clone := *e
 	clone.Time, clone.Data = fromMicros(e.Time.UnixMicro()), bytes.Clone(e.Data)
@@ -128,13 +130,15 @@ var (
 			SELECT id, topic, key, version, schema, time, trace, cause, data, timer FROM events WHERE id = value LIMIT 1) AS e`)
 )
 
-// Open returns up to limit waiting or retrying deliveries with ids above after, in ascending order and without their events.
+// Open lists the open deliveries, which are those that are waiting or being retried. It returns up to limit of them with ids above
+// afterID, in ascending order and without their events.
 func (s *eventStore) Open(ctx context.Context, after int64, limit int) ([]events.Delivery, error) {
 	open, err := readAll(ctx, s.db, selectOpen, scanDelivery, after, limit)
 	return open, wrapError(err, "read open deliveries")
 }
 
-// Skip returns an id up to which the subscriber has no open delivery above after. It is for SQLite only.
+// Skip lets a relay jump over the deliveries of other subscribers. It returns an id such that the subscriber has no pending delivery
+// above afterID and up to that id. It is for SQLite only.
 func (s *eventStore) Skip(ctx context.Context, subscriber string, after int64) (upTo int64, err error) {
 	upTo, err = readValue[int64](ctx, s.db, selectSkipTarget, subscriber, after)
 	if err != nil {
@@ -146,8 +150,8 @@ func (s *eventStore) Skip(ctx context.Context, subscriber string, after int64) (
 // loadBatchSize limits the events that Load reads with one statement.
 const loadBatchSize = 512
 
-// Load sets the Event of each delivery that has none. It stays nil if the log no longer has the event. Deliveries of the same event
-// share one Event.
+// Load reads the event of each delivery whose field Event is nil. The field stays nil if the log no longer has the event. Deliveries
+// of the same event share one Event value.
 func (s *eventStore) Load(ctx context.Context, deliveries []*events.Delivery) error {
 	found := make(map[string]*events.Event, len(deliveries))
 	ids := make([]string, 0, len(deliveries))
@@ -198,15 +202,16 @@ var (
 
 // PostgreSQL gets these statements together with the commit, so they are not prepared in advance.
 const (
-	// idInListAndEpoch matches the deliveries whose ids are in $1, if $2 is the current epoch or empty.
+	// idInListAndEpoch is an SQL condition for the deliveries whose ids are in $1. $2 is the value of currentEpoch when they were
+	// read, or empty for no check. If the database was restarted or restored since, nothing matches.
 	idInListAndEpoch = `$2 IN ('', (SELECT ` + currentEpoch + `))
 		AND ctid = ANY (ARRAY(SELECT (SELECT ctid FROM deliveries WHERE ` + idEqualsValue + `) FROM json_array_elements_text($1::json) AS value))`
 	deleteDeliveredPostgres = `DELETE FROM deliveries WHERE ` + idInListAndEpoch
 	updateFailedPostgres    = `UPDATE deliveries SET attempts = $3, due = $4, parked = $5, reason = $6 WHERE ` + idInListAndEpoch
 )
 
-// Settle saves the outcomes of deliveries in one transaction. It skips deliveries that no longer exist. It also skips those that were
-// read in an earlier epoch, because PostgreSQL may since have reused their ids or lost their effects.
+// Settle saves the results of delivery attempts in one transaction. It skips deliveries that no longer exist. It also skips deliveries
+// that were read before a restart, failover or restore of PostgreSQL, which may have reused their ids or lost their effects.
 func (s *eventStore) Settle(ctx context.Context, outcomes []events.Outcome) error {
 	if len(outcomes) == 0 {
 		return nil
@@ -243,13 +248,14 @@ func (s *eventStore) saveFailure(ctx context.Context, q statements, o *events.Ou
 	return q.exec(ctx, updateFailedSQLite, attempts, due, parked, o.Reason, o.ID)
 }
 
-// deleteDelivered deletes finished deliveries that were read in the given epoch. It sorts ids.
+// deleteDelivered deletes finished deliveries, and sorts ids in place. epoch is the value of currentEpoch when they were read. If
+// PostgreSQL was restarted or restored since, nothing is deleted.
 func (s *eventStore) deleteDelivered(ctx context.Context, q statements, ids []int64, epoch string) error {
 	slices.Sort(ids)
 	if s.db.shared {
 		return storage.WithCommit(ctx, postgres.CommitStatement{SQL: deleteDeliveredPostgres, Args: []any{jsonArray(ids), epoch}})
 	}
-	// Consecutive ids are deleted in one statement. Such a range has no other delivery, because every integer in it is one of the ids.
+	// Delete each run of consecutive ids with one range statement.
 	for len(ids) > 0 {
 		n := 1
 		for n < len(ids) && ids[n]-ids[n-1] <= 1 {
@@ -271,9 +277,11 @@ func boolToInt(b bool) int64 {
 	return 0
 }
 
-// These are the statements of Forget. It selects the expired events on a reader, so that the writer is busy only with deleting them.
+// These statements delete expired events. The events are selected on a read-only connection, so that the writer is busy only with
+// deleting them.
 var (
-	// On PostgreSQL, NOT IN would scan all deliveries again for each event once they exceed work_mem.
+	// selectOldEvents selects the events below the id $1 that have no delivery left. The PostgreSQL text avoids NOT IN, which scans
+	// all deliveries again for each event once they exceed work_mem.
 	selectOldEvents = logSQL.perEngine(
 		`SELECT id FROM events WHERE id < $1 AND id NOT IN (SELECT event FROM deliveries WHERE event < $1)
 			ORDER BY id LIMIT $2`,
@@ -289,14 +297,15 @@ var (
 		ON CONFLICT (one) DO UPDATE SET last = excluded.last WHERE forgotten.last < excluded.last`)
 )
 
-// selectFutureEvents selects events whose ids lie in the future, although their times do not. Ids never decrease. So if the clock was
-// once far ahead, all later ids are ahead too, until the real time reaches them. Only the column time shows the age of such an event.
+// selectFutureEvents selects events whose id contains a timestamp in the future, although their real time is not. This happens after
+// the clock was once far ahead: ids never decrease, so all later ids stay ahead until the real time reaches them. Only the column time
+// shows the age of such an event.
 var (
 	selectFutureEvents = logSQL.both(`SELECT id, time FROM events WHERE id >= $1 AND time <= $2 AND
 		id NOT IN (SELECT event FROM deliveries WHERE event >= $1) ORDER BY id LIMIT $3`)
 )
 
-// Forget removes up to limit events that are older than before and have no delivery left, and returns their number.
+// Forget deletes up to limit events that are older than cutoff and have no delivery left, and returns their number.
 func (s *eventStore) Forget(ctx context.Context, before time.Time, limit int) (int, error) {
 	s.deliveries.retentionMu.Lock() // otherwise a replay could add a delivery for an event that is about to be removed
 	defer s.deliveries.retentionMu.Unlock()
@@ -322,9 +331,10 @@ func (s *eventStore) Forget(ctx context.Context, before time.Time, limit int) (i
 	return len(ids), nil
 }
 
-// expiryLimit returns an id that is above the ids of all expired events. That is normally the lowest id of the time before. If an
-// event with an id in the future has expired, the limit lies just above that id: every event that was published earlier has expired
-// too, whatever its own time is.
+// expiryLimit returns an id that is above the ids of all expired events. Normally that is the lowest id with the timestamp cutoff.
+//
+// After the clock was once far ahead, an expired event can have an id with a timestamp in the future. The result is then just above
+// that id. All events with lower ids were published earlier, so they count as expired too, whatever their own time is.
 func (s *eventStore) expiryLimit(ctx context.Context, before time.Time, limit int) (string, error) {
 	future, limitID := s.db.futureThreshold(before), minIDAt(before)
 	ahead, err := readAll(ctx, s.db, selectFutureEvents, scanEventTime, minIDAt(future), future.UnixMicro(), limit)

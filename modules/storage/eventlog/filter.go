@@ -17,8 +17,8 @@ const (
 	// PostgreSQL needs the casts, because it infers the type of a parameter from its first use.
 	timeAndTopicFilterPostgres = `($3::bigint IS NULL OR time >= $3) AND ($4::bigint IS NULL OR time < $4) AND ($5 = '' OR topic = $5)`
 
-	// The delivery filters apply to the table deliveries with the alias d. They read a delivery's event only to filter by time or
-	// topic. So all other filters still find a delivery whose event is gone, and an operator can drop it.
+	// These two conditions apply a filter to the table deliveries, with the alias d. They read a delivery's event only to filter by
+	// time or topic. Any other filter therefore still finds a delivery whose event is gone, so that an operator can drop it.
 	deliveryFilterSQLite = deliveryColumnFilter + ` AND ($3 IS NULL AND $4 IS NULL AND $5 = ''
 		OR EXISTS (SELECT 1 FROM events WHERE id = d.event AND ` + timeAndTopicFilterSQLite + `))`
 	deliveryFilterPostgres = deliveryColumnFilter + ` AND ($3::bigint IS NULL AND $4::bigint IS NULL AND $5 = ''
@@ -31,8 +31,9 @@ const (
 	deliveryState = `CASE WHEN d.parked <> 0 THEN 'parked' WHEN d.attempts > 0 OR d.due > 0 THEN 'retrying' ELSE 'waiting' END`
 )
 
-// maxIDTimeSkew is how far the time in an event's id may differ from the event's time, for a filter by time to find it. They differ if
-// the write had to wait, or if the clock was set back, because ids never decrease.
+// maxIDTimeSkew is how far the timestamp in an event's id may differ from the event's time. A filter by time misses events with a
+// larger difference. The two differ if the write had to wait. They also differ after the clock was set back, because ids never
+// decrease.
 const maxIDTimeSkew = time.Hour
 
 // Ids consist of hexadecimal digits and dashes. aboveAllIDs sorts after every id, and id + successorSuffix sorts between that id and
@@ -42,7 +43,7 @@ const (
 	successorSuffix = " "
 )
 
-// filterArgs returns the eight parameters for f, followed by more.
+// filterArgs converts a filter to the SQL parameters $1 to $8 that the filter conditions use, and appends extraArgs.
 func filterArgs(f events.Filter, more ...any) []any {
 	from, below := f.ID, aboveAllIDs
 	var since, until any
@@ -63,7 +64,8 @@ func filterArgs(f events.Filter, more ...any) []any {
 	return append([]any{from, below, since, until, f.Topic, f.Key, f.Subscriber, string(f.State)}, more...)
 }
 
-// ceilMicros rounds t up to whole microseconds since 1970. A stored time is at or after t exactly if it is at or after the result.
+// ceilMicros rounds t up to whole microseconds since 1970. Times are stored in microseconds, so comparing them with the result is as
+// exact as comparing them with t.
 func ceilMicros(t time.Time) int64 {
 	us := t.UnixMicro()
 	if t.Nanosecond()%1000 != 0 {

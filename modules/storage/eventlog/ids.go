@@ -17,7 +17,7 @@ import (
 type eventIDGenerator struct {
 	db *database
 	// mu guards sequence on PostgreSQL. SQLite needs no lock, because sequence is used only while the database opens and inside write
-	// functions, which run one at a time.
+	// transactions, which run one at a time.
 	mu       sync.Mutex
 	sequence uuidSequence
 }
@@ -70,7 +70,8 @@ func (s *uuidSequence) next(now time.Time) string {
 	return s.String()
 }
 
-// increment adds a random step to the last id. An overflow of randB carries into randA, and one of randA into the time.
+// increment adds a random amount to the last id. An overflow of randB carries into randA, and an overflow of randA carries into the
+// timestamp.
 func (s *uuidSequence) increment() {
 	if s.randB += 1 + rand.Uint64N(1<<32); s.randB <= maxRandB {
 		return

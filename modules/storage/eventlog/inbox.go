@@ -12,7 +12,8 @@ import (
 	"holon/transport/events"
 )
 
-// inbox stores a receipt for each event that the module has handled, so that a repeated delivery has no second effect.
+// inbox records each event that the module has handled, so that a repeated delivery has no second effect. Such a record is called a
+// receipt.
 type inbox struct{ db *database }
 
 var (
@@ -23,18 +24,19 @@ var (
 	selectReceipt = logSQL.both(`SELECT EXISTS (SELECT 1 FROM inbox WHERE event IN (?, ?) AND subscriber = ? AND replay IN (?, ?))`)
 )
 
-// timerReplayPrefix begins the replay id in a timer's receipt, which distinguishes it from the receipts of events.
+// timerReplayPrefix marks the inbox rows that record a fired timer instead of an event. It begins the value of their column replay.
 const timerReplayPrefix = "timer"
 
-// Has reports whether the inbox has the receipt of an event, or that of the event's timer.
+// Has reports whether the subscriber has already handled an event. For an event that a timer has published, any handled event of the
+// same timer counts too.
 func (in *inbox) Has(ctx context.Context, r events.Receipt) (bool, error) {
 	has, err := readValue[bool](ctx, in.db, selectReceipt, r.Event, r.Timer, r.Subscriber, r.Replay, timerReplayPrefix+r.Replay)
 	return has, wrapError(err, "check the inbox for a receipt")
 }
 
-// Once runs fn in one transaction with the receipt, unless the receipt exists already. It reports whether fn ran. The writes of fn are
-// committed only if both fn and Once return nil. Once returns an error of fn unchanged; its other errors are those of
-// storage.Queries.Write.
+// Once runs fn unless the event has been handled before, and reports whether fn ran. It records the event as handled in the same
+// transaction as the writes of fn. Both are committed only if fn and Once return nil. Once returns an error of fn unchanged; its other
+// errors are those of storage.Queries.Write.
 func (in *inbox) Once(ctx context.Context, r events.Receipt, fn func(context.Context) error) (ran bool, err error) {
 	err = in.db.Write(writeflag.Interruptible.Set(ctx), func(ctx context.Context, q statements) error {
 		e := &events.Effect{Receipt: r}
@@ -47,8 +49,8 @@ func (in *inbox) Once(ctx context.Context, r events.Receipt, fn func(context.Con
 	return ran, err
 }
 
-// OnceEach runs the effects in order in one transaction, and skips each effect whose receipt exists already. The first error rolls
-// back all effects, and is returned unchanged.
+// OnceEach runs the handlers of several events in order, in one transaction. It skips each event that has been handled before. The
+// first error rolls back the whole transaction, and is returned unchanged.
 func (in *inbox) OnceEach(ctx context.Context, effects []*events.Effect) error {
 	return in.db.Write(writeflag.Interruptible.Set(ctx), func(ctx context.Context, q statements) error {
 		if err := in.addReceipts(ctx, q, effects); err != nil {
@@ -67,8 +69,8 @@ func (in *inbox) OnceEach(ctx context.Context, effects []*events.Effect) error {
 	})
 }
 
-// addReceipts inserts the receipts of effects, and sets Ran of each effect whose receipt is new. An event of a timer gets a second
-// receipt for the timer, which must be new as well. The caller is inside a write function.
+// addReceipts records events as handled, and sets the field Ran for each event that was not recorded before. If a timer has published
+// the event, the timer is recorded too, and Ran is set only if both are new. addReceipts must be called inside a write transaction.
 func (in *inbox) addReceipts(ctx context.Context, q statements, effects []*events.Effect) error {
 	add := in.insertReceiptsSQLite
 	if in.db.shared {
@@ -94,7 +96,7 @@ func (in *inbox) addReceipts(ctx context.Context, q statements, effects []*event
 	return err
 }
 
-// insertReceiptsSQLite inserts the receipts one by one, and sets Ran to whether each was new.
+// insertReceiptsSQLite records events as handled, one by one. It sets the field Ran to whether the event was not recorded before.
 func (in *inbox) insertReceiptsSQLite(ctx context.Context, q statements, effects []*events.Effect) error {
 	for _, e := range effects {
 		n, err := q.execCount(ctx, insertReceipt, e.Event, e.Subscriber, e.Replay, in.db.now().UnixMicro(), e.Key)
@@ -127,12 +129,12 @@ var (
 	upsertClaim = logSQL.postgres(`INSERT INTO holon_claims AS c (event, subscriber, replay, holder, until)
 		VALUES ($1, $2, $3, $4, now() + $5 * interval '1 microsecond') ON CONFLICT (event, subscriber, replay)
 		DO UPDATE SET holder = excluded.holder, until = excluded.until WHERE c.holder = excluded.holder OR c.until < now()`)
-	// deleteClaim releases a claim, and also removes all claims that expired more than a day ago.
+	// deleteClaim releases a node's reservation of a job. It also removes all reservations that expired more than a day ago.
 	deleteClaim = logSQL.postgres(`DELETE FROM holon_claims WHERE (event, subscriber, replay, holder) = ($1, $2, $3, $4) OR until < now() - interval '1 day'`)
 )
 
-// Claim reserves the job of a receipt for a holder, for a duration from now. It returns false while another holder has the claim. A
-// duration of 0 releases the claim. Claim is for PostgreSQL only.
+// Claim reserves the handling of an event for holder, so that no other node runs the same job. The reservation lasts for duration from
+// now, and a duration of 0 releases it. Claim returns false while another holder has the reservation. It is for PostgreSQL only.
 func (in *inbox) Claim(ctx context.Context, r events.Receipt, holder string, duration time.Duration) (claimed bool, err error) {
 	err = in.db.Write(storage.Freeing(ctx), func(ctx context.Context, q statements) error {
 		if duration == 0 {
@@ -146,7 +148,8 @@ func (in *inbox) Claim(ctx context.Context, r events.Receipt, holder string, dur
 }
 
 var (
-	// selectOldReceipts scans only the range of old event ids, because a receipt is always written after its event.
+	// selectOldReceipts selects the inbox rows that were written before the time $2. It scans only the event ids below $1, because an
+	// event is always older than the row that records its handling.
 	selectOldReceipts = logSQL.both(`SELECT event, subscriber, replay FROM inbox WHERE event < $1 AND handled_at < $2
 		ORDER BY event, subscriber, replay LIMIT $3`)
 	deleteReceipts = logSQL.perEngine(
@@ -160,9 +163,9 @@ var (
 		) AS ahead WHERE handled_at < $4`)
 )
 
-// ForgetReceipts removes up to limit receipts that are older than before, and returns their number. That includes the receipts of
-// events whose ids lie in the future (see selectFutureEvents). A receipt that was written while the clock was ahead stays longer by
-// that difference.
+// ForgetReceipts deletes up to limit records of handled events that are older than cutoff, and returns their number. It also finds
+// events whose ids contain a timestamp in the future, from a clock that was once ahead. A record that was itself written while the
+// clock was ahead stays longer by that difference.
 func (in *inbox) ForgetReceipts(ctx context.Context, before time.Time, limit int) (int, error) {
 	keys, err := readAll(ctx, in.db, selectOldReceipts, scanReceiptKey, minIDAt(before), before.UnixMicro(), limit)
 	if err == nil && len(keys) != limit {
@@ -180,5 +183,5 @@ func (in *inbox) ForgetReceipts(ctx context.Context, before time.Time, limit int
 	return len(keys), nil
 }
 
-// scanReceiptKey scans the three columns of a receipt's primary key.
+// scanReceiptKey scans the three columns of the primary key of a row that records a handled event or a received message.
 func scanReceiptKey(r row, key *[3]string) error { return r.Scan(&key[0], &key[1], &key[2]) }

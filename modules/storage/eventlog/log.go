@@ -49,7 +49,8 @@ func New(db *storage.DB) *Log {
 	return l
 }
 
-// attachMigrations adds the migrations in an embedded folder to db, as a part with the given name.
+// attachMigrations adds the migrations in an embedded folder to db. db tracks their version under name, separately from the module's
+// own migrations.
 func attachMigrations(db *storage.DB, part, dir string) {
 	migrations, err := fs.Sub(migrationFiles, dir)
 	if err != nil {
@@ -58,7 +59,7 @@ func attachMigrations(db *storage.DB, part, dir string) {
 	db.Attach(part, migrations)
 }
 
-// Ports returns the parts of the log, for an outbox and a consumer of package events.
+// Ports returns the log's stores, grouped by the interfaces through which package events publishes, delivers and receives events.
 func (l *Log) Ports() *events.Ports {
 	return &events.Ports{
 		Shared: l.db.shared, Log: l.events, Admin: l.admin, Poller: l.poller, CatchUp: l.catchUp, Reconcile: l.reconcile,
@@ -66,15 +67,17 @@ func (l *Log) Ports() *events.Ports {
 	}
 }
 
-// Rejoin returns the time since which an outlet has listened to a topic. The first call stores the current time.
+// Rejoin returns the time from which an outlet, a subscriber that forwards to a broker or webhook, gets a topic's events. The first
+// call stores the current time.
 //
-// An outlet may have been removed from the settings and added again. If it has missed an event of the topic that is older than absence,
-// Rejoin moves since to the current time, and missed is the time of the first event that the outlet will not get.
+// An outlet may have been removed from the settings and added again much later. If it has missed an event older than maxAbsence, it
+// starts again from now. missed is then the time of the first event that it will not get.
 func (l *Log) Rejoin(ctx context.Context, subscriber, topic string, absence time.Duration) (since, missed time.Time, err error) {
 	return l.catchUp.Rejoin(ctx, subscriber, topic, absence)
 }
 
-// prepare prepares the log's statements on db. On SQLite it also loads the last ids.
+// prepare prepares the log's statements on db. On SQLite it also loads the highest ids of events and deliveries, so that new ids
+// continue after them.
 func (l *Log) prepare(ctx context.Context, db storage.DBTX) (statements, error) {
 	q, err := logSQL.prepare(ctx, db, l.db.shared)
 	if err != nil || l.db.shared {
@@ -89,9 +92,10 @@ var selectLastIDs = logSQL.sqlite(`SELECT
 max(coalesce((SELECT max(id) FROM events), ''), coalesce((SELECT last FROM forgotten), '')),
 coalesce((SELECT max(id) FROM deliveries), 0)`)
 
-// loadLastIDs makes the ids of events and deliveries continue after those in the database. This must happen while the database opens.
-// By the first Append, the relay may have finished all stored deliveries, and it would ignore a new delivery with a lower id than
-// theirs.
+// loadLastIDs makes the ids of new events and deliveries continue after the ids in the database.
+//
+// This must happen while the database opens, not at the first Append. By then the relay may have finished and deleted all stored
+// deliveries. New ids would start too low, and the relay would ignore them.
 func (l *Log) loadLastIDs(ctx context.Context, q statements) error {
 	var event string
 	if err := q[selectLastIDs].QueryRowContext(ctx).Scan(&event, &l.deliveries.lastID); err != nil {

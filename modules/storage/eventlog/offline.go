@@ -21,7 +21,7 @@ const (
 	renewReceipts = `UPDATE inbox SET handled_at = ? WHERE handled_at < ?`
 )
 
-// oldestOpenKey is the key in the result of Summary whose value is a time, not a count.
+// oldestOpenKey is the key in the result of Summary for the time of the oldest undelivered event. All other keys hold counts.
 const oldestOpenKey = "oldest_open_us"
 
 // Summary counts the "events", the "open" and "parked" deliveries, and the "receipts" in a module's SQLite file. It returns nil for a
@@ -45,16 +45,18 @@ func Summary(ctx context.Context, db storage.DBTX) (map[string]int64, error) {
 	return counts, nil
 }
 
-// Rearm prepares the log in a restored SQLite file for use. now is the time of the restore. The result counts the "open" deliveries,
-// those among them that were "retrying", the "parked" deliveries, and the "receipts". It is nil for a file without an event log.
+// Rearm prepares the event log in an SQLite file that was restored from a backup. now is the time of the restore. The result counts
+// the "open" deliveries, how many of them were "retrying", the "parked" deliveries (dead letters), and the "receipts" (records of
+// handled events). It is nil for a file without an event log.
 //
-// Retrying deliveries become due at once, because the causes of their failures are as old as the backup. Parked deliveries stay parked
-// for an operator.
+// Deliveries that were being retried become due at once, because the causes of their failures are as old as the backup. Parked
+// deliveries stay parked for an operator.
 //
-// All receipts get the time now. The restored logs repeat deliveries that were already handled, and the receipts of an old backup
-// would otherwise expire too early to prevent a second effect. This protects only modules that are restored together. A publisher that
-// is restored alone repeats deliveries to subscribers whose receipts have expired as usual. So the caller must refuse such a restore
-// if the backup is older than receipts are kept.
+// All receipts get the time now, so that they do not expire early. They are needed because restored publishers repeat deliveries that
+// were already handled.
+//
+// This protects only modules that are restored together. If a publisher is restored alone, its subscribers' receipts expire as usual.
+// So the caller must refuse such a restore if the backup is older than receipts are kept.
 func Rearm(ctx context.Context, db storage.DBTX, now time.Time) (map[string]int64, error) {
 	counts, err := Summary(ctx, db)
 	if err != nil || counts == nil {
@@ -90,8 +92,8 @@ const (
 		AND event NOT IN (SELECT id FROM events)`
 )
 
-// End returns the id of the last event that a module's SQLite file has had, even if the event has expired. It returns "" if there was
-// none.
+// End returns the id of the newest event that was ever published in a module's SQLite file, even if that event has expired. It returns
+// "" if there was none.
 func End(ctx context.Context, db storage.DBTX) (event string, err error) {
 	if exists, err := hasLog(ctx, db); err != nil || !exists {
 		return "", err
@@ -110,7 +112,8 @@ func HandledAfter(ctx context.Context, db storage.DBTX, subscriber, event string
 	return n, wrapError(err, "count the events that %s has handled", subscriber)
 }
 
-// selectSince does not read the column timer, which the files of earlier releases lack.
+// selectSince selects the events from the id $1 on. It returns ” in place of the column timer, which the files of earlier releases
+// lack.
 const selectSince = `SELECT id, topic, key, version, schema, time, trace, cause, data, '' FROM events WHERE id >= $1 ORDER BY id`
 
 // Since calls fn for each event in a module's SQLite file from a time on, oldest first. No module may have the file open.

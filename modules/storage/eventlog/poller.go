@@ -14,11 +14,12 @@ import (
 	"holon/transport/events"
 )
 
-// poller serves the relays of a log on PostgreSQL: it renews their leases, and reads the open deliveries of their shards.
+// poller serves the relays of a log on PostgreSQL, where several nodes publish and deliver at once. It renews each relay's lease, and
+// reads the pending deliveries of the shards (groups of keys) that the relay handles.
 //
-// Several nodes publish and deliver at once there. The delivery ids of one key still ascend in the order of commits, because the
-// transactions that publish for a key change a common row. Across keys, ids can be committed out of order, and a cursor would skip a
-// late commit. So the relays poll the table for open deliveries above the horizon, below which no new delivery can appear.
+// The delivery ids of one key ascend in the order of commits, because the transactions that publish for a key change a common row.
+// Across keys, ids can be committed out of order, so a cursor would skip a late commit. Instead, the relays keep polling all ids above
+// the horizon, the id below which no new delivery can appear.
 type poller struct {
 	db      *database
 	horizon *horizon
@@ -43,14 +44,16 @@ const (
 	revisionColumns = `(SELECT ` + currentEpoch + `), (SELECT n FROM desk_changes WHERE one = 1)`
 )
 
-// Enlist renews a node's lease for a duration from now, or ends it if lease is 0. It returns all nodes with a lease, sorted, and how
-// often an operator has changed deliveries.
+// Enlist registers a node as one that delivers events, by renewing its lease for leaseDuration from now. A duration of 0 ends the
+// lease. Enlist returns all nodes with a lease, sorted, and how often an operator has changed deliveries.
 func (p *poller) Enlist(ctx context.Context, node string, lease time.Duration) (relays []string, changes int64, err error) {
 	h, err := p.Heartbeat(ctx, node, lease)
 	return h.Nodes, h.Changes, err
 }
 
-// Heartbeat is like Enlist, and returns everything that a relay checks each second. It uses one statement, and advances the horizon.
+// Heartbeat renews a node's lease for delivering events, or ends it if leaseDuration is 0. With the same statement it reads what a
+// relay checks each second: the live nodes, changes to the log, and the next due timer. It also updates the id below which no new
+// delivery can appear.
 func (p *poller) Heartbeat(ctx context.Context, node string, lease time.Duration) (h events.Heartbeat, err error) {
 	p.horizon.samplingMu.Lock()
 	defer p.horizon.samplingMu.Unlock()
@@ -85,8 +88,9 @@ func (p *poller) LastID(ctx context.Context) (int64, error) {
 // that makes sorting more expensive. Parameters are wrapped in subqueries and filters in a CASE, so that the planner can neither
 // estimate them nor choose another index for them.
 
-// selectPoll returns the log's revision in each row, and one row with the id 0 if there is no delivery. $3 has one bit for each shard.
-// A row includes the event if its payload has at most $7 bytes.
+// selectPoll selects the pending deliveries of the subscriber $1 in the shards of the bit mask $3. A row includes the event if its
+// payload has at most $7 bytes. Each row also has two values that show whether the relay's earlier reads are stale. To return those
+// values even without a delivery, the result then has one row with the id 0.
 var selectPoll = logSQL.postgres(`SELECT ` + revisionColumns + `, coalesce(d.id, 0), coalesce(d.event, ''), coalesce(d.key, ''), coalesce(d.replay, ''),
 		coalesce(d.attempts, 0), coalesce(d.due, 0), coalesce(e.topic, ''), coalesce(e.version, 0), coalesce(e.schema, 0),
 		coalesce(e.time, 0), coalesce(e.trace, ''), coalesce(e.cause, ''), e.data, coalesce(e.timer, '')
@@ -102,15 +106,16 @@ var selectPoll = logSQL.postgres(`SELECT ` + revisionColumns + `, coalesce(d.id,
 	) AS e ON true`)
 
 const (
-	// idEqualsValue matches the delivery whose id is in the column value. With a plain =, the planner might scan the whole index
-	// deliveries_of_key, which also contains the id.
+	// idEqualsValue is an SQL condition for the delivery whose id equals the column named value. It uses BETWEEN, because with a plain
+	// = the planner might scan the whole index deliveries_of_key, which also contains the id.
 	idEqualsValue = `id BETWEEN value::bigint AND value::bigint ORDER BY id LIMIT 1`
 	// maxPolledPayload limits the payloads that Poll returns with their deliveries, in bytes, because a relay keeps thousands of them
 	// in memory.
 	maxPolledPayload = 4096
 )
 
-// Poll returns the first open deliveries that the query selects, ordered by id, and the log's revision, both from one snapshot.
+// Poll returns the first pending deliveries that the query selects, ordered by id. revision comes from the same snapshot, and changes
+// whenever the relay's earlier reads may have become stale.
 func (p *poller) Poll(ctx context.Context, query events.Poll) (open []events.Delivery, revision events.Revision, err error) {
 	var shards int64
 	for _, shard := range query.Shards {
@@ -141,8 +146,8 @@ func (p *poller) Poll(ctx context.Context, query events.Poll) (open []events.Del
 }
 
 var (
-	// selectOpenInShards finds open deliveries in the shards $4. From the same snapshot it returns the first open deliveries of each
-	// of their keys, so a relay never sees a delivery without the earlier ones of its key.
+	// selectOpenInShards finds the keys that have pending deliveries in the shards $4, and returns the first pending deliveries of
+	// each such key. Both steps use one snapshot, so a relay never sees a delivery without the earlier deliveries of its key.
 	selectOpenInShards = logSQL.postgres(`WITH found AS (
 			SELECT id, key FROM deliveries WHERE subscriber = $1 AND id > $2 AND parked = 0
 				AND shard IN (SELECT value::bigint FROM json_array_elements_text($4::json) AS value) ORDER BY id LIMIT $3
@@ -158,25 +163,27 @@ var (
 		) AS d ORDER BY d.id`)
 )
 
-// openOfKeyQuery selects the open deliveries of the key k.key. Only the index deliveries_of_key has this order; the comment above
-// selectPoll explains why that matters.
+// openOfKeyQuery selects the pending deliveries of the key k.key. Only the index deliveries_of_key has this order. That forces the
+// planner to use the index, although its statistics of a queue table are usually wrong.
 const openOfKeyQuery = `SELECT * FROM deliveries WHERE subscriber = $1 AND key BETWEEN k.key AND k.key AND parked = 0 ORDER BY key, id`
 
-// maxDeliveriesPerKey limits the open deliveries of one key in a page.
+// maxDeliveriesPerKey limits how many pending deliveries of one key a query returns.
 const maxDeliveriesPerKey = 256
 
-// Mine finds up to limit of a subscriber's open deliveries in some shards, with ids above after. It returns the first open deliveries
-// of each of their keys. Only a relay that got a store without Poll calls it.
+// Mine returns a subscriber's pending deliveries in the shards that the calling relay handles. It finds up to limit deliveries with
+// ids above afterID, and returns the first pending deliveries of each of their keys. A relay calls it only if its store lacks the
+// newer method Poll.
 func (p *poller) Mine(ctx context.Context, subscriber string, shards []int64, after int64, limit int) (page events.Page, err error) {
 	return p.readPage(ctx, after, limit, selectOpenInShards, subscriber, after, limit, jsonArray(shards), maxDeliveriesPerKey)
 }
 
-// Next returns a subscriber's first open deliveries of some keys.
+// Next returns a subscriber's oldest pending deliveries for each of the given keys, up to maxDeliveriesPerKey per key.
 func (p *poller) Next(ctx context.Context, subscriber string, keys []string) (events.Page, error) {
 	return p.readPage(ctx, 0, 0, selectOpenOfKeys, subscriber, jsonArray(keys), maxDeliveriesPerKey)
 }
 
-// readPage runs selectOpenInShards or selectOpenOfKeys, and builds a page from the rows.
+// readPage runs a query for pending deliveries. The result also says where the next query continues, and which keys may have more
+// deliveries than were returned.
 func (p *poller) readPage(ctx context.Context, after int64, limit int, s *statement, args ...any) (page events.Page, err error) {
 	var found int
 	page.Open, err = readAll(ctx, p.db, s, func(r row, d *events.Delivery) error {
@@ -201,28 +208,31 @@ func (p *poller) readPage(ctx context.Context, after int64, limit int, s *statem
 	return page, nil
 }
 
-// writerSample is the last delivery id that had been assigned at some moment, and the transactions that could then still commit an id
-// up to it.
+// writerSample is a snapshot of the assignment of delivery ids. LastID is the highest id that had been assigned. Writers are the
+// running transactions that had taken an id, and so could still commit a delivery up to LastID.
 type writerSample struct {
 	LastID  int64
 	Writers []string
 }
 
-// horizon tracks the id up to which every delivery is committed or never will be. It moves to a sample's LastID when all writers of
-// that sample have ended. Transactions that have taken no delivery id do not hold it back, however old they are.
+// horizon tracks the delivery id below which no new delivery can appear: every id up to it is committed or never will be.
+//
+// Each heartbeat samples the highest assigned id, and the running transactions that have taken an id. Once all those transactions have
+// ended, the horizon moves to the sampled id. Other transactions do not hold it back, however old they are.
 type horizon struct {
-	// samplingMu is held during a whole heartbeat, so that advance gets the samples in the order in which they were read. It is locked
-	// before mu.
+	// samplingMu is held during a whole heartbeat, so that the snapshots of running transactions are applied in the order in which
+	// they were read. It is locked before mu.
 	samplingMu sync.Mutex
 
-	// mu guards the fields below. pending is the sample that the horizon moves to next.
+	// mu guards the fields below. pending is the snapshot whose transactions must end before id can move to its LastID.
 	mu      sync.Mutex
 	epoch   string
 	id      int64
 	pending writerSample
 }
 
-// advance processes a new sample, and returns the horizon. A new epoch resets the horizon to 0.
+// advance takes a new snapshot of the running transactions into account, and returns the id below which no new delivery can appear. A
+// changed epoch means that the database was restarted or restored, and resets that id to 0.
 func (h *horizon) advance(epoch string, s writerSample) int64 {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -238,7 +248,8 @@ func (h *horizon) advance(epoch string, s writerSample) int64 {
 	return h.id
 }
 
-// current returns the horizon, and the epoch in which it is valid.
+// current returns the id below which no new delivery can appear. That id is valid only as long as currentEpoch equals epoch, which is
+// until the database is restarted or restored.
 func (h *horizon) current() (id int64, epoch string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()

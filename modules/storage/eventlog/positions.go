@@ -12,29 +12,31 @@ var upsertPositions = inletSQL.both(upsertCaughtUpText)
 var selectPositions = inletSQL.both(`SELECT coalesce((SELECT event FROM caught_up WHERE subscriber = $1), '[]'), (SELECT min(stored_at) FROM holon_inlet_receipts)`)
 
 const (
-	// positionPrefix begins the name of a row in caught_up that holds a partition's positions. No subscriber's name begins with it, so
-	// earlier releases ignore these rows.
+	// positionPrefix begins the key of a row in the table caught_up that holds the offsets read from a broker's partition. No
+	// subscriber's name begins with it, so earlier releases ignore these rows.
 	positionPrefix = "#position "
-	// positionPeriod is how long one position is updated before a new one begins. It is well below the day by which receipts outlive
-	// events.
+	// positionPeriod is how long the newest saved offset of a partition is overwritten, before a further offset is added to the
+	// history. It is well below one day, which is how much longer message ids are kept than their events.
 	positionPeriod = 6 * time.Hour
 )
 
-// position records that an inlet stored a partition's messages below Offset in the period from First to Last. First is zero for the
-// offset at which the inlet began. The JSON form is stored, so it must not change.
+// position is one entry in the history of how far a broker's partition was read. The messages below Offset were stored in the period
+// from First to Last. First is zero for the offset at which reading began. The JSON form is stored, so it must not change.
 type position struct {
 	Offset int64     `json:"offset"`
 	First  time.Time `json:"first,omitzero"`
 	Last   time.Time `json:"last"`
 }
 
-// Positions records how far a module's inlets have read their partitions, and when. It implements broker.Positions. Package modules
-// gets one by converting its *Arrivals.
+// Positions records how far a module has read each partition of a broker, and when. It implements broker.Positions. To get a
+// *Positions, convert a *Arrivals.
 type Positions Arrivals
 
-// readPositions returns a partition's positions, oldest first. A position has expired if some of its receipts may have been removed.
-// Receipts are removed oldest first, so that is the case if the position began before the oldest remaining receipt. Of the expired
-// positions only the newest is returned, and firstExpired reports whether there is one.
+// readPositions returns the history of how far a broker's partition was read, oldest first.
+//
+// The ids of received messages are kept only for a limited time, to recognize duplicates. An entry has expired if some of its message
+// ids may be gone, which is so if it began before the oldest remaining id was stored. Only the newest expired entry is returned, and
+// firstExpired reports whether the list begins with such an entry.
 func readPositions(ctx context.Context, q statements, partition string) (list []position, firstExpired bool, err error) {
 	var text []byte
 	var oldestReceipt sql.NullInt64
@@ -50,8 +52,8 @@ func readPositions(ctx context.Context, q statements, partition string) (list []
 	return list, expired(0), err
 }
 
-// Floor returns the offset and the time of a partition's newest expired position, or zero values if none has expired. Messages below
-// that offset may no longer have receipts. See broker.Positions.
+// Floor returns the offset in a broker's partition below which duplicates may no longer be recognized, because the recorded message
+// ids have expired. savedAt is when that offset was saved. Both are zero if nothing has expired.
 func (s *Positions) Floor(ctx context.Context, partition string) (offset int64, at time.Time, err error) {
 	err = s.queries.Read(ctx, func(ctx context.Context, q statements) error {
 		list, expired, err := readPositions(ctx, q, partition)
@@ -63,8 +65,8 @@ func (s *Positions) Floor(ctx context.Context, partition string) (offset int64, 
 	return offset, at, err
 }
 
-// Save records the current offsets of partitions. If beginning is true, they are the offsets at which the inlet starts, and are saved
-// only for partitions without a position. See broker.Positions.
+// Save records how far each partition of a broker has been read. If isStart is true, the offsets are those at which reading starts,
+// and are saved only for partitions that have no saved offset yet.
 func (s *Positions) Save(ctx context.Context, offsets map[string]int64, beginning bool) error {
 	now := s.db.now().UTC()
 	return s.queries.Write(ctx, func(ctx context.Context, q statements) error {

@@ -12,8 +12,9 @@ import (
 	"holon/transport/events"
 )
 
-// reconcileStore has the queries with which a log and an inbox are compared and corrected after a restore. A module is on both sides: as a
-// publisher with its log, and as a subscriber with its inbox.
+// reconcileStore has the queries that find and repair differences after a restore. A restored publisher may have lost events that
+// subscribers have handled, and a restored subscriber may have lost the effects of delivered events. Each module needs both sides: its
+// log as a publisher, and its inbox as a subscriber.
 type reconcileStore struct {
 	db         *database
 	deliveries *deliveryWriter
@@ -21,20 +22,23 @@ type reconcileStore struct {
 	storeID func() string
 	// lastEventAtOpen is the id of the last event that the log had when it was opened. It is set only on SQLite.
 	lastEventAtOpen string
-	// savedCheckpoints maps the name of a checkpoint to the event and the epoch that this node has saved last.
+	// savedCheckpoints remembers the arguments of this node's last SetCheckpoint for each name, so that an unchanged value is not
+	// written again.
 	savedCheckpoints sync.Map
 }
 
 var (
 	insertResumed = logSQL.both(`INSERT INTO resumed (after) VALUES ($1) ON CONFLICT DO NOTHING`)
-	// The table resumed has the id of the log's last event at each start of the module. deleteResumed removes the ids below that of the
-	// last expired event. The events that followed them may have expired, and would look like a gap.
+	// deleteResumed removes old rows from the table resumed, which has the id of the log's last event at each start of the module. A
+	// row is old if its id is below that of the last expired event. The events after it may have expired too, and would be mistaken
+	// for events that a restore has lost.
 	deleteResumed = logSQL.both(`DELETE FROM resumed WHERE after < (SELECT last FROM forgotten)`)
 	selectGaps    = logSQL.both(`SELECT after, coalesce((SELECT min(id) FROM events WHERE id > after), '` + aboveAllIDs + `') FROM resumed
 		WHERE after >= coalesce((SELECT last FROM forgotten), '') ORDER BY after DESC LIMIT $1`)
 	deleteExpiredDrops = logSQL.both(`DELETE FROM dropped WHERE event <= (SELECT last FROM forgotten) AND event NOT IN (SELECT id FROM events)`)
-	// selectDelivered takes the subscriber twice: as $2 from commaDelimited, and as $3. On PostgreSQL, NOT IN would scan all
-	// deliveries again for each event once they exceed work_mem.
+	// selectDelivered selects the events above the id $1 that were delivered to a subscriber. $2 is the subscriber's name between
+	// commas, and $3 is the plain name. The PostgreSQL text avoids NOT IN, which scans all deliveries again for each event once they
+	// exceed work_mem.
 	selectDelivered = logSQL.perEngine(
 		`SELECT id, key FROM events WHERE id > $1 AND instr(',' || subscribers || ',', $2)
 			AND id NOT IN (SELECT event FROM deliveries WHERE subscriber = $3)
@@ -54,16 +58,18 @@ var (
 			SELECT event FROM inbox WHERE event IN (SELECT value FROM json_array_elements_text($1::json) AS value) AND subscriber = $2 AND `+isNotCorrection+`)`)
 )
 
-// isNotCorrection excludes the receipts of corrections. Such a receipt has the id of an event whose effect the subscriber may lack.
+// isNotCorrection is an SQL condition that excludes the inbox rows of corrections, the messages that carry a key's current state after
+// a restore. Such a row has the id of an event, but does not prove that the subscriber has handled that event.
 const isNotCorrection = `replay NOT LIKE 'as-is-%'`
 
-// maxGaps limits the result of Gaps to the newest gaps.
+// maxGaps limits how many ranges of possibly lost events Gaps returns. The newest ranges are kept.
 const maxGaps = 64
 
-// Resume records the last event that the log had at this start, and removes the records of starts and drops that have expired.
+// Resume is called at each start of the module. It records the id of the log's last event, because a restore may have lost the events
+// that followed it. It also removes expired records of earlier starts and of dropped deliveries.
 func (s *reconcileStore) Resume(ctx context.Context) error {
 	if s.db.shared {
-		return nil // a shared log has no single start, and uses checkpoints instead
+		return nil // on PostgreSQL the log has no single start, so SetCheckpoint records the progress instead
 	}
 	err := s.db.Write(writeflag.Upkeep.Set(ctx), func(ctx context.Context, q statements) error {
 		for _, old := range []*statement{deleteResumed, deleteExpiredDrops} {
@@ -76,32 +82,34 @@ func (s *reconcileStore) Resume(ctx context.Context) error {
 	return wrapError(err, "record the last event of the log at the start")
 }
 
-// Gaps returns the ranges of ids between the last event before each start and the first event after it, newest first.
+// Gaps returns the ranges of event ids in which a restore may have lost events, newest first. Each range lies between the last event
+// before a start of the module and the first event after that start.
 func (s *reconcileStore) Gaps(ctx context.Context) ([]events.Gap, error) {
 	gaps, err := readAll(ctx, s.db, selectGaps, func(r row, g *events.Gap) error { return r.Scan(&g.After, &g.Before) }, maxGaps)
 	if s.db.shared {
-		// The rows of the table resumed were copied from SQLite by db copy. Other nodes may still be adding events to the newest gap, which
-		// has no end. The checkpoint covers that range.
+		// On PostgreSQL, these ranges exist only if the data was copied from SQLite. Omit the newest range if it has no end yet,
+		// because other nodes may still be adding events to it. The comparison that begins at Checkpoint covers those ids.
 		gaps = slices.DeleteFunc(gaps, func(g events.Gap) bool { return g.Before == aboveAllIDs })
 	}
 	return gaps, wrapError(err, "read the gaps of the event log")
 }
 
-// Delivered returns up to limit finished deliveries to a subscriber, of events after an id and since a time, oldest first. It excludes
-// dropped deliveries.
+// Delivered lists up to limit deliveries that a subscriber has finished, oldest first. It considers only events with ids above afterID
+// that were published from since on. Dropped deliveries do not count.
 func (s *reconcileStore) Delivered(ctx context.Context, subscriber, after string, since time.Time, limit int) ([]events.Delivery, error) {
 	done, err := readAll(ctx, s.db, selectDelivered, scanEventIDAndKey, max(after, minIDAt(since)), commaDelimited(subscriber), subscriber, limit)
 	return done, wrapError(err, "list the events that were delivered to %s", subscriber)
 }
 
-// Again creates new deliveries of the same events, under a replay id. It calls committed after the commit.
+// Again delivers events to a subscriber a second time: it creates a new delivery, labelled with replayID, for the event of each given
+// delivery. It calls committed after the commit.
 func (s *reconcileStore) Again(ctx context.Context, subscriber, replay string, deliveries []events.Delivery, committed func([]events.Delivery)) error {
 	s.deliveries.retentionMu.Lock()
 	defer s.deliveries.retentionMu.Unlock()
 	return wrapError(s.deliveries.addReplays(ctx, subscriber, replay, deliveries, committed), "deliver events to %s again", subscriber)
 }
 
-// Store returns the identity of a shared database, or "" on SQLite.
+// Store returns the id of the module's database on PostgreSQL, where all nodes use the same database. It returns "" on SQLite.
 func (s *reconcileStore) Store() string {
 	if !s.db.shared {
 		return ""
@@ -115,7 +123,8 @@ func (s *reconcileStore) Latest(ctx context.Context, subscriber string) (string,
 	return event, wrapError(err, "read the last event that %s has handled", subscriber)
 }
 
-// Heard returns up to limit keys of the events in the gaps that a subscriber of the module has handled.
+// Heard finds the keys for which a subscriber has handled events that the publisher has lost in a restore. gaps are the ranges of
+// event ids that the publisher's log lacks. Heard returns up to limit keys.
 func (s *reconcileStore) Heard(ctx context.Context, subscriber string, gaps []events.Gap, limit int) ([]string, error) {
 	keys, err := read(ctx, s.db, func(ctx context.Context, q statements) (keys []string, err error) {
 		for _, g := range gaps {
@@ -129,7 +138,8 @@ func (s *reconcileStore) Heard(ctx context.Context, subscriber string, gaps []ev
 	return keys, wrapError(err, "list the keys that %s has handled in the gaps of the log", subscriber)
 }
 
-// Unhear removes a subscriber's receipts for the events of some keys in the gaps.
+// Unhear deletes the inbox's records that a subscriber has handled events of the given keys. It does so only within gaps, the ranges
+// of event ids that the publisher has lost in a restore.
 func (s *reconcileStore) Unhear(ctx context.Context, subscriber string, gaps []events.Gap, keys []string) error {
 	err := s.db.Write(ctx, func(ctx context.Context, q statements) error {
 		for _, g := range gaps {
@@ -150,8 +160,8 @@ func (s *reconcileStore) Missed(ctx context.Context, subscriber string, ids []st
 
 var (
 	selectEpoch = logSQL.postgres(`SELECT ` + currentEpoch)
-	// SQLite stores its checkpoints in the table caught_up, which every release has. A checkpoint's name contains a space, so it
-	// cannot clash with a subscriber's name.
+	// selectCheckpoint reads the event id up to which a log and an inbox have been compared. SQLite stores it in the table caught_up,
+	// which every release has. The row's key contains a space, so it cannot clash with the subscriber names there.
 	selectCheckpoint = logSQL.perEngine(
 		`SELECT coalesce((SELECT event FROM caught_up WHERE subscriber = $1), '')`,
 		`SELECT coalesce((SELECT event FROM holon_checkpoints WHERE name = $1), '')`)
@@ -159,7 +169,8 @@ var (
 		upsertCaughtUpText+` WHERE $3 <> '' AND caught_up.event <> excluded.event`,
 		`INSERT INTO holon_checkpoints (name, event) SELECT $1::text, $2::text WHERE $3 IN ('', `+currentEpoch+`)
 			ON CONFLICT (name) DO UPDATE SET event = excluded.event WHERE $3 <> '' AND holon_checkpoints.event <> excluded.event`)
-	// rewindCheckpoint moves the checkpoint $4 back to the subscriber's last receipt before a gap, if the gap has receipts.
+	// rewindCheckpoint makes the comparison of log and inbox named $4 start earlier. If the subscriber $3 has handled events between
+	// the ids $1 and $2, the comparison goes back to the last event that it handled before them.
 	rewindCheckpoint = logSQL.perEngine(
 		`UPDATE caught_up
 			SET event = coalesce((SELECT event FROM inbox WHERE event <= $1 AND subscriber = $3 AND key <> '' ORDER BY event DESC LIMIT 1), '')
@@ -178,14 +189,16 @@ var (
 			WHERE value > coalesce((SELECT last FROM forgotten), '') AND NOT EXISTS (SELECT 1 FROM events WHERE id = value)`)
 )
 
-// currentEpoch is an expression whose value changes when PostgreSQL restarts or fails over, when the database is replaced by a copy,
-// and when the tables are created or loaded again. pg_restore creates the index only after it has loaded all rows, so the expression
-// fails for a log that is half loaded.
+// currentEpoch is an SQL expression whose value changes whenever committed data may have been lost or replaced. That is when
+// PostgreSQL restarts or fails over, when the database is replaced by a copy, and when the tables are created or loaded again.
+//
+// The expression fails while pg_restore is still loading the log, because pg_restore creates the index events_pkey only after the
+// rows.
 const currentEpoch = `extract(epoch FROM pg_postmaster_start_time())::text || '/' ||
 	(SELECT oid FROM pg_database WHERE datname = current_database()) || '/' || pg_relation_filenode('events_pkey')`
 
-// sqliteOverlap is how far before a checkpoint a comparison begins on SQLite. It can be short, because events are handled there almost
-// in the order of their ids.
+// sqliteOverlap is how far a comparison of log and inbox reaches back, on SQLite, before the point where the last comparison ended. It
+// can be short, because events are handled there almost in the order of their ids.
 const sqliteOverlap = 10 * time.Second
 
 // Epoch returns a value that changes whenever the data may have been restored. It is constant on SQLite, whose file cannot be restored
@@ -198,8 +211,9 @@ func (s *reconcileStore) Epoch(ctx context.Context) (string, error) {
 	return epoch, wrapError(err, "read the epoch of the database")
 }
 
-// Checkpoint returns an id below those of all events that were committed after the checkpoint was set. If there is no such checkpoint,
-// the id is below those of all events.
+// Checkpoint returns the event id after which the named comparison of log and inbox must continue. The id lies somewhat before the
+// event that SetCheckpoint has saved, so that events which were committed late are covered. If nothing was saved, the id is below
+// those of all events.
 func (s *reconcileStore) Checkpoint(ctx context.Context, name string) (after string, err error) {
 	after, err = readValue[string](ctx, s.db, selectCheckpoint, name)
 	if err != nil {
@@ -213,8 +227,9 @@ func (s *reconcileStore) Checkpoint(ctx context.Context, name string) (after str
 	return minIDAt(time.UnixMilli(position.unixMilli).Add(-maxCommitDelay)), nil
 }
 
-// SetCheckpoint moves a checkpoint to an event, unless the epoch has changed. With an empty epoch it only creates a missing
-// checkpoint.
+// SetCheckpoint records that the named comparison of log and inbox is complete up to eventID. epoch is the result of Epoch from before
+// the comparison. If the data may have been restored since, nothing is saved. With an empty epoch, eventID is saved only if the name
+// has no value yet.
 func (s *reconcileStore) SetCheckpoint(ctx context.Context, name, event, epoch string) error {
 	event = min(event, minIDAt(s.db.now())) // the clock of the publishing node may be ahead of the other clocks
 	checkpoint := [2]string{event, epoch}
@@ -228,8 +243,11 @@ func (s *reconcileStore) SetCheckpoint(ctx context.Context, name, event, epoch s
 	return nil
 }
 
-// Rewind is called before a subscriber forgets keys. It marks their receipts in the gaps with a replay id that Missed ignores, so that
-// the events count as missed. It also moves the checkpoint back to the last receipt before them.
+// Rewind prepares for a subscriber to discard its state for some keys, after the publisher has lost events in a restore. gaps are the
+// ranges of lost event ids.
+//
+// Rewind labels the inbox rows of those keys and ranges with replayID, so that their events no longer count as handled. It also moves
+// the comparison named checkpoint back to the last event that was handled before those ranges.
 func (s *reconcileStore) Rewind(ctx context.Context, subscriber, checkpoint, replay string, gaps []events.Gap, keys []string) error {
 	defer s.savedCheckpoints.Delete(checkpoint)
 	err := s.db.Write(ctx, func(ctx context.Context, q statements) error {
@@ -246,7 +264,8 @@ func (s *reconcileStore) Rewind(ctx context.Context, subscriber, checkpoint, rep
 	return wrapError(err, "mark the receipts of keys that %s forgets", subscriber)
 }
 
-// Handled returns the ids of up to limit events after an id that a subscriber of the module has handled and can forget, oldest first.
+// Handled lists up to limit events with ids above afterID that a subscriber has handled, oldest first. It includes only inbox rows
+// that name a key, because only then can the subscriber discard its state if the publisher has lost the event.
 func (s *reconcileStore) Handled(ctx context.Context, subscriber, after string, limit int) ([]string, error) {
 	ids, err := readAll(ctx, s.db, selectHandled, scanValue[string], after, subscriber, limit)
 	return ids, wrapError(err, "list the events that %s has handled", subscriber)

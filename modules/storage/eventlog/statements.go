@@ -8,7 +8,8 @@ import (
 	"holon/modules/storage"
 )
 
-// logSQL has the statements of a Log, and inletSQL those of Arrivals. Each statement is declared in the file that uses it.
+// logSQL lists the SQL statements of the event log. inletSQL lists the statements for messages from brokers and webhooks. Each
+// statement is declared in the file that uses it.
 var logSQL, inletSQL statementSet
 
 // statement is the text of an SQL statement for each engine. The text is empty for an engine that does not use the statement.
@@ -51,7 +52,8 @@ func (set *statementSet) prepare(ctx context.Context, db storage.DBTX, onPostgre
 	return q, nil
 }
 
-// statements has the prepared statements of a set, for one connection that writes or for the pool of readers.
+// statements maps each declared statement to its prepared form, either on one writing connection or on the pool of read-only
+// connections.
 type statements map[*statement]*sql.Stmt
 
 // exec runs a statement whose result is not needed.

@@ -64,8 +64,8 @@ func (s *timerStore) DropTimer(ctx context.Context, topic, key string) (bool, er
 	return n > 0, wrapError(err, "change timer")
 }
 
-// DueTimers returns up to limit timers that are due by a time, earliest first. next is the due time of the first timer after that
-// time, or zero.
+// DueTimers returns up to limit timers that are due at or before dueBy, earliest first. next is the due time of the first later timer,
+// or zero if there is none.
 func (s *timerStore) DueTimers(ctx context.Context, by time.Time, limit int) (due []events.Timer, next time.Time, err error) {
 	var first sql.NullInt64
 	if due, err = readAll(ctx, s.db, selectDueTimers, scanTimer, by.UnixMicro(), limit); err == nil {
@@ -80,7 +80,7 @@ func (s *timerStore) DueTimers(ctx context.Context, by time.Time, limit int) (du
 	return due, next, nil
 }
 
-// scanTimer scans timerColumns.
+// scanTimer scans the columns id, topic, key, due, version, schema and data.
 func scanTimer(r row, t *events.Timer) error {
 	var due int64
 	err := r.Scan(&t.ID, &t.Topic, &t.Key, &due, &t.Version, &t.Schema, &t.Data)

@@ -17,7 +17,7 @@ import (
 	"holon/modules/storage/internal/sqlscan"
 )
 
-// The patterns in this file match the output of normalize.
+// The patterns in this file match SQL after normalize has put it in lower case, with one space around each token.
 var (
 	pragmaOffPattern = regexp.MustCompile(` pragma foreign_keys [=(] (off|0|false|no) `)
 	needsOffPattern  = regexp.MustCompile(` drop table | replace into | or replace [^(]| pragma legacy_alter_table |` + pragmaOffPattern.String())
@@ -39,7 +39,7 @@ func normalize(sql string) string {
 // or replaces rows, which SQLite would treat as deletes.
 func NeedsOff(migration string) bool { return needsOffPattern.MatchString(normalize(migration)) }
 
-// Remedy is the advice for the author of a migration that a [Guard] has rejected.
+// Remedy is the advice in the error for a migration that would break foreign keys.
 const Remedy = "delete or update the referring rows first, or give their foreign key an ON DELETE or ON UPDATE action. " +
 	"SQLite takes no such action in a file with DROP TABLE, REPLACE or PRAGMA foreign_keys = OFF, so move those statements to another file"
 
@@ -92,15 +92,18 @@ type OrphansError struct {
 	Rows, Repair string
 }
 
-// Error names the tables.
+// Error says which tables have rows without a parent row.
 func (e *OrphansError) Error() string { return e.Rows }
 
-// Guard checks a migration that runs with foreign keys off. Its zero value assumes that no reference was broken before.
+// Guard verifies that a migration which runs with foreign keys off leaves no new rows without a parent row. Its zero value assumes
+// that there were no such rows before.
 type Guard struct{ keysBefore []foreignKey }
 
-// NewGuard records the state of the foreign keys before a migration runs. It rejects a migration that may give one row's key to
-// another row, because Check cannot detect that. If atomic is false, the migration has no transaction and Check would come too late.
-// NewGuard then also rejects any deletion of parent rows, and any change of their keys.
+// NewGuard records the state of the foreign keys before a migration runs, for a later Check.
+//
+// It rejects at once the migrations that Check cannot handle. Check cannot detect that a migration gives one row's key to another row.
+// If inTransaction is false, Check also comes too late for a rollback, so any deletion of parent rows and any change of their keys is
+// rejected too.
 func NewGuard(ctx context.Context, db database.DBTxConn, migration string, atomic bool) (Guard, error) {
 	keys, _ := readForeignKeys(ctx, db) // the migration may repair a key that SQLite cannot check; otherwise Check fails
 	text := normalize(migration)

@@ -21,13 +21,13 @@ type conn struct {
 	pgx    *pgx.Conn
 	pg     *pgconn.PgConn
 	socket net.Conn
-	// hostIndex is the position of the connection's host among the hosts of the address.
+	// hostIndex says which host this connection leads to. It is an index into the hosts that the database URL lists.
 	hostIndex int32
 
 	// behindPooler is true if the peer is a pooler. Each transaction may then get a different server session, which other clients use
 	// too.
 	behindPooler bool
-	// hasLivenessSettings is true if the server session has accepted all of dialer.livenessSettings.
+	// hasLivenessSettings is true if the server has accepted all the keepalive and timeout settings of dialer.livenessSettings.
 	hasLivenessSettings bool
 	// serverStartTime identifies the server process, so it changes with a restart or a failover. maxConnections is the lowest of the
 	// connection limits of the server, the user and the database.
@@ -48,18 +48,18 @@ type conn struct {
 	// standbyWaitCancelled is set when the server warns that a commit has stopped waiting for the synchronous standby.
 	standbyWaitCancelled bool
 
-	// waitingSince is the pool's tick at which the connection began to wait for the server, or 0 if it is not waiting. abortErr is the
-	// cause that was passed to abort.
+	// waitingSince is the value of Pool.clock when the connection began to wait for the server, or 0 if it is not waiting. abortErr is
+	// the reason why the connection was aborted, or nil.
 	waitingSince atomic.Int64
 	abortErr     atomic.Pointer[error]
 
-	// idleSince is the tick at which the connection was returned to the pool. A retired connection is closed instead of being reused.
-	// Pool.mu guards these three fields.
+	// idleSince is the value of Pool.clock when the connection was returned to the pool. retired is true if the connection must be
+	// closed instead of being reused. Pool.mu guards these three fields.
 	idleSince             int64
 	lentForWrite, retired bool
 }
 
-// step is one execution of a statement: its encoded arguments, and later its result.
+// step is one execution of a statement within a pipelined round trip. It holds the encoded arguments, and later the result.
 type step struct {
 	*statement
 	values       [][]byte
@@ -69,7 +69,7 @@ type step struct {
 	// rows collects the result's rows, and onRow is called for each row. If both are nil, the rows are discarded.
 	rows  *rows
 	onRow func(scan func(into ...any) error) error
-	// speculated is true if the caller was given a count of one changed row before the statement was executed.
+	// speculated is true if the caller was told that the statement changed one row, as a guess before the statement was sent.
 	speculated bool
 
 	preparePending, done bool
@@ -87,14 +87,14 @@ const txStatusIdle, txStatusFailed = 'I', 'E'
 
 func (c *conn) inTransaction() bool { return c.pg.TxStatus() != txStatusIdle }
 
-// hasWaitedFor reports whether the connection has been waiting for a response for longer than d.
+// hasWaitedFor reports whether the connection has been waiting for a response for longer than timeout.
 func (c *conn) hasWaitedFor(d time.Duration) bool {
 	since := c.waitingSince.Load()
 	return since > 0 && c.pool.clock.Load()-since > ticks(d)
 }
 
-// resetSteps returns the steps that restore the server session to its initial state. With keepTables, temporary tables remain. The
-// steps cannot run inside a transaction.
+// resetSteps returns the statements that restore the server session to its initial state. With keepTempTables, temporary tables
+// remain. The statements cannot run inside a transaction.
 func (c *conn) resetSteps(keepTables bool) []*step {
 	restore := unpreparedStep(`SELECT set_config(key, value, false) FROM json_each_text($1::json) WHERE current_setting(key, true) IS NOT NULL`)
 	restore.values = [][]byte{c.initialSettings}
@@ -120,8 +120,9 @@ func (c *conn) close() {
 	_ = c.pg.Close(ctx) // the connection is unusable even if this fails
 }
 
-// runMonitored runs work, which waits for the server, and records the wait for Pool.checkConns. If the connection is lost
-// unexpectedly, the pool's other connections are probably lost too, so runMonitored retires them all.
+// runMonitored calls work, a function that waits for the server. It records when the wait began, so that Pool.checkConns can detect a
+// hung server. If the connection is lost unexpectedly, the pool's other connections are probably lost too, so runMonitored keeps them
+// all from being reused.
 func (c *conn) runMonitored(ctx context.Context, work func() error) error {
 	c.waitingSince.Store(c.pool.clock.Load())
 	err := work()
@@ -142,24 +143,24 @@ func (c *conn) runMonitored(ctx context.Context, work func() error) error {
 	return fmt.Errorf("%w: %w", io.ErrUnexpectedEOF, err)
 }
 
-// run sends steps in one round trip and reads their results. After an error, the server skips the remaining steps.
+// run sends statements in one round trip and reads their results. After an error, the server skips the remaining statements.
 func (c *conn) run(ctx context.Context, steps ...*step) error {
 	_, err := c.send(ctx, steps).receive(false)
 	return err
 }
 
-// roundTrip is a batch of pipelined steps whose results are being read.
+// roundTrip is a batch of pipelined statements whose results are being read.
 type roundTrip struct {
 	conn     *conn
 	ctx      context.Context
 	pipeline *pgconn.Pipeline
-	// steps are the steps that have no result yet. reader is non-nil while the rows of steps[0] are being read.
+	// steps are the statements that have no result yet. reader is non-nil while the rows of steps[0] are being read.
 	steps  []*step
 	reader *pgconn.ResultReader
 	sent   bool
 }
 
-// send queues steps in a pipeline. They are flushed to the server by the first call of receive.
+// send queues statements in a pipeline. They reach the server when the caller first calls receive on the result.
 func (c *conn) send(ctx context.Context, steps []*step) *roundTrip {
 	p := c.pg.StartPipeline(ctx)
 	for _, st := range steps {
@@ -181,8 +182,8 @@ func (c *conn) send(ctx context.Context, steps []*step) *roundTrip {
 	return &roundTrip{conn: c, ctx: ctx, pipeline: p, steps: steps}
 }
 
-// receive reads the results of the steps. With mayPause it returns early, with more set, when a step's row buffer is full. The caller
-// must then call receive again.
+// receive reads the results of the pipelined statements. If mayPause is true, it stops as soon as a statement's row buffer is full,
+// and returns more = true. The caller must then call receive again.
 func (rt *roundTrip) receive(mayPause bool) (more bool, err error) {
 	err = rt.conn.runMonitored(rt.ctx, func() (err error) {
 		if !rt.sent {
@@ -210,7 +211,8 @@ func (rt *roundTrip) receive(mayPause bool) (more bool, err error) {
 	return more, err
 }
 
-// readResult reads the result of steps[0], and removes that step if it has succeeded. See receive for mayPause and more.
+// readResult reads the result of the next statement in the pipeline, and removes the statement from rt.steps if it has succeeded. If
+// mayPause is true and the row buffer fills up, it stops early and returns more = true.
 func (rt *roundTrip) readResult(mayPause bool) (more bool, err error) {
 	st := rt.steps[0]
 	for rt.reader == nil {

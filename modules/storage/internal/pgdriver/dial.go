@@ -17,18 +17,18 @@ import (
 )
 
 const (
-	// nextHostDelay is how long the dialer waits for one host before it also tries the next host of the address.
+	// nextHostDelay is how long the dialer waits for one host before it also tries the next host in the database URL.
 	nextHostDelay = 250 * time.Millisecond
 	// cancelGrace is how long a statement may continue after its context has ended. Interrupting a statement closes the connection,
 	// and most statements finish within this time.
 	cancelGrace = 100 * time.Millisecond
 )
 
-// dialer opens the connections of a pool, and remembers which host of the address accepts writes.
+// dialer opens the connections of a pool. If the database URL lists several hosts, it remembers which host accepts writes.
 type dialer struct {
 	config *Config
 	// lastHost is the index of the host that the last successful dial reached. acceptsLivenessSettings is true if that host accepted
-	// all of livenessSettings, which also shows that it is not a pooler.
+	// all the keepalive and timeout settings, which also shows that it is not a pooler.
 	lastHost                atomic.Int32
 	acceptsLivenessSettings atomic.Bool
 }
@@ -43,8 +43,8 @@ func (d *dialer) dial(ctx context.Context) (*conn, *ConnectError) {
 		}
 	}
 	if d.acceptsLivenessSettings.Swap(false) {
-		// Send the settings at startup, because the node may vanish before serverInfoQuery applies them. A pooler would reject them as
-		// startup parameters, so this is done only for a host that has accepted them before.
+		// Send the keepalive and timeout settings as startup parameters, because this node may crash before its first query applies
+		// them. A pooler would reject such parameters, so only a host that has accepted the settings before gets them.
 		maps.Copy(hosts[first].RuntimeParams, d.livenessSettings())
 	}
 	conns, errs := make([]*conn, len(hosts)), make([]error, len(hosts))
@@ -89,7 +89,8 @@ func (d *dialer) dial(ctx context.Context) (*conn, *ConnectError) {
 // and both entries stay in the same configuration.
 func splitHosts(config *pgx.ConnConfig) (hosts []*pgx.ConnConfig) {
 	for i := 0; i <= len(config.Fallbacks); {
-		// Take the fallbacks from the copy, because pgx finds the client certificate only for TLS settings of the same copy.
+		// Each host uses the fallback addresses of its own copy of the configuration. With those of another copy, pgx would not find
+		// the TLS client certificate.
 		host := config.Copy()
 		targets := append([]*pgconn.FallbackConfig{{Host: host.Host, Port: host.Port, TLSConfig: host.TLSConfig}}, host.Fallbacks...)
 		host.Host, host.Port, host.TLSConfig, host.Fallbacks = targets[i].Host, targets[i].Port, targets[i].TLSConfig, nil
@@ -107,8 +108,8 @@ func (d *dialer) connect(ctx context.Context, config *pgx.ConnConfig, multiHost 
 	c := &conn{prepared: make(map[*statement]bool)}
 	config.DefaultQueryExecMode = pgx.QueryExecModeDescribeExec // keeps CopyFrom from preparing a named statement
 	config.OnNotice = func(_ *pgconn.PgConn, n *pgconn.Notice) {
-		// The warning about a cancelled wait for the standby has no error code of its own, and its text is localized. So identify it
-		// by its source file.
+		// Detect the warning that a commit has stopped waiting for the synchronous standby. The warning has no error code of its own
+		// and its text is localized, so only PostgreSQL's source file identifies it.
 		c.standbyWaitCancelled = c.standbyWaitCancelled || n.File == "syncrep.c"
 	}
 	config.BuildContextWatcherHandler = func(pg *pgconn.PgConn) ctxwatch.Handler {

@@ -18,7 +18,8 @@ var (
 	// ErrStaleStatement is wrapped in the error of a statement that was prepared before its tables changed. A retry prepares the
 	// statement again.
 	ErrStaleStatement = errors.New("the schema has changed")
-	// ErrSpeculation is returned or wrapped when a held statement fails, or does not change the one row that was reported for it.
+	// ErrSpeculation means that the driver guessed a statement's result wrongly. The driver had delayed the statement and reported one
+	// changed row, but the statement then failed or changed another number of rows. The error may be wrapped.
 	ErrSpeculation = errors.New("speculation failed: a held statement did not change exactly one row")
 
 	errTransactionEnded = errors.New("the transaction was ended by one of its own statements")
@@ -32,10 +33,10 @@ type ConnectError struct {
 	hostResponded bool
 }
 
-// Error names each host that was tried.
+// Error returns the text of the cause, which names each host that was tried.
 func (e *ConnectError) Error() string { return e.Cause.Error() }
 
-// Unwrap returns the cause.
+// Unwrap returns the underlying error, for errors.Is and errors.As.
 func (e *ConnectError) Unwrap() error { return e.Cause }
 
 // These are the SQLSTATE codes that this package handles.
@@ -54,8 +55,8 @@ func errorCode(err error) string {
 	return ""
 }
 
-// isStaleStatement reports whether err suggests that the parameter or result types of a statement have changed since it was described.
-// If the statement is simply invalid now, the next attempt to describe it fails.
+// isStaleStatement reports whether err suggests that a schema change has made a statement's cached parameter or result types wrong. A
+// false positive is harmless: an invalid statement fails again when the driver next requests its types.
 func isStaleStatement(err error) bool {
 	e, ok := errors.AsType[*pgconn.PgError](err)
 	return ok && e.Where == "" &&

@@ -33,8 +33,9 @@ type Config struct {
 const (
 	// If Config.MaxConns is 0, the pool's limit is the server's limit divided by serverShareDivisor, within these bounds.
 	serverShareDivisor, minDefaultLimit, maxDefaultLimit = 6, 4, 16
-	// acquireTimeout is how long a statement waits for a connection. unreachableTimeout replaces it after a connection attempt has timed out, and
-	// counts from the start of the next attempt. If it counted for each statement, queued writes would miss their deadlines.
+	// acquireTimeout is how long a statement waits for a connection. The shorter unreachableTimeout applies once a connection attempt
+	// has timed out. It counts from the start of the next attempt and not for each statement, so that queued writes do not add up
+	// their waits and miss their deadlines.
 	acquireTimeout, unreachableTimeout = 5 * time.Second, time.Second
 )
 
@@ -47,7 +48,8 @@ type Pool struct {
 	// no timeouts. lastResponseTick is the clock's value at the server's last response.
 	clock, lastResponseTick atomic.Int64
 
-	// streams is the number of connections that streamed results occupy. See ReserveStream.
+	// streams is the number of connections that are occupied by large results which callers are still reading. ReserveStream limits
+	// it.
 	streams atomic.Int32
 
 	// lifecycleMu serializes addUser and removeUser, and is locked before mu. users is the number of open sql.DBs from Open.
@@ -74,8 +76,8 @@ type Pool struct {
 // waiter is a session that waits for a connection. It receives the connection on result, or nil after err was set.
 type waiter struct {
 	forWrite bool
-	// dialAttempted is true if a connection attempt has begun since the waiter arrived. The failure of an earlier attempt must not
-	// fail the waiter, because its cause may be gone.
+	// dialAttempted is true if a connection attempt has begun since this session started to wait. Only such an attempt may fail the
+	// session, because the cause of an earlier failure may be gone.
 	dialAttempted bool
 	result        chan *conn
 	err           error
@@ -89,7 +91,8 @@ func NewPool(c Config) *Pool {
 	return p
 }
 
-// Open returns a sql.DB whose connections are sessions with the given role. The caller must close it.
+// Open returns a sql.DB that borrows its connections from the pool. role sets its schema, isolation level and timeouts. The caller
+// must close the sql.DB.
 func (p *Pool) Open(r Role) *sql.DB {
 	p.addUser()
 	return sql.OpenDB(&connector{p, r})
@@ -115,7 +118,7 @@ func ReserveStream(db *sql.DB) (done func(), ok bool) {
 	return done, true
 }
 
-// addUser counts a new sql.DB. The first one starts the pool's goroutines.
+// addUser records that one more sql.DB uses the pool. For the first sql.DB, it starts the pool's goroutines.
 func (p *Pool) addUser() {
 	p.lifecycleMu.Lock()
 	defer p.lifecycleMu.Unlock()
@@ -131,8 +134,8 @@ func (p *Pool) addUser() {
 	p.goroutines.Go(func() { p.dialLoop(ctx, requests) })
 }
 
-// removeUser is called when a sql.DB closes. It retires all connections, because any of them may still show that user's application
-// name. Removing the last user closes the pool.
+// removeUser records that a sql.DB of the pool has closed. No existing connection is reused afterwards, because any of them may still
+// show that sql.DB's application name. When the last sql.DB closes, the pool closes too.
 func (p *Pool) removeUser() {
 	p.lifecycleMu.Lock()
 	defer p.lifecycleMu.Unlock()
@@ -150,7 +153,8 @@ func (p *Pool) removeUser() {
 	p.statements.clear()
 }
 
-// acquire borrows a connection for a role. It first pings a connection that has been idle for more than a second.
+// acquire borrows a connection, preferably one that already has the server settings in role. It first pings a connection that has been
+// idle for more than a second.
 func (p *Pool) acquire(ctx context.Context, r *Role) (*conn, error) {
 	for {
 		c, err := p.waitForConn(ctx, r)
@@ -216,18 +220,20 @@ func (p *Pool) waitForConn(ctx context.Context, r *Role) (*conn, error) {
 	return nil, ErrNoFreeConn
 }
 
-// hasUsableConn reports whether the pool has a connection that is not retired, and so is worth waiting for. The caller holds mu.
+// hasUsableConn reports whether the pool has a connection that is not marked for closing, and so is worth waiting for. The caller
+// holds mu.
 func (p *Pool) hasUsableConn() bool {
 	return slices.ContainsFunc(p.open, func(c *conn) bool { return !c.retired })
 }
 
-// mayLend reports whether the pool may lend another connection. Writes never get the last one of several, so that reads and the node's
-// internal work continue while writes wait for a lock or for the standby. The caller holds mu.
+// mayLend reports whether the pool may lend another connection. A pool of several connections keeps one of them from writes. Reads and
+// the node's internal work can then continue while writes wait for a lock or for the standby. The caller holds mu.
 func (p *Pool) mayLend(forWrite bool) bool {
 	return !forWrite || p.config.Dedicated || p.writeConns < max(p.limit-1, 1)
 }
 
-// lendIdle lends the most recently used idle connection, preferring one that already has the settings s. The caller holds mu.
+// lendIdle lends the most recently used idle connection, preferring a connection that already has the given settings. The caller holds
+// mu.
 func (p *Pool) lendIdle(s *Settings, forWrite bool) *conn {
 	at := len(p.idle) - 1
 	for i, c := range slices.Backward(p.idle) {
@@ -264,7 +270,8 @@ func (p *Pool) needsConn() bool {
 	return len(p.open) < p.limit && slices.ContainsFunc(p.waiters, func(w *waiter) bool { return p.mayLend(w.forWrite) })
 }
 
-// failWaiters fails all waiters with err, or only those with dialAttempted if all is false. The caller holds mu.
+// failWaiters returns err to the sessions that are waiting for a connection. Unless failAll is set, it spares the sessions that began
+// to wait after the last connection attempt started. The caller holds mu.
 func (p *Pool) failWaiters(err error, all bool) {
 	p.waiters = slices.DeleteFunc(p.waiters, func(w *waiter) bool {
 		if all || w.dialAttempted {
@@ -275,7 +282,8 @@ func (p *Pool) failWaiters(err error, all bool) {
 	})
 }
 
-// release returns a connection to the pool. It closes a connection that is retired, lost, busy or still in a transaction.
+// release returns a connection to the pool. It closes the connection instead if that is marked for closing, lost, busy or still in a
+// transaction.
 func (p *Pool) release(c *conn) {
 	p.mu.Lock()
 	if c.lentForWrite {
@@ -317,8 +325,8 @@ func (p *Pool) retire(matches func(*conn) bool) {
 	}
 }
 
-// resetStatements empties the statement cache. It also retires all connections, which removes their prepared statements from the
-// server.
+// resetStatements empties the statement cache. It also has all connections closed once they are idle, which removes their prepared
+// statements from the server.
 func (p *Pool) resetStatements() {
 	p.statements.clear()
 	p.retire(allConns)

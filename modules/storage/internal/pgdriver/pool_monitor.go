@@ -19,11 +19,11 @@ const (
 	probeAfter = 2 * time.Second
 )
 
-// ticks converts a duration to ticks of Pool.clock.
+// ticks returns how many times Pool.clock advances in the given duration.
 func ticks(d time.Duration) int64 { return int64(d / tickInterval) }
 
-// checkConns runs once per tick. It closes connections that have been idle for too long, aborts those that have waited too long for a
-// response, and requests a probe if the server seems down.
+// checkConns is the pool's periodic health check. It closes connections that have been idle for too long, and aborts connections that
+// have waited too long for a response. If the server seems down, it requests a new connection as a test.
 func (p *Pool) checkConns(context.Context) {
 	now := p.clock.Add(1)
 	p.retire(func(c *conn) bool { return now-c.idleSince > ticks(maxIdleTime) && slices.Contains(p.idle, c) })
@@ -78,8 +78,9 @@ func (p *Pool) dialLoop(ctx context.Context, requests <-chan struct{}) {
 	}
 }
 
-// addConn adds a new connection to the pool. If it leads to another server process than the older connections, there was a failover or
-// a restart, and addConn aborts them. Connections to the same server through another host are only retired.
+// addConn adds a new connection to the pool, and removes the older connections that it makes obsolete. If they lead to another server
+// process, there was a failover or a restart, so they are aborted at once. If they lead to the same server through another host, they
+// may finish their work first.
 func (p *Pool) addConn(c *conn) {
 	c.pool = p
 	p.lastResponseTick.Store(p.clock.Load())

@@ -8,7 +8,8 @@ import (
 	"github.com/jackc/pgx/v5"
 )
 
-// Role describes how a session's transactions run.
+// Role describes how a session's transactions run: their server settings, isolation level and read-only mode. It is not a PostgreSQL
+// role.
 type Role struct {
 	Settings
 	// ReadOnly makes the server reject writes. ReadCommitted selects READ COMMITTED instead of SERIALIZABLE.
@@ -17,10 +18,11 @@ type Role struct {
 	UTC bool
 }
 
-// isModuleWrite reports whether the role is for a module's writes, which may wait long for a lock or for the standby.
+// isModuleWrite reports whether these transactions are the serializable writes of a module. Such writes may wait long for a lock or
+// for the synchronous standby.
 func (r *Role) isModuleWrite() bool { return !r.ReadOnly && !r.ReadCommitted }
 
-// Settings are the server settings that differ between roles.
+// Settings are the PostgreSQL settings that a session applies to each connection that it borrows.
 type Settings struct {
 	// Schema is put before the server's default search path. ApplicationName appears in pg_stat_activity.
 	Schema, ApplicationName string
@@ -28,21 +30,23 @@ type Settings struct {
 	OnlySchema bool
 	// The server enforces these timeouts. 0 means no timeout.
 	StatementTimeout, LockTimeout, IdleInTransactionTimeout time.Duration
-	// AllowSeqScan allows plans that read whole tables. Under SERIALIZABLE such a plan locks all of a small table, and a prepared
-	// statement keeps the plan after the table has grown.
+	// AllowSeqScan allows query plans that read whole tables. Such plans are otherwise avoided: under SERIALIZABLE they lock all of a
+	// small table, and a prepared statement keeps its plan after the table has grown.
 	AllowSeqScan bool
 }
 
-// applySettings applies a role's settings: to the transaction if $1 is true, and otherwise to the server session.
+// applySettings is the statement that applies a [Settings] value: to the transaction if $1 is true, and otherwise to the server
+// session.
 //
-// It turns jit off, because disabling enable_seqscan gives scans a very high cost. The server would then compile each statement that
-// has no other plan, which takes 100 ms. It enables warnings, because an unconfirmed commit is reported by a warning.
+// It turns jit off. With enable_seqscan off, a statement that needs a scan gets a very high cost, and the server would spend 100 ms
+// compiling it. It also enables warnings, because only a warning reports that the standby has not confirmed a commit.
 var applySettings = builtInStatement(`SELECT set_config('search_path', $2, $1), set_config('application_name', $3, $1),
 	set_config('statement_timeout', $4, $1), set_config('lock_timeout', $5, $1), set_config('idle_in_transaction_session_timeout', $6, $1),
 	set_config('enable_seqscan', $7, $1), set_config('synchronous_commit', $8, $1), set_config('jit', 'off', $1),
 	set_config('client_min_messages', 'warning', $1), set_config('default_transaction_isolation', 'read committed', $1)`)
 
-// applyStep returns the step that applies the settings to c. With local they last only until the transaction ends.
+// applyStep returns the statement, ready to send, that applies the settings to c. If txOnly is true, they last only until the
+// transaction ends.
 func (s *Settings) applyStep(c *conn, local bool) *step {
 	path := c.searchPath
 	if s.OnlySchema {
@@ -61,7 +65,8 @@ func (s *Settings) applyStep(c *conn, local bool) *step {
 	}}
 }
 
-// defaultsStep returns the step that makes the role's isolation level and read-only mode the defaults of the server session.
+// defaultsStep returns the statement, ready to send, that makes r's isolation level and read-only mode the defaults of the server
+// session.
 func (r *Role) defaultsStep() *step {
 	return unpreparedStep("SET SESSION CHARACTERISTICS AS TRANSACTION" + strings.TrimPrefix(beginStatement(r.ReadOnly, r.ReadCommitted).text, "BEGIN"))
 }

@@ -22,7 +22,8 @@ func isScript(text string) bool {
 
 var errStatementAfterCommit = errors.New("behind a pooler, the statements after a COMMIT or ROLLBACK would lose their schema: send them separately")
 
-// trailingCommit matches a COMMIT at the end of a script. That COMMIT must be sent together with stepsAfterCommit.
+// trailingCommit matches a COMMIT at the end of a script. Behind a pooler, that COMMIT must be sent in one round trip with the
+// statements that reset the server session.
 var trailingCommit = regexp.MustCompile(`(?i)(^|;)\s*COMMIT(\s+(WORK|TRANSACTION))?[\s;]*$`)
 
 // continuesAfterTransaction reports whether a script has a statement after a COMMIT or ROLLBACK.
@@ -101,9 +102,10 @@ func (s *Session) WithPgxConn(ctx context.Context, work func(*pgx.Conn) error) e
 
 var resetAll = builtInStatement("RESET ALL")
 
-// execOutsideTransaction runs a statement that is not allowed in a transaction, such as CREATE INDEX CONCURRENTLY. The role's settings
-// must then apply to the whole server session, which a pooler must not pass on to another client. A pooler reassigns a server session
-// only after a Sync message, so this method sends none, and closes the connection instead.
+// execOutsideTransaction runs a statement that is not allowed in a transaction, such as CREATE INDEX CONCURRENTLY.
+//
+// The session's settings must then apply to the whole server session, and a pooler must not pass them on to another client. A pooler
+// reassigns a server session only after a Sync message. So this method sends no Sync, and closes the connection instead.
 func (s *Session) execOutsideTransaction(ctx context.Context, text string) error {
 	if err := s.ensureConn(ctx); err != nil {
 		return s.reportError(ctx, err)

@@ -8,18 +8,19 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 )
 
-// Session runs the statements of one role. It borrows a connection from the first statement of a transaction until its end, or for its
-// whole life if the pool is dedicated. It is not safe for concurrent use.
+// Session is what database/sql sees as a connection. It borrows a real connection from the pool for each transaction, from the first
+// statement until the end. With Config.Dedicated, it keeps one connection for its whole life. It is not safe for concurrent use.
 type Session struct {
 	pool *Pool
 	role *Role
 	encoder
 	conn *conn
-	// connLostErr is set when a session that owns its server session loses the connection. The session does not reconnect, because a
-	// new connection would lack the state of the old one.
+	// connLostErr is set when a session with an exclusive, direct connection loses that connection. The session does not reconnect,
+	// because a new connection would lack the state of the old one.
 	connLostErr error
 	tx          transaction
-	// confirmed is true if the last transaction has ended so that Confirm need not wait for the standby.
+	// confirmed is true if the last transaction needs no further wait for the synchronous standby, because its commit has waited
+	// already or it sent nothing.
 	confirmed bool
 
 	// streamingRows is a large result that the server is still sending, or nil. readMore continues its round trip.
@@ -44,7 +45,7 @@ func (s *Session) describe(ctx context.Context, text string) (*statement, error)
 	return st.statement, nil
 }
 
-// newStep describes a statement and binds its arguments.
+// newStep makes a statement ready to send: it looks up the parameter types, and encodes the arguments.
 func (s *Session) newStep(ctx context.Context, text string, args []any) (*step, error) {
 	text, args, err := withoutOptions(ctx, text, args)
 	if err != nil {
@@ -78,14 +79,15 @@ func (s *Session) ensureConn(ctx context.Context) (err error) {
 	return nil
 }
 
-// ownsServerSession reports whether no other session uses this server session. The role's settings are then its defaults, and
-// statements need no BEGIN or settings before them.
+// ownsServerSession reports whether this Session has a PostgreSQL backend to itself: it never returns its connection, and there is no
+// pooler. Its settings are then applied only once, and statements need no BEGIN before them.
 func (s *Session) ownsServerSession() bool { return s.pool.config.Dedicated && !s.conn.behindPooler }
 
-// stepsAfterCommit returns the steps that must be sent in the same round trip as a COMMIT. A dedicated session, such as a migration's,
-// may have changed any setting, and a pooler passes the server session to another client after that round trip. So these steps reset
-// the server session. Outside of a transaction from Begin, they keep temporary tables, because the migration's next statement may need
-// them.
+// stepsAfterCommit returns the statements that reset the server session after a COMMIT, or nil if no reset is needed.
+//
+// A session that keeps its connection, such as a migration's, may have changed any setting. A pooler passes the server session to
+// another client after the COMMIT's round trip, so the reset must be part of that round trip. Unless Begin started the transaction,
+// temporary tables are kept, because the migration's next statement may need them.
 func (s *Session) stepsAfterCommit() []*step {
 	if s.pool.config.Dedicated && s.conn.behindPooler {
 		return s.conn.resetSteps(s.tx.begin == nil)
@@ -93,7 +95,8 @@ func (s *Session) stepsAfterCommit() []*step {
 	return nil
 }
 
-// Reset removes the state that statements have left on a dedicated session, such as settings, SET ROLE and temporary tables.
+// Reset removes the state that statements have left on the connection, such as settings, SET ROLE and temporary tables. It is for a
+// session that keeps its connection (Config.Dedicated).
 func (s *Session) Reset(ctx context.Context) error {
 	if err := s.ensureConn(ctx); err != nil {
 		return s.reportError(ctx, err)
@@ -112,8 +115,8 @@ func (s *Session) releaseConn() {
 	s.pool.release(c)
 }
 
-// beginSteps returns the begin statement, unless it is nil, followed by the role's settings if the connection lacks them. Behind a
-// pooler, the settings last only as long as the transaction.
+// beginSteps returns the statements that open a transaction: begin, unless it is nil, and then the session's settings if the
+// connection lacks them. Behind a pooler, the settings last only as long as the transaction.
 func (s *Session) beginSteps(begin *statement) (steps []*step) {
 	if begin != nil {
 		steps = append(steps, &step{statement: begin})
@@ -127,8 +130,9 @@ func (s *Session) beginSteps(begin *statement) (steps []*step) {
 	return steps
 }
 
-// leadingSteps returns the steps that must precede the next statement: BEGIN, the settings, the advisory lock and the held statements,
-// as needed. If autoCommit is true, they begin a transaction for this one statement, and the caller must commit it.
+// leadingSteps returns what must be sent before the caller's next statement. As needed, that is BEGIN, the settings, the transaction's
+// advisory lock, and the statements that were delayed so far. autoCommit is true if the BEGIN is only for this one statement, and the
+// caller must then commit.
 func (s *Session) leadingSteps(onlyReads bool) (before []*step, autoCommit bool) {
 	switch r := s.role; {
 	case s.tx.begin != nil:
@@ -149,8 +153,8 @@ func (s *Session) leadingSteps(onlyReads bool) (before []*step, autoCommit bool)
 	}
 }
 
-// execute sends the leadingSteps and steps in one round trip. If the last step has a large result, execute may return before it is
-// complete, and its rows read the remainder on demand.
+// execute sends statements in one round trip, preceded by BEGIN, the settings and any delayed statements if those are due. If the last
+// statement has a large result, execute may return before the result is complete. The remaining rows are then read on demand.
 func (s *Session) execute(ctx context.Context, steps ...*step) error {
 	if err := s.ensureConn(ctx); err != nil {
 		return s.reportError(ctx, err)

@@ -22,7 +22,7 @@ func WithSession(sqlConnection *sql.Conn, work func(*Session) error) error {
 	})
 }
 
-// connector creates the sessions of one role. It implements driver.Connector and driver.Driver.
+// connector creates the sessions of one sql.DB, which all have the same settings. It implements driver.Connector and driver.Driver.
 type connector struct {
 	pool *Pool
 	role Role
@@ -70,7 +70,8 @@ func (c sqlConn) QueryContext(ctx context.Context, text string, args []driver.Na
 	return st.rows, nil
 }
 
-// PrepareContext only describes the statement, which validates it. Each connection prepares the statement when it first executes it.
+// PrepareContext only requests the statement's types from the server, which validates the SQL. Each connection prepares the statement
+// when it first executes it.
 func (c sqlConn) PrepareContext(ctx context.Context, text string) (driver.Stmt, error) {
 	if _, err := c.session.describe(ctx, text); err != nil {
 		return nil, err
@@ -102,8 +103,8 @@ func (c sqlConn) Ping(ctx context.Context) error {
 	return c.session.applyResults(ctx, nil, false, c.session.conn.run(ctx))
 }
 
-// ResetSession is called by database/sql before it reuses a session. A dedicated session may have lost its connection while it was
-// idle.
+// ResetSession is called by database/sql before it reuses a session. If the session keeps its connection between transactions,
+// ResetSession checks that the connection was not lost meanwhile.
 func (c sqlConn) ResetSession(ctx context.Context) error {
 	if c.session.pool.config.Dedicated && c.Ping(ctx) != nil {
 		return driver.ErrBadConn

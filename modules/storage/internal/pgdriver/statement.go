@@ -28,7 +28,8 @@ type statement struct {
 	paramOIDs     []uint32
 	resultFormats []int16
 	kind          statementKind
-	// missScore rises when an execution does not change exactly one row, and falls slowly when it does. See maySpeculate.
+	// missScore measures how often the guess "this statement changes exactly one row" was wrong. It rises with each wrong guess, and
+	// falls slowly with each right one. At maxMissScore, the driver stops guessing.
 	missScore atomic.Int32
 }
 
@@ -42,7 +43,7 @@ func newStatement(k statementKey) *statement {
 	return &statement{statementKey: k, name: "holon_" + strconv.FormatInt(statementCounter.Add(1), 10), kind: classify(k.text)}
 }
 
-// unpreparedStep returns a step for SQL that the server does not keep as a prepared statement.
+// unpreparedStep makes SQL ready to send once, without the server keeping it as a prepared statement.
 func unpreparedStep(text string) *step {
 	return &step{statement: &statement{statementKey: statementKey{text: text}}}
 }
@@ -76,7 +77,8 @@ func classify(text string) (k statementKind) {
 	return k
 }
 
-// builtInStatement returns one of the driver's own statements. They are neither described nor cached.
+// builtInStatement declares a statement that the driver itself sends, such as COMMIT. The driver neither requests its types from the
+// server nor caches it.
 func builtInStatement(text string) *statement { return newStatement(statementKey{text: text}) }
 
 func (s *statement) setDescription(d *pgconn.StatementDescription) {
@@ -86,14 +88,15 @@ func (s *statement) setDescription(d *pgconn.StatementDescription) {
 	}
 }
 
-// With these values, speculation stops for a statement when more than about one in ten of its executions do not change exactly one
-// row.
+// The driver guesses that a delayed statement changes exactly one row. With these values, it stops guessing for a statement when the
+// guess is wrong more than about one time in ten.
 const missWeight, maxMissScore = 8, 32
 
 // maySpeculate reports whether the statement usually changes exactly one row.
 func (s *statement) maySpeculate() bool { return s.missScore.Load() < maxMissScore }
 
-// recordRowCount updates missScore after an execution. Concurrent calls may lose an update, which is harmless.
+// recordRowCount tracks how often the statement changes exactly one row, given the row count of one execution. Concurrent calls may
+// lose an update, which is harmless.
 func (s *statement) recordRowCount(rows int64) {
 	if n := s.missScore.Load(); rows != 1 {
 		s.missScore.Store(min(n+missWeight, 2*maxMissScore))
@@ -106,7 +109,7 @@ func (s *statement) recordRowCount(rows int64) {
 // statements on the server.
 const maxStatements = 2048
 
-// statementCache holds the statements that the server has described.
+// statementCache holds statements with their parameter and column types, so that the server is queried for the types only once.
 type statementCache struct {
 	mu    sync.RWMutex
 	byKey map[statementKey]*statement
@@ -141,7 +144,7 @@ type encoder struct {
 	builder pgx.ExtendedQueryBuilder
 }
 
-// bind returns a step that executes s with args. It copies the encoded arguments, because the caller may change them before the step
+// bind encodes args for one execution of s. It copies the encoded arguments, because the caller may change them before the statement
 // is sent.
 func (e *encoder) bind(s *statement, args []any) (_ *step, err error) {
 	defer recoverAsError(&err)

@@ -13,35 +13,37 @@ import (
 
 // transaction is the state of a session's open transaction. The zero value means that none is open.
 //
-// A speculative transaction holds back its INSERT, UPDATE and DELETE statements, and reports one changed row for each. It sends them,
-// in order, with the next statement that needs the server, and it commits only after it has verified each reported count. So either
-// the caller has seen the same results as without speculation, or the transaction fails with ErrSpeculation.
+// A speculative transaction saves round trips by guessing. It holds back each INSERT, UPDATE and DELETE, and tells the caller that one
+// row has changed. It sends the held statements, in order, with the next statement that needs the server. Before it commits, it
+// compares each guess with the real count, and fails with ErrSpeculation if a guess was wrong. So a caller whose transaction commits
+// has seen the same results as without speculation.
 type transaction struct {
 	// begin is the BEGIN statement, which is sent together with the first other statement.
 	begin     *statement
 	beginSent bool
 
-	// lockKey is the key of an advisory lock that the transaction takes in its first round trip, or 0 for none. See AwaitTransaction.
+	// lockKey is the key of an advisory lock that the transaction takes in its first round trip, or 0 for none. Another session can
+	// wait for that lock to learn that the transaction has ended.
 	lockKey int64
 
 	speculative bool
 	held        []*step
-	// mispredicted are the held steps that failed, or did not change the one row that was reported.
+	// mispredicted are the delayed statements whose guessed result was wrong: they failed, or did not change exactly one row.
 	mispredicted []*step
 
-	// changedRows is true if a statement is known to have changed rows. Changes inside a WITH are not detected, which only costs an
-	// unnecessary forceStandbyWait.
+	// changedRows is true if a statement is known to have changed rows, so that the commit waits for the synchronous standby by
+	// itself. Changes inside a WITH are not detected, which only costs an unnecessary statement to force that wait.
 	changedRows bool
 	// firstErr is the first error of a statement. Once fatalErr is set, all further statements fail with it.
 	firstErr, fatalErr error
 }
 
-// maxHeldStatements limits how many statements are held back. The limit also ends a caller's loop that repeats a statement until it
-// changes no row.
+// maxHeldStatements limits how many statements a transaction delays, while it reports one changed row for each. Without the limit, a
+// caller that repeats a statement until it changes no row would loop forever.
 const maxHeldStatements = 1024
 
-// verifyHeld compares the results of the held steps with the counts that were reported for them. err is the error of the round trip
-// that sent them. A mismatch or a failed step fails the transaction with ErrSpeculation.
+// verifyHeld checks the row counts that were guessed for delayed statements against their real results. err is the error of the round
+// trip that sent the statements. A wrong guess or a failed statement fails the transaction with ErrSpeculation.
 func (t *transaction) verifyHeld(held []*step, err error) error {
 	for _, st := range held {
 		if !st.done {
@@ -63,8 +65,8 @@ func (t *transaction) verifyHeld(held []*step, err error) error {
 	return t.fatalErr
 }
 
-// Begin starts a transaction without a round trip. The transaction is SERIALIZABLE unless readCommitted is set. If it is speculative,
-// Exec may hold statements back. The caller must call End afterwards.
+// Begin starts a transaction without a round trip. The transaction is SERIALIZABLE unless readCommitted is set. If speculative is set,
+// Exec may delay statements and guess their row counts. The caller must call End afterwards.
 func (s *Session) Begin(readCommitted, speculative bool) {
 	s.tx, s.confirmed = transaction{begin: beginStatement(s.role.ReadOnly, readCommitted), speculative: speculative}, false
 	if !readCommitted {
@@ -90,7 +92,8 @@ func (s *Session) AwaitTransaction(ctx context.Context, lockKey int64) error {
 	return s.execute(ctx, lockStep(lockKey))
 }
 
-// StopSpeculating makes Exec send the transaction's further statements at once.
+// StopSpeculating makes Exec send the transaction's further statements at once, instead of delaying them and guessing their row
+// counts.
 func (s *Session) StopSpeculating() { s.tx.speculative = false }
 
 // AcquireConn borrows the transaction's connection now, instead of at its first statement.
@@ -110,7 +113,8 @@ func (s *Session) End() {
 // error.
 func (s *Session) Err() error { return s.tx.firstErr }
 
-// Exec runs a statement that returns no rows. A speculative transaction may hold the statement back.
+// Exec runs a statement that returns no rows. In a transaction that was begun as speculative, Exec may delay an INSERT, UPDATE or
+// DELETE until the next round trip.
 func (s *Session) Exec(ctx context.Context, text string, args []any) (driver.Result, error) {
 	st, err := s.newStep(ctx, text, args)
 	if err != nil {
@@ -129,7 +133,7 @@ func (s *Session) Exec(ctx context.Context, text string, args []any) (driver.Res
 	return driver.RowsAffected(st.tag.RowsAffected()), nil
 }
 
-// heldResult is the result of a statement that was held back.
+// heldResult is the result of a statement that Exec has delayed until the next round trip.
 type heldResult struct {
 	session *Session
 	ctx     context.Context
@@ -139,8 +143,8 @@ type heldResult struct {
 // LastInsertId returns an error, because PostgreSQL does not support it.
 func (*heldResult) LastInsertId() (int64, error) { return driver.RowsAffected(0).LastInsertId() }
 
-// RowsAffected speculates that the statement changes one row, unless it has been executed already. If that speculation is often wrong
-// for this statement, RowsAffected sends the held statements and returns the real count.
+// RowsAffected returns 1 as a guess if the statement has not been sent yet, and otherwise the real count. If that guess is often wrong
+// for this statement, RowsAffected sends the delayed statements now and returns the real count.
 func (r *heldResult) RowsAffected() (int64, error) {
 	if !r.step.done {
 		if r.step.maySpeculate() {
@@ -154,7 +158,7 @@ func (r *heldResult) RowsAffected() (int64, error) {
 	return r.step.tag.RowsAffected(), nil
 }
 
-// Flush sends the held statements, and verifies the counts that were reported for them.
+// Flush sends the statements that Exec has delayed, and verifies the row counts that were guessed for them.
 func (s *Session) Flush(ctx context.Context) error {
 	if len(s.tx.held) == 0 {
 		return s.tx.fatalErr
@@ -162,12 +166,12 @@ func (s *Session) Flush(ctx context.Context) error {
 	return s.execute(ctx)
 }
 
-// HeldStatements are the statements of a transaction that has sent nothing to the server yet. Any session with the same schema can
-// execute them.
+// HeldStatements are the delayed statements of a transaction that has sent nothing to the server yet. Any session with the same schema
+// can execute them.
 type HeldStatements struct{ steps []*step }
 
-// Detach removes and returns the held statements of a speculative transaction that has sent nothing yet. In any other case it returns
-// nil.
+// Detach removes and returns the statements that Exec has delayed, so that another session can run them. It returns nil unless the
+// transaction is speculative, has not failed, and has sent nothing yet.
 func (s *Session) Detach() *HeldStatements {
 	t := &s.tx
 	if !t.speculative || t.beginSent || t.fatalErr != nil || len(t.held) == 0 {
@@ -178,16 +182,18 @@ func (s *Session) Detach() *HeldStatements {
 	return held
 }
 
-// Attach adds detached statements to the transaction. The next Flush sends them.
+// Attach adds statements that were taken from another session to this session's transaction. The next Flush sends them.
 func (s *Session) Attach(h *HeldStatements) { s.tx.held = append(s.tx.held, h.steps...) }
 
-// Mispredicted reports whether one of h's statements has failed in this transaction, or did not change the one row that was reported.
+// Mispredicted reports whether the guessed result was wrong for any statement in held. That is so if the statement has failed in this
+// transaction, or did not change the one row that its caller was told.
 func (s *Session) Mispredicted(h *HeldStatements) bool {
 	return slices.ContainsFunc(s.tx.mispredicted, func(st *step) bool { return slices.Contains(h.steps, st) })
 }
 
-// CommitStatement is a statement that is sent in the same round trip as COMMIT. It mirrors postgres.CommitStatement, which documents
-// the fields.
+// CommitStatement is a statement that is sent in the same round trip as COMMIT. Row is called for each row of its result. Proof is SQL
+// with the arguments Proven, which shows after a lost connection whether the commit has succeeded. The type mirrors
+// postgres.CommitStatement.
 type CommitStatement struct {
 	SQL    string
 	Args   []any
@@ -196,17 +202,20 @@ type CommitStatement struct {
 	Proven []any
 }
 
+// The code below ensures that a transaction does not rely on data that a failover could lose.
+//
 // A commit waits for the synchronous standby after the primary has written it to disk. If that wait is cancelled, or the primary
-// restarts, every session sees the commit, although a failover would lose it. The standby receives commits in order. So a transaction
-// can rely on what it has read only after the standby has confirmed a later commit of the same session. However, PostgreSQL waits for
-// the standby only if the transaction has written something.
+// restarts, other sessions can read the commit although the standby lacks it. The standby receives commits in order. So what a session
+// has read is safe once the standby has confirmed a later commit of that session. PostgreSQL waits for the standby only if the
+// transaction has written something, so a transaction that only reads must force a write.
 
 // forceStandbyWait is the cheapest statement that makes a commit wait for the standby: a shared row lock is written to the write-ahead
 // log, and blocks no other transaction. Without a synchronous standby it writes nothing. The session's schema must belong to a module.
 var forceStandbyWait = builtInStatement(`SELECT FROM holon_store WHERE current_setting('synchronous_standby_names') <> '' FOR KEY SHARE`)
 
-// Commit flushes the held statements, and then sends statements and COMMIT in one round trip. With confirm, it waits for the standby
-// even if no row was changed. If outcomeUnknown is true, the transaction may have been committed in spite of the error.
+// Commit sends any delayed statements, and then sends the given statements and COMMIT in one round trip. With waitForStandby, it waits
+// for the synchronous standby even if no row was changed. If outcomeUnknown is true, the transaction may have been committed in spite
+// of the error.
 func (s *Session) Commit(ctx context.Context, statements []CommitStatement, confirm bool) (outcomeUnknown bool, err error) {
 	t := &s.tx
 	if err := s.Flush(ctx); err != nil {
@@ -255,7 +264,7 @@ func (s *Session) Commit(ctx context.Context, statements []CommitStatement, conf
 	return false, nil
 }
 
-// Rollback discards the held statements and rolls the transaction back.
+// Rollback rolls the transaction back, and discards the statements that were not sent yet.
 func (s *Session) Rollback(ctx context.Context) error {
 	s.continueReading(s.streamingRows, false)
 	s.tx.held = nil

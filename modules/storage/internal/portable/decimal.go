@@ -59,7 +59,7 @@ func (d Decimal) Digits() (whole, fraction, significant int) {
 	return max(d.point, 0), max(len(d.digits)-d.point, 0), len(d.digits)
 }
 
-// Key returns a short text that is the same for equal values.
+// Key returns a short text that is the same for equal values. For example, both 1.5 and 1.50 give "0.15e1".
 func (d Decimal) Key() string {
 	return [...]string{"-0.", "0.0", "0."}[d.sign+1] + d.digits + "e" + strconv.Itoa(d.point)
 }

@@ -63,7 +63,8 @@ func assertType[T any](value interface{ Close() error }, err error) (T, error) {
 	return full, err
 }
 
-// conn converts the arguments, casts and results of an SQLite connection.
+// conn wraps an SQLite connection so that it accepts and returns the same Go values as PostgreSQL. It converts arguments, CAST
+// expressions and results.
 type conn struct{ sqliteConn }
 
 // CheckNamedValue converts a time to its stored form, also if it is behind a pointer or a driver.Valuer.
@@ -97,7 +98,8 @@ func (s stmt) QueryContext(ctx context.Context, args []driver.NamedValue) (drive
 	return wrapRows(s.sqliteStmt.QueryContext(ctx, args))
 }
 
-// rows converts the text of adapted columns to Go values.
+// rows converts results from SQLite, which stores PostgreSQL's times, decimals and JSON as text, to the Go values that PostgreSQL
+// would return.
 type rows struct{ sqliteRows }
 
 func wrapRows(r driver.Rows, err error) (driver.Rows, error) {
@@ -108,8 +110,8 @@ func wrapRows(r driver.Rows, err error) (driver.Rows, error) {
 	return rows{inner}, nil
 }
 
-// columnType returns the type of column i, and whether its values may need conversion. That is true for an adapted column, and for an
-// expression, whose type has an empty name.
+// columnType returns the type of column i, and whether its values may need conversion from text. That is true for the types that
+// emulate PostgreSQL's, such as timestamptz_text. It is also true for an expression, whose type has an empty name.
 func (r rows) columnType(i int) (Type, bool) {
 	declared := r.ColumnTypeDatabaseTypeName(i)
 	if declared != "" && !strings.Contains(declared, "_TEXT") {
@@ -132,7 +134,7 @@ func (r rows) Next(into []driver.Value) error {
 	return nil
 }
 
-// ColumnTypeScanType reports time.Time for adapted times and dates. Mappers such as GORM rely on it.
+// ColumnTypeScanType reports time.Time for the times and dates that SQLite stores as text. Mappers such as GORM rely on it.
 func (r rows) ColumnTypeScanType(i int) reflect.Type {
 	if t, _ := r.columnType(i); t.Name == timeType || t.Name == dateType {
 		return reflect.TypeFor[time.Time]()
@@ -192,7 +194,7 @@ func adaptCasts(sql string) string {
 	return applyEdits(sql, edits)
 }
 
-// hasCast is a cheap test that lets most statements skip tokenizing.
+// hasCast reports whether sql contains the letters "cast", in any case. This cheap test lets most statements skip tokenizing.
 func hasCast(sql string) bool {
 	const keyword = "cast"
 	for i := range len(sql) - len(keyword) {
@@ -203,12 +205,16 @@ func hasCast(sql string) bool {
 	return false
 }
 
-// decimalCollation is also the name of a collation in the sqlite3 shell, so the shell can sort and check decimal columns too.
+// decimalCollation is the name of the SQLite collation that sorts decimal texts by value. The sqlite3 shell has a collation of the
+// same name, so the shell can sort and check decimal columns too.
 const decimalCollation = "decimal"
 
-// RegisterFunctions registers the collation and the functions that adapted columns need, for all SQLite connections that the process
-// opens later. Integrity checks and backups need them too, because they read indexes. It is not called at init, and ignores names that
-// are taken, so that a program which registers its own now() still starts.
+// RegisterFunctions adds a collation for decimals and the functions now() and timestamptz() to all SQLite connections that the process
+// opens later. Columns that emulate PostgreSQL's types need them. Integrity checks and backups need them too, because they read
+// indexes.
+//
+// A program that registers its own now() must still start. So RegisterFunctions is not called at init, and it skips names that are
+// taken.
 var RegisterFunctions = sync.OnceFunc(func() {
 	_ = sqlite.RegisterCollationUtf8(decimalCollation, compareDecimals)
 	_ = sqlite.RegisterScalarFunction("now", 0, func(*sqlite.FunctionContext, []driver.Value) (driver.Value, error) {

@@ -13,9 +13,10 @@ import (
 )
 
 const (
-	// Directive is the line that enables [Adapt] for a migration.
+	// Directive is the line that lets a migration use PostgreSQL's column types on SQLite. [Adapt] rewrites such a migration.
 	Directive = "-- +holon portable"
-	// BreakingDirective is the line that declares that binaries without this migration must no longer write to the database.
+	// BreakingDirective is a line in a migration. It declares that older binaries, which lack the migration, must no longer write to
+	// the database.
 	BreakingDirective = "-- +holon breaks older releases"
 )
 
@@ -49,7 +50,8 @@ func IsEnabled(migrations fs.FS) bool {
 	return false
 }
 
-// ForSQLite returns the migrations, rewritten for SQLite. Opening a file fails if [Adapt] rejects it.
+// ForSQLite returns the migrations, rewritten for SQLite. Opening a file fails if it has [Directive] and declares a column that SQLite
+// cannot support.
 func ForSQLite(migrations fs.FS) fs.FS {
 	return rewritingFS{migrations, func(text string) (string, error) {
 		var err error
@@ -177,7 +179,8 @@ func (r rewritingFS) Open(name string) (fs.File, error) {
 	return rewrittenFile{f, strings.NewReader(text)}, nil
 }
 
-// Stat avoids Open, because goose would silently skip a file whose Stat fails with a rewrite error.
+// Stat reads the underlying file system directly. Going through Open could fail with a rewrite error, and goose silently skips a file
+// whose Stat fails.
 func (r rewritingFS) Stat(name string) (fs.FileInfo, error) { return fs.Stat(r.FS, name) }
 
 func (r rewritingFS) ReadDir(name string) ([]fs.DirEntry, error) { return fs.ReadDir(r.FS, name) }

@@ -5,7 +5,8 @@ import (
 	"strings"
 )
 
-// These are the names of the adapted types. SQLite stores text unchanged in a column whose type name contains "text".
+// These column types emulate PostgreSQL's types on SQLite. Their names contain "text", which makes SQLite store text in them
+// unchanged.
 const (
 	timeType    = "timestamptz_text"
 	dateType    = "date_text"
@@ -32,7 +33,8 @@ func ParseType(declared string) Type {
 	return t
 }
 
-// IsAdapted reports whether the type is one that [Adapt] declares.
+// IsAdapted reports whether the type emulates a PostgreSQL type on SQLite, as timestamptz_text does. [Adapt] writes such types into
+// migrations.
 func (t Type) IsAdapted() bool {
 	return t.Name == timeType || t.Name == dateType || t.Name == decimalType || t.Name == jsonType
 }
@@ -47,7 +49,8 @@ func (t Type) KeepsText() bool {
 // IsSerial reports whether the type is a serial type, whose values only PostgreSQL generates.
 func (t Type) IsSerial() bool { return familyByType[t.Name] == familySerial }
 
-// ApplyScale rounds d to the scale of an adapted decimal type. For other types it returns d unchanged.
+// ApplyScale rounds value to the scale of a decimal column, such as two digits for numeric_text(20, 2). For other types it returns
+// value unchanged.
 func (t Type) ApplyScale(d Decimal) Decimal {
 	if t.Name != decimalType || t.Scale < 0 {
 		return d
@@ -59,7 +62,8 @@ func (t Type) ApplyScale(d Decimal) Decimal {
 type typeFamily int
 
 const (
-	// familyUnknown covers the types that db copy rejects, and those that PostgreSQL does not have.
+	// familyUnknown covers the types that PostgreSQL does not have, and those that the command "db copy" cannot copy between the
+	// engines.
 	familyUnknown typeFamily = iota
 	familyCompatible
 	familyInteger
@@ -90,7 +94,8 @@ var familyByType = map[string]typeFamily{
 // Column describes a column of an SQLite table.
 type Column struct {
 	Type Type
-	// RowID is true for an integer primary key that [Adapt] has not declared. SQLite generates its values, but PostgreSQL does not.
+	// RowID is true for a plain integer primary key, which was not declared as serial or as an identity. SQLite generates its values,
+	// but PostgreSQL does not.
 	RowID bool
 }
 
@@ -125,7 +130,8 @@ func (c Column) Problem(sharedMigrations bool) (effect, remedy string) {
 	return "", ""
 }
 
-// ReplacementType suggests a type to use instead of one that only one of the engines supports.
+// ReplacementType suggests a column type that works on both SQLite and PostgreSQL, to replace the named type, which works on only one
+// of them.
 func ReplacementType(name string) string {
 	switch {
 	case strings.HasSuffix(name, "]"), name == "hstore":

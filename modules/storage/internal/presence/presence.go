@@ -18,7 +18,8 @@ const Table = "holon_nodes"
 // LeaseDuration is how long a row of [Table] stays valid after it was renewed.
 const LeaseDuration = 12 * time.Second
 
-// LeasedPrefix precedes the node's name in the session names of a node that holds a lease. No node name begins with it.
+// LeasedPrefix marks the PostgreSQL sessions of a node that holds a lease: it precedes the node's name in their application_name. No
+// node name begins with it.
 const LeasedPrefix = "@"
 
 // SessionName returns the application name under which PostgreSQL lists a session. owner is a node's name, or one of the tasks
@@ -38,17 +39,17 @@ type Querier interface {
 	QueryRowContext(context.Context, string, ...any) *sql.Row
 }
 
-// nodesBySessionQuery finds nodes by their sessions, which is needed for releases without leases. It ignores an idle session of a node
-// that uses leases, because a pooler keeps such a session after the node has gone. A session in a transaction does count, because the
-// node may have been frozen just before its commit.
+// nodesBySessionQuery finds nodes by their sessions in pg_stat_activity, because older releases write no leases. For a node that does
+// use leases, only a session that is not idle counts. A pooler keeps idle sessions after the node has gone, whereas a session in a
+// transaction may belong to a node that was frozen just before its commit.
 const nodesBySessionQuery = `SELECT DISTINCT ltrim(who, '` + LeasedPrefix + `'), NULL::timestamptz
 	FROM pg_stat_activity, substr(application_name, length($1) + 1) AS who
 	WHERE datname = current_database() AND starts_with(application_name, $1)
 		AND application_name NOT IN (left($1 || 'schema', 63), left($1 || 'copy', 63))
 		AND (NOT starts_with(who, '` + LeasedPrefix + `') OR state <> 'idle')`
 
-// nodesByLeaseQuery finds nodes by their leases. It ignores a lease that ends later than any renewal could have set: such a row was
-// restored from a dump of a server whose clock is ahead.
+// nodesByLeaseQuery finds nodes by their leases. It ignores a lease that ends more than a minute from now. No renewal sets such a
+// time, so the row was restored from a dump of a server whose clock is ahead.
 const nodesByLeaseQuery = ` UNION ALL SELECT node, until FROM %s WHERE until BETWEEN clock_timestamp() AND clock_timestamp() + interval '1 minute'`
 
 // Nodes returns the nodes that have the schema open, sorted by name. A node may appear twice, for its lease and for a session.

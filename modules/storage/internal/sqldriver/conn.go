@@ -14,12 +14,13 @@ import (
 	"holon/transport/contract"
 )
 
-// transaction is the transaction behind a sql.Tx: a nestedTx, a heldTx or a replayingTx.
+// transaction is the implementation behind a sql.Tx. It is a savepoint in an outer transaction (nestedTx), a transaction of its own
+// (heldTx), or such a transaction that retries after conflicts (replayingTx).
 type transaction interface {
 	driver.Tx
 	execute(context.Context, *call) error
-	// join lets code that does not use the sql.Tx take part in the transaction. That code must have contextValue in its context, and
-	// must run inside of use.
+	// join lets code that has no access to the sql.Tx take part in the transaction. The caller puts contextValue into that code's
+	// context, and passes the code to runInTx.
 	join() (contextValue any, use func(work func() error) error)
 }
 
@@ -119,7 +120,8 @@ func (c *conn) Ping(ctx context.Context) error {
 // Prepare only stores the text, so it works before the store has opened.
 func (c *conn) Prepare(text string) (driver.Stmt, error) { return stmt{c, text}, nil }
 
-// Because ResetSession and IsValid exist, database/sql reuses a connection after a cancelled context has rolled back its transaction.
+// ResetSession has nothing to reset. It and IsValid exist only because database/sql would otherwise discard a connection after a
+// cancelled context has rolled back its transaction.
 func (*conn) ResetSession(context.Context) error { return nil }
 func (*conn) IsValid() bool                      { return true }
 func (*conn) Close() error                       { return nil }
@@ -165,7 +167,8 @@ func (p *txProbe) fillFrom(c *conn) error {
 
 var errNotATransaction = errors.New("it is not a transaction of a handle from storage.SQL: pass what BeginTx has returned")
 
-// JoinTx calls fn with a context that belongs to the transaction in which exec runs its statements.
+// JoinTx lets fn take part in an open sql.Tx: it calls fn with a context that carries that transaction. exec is the ExecContext method
+// of the sql.Tx, or of a library's wrapper around it.
 func JoinTx(ctx context.Context, exec func(context.Context, string, ...any) (sql.Result, error), fn func(context.Context) error) error {
 	var p txProbe
 	if _, err := exec(ctx, "SELECT $1", &p); err != nil {

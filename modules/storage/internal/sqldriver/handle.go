@@ -25,16 +25,17 @@ type Conn interface {
 
 // Store is a module's database, as this driver needs it. Its reads and writes fail while it is not open.
 type Store interface {
-	// Join returns the transaction of the write function that ctx belongs to, or nil if ctx has no transaction.
+	// Join returns the write transaction that ctx carries, or nil if ctx carries none.
 	Join(ctx context.Context) (*StoreTx, error)
-	// Write runs fn as a write function. Unless once is set, fn runs again after a conflict, and in strict mode.
+	// Write runs fn in a write transaction. Unless runOnce is set, fn runs again after a serialization conflict, and twice under
+	// --strict, which tests that fn can be repeated.
 	Write(ctx context.Context, once bool, fn func(context.Context, Conn) error) error
-	// Read calls fn with the readers, and calls it again after a conflict.
+	// Read calls fn with the pool of read-only connections, and calls it again after a serialization conflict.
 	Read(ctx context.Context, fn func(context.Context, Conn) error) error
-	// ReadOnce calls fn once, with the pool of readers.
+	// ReadOnce calls fn with the pool of read-only connections, and never retries it.
 	ReadOnce(ctx context.Context, fn func(*sql.DB) error) error
-	// ReserveStream reports whether a result may occupy its reader until done is called. On PostgreSQL this is limited, because the
-	// modules of a node share connections.
+	// ReserveStream reports whether a large result may keep its connection while the caller reads the rows. If so, the caller must
+	// call done afterwards. PostgreSQL limits such results, because the modules of a node share connections.
 	ReserveStream() (done func(), ok bool)
 	// RetryConflicts calls work, and retries it after a pause while it fails with a conflict. It may be called only on PostgreSQL.
 	RetryConflicts(ctx context.Context, work func() error) error
@@ -45,19 +46,24 @@ type Store interface {
 	NotOpenError() error
 }
 
-// Timeouts keep a caller's mistake from blocking the module forever.
+// Timeouts limit how long statements wait and how long transactions stay idle. They keep a caller's mistake, such as a forgotten
+// Rollback, from blocking the module forever.
 type Timeouts struct {
 	// Wait is how long a statement waits for other transactions. Idle is how long a transaction from BeginTx may stay open without a
-	// statement. Idle is longer, so that a statement which waits for its own goroutine's transaction gets the error that explains this
+	// statement.
+	//
+	// Idle is the longer one. If a goroutine blocks on its own open transaction, Wait then expires first, and its error explains that
 	// mistake.
 	Wait, Idle time.Duration
 }
 
-// maxStreams is how many large results may occupy a reader at once. Further results are read into memory completely. The limit is half
-// of SQLite's readers, so that a query inside a loop over rows always finds a free reader.
+// maxStreams is how many large results may each keep a read connection while their callers read the rows. Further results are read
+// into memory completely. The limit is half of SQLite's read connections, so that a query inside a loop over rows always finds a free
+// connection.
 const maxStreams = 4
 
-// Handle owns the sql.DB of one store, and routes its statements. It implements driver.Connector and driver.Driver.
+// Handle provides the sql.DB for one module's database. It routes each statement to a read connection, to the writer, or to the
+// caller's open transaction. It implements driver.Connector and driver.Driver.
 type Handle struct {
 	DB       *sql.DB
 	Timeouts Timeouts
@@ -70,7 +76,8 @@ type Handle struct {
 	streamSlots chan struct{}
 	stopCtx     context.Context
 	stop        context.CancelFunc
-	// inFlight counts the held transactions and the streamed results. Both end when stopCtx ends.
+	// inFlight counts the open transactions from BeginTx, and the large results that callers are still reading. Both end when stopCtx
+	// ends.
 	inFlight wake.InFlight
 }
 
@@ -146,7 +153,8 @@ func (h *Handle) execute(ctx context.Context, c *call) error {
 	return h.write(ctx, false, func(ctx context.Context, conn Conn) error { return c.runOn(ctx, conn, noByteLimit) })
 }
 
-// read runs a query on a reader. It returns errReadOnly if PostgreSQL rejects the query as a write, as it does SELECT nextval('s').
+// read runs a query on a read-only connection. It returns errReadOnly if PostgreSQL rejects the query because it writes, for example
+// SELECT nextval('s').
 func (h *Handle) read(ctx context.Context, c *call) error {
 	wantsWrite := false
 	err := h.store.Read(ctx, func(ctx context.Context, conn Conn) error {
@@ -173,8 +181,8 @@ func isReadOnlyError(err error) bool {
 	return ok && e.Code == "25006"
 }
 
-// tryStream lets the caller read the remainder of r on demand, until the handle stops. It returns false if there are too many streams,
-// or the handle has stopped.
+// tryStream arranges for the remaining rows of r to be fetched on demand, instead of being read into memory. It returns false if too
+// many results are being streamed already, or if the handle has stopped. Stopping the handle ends the stream.
 func (h *Handle) tryStream(r *rows) bool {
 	select {
 	case h.streamSlots <- struct{}{}:
@@ -211,7 +219,8 @@ func (h *Handle) tryStream(r *rows) bool {
 
 var errWaitTimeout = errors.New("timed out waiting for other transactions")
 
-// withWaitTimeout calls work with a context that is cancelled unless work calls started within Timeouts.Wait.
+// withWaitTimeout limits how long work may wait for other transactions. work must call started when its wait is over. If that does not
+// happen within Timeouts.Wait, work's context is cancelled.
 func (h *Handle) withWaitTimeout(ctx context.Context, work func(ctx context.Context, started func() bool) error) error {
 	limited, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -227,7 +236,7 @@ func (h *Handle) withWaitTimeout(ctx context.Context, work func(ctx context.Cont
 		With(status.DetailRetryAfter, "1").WithCause(errors.New(hint))
 }
 
-// write runs fn as a write function of the store. It fails if fn has not started within Timeouts.Wait.
+// write runs fn in a write transaction of the store. It fails if fn has not started within Timeouts.Wait.
 func (h *Handle) write(ctx context.Context, once bool, fn func(context.Context, Conn) error) error {
 	return h.withWaitTimeout(ctx, func(ctx context.Context, started func() bool) error {
 		return h.store.Write(ctx, once, func(ctx context.Context, conn Conn) error {
@@ -237,7 +246,7 @@ func (h *Handle) write(ctx context.Context, once bool, fn func(context.Context, 
 	})
 }
 
-// withReadOnlyTx runs fn with a read-only transaction on a reader.
+// withReadOnlyTx runs fn in a transaction on one of the read-only connections.
 func (h *Handle) withReadOnlyTx(ctx context.Context, fn func(*StoreTx) error) error {
 	return h.withWaitTimeout(ctx, func(ctx context.Context, started func() bool) error {
 		return h.store.ReadOnce(ctx, func(pool *sql.DB) error {

@@ -15,8 +15,8 @@ var (
 	errEndedInUse = errors.New("the transaction was rolled back: commit it after storage.InTx has returned, not inside of its function")
 )
 
-// heldTx is a transaction that BeginTx has started outside of any write function. A goroutine holds it open, by blocking in a write
-// function or a read-only transaction until requestEnd is called.
+// heldTx is a top-level transaction from BeginTx. The store offers transactions only for the duration of a callback. So a goroutine
+// holds the transaction open, by blocking in such a callback until requestEnd is called.
 type heldTx struct {
 	handle  *Handle
 	storeTx *StoreTx
@@ -28,8 +28,8 @@ type heldTx struct {
 	// guards these fields, ending and endErr.
 	users      int
 	lastUsedAt time.Time
-	// requestEnd sets ending and endErr once. A nil endErr requests a commit. released is closed when ending is set and no users
-	// remain.
+	// ending is true once a commit or rollback was requested. endErr is the reason for the rollback, or nil for a commit. requestEnd
+	// sets both once. released is closed when ending is true and no statement or function uses the transaction any more.
 	ending   bool
 	endErr   error
 	released chan struct{}
@@ -39,7 +39,7 @@ type heldTx struct {
 	done   chan struct{}
 }
 
-// begin starts a transaction outside of any write function.
+// begin starts a top-level transaction, for a caller whose context carries none.
 func (h *Handle) begin(ctx context.Context, readOnly bool) (transaction, error) {
 	begin := func() (*heldTx, error) { return h.beginHeld(ctx, readOnly) }
 	t, err := begin()
@@ -49,7 +49,7 @@ func (h *Handle) begin(ctx context.Context, readOnly bool) (transaction, error) 
 	return t, err
 }
 
-// beginHeld starts the goroutine of a heldTx, and waits until its transaction has begun.
+// beginHeld starts a goroutine that begins a transaction and holds it open. It returns once the transaction has begun.
 func (h *Handle) beginHeld(ctx context.Context, readOnly bool) (*heldTx, error) {
 	t := &heldTx{handle: h, released: make(chan struct{}), done: make(chan struct{})}
 	begun := make(chan struct{})
@@ -86,8 +86,9 @@ func (h *Handle) beginHeld(ctx context.Context, readOnly bool) (*heldTx, error) 
 	}
 }
 
-// waitForEnd blocks until the transaction is released, and returns endErr. It requests a rollback itself if the transaction stays idle
-// for too long, or the handle stops.
+// waitForEnd blocks until a commit or rollback was requested and the transaction is no longer in use. It returns nil for a commit, and
+// otherwise the reason for the rollback. It requests a rollback itself if the transaction stays idle for too long, or the handle
+// stops.
 func (t *heldTx) waitForEnd(ctx context.Context) error {
 	h := t.handle
 	timer := time.NewTimer(h.Timeouts.Idle)

@@ -11,15 +11,16 @@ import (
 	"holon/modules/storage/postgres"
 )
 
-// maxReplayBytes is how many bytes of statements, arguments and results a transaction keeps for a replay.
+// maxReplayBytes is how many bytes of statements, arguments and results a transaction keeps, so that it can run them again after a
+// conflict.
 const maxReplayBytes = 1 << 20
 
-// replayingTx is a held transaction on PostgreSQL that recovers from conflicts where possible. The caller's code cannot be run again,
-// but its statements can. If they return the same results in a new transaction, the caller would have acted the same way, and can
-// continue in that transaction. GORM needs this, because it wraps each write in BeginTx.
+// replayingTx is a transaction from BeginTx that recovers from PostgreSQL's serialization conflicts where possible. The caller's code
+// cannot be run again, but its statements can. If they return the same results in a new transaction, the caller would have acted the
+// same way, and can continue in that transaction. GORM needs this, because it wraps each write in BeginTx.
 type replayingTx struct {
 	*heldTx
-	// begin starts a replacement transaction. ctx is the context that was passed to BeginTx.
+	// begin starts a new transaction, to replace one that had a conflict. ctx is the context that was passed to BeginTx.
 	begin func() (*heldTx, error)
 	ctx   context.Context
 
@@ -45,7 +46,8 @@ func (t *replayingTx) Commit() error {
 	return t.retry(t.ctx, func() error { return t.heldTx.Commit() })
 }
 
-// join disables replays, because the history would lack the statements of the joining code.
+// join lets other code take part in the transaction. That code's statements are not recorded, so the transaction can no longer be
+// replayed after a conflict.
 func (t *replayingTx) join() (contextValue any, use func(func() error) error) {
 	t.disableReplay()
 	return t.heldTx.join()
@@ -53,7 +55,8 @@ func (t *replayingTx) join() (contextValue any, use func(func() error) error) {
 
 func (t *replayingTx) disableReplay() { t.history, t.replayDisabled = nil, true }
 
-// retry calls step. After a conflict, it replays the history in a new transaction and calls step again.
+// retry calls operation. After a serialization conflict, it runs the transaction's earlier statements again in a new transaction, and
+// then calls operation again.
 func (t *replayingTx) retry(ctx context.Context, step func() error) error {
 	if t.replayDisabled {
 		return step()
@@ -80,8 +83,8 @@ func (t *replayingTx) retry(ctx context.Context, step func() error) error {
 
 func isConflict(err error) bool { return postgres.KindOf(err) == postgres.Conflict }
 
-// replay runs the history in a new transaction. If a statement returns a different result, replay aborts that transaction with the
-// original conflict.
+// replay runs the recorded statements again in a new transaction. If a statement returns a different result than before, replay aborts
+// the new transaction with the original conflict.
 func (t *replayingTx) replay(ctx context.Context, conflict error) error {
 	next, err := t.begin()
 	if err != nil {
@@ -102,8 +105,8 @@ func (t *replayingTx) replay(ctx context.Context, conflict error) error {
 	return nil
 }
 
-// record adds a successful statement to the history. It disables replays if an argument cannot be copied, or the history grows too
-// large.
+// record saves a successful statement, so that it can be run again after a conflict. It gives up on such replays if an argument cannot
+// be copied, or if the saved statements grow too large.
 func (t *replayingTx) record(c call) {
 	if t.replayDisabled {
 		return

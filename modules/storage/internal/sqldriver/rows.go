@@ -24,13 +24,13 @@ type rows struct {
 	bufferedRows int
 	// source supplies the remaining rows of a large result. It is nil once all rows are buffered.
 	source *sql.Rows
-	// These two are set only for a streamed result. translateError converts the errors of source. endStream is called after source is
-	// closed, and returns an error if the handle has stopped the stream early.
+	// translateError and endStream are set only if the rows are fetched on demand. translateError converts the errors of source.
+	// endStream is called after source is closed, and returns an error if the handle has stopped the stream early.
 	translateError func(error) error
 	endStream      func() error
 }
 
-// readRows buffers about limit bytes of a result. It closes from, unless it stops at the limit.
+// readRows reads about maxBytes of source into memory. It closes source, unless it stops at that limit.
 func readRows(from *sql.Rows, limit int) (_ *rows, err error) {
 	r := &rows{source: from}
 	if r.types, err = from.ColumnTypes(); err != nil {
@@ -39,7 +39,7 @@ func readRows(from *sql.Rows, limit int) (_ *rows, err error) {
 	return r, r.fill(limit)
 }
 
-// fill buffers about limit more bytes, and closes source at its end or after an error.
+// fill reads about maxBytes of further rows into memory. It closes the underlying result after the last row or an error.
 func (r *rows) fill(limit int) (err error) {
 	into := make([]any, len(r.types))
 	for size := 0; err == nil && r.source.Next(); {

@@ -11,7 +11,7 @@ import (
 type statementKind int
 
 const (
-	// kindWrite is also the kind of every unrecognized statement.
+	// kindWrite is a statement that may change data. Unrecognized statements count as writes too.
 	kindWrite statementKind = iota
 	kindRead
 	kindSavepoint
@@ -113,7 +113,7 @@ type call struct {
 	result    result
 }
 
-// runOn runs the statement on conn, and buffers about limit bytes of its rows. It may be called again for a retry.
+// runOn runs the statement on conn, and buffers about maxBytes of its rows. It may be called again for a retry.
 func (c *call) runOn(ctx context.Context, conn Conn, limit int) error {
 	if !c.wantsRows {
 		res, err := conn.ExecContext(ctx, c.text, c.args...)

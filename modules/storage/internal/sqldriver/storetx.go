@@ -22,12 +22,12 @@ var (
 	errReadOnly           = errors.New("the transaction is read-only, and this statement may write")
 )
 
-// StoreTx is an open transaction of the store: one execution of a write function, or a read-only transaction. It runs the statements
-// that join it one at a time, and tracks their savepoints.
+// StoreTx is an open transaction of a module's database, either for writing or read-only. It runs statements one at a time, even if
+// they come from several goroutines, and tracks their savepoints. A retried write gets a new StoreTx.
 type StoreTx struct {
 	Conn Conn
-	// OnSavepoint is called for each new savepoint. After a rollback to that savepoint, undo must discard what the write function has
-	// scheduled for the commit since then, such as events.
+	// OnSavepoint is called for each new savepoint, and undo is called after a rollback to that savepoint. undo must discard the work
+	// that was scheduled for the commit since the savepoint, such as events to publish.
 	OnSavepoint func() (undo func())
 	// Interruptible lets a context cancel a running statement. It is off for most writes, because the cancellation would roll back the
 	// other writes that share the database transaction.
@@ -39,8 +39,8 @@ type StoreTx struct {
 	fatalErr error
 }
 
-// savepoint is set by a SAVEPOINT statement, which gives it a name, or by a nested transaction. Its name in the database is derived
-// from its depth.
+// savepoint is an open savepoint of a transaction. It comes from a SAVEPOINT statement, which gives it a name, or from a nested
+// transaction. Its name in the database is derived from its nesting depth.
 type savepoint struct {
 	name       string
 	isNestedTx bool
@@ -138,7 +138,7 @@ func (s *StoreTx) hasNestedTxAfter(depth int) bool {
 	return slices.ContainsFunc(s.savepoints[depth+1:], func(p *savepoint) bool { return p.isNestedTx })
 }
 
-// nestedTx is a transaction inside a write function, implemented as a savepoint.
+// nestedTx is a transaction inside another transaction, implemented as a savepoint.
 type nestedTx struct {
 	*StoreTx
 	ctx       context.Context
@@ -153,9 +153,10 @@ func (s *StoreTx) beginNested(ctx context.Context) (*nestedTx, error) {
 func (n *nestedTx) Commit() error   { return n.end(true) }
 func (n *nestedTx) Rollback() error { return n.end(false) }
 
-// end commits or rolls back the nested transaction. It does nothing after the context has ended: database/sql then calls Rollback from
-// another goroutine, which must not undo what the write function does meanwhile. The savepoint stays open in that case, so the whole
-// write function fails.
+// end commits or rolls back the nested transaction.
+//
+// It does nothing after the context has ended. In that case database/sql calls Rollback from another goroutine, which must not undo
+// what the outer transaction does meanwhile. The savepoint then stays open, so the outer transaction fails.
 func (n *nestedTx) end(commit bool) error {
 	return n.withConn(n.ctx, func(ctx context.Context) (err error) {
 		depth := slices.Index(n.savepoints, n.savepoint)

@@ -4,19 +4,19 @@ package writeflag
 
 import "context"
 
-// Flag is a property of the writes that use a context.
+// Flag is an option that a caller sets on a context. It changes how package storage runs the writes that use this context.
 type Flag uint8
 
 const (
-	// Upkeep flags a write that a store makes even while its module is unused. The write runs like any other, but it does not
-	// cause the module's histograms to be exported.
+	// Upkeep flags a housekeeping write, which happens even while the module is unused. The write runs like any other, but it does not
+	// cause the module's storage histograms to be exported.
 	Upkeep Flag = iota
-	// Interruptible flags a write that runs event handlers, whose context may end in the middle of a statement. SQLite then rolls
-	// back the whole transaction, so its writer runs such a write before the others that share the transaction. On both engines,
-	// the flag also lets a context cancel the write's statements through storage.SQL.
+	// Interruptible flags a write whose context may end in the middle of a statement, because it runs event handlers. Such an
+	// interruption makes SQLite roll back the whole transaction, which several writes share. So SQLite's writer runs the flagged write
+	// before the others. On both engines, the flag also lets a context cancel the write's statements through storage.SQL.
 	Interruptible
-	// AnyOrder flags a commit statement that reads nothing that other writes change. On PostgreSQL, the statements of other writes
-	// may then run before it, in the same group.
+	// AnyOrder flags a statement that is sent with the commit, and whose result does not depend on other writes. When PostgreSQL
+	// commits several writes in one transaction, the statements of the other writes may then run before it.
 	AnyOrder
 )
 
