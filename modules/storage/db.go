@@ -117,7 +117,7 @@ func newDB(p Params) *DB {
 	}
 	d.inFlight.Close()
 	d.migrations.location = d.store.location
-	d.migrations.isPortable = sync.OnceValue(func() bool { return portable.IsEnabled(d.migrations.moduleFiles) })
+	d.migrations.isPortable = sync.OnceValue(func() bool { return portable.AnyHasDirective(d.migrations.moduleFiles) })
 	if p.Server != nil {
 		d.engine = newPostgresEngine(d, p)
 	} else {

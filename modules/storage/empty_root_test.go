@@ -56,7 +56,7 @@ var bareChildren = map[string]func(ctx context.Context) error{
 	"restore": func(ctx context.Context) error {
 		done, err := backup.Restore(ctx, backup.RestoreParams{From: "/backup", DataDir: "/data",
 			Prepare: func(ctx context.Context, _ string, db storage.DBTX) (map[string]int64, error) {
-				return eventlog.Rearm(ctx, db, time.Now())
+				return eventlog.PrepareRestoredLog(ctx, db, time.Now())
 			},
 		})
 		if err == nil && done.Stores[0].Prepared["open"] != manyRows() {

@@ -80,7 +80,7 @@ func (s *migrationSet) holonTables() (names []string) {
 		names = append(names, p.table)
 	}
 	for _, p := range s.parts {
-		names = append(names, portable.Tables(p.migrations, ".", postgresFolder)...)
+		names = append(names, portable.TablesAfterMigrations(p.migrations, ".", postgresFolder)...)
 	}
 	for _, t := range postgresTables {
 		names = append(names, t[0])
@@ -97,7 +97,7 @@ const holonTablePrefix = "holon_"
 // only on PostgreSQL.
 func (s *migrationSet) nameCollisions() (found []Problem) {
 	taken := s.holonTables()
-	for _, table := range portable.Tables(s.moduleFiles, ".", postgresFolder) {
+	for _, table := range portable.TablesAfterMigrations(s.moduleFiles, ".", postgresFolder) {
 		if slices.Contains(taken, table) {
 			found = append(found, Problem{
 				Table: table, Effect: "holon keeps a table of its own with this name in the module's database",

@@ -145,7 +145,7 @@ func (g *groupCommitter) commitGroup(ctx context.Context, session *pgdriver.Sess
 		session.Begin(false, true)
 		var commitStatements []pgdriver.CommitStatement
 		for _, w := range group {
-			session.Attach(w.statements)
+			session.AttachHeldStatements(w.statements)
 			commitStatements = append(commitStatements, w.commitStatements...)
 		}
 		err := session.Flush(ctx)
@@ -165,7 +165,7 @@ func (g *groupCommitter) commitGroup(ctx context.Context, session *pgdriver.Sess
 		}
 		if kind != postgres.Conflict {
 			group = slices.DeleteFunc(group, func(w *pendingWrite) bool {
-				wrong := session.Mispredicted(w.statements)
+				wrong := session.HasWrongRowCountGuess(w.statements)
 				if wrong {
 					w.done <- pgdriver.ErrSpeculation
 				}

@@ -152,7 +152,7 @@ func numberParameters(query string, hasArgs bool) string {
 	if cached, ok := numberedQueries.Load(query); ok {
 		return cached.(string)
 	}
-	text := sqlscan.Numbered(query)
+	text := sqlscan.ToDollarParameters(query)
 	numberedQueries.Store(query, text)
 	return text
 }

@@ -186,7 +186,7 @@ func (w *postgresWriter) runWriteFunction(ctx context.Context, r *writeRequest) 
 	err = r.runAndFlushTallies()
 	sessionErr = slot.withSession(func(session *pgdriver.Session) {
 		if err == nil && !readCommitted {
-			held = session.Detach()
+			held = session.DetachHeldStatements()
 		}
 		if held == nil {
 			err = w.finishTransaction(ctx, session, r.commitStatements, err)
@@ -216,7 +216,7 @@ func (w *postgresWriter) finishTransaction(ctx context.Context, session *pgdrive
 	}
 	// A caller may treat an error such as "already exists" as success. So wait for the standby, to make sure that a failover cannot
 	// undo what the function has read.
-	if confirmErr := session.Confirm(ctx); confirmErr != nil {
+	if confirmErr := session.WaitForStandby(ctx); confirmErr != nil {
 		return confirmErr
 	}
 	return err
@@ -283,7 +283,7 @@ func (w *postgresWriter) resolveUnconfirmedCommit(ctx context.Context, lockKey i
 				_ = session.Rollback(ctx) // if this fails, the connection is lost, and the transaction with it
 			case !postgres.IsUniqueViolation(err):
 				return err
-			case session.Confirm(ctx) == nil:
+			case session.WaitForStandby(ctx) == nil:
 				committed, known = true, true
 			}
 			return nil

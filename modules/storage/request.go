@@ -140,7 +140,7 @@ func (r *writeRequest) resetForRerun() {
 func (r *writeRequest) stopGuessingResults() {
 	if r.speculative {
 		r.speculative = false
-		_ = r.session.withSession((*pgdriver.Session).StopSpeculating) // if the session is closed, the next statement fails
+		_ = r.session.withSession((*pgdriver.Session).StopDelayingStatements) // if the session is closed, the next statement fails
 	}
 }
 

@@ -99,7 +99,7 @@ func (s sqlStore) ReserveStream() (done func(), ok bool) {
 		return func() {}, true
 	}
 	_, pool := s.db.engine.sqlReaders()
-	return pgdriver.ReserveStream(pool)
+	return pgdriver.ReserveStreamingConn(pool)
 }
 
 func (s sqlStore) Join(ctx context.Context) (*sqldriver.StoreTx, error) {

@@ -333,5 +333,5 @@ type questionMarkParamsConn struct{ DBTX }
 
 // PrepareContext rewrites the parameters and prepares the statement.
 func (u questionMarkParamsConn) PrepareContext(ctx context.Context, query string) (*sql.Stmt, error) {
-	return u.DBTX.PrepareContext(ctx, sqlscan.Unnumbered(query))
+	return u.DBTX.PrepareContext(ctx, sqlscan.ToQuestionMarkParameters(query))
 }

@@ -90,7 +90,7 @@ func (m *sqliteMigrator) newHistory(p schemaComponent) (migrationHistory, error)
 	h := migrationHistory{name: p.name, migrations: p.migrations, versions: versions, allowsOutOfOrder: func(source *goose.Source) bool {
 		// A migration that rebuilds a table must not run late: it would drop the columns that later migrations have added.
 		text, err := fs.ReadFile(p.migrations, source.Path)
-		return err == nil && hasPostgresFolder(p.migrations) && !foreignkeys.NeedsOff(portable.UpSection(string(text)))
+		return err == nil && hasPostgresFolder(p.migrations) && !foreignkeys.MustBeDisabledFor(portable.UpSection(string(text)))
 	}}
 	h.provider, err = newGooseProvider(m.pool, portable.ForSQLite(p.migrations), versions)
 	if err != nil {
@@ -136,8 +136,8 @@ func (m *sqliteMigrator) runMigration(ctx context.Context, h migrationHistory, s
 		return err
 	}
 	up, atomic, versions := portable.UpSection(string(text)), !portable.NoTransaction.Match(text), h.versions
-	if enforceForeignKeys = enforceForeignKeys && !foreignkeys.NeedsOff(up); !enforceForeignKeys {
-		guard, err := foreignkeys.NewGuard(ctx, m.pool, up, atomic)
+	if enforceForeignKeys = enforceForeignKeys && !foreignkeys.MustBeDisabledFor(up); !enforceForeignKeys {
+		guard, err := foreignkeys.NewMigrationGuard(ctx, m.pool, up, atomic)
 		if err != nil {
 			return err
 		}
@@ -181,7 +181,7 @@ func (m *sqliteMigrator) checkForeignKeys(ctx context.Context) error {
 	if !unchecked {
 		return nil
 	}
-	err := foreignkeys.Guard{}.Check(ctx, m.pool)
+	err := foreignkeys.MigrationGuard{}.Check(ctx, m.pool)
 	if orphans, ok := errors.AsType[*foreignkeys.OrphansError](err); ok {
 		all := append([]string{"none"}, sortedMigrations(m.migrations.moduleFiles)...)
 		return fmt.Errorf("migrations left %w (the last migration is %s), and no release starts until they are repaired. "+
@@ -214,7 +214,7 @@ var (
 // foreign keys when goose records the migration, which is the last step of the migration's transaction.
 type foreignKeyCheckingVersionTable struct {
 	database.Store
-	guard   foreignkeys.Guard
+	guard   foreignkeys.MigrationGuard
 	files   fs.FS
 	pending []*goose.Source
 	// executedSQL is the SQL that has run in the transaction.
@@ -242,7 +242,7 @@ func (v foreignKeyCheckingVersionTable) migrateUntilForeignKeysHold(ctx context.
 		}
 		up := portable.UpSection(string(text))
 		*v.executedSQL += "\n;" + up
-		if _, err = foreignkeys.NewGuard(ctx, db, *v.executedSQL, true); err == nil {
+		if _, err = foreignkeys.NewMigrationGuard(ctx, db, *v.executedSQL, true); err == nil {
 			_, err = db.ExecContext(ctx, up)
 		}
 		if err != nil || v.Store.Insert(ctx, db, database.InsertRequest{Version: m.Version}) != nil {

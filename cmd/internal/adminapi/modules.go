@@ -97,7 +97,7 @@ func whyUnwell(module string, faults map[string]error, lines []events.RelayState
 	return why
 }
 
-func silent(err error) bool { return errors.Is(err, modules.ErrSilent) }
+func silent(err error) bool { return errors.Is(err, modules.ErrStorageTimeout) }
 
 // waiting counts what waits for whom, and where a store does not answer says what was counted last.
 func (r *ModuleReporter) waiting(ctx context.Context, faults map[string]error) (backlog []admin.BacklogStatus, fault string) {

@@ -169,7 +169,7 @@ func (r *restoring) do(c *cobra.Command, s *settings.Settings, reader *backupRea
 	p := backup.RestoreParams{
 		From: r.from, DataDir: dir, Only: r.only, Replace: r.replace, Log: log, Placed: updateRecords(dir, s.Program.Version),
 		Prepare: func(ctx context.Context, _ string, db storage.DBTX) (map[string]int64, error) {
-			return eventlog.Rearm(ctx, db, now)
+			return eventlog.PrepareRestoredLog(ctx, db, now)
 		},
 	}
 	choice, err := reader.feed(&p, r.named, review)

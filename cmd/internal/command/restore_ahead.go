@@ -79,7 +79,7 @@ func (a *subscriberAhead) count(ctx context.Context, from, dataDir, module strin
 	ends := make([]string, len(a.Of))
 	for i, source := range a.Of {
 		err := storage.View(ctx, filepath.Join(from, storage.FileOf(source)), source, func(ctx context.Context, db storage.DBTX) (err error) {
-			ends[i], err = eventlog.End(ctx, db)
+			ends[i], err = eventlog.LastEventID(ctx, db)
 			return err
 		})
 		if err != nil {

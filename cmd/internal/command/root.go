@@ -23,7 +23,7 @@ func Run(ctx context.Context, args []string, e program.Environment) int {
 	if e.Program.Version == "" {
 		e.Program.Version = program.BuiltVersion()
 	}
-	e.Program.Modules = modules.Fitted(e.Program.Modules)
+	e.Program.Modules = modules.DropMissingOptionalNeeds(e.Program.Modules)
 	root := newRoot(e)
 	root.SetArgs(args)
 	err := addOwn(root, e)

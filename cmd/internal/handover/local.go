@@ -58,7 +58,7 @@ func (l *Local) Store(module string) *storage.DB { return l.Host.Store(module) }
 
 func (l *Local) State(module string) (placed, running bool) {
 	placed = slices.Contains(l.Host.Placed(), module)
-	return placed, placed && slices.ContainsFunc(l.Board.All(), func(s modules.Standing) bool { return s.Module == module && s.State == modules.Ready })
+	return placed, placed && slices.ContainsFunc(l.Board.All(), func(s modules.ModuleStatus) bool { return s.Module == module && s.State == modules.Ready })
 }
 
 func (l *Local) Settings(module string) map[string]string {

@@ -71,7 +71,7 @@ func writeOnlyHere(ctx context.Context, dataDir, module string, since time.Time)
 	var lines bytes.Buffer
 	encode := json.NewEncoder(&lines)
 	err = storage.View(ctx, filepath.Join(dataDir, storage.FileOf(module)), module, func(ctx context.Context, db storage.DBTX) error {
-		return eventlog.Since(ctx, db, since, func(e events.Event) error {
+		return eventlog.ForEachEventSince(ctx, db, since, func(e events.Event) error {
 			n++
 			return encode.Encode(onlyHere{Event: e, Data: e.Data})
 		})

@@ -109,7 +109,7 @@ func (b *Book) renew(ctx context.Context, all Records, module string) (storeID, 
 	}
 	err = storage.Edit(ctx, s.Path, module, func(ctx context.Context, tx storage.DBTX) (err error) {
 		if storeID, err = storage.AssignNewID(ctx, s.Path, module, tx); err == nil {
-			_, err = eventlog.Rearm(ctx, tx, time.Now())
+			_, err = eventlog.PrepareRestoredLog(ctx, tx, time.Now())
 		}
 		return err
 	})

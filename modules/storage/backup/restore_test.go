@@ -27,7 +27,7 @@ func sha256Hex(b []byte) string {
 }
 
 func rearm(ctx context.Context, _ string, tx storage.DBTX) (map[string]int64, error) {
-	return eventlog.Rearm(ctx, tx, time.Now())
+	return eventlog.PrepareRestoredLog(ctx, tx, time.Now())
 }
 
 func TestRestoreElsewhere(t *testing.T) {

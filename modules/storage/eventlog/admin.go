@@ -15,8 +15,8 @@ import (
 	"holon/transport/status"
 )
 
-// admin serves an operator's commands: it lists events, and retries, drops and replays deliveries.
-type admin struct {
+// adminStore serves an operator's commands: it lists events, and retries, drops and replays deliveries.
+type adminStore struct {
 	db         *database
 	deliveries *deliveryWriter
 }
@@ -33,7 +33,7 @@ type admin struct {
 //
 // A filter by time finds only events whose time is within an hour of the timestamp in their id. That holds for all events, unless the
 // clock was set back by more.
-func (a *admin) List(ctx context.Context, f events.Filter) (entries []events.Entry, err error) {
+func (a *adminStore) List(ctx context.Context, f events.Filter) (entries []events.Entry, err error) {
 	if f.Limit <= 0 {
 		f.Limit = math.MaxInt
 	}
@@ -48,7 +48,7 @@ func (a *admin) List(ctx context.Context, f events.Filter) (entries []events.Ent
 
 // selectEntries lists waiting, retrying or parked deliveries with their events. It starts from the table deliveries, which is small
 // even if there are millions of events. The inner query applies the limit: the result ends with the event of match number $9 + 1.
-var selectEntries = logSQL.perEngine(
+var selectEntries = logSQL.addPerEngine(
 	`SELECT d.event, coalesce(e.topic, ''), d.key, coalesce(e.version, 0), coalesce(e.schema, 0),
 		coalesce(e.time, 0), coalesce(e.trace, ''), coalesce(e.cause, ''),
 		d.subscriber, d.replay, `+deliveryState+`, d.attempts, d.due, d.reason
@@ -87,7 +87,7 @@ var (
 	//
 	// If the filter selects the state Delivered, the SQLite text skips events without a finished delivery. A long backlog would
 	// otherwise produce many batches without a match. On PostgreSQL, listByEvent discards such events itself.
-	selectEventPage = logSQL.perEngine(
+	selectEventPage = logSQL.addPerEngine(
 		`SELECT id, topic, key, version, schema, time, trace, cause, subscribers FROM events
 			WHERE `+eventFilterSQLite+` AND ($7 = '' OR instr(',' || subscribers || ',', ',' || $7 || ',')
 				OR id IN (SELECT event FROM deliveries WHERE subscriber = $7 AND replay <> ''))
@@ -96,12 +96,12 @@ var (
 			WHERE `+eventFilterPostgres+` AND ($7 = '' OR 0 < strpos(',' || subscribers || ',', ',' || $7 || ',')
 				OR id IN (SELECT event FROM deliveries WHERE subscriber = $7 AND replay <> ''))
 			AND ($8 = '' OR true) ORDER BY id DESC LIMIT $9`)
-	selectPageDeliveries = logSQL.perEngine(
+	selectPageDeliveries = logSQL.addPerEngine(
 		`SELECT d.event, d.subscriber, d.replay, `+deliveryState+`, d.attempts, d.due, d.reason
 			FROM deliveries d WHERE d.event IN (SELECT value FROM json_each($1)) ORDER BY d.id`,
 		`SELECT d.event, d.subscriber, d.replay, `+deliveryState+`, d.attempts, d.due, d.reason
 			FROM deliveries d WHERE d.event IN (SELECT value FROM json_array_elements_text($1::json) AS value) ORDER BY d.id`)
-	selectPageDrops = logSQL.perEngine(
+	selectPageDrops = logSQL.addPerEngine(
 		`SELECT event, subscriber FROM dropped WHERE event IN (SELECT value FROM json_each($1)) AND `+isOutlet,
 		`SELECT event, subscriber FROM dropped WHERE event IN (SELECT value FROM json_array_elements_text($1::json) AS value) AND `+isOutlet)
 )
@@ -130,12 +130,12 @@ func listByEvent(ctx context.Context, q statements, f events.Filter) (entries []
 		if err != nil || len(page) == 0 {
 			return entries, err
 		}
-		ids := jsonArray(column(page, func(e eventWithSubscribers) string { return e.ID }))
+		ids := jsonArray(mapSlice(page, func(e eventWithSubscribers) string { return e.ID }))
 		open, err := queryAll(ctx, q[selectPageDeliveries], scanDeliveryEntry, ids)
 		if err != nil {
 			return nil, err
 		}
-		dropped, err := queryAll(ctx, q[selectPageDrops], scanDropped, ids)
+		dropped, err := queryAll(ctx, q[selectPageDrops], scanDroppedDelivery, ids)
 		if err != nil {
 			return nil, err
 		}
@@ -169,20 +169,20 @@ func listByEvent(ctx context.Context, q statements, f events.Filter) (entries []
 
 // entriesForEvent returns the state of an event's delivery to each of its subscribers, followed by its unfinished replays. unfinished
 // holds the event's deliveries that still exist, and is modified.
-func entriesForEvent(event *eventWithSubscribers, open []events.Entry) []events.Entry {
+func entriesForEvent(event *eventWithSubscribers, unfinished []events.Entry) []events.Entry {
 	var entries []events.Entry
 	for name := range strings.SplitSeq(event.subscribers, ",") {
 		// The match is usually the first element. It comes later only if CatchUp has created or renumbered the delivery after the
 		// event was published.
-		i := slices.IndexFunc(open, func(e events.Entry) bool { return e.Subscriber == name && e.Replay == "" })
+		i := slices.IndexFunc(unfinished, func(e events.Entry) bool { return e.Subscriber == name && e.Replay == "" })
 		if i >= 0 {
-			entries = append(entries, open[i])
-			open = slices.Delete(open, i, i+1)
+			entries = append(entries, unfinished[i])
+			unfinished = slices.Delete(unfinished, i, i+1)
 		} else {
 			entries = append(entries, events.Entry{Subscriber: name, State: events.Delivered})
 		}
 	}
-	entries = append(entries, open...)
+	entries = append(entries, unfinished...)
 	for i := range entries {
 		entries[i].Event = event.Event
 	}
@@ -197,8 +197,8 @@ func scanEventWithSubscribers(r row, p *eventWithSubscribers) error {
 	return err
 }
 
-// scanDropped scans an event id and a subscriber.
-func scanDropped(r row, d *[2]string) error { return r.Scan(&d[0], &d[1]) }
+// scanDroppedDelivery scans an event id and a subscriber.
+func scanDroppedDelivery(r row, d *[2]string) error { return r.Scan(&d[0], &d[1]) }
 
 // scanDeliveryEntry scans the state of an unfinished delivery. Of the delivery's event, it sets only the id.
 func scanDeliveryEntry(r row, e *events.Entry) error {
@@ -209,24 +209,24 @@ func scanDeliveryEntry(r row, e *events.Entry) error {
 }
 
 var (
-	selectTail = logSQL.both(`SELECT id, topic, key, version, schema, time, trace, cause, data, timer
+	selectTail = logSQL.addForBothEngines(`SELECT id, topic, key, version, schema, time, trace, cause, data, timer
 		FROM events WHERE id > $1 ORDER BY id LIMIT $2`)
-	selectNewestEvent = logSQL.both(`SELECT id, topic, key, version, schema, time, trace, cause, data, timer FROM events ORDER BY id DESC LIMIT 1`)
+	selectNewestEvent = logSQL.addForBothEngines(`SELECT id, topic, key, version, schema, time, trace, cause, data, timer FROM events ORDER BY id DESC LIMIT 1`)
 )
 
 // Tail returns up to limit events with ids above after, oldest first and with their payloads. If after is empty, it returns only the
 // newest event.
-func (a *admin) Tail(ctx context.Context, after string, limit int) (tail []events.Event, err error) {
-	if after == "" {
+func (a *adminStore) Tail(ctx context.Context, afterID string, limit int) (tail []events.Event, err error) {
+	if afterID == "" {
 		tail, err = readAll(ctx, a.db, selectNewestEvent, scanEvent)
 	} else {
-		tail, err = readAll(ctx, a.db, selectTail, scanEvent, after, limit)
+		tail, err = readAll(ctx, a.db, selectTail, scanEvent, afterID, limit)
 	}
 	return tail, wrapError(err, "read the end of the event log")
 }
 
 // Event returns an event with its payload, or nil if the log has no event with this id.
-func (a *admin) Event(ctx context.Context, id string) (*events.Event, error) {
+func (a *adminStore) Event(ctx context.Context, id string) (*events.Event, error) {
 	found, err := readAll(ctx, a.db, selectEvents, scanEvent, jsonArray([]string{id}))
 	if len(found) == 0 {
 		return nil, wrapError(err, "read event")
@@ -247,33 +247,33 @@ var errWritesBlocked = status.New(status.Unavailable, "storage_busy", "the modul
 	With(status.DetailHint, "if the node's log names an event handler that holds its transaction, restart the node with HOLON_DELIVERY_PARK=EVENT_ID and try again")
 
 var (
-	selectLastDelivery = logSQL.both(`SELECT coalesce(max(id), 0) FROM deliveries`)
+	selectLastDelivery = logSQL.addForBothEngines(`SELECT coalesce(max(id), 0) FROM deliveries`)
 	// selectMatchingIDs selects the matching deliveries with ids above $9 and up to $10, except those in the state $11.
-	selectMatchingIDs = logSQL.perEngine(
+	selectMatchingIDs = logSQL.addPerEngine(
 		`SELECT d.id FROM deliveries d WHERE d.id > $9 AND d.id <= $10 AND `+deliveryFilterSQLite+`
 			AND `+deliveryState+` <> $11 ORDER BY d.id LIMIT $12`,
 		`SELECT d.id FROM deliveries d WHERE d.id > $9 AND d.id <= $10 AND `+deliveryFilterPostgres+`
 			AND `+deliveryState+` <> $11 ORDER BY d.id LIMIT $12`)
 	// resetAttempts makes the listed deliveries due again. Like insertDropped and deleteDropped, it checks that each delivery is still
 	// in the state $2, which may have changed since the ids were selected.
-	resetAttempts = logSQL.perEngine(
+	resetAttempts = logSQL.addPerEngine(
 		`UPDATE deliveries AS d SET attempts = 0, due = 0, parked = 0, reason = ''
 			WHERE `+idInListSQLite+` AND ($2 = '' OR `+deliveryState+` = $2) AND `+deliveryState+` <> 'waiting'
 			RETURNING id, event, subscriber, key, replay, attempts, due`,
 		`UPDATE deliveries AS d SET attempts = 0, due = 0, parked = 0, reason = ''
 			WHERE `+idInListPostgres+` AND ($2 = '' OR `+deliveryState+` = $2) AND `+deliveryState+` <> 'waiting'
 			RETURNING id, event, subscriber, key, replay, attempts, due`)
-	insertDropped = logSQL.perEngine(
+	insertDropped = logSQL.addPerEngine(
 		`INSERT INTO dropped (event, subscriber) SELECT event, subscriber FROM deliveries AS d
 			WHERE `+idInListSQLite+` AND ($2 = '' OR `+deliveryState+` = $2) ON CONFLICT DO NOTHING`,
 		`INSERT INTO dropped (event, subscriber) SELECT event, subscriber FROM deliveries AS d
 			WHERE `+idInListPostgres+` AND ($2 = '' OR `+deliveryState+` = $2) ON CONFLICT DO NOTHING`)
 	// selectOldestDeliveries selects the oldest deliveries of the subscriber $1 with ids above $2. The subqueries and the CASE hide
 	// the conditions from PostgreSQL's planner, whose statistics of a queue table are usually wrong.
-	selectOldestDeliveries = logSQL.both(`SELECT d.id, d.event, coalesce((SELECT time FROM events WHERE id = d.event), 0) FROM deliveries d
+	selectOldestDeliveries = logSQL.addForBothEngines(`SELECT d.id, d.event, coalesce((SELECT time FROM events WHERE id = d.event), 0) FROM deliveries d
 		WHERE d.id > (SELECT CAST($2 AS bigint)) AND CASE WHEN d.subscriber = $1 THEN d.replay = '' OR d.parked <> 0 ELSE false END
 		ORDER BY d.id LIMIT (SELECT CAST($3 AS bigint))`)
-	deleteDropped = logSQL.perEngine(
+	deleteDropped = logSQL.addPerEngine(
 		`DELETE FROM deliveries AS d
 			WHERE `+idInListSQLite+` AND ($2 = '' OR `+deliveryState+` = $2) RETURNING id`,
 		`DELETE FROM deliveries AS d
@@ -288,7 +288,7 @@ const (
 
 // Retry makes the matching retrying and parked deliveries due at once, resets their attempts, and returns them without their events.
 // After an error it returns the deliveries of the batches that were already committed.
-func (a *admin) Retry(ctx context.Context, f events.Filter) (retried []events.Delivery, err error) {
+func (a *adminStore) Retry(ctx context.Context, f events.Filter) (retried []events.Delivery, err error) {
 	err = a.forEachBatch(ctx, f, events.Waiting, func(ctx context.Context, ids string) error {
 		var batch []events.Delivery
 		err := a.db.Write(ctx, func(ctx context.Context, q statements) (err error) {
@@ -301,7 +301,7 @@ func (a *admin) Retry(ctx context.Context, f events.Filter) (retried []events.De
 		}
 		return err
 	})
-	if err == nil && len(retried) == 0 && a.db.shared { // the delivering node must still end a pause of its relay
+	if err == nil && len(retried) == 0 && a.db.onPostgres { // the delivering node must still end a pause of its relay
 		err = a.db.Write(ctx, a.deliveries.incrementRevision)
 	}
 	return retried, wrapError(err, "retry deliveries")
@@ -309,7 +309,7 @@ func (a *admin) Retry(ctx context.Context, f events.Filter) (retried []events.De
 
 // Drop permanently removes the matching waiting, retrying and parked deliveries, and returns their ids. After an error it returns the
 // ids of the batches that were already committed.
-func (a *admin) Drop(ctx context.Context, f events.Filter) (dropped []int64, err error) {
+func (a *adminStore) Drop(ctx context.Context, f events.Filter) (dropped []int64, err error) {
 	err = a.forEachBatch(ctx, f, "", func(ctx context.Context, ids string) error {
 		var batch []int64
 		err := a.db.Write(storage.Freeing(ctx), func(ctx context.Context, q statements) (err error) {
@@ -342,15 +342,15 @@ func dropDeliveries(ctx context.Context, q statements, ids string, state events.
 //
 // The Event of each returned delivery has only an id, and a time if the log still has the event. Unlike Drop, DropOldest does not make
 // other nodes reload their deliveries.
-func (a *admin) DropOldest(ctx context.Context, subscriber string, after int64, limit int) (oldest []events.Delivery, err error) {
+func (a *adminStore) DropOldest(ctx context.Context, subscriber string, afterID int64, limit int) (oldest []events.Delivery, err error) {
 	scan := func(r row, d *events.Delivery) error {
 		var at int64
 		err := r.Scan(&d.ID, &d.EventID, &at)
 		d.Subscriber, d.Event = subscriber, &events.Event{ID: d.EventID, Time: fromMicrosOrZero(at)}
 		return err
 	}
-	oldest, err = readAll(ctx, a.db, selectOldestDeliveries, scan, subscriber, after, limit)
-	ids := column(oldest, func(d events.Delivery) int64 { return d.ID })
+	oldest, err = readAll(ctx, a.db, selectOldestDeliveries, scan, subscriber, afterID, limit)
+	ids := mapSlice(oldest, func(d events.Delivery) int64 { return d.ID })
 	var dropped []int64
 	if err == nil && len(ids) > 0 {
 		// The write ignores the cancellation of ctx, because the caller must learn which deliveries were dropped.
@@ -367,15 +367,15 @@ func (a *admin) DropOldest(ctx context.Context, subscriber string, after int64, 
 
 // forEachBatch calls fn for each batch of deliveries that match f and are not in skipState. fn gets their ids as a JSON array.
 // Deliveries that are added after the start are ignored, so the loop ends however fast they arrive.
-func (a *admin) forEachBatch(ctx context.Context, f events.Filter, except events.State, fn func(ctx context.Context, ids string) error) error {
+func (a *adminStore) forEachBatch(ctx context.Context, f events.Filter, skipState events.State, fn func(ctx context.Context, ids string) error) error {
 	f.Before = ""
 	last, err := readValue[int64](ctx, a.db, selectLastDelivery)
 	if err != nil {
 		return err
 	}
-	var after int64
+	var afterID int64
 	for {
-		ids, err := readAll(ctx, a.db, selectMatchingIDs, scanValue[int64], filterArgs(f, after, last, string(except), changeBatchSize)...)
+		ids, err := readAll(ctx, a.db, selectMatchingIDs, scanValue[int64], filterArgs(f, afterID, last, string(skipState), changeBatchSize)...)
 		if err != nil || len(ids) == 0 {
 			return err
 		}
@@ -388,15 +388,15 @@ func (a *admin) forEachBatch(ctx context.Context, f events.Filter, except events
 		if err != nil {
 			return err
 		}
-		after = ids[len(ids)-1]
+		afterID = ids[len(ids)-1]
 	}
 }
 
 var (
-	selectLastEvent = logSQL.both(`SELECT coalesce(max(id), '') FROM events`)
+	selectLastEvent = logSQL.addForBothEngines(`SELECT coalesce(max(id), '') FROM events`)
 	// selectEventsToReplay selects the matching events of the comma-delimited topics $9. The PostgreSQL text mentions $7 and $8 only
 	// to give these unused parameters a type.
-	selectEventsToReplay = logSQL.perEngine(
+	selectEventsToReplay = logSQL.addPerEngine(
 		`SELECT id, key FROM events WHERE `+eventFilterSQLite+` AND instr($9, ',' || topic || ',') ORDER BY id LIMIT $10`,
 		`SELECT id, key FROM events WHERE `+eventFilterPostgres+` AND 0 < strpos($9, ',' || topic || ',')
 			AND $7::text || $8::text IS NOT NULL ORDER BY id LIMIT $10`)
@@ -408,9 +408,9 @@ var (
 //
 // Replay commits the deliveries in batches, and calls committed after each. Their field Event is nil, because the events could take
 // too much memory. After an error, the deliveries that were counted remain.
-func (a *admin) Replay(
-	ctx context.Context, subscriber, replay string, topics []string, f events.Filter, committed func([]events.Delivery),
-) (n int, err error) {
+func (a *adminStore) Replay(
+	ctx context.Context, subscriber, replayID string, topics []string, f events.Filter, committed func([]events.Delivery),
+) (created int, err error) {
 	last, err := readValue[string](ctx, a.db, selectLastEvent)
 	if err != nil {
 		return 0, fmt.Errorf("replay events: %w", err)
@@ -420,10 +420,10 @@ func (a *admin) Replay(
 	}
 	args := filterArgs(f, commaDelimited(topics...), changeBatchSize)
 	for {
-		batch, err := a.replayBatch(ctx, subscriber, replay, args, committed)
-		n += len(batch)
+		batch, err := a.replayBatch(ctx, subscriber, replayID, args, committed)
+		created += len(batch)
 		if len(batch) < changeBatchSize {
-			return n, wrapError(err, "replay events")
+			return created, wrapError(err, "replay events")
 		}
 		args[0] = batch[len(batch)-1].EventID + successorSuffix
 	}
@@ -431,8 +431,8 @@ func (a *admin) Replay(
 
 // replayBatch creates new deliveries for one batch of past events, and returns them after the commit. args are the parameters of
 // selectEventsToReplay, which selects the events.
-func (a *admin) replayBatch(
-	ctx context.Context, subscriber, replay string, args []any, committed func([]events.Delivery),
+func (a *adminStore) replayBatch(
+	ctx context.Context, subscriber, replayID string, args []any, committed func([]events.Delivery),
 ) (batch []events.Delivery, err error) {
 	a.deliveries.retentionMu.Lock()
 	defer a.deliveries.retentionMu.Unlock()
@@ -440,7 +440,7 @@ func (a *admin) replayBatch(
 	if err != nil || len(batch) == 0 {
 		return nil, err
 	}
-	if err := a.deliveries.addReplays(ctx, subscriber, replay, batch, committed); err != nil {
+	if err := a.deliveries.addReplays(ctx, subscriber, replayID, batch, committed); err != nil {
 		return nil, err
 	}
 	return batch, nil

@@ -16,12 +16,12 @@ var (
 	// insertInletReceipts records the ids of messages from a broker or webhook, so that duplicates are recognized. It inserts one id
 	// on SQLite, and a whole batch on PostgreSQL. It sorts the batch, so that two nodes with overlapping batches take their locks in
 	// the same order and cannot deadlock.
-	insertInletReceipts = inletSQL.perEngine(
+	insertInletReceipts = inletSQL.addPerEngine(
 		`INSERT INTO holon_inlet_receipts (inlet, source, id, stored_at) VALUES (?, ?, ?, ?) ON CONFLICT DO NOTHING`,
 		`INSERT INTO holon_inlet_receipts (inlet, source, id, stored_at)
 			SELECT inlet, source, id, $4::bigint FROM unnest($1::text[], $2::text[], $3::text[]) AS r (inlet, source, id)
 			ORDER BY inlet COLLATE "C", source COLLATE "C", id COLLATE "C" ON CONFLICT DO NOTHING RETURNING inlet, source, id`)
-	deleteInletReceipts = inletSQL.both(`DELETE FROM holon_inlet_receipts WHERE (inlet, source, id) IN
+	deleteInletReceipts = inletSQL.addForBothEngines(`DELETE FROM holon_inlet_receipts WHERE (inlet, source, id) IN
 		(SELECT inlet, source, id FROM holon_inlet_receipts WHERE stored_at < $1 ORDER BY stored_at LIMIT $2)`)
 )
 
@@ -53,7 +53,7 @@ type Arrivals struct {
 func NewArrivals(db *storage.DB, log *Log) *Arrivals {
 	attachMigrations(db, "holon_inlet", "arrivals")
 	queries := storage.BindReadCommitted(db, func(ctx context.Context, db storage.DBTX) (statements, error) {
-		return inletSQL.prepare(ctx, db, log.db.shared)
+		return inletSQL.prepare(ctx, db, log.db.onPostgres)
 	})
 	return &Arrivals{db: log.db, ids: log.ids, deliveries: log.deliveries, events: log.events, queries: queries}
 }
@@ -62,7 +62,7 @@ func NewArrivals(db *storage.DB, log *Log) *Arrivals {
 // before. All this happens in one transaction, which takes two round trips on PostgreSQL. Receive implements [events.ArrivalLog].
 func (s *Arrivals) Receive(ctx context.Context, batch []*events.Arrival, committed func(*events.Arrival, []events.Delivery)) error {
 	addReceipts, appendEvents := s.addReceiptsSQLite, s.appendEventsSQLite
-	if s.db.shared {
+	if s.db.onPostgres {
 		addReceipts, appendEvents = s.addReceiptsPostgres, s.appendEventsPostgres
 	}
 	return s.queries.Write(ctx, func(ctx context.Context, q statements) error {
@@ -143,18 +143,18 @@ func (s *Arrivals) appendEventsPostgres(ctx context.Context, batch []*events.Arr
 	}
 	type arrival = *events.Arrival
 	err := storage.WithCommit(ctx, postgres.CommitStatement{SQL: insertArrivalEvents, Proof: probeEvent, Proven: []any{batch[0].Event.ID}, Args: []any{
-		column(batch, func(a arrival) string { return a.Event.ID }),
-		column(batch, func(a arrival) string { return a.Event.Topic }),
-		column(batch, func(a arrival) string { return a.Event.Key }),
-		column(batch, func(a arrival) int64 { return a.Event.Version }),
-		column(batch, func(a arrival) int64 { return int64(a.Event.Schema) }),
-		column(batch, func(a arrival) int64 { return a.Event.Time.UnixMicro() }),
-		column(batch, func(a arrival) string { return a.Event.Trace }),
-		column(batch, func(a arrival) string { return a.Event.Cause }),
-		column(batch, func(a arrival) string { return strings.Join(a.Subscribers, ",") }),
-		column(batch, func(a arrival) []byte { return a.Event.Data }),
-		column(batch, func(a arrival) int64 { return events.ShardOf(a.Event.Key) }),
-		column(batch, func(a arrival) string { return a.Reason }),
+		mapSlice(batch, func(a arrival) string { return a.Event.ID }),
+		mapSlice(batch, func(a arrival) string { return a.Event.Topic }),
+		mapSlice(batch, func(a arrival) string { return a.Event.Key }),
+		mapSlice(batch, func(a arrival) int64 { return a.Event.Version }),
+		mapSlice(batch, func(a arrival) int64 { return int64(a.Event.Schema) }),
+		mapSlice(batch, func(a arrival) int64 { return a.Event.Time.UnixMicro() }),
+		mapSlice(batch, func(a arrival) string { return a.Event.Trace }),
+		mapSlice(batch, func(a arrival) string { return a.Event.Cause }),
+		mapSlice(batch, func(a arrival) string { return strings.Join(a.Subscribers, ",") }),
+		mapSlice(batch, func(a arrival) []byte { return a.Event.Data }),
+		mapSlice(batch, func(a arrival) int64 { return events.ShardOf(a.Event.Key) }),
+		mapSlice(batch, func(a arrival) string { return a.Reason }),
 	}})
 	if err != nil {
 		return err
@@ -172,10 +172,10 @@ func (s *Arrivals) appendEventsPostgres(ctx context.Context, batch []*events.Arr
 
 // ForgetReceipts deletes up to limit recorded message ids that are older than cutoff, and returns their number. A duplicate of such a
 // message is no longer recognized.
-func (s *Arrivals) ForgetReceipts(ctx context.Context, before time.Time, limit int) (int, error) {
+func (s *Arrivals) ForgetReceipts(ctx context.Context, cutoff time.Time, limit int) (int, error) {
 	var n int64
 	err := s.queries.Write(storage.Freeing(ctx), func(ctx context.Context, q statements) (err error) {
-		n, err = q.execCount(ctx, deleteInletReceipts, before.UnixMicro(), limit)
+		n, err = q.execCount(ctx, deleteInletReceipts, cutoff.UnixMicro(), limit)
 		return err
 	})
 	if err != nil {

@@ -12,10 +12,10 @@ import (
 )
 
 var (
-	selectBacklog = logSQL.sqlite(`SELECT b.subscriber, b.open, b.replays, b.parked, e.time
+	selectBacklog = logSQL.addForSQLite(`SELECT b.subscriber, b.open, b.replays, b.parked, e.time
 		FROM (` + backlogColumns + ` FROM deliveries GROUP BY subscriber) b LEFT JOIN events e ON e.id = b.oldest ORDER BY b.subscriber`)
-	selectFirstCountedIDs   = logSQL.postgres(`SELECT id FROM ` + countedRows + ` ORDER BY id LIMIT $4`)
-	selectBacklogAboveFloor = logSQL.postgres(`SELECT b.subscriber, b.open, b.replays, b.parked, (SELECT time FROM events WHERE id = b.oldest)
+	selectFirstCountedIDs   = logSQL.addForPostgres(`SELECT id FROM ` + countedRows + ` ORDER BY id LIMIT $4`)
+	selectBacklogAboveFloor = logSQL.addForPostgres(`SELECT b.subscriber, b.open, b.replays, b.parked, (SELECT time FROM events WHERE id = b.oldest)
 		FROM (` + backlogColumns + ` FROM ` + countedRows + ` GROUP BY subscriber) AS b ORDER BY b.subscriber`)
 )
 
@@ -48,10 +48,10 @@ const backlogColumns = `SELECT subscriber, count(*) FILTER (WHERE parked = 0) AS
 // The counter scans only the ids above a lower bound, the floor. It raises the floor only to ids below which no new delivery can
 // appear. It remembers the few deliveries that remain below the floor, and looks them up by id.
 type backlogCounter struct {
-	horizon *horizon
+	horizon *commitHorizon
 
 	mu sync.Mutex
-	// floor is the id above which the count scans. idsBelowFloor lists the only deliveries up to floor that can still exist. Both are
+	// The floor is the id above which the count scans. idsBelowFloor lists the only deliveries up to floor that can still exist. Both are
 	// valid until the database is restarted or restored, which changes epoch. resetAt is when floor was last set to 0. mu guards these
 	// four fields.
 	epoch         string

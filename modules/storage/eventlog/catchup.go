@@ -23,29 +23,29 @@ type catchUpStore struct {
 }
 
 var (
-	insertListening = logSQL.both(`INSERT INTO listening (subscriber, topic, since) VALUES ($1, $2, $3)
+	insertListening = logSQL.addForBothEngines(`INSERT INTO listening (subscriber, topic, since) VALUES ($1, $2, $3)
 		ON CONFLICT (subscriber, topic) DO UPDATE SET since = listening.since RETURNING since`)
-	updateListening = logSQL.both(`UPDATE listening SET since = $3 WHERE subscriber = $1 AND topic = $2`)
-	selectCaughtUp  = logSQL.perEngine(
+	updateListening = logSQL.addForBothEngines(`UPDATE listening SET since = $3 WHERE subscriber = $1 AND topic = $2`)
+	selectCaughtUp  = logSQL.addPerEngine(
 		`SELECT subscriber, event FROM caught_up WHERE subscriber IN (SELECT value FROM json_each($1))`,
 		`SELECT subscriber, event FROM caught_up WHERE subscriber IN (SELECT value FROM json_array_elements_text($1::json) AS value)`)
-	insertCaughtUp = logSQL.both(`INSERT INTO caught_up (subscriber, event) VALUES ($1, $2) ON CONFLICT DO NOTHING`)
-	upsertCaughtUp = logSQL.both(upsertCaughtUpText)
+	insertCaughtUp = logSQL.addForBothEngines(`INSERT INTO caught_up (subscriber, event) VALUES ($1, $2) ON CONFLICT DO NOTHING`)
+	upsertCaughtUp = logSQL.addForBothEngines(upsertCaughtUpText)
 	// selectMissingEvents selects the events above the id $1 that have one of the topics $2, but not the subscriber $3. $2 and $3 come
 	// from commaDelimited.
-	selectMissingEvents = logSQL.perEngine(
+	selectMissingEvents = logSQL.addPerEngine(
 		`SELECT id, key, topic FROM events WHERE id > $1 AND instr($2, ',' || topic || ',') AND
 			NOT instr(',' || subscribers || ',', $3) ORDER BY id LIMIT $4`,
 		`SELECT id, key, topic FROM events WHERE id > $1 AND 0 < strpos($2, ',' || topic || ',') AND
 			0 = strpos(',' || subscribers || ',', $3) ORDER BY id LIMIT $4`)
-	selectOpenAfter = logSQL.both(`SELECT id, event FROM deliveries WHERE subscriber = $1 AND event > $2 AND replay = '' AND parked = 0 ORDER BY event`)
+	selectOpenAfter = logSQL.addForBothEngines(`SELECT id, event FROM deliveries WHERE subscriber = $1 AND event > $2 AND replay = '' AND parked = 0 ORDER BY event`)
 
-	updateSubscribers = logSQL.both(`UPDATE events SET subscribers = CASE subscribers WHEN '' THEN $1 ELSE subscribers || ',' || $1 END WHERE id = $2`)
-	setLockTimeout    = logSQL.postgres(`SET LOCAL lock_timeout = '250ms'`)
-	lockDeliveries    = logSQL.postgres(`LOCK TABLE deliveries IN SHARE ROW EXCLUSIVE MODE`)
+	updateSubscribers = logSQL.addForBothEngines(`UPDATE events SET subscribers = CASE subscribers WHEN '' THEN $1 ELSE subscribers || ',' || $1 END WHERE id = $2`)
+	setLockTimeout    = logSQL.addForPostgres(`SET LOCAL lock_timeout = '250ms'`)
+	lockDeliveries    = logSQL.addForPostgres(`LOCK TABLE deliveries IN SHARE ROW EXCLUSIVE MODE`)
 	// reorderDeliveries assigns new ids to a subscriber's unfinished deliveries, so that the deliveries of each key are in the order
 	// of their events. For each key, it renumbers the first delivery that is out of order and all later deliveries.
-	reorderDeliveries = logSQL.postgres(`WITH open AS (
+	reorderDeliveries = logSQL.addForPostgres(`WITH open AS (
 			SELECT id, key, event, id < max(id) OVER (PARTITION BY key ORDER BY event) AS early FROM deliveries
 			WHERE subscriber = $1 AND event >= $2 AND replay = '' AND parked = 0
 		), marked AS (
@@ -74,7 +74,7 @@ func (c *catchUpStore) Listen(ctx context.Context, subscriber, topic string) (si
 
 // Rejoin returns the time from which a subscriber that forwards to a broker or webhook gets a topic's events. If the subscriber has
 // missed an event older than maxAbsence, it starts again from now. [Log.Rejoin] has the details.
-func (c *catchUpStore) Rejoin(ctx context.Context, subscriber, topic string, absence time.Duration) (since, missed time.Time, err error) {
+func (c *catchUpStore) Rejoin(ctx context.Context, subscriber, topic string, maxAbsence time.Duration) (since, missed time.Time, err error) {
 	if since, err = c.Listen(ctx, subscriber, topic); err != nil {
 		return since, missed, err
 	}
@@ -83,12 +83,12 @@ func (c *catchUpStore) Rejoin(ctx context.Context, subscriber, topic string, abs
 		return time.Time{}, time.Time{}, fmt.Errorf("record that %s subscribes to %s: %w", subscriber, topic, err)
 	}
 	first, err := read(ctx, c.db, func(ctx context.Context, q statements) ([]events.Event, error) {
-		p, err := c.readProgress(ctx, q, subscriber, topic)
+		p, err := c.readCatchUpProgress(ctx, q, subscriber, topic)
 		if err != nil {
 			return nil, err
 		}
 		missing, err := queryAll(ctx, q[selectMissingEvents], scanMissingEvent, max(p.upTo, minIDAt(since)), commaDelimited(topic), commaDelimited(subscriber), 1)
-		if err != nil || len(missing) == 0 || missing[0].id >= minIDAt(c.db.now().Add(-absence)) {
+		if err != nil || len(missing) == 0 || missing[0].id >= minIDAt(c.db.now().Add(-maxAbsence)) {
 			return nil, err
 		}
 		return queryAll(ctx, q[selectEvents], scanEvent, jsonArray([]string{missing[0].id}))
@@ -121,9 +121,9 @@ type catchUpProgress struct {
 // webhook.
 func outletRowName(subscriber, topic string) string { return subscriber + "," + topic }
 
-// readProgress reads how far the log has been searched for events that a subscriber has missed. If that is recorded for each topic, it
+// readCatchUpProgress reads how far the log has been searched for events that a subscriber has missed. If that is recorded for each topic, it
 // returns the lowest value.
-func (c *catchUpStore) readProgress(ctx context.Context, q statements, subscriber string, topics ...string) (p catchUpProgress, err error) {
+func (c *catchUpStore) readCatchUpProgress(ctx context.Context, q statements, subscriber string, topics ...string) (p catchUpProgress, err error) {
 	names := []string{subscriber}
 	for _, topic := range topics {
 		names = append(names, outletRowName(subscriber, topic))
@@ -145,7 +145,7 @@ func (c *catchUpStore) readProgress(ctx context.Context, q statements, subscribe
 	if err := q[selectLastEvent].QueryRowContext(ctx).Scan(&p.newest); err != nil {
 		return p, err
 	}
-	if c.db.shared {
+	if c.db.onPostgres {
 		p.newest = max(p.upTo, min(p.newest, minIDAt(c.db.now().Add(-maxCommitDelay))))
 	}
 	return p, nil
@@ -171,7 +171,7 @@ func scanMissingEvent(r row, e *missingEvent) error { return r.Scan(&e.id, &e.ke
 func (c *catchUpStore) Lacks(ctx context.Context, subscriber string, topics []string) (lacks bool, err error) {
 	var p catchUpProgress
 	lacks, err = read(ctx, c.db, func(ctx context.Context, q statements) (_ bool, err error) {
-		if p, err = c.readProgress(ctx, q, subscriber, topics...); err != nil {
+		if p, err = c.readCatchUpProgress(ctx, q, subscriber, topics...); err != nil {
 			return false, err
 		}
 		missing, err := queryAll(ctx, q[selectMissingEvents], scanMissingEvent, p.upTo, commaDelimited(topics...), commaDelimited(subscriber), 1)
@@ -188,7 +188,7 @@ func (c *catchUpStore) Lacks(ctx context.Context, subscriber string, topics []st
 // deliveries are in the order of their events. All this happens in one transaction.
 //
 // On SQLite, none of the subscriber's deliveries may be in flight meanwhile. On PostgreSQL they may, and can then be delivered again.
-func (c *catchUpStore) CatchUp(ctx context.Context, subscriber string, since map[string]time.Time) (n int, err error) {
+func (c *catchUpStore) CatchUp(ctx context.Context, subscriber string, since map[string]time.Time) (created int, err error) {
 	topics, earliestID := make([]string, 0, len(since)), ""
 	for topic, from := range since {
 		if topics = append(topics, topic); earliestID == "" || minIDAt(from) < earliestID {
@@ -200,8 +200,8 @@ func (c *catchUpStore) CatchUp(ctx context.Context, subscriber string, since map
 	var oldest string
 	var p catchUpProgress
 	err = c.db.Write(ctx, func(ctx context.Context, q statements) (err error) {
-		n = 0
-		if p, err = c.readProgress(ctx, q, subscriber, topics...); err != nil {
+		created = 0
+		if p, err = c.readCatchUpProgress(ctx, q, subscriber, topics...); err != nil {
 			return err
 		}
 		missing, err := queryAll(ctx, q[selectMissingEvents], scanMissingEvent, max(p.upTo, earliestID), commaDelimited(topics...), commaDelimited(subscriber), math.MaxInt64)
@@ -209,7 +209,7 @@ func (c *catchUpStore) CatchUp(ctx context.Context, subscriber string, since map
 			return err
 		}
 		missing = slices.DeleteFunc(missing, func(e missingEvent) bool { return e.id < minIDAt(since[e.topic]) })
-		if n = len(missing); n > 0 {
+		if created = len(missing); created > 0 {
 			oldest = missing[0].id
 			if err := errors.Join(c.addMissingDeliveries(ctx, q, subscriber, missing), c.deliveries.incrementRevision(ctx, q)); err != nil {
 				return err
@@ -222,22 +222,22 @@ func (c *catchUpStore) CatchUp(ctx context.Context, subscriber string, since map
 	}
 	// Restore the order only for a subscriber that forwards to a broker or webhook. Any other subscriber may already have received
 	// later events, because its deliveries do not wait until all nodes run a release that has it.
-	if c.db.shared && p.isOutlet && n > 0 {
-		err = c.restoreOrder(ctx, subscriber, oldest)
+	if c.db.onPostgres && p.isOutlet && created > 0 {
+		err = c.restoreDeliveryOrder(ctx, subscriber, oldest)
 	}
-	return n, wrapError(err, "put the deliveries of %s in order", subscriber)
+	return created, wrapError(err, "put the deliveries of %s in order", subscriber)
 }
 
-// maxReorderAttempts is how often restoreOrder tries to lock the table of deliveries, with a pause of one second between attempts.
+// maxReorderAttempts is how often restoreDeliveryOrder tries to lock the table of deliveries, with a pause of one second between attempts.
 const maxReorderAttempts = 60
 
-// restoreOrder renumbers a subscriber's deliveries so that those of each key are in the order of their events, beginning at
+// restoreDeliveryOrder renumbers a subscriber's deliveries so that those of each key are in the order of their events, beginning at
 // fromEventID. PostgreSQL needs this after CatchUp: an event that another node publishes meanwhile can get a lower delivery id than
 // the older, missed events.
 //
-// restoreOrder locks the table, so that no event is published during its own statement. Waiting for the lock blocks publishers too, so
+// restoreDeliveryOrder locks the table, so that no event is published during its own statement. Waiting for the lock blocks publishers too, so
 // it uses a short lock timeout and retries.
-func (c *catchUpStore) restoreOrder(ctx context.Context, subscriber, from string) error {
+func (c *catchUpStore) restoreDeliveryOrder(ctx context.Context, subscriber, fromEventID string) error {
 	for try := 1; ; try++ {
 		err := c.db.Write(storage.Freeing(ctx), func(ctx context.Context, q statements) error { // the update must see every commit before the lock
 			for _, lock := range []*statement{setLockTimeout, lockDeliveries} {
@@ -245,7 +245,7 @@ func (c *catchUpStore) restoreOrder(ctx context.Context, subscriber, from string
 					return err
 				}
 			}
-			if err := q.exec(ctx, reorderDeliveries, subscriber, from); err != nil {
+			if err := q.exec(ctx, reorderDeliveries, subscriber, fromEventID); err != nil {
 				return err
 			}
 			return c.deliveries.incrementRevision(ctx, q)

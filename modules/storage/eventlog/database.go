@@ -14,8 +14,8 @@ import (
 // database is the module's database, with the prepared statements of the event log. The stores within a Log all use the same value.
 type database struct {
 	*storage.Queries[statements]
-	// shared is true on PostgreSQL, where other nodes write to the log too.
-	shared bool
+	// onPostgres is true on PostgreSQL, where other nodes write to the log too.
+	onPostgres bool
 	// now is the wall clock. Only tests replace it.
 	now func() time.Time
 }
@@ -83,8 +83,8 @@ func wrapError(err error, format string, args ...any) error {
 	return fmt.Errorf("%s: %w", fmt.Sprintf(format, args...), err)
 }
 
-// column returns one field of each item.
-func column[S, T any](items []S, field func(S) T) []T {
+// mapSlice returns one field of each item.
+func mapSlice[S, T any](items []S, field func(S) T) []T {
 	values := make([]T, len(items))
 	for i, item := range items {
 		values[i] = field(item)
@@ -141,12 +141,12 @@ func fromMicros(us int64) time.Time { return time.UnixMicro(us).UTC() }
 // futureMargin is how far the timestamp in an event id must lie in the future to count as the result of a clock that was set wrongly.
 const futureMargin = time.Hour
 
-// futureThreshold returns the time above which the timestamp in an event id counts as the result of a wrong clock. That is
+// futureIDThreshold returns the time above which the timestamp in an event id counts as the result of a wrong clock. That is
 // futureMargin after the later of now and cutoff.
-func (db *database) futureThreshold(before time.Time) time.Time {
+func (db *database) futureIDThreshold(cutoff time.Time) time.Time {
 	now := db.now()
-	if before.After(now) {
-		now = before
+	if cutoff.After(now) {
+		now = cutoff
 	}
 	return now.Add(futureMargin)
 }

@@ -21,15 +21,15 @@ type deliveryWriter struct {
 }
 
 var (
-	insertDelivery = logSQL.perEngine(
+	insertDelivery = logSQL.addPerEngine(
 		`INSERT INTO deliveries (id, event, subscriber, key, replay, attempts, due, parked, reason)
 			VALUES (?, ?, ?, ?, ?, 0, 0, 0, '')`,
 		`INSERT INTO deliveries (id, event, subscriber, key, replay, shard, attempts, due, parked, reason)
 			VALUES ($1, $2, $3, $4, $5, $6, 0, 0, 0, '')`)
-	selectNextDelivery  = logSQL.postgres(`SELECT nextval('delivery_ids')`)
-	incrementChanges    = logSQL.postgres(`UPDATE desk_changes SET n = n + 1`)
-	updateDeliveryID    = logSQL.both(`UPDATE deliveries SET id = ? WHERE id = ?`)
-	deleteReplayedDrops = logSQL.perEngine(
+	selectNextDelivery  = logSQL.addForPostgres(`SELECT nextval('delivery_ids')`)
+	incrementChanges    = logSQL.addForPostgres(`UPDATE desk_changes SET n = n + 1`)
+	updateDeliveryID    = logSQL.addForBothEngines(`UPDATE deliveries SET id = ? WHERE id = ?`)
+	deleteReplayedDrops = logSQL.addPerEngine(
 		`DELETE FROM dropped WHERE event IN (SELECT value FROM json_each($1)) AND subscriber = $2 AND `+isOutlet,
 		`DELETE FROM dropped WHERE event IN (SELECT value FROM json_array_elements_text($1::json) AS value) AND subscriber = $2 AND `+isOutlet)
 )
@@ -40,7 +40,7 @@ func (w *deliveryWriter) add(ctx context.Context, q statements, d *events.Delive
 		return err
 	}
 	args := []any{d.ID, d.EventID, d.Subscriber, d.Key, d.Replay}
-	if w.db.shared {
+	if w.db.onPostgres {
 		args = append(args, events.ShardOf(d.Key))
 	}
 	return wrapError(q.exec(ctx, insertDelivery, args...), "append delivery")
@@ -49,12 +49,12 @@ func (w *deliveryWriter) add(ctx context.Context, q statements, d *events.Delive
 // addReplays inserts new deliveries of past events in one transaction, labelled with replayID. The caller sets the EventID and Key of
 // each delivery, and holds retentionMu. If the subscriber forwards to a broker or webhook, these events are no longer listed as
 // dropped for it.
-func (w *deliveryWriter) addReplays(ctx context.Context, subscriber, replay string, deliveries []events.Delivery, committed func([]events.Delivery)) error {
+func (w *deliveryWriter) addReplays(ctx context.Context, subscriber, replayID string, deliveries []events.Delivery, committed func([]events.Delivery)) error {
 	return w.db.Write(ctx, func(ctx context.Context, q statements) error {
 		ids := make([]string, len(deliveries))
 		for i := range deliveries {
 			d := &deliveries[i]
-			d.Subscriber, d.Replay, ids[i] = subscriber, replay, d.EventID
+			d.Subscriber, d.Replay, ids[i] = subscriber, replayID, d.EventID
 			if err := w.add(ctx, q, d); err != nil {
 				return err
 			}
@@ -68,7 +68,7 @@ func (w *deliveryWriter) addReplays(ctx context.Context, subscriber, replay stri
 
 // nextID returns the id for a new delivery. It must be called inside a write transaction.
 func (w *deliveryWriter) nextID(ctx context.Context, q statements) (int64, error) {
-	if !w.db.shared {
+	if !w.db.onPostgres {
 		w.lastID++
 		return w.lastID, nil
 	}
@@ -89,7 +89,7 @@ func (w *deliveryWriter) moveToEnd(ctx context.Context, q statements, id int64) 
 // incrementRevision increments a change counter, which makes the relays of all nodes reload their deliveries. It does nothing on
 // SQLite. It must be called in the transaction that has changed the deliveries.
 func (w *deliveryWriter) incrementRevision(ctx context.Context, q statements) error {
-	if !w.db.shared {
+	if !w.db.onPostgres {
 		return nil
 	}
 	return q.exec(ctx, incrementChanges)

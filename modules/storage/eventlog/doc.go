@@ -10,8 +10,8 @@
 //     backlogCounter (backlog.go) counts its backlog.
 //   - inbox (inbox.go) has the receipts of handled events, and the claims of jobs.
 //   - timerStore (timers.go) has the events that are to be published later.
-//   - poller (poller.go) has the leases of the relays on PostgreSQL, and reads the deliveries of their shards.
-//   - admin (admin.go, filter.go) serves an operator's commands.
+//   - deliveryPoller (poller.go) has the leases of the relays on PostgreSQL, and reads the deliveries of their shards.
+//   - adminStore (admin.go, filter.go) serves an operator's commands.
 //   - catchUpStore (catchup.go) creates the deliveries that a new subscriber has missed.
 //   - reconcileStore (reconcile.go) compares and corrects a log and an inbox after a restore.
 //
@@ -31,5 +31,5 @@
 //
 // On SQLite, events and deliveries get their ids inside the write function that adds them. There is only one writer, so ids ascend in
 // the order of commits, and the counters need no lock. A rollback leaves a gap in the ids. On PostgreSQL, delivery ids ascend in that
-// order only within each key; the comment of poller explains the consequences.
+// order only within each key; the comment of deliveryPoller explains the consequences.
 package eventlog

@@ -25,11 +25,11 @@ type eventStore struct {
 // The SQLite statements that run for every event use ? for their parameters, because the driver looks up numbered parameters by name
 // on each call.
 var (
-	insertEvent = logSQL.sqlite(`INSERT INTO events (id, topic, key, version, schema, time, trace, cause, subscribers, data, timer)
+	insertEvent = logSQL.addForSQLite(`INSERT INTO events (id, topic, key, version, schema, time, trace, cause, subscribers, data, timer)
 		VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, coalesce(?, x''), ?)`)
 	// insertEventWithDeliveries writes an event and its deliveries in one statement. $9 has the comma-separated subscribers, and $11
 	// is the shard.
-	insertEventWithDeliveries = logSQL.postgres(`WITH event AS (
+	insertEventWithDeliveries = logSQL.addForPostgres(`WITH event AS (
 			INSERT INTO events (id, topic, key, version, schema, time, trace, cause, subscribers, data, timer)
 			VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, coalesce($10, ''::bytea), $12))
 		INSERT INTO deliveries (id, event, subscriber, key, shard, replay, attempts, due, parked, reason)
@@ -53,7 +53,7 @@ func (s *eventStore) Append(ctx context.Context, e *events.Event, subscribers []
 	}
 	e.ID = s.ids.next()
 	stored := cloneEvent(e)
-	if s.db.shared {
+	if s.db.onPostgres {
 		return s.appendWithCommit(ctx, stored, e.ID, subscribers, committed)
 	}
 	err = q.exec(ctx, insertEvent, e.ID, e.Topic, e.Key, e.Version, e.Schema, e.Time.UnixMicro(), e.Trace, e.Cause,
@@ -75,7 +75,7 @@ func (s *eventStore) Append(ctx context.Context, e *events.Event, subscribers []
 // PostgreSQL the id is assigned with the commit, when the transaction's other statements hold their locks. So the ids of one key's
 // events ascend in the order of commits.
 func (s *eventStore) AppendLast(ctx context.Context, e *events.Event, subscribers []string, committed func([]events.Delivery)) error {
-	if !s.db.shared {
+	if !s.db.onPostgres {
 		return s.Append(ctx, e, subscribers, committed)
 	}
 	if _, err := s.db.Within(ctx); err != nil {
@@ -118,12 +118,12 @@ func cloneEvent(e *events.Event) *events.Event {
 }
 
 var (
-	selectOpen = logSQL.both(`SELECT id, event, subscriber, key, replay, attempts, due
+	selectOpen = logSQL.addForBothEngines(`SELECT id, event, subscriber, key, replay, attempts, due
 		FROM deliveries WHERE id > $1 AND parked = 0 ORDER BY id LIMIT $2`)
-	selectSkipTarget = logSQL.both(`SELECT coalesce((SELECT id - 1 FROM deliveries WHERE id > $2 AND subscriber = $1 AND parked = 0 ORDER BY id LIMIT 1),
+	selectSkipTarget = logSQL.addForBothEngines(`SELECT coalesce((SELECT id - 1 FROM deliveries WHERE id > $2 AND subscriber = $1 AND parked = 0 ORDER BY id LIMIT 1),
 		(SELECT max(id) FROM deliveries), 0)`)
 	// On PostgreSQL, selectEvents uses a lateral join, because a plain join could scan all events to find a few.
-	selectEvents = logSQL.perEngine(
+	selectEvents = logSQL.addPerEngine(
 		`SELECT id, topic, key, version, schema, time, trace, cause, data, timer
 			FROM events WHERE id IN (SELECT value FROM json_each($1))`,
 		`SELECT e.* FROM json_array_elements_text($1::json) AS value, LATERAL (
@@ -132,19 +132,19 @@ var (
 
 // Open lists the open deliveries, which are those that are waiting or being retried. It returns up to limit of them with ids above
 // afterID, in ascending order and without their events.
-func (s *eventStore) Open(ctx context.Context, after int64, limit int) ([]events.Delivery, error) {
-	open, err := readAll(ctx, s.db, selectOpen, scanDelivery, after, limit)
+func (s *eventStore) Open(ctx context.Context, afterID int64, limit int) ([]events.Delivery, error) {
+	open, err := readAll(ctx, s.db, selectOpen, scanDelivery, afterID, limit)
 	return open, wrapError(err, "read open deliveries")
 }
 
 // Skip lets a relay jump over the deliveries of other subscribers. It returns an id such that the subscriber has no pending delivery
 // above afterID and up to that id. It is for SQLite only.
-func (s *eventStore) Skip(ctx context.Context, subscriber string, after int64) (upTo int64, err error) {
-	upTo, err = readValue[int64](ctx, s.db, selectSkipTarget, subscriber, after)
+func (s *eventStore) Skip(ctx context.Context, subscriber string, afterID int64) (upTo int64, err error) {
+	upTo, err = readValue[int64](ctx, s.db, selectSkipTarget, subscriber, afterID)
 	if err != nil {
 		return 0, fmt.Errorf("find the next delivery of %s: %w", subscriber, err)
 	}
-	return max(upTo, after), nil
+	return max(upTo, afterID), nil
 }
 
 // loadBatchSize limits the events that Load reads with one statement.
@@ -187,7 +187,7 @@ func (s *eventStore) Load(ctx context.Context, deliveries []*events.Delivery) er
 // Backlog counts the unfinished deliveries of each subscriber, sorted by name. On SQLite it reads every delivery.
 func (s *eventStore) Backlog(ctx context.Context) ([]events.Backlog, error) {
 	backlog, err := read(ctx, s.db, func(ctx context.Context, q statements) ([]events.Backlog, error) {
-		if s.db.shared {
+		if s.db.onPostgres {
 			return s.counter.count(ctx, q)
 		}
 		return queryAll(ctx, q[selectBacklog], scanBacklog)
@@ -196,8 +196,8 @@ func (s *eventStore) Backlog(ctx context.Context) ([]events.Backlog, error) {
 }
 
 var (
-	deleteDeliveryRange = logSQL.sqlite(`DELETE FROM deliveries WHERE id BETWEEN ? AND ?`)
-	updateFailedSQLite  = logSQL.sqlite(`UPDATE deliveries SET attempts = ?, due = ?, parked = ?, reason = ? WHERE id = ?`)
+	deleteDeliveryRange = logSQL.addForSQLite(`DELETE FROM deliveries WHERE id BETWEEN ? AND ?`)
+	updateFailedSQLite  = logSQL.addForSQLite(`UPDATE deliveries SET attempts = ?, due = ?, parked = ?, reason = ? WHERE id = ?`)
 )
 
 // PostgreSQL gets these statements together with the commit, so they are not prepared in advance.
@@ -242,7 +242,7 @@ func (s *eventStore) Settle(ctx context.Context, outcomes []events.Outcome) erro
 // saveFailure saves the outcome of a delivery that is to be retried or is parked.
 func (s *eventStore) saveFailure(ctx context.Context, q statements, o *events.Outcome) error {
 	attempts, due, parked := o.Attempts, toMicrosOrZero(o.Due), boolToInt(o.State == events.Parked)
-	if s.db.shared {
+	if s.db.onPostgres {
 		return storage.WithCommit(ctx, postgres.CommitStatement{SQL: updateFailedPostgres, Args: []any{jsonArray([]int64{o.ID}), o.Epoch, attempts, due, parked, o.Reason}})
 	}
 	return q.exec(ctx, updateFailedSQLite, attempts, due, parked, o.Reason, o.ID)
@@ -252,7 +252,7 @@ func (s *eventStore) saveFailure(ctx context.Context, q statements, o *events.Ou
 // PostgreSQL was restarted or restored since, nothing is deleted.
 func (s *eventStore) deleteDelivered(ctx context.Context, q statements, ids []int64, epoch string) error {
 	slices.Sort(ids)
-	if s.db.shared {
+	if s.db.onPostgres {
 		return storage.WithCommit(ctx, postgres.CommitStatement{SQL: deleteDeliveredPostgres, Args: []any{jsonArray(ids), epoch}})
 	}
 	// Delete each run of consecutive ids with one range statement.
@@ -282,18 +282,18 @@ func boolToInt(b bool) int64 {
 var (
 	// selectOldEvents selects the events below the id $1 that have no delivery left. The PostgreSQL text avoids NOT IN, which scans
 	// all deliveries again for each event once they exceed work_mem.
-	selectOldEvents = logSQL.perEngine(
+	selectOldEvents = logSQL.addPerEngine(
 		`SELECT id FROM events WHERE id < $1 AND id NOT IN (SELECT event FROM deliveries WHERE event < $1)
 			ORDER BY id LIMIT $2`,
 		`WITH held AS MATERIALIZED (SELECT event FROM deliveries WHERE event < $1)
 			SELECT id FROM events WHERE id < $1 AND NOT EXISTS (SELECT FROM held WHERE event = id) ORDER BY id LIMIT $2`)
-	deleteEvents = logSQL.perEngine(
+	deleteEvents = logSQL.addPerEngine(
 		`DELETE FROM events WHERE id IN (SELECT value FROM json_each($1))`,
 		`DELETE FROM events WHERE id IN (SELECT value FROM json_array_elements_text($1::json) AS value)`)
-	deleteEventDrops = logSQL.perEngine(
+	deleteEventDrops = logSQL.addPerEngine(
 		`DELETE FROM dropped WHERE event IN (SELECT value FROM json_each($1))`,
 		`DELETE FROM dropped WHERE event IN (SELECT value FROM json_array_elements_text($1::json) AS value)`)
-	updateForgotten = logSQL.both(`INSERT INTO forgotten (one, last) VALUES (1, $1)
+	updateForgotten = logSQL.addForBothEngines(`INSERT INTO forgotten (one, last) VALUES (1, $1)
 		ON CONFLICT (one) DO UPDATE SET last = excluded.last WHERE forgotten.last < excluded.last`)
 )
 
@@ -301,16 +301,16 @@ var (
 // the clock was once far ahead: ids never decrease, so all later ids stay ahead until the real time reaches them. Only the column time
 // shows the age of such an event.
 var (
-	selectFutureEvents = logSQL.both(`SELECT id, time FROM events WHERE id >= $1 AND time <= $2 AND
+	selectFutureEvents = logSQL.addForBothEngines(`SELECT id, time FROM events WHERE id >= $1 AND time <= $2 AND
 		id NOT IN (SELECT event FROM deliveries WHERE event >= $1) ORDER BY id LIMIT $3`)
 )
 
 // Forget deletes up to limit events that are older than cutoff and have no delivery left, and returns their number.
-func (s *eventStore) Forget(ctx context.Context, before time.Time, limit int) (int, error) {
+func (s *eventStore) Forget(ctx context.Context, cutoff time.Time, limit int) (int, error) {
 	s.deliveries.retentionMu.Lock() // otherwise a replay could add a delivery for an event that is about to be removed
 	defer s.deliveries.retentionMu.Unlock()
 	var ids []string
-	upTo, err := s.expiryLimit(ctx, before, limit)
+	upTo, err := s.expiredIDBound(ctx, cutoff, limit)
 	if err == nil {
 		ids, err = readAll(ctx, s.db, selectOldEvents, scanValue[string], upTo, limit)
 	}
@@ -331,15 +331,15 @@ func (s *eventStore) Forget(ctx context.Context, before time.Time, limit int) (i
 	return len(ids), nil
 }
 
-// expiryLimit returns an id that is above the ids of all expired events. Normally that is the lowest id with the timestamp cutoff.
+// expiredIDBound returns an id that is above the ids of all expired events. Normally that is the lowest id with the timestamp cutoff.
 //
 // After the clock was once far ahead, an expired event can have an id with a timestamp in the future. The result is then just above
 // that id. All events with lower ids were published earlier, so they count as expired too, whatever their own time is.
-func (s *eventStore) expiryLimit(ctx context.Context, before time.Time, limit int) (string, error) {
-	future, limitID := s.db.futureThreshold(before), minIDAt(before)
+func (s *eventStore) expiredIDBound(ctx context.Context, cutoff time.Time, limit int) (string, error) {
+	future, limitID := s.db.futureIDThreshold(cutoff), minIDAt(cutoff)
 	ahead, err := readAll(ctx, s.db, selectFutureEvents, scanEventTime, minIDAt(future), future.UnixMicro(), limit)
 	for _, e := range ahead {
-		if e.micros >= before.UnixMicro() {
+		if e.micros >= cutoff.UnixMicro() {
 			break
 		}
 		limitID = e.id + "+" // sorts between this id and the next

@@ -44,7 +44,7 @@ const (
 )
 
 // filterArgs converts a filter to the SQL parameters $1 to $8 that the filter conditions use, and appends extraArgs.
-func filterArgs(f events.Filter, more ...any) []any {
+func filterArgs(f events.Filter, extraArgs ...any) []any {
 	from, below := f.ID, aboveAllIDs
 	var since, until any
 	if f.ID != "" {
@@ -61,7 +61,7 @@ func filterArgs(f events.Filter, more ...any) []any {
 		until = ceilMicros(f.Until)
 		below = min(below, minIDAt(f.Until.Add(maxIDTimeSkew)))
 	}
-	return append([]any{from, below, since, until, f.Topic, f.Key, f.Subscriber, string(f.State)}, more...)
+	return append([]any{from, below, since, until, f.Topic, f.Key, f.Subscriber, string(f.State)}, extraArgs...)
 }
 
 // ceilMicros rounds t up to whole microseconds since 1970. Times are stored in microseconds, so comparing them with the result is as

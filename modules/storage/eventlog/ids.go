@@ -24,7 +24,7 @@ type eventIDGenerator struct {
 
 // next returns the id for a new event or timer.
 func (g *eventIDGenerator) next() string {
-	if g.db.shared {
+	if g.db.onPostgres {
 		g.mu.Lock()
 		defer g.mu.Unlock()
 	}

@@ -17,11 +17,11 @@ import (
 type inbox struct{ db *database }
 
 var (
-	insertReceipt = logSQL.sqlite(`INSERT INTO inbox (event, subscriber, replay, handled_at, key) VALUES (?, ?, ?, ?, ?) ON CONFLICT DO NOTHING`)
+	insertReceipt = logSQL.addForSQLite(`INSERT INTO inbox (event, subscriber, replay, handled_at, key) VALUES (?, ?, ?, ?, ?) ON CONFLICT DO NOTHING`)
 	// insertReceipts inserts a whole batch, because on PostgreSQL each statement whose result is needed costs a round trip.
-	insertReceipts = logSQL.postgres(`INSERT INTO inbox (event, subscriber, replay, key, handled_at)
+	insertReceipts = logSQL.addForPostgres(`INSERT INTO inbox (event, subscriber, replay, key, handled_at)
 		SELECT *, $5::bigint FROM unnest($1::text[], $2::text[], $3::text[], $4::text[]) ON CONFLICT DO NOTHING RETURNING event, subscriber, replay`)
-	selectReceipt = logSQL.both(`SELECT EXISTS (SELECT 1 FROM inbox WHERE event IN (?, ?) AND subscriber = ? AND replay IN (?, ?))`)
+	selectReceipt = logSQL.addForBothEngines(`SELECT EXISTS (SELECT 1 FROM inbox WHERE event IN (?, ?) AND subscriber = ? AND replay IN (?, ?))`)
 )
 
 // timerReplayPrefix marks the inbox rows that record a fired timer instead of an event. It begins the value of their column replay.
@@ -73,7 +73,7 @@ func (in *inbox) OnceEach(ctx context.Context, effects []*events.Effect) error {
 // the event, the timer is recorded too, and Ran is set only if both are new. addReceipts must be called inside a write transaction.
 func (in *inbox) addReceipts(ctx context.Context, q statements, effects []*events.Effect) error {
 	add := in.insertReceiptsSQLite
-	if in.db.shared {
+	if in.db.onPostgres {
 		add = in.insertReceiptsPostgres
 	}
 	if err := add(ctx, q, effects); err != nil {
@@ -126,11 +126,11 @@ func (in *inbox) insertReceiptsPostgres(ctx context.Context, q statements, effec
 }
 
 var (
-	upsertClaim = logSQL.postgres(`INSERT INTO holon_claims AS c (event, subscriber, replay, holder, until)
+	upsertClaim = logSQL.addForPostgres(`INSERT INTO holon_claims AS c (event, subscriber, replay, holder, until)
 		VALUES ($1, $2, $3, $4, now() + $5 * interval '1 microsecond') ON CONFLICT (event, subscriber, replay)
 		DO UPDATE SET holder = excluded.holder, until = excluded.until WHERE c.holder = excluded.holder OR c.until < now()`)
 	// deleteClaim releases a node's reservation of a job. It also removes all reservations that expired more than a day ago.
-	deleteClaim = logSQL.postgres(`DELETE FROM holon_claims WHERE (event, subscriber, replay, holder) = ($1, $2, $3, $4) OR until < now() - interval '1 day'`)
+	deleteClaim = logSQL.addForPostgres(`DELETE FROM holon_claims WHERE (event, subscriber, replay, holder) = ($1, $2, $3, $4) OR until < now() - interval '1 day'`)
 )
 
 // Claim reserves the handling of an event for holder, so that no other node runs the same job. The reservation lasts for duration from
@@ -150,14 +150,14 @@ func (in *inbox) Claim(ctx context.Context, r events.Receipt, holder string, dur
 var (
 	// selectOldReceipts selects the inbox rows that were written before the time $2. It scans only the event ids below $1, because an
 	// event is always older than the row that records its handling.
-	selectOldReceipts = logSQL.both(`SELECT event, subscriber, replay FROM inbox WHERE event < $1 AND handled_at < $2
+	selectOldReceipts = logSQL.addForBothEngines(`SELECT event, subscriber, replay FROM inbox WHERE event < $1 AND handled_at < $2
 		ORDER BY event, subscriber, replay LIMIT $3`)
-	deleteReceipts = logSQL.perEngine(
+	deleteReceipts = logSQL.addPerEngine(
 		`DELETE FROM inbox WHERE (event, subscriber, replay) IN
 			(SELECT value ->> 0, value ->> 1, value ->> 2 FROM json_each($1))`,
 		`DELETE FROM inbox WHERE (event, subscriber, replay) IN
 			(SELECT value ->> 0, value ->> 1, value ->> 2 FROM json_array_elements($1::json) AS value)`)
-	selectFutureReceipts = logSQL.both(`SELECT event, subscriber, replay FROM (
+	selectFutureReceipts = logSQL.addForBothEngines(`SELECT event, subscriber, replay FROM (
 			SELECT event, subscriber, replay, handled_at FROM inbox WHERE event >= $1 AND handled_at <= $2
 			ORDER BY event, subscriber, replay LIMIT $3
 		) AS ahead WHERE handled_at < $4`)
@@ -166,12 +166,12 @@ var (
 // ForgetReceipts deletes up to limit records of handled events that are older than cutoff, and returns their number. It also finds
 // events whose ids contain a timestamp in the future, from a clock that was once ahead. A record that was itself written while the
 // clock was ahead stays longer by that difference.
-func (in *inbox) ForgetReceipts(ctx context.Context, before time.Time, limit int) (int, error) {
-	keys, err := readAll(ctx, in.db, selectOldReceipts, scanReceiptKey, minIDAt(before), before.UnixMicro(), limit)
+func (in *inbox) ForgetReceipts(ctx context.Context, cutoff time.Time, limit int) (int, error) {
+	keys, err := readAll(ctx, in.db, selectOldReceipts, scanReceiptKey, minIDAt(cutoff), cutoff.UnixMicro(), limit)
 	if err == nil && len(keys) != limit {
 		var ahead [][3]string
-		future := in.db.futureThreshold(before)
-		ahead, err = readAll(ctx, in.db, selectFutureReceipts, scanReceiptKey, minIDAt(future), future.UnixMicro(), limit-len(keys), before.UnixMicro())
+		future := in.db.futureIDThreshold(cutoff)
+		ahead, err = readAll(ctx, in.db, selectFutureReceipts, scanReceiptKey, minIDAt(future), future.UnixMicro(), limit-len(keys), cutoff.UnixMicro())
 		keys = append(keys, ahead...)
 	}
 	if err == nil && len(keys) > 0 {

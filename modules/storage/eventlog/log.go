@@ -22,8 +22,8 @@ type Log struct {
 	deliveries *deliveryWriter
 
 	events    *eventStore
-	admin     *admin
-	poller    *poller
+	admin     *adminStore
+	poller    *deliveryPoller
 	catchUp   *catchUpStore
 	reconcile *reconcileStore
 	inbox     *inbox
@@ -33,13 +33,13 @@ type Log struct {
 // New returns the log in a module's database. It must be called before db is opened.
 func New(db *storage.DB) *Log {
 	attachMigrations(db, "eventlog", "migrations")
-	d := &database{shared: db.Shared(), now: time.Now}
-	ids, deliveries, horizon := &eventIDGenerator{db: d}, &deliveryWriter{db: d}, &horizon{}
+	d := &database{onPostgres: db.Shared(), now: time.Now}
+	ids, deliveries, horizon := &eventIDGenerator{db: d}, &deliveryWriter{db: d}, &commitHorizon{}
 	l := &Log{
 		db: d, ids: ids, deliveries: deliveries,
 		events:    &eventStore{db: d, ids: ids, deliveries: deliveries, counter: &backlogCounter{horizon: horizon}},
-		admin:     &admin{db: d, deliveries: deliveries},
-		poller:    &poller{db: d, horizon: horizon},
+		admin:     &adminStore{db: d, deliveries: deliveries},
+		poller:    &deliveryPoller{db: d, horizon: horizon},
 		catchUp:   &catchUpStore{db: d, deliveries: deliveries},
 		reconcile: &reconcileStore{db: d, deliveries: deliveries, storeID: db.StoreID},
 		inbox:     &inbox{db: d},
@@ -51,18 +51,18 @@ func New(db *storage.DB) *Log {
 
 // attachMigrations adds the migrations in an embedded folder to db. db tracks their version under name, separately from the module's
 // own migrations.
-func attachMigrations(db *storage.DB, part, dir string) {
+func attachMigrations(db *storage.DB, name, dir string) {
 	migrations, err := fs.Sub(migrationFiles, dir)
 	if err != nil {
 		panic(err) // fs.Sub fails only for an invalid path, and the callers pass constants
 	}
-	db.Attach(part, migrations)
+	db.Attach(name, migrations)
 }
 
 // Ports returns the log's stores, grouped by the interfaces through which package events publishes, delivers and receives events.
 func (l *Log) Ports() *events.Ports {
 	return &events.Ports{
-		Shared: l.db.shared, Log: l.events, Admin: l.admin, Poller: l.poller, CatchUp: l.catchUp, Reconcile: l.reconcile,
+		Shared: l.db.onPostgres, Log: l.events, Admin: l.admin, Poller: l.poller, CatchUp: l.catchUp, Reconcile: l.reconcile,
 		Inbox: l.inbox, Timers: l.timers,
 	}
 }
@@ -72,15 +72,15 @@ func (l *Log) Ports() *events.Ports {
 //
 // An outlet may have been removed from the settings and added again much later. If it has missed an event older than maxAbsence, it
 // starts again from now. missed is then the time of the first event that it will not get.
-func (l *Log) Rejoin(ctx context.Context, subscriber, topic string, absence time.Duration) (since, missed time.Time, err error) {
-	return l.catchUp.Rejoin(ctx, subscriber, topic, absence)
+func (l *Log) Rejoin(ctx context.Context, subscriber, topic string, maxAbsence time.Duration) (since, missed time.Time, err error) {
+	return l.catchUp.Rejoin(ctx, subscriber, topic, maxAbsence)
 }
 
 // prepare prepares the log's statements on db. On SQLite it also loads the highest ids of events and deliveries, so that new ids
 // continue after them.
 func (l *Log) prepare(ctx context.Context, db storage.DBTX) (statements, error) {
-	q, err := logSQL.prepare(ctx, db, l.db.shared)
-	if err != nil || l.db.shared {
+	q, err := logSQL.prepare(ctx, db, l.db.onPostgres)
+	if err != nil || l.db.onPostgres {
 		return q, err
 	}
 	return q, l.loadLastIDs(ctx, q)
@@ -88,7 +88,7 @@ func (l *Log) prepare(ctx context.Context, db storage.DBTX) (statements, error) 
 
 // selectLastIDs reads the highest event id so far, and the highest id of an existing delivery. Finished deliveries are deleted, so
 // their ids may be reused after a restart.
-var selectLastIDs = logSQL.sqlite(`SELECT
+var selectLastIDs = logSQL.addForSQLite(`SELECT
 max(coalesce((SELECT max(id) FROM events), ''), coalesce((SELECT last FROM forgotten), '')),
 coalesce((SELECT max(id) FROM deliveries), 0)`)
 

@@ -45,7 +45,7 @@ func Summary(ctx context.Context, db storage.DBTX) (map[string]int64, error) {
 	return counts, nil
 }
 
-// Rearm prepares the event log in an SQLite file that was restored from a backup. now is the time of the restore. The result counts
+// PrepareRestoredLog prepares the event log in an SQLite file that was restored from a backup. now is the time of the restore. The result counts
 // the "open" deliveries, how many of them were "retrying", the "parked" deliveries (dead letters), and the "receipts" (records of
 // handled events). It is nil for a file without an event log.
 //
@@ -57,7 +57,7 @@ func Summary(ctx context.Context, db storage.DBTX) (map[string]int64, error) {
 //
 // This protects only modules that are restored together. If a publisher is restored alone, its subscribers' receipts expire as usual.
 // So the caller must refuse such a restore if the backup is older than receipts are kept.
-func Rearm(ctx context.Context, db storage.DBTX, now time.Time) (map[string]int64, error) {
+func PrepareRestoredLog(ctx context.Context, db storage.DBTX, now time.Time) (map[string]int64, error) {
 	counts, err := Summary(ctx, db)
 	if err != nil || counts == nil {
 		return nil, err
@@ -92,9 +92,9 @@ const (
 		AND event NOT IN (SELECT id FROM events)`
 )
 
-// End returns the id of the newest event that was ever published in a module's SQLite file, even if that event has expired. It returns
+// LastEventID returns the id of the newest event that was ever published in a module's SQLite file, even if that event has expired. It returns
 // "" if there was none.
-func End(ctx context.Context, db storage.DBTX) (event string, err error) {
+func LastEventID(ctx context.Context, db storage.DBTX) (event string, err error) {
 	if exists, err := hasLog(ctx, db); err != nil || !exists {
 		return "", err
 	}
@@ -104,20 +104,20 @@ func End(ctx context.Context, db storage.DBTX) (event string, err error) {
 
 // HandledAfter counts the events of other modules that a subscriber has handled, and that are newer than the given event. db is the
 // SQLite file of the subscriber's module.
-func HandledAfter(ctx context.Context, db storage.DBTX, subscriber, event string) (n int, err error) {
+func HandledAfter(ctx context.Context, db storage.DBTX, subscriber, afterEventID string) (count int, err error) {
 	if exists, err := hasLog(ctx, db); err != nil || !exists {
 		return 0, err
 	}
-	err = db.QueryRowContext(ctx, countHandledAfter, event, subscriber).Scan(&n)
-	return n, wrapError(err, "count the events that %s has handled", subscriber)
+	err = db.QueryRowContext(ctx, countHandledAfter, afterEventID, subscriber).Scan(&count)
+	return count, wrapError(err, "count the events that %s has handled", subscriber)
 }
 
 // selectSince selects the events from the id $1 on. It returns ” in place of the column timer, which the files of earlier releases
 // lack.
 const selectSince = `SELECT id, topic, key, version, schema, time, trace, cause, data, '' FROM events WHERE id >= $1 ORDER BY id`
 
-// Since calls fn for each event in a module's SQLite file from a time on, oldest first. No module may have the file open.
-func Since(ctx context.Context, db storage.DBTX, from time.Time, fn func(events.Event) error) error {
+// ForEachEventSince calls fn for each event in a module's SQLite file from a time on, oldest first. No module may have the file open.
+func ForEachEventSince(ctx context.Context, db storage.DBTX, from time.Time, fn func(events.Event) error) error {
 	if exists, err := hasLog(ctx, db); err != nil || !exists {
 		return err
 	}

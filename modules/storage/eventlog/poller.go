@@ -14,20 +14,20 @@ import (
 	"holon/transport/events"
 )
 
-// poller serves the relays of a log on PostgreSQL, where several nodes publish and deliver at once. It renews each relay's lease, and
+// deliveryPoller serves the relays of a log on PostgreSQL, where several nodes publish and deliver at once. It renews each relay's lease, and
 // reads the pending deliveries of the shards (groups of keys) that the relay handles.
 //
 // The delivery ids of one key ascend in the order of commits, because the transactions that publish for a key change a common row.
 // Across keys, ids can be committed out of order, so a cursor would skip a late commit. Instead, the relays keep polling all ids above
 // the horizon, the id below which no new delivery can appear.
-type poller struct {
+type deliveryPoller struct {
 	db      *database
-	horizon *horizon
+	horizon *commitHorizon
 }
 
 var (
-	selectLastID    = logSQL.postgres(lastIDQuery)
-	upsertHeartbeat = logSQL.postgres(`INSERT INTO relays (node, until) VALUES ($1, now() + $2 * interval '1 microsecond')
+	selectLastID    = logSQL.addForPostgres(lastIDQuery)
+	upsertHeartbeat = logSQL.addForPostgres(`INSERT INTO relays (node, until) VALUES ($1, now() + $2 * interval '1 microsecond')
 		ON CONFLICT (node) DO UPDATE SET until = excluded.until
 		RETURNING to_json(ARRAY(SELECT node FROM relays WHERE until > now() AND node <> $1))::text, ` + revisionColumns + `,
 			(SELECT coalesce(min(due), 0) FROM timers), (` + writersQuery + `)::text`)
@@ -46,39 +46,39 @@ const (
 
 // Enlist registers a node as one that delivers events, by renewing its lease for leaseDuration from now. A duration of 0 ends the
 // lease. Enlist returns all nodes with a lease, sorted, and how often an operator has changed deliveries.
-func (p *poller) Enlist(ctx context.Context, node string, lease time.Duration) (relays []string, changes int64, err error) {
-	h, err := p.Heartbeat(ctx, node, lease)
+func (p *deliveryPoller) Enlist(ctx context.Context, node string, leaseDuration time.Duration) (relays []string, changes int64, err error) {
+	h, err := p.Heartbeat(ctx, node, leaseDuration)
 	return h.Nodes, h.Changes, err
 }
 
 // Heartbeat renews a node's lease for delivering events, or ends it if leaseDuration is 0. With the same statement it reads what a
 // relay checks each second: the live nodes, changes to the log, and the next due timer. It also updates the id below which no new
 // delivery can appear.
-func (p *poller) Heartbeat(ctx context.Context, node string, lease time.Duration) (h events.Heartbeat, err error) {
+func (p *deliveryPoller) Heartbeat(ctx context.Context, node string, leaseDuration time.Duration) (h events.Heartbeat, err error) {
 	p.horizon.samplingMu.Lock()
 	defer p.horizon.samplingMu.Unlock()
 	var others, writers []byte
 	var due int64
 	err = p.db.Write(storage.Freeing(ctx), func(ctx context.Context, q statements) error {
-		return q[upsertHeartbeat].QueryRowContext(ctx, node, lease.Microseconds()).Scan(&others, &h.Epoch, &h.Changes, &due, &writers)
+		return q[upsertHeartbeat].QueryRowContext(ctx, node, leaseDuration.Microseconds()).Scan(&others, &h.Epoch, &h.Changes, &due, &writers)
 	})
-	var s writerSample
+	var s inFlightIDSample
 	if err == nil {
 		err = errors.Join(json.Unmarshal(others, &h.Nodes), json.Unmarshal(writers, &s))
 	}
 	if err != nil {
 		return events.Heartbeat{}, fmt.Errorf("renew the lease of this node's relay: %w", err)
 	}
-	if lease > 0 {
+	if leaseDuration > 0 {
 		h.Nodes = append(h.Nodes, node)
 	}
 	slices.Sort(h.Nodes)
-	h.LastID, h.Horizon, h.NextTimer = s.LastID, p.horizon.advance(h.Epoch, s), fromMicrosOrZero(due)
+	h.LastID, h.Horizon, h.NextTimer = s.LastID, p.horizon.applySample(h.Epoch, s), fromMicrosOrZero(due)
 	return h, nil
 }
 
 // LastID returns the highest id that was assigned to a delivery, committed or not.
-func (p *poller) LastID(ctx context.Context) (int64, error) {
+func (p *deliveryPoller) LastID(ctx context.Context) (int64, error) {
 	id, err := readValue[int64](ctx, p.db, selectLastID)
 	return id, wrapError(err, "read the last id of a delivery")
 }
@@ -91,7 +91,7 @@ func (p *poller) LastID(ctx context.Context) (int64, error) {
 // selectPoll selects the pending deliveries of the subscriber $1 in the shards of the bit mask $3. A row includes the event if its
 // payload has at most $7 bytes. Each row also has two values that show whether the relay's earlier reads are stale. To return those
 // values even without a delivery, the result then has one row with the id 0.
-var selectPoll = logSQL.postgres(`SELECT ` + revisionColumns + `, coalesce(d.id, 0), coalesce(d.event, ''), coalesce(d.key, ''), coalesce(d.replay, ''),
+var selectPoll = logSQL.addForPostgres(`SELECT ` + revisionColumns + `, coalesce(d.id, 0), coalesce(d.event, ''), coalesce(d.key, ''), coalesce(d.replay, ''),
 		coalesce(d.attempts, 0), coalesce(d.due, 0), coalesce(e.topic, ''), coalesce(e.version, 0), coalesce(e.schema, 0),
 		coalesce(e.time, 0), coalesce(e.trace, ''), coalesce(e.cause, ''), e.data, coalesce(e.timer, '')
 	FROM (SELECT) AS one LEFT JOIN (
@@ -116,7 +116,7 @@ const (
 
 // Poll returns the first pending deliveries that the query selects, ordered by id. revision comes from the same snapshot, and changes
 // whenever the relay's earlier reads may have become stale.
-func (p *poller) Poll(ctx context.Context, query events.Poll) (open []events.Delivery, revision events.Revision, err error) {
+func (p *deliveryPoller) Poll(ctx context.Context, query events.Poll) (open []events.Delivery, revision events.Revision, err error) {
 	var shards int64
 	for _, shard := range query.Shards {
 		shards |= 1 << shard
@@ -148,7 +148,7 @@ func (p *poller) Poll(ctx context.Context, query events.Poll) (open []events.Del
 var (
 	// selectOpenInShards finds the keys that have pending deliveries in the shards $4, and returns the first pending deliveries of
 	// each such key. Both steps use one snapshot, so a relay never sees a delivery without the earlier deliveries of its key.
-	selectOpenInShards = logSQL.postgres(`WITH found AS (
+	selectOpenInShards = logSQL.addForPostgres(`WITH found AS (
 			SELECT id, key FROM deliveries WHERE subscriber = $1 AND id > $2 AND parked = 0
 				AND shard IN (SELECT value::bigint FROM json_array_elements_text($4::json) AS value) ORDER BY id LIMIT $3
 		), page AS (SELECT max(id) AS last, count(*) AS n FROM found)
@@ -157,7 +157,7 @@ var (
 			` + openOfKeyQuery + ` LIMIT $5
 		) AS d ORDER BY d.id`)
 	// selectOpenOfKeys returns the first open deliveries of each key in $2.
-	selectOpenOfKeys = logSQL.postgres(`SELECT d.id, d.event, d.subscriber, d.key, d.replay, d.attempts, d.due, 0, 0
+	selectOpenOfKeys = logSQL.addForPostgres(`SELECT d.id, d.event, d.subscriber, d.key, d.replay, d.attempts, d.due, 0, 0
 		FROM (SELECT value AS key FROM json_array_elements_text($2::json) AS value) AS k CROSS JOIN LATERAL (
 			` + openOfKeyQuery + ` LIMIT $3
 		) AS d ORDER BY d.id`)
@@ -173,20 +173,20 @@ const maxDeliveriesPerKey = 256
 // Mine returns a subscriber's pending deliveries in the shards that the calling relay handles. It finds up to limit deliveries with
 // ids above afterID, and returns the first pending deliveries of each of their keys. A relay calls it only if its store lacks the
 // newer method Poll.
-func (p *poller) Mine(ctx context.Context, subscriber string, shards []int64, after int64, limit int) (page events.Page, err error) {
-	return p.readPage(ctx, after, limit, selectOpenInShards, subscriber, after, limit, jsonArray(shards), maxDeliveriesPerKey)
+func (p *deliveryPoller) Mine(ctx context.Context, subscriber string, shards []int64, afterID int64, limit int) (page events.Page, err error) {
+	return p.readDeliveryPage(ctx, afterID, limit, selectOpenInShards, subscriber, afterID, limit, jsonArray(shards), maxDeliveriesPerKey)
 }
 
 // Next returns a subscriber's oldest pending deliveries for each of the given keys, up to maxDeliveriesPerKey per key.
-func (p *poller) Next(ctx context.Context, subscriber string, keys []string) (events.Page, error) {
-	return p.readPage(ctx, 0, 0, selectOpenOfKeys, subscriber, jsonArray(keys), maxDeliveriesPerKey)
+func (p *deliveryPoller) Next(ctx context.Context, subscriber string, keys []string) (events.Page, error) {
+	return p.readDeliveryPage(ctx, 0, 0, selectOpenOfKeys, subscriber, jsonArray(keys), maxDeliveriesPerKey)
 }
 
-// readPage runs a query for pending deliveries. The result also says where the next query continues, and which keys may have more
+// readDeliveryPage runs a query for pending deliveries. The result also says where the next query continues, and which keys may have more
 // deliveries than were returned.
-func (p *poller) readPage(ctx context.Context, after int64, limit int, s *statement, args ...any) (page events.Page, err error) {
+func (p *deliveryPoller) readDeliveryPage(ctx context.Context, afterID int64, limit int, query *statement, args ...any) (page events.Page, err error) {
 	var found int
-	page.Open, err = readAll(ctx, p.db, s, func(r row, d *events.Delivery) error {
+	page.Open, err = readAll(ctx, p.db, query, func(r row, d *events.Delivery) error {
 		var due int64
 		err := r.Scan(&d.ID, &d.EventID, &d.Subscriber, &d.Key, &d.Replay, &d.Attempts, &due, &page.Last, &found)
 		d.Due = fromMicrosOrZero(due)
@@ -196,7 +196,7 @@ func (p *poller) readPage(ctx context.Context, after int64, limit int, s *statem
 		return events.Page{}, fmt.Errorf("read open deliveries: %w", err)
 	}
 	if len(page.Open) == 0 {
-		return events.Page{Last: after}, nil
+		return events.Page{Last: afterID}, nil
 	}
 	page.More = found > 0 && found == limit
 	countByKey := make(map[string]int)
@@ -208,18 +208,18 @@ func (p *poller) readPage(ctx context.Context, after int64, limit int, s *statem
 	return page, nil
 }
 
-// writerSample is a snapshot of the assignment of delivery ids. LastID is the highest id that had been assigned. Writers are the
+// inFlightIDSample is a snapshot of the assignment of delivery ids. LastID is the highest id that had been assigned. Writers are the
 // running transactions that had taken an id, and so could still commit a delivery up to LastID.
-type writerSample struct {
+type inFlightIDSample struct {
 	LastID  int64
 	Writers []string
 }
 
-// horizon tracks the delivery id below which no new delivery can appear: every id up to it is committed or never will be.
+// commitHorizon tracks the delivery id below which no new delivery can appear: every id up to it is committed or never will be.
 //
 // Each heartbeat samples the highest assigned id, and the running transactions that have taken an id. Once all those transactions have
 // ended, the horizon moves to the sampled id. Other transactions do not hold it back, however old they are.
-type horizon struct {
+type commitHorizon struct {
 	// samplingMu is held during a whole heartbeat, so that the snapshots of running transactions are applied in the order in which
 	// they were read. It is locked before mu.
 	samplingMu sync.Mutex
@@ -228,21 +228,21 @@ type horizon struct {
 	mu      sync.Mutex
 	epoch   string
 	id      int64
-	pending writerSample
+	pending inFlightIDSample
 }
 
-// advance takes a new snapshot of the running transactions into account, and returns the id below which no new delivery can appear. A
+// applySample takes a new snapshot of the running transactions into account, and returns the id below which no new delivery can appear. A
 // changed epoch means that the database was restarted or restored, and resets that id to 0.
-func (h *horizon) advance(epoch string, s writerSample) int64 {
+func (h *commitHorizon) applySample(epoch string, sample inFlightIDSample) int64 {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if epoch != h.epoch {
-		h.epoch, h.id, h.pending = epoch, 0, writerSample{}
+		h.epoch, h.id, h.pending = epoch, 0, inFlightIDSample{}
 	}
-	if !slices.ContainsFunc(h.pending.Writers, func(w string) bool { return slices.Contains(s.Writers, w) }) {
-		h.id, h.pending = h.pending.LastID, s
-		if len(s.Writers) == 0 {
-			h.id = s.LastID
+	if !slices.ContainsFunc(h.pending.Writers, func(w string) bool { return slices.Contains(sample.Writers, w) }) {
+		h.id, h.pending = h.pending.LastID, sample
+		if len(sample.Writers) == 0 {
+			h.id = sample.LastID
 		}
 	}
 	return h.id
@@ -250,7 +250,7 @@ func (h *horizon) advance(epoch string, s writerSample) int64 {
 
 // current returns the id below which no new delivery can appear. That id is valid only as long as currentEpoch equals epoch, which is
 // until the database is restarted or restored.
-func (h *horizon) current() (id int64, epoch string) {
+func (h *commitHorizon) current() (id int64, epoch string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return h.id, h.epoch

@@ -7,9 +7,9 @@ import (
 	"time"
 )
 
-var upsertPositions = inletSQL.both(upsertCaughtUpText)
+var upsertPositions = inletSQL.addForBothEngines(upsertCaughtUpText)
 
-var selectPositions = inletSQL.both(`SELECT coalesce((SELECT event FROM caught_up WHERE subscriber = $1), '[]'), (SELECT min(stored_at) FROM holon_inlet_receipts)`)
+var selectPositions = inletSQL.addForBothEngines(`SELECT coalesce((SELECT event FROM caught_up WHERE subscriber = $1), '[]'), (SELECT min(stored_at) FROM holon_inlet_receipts)`)
 
 const (
 	// positionPrefix begins the key of a row in the table caught_up that holds the offsets read from a broker's partition. No
@@ -20,9 +20,9 @@ const (
 	positionPeriod = 6 * time.Hour
 )
 
-// position is one entry in the history of how far a broker's partition was read. The messages below Offset were stored in the period
+// partitionPosition is one entry in the history of how far a broker's partition was read. The messages below Offset were stored in the period
 // from First to Last. First is zero for the offset at which reading began. The JSON form is stored, so it must not change.
-type position struct {
+type partitionPosition struct {
 	Offset int64     `json:"offset"`
 	First  time.Time `json:"first,omitzero"`
 	Last   time.Time `json:"last"`
@@ -32,12 +32,12 @@ type position struct {
 // *Positions, convert a *Arrivals.
 type Positions Arrivals
 
-// readPositions returns the history of how far a broker's partition was read, oldest first.
+// readPartitionPositions returns the history of how far a broker's partition was read, oldest first.
 //
 // The ids of received messages are kept only for a limited time, to recognize duplicates. An entry has expired if some of its message
 // ids may be gone, which is so if it began before the oldest remaining id was stored. Only the newest expired entry is returned, and
 // firstExpired reports whether the list begins with such an entry.
-func readPositions(ctx context.Context, q statements, partition string) (list []position, firstExpired bool, err error) {
+func readPartitionPositions(ctx context.Context, q statements, partition string) (list []partitionPosition, firstExpired bool, err error) {
 	var text []byte
 	var oldestReceipt sql.NullInt64
 	if err = q[selectPositions].QueryRowContext(ctx, positionPrefix+partition).Scan(&text, &oldestReceipt); err == nil {
@@ -54,35 +54,35 @@ func readPositions(ctx context.Context, q statements, partition string) (list []
 
 // Floor returns the offset in a broker's partition below which duplicates may no longer be recognized, because the recorded message
 // ids have expired. savedAt is when that offset was saved. Both are zero if nothing has expired.
-func (s *Positions) Floor(ctx context.Context, partition string) (offset int64, at time.Time, err error) {
+func (s *Positions) Floor(ctx context.Context, partition string) (offset int64, savedAt time.Time, err error) {
 	err = s.queries.Read(ctx, func(ctx context.Context, q statements) error {
-		list, expired, err := readPositions(ctx, q, partition)
+		list, expired, err := readPartitionPositions(ctx, q, partition)
 		if expired {
-			offset, at = list[0].Offset, list[0].Last
+			offset, savedAt = list[0].Offset, list[0].Last
 		}
 		return err
 	})
-	return offset, at, err
+	return offset, savedAt, err
 }
 
 // Save records how far each partition of a broker has been read. If isStart is true, the offsets are those at which reading starts,
 // and are saved only for partitions that have no saved offset yet.
-func (s *Positions) Save(ctx context.Context, offsets map[string]int64, beginning bool) error {
+func (s *Positions) Save(ctx context.Context, offsets map[string]int64, isStart bool) error {
 	now := s.db.now().UTC()
 	return s.queries.Write(ctx, func(ctx context.Context, q statements) error {
 		for partition, offset := range offsets {
-			list, _, err := readPositions(ctx, q, partition)
+			list, _, err := readPartitionPositions(ctx, q, partition)
 			switch last := len(list) - 1; {
 			case err != nil:
 				return err
-			case beginning && last >= 0:
+			case isStart && last >= 0:
 				continue
-			case beginning:
-				list = []position{{Offset: offset, Last: now}}
+			case isStart:
+				list = []partitionPosition{{Offset: offset, Last: now}}
 			case last >= 0 && now.Sub(list[last].First) < positionPeriod:
 				list[last].Offset, list[last].Last = offset, now
 			default:
-				list = append(list, position{Offset: offset, First: now, Last: now})
+				list = append(list, partitionPosition{Offset: offset, First: now, Last: now})
 			}
 			text, _ := json.Marshal(list) // encoding fails only for years after 9999
 			if err := q.exec(ctx, upsertPositions, positionPrefix+partition, string(text)); err != nil {

@@ -28,30 +28,30 @@ type reconcileStore struct {
 }
 
 var (
-	insertResumed = logSQL.both(`INSERT INTO resumed (after) VALUES ($1) ON CONFLICT DO NOTHING`)
+	insertResumed = logSQL.addForBothEngines(`INSERT INTO resumed (after) VALUES ($1) ON CONFLICT DO NOTHING`)
 	// deleteResumed removes old rows from the table resumed, which has the id of the log's last event at each start of the module. A
 	// row is old if its id is below that of the last expired event. The events after it may have expired too, and would be mistaken
 	// for events that a restore has lost.
-	deleteResumed = logSQL.both(`DELETE FROM resumed WHERE after < (SELECT last FROM forgotten)`)
-	selectGaps    = logSQL.both(`SELECT after, coalesce((SELECT min(id) FROM events WHERE id > after), '` + aboveAllIDs + `') FROM resumed
+	deleteResumed = logSQL.addForBothEngines(`DELETE FROM resumed WHERE after < (SELECT last FROM forgotten)`)
+	selectGaps    = logSQL.addForBothEngines(`SELECT after, coalesce((SELECT min(id) FROM events WHERE id > after), '` + aboveAllIDs + `') FROM resumed
 		WHERE after >= coalesce((SELECT last FROM forgotten), '') ORDER BY after DESC LIMIT $1`)
-	deleteExpiredDrops = logSQL.both(`DELETE FROM dropped WHERE event <= (SELECT last FROM forgotten) AND event NOT IN (SELECT id FROM events)`)
+	deleteExpiredDrops = logSQL.addForBothEngines(`DELETE FROM dropped WHERE event <= (SELECT last FROM forgotten) AND event NOT IN (SELECT id FROM events)`)
 	// selectDelivered selects the events above the id $1 that were delivered to a subscriber. $2 is the subscriber's name between
 	// commas, and $3 is the plain name. The PostgreSQL text avoids NOT IN, which scans all deliveries again for each event once they
 	// exceed work_mem.
-	selectDelivered = logSQL.perEngine(
+	selectDelivered = logSQL.addPerEngine(
 		`SELECT id, key FROM events WHERE id > $1 AND instr(',' || subscribers || ',', $2)
 			AND id NOT IN (SELECT event FROM deliveries WHERE subscriber = $3)
 			AND id NOT IN (SELECT event FROM dropped WHERE subscriber = $3) ORDER BY id LIMIT $4`,
 		`SELECT id, key FROM events AS e WHERE id > $1 AND 0 < strpos(',' || subscribers || ',', $2)
 			AND NOT EXISTS (SELECT FROM deliveries WHERE subscriber = $3 AND key = e.key AND event = e.id)
 			AND NOT EXISTS (SELECT FROM dropped WHERE subscriber = $3 AND event = e.id) ORDER BY id LIMIT $4`)
-	selectLatestHandled = logSQL.both(`SELECT coalesce((SELECT event FROM inbox WHERE subscriber = $1 AND ` + isNotCorrection + ` ORDER BY event DESC LIMIT 1), '')`)
-	selectKeysInGap     = logSQL.both(`SELECT DISTINCT key FROM inbox WHERE event > $1 AND event < $2 AND subscriber = $3 AND key <> '' LIMIT $4`)
-	deleteReceiptsInGap = logSQL.perEngine(
+	selectLatestHandled = logSQL.addForBothEngines(`SELECT coalesce((SELECT event FROM inbox WHERE subscriber = $1 AND ` + isNotCorrection + ` ORDER BY event DESC LIMIT 1), '')`)
+	selectKeysInGap     = logSQL.addForBothEngines(`SELECT DISTINCT key FROM inbox WHERE event > $1 AND event < $2 AND subscriber = $3 AND key <> '' LIMIT $4`)
+	deleteReceiptsInGap = logSQL.addPerEngine(
 		`DELETE FROM inbox WHERE event > $1 AND event < $2 AND subscriber = $3 AND key IN (SELECT value FROM json_each($4))`,
 		`DELETE FROM inbox WHERE event > $1 AND event < $2 AND subscriber = $3 AND key IN (SELECT value FROM json_array_elements_text($4::json) AS value)`)
-	selectMissed = logSQL.perEngine(
+	selectMissed = logSQL.addPerEngine(
 		`SELECT value FROM json_each($1) WHERE value NOT IN (
 			SELECT event FROM inbox WHERE event IN (SELECT value FROM json_each($1)) AND subscriber = $2 AND `+isNotCorrection+`)`,
 		`SELECT value FROM json_array_elements_text($1::json) AS value WHERE value NOT IN (
@@ -68,7 +68,7 @@ const maxGaps = 64
 // Resume is called at each start of the module. It records the id of the log's last event, because a restore may have lost the events
 // that followed it. It also removes expired records of earlier starts and of dropped deliveries.
 func (s *reconcileStore) Resume(ctx context.Context) error {
-	if s.db.shared {
+	if s.db.onPostgres {
 		return nil // on PostgreSQL the log has no single start, so SetCheckpoint records the progress instead
 	}
 	err := s.db.Write(writeflag.Upkeep.Set(ctx), func(ctx context.Context, q statements) error {
@@ -86,7 +86,7 @@ func (s *reconcileStore) Resume(ctx context.Context) error {
 // before a start of the module and the first event after that start.
 func (s *reconcileStore) Gaps(ctx context.Context) ([]events.Gap, error) {
 	gaps, err := readAll(ctx, s.db, selectGaps, func(r row, g *events.Gap) error { return r.Scan(&g.After, &g.Before) }, maxGaps)
-	if s.db.shared {
+	if s.db.onPostgres {
 		// On PostgreSQL, these ranges exist only if the data was copied from SQLite. Omit the newest range if it has no end yet,
 		// because other nodes may still be adding events to it. The comparison that begins at Checkpoint covers those ids.
 		gaps = slices.DeleteFunc(gaps, func(g events.Gap) bool { return g.Before == aboveAllIDs })
@@ -96,22 +96,22 @@ func (s *reconcileStore) Gaps(ctx context.Context) ([]events.Gap, error) {
 
 // Delivered lists up to limit deliveries that a subscriber has finished, oldest first. It considers only events with ids above afterID
 // that were published from since on. Dropped deliveries do not count.
-func (s *reconcileStore) Delivered(ctx context.Context, subscriber, after string, since time.Time, limit int) ([]events.Delivery, error) {
-	done, err := readAll(ctx, s.db, selectDelivered, scanEventIDAndKey, max(after, minIDAt(since)), commaDelimited(subscriber), subscriber, limit)
+func (s *reconcileStore) Delivered(ctx context.Context, subscriber, afterID string, since time.Time, limit int) ([]events.Delivery, error) {
+	done, err := readAll(ctx, s.db, selectDelivered, scanEventIDAndKey, max(afterID, minIDAt(since)), commaDelimited(subscriber), subscriber, limit)
 	return done, wrapError(err, "list the events that were delivered to %s", subscriber)
 }
 
 // Again delivers events to a subscriber a second time: it creates a new delivery, labelled with replayID, for the event of each given
 // delivery. It calls committed after the commit.
-func (s *reconcileStore) Again(ctx context.Context, subscriber, replay string, deliveries []events.Delivery, committed func([]events.Delivery)) error {
+func (s *reconcileStore) Again(ctx context.Context, subscriber, replayID string, deliveries []events.Delivery, committed func([]events.Delivery)) error {
 	s.deliveries.retentionMu.Lock()
 	defer s.deliveries.retentionMu.Unlock()
-	return wrapError(s.deliveries.addReplays(ctx, subscriber, replay, deliveries, committed), "deliver events to %s again", subscriber)
+	return wrapError(s.deliveries.addReplays(ctx, subscriber, replayID, deliveries, committed), "deliver events to %s again", subscriber)
 }
 
 // Store returns the id of the module's database on PostgreSQL, where all nodes use the same database. It returns "" on SQLite.
 func (s *reconcileStore) Store() string {
-	if !s.db.shared {
+	if !s.db.onPostgres {
 		return ""
 	}
 	return s.storeID()
@@ -153,36 +153,36 @@ func (s *reconcileStore) Unhear(ctx context.Context, subscriber string, gaps []e
 }
 
 // Missed returns the ids of the given events that a subscriber of the module has not handled.
-func (s *reconcileStore) Missed(ctx context.Context, subscriber string, ids []string) ([]string, error) {
-	missed, err := readAll(ctx, s.db, selectMissed, scanValue[string], jsonArray(ids), subscriber)
+func (s *reconcileStore) Missed(ctx context.Context, subscriber string, eventIDs []string) ([]string, error) {
+	missed, err := readAll(ctx, s.db, selectMissed, scanValue[string], jsonArray(eventIDs), subscriber)
 	return missed, wrapError(err, "list the events that %s has not handled", subscriber)
 }
 
 var (
-	selectEpoch = logSQL.postgres(`SELECT ` + currentEpoch)
+	selectEpoch = logSQL.addForPostgres(`SELECT ` + currentEpoch)
 	// selectCheckpoint reads the event id up to which a log and an inbox have been compared. SQLite stores it in the table caught_up,
 	// which every release has. The row's key contains a space, so it cannot clash with the subscriber names there.
-	selectCheckpoint = logSQL.perEngine(
+	selectCheckpoint = logSQL.addPerEngine(
 		`SELECT coalesce((SELECT event FROM caught_up WHERE subscriber = $1), '')`,
 		`SELECT coalesce((SELECT event FROM holon_checkpoints WHERE name = $1), '')`)
-	upsertCheckpoint = logSQL.perEngine(
+	upsertCheckpoint = logSQL.addPerEngine(
 		upsertCaughtUpText+` WHERE $3 <> '' AND caught_up.event <> excluded.event`,
 		`INSERT INTO holon_checkpoints (name, event) SELECT $1::text, $2::text WHERE $3 IN ('', `+currentEpoch+`)
 			ON CONFLICT (name) DO UPDATE SET event = excluded.event WHERE $3 <> '' AND holon_checkpoints.event <> excluded.event`)
 	// rewindCheckpoint makes the comparison of log and inbox named $4 start earlier. If the subscriber $3 has handled events between
 	// the ids $1 and $2, the comparison goes back to the last event that it handled before them.
-	rewindCheckpoint = logSQL.perEngine(
+	rewindCheckpoint = logSQL.addPerEngine(
 		`UPDATE caught_up
 			SET event = coalesce((SELECT event FROM inbox WHERE event <= $1 AND subscriber = $3 AND key <> '' ORDER BY event DESC LIMIT 1), '')
 			WHERE subscriber = $4 AND event > $1 AND EXISTS (SELECT 1 FROM inbox WHERE event > $1 AND event < $2 AND subscriber = $3 AND key <> '')`,
 		`UPDATE holon_checkpoints
 			SET event = coalesce((SELECT event FROM inbox WHERE event <= $1 AND subscriber = $3 AND key <> '' ORDER BY event DESC LIMIT 1), '')
 			WHERE name = $4 AND event > $1 AND EXISTS (SELECT 1 FROM inbox WHERE event > $1 AND event < $2 AND subscriber = $3 AND key <> '')`)
-	invalidateReceipts = logSQL.perEngine(
+	invalidateReceipts = logSQL.addPerEngine(
 		`UPDATE inbox SET replay = $5 || replay WHERE event > $1 AND event < $2 AND subscriber = $3 AND key IN (SELECT value FROM json_each($4))`,
 		`UPDATE inbox SET replay = $5 || replay WHERE event > $1 AND event < $2 AND subscriber = $3 AND key IN (SELECT value FROM json_array_elements_text($4::json) AS value)`)
-	selectHandled = logSQL.both(`SELECT DISTINCT event FROM inbox WHERE event > $1 AND subscriber = $2 AND key <> '' ORDER BY event LIMIT $3`)
-	selectUnknown = logSQL.perEngine(
+	selectHandled = logSQL.addForBothEngines(`SELECT DISTINCT event FROM inbox WHERE event > $1 AND subscriber = $2 AND key <> '' ORDER BY event LIMIT $3`)
+	selectUnknown = logSQL.addPerEngine(
 		`SELECT value FROM json_each($1)
 			WHERE value > coalesce((SELECT last FROM forgotten), '') AND NOT EXISTS (SELECT 1 FROM events WHERE id = value)`,
 		`SELECT value FROM json_array_elements_text($1::json) AS value
@@ -204,7 +204,7 @@ const sqliteOverlap = 10 * time.Second
 // Epoch returns a value that changes whenever the data may have been restored. It is constant on SQLite, whose file cannot be restored
 // while it is open.
 func (s *reconcileStore) Epoch(ctx context.Context) (string, error) {
-	if !s.db.shared {
+	if !s.db.onPostgres {
 		return "file", nil
 	}
 	epoch, err := readValue[string](ctx, s.db, selectEpoch)
@@ -214,14 +214,14 @@ func (s *reconcileStore) Epoch(ctx context.Context) (string, error) {
 // Checkpoint returns the event id after which the named comparison of log and inbox must continue. The id lies somewhat before the
 // event that SetCheckpoint has saved, so that events which were committed late are covered. If nothing was saved, the id is below
 // those of all events.
-func (s *reconcileStore) Checkpoint(ctx context.Context, name string) (after string, err error) {
-	after, err = readValue[string](ctx, s.db, selectCheckpoint, name)
+func (s *reconcileStore) Checkpoint(ctx context.Context, name string) (afterID string, err error) {
+	afterID, err = readValue[string](ctx, s.db, selectCheckpoint, name)
 	if err != nil {
 		return "", fmt.Errorf("read the checkpoint of %s: %w", name, err)
 	}
 	var position uuidSequence
-	_ = position.continueAfter(after) // a missing checkpoint leaves the time at 0
-	if !s.db.shared {
+	_ = position.continueAfter(afterID) // a missing checkpoint leaves the time at 0
+	if !s.db.onPostgres {
 		return minIDAt(time.UnixMilli(position.unixMilli).Add(-sqliteOverlap)), nil
 	}
 	return minIDAt(time.UnixMilli(position.unixMilli).Add(-maxCommitDelay)), nil
@@ -230,13 +230,13 @@ func (s *reconcileStore) Checkpoint(ctx context.Context, name string) (after str
 // SetCheckpoint records that the named comparison of log and inbox is complete up to eventID. epoch is the result of Epoch from before
 // the comparison. If the data may have been restored since, nothing is saved. With an empty epoch, eventID is saved only if the name
 // has no value yet.
-func (s *reconcileStore) SetCheckpoint(ctx context.Context, name, event, epoch string) error {
-	event = min(event, minIDAt(s.db.now())) // the clock of the publishing node may be ahead of the other clocks
-	checkpoint := [2]string{event, epoch}
+func (s *reconcileStore) SetCheckpoint(ctx context.Context, name, eventID, epoch string) error {
+	eventID = min(eventID, minIDAt(s.db.now())) // the clock of the publishing node may be ahead of the other clocks
+	checkpoint := [2]string{eventID, epoch}
 	if last, _ := s.savedCheckpoints.Load(name); epoch != "" && last == checkpoint {
 		return nil // the checkpoint is unchanged
 	}
-	if err := s.db.exec(storage.Freeing(ctx), upsertCheckpoint, name, event, epoch); err != nil {
+	if err := s.db.exec(storage.Freeing(ctx), upsertCheckpoint, name, eventID, epoch); err != nil {
 		return fmt.Errorf("set the checkpoint of %s: %w", name, err)
 	}
 	s.savedCheckpoints.Store(name, checkpoint)
@@ -248,14 +248,14 @@ func (s *reconcileStore) SetCheckpoint(ctx context.Context, name, event, epoch s
 //
 // Rewind labels the inbox rows of those keys and ranges with replayID, so that their events no longer count as handled. It also moves
 // the comparison named checkpoint back to the last event that was handled before those ranges.
-func (s *reconcileStore) Rewind(ctx context.Context, subscriber, checkpoint, replay string, gaps []events.Gap, keys []string) error {
+func (s *reconcileStore) Rewind(ctx context.Context, subscriber, checkpoint, replayID string, gaps []events.Gap, keys []string) error {
 	defer s.savedCheckpoints.Delete(checkpoint)
 	err := s.db.Write(ctx, func(ctx context.Context, q statements) error {
 		for _, g := range gaps {
 			if err := q.exec(ctx, rewindCheckpoint, g.After, g.Before, subscriber, checkpoint); err != nil {
 				return err
 			}
-			if err := q.exec(ctx, invalidateReceipts, g.After, g.Before, subscriber, jsonArray(keys), replay); err != nil {
+			if err := q.exec(ctx, invalidateReceipts, g.After, g.Before, subscriber, jsonArray(keys), replayID); err != nil {
 				return err
 			}
 		}
@@ -266,13 +266,13 @@ func (s *reconcileStore) Rewind(ctx context.Context, subscriber, checkpoint, rep
 
 // Handled lists up to limit events with ids above afterID that a subscriber has handled, oldest first. It includes only inbox rows
 // that name a key, because only then can the subscriber discard its state if the publisher has lost the event.
-func (s *reconcileStore) Handled(ctx context.Context, subscriber, after string, limit int) ([]string, error) {
-	ids, err := readAll(ctx, s.db, selectHandled, scanValue[string], after, subscriber, limit)
+func (s *reconcileStore) Handled(ctx context.Context, subscriber, afterID string, limit int) ([]string, error) {
+	ids, err := readAll(ctx, s.db, selectHandled, scanValue[string], afterID, subscriber, limit)
 	return ids, wrapError(err, "list the events that %s has handled", subscriber)
 }
 
 // Unknown returns the ids of the given events that the log does not have, except those that may have expired.
-func (s *reconcileStore) Unknown(ctx context.Context, ids []string) ([]string, error) {
-	unknown, err := readAll(ctx, s.db, selectUnknown, scanValue[string], jsonArray(ids))
+func (s *reconcileStore) Unknown(ctx context.Context, eventIDs []string) ([]string, error) {
+	unknown, err := readAll(ctx, s.db, selectUnknown, scanValue[string], jsonArray(eventIDs))
 	return unknown, wrapError(err, "check which events the log has")
 }

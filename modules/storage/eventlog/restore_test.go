@@ -28,7 +28,7 @@ func TestRearm(t *testing.T) {
 	var before, counts map[string]int64
 	require.NoError(t, m.sql.Write(t.Context(), func(ctx context.Context, db storage.DBTX) (err error) {
 		if before, err = eventlog.Summary(ctx, db); err == nil {
-			counts, err = eventlog.Rearm(ctx, db, now)
+			counts, err = eventlog.PrepareRestoredLog(ctx, db, now)
 		}
 		return err
 	}))
@@ -57,7 +57,7 @@ func TestRearmWithoutALog(t *testing.T) {
 	require.NoError(t, m.sql.Write(t.Context(), func(ctx context.Context, db storage.DBTX) error {
 		_, err := db.ExecContext(ctx, `DROP TABLE deliveries`)
 		require.NoError(t, err)
-		counts, err := eventlog.Rearm(ctx, db, time.Now())
+		counts, err := eventlog.PrepareRestoredLog(ctx, db, time.Now())
 		require.NoError(t, err)
 		require.Nil(t, counts)
 		return nil

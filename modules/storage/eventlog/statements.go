@@ -18,21 +18,23 @@ type statement struct{ sqlite, postgres string }
 // statementSet lists statements that are prepared together. It changes only while the package is initialized.
 type statementSet []*statement
 
-// perEngine declares a statement whose text differs between the engines.
-func (set *statementSet) perEngine(sqlite, postgres string) *statement {
+// addPerEngine declares a statement whose text differs between the engines.
+func (set *statementSet) addPerEngine(sqlite, postgres string) *statement {
 	s := &statement{sqlite: sqlite, postgres: postgres}
 	*set = append(*set, s)
 	return s
 }
 
-// both declares a statement with the same text on both engines.
-func (set *statementSet) both(text string) *statement { return set.perEngine(text, text) }
+// addForBothEngines declares a statement with the same text on both engines.
+func (set *statementSet) addForBothEngines(text string) *statement {
+	return set.addPerEngine(text, text)
+}
 
-// sqlite declares a statement that only SQLite uses.
-func (set *statementSet) sqlite(text string) *statement { return set.perEngine(text, "") }
+// addForSQLite declares a statement that only SQLite uses.
+func (set *statementSet) addForSQLite(text string) *statement { return set.addPerEngine(text, "") }
 
-// postgres declares a statement that only PostgreSQL uses.
-func (set *statementSet) postgres(text string) *statement { return set.perEngine("", text) }
+// addForPostgres declares a statement that only PostgreSQL uses.
+func (set *statementSet) addForPostgres(text string) *statement { return set.addPerEngine("", text) }
 
 // prepare prepares the statements of one engine on db.
 func (set *statementSet) prepare(ctx context.Context, db storage.DBTX, onPostgres bool) (q statements, err error) {

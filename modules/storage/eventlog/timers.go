@@ -18,22 +18,22 @@ type timerStore struct {
 }
 
 var (
-	upsertTimer = logSQL.both(`INSERT INTO timers (` + timerColumns + `) VALUES (?, ?, ?, ?, ?, ?, ?) ON CONFLICT (topic, key)
+	upsertTimer = logSQL.addForBothEngines(`INSERT INTO timers (` + timerColumns + `) VALUES (?, ?, ?, ?, ?, ?, ?) ON CONFLICT (topic, key)
 		DO UPDATE SET id = excluded.id, due = excluded.due, version = excluded.version, schema = excluded.schema, data = excluded.data`)
-	deleteTimer     = logSQL.both(`DELETE FROM timers WHERE topic = ? AND key = ?`)
-	deleteDueTimer  = logSQL.both(`DELETE FROM timers WHERE topic = ? AND key = ? AND due = ? RETURNING ` + timerColumns)
-	selectDueTimers = logSQL.perEngine(
+	deleteTimer     = logSQL.addForBothEngines(`DELETE FROM timers WHERE topic = ? AND key = ?`)
+	deleteDueTimer  = logSQL.addForBothEngines(`DELETE FROM timers WHERE topic = ? AND key = ? AND due = ? RETURNING ` + timerColumns)
+	selectDueTimers = logSQL.addPerEngine(
 		`SELECT `+timerColumns+` FROM timers WHERE due <= $1 ORDER BY due, rowid LIMIT $2`,
 		`SELECT `+timerColumns+` FROM timers WHERE due <= $1 ORDER BY due, topic, key LIMIT $2`)
-	selectMatchingTimers = logSQL.perEngine(
+	selectMatchingTimers = logSQL.addPerEngine(
 		`SELECT `+timerColumns+` FROM timers WHERE ($1 = '' OR topic = $1) AND ($2 = '' OR key = $2)
 			ORDER BY due, rowid LIMIT $3`,
 		`SELECT `+timerColumns+` FROM timers WHERE ($1 = '' OR topic = $1) AND ($2 = '' OR key = $2)
 			ORDER BY due, topic, key LIMIT $3`)
-	selectTimer   = logSQL.both(`SELECT ` + timerColumns + ` FROM timers WHERE topic = ? AND key = ?`)
-	updateTimer   = logSQL.both(`UPDATE timers SET due = ? WHERE topic = ? AND key = ?`)
-	countTimers   = logSQL.both(`SELECT count(*), coalesce(min(due), 0) FROM (SELECT due FROM timers ORDER BY due LIMIT $1) AS first`)
-	selectNextDue = logSQL.both(`SELECT min(due) FROM timers WHERE due > $1`)
+	selectTimer   = logSQL.addForBothEngines(`SELECT ` + timerColumns + ` FROM timers WHERE topic = ? AND key = ?`)
+	updateTimer   = logSQL.addForBothEngines(`UPDATE timers SET due = ? WHERE topic = ? AND key = ?`)
+	countTimers   = logSQL.addForBothEngines(`SELECT count(*), coalesce(min(due), 0) FROM (SELECT due FROM timers ORDER BY due LIMIT $1) AS first`)
+	selectNextDue = logSQL.addForBothEngines(`SELECT min(due) FROM timers WHERE due > $1`)
 )
 
 const timerColumns = `id, topic, key, due, version, schema, data`
@@ -66,10 +66,10 @@ func (s *timerStore) DropTimer(ctx context.Context, topic, key string) (bool, er
 
 // DueTimers returns up to limit timers that are due at or before dueBy, earliest first. next is the due time of the first later timer,
 // or zero if there is none.
-func (s *timerStore) DueTimers(ctx context.Context, by time.Time, limit int) (due []events.Timer, next time.Time, err error) {
+func (s *timerStore) DueTimers(ctx context.Context, dueBy time.Time, limit int) (due []events.Timer, next time.Time, err error) {
 	var first sql.NullInt64
-	if due, err = readAll(ctx, s.db, selectDueTimers, scanTimer, by.UnixMicro(), limit); err == nil {
-		first, err = readValue[sql.NullInt64](ctx, s.db, selectNextDue, by.UnixMicro())
+	if due, err = readAll(ctx, s.db, selectDueTimers, scanTimer, dueBy.UnixMicro(), limit); err == nil {
+		first, err = readValue[sql.NullInt64](ctx, s.db, selectNextDue, dueBy.UnixMicro())
 	}
 	if err != nil {
 		return nil, time.Time{}, fmt.Errorf("read timers: %w", err)
@@ -99,15 +99,15 @@ func (s *timerStore) Timers(ctx context.Context, topic, key string, limit int) (
 }
 
 // CountTimers counts the timers up to limit, and returns the due time of the first.
-func (s *timerStore) CountTimers(ctx context.Context, limit int) (n int, next time.Time, err error) {
+func (s *timerStore) CountTimers(ctx context.Context, limit int) (count int, next time.Time, err error) {
 	var due int64
 	err = s.db.Read(ctx, func(ctx context.Context, q statements) error {
-		return q[countTimers].QueryRowContext(ctx, limit).Scan(&n, &due)
+		return q[countTimers].QueryRowContext(ctx, limit).Scan(&count, &due)
 	})
-	if err != nil || n == 0 {
+	if err != nil || count == 0 {
 		return 0, time.Time{}, wrapError(err, "count timers")
 	}
-	return n, fromMicros(due), nil
+	return count, fromMicros(due), nil
 }
 
 // MoveTimer changes a timer's due time, or removes the timer if due is zero. It reports whether the timer existed.

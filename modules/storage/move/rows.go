@@ -262,7 +262,7 @@ func (s *checksum) add(row []any) {
 		case time.Time:
 			b = binary.BigEndian.AppendUint64(append(b, 6), uint64(v.UnixMicro()))
 		case portable.Decimal:
-			b = appendWithLength(b, 7, v.Key())
+			b = appendWithLength(b, 7, v.CanonicalText())
 		case jsonDocument:
 			b = appendWithLength(b, 8, v.canonical)
 		}

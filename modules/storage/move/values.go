@@ -162,7 +162,7 @@ func convertForPostgres(c column, v any) (any, error) {
 			return nil, errors.New("holds a time that the server would round; change the column to timestamptz without a precision in a migration")
 		}
 	case portable.Decimal:
-		if whole, fraction, _ := v.Digits(); c.length >= 0 && (fraction > max(c.scale, 0) || whole > max(c.length-c.scale, 0)) {
+		if whole, fraction, _ := v.CountDigits(); c.length >= 0 && (fraction > max(c.scale, 0) || whole > max(c.length-c.scale, 0)) {
 			return nil, fmt.Errorf("holds %v, which does not fit numeric(%d,%d) on the server; correct the row, or widen the column in a migration", v, c.length, c.scale)
 		}
 		return v.String(), nil
@@ -198,7 +198,7 @@ func convertForSQLite(c column, v any) (any, error) {
 			return nil, errors.New("holds NaN, which SQLite would turn into NULL; correct the row")
 		}
 	case string:
-		if c.typeName == "json" && !c.sqliteType.KeepsText() {
+		if c.typeName == "json" && !c.sqliteType.StoresTextUnchanged() {
 			if _, isNumber := portable.ParseDecimal(strings.TrimSpace(v)); isNumber {
 				return nil, errors.New("holds text that SQLite would turn into a number" + adaptHint)
 			}
@@ -212,12 +212,12 @@ func convertForSQLite(c column, v any) (any, error) {
 			return text, nil
 		}
 	case portable.Decimal:
-		if !c.sqliteType.KeepsText() && !fitsSQLiteNumber(v) {
+		if !c.sqliteType.StoresTextUnchanged() && !fitsSQLiteNumber(v) {
 			return nil, fmt.Errorf("holds %v, which SQLite would round"+adaptHint, v)
 		}
 		return v.String(), nil
 	case jsonDocument:
-		if !c.sqliteType.KeepsText() { // SQLite leaves bytes unchanged, and they still scan into a json.RawMessage
+		if !c.sqliteType.StoresTextUnchanged() { // SQLite leaves bytes unchanged, and they still scan into a json.RawMessage
 			return []byte(v.text), nil
 		}
 		return v.text, nil
@@ -229,7 +229,7 @@ func convertForSQLite(c column, v any) (any, error) {
 func fitsSQLiteNumber(d portable.Decimal) bool {
 	const maxDigits, maxFractionDigits = 15, 300
 	_, err := strconv.ParseInt(d.String(), 10, 64)
-	whole, fraction, significant := d.Digits()
+	whole, fraction, significant := d.CountDigits()
 	return err == nil || max(whole, significant) <= maxDigits && fraction <= maxFractionDigits
 }
 
@@ -268,7 +268,7 @@ func canonicalizeNumbers(v any) any {
 	switch v := v.(type) {
 	case json.Number:
 		if d, ok := portable.ParseDecimal(string(v)); ok {
-			return json.Number(d.Key())
+			return json.Number(d.CanonicalText())
 		}
 		return json.Number("out of range")
 	case []any:

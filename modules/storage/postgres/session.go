@@ -35,7 +35,7 @@ var ErrRolledBack = pgdriver.ErrRolledBack
 func (s Session) Confirm(ctx context.Context) error {
 	return pgdriver.WithSession(s.Conn, func(s *pgdriver.Session) error {
 		defer s.End()
-		return s.Confirm(ctx)
+		return s.WaitForStandby(ctx)
 	})
 }
 

@@ -2,7 +2,7 @@
 //
 // A migration normally runs with foreign keys on, so that ON DELETE and ON UPDATE act as they do on PostgreSQL. That is not possible
 // for a migration that rebuilds a table: DROP TABLE would delete all rows that refer to the table, and the setting cannot change
-// within a transaction. [NeedsOff] detects such a migration. It then runs with foreign keys off, between [NewGuard] and [Guard.Check].
+// within a transaction. [MustBeDisabledFor] detects such a migration. It then runs with foreign keys off, between [NewMigrationGuard] and [MigrationGuard.Check].
 package foreignkeys
 
 import (
@@ -35,9 +35,11 @@ func normalize(sql string) string {
 	return strings.ReplaceAll(out.String()+" ", " main . ", " ")
 }
 
-// NeedsOff reports whether a migration must run with foreign keys off. That is so if it turns them off itself, or if it drops a table
+// MustBeDisabledFor reports whether a migration must run with foreign keys off. That is so if it turns them off itself, or if it drops a table
 // or replaces rows, which SQLite would treat as deletes.
-func NeedsOff(migration string) bool { return needsOffPattern.MatchString(normalize(migration)) }
+func MustBeDisabledFor(migration string) bool {
+	return needsOffPattern.MatchString(normalize(migration))
+}
 
 // Remedy is the advice in the error for a migration that would break foreign keys.
 const Remedy = "delete or update the referring rows first, or give their foreign key an ON DELETE or ON UPDATE action. " +
@@ -95,48 +97,48 @@ type OrphansError struct {
 // Error says which tables have rows without a parent row.
 func (e *OrphansError) Error() string { return e.Rows }
 
-// Guard verifies that a migration which runs with foreign keys off leaves no new rows without a parent row. Its zero value assumes
+// MigrationGuard verifies that a migration which runs with foreign keys off leaves no new rows without a parent row. Its zero value assumes
 // that there were no such rows before.
-type Guard struct{ keysBefore []foreignKey }
+type MigrationGuard struct{ keysBefore []foreignKey }
 
-// NewGuard records the state of the foreign keys before a migration runs, for a later Check.
+// NewMigrationGuard records the state of the foreign keys before a migration runs, for a later Check.
 //
 // It rejects at once the migrations that Check cannot handle. Check cannot detect that a migration gives one row's key to another row.
 // If inTransaction is false, Check also comes too late for a rollback, so any deletion of parent rows and any change of their keys is
 // rejected too.
-func NewGuard(ctx context.Context, db database.DBTxConn, migration string, atomic bool) (Guard, error) {
+func NewMigrationGuard(ctx context.Context, db database.DBTxConn, migration string, inTransaction bool) (MigrationGuard, error) {
 	keys, _ := readForeignKeys(ctx, db) // the migration may repair a key that SQLite cannot check; otherwise Check fails
 	text := normalize(migration)
-	if atomic && pragmaOffPattern.MatchString(text) { // the author has explicitly disabled ON DELETE and ON UPDATE
-		return Guard{keys}, nil
+	if inTransaction && pragmaOffPattern.MatchString(text) { // the author has explicitly disabled ON DELETE and ON UPDATE
+		return MigrationGuard{keys}, nil
 	}
 	for _, k := range keys {
 		columns := strings.ReplaceAll(regexp.QuoteMeta(k.parentColumns), `\|`, "|")
 		pattern := `(?is) delete from %[1]s `
-		if atomic {
+		if inTransaction {
 			pattern += `.* into %[1]s `
 		}
-		if !atomic || k.hasUpdateAction { // otherwise the migration must update the child rows itself, which Check verifies
+		if !inTransaction || k.hasUpdateAction { // otherwise the migration must update the child rows itself, which Check verifies
 			pattern += `| update (or \w+ )?%[1]s (as \w+ )?set (([^;]*, )?(%[2]s) =|\( ([^)]*, )?(%[2]s) )`
 		}
 		refused, _ := regexp.MatchString(fmt.Sprintf(pattern, regexp.QuoteMeta(k.parent), columns), text) // fails only for names that are not UTF-8
 		if refused {
 			if err := db.QueryRowContext(ctx, k.isUsedQuery).Scan(&refused); err != nil {
-				return Guard{}, err
+				return MigrationGuard{}, err
 			}
 		}
 		if refused {
-			return Guard{}, fmt.Errorf("not applied, because it deletes rows of %s or changes their keys, and rows in %s refer to that table; %s. "+
+			return MigrationGuard{}, fmt.Errorf("not applied, because it deletes rows of %s or changes their keys, and rows in %s refer to that table; %s. "+
 				"If the referring rows are to stay as they are, begin the migration with PRAGMA foreign_keys = OFF, and let it run in a transaction",
 				k.parent, k.child, Remedy)
 		}
 	}
-	return Guard{keys}, nil
+	return MigrationGuard{keys}, nil
 }
 
 // Check returns an [*OrphansError] if a foreign key has more orphans than before the migration. Earlier orphans are tolerated, because
 // a later migration may repair them.
-func (g Guard) Check(ctx context.Context, db database.DBTxConn) error {
+func (g MigrationGuard) Check(ctx context.Context, db database.DBTxConn) error {
 	keys, err := readForeignKeys(ctx, db)
 	if err != nil {
 		return fmt.Errorf("references that cannot be checked: %w", err)

@@ -59,8 +59,8 @@ type conn struct {
 	lentForWrite, retired bool
 }
 
-// step is one execution of a statement within a pipelined round trip. It holds the encoded arguments, and later the result.
-type step struct {
+// pipelineStep is one execution of a statement within a pipelined round trip. It holds the encoded arguments, and later the result.
+type pipelineStep struct {
 	*statement
 	values       [][]byte
 	valueFormats []int16
@@ -88,20 +88,20 @@ const txStatusIdle, txStatusFailed = 'I', 'E'
 func (c *conn) inTransaction() bool { return c.pg.TxStatus() != txStatusIdle }
 
 // hasWaitedFor reports whether the connection has been waiting for a response for longer than timeout.
-func (c *conn) hasWaitedFor(d time.Duration) bool {
+func (c *conn) hasWaitedFor(timeout time.Duration) bool {
 	since := c.waitingSince.Load()
-	return since > 0 && c.pool.clock.Load()-since > ticks(d)
+	return since > 0 && c.pool.clock.Load()-since > durationToTicks(timeout)
 }
 
 // resetSteps returns the statements that restore the server session to its initial state. With keepTempTables, temporary tables
 // remain. The statements cannot run inside a transaction.
-func (c *conn) resetSteps(keepTables bool) []*step {
+func (c *conn) resetSteps(keepTempTables bool) []*pipelineStep {
 	restore := unpreparedStep(`SELECT set_config(key, value, false) FROM json_each_text($1::json) WHERE current_setting(key, true) IS NOT NULL`)
 	restore.values = [][]byte{c.initialSettings}
-	if keepTables {
-		return []*step{unpreparedStep("SET SESSION AUTHORIZATION DEFAULT"), {statement: resetAll}, restore}
+	if keepTempTables {
+		return []*pipelineStep{unpreparedStep("SET SESSION AUTHORIZATION DEFAULT"), {statement: resetAll}, restore}
 	}
-	return []*step{unpreparedStep("DISCARD ALL"), restore}
+	return []*pipelineStep{unpreparedStep("DISCARD ALL"), restore}
 }
 
 // abort closes the socket, so that the current and all later operations fail with cause. Any goroutine may call it.
@@ -136,7 +136,7 @@ func (c *conn) runMonitored(ctx context.Context, work func() error) error {
 	case ctx.Err() != nil:
 		return errors.Join(ctx.Err(), err)
 	}
-	c.pool.retire(allConns)
+	c.pool.retireConns(allConns)
 	if _, fromServer := errors.AsType[*pgconn.PgError](err); fromServer {
 		return err
 	}
@@ -144,7 +144,7 @@ func (c *conn) runMonitored(ctx context.Context, work func() error) error {
 }
 
 // run sends statements in one round trip and reads their results. After an error, the server skips the remaining statements.
-func (c *conn) run(ctx context.Context, steps ...*step) error {
+func (c *conn) run(ctx context.Context, steps ...*pipelineStep) error {
 	_, err := c.send(ctx, steps).receive(false)
 	return err
 }
@@ -155,13 +155,13 @@ type roundTrip struct {
 	ctx      context.Context
 	pipeline *pgconn.Pipeline
 	// steps are the statements that have no result yet. reader is non-nil while the rows of steps[0] are being read.
-	steps  []*step
+	steps  []*pipelineStep
 	reader *pgconn.ResultReader
 	sent   bool
 }
 
 // send queues statements in a pipeline. They reach the server when the caller first calls receive on the result.
-func (c *conn) send(ctx context.Context, steps []*step) *roundTrip {
+func (c *conn) send(ctx context.Context, steps []*pipelineStep) *roundTrip {
 	p := c.pg.StartPipeline(ctx)
 	for _, st := range steps {
 		st.done, st.preparePending = false, false

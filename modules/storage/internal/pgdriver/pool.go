@@ -48,13 +48,13 @@ type Pool struct {
 	// no timeouts. lastResponseTick is the clock's value at the server's last response.
 	clock, lastResponseTick atomic.Int64
 
-	// streams is the number of connections that are occupied by large results which callers are still reading. ReserveStream limits
+	// streams is the number of connections that are occupied by large results which callers are still reading. ReserveStreamingConn limits
 	// it.
 	streams atomic.Int32
 
-	// lifecycleMu serializes addUser and removeUser, and is locked before mu. users is the number of open sql.DBs from Open.
+	// lifecycleMu serializes registerDB and unregisterDB, and is locked before mu. openDBs is the number of open sql.DBs from Open.
 	lifecycleMu sync.Mutex
-	users       int
+	openDBs     int
 	stop        context.CancelFunc
 	goroutines  sync.WaitGroup
 
@@ -93,9 +93,9 @@ func NewPool(c Config) *Pool {
 
 // Open returns a sql.DB that borrows its connections from the pool. role sets its schema, isolation level and timeouts. The caller
 // must close the sql.DB.
-func (p *Pool) Open(r Role) *sql.DB {
-	p.addUser()
-	return sql.OpenDB(&connector{p, r})
+func (p *Pool) Open(role Role) *sql.DB {
+	p.registerDB()
+	return sql.OpenDB(&connector{p, role})
 }
 
 // Usage returns the number of lent connections plus the number of waiting sessions, and the pool's limit.
@@ -105,9 +105,9 @@ func (p *Pool) Usage() (used, limit int) {
 	return len(p.open) - len(p.idle) + len(p.waiters), p.limit
 }
 
-// ReserveStream reports whether one more streamed result may occupy a connection of db, which must come from [Pool.Open]. If so, the
+// ReserveStreamingConn reports whether one more streamed result may occupy a connection of db, which must come from [Pool.Open]. If so, the
 // caller must call done afterwards. Streams get at most half of the pool, so that the node's other work can continue.
-func ReserveStream(db *sql.DB) (done func(), ok bool) {
+func ReserveStreamingConn(db *sql.DB) (done func(), reserved bool) {
 	p := db.Driver().(*connector).pool
 	_, limit := p.Usage()
 	done = func() { p.streams.Add(-1) }
@@ -118,11 +118,11 @@ func ReserveStream(db *sql.DB) (done func(), ok bool) {
 	return done, true
 }
 
-// addUser records that one more sql.DB uses the pool. For the first sql.DB, it starts the pool's goroutines.
-func (p *Pool) addUser() {
+// registerDB records that one more sql.DB uses the pool. For the first sql.DB, it starts the pool's goroutines.
+func (p *Pool) registerDB() {
 	p.lifecycleMu.Lock()
 	defer p.lifecycleMu.Unlock()
-	if p.users++; p.users > 1 {
+	if p.openDBs++; p.openDBs > 1 {
 		return
 	}
 	ctx, stop := context.WithCancel(context.Background())
@@ -134,13 +134,13 @@ func (p *Pool) addUser() {
 	p.goroutines.Go(func() { p.dialLoop(ctx, requests) })
 }
 
-// removeUser records that a sql.DB of the pool has closed. No existing connection is reused afterwards, because any of them may still
+// unregisterDB records that a sql.DB of the pool has closed. No existing connection is reused afterwards, because any of them may still
 // show that sql.DB's application name. When the last sql.DB closes, the pool closes too.
-func (p *Pool) removeUser() {
+func (p *Pool) unregisterDB() {
 	p.lifecycleMu.Lock()
 	defer p.lifecycleMu.Unlock()
-	if p.users--; p.users > 0 {
-		p.retire(allConns)
+	if p.openDBs--; p.openDBs > 0 {
+		p.retireConns(allConns)
 		return
 	}
 	p.stop()
@@ -149,16 +149,16 @@ func (p *Pool) removeUser() {
 	p.dialRequests = nil
 	p.failWaiters(errPoolClosed, true)
 	p.mu.Unlock()
-	p.retire(allConns)
+	p.retireConns(allConns)
 	p.statements.clear()
 }
 
 // acquire borrows a connection, preferably one that already has the server settings in role. It first pings a connection that has been
 // idle for more than a second.
-func (p *Pool) acquire(ctx context.Context, r *Role) (*conn, error) {
+func (p *Pool) acquire(ctx context.Context, role *Role) (*conn, error) {
 	for {
-		c, err := p.waitForConn(ctx, r)
-		if err != nil || p.clock.Load()-c.idleSince <= ticks(time.Second) {
+		c, err := p.waitForConn(ctx, role)
+		if err != nil || p.clock.Load()-c.idleSince <= durationToTicks(time.Second) {
 			return c, err
 		}
 		if err := c.run(ctx); err == nil {
@@ -172,17 +172,17 @@ func (p *Pool) acquire(ctx context.Context, r *Role) (*conn, error) {
 }
 
 // waitForConn returns an idle connection, or waits until one is released or opened.
-func (p *Pool) waitForConn(ctx context.Context, r *Role) (*conn, error) {
+func (p *Pool) waitForConn(ctx context.Context, role *Role) (*conn, error) {
 	p.mu.Lock()
 	if p.dialRequests == nil {
 		p.mu.Unlock()
 		return nil, errPoolClosed
 	}
-	if len(p.idle) > 0 && p.mayLend(r.isModuleWrite()) {
+	if len(p.idle) > 0 && p.mayLendConn(role.isModuleWrite()) {
 		defer p.mu.Unlock()
-		return p.lendIdle(&r.Settings, r.isModuleWrite()), nil
+		return p.lendIdleConn(&role.Settings, role.isModuleWrite()), nil
 	}
-	w := &waiter{forWrite: r.isModuleWrite(), result: make(chan *conn, 1)}
+	w := &waiter{forWrite: role.isModuleWrite(), result: make(chan *conn, 1)}
 	p.waiters = append(p.waiters, w)
 	timeout := acquireTimeout
 	switch {
@@ -226,18 +226,18 @@ func (p *Pool) hasUsableConn() bool {
 	return slices.ContainsFunc(p.open, func(c *conn) bool { return !c.retired })
 }
 
-// mayLend reports whether the pool may lend another connection. A pool of several connections keeps one of them from writes. Reads and
+// mayLendConn reports whether the pool may lend another connection. A pool of several connections keeps one of them from writes. Reads and
 // the node's internal work can then continue while writes wait for a lock or for the standby. The caller holds mu.
-func (p *Pool) mayLend(forWrite bool) bool {
+func (p *Pool) mayLendConn(forWrite bool) bool {
 	return !forWrite || p.config.Dedicated || p.writeConns < max(p.limit-1, 1)
 }
 
-// lendIdle lends the most recently used idle connection, preferring a connection that already has the given settings. The caller holds
+// lendIdleConn lends the most recently used idle connection, preferring a connection that already has the given settings. The caller holds
 // mu.
-func (p *Pool) lendIdle(s *Settings, forWrite bool) *conn {
+func (p *Pool) lendIdleConn(settings *Settings, forWrite bool) *conn {
 	at := len(p.idle) - 1
 	for i, c := range slices.Backward(p.idle) {
-		if c.hasSettings(s) {
+		if c.hasSettings(settings) {
 			at = i
 			break
 		}
@@ -253,8 +253,8 @@ func (p *Pool) lendIdle(s *Settings, forWrite bool) *conn {
 // serveWaiters lends idle connections to the waiters in order of arrival, and wakes dialLoop if more are needed. The caller holds mu.
 func (p *Pool) serveWaiters() {
 	for i := 0; i < len(p.waiters) && len(p.idle) > 0; {
-		if w := p.waiters[i]; p.mayLend(w.forWrite) {
-			w.result <- p.lendIdle(nil, w.forWrite)
+		if w := p.waiters[i]; p.mayLendConn(w.forWrite) {
+			w.result <- p.lendIdleConn(nil, w.forWrite)
 			p.waiters = slices.Delete(p.waiters, i, i+1)
 		} else {
 			i++
@@ -267,18 +267,18 @@ func (p *Pool) serveWaiters() {
 
 // needsConn reports whether the pool is below its limit and has a waiter that could use a new connection. The caller holds mu.
 func (p *Pool) needsConn() bool {
-	return len(p.open) < p.limit && slices.ContainsFunc(p.waiters, func(w *waiter) bool { return p.mayLend(w.forWrite) })
+	return len(p.open) < p.limit && slices.ContainsFunc(p.waiters, func(w *waiter) bool { return p.mayLendConn(w.forWrite) })
 }
 
 // failWaiters returns err to the sessions that are waiting for a connection. Unless failAll is set, it spares the sessions that began
 // to wait after the last connection attempt started. The caller holds mu.
-func (p *Pool) failWaiters(err error, all bool) {
+func (p *Pool) failWaiters(err error, failAll bool) {
 	p.waiters = slices.DeleteFunc(p.waiters, func(w *waiter) bool {
-		if all || w.dialAttempted {
+		if failAll || w.dialAttempted {
 			w.err = err
 			w.result <- nil
 		}
-		return all || w.dialAttempted
+		return failAll || w.dialAttempted
 	})
 }
 
@@ -305,8 +305,8 @@ func (p *Pool) release(c *conn) {
 
 func allConns(*conn) bool { return true }
 
-// retire closes the matching connections: idle ones at once, and lent ones when they are released. It calls matches with mu held.
-func (p *Pool) retire(matches func(*conn) bool) {
+// retireConns closes the matching connections: idle ones at once, and lent ones when they are released. It calls matches with mu held.
+func (p *Pool) retireConns(matches func(*conn) bool) {
 	var closing []*conn
 	p.mu.Lock()
 	p.open = slices.DeleteFunc(p.open, func(c *conn) bool {
@@ -329,5 +329,5 @@ func (p *Pool) retire(matches func(*conn) bool) {
 // statements from the server.
 func (p *Pool) resetStatements() {
 	p.statements.clear()
-	p.retire(allConns)
+	p.retireConns(allConns)
 }

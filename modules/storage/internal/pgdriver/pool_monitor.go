@@ -19,14 +19,16 @@ const (
 	probeAfter = 2 * time.Second
 )
 
-// ticks returns how many times Pool.clock advances in the given duration.
-func ticks(d time.Duration) int64 { return int64(d / tickInterval) }
+// durationToTicks returns how many times Pool.clock advances in the given duration.
+func durationToTicks(d time.Duration) int64 { return int64(d / tickInterval) }
 
 // checkConns is the pool's periodic health check. It closes connections that have been idle for too long, and aborts connections that
 // have waited too long for a response. If the server seems down, it requests a new connection as a test.
 func (p *Pool) checkConns(context.Context) {
 	now := p.clock.Add(1)
-	p.retire(func(c *conn) bool { return now-c.idleSince > ticks(maxIdleTime) && slices.Contains(p.idle, c) })
+	p.retireConns(func(c *conn) bool {
+		return now-c.idleSince > durationToTicks(maxIdleTime) && slices.Contains(p.idle, c)
+	})
 	p.mu.Lock()
 	for _, c := range p.open {
 		limit := p.config.ResponseTimeout
@@ -46,7 +48,7 @@ func (p *Pool) checkConns(context.Context) {
 // serverSeemsDown reports whether a connection has waited for longer than probeAfter, and no other has received a response in that
 // time. The caller holds mu.
 func (p *Pool) serverSeemsDown() bool {
-	return p.config.ResponseTimeout > 0 && p.clock.Load()-p.lastResponseTick.Load() > ticks(probeAfter) &&
+	return p.config.ResponseTimeout > 0 && p.clock.Load()-p.lastResponseTick.Load() > durationToTicks(probeAfter) &&
 		slices.ContainsFunc(p.open, func(c *conn) bool { return c.hasWaitedFor(probeAfter) })
 }
 
@@ -84,7 +86,7 @@ func (p *Pool) dialLoop(ctx context.Context, requests <-chan struct{}) {
 func (p *Pool) addConn(c *conn) {
 	c.pool = p
 	p.lastResponseTick.Store(p.clock.Load())
-	p.retire(func(old *conn) bool {
+	p.retireConns(func(old *conn) bool {
 		if old.serverStartTime != c.serverStartTime {
 			old.abort(fmt.Errorf("another database server has taken over: %w", io.ErrUnexpectedEOF))
 		}
@@ -119,7 +121,7 @@ func (p *Pool) handleDialError(err *ConnectError) (hasWaiters bool) {
 	hasWaiters = len(p.waiters) > 0
 	p.mu.Unlock()
 	if serverDown {
-		p.retire(func(c *conn) bool {
+		p.retireConns(func(c *conn) bool {
 			c.abort(fmt.Errorf("the database server does not respond (%s): %w", err.Error(), io.ErrUnexpectedEOF))
 			return true
 		})

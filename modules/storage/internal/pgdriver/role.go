@@ -45,9 +45,9 @@ var applySettings = builtInStatement(`SELECT set_config('search_path', $2, $1), 
 	set_config('enable_seqscan', $7, $1), set_config('synchronous_commit', $8, $1), set_config('jit', 'off', $1),
 	set_config('client_min_messages', 'warning', $1), set_config('default_transaction_isolation', 'read committed', $1)`)
 
-// applyStep returns the statement, ready to send, that applies the settings to c. If txOnly is true, they last only until the
+// newApplyStep returns the statement, ready to send, that applies the settings to c. If txOnly is true, they last only until the
 // transaction ends.
-func (s *Settings) applyStep(c *conn, local bool) *step {
+func (s *Settings) newApplyStep(c *conn, txOnly bool) *pipelineStep {
 	path := c.searchPath
 	if s.OnlySchema {
 		path = ""
@@ -59,15 +59,15 @@ func (s *Settings) applyStep(c *conn, local bool) *step {
 		path = strings.TrimSuffix(pgx.Identifier{s.Schema}.Sanitize()+", "+path, ", ") + ", pg_temp"
 	}
 	ms := func(d time.Duration) []byte { return strconv.AppendInt(nil, d.Milliseconds(), 10) }
-	return &step{statement: applySettings, values: [][]byte{
-		strconv.AppendBool(nil, local), []byte(path), []byte(s.ApplicationName), ms(s.StatementTimeout), ms(s.LockTimeout), ms(s.IdleInTransactionTimeout),
+	return &pipelineStep{statement: applySettings, values: [][]byte{
+		strconv.AppendBool(nil, txOnly), []byte(path), []byte(s.ApplicationName), ms(s.StatementTimeout), ms(s.LockTimeout), ms(s.IdleInTransactionTimeout),
 		strconv.AppendBool(nil, s.AllowSeqScan), []byte(c.synchronousCommit),
 	}}
 }
 
-// defaultsStep returns the statement, ready to send, that makes r's isolation level and read-only mode the defaults of the server
+// newSessionDefaultsStep returns the statement, ready to send, that makes r's isolation level and read-only mode the defaults of the server
 // session.
-func (r *Role) defaultsStep() *step {
+func (r *Role) newSessionDefaultsStep() *pipelineStep {
 	return unpreparedStep("SET SESSION CHARACTERISTICS AS TRANSACTION" + strings.TrimPrefix(beginStatement(r.ReadOnly, r.ReadCommitted).text, "BEGIN"))
 }
 

@@ -16,7 +16,7 @@ import (
 // isScript reports whether SQL without arguments should be sent unprepared. That applies if it may contain several statements, or is
 // not a query, INSERT, UPDATE or DELETE and so is not worth preparing.
 func isScript(text string) bool {
-	kind := classify(text)
+	kind := classifyStatement(text)
 	return kind == kindOther || kind == kindBegin || strings.Contains(strings.TrimRight(text, "; \t\r\n"), ";")
 }
 
@@ -44,18 +44,18 @@ func (s *Session) execScript(ctx context.Context, text string) (tag pgconn.Comma
 	if err := s.ensureConn(ctx); err != nil {
 		return tag, s.reportError(ctx, err)
 	}
-	s.StopSpeculating() // the script may set a savepoint, after which errors must not be delayed
+	s.StopDelayingStatements() // the script may set a savepoint, after which errors must not be delayed
 	if s.conn.behindPooler && continuesAfterTransaction(text) {
 		return tag, s.applyResults(ctx, nil, false, errStatementAfterCommit)
 	}
 	if s.stepsAfterCommit() != nil && trailingCommit.MatchString(text) {
 		if tag, err = s.execScript(ctx, trailingCommit.ReplaceAllString(text, "")); err == nil {
-			err = s.execute(ctx, &step{statement: commitCommand})
+			err = s.execute(ctx, &pipelineStep{statement: commitCommand})
 		}
 		return tag, err
 	}
 	needsBegin := s.tx.begin == nil && !s.conn.inTransaction() && !s.ownsServerSession()
-	if needsBegin && classify(text) == kindBegin { // send the role's BEGIN first, so that the script's BEGIN only adds options
+	if needsBegin && classifyStatement(text) == kindBegin { // send the role's BEGIN first, so that the script's BEGIN only adds options
 		first, remainder, _ := strings.Cut(text, ";")
 		steps := slices.Insert(s.beginSteps(beginStatement(s.role.ReadOnly, s.role.ReadCommitted)), 1, unpreparedStep(first))
 		if err := s.applyResults(ctx, steps, false, s.conn.run(ctx, steps...)); err != nil {
@@ -83,16 +83,16 @@ func (s *Session) WithPgxConn(ctx context.Context, work func(*pgx.Conn) error) e
 		return s.reportError(ctx, err)
 	}
 	c, held := s.conn, s.tx.held
-	before, autoCommit := s.leadingSteps(false)
+	before, autoCommit := s.stepsBeforeStatement(false)
 	var err error
 	if len(before) > 0 {
-		err = s.tx.verifyHeld(held, c.run(ctx, before...))
+		err = s.tx.verifyGuessedRowCounts(held, c.run(ctx, before...))
 	}
 	if err == nil {
 		err = c.runMonitored(ctx, func() error { return work(c.pgx) })
 	}
 	if autoCommit && err == nil && c.inTransaction() {
-		err = c.run(ctx, append([]*step{{statement: commitCommand}}, s.stepsAfterCommit()...)...)
+		err = c.run(ctx, append([]*pipelineStep{{statement: commitCommand}}, s.stepsAfterCommit()...)...)
 	}
 	if !s.ownsServerSession() { // work may have ended the transaction in which the settings were applied
 		c.settings, c.pendingSettings = nil, nil
@@ -111,8 +111,8 @@ func (s *Session) execOutsideTransaction(ctx context.Context, text string) error
 		return s.reportError(ctx, err)
 	}
 	c := s.conn
-	rt := c.send(ctx, []*step{
-		{statement: beginReadCommitted}, s.role.applyStep(c, false), {statement: commitCommand},
+	rt := c.send(ctx, []*pipelineStep{
+		{statement: beginReadCommitted}, s.role.newApplyStep(c, false), {statement: commitCommand},
 		unpreparedStep(text), {statement: resetAll}, {statement: commitCommand},
 	})
 	rt.pipeline.SendFlushRequest()

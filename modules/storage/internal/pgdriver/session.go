@@ -28,14 +28,14 @@ type Session struct {
 	readMore      func(mayPause bool) (more bool, err error)
 }
 
-// describe returns the statement for text, with its parameter and column types. The pool caches the server's description for all
+// describeStatement returns the statement for text, with its parameter and column types. The pool caches the server's description for all
 // sessions.
-func (s *Session) describe(ctx context.Context, text string) (*statement, error) {
+func (s *Session) describeStatement(ctx context.Context, text string) (*statement, error) {
 	k := statementKey{s.role.Schema, text}
 	if known := s.pool.statements.get(k); known != nil {
 		return known, nil
 	}
-	st := &step{statement: newStatement(k), describeOnly: true}
+	st := &pipelineStep{statement: newStatement(k), describeOnly: true}
 	if err := s.execute(ctx, st); err != nil {
 		return nil, err
 	}
@@ -46,12 +46,12 @@ func (s *Session) describe(ctx context.Context, text string) (*statement, error)
 }
 
 // newStep makes a statement ready to send: it looks up the parameter types, and encodes the arguments.
-func (s *Session) newStep(ctx context.Context, text string, args []any) (*step, error) {
-	text, args, err := withoutOptions(ctx, text, args)
+func (s *Session) newStep(ctx context.Context, text string, args []any) (*pipelineStep, error) {
+	text, args, err := stripPgxOptions(ctx, text, args)
 	if err != nil {
 		return nil, err
 	}
-	described, err := s.describe(ctx, text)
+	described, err := s.describeStatement(ctx, text)
 	if err != nil {
 		return nil, err
 	}
@@ -72,7 +72,7 @@ func (s *Session) ensureConn(ctx context.Context) (err error) {
 	if err != nil || !s.ownsServerSession() || s.conn.settings != nil || s.conn.pg.TxStatus() == txStatusFailed {
 		return err
 	}
-	if err = s.conn.run(ctx, s.role.applyStep(s.conn, false), s.role.defaultsStep()); err != nil {
+	if err = s.conn.run(ctx, s.role.newApplyStep(s.conn, false), s.role.newSessionDefaultsStep()); err != nil {
 		return s.applyResults(ctx, nil, false, err)
 	}
 	s.conn.settings = &s.role.Settings
@@ -88,7 +88,7 @@ func (s *Session) ownsServerSession() bool { return s.pool.config.Dedicated && !
 // A session that keeps its connection, such as a migration's, may have changed any setting. A pooler passes the server session to
 // another client after the COMMIT's round trip, so the reset must be part of that round trip. Unless Begin started the transaction,
 // temporary tables are kept, because the migration's next statement may need them.
-func (s *Session) stepsAfterCommit() []*step {
+func (s *Session) stepsAfterCommit() []*pipelineStep {
 	if s.pool.config.Dedicated && s.conn.behindPooler {
 		return s.conn.resetSteps(s.tx.begin == nil)
 	}
@@ -117,12 +117,12 @@ func (s *Session) releaseConn() {
 
 // beginSteps returns the statements that open a transaction: begin, unless it is nil, and then the session's settings if the
 // connection lacks them. Behind a pooler, the settings last only as long as the transaction.
-func (s *Session) beginSteps(begin *statement) (steps []*step) {
+func (s *Session) beginSteps(begin *statement) (steps []*pipelineStep) {
 	if begin != nil {
-		steps = append(steps, &step{statement: begin})
+		steps = append(steps, &pipelineStep{statement: begin})
 	}
 	if c := s.conn; !s.ownsServerSession() && !c.hasSettings(&s.role.Settings) {
-		steps = append(steps, s.role.applyStep(c, c.behindPooler))
+		steps = append(steps, s.role.newApplyStep(c, c.behindPooler))
 		if !c.behindPooler {
 			c.settings, c.pendingSettings = nil, &s.role.Settings
 		}
@@ -130,16 +130,16 @@ func (s *Session) beginSteps(begin *statement) (steps []*step) {
 	return steps
 }
 
-// leadingSteps returns what must be sent before the caller's next statement. As needed, that is BEGIN, the settings, the transaction's
+// stepsBeforeStatement returns what must be sent before the caller's next statement. As needed, that is BEGIN, the settings, the transaction's
 // advisory lock, and the statements that were delayed so far. autoCommit is true if the BEGIN is only for this one statement, and the
 // caller must then commit.
-func (s *Session) leadingSteps(onlyReads bool) (before []*step, autoCommit bool) {
+func (s *Session) stepsBeforeStatement(onlyReads bool) (before []*pipelineStep, autoCommit bool) {
 	switch r := s.role; {
 	case s.tx.begin != nil:
 		if !s.tx.beginSent {
 			before, s.tx.beginSent = s.beginSteps(s.tx.begin), true
 			if s.tx.lockKey != 0 {
-				before = append(before, lockStep(s.tx.lockKey))
+				before = append(before, newAdvisoryLockStep(s.tx.lockKey))
 			}
 		}
 		before, s.tx.held = append(before, s.tx.held...), nil
@@ -155,19 +155,19 @@ func (s *Session) leadingSteps(onlyReads bool) (before []*step, autoCommit bool)
 
 // execute sends statements in one round trip, preceded by BEGIN, the settings and any delayed statements if those are due. If the last
 // statement has a large result, execute may return before the result is complete. The remaining rows are then read on demand.
-func (s *Session) execute(ctx context.Context, steps ...*step) error {
+func (s *Session) execute(ctx context.Context, steps ...*pipelineStep) error {
 	if err := s.ensureConn(ctx); err != nil {
 		return s.reportError(ctx, err)
 	}
-	var last *step
+	var last *pipelineStep
 	if len(steps) > 0 {
 		last = steps[len(steps)-1]
 	}
 	held := s.tx.held
-	before, autoCommit := s.leadingSteps(last != nil && (last.kind == kindSelect || last.describeOnly))
+	before, autoCommit := s.stepsBeforeStatement(last != nil && (last.kind == kindSelect || last.describeOnly))
 	all := slices.Concat(before, steps)
 	if autoCommit {
-		all = append(all, &step{statement: commitCommand})
+		all = append(all, &pipelineStep{statement: commitCommand})
 	}
 	if len(all) == 0 {
 		return nil
@@ -178,7 +178,7 @@ func (s *Session) execute(ctx context.Context, steps ...*step) error {
 	rt := s.conn.send(ctx, all)
 	read := func(mayPause bool) (more bool, err error) {
 		if more, err = rt.receive(mayPause); !more {
-			err = s.applyResults(ctx, all, autoCommit, s.tx.verifyHeld(held, err))
+			err = s.applyResults(ctx, all, autoCommit, s.tx.verifyGuessedRowCounts(held, err))
 		}
 		return more, err
 	}
@@ -204,7 +204,7 @@ func (s *Session) continueReading(r *rows, mayPause bool) {
 // applyResults updates the session after a round trip that ended with err. It records row counts, tracks the settings and the end of
 // the transaction, and releases the connection if possible. If autoCommit is set and the transaction is still open, it rolls the
 // transaction back.
-func (s *Session) applyResults(ctx context.Context, steps []*step, autoCommit bool, err error) error {
+func (s *Session) applyResults(ctx context.Context, steps []*pipelineStep, autoCommit bool, err error) error {
 	c, rolledBack := s.conn, err != nil
 	for _, st := range steps {
 		if !st.done {
@@ -222,7 +222,7 @@ func (s *Session) applyResults(ctx context.Context, steps []*step, autoCommit bo
 	}
 	if autoCommit && !c.pg.IsClosed() && c.inTransaction() {
 		// if this fails, the connection is lost, and the transaction with it
-		_ = c.run(context.WithoutCancel(ctx), &step{statement: rollbackCommand})
+		_ = c.run(context.WithoutCancel(ctx), &pipelineStep{statement: rollbackCommand})
 	}
 	switch {
 	case c.pg.IsClosed():
@@ -241,7 +241,7 @@ func (s *Session) applyResults(ctx context.Context, steps []*step, autoCommit bo
 		}
 	}
 	if errorCode(err) == codeReadOnly && !s.role.ReadOnly {
-		s.pool.retire(allConns) // another host may accept writes by now
+		s.pool.retireConns(allConns) // another host may accept writes by now
 	}
 	s.releaseConn()
 	return s.reportError(ctx, err)

@@ -40,12 +40,12 @@ type statementKey struct{ schema, text string }
 var statementCounter atomic.Int64
 
 func newStatement(k statementKey) *statement {
-	return &statement{statementKey: k, name: "holon_" + strconv.FormatInt(statementCounter.Add(1), 10), kind: classify(k.text)}
+	return &statement{statementKey: k, name: "holon_" + strconv.FormatInt(statementCounter.Add(1), 10), kind: classifyStatement(k.text)}
 }
 
 // unpreparedStep makes SQL ready to send once, without the server keeping it as a prepared statement.
-func unpreparedStep(text string) *step {
-	return &step{statement: &statement{statementKey: statementKey{text: text}}}
+func unpreparedStep(text string) *pipelineStep {
+	return &pipelineStep{statement: &statement{statementKey: statementKey{text: text}}}
 }
 
 // statementKind classifies a statement, mainly by its first keyword.
@@ -64,7 +64,7 @@ var kindByKeyword = map[string]statementKind{
 	"SELECT": kindSelect, "WITH": kindSelect, "INSERT": kindModify, "UPDATE": kindModify, "DELETE": kindModify, "BEGIN": kindBegin, "START": kindBegin,
 }
 
-func classify(text string) (k statementKind) {
+func classifyStatement(text string) (k statementKind) {
 	for _, token := range sqlscan.Tokens(text) {
 		if k == kindOther { // the first token
 			if k = kindByKeyword[strings.ToUpper(token)]; k != kindSelect {
@@ -92,8 +92,8 @@ func (s *statement) setDescription(d *pgconn.StatementDescription) {
 // guess is wrong more than about one time in ten.
 const missWeight, maxMissScore = 8, 32
 
-// maySpeculate reports whether the statement usually changes exactly one row.
-func (s *statement) maySpeculate() bool { return s.missScore.Load() < maxMissScore }
+// usuallyChangesOneRow reports whether the statement usually changes exactly one row.
+func (s *statement) usuallyChangesOneRow() bool { return s.missScore.Load() < maxMissScore }
 
 // recordRowCount tracks how often the statement changes exactly one row, given the row count of one execution. Concurrent calls may
 // lose an update, which is harmless.
@@ -146,7 +146,7 @@ type encoder struct {
 
 // bind encodes args for one execution of s. It copies the encoded arguments, because the caller may change them before the statement
 // is sent.
-func (e *encoder) bind(s *statement, args []any) (_ *step, err error) {
+func (e *encoder) bind(s *statement, args []any) (_ *pipelineStep, err error) {
 	defer recoverAsError(&err)
 	if len(args) != len(s.paramOIDs) {
 		return nil, fmt.Errorf("the statement has %d parameters and got %d arguments: %s", len(s.paramOIDs), len(args), s.text)
@@ -158,7 +158,7 @@ func (e *encoder) bind(s *statement, args []any) (_ *step, err error) {
 	for _, v := range e.builder.ParamValues {
 		size += len(v)
 	}
-	st := &step{statement: s, values: make([][]byte, len(args)), valueFormats: slices.Clone(e.builder.ParamFormats)}
+	st := &pipelineStep{statement: s, values: make([][]byte, len(args)), valueFormats: slices.Clone(e.builder.ParamFormats)}
 	all := make([]byte, 0, size)
 	for i, v := range e.builder.ParamValues {
 		if v != nil { // nil means NULL
@@ -177,8 +177,8 @@ func recoverAsError(err *error) {
 	}
 }
 
-// withoutOptions removes pgx's options from the start of args. An option such as pgx.NamedArgs also rewrites the statement.
-func withoutOptions(ctx context.Context, text string, args []any) (string, []any, error) {
+// stripPgxOptions removes pgx's options from the start of args. An option such as pgx.NamedArgs also rewrites the statement.
+func stripPgxOptions(ctx context.Context, text string, args []any) (string, []any, error) {
 	for ; len(args) > 0; args = args[1:] {
 		switch option := args[0].(type) {
 		case pgx.QueryExecMode, pgx.QueryResultFormats, pgx.QueryResultFormatsByOID:

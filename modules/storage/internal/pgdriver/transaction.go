@@ -27,9 +27,9 @@ type transaction struct {
 	lockKey int64
 
 	speculative bool
-	held        []*step
+	held        []*pipelineStep
 	// mispredicted are the delayed statements whose guessed result was wrong: they failed, or did not change exactly one row.
-	mispredicted []*step
+	mispredicted []*pipelineStep
 
 	// changedRows is true if a statement is known to have changed rows, so that the commit waits for the synchronous standby by
 	// itself. Changes inside a WITH are not detected, which only costs an unnecessary statement to force that wait.
@@ -42,9 +42,9 @@ type transaction struct {
 // caller that repeats a statement until it changes no row would loop forever.
 const maxHeldStatements = 1024
 
-// verifyHeld checks the row counts that were guessed for delayed statements against their real results. err is the error of the round
+// verifyGuessedRowCounts checks the row counts that were guessed for delayed statements against their real results. err is the error of the round
 // trip that sent the statements. A wrong guess or a failed statement fails the transaction with ErrSpeculation.
-func (t *transaction) verifyHeld(held []*step, err error) error {
+func (t *transaction) verifyGuessedRowCounts(held []*pipelineStep, err error) error {
 	for _, st := range held {
 		if !st.done {
 			t.mispredicted = append(t.mispredicted, st)
@@ -79,8 +79,8 @@ func newLockKey() int64 { return rand.Int64() | 1 }
 
 var takeAdvisoryLock = builtInStatement("SELECT pg_advisory_xact_lock($1)")
 
-func lockStep(lockKey int64) *step {
-	return &step{statement: takeAdvisoryLock, values: [][]byte{strconv.AppendInt(nil, lockKey, 10)}}
+func newAdvisoryLockStep(lockKey int64) *pipelineStep {
+	return &pipelineStep{statement: takeAdvisoryLock, values: [][]byte{strconv.AppendInt(nil, lockKey, 10)}}
 }
 
 // LockKey returns the key with which another session can wait for the end of this transaction. See [Session.AwaitTransaction].
@@ -89,12 +89,12 @@ func (s *Session) LockKey() int64 { return s.tx.lockKey }
 // AwaitTransaction waits until the transaction with the given lock key has ended on the server. If the response to a commit was lost,
 // the commit may still be in flight. Until the transaction has ended, the absence of its changes does not prove a rollback.
 func (s *Session) AwaitTransaction(ctx context.Context, lockKey int64) error {
-	return s.execute(ctx, lockStep(lockKey))
+	return s.execute(ctx, newAdvisoryLockStep(lockKey))
 }
 
-// StopSpeculating makes Exec send the transaction's further statements at once, instead of delaying them and guessing their row
+// StopDelayingStatements makes Exec send the transaction's further statements at once, instead of delaying them and guessing their row
 // counts.
-func (s *Session) StopSpeculating() { s.tx.speculative = false }
+func (s *Session) StopDelayingStatements() { s.tx.speculative = false }
 
 // AcquireConn borrows the transaction's connection now, instead of at its first statement.
 func (s *Session) AcquireConn(ctx context.Context) error { return s.ensureConn(ctx) }
@@ -125,7 +125,7 @@ func (s *Session) Exec(ctx context.Context, text string, args []any) (driver.Res
 		return &heldResult{s, ctx, st}, nil
 	}
 	if st.kind == kindOther { // may be a SAVEPOINT, as in execScript
-		s.StopSpeculating()
+		s.StopDelayingStatements()
 	}
 	if err := s.execute(ctx, st); err != nil {
 		return nil, err
@@ -137,7 +137,7 @@ func (s *Session) Exec(ctx context.Context, text string, args []any) (driver.Res
 type heldResult struct {
 	session *Session
 	ctx     context.Context
-	step    *step
+	step    *pipelineStep
 }
 
 // LastInsertId returns an error, because PostgreSQL does not support it.
@@ -147,7 +147,7 @@ func (*heldResult) LastInsertId() (int64, error) { return driver.RowsAffected(0)
 // for this statement, RowsAffected sends the delayed statements now and returns the real count.
 func (r *heldResult) RowsAffected() (int64, error) {
 	if !r.step.done {
-		if r.step.maySpeculate() {
+		if r.step.usuallyChangesOneRow() {
 			r.step.speculated = true
 			return 1, nil
 		}
@@ -168,11 +168,11 @@ func (s *Session) Flush(ctx context.Context) error {
 
 // HeldStatements are the delayed statements of a transaction that has sent nothing to the server yet. Any session with the same schema
 // can execute them.
-type HeldStatements struct{ steps []*step }
+type HeldStatements struct{ steps []*pipelineStep }
 
-// Detach removes and returns the statements that Exec has delayed, so that another session can run them. It returns nil unless the
+// DetachHeldStatements removes and returns the statements that Exec has delayed, so that another session can run them. It returns nil unless the
 // transaction is speculative, has not failed, and has sent nothing yet.
-func (s *Session) Detach() *HeldStatements {
+func (s *Session) DetachHeldStatements() *HeldStatements {
 	t := &s.tx
 	if !t.speculative || t.beginSent || t.fatalErr != nil || len(t.held) == 0 {
 		return nil
@@ -182,13 +182,15 @@ func (s *Session) Detach() *HeldStatements {
 	return held
 }
 
-// Attach adds statements that were taken from another session to this session's transaction. The next Flush sends them.
-func (s *Session) Attach(h *HeldStatements) { s.tx.held = append(s.tx.held, h.steps...) }
+// AttachHeldStatements adds statements that were taken from another session to this session's transaction. The next Flush sends them.
+func (s *Session) AttachHeldStatements(held *HeldStatements) {
+	s.tx.held = append(s.tx.held, held.steps...)
+}
 
-// Mispredicted reports whether the guessed result was wrong for any statement in held. That is so if the statement has failed in this
+// HasWrongRowCountGuess reports whether the guessed result was wrong for any statement in held. That is so if the statement has failed in this
 // transaction, or did not change the one row that its caller was told.
-func (s *Session) Mispredicted(h *HeldStatements) bool {
-	return slices.ContainsFunc(s.tx.mispredicted, func(st *step) bool { return slices.Contains(h.steps, st) })
+func (s *Session) HasWrongRowCountGuess(held *HeldStatements) bool {
+	return slices.ContainsFunc(s.tx.mispredicted, func(st *pipelineStep) bool { return slices.Contains(held.steps, st) })
 }
 
 // CommitStatement is a statement that is sent in the same round trip as COMMIT. Row is called for each row of its result. Proof is SQL
@@ -216,7 +218,7 @@ var forceStandbyWait = builtInStatement(`SELECT FROM holon_store WHERE current_s
 // Commit sends any delayed statements, and then sends the given statements and COMMIT in one round trip. With waitForStandby, it waits
 // for the synchronous standby even if no row was changed. If outcomeUnknown is true, the transaction may have been committed in spite
 // of the error.
-func (s *Session) Commit(ctx context.Context, statements []CommitStatement, confirm bool) (outcomeUnknown bool, err error) {
+func (s *Session) Commit(ctx context.Context, statements []CommitStatement, waitForStandby bool) (outcomeUnknown bool, err error) {
 	t := &s.tx
 	if err := s.Flush(ctx); err != nil {
 		return false, err
@@ -227,11 +229,11 @@ func (s *Session) Commit(ctx context.Context, statements []CommitStatement, conf
 	}
 	if (!t.beginSent || t.lockKey == 0) && slices.ContainsFunc(statements, func(l CommitStatement) bool { return l.Proof != "" }) {
 		t.lockKey = newLockKey() // the server must hold the lock before the commit is sent
-		if err := s.execute(ctx, lockStep(t.lockKey)); err != nil {
+		if err := s.execute(ctx, newAdvisoryLockStep(t.lockKey)); err != nil {
 			return false, err
 		}
 	}
-	steps := make([]*step, len(statements), len(statements)+2)
+	steps := make([]*pipelineStep, len(statements), len(statements)+2)
 	for i, l := range statements {
 		if steps[i], err = s.newStep(ctx, l.SQL, l.Args); err != nil {
 			return false, err
@@ -244,10 +246,10 @@ func (s *Session) Commit(ctx context.Context, statements []CommitStatement, conf
 	if s.conn.pg.TxStatus() == txStatusFailed {
 		return false, ErrRolledBack
 	}
-	if confirm && !t.changedRows {
-		steps = append(steps, &step{statement: forceStandbyWait})
+	if waitForStandby && !t.changedRows {
+		steps = append(steps, &pipelineStep{statement: forceStandbyWait})
 	}
-	c, end := s.conn, &step{statement: commitCommand}
+	c, end := s.conn, &pipelineStep{statement: commitCommand}
 	c.standbyWaitCancelled = false
 	if err := s.execute(ctx, append(steps, end)...); err != nil {
 		return end.done || c.pg.IsClosed(), err
@@ -260,7 +262,7 @@ func (s *Session) Commit(ctx context.Context, statements []CommitStatement, conf
 			return true, st.rowErr
 		}
 	}
-	s.confirmed = confirm || t.changedRows
+	s.confirmed = waitForStandby || t.changedRows
 	return false, nil
 }
 
@@ -271,13 +273,13 @@ func (s *Session) Rollback(ctx context.Context) error {
 	if s.conn == nil || !s.conn.inTransaction() {
 		return nil
 	}
-	steps := []*step{{statement: rollbackCommand}}
+	steps := []*pipelineStep{{statement: rollbackCommand}}
 	return s.applyResults(ctx, steps, false, s.conn.run(ctx, steps...))
 }
 
-// Confirm rolls back the transaction if it is still open. It then waits until the synchronous standby, if there is one, has all data
+// WaitForStandby rolls back the transaction if it is still open. It then waits until the synchronous standby, if there is one, has all data
 // that the session has read. It must use the connection that read the data, because another connection may lead to a new primary.
-func (s *Session) Confirm(ctx context.Context) error {
+func (s *Session) WaitForStandby(ctx context.Context) error {
 	s.continueReading(s.streamingRows, false)
 	if s.confirmed || s.tx.begin != nil && !s.tx.beginSent {
 		return nil
@@ -286,11 +288,11 @@ func (s *Session) Confirm(ctx context.Context) error {
 	if c == nil {
 		return cmp.Or(s.tx.fatalErr, s.connLostErr, errors.New("the session has no connection"))
 	}
-	var steps []*step
+	var steps []*pipelineStep
 	if c.inTransaction() {
-		steps, c.pendingSettings = append(steps, &step{statement: rollbackCommand}), nil
+		steps, c.pendingSettings = append(steps, &pipelineStep{statement: rollbackCommand}), nil
 	}
-	steps = append(append(steps, s.beginSteps(beginReadCommitted)...), &step{statement: forceStandbyWait}, &step{statement: commitCommand})
+	steps = append(append(steps, s.beginSteps(beginReadCommitted)...), &pipelineStep{statement: forceStandbyWait}, &pipelineStep{statement: commitCommand})
 	c.standbyWaitCancelled = false
 	err := c.run(ctx, steps...)
 	if err == nil && c.standbyWaitCancelled {

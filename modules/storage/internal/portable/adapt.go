@@ -15,7 +15,7 @@ func Adapt(sql string) (string, error) {
 	var errs []error
 	for _, statement := range tokenize(sql).split(";") {
 		for _, c := range declaredColumns(statement) {
-			if err := c.adapt(); err != nil {
+			if err := c.adaptToSQLite(); err != nil {
 				errs = append(errs, fmt.Errorf("column %s of table %s %w", c.name, c.table, err))
 			}
 			edits = append(edits, c.edits...)
@@ -75,13 +75,13 @@ func nextConstraint(ts tokens) int {
 	return end
 }
 
-func (c *columnDecl) replace(ts tokens, text string) {
+func (c *columnDecl) replaceTokens(ts tokens, text string) {
 	c.edits = append(c.edits, edit{ts[0].start, ts[len(ts)-1].end, text})
 }
 
-// adapt records the edits that make the column's type and default work on SQLite. The text of its error has no subject, as in "is an
+// adaptToSQLite records the edits that make the column's type and default work on SQLite. The text of its error has no subject, as in "is an
 // array, …", because the caller puts the column's name before it.
-func (c *columnDecl) adapt() error {
+func (c *columnDecl) adaptToSQLite() error {
 	if c.typ.index("[") >= 0 {
 		return errors.New("is an array, which SQLite cannot store: use jsonb, or a separate table")
 	}
@@ -102,23 +102,23 @@ func (c *columnDecl) adapt() error {
 	case fam == familyDecimal && strings.Contains(arguments, "-"):
 		return errors.New("has a negative scale, which SQLite cannot store: use a scale of 0")
 	case fam == familyTimestampTZ:
-		c.declare(timeType, "a time.Time, now() or timestamptz(text)", c.name+" GLOB '????-??-?? ??:??:??.??????Z'")
+		c.replaceTypeAndAddCheck(timeType, "a time.Time, now() or timestamptz(text)", c.name+" GLOB '????-??-?? ??:??:??.??????Z'")
 	case fam == familyDate:
-		c.declare(dateType, "a time.Time at midnight in UTC", c.name+" GLOB '????-??-?? 00:00:00.000000Z'")
+		c.replaceTypeAndAddCheck(dateType, "a time.Time at midnight in UTC", c.name+" GLOB '????-??-?? 00:00:00.000000Z'")
 	case fam == familyJSON:
-		c.declare(jsonType, "JSON", c.name+" IS NULL OR json_valid(CAST("+c.name+" AS text))")
+		c.replaceTypeAndAddCheck(jsonType, "JSON", c.name+" IS NULL OR json_valid(CAST("+c.name+" AS text))")
 	case fam == familyDecimal:
-		c.declare(decimalType+arguments+" COLLATE "+decimalCollation, "a number such as 12.50",
+		c.replaceTypeAndAddCheck(decimalType+arguments+" COLLATE "+decimalCollation, "a number such as 12.50",
 			c.name+" GLOB '*[0-9]*' AND "+c.name+" NOT GLOB '*[^0-9.eE+-]*' AND "+c.name+" NOT GLOB '*.*.*'")
 	}
 	return c.adaptDefault(typ)
 }
 
-// declare replaces the column's type, and adds a CHECK constraint with the given condition. acceptedValues goes into an SQL comment
+// replaceTypeAndAddCheck replaces the column's type, and adds a CHECK constraint with the given condition. acceptedValues goes into an SQL comment
 // inside the constraint, so that it appears in SQLite's error. The constraint has no name, because SQLite would use that name for the
 // following checks too.
-func (c *columnDecl) declare(typ, accepted, check string) {
-	c.replace(c.typ, typ+" CHECK (/* write "+accepted+" */ "+check+")")
+func (c *columnDecl) replaceTypeAndAddCheck(typ, acceptedValues, condition string) {
+	c.replaceTokens(c.typ, typ+" CHECK (/* write "+acceptedValues+" */ "+condition+")")
 }
 
 // identityClause returns the tokens GENERATED … AS IDENTITY, or nil if the column has none.
@@ -141,10 +141,10 @@ func (c *columnDecl) declareAutoIncrement(identity tokens) error {
 	if key < 0 || c.addedByAlter || c.constraints.index("IDENTITY (") >= 0 {
 		return fmt.Errorf("is auto-incremented, which SQLite supports only for a primary key that starts at 1: write %q in CREATE TABLE", c.name+" bigserial PRIMARY KEY")
 	}
-	c.replace(c.typ, "integer")
-	c.replace(c.constraints[key:key+2], "PRIMARY KEY "+AutoIncrement)
+	c.replaceTokens(c.typ, "integer")
+	c.replaceTokens(c.constraints[key:key+2], "PRIMARY KEY "+AutoIncrement)
 	if identity != nil {
-		c.replace(identity, "")
+		c.replaceTokens(identity, "")
 	}
 	return nil
 }
@@ -178,15 +178,15 @@ func (c *columnDecl) adaptDefault(typ string) error {
 		return c.setComputedDefault(expression, randomUUID)
 	case !isLiteral(value):
 	case text[0] == '\'':
-		stored, err := storedLiteral(typ, text)
+		stored, err := convertLiteralForSQLite(typ, text)
 		if err != nil {
 			return fmt.Errorf("has a default that SQLite cannot store: %w", err)
 		}
-		c.replace(expression, stored)
+		c.replaceTokens(expression, stored)
 	case fam == familyDecimal && isDecimal(text): // unquoted, SQLite would read a floating-point number
-		c.replace(expression, "'"+text+"'")
+		c.replaceTokens(expression, "'"+text+"'")
 	default:
-		c.replace(expression, text)
+		c.replaceTokens(expression, text)
 	}
 	return nil
 }
@@ -206,9 +206,9 @@ func isLiteral(ts tokens) bool {
 	return len(ts) == 1 && (ts[0].text[0] == '\'' || ts[0].is("NULL", "TRUE", "FALSE")) || isDecimal(ts.join(""))
 }
 
-// storedLiteral converts a column's default from a string literal to the column's type, as PostgreSQL would. For example, 'yes'
+// convertLiteralForSQLite converts a column's default from a string literal to the column's type, as PostgreSQL would. For example, 'yes'
 // becomes true for a boolean. SQLite would store the string unchanged.
-func storedLiteral(typ, literal string) (string, error) {
+func convertLiteralForSQLite(typ, literal string) (string, error) {
 	text := strings.Trim(literal, "'")
 	switch fam := familyByType[typ]; {
 	case fam == familyTimestampTZ || fam == familyDate:
@@ -237,7 +237,7 @@ func (c *columnDecl) setComputedDefault(ts tokens, text string) error {
 		return errors.New("has a default that SQLite cannot add to a table with rows: " +
 			"give it none or a fixed one (for a time, '1970-01-01 00:00:00Z'), and set the rows with UPDATE")
 	}
-	c.replace(ts, text)
+	c.replaceTokens(ts, text)
 	return nil
 }
 

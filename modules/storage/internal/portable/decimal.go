@@ -54,20 +54,20 @@ func (d Decimal) Compare(o Decimal) int {
 	return cmp.Or(cmp.Compare(d.sign, o.sign), d.sign*cmp.Or(cmp.Compare(d.point, o.point), strings.Compare(d.digits, o.digits)))
 }
 
-// Digits returns the number of digits that the value needs before and after the point, and its number of significant digits.
-func (d Decimal) Digits() (whole, fraction, significant int) {
+// CountDigits returns the number of digits that the value needs before and after the point, and its number of significant digits.
+func (d Decimal) CountDigits() (whole, fraction, significant int) {
 	return max(d.point, 0), max(len(d.digits)-d.point, 0), len(d.digits)
 }
 
-// Key returns a short text that is the same for equal values. For example, both 1.5 and 1.50 give "0.15e1".
-func (d Decimal) Key() string {
+// CanonicalText returns a short text that is the same for equal values. For example, both 1.5 and 1.50 give "0.15e1".
+func (d Decimal) CanonicalText() string {
 	return [...]string{"-0.", "0.0", "0."}[d.sign+1] + d.digits + "e" + strconv.Itoa(d.point)
 }
 
 // Round rounds the value to scale digits after the point. Like PostgreSQL, it rounds halves away from zero.
 func (d Decimal) Round(scale int) Decimal {
-	if _, fraction, _ := d.Digits(); fraction > scale {
-		exact, _ := new(big.Rat).SetString(d.Key()) // Key always returns a valid number
+	if _, fraction, _ := d.CountDigits(); fraction > scale {
+		exact, _ := new(big.Rat).SetString(d.CanonicalText()) // CanonicalText always returns a valid number
 		d, _ = ParseDecimal(exact.FloatString(scale))
 	}
 	d.scale = scale
@@ -76,7 +76,7 @@ func (d Decimal) Round(scale int) Decimal {
 
 // String formats the number as PostgreSQL does: without an exponent, and with the trailing zeros of its scale.
 func (d Decimal) String() string {
-	whole, _, _ := d.Digits()
+	whole, _, _ := d.CountDigits()
 	all := strings.Repeat("0", max(-d.point, 0)) + d.digits
 	all += strings.Repeat("0", whole+d.scale-len(all))
 	text := cmp.Or(all[:whole], "0")

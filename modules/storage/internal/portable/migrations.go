@@ -39,8 +39,8 @@ func ParseDirectives(migration string) (breaks bool, unknown []string) {
 // hasDirective reports whether a text contains [Directive]. It allows the same spacing as goose does in its own directives.
 var hasDirective = regexp.MustCompile(`(?m)^[ \t]*--[ \t]*\+holon portable\s*$`).MatchString
 
-// IsEnabled reports whether any of the migrations has [Directive]. It skips unreadable files, which fail later when they are run.
-func IsEnabled(migrations fs.FS) bool {
+// AnyHasDirective reports whether any of the migrations has [Directive]. It skips unreadable files, which fail later when they are run.
+func AnyHasDirective(migrations fs.FS) bool {
 	names, _ := fs.Glob(migrations, "*.sql")
 	for _, name := range names {
 		if text, err := fs.ReadFile(migrations, name); err == nil && hasDirective(string(text)) {
@@ -60,17 +60,17 @@ func ForSQLite(migrations fs.FS) fs.FS {
 		if hasDirective(text) {
 			up, err = Adapt(up)
 		}
-		return inOneTransaction(up, remainder), err
+		return rewriteAsOneTransaction(up, remainder), err
 	}}
 }
 
 // NoTransaction matches the directive that makes goose run a migration without a transaction.
 var NoTransaction = regexp.MustCompile(`(?im)^--\s*\+goose\s+NO TRANSACTION`)
 
-// inOneTransaction rewrites a migration so that goose runs it in one transaction, which can be rolled back if it breaks a foreign key.
+// rewriteAsOneTransaction rewrites a migration so that goose runs it in one transaction, which can be rolled back if it breaks a foreign key.
 // It replaces the migration's own BEGIN and COMMIT with no-ops, and also the pragmas that would reduce durability. It returns the
 // migration unchanged if one of its statements cannot run in a transaction.
-func inOneTransaction(up, remainder string) string {
+func rewriteAsOneTransaction(up, remainder string) string {
 	var edits []edit
 	inTrigger := false // in a trigger, END closes the body and does not commit
 	for _, s := range tokenize(up).split(";") {
@@ -96,8 +96,8 @@ var downDirective = regexp.MustCompile(`(?mi)^--[ \t]*\+goose[ \t]*down\s*$`)
 // UpSection returns a migration without its down section, which holon never runs.
 func UpSection(migration string) string { return downDirective.Split(migration, 2)[0] }
 
-// Tables returns the sorted, lower-case names of the tables that exist after the migrations in the folders have run.
-func Tables(migrations fs.FS, folders ...string) (tables []string) {
+// TablesAfterMigrations returns the sorted, lower-case names of the tables that exist after the migrations in the folders have run.
+func TablesAfterMigrations(migrations fs.FS, folders ...string) (tables []string) {
 	for _, folder := range folders {
 		names, _ := fs.Glob(migrations, path.Join(folder, "*.sql"))
 		for _, name := range names {

@@ -62,7 +62,7 @@ func TestUpSection(t *testing.T) {
 
 func TestTables(t *testing.T) {
 	t.Parallel()
-	require.Equal(t, []string{"b", "d"}, Tables(fstest.MapFS{
+	require.Equal(t, []string{"b", "d"}, TablesAfterMigrations(fstest.MapFS{
 		"1.sql": {Data: []byte("CREATE TABLE a (x); CREATE TABLE IF NOT EXISTS \"B\" (x); CREATE TABLE c (x);\n-- +goose Down\nDROP TABLE b;")},
 		"2.sql": {Data: []byte("DROP TABLE IF EXISTS a; ALTER TABLE c RENAME TO d; ALTER TABLE b RENAME x TO y")},
 	}, "."))
@@ -81,8 +81,8 @@ func FuzzAdapt(f *testing.F) {
 		if err == nil && !strings.Contains(strings.ToUpper(sql), "TABLE") {
 			require.Equal(t, sql, got)
 		}
-		require.Len(t, tokenize(inOneTransaction(sql, "")).split(";"), len(tokenize(sql).split(";")), "no statement is lost")
-		Tables(fstest.MapFS{"1.sql": {Data: []byte(sql)}}, ".")
+		require.Len(t, tokenize(rewriteAsOneTransaction(sql, "")).split(";"), len(tokenize(sql).split(";")), "no statement is lost")
+		TablesAfterMigrations(fstest.MapFS{"1.sql": {Data: []byte(sql)}}, ".")
 	})
 }
 
@@ -106,7 +106,7 @@ func FuzzDecimal(f *testing.F) {
 		}
 		order := exact(t, a).Cmp(exact(t, b))
 		require.Equal(t, order, x.Compare(y))
-		require.Equal(t, order == 0, x.Key() == y.Key())
+		require.Equal(t, order == 0, x.CanonicalText() == y.CanonicalText())
 		require.Zero(t, exact(t, a).Cmp(exact(t, x.String())))
 		require.Equal(t, strings.Replace(exact(t, a).FloatString(2), "-0.00", "0.00", 1), x.Round(2).String())
 	})
@@ -134,8 +134,8 @@ func FuzzTime(f *testing.F) {
 func TestInOneTransaction(t *testing.T) {
 	t.Parallel()
 	const line, trigger = "-- +goose NO TRANSACTION\n", "CREATE TRIGGER t AFTER INSERT ON t BEGIN SELECT 'COMMIT;'; END;"
-	require.Equal(t, "--\nSELECT 1;"+trigger+"SELECT 1;", inOneTransaction(line+"BEGIN IMMEDIATE;"+trigger+"END TRANSACTION;", ""))
+	require.Equal(t, "--\nSELECT 1;"+trigger+"SELECT 1;", rewriteAsOneTransaction(line+"BEGIN IMMEDIATE;"+trigger+"END TRANSACTION;", ""))
 	for _, outside := range []string{"BEGIN; COMMIT; VACUUM;", "PRAGMA wal_checkpoint;", "ATTACH 'a' AS a;"} {
-		require.Equal(t, line+outside, inOneTransaction(line+outside, ""))
+		require.Equal(t, line+outside, rewriteAsOneTransaction(line+outside, ""))
 	}
 }

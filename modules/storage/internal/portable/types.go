@@ -39,9 +39,9 @@ func (t Type) IsAdapted() bool {
 	return t.Name == timeType || t.Name == dateType || t.Name == decimalType || t.Name == jsonType
 }
 
-// KeepsText reports whether SQLite stores text unchanged in a column of this type. In other columns, SQLite converts numeric text to a
+// StoresTextUnchanged reports whether SQLite stores text unchanged in a column of this type. In other columns, SQLite converts numeric text to a
 // number.
-func (t Type) KeepsText() bool {
+func (t Type) StoresTextUnchanged() bool {
 	has := func(part string) bool { return strings.Contains(t.Name, part) }
 	return !has("int") && (has("text") || has("char") || has("clob") || has("blob") || t.Name == "" || t.Name == "any")
 }
@@ -51,11 +51,11 @@ func (t Type) IsSerial() bool { return familyByType[t.Name] == familySerial }
 
 // ApplyScale rounds value to the scale of a decimal column, such as two digits for numeric_text(20, 2). For other types it returns
 // value unchanged.
-func (t Type) ApplyScale(d Decimal) Decimal {
+func (t Type) ApplyScale(value Decimal) Decimal {
 	if t.Name != decimalType || t.Scale < 0 {
-		return d
+		return value
 	}
-	return d.Round(t.Scale)
+	return value.Round(t.Scale)
 }
 
 // typeFamily is a group of PostgreSQL types that are treated alike on SQLite.

@@ -18,10 +18,10 @@ import (
 // (heldTx), or such a transaction that retries after conflicts (replayingTx).
 type transaction interface {
 	driver.Tx
-	execute(context.Context, *call) error
-	// join lets code that has no access to the sql.Tx take part in the transaction. The caller puts contextValue into that code's
+	execute(context.Context, *statementCall) error
+	// joinFromContext lets code that has no access to the sql.Tx take part in the transaction. The caller puts contextValue into that code's
 	// context, and passes the code to runInTx.
-	join() (contextValue any, use func(work func() error) error)
+	joinFromContext() (contextValue any, runInTx func(work func() error) error)
 }
 
 // conn implements driver.Conn, and driver.Tx for its current transaction. It holds no database connection.
@@ -70,7 +70,7 @@ func (c *conn) ExecContext(ctx context.Context, text string, args []driver.Named
 
 func (c *conn) QueryContext(ctx context.Context, text string, args []driver.NamedValue) (driver.Rows, error) {
 	if h := c.handle; !h.isPostgres && !h.store.WasOpened() && strings.EqualFold(text, "select sqlite_version()") {
-		return singleValue(sqlite.SQLITE_VERSION), nil // gorm.Open sends this from a constructor, before the store is open
+		return newSingleValueRows(sqlite.SQLITE_VERSION), nil // gorm.Open sends this from a constructor, before the store is open
 	}
 	call := c.newCall(text, args)
 	call.wantsRows = true
@@ -83,10 +83,10 @@ func (c *conn) QueryContext(ctx context.Context, text string, args []driver.Name
 	return call.rows, nil
 }
 
-func (c *conn) newCall(text string, named []driver.NamedValue) *call {
-	call := &call{statement: parse(text), args: make([]any, len(named))}
+func (c *conn) newCall(text string, named []driver.NamedValue) *statementCall {
+	call := &statementCall{statement: parseStatement(text), args: make([]any, len(named))}
 	if c.handle.isPostgres && len(named) > 0 {
-		call.text = sqlscan.Numbered(text)
+		call.text = sqlscan.ToDollarParameters(text)
 	}
 	for i, a := range named {
 		if call.args[i] = a.Value; a.Name != "" {
@@ -96,7 +96,7 @@ func (c *conn) newCall(text string, named []driver.NamedValue) *call {
 	return call
 }
 
-func (c *conn) execute(ctx context.Context, call *call) error {
+func (c *conn) execute(ctx context.Context, call *statementCall) error {
 	switch {
 	case c.tx == nil:
 		return c.handle.execute(ctx, call)
@@ -152,7 +152,7 @@ func (stmt) Query([]driver.Value) (driver.Rows, error)  { return nil, errors.Err
 // statement, and conn.ExecContext fills it in instead of running the statement.
 type txProbe struct {
 	contextValue any
-	use          func(func() error) error
+	runInTx      func(func() error) error
 }
 
 func (p *txProbe) fillFrom(c *conn) error {
@@ -160,7 +160,7 @@ func (p *txProbe) fillFrom(c *conn) error {
 		return errors.New("the transaction is read-only")
 	}
 	if c.tx != nil {
-		p.contextValue, p.use = c.tx.join()
+		p.contextValue, p.runInTx = c.tx.joinFromContext()
 	}
 	return nil
 }
@@ -175,8 +175,8 @@ func JoinTx(ctx context.Context, exec func(context.Context, string, ...any) (sql
 		return fmt.Errorf("join a transaction: %w", err)
 	}
 	switch {
-	case p.use != nil:
-		return p.use(func() error { return fn(contract.WithinTransaction(context.WithoutCancel(ctx), p.contextValue)) })
+	case p.runInTx != nil:
+		return p.runInTx(func() error { return fn(contract.WithinTransaction(context.WithoutCancel(ctx), p.contextValue)) })
 	case contract.InTransaction(ctx): // exec belongs to the sql.DB, as in a GORM hook with SkipDefaultTransaction
 		return fn(ctx)
 	}

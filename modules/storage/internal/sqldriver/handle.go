@@ -29,7 +29,7 @@ type Store interface {
 	Join(ctx context.Context) (*StoreTx, error)
 	// Write runs fn in a write transaction. Unless runOnce is set, fn runs again after a serialization conflict, and twice under
 	// --strict, which tests that fn can be repeated.
-	Write(ctx context.Context, once bool, fn func(context.Context, Conn) error) error
+	Write(ctx context.Context, runOnce bool, fn func(context.Context, Conn) error) error
 	// Read calls fn with the pool of read-only connections, and calls it again after a serialization conflict.
 	Read(ctx context.Context, fn func(context.Context, Conn) error) error
 	// ReadOnce calls fn with the pool of read-only connections, and never retries it.
@@ -137,7 +137,7 @@ func (h *Handle) Transact(ctx context.Context, fn func(context.Context) error) e
 }
 
 // execute runs a statement that is not part of a sql.Tx.
-func (h *Handle) execute(ctx context.Context, c *call) error {
+func (h *Handle) execute(ctx context.Context, c *statementCall) error {
 	switch storeTx, err := h.store.Join(ctx); {
 	case err != nil:
 		return err
@@ -155,17 +155,17 @@ func (h *Handle) execute(ctx context.Context, c *call) error {
 
 // read runs a query on a read-only connection. It returns errReadOnly if PostgreSQL rejects the query because it writes, for example
 // SELECT nextval('s').
-func (h *Handle) read(ctx context.Context, c *call) error {
+func (h *Handle) read(ctx context.Context, c *statementCall) error {
 	wantsWrite := false
 	err := h.store.Read(ctx, func(ctx context.Context, conn Conn) error {
 		err := c.runOn(ctx, conn, readAheadBytes)
 		if wantsWrite = isReadOnlyError(err); wantsWrite {
 			return nil
 		}
-		if err != nil || c.rows == nil || c.rows.source == nil || h.tryStream(c.rows) {
+		if err != nil || c.rows == nil || c.rows.source == nil || h.tryStartStreaming(c.rows) {
 			return err
 		}
-		return c.rows.fill(noByteLimit)
+		return c.rows.bufferRows(noByteLimit)
 	})
 	if err != nil && c.rows != nil {
 		_ = c.rows.Close() // err is more useful
@@ -181,9 +181,9 @@ func isReadOnlyError(err error) bool {
 	return ok && e.Code == "25006"
 }
 
-// tryStream arranges for the remaining rows of r to be fetched on demand, instead of being read into memory. It returns false if too
+// tryStartStreaming arranges for the remaining rows of r to be fetched on demand, instead of being read into memory. It returns false if too
 // many results are being streamed already, or if the handle has stopped. Stopping the handle ends the stream.
-func (h *Handle) tryStream(r *rows) bool {
+func (h *Handle) tryStartStreaming(r *rows) bool {
 	select {
 	case h.streamSlots <- struct{}{}:
 	default:
@@ -200,7 +200,7 @@ func (h *Handle) tryStream(r *rows) bool {
 	}
 	source := r.source
 	end := func() {
-		_ = source.Close() // rows.fill or rows.Close reports the error
+		_ = source.Close() // rows.bufferRows or rows.Close reports the error
 		done()
 		<-h.streamSlots
 		h.inFlight.End()
@@ -237,9 +237,9 @@ func (h *Handle) withWaitTimeout(ctx context.Context, work func(ctx context.Cont
 }
 
 // write runs fn in a write transaction of the store. It fails if fn has not started within Timeouts.Wait.
-func (h *Handle) write(ctx context.Context, once bool, fn func(context.Context, Conn) error) error {
+func (h *Handle) write(ctx context.Context, runOnce bool, fn func(context.Context, Conn) error) error {
 	return h.withWaitTimeout(ctx, func(ctx context.Context, started func() bool) error {
-		return h.store.Write(ctx, once, func(ctx context.Context, conn Conn) error {
+		return h.store.Write(ctx, runOnce, func(ctx context.Context, conn Conn) error {
 			started()
 			return fn(ctx, conn)
 		})

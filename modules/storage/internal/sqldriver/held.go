@@ -41,7 +41,7 @@ type heldTx struct {
 
 // begin starts a top-level transaction, for a caller whose context carries none.
 func (h *Handle) begin(ctx context.Context, readOnly bool) (transaction, error) {
-	begin := func() (*heldTx, error) { return h.beginHeld(ctx, readOnly) }
+	begin := func() (*heldTx, error) { return h.beginHeldTx(ctx, readOnly) }
 	t, err := begin()
 	if h.isPostgres {
 		return &replayingTx{heldTx: t, begin: begin, ctx: ctx}, err
@@ -49,8 +49,8 @@ func (h *Handle) begin(ctx context.Context, readOnly bool) (transaction, error) 
 	return t, err
 }
 
-// beginHeld starts a goroutine that begins a transaction and holds it open. It returns once the transaction has begun.
-func (h *Handle) beginHeld(ctx context.Context, readOnly bool) (*heldTx, error) {
+// beginHeldTx starts a goroutine that begins a transaction and holds it open. It returns once the transaction has begun.
+func (h *Handle) beginHeldTx(ctx context.Context, readOnly bool) (*heldTx, error) {
 	t := &heldTx{handle: h, released: make(chan struct{}), done: make(chan struct{})}
 	begun := make(chan struct{})
 	keepOpen := func(storeTx *StoreTx) error {
@@ -134,8 +134,8 @@ func (t *heldTx) requestEnd(endErr error) (inUse bool) {
 	return t.users > 0
 }
 
-// use calls work, and keeps the transaction open until work returns.
-func (t *heldTx) use(work func() error) error {
+// runInTx calls work, and keeps the transaction open until work returns.
+func (t *heldTx) runInTx(work func() error) error {
 	t.mu.Lock()
 	if t.ending {
 		defer t.mu.Unlock()
@@ -153,12 +153,12 @@ func (t *heldTx) use(work func() error) error {
 	return t.handle.store.TranslateError(work())
 }
 
-func (t *heldTx) execute(ctx context.Context, c *call) error {
-	return t.use(func() error { return t.storeTx.execute(ctx, c) })
+func (t *heldTx) execute(ctx context.Context, c *statementCall) error {
+	return t.runInTx(func() error { return t.storeTx.execute(ctx, c) })
 }
 
-func (t *heldTx) join() (contextValue any, use func(func() error) error) {
-	return t.contextValue, t.use
+func (t *heldTx) joinFromContext() (contextValue any, runInTx func(func() error) error) {
+	return t.contextValue, t.runInTx
 }
 
 func (t *heldTx) Commit() error {

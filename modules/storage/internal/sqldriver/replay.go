@@ -26,40 +26,40 @@ type replayingTx struct {
 
 	// history holds the statements so far, with copies of their arguments and results. replayDisabled is set once the history is
 	// incomplete.
-	history        []call
+	history        []statementCall
 	historyBytes   int
 	replayDisabled bool
 }
 
 var errResultChanged = errors.New("a replayed statement returned a different result")
 
-func (t *replayingTx) execute(ctx context.Context, c *call) error {
-	if err := t.retry(ctx, func() error { return t.heldTx.execute(ctx, c) }); err != nil {
+func (t *replayingTx) execute(ctx context.Context, c *statementCall) error {
+	if err := t.retryOnConflict(ctx, func() error { return t.heldTx.execute(ctx, c) }); err != nil {
 		t.disableReplay()
 		return err
 	}
-	t.record(*c)
+	t.recordForReplay(*c)
 	return nil
 }
 
 func (t *replayingTx) Commit() error {
-	return t.retry(t.ctx, func() error { return t.heldTx.Commit() })
+	return t.retryOnConflict(t.ctx, func() error { return t.heldTx.Commit() })
 }
 
-// join lets other code take part in the transaction. That code's statements are not recorded, so the transaction can no longer be
+// joinFromContext lets other code take part in the transaction. That code's statements are not recorded, so the transaction can no longer be
 // replayed after a conflict.
-func (t *replayingTx) join() (contextValue any, use func(func() error) error) {
+func (t *replayingTx) joinFromContext() (contextValue any, runInTx func(func() error) error) {
 	t.disableReplay()
-	return t.heldTx.join()
+	return t.heldTx.joinFromContext()
 }
 
 func (t *replayingTx) disableReplay() { t.history, t.replayDisabled = nil, true }
 
-// retry calls operation. After a serialization conflict, it runs the transaction's earlier statements again in a new transaction, and
+// retryOnConflict calls operation. After a serialization conflict, it runs the transaction's earlier statements again in a new transaction, and
 // then calls operation again.
-func (t *replayingTx) retry(ctx context.Context, step func() error) error {
+func (t *replayingTx) retryOnConflict(ctx context.Context, operation func() error) error {
 	if t.replayDisabled {
-		return step()
+		return operation()
 	}
 	var conflict error
 	err := t.handle.store.RetryConflicts(ctx, func() (err error) {
@@ -67,7 +67,7 @@ func (t *replayingTx) retry(ctx context.Context, step func() error) error {
 			err = t.replay(ctx, conflict)
 		}
 		if err == nil {
-			err = step()
+			err = operation()
 		}
 		if isConflict(err) {
 			conflict = err
@@ -105,9 +105,9 @@ func (t *replayingTx) replay(ctx context.Context, conflict error) error {
 	return nil
 }
 
-// record saves a successful statement, so that it can be run again after a conflict. It gives up on such replays if an argument cannot
+// recordForReplay saves a successful statement, so that it can be run again after a conflict. It gives up on such replays if an argument cannot
 // be copied, or if the saved statements grow too large.
-func (t *replayingTx) record(c call) {
+func (t *replayingTx) recordForReplay(c statementCall) {
 	if t.replayDisabled {
 		return
 	}

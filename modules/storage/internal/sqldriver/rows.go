@@ -31,16 +31,16 @@ type rows struct {
 }
 
 // readRows reads about maxBytes of source into memory. It closes source, unless it stops at that limit.
-func readRows(from *sql.Rows, limit int) (_ *rows, err error) {
-	r := &rows{source: from}
-	if r.types, err = from.ColumnTypes(); err != nil {
-		return nil, errors.Join(err, from.Close())
+func readRows(source *sql.Rows, maxBytes int) (_ *rows, err error) {
+	r := &rows{source: source}
+	if r.types, err = source.ColumnTypes(); err != nil {
+		return nil, errors.Join(err, source.Close())
 	}
-	return r, r.fill(limit)
+	return r, r.bufferRows(maxBytes)
 }
 
-// fill reads about maxBytes of further rows into memory. It closes the underlying result after the last row or an error.
-func (r *rows) fill(limit int) (err error) {
+// bufferRows reads about maxBytes of further rows into memory. It closes the underlying result after the last row or an error.
+func (r *rows) bufferRows(maxBytes int) (err error) {
 	into := make([]any, len(r.types))
 	for size := 0; err == nil && r.source.Next(); {
 		r.values = append(r.values, make([]any, len(into))...)
@@ -52,7 +52,7 @@ func (r *rows) fill(limit int) (err error) {
 		for _, v := range row {
 			size += estimateSize(v)
 		}
-		if r.bufferedRows++; err == nil && size > limit {
+		if r.bufferedRows++; err == nil && size > maxBytes {
 			return nil
 		}
 	}
@@ -76,7 +76,7 @@ func estimateSize(value any) int {
 func (r *rows) Next(into []driver.Value) error {
 	if r.bufferedRows == 0 && r.source != nil {
 		r.values = nil
-		if err := r.fill(readAheadBytes); err != nil {
+		if err := r.bufferRows(readAheadBytes); err != nil {
 			return r.translateError(err)
 		}
 	}
@@ -121,9 +121,9 @@ func (r *rows) ColumnTypeLength(i int) (int64, bool)                { return r.t
 func (r *rows) ColumnTypeNullable(i int) (nullable, ok bool)        { return r.types[i].Nullable() }
 func (r *rows) ColumnTypePrecisionScale(i int) (int64, int64, bool) { return r.types[i].DecimalSize() }
 
-// singleValue returns a result with one row and one unnamed column. The column has no type, so the wrapper hides the ColumnType
+// newSingleValueRows returns a result with one row and one unnamed column. The column has no type, so the wrapper hides the ColumnType
 // methods.
-func singleValue(value any) driver.Rows {
+func newSingleValueRows(value any) driver.Rows {
 	return struct{ driver.Rows }{&rows{types: []*sql.ColumnType{{}}, values: []any{value}, bufferedRows: 1}}
 }
 

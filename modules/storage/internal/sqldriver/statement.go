@@ -30,8 +30,8 @@ type statement struct {
 	savepoint string
 }
 
-// parse classifies SQL just enough to route it. It leaves syntax errors to the database.
-func parse(text string) statement {
+// parseStatement classifies SQL just enough to route it. It leaves syntax errors to the database.
+func parseStatement(text string) statement {
 	st := statement{text: text}
 	var (
 		buffer                                                       [6]string
@@ -103,8 +103,8 @@ func parseSavepoint(tokens []string) (_ statementKind, name string) {
 	return k, strings.ToLower(strings.Trim(tokens[0], "\"'`"))
 }
 
-// call is a statement with its arguments and, after it has run, its result.
-type call struct {
+// statementCall is a statement with its arguments and, after it has run, its result.
+type statementCall struct {
 	statement
 	args []any
 	// wantsRows is true for a query, and false for an Exec.
@@ -114,7 +114,7 @@ type call struct {
 }
 
 // runOn runs the statement on conn, and buffers about maxBytes of its rows. It may be called again for a retry.
-func (c *call) runOn(ctx context.Context, conn Conn, limit int) error {
+func (c *statementCall) runOn(ctx context.Context, conn Conn, maxBytes int) error {
 	if !c.wantsRows {
 		res, err := conn.ExecContext(ctx, c.text, c.args...)
 		if err == nil {
@@ -124,7 +124,7 @@ func (c *call) runOn(ctx context.Context, conn Conn, limit int) error {
 	}
 	source, err := conn.QueryContext(ctx, c.text, c.args...)
 	if err == nil {
-		c.rows, err = readRows(source, limit)
+		c.rows, err = readRows(source, maxBytes)
 	}
 	return err
 }

@@ -24,7 +24,7 @@ var kindByStatement = map[string]statementKind{
 func TestParse(t *testing.T) {
 	t.Parallel()
 	for text, want := range kindByStatement {
-		st := parse(text)
+		st := parseStatement(text)
 		require.Equal(t, want, st.kind, text)
 		require.Equal(t, want != kindRead && want != kindWrite && want != kindTransactionControl, st.savepoint == "a", text)
 	}
@@ -35,7 +35,7 @@ func FuzzParse(f *testing.F) {
 		f.Add(text)
 	}
 	f.Fuzz(func(t *testing.T, text string) {
-		require.Equal(t, parse(text).kind, parse("/* DELETE */ "+text).kind, "a comment changes nothing")
-		require.NotEqual(t, kindRead, parse("DELETE FROM t; "+text).kind)
+		require.Equal(t, parseStatement(text).kind, parseStatement("/* DELETE */ "+text).kind, "a comment changes nothing")
+		require.NotEqual(t, kindRead, parseStatement("DELETE FROM t; "+text).kind)
 	})
 }

@@ -72,7 +72,7 @@ func (s *StoreTx) withConn(ctx context.Context, work func(context.Context) error
 	return work(ctx)
 }
 
-func (s *StoreTx) execute(ctx context.Context, c *call) error {
+func (s *StoreTx) execute(ctx context.Context, c *statementCall) error {
 	return s.withConn(ctx, func(ctx context.Context) error {
 		switch c.kind {
 		case kindRead, kindWrite:
@@ -176,6 +176,6 @@ func (n *nestedTx) end(commit bool) error {
 	})
 }
 
-func (n *nestedTx) join() (contextValue any, use func(func() error) error) {
+func (n *nestedTx) joinFromContext() (contextValue any, runInTx func(func() error) error) {
 	return contract.TransactionOf(n.ctx), func(work func() error) error { return work() }
 }

@@ -5,9 +5,9 @@ import (
 	"strings"
 )
 
-// Numbered replaces a statement's question marks with $1, $2, …, as PostgreSQL requires. A statement that already has such a parameter
+// ToDollarParameters replaces a statement's question marks with $1, $2, …, as PostgreSQL requires. A statement that already has such a parameter
 // is returned unchanged, because its question marks are operators.
-func Numbered(text string) string {
+func ToDollarParameters(text string) string {
 	if !strings.Contains(text, "?") {
 		return text
 	}
@@ -37,9 +37,9 @@ func Numbered(text string) string {
 	return string(append(out, text[copied:]...))
 }
 
-// Unnumbered replaces $1, $2, … with question marks, if they appear in that order and once each. Any other statement is returned
+// ToQuestionMarkParameters replaces $1, $2, … with question marks, if they appear in that order and once each. Any other statement is returned
 // unchanged.
-func Unnumbered(text string) string {
+func ToQuestionMarkParameters(text string) string {
 	var out []byte
 	next, copied := 1, 0
 	for at, token := range Tokens(text) {

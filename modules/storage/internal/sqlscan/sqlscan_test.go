@@ -29,7 +29,7 @@ var numberedCases = map[string]string{
 func TestNumbered(t *testing.T) {
 	t.Parallel()
 	for query, want := range numberedCases {
-		require.Equal(t, want, Numbered(query))
+		require.Equal(t, want, ToDollarParameters(query))
 	}
 }
 
@@ -48,7 +48,7 @@ func TestUnnumbered(t *testing.T) {
 		"SELECT $1,$2,$3,$4,$5,$6,$7,$8,$9,$10": "SELECT ?,?,?,?,?,?,?,?,?,?",
 		"SELECT a$1, `$2` FROM t":               "SELECT a$1, `$2` FROM t",
 	} {
-		require.Equal(t, want, Unnumbered(query))
+		require.Equal(t, want, ToQuestionMarkParameters(query))
 	}
 }
 
@@ -65,7 +65,7 @@ func FuzzTokens(f *testing.F) {
 			end = at + len(token)
 		}
 		before := tokenTexts(text)
-		for _, translated := range []string{Numbered(text), Unnumbered(text)} {
+		for _, translated := range []string{ToDollarParameters(text), ToQuestionMarkParameters(text)} {
 			after := tokenTexts(translated)
 			require.Len(t, after, len(before))
 			for i, token := range before {

@@ -29,7 +29,7 @@ func Tokens(text string) iter.Seq2[int, string] {
 
 // nextToken returns the length of the first token of s. significant is false for a space or a comment. An unterminated string or
 // comment extends to the end of s.
-func nextToken(s string) (n int, significant bool) {
+func nextToken(s string) (length int, significant bool) {
 	through := func(from int, end string) int {
 		if at := strings.Index(s[from:], end); at >= 0 {
 			return from + at + len(end)
@@ -37,11 +37,11 @@ func nextToken(s string) (n int, significant bool) {
 		return len(s)
 	}
 	while := func(is func(byte) bool) int {
-		n := 1
-		for n < len(s) && is(s[n]) {
-			n++
+		length := 1
+		for length < len(s) && is(s[length]) {
+			length++
 		}
-		return n
+		return length
 	}
 	switch c := s[0]; {
 	case c <= ' ':
@@ -51,10 +51,10 @@ func nextToken(s string) (n int, significant bool) {
 	case strings.HasPrefix(s, "/*"):
 		return through(2, "*/"), false
 	case c == '\'' || c == '"' || c == '`':
-		for n < len(s) && s[n] == c { // a doubled quote does not end the text
-			n = through(n+1, s[:1])
+		for length < len(s) && s[length] == c { // a doubled quote does not end the text
+			length = through(length+1, s[:1])
 		}
-		return n, true
+		return length, true
 	case strings.HasPrefix(s, "::"):
 		return 2, true
 	case strings.HasPrefix(s, "E'") || strings.HasPrefix(s, "e'"):
@@ -62,10 +62,10 @@ func nextToken(s string) (n int, significant bool) {
 	case c == '?' || isNumberedParameter(s):
 		return while(isDigit), true
 	case c == '$':
-		if n = while(isWordByte); n < len(s) && s[n] == '$' {
-			return through(n+1, s[:n+1]), true
+		if length = while(isWordByte); length < len(s) && s[length] == '$' {
+			return through(length+1, s[:length+1]), true
 		}
-		return n, true
+		return length, true
 	case isWordByte(c):
 		return while(func(c byte) bool { return isWordByte(c) || c == '$' }), true
 	}
