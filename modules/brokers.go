@@ -17,8 +17,9 @@ import (
 	"holon/transport/events"
 )
 
-// OutletSubscribers returns the subscriber that represents each outlet in the delivery of events, in the order of p.Outlets. It omits
-// topics that are not public. It reads only the fields All and Outlets.
+// OutletSubscribers returns one subscriber for each outlet, in the order of p.Outlets. An outlet sends events to a broker, and gets
+// them from the relay like any other subscriber. Topics that are not in a Module.Public list are omitted. The method reads only the
+// fields All and Outlets.
 func (p Placement) OutletSubscribers() []contract.Subscriber {
 	var out []contract.Subscriber
 	for _, o := range p.Outlets {
@@ -35,10 +36,11 @@ func (p Placement) OutletSubscribers() []contract.Subscriber {
 	return out
 }
 
-// defaultOutletBacklog is the backlog limit of an outlet that sets no MaxBacklog.
+// defaultOutletBacklog is how many unsent events a module keeps for a broker, if the outlet's configuration sets no MaxBacklog.
 const defaultOutletBacklog = 1_000_000
 
-// outletBacklogLimits returns the backlog limit of each outlet, by the name of its subscriber.
+// outletBacklogLimits returns how many unsent events a module may keep for each outlet (a destination at a broker). The keys are the
+// outlets' subscriber names.
 func (p Placement) outletBacklogLimits() map[string]int {
 	limits := make(map[string]int, len(p.Outlets))
 	for _, o := range p.Outlets {
@@ -51,8 +53,8 @@ func hasTopic(topics []contract.AnyTopic, name string) bool {
 	return slices.ContainsFunc(topics, func(t contract.AnyTopic) bool { return t.Info().Name == name })
 }
 
-// newOutletPublisher returns the publisher that sends a module's events to its outlets. It returns nil if no outlet has a topic of the
-// module.
+// newOutletPublisher returns the publisher that sends a module's events to the configured brokers and webhooks. It returns nil if none
+// of the module's topics is sent there.
 func newOutletPublisher(owner partModule, n Node, p Placement, store *eventlog.Log, direct *events.Direct, log *slog.Logger) *outlets.Publisher {
 	return outlets.New(outlets.Params{
 		Module: owner.Name, Public: owner.Public, Outlets: p.Outlets, Store: store, Direct: direct,
@@ -60,8 +62,8 @@ func newOutletPublisher(owner partModule, n Node, p Placement, store *eventlog.L
 	})
 }
 
-// outletRunners makes the outlet publisher, if there is one, a runner of its module. Its senders then open when the module starts, and
-// close after the module's relay has stopped.
+// outletRunners registers p, which sends a module's events to brokers, as a background worker of that module. The broker clients then
+// open when the module starts, and close after its relay has stopped. p may be nil.
 func outletRunners(name partName, p *outlets.Publisher) []moduleRunner {
 	if p == nil {
 		return nil
@@ -69,7 +71,8 @@ func outletRunners(name partName, p *outlets.Publisher) []moduleRunner {
 	return []moduleRunner{{module: string(name), Runner: p}}
 }
 
-// InletState describes an inlet on one node.
+// InletState is the status of an inlet on one node. An inlet receives messages from a broker or webhook, and publishes them as events
+// of a module.
 type InletState struct {
 	// Name is the inlet's name, and Module is the module that it feeds. Kind is the name of the broker's Kind, and From describes the
 	// source that the inlet reads.
@@ -86,8 +89,9 @@ func newInletHub(p Placement, metrics prometheus.Registerer) (*inlets.Hub, error
 	return inlets.NewHub(p.Inlets, metrics)
 }
 
-// newInletRun creates the inlets of one run of a module. Only a module with Inbound topics gets the table of receipts, so that the
-// data of all other modules keeps its format.
+// newInletRun creates a module's inlets, which receive messages from brokers and webhooks. They record the IDs of received messages in
+// a table, to detect duplicates. Only a module with Inbound topics gets that table, so that the databases of other modules keep their
+// format.
 func newInletRun(
 	m partModule, p Placement, n Node, hub *inlets.Hub, db *storage.DB, store *eventlog.Log, outbox *events.Outbox, log *slog.Logger,
 ) (*inlets.Run, error) {

@@ -18,7 +18,11 @@ import (
 	"holon/transport/rpc"
 )
 
-// provideEventServices provides the objects that all outboxes, consumers and watchers of a node share, and validates the outlets.
+// provideEventServices provides the objects that all modules of a node share for sending and receiving events. It also validates the
+// outlets, which send events to brokers.
+//
+// This file only constructs objects, and the [Host] starts them. Host.Start starts the watchers' receivers, Host.StartRouters the
+// consumers, and Host.StartRelays the outboxes.
 func provideEventServices() fx.Option {
 	shared := fx.Provide(events.NewLocal, events.NewClock, newDirect, newWatchHub, func(r prometheus.Registerer) (*events.Metrics, error) {
 		m, err := events.NewMetrics(r)
@@ -34,7 +38,7 @@ func newDirect(l *events.Local, d *rpc.Dispatcher, p Placement, o optionalServic
 	return events.NewDirect(l, events.NewTransport(d, o.Remote, p.subscribers()))
 }
 
-// eventParams are the dependencies that an outbox and a consumer take from the node.
+// eventParams holds the dependencies that a module's outbox and its event consumer get from the node.
 type eventParams struct {
 	fx.In
 
@@ -50,6 +54,8 @@ type eventParams struct {
 	Tracer trace.TracerProvider `optional:"true"`
 }
 
+// newOutbox constructs the outbox of a module that has a database. runList.startRelays starts its relay, and runList.stopRelays stops
+// it.
 func newOutbox(owner partModule, params eventParams, db *storage.DB, store *eventlog.Log, outletPublisher *outlets.Publisher) (*events.Outbox, error) {
 	var publisher events.Publisher = params.Direct
 	if outletPublisher != nil {
@@ -63,6 +69,8 @@ func newOutbox(owner partModule, params eventParams, db *storage.DB, store *even
 	})
 }
 
+// newConsumer constructs the consumer that passes delivered events to a module's subscribers. runList.startRouters starts it, and
+// runList.stopRouters stops it.
 func newConsumer(owner partModule, params eventParams, pm partMiddleware, subscriptions []events.Subscription, inbox *eventlog.Log) (*events.Consumer, error) {
 	middleware, err := pm.eventMiddleware()
 	if err != nil {
@@ -74,11 +82,13 @@ func newConsumer(owner partModule, params eventParams, pm partMiddleware, subscr
 	})
 }
 
-// watchDeclaration describes the topics that one part of a module watches: either its Offer or its Surface.
+// watchDeclaration lists the topics that a module watches: every instance receives their events, at most once and without storage. A
+// module has one declaration for its implementation (Module.Offer), and one for its HTTP routes (Module.Surface).
 type watchDeclaration struct {
 	watching.Declaration
 
-	// title names the part in errors, and field names the field of Module that lists the topics.
+	// title and field are used in errors. title describes the watching code, as in "module order". field is "Module.Watches" or
+	// "Module.SurfaceWatches".
 	title, field string
 }
 
@@ -94,12 +104,15 @@ func surfaceWatches(m Module) watchDeclaration {
 	return w
 }
 
+// newReceiver constructs the receiver that passes the declared topics' events to the watchers. moduleRun.start starts it, and
+// moduleRun.stop stops it. For the watchers of HTTP routes, that happens when the gateway starts and stops.
 func (w watchDeclaration) newReceiver(hub *watching.Hub, watchers []events.Watcher) (*watching.Receiver, error) {
 	return hub.NewReceiver(w.Name, w.title, w.field, watchers)
 }
 
-// newWatchHub creates the node's hub for watched events. The hub gets the declarations of all modules of the program, because it also
-// sends events to the watchers on other nodes.
+// newWatchHub creates the hub that broadcasts events to their watchers, the handlers that receive a topic on every instance. The hub
+// gets the declarations of all modules of the program, because it also sends events to other nodes. moduleRun.start opens the hub for
+// a module, and moduleRun.stop closes it.
 func newWatchHub(p Placement, d *rpc.Dispatcher, o optionalServices, log *slog.Logger, metrics prometheus.Registerer) (*watching.Hub, error) {
 	params := watching.Params{Dispatcher: d, Remote: o.Remote, Log: log, Metrics: metrics}
 	for _, m := range p.All {
@@ -116,8 +129,9 @@ func newOfferReceiver(owner partModule, hub *watching.Hub, watchers []events.Wat
 	return offerWatches(Module(owner)).newReceiver(hub, watchers)
 }
 
-// provideSurfaceWatchers creates a receiver for the watchers that a module's Surface constructor returns. It makes the wiring fail if
-// the module declares SurfaceWatches and the constructor returns no watchers.
+// provideSurfaceWatchers lets a module's HTTP routes receive the topics in Module.SurfaceWatches. It connects the event handlers
+// (watchers) that the Module.Surface constructor returns. If topics are listed and the constructor returns no watchers, the node fails
+// to start.
 func provideSurfaceWatchers(m Module) fx.Option {
 	w := surfaceWatches(m)
 	switch {

@@ -21,7 +21,7 @@ import (
 // totalPageCache is the memory, in bytes, that all SQLite databases of a node share for their page caches.
 const totalPageCache = 56 << 20
 
-// nodeServices are the objects of the node that all runs use.
+// nodeServices holds the objects that all modules on a node share.
 type nodeServices struct {
 	dispatcher  *rpc.Dispatcher
 	adapter     *adapter.Adapter
@@ -31,20 +31,23 @@ type nodeServices struct {
 	log         *slog.Logger
 }
 
-// runFactory wires the runs of modules: the first ones when the node is wired, and a new one for each restart or move.
+// runFactory calls a module's constructors and returns the result as a moduleRun. It does so when the node starts, and again whenever
+// a module restarts or moves to this node.
 type runFactory struct {
 	*nodeServices
 	layout *layout
-	// values holds the values of the node's graph that the placed modules take.
+	// values holds the dependencies that the node's initial modules get from the node.
 	values  wiring.Values
 	metrics *runmetrics.Node
-	// placedCacheSize is the share of totalPageCache for each module that the node starts with. An open database keeps its share, so a
-	// module that is added later gets unplacedCacheSize: the share that it would have if the node ran all modules.
+	// placedCacheSize is the size of the SQLite page cache for each module that the node starts with: an equal share of
+	// totalPageCache. unplacedCacheSize is the size for a module that is added later. Open databases keep their caches, so that module
+	// gets the share that it would have if the node ran all modules.
 	placedCacheSize, unplacedCacheSize int64
 }
 
-// newFirstRuns creates the first run of every placed module, and returns the runs in start order. A module with its own app is wired
-// here. The other modules were wired with the node's graph, and shared holds their components.
+// newFirstRuns creates a moduleRun for every module that the node starts with, and returns them in start order. It calls the
+// constructors of the modules that have a separate fx.App. The other modules were constructed in the node's fx.App, and shared holds
+// their components.
 func (f *runFactory) newFirstRuns(shared components) (all runList, err error) {
 	runs := make(map[string]*moduleRun)
 	for name, own := range shared.byModule() {
@@ -78,9 +81,9 @@ func (f *runFactory) newFirstRuns(shared components) (all runList, err error) {
 	return all, nil
 }
 
-// newRun wires a run for a restart or a move. It returns a constructor's panic as an error, because the node must keep serving its
-// other modules. If the result is not nil, the caller must stop it, even after an error. If hidden is true, the run stays out of the
-// StatusTable until it has started.
+// newRun constructs a module that restarts or that moves to this node. If a constructor panics, newRun returns an error, because the
+// node must keep serving its other modules. The caller must stop a result that is not nil, even after an error. If hidden is true, the
+// StatusTable does not show the new moduleRun until it has started.
 func (f *runFactory) newRun(p *part, hidden bool) (run *moduleRun, err error) {
 	values := make(wiring.Values)
 	maps.Copy(values, f.layout.unplaced.values)
@@ -100,7 +103,8 @@ func (f *runFactory) newRun(p *part, hidden bool) (run *moduleRun, err error) {
 	return run, f.prepare(run)
 }
 
-// wireRun creates a run with an fx.App of its own. It replaces the prometheus.Registerer in values with that of the run.
+// wireRun constructs a module in a separate fx.App. It replaces the prometheus.Registerer in values, so that the module's metrics can
+// be unregistered when the module stops.
 func (f *runFactory) wireRun(p *part, values wiring.Values, options ...fx.Option) (*moduleRun, error) {
 	run := &moduleRun{nodeServices: f.nodeServices, name: p.owner, part: p, hooks: new(wiring.Lifecycle), metrics: f.metrics.NewRun()}
 	wiring.Set[prometheus.Registerer](values, run.metrics)
@@ -111,7 +115,8 @@ func (f *runFactory) wireRun(p *part, values wiring.Values, options ...fx.Option
 	return run, nil
 }
 
-// prepare limits the page caches of a wired run, creates its probes, and registers its handlers.
+// prepare finishes the setup of a module whose constructors have run. It limits the page cache of the module's database, creates the
+// database's health check, and registers the module's handlers.
 func (f *runFactory) prepare(run *moduleRun) error {
 	cache := f.placedCacheSize
 	if slices.Contains(f.layout.unplaced.offers, run.part) {

@@ -9,7 +9,7 @@ import (
 	"holon/modules/storage"
 )
 
-// errDiskLow is the fault of a module whose disk is not yet full, but has too little free space for business writes.
+// errDiskLow is the health error of a module whose disk is nearly full. The module then refuses ordinary application writes.
 var errDiskLow = errors.New("the disk is low: business writes are refused")
 
 // errStopped is the fault of a module that has stopped and has not started again.
@@ -24,7 +24,8 @@ type healthChecker struct {
 	runs *runTable
 }
 
-// check implements [Host.Check].
+// check returns an error for each module that cannot work, including modules that are starting or stopping. [Host.Check] has the
+// details.
 func (h healthChecker) check(ctx context.Context) map[string]error {
 	faults := h.probeRuns(ctx)
 	for _, s := range h.statuses.All() {
@@ -35,8 +36,8 @@ func (h healthChecker) check(ctx context.Context) map[string]error {
 	return faults
 }
 
-// faultsWithLowDisks returns the faults for status reports, by module. Unlike check, it includes low disks, and it does not count a
-// module that is starting or stopping as a fault.
+// faultsWithLowDisks returns the modules' health errors for status reports, by module. Unlike check, it reports low disk space, and
+// does not report a module only because it is starting or stopping.
 func (h healthChecker) faultsWithLowDisks(ctx context.Context) map[string]error {
 	faults := h.probeRuns(ctx)
 	for _, d := range h.runs.eventAdmin().Disks() {
@@ -47,8 +48,8 @@ func (h healthChecker) faultsWithLowDisks(ctx context.Context) map[string]error 
 	return faults
 }
 
-// probeRuns checks concurrently that all databases are writable. It returns the faults by module, including the failed health checks
-// of plain handlers and the stopped modules.
+// probeRuns checks concurrently that all databases are writable, and returns the errors by module. The result also has an error for
+// each stopped module, and for each [FromHTTP] module that fails its health check.
 func (h healthChecker) probeRuns(ctx context.Context) map[string]error {
 	probed := h.runs.placedRuns()
 	probes := collect(probed, func(run *moduleRun) []*storeProbe { return run.probes })
@@ -75,14 +76,14 @@ type storeProbe struct {
 	current *probeCall // nil while no check is in flight
 }
 
-// probeCall is a check in flight.
+// probeCall is one running check of a database, for which several callers may wait.
 type probeCall struct {
 	done chan struct{}
 	err  error // valid after done is closed
 }
 
-// check starts a check or joins the one in flight, and returns its result. If ctx ends first, it returns ErrStorageTimeout and the
-// check keeps running.
+// check returns nil if the database is writable. If a check is already running, it waits for that result instead of starting another.
+// If ctx ends first, it returns ErrStorageTimeout and the check keeps running.
 func (p *storeProbe) check(ctx context.Context) error {
 	p.mu.Lock()
 	if p.current == nil {

@@ -25,16 +25,16 @@ import (
 	"holon/transport/status"
 )
 
-// Host starts and stops the modules that are placed on a node. It is holon's machinery.
+// Host starts and stops the modules of one node. Only holon itself uses it; module authors do not need it.
 //
 // A starting node calls ClaimStores, OpenStores, ClaimHomes, Start, StartRouters and StartRelays, in this order. A step that fails
 // undoes its partial work. A stopping node calls StopRelays, StopRouters, Shutdown and CloseStores.
 //
 // StartModules and StopModules take the same steps for some modules while the others keep running. Prepare and StartModules add a
-// module to a running node, and Hold and Remove take one away.
+// module to a running node. Hold and Remove take a module away.
 //
-// The caller must not run two steps for the same module at once, or any step for single modules while the node starts or stops.
-// Methods that only read may be called at any time.
+// The caller must not run two steps for the same module at once. It must not start or stop single modules while the whole node starts
+// or stops. Methods that only read may be called at any time.
 type Host struct {
 	node    *nodeServices
 	layout  *layout
@@ -43,7 +43,7 @@ type Host struct {
 	health  healthChecker
 	// mesh is nil on a node that does not connect to other nodes.
 	mesh *mesh.Node
-	// claimHome is the function that was passed to ClaimHomes. Later runs use it too.
+	// claimHome is the argument of ClaimHomes. It is kept for the modules that restart or are added later.
 	claimHome claimHomeFunc
 }
 
@@ -54,7 +54,7 @@ type optionalMesh struct {
 	Mesh *mesh.Node `optional:"true"`
 }
 
-// newHost creates the Host, and wires the first run of each placed module.
+// newHost creates the Host, and constructs the modules that the node starts with.
 func newHost(
 	l *layout, shared components, values wiring.Values, d *rpc.Dispatcher, a *adapter.Adapter, local *events.Local, statuses *StatusTable, log *slog.Logger,
 	registry prometheus.Registerer, hub *watching.Hub, inletHub *inlets.Hub, optional optionalMesh,
@@ -84,8 +84,11 @@ func (h *Host) ClaimStores(ctx context.Context) error { return h.runs.placedRuns
 // OpenStores locks, opens and migrates the modules' databases.
 func (h *Host) OpenStores(ctx context.Context) error { return h.runs.placedRuns().openStores(ctx) }
 
-// ClaimHomes makes this node the home of its modules' data. It calls claimHome for all databases concurrently, to reach agreement with
-// the other nodes. If claimHome is nil, each database records this node as its home without such agreement.
+// ClaimHomes makes this node the home of each of its modules' databases. The home is the one node that may run a module whose data is
+// in a file.
+//
+// ClaimHomes calls claimHome for all databases concurrently, to get the agreement of the other nodes. If claimHome is nil, each
+// database records this node as its home without such agreement.
 func (h *Host) ClaimHomes(ctx context.Context, claimHome func(context.Context, *storage.DB) error) error {
 	h.claimHome = claimHome
 	return h.runs.placedRuns().claimHomes(ctx, claimHome)
@@ -113,14 +116,14 @@ func (h *Host) Shutdown(ctx context.Context) error {
 	return all.stopModules(ctx, abandonedHandlersTimeout)
 }
 
-// Stop calls Shutdown, and logs the error.
+// Stop stops the modules like Shutdown, but logs an error instead of returning it.
 func (h *Host) Stop() {
 	if err := h.Shutdown(context.Background()); err != nil {
 		h.node.log.Error("a module did not stop cleanly", "err", err)
 	}
 }
 
-// StopTimeout returns the maximum time that Shutdown can take with the modules that are placed now.
+// StopTimeout returns the maximum time that Shutdown can take with the modules that are on this node now.
 func (h *Host) StopTimeout() time.Duration {
 	sum := abandonedHandlersTimeout
 	for _, run := range h.runs.placedRuns() {
@@ -129,10 +132,10 @@ func (h *Host) StopTimeout() time.Duration {
 	return sum
 }
 
-// StartRouters starts the modules' consumers, which then accept deliveries of events.
+// StartRouters starts each module's event consumer, which passes delivered events to the handlers of the module's subscribers.
 func (h *Host) StartRouters(ctx context.Context) error { return h.runs.placedRuns().startRouters(ctx) }
 
-// StopRouters stops the modules' consumers, and waits for the event handlers that are running.
+// StopRouters stops the modules' event consumers, and waits for the event handlers that are running.
 func (h *Host) StopRouters() { h.runs.placedRuns().stopRouters() }
 
 // StartRelays starts to deliver the modules' events, and to receive messages from brokers.
@@ -155,9 +158,10 @@ func (h *Host) Withdraw(module string) {
 	h.node.adapter.Withdraw(module)
 }
 
-// StopModules ends the runs of the named modules and closes their databases. Calls to these modules wait for the next run or go to
-// another node, and their events wait. If a name is not that of a placed module, nothing is stopped. After any other error the modules
-// are stopped nevertheless.
+// StopModules stops the named modules and closes their databases. Calls to these modules wait for a restart or go to another node.
+// Events for them wait too.
+//
+// If one of the names is not a module on this node, nothing is stopped. After any other error the modules are stopped nevertheless.
 func (h *Host) StopModules(ctx context.Context, names ...string) error {
 	runs, err := h.runs.lookup(placedOnly, names...)
 	if err != nil {
@@ -167,8 +171,9 @@ func (h *Host) StopModules(ctx context.Context, names ...string) error {
 	return runs.stopAndClose(ctx)
 }
 
-// StartModules starts modules that are stopped or prepared. A module that has run before is wired again. If one module fails to start,
-// all of the named modules are stopped. A prepared module counts as placed afterwards, even if its start has failed.
+// StartModules starts modules that are stopped, or that [Host.Prepare] has constructed. For a stopped module it calls the constructors
+// again. If one module fails to start, all of the named modules are stopped. A module from Prepare counts as being on this node
+// afterwards, even if its start has failed.
 func (h *Host) StartModules(ctx context.Context, names ...string) error {
 	runs, err := h.runs.lookup(placedOrPrepared, names...)
 	if err != nil {
@@ -195,7 +200,7 @@ func (h *Host) StartModules(ctx context.Context, names ...string) error {
 	return nil
 }
 
-// recordFailedStart marks the runs as stopped because of cause, and returns cause.
+// recordFailedStart marks the modules as stopped because their start has failed with cause. It returns cause.
 func (h *Host) recordFailedStart(runs runList, cause error) error {
 	h.runs.recordStarted(runs, cause)
 	for _, run := range runs {
@@ -213,13 +218,14 @@ func (h *Host) CanRestart(module string) error {
 	return err
 }
 
-// replaceStoppedRun wires a new run if old has stopped. It returns the module's latest run, even together with an error.
+// replaceStoppedRun constructs a stopped module again, so that it can restart. If the module is not stopped, it returns old. Even with
+// an error, the result is the module's latest moduleRun.
 func (h *Host) replaceStoppedRun(ctx context.Context, old *moduleRun) (*moduleRun, error) {
 	stopped, held := h.runs.state(old.name)
 	if !stopped {
 		return old, nil
 	}
-	// Close the old run again, because a database that was busy during the stop is still locked.
+	// Close the old database again. If it was busy when the module stopped, it is still locked.
 	if err := errors.Join(h.CanRestart(old.name), runList{old}.stopAndClose(ctx)); err != nil {
 		return old, err
 	}
@@ -251,12 +257,12 @@ func (h *Host) Opening() (module, progress string) {
 	return "", ""
 }
 
-// Stores returns the databases of this node's modules, sorted by module. The database of a stopped module is closed, and the module's
-// next run gets a new *storage.DB.
+// Stores returns the databases of this node's modules, sorted by module. The database of a stopped module is closed. The module gets a
+// new *storage.DB when it restarts.
 func (h *Host) Stores() []*storage.DB { return h.runs.placedRuns().stores() }
 
-// Events returns the Admin that controls this node's deliveries. Do not keep the result: it is replaced whenever a module restarts, is
-// added or is removed.
+// Events returns the Admin with which operators inspect and control the delivery of this node's events. Do not keep the result: it is
+// replaced whenever a module restarts, is added or is removed.
 func (h *Host) Events() *events.Admin { return h.runs.eventAdmin() }
 
 // Schedules returns the states of the schedules on this node, sorted by name. It omits those of stopped modules.
@@ -278,12 +284,12 @@ func (h *Host) RunSchedule(name string) bool {
 	return slices.ContainsFunc(h.runs.schedulers(), func(s *schedule.Scheduler) bool { return s.Run(name) })
 }
 
-// Check returns the faults that keep this node's modules from working, by module. The map is empty if all modules work. Check probes
-// all of the node's databases concurrently, and returns at the latest when ctx ends. A low disk is not a fault here, because the
+// Check is the node's health check. It returns an error for each module that cannot work, by name, so the map is empty if all is well.
+// It probes all databases concurrently, and returns at the latest when ctx ends. Low disk space is not an error here, because the
 // module can still serve some requests.
 func (h *Host) Check(ctx context.Context) map[string]error { return h.health.check(ctx) }
 
-// Inlets returns the states of the inlets of this node's modules, sorted by name.
+// Inlets returns the state of each inlet on this node, sorted by name. An inlet feeds messages from a broker or webhook into a module.
 func (h *Host) Inlets() (states []InletState) {
 	for _, s := range h.runs.inlets.States() {
 		states = append(states, InletState(s))

@@ -13,56 +13,64 @@ import (
 	"holon/modules/internal/wiring"
 )
 
-// layout records the graph in which each part of a placement is wired: either the node's graph, or a separate fx.App for each run of
-// the part's module. It also determines the order in which the modules start. It does not change after the node has been wired.
+// layout records in which fx dependency graph each module is constructed. Most modules get a separate fx.App at each start, so that
+// they can restart. The others share the node's graph, which is the fx.App of the node itself.
+//
+// The layout also determines the order in which the modules start. It does not change after the node has been wired.
 type layout struct {
 	placement Placement
-	// offers are the Offers of the placed modules. surfaces are the Surfaces of all modules, but only if the gateway is placed.
+	// offers holds the implementation (Module.Offer) of each module that this node starts with. surfaces holds the HTTP routes
+	// (Module.Surface) of all modules, and is empty unless this node runs the gateway.
 	offers, surfaces []*part
 	// unplaced describes the modules that the node did not start with.
 	unplaced *unplacedModules
-	// sharedValues are the values that one module takes from another.
+	// sharedValues lists the dependencies that one module gets from another module's fx constructors.
 	sharedValues []sharedValue
 	// stopRequests receives the modules' calls of fx.Shutdowner.
 	stopRequests chan StopRequest
-	// hooks holds the lifecycles of the modules in the node's graph, by module. It is empty with Placement.Options, where the
-	// program's own app runs the hooks.
+	// hooks holds the OnStart and OnStop hooks of the modules that share the node's fx.App, by module. It is empty if the program
+	// builds its own fx.App from Placement.Options, because that app runs the hooks itself.
 	hooks map[string]*wiring.Lifecycle
-	// hostCreated is true once the node's graph has created the Host, which wires the parts that have their own app.
+	// hostCreated is true once fx has constructed the Host. The Host then builds the separate fx.Apps of the modules.
 	hostCreated bool
 }
 
-// part is an Offer or a Surface that is ready to be wired.
+// part holds the fx options for one half of a module: either its implementation (Module.Offer) or its HTTP routes (Module.Surface).
 type part struct {
-	// module is the declaration of an Offer's module. It is not set for a Surface.
+	// module is the module's declaration. It is set only if the part is the module's implementation, and not its HTTP routes.
 	module Module
-	// title names the part in errors. owner is the module with which the part starts and stops: the gateway for a Surface.
+	// title describes the part in errors, as in "module order". owner names the module with which the part starts and stops. The owner
+	// of HTTP routes is always the gateway.
 	title, owner string
 	options      fx.Option
 	usage        wiring.Usage
-	// hasOwnApp is true if each run of the part gets an fx.App of its own. Otherwise pinReason explains why the part is in the node's
-	// graph.
+	// hasOwnApp is true if the part gets a new fx.App each time its module starts. Otherwise the part shares the node's fx.App, and
+	// pinReason says why.
 	hasOwnApp bool
 	pinReason string
 }
 
-// sharedValue is a value that a part takes from the Offer of another module. That works only while both are on the same node.
+// sharedValue is a dependency that one module gets from the fx constructors of another module. Such sharing works only while both
+// modules are on the same node.
 type sharedValue struct {
 	key                wiring.Key
 	provider, consumer *part
 }
 
-// singleGraphReason is the initial pinReason of every Offer. It remains only with Placement.Options, which never calls assignApps.
+// singleGraphReason explains why a module cannot restart or move if the program builds a single fx.App from Placement.Options. Every
+// module begins with this reason, and assignApps replaces it.
 const singleGraphReason = "the program wires it with Placement.Options"
 
-// nodeOnlyKeys lists the values that only a module in the node's graph can use, each with the reason.
+// nodeOnlyKeys lists the types that a module can depend on only if it shares the node's fx.App. The values are the reasons, for use in
+// errors.
 var nodeOnlyKeys = map[wiring.Key]string{
 	wiring.KeyOf[*Host]():                "it takes *modules.Host, which is made after the modules with an app of their own",
 	wiring.KeyOf[*prometheus.Registry](): "it takes *prometheus.Registry, where metrics outlive a run: take a prometheus.Registerer instead",
 }
 
-// assignApps gives each module an app of its own, except for the gateway and the modules that share a value with the node or with
-// another module. The argument describes the node's own options.
+// assignApps decides which modules get a separate fx.App, so that they can restart. All modules do, except for the gateway and the
+// modules that share a value with the node or with another module. The argument lists the types that the node's own fx options need
+// and provide.
 func (l *layout) assignApps(node wiring.Usage) {
 	for _, p := range slices.Concat(l.offers, l.surfaces) {
 		p.inspect()
@@ -73,13 +81,15 @@ func (l *layout) assignApps(node wiring.Usage) {
 	}
 }
 
-// inspect records which values the part takes and provides. It gives the part its own app, unless the gateway owns the part.
+// inspect records which types the part's constructors need and provide. It also marks the part for a separate fx.App, unless the part
+// belongs to the gateway.
 func (p *part) inspect() {
 	p.usage = wiring.Inspect(p.options)
 	p.hasOwnApp, p.pinReason = p.owner != gatewayModule, "it is part of the node itself"
 }
 
-// pinSharingParts pins each part that shares a value with the node or with another module, and records the values that modules share.
+// pinSharingParts finds the modules that share a value with the node or with another module, and keeps them in the node's fx.App. It
+// records the values that modules share in l.sharedValues.
 func (l *layout) pinSharingParts(node wiring.Usage) {
 	for _, k := range node.ExternalKeys() {
 		if k.Group == "" { // groups need no pinning, because the Host collects them from each app
@@ -104,15 +114,16 @@ func (l *layout) pinSharingParts(node wiring.Usage) {
 	}
 }
 
-// pin keeps a part in the node's graph, so its module can neither restart nor move. The first reason is kept.
+// pin makes the part share the node's fx.App, so its module can neither restart nor move to another node. If pin is called several
+// times, the first reason is kept.
 func (p *part) pin(reason string) {
 	if p.hasOwnApp {
 		p.hasOwnApp, p.pinReason = false, reason
 	}
 }
 
-// providers returns the parts that supply the value k to other parts. If several parts provide the same type, each is assumed to
-// provide it for its own use, and only the gateway counts as a provider.
+// providers returns the parts of modules from which other modules get the type k. If several parts provide k, each is assumed to
+// provide it only for its own use. The result then holds only the gateway's parts.
 func (l *layout) providers(k wiring.Key) []*part {
 	found := l.exporters(k)
 	if k.Group == "" && len(found) > 1 {
@@ -121,18 +132,18 @@ func (l *layout) providers(k wiring.Key) []*part {
 	return found
 }
 
-// exporters returns the parts that provide a key without fx.Private.
+// exporters returns the parts of modules that provide the type k without fx.Private, so that other modules can depend on it.
 func (l *layout) exporters(k wiring.Key) []*part {
 	return slices.DeleteFunc(slices.Concat(l.offers, l.surfaces), func(p *part) bool { return !slices.Contains(p.usage.Public, k) })
 }
 
-// nodeGraphParts returns the parts that are wired into the node's graph.
+// nodeGraphParts returns the parts of modules that share the node's fx.App, and have no separate one.
 func (l *layout) nodeGraphParts() []*part {
 	return slices.DeleteFunc(slices.Concat(l.offers, l.surfaces), func(p *part) bool { return p.hasOwnApp })
 }
 
-// nodeGraphOptions returns the options that add those parts to the node's graph. They also provide a wiring.Values with the values
-// that the parts with their own app take from the node.
+// nodeGraphOptions returns the fx options of all modules that share the node's fx.App. The result also provides a wiring.Values, which
+// collects the node's values for the modules that have a separate fx.App.
 func (l *layout) nodeGraphOptions() fx.Option {
 	var options []fx.Option
 	var wanted []wiring.Key
@@ -155,7 +166,8 @@ func (l *layout) defaultTracerProvider(node wiring.Usage) fx.Option {
 	return fx.Provide(func() trace.TracerProvider { return noop.NewTracerProvider() })
 }
 
-// wireApp builds a separate fx.App for a part, and supplies it with values from the node's graph.
+// wireApp builds a separate fx.App for one module, which calls the module's constructors. values holds the dependencies that the
+// module gets from the node.
 func (l *layout) wireApp(p *part, values wiring.Values, log *slog.Logger, hooks *wiring.Lifecycle, more ...fx.Option) error {
 	if err := fx.New(wiring.DebugLogger(log), values.Provide(p.usage.ExternalKeys()), l.withLifecycle(p, hooks), fx.Options(more...)).Err(); err != nil {
 		log.Debug("wiring failed", "module", p.owner, "err", err)
@@ -164,8 +176,9 @@ func (l *layout) wireApp(p *part, values wiring.Values, log *slog.Logger, hooks 
 	return nil
 }
 
-// withLifecycle returns the part's options with an fx.Lifecycle and an fx.Shutdowner that belong to its module, so that both work the
-// same in either graph. They are replaced in an enclosing scope, so that the part can still decorate them itself.
+// withLifecycle returns the fx options of p, with an fx.Lifecycle and an fx.Shutdowner that belong to p's module. Hooks and shutdown
+// requests thus work the same whether or not the module shares the node's fx.App. The two values are replaced in an enclosing
+// fx.Module, so that the module can still decorate them itself.
 func (l *layout) withLifecycle(p *part, hooks *wiring.Lifecycle) fx.Option {
 	if hooks == nil {
 		return p.options
@@ -179,7 +192,7 @@ func (l *layout) withLifecycle(p *part, hooks *wiring.Lifecycle) fx.Option {
 	return fx.Module(p.owner, fx.Decorate(func() (fx.Lifecycle, fx.Shutdowner) { return hooks, shutdown }), p.options)
 }
 
-// inStartOrder returns the runs in the order in which they start.
+// inStartOrder sorts the modules so that each comes after the modules that it depends on.
 func (l *layout) inStartOrder(runs runList) (sorted runList) {
 	names := collect(runs, func(run *moduleRun) []string { return []string{run.name} })
 	for _, name := range wiring.SortByDependencies(names, l.dependencies, l.valueProviders) {
@@ -188,8 +201,8 @@ func (l *layout) inStartOrder(runs runList) (sorted runList) {
 	return sorted
 }
 
-// dependencies returns the modules that start before the given module and stop after it: the modules that it calls, and those whose
-// values it takes.
+// dependencies returns the modules that start before the given module and stop after it. These are the modules that it calls, and the
+// modules whose fx constructors provide one of its dependencies.
 func (l *layout) dependencies(module string) (names []string) {
 	if m, err := findModule(l.placement.All, module); err == nil {
 		names = l.placement.offerDependencies(m)
@@ -197,8 +210,8 @@ func (l *layout) dependencies(module string) (names []string) {
 	return append(names, l.valueProviders(module)...)
 }
 
-// valueProviders returns the modules whose values the given module takes. They start first even if they call that module, because a
-// caller can cope with a module that has not started yet.
+// valueProviders returns the modules whose fx constructors provide a dependency of the given module. A provider starts first even if
+// it calls the given module, because a caller can cope with a module that has not started yet.
 func (l *layout) valueProviders(module string) (names []string) {
 	for _, s := range l.sharedValues {
 		if s.consumer.owner == module {

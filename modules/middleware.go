@@ -18,11 +18,12 @@ import (
 // Middleware is the middleware that a program puts around its modules. The first entry of each list is the outermost, and all entries
 // are outside a module's own middleware. docs/middleware.md describes where each kind runs.
 type Middleware struct {
-	// Calls wrap each method, on the node that serves it.
+	// Calls is the middleware around every method handler. It runs on the node that serves the call.
 	Calls []endpoint.Middleware
-	// Events wrap the handling of each event, outside its transaction.
+	// Events is the middleware around every event handler. It runs outside the handler's transaction.
 	Events []message.HandlerMiddleware
-	// Routes wrap the routes of each Surface and the handler of each FromHTTP module, after authentication.
+	// Routes is the HTTP middleware around the modules' typed routes, and around the handlers of [FromHTTP] modules. It runs after
+	// authentication.
 	Routes []func(http.Handler) http.Handler
 }
 
@@ -45,14 +46,14 @@ func (w Middleware) Wrap(all ...Module) []Module {
 	return out
 }
 
-// CallMiddleware is an option for an Offer that wraps the handlers of the module's [Methods]. The constructor returns
+// CallMiddleware, as an option in Module.Offer, adds middleware around the module's method handlers. The constructor returns
 // []endpoint.Middleware, whose first entry is the outermost.
 func CallMiddleware(constructor any) fx.Option {
 	return provideMiddleware[endpoint.Middleware]("CallMiddleware", constructor)
 }
 
-// EventMiddleware is an option for an Offer that wraps the handlers of the module's [Subscriptions]. The constructor returns
-// []message.HandlerMiddleware, whose first entry is the outermost.
+// EventMiddleware, as an option in Module.Offer, adds middleware around the event handlers of the module's [Subscriptions]. The
+// constructor returns []message.HandlerMiddleware, whose first entry is the outermost.
 func EventMiddleware(constructor any) fx.Option {
 	return provideMiddleware[message.HandlerMiddleware]("EventMiddleware", constructor)
 }
@@ -67,12 +68,13 @@ func provideMiddleware[M any](option string, constructor any) fx.Option {
 	const tag = `name:"middleware"`
 	return fx.Options(
 		fx.Provide(fx.Annotate(constructor, fx.ResultTags(tag)), fx.Private),
-		// Require the list, because fx silently omits an optional value whose constructor has a missing dependency.
+		// Depend on the list here, so that an error in its constructor is reported. Its real user takes it as optional, and fx
+		// silently omits an optional value whose constructor has a missing dependency.
 		fx.Invoke(fx.Annotate(func([]M) {}, fx.ParamTags(tag))),
 	)
 }
 
-// partMiddleware gives access to all middleware of one part: the program's and the module's own.
+// partMiddleware is the fx parameter that collects all middleware for one module: the program's and the module's own.
 type partMiddleware struct {
 	fx.In
 

@@ -32,11 +32,11 @@ type Module struct {
 	About string
 	// Contract lists the methods that the module serves and the topics that it publishes.
 	Contract contract.Contract
-	// Needs names the modules that this module calls. The constructors of the Offer can take their clients. If those modules run on
-	// the same node, they start before this one and stop after it.
+	// Needs names the modules that this module calls. The constructors in Offer can take the clients of those modules. A needed module
+	// on the same node starts before this module, and stops after it.
 	Needs []string
-	// Uses is like Needs, for modules that the program may lack. Constructors take their clients as optional dependencies. A module
-	// that is listed in both Needs and Uses is required only if the program has it.
+	// Uses names the modules that this module calls only if the program has them. Constructors take their clients as optional
+	// dependencies. A module that is listed in both Needs and Uses is required only if the program has it.
 	Uses []string
 	// Grants and Allows list the additional callers of the module's methods. A program sets them with [Module.Grant] and
 	// [Module.Allow].
@@ -45,11 +45,13 @@ type Module struct {
 	// handles each event. The option [Subscriptions] in the Offer supplies the handlers.
 	Subscribers []contract.Subscriber
 	// Watches lists the topics whose events every instance of the module receives, at most once and without storage. The option
-	// [Watches] in the Offer supplies the watchers. SurfaceWatches lists the topics that the Surface receives in the same way on every
-	// gateway. The Surface constructor must then return (web.Surface, []events.Watcher).
+	// [Watches] in Offer supplies the handlers.
+	//
+	// SurfaceWatches lists the topics that the module's HTTP routes receive in the same way, on every gateway. The constructor in
+	// Surface must then return (web.Surface, []events.Watcher).
 	Watches, SurfaceWatches []contract.AnyTopic
-	// Public lists the topics of the Contract that outlets may send to brokers and webhooks. No other topic leaves the program.
-	// Inbound lists the topics of the Contract on which inlets may publish messages from outside. A topic cannot be in both lists.
+	// Public lists the topics of the Contract that may be sent to brokers and webhooks. No other topic leaves the program. Inbound
+	// lists the topics of the Contract on which messages from brokers and webhooks may be published. A topic cannot be in both lists.
 	Public, Inbound []contract.AnyTopic
 	// Settings returns a pointer to a struct that holds the defaults of the module's section of the configuration. The module's
 	// constructors can take that pointer type, and get the struct with the configured values. Package holon/configs describes the
@@ -59,8 +61,8 @@ type Module struct {
 	// caller's constructors can take any interface of the contract's package that the result implements. Client is nil for a module
 	// that is never called.
 	Client any
-	// BaseClient is a constructor like Client. It supplies the interfaces of the contract that the result of Client does not
-	// implement. Set both fields if programs may replace the module's Client: a replacement then keeps working when the contract gains
+	// BaseClient is a fallback for Client: a constructor that supplies the contract's interfaces which the result of Client does not
+	// implement. Set both fields if programs may replace the module's Client. A replacement then keeps working when the contract gains
 	// an interface.
 	BaseClient any
 	// Surface is a constructor that returns a web.Surface with the module's HTTP routes. It can take the module's own client, the
@@ -75,8 +77,8 @@ type Module struct {
 	// [Storage] and [Methods]. The constructors run again whenever the module restarts, and before its database is open, so they
 	// should only validate and allocate. Other startup work belongs in an fx.Hook or a [Runner].
 	Offer fx.Option
-	// StopTimeout limits how long the module's watchers, its Runner and its OnStop hooks may take together when the module stops. Zero
-	// means 10 s.
+	// StopTimeout limits how long the module may take to stop. It covers the module's event watchers, its [Runner] and its OnStop
+	// hooks together. Zero means 10 s.
 	StopTimeout time.Duration
 }
 
@@ -117,8 +119,8 @@ type Node struct {
 	Boot string
 	// DataDir is the folder that holds the modules' databases. Dir is this node's own folder below DataDir.
 	DataDir, Dir string
-	// NewStores names the modules that may start although their database is missing from the data dir, or is not the expected one.
-	// They start with whatever data is there.
+	// NewStores turns off a safety check for the named modules. Normally a module does not start if its database is missing from the
+	// data directory, or is not the expected database. These modules start with whatever data is there.
 	NewStores []string
 	// Server returns the PostgreSQL server that holds a module's data, or nil if the module uses SQLite. The function itself may be
 	// nil.
@@ -151,8 +153,8 @@ func Contracts(all []Module) []contract.Contract {
 	return out
 }
 
-// DropMissingOptionalNeeds returns a copy of the modules with shortened Needs. It removes a name from a module's Needs if the name is
-// also in its Uses and the list has no such module.
+// DropMissingOptionalNeeds returns a copy of the modules in which Needs no longer names optional modules that are missing from all. A
+// needed module is optional if it is also listed in Uses.
 func DropMissingOptionalNeeds(all []Module) []Module {
 	out, names := slices.Clone(all), Names(all)
 	for i, m := range out {
@@ -175,7 +177,7 @@ func (m Module) clientConstructors() clients.Constructors {
 	return clients.Constructors{Client: m.Client, Base: m.BaseClient}
 }
 
-// clientProvides reports whether the module's client satisfies a constructor's parameter with the key k.
+// clientProvides reports whether fx can pass the module's client for a constructor parameter of the type k.
 func (m Module) clientProvides(k wiring.Key) bool {
 	return k.Name == "" && k.Type != nil && m.clientConstructors().CanProvide(k.Type)
 }

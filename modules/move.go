@@ -14,7 +14,8 @@ import (
 // Placed returns the sorted names of the modules that are on this node now, whether running or stopped.
 func (h *Host) Placed() []string { return h.runs.placedRuns().moduleNames() }
 
-// Store returns the database of a placed or prepared module, or nil if there is none. Each run of the module has a new *storage.DB.
+// Store returns the database of a module that is on this node or that [Host.Prepare] has constructed. It returns nil if there is no
+// such database. A module gets a new *storage.DB at each restart.
 func (h *Host) Store(module string) *storage.DB {
 	if runs, err := h.runs.lookup(placedOrPrepared, module); err == nil && len(runs[0].Stores) > 0 {
 		return runs[0].Stores[0]
@@ -34,8 +35,10 @@ func (h *Host) CanMove(module string) error {
 	return nil
 }
 
-// Prepare wires a run of a module that is not placed on this node, and makes the connected nodes reconnect so that they receive its
-// methods. It opens no database, and the module is not reported anywhere until StartModules starts it. Remove undoes Prepare. A second
+// Prepare is the first step of adding a module to a running node. It calls the module's constructors, and makes the other nodes
+// reconnect so that they receive the new list of methods.
+//
+// Prepare opens no database, and the module appears in no status report until StartModules starts it. Remove undoes Prepare. A second
 // Prepare of the same module does nothing.
 func (h *Host) Prepare(ctx context.Context, module string) error {
 	if err := cmp.Or(h.CanMove(module), ctx.Err()); err != nil {
@@ -65,13 +68,14 @@ func (h *Host) Prepare(ctx context.Context, module string) error {
 	return nil
 }
 
-// Hold stops a module for a hand-over, with as short a pause for its callers as possible. First it stops the module's schedules,
-// inlets and events, while calls are still served. Then new calls wait, as in a restart, and running calls have 1.5 s to finish. Hold
-// returns the time at which calls began to wait.
+// Hold stops a module that is about to move to another node, and keeps the pause for its callers short. First it stops the module's
+// schedules, inlets and events, while calls are still served. Then it blocks new calls, as in a restart, and gives running calls 1.5 s
+// to finish. Hold returns the time at which it began to block calls.
 //
-// After an error the module is resumed or started again. The error's reason is "module_busy" if the running calls did not finish. After
-// a success the module is stopped and its database is closed, and the caller should go on with StartModules or Remove. For ten seconds
-// the stopped module does not count as a fault of the node.
+// After an error the module is resumed or started again. The error's reason is "module_busy" if the running calls did not finish.
+//
+// After a success the module is stopped and its database is closed. The caller should go on with StartModules or Remove. Health checks
+// ignore the stopped module for ten seconds.
 func (h *Host) Hold(ctx context.Context, module string) (since time.Time, err error) {
 	runs, err := h.runs.lookup(placedOnly, module)
 	if err := cmp.Or(err, h.CanMove(module)); err != nil {
@@ -98,8 +102,8 @@ func (h *Host) Hold(ctx context.Context, module string) (since time.Time, err er
 	return since, nil
 }
 
-// Remove takes a stopped or prepared module off this node, and leaves its data in place. It does nothing if the module is running, is
-// unknown, or is part of the node's graph.
+// Remove takes a module off this node, and leaves its data in place. The module must be stopped, or constructed by Prepare and not yet
+// started. Remove does nothing if the module is running or unknown, or if it shares the node's fx.App.
 func (h *Host) Remove(module string) {
 	runs, err := h.runs.lookup(placedOrPrepared, module)
 	if err != nil || runs[0].running || !runs[0].part.hasOwnApp {

@@ -22,8 +22,8 @@ import (
 	"holon/transport/web"
 )
 
-// Methods is an option for an Offer that serves the methods of the module's contract. The constructor returns []rpc.Handler, with one
-// handler for each method. The generated function Methods is such a constructor.
+// Methods, as an option in Module.Offer, supplies the handlers for the methods of the module's contract. The constructor returns
+// []rpc.Handler, with one handler for each method. The generated function Methods is such a constructor.
 func Methods(constructor any) fx.Option {
 	return fx.Options(
 		fx.Provide(constructor, fx.Private),
@@ -34,7 +34,7 @@ func Methods(constructor any) fx.Option {
 	)
 }
 
-// Storage is an option for an Offer that gives the module a database of its own. The function migrations returns the module's goose
+// Storage, as an option in Module.Offer, gives the module a database of its own. The function migrations returns the module's goose
 // migrations, which are applied when the database opens.
 //
 // The module's constructors can then take a *storage.DB, and an *events.Outbox to publish events. The database opens after the
@@ -60,7 +60,7 @@ func Storage(migrations func() (fs.FS, error)) fx.Option {
 	)
 }
 
-// Subscriptions is an option for an Offer that supplies the handlers of Module.Subscribers. The constructor returns
+// Subscriptions, as an option in Module.Offer, supplies the event handlers for Module.Subscribers. The constructor returns
 // []events.Subscription, with one subscription for each subscriber. The module also needs [Storage], where it records the events that
 // it has handled.
 func Subscriptions(constructor any) fx.Option {
@@ -70,15 +70,16 @@ func Subscriptions(constructor any) fx.Option {
 	)
 }
 
-// Watches is an option for an Offer that lets every running instance of the module receive the topics in Module.Watches, for example
-// to feed its streams. The constructor returns []events.Watcher, made with [events.Watch]. The module does not need [Storage].
+// Watches, as an option in Module.Offer, lets every running instance of the module receive the topics in Module.Watches. A module can
+// use this to push events to its connected clients, for example. The constructor returns []events.Watcher, made with [events.Watch].
+// The module does not need [Storage].
 func Watches(constructor any) fx.Option {
 	return fx.Options(fx.Provide(constructor, fx.Private), provideToGroup("receivers", newOfferReceiver))
 }
 
-// ProvideState is an option for an Offer that lets subscribers be corrected after a restore from a backup. When either side was
-// restored, a subscriber may have handled events that the module's data no longer reflects. The subscriber then receives the current
-// state of the affected keys.
+// ProvideState, as an option in Module.Offer, lets the module's subscribers repair their data after a restore from a backup. A restore
+// of the publisher or of a subscriber can leave the subscriber's data out of step with the publisher's. The subscriber then receives
+// the current state of the affected entities, identified by their event keys.
 //
 // The constructor returns the events.StateProvider that reads this state. The module also needs [Storage].
 func ProvideState(constructor any) fx.Option {
@@ -88,7 +89,7 @@ func ProvideState(constructor any) fx.Option {
 	)
 }
 
-// Run is an option for an Offer that adds a background worker. The worker starts and stops with the module, on every node that runs
+// Run, as an option in Module.Offer, adds a background worker. The worker starts and stops with the module, on every node that runs
 // the module. The constructor returns a [Runner]. A module can use Run only once.
 func Run(constructor any) fx.Option {
 	return fx.Options(
@@ -106,8 +107,8 @@ type Runner interface {
 	Stop()
 }
 
-// Schedules is an option for an Offer that runs work at calendar times. If several nodes run the module, only one of them does the work
-// at each of these times. The constructor returns []schedule.Schedule. The module also needs [Storage], where it records when each
+// Schedules, as an option in Module.Offer, runs jobs at calendar times, like cron. If several nodes run the module, only one of them
+// runs the job each time. The constructor returns []schedule.Schedule. The module also needs [Storage], where it records when each
 // schedule has run.
 func Schedules(constructor any) fx.Option {
 	return fx.Options(
@@ -122,7 +123,8 @@ func Schedules(constructor any) fx.Option {
 	)
 }
 
-// provideOutboxAndInlets gives a part that has a database its event log, its outbox, its outlets and its inlets.
+// provideOutboxAndInlets provides the event components of a module that has a database: its event log, its outbox, and its connections
+// to brokers in both directions.
 func provideOutboxAndInlets() fx.Option {
 	return fx.Options(
 		fx.Provide(eventlog.New, newOutletPublisher, newOutbox, fx.Private),
@@ -132,7 +134,8 @@ func provideOutboxAndInlets() fx.Option {
 	)
 }
 
-// provideSurface adds the web.Surface that the constructor returns to the gateway's [Surfaces], wrapped in the program's middleware.
+// provideSurface passes the HTTP routes that the constructor returns to the gateway, through [Surfaces]. It wraps the routes in the
+// program's middleware.
 func provideSurface(constructor any) fx.Option {
 	return fx.Options(
 		fx.Provide(constructor, fx.Private),
@@ -146,8 +149,8 @@ func provideToGroup(group string, constructor any) fx.Option {
 	return fx.Provide(fx.Annotate(constructor, fx.ResultTags(`group:"`+group+`"`)))
 }
 
-// components are the objects of a module that the kernel starts and stops. The options above add them to these value groups, and the
-// runFactory collects them from the graph.
+// components holds the objects of a module that the kernel starts and stops. Options such as [Storage] and [Run] add the objects to
+// these fx value groups, and the runFactory collects them.
 type components struct {
 	fx.In
 
@@ -161,7 +164,8 @@ type components struct {
 	Inlets       []*inlets.Run        `group:"inlets"`
 }
 
-// byModule splits the components of the node's graph, which several modules share, by the name of their module.
+// byModule groups the components by the name of their module. This is needed for the modules that share the node's fx.App, because fx
+// collects their components in the same lists.
 func (c components) byModule() map[string]*components {
 	all := make(map[string]*components)
 	splitGroup(all, c.Stores, (*storage.DB).Module, func(p *components) *[]*storage.DB { return &p.Stores })
@@ -175,7 +179,8 @@ func (c components) byModule() map[string]*components {
 	return all
 }
 
-// splitGroup appends each member of a group to the given field of its module's entry in byModule.
+// splitGroup distributes the members of an fx value group over their modules. moduleOf returns a member's module, and field selects
+// the list in byModule[module] to which the member is appended.
 func splitGroup[T any](byModule map[string]*components, group []T, moduleOf func(T) string, field func(*components) *[]T) {
 	for _, member := range group {
 		module := moduleOf(member)
@@ -187,13 +192,13 @@ func splitGroup[T any](byModule map[string]*components, group []T, moduleOf func
 	}
 }
 
-// moduleMethods holds the handlers of a module's methods, which its run registers with the dispatcher.
+// moduleMethods holds the handlers of a module's methods, together with the module's name.
 type moduleMethods struct {
 	module   string
 	handlers []rpc.Handler
 }
 
-// moduleHandler holds the handler of a [FromHTTP] module, which its run registers with the adapter.
+// moduleHandler holds the http.Handler of a [FromHTTP] module, together with the module's name.
 type moduleHandler struct {
 	module  string
 	handler http.Handler
@@ -205,7 +210,7 @@ type moduleRunner struct {
 	Runner
 }
 
-// Surfaces is the fx parameter through which the gateway takes the Surfaces of all modules.
+// Surfaces is the fx parameter through which the gateway gets the HTTP routes (Module.Surface) of all modules.
 type Surfaces struct {
 	fx.In
 

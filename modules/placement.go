@@ -23,10 +23,11 @@ import (
 	"holon/transport/web"
 )
 
-// gatewayModule is the name of the gateway. The nodes that run it also get the Surfaces of all modules.
+// gatewayModule is the name of the gateway module. A node that runs the gateway serves the HTTP routes of all modules.
 const gatewayModule = string(contract.Gateway)
 
-// Placement describes which modules run on a node, and with which configuration. It is holon's machinery.
+// Placement describes which modules run on a node, and with which configuration. Only holon itself uses it; module authors do not need
+// it.
 type Placement struct {
 	// All lists the modules of the program. Placed names the modules that this node starts with.
 	All    []Module
@@ -38,19 +39,20 @@ type Placement struct {
 	Strict bool
 	// Delivery configures the delivery of events.
 	Delivery events.Settings
-	// Outlets and Inlets connect topics to brokers. Each runs on the nodes of the modules that own its topics.
+	// Outlets send events to brokers, and Inlets turn messages from brokers into events. Each outlet or inlet runs on the nodes of the
+	// modules that own its topics.
 	Outlets []broker.Outlet
 	Inlets  []broker.Inlet
 }
 
-// Wire builds the dependency graph of a node. It calls constructors, but runs no hooks. Its errors name the module and the remedy.
+// Wire builds the fx dependency graph of a node. It calls constructors, but runs no hooks. Its errors name the module and the remedy.
 //
-// The options in node are the node's own. They must provide a Node and a prometheus.Registerer. They normally take the *Host, which
-// gives each run of a module an fx.App of its own. If they do not take the Host, only those constructors of a module run that its
+// The node argument holds the node's own fx options. They must provide a Node and a prometheus.Registerer. They normally depend on the
+// *Host, which builds a separate fx.App each time a module starts. Without the Host, fx calls only the constructors that a module's
 // fx.Invoke options need.
 //
-// Wire starts over once if a constructor registers a metric again with promauto. So use fx.Provide to make a new Registerer for each
-// attempt, and not fx.Supply.
+// If a constructor registers a metric again with promauto, Wire starts over, once. The second attempt needs a new Registerer, so
+// provide it with fx.Provide and not with fx.Supply.
 func (p Placement) Wire(log *slog.Logger, node ...fx.Option) error {
 	return defaultmetrics.Construct(func() error { return p.wire(log, node) })
 }
@@ -78,9 +80,9 @@ func (p Placement) wire(log *slog.Logger, node []fx.Option) error {
 	return nil
 }
 
-// Options returns the placement as a single graph, for a program that makes its own fx.App. The graph contains the Offer of every
-// placed module, and all Surfaces if the gateway is placed. The program must provide a Node, a *slog.Logger and a
-// prometheus.Registerer. All modules share that app and its hooks, so none of them can be restarted.
+// Options returns all fx options of the node's modules, for a program that builds its own fx.App. They include the implementation of
+// every module in Placed, and the HTTP routes of all modules if Placed has the gateway. The program must provide a Node, a
+// *slog.Logger and a prometheus.Registerer. All modules share that app and its hooks, so none of them can be restarted.
 func (p Placement) Options() (fx.Option, error) {
 	l, err := p.newLayout()
 	if err != nil {
@@ -137,7 +139,8 @@ func tracerOrNil(p trace.TracerProvider) trace.TracerProvider {
 	return p
 }
 
-// newLayout validates the declarations and creates the parts. All parts are in the node's graph until layout.assignApps is called.
+// newLayout validates the modules' declarations, and collects the fx options of the modules that this node starts with. All modules
+// share the node's fx.App until layout.assignApps is called.
 func (p Placement) newLayout() (*layout, error) {
 	if err := cmp.Or(validateModules(p.All), p.validateInlets()); err != nil {
 		return nil, err
@@ -168,8 +171,8 @@ func (p Placement) offerPart(m Module) (*part, error) {
 	return &part{module: m, title: "module " + m.Name, owner: m.Name, options: options, pinReason: singleGraphReason}, nil
 }
 
-// inspectOffer creates and inspects the part of a module that is not placed. It recovers from panics, because fx panics on some
-// invalid options.
+// inspectOffer finds out which types a module's implementation needs and provides, without calling its constructors. It is used for
+// modules that this node does not start with. It recovers from panics, because fx panics on some invalid options.
 func (p Placement) inspectOffer(m Module) (offer *part, err error) {
 	defer func() {
 		if r := recover(); r != nil {
@@ -182,8 +185,8 @@ func (p Placement) inspectOffer(m Module) (offer *part, err error) {
 	return offer, err
 }
 
-// surfaceParts returns the parts that a gateway node serves: the Surfaces of all modules, and the routes of the inlets that receive
-// webhooks.
+// surfaceParts returns the fx options for the HTTP routes that a gateway serves. These are the routes of all modules (Module.Surface),
+// and the routes that receive webhooks.
 func (p Placement) surfaceParts() (parts []*part) {
 	for _, m := range p.All {
 		if m.Surface != nil {
@@ -201,7 +204,7 @@ func (p Placement) surfaceParts() (parts []*part) {
 	return parts
 }
 
-// supplySettings gives a part the settings of its module, as they are configured on this node.
+// supplySettings returns an fx option that gives the constructors of m the module's settings, as they are configured on this node.
 func (p Placement) supplySettings(m Module) fx.Option {
 	if settings, ok := p.Settings[m.Name]; ok {
 		return fx.Supply(settings, fx.Private)
@@ -209,8 +212,8 @@ func (p Placement) supplySettings(m Module) fx.Option {
 	return fx.Options()
 }
 
-// offerDependencies returns the modules whose clients the Offer of m gets: its Needs and Uses, except for the Uses that the program
-// lacks.
+// offerDependencies returns the modules that the implementation of m can call. These are the modules in m.Needs and m.Uses, except for
+// any in m.Uses that the program lacks.
 func (p Placement) offerDependencies(m Module) []string {
 	names := slices.Clone(m.Needs)
 	for _, name := range m.Uses {
@@ -222,8 +225,8 @@ func (p Placement) offerDependencies(m Module) []string {
 	return names
 }
 
-// surfaceDependencies returns the modules whose clients the Surface of m gets: m itself, and those of its Needs and Uses whose clients
-// the Surface constructor takes.
+// surfaceDependencies returns the modules that the HTTP routes of m can call. The result includes m itself. A module from m.Needs or
+// m.Uses is included only if the m.Surface constructor takes its client.
 func (p Placement) surfaceDependencies(m Module) (needed []Module) {
 	if m.Client != nil {
 		needed = []Module{m}
@@ -237,8 +240,8 @@ func (p Placement) surfaceDependencies(m Module) (needed []Module) {
 	return needed
 }
 
-// subscribers returns the subscribers of all outlets and all modules, sorted by name. It includes modules that are not placed, because
-// events are also stored for the subscribers on other nodes.
+// subscribers returns all subscribers of the program, sorted by name: those of the modules, and those that send events to brokers. It
+// includes modules that are not on this node, because an outbox also stores events for subscribers on other nodes.
 func (p Placement) subscribers() []contract.Subscriber {
 	out := p.OutletSubscribers()
 	for _, m := range p.All {
@@ -248,10 +251,11 @@ func (p Placement) subscribers() []contract.Subscriber {
 	return out
 }
 
-// Part returns an fx scope that contains the options and the clients of the modules in needs. Each client is bound to caller, and is
-// available as every interface of its contract. The text of name before the first dot is the module that the scope belongs to.
+// Part returns an fx.Module in which the given options can use the clients of the modules in needs. Calls through those clients are
+// made as caller. Each client is provided as every interface of its contract. name is the name of the fx.Module, and the text before
+// its first dot names the holon module that it belongs to.
 //
-// Part is holon's machinery. The kernel uses it for the modules, and a node uses it for the commands of an operator.
+// Module authors do not need Part. The kernel uses it for the modules, and a node uses it for the commands of an operator.
 func Part(all []Module, name string, caller contract.Caller, needs []string, options ...fx.Option) (fx.Option, error) {
 	module, _, _ := strings.Cut(name, ".")
 	var needed []Module
@@ -268,7 +272,8 @@ func Part(all []Module, name string, caller contract.Caller, needs []string, opt
 	return newScope(name, caller, needed, options...), nil
 }
 
-// newScope builds the scope that [Part] describes. All needed modules must have a Client.
+// newScope returns an fx.Module in which the given options can use the clients of the needed modules, as [Part] describes. All needed
+// modules must have a Client.
 func newScope(name string, caller contract.Caller, needed []Module, options ...fx.Option) fx.Option {
 	module, _, _ := strings.Cut(name, ".")
 	scope := []fx.Option{
@@ -287,13 +292,15 @@ func newScope(name string, caller contract.Caller, needed []Module, options ...f
 	return fx.Module(name, append(scope, provideContractInterfaces(needed, scope))...)
 }
 
-// partName is the name of the module that a scope belongs to.
+// partName is the type through which a constructor gets the name of its own module from fx.
 type partName string
 
-// partModule is the declaration of the module that a scope belongs to. Taking it fails in a scope that belongs to no module.
+// partModule is the type through which a constructor gets the declaration of its own module from fx. The injection fails in an fx
+// scope that belongs to no module.
 type partModule Module
 
-// provideContractInterfaces provides each interface of a needed contract that the scope takes but does not provide yet.
+// provideContractInterfaces lets constructors depend on any interface of a needed module's contract. It provides the module's client
+// as each such interface that the options in scope need and do not provide themselves.
 func provideContractInterfaces(needed []Module, scope []fx.Option) fx.Option {
 	var options []fx.Option
 	for _, k := range wiring.Inspect(scope...).ExternalKeys() {

@@ -19,31 +19,34 @@ import (
 // defaultStopTimeout applies to a module that sets no StopTimeout.
 const defaultStopTimeout = 10 * time.Second
 
-// moduleRun is one lifetime of a module on this node, from the wiring of its components until its database is closed. A restart
-// creates a new moduleRun. It has no lock, because the caller of the Host takes only one step at a time for each module.
+// moduleRun is one lifetime of a module on this node, called a run: from its constructors until its database is closed. A restart
+// creates a new moduleRun. It needs no lock, because the Host's caller never starts or stops the same module concurrently.
 type moduleRun struct {
 	components
 	*nodeServices
 
 	name string
-	// part is the module's Offer. It is nil for a scope that a program has added to the graph with [Part], which has no contract.
+	// part holds the module's declaration and fx options. It is nil if the components come from an fx scope that a program has made
+	// with [Part]. Such a scope is not a module, and has no contract.
 	part *part
-	// hooks is the run's lifecycle. It is nil if the program's own app runs the hooks. metrics tracks the metrics that the run has
-	// registered. It is nil for a run in the node's graph, whose metrics last as long as the node.
+	// hooks holds the module's OnStart and OnStop hooks. It is nil if the program builds its own fx.App, which then runs them.
+	//
+	// metrics tracks the metrics that the module has registered. It is nil if the module shares the node's fx.App, because its metrics
+	// then last as long as the node.
 	hooks   *wiring.Lifecycle
 	metrics *runmetrics.Run
 	probes  []*storeProbe
 
-	// registered is true while the dispatcher and the adapter have the handlers. hooksStarted is true once the OnStart hooks have
-	// begun, and running is true once the start is complete.
+	// registered is true while the module's method handlers and HTTP handler are registered with the node. hooksStarted is true once
+	// the OnStart hooks have begun. running is true once the start is complete.
 	registered, hooksStarted, running bool
 	startedRunners                    []moduleRunner
-	// hidden keeps the start or the stop of the run out of the StatusTable while the module moves between nodes.
+	// hidden is true while the module moves between nodes. The StatusTable then does not show the module as starting or stopping.
 	hidden bool
 }
 
-// register registers the run's method handlers, watchers and HTTP handler, unless it has already done so. The dispatcher and the
-// adapter call the handlers only while the module serves.
+// register registers the module's method handlers, event watchers and HTTP handler with the node. A second call does nothing. The
+// handlers receive no calls until the module has started.
 func (run *moduleRun) register() error {
 	if run.registered || run.part == nil {
 		return nil
@@ -69,8 +72,8 @@ func (run *moduleRun) register() error {
 	return errors.Join(errs...)
 }
 
-// unregister stops accepting calls and requests for the module, and waits at most for the given time until the running ones have
-// finished.
+// unregister stops accepting calls and HTTP requests for the module. It then waits for those in flight to finish, up to the given
+// timeout.
 func (run *moduleRun) unregister(ctx context.Context, wait time.Duration) {
 	if !run.registered {
 		return
@@ -87,8 +90,8 @@ func (run *moduleRun) unregister(ctx context.Context, wait time.Duration) {
 	}
 }
 
-// openBrokers reads the secrets and certificates of the run's inlets and outlets, so that a problem shows before the start. It does
-// not use the network.
+// openBrokers reads the secrets and certificates for the module's message brokers and webhooks, so that a wrong setting is found
+// before the module starts. It does not use the network.
 func (run *moduleRun) openBrokers() error {
 	var errs []error
 	for _, r := range run.Inlets {
@@ -100,8 +103,8 @@ func (run *moduleRun) openBrokers() error {
 	return errors.Join(errs...)
 }
 
-// start runs the OnStart hooks, starts the runners and watchers, and lets the module serve calls. After an error, the caller must call
-// stop to undo the partial start.
+// start runs the module's OnStart hooks, starts its background workers and event watchers, and lets it serve calls. After an error,
+// the caller must call stop to undo the partial start.
 func (run *moduleRun) start(ctx context.Context) error {
 	if err := run.register(); err != nil {
 		return err
@@ -136,8 +139,8 @@ func (run *moduleRun) start(ctx context.Context) error {
 	return nil
 }
 
-// startRunner calls r.Start. If ctx is cancelled, it keeps waiting, so that a runner that still starts successfully can be stopped. It
-// gives up when the module's StopTimeout has passed since the cancellation.
+// startRunner starts a background worker. If ctx is cancelled, it still waits for r.Start to return, so that a worker that did start
+// can be stopped. That extra wait is limited to the module's StopTimeout.
 func (run *moduleRun) startRunner(ctx context.Context, r Runner) error {
 	waitCtx, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer cancel()
@@ -156,8 +159,8 @@ func (run *moduleRun) stopTimeout() time.Duration {
 	return defaultStopTimeout
 }
 
-// stop undoes start, after it has waited for the running calls for at most the given time. If a watcher, a runner or a hook exceeds
-// the module's StopTimeout, stop leaves it running and returns an error.
+// stop undoes start. It first waits for the calls in flight, up to the given timeout. If an event watcher, a background worker or an
+// OnStop hook takes longer than the module's StopTimeout, stop leaves it running and returns an error.
 func (run *moduleRun) stop(ctx context.Context, wait time.Duration) error {
 	run.unregister(ctx, wait)
 	defer run.watchHub.Close(ctx, run.name) // closed last, because a runner or a hook may still publish
@@ -209,7 +212,7 @@ func (run *moduleRun) stopTimeoutError(what string) error {
 		run.name, run.stopTimeout(), what)
 }
 
-// runnersOfType returns the runners of a run that have the type T.
+// runnersOfType returns those of a module's background workers that have the type T.
 func runnersOfType[T Runner](run *moduleRun) (found []T) {
 	for _, r := range run.Runners {
 		if runner, ok := r.Runner.(T); ok {
@@ -219,15 +222,16 @@ func runnersOfType[T Runner](run *moduleRun) (found []T) {
 	return found
 }
 
-// holdTimeout is how long Host.Hold waits for running calls. It is short because new calls wait meanwhile, and they must have enough
-// time left to wait for the hand-over too.
+// holdTimeout is how long Host.Hold waits for calls in flight before a module moves to another node. It is short because new calls are
+// blocked meanwhile. They must have enough time left to also wait for the other node to take over.
 const holdTimeout = 1500 * time.Millisecond
 
-// hold stops the run's schedules, inlets and events, and then makes new calls wait. It returns the time at which calls began to wait.
-// After an error, the caller must call resume.
+// hold pauses a module that is about to move to another node. It stops the module's schedules, its reading from brokers and its
+// events, and then blocks new calls. It returns the time at which it began to block calls. After an error, the caller must call
+// resume.
 //
-// Calls come last, because an event handler on any node may call the module. Such a call would wait for the hand-over, while the
-// hand-over waits for the handler.
+// Calls are blocked last to avoid a deadlock. An event handler on any node may call the module. That call would wait for the move,
+// while the move waits for the handler.
 func (run *moduleRun) hold(ctx context.Context) (since time.Time, err error) {
 	for _, scheduler := range runnersOfType[*schedule.Scheduler](run) {
 		scheduler.Stop()
@@ -256,7 +260,7 @@ func (run *moduleRun) hold(ctx context.Context) (since time.Time, err error) {
 	return since, status.New(status.Conflict, "module_busy", "module %s did not become idle within %s: %v", run.name, holdTimeout, err)
 }
 
-// resume undoes hold. It lets calls through first.
+// resume undoes the pause for a move to another node. It unblocks calls first, and then restarts events and schedules.
 func (run *moduleRun) resume(ctx context.Context) error {
 	run.dispatcher.Serve(run.name)
 	run.adapter.Serve(run.name)

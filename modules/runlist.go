@@ -13,15 +13,16 @@ import (
 	"holon/transport/events"
 )
 
-// runList is a list of runs that start and stop together. Each run comes after the runs that it depends on. A step of the start that
-// fails undoes its partial work.
+// runList is a list of modules that start and stop together. Each module comes after the modules that it depends on. If one of the
+// start methods fails, that method undoes its partial work.
 type runList []*moduleRun
 
-// claimHomeFunc makes this node the home of a database, in agreement with the other nodes.
+// claimHomeFunc makes this node the home of a module's database: the one node that may run the module. It first gets the agreement of
+// the other nodes.
 type claimHomeFunc func(context.Context, *storage.DB) error
 
-// startAll takes all steps of a start, and undoes them if one fails. A starting node takes the same steps through the Host, and opens
-// its ports in between.
+// startAll opens the modules' databases, and starts the modules, their event consumers and their relays. If a step fails, it undoes
+// all steps. A starting node does not use startAll: it calls the Host's method for each step, and opens its ports in between.
 func (runs runList) startAll(ctx context.Context, claimHome claimHomeFunc) error {
 	claimHomes := func(ctx context.Context) error { return runs.claimHomes(ctx, claimHome) }
 	for _, step := range []func(context.Context) error{runs.claimStores, runs.openStores, claimHomes, runs.startModules, runs.startRouters, runs.startRelays} {
@@ -41,7 +42,7 @@ const (
 	storeCloseTimeout        = 6 * time.Second
 )
 
-// stopAndClose undoes startAll.
+// stopAndClose stops the modules and closes their databases. It undoes startAll.
 func (runs runList) stopAndClose(ctx context.Context) error {
 	return errors.Join(runs.stopWork(ctx), runs.close(ctx))
 }
@@ -54,7 +55,7 @@ func (runs runList) stopWork(ctx context.Context) error {
 	return runs.stopModules(ctx, runningCallsTimeout)
 }
 
-// close closes the databases and unregisters the runs' metrics. It must follow stopWork.
+// close closes the modules' databases and unregisters their metrics. Call it only after stopWork.
 func (runs runList) close(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, storeCloseTimeout)
 	defer cancel()
@@ -87,14 +88,15 @@ func (runs runList) eachStore(ctx context.Context, steps ...func(*storage.DB, co
 	return nil
 }
 
-// claimHomes implements [Host.ClaimHomes].
+// claimHomes records in each database that this node is its home, the one node that may run its module. [Host.ClaimHomes] describes
+// claimHome.
 func (runs runList) claimHomes(ctx context.Context, claimHome claimHomeFunc) error {
 	if claimHome == nil {
 		claimHome = func(ctx context.Context, d *storage.DB) error {
 			return d.RecordHome(ctx, time.Now(), "")
 		}
 	}
-	// The claims run concurrently, because each may have to wait for the module's previous home.
+	// The claims run concurrently, because each may have to wait for the node that ran the module before.
 	return errors.Join(mapConcurrently(runs.stores(), func(db *storage.DB) error {
 		err := claimHome(ctx, db)
 		if err == nil {
@@ -121,7 +123,7 @@ func (runs runList) startModules(ctx context.Context) error {
 	return nil
 }
 
-// stopModules stops the runs in reverse order, so that a stopping module can still call the modules that it needs.
+// stopModules stops the modules in reverse start order, so that a stopping module can still call the modules that it needs.
 func (runs runList) stopModules(ctx context.Context, wait time.Duration) error {
 	var errs []error
 	for _, run := range slices.Backward(runs) {
@@ -164,7 +166,7 @@ func (runs runList) stopRelays() {
 	stopConcurrently(runs.outboxes()) // concurrently, because each outbox waits for handlers that other outboxes keep busy
 }
 
-// find returns the run of a module, or nil.
+// find returns the entry for the named module, or nil if the list has none.
 func (runs runList) find(name string) *moduleRun {
 	if i := slices.IndexFunc(runs, func(run *moduleRun) bool { return run.name == name }); i >= 0 {
 		return runs[i]
@@ -172,12 +174,12 @@ func (runs runList) find(name string) *moduleRun {
 	return nil
 }
 
-// without returns a copy of the list without the run of the named module.
+// without returns a copy of the list without the named module.
 func (runs runList) without(name string) runList {
 	return slices.DeleteFunc(slices.Clone(runs), func(run *moduleRun) bool { return run.name == name })
 }
 
-// moduleNames returns the sorted names of the modules. It skips the runs that have no Offer.
+// moduleNames returns the sorted names of the modules. It skips entries that are not modules, but only fx scopes made with [Part].
 func (runs runList) moduleNames() []string {
 	return collect(runs, func(run *moduleRun) []string {
 		if run.part == nil {
@@ -203,7 +205,7 @@ func (runs runList) consumers() []*events.Consumer {
 	return collect(runs, func(run *moduleRun) []*events.Consumer { return run.Consumers })
 }
 
-// collect concatenates the results of get for all runs, in the order of the module names.
+// collect calls get for each module, in the order of their names, and concatenates the results.
 func collect[T any](runs runList, get func(*moduleRun) []T) (parts []T) {
 	for _, run := range slices.SortedFunc(slices.Values(runs), func(x, y *moduleRun) int { return strings.Compare(x.name, y.name) }) {
 		parts = append(parts, get(run)...)

@@ -15,26 +15,26 @@ import (
 	"holon/transport/status"
 )
 
-// heldGracePeriod is how long a module that was stopped for a hand-over does not count as a fault. Its callers stop waiting long
-// before that.
+// heldGracePeriod is how long health checks ignore a module that was stopped in order to move to another node. Calls to the module
+// time out long before this period ends.
 const heldGracePeriod = 10 * time.Second
 
-// runTable records which modules are on the node now, and the latest run of each. It is safe for concurrent use: mu guards all fields
-// below it.
+// runTable records which modules are on this node now, and holds the latest moduleRun of each. It is safe for concurrent use: mu
+// guards all fields below it.
 type runTable struct {
 	layout *layout
 	inlets *inlets.Hub
 
 	mu sync.Mutex
-	// placed holds the latest run of each placed module in start order, even if that run has stopped. admin controls the outboxes of
-	// these runs. A change replaces both values, so callers may use them without the lock.
+	// placed lists the modules on this node in start order, including stopped modules. admin controls their outboxes. Both values are
+	// replaced and never modified, so a caller may keep using them after it has released the lock.
 	placed runList
 	admin  *events.Admin
-	// prepared holds the runs that Host.Prepare has wired and that have not started yet, by module.
+	// prepared holds the modules that Host.Prepare has constructed and that have not started yet, by name.
 	prepared map[string]*moduleRun
-	// stopped has an entry for each module whose run has ended. The value is the error of a start that has failed since, or nil.
+	// stopped has an entry for each stopped module. The value is nil, or the error of a failed attempt to start the module again.
 	stopped map[string]error
-	// held records when each module was stopped for a hand-over.
+	// held records, by module, when the module was stopped in order to move to another node.
 	held     map[string]time.Time
 	draining bool
 }
@@ -45,7 +45,8 @@ func newRunTable(l *layout, inletHub *inlets.Hub, all runList) *runTable {
 	return t
 }
 
-// setPlaced replaces the placed runs, and creates a new admin without the outboxes of held modules. The caller holds mu.
+// setPlaced replaces the list of the modules on this node. It also replaces t.admin, leaving out the outboxes of modules that are
+// moving to another node. The caller holds mu.
 func (t *runTable) setPlaced(all runList) {
 	t.placed = t.layout.inStartOrder(all)
 	working := slices.DeleteFunc(slices.Clone(all), t.isHeld)
@@ -53,7 +54,7 @@ func (t *runTable) setPlaced(all runList) {
 	t.inlets.SetPlacedModules(all.moduleNames())
 }
 
-// isHeld reports whether the run's module is stopped for a hand-over. The caller holds mu.
+// isHeld reports whether the module was stopped in order to move to another node. The caller holds mu.
 func (t *runTable) isHeld(run *moduleRun) bool { return !t.held[run.name].IsZero() }
 
 func (t *runTable) placedRuns() runList {
@@ -68,10 +69,11 @@ func (t *runTable) eventAdmin() *events.Admin {
 	return t.admin
 }
 
-// placedOnly and placedOrPrepared are the values for the parameter includePrepared of lookup.
+// placedOnly and placedOrPrepared are arguments for lookup. placedOnly finds only the modules on this node. placedOrPrepared also
+// finds the modules that Host.Prepare has constructed and that have not started yet.
 const placedOnly, placedOrPrepared = false, true
 
-// lookup returns the runs of the named modules in start order. It returns a NotFound error if one of the modules has no run.
+// lookup returns the named modules in start order. It returns a NotFound error if one of them is not on this node.
 func (t *runTable) lookup(includePrepared bool, names ...string) (runList, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -88,7 +90,8 @@ func (t *runTable) lookup(includePrepared bool, names ...string) (runList, error
 	return slices.DeleteFunc(slices.Clone(candidates), func(run *moduleRun) bool { return !slices.Contains(names, run.name) }), nil
 }
 
-// setDraining pauses or resumes all relays and inlets. A pause also applies to runs that are added later.
+// setDraining pauses or resumes the delivery of events and the reading from brokers, for all modules. A pause also applies to modules
+// that are added later.
 func (t *runTable) setDraining(on bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -99,7 +102,8 @@ func (t *runTable) setDraining(on bool) {
 	}
 }
 
-// put adds a new run. The run replaces the previous run of a placed module, and otherwise counts as prepared.
+// put adds a newly constructed module to the table. If the module is already on this node, the new moduleRun replaces its old one.
+// Otherwise the module waits in t.prepared until it is started.
 func (t *runTable) put(run *moduleRun) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -114,8 +118,8 @@ func (t *runTable) put(run *moduleRun) {
 	t.setPlaced(append(t.placed.without(run.name), run))
 }
 
-// recordStarted records the end of a start, which has failed if startErr is not nil. In either case the modules are then placed, and no
-// longer held.
+// recordStarted records an attempt to start the modules. startErr is nil if the attempt has succeeded. Even after a failure the
+// modules count as being on this node, and no longer as moving away.
 func (t *runTable) recordStarted(runs runList, startErr error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -131,7 +135,7 @@ func (t *runTable) recordStarted(runs runList, startErr error) {
 	t.setPlaced(all)
 }
 
-// recordStopped records that the runs have been stopped.
+// recordStopped marks the modules as stopped.
 func (t *runTable) recordStopped(runs runList) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -140,7 +144,7 @@ func (t *runTable) recordStopped(runs runList) {
 	}
 }
 
-// recordHeld records that a module is stopped for a hand-over.
+// recordHeld records that a module has been stopped in order to move to another node.
 func (t *runTable) recordHeld(module string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -148,7 +152,7 @@ func (t *runTable) recordHeld(module string) {
 	t.setPlaced(t.placed)
 }
 
-// state reports whether a module is stopped, and whether it is held.
+// state reports whether a module is stopped, and whether the reason is a move to another node.
 func (t *runTable) state(module string) (stopped, held bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -167,9 +171,11 @@ func (t *runTable) remove(module string) {
 	t.setPlaced(t.placed.without(module))
 }
 
-// adjustFaults updates the faults that were found in the probed runs. It deletes the faults of runs that have been replaced or removed
-// since the probe. It adds a fault for each stopped module, unless the module was stopped for a hand-over less than heldGracePeriod
-// ago.
+// adjustFaults brings the result of a health check up to date. faults holds the errors by module, and probed lists the modules that
+// were checked.
+//
+// It deletes the errors of modules that have been restarted or removed since the check. It adds an error for each stopped module. A
+// module that was stopped for a move to another node has no error during heldGracePeriod.
 func (t *runTable) adjustFaults(faults map[string]error, probed runList) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -35,9 +35,9 @@ type StatusTable struct {
 	statuses map[string]ModuleStatus
 	// findFaults checks the modules' databases. It is nil if there is no Host.
 	findFaults func(context.Context) map[string]error
-	// isLeaving implements Leaving. It is nil until the node sets it.
+	// isLeaving reports whether the node is draining or stopping. It is nil until SetLeavingFunc is called.
 	isLeaving func() bool
-	// waitingFor implements Awaited. It is nil until the node sets it.
+	// waitingFor describes what the node still needs from other nodes before it can serve. It is nil until SetAwaitedFunc is called.
 	waitingFor func() string
 }
 
@@ -54,15 +54,15 @@ func (t *StatusTable) Set(module string, s State) {
 	t.statuses[module] = ModuleStatus{Module: module, State: s, Since: time.Now().UTC().Truncate(time.Microsecond)}
 }
 
-// SetLeavingFunc sets the function that [StatusTable.Leaving] calls.
+// SetLeavingFunc sets the function that reports whether the node is draining or stopping. [StatusTable.Leaving] calls it.
 func (t *StatusTable) SetLeavingFunc(isLeaving func() bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.isLeaving = isLeaving
 }
 
-// Leaving reports whether the node sends its clients elsewhere because it drains or stops, although its modules may still work. It
-// returns false if no function has been set with SetLeavingFunc.
+// Leaving reports whether the node is draining or stopping, so that clients should go to another node. Its modules may still work
+// meanwhile. Leaving returns false if no function has been set with SetLeavingFunc.
 func (t *StatusTable) Leaving() bool {
 	t.mu.Lock()
 	isLeaving := t.isLeaving
@@ -70,7 +70,8 @@ func (t *StatusTable) Leaving() bool {
 	return isLeaving != nil && isLeaving()
 }
 
-// SetAwaitedFunc sets the function that [StatusTable.Awaited] calls.
+// SetAwaitedFunc sets the function that describes what the node still needs from other nodes before it can serve.
+// [StatusTable.Awaited] calls it.
 func (t *StatusTable) SetAwaitedFunc(waitingFor func() string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -105,7 +106,7 @@ func (t *StatusTable) AllWithFaults(ctx context.Context) []ModuleStatus {
 	return out
 }
 
-// setFaultsFunc sets the function that AllWithFaults calls.
+// setFaultsFunc sets the function that checks the modules' health for AllWithFaults.
 func (t *StatusTable) setFaultsFunc(faults func(context.Context) map[string]error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -11,19 +11,22 @@ import (
 	"holon/modules/storage"
 )
 
-// unplacedModules holds what a running node needs in order to add a module that it did not start with. Building it calls no
-// constructor of those modules. An invalid Offer only prevents its own module from being added.
+// unplacedModules describes the modules that this node did not start with, so that they can be added while the node runs. None of
+// their constructors is called before that. A module with invalid fx options cannot be added, but does not affect the others.
 type unplacedModules struct {
 	offers []*part
-	// values holds the values of the node's graph that these Offers take.
+	// values holds the dependencies that these modules will need from the node if they are added.
 	values wiring.Values
-	// immovable holds the reason for each module that cannot move, whether or not the module is placed.
+	// immovable maps each module that cannot move between running nodes to the reason. It includes modules that this node started
+	// with.
 	immovable map[string]string
 }
 
-// inspectUnplaced sets l.unplaced, and must be called after assignApps. It returns an option that collects the values for the unplaced
-// modules. That option must come last in the node's graph. If the node does not take the Host, no module can be added, and there is
-// nothing to inspect.
+// inspectUnplaced examines the modules that this node does not start with, so that they can be added later. It stores the result in
+// l.unplaced, and must be called after assignApps.
+//
+// The returned option collects the dependencies that those modules need from the node. It must be the last option of the node's
+// fx.App. A node that does not use the Host cannot add modules, so nothing is examined for it.
 func (l *layout) inspectUnplaced(node wiring.Usage) fx.Option {
 	unplaced := &unplacedModules{values: make(wiring.Values), immovable: make(map[string]string)}
 	if l.unplaced = unplaced; !slices.Contains(node.Takes, wiring.KeyOf[*Host]()) {
@@ -39,7 +42,8 @@ func (l *layout) inspectUnplaced(node wiring.Usage) fx.Option {
 			unplaced.offers = append(unplaced.offers, p)
 		}
 	}
-	// A module cannot move if it would share a value on a node with all modules, regardless of which modules are placed now.
+	// Pretend that this node runs all modules. A module that would then share a value with another cannot move, whichever modules the
+	// node really runs.
 	allPlaced := &layout{placement: l.placement, offers: cloneParts(slices.Concat(l.offers, unplaced.offers)), surfaces: cloneParts(l.surfaces)}
 	allPlaced.pinSharingParts(node)
 	for _, p := range allPlaced.offers {
@@ -50,9 +54,10 @@ func (l *layout) inspectUnplaced(node wiring.Usage) fx.Option {
 	return wiring.CollectInto(unplaced.nodeKeysTaken(node, wiring.Inspect(l.placement.kernelOptions(l))), unplaced.values)
 }
 
-// nodeKeysTaken returns the keys of the node's values that the unplaced Offers take. It includes only values that the kernel provides
-// or that the node takes itself, because no other constructor may run, and perhaps fail, for a module that is not placed. A module
-// that takes another value of the node is marked as immovable.
+// nodeKeysTaken returns the types that the modules in u need from the node, if they are added later.
+//
+// The result holds only types that the kernel provides or that the node uses itself. Any other type would make a constructor run, and
+// perhaps fail, for a module that is not on this node. A module that needs such a type is recorded in u.immovable instead.
 func (u *unplacedModules) nodeKeysTaken(node, kernel wiring.Usage) (keys []wiring.Key) {
 	for _, p := range u.offers {
 		for _, k := range p.usage.ExternalKeys() {
@@ -78,7 +83,7 @@ func cloneParts(parts []*part) (out []*part) {
 	return out
 }
 
-// countStores returns the number of unplaced modules that have a database.
+// countStores returns how many of the modules in u have a database.
 func (u *unplacedModules) countStores() (n int) {
 	for _, p := range u.offers {
 		if slices.Contains(p.usage.Provides, wiring.KeyOf[*storage.DB]()) {
@@ -88,7 +93,8 @@ func (u *unplacedModules) countStores() (n int) {
 	return n
 }
 
-// movableOffer returns the Offer of a module, whether placed or not. If the module cannot move, it returns the reason instead.
+// movableOffer returns the fx options of a module's implementation, whether or not the module is on this node. If the module cannot
+// move between running nodes, it returns nil and the reason.
 func (l *layout) movableOffer(module string) (_ *part, reason string) {
 	if reason := l.unplaced.immovable[module]; reason != "" {
 		return nil, reason

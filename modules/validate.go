@@ -57,7 +57,8 @@ func validateModules(all []Module) error {
 	return cmp.Or(validateGrants(all), validateEvents(all))
 }
 
-// hasExternalCallers reports whether a contract has a method that is not reserved for calls between the instances of its own module.
+// hasExternalCallers reports whether a contract has a method for callers outside its own module. A method that only the module's own
+// instances may call does not count.
 func hasExternalCallers(c contract.Contract) bool {
 	return slices.ContainsFunc(c.Infos(), func(i contract.Info) bool {
 		return !slices.Equal(i.Callers, []contract.Caller{contract.Caller(c.Module)})
@@ -118,8 +119,8 @@ func (h *HTTP) validate() error {
 	return nil
 }
 
-// validateGrants rejects a Grant or an Allow that can have no effect, such as one with a misspelled name. It also rejects a method
-// that is both granted and allowed to the same caller.
+// validateGrants validates the permissions that Module.Grant and Module.Allow have added. It rejects a permission that can have no
+// effect, for example because a name is misspelled. It also rejects a caller that has both kinds of permission for the same method.
 func validateGrants(all []Module) error {
 	for _, m := range all {
 		if err := cmp.Or(validateCallers(all, m, m.Grants, "grant", "granted"), validateCallers(all, m, m.Allows, "allow", "allowed")); err != nil {
@@ -137,7 +138,8 @@ func validateGrants(all []Module) error {
 	return nil
 }
 
-// validateCallers validates either the Grants or the Allows of m. The verb and its participle are used in the error.
+// validateCallers validates a list of added callers, which is either m.Grants or m.Allows. verb and participle name the kind of
+// permission in the error.
 func validateCallers(all []Module, m Module, list []Grant, verb, participle string) error {
 	for _, g := range list {
 		info := g.Method.Info()
@@ -218,8 +220,8 @@ func validateWatches(all []Module) error {
 	return nil
 }
 
-// validateEventComponents rejects a wired module that declares topics, subscribers or watches, but whose Offer lacks the option that
-// publishes or handles them.
+// validateEventComponents checks that a module has the code for the events that it declares. For example, a module with Subscribers
+// must have the option [Subscriptions]. Published and watched topics are checked in the same way.
 func validateEventComponents(m Module, c components) error {
 	if len(m.Contract.Topics) > 0 && !slices.ContainsFunc(c.Outboxes, func(o *events.Outbox) bool { return o.Module() == m.Name }) {
 		return fmt.Errorf("module %q has topics but no storage to publish them from: add modules.Storage to its Offer", m.Name)
@@ -233,7 +235,8 @@ func validateEventComponents(m Module, c components) error {
 	return nil
 }
 
-// validateInlets rejects inlets that contradict each other or the declarations of their modules.
+// validateInlets validates the inlets, which feed messages from brokers into modules. It rejects inlets that contradict each other or
+// the declarations of their modules.
 func (p Placement) validateInlets() error {
 	var errs []error
 	for i, in := range p.Inlets {
@@ -258,8 +261,8 @@ func (p Placement) validateInlets() error {
 	return errors.Join(errs...)
 }
 
-// validateOutlets rejects outlets that are incomplete, that have an invalid or duplicate name, or that list a topic which is not
-// public.
+// validateOutlets validates the outlets, which send events to brokers. Each outlet must be complete, have a valid and unique name, and
+// list only public topics.
 func validateOutlets(p Placement) error {
 	var errs []error
 	seen := make(map[string]bool)

@@ -22,7 +22,8 @@ import (
 	"holon/transport/status"
 )
 
-// optionByResultKey maps each type that a constructor must return for one of the kernel's options to the name of that option.
+// optionByResultKey maps a constructor's result type to the name of the option that requires it. For example, []rpc.Handler belongs to
+// [Methods].
 var optionByResultKey = map[wiring.Key]string{
 	wiring.KeyOf[Runner]():                "modules.Run",
 	wiring.KeyOf[[]rpc.Handler]():         "modules.Methods",
@@ -35,10 +36,11 @@ var optionByResultKey = map[wiring.Key]string{
 	{Type: reflect.TypeFor[[]message.HandlerMiddleware](), Name: "middleware"}: "modules.EventMiddleware",
 }
 
-// storageKeys are the values that Storage provides.
+// storageKeys lists the types that a module's constructors can take only if the module has the option [Storage].
 var storageKeys = []wiring.Key{wiring.KeyOf[*storage.DB](), wiring.KeyOf[*eventlog.Log](), wiring.KeyOf[*events.Outbox]()}
 
-// explainError turns an error that fx found in the graph of these parts into an error that names the module and the remedy.
+// explainError turns an error from fx into an error that names the module at fault and the remedy. parts lists the module code that
+// was in the failed fx.App.
 func (l *layout) explainError(parts []*part, cause error) error {
 	var texts []string
 	for _, p := range parts {
@@ -70,7 +72,8 @@ func (l *layout) explainError(parts []*part, cause error) error {
 	}
 }
 
-// explainMissing returns advice for a part that takes the value k, which nothing provides. It tries the most specific causes first.
+// explainMissing returns advice for a module whose constructor needs the type k, which nothing provides. It tries the most specific
+// causes first.
 func (l *layout) explainMissing(p *part, k wiring.Key) string {
 	takes := fmt.Sprintf("%s takes %v", p.title, k)
 	for _, m := range l.placement.All {
@@ -118,7 +121,8 @@ func (l *layout) explainMissing(p *part, k wiring.Key) string {
 	return takes + ", which nothing provides: add its constructor to the Offer with fx.Provide"
 }
 
-// explainMissingClient explains why a part does not get a type from the contract of another module. It returns "" for any other type.
+// explainMissingClient explains why a module's constructor cannot get k, a type from another module's contract. It returns "" if k is
+// not such a type.
 func (l *layout) explainMissingClient(p *part, k wiring.Key) string {
 	for _, m := range l.placement.All {
 		switch {
@@ -132,7 +136,7 @@ func (l *layout) explainMissingClient(p *part, k wiring.Key) string {
 	return ""
 }
 
-// explainDuplicate returns advice for a part that provides the value k twice.
+// explainDuplicate returns advice for a module whose fx options provide the type k twice.
 func (p *part) explainDuplicate(k wiring.Key) string {
 	switch option, ok := optionByResultKey[k]; {
 	case k == wiring.KeyOf[Runner]():
@@ -146,10 +150,11 @@ func (p *part) explainDuplicate(k wiring.Key) string {
 	}
 }
 
-// explainNonConstructor returns advice for a part that passes a value of type t where fx expects a constructor.
+// explainNonConstructor returns advice for a module that passes a value of type t where fx expects a constructor.
 func (p *part) explainNonConstructor(t reflect.Type) string {
 	for _, k := range p.usage.ExternalKeys() {
-		// Skip the named keys of middleware. They are optional, so they appear here for every module that has no middleware.
+		// Skip the named dependencies, which are the lists of middleware. They are optional, so every module without middleware
+		// appears to lack them.
 		if option, ok := optionByResultKey[k]; ok && k.Name == "" {
 			return fmt.Sprintf("%s gives %s a value of type %v: give it a constructor that returns %v", p.title, option, t, k)
 		}
@@ -157,7 +162,8 @@ func (p *part) explainNonConstructor(t reflect.Type) string {
 	return fmt.Sprintf("%s has a value of type %v where a constructor must be: give a function that returns the value (New, not New())", p.title, t)
 }
 
-// explainConflicts returns advice for each type that two parts of the node's graph both provide, if that is the cause of the error.
+// explainConflicts returns advice if fx has failed because two modules in the node's fx.App provide the same type. The result has one
+// text for each such type.
 func explainConflicts(parts []*part, cause error) (texts []string) {
 	for i, p := range parts {
 		for _, other := range parts[:i] {
@@ -170,7 +176,7 @@ func explainConflicts(parts []*part, cause error) (texts []string) {
 	return texts
 }
 
-// warnAboutSharedValues logs a warning for each value that two modules share.
+// warnAboutSharedValues logs a warning for each dependency that one module gets from another module's fx constructors.
 func (l *layout) warnAboutSharedValues(log *slog.Logger) {
 	for _, s := range l.sharedValues {
 		log.Warn("two modules share a provider: this fails on separate nodes, and neither can be restarted",

@@ -1,7 +1,7 @@
 package broker
 
-// Outlet is one entry of the setting outlets, after it has been loaded and validated. The kernel uses it; module authors do not need
-// it.
+// Outlet configures the sending of some topics to one broker or webhook. It is a loaded and validated entry of the setting outlets.
+// The kernel uses it; module authors do not need it.
 type Outlet struct {
 	Name string
 	// Topics are the names of the public topics that the outlet sends, sorted.
@@ -15,17 +15,19 @@ type Outlet struct {
 	Target Target
 }
 
-// Subscriber returns the subscriber name under which the outlet's deliveries are stored and listed.
+// Subscriber returns the outlet's name as a subscriber. The outbox stores and lists the events for the broker under this name.
 func (o Outlet) Subscriber() string { return "outlet." + o.Name }
 
-// Inlet is one entry of the setting inlets, after it has been loaded and validated. The kernel uses it; module authors do not need it.
+// Inlet configures the receiving of messages from one broker or webhook, which a module then publishes as events. It is a loaded and
+// validated entry of the setting inlets. The kernel uses it; module authors do not need it.
 type Inlet struct {
 	Name string
 	// Module is the module that publishes the inlet's messages as events. Its Inbound list contains all topics of the inlet.
 	Module string
 	// Types maps CloudEvents types to topics. A message whose type maps to "" is acknowledged and ignored.
 	Types map[string]string
-	// Topic is the topic for messages whose type is not in Types. If it is empty, such messages are parked.
+	// Topic is the topic for messages whose type is not in Types. If it is empty, such messages are parked, which means kept as dead
+	// letters.
 	Topic string
 	// Kind is the Name of the broker's [Kind]. Either Source or Hook holds the settings for that broker.
 	Kind   string

@@ -19,12 +19,13 @@ import (
 // The struct may have a method Validate() error. Every node calls it, even a node that never uses the broker, so it must not read
 // files or require secrets.
 type Kind struct {
-	// Name is the key under which an outlet or an inlet has the broker's settings, such as "kafka".
+	// Name identifies the kind of broker in the configuration, such as "kafka". It is the key under which the broker's settings
+	// appear.
 	Name string
-	// Target returns the default settings of an outlet.
+	// Target returns the default settings for sending events to this kind of broker.
 	Target func() Target
-	// Source returns the default settings of an inlet that fetches its messages, and Hook those of an inlet that receives them by
-	// HTTP. Set at most one of the two.
+	// Source returns the default settings for fetching messages from this kind of broker. Hook returns the default settings for
+	// receiving its messages as HTTP requests. Set at most one of the two.
 	Source func() Source
 	Hook   func() Hook
 }
@@ -37,7 +38,7 @@ type Env struct {
 	Log                 *slog.Logger
 	// Roots holds the certificate authorities that the node trusts. If it is nil, the node trusts those of the system.
 	Roots *x509.CertPool
-	// Positions stores an inlet's offsets. It is nil for an outlet.
+	// Positions stores how far each partition has been read. It is nil for a client that only sends.
 	Positions Positions
 }
 
@@ -50,13 +51,13 @@ type Positions interface {
 	// If beginning is true, the offsets are where the inlet starts to read, and the messages below them count as skipped. A partition
 	// that already has a position is then left unchanged.
 	Save(ctx context.Context, offsets map[string]int64, beginning bool) error
-	// Floor returns the lowest offset from which it is safe to read the partition again. Messages below it were skipped, or are so old
-	// that the inlet may no longer recognise them as duplicates. at is the time when the inlet reached the offset. It is zero if the
-	// partition has no floor.
+	// Floor returns the lowest offset from which it is safe to read the partition again. Messages below that offset were skipped, or
+	// are too old to be recognised as duplicates. at is the time when reading reached that offset. It is zero if no such offset is
+	// recorded for the partition.
 	Floor(ctx context.Context, partition string) (offset int64, at time.Time, err error)
 }
 
-// Target holds the settings of an outlet's destination, such as a broker's address and topic.
+// Target holds the settings of a destination for events, such as a broker's address and topic.
 type Target interface {
 	// String describes the destination for operators. It must not contain secrets.
 	String() string
@@ -91,7 +92,7 @@ func Results(errs []error) error {
 	return nil
 }
 
-// Source holds the settings of an inlet that fetches its messages, such as a broker's address and queue.
+// Source holds the settings for fetching messages from a broker, such as the broker's address and queue.
 type Source interface {
 	// String describes the source for operators. It must not contain secrets.
 	String() string
@@ -122,7 +123,7 @@ type Sink interface {
 	Store(ctx context.Context, batch []Message) error
 }
 
-// Hook holds the settings of an inlet that receives its messages by POST /hooks/NAME.
+// Hook holds the settings for receiving messages as webhooks, which arrive by POST /hooks/NAME.
 type Hook interface {
 	// String names the signature scheme for operators. It must not contain secrets.
 	String() string

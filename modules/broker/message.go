@@ -13,10 +13,11 @@ import (
 	"unicode/utf8"
 )
 
-// Message is a message that a broker has delivered to an inlet. It holds a CloudEvent in either [Mode], or plain JSON.
+// Message is a message that was received from a broker. It holds a CloudEvent in binary or structured [Mode], or plain JSON.
 type Message struct {
-	// ID is the broker's identifier of the message, and must stay the same when the message is delivered again. The inlet uses it to
-	// recognise duplicates, unless the message is a CloudEvent with its own source and id. A message with neither is parked.
+	// ID is the broker's identifier of the message, and must stay the same when the message is delivered again. It is used to
+	// recognise duplicates, unless the message is a CloudEvent with its own source and id. A message without any identifier is kept as
+	// a dead letter.
 	ID string
 	// Key is the broker's key for the message, such as a Kafka record's key. It may be empty.
 	Key string
@@ -28,8 +29,8 @@ type Message struct {
 	Body       []byte
 }
 
-// Event parses the message. Plain JSON becomes an event that has the message's ID and no source. If Event returns an error, the event
-// still holds the parts that could be parsed, so that the message can be parked under its id.
+// Event parses the message. Plain JSON becomes an event that has the message's ID and no source. After an error, the event still holds
+// the fields that could be parsed, so that the message can be kept as a dead letter under its id.
 func (m Message) Event() (Event, error) {
 	e := Event{Attributes: make(map[string]string, len(m.Attributes)+2), Data: m.Body}
 	maps.Copy(e.Attributes, m.Attributes)

@@ -21,7 +21,7 @@ import (
 // The two constructor functions are called when the client is first needed, and again after a failure. They may connect to the broker,
 // but must then apply a timeout. Their context ends when the client is no longer used, or when they have returned an error.
 type Watermill struct {
-	// Name is the key under which an outlet or an inlet has the broker's settings, such as "nats".
+	// Name identifies the kind of broker in the configuration, such as "nats". It is the key under which the broker's settings appear.
 	Name string
 	// Publisher creates the client of an outlet. Leave it nil if the broker cannot be used for outlets.
 	//
@@ -51,7 +51,7 @@ type WatermillConfig struct {
 	Log    watermill.LoggerAdapter
 }
 
-// Kind returns the [Kind] to list in cmd.Program.Brokers.
+// Kind returns the description of this kind of broker, which a program lists in cmd.Program.Brokers.
 func (w Watermill) Kind() Kind {
 	k := Kind{Name: w.Name}
 	if w.Publisher != nil {
@@ -63,7 +63,7 @@ func (w Watermill) Kind() Kind {
 	return k
 }
 
-// watermillTarget holds the settings of an outlet.
+// watermillTarget holds the settings for sending events through a watermill Publisher.
 type watermillTarget struct {
 	URL          string `yaml:"url" help:"address of the broker, without credentials"`
 	User         string `yaml:"user" like:"username" help:"user to log in as"`
@@ -89,7 +89,7 @@ func (t *watermillTarget) Validate() error {
 
 func (t *watermillTarget) String() string { return t.commonSettings().String() }
 
-// watermillSource holds the settings of an inlet.
+// watermillSource holds the settings for receiving messages through a watermill Subscriber.
 type watermillSource struct {
 	URL          string `yaml:"url" help:"address of the broker, without credentials"`
 	User         string `yaml:"user" like:"username" help:"user to log in as"`
@@ -113,7 +113,7 @@ func (s *watermillSource) Validate() error { return s.commonSettings().validate(
 
 func (s *watermillSource) String() string { return s.commonSettings().String() }
 
-// watermillSettings holds the settings that outlets and inlets have in common.
+// watermillSettings holds the settings that are the same for sending and for receiving.
 type watermillSettings struct {
 	url, user, password, passwordFile string
 	useTLS                            bool
@@ -147,7 +147,7 @@ func (s watermillSettings) String() string {
 	return fmt.Sprintf("topic %s at %s", s.topic, address)
 }
 
-// loadConfig reads the password and the certificates, and returns the argument for a constructor function.
+// loadConfig reads the password and the certificates, and returns the configuration for Watermill.Publisher or Watermill.Subscriber.
 func (s watermillSettings) loadConfig(env Env) (c WatermillConfig, err error) {
 	c = WatermillConfig{URL: s.url, User: s.user, Topic: s.topic, Group: s.group, Create: s.create, Log: watermill.NewSlogLogger(env.Log)}
 	if c.Password, err = Secret("password", s.password, s.passwordFile); err != nil || !s.usesTLS() {

@@ -30,7 +30,8 @@ func (s *watermillSource) Open(env Env) (Receiver, error) {
 	return watermillReceiver{s, env}, nil
 }
 
-// Shared returns false, because watermill does not reveal whether a broker sends all messages of a key to the same subscriber.
+// Shared returns false, so only one replica of the module receives. Several replicas could break the order of a key's messages,
+// because watermill does not reveal whether a broker sends them all to the same subscriber.
 func (watermillReceiver) Shared() bool { return false }
 
 func (r watermillReceiver) Receive(ctx context.Context, sink Sink) error {

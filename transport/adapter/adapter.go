@@ -22,8 +22,8 @@ type Params struct {
 	Tracer trace.TracerProvider
 }
 
-// Adapter runs the HTTP handlers of one node's plain modules. It is safe for concurrent use. A module may go through Register, Serve
-// and Unregister any number of times.
+// Adapter runs the http.Handlers of one node's plain modules, which are the modules made by modules.FromHTTP. It is safe for
+// concurrent use. A module may go through Register, Serve and Unregister any number of times.
 type Adapter struct {
 	log    *slog.Logger
 	tracer trace.Tracer
@@ -37,7 +37,7 @@ type Adapter struct {
 	mu       sync.Mutex
 	handlers map[string]*moduleHandler
 	inFlight int
-	// idle wakes awaitZero when a request ends and leaves its handler with no requests in flight other than streams.
+	// idle is signalled when a handler has finished its last request in flight, not counting streams. awaitZero waits for it.
 	idle wake.Signal
 	// checksEnabled is true between StartChecks and StopChecks.
 	checksEnabled  bool
@@ -50,14 +50,15 @@ type moduleHandler struct {
 	module     string
 	http       http.Handler
 	healthPath string
-	// lifetime and streamLifetime are derived from the Adapter's contexts of the same names. Unregister cancels them too.
+	// lifetime is the parent context of this handler's requests, and streamLifetime is that of its streaming requests. Each ends with
+	// the Adapter's context of the same name, or when Unregister cancels it.
 	lifetime, streamLifetime context.Context
 	cancel                   context.CancelFunc
 	cancelStreams            context.CancelCauseFunc
 	// checker is nil while no health checks run.
 	checker *healthChecker
-	// serving is true between Serve and Withdraw. healthErr is the result of the health checks, and is nil while the handler is
-	// healthy.
+	// serving is true while the handler accepts new requests. healthErr is the result of the health checks, and is nil while the
+	// handler is healthy.
 	serving   bool
 	healthErr error
 	// inFlight counts the requests that the handler is running.
@@ -140,8 +141,9 @@ func (a *Adapter) Serve(module string) {
 // Withdraw makes the adapter refuse new requests for a module. Requests in flight continue.
 func (a *Adapter) Withdraw(module string) { a.setServing(module, false) }
 
-// Hold withdraws a module's handler and waits for its requests. It does not wait for streams and upgraded connections, which continue
-// until Unregister. If ctx ends first, Hold returns an error with the number of running requests. In both cases, Serve undoes it.
+// Hold refuses new requests for a module, and waits for its requests in flight. It does not wait for streams and upgraded connections,
+// which continue until Unregister. If ctx ends first, Hold returns an error with the number of running requests. Whether or not Hold
+// succeeds, Serve lets requests through again.
 func (a *Adapter) Hold(ctx context.Context, module string) error {
 	h := a.setServing(module, false)
 	if h == nil {
@@ -189,8 +191,8 @@ func (a *Adapter) Faults() map[string]error {
 	return out
 }
 
-// beginRequest counts a new request and returns the module's handler. The caller must then call endRequest. It returns nil if the
-// module has no handler, is withdrawn, or has reached maxInFlight.
+// beginRequest counts a new request and returns the module's handler. The caller must then call endRequest. beginRequest returns nil
+// if the module has no handler, does not accept requests now, or already runs maxInFlight requests.
 func (a *Adapter) beginRequest(module string, streaming bool) *moduleHandler {
 	a.mu.Lock()
 	defer a.mu.Unlock()

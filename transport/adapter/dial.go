@@ -17,8 +17,8 @@ const helloRequest = "OPTIONS * HTTP/1.1\r\nHost: node\r\n" + headerHello + ": 1
 // errNodeRefuses is the error of a handshake that the node has rejected.
 var errNodeRefuses = errors.New("the node does not accept requests")
 
-// Dial wraps a function that dials node ports. The wrapper returns a connection only after the node has confirmed, within the timeout,
-// that it accepts requests. A failed handshake is reported as a dial error.
+// Dial wraps the function with which a gateway dials other nodes, and adds a handshake. The wrapper returns a connection only after
+// the node has confirmed, within the timeout, that it accepts requests. A failed handshake is reported as a dial error.
 func Dial(dial func(ctx context.Context, network, addr string) (net.Conn, error), timeout time.Duration) func(context.Context, string, string) (net.Conn, error) {
 	return func(ctx context.Context, network, addr string) (net.Conn, error) {
 		c, err := dial(ctx, network, addr)

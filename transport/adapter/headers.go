@@ -22,7 +22,8 @@ const ViaMarker = ".holon-"
 // The headers that a gateway and another node exchange. The handler does not see them.
 const (
 	headerModule = HeaderPrefix + "Module"
-	// headerInstance identifies the intended process as "<node>~<boot>", because another process may have taken over its address.
+	// headerInstance names the process that the request is meant for, as "<node name>~<ID of the node's start>". Another process may
+	// have taken over the address.
 	headerInstance   = HeaderPrefix + "Instance"
 	headerRemoteAddr = HeaderPrefix + "Remote"
 	headerHello      = HeaderPrefix + "Hello"

@@ -12,16 +12,19 @@ import (
 	"holon/transport/internal/calltree"
 )
 
-// If a request has headerMeasured, the response gets headerReport. That header holds the handler's time and calls up to the start of
-// the response, in base64. The headers are used within one process too, so that a call tree does not depend on where the handler runs.
+// These headers add an HTTP handler's calls to a request's call tree. The gateway sets headerMeasured in the request. The response
+// then has headerReport, which holds the handler's duration and calls up to the start of the response, in base64. The headers are used
+// within one process too, so that the tree does not depend on where the handler runs.
 const (
 	headerMeasured = HeaderPrefix + "Measured"
 	headerReport   = HeaderPrefix + "Report"
 )
 
-// Measure records a request to a module's handler as a call in the request's journal, if that journal is measured. The gateway calls
-// end when the response begins. If there was no response, it calls end with status 0 and no header. Only the first call of end has an
-// effect.
+// Measure adds a request to a module's http.Handler to the request's call tree. It does nothing unless that tree is being recorded
+// (see contract.Journal.Measured).
+//
+// The gateway calls the returned function, end, when the response begins. If there was no response, it passes status 0 and no header.
+// Only the first call of end has an effect.
 func Measure(r *http.Request, module string) (end func(remote bool, httpStatus int, response http.Header)) {
 	journal := contract.JournalOf(r.Context())
 	if !journal.Measured() {
@@ -59,7 +62,8 @@ func Measure(r *http.Request, module string) (end func(remote bool, httpStatus i
 	}
 }
 
-// startMeasuring starts to record the handler's calls if the request has headerMeasured. It returns the context for the handler.
+// startMeasuring starts to record the handler's calls to modules, if the gateway has requested that with headerMeasured. It returns
+// the context for the handler.
 func (w *responseWriter) startMeasuring(ctx context.Context, request http.Header) context.Context {
 	if mode := request.Get(headerMeasured); mode != "" {
 		delete(request, headerMeasured)
@@ -68,7 +72,8 @@ func (w *responseWriter) startMeasuring(ctx context.Context, request http.Header
 	return ctx
 }
 
-// addReportHeader adds headerReport to the response if the request is measured. It is called just before the headers are sent.
+// addReportHeader reports the handler's duration and calls to the gateway in a response header, if the gateway has requested that. It
+// is called just before the headers are sent.
 func (w *responseWriter) addReportHeader() {
 	if report := w.measurement.Report(); report != nil {
 		w.Header().Set(headerReport, base64.StdEncoding.EncodeToString(report))

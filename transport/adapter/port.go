@@ -53,8 +53,8 @@ type Port struct {
 	requests wake.InFlight
 }
 
-// NewPort starts a Port that passes requests to a. instanceID identifies this process as "<node>~<boot>". maxConns limits the number
-// of open connections.
+// NewPort starts an HTTP server that passes requests from gateways on other nodes to the adapter a. instanceID identifies this process
+// as "<node name>~<ID of the node's start>". maxConns limits the number of open connections.
 func NewPort(a *Adapter, instanceID string, maxConns int, log *slog.Logger) *Port {
 	p := &Port{adapter: a, instanceID: instanceID, done: make(chan struct{}), listener: &connListener{pending: make(chan net.Conn), closed: make(chan struct{})}}
 	p.server = &http.Server{
@@ -86,8 +86,9 @@ type connKey struct{}
 // ServeConn starts to serve HTTP on c. It closes c if the port already has its maximum number of connections.
 func (p *Port) ServeConn(c net.Conn) { p.listener.add(c) }
 
-// Review makes gateways reconnect if isTrusted rejects their connection: the next response on such a connection has "Connection:
-// close". If the connection is still open and rejected at the next call of Review, it is closed together with its requests and streams.
+// Review ends the connections of gateways that isTrusted rejects, in two steps. After the first call, the next response on such a
+// connection has "Connection: close", so that the gateway reconnects. A later call closes the connection if it is still open and
+// rejected, together with its requests and streams.
 func (p *Port) Review(isTrusted func(net.Conn) bool) {
 	for c := range p.listener.openConns.Range {
 		if c := c.(*portConn); !isTrusted(c) && c.distrusted.Swap(true) {

@@ -41,7 +41,7 @@ func (w *responseWriter) WriteHeader(code int) {
 	w.writeHeaderLocked(code)
 }
 
-// writeHeaderLocked implements WriteHeader. The caller holds w.mu.
+// writeHeaderLocked sends the status and the headers, like WriteHeader. The caller holds w.mu.
 func (w *responseWriter) writeHeaderLocked(code int) {
 	if w.finished {
 		return
@@ -104,7 +104,7 @@ func (w *responseWriter) FlushError() error {
 	return http.NewResponseController(w.inner).Flush()
 }
 
-// Flush implements http.Flusher.
+// Flush sends the buffered part of the response, and ignores any error.
 func (w *responseWriter) Flush() { _ = w.FlushError() } // http.Flusher cannot return an error
 
 // Hijack lets the handler take over the connection. It fails unless the request has an Upgrade header.
@@ -129,7 +129,7 @@ func (w *responseWriter) EnableFullDuplex() error { return nil }
 // deadlines.
 func (w *responseWriter) SetWriteDeadline(t time.Time) error { return w.SetReadDeadline(t) }
 
-// SetReadDeadline accepts only the zero time, like SetWriteDeadline.
+// SetReadDeadline accepts only the zero time, which means no deadline. The gateway controls the real deadlines.
 func (w *responseWriter) SetReadDeadline(t time.Time) error {
 	if t.IsZero() {
 		return nil

@@ -35,8 +35,8 @@ func (a *Adapter) ServeLocal(w http.ResponseWriter, r *http.Request, module stri
 	return true
 }
 
-// serve calls the handler with a new context that holds only the principal, the trace and the journal, and handles a panic. Local
-// requests, remote requests and health checks all go through it.
+// serve calls a module's handler, and recovers from its panics. The handler gets a new context that holds only the user, the trace and
+// the record of the request's calls. Local requests, remote requests and health checks all go through serve.
 func (a *Adapter) serve(h *moduleHandler, rw http.ResponseWriter, r *http.Request) {
 	w := &responseWriter{inner: rw, upgradeProtocol: r.Header.Get("Upgrade")}
 	w.portConn, _ = r.Context().Value(connKey{}).(*portConn)
@@ -49,7 +49,7 @@ func (a *Adapter) serve(h *moduleHandler, rw http.ResponseWriter, r *http.Reques
 		defer context.AfterFunc(ctx, w.closeHijacked)()
 	}
 	peer, _ := r.Context().Value(peerKey{}).(*trust.Peer) // nil for a gateway in this process
-	// Admit cannot fail here, because the Port accepts requests only from gateways.
+	// Admit verifies the gateway's signature of the user. It cannot fail here, because the Port accepts requests only from gateways.
 	if principal, _, _ := peer.Admit(readPrincipal(r.Header), takeSignature(r.Header)); !principal.Anonymous() {
 		ctx = contract.WithPrincipal(ctx, principal)
 	}

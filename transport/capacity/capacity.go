@@ -43,15 +43,15 @@ func (c Collector) Collect(ch chan<- prometheus.Metric) {
 	}
 }
 
-// Of returns a collector for one limit, which calls state at each scrape. Unlike a [Collector], it can be unregistered. [Use] explains
-// the values.
+// Of returns a Prometheus collector for one limited resource. It calls state at each scrape, to get the current usage and the limit as
+// [Use] describes them. Unlike a [Collector], the result can be unregistered.
 func Of(resource, name string, state func() (used, limit int)) prometheus.Collector {
 	s := &limitCollector{state: state}
 	s.usedDesc, s.limitDesc = newDescs(nil, prometheus.Labels{"resource": resource, "name": name})
 	return s
 }
 
-// limitCollector is the collector that Of returns.
+// limitCollector is a prometheus.Collector that exports the usage and the limit of one resource.
 type limitCollector struct {
 	usedDesc, limitDesc *prometheus.Desc
 	state               func() (used, limit int)

@@ -2,8 +2,9 @@ package contract
 
 import "context"
 
-// scopeContext is a context that carries all of holon's values at once. Every call between modules reads them. The scopeContext is
-// usually the outermost context, so a type assertion finds them without a search through the parents.
+// scopeContext is a context that carries the principal and holon's other request values in one struct. Every call between modules
+// reads these values. The scopeContext is usually the outermost context, so a type assertion finds them without a search through the
+// parents.
 type scopeContext struct {
 	context.Context
 	scope
@@ -17,12 +18,12 @@ type scope struct {
 	journal   *Journal
 }
 
-// emptyScope is the scope of a context that has none. It must not be modified.
+// emptyScope stands in for holon's request values if a context carries none. It must not be modified.
 var emptyScope scope
 
 type scopeKey struct{}
 
-// Value returns s for scopeKey, so that scopeOf can find s below other contexts.
+// Value returns s itself for the key scopeKey, so that holon's request values can be found when other contexts wrap s.
 func (s *scopeContext) Value(key any) any {
 	if key == (scopeKey{}) {
 		return s
@@ -30,7 +31,8 @@ func (s *scopeContext) Value(key any) any {
 	return s.Context.Value(key)
 }
 
-// scopeOf returns the scope of ctx, or emptyScope if it has none. The caller must not modify the result.
+// scopeOf returns the principal and holon's other request values from ctx, or emptyScope if ctx carries none. The caller must not
+// modify the result.
 func scopeOf(ctx context.Context) *scope {
 	if s, ok := ctx.(*scopeContext); ok {
 		return &s.scope
@@ -42,14 +44,14 @@ func scopeOf(ctx context.Context) *scope {
 }
 
 // CallState returns, in one lookup, the values of ctx that the kernel checks before a call. inTransaction is true if a transaction is
-// open, and caused is true if the work is done because of an event. journal is nil if the context has none.
+// open. caused is true if the work is done because of an event. journal records the request's calls, and may be nil.
 func CallState(ctx context.Context) (inTransaction, caused bool, journal *Journal) {
 	s := scopeOf(ctx)
 	return s.tx != nil, s.cause != "", s.journal
 }
 
-// WithPrincipal returns a context in which work is done on behalf of p. Modules on other machines accept p only if it arrived with a
-// request, and is exactly as [PrincipalOf] returned it.
+// WithPrincipal returns a context in which work is done on behalf of the user p. Modules on other machines accept p only with a
+// gateway's signature. So p must be the unchanged result of [PrincipalOf] for an incoming request.
 func WithPrincipal(ctx context.Context, p Principal) context.Context {
 	s := &scopeContext{Context: ctx, scope: *scopeOf(ctx)}
 	s.principal = p
@@ -74,7 +76,7 @@ func TransactionOf(ctx context.Context) any { return scopeOf(ctx).tx }
 // InTransaction reports whether ctx belongs to an open transaction.
 func InTransaction(ctx context.Context) bool { return TransactionOf(ctx) != nil }
 
-// WithCause returns a context for work that is done because of the event with the given id. It is for the kernel.
+// WithCause returns a context that records the id of the event that is being handled. Only holon itself calls it.
 func WithCause(ctx context.Context, event string) context.Context {
 	s := &scopeContext{Context: ctx, scope: *scopeOf(ctx)}
 	s.cause = event

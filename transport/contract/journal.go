@@ -9,11 +9,12 @@ import (
 	"time"
 )
 
-// The limits on the calls that a journal stores. Further calls are only counted.
+// These constants limit how many calls are stored for one request. Further calls are only counted.
 const (
 	maxListedCalls = 32
-	// A measured journal stores every call until it has maxCallsWithRepeats. From there up to maxMeasuredCalls, it stores only the
-	// first call of each method, so that a long loop does not hide the calls after it.
+	// These two limits apply while a request's whole call tree is recorded. Up to maxCallsWithRepeats, every call is stored. From
+	// there up to maxMeasuredCalls, only the first call of each method is stored, so that a long loop does not hide the calls after
+	// it.
 	maxCallsWithRepeats = 128
 	maxMeasuredCalls    = 256
 )
@@ -32,8 +33,9 @@ type Call struct {
 	Caller Caller `json:"caller,omitempty"`
 }
 
-// Journal records the calls of one request, and the code with which the request failed. It normally lists only the calls that this
-// process makes, but see [Journal.Measured]. All methods work on a nil Journal, which records nothing. It is for the kernel.
+// Journal records the calls to modules that one request makes, and the request's error code. It normally lists only the calls that
+// this process makes. After [Journal.Measure] it also holds their nested calls on other nodes. All methods work on a nil Journal,
+// which records nothing. Only holon itself uses this type.
 type Journal struct {
 	startedAt time.Time
 	measured  atomic.Bool
@@ -55,7 +57,8 @@ type journalContext struct {
 	journal Journal
 }
 
-// WithJournal returns a new journal, and a context whose calls are recorded in it. began is the time at which the request started.
+// WithJournal starts to record a request's calls to modules. It returns the context to make the calls with, and the Journal that
+// records them. began is the time at which the request started.
 func WithJournal(ctx context.Context, began time.Time) (context.Context, *Journal) {
 	j := &journalContext{scopeContext: scopeContext{Context: ctx, scope: *scopeOf(ctx)}}
 	j.journal.startedAt = began
@@ -63,18 +66,18 @@ func WithJournal(ctx context.Context, began time.Time) (context.Context, *Journa
 	return &j.scopeContext, &j.journal
 }
 
-// JournalOf returns the journal of the context's request, or nil if it has none.
+// JournalOf returns the Journal that records the calls of the context's request, or nil if they are not recorded.
 func JournalOf(ctx context.Context) *Journal { return scopeOf(ctx).journal }
 
-// Measure makes the journal record a whole [Tree] of calls, until [Journal.End] is called.
+// Measure makes the journal record nested calls too, as a [Tree], until [Journal.End] is called.
 func (j *Journal) Measure() {
 	if j != nil {
 		j.measured.Store(true)
 	}
 }
 
-// Measured reports whether the journal records a whole [Tree]. If it does, the handler of each call gets a journal of its own, on
-// whichever node it runs. That journal's tree becomes the Inside field of the call.
+// Measured reports whether the journal records nested calls too, as a [Tree]. The handler of each call then records its own calls, on
+// whichever node it runs. They appear in the call's [Branch], in the field Inside.
 func (j *Journal) Measured() bool { return j != nil && j.measured.Load() }
 
 // AddCall records a call that began at started and has no nested calls.
@@ -122,8 +125,8 @@ func (j *Journal) lastCallOf(method string) *Branch {
 	return nil
 }
 
-// End stops measuring, and returns the calls that have finished, in the order in which they began. A stream or a goroutine that keeps
-// using the context then no longer pays for a tree that is never read.
+// End stops the recording of nested calls. It returns the calls that have finished, in the order in which they began. A stream or a
+// goroutine may keep using the context afterwards, without the cost of building a tree that is never read.
 func (j *Journal) End() Tree {
 	if j != nil {
 		j.measured.Store(false)
@@ -142,7 +145,8 @@ func (j *Journal) snapshot() Tree {
 	return Tree{Calls: slices.Clone(j.tree.Calls), More: j.tree.More}
 }
 
-// Calls returns the first 32 calls of all levels, in the order in which they ended, and the number of further calls.
+// Calls returns the request's first 32 calls, including nested calls, in the order in which they ended. more is the number of further
+// calls.
 func (j *Journal) Calls() (calls []Call, more int) {
 	t := j.snapshot()
 	calls = t.flatten(nil, 0)

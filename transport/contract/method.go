@@ -28,9 +28,9 @@ type Method[Req, Resp any] struct {
 	Idempotent bool
 	// Callers lists the callers that may call the method. A program can add more with modules.Module.Allow and modules.Module.Grant.
 	Callers []Caller
-	// Looks marks a read-only method for operators, whose reply every node is allowed to see. Any node of the cluster may call it as
-	// [Node], even a node that is not allowed to send commands to others. If such a method does change something, it must check its
-	// caller with rpc.PeerOf.
+	// Looks marks a method that only inspects state for operators, and whose reply every node may see. Any node of the cluster may
+	// call the method, with the caller [Node]. That includes nodes that are not allowed to send commands to others. If such a method
+	// does change something, it must check its caller with rpc.PeerOf.
 	Looks bool
 }
 
@@ -57,7 +57,7 @@ func (i Info) Module() string { return modulePrefix(i.Name) }
 // Allows reports whether c is one of the method's Callers.
 func (i Info) Allows(c Caller) bool { return slices.Contains(i.Callers, c) }
 
-// Described is a [Method] of any request and reply type.
+// Described is implemented by every [Method], whatever its type parameters, so that different methods can be kept in one list.
 type Described interface{ Info() Info }
 
 // Contract lists the methods and topics that a module offers to other modules.
@@ -70,12 +70,13 @@ type Contract struct {
 	Methods []Described
 	// Topics lists the kinds of events that the module publishes.
 	Topics []AnyTopic
-	// Former lists earlier majors that the module still serves, for nodes that have not been upgraded yet. They have methods but no
-	// topics. A method's name must be unique over all majors, so a method whose types change needs a new name.
+	// Former lists earlier major versions of the contract that the module still serves, for nodes that have not been upgraded yet.
+	// They have methods but no topics. A method's name must be unique over all versions, so a method whose types change needs a new
+	// name.
 	Former []Contract
 }
 
-// Majors returns the current major and each former one as a separate contract, the oldest first.
+// Majors returns each major version that the module serves as a separate contract, the oldest first.
 func (c Contract) Majors() []Contract {
 	out := append(slices.Clone(c.Former), c)
 	out[len(out)-1].Former = nil
@@ -83,7 +84,7 @@ func (c Contract) Majors() []Contract {
 	return out
 }
 
-// Infos returns the descriptions of the methods of all majors, sorted by name.
+// Infos returns the descriptions of the contract's methods, sorted by name. It includes the earlier major versions in Former.
 func (c Contract) Infos() []Info {
 	out := make([]Info, 0, len(c.Methods))
 	for _, major := range c.Majors() {

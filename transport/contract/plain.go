@@ -25,8 +25,8 @@ func ValidatePlain(path string, t reflect.Type) error {
 	return typeChecker{allowText: true}.check(path, t)
 }
 
-// EncodesAsText reports whether values of t are sent to other modules as the result of their MarshalText method. That is false for a
-// type that would be plain without the method, such as an integer with named values. Such a type is sent as its underlying value.
+// EncodesAsText reports whether values of t are sent to other modules as the result of their MarshalText method. It returns false for
+// a type that can be sent without that method, such as an integer with named values. Such a type is sent as its underlying value.
 func EncodesAsText(t reflect.Type) bool {
 	return reflect.PointerTo(t).Implements(textMarshaler) && reflect.PointerTo(t).Implements(textUnmarshaler) && typeChecker{}.check("", t) != nil
 }
@@ -36,10 +36,10 @@ var (
 	textUnmarshaler = reflect.TypeFor[encoding.TextUnmarshaler]()
 )
 
-// typeChecker checks recursively that a type is plain.
+// typeChecker checks recursively that values of a type can be sent to another node without loss. [ValidatePlain] has the rules.
 type typeChecker struct {
-	// allowText permits types that are encoded as text, and map keys that are not strings. If it is false, the checker accepts only
-	// the types that every release has accepted. The encoding of those types must not change.
+	// allowText permits types with a MarshalText method, and map keys that are not strings. If it is false, the checker accepts only
+	// the types that the oldest releases accept too. The encoding of those types must not change.
 	allowText bool
 	// ancestors holds the types that enclose the current one, in order to detect recursive types.
 	ancestors []reflect.Type

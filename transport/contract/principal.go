@@ -25,8 +25,8 @@ type Principal struct {
 	signature *Signature
 }
 
-// Signature proves to other nodes that a gateway has authenticated a principal. Text is the signature, and By holds the certificates
-// of the node that made it. It is for the kernel.
+// Signature proves to other nodes that a gateway has authenticated a request's user. Text is the signature, and By holds the
+// certificates of the node that made it. Only holon itself uses this type.
 type Signature struct{ Text, By string }
 
 // Signature returns the gateway's signature of the principal, or the zero Signature if the principal was created in this process. It
@@ -53,18 +53,18 @@ func (p Principal) Anonymous() bool { return p.Subject == "" && p.Key == "" && l
 // External reports whether the principal is a user of an external token issuer. Such a user has no account in this program.
 func (p Principal) External() bool { return strings.Contains(p.Subject, "|") }
 
-// ModulePrincipal returns the principal with which module c calls a method that the program has granted to it (see
-// modules.Module.Grant). It stands for the module and not for a user, and has the admin role.
+// ModulePrincipal returns the identity under which module c calls a method on its own behalf, and not for a user. The identity has the
+// admin role. A program permits such calls with modules.Module.Grant.
 func ModulePrincipal(c Caller) Principal {
 	return Principal{Subject: moduleSubjectPrefix + string(c), Roles: []string{RoleAdmin}}
 }
 
-// moduleSubjectPrefix begins the subject of a module's principal. No user has such a subject: an account's is a UUID, and an external
-// user's contains "|".
+// moduleSubjectPrefix begins Principal.Subject if the caller is a module that acts on its own behalf. No user's ID can begin like
+// this: the ID of an account is a UUID, and that of an external user contains "|".
 const moduleSubjectPrefix = "module:"
 
-// Module reports whether the principal is a module that calls with a grant. Such a principal is valid for that one call: the node of
-// the called module creates it, and no other node accepts it.
+// Module reports whether the principal is a module that calls on its own behalf (see modules.Module.Grant), and not a user. Such a
+// principal is valid for that one call: the node of the called module creates it, and no other node accepts it.
 func (p Principal) Module() bool {
 	return strings.HasPrefix(p.Subject, moduleSubjectPrefix) && !p.External()
 }

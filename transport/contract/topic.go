@@ -8,22 +8,21 @@ import (
 	"time"
 )
 
-// Topic describes a kind of event that a module publishes. The event type E must be plain, like the request of a [Method]. Change E
-// only by adding fields, because a subscriber may run an older release, and may get replays of events that are days old.
+// Topic describes a kind of event that a module publishes. The event type E must survive encoding without loss; [ValidatePlain] has
+// the rules. Change E only by adding fields, because a subscriber may run an older release, and may get replays of events that are
+// days old.
 type Topic[E any] struct {
 	// Name has the form "<module>.<past participle>" in snake_case, such as "order.created". It must be unique in the program.
 	Name string
 	// Schema is the version of E's structure. It starts at 1.
 	Schema int
-	// Key returns what an event is about, such as the ID of an order. A subscriber gets the events with the same key in order.
-	//
-	// Key may be nil if the topic's events come only from inlets. The key is then that of the broker's message, or else the message's
-	// id.
+	// Key returns what an event is about, such as the ID of an order. A subscriber gets the events with the same key in order. Key may
+	// be nil if the topic's events come only from external brokers or webhooks. The key is then that of the broker's message, or else
+	// the message's id.
 	Key func(E) string
-	// Version returns the version that the entity named by Key has after the change. It must increase with every event for a key,
-	// across all topics, so that a subscriber can distinguish an old event from a new one.
-	//
-	// Version may be nil if the topic's events come only from inlets. The version is then 0.
+	// Version returns the version that the event's entity, such as an order, has after the change. It must increase with every event
+	// for the same key, across all topics, so that a subscriber can recognise an old event. Version may be nil if the topic's events
+	// come only from external brokers or webhooks. The version is then 0.
 	Version func(E) int64
 }
 
@@ -44,8 +43,9 @@ func (t Topic[E]) Fact(e E) Fact {
 	return f
 }
 
-// Decode parses the JSON of an event that an inlet has received, and returns it as a Fact. It returns an error if the JSON does not
-// fit E, if Key returns an empty key, or if a function of the topic or a method of E panics.
+// Decode parses the JSON of an event that has arrived from a broker or webhook, and returns the event ready to be published. It
+// returns an error if the JSON does not fit E, or if Key returns an empty key. A panic in a function of the topic or in a method of E
+// becomes an error too.
 func (t Topic[E]) Decode(data []byte) (f Fact, err error) {
 	defer func() {
 		if p := recover(); p != nil {
@@ -93,8 +93,9 @@ type Subscriber struct {
 	Topics []AnyTopic
 	// Replayable allows an operator to deliver past events to the subscriber again.
 	Replayable bool
-	// Forgets declares that the subscriber has an events.Forget handler. holon then corrects the subscriber's data automatically after
-	// its own module, or the publishing module, has been restored from a backup.
+	// Forgets declares that the subscriber has an events.Forget handler, which removes the subscriber's data about an entity. holon
+	// can then repair the subscriber's data automatically after a restore from a backup. That applies to a restore of the subscriber's
+	// module, and of the publishing module.
 	Forgets bool
 	// Timeout limits how long the preparation of one event may take (see events.OnPrepared). 0 means the setting delivery.timeout.
 	//

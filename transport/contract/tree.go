@@ -2,8 +2,8 @@ package contract
 
 import "time"
 
-// Tree holds the calls that a measured request has made, or those that the handler of one call has made. Copies of a Tree share
-// memory, so do not modify one.
+// Tree holds the calls that a request or a method's handler has made, each with its nested calls. Copies of a Tree share memory, so do
+// not modify a Tree.
 type Tree struct {
 	// Calls lists the calls in the order in which they began.
 	Calls []Branch `json:"calls,omitempty"`
@@ -16,19 +16,21 @@ type Tree struct {
 type Branch struct {
 	Call
 
-	// Site is the file and line from which the call was made. It may be missing for a handler's first call, as long as no handler on
-	// the route has made two calls.
+	// Site is the source file and line from which the call was made. It may be empty for a handler's first call, until some handler of
+	// the same HTTP route has made two calls.
 	Site string `json:"site,omitempty"`
 	// Goroutine is 0 for a call from the goroutine of the request or the handler. Every other goroutine has its own number.
 	Goroutine uint64 `json:"goroutine,omitempty"`
-	// Served is the part of Took that was spent on the called module's node. The remainder was spent on the network, on encoding, and
-	// waiting for a connection.
+	// Served is how much of the call's duration was spent on the called module's node. The remainder was spent on the network, on
+	// encoding, and waiting for a connection.
 	Served time.Duration `json:"served_ns"`
 	// Unavailable is true if the call failed with status.Unavailable or status.DeadlineExceeded.
 	Unavailable bool `json:"unavailable,omitempty"`
-	// Unseen is true if the called node did not report Served and Inside, because it runs an older release or did not respond.
+	// Unseen is true if the called node did not report its handler's duration and nested calls. That happens if the node runs an older
+	// release or did not respond.
 	Unseen bool `json:"unseen,omitempty"`
-	// Again counts further calls of the same method that did not fit into the tree. The tree's More includes them.
+	// Again is the number of further calls of the same method that were omitted because the tree was full. They are also counted in
+	// Tree.More.
 	Again int `json:"again,omitempty"`
 	// Inside holds the calls that the method's handler made.
 	Inside Tree `json:"inside,omitzero"`

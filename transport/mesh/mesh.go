@@ -24,18 +24,21 @@ import (
 
 // Params holds the settings and dependencies of a Node.
 type Params struct {
-	// Name and Boot identify this process to its peers: Boot differs for each start of a node. Release is the version of the program.
+	// Name is the node's name. Boot is an ID that differs for each start of the node. Together they identify this process to its
+	// peers. Release is the version of the program.
 	Name, Boot, Release string
 	// Contracts lists the contracts of all modules that this node may call or offer.
 	Contracts []contract.Contract
 	// Cluster returns the id of this node's cluster, or "" if the node has not joined one yet.
 	Cluster func() string
-	// Instancer returns the source of a module's instances. Version returns the version of the module that an instance runs.
+	// Instancer returns the service discovery source that reports on which nodes a module runs. Version returns the version of the
+	// module that an instance runs.
 	Instancer func(module string) sd.Instancer
 	Version   func(module string, in balance.Instance) string
-	// Guards holds the balance guards of the called modules. It may be nil.
+	// Guards holds the load balancer's protection against failing instances, for each called module. It may be nil.
 	Guards *balance.Guards
-	// Trust authenticates the peer of each connection.
+	// Guards splits the calls to each module between the module's versions, and withdraws a version that fails too often. It may be
+	// nil.
 	Trust *trust.PeerAuth
 	// Wait is the longest time that a call waits for an instance of its module. 0 means 4 s.
 	Wait    time.Duration
@@ -50,7 +53,8 @@ type Node struct {
 	metrics *wire.Metrics
 	remote  *rpc.Remote
 
-	// Attach sets these fields. port stays nil if the node accepts no requests from other gateways.
+	// These fields handle incoming calls and HTTP requests, and are set by Attach. port stays nil if the node accepts no requests from
+	// other gateways.
 	dispatcher *rpc.Dispatcher
 	server     *wire.Server
 	port       *adapter.Port
@@ -77,7 +81,7 @@ func New(p Params) (*Node, error) {
 	return n, nil
 }
 
-// Remote returns the client for calls to other nodes. The caller passes it to the dispatcher, and has to start and stop it.
+// Remote returns the client for calls to other nodes. The caller passes it to rpc.New, and has to start and stop it.
 func (n *Node) Remote() *rpc.Remote { return n.remote }
 
 // Attach routes incoming calls to the dispatcher, and HTTP requests from other gateways to the adapter. Those gateways may open up to
@@ -161,8 +165,8 @@ func (n *Node) Close() error {
 	return err
 }
 
-// Probe reports whether the process with the given node name and boot id responds at addr. It returns false if another process has
-// taken over the address.
+// Probe reports whether a specific process responds at addr. node is its name, and boot is the ID of that start of the node. Probe
+// returns false if another process has taken over the address.
 func (n *Node) Probe(ctx context.Context, addr, node, boot string) bool {
 	conn, err := n.dial(ctx, balance.Instance{ID: node + "~" + boot, Addr: addr})
 	if err != nil {

@@ -44,7 +44,7 @@ func apiError(code, message string) error {
 }
 
 // entryError returns the error for one entry of a PutEvents response, or nil if the entry was accepted. An unknown error code does not
-// count against the event, because the account may be at fault.
+// use up the event's attempts, because the AWS account may be at fault.
 func entryError(result types.PutEventsResultEntry) error {
 	code := aws.ToString(result.ErrorCode)
 	switch code {

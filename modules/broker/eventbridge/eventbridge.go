@@ -25,7 +25,7 @@ import (
 	"holon/modules/broker/internal/fanout"
 )
 
-// Kind returns the kind of broker named eventbridge. It supports only outlets.
+// Kind returns the description of the broker "eventbridge", for cmd.Program.Brokers. It supports only sending.
 func Kind() broker.Kind {
 	return broker.Kind{
 		Name: "eventbridge",
@@ -35,7 +35,7 @@ func Kind() broker.Kind {
 	}
 }
 
-// target holds the settings of an outlet.
+// target holds the settings for sending events to Amazon EventBridge.
 type target struct {
 	Bus                 string        `yaml:"bus" help:"name or ARN of the event bus"`
 	Region              string        `yaml:"region" help:"AWS region; empty means that of the bus's ARN, of AWS_REGION or of the profile"`

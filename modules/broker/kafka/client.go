@@ -47,7 +47,8 @@ func newClient(settings clusterSettings, options ...kgo.Opt) (*client, error) {
 	return c, nil
 }
 
-// OnBrokerConnect implements kgo.HookBrokerConnect.
+// OnBrokerConnect records the result of a connection attempt, so that a later timeout can report the real cause. franz-go calls it as
+// a kgo.HookBrokerConnect.
 func (c *client) OnBrokerConnect(_ kgo.BrokerMetadata, _ time.Duration, _ net.Conn, err error) {
 	if err == nil {
 		c.lastConnectErr.Store(nil)
@@ -56,8 +57,9 @@ func (c *client) OnBrokerConnect(_ kgo.BrokerMetadata, _ time.Duration, _ net.Co
 	}
 }
 
-// abort closes the client and returns the reason of the first close, so that concurrent calls all report the original cause. If ctx
-// has ended, the reason is replaced by the last connection error, or else by the context's error.
+// abort closes the client because of reason, and returns the error to report. If the client was already closed, that is the earlier
+// reason, so that concurrent calls all report the original cause. If ctx has ended, reason is first replaced by the last connection
+// error, or else by the context's error.
 func (c *client) abort(ctx context.Context, reason error) error {
 	if ctx.Err() != nil {
 		reason = unconfirmedError(ctx.Err())

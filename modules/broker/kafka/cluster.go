@@ -21,7 +21,7 @@ import (
 
 const dialTimeout = 5 * time.Second
 
-// clusterSettings holds the settings that outlets and inlets have in common.
+// clusterSettings holds the settings for connecting to a Kafka cluster, which are the same for sending and for receiving.
 type clusterSettings struct {
 	brokers  []string
 	useTLS   bool
@@ -52,8 +52,8 @@ func (c clusterSettings) clientOptions(env broker.Env) ([]kgo.Opt, error) {
 		kgo.SeedBrokers(c.brokers...),
 		kgo.ClientID(cmp.Or(env.Program, "holon") + "." + env.Name + "." + env.Node),
 		kgo.DisableClientMetrics(),
-		// The relay and the inlet do their own retries, and report the reason to operators meanwhile. The client therefore retries
-		// only long enough to find a new leader.
+		// The callers of the client retry by themselves, and show operators the reason meanwhile. The client therefore retries only
+		// long enough to find a new leader.
 		kgo.RequestRetries(3),
 		kgo.MetadataMinAge(250 * time.Millisecond),
 		kgo.MetadataMaxAge(30 * time.Second),

@@ -23,7 +23,7 @@ import (
 	"holon/modules/broker/internal/pattern"
 )
 
-// Kind returns the kind of broker named kafka. It supports outlets and inlets.
+// Kind returns the description of the broker "kafka", for cmd.Program.Brokers. It supports both sending and receiving.
 func Kind() broker.Kind {
 	return broker.Kind{
 		Name: "kafka",
@@ -47,7 +47,7 @@ var compressionCodecs = map[string]kgo.CompressionCodec{
 	"lz4": kgo.Lz4Compression(), "zstd": kgo.ZstdCompression(),
 }
 
-// target holds the settings of an outlet.
+// target holds the settings for sending events to Kafka.
 type target struct {
 	Brokers     []string      `yaml:"brokers" help:"host:port of one or more brokers of the cluster"`
 	Topic       string        `yaml:"topic" help:"Kafka topic to write to; {topic} in it stands for the event's topic, as in shop.{topic}"`
@@ -82,7 +82,7 @@ func (t *target) Validate() error {
 	)
 }
 
-// source holds the settings of an inlet.
+// source holds the settings for receiving messages from Kafka.
 type source struct {
 	Brokers        []string      `yaml:"brokers" help:"host:port of one or more brokers of the cluster"`
 	Topic          string        `yaml:"topic" help:"Kafka topic to read"`

@@ -18,24 +18,24 @@ import (
 // minCommitInterval is the minimum time between two commits. It keeps a busy inlet from flooding the group's coordinator.
 const minCommitInterval = 100 * time.Millisecond
 
-// offsetCommitter commits the offsets of stored records to the consumer group, for the partitions that this member owns. It saves them
-// in the inlet's Positions too.
+// offsetCommitter commits offsets to the Kafka consumer group once their records are in the module's database. It handles only the
+// partitions that this member owns. It also saves the offsets in that database, through broker.Positions.
 type offsetCommitter struct {
 	topic        string
 	guard        *resetGuard
 	commitNeeded chan struct{}
 	// commitMu is held during a commit, so that a partition is not given up while its offset is being committed.
 	commitMu sync.Mutex
-	// pending maps each owned partition to its *pendingRecord. The entry is deleted when the partition is lost, so a Store that
-	// returns after a rebalance cannot move the new owner's offset back.
+	// pending maps each partition that this member owns to its *pendingRecord. The entry is deleted when the partition goes to another
+	// member. A batch that finishes after the rebalance therefore cannot move the new owner's offset back.
 	pending sync.Map
 }
 
 // pendingRecord holds the last stored record of a partition. It is nil once that record's offset is committed.
 type pendingRecord = atomic.Pointer[kgo.Record]
 
-// track prepares a commit of records, which holds the last polled record of each partition. The caller calls the returned function when
-// the records are stored, which schedules the commit of their offsets. Rebalances must stay blocked from the poll until track returns.
+// track prepares to commit the offsets of one poll. records holds the last polled record of each partition. Call markStored when the
+// records are in the database, to schedule the commit. Rebalances must stay blocked from the poll until track returns.
 func (o *offsetCommitter) track(records []*kgo.Record) (markStored func()) {
 	last := map[*pendingRecord]*kgo.Record{}
 	for _, r := range records {
@@ -68,7 +68,7 @@ func (o *offsetCommitter) run(ctx context.Context, c *kgo.Client) error {
 	}
 }
 
-// commit saves the pending offsets in the inlet's Positions, and then commits them to the group.
+// commit saves the pending offsets in the module's database, and then commits them to the consumer group.
 func (o *offsetCommitter) commit(ctx context.Context, c *kgo.Client) error {
 	o.commitMu.Lock()
 	defer o.commitMu.Unlock()

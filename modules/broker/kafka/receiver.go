@@ -62,7 +62,8 @@ func (s *source) Open(env broker.Env) (broker.Receiver, error) {
 	)}, nil
 }
 
-// Shared returns true, because Kafka assigns each partition to one member of the group.
+// Shared returns true, so all replicas of the module receive at once. That keeps the order of each key, because Kafka assigns each
+// partition to one member of the group.
 func (*receiver) Shared() bool { return true }
 
 func (r *receiver) Receive(ctx context.Context, sink broker.Sink) error {
@@ -122,7 +123,7 @@ func (r *receiver) consume(ctx context.Context, c *client, offsets *offsetCommit
 		records, committable, err := offsets.guard.filter(ctx, fetches)
 		markStored := offsets.track(committable)
 		// Store may block for minutes, so a rebalance must not wait for it. A member that takes over a partition starts at the
-		// committed offset. If both members store a message, the inlet's receipts drop the second copy.
+		// committed offset. If both members store a message, the second copy is recognised by its ID and dropped.
 		c.AllowRebalance()
 		if err != nil {
 			return fmt.Errorf("read the inlet's position: %w", err)

@@ -12,21 +12,22 @@ import (
 	"holon/modules/broker"
 )
 
-// resetGuard keeps the inlet from storing old records again after its offsets were reset or lost. Below a partition's floor (see
-// broker.Positions), the inlet can no longer recognise duplicates. The guard does respect an offset that an operator has committed for
-// the group, for example after a restore.
+// resetGuard keeps old Kafka records from being processed twice after the consumer group's offsets were reset or lost. Duplicates can
+// be recognised only from a certain offset of each partition, called its floor, so the guard skips the records below it. It does
+// respect an offset that an operator has committed for the group, for example after a restore.
 type resetGuard struct {
 	positions broker.Positions
 	log       *slog.Logger
-	// namePrefix begins the name of each partition in positions, and identifies the inlet and the topic. It includes the topic's id,
-	// because a topic that is created again reuses its offsets.
+	// namePrefix begins the name under which each partition's offset is saved. It identifies this consumer's configuration entry (the
+	// inlet) and the topic. It includes the topic's id, because a topic that is created again reuses its offsets.
 	namePrefix string
 	// cursors maps each partition to its *partitionCursor.
 	cursors sync.Map
 }
 
-// partitionCursor holds the next offset that is expected from a partition. floor and floorTime are zero until the client jumps back to
-// an earlier offset, and are loaded then.
+// partitionCursor tracks the reading of one partition. nextOffset is the offset that is expected next. floor is the lowest offset at
+// which duplicates can still be recognised, and floorTime is when reading reached it. Both are loaded only when the client jumps back
+// to an earlier offset.
 type partitionCursor struct {
 	nextOffset, floor int64
 	floorTime         time.Time
@@ -34,9 +35,11 @@ type partitionCursor struct {
 
 func (g *resetGuard) positionName(partition int32) string { return fmt.Sprint(g.namePrefix, partition) }
 
-// adjustStartOffsets sets the start of each newly assigned partition to its floor, if the group has lost its offset. It then calls
-// commitEndOffsets for the partitions that still start at their end. If fromLatest is true, it also records that the records before
-// the start offsets were skipped.
+// adjustStartOffsets decides where to start reading newly assigned partitions. If the group has lost a partition's offset, reading
+// starts at the lowest offset at which duplicates can still be recognised.
+//
+// It then calls commitEndOffsets for the partitions that still start at their end. If fromLatest is true, it also records that the
+// records before the start offsets were skipped.
 func (g *resetGuard) adjustStartOffsets(ctx context.Context, starts map[int32]kgo.Offset, fromLatest bool, commitEndOffsets func() error) error {
 	for partition, start := range starts {
 		floor, at, err := g.positions.Floor(ctx, g.positionName(partition))
@@ -69,8 +72,9 @@ func (g *resetGuard) adjustStartOffsets(ctx context.Context, starts map[int32]kg
 // filter drops the fetched records that are too old to be recognised as duplicates, and returns the others in toStore. committable has
 // the last record of each partition whose offset may be committed once toStore is stored.
 //
-// A broker that has lost records reuses their offsets for new records. After a reset, the client therefore reads from the start of the
-// partition. A record counts as old only if its offset is below the floor and its timestamp is not after the floor's time.
+// A record counts as old only if both its offset and its timestamp are old, compared with the result of Positions.Floor. The offset
+// alone is not enough, because a broker that has lost records reuses their offsets for new records. For the same reason, the client
+// reads from the start of the partition after a reset.
 func (g *resetGuard) filter(ctx context.Context, fetches kgo.Fetches) (toStore, committable []*kgo.Record, err error) {
 	fetches.EachPartition(func(p kgo.FetchTopicPartition) {
 		found, _ := g.cursors.LoadOrStore(p.Partition, new(partitionCursor))

@@ -24,7 +24,8 @@ import (
 // diagnoseAfter is how long records may stay unconfirmed before the sender checks for the cause.
 const diagnoseAfter = time.Second
 
-// The weights with which sender.sendLock is acquired: shared for a batch, and exclusive for a record that is sent alone.
+// These weights make the semaphore sender.sendLock work as a read-write lock. Ordinary batches share the lock. A record that must be
+// sent alone takes it exclusively.
 const (
 	sharedWeight    = 1
 	exclusiveWeight = math.MaxInt32
@@ -32,8 +33,9 @@ const (
 
 var errClosed = errors.New("the outlet is closed")
 
-// sender implements broker.Sender. It replaces its client after each failure of the broker. franz-go keeps a record that may have
-// reached the broker until the result is known, so only closing the client guarantees that its buffer is empty.
+// sender sends events to Kafka. It replaces its franz-go client after each failure of the broker, in order to discard unconfirmed
+// records. franz-go keeps a record that may have reached the broker until the result is known, so only closing the client empties its
+// buffer.
 type sender struct {
 	settings target
 	options  []kgo.Opt

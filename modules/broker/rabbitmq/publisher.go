@@ -116,9 +116,11 @@ func (p *publisher) closedChannelError(size int) error {
 	return errors.New("RabbitMQ closed the channel because another message was too large")
 }
 
-// unroutableError returns the error for a message that no queue has accepted. The error does not count against the event, because a
-// missing queue or binding is a fault in the broker's setup. If the event were parked, the next event with its key could overtake it,
-// and an operator would have to retry every event that was sent while the queue was missing.
+// unroutableError returns the error for a message that no queue has accepted. A missing queue or binding is a fault in the broker's
+// setup, so the error does not use up the event's attempts.
+//
+// Otherwise the event would become a dead letter, and the next event with its key could overtake it. An operator would also have to
+// retry every event that was sent while the queue was missing.
 func (p *publisher) unroutableError(key string) error {
 	if p.target.Exchange == "" {
 		return fmt.Errorf("RabbitMQ has no queue %q: create it in RabbitMQ, or set create to true", key)

@@ -17,7 +17,7 @@ import (
 	"holon/modules/broker/internal/pattern"
 )
 
-// Kind returns the kind of broker named rabbitmq. It supports outlets and inlets.
+// Kind returns the description of the broker "rabbitmq", for cmd.Program.Brokers. It supports both sending and receiving.
 func Kind() broker.Kind {
 	return broker.Kind{
 		Name: "rabbitmq",
@@ -31,7 +31,7 @@ func Kind() broker.Kind {
 // maxNameBytes is AMQP's limit for a routing key and for the name of an exchange or a queue, in bytes.
 const maxNameBytes = 255
 
-// target holds the settings of an outlet.
+// target holds the settings for sending events to RabbitMQ.
 type target struct {
 	URL          string      `yaml:"url" help:"amqps://HOST[:PORT][/VHOST], or amqp:// for a connection without TLS"`
 	User         string      `yaml:"user" like:"username" help:"user to log in as; empty means that the client certificate names the user"`
@@ -75,7 +75,7 @@ func (t *target) destination() string {
 	return "exchange " + t.Exchange
 }
 
-// source holds the settings of an inlet.
+// source holds the settings for receiving messages from RabbitMQ.
 type source struct {
 	URL          string     `yaml:"url" help:"amqps://HOST[:PORT][/VHOST], or amqp:// for a connection without TLS"`
 	User         string     `yaml:"user" like:"username" help:"user to log in as; empty means that the client certificate names the user"`

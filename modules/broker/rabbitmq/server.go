@@ -67,7 +67,7 @@ func (s serverSettings) authentication() (amqp.Authentication, error) {
 	return &amqp.ExternalAuth{}, nil
 }
 
-// dialer opens the connections of one outlet or inlet.
+// dialer opens connections to RabbitMQ for one sender or receiver.
 type dialer struct {
 	server serverSettings
 	tls    *tls.Config
@@ -75,7 +75,8 @@ type dialer struct {
 	connectionName string
 }
 
-// newDialer returns a dialer, or an error if the password or the certificates cannot be read. role is "outlet" or "inlet".
+// newDialer returns a dialer, or an error if the password or the certificates cannot be read. role is "outlet" for a sender, and
+// "inlet" for a receiver.
 func newDialer(s serverSettings, env broker.Env, role string) (dialer, error) {
 	if _, err := s.authentication(); err != nil {
 		return dialer{}, err

@@ -14,7 +14,7 @@ import (
 	"holon/transport/status"
 )
 
-// hook holds the settings of an inlet.
+// hook holds the settings for receiving webhooks.
 type hook struct {
 	Secret       string `yaml:"secret" secret:"optional" help:"whsec_ and base64, which the sender signs with; of several, separated by commas, any one will do"`
 	SecretFile   string `yaml:"secret_file" help:"file with the secret, or with one secret on each line"`
@@ -76,7 +76,8 @@ func (h *hook) toMessage(id string, header http.Header, body []byte) (broker.Mes
 	attributes, contentType := readAttributes(header), header.Get("Content-Type")
 	switch {
 	case h.TrustHeaders:
-		// The identity of the message is never trusted, because a copy with another ce-id would have a second effect.
+		// Never trust the headers that identify the message. An attacker could resend the request with another ce-id, and the copy
+		// would not be recognised as a duplicate.
 		delete(attributes, "specversion")
 		delete(attributes, "id")
 		delete(attributes, "source")

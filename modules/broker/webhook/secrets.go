@@ -53,8 +53,8 @@ func validateSecret(secret string) error {
 	return nil
 }
 
-// parseKeys parses secrets that are separated by commas or white space. The caller puts the name of the setting before the text of an
-// error, which makes it a sentence.
+// parseKeys parses secrets that are separated by commas or white space. The text of an error has no subject, so the caller must put
+// the name of the setting before it.
 func parseKeys(text string) (signingKeys, error) {
 	var keys signingKeys
 	for secret := range strings.FieldsFuncSeq(text, func(r rune) bool { return r == ',' || unicode.IsSpace(r) }) {

@@ -89,8 +89,8 @@ func (s *sender) newRequest(ctx context.Context, e broker.Event, c credentials) 
 	if c.authorization != "" {
 		header.Set("Authorization", c.authorization)
 	}
-	// A nil header is not sent. This one allows the transport to retry the request if the receiver has just closed the idle
-	// connection.
+	// net/http retries a POST only if it has an Idempotency-Key header. A retry is needed if the receiver has just closed the idle
+	// connection. The nil value enables the retry without sending the header.
 	header["Idempotency-Key"] = nil
 	request, err := http.NewRequestWithContext(ctx, http.MethodPost, c.url.String(), bytes.NewReader(body))
 	if err != nil {

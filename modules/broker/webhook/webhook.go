@@ -20,7 +20,7 @@ import (
 	"holon/modules/broker/internal/fanout"
 )
 
-// Kind returns the kind of broker named webhook. It supports outlets and inlets.
+// Kind returns the description of the broker "webhook", for cmd.Program.Brokers. It supports both sending and receiving.
 func Kind() broker.Kind {
 	return broker.Kind{
 		Name: "webhook",
@@ -31,7 +31,7 @@ func Kind() broker.Kind {
 	}
 }
 
-// target holds the settings of an outlet.
+// target holds the settings for sending events as webhooks.
 type target struct {
 	URL               string        `yaml:"url" secret:"optional" help:"where each event is posted; it is masked, as its path or query may be a secret"`
 	URLFile           string        `yaml:"url_file" help:"file with the URL"`

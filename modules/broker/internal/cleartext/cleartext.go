@@ -13,7 +13,7 @@ import (
 	"holon/configs"
 )
 
-// Policy holds the settings of an outlet or inlet that decide whether TLS is required.
+// Policy holds the settings that decide whether a connection to a broker requires TLS.
 type Policy struct {
 	// TLSRequested is true if use_tls or any setting under tls is set.
 	TLSRequested bool
@@ -22,7 +22,8 @@ type Policy struct {
 	Insecure       bool
 }
 
-// exposesCredentials reports whether a connection to host without TLS would break the package's rule.
+// exposesCredentials reports whether a connection to host without TLS would send credentials over the network. It returns false for a
+// loopback address, and if the setting insecure allows such connections.
 func (p Policy) exposesCredentials(host string) bool {
 	ip, _ := netip.ParseAddr(host) // ip is the zero Addr if host is a name
 	return p.HasCredentials && !p.Insecure && !ip.IsLoopback() && !strings.EqualFold(host, "localhost")

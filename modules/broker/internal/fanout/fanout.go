@@ -15,8 +15,8 @@ type Limiter struct {
 	timeout time.Duration
 
 	mu sync.Mutex
-	// healthy is shared by all running batches, and reportFault cancels it with the first fault as its cause. The next batch then
-	// replaces both.
+	// healthy is a context that is cancelled when a request shows that the receiver is failing. All running batches then stop starting
+	// requests. reportFault cancels it, with the first error as its cause. The next batch replaces both fields.
 	healthy     context.Context
 	reportFault context.CancelCauseFunc
 }
@@ -52,7 +52,8 @@ func (l *Limiter) Run(ctx context.Context, n int, request func(ctx context.Conte
 	return n, nil
 }
 
-// currentHealth returns l.healthy and its cancel function. It first replaces them if an earlier batch has reported a fault.
+// currentHealth returns the context that is cancelled when the receiver fails, and its cancel function. If an earlier batch has
+// already cancelled the context, it creates a new one.
 func (l *Limiter) currentHealth() (context.Context, context.CancelCauseFunc) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
