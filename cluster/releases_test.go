@@ -13,7 +13,7 @@ import (
 // TestFirstRelease decodes the gossip of release 0.1.
 func TestFirstRelease(t *testing.T) {
 	t.Parallel()
-	said := formatstest.ReleaseMessages(t, "0.1")
+	said := formatstest.LoadMessagesOfRelease(t, "0.1")
 	r, err := cluster.DecodeRecord(said["record"])
 	require.NoError(t, err)
 	require.Equal(t, cluster.NewRecord(cluster.Ready, true, "byyqdh7jk2m4n6p8", "127.0.0.1:7947", "0.1.0",
@@ -33,7 +33,7 @@ func TestFirstRelease(t *testing.T) {
 // TestFirstPages decodes a page of modules from the first release that had pages.
 func TestFirstPages(t *testing.T) {
 	t.Parallel()
-	said := formatstest.ReleaseMessages(t, "3a36957")["page"]
+	said := formatstest.LoadMessagesOfRelease(t, "3a36957")["page"]
 	m, err := cluster.DecodeHomes(said)
 	require.NoError(t, err)
 	require.Equal(t, said, m.Encode())
@@ -46,7 +46,7 @@ func TestFirstPages(t *testing.T) {
 // TestFirstKeysAndChains decodes several gossip keys and the chain of a home from the first release that had both.
 func TestFirstKeysAndChains(t *testing.T) {
 	t.Parallel()
-	said := formatstest.ReleaseMessages(t, "bf0921e")
+	said := formatstest.LoadMessagesOfRelease(t, "bf0921e")
 	r, err := cluster.DecodeRecord(said["record"])
 	require.NoError(t, err)
 	require.Equal(t, cluster.WithKeys(cluster.NewRecord(cluster.Ready, true, "secret", "10.0.0.5:7947", "0.1.0"), 0xba667178, 7), r)

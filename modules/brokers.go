@@ -55,7 +55,7 @@ func hasTopic(topics []contract.AnyTopic, name string) bool {
 
 // newOutletPublisher returns the publisher that sends a module's events to the configured brokers and webhooks. It returns nil if none
 // of the module's topics is sent there.
-func newOutletPublisher(owner partModule, n Node, p Placement, store *eventlog.Log, direct *events.Direct, log *slog.Logger) *outlets.Publisher {
+func newOutletPublisher(owner scopeModule, n Node, p Placement, store *eventlog.Log, direct *events.Direct, log *slog.Logger) *outlets.Publisher {
 	return outlets.New(outlets.Params{
 		Module: owner.Name, Public: owner.Public, Outlets: p.Outlets, Store: store, Direct: direct,
 		Env: broker.Env{Program: n.Program, Node: n.Name, Log: log, Roots: n.Roots},
@@ -64,7 +64,7 @@ func newOutletPublisher(owner partModule, n Node, p Placement, store *eventlog.L
 
 // outletRunners registers p, which sends a module's events to brokers, as a background worker of that module. The broker clients then
 // open when the module starts, and close after its relay has stopped. p may be nil.
-func outletRunners(name partName, p *outlets.Publisher) []moduleRunner {
+func outletRunners(name scopeModuleName, p *outlets.Publisher) []moduleRunner {
 	if p == nil {
 		return nil
 	}
@@ -89,11 +89,11 @@ func newInletHub(p Placement, metrics prometheus.Registerer) (*inlets.Hub, error
 	return inlets.NewHub(p.Inlets, metrics)
 }
 
-// newInletRun creates a module's inlets, which receive messages from brokers and webhooks. They record the IDs of received messages in
-// a table, to detect duplicates. Only a module with Inbound topics gets that table, so that the databases of other modules keep their
-// format.
-func newInletRun(
-	m partModule, p Placement, n Node, hub *inlets.Hub, db *storage.DB, store *eventlog.Log, outbox *events.Outbox, log *slog.Logger,
+// newModuleInlets creates a module's inlets, which receive messages from brokers and webhooks. They record the IDs of received
+// messages in a table, to detect duplicates. Only a module with Inbound topics gets that table, so that the databases of other modules
+// keep their format.
+func newModuleInlets(
+	m scopeModule, p Placement, n Node, hub *inlets.Hub, db *storage.DB, store *eventlog.Log, outbox *events.Outbox, log *slog.Logger,
 ) (*inlets.Run, error) {
 	params := inlets.RunParams{
 		Topics: m.Inbound, Subscribers: p.subscribers(), Outbox: outbox,

@@ -57,3 +57,18 @@ func (t *StatusTable) LeavingBy(isLeaving func() bool) { t.SetLeavingFunc(isLeav
 //
 //go:fix inline
 func (t *StatusTable) AwaitedBy(waitingFor func() string) { t.SetAwaitedFunc(waitingFor) }
+
+// Deprecated: Use [Host.StartConsumers].
+//
+//go:fix inline
+func (h *Host) StartRouters(ctx context.Context) error { return h.StartConsumers(ctx) }
+
+// Deprecated: Use [Host.StopConsumers].
+//
+//go:fix inline
+func (h *Host) StopRouters() { h.StopConsumers() }
+
+// Deprecated: Use [Host.StoreOpenProgress].
+//
+//go:fix inline
+func (h *Host) Opening() (module, progress string) { return h.StoreOpenProgress() }

@@ -21,10 +21,10 @@ import (
 // provideEventServices provides the objects that all modules of a node share for sending and receiving events. It also validates the
 // outlets, which send events to brokers.
 //
-// This file only constructs objects, and the [Host] starts them. Host.Start starts the watchers' receivers, Host.StartRouters the
+// This file only constructs objects, and the [Host] starts them. Host.Start starts the watchers' receivers, Host.StartConsumers the
 // consumers, and Host.StartRelays the outboxes.
 func provideEventServices() fx.Option {
-	shared := fx.Provide(events.NewLocal, events.NewClock, newDirect, newWatchHub, func(r prometheus.Registerer) (*events.Metrics, error) {
+	shared := fx.Provide(events.NewLocal, events.NewClock, newDirectPublisher, newWatchHub, func(r prometheus.Registerer) (*events.Metrics, error) {
 		m, err := events.NewMetrics(r)
 		if err != nil {
 			return nil, fmt.Errorf("register event metrics: %w", err)
@@ -34,7 +34,7 @@ func provideEventServices() fx.Option {
 	return fx.Options(shared, fx.Invoke(validateOutlets))
 }
 
-func newDirect(l *events.Local, d *rpc.Dispatcher, p Placement, o optionalServices) *events.Direct {
+func newDirectPublisher(l *events.Local, d *rpc.Dispatcher, p Placement, o optionalNodeServices) *events.Direct {
 	return events.NewDirect(l, events.NewTransport(d, o.Remote, p.subscribers()))
 }
 
@@ -54,9 +54,9 @@ type eventParams struct {
 	Tracer trace.TracerProvider `optional:"true"`
 }
 
-// newOutbox constructs the outbox of a module that has a database. runList.startRelays starts its relay, and runList.stopRelays stops
-// it.
-func newOutbox(owner partModule, params eventParams, db *storage.DB, store *eventlog.Log, outletPublisher *outlets.Publisher) (*events.Outbox, error) {
+// newOutbox constructs the outbox of a module that has a database. moduleRunList.startRelays starts its relay, and
+// moduleRunList.stopRelays stops it.
+func newOutbox(owner scopeModule, params eventParams, db *storage.DB, store *eventlog.Log, outletPublisher *outlets.Publisher) (*events.Outbox, error) {
 	var publisher events.Publisher = params.Direct
 	if outletPublisher != nil {
 		publisher = outletPublisher
@@ -69,9 +69,9 @@ func newOutbox(owner partModule, params eventParams, db *storage.DB, store *even
 	})
 }
 
-// newConsumer constructs the consumer that passes delivered events to a module's subscribers. runList.startRouters starts it, and
-// runList.stopRouters stops it.
-func newConsumer(owner partModule, params eventParams, pm partMiddleware, subscriptions []events.Subscription, inbox *eventlog.Log) (*events.Consumer, error) {
+// newConsumer constructs the consumer that passes delivered events to a module's subscribers. moduleRunList.startConsumers starts it, and
+// moduleRunList.stopConsumers stops it.
+func newConsumer(owner scopeModule, params eventParams, pm moduleMiddleware, subscriptions []events.Subscription, inbox *eventlog.Log) (*events.Consumer, error) {
 	middleware, err := pm.eventMiddleware()
 	if err != nil {
 		return nil, err
@@ -92,11 +92,11 @@ type watchDeclaration struct {
 	title, field string
 }
 
-func offerWatches(m Module) watchDeclaration {
+func offerWatchDeclaration(m Module) watchDeclaration {
 	return watchDeclaration{watching.Declaration{Name: m.Name, Host: m.Name, Topics: m.Watches}, "module " + m.Name, "Module.Watches"}
 }
 
-func surfaceWatches(m Module) watchDeclaration {
+func surfaceWatchDeclaration(m Module) watchDeclaration {
 	w := watchDeclaration{watching.Declaration{Name: m.Name + ".surface", Host: gatewayModule}, "the Surface of module " + m.Name, "Module.SurfaceWatches"}
 	if m.Surface != nil { // a program may set Surface to nil to remove a module's routes
 		w.Topics = m.SurfaceWatches
@@ -113,10 +113,10 @@ func (w watchDeclaration) newReceiver(hub *watching.Hub, watchers []events.Watch
 // newWatchHub creates the hub that broadcasts events to their watchers, the handlers that receive a topic on every instance. The hub
 // gets the declarations of all modules of the program, because it also sends events to other nodes. moduleRun.start opens the hub for
 // a module, and moduleRun.stop closes it.
-func newWatchHub(p Placement, d *rpc.Dispatcher, o optionalServices, log *slog.Logger, metrics prometheus.Registerer) (*watching.Hub, error) {
+func newWatchHub(p Placement, d *rpc.Dispatcher, o optionalNodeServices, log *slog.Logger, metrics prometheus.Registerer) (*watching.Hub, error) {
 	params := watching.Params{Dispatcher: d, Remote: o.Remote, Log: log, Metrics: metrics}
 	for _, m := range p.All {
-		for _, w := range []watchDeclaration{offerWatches(m), surfaceWatches(m)} {
+		for _, w := range []watchDeclaration{offerWatchDeclaration(m), surfaceWatchDeclaration(m)} {
 			if len(w.Topics) > 0 {
 				params.Declarations = append(params.Declarations, w.Declaration)
 			}
@@ -125,15 +125,15 @@ func newWatchHub(p Placement, d *rpc.Dispatcher, o optionalServices, log *slog.L
 	return watching.NewHub(params)
 }
 
-func newOfferReceiver(owner partModule, hub *watching.Hub, watchers []events.Watcher) (*watching.Receiver, error) {
-	return offerWatches(Module(owner)).newReceiver(hub, watchers)
+func newWatchReceiver(owner scopeModule, hub *watching.Hub, watchers []events.Watcher) (*watching.Receiver, error) {
+	return offerWatchDeclaration(Module(owner)).newReceiver(hub, watchers)
 }
 
 // provideSurfaceWatchers lets a module's HTTP routes receive the topics in Module.SurfaceWatches. It connects the event handlers
 // (watchers) that the Module.Surface constructor returns. If topics are listed and the constructor returns no watchers, the node fails
 // to start.
 func provideSurfaceWatchers(m Module) fx.Option {
-	w := surfaceWatches(m)
+	w := surfaceWatchDeclaration(m)
 	switch {
 	case slices.Contains(wiring.Inspect(fx.Provide(m.Surface)).Provides, wiring.KeyOf[[]events.Watcher]()):
 		return provideToGroup("receivers", w.newReceiver)

@@ -31,11 +31,11 @@ type nodeServices struct {
 	log         *slog.Logger
 }
 
-// runFactory calls a module's constructors and returns the result as a moduleRun. It does so when the node starts, and again whenever
-// a module restarts or moves to this node.
-type runFactory struct {
+// moduleRunFactory calls a module's constructors and returns the result as a moduleRun. It does so when the node starts, and again
+// whenever a module restarts or moves to this node.
+type moduleRunFactory struct {
 	*nodeServices
-	layout *layout
+	layout *wiringLayout
 	// values holds the dependencies that the node's initial modules get from the node.
 	values  wiring.Values
 	metrics *runmetrics.Node
@@ -45,13 +45,13 @@ type runFactory struct {
 	placedCacheSize, unplacedCacheSize int64
 }
 
-// newFirstRuns creates a moduleRun for every module that the node starts with, and returns them in start order. It calls the
+// constructInitialModules creates a moduleRun for every module that the node starts with, and returns them in start order. It calls the
 // constructors of the modules that have a separate fx.App. The other modules were constructed in the node's fx.App, and shared holds
 // their components.
-func (f *runFactory) newFirstRuns(shared components) (all runList, err error) {
+func (f *moduleRunFactory) constructInitialModules(shared moduleComponents) (all moduleRunList, err error) {
 	runs := make(map[string]*moduleRun)
 	for name, own := range shared.byModule() {
-		runs[name] = &moduleRun{components: *own, nodeServices: f.nodeServices, name: name}
+		runs[name] = &moduleRun{moduleComponents: *own, nodeServices: f.nodeServices, name: name}
 	}
 	for _, p := range f.layout.offers {
 		run := runs[p.owner]
@@ -59,7 +59,7 @@ func (f *runFactory) newFirstRuns(shared components) (all runList, err error) {
 		case run != nil && run.part != nil:
 			return nil, fmt.Errorf("module %s is placed twice", p.owner)
 		case p.hasOwnApp:
-			if run, err = f.wireRun(p, maps.Clone(f.values)); err != nil {
+			if run, err = f.constructInOwnApp(p, maps.Clone(f.values)); err != nil {
 				return nil, err
 			}
 		case run == nil:
@@ -74,17 +74,17 @@ func (f *runFactory) newFirstRuns(shared components) (all runList, err error) {
 	stores := len(all.stores())
 	f.placedCacheSize, f.unplacedCacheSize = totalPageCache/int64(max(stores, 1)), totalPageCache/int64(max(stores+f.layout.unplaced.countStores(), 1))
 	for _, run := range all {
-		if err := f.prepare(run); err != nil {
+		if err := f.finishSetup(run); err != nil {
 			return nil, err
 		}
 	}
 	return all, nil
 }
 
-// newRun constructs a module that restarts or that moves to this node. If a constructor panics, newRun returns an error, because the
-// node must keep serving its other modules. The caller must stop a result that is not nil, even after an error. If hidden is true, the
-// StatusTable does not show the new moduleRun until it has started.
-func (f *runFactory) newRun(p *part, hidden bool) (run *moduleRun, err error) {
+// constructModule constructs a module that restarts or that moves to this node. If a constructor panics, constructModule returns an
+// error, because the node must keep serving its other modules. The caller must stop a result that is not nil, even after an error. If
+// hidden is true, the StatusTable does not show the new moduleRun until it has started.
+func (f *moduleRunFactory) constructModule(p *modulePart, hidden bool) (run *moduleRun, err error) {
 	values := make(wiring.Values)
 	maps.Copy(values, f.layout.unplaced.values)
 	maps.Copy(values, f.values)
@@ -93,31 +93,31 @@ func (f *runFactory) newRun(p *part, hidden bool) (run *moduleRun, err error) {
 		wiring.Set(values, n)
 	}
 	err = defaultmetrics.Construct(func() error {
-		run, err = f.wireRun(p, values, fx.RecoverFromPanics())
+		run, err = f.constructInOwnApp(p, values, fx.RecoverFromPanics())
 		return err
 	})
 	if err != nil {
 		return nil, err
 	}
 	run.hidden = hidden
-	return run, f.prepare(run)
+	return run, f.finishSetup(run)
 }
 
-// wireRun constructs a module in a separate fx.App. It replaces the prometheus.Registerer in values, so that the module's metrics can
-// be unregistered when the module stops.
-func (f *runFactory) wireRun(p *part, values wiring.Values, options ...fx.Option) (*moduleRun, error) {
+// constructInOwnApp constructs a module in a separate fx.App. It replaces the prometheus.Registerer in values, so that the module's
+// metrics can be unregistered when the module stops.
+func (f *moduleRunFactory) constructInOwnApp(p *modulePart, values wiring.Values, options ...fx.Option) (*moduleRun, error) {
 	run := &moduleRun{nodeServices: f.nodeServices, name: p.owner, part: p, hooks: new(wiring.Lifecycle), metrics: f.metrics.NewRun()}
 	wiring.Set[prometheus.Registerer](values, run.metrics)
-	if err := f.layout.wireApp(p, values, f.log, run.hooks, fx.Options(options...), fx.Invoke(func(parts components) { run.components = parts })); err != nil {
+	if err := f.layout.buildFxApp(p, values, f.log, run.hooks, fx.Options(options...), fx.Invoke(func(parts moduleComponents) { run.moduleComponents = parts })); err != nil {
 		run.metrics.End()
 		return nil, err
 	}
 	return run, nil
 }
 
-// prepare finishes the setup of a module whose constructors have run. It limits the page cache of the module's database, creates the
+// finishSetup finishes the setup of a module whose constructors have run. It limits the page cache of the module's database, creates the
 // database's health check, and registers the module's handlers.
-func (f *runFactory) prepare(run *moduleRun) error {
+func (f *moduleRunFactory) finishSetup(run *moduleRun) error {
 	cache := f.placedCacheSize
 	if slices.Contains(f.layout.unplaced.offers, run.part) {
 		cache = f.unplacedCacheSize
@@ -129,5 +129,5 @@ func (f *runFactory) prepare(run *moduleRun) error {
 	if run.part != nil && !run.hidden {
 		f.statuses.Set(run.name, Starting)
 	}
-	return run.register()
+	return run.registerHandlers()
 }

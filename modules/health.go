@@ -21,13 +21,13 @@ var ErrStorageTimeout = errors.New("the storage does not respond in time")
 // healthChecker finds the modules of this node that cannot work.
 type healthChecker struct {
 	*nodeServices
-	runs *runTable
+	runs *moduleRunTable
 }
 
 // check returns an error for each module that cannot work, including modules that are starting or stopping. [Host.Check] has the
 // details.
 func (h healthChecker) check(ctx context.Context) map[string]error {
-	faults := h.probeRuns(ctx)
+	faults := h.checkModules(ctx)
 	for _, s := range h.statuses.All() {
 		if s.State != Ready && faults[s.Module] == nil {
 			faults[s.Module] = fmt.Errorf("module is %s", s.State)
@@ -36,10 +36,10 @@ func (h healthChecker) check(ctx context.Context) map[string]error {
 	return faults
 }
 
-// faultsWithLowDisks returns the modules' health errors for status reports, by module. Unlike check, it reports low disk space, and
+// faultsForStatusReport returns the modules' health errors for status reports, by module. Unlike check, it reports low disk space, and
 // does not report a module only because it is starting or stopping.
-func (h healthChecker) faultsWithLowDisks(ctx context.Context) map[string]error {
-	faults := h.probeRuns(ctx)
+func (h healthChecker) faultsForStatusReport(ctx context.Context) map[string]error {
+	faults := h.checkModules(ctx)
 	for _, d := range h.runs.eventAdmin().Disks() {
 		if d.Low && faults[d.Module] == nil {
 			faults[d.Module] = errDiskLow
@@ -48,11 +48,11 @@ func (h healthChecker) faultsWithLowDisks(ctx context.Context) map[string]error 
 	return faults
 }
 
-// probeRuns checks concurrently that all databases are writable, and returns the errors by module. The result also has an error for
+// checkModules checks concurrently that all databases are writable, and returns the errors by module. The result also has an error for
 // each stopped module, and for each [FromHTTP] module that fails its health check.
-func (h healthChecker) probeRuns(ctx context.Context) map[string]error {
+func (h healthChecker) checkModules(ctx context.Context) map[string]error {
 	probed := h.runs.placedRuns()
-	probes := collect(probed, func(run *moduleRun) []*storeProbe { return run.probes })
+	probes := collectFromModules(probed, func(run *moduleRun) []*storeProbe { return run.probes })
 	errs := mapConcurrently(probes, func(p *storeProbe) error { return p.check(ctx) })
 	faults := make(map[string]error)
 	for i, p := range probes {
@@ -63,7 +63,7 @@ func (h healthChecker) probeRuns(ctx context.Context) map[string]error {
 	for module, err := range h.adapter.Faults() {
 		faults[module] = errors.Join(faults[module], err)
 	}
-	h.runs.adjustFaults(faults, probed)
+	h.runs.updateHealthErrors(faults, probed)
 	return faults
 }
 
@@ -73,11 +73,11 @@ type storeProbe struct {
 	store *storage.DB
 
 	mu      sync.Mutex
-	current *probeCall // nil while no check is in flight
+	current *runningStoreCheck // nil while no check is in flight
 }
 
-// probeCall is one running check of a database, for which several callers may wait.
-type probeCall struct {
+// runningStoreCheck is one running check of a database, for which several callers may wait.
+type runningStoreCheck struct {
 	done chan struct{}
 	err  error // valid after done is closed
 }
@@ -87,7 +87,7 @@ type probeCall struct {
 func (p *storeProbe) check(ctx context.Context) error {
 	p.mu.Lock()
 	if p.current == nil {
-		p.current = &probeCall{done: make(chan struct{})}
+		p.current = &runningStoreCheck{done: make(chan struct{})}
 		go p.run(context.WithoutCancel(ctx), p.current)
 	}
 	call := p.current
@@ -100,7 +100,7 @@ func (p *storeProbe) check(ctx context.Context) error {
 	}
 }
 
-func (p *storeProbe) run(ctx context.Context, call *probeCall) {
+func (p *storeProbe) run(ctx context.Context, call *runningStoreCheck) {
 	call.err = p.store.Check(ctx)
 	p.mu.Lock()
 	p.current = nil

@@ -27,8 +27,8 @@ import (
 
 // Host starts and stops the modules of one node. Only holon itself uses it; module authors do not need it.
 //
-// A starting node calls ClaimStores, OpenStores, ClaimHomes, Start, StartRouters and StartRelays, in this order. A step that fails
-// undoes its partial work. A stopping node calls StopRelays, StopRouters, Shutdown and CloseStores.
+// A starting node calls ClaimStores, OpenStores, ClaimHomes, Start, StartConsumers and StartRelays, in this order. A step that fails
+// undoes its partial work. A stopping node calls StopRelays, StopConsumers, Shutdown and CloseStores.
 //
 // StartModules and StopModules take the same steps for some modules while the others keep running. Prepare and StartModules add a
 // module to a running node. Hold and Remove take a module away.
@@ -37,9 +37,9 @@ import (
 // or stops. Methods that only read may be called at any time.
 type Host struct {
 	node    *nodeServices
-	layout  *layout
-	factory *runFactory
-	runs    *runTable
+	layout  *wiringLayout
+	factory *moduleRunFactory
+	runs    *moduleRunTable
 	health  healthChecker
 	// mesh is nil on a node that does not connect to other nodes.
 	mesh *mesh.Node
@@ -47,8 +47,8 @@ type Host struct {
 	claimHome claimHomeFunc
 }
 
-// optionalMesh is the fx parameter for the node's connections to other nodes, which a single node lacks.
-type optionalMesh struct {
+// optionalMeshParams is the fx parameter for the node's connections to other nodes, which a single node lacks.
+type optionalMeshParams struct {
 	fx.In
 
 	Mesh *mesh.Node `optional:"true"`
@@ -56,23 +56,23 @@ type optionalMesh struct {
 
 // newHost creates the Host, and constructs the modules that the node starts with.
 func newHost(
-	l *layout, shared components, values wiring.Values, d *rpc.Dispatcher, a *adapter.Adapter, local *events.Local, statuses *StatusTable, log *slog.Logger,
-	registry prometheus.Registerer, hub *watching.Hub, inletHub *inlets.Hub, optional optionalMesh,
+	l *wiringLayout, shared moduleComponents, values wiring.Values, d *rpc.Dispatcher, a *adapter.Adapter, local *events.Local, statuses *StatusTable, log *slog.Logger,
+	registry prometheus.Registerer, hub *watching.Hub, inletHub *inlets.Hub, optional optionalMeshParams,
 ) (*Host, error) {
 	metrics, err := runmetrics.New(registry)
 	if err != nil {
 		return nil, fmt.Errorf("register the metrics of modules: %w", err)
 	}
 	s := &nodeServices{dispatcher: d, adapter: a, localEvents: local, watchHub: hub, statuses: statuses, log: log}
-	h := &Host{node: s, layout: l, factory: &runFactory{nodeServices: s, layout: l, values: values, metrics: metrics}, mesh: optional.Mesh}
+	h := &Host{node: s, layout: l, factory: &moduleRunFactory{nodeServices: s, layout: l, values: values, metrics: metrics}, mesh: optional.Mesh}
 	l.hostCreated = true
-	all, err := h.factory.newFirstRuns(shared)
+	all, err := h.factory.constructInitialModules(shared)
 	if err != nil {
 		return nil, err
 	}
-	h.runs = newRunTable(l, inletHub, all)
+	h.runs = newModuleRunTable(l, inletHub, all)
 	h.health = healthChecker{nodeServices: s, runs: h.runs}
-	statuses.setFaultsFunc(h.health.faultsWithLowDisks)
+	statuses.setFaultsFunc(h.health.faultsForStatusReport)
 	l.warnAboutSharedValues(log)
 	warnAboutUnboundMethods(log, l.placement.All)
 	return h, nil
@@ -132,11 +132,13 @@ func (h *Host) StopTimeout() time.Duration {
 	return sum
 }
 
-// StartRouters starts each module's event consumer, which passes delivered events to the handlers of the module's subscribers.
-func (h *Host) StartRouters(ctx context.Context) error { return h.runs.placedRuns().startRouters(ctx) }
+// StartConsumers starts each module's event consumer, which passes delivered events to the handlers of the module's subscribers.
+func (h *Host) StartConsumers(ctx context.Context) error {
+	return h.runs.placedRuns().startConsumers(ctx)
+}
 
-// StopRouters stops the modules' event consumers, and waits for the event handlers that are running.
-func (h *Host) StopRouters() { h.runs.placedRuns().stopRouters() }
+// StopConsumers stops the modules' event consumers, and waits for the event handlers that are running.
+func (h *Host) StopConsumers() { h.runs.placedRuns().stopConsumers() }
 
 // StartRelays starts to deliver the modules' events, and to receive messages from brokers.
 func (h *Host) StartRelays(ctx context.Context) error { return h.runs.placedRuns().startRelays(ctx) }
@@ -185,7 +187,7 @@ func (h *Host) StartModules(ctx context.Context, names ...string) error {
 		}
 	}
 	for index, run := range runs {
-		if runs[index], err = h.replaceStoppedRun(ctx, run); err != nil {
+		if runs[index], err = h.reconstructIfStopped(ctx, run); err != nil {
 			runs = runs[:index+1]
 			return h.recordFailedStart(runs, errors.Join(err, runs.stopAndClose(ctx)))
 		}
@@ -201,7 +203,7 @@ func (h *Host) StartModules(ctx context.Context, names ...string) error {
 }
 
 // recordFailedStart marks the modules as stopped because their start has failed with cause. It returns cause.
-func (h *Host) recordFailedStart(runs runList, cause error) error {
+func (h *Host) recordFailedStart(runs moduleRunList, cause error) error {
 	h.runs.recordStarted(runs, cause)
 	for _, run := range runs {
 		h.node.statuses.Set(run.name, Stopping)
@@ -213,27 +215,27 @@ func (h *Host) recordFailedStart(runs runList, cause error) error {
 func (h *Host) CanRestart(module string) error {
 	runs, err := h.runs.lookup(placedOnly, module)
 	if err == nil && !runs[0].part.hasOwnApp {
-		return status.New(status.Conflict, "module_not_restartable", "module %s restarts only with its node: %s", module, runs[0].part.pinReason)
+		return status.New(status.Conflict, "module_not_restartable", "module %s restarts only with its node: %s", module, runs[0].part.nodeAppReason)
 	}
 	return err
 }
 
-// replaceStoppedRun constructs a stopped module again, so that it can restart. If the module is not stopped, it returns old. Even with
+// reconstructIfStopped constructs a stopped module again, so that it can restart. If the module is not stopped, it returns old. Even with
 // an error, the result is the module's latest moduleRun.
-func (h *Host) replaceStoppedRun(ctx context.Context, old *moduleRun) (*moduleRun, error) {
-	stopped, held := h.runs.state(old.name)
+func (h *Host) reconstructIfStopped(ctx context.Context, old *moduleRun) (*moduleRun, error) {
+	stopped, forMove := h.runs.stopState(old.name)
 	if !stopped {
 		return old, nil
 	}
 	// Close the old database again. If it was busy when the module stopped, it is still locked.
-	if err := errors.Join(h.CanRestart(old.name), runList{old}.stopAndClose(ctx)); err != nil {
+	if err := errors.Join(h.CanRestart(old.name), moduleRunList{old}.stopAndClose(ctx)); err != nil {
 		return old, err
 	}
-	run, err := h.factory.newRun(old.part, held)
+	run, err := h.factory.constructModule(old.part, forMove)
 	if run == nil {
 		return old, err
 	}
-	h.runs.put(run)
+	h.runs.addRun(run)
 	return run, err
 }
 
@@ -246,9 +248,9 @@ type StopRequest struct {
 // StopRequests returns the channel that receives a value when a module requests that its node stops.
 func (h *Host) StopRequests() <-chan StopRequest { return h.layout.stopRequests }
 
-// Opening returns the module whose database is being opened, and a description of the progress. Both are empty if no database is being
-// opened.
-func (h *Host) Opening() (module, progress string) {
+// StoreOpenProgress returns the module whose database is being opened, and a description of the progress. Both are empty if no
+// database is being opened.
+func (h *Host) StoreOpenProgress() (module, progress string) {
 	for _, s := range h.Stores() {
 		if progress := s.Progress(); progress != "" {
 			return s.Module(), progress

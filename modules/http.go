@@ -65,7 +65,7 @@ func FromHTTP(h HTTP) Module {
 		Name: h.Name, About: h.About, Contract: contract.Contract{Module: h.Name, Major: major}, Needs: h.Needs, HTTP: &h,
 		Offer: fx.Options(
 			fx.Provide(fx.Annotate(h.Handler, fx.As(new(http.Handler))), fx.Private),
-			provideToGroup("handlers", func(middleware partMiddleware, handler http.Handler) (moduleHandler, error) {
+			provideToGroup("handlers", func(middleware moduleMiddleware, handler http.Handler) (moduleHandler, error) {
 				handler, err := middleware.wrapHandler(handler)
 				return moduleHandler{string(middleware.Name), handler}, err
 			}),

@@ -13,15 +13,15 @@ import (
 	"holon/modules/internal/wiring"
 )
 
-// layout records in which fx dependency graph each module is constructed. Most modules get a separate fx.App at each start, so that
+// wiringLayout records in which fx dependency graph each module is constructed. Most modules get a separate fx.App at each start, so that
 // they can restart. The others share the node's graph, which is the fx.App of the node itself.
 //
 // The layout also determines the order in which the modules start. It does not change after the node has been wired.
-type layout struct {
+type wiringLayout struct {
 	placement Placement
 	// offers holds the implementation (Module.Offer) of each module that this node starts with. surfaces holds the HTTP routes
 	// (Module.Surface) of all modules, and is empty unless this node runs the gateway.
-	offers, surfaces []*part
+	offers, surfaces []*modulePart
 	// unplaced describes the modules that the node did not start with.
 	unplaced *unplacedModules
 	// sharedValues lists the dependencies that one module gets from another module's fx constructors.
@@ -35,8 +35,8 @@ type layout struct {
 	hostCreated bool
 }
 
-// part holds the fx options for one half of a module: either its implementation (Module.Offer) or its HTTP routes (Module.Surface).
-type part struct {
+// modulePart holds the fx options for one half of a module: either its implementation (Module.Offer) or its HTTP routes (Module.Surface).
+type modulePart struct {
 	// module is the module's declaration. It is set only if the part is the module's implementation, and not its HTTP routes.
 	module Module
 	// title describes the part in errors, as in "module order". owner names the module with which the part starts and stops. The owner
@@ -45,20 +45,20 @@ type part struct {
 	options      fx.Option
 	usage        wiring.Usage
 	// hasOwnApp is true if the part gets a new fx.App each time its module starts. Otherwise the part shares the node's fx.App, and
-	// pinReason says why.
-	hasOwnApp bool
-	pinReason string
+	// nodeAppReason says why.
+	hasOwnApp     bool
+	nodeAppReason string
 }
 
 // sharedValue is a dependency that one module gets from the fx constructors of another module. Such sharing works only while both
 // modules are on the same node.
 type sharedValue struct {
 	key                wiring.Key
-	provider, consumer *part
+	provider, consumer *modulePart
 }
 
 // singleGraphReason explains why a module cannot restart or move if the program builds a single fx.App from Placement.Options. Every
-// module begins with this reason, and assignApps replaces it.
+// module begins with this reason, and assignFxApps replaces it.
 const singleGraphReason = "the program wires it with Placement.Options"
 
 // nodeOnlyKeys lists the types that a module can depend on only if it shares the node's fx.App. The values are the reasons, for use in
@@ -68,83 +68,83 @@ var nodeOnlyKeys = map[wiring.Key]string{
 	wiring.KeyOf[*prometheus.Registry](): "it takes *prometheus.Registry, where metrics outlive a run: take a prometheus.Registerer instead",
 }
 
-// assignApps decides which modules get a separate fx.App, so that they can restart. All modules do, except for the gateway and the
+// assignFxApps decides which modules get a separate fx.App, so that they can restart. All modules do, except for the gateway and the
 // modules that share a value with the node or with another module. The argument lists the types that the node's own fx options need
 // and provide.
-func (l *layout) assignApps(node wiring.Usage) {
+func (l *wiringLayout) assignFxApps(node wiring.Usage) {
 	for _, p := range slices.Concat(l.offers, l.surfaces) {
-		p.inspect()
+		p.inspectDependencies()
 	}
-	l.pinSharingParts(node)
+	l.keepSharersInNodeApp(node)
 	for _, p := range l.nodeGraphParts() {
 		l.hooks[p.owner] = new(wiring.Lifecycle) // a Surface shares the gateway's hooks
 	}
 }
 
-// inspect records which types the part's constructors need and provide. It also marks the part for a separate fx.App, unless the part
-// belongs to the gateway.
-func (p *part) inspect() {
+// inspectDependencies records which types the part's constructors need and provide. It also marks the part for a separate fx.App,
+// unless the part belongs to the gateway.
+func (p *modulePart) inspectDependencies() {
 	p.usage = wiring.Inspect(p.options)
-	p.hasOwnApp, p.pinReason = p.owner != gatewayModule, "it is part of the node itself"
+	p.hasOwnApp, p.nodeAppReason = p.owner != gatewayModule, "it is part of the node itself"
 }
 
-// pinSharingParts finds the modules that share a value with the node or with another module, and keeps them in the node's fx.App. It
+// keepSharersInNodeApp finds the modules that share a value with the node or with another module, and keeps them in the node's fx.App. It
 // records the values that modules share in l.sharedValues.
-func (l *layout) pinSharingParts(node wiring.Usage) {
+func (l *wiringLayout) keepSharersInNodeApp(node wiring.Usage) {
 	for _, k := range node.ExternalKeys() {
 		if k.Group == "" { // groups need no pinning, because the Host collects them from each app
-			for _, provider := range l.providers(k) {
-				provider.pin(fmt.Sprintf("the node itself uses its %v", k))
+			for _, provider := range l.partsProviding(k) {
+				provider.keepInNodeApp(fmt.Sprintf("the node itself uses its %v", k))
 			}
 		}
 	}
 	for _, consumer := range slices.Concat(l.offers, l.surfaces) {
 		for _, k := range consumer.usage.ExternalKeys() {
 			if reason, ok := nodeOnlyKeys[k]; ok && slices.Contains(node.Public, k) {
-				consumer.pin(reason)
+				consumer.keepInNodeApp(reason)
 			}
-			for _, provider := range l.providers(k) {
+			for _, provider := range l.partsProviding(k) {
 				if provider != consumer && provider.owner != consumer.owner && !slices.Contains(node.Public, k) {
 					l.sharedValues = append(l.sharedValues, sharedValue{k, provider, consumer})
-					provider.pin(fmt.Sprintf("%s takes its %v", consumer.title, k))
-					consumer.pin(fmt.Sprintf("it takes %v from %s", k, provider.title))
+					provider.keepInNodeApp(fmt.Sprintf("%s takes its %v", consumer.title, k))
+					consumer.keepInNodeApp(fmt.Sprintf("it takes %v from %s", k, provider.title))
 				}
 			}
 		}
 	}
 }
 
-// pin makes the part share the node's fx.App, so its module can neither restart nor move to another node. If pin is called several
-// times, the first reason is kept.
-func (p *part) pin(reason string) {
+// keepInNodeApp makes the part share the node's fx.App, so its module can neither restart nor move to another node. If it is called
+// several times, the first reason is kept.
+func (p *modulePart) keepInNodeApp(reason string) {
 	if p.hasOwnApp {
-		p.hasOwnApp, p.pinReason = false, reason
+		p.hasOwnApp, p.nodeAppReason = false, reason
 	}
 }
 
-// providers returns the parts of modules from which other modules get the type k. If several parts provide k, each is assumed to
+// partsProviding returns the parts of modules from which other modules get the type k. If several parts provide k, each is assumed to
 // provide it only for its own use. The result then holds only the gateway's parts.
-func (l *layout) providers(k wiring.Key) []*part {
-	found := l.exporters(k)
+func (l *wiringLayout) partsProviding(k wiring.Key) []*modulePart {
+	found := l.partsExporting(k)
 	if k.Group == "" && len(found) > 1 {
-		return slices.DeleteFunc(found, func(p *part) bool { return p.owner != gatewayModule })
+		return slices.DeleteFunc(found, func(p *modulePart) bool { return p.owner != gatewayModule })
 	}
 	return found
 }
 
-// exporters returns the parts of modules that provide the type k without fx.Private, so that other modules can depend on it.
-func (l *layout) exporters(k wiring.Key) []*part {
-	return slices.DeleteFunc(slices.Concat(l.offers, l.surfaces), func(p *part) bool { return !slices.Contains(p.usage.Public, k) })
+// partsExporting returns the parts of modules that provide the type k without fx.Private, so that other modules can depend on it.
+func (l *wiringLayout) partsExporting(k wiring.Key) []*modulePart {
+	return slices.DeleteFunc(slices.Concat(l.offers, l.surfaces), func(p *modulePart) bool { return !slices.Contains(p.usage.Public, k) })
 }
 
 // nodeGraphParts returns the parts of modules that share the node's fx.App, and have no separate one.
-func (l *layout) nodeGraphParts() []*part {
-	return slices.DeleteFunc(slices.Concat(l.offers, l.surfaces), func(p *part) bool { return p.hasOwnApp })
+func (l *wiringLayout) nodeGraphParts() []*modulePart {
+	return slices.DeleteFunc(slices.Concat(l.offers, l.surfaces), func(p *modulePart) bool { return p.hasOwnApp })
 }
 
 // nodeGraphOptions returns the fx options of all modules that share the node's fx.App. The result also provides a wiring.Values, which
 // collects the node's values for the modules that have a separate fx.App.
-func (l *layout) nodeGraphOptions() fx.Option {
+func (l *wiringLayout) nodeGraphOptions() fx.Option {
 	var options []fx.Option
 	var wanted []wiring.Key
 	for _, p := range slices.Concat(l.offers, l.surfaces) {
@@ -159,19 +159,19 @@ func (l *layout) nodeGraphOptions() fx.Option {
 
 // defaultTracerProvider provides a trace.TracerProvider that records nothing, unless the node or a module provides its own. A
 // constructor can therefore take a TracerProvider whether tracing is on or off.
-func (l *layout) defaultTracerProvider(node wiring.Usage) fx.Option {
-	if k := wiring.KeyOf[trace.TracerProvider](); slices.Contains(node.Public, k) || len(l.exporters(k)) > 0 {
+func (l *wiringLayout) defaultTracerProvider(node wiring.Usage) fx.Option {
+	if k := wiring.KeyOf[trace.TracerProvider](); slices.Contains(node.Public, k) || len(l.partsExporting(k)) > 0 {
 		return fx.Options()
 	}
 	return fx.Provide(func() trace.TracerProvider { return noop.NewTracerProvider() })
 }
 
-// wireApp builds a separate fx.App for one module, which calls the module's constructors. values holds the dependencies that the
+// buildFxApp builds a separate fx.App for one module, which calls the module's constructors. values holds the dependencies that the
 // module gets from the node.
-func (l *layout) wireApp(p *part, values wiring.Values, log *slog.Logger, hooks *wiring.Lifecycle, more ...fx.Option) error {
+func (l *wiringLayout) buildFxApp(p *modulePart, values wiring.Values, log *slog.Logger, hooks *wiring.Lifecycle, more ...fx.Option) error {
 	if err := fx.New(wiring.DebugLogger(log), values.Provide(p.usage.ExternalKeys()), l.withLifecycle(p, hooks), fx.Options(more...)).Err(); err != nil {
 		log.Debug("wiring failed", "module", p.owner, "err", err)
-		return l.explainError([]*part{p}, wiring.RootCause(err))
+		return l.explainError([]*modulePart{p}, wiring.RootCause(err))
 	}
 	return nil
 }
@@ -179,7 +179,7 @@ func (l *layout) wireApp(p *part, values wiring.Values, log *slog.Logger, hooks 
 // withLifecycle returns the fx options of p, with an fx.Lifecycle and an fx.Shutdowner that belong to p's module. Hooks and shutdown
 // requests thus work the same whether or not the module shares the node's fx.App. The two values are replaced in an enclosing
 // fx.Module, so that the module can still decorate them itself.
-func (l *layout) withLifecycle(p *part, hooks *wiring.Lifecycle) fx.Option {
+func (l *wiringLayout) withLifecycle(p *modulePart, hooks *wiring.Lifecycle) fx.Option {
 	if hooks == nil {
 		return p.options
 	}
@@ -193,9 +193,9 @@ func (l *layout) withLifecycle(p *part, hooks *wiring.Lifecycle) fx.Option {
 }
 
 // inStartOrder sorts the modules so that each comes after the modules that it depends on.
-func (l *layout) inStartOrder(runs runList) (sorted runList) {
-	names := collect(runs, func(run *moduleRun) []string { return []string{run.name} })
-	for _, name := range wiring.SortByDependencies(names, l.dependencies, l.valueProviders) {
+func (l *wiringLayout) inStartOrder(runs moduleRunList) (sorted moduleRunList) {
+	names := collectFromModules(runs, func(run *moduleRun) []string { return []string{run.name} })
+	for _, name := range wiring.SortByDependencies(names, l.dependencies, l.modulesProvidingValuesTo) {
 		sorted = append(sorted, runs.find(name))
 	}
 	return sorted
@@ -203,16 +203,16 @@ func (l *layout) inStartOrder(runs runList) (sorted runList) {
 
 // dependencies returns the modules that start before the given module and stop after it. These are the modules that it calls, and the
 // modules whose fx constructors provide one of its dependencies.
-func (l *layout) dependencies(module string) (names []string) {
+func (l *wiringLayout) dependencies(module string) (names []string) {
 	if m, err := findModule(l.placement.All, module); err == nil {
 		names = l.placement.offerDependencies(m)
 	}
-	return append(names, l.valueProviders(module)...)
+	return append(names, l.modulesProvidingValuesTo(module)...)
 }
 
-// valueProviders returns the modules whose fx constructors provide a dependency of the given module. A provider starts first even if
-// it calls the given module, because a caller can cope with a module that has not started yet.
-func (l *layout) valueProviders(module string) (names []string) {
+// modulesProvidingValuesTo returns the modules whose fx constructors provide a dependency of the given module. A provider starts first
+// even if it calls the given module, because a caller can cope with a module that has not started yet.
+func (l *wiringLayout) modulesProvidingValuesTo(module string) (names []string) {
 	for _, s := range l.sharedValues {
 		if s.consumer.owner == module {
 			names = append(names, s.provider.owner)

@@ -74,23 +74,23 @@ func provideMiddleware[M any](option string, constructor any) fx.Option {
 	)
 }
 
-// partMiddleware is the fx parameter that collects all middleware for one module: the program's and the module's own.
-type partMiddleware struct {
+// moduleMiddleware is the fx parameter that collects all middleware for one module: the program's and the module's own.
+type moduleMiddleware struct {
 	fx.In
 
-	Name      partName
+	Name      scopeModuleName
 	Placement Placement
 	Calls     []endpoint.Middleware       `name:"middleware" optional:"true"`
 	Events    []message.HandlerMiddleware `name:"middleware" optional:"true"`
 }
 
-func (pm partMiddleware) programMiddleware() Middleware {
-	m, _ := findModule(pm.Placement.All, string(pm.Name)) // a part that belongs to no module has no middleware
+func (mw moduleMiddleware) programMiddleware() Middleware {
+	m, _ := findModule(mw.Placement.All, string(mw.Name)) // a part that belongs to no module has no middleware
 	return m.programMiddleware
 }
 
-func (pm partMiddleware) wrapMethods(handlers []rpc.Handler) ([]rpc.Handler, error) {
-	all, err := joinMiddleware(pm.Name, pm.programMiddleware().Calls, pm.Calls)
+func (mw moduleMiddleware) wrapMethods(handlers []rpc.Handler) ([]rpc.Handler, error) {
+	all, err := joinMiddleware(mw.Name, mw.programMiddleware().Calls, mw.Calls)
 	out := make([]rpc.Handler, len(handlers))
 	for i, h := range handlers {
 		out[i] = h.Wrap(all...)
@@ -98,22 +98,22 @@ func (pm partMiddleware) wrapMethods(handlers []rpc.Handler) ([]rpc.Handler, err
 	return out, err
 }
 
-func (pm partMiddleware) eventMiddleware() ([]message.HandlerMiddleware, error) {
-	return joinMiddleware(pm.Name, pm.programMiddleware().Events, pm.Events)
+func (mw moduleMiddleware) eventMiddleware() ([]message.HandlerMiddleware, error) {
+	return joinMiddleware(mw.Name, mw.programMiddleware().Events, mw.Events)
 }
 
-func (pm partMiddleware) wrapSurface(s web.Surface) (_ web.Surface, err error) {
-	s.Middleware, err = joinMiddleware(pm.Name, pm.programMiddleware().Routes, s.Middleware)
+func (mw moduleMiddleware) wrapSurface(s web.Surface) (_ web.Surface, err error) {
+	s.Middleware, err = joinMiddleware(mw.Name, mw.programMiddleware().Routes, s.Middleware)
 	return s, err
 }
 
-func (pm partMiddleware) wrapHandler(h http.Handler) (http.Handler, error) {
-	all, err := joinMiddleware(pm.Name, pm.programMiddleware().Routes, nil)
+func (mw moduleMiddleware) wrapHandler(h http.Handler) (http.Handler, error) {
+	all, err := joinMiddleware(mw.Name, mw.programMiddleware().Routes, nil)
 	return adapter.Wrap(h, all...), err
 }
 
 // joinMiddleware returns the program's middleware followed by the module's own. It fails if an entry is nil.
-func joinMiddleware[M ~func(H) H, H any](module partName, program, own []M) ([]M, error) {
+func joinMiddleware[M ~func(H) H, H any](module scopeModuleName, program, own []M) ([]M, error) {
 	all := slices.Concat(program, own)
 	if slices.ContainsFunc(all, func(m M) bool { return m == nil }) {
 		return nil, fmt.Errorf("module %q: a %s in the program's list or in the module's own is nil: leave it out", module, reflect.TypeFor[M]())

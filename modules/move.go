@@ -51,19 +51,19 @@ func (h *Host) Prepare(ctx context.Context, module string) error {
 		return nil
 	}
 	p, _ := h.layout.movableOffer(module)
-	run, err := h.factory.newRun(p, true)
+	run, err := h.factory.constructModule(p, true)
 	if err == nil {
-		err = run.openBrokers()
+		err = run.loadBrokerCredentials()
 	}
 	if err != nil {
 		if run != nil {
-			err = errors.Join(err, runList{run}.stopAndClose(ctx))
+			err = errors.Join(err, moduleRunList{run}.stopAndClose(ctx))
 		}
 		return status.New(status.Conflict, "module_not_wired", "module %s cannot be added to this node: %v", module, err)
 	}
-	h.runs.put(run)
+	h.runs.addRun(run)
 	if h.mesh != nil {
-		h.mesh.Renew()
+		h.mesh.ReconnectIfMethodsAdded()
 	}
 	return nil
 }
@@ -76,30 +76,30 @@ func (h *Host) Prepare(ctx context.Context, module string) error {
 //
 // After a success the module is stopped and its database is closed. The caller should go on with StartModules or Remove. Health checks
 // ignore the stopped module for ten seconds.
-func (h *Host) Hold(ctx context.Context, module string) (since time.Time, err error) {
+func (h *Host) Hold(ctx context.Context, module string) (blockedAt time.Time, err error) {
 	runs, err := h.runs.lookup(placedOnly, module)
 	if err := cmp.Or(err, h.CanMove(module)); err != nil {
-		return since, err
+		return blockedAt, err
 	}
 	run, uncancelled := runs[0], context.WithoutCancel(ctx)
 	if !run.running {
 		h.runs.recordStopped(runs)
 		return time.Now(), runs.stopAndClose(uncancelled) // a database that was busy during the stop is still open
 	}
-	if since, err = run.hold(ctx); err != nil {
-		err = errors.Join(err, run.resume(uncancelled))
+	if blockedAt, err = run.pauseForMove(ctx); err != nil {
+		err = errors.Join(err, run.resumeAfterPause(uncancelled))
 		h.Events().Wake(module)
-		return since, err
+		return blockedAt, err
 	}
 	run.hidden = true
-	h.runs.recordHeld(module)
-	if err := runs.stopWork(uncancelled); err != nil {
+	h.runs.recordStoppedForMove(module)
+	if err := runs.stopEventsAndModules(uncancelled); err != nil {
 		h.node.log.Warn("a module did not stop cleanly", "module", module, "err", err)
 	}
-	if err := runs.close(uncancelled); err != nil {
-		return since, errors.Join(fmt.Errorf("close the database of module %s: %w", module, err), h.StartModules(uncancelled, module))
+	if err := runs.closeStoresAndMetrics(uncancelled); err != nil {
+		return blockedAt, errors.Join(fmt.Errorf("close the database of module %s: %w", module, err), h.StartModules(uncancelled, module))
 	}
-	return since, nil
+	return blockedAt, nil
 }
 
 // Remove takes a module off this node, and leaves its data in place. The module must be stopped, or constructed by Prepare and not yet

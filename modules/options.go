@@ -27,7 +27,7 @@ import (
 func Methods(constructor any) fx.Option {
 	return fx.Options(
 		fx.Provide(constructor, fx.Private),
-		provideToGroup("offers", func(middleware partMiddleware, handlers []rpc.Handler) (moduleMethods, error) {
+		provideToGroup("offers", func(middleware moduleMiddleware, handlers []rpc.Handler) (moduleMethods, error) {
 			handlers, err := middleware.wrapMethods(handlers)
 			return moduleMethods{module: string(middleware.Name), handlers: handlers}, err
 		}),
@@ -42,7 +42,7 @@ func Methods(constructor any) fx.Option {
 func Storage(migrations func() (fs.FS, error)) fx.Option {
 	return fx.Options(
 		provideOutboxAndInlets(),
-		fx.Provide(func(name partName, n Node, place Placement, log *slog.Logger, r prometheus.Registerer) (*storage.DB, error) {
+		fx.Provide(func(name scopeModuleName, n Node, place Placement, log *slog.Logger, r prometheus.Registerer) (*storage.DB, error) {
 			files, err := migrations()
 			if err != nil {
 				return nil, fmt.Errorf("find the migrations of module %s: %w", name, err)
@@ -74,7 +74,7 @@ func Subscriptions(constructor any) fx.Option {
 // use this to push events to its connected clients, for example. The constructor returns []events.Watcher, made with [events.Watch].
 // The module does not need [Storage].
 func Watches(constructor any) fx.Option {
-	return fx.Options(fx.Provide(constructor, fx.Private), provideToGroup("receivers", newOfferReceiver))
+	return fx.Options(fx.Provide(constructor, fx.Private), provideToGroup("receivers", newWatchReceiver))
 }
 
 // ProvideState, as an option in Module.Offer, lets the module's subscribers repair their data after a restore from a backup. A restore
@@ -94,7 +94,9 @@ func ProvideState(constructor any) fx.Option {
 func Run(constructor any) fx.Option {
 	return fx.Options(
 		fx.Provide(constructor, fx.Private),
-		provideToGroup("runners", func(name partName, r Runner) moduleRunner { return moduleRunner{module: string(name), Runner: r} }),
+		provideToGroup("runners", func(name scopeModuleName, r Runner) moduleRunner {
+			return moduleRunner{module: string(name), Runner: r}
+		}),
 	)
 }
 
@@ -117,7 +119,7 @@ func Schedules(constructor any) fx.Option {
 			// If the clock has jumped ahead, ignore the jump until the new time is trusted, so that no schedule runs early.
 			return schedule.New(db, list, log, func() time.Time { return time.Now().Add(-max(c.Jump().By, 0)) })
 		}, fx.Private),
-		provideToGroup("runners", func(name partName, scheduler *schedule.Scheduler) moduleRunner {
+		provideToGroup("runners", func(name scopeModuleName, scheduler *schedule.Scheduler) moduleRunner {
 			return moduleRunner{module: string(name), Runner: scheduler}
 		}),
 	)
@@ -130,7 +132,7 @@ func provideOutboxAndInlets() fx.Option {
 		fx.Provide(eventlog.New, newOutletPublisher, newOutbox, fx.Private),
 		provideToGroup("runners,flatten", outletRunners),
 		provideToGroup("outboxes", func(o *events.Outbox) *events.Outbox { return o }),
-		provideToGroup("inlets", newInletRun),
+		provideToGroup("inlets", newModuleInlets),
 	)
 }
 
@@ -139,19 +141,19 @@ func provideOutboxAndInlets() fx.Option {
 func provideSurface(constructor any) fx.Option {
 	return fx.Options(
 		fx.Provide(constructor, fx.Private),
-		provideToGroup("surfaces", partMiddleware.wrapSurface),
+		provideToGroup("surfaces", moduleMiddleware.wrapSurface),
 	)
 }
 
-// provideToGroup adds the result of a constructor to an fx value group. The group must match a tag in components or [Surfaces]: fx
+// provideToGroup adds the result of a constructor to an fx value group. The group must match a tag in moduleComponents or [Surfaces]: fx
 // reports no error for a misspelled group, which just stays empty.
 func provideToGroup(group string, constructor any) fx.Option {
 	return fx.Provide(fx.Annotate(constructor, fx.ResultTags(`group:"`+group+`"`)))
 }
 
-// components holds the objects of a module that the kernel starts and stops. Options such as [Storage] and [Run] add the objects to
-// these fx value groups, and the runFactory collects them.
-type components struct {
+// moduleComponents holds the objects of a module that the kernel starts and stops. Options such as [Storage] and [Run] add the objects to
+// these fx value groups, and the moduleRunFactory collects them.
+type moduleComponents struct {
 	fx.In
 
 	Stores       []*storage.DB        `group:"stores"`
@@ -166,26 +168,26 @@ type components struct {
 
 // byModule groups the components by the name of their module. This is needed for the modules that share the node's fx.App, because fx
 // collects their components in the same lists.
-func (c components) byModule() map[string]*components {
-	all := make(map[string]*components)
-	splitGroup(all, c.Stores, (*storage.DB).Module, func(p *components) *[]*storage.DB { return &p.Stores })
-	splitGroup(all, c.Methods, func(o moduleMethods) string { return o.module }, func(p *components) *[]moduleMethods { return &p.Methods })
-	splitGroup(all, c.Runners, func(r moduleRunner) string { return r.module }, func(p *components) *[]moduleRunner { return &p.Runners })
-	splitGroup(all, c.Outboxes, (*events.Outbox).Module, func(p *components) *[]*events.Outbox { return &p.Outboxes })
-	splitGroup(all, c.Consumers, (*events.Consumer).Module, func(p *components) *[]*events.Consumer { return &p.Consumers })
-	splitGroup(all, c.HTTPHandlers, func(a moduleHandler) string { return a.module }, func(p *components) *[]moduleHandler { return &p.HTTPHandlers })
-	splitGroup(all, c.Receivers, (*watching.Receiver).Host, func(p *components) *[]*watching.Receiver { return &p.Receivers })
-	splitGroup(all, c.Inlets, (*inlets.Run).Module, func(p *components) *[]*inlets.Run { return &p.Inlets })
+func (c moduleComponents) byModule() map[string]*moduleComponents {
+	all := make(map[string]*moduleComponents)
+	splitByModule(all, c.Stores, (*storage.DB).Module, func(p *moduleComponents) *[]*storage.DB { return &p.Stores })
+	splitByModule(all, c.Methods, func(o moduleMethods) string { return o.module }, func(p *moduleComponents) *[]moduleMethods { return &p.Methods })
+	splitByModule(all, c.Runners, func(r moduleRunner) string { return r.module }, func(p *moduleComponents) *[]moduleRunner { return &p.Runners })
+	splitByModule(all, c.Outboxes, (*events.Outbox).Module, func(p *moduleComponents) *[]*events.Outbox { return &p.Outboxes })
+	splitByModule(all, c.Consumers, (*events.Consumer).Module, func(p *moduleComponents) *[]*events.Consumer { return &p.Consumers })
+	splitByModule(all, c.HTTPHandlers, func(a moduleHandler) string { return a.module }, func(p *moduleComponents) *[]moduleHandler { return &p.HTTPHandlers })
+	splitByModule(all, c.Receivers, (*watching.Receiver).Host, func(p *moduleComponents) *[]*watching.Receiver { return &p.Receivers })
+	splitByModule(all, c.Inlets, (*inlets.Run).Module, func(p *moduleComponents) *[]*inlets.Run { return &p.Inlets })
 	return all
 }
 
-// splitGroup distributes the members of an fx value group over their modules. moduleOf returns a member's module, and field selects
+// splitByModule distributes the members of an fx value group over their modules. moduleOf returns a member's module, and field selects
 // the list in byModule[module] to which the member is appended.
-func splitGroup[T any](byModule map[string]*components, group []T, moduleOf func(T) string, field func(*components) *[]T) {
+func splitByModule[T any](byModule map[string]*moduleComponents, group []T, moduleOf func(T) string, field func(*moduleComponents) *[]T) {
 	for _, member := range group {
 		module := moduleOf(member)
 		if byModule[module] == nil {
-			byModule[module] = new(components)
+			byModule[module] = new(moduleComponents)
 		}
 		list := field(byModule[module])
 		*list = append(*list, member)

@@ -64,15 +64,15 @@ func (p Placement) wire(log *slog.Logger, node []fx.Option) error {
 	}
 	nodeOptions := fx.Options(p.kernelOptions(l), fx.Supply(log), fx.Options(node...))
 	nodeUsage := wiring.Inspect(nodeOptions)
-	l.assignApps(nodeUsage)
+	l.assignFxApps(nodeUsage)
 	var values wiring.Values
-	if err := fx.New(wiring.DebugLogger(log), l.nodeGraphOptions(), nodeOptions, l.defaultTracerProvider(nodeUsage), fx.Populate(&values), l.inspectUnplaced(nodeUsage)).Err(); err != nil {
+	if err := fx.New(wiring.DebugLogger(log), l.nodeGraphOptions(), nodeOptions, l.defaultTracerProvider(nodeUsage), fx.Populate(&values), l.inspectUnplacedModules(nodeUsage)).Err(); err != nil {
 		log.Debug("wiring failed", "err", err)
 		return l.explainError(l.nodeGraphParts(), wiring.RootCause(err))
 	}
 	for _, p := range l.offers {
 		if p.hasOwnApp && !l.hostCreated {
-			if err := l.wireApp(p, values, log, new(wiring.Lifecycle)); err != nil {
+			if err := l.buildFxApp(p, values, log, new(wiring.Lifecycle)); err != nil {
 				return err
 			}
 		}
@@ -92,25 +92,25 @@ func (p Placement) Options() (fx.Option, error) {
 }
 
 // kernelOptions provides the objects that all modules of a node share.
-func (p Placement) kernelOptions(l *layout) fx.Option {
+func (p Placement) kernelOptions(l *wiringLayout) fx.Option {
 	return fx.Options(fx.Provide(p.newDispatcher, newAdapter, NewStatusTable, newInletHub, newHost), provideEventServices(), fx.Supply(p, l))
 }
 
-// optionalServices are dependencies that a node may lack: Remote on a node without a cluster, and Tracer on a node without tracing.
-type optionalServices struct {
+// optionalNodeServices are dependencies that a node may lack: Remote on a node without a cluster, and Tracer on a node without tracing.
+type optionalNodeServices struct {
 	fx.In
 
 	Remote *rpc.Remote          `optional:"true"`
 	Tracer trace.TracerProvider `optional:"true"`
 }
 
-func (p Placement) newDispatcher(log *slog.Logger, metrics prometheus.Registerer, o optionalServices) (*rpc.Dispatcher, error) {
-	grants, allows := addedCallers(p.All)
+func (p Placement) newDispatcher(log *slog.Logger, metrics prometheus.Registerer, o optionalNodeServices) (*rpc.Dispatcher, error) {
+	grants, allows := callersAddedByProgram(p.All)
 	return rpc.New(rpc.Params{Strict: p.Strict, Log: log, Metrics: metrics, Remote: o.Remote, Tracer: tracerOrNil(o.Tracer), Grants: grants, Allows: allows})
 }
 
-// addedCallers returns the callers that Module.Grant and Module.Allow have added, by method name.
-func addedCallers(all []Module) (grants, allows map[string][]contract.Caller) {
+// callersAddedByProgram returns the callers that Module.Grant and Module.Allow have added, by method name.
+func callersAddedByProgram(all []Module) (grants, allows map[string][]contract.Caller) {
 	grants, allows = make(map[string][]contract.Caller), make(map[string][]contract.Caller)
 	add := func(callers map[string][]contract.Caller, list []Grant) {
 		for _, g := range list {
@@ -127,7 +127,7 @@ func addedCallers(all []Module) (grants, allows map[string][]contract.Caller) {
 	return grants, allows
 }
 
-func newAdapter(log *slog.Logger, o optionalServices) *adapter.Adapter {
+func newAdapter(log *slog.Logger, o optionalNodeServices) *adapter.Adapter {
 	return adapter.New(adapter.Params{Log: log, Tracer: tracerOrNil(o.Tracer)})
 }
 
@@ -140,12 +140,12 @@ func tracerOrNil(p trace.TracerProvider) trace.TracerProvider {
 }
 
 // newLayout validates the modules' declarations, and collects the fx options of the modules that this node starts with. All modules
-// share the node's fx.App until layout.assignApps is called.
-func (p Placement) newLayout() (*layout, error) {
+// share the node's fx.App until layout.assignFxApps is called.
+func (p Placement) newLayout() (*wiringLayout, error) {
 	if err := cmp.Or(validateModules(p.All), p.validateInlets()); err != nil {
 		return nil, err
 	}
-	l := &layout{placement: p, unplaced: new(unplacedModules), stopRequests: make(chan StopRequest, 1), hooks: make(map[string]*wiring.Lifecycle)}
+	l := &wiringLayout{placement: p, unplaced: new(unplacedModules), stopRequests: make(chan StopRequest, 1), hooks: make(map[string]*wiring.Lifecycle)}
 	for _, name := range p.Placed {
 		m, err := findModule(p.All, name)
 		if err != nil {
@@ -163,42 +163,42 @@ func (p Placement) newLayout() (*layout, error) {
 	return l, nil
 }
 
-func (p Placement) offerPart(m Module) (*part, error) {
+func (p Placement) offerPart(m Module) (*modulePart, error) {
 	options, err := Part(p.All, m.Name, contract.Caller(m.Name), p.offerDependencies(m), m.Offer, p.supplySettings(m))
 	if err != nil {
 		return nil, err
 	}
-	return &part{module: m, title: "module " + m.Name, owner: m.Name, options: options, pinReason: singleGraphReason}, nil
+	return &modulePart{module: m, title: "module " + m.Name, owner: m.Name, options: options, nodeAppReason: singleGraphReason}, nil
 }
 
 // inspectOffer finds out which types a module's implementation needs and provides, without calling its constructors. It is used for
 // modules that this node does not start with. It recovers from panics, because fx panics on some invalid options.
-func (p Placement) inspectOffer(m Module) (offer *part, err error) {
+func (p Placement) inspectOffer(m Module) (offer *modulePart, err error) {
 	defer func() {
 		if r := recover(); r != nil {
 			err = fmt.Errorf("its options are faulty: %v", r)
 		}
 	}()
 	if offer, err = p.offerPart(m); err == nil {
-		offer.inspect()
+		offer.inspectDependencies()
 	}
 	return offer, err
 }
 
 // surfaceParts returns the fx options for the HTTP routes that a gateway serves. These are the routes of all modules (Module.Surface),
 // and the routes that receive webhooks.
-func (p Placement) surfaceParts() (parts []*part) {
+func (p Placement) surfaceParts() (parts []*modulePart) {
 	for _, m := range p.All {
 		if m.Surface != nil {
 			options := newScope(m.Name+".surface", contract.Gateway, p.surfaceDependencies(m), provideSurface(m.Surface), provideSurfaceWatchers(m), p.supplySettings(m))
-			parts = append(parts, &part{title: "the Surface of module " + m.Name, owner: gatewayModule, options: options})
+			parts = append(parts, &modulePart{title: "the Surface of module " + m.Name, owner: gatewayModule, options: options})
 		}
 	}
 	for _, in := range p.Inlets {
 		if in.Hook != nil {
 			route := provideSurface(func(l rpc.Link) web.Surface { return inlets.HookSurface(l, in) })
 			options := newScope(in.Module+".hook."+in.Name, contract.Gateway, nil, route)
-			parts = append(parts, &part{title: "the route of inlet " + in.Name, owner: gatewayModule, options: options})
+			parts = append(parts, &modulePart{title: "the route of inlet " + in.Name, owner: gatewayModule, options: options})
 		}
 	}
 	return parts
@@ -278,10 +278,10 @@ func newScope(name string, caller contract.Caller, needed []Module, options ...f
 	module, _, _ := strings.Cut(name, ".")
 	scope := []fx.Option{
 		fx.Provide(func(d *rpc.Dispatcher) rpc.Link { return d.For(caller) }, fx.Private),
-		fx.Provide(func() partName { return partName(module) }, fx.Private),
-		fx.Provide(func(p Placement) (partModule, error) {
+		fx.Provide(func() scopeModuleName { return scopeModuleName(module) }, fx.Private),
+		fx.Provide(func(p Placement) (scopeModule, error) {
 			m, err := findModule(p.All, module)
-			return partModule(m), err
+			return scopeModule(m), err
 		}, fx.Private),
 		fx.Decorate(func(log *slog.Logger) *slog.Logger { return log.With("module", module) }),
 	}
@@ -292,12 +292,12 @@ func newScope(name string, caller contract.Caller, needed []Module, options ...f
 	return fx.Module(name, append(scope, provideContractInterfaces(needed, scope))...)
 }
 
-// partName is the type through which a constructor gets the name of its own module from fx.
-type partName string
+// scopeModuleName is the type through which a constructor gets the name of its own module from fx.
+type scopeModuleName string
 
-// partModule is the type through which a constructor gets the declaration of its own module from fx. The injection fails in an fx
+// scopeModule is the type through which a constructor gets the declaration of its own module from fx. The injection fails in an fx
 // scope that belongs to no module.
-type partModule Module
+type scopeModule Module
 
 // provideContractInterfaces lets constructors depend on any interface of a needed module's contract. It provides the module's client
 // as each such interface that the options in scope need and do not provide themselves.

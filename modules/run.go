@@ -22,13 +22,13 @@ const defaultStopTimeout = 10 * time.Second
 // moduleRun is one lifetime of a module on this node, called a run: from its constructors until its database is closed. A restart
 // creates a new moduleRun. It needs no lock, because the Host's caller never starts or stops the same module concurrently.
 type moduleRun struct {
-	components
+	moduleComponents
 	*nodeServices
 
 	name string
 	// part holds the module's declaration and fx options. It is nil if the components come from an fx scope that a program has made
 	// with [Part]. Such a scope is not a module, and has no contract.
-	part *part
+	part *modulePart
 	// hooks holds the module's OnStart and OnStop hooks. It is nil if the program builds its own fx.App, which then runs them.
 	//
 	// metrics tracks the metrics that the module has registered. It is nil if the module shares the node's fx.App, because its metrics
@@ -45,9 +45,9 @@ type moduleRun struct {
 	hidden bool
 }
 
-// register registers the module's method handlers, event watchers and HTTP handler with the node. A second call does nothing. The
+// registerHandlers registers the module's method handlers, event watchers and HTTP handler with the node. A second call does nothing. The
 // handlers receive no calls until the module has started.
-func (run *moduleRun) register() error {
+func (run *moduleRun) registerHandlers() error {
 	if run.registered || run.part == nil {
 		return nil
 	}
@@ -62,7 +62,7 @@ func (run *moduleRun) register() error {
 		m.Contract.Methods, handlers = slices.Concat(m.Contract.Methods, methods), append(handlers, hooks...)
 		m.Contract.Module = cmp.Or(m.Contract.Module, m.Name) // a module without methods may leave the field empty
 	}
-	errs := []error{run.dispatcher.Register(m.Contract, handlers...), run.localEvents.Register(run.dispatcher, m.Subscribers), validateEventComponents(m, run.components)}
+	errs := []error{run.dispatcher.Register(m.Contract, handlers...), run.localEvents.Register(run.dispatcher, m.Subscribers), validateEventComponents(m, run.moduleComponents)}
 	for _, r := range run.Receivers {
 		errs = append(errs, r.Register())
 	}
@@ -72,9 +72,9 @@ func (run *moduleRun) register() error {
 	return errors.Join(errs...)
 }
 
-// unregister stops accepting calls and HTTP requests for the module. It then waits for those in flight to finish, up to the given
+// unregisterHandlers stops accepting calls and HTTP requests for the module. It then waits for those in flight to finish, up to the given
 // timeout.
-func (run *moduleRun) unregister(ctx context.Context, wait time.Duration) {
+func (run *moduleRun) unregisterHandlers(ctx context.Context, callsTimeout time.Duration) {
 	if !run.registered {
 		return
 	}
@@ -83,16 +83,16 @@ func (run *moduleRun) unregister(ctx context.Context, wait time.Duration) {
 		run.statuses.Set(run.name, Stopping)
 	}
 	run.adapter.Withdraw(run.name)
-	ctx, cancel := context.WithTimeout(ctx, wait)
+	ctx, cancel := context.WithTimeout(ctx, callsTimeout)
 	defer cancel()
 	if err := errors.Join(run.dispatcher.Unregister(ctx, run.name), run.adapter.Unregister(ctx, run.name)); err != nil {
 		run.log.Warn("the module stops although a handler still runs", "module", run.name, "err", err)
 	}
 }
 
-// openBrokers reads the secrets and certificates for the module's message brokers and webhooks, so that a wrong setting is found
-// before the module starts. It does not use the network.
-func (run *moduleRun) openBrokers() error {
+// loadBrokerCredentials reads the secrets and certificates for the module's message brokers and webhooks, so that a wrong setting is
+// found before the module starts. It does not use the network.
+func (run *moduleRun) loadBrokerCredentials() error {
 	var errs []error
 	for _, r := range run.Inlets {
 		errs = append(errs, r.Open())
@@ -106,7 +106,7 @@ func (run *moduleRun) openBrokers() error {
 // start runs the module's OnStart hooks, starts its background workers and event watchers, and lets it serve calls. After an error,
 // the caller must call stop to undo the partial start.
 func (run *moduleRun) start(ctx context.Context) error {
-	if err := run.register(); err != nil {
+	if err := run.registerHandlers(); err != nil {
 		return err
 	}
 	for _, r := range run.Inlets {
@@ -161,8 +161,8 @@ func (run *moduleRun) stopTimeout() time.Duration {
 
 // stop undoes start. It first waits for the calls in flight, up to the given timeout. If an event watcher, a background worker or an
 // OnStop hook takes longer than the module's StopTimeout, stop leaves it running and returns an error.
-func (run *moduleRun) stop(ctx context.Context, wait time.Duration) error {
-	run.unregister(ctx, wait)
+func (run *moduleRun) stop(ctx context.Context, callsTimeout time.Duration) error {
+	run.unregisterHandlers(ctx, callsTimeout)
 	defer run.watchHub.Close(ctx, run.name) // closed last, because a runner or a hook may still publish
 	ctx, cancel := context.WithTimeout(ctx, run.stopTimeout())
 	defer cancel()
@@ -207,9 +207,9 @@ func (run *moduleRun) stopRunnersAndHooks(ctx context.Context) error {
 	}
 }
 
-func (run *moduleRun) stopTimeoutError(what string) error {
+func (run *moduleRun) stopTimeoutError(component string) error {
 	return fmt.Errorf("module %s did not stop within %s: %s has not returned; make it return sooner, or raise the module's StopTimeout",
-		run.name, run.stopTimeout(), what)
+		run.name, run.stopTimeout(), component)
 }
 
 // runnersOfType returns those of a module's background workers that have the type T.
@@ -226,27 +226,27 @@ func runnersOfType[T Runner](run *moduleRun) (found []T) {
 // blocked meanwhile. They must have enough time left to also wait for the other node to take over.
 const holdTimeout = 1500 * time.Millisecond
 
-// hold pauses a module that is about to move to another node. It stops the module's schedules, its reading from brokers and its
+// pauseForMove pauses a module that is about to move to another node. It stops the module's schedules, its reading from brokers and its
 // events, and then blocks new calls. It returns the time at which it began to block calls. After an error, the caller must call
-// resume.
+// resumeAfterPause.
 //
 // Calls are blocked last to avoid a deadlock. An event handler on any node may call the module. That call would wait for the move,
 // while the move waits for the handler.
-func (run *moduleRun) hold(ctx context.Context) (since time.Time, err error) {
+func (run *moduleRun) pauseForMove(ctx context.Context) (blockedAt time.Time, err error) {
 	for _, scheduler := range runnersOfType[*schedule.Scheduler](run) {
 		scheduler.Stop()
 	}
 	stopConcurrently(run.Inlets)
 	for _, o := range run.Outboxes {
 		if err := o.Hold(ctx); err != nil {
-			return since, err
+			return blockedAt, err
 		}
 	}
-	runList{run}.stopRouters()
+	moduleRunList{run}.stopConsumers()
 	if err := ctx.Err(); err != nil {
-		return since, err
+		return blockedAt, err
 	}
-	since = time.Now()
+	blockedAt = time.Now()
 	wait, cancel := context.WithTimeout(ctx, holdTimeout)
 	defer cancel()
 	// Hold HTTP requests before calls, because an HTTP handler may call its own module.
@@ -255,18 +255,18 @@ func (run *moduleRun) hold(ctx context.Context) (since time.Time, err error) {
 		err = run.dispatcher.Hold(wait, run.name)
 	}
 	if err == nil || ctx.Err() != nil {
-		return since, ctx.Err()
+		return blockedAt, ctx.Err()
 	}
-	return since, status.New(status.Conflict, "module_busy", "module %s did not become idle within %s: %v", run.name, holdTimeout, err)
+	return blockedAt, status.New(status.Conflict, "module_busy", "module %s did not become idle within %s: %v", run.name, holdTimeout, err)
 }
 
-// resume undoes the pause for a move to another node. It unblocks calls first, and then restarts events and schedules.
-func (run *moduleRun) resume(ctx context.Context) error {
+// resumeAfterPause undoes the pause for a move to another node. It unblocks calls first, and then restarts events and schedules.
+func (run *moduleRun) resumeAfterPause(ctx context.Context) error {
 	run.dispatcher.Serve(run.name)
 	run.adapter.Serve(run.name)
-	runs := runList{run}
-	runs.stopRouters() // hold may have failed before it stopped the consumers
-	err := runs.startRouters(ctx)
+	runs := moduleRunList{run}
+	runs.stopConsumers() // pauseForMove may have failed before it stopped the consumers
+	err := runs.startConsumers(ctx)
 	for _, o := range run.Outboxes {
 		o.Resume()
 	}

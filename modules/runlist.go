@@ -13,9 +13,9 @@ import (
 	"holon/transport/events"
 )
 
-// runList is a list of modules that start and stop together. Each module comes after the modules that it depends on. If one of the
+// moduleRunList is a list of modules that start and stop together. Each module comes after the modules that it depends on. If one of the
 // start methods fails, that method undoes its partial work.
-type runList []*moduleRun
+type moduleRunList []*moduleRun
 
 // claimHomeFunc makes this node the home of a module's database: the one node that may run the module. It first gets the agreement of
 // the other nodes.
@@ -23,9 +23,9 @@ type claimHomeFunc func(context.Context, *storage.DB) error
 
 // startAll opens the modules' databases, and starts the modules, their event consumers and their relays. If a step fails, it undoes
 // all steps. A starting node does not use startAll: it calls the Host's method for each step, and opens its ports in between.
-func (runs runList) startAll(ctx context.Context, claimHome claimHomeFunc) error {
+func (runs moduleRunList) startAll(ctx context.Context, claimHome claimHomeFunc) error {
 	claimHomes := func(ctx context.Context) error { return runs.claimHomes(ctx, claimHome) }
-	for _, step := range []func(context.Context) error{runs.claimStores, runs.openStores, claimHomes, runs.startModules, runs.startRouters, runs.startRelays} {
+	for _, step := range []func(context.Context) error{runs.claimStores, runs.openStores, claimHomes, runs.startModules, runs.startConsumers, runs.startRelays} {
 		if err := step(ctx); err != nil {
 			return errors.Join(err, runs.stopAndClose(context.WithoutCancel(ctx)))
 		}
@@ -43,20 +43,20 @@ const (
 )
 
 // stopAndClose stops the modules and closes their databases. It undoes startAll.
-func (runs runList) stopAndClose(ctx context.Context) error {
-	return errors.Join(runs.stopWork(ctx), runs.close(ctx))
+func (runs moduleRunList) stopAndClose(ctx context.Context) error {
+	return errors.Join(runs.stopEventsAndModules(ctx), runs.closeStoresAndMetrics(ctx))
 }
 
-// stopWork stops the relays, the consumers and then the modules. Calls are served until events have stopped, so that callers wait as
-// briefly as possible.
-func (runs runList) stopWork(ctx context.Context) error {
+// stopEventsAndModules stops the relays, the consumers and then the modules. Calls are served until events have stopped, so that
+// callers wait as briefly as possible.
+func (runs moduleRunList) stopEventsAndModules(ctx context.Context) error {
 	runs.stopRelays()
-	runs.stopRouters()
+	runs.stopConsumers()
 	return runs.stopModules(ctx, runningCallsTimeout)
 }
 
-// close closes the modules' databases and unregisters their metrics. Call it only after stopWork.
-func (runs runList) close(ctx context.Context) error {
+// closeStoresAndMetrics closes the modules' databases and unregisters their metrics. Call it only after stopEventsAndModules.
+func (runs moduleRunList) closeStoresAndMetrics(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, storeCloseTimeout)
 	defer cancel()
 	err := runs.closeStores(ctx)
@@ -68,16 +68,16 @@ func (runs runList) close(ctx context.Context) error {
 	return err
 }
 
-func (runs runList) claimStores(ctx context.Context) error {
-	return runs.eachStore(ctx, (*storage.DB).Claim)
+func (runs moduleRunList) claimStores(ctx context.Context) error {
+	return runs.applyToAllStores(ctx, (*storage.DB).Claim)
 }
 
-func (runs runList) openStores(ctx context.Context) error {
-	return runs.eachStore(ctx, (*storage.DB).Validate, (*storage.DB).Open)
+func (runs moduleRunList) openStores(ctx context.Context) error {
+	return runs.applyToAllStores(ctx, (*storage.DB).Validate, (*storage.DB).Open)
 }
 
-// eachStore applies each step to all databases before it begins the next step. If a step fails, it closes all databases.
-func (runs runList) eachStore(ctx context.Context, steps ...func(*storage.DB, context.Context) error) error {
+// applyToAllStores applies each step to all databases before it begins the next step. If a step fails, it closes all databases.
+func (runs moduleRunList) applyToAllStores(ctx context.Context, steps ...func(*storage.DB, context.Context) error) error {
 	for _, step := range steps {
 		for _, s := range runs.stores() {
 			if err := step(s, ctx); err != nil {
@@ -90,7 +90,7 @@ func (runs runList) eachStore(ctx context.Context, steps ...func(*storage.DB, co
 
 // claimHomes records in each database that this node is its home, the one node that may run its module. [Host.ClaimHomes] describes
 // claimHome.
-func (runs runList) claimHomes(ctx context.Context, claimHome claimHomeFunc) error {
+func (runs moduleRunList) claimHomes(ctx context.Context, claimHome claimHomeFunc) error {
 	if claimHome == nil {
 		claimHome = func(ctx context.Context, d *storage.DB) error {
 			return d.RecordHome(ctx, time.Now(), "")
@@ -106,7 +106,7 @@ func (runs runList) claimHomes(ctx context.Context, claimHome claimHomeFunc) err
 	})...)
 }
 
-func (runs runList) closeStores(ctx context.Context) error {
+func (runs moduleRunList) closeStores(ctx context.Context) error {
 	var errs []error
 	for _, s := range slices.Backward(runs.stores()) {
 		errs = append(errs, s.Close(ctx))
@@ -114,7 +114,7 @@ func (runs runList) closeStores(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
-func (runs runList) startModules(ctx context.Context) error {
+func (runs moduleRunList) startModules(ctx context.Context) error {
 	for _, run := range runs {
 		if err := run.start(ctx); err != nil {
 			return errors.Join(err, runs.stopModules(context.WithoutCancel(ctx), abandonedHandlersTimeout))
@@ -124,31 +124,31 @@ func (runs runList) startModules(ctx context.Context) error {
 }
 
 // stopModules stops the modules in reverse start order, so that a stopping module can still call the modules that it needs.
-func (runs runList) stopModules(ctx context.Context, wait time.Duration) error {
+func (runs moduleRunList) stopModules(ctx context.Context, callsTimeout time.Duration) error {
 	var errs []error
 	for _, run := range slices.Backward(runs) {
-		errs = append(errs, run.stop(ctx, wait))
+		errs = append(errs, run.stop(ctx, callsTimeout))
 	}
 	return errors.Join(errs...)
 }
 
-func (runs runList) startRouters(ctx context.Context) error {
+func (runs moduleRunList) startConsumers(ctx context.Context) error {
 	for _, consumer := range runs.consumers() {
 		if err := consumer.Start(ctx); err != nil {
-			runs.stopRouters()
+			runs.stopConsumers()
 			return err
 		}
 	}
 	return nil
 }
 
-func (runs runList) stopRouters() {
+func (runs moduleRunList) stopConsumers() {
 	for _, consumer := range runs.consumers() {
 		consumer.Stop()
 	}
 }
 
-func (runs runList) startRelays(ctx context.Context) error {
+func (runs moduleRunList) startRelays(ctx context.Context) error {
 	for _, o := range runs.outboxes() {
 		if err := o.Start(ctx); err != nil {
 			runs.stopRelays()
@@ -161,13 +161,13 @@ func (runs runList) startRelays(ctx context.Context) error {
 	return nil
 }
 
-func (runs runList) stopRelays() {
+func (runs moduleRunList) stopRelays() {
 	stopConcurrently(runs.inlets())
 	stopConcurrently(runs.outboxes()) // concurrently, because each outbox waits for handlers that other outboxes keep busy
 }
 
 // find returns the entry for the named module, or nil if the list has none.
-func (runs runList) find(name string) *moduleRun {
+func (runs moduleRunList) find(name string) *moduleRun {
 	if i := slices.IndexFunc(runs, func(run *moduleRun) bool { return run.name == name }); i >= 0 {
 		return runs[i]
 	}
@@ -175,13 +175,13 @@ func (runs runList) find(name string) *moduleRun {
 }
 
 // without returns a copy of the list without the named module.
-func (runs runList) without(name string) runList {
+func (runs moduleRunList) without(name string) moduleRunList {
 	return slices.DeleteFunc(slices.Clone(runs), func(run *moduleRun) bool { return run.name == name })
 }
 
 // moduleNames returns the sorted names of the modules. It skips entries that are not modules, but only fx scopes made with [Part].
-func (runs runList) moduleNames() []string {
-	return collect(runs, func(run *moduleRun) []string {
+func (runs moduleRunList) moduleNames() []string {
+	return collectFromModules(runs, func(run *moduleRun) []string {
 		if run.part == nil {
 			return nil
 		}
@@ -189,24 +189,24 @@ func (runs runList) moduleNames() []string {
 	})
 }
 
-func (runs runList) stores() []*storage.DB {
-	return collect(runs, func(run *moduleRun) []*storage.DB { return run.Stores })
+func (runs moduleRunList) stores() []*storage.DB {
+	return collectFromModules(runs, func(run *moduleRun) []*storage.DB { return run.Stores })
 }
 
-func (runs runList) outboxes() []*events.Outbox {
-	return collect(runs, func(run *moduleRun) []*events.Outbox { return run.Outboxes })
+func (runs moduleRunList) outboxes() []*events.Outbox {
+	return collectFromModules(runs, func(run *moduleRun) []*events.Outbox { return run.Outboxes })
 }
 
-func (runs runList) inlets() []*inlets.Run {
-	return collect(runs, func(run *moduleRun) []*inlets.Run { return run.Inlets })
+func (runs moduleRunList) inlets() []*inlets.Run {
+	return collectFromModules(runs, func(run *moduleRun) []*inlets.Run { return run.Inlets })
 }
 
-func (runs runList) consumers() []*events.Consumer {
-	return collect(runs, func(run *moduleRun) []*events.Consumer { return run.Consumers })
+func (runs moduleRunList) consumers() []*events.Consumer {
+	return collectFromModules(runs, func(run *moduleRun) []*events.Consumer { return run.Consumers })
 }
 
-// collect calls get for each module, in the order of their names, and concatenates the results.
-func collect[T any](runs runList, get func(*moduleRun) []T) (parts []T) {
+// collectFromModules calls get for each module, in the order of their names, and concatenates the results.
+func collectFromModules[T any](runs moduleRunList, get func(*moduleRun) []T) (parts []T) {
 	for _, run := range slices.SortedFunc(slices.Values(runs), func(x, y *moduleRun) int { return strings.Compare(x.name, y.name) }) {
 		parts = append(parts, get(run)...)
 	}

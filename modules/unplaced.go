@@ -14,7 +14,7 @@ import (
 // unplacedModules describes the modules that this node did not start with, so that they can be added while the node runs. None of
 // their constructors is called before that. A module with invalid fx options cannot be added, but does not affect the others.
 type unplacedModules struct {
-	offers []*part
+	offers []*modulePart
 	// values holds the dependencies that these modules will need from the node if they are added.
 	values wiring.Values
 	// immovable maps each module that cannot move between running nodes to the reason. It includes modules that this node started
@@ -22,12 +22,12 @@ type unplacedModules struct {
 	immovable map[string]string
 }
 
-// inspectUnplaced examines the modules that this node does not start with, so that they can be added later. It stores the result in
-// l.unplaced, and must be called after assignApps.
+// inspectUnplacedModules examines the modules that this node does not start with, so that they can be added later. It stores the
+// result in l.unplaced, and must be called after assignFxApps.
 //
 // The returned option collects the dependencies that those modules need from the node. It must be the last option of the node's
 // fx.App. A node that does not use the Host cannot add modules, so nothing is examined for it.
-func (l *layout) inspectUnplaced(node wiring.Usage) fx.Option {
+func (l *wiringLayout) inspectUnplacedModules(node wiring.Usage) fx.Option {
 	unplaced := &unplacedModules{values: make(wiring.Values), immovable: make(map[string]string)}
 	if l.unplaced = unplaced; !slices.Contains(node.Takes, wiring.KeyOf[*Host]()) {
 		return fx.Options()
@@ -44,21 +44,21 @@ func (l *layout) inspectUnplaced(node wiring.Usage) fx.Option {
 	}
 	// Pretend that this node runs all modules. A module that would then share a value with another cannot move, whichever modules the
 	// node really runs.
-	allPlaced := &layout{placement: l.placement, offers: cloneParts(slices.Concat(l.offers, unplaced.offers)), surfaces: cloneParts(l.surfaces)}
-	allPlaced.pinSharingParts(node)
+	allPlaced := &wiringLayout{placement: l.placement, offers: cloneParts(slices.Concat(l.offers, unplaced.offers)), surfaces: cloneParts(l.surfaces)}
+	allPlaced.keepSharersInNodeApp(node)
 	for _, p := range allPlaced.offers {
 		if !p.hasOwnApp {
-			unplaced.immovable[p.owner] = p.pinReason
+			unplaced.immovable[p.owner] = p.nodeAppReason
 		}
 	}
-	return wiring.CollectInto(unplaced.nodeKeysTaken(node, wiring.Inspect(l.placement.kernelOptions(l))), unplaced.values)
+	return wiring.CollectInto(unplaced.dependenciesOnNode(node, wiring.Inspect(l.placement.kernelOptions(l))), unplaced.values)
 }
 
-// nodeKeysTaken returns the types that the modules in u need from the node, if they are added later.
+// dependenciesOnNode returns the types that the modules in u need from the node, if they are added later.
 //
 // The result holds only types that the kernel provides or that the node uses itself. Any other type would make a constructor run, and
 // perhaps fail, for a module that is not on this node. A module that needs such a type is recorded in u.immovable instead.
-func (u *unplacedModules) nodeKeysTaken(node, kernel wiring.Usage) (keys []wiring.Key) {
+func (u *unplacedModules) dependenciesOnNode(node, kernel wiring.Usage) (keys []wiring.Key) {
 	for _, p := range u.offers {
 		for _, k := range p.usage.ExternalKeys() {
 			switch {
@@ -76,7 +76,7 @@ func (u *unplacedModules) nodeKeysTaken(node, kernel wiring.Usage) (keys []wirin
 	return keys
 }
 
-func cloneParts(parts []*part) (out []*part) {
+func cloneParts(parts []*modulePart) (out []*modulePart) {
 	for _, p := range parts {
 		out = append(out, new(*p))
 	}
@@ -95,7 +95,7 @@ func (u *unplacedModules) countStores() (n int) {
 
 // movableOffer returns the fx options of a module's implementation, whether or not the module is on this node. If the module cannot
 // move between running nodes, it returns nil and the reason.
-func (l *layout) movableOffer(module string) (_ *part, reason string) {
+func (l *wiringLayout) movableOffer(module string) (_ *modulePart, reason string) {
 	if reason := l.unplaced.immovable[module]; reason != "" {
 		return nil, reason
 	}

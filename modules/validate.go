@@ -127,7 +127,7 @@ func validateGrants(all []Module) error {
 			return err
 		}
 	}
-	grants, allows := addedCallers(all)
+	grants, allows := callersAddedByProgram(all)
 	for _, method := range slices.Sorted(maps.Keys(allows)) {
 		for _, to := range allows[method] {
 			if slices.Contains(grants[method], to) {
@@ -160,7 +160,7 @@ func validateEvents(all []Module) error {
 	errs := []error{validateWatches(all)}
 	seen := make(map[string]bool)
 	for _, m := range all {
-		errs = append(errs, validatePublicAndInbound(m))
+		errs = append(errs, validateBrokerTopics(m))
 		for _, t := range m.Contract.Topics {
 			if owner := t.Info().Module(); owner != m.Name {
 				errs = append(errs, fmt.Errorf("module %q declares topic %q, which belongs to module %q", m.Name, t.Info().Name, owner))
@@ -181,8 +181,8 @@ func validateEvents(all []Module) error {
 	return errors.Join(errs...)
 }
 
-// validatePublicAndInbound rejects Public and Inbound topics that are not in the module's contract, or that are in both lists.
-func validatePublicAndInbound(m Module) error {
+// validateBrokerTopics rejects Public and Inbound topics that are not in the module's contract, or that are in both lists.
+func validateBrokerTopics(m Module) error {
 	var errs []error
 	inContract := func(field string, topics []contract.AnyTopic) {
 		for _, t := range topics {
@@ -222,7 +222,7 @@ func validateWatches(all []Module) error {
 
 // validateEventComponents checks that a module has the code for the events that it declares. For example, a module with Subscribers
 // must have the option [Subscriptions]. Published and watched topics are checked in the same way.
-func validateEventComponents(m Module, c components) error {
+func validateEventComponents(m Module, c moduleComponents) error {
 	if len(m.Contract.Topics) > 0 && !slices.ContainsFunc(c.Outboxes, func(o *events.Outbox) bool { return o.Module() == m.Name }) {
 		return fmt.Errorf("module %q has topics but no storage to publish them from: add modules.Storage to its Offer", m.Name)
 	}

@@ -41,14 +41,14 @@ var storageKeys = []wiring.Key{wiring.KeyOf[*storage.DB](), wiring.KeyOf[*eventl
 
 // explainError turns an error from fx into an error that names the module at fault and the remedy. parts lists the module code that
 // was in the failed fx.App.
-func (l *layout) explainError(parts []*part, cause error) error {
+func (l *wiringLayout) explainError(parts []*modulePart, cause error) error {
 	var texts []string
 	for _, p := range parts {
 		for _, k := range p.usage.MissingKeys(cause) {
-			texts = append(texts, l.explainMissing(p, k))
+			texts = append(texts, l.explainMissingDependency(p, k))
 		}
 		for _, k := range p.usage.DuplicateKeys(cause) {
-			texts = append(texts, p.explainDuplicate(k))
+			texts = append(texts, p.explainDuplicateProvider(k))
 		}
 		if t := p.usage.NonConstructorType(cause); t != nil {
 			texts = append(texts, p.explainNonConstructor(t))
@@ -58,7 +58,7 @@ func (l *layout) explainError(parts []*part, cause error) error {
 		}
 	}
 	if texts == nil {
-		texts = explainConflicts(parts, cause)
+		texts = explainProviderConflicts(parts, cause)
 	}
 	switch {
 	case texts != nil:
@@ -72,9 +72,9 @@ func (l *layout) explainError(parts []*part, cause error) error {
 	}
 }
 
-// explainMissing returns advice for a module whose constructor needs the type k, which nothing provides. It tries the most specific
-// causes first.
-func (l *layout) explainMissing(p *part, k wiring.Key) string {
+// explainMissingDependency returns advice for a module whose constructor needs the type k, which nothing provides. It tries the most
+// specific causes first.
+func (l *wiringLayout) explainMissingDependency(p *modulePart, k wiring.Key) string {
 	takes := fmt.Sprintf("%s takes %v", p.title, k)
 	for _, m := range l.placement.All {
 		client := wiring.Inspect(fx.Provide(m.Client))
@@ -123,7 +123,7 @@ func (l *layout) explainMissing(p *part, k wiring.Key) string {
 
 // explainMissingClient explains why a module's constructor cannot get k, a type from another module's contract. It returns "" if k is
 // not such a type.
-func (l *layout) explainMissingClient(p *part, k wiring.Key) string {
+func (l *wiringLayout) explainMissingClient(p *modulePart, k wiring.Key) string {
 	for _, m := range l.placement.All {
 		switch {
 		case m.clientProvides(k):
@@ -136,8 +136,8 @@ func (l *layout) explainMissingClient(p *part, k wiring.Key) string {
 	return ""
 }
 
-// explainDuplicate returns advice for a module whose fx options provide the type k twice.
-func (p *part) explainDuplicate(k wiring.Key) string {
+// explainDuplicateProvider returns advice for a module whose fx options provide the type k twice.
+func (p *modulePart) explainDuplicateProvider(k wiring.Key) string {
 	switch option, ok := optionByResultKey[k]; {
 	case k == wiring.KeyOf[Runner]():
 		return p.title + " has modules.Run twice: keep one, and start the other work from it or from an fx.Hook"
@@ -151,7 +151,7 @@ func (p *part) explainDuplicate(k wiring.Key) string {
 }
 
 // explainNonConstructor returns advice for a module that passes a value of type t where fx expects a constructor.
-func (p *part) explainNonConstructor(t reflect.Type) string {
+func (p *modulePart) explainNonConstructor(t reflect.Type) string {
 	for _, k := range p.usage.ExternalKeys() {
 		// Skip the named dependencies, which are the lists of middleware. They are optional, so every module without middleware
 		// appears to lack them.
@@ -162,14 +162,14 @@ func (p *part) explainNonConstructor(t reflect.Type) string {
 	return fmt.Sprintf("%s has a value of type %v where a constructor must be: give a function that returns the value (New, not New())", p.title, t)
 }
 
-// explainConflicts returns advice if fx has failed because two modules in the node's fx.App provide the same type. The result has one
-// text for each such type.
-func explainConflicts(parts []*part, cause error) (texts []string) {
+// explainProviderConflicts returns advice if fx has failed because two modules in the node's fx.App provide the same type. The result
+// has one text for each such type.
+func explainProviderConflicts(parts []*modulePart, cause error) (texts []string) {
 	for i, p := range parts {
 		for _, other := range parts[:i] {
 			for _, k := range (wiring.Usage{Provides: slices.Concat(other.usage.Public, p.usage.Public)}).DuplicateKeys(cause) {
 				texts = append(texts, fmt.Sprintf("%s and %s both provide %v, and both are wired into the node's graph (%s: %s; %s: %s): add fx.Private",
-					other.title, p.title, k, other.owner, other.pinReason, p.owner, p.pinReason))
+					other.title, p.title, k, other.owner, other.nodeAppReason, p.owner, p.nodeAppReason))
 			}
 		}
 	}
@@ -177,7 +177,7 @@ func explainConflicts(parts []*part, cause error) (texts []string) {
 }
 
 // warnAboutSharedValues logs a warning for each dependency that one module gets from another module's fx constructors.
-func (l *layout) warnAboutSharedValues(log *slog.Logger) {
+func (l *wiringLayout) warnAboutSharedValues(log *slog.Logger) {
 	for _, s := range l.sharedValues {
 		log.Warn("two modules share a provider: this fails on separate nodes, and neither can be restarted",
 			"what", fmt.Sprintf("%s takes %v from %s", s.consumer.title, s.key, s.provider.title),

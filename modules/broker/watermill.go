@@ -55,16 +55,16 @@ type WatermillConfig struct {
 func (w Watermill) Kind() Kind {
 	k := Kind{Name: w.Name}
 	if w.Publisher != nil {
-		k.Target = func() Target { return &watermillTarget{Mode: Structured, newPublisher: w.Publisher} }
+		k.Target = func() Target { return &watermillTargetSettings{Mode: Structured, newPublisher: w.Publisher} }
 	}
 	if w.Subscriber != nil {
-		k.Source = func() Source { return &watermillSource{newSubscriber: w.Subscriber} }
+		k.Source = func() Source { return &watermillSourceSettings{newSubscriber: w.Subscriber} }
 	}
 	return k
 }
 
-// watermillTarget holds the settings for sending events through a watermill Publisher.
-type watermillTarget struct {
+// watermillTargetSettings holds the settings for sending events through a watermill Publisher.
+type watermillTargetSettings struct {
 	URL          string `yaml:"url" help:"address of the broker, without credentials"`
 	User         string `yaml:"user" like:"username" help:"user to log in as"`
 	Password     string `yaml:"password" secret:"optional" help:"password or token"`
@@ -79,18 +79,18 @@ type watermillTarget struct {
 	newPublisher func(context.Context, WatermillConfig) (message.Publisher, error)
 }
 
-func (t *watermillTarget) commonSettings() watermillSettings {
+func (t *watermillTargetSettings) commonSettings() watermillSettings {
 	return watermillSettings{t.URL, t.User, t.Password, t.PasswordFile, t.UseTLS, t.TLS, t.Insecure, t.Topic, "", t.Create}
 }
 
-func (t *watermillTarget) Validate() error {
+func (t *watermillTargetSettings) Validate() error {
 	return errors.Join(t.commonSettings().validate(pattern.Topic), configs.OneOf("mode", string(t.Mode), string(Binary), string(Structured)))
 }
 
-func (t *watermillTarget) String() string { return t.commonSettings().String() }
+func (t *watermillTargetSettings) String() string { return t.commonSettings().String() }
 
-// watermillSource holds the settings for receiving messages through a watermill Subscriber.
-type watermillSource struct {
+// watermillSourceSettings holds the settings for receiving messages through a watermill Subscriber.
+type watermillSourceSettings struct {
 	URL          string `yaml:"url" help:"address of the broker, without credentials"`
 	User         string `yaml:"user" like:"username" help:"user to log in as"`
 	Password     string `yaml:"password" secret:"optional" help:"password or token"`
@@ -105,13 +105,13 @@ type watermillSource struct {
 	newSubscriber func(context.Context, WatermillConfig) (message.Subscriber, error)
 }
 
-func (s *watermillSource) commonSettings() watermillSettings {
+func (s *watermillSourceSettings) commonSettings() watermillSettings {
 	return watermillSettings{s.URL, s.User, s.Password, s.PasswordFile, s.UseTLS, s.TLS, s.Insecure, s.Topic, s.Group, s.Create}
 }
 
-func (s *watermillSource) Validate() error { return s.commonSettings().validate() }
+func (s *watermillSourceSettings) Validate() error { return s.commonSettings().validate() }
 
-func (s *watermillSource) String() string { return s.commonSettings().String() }
+func (s *watermillSourceSettings) String() string { return s.commonSettings().String() }
 
 // watermillSettings holds the settings that are the same for sending and for receiving.
 type watermillSettings struct {

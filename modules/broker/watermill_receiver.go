@@ -19,11 +19,11 @@ const maxWatermillBatch = 256
 
 // watermillReceiver is the Receiver of a Watermill kind. It creates a new Subscriber for each call of Receive.
 type watermillReceiver struct {
-	source *watermillSource
+	source *watermillSourceSettings
 	env    Env
 }
 
-func (s *watermillSource) Open(env Env) (Receiver, error) {
+func (s *watermillSourceSettings) Open(env Env) (Receiver, error) {
 	if _, err := s.commonSettings().loadConfig(env); err != nil {
 		return nil, err
 	}

@@ -25,7 +25,7 @@ const (
 // failure and does not report which message failed. In a batch, one rejected message would block the messages after it, and those
 // before it would be sent again with every retry.
 type watermillSender struct {
-	target *watermillTarget
+	target *watermillTargetSettings
 	env    Env
 	// lifetime is cancelled by Close.
 	lifetime     context.Context
@@ -50,7 +50,7 @@ type watermillPublisher struct {
 	activeSends int
 }
 
-func (t *watermillTarget) Open(env Env) (Sender, error) {
+func (t *watermillTargetSettings) Open(env Env) (Sender, error) {
 	if _, err := t.commonSettings().loadConfig(env); err != nil {
 		return nil, err
 	}

@@ -37,7 +37,7 @@ type Adapter struct {
 	mu       sync.Mutex
 	handlers map[string]*moduleHandler
 	inFlight int
-	// idle is signalled when a handler has finished its last request in flight, not counting streams. awaitZero waits for it.
+	// idle is signalled when a handler has finished its last request in flight, not counting streams. awaitNoRequests waits for it.
 	idle wake.Signal
 	// checksEnabled is true between StartChecks and StopChecks.
 	checksEnabled  bool
@@ -118,7 +118,7 @@ func (a *Adapter) Unregister(ctx context.Context, module string) error {
 	defer h.cancel()
 	h.cancelStreams(errModuleStopping)
 	a.stopChecker(h)
-	if n := a.awaitZero(ctx, &h.inFlight); n > 0 {
+	if n := a.awaitNoRequests(ctx, &h.inFlight); n > 0 {
 		return fmt.Errorf("module %s still had running requests (%d), which were cancelled: %w", module, n, ctx.Err())
 	}
 	return nil
@@ -149,7 +149,7 @@ func (a *Adapter) Hold(ctx context.Context, module string) error {
 	if h == nil {
 		return nil
 	}
-	if n := a.awaitZero(ctx, &h.nonStreaming); n > 0 {
+	if n := a.awaitNoRequests(ctx, &h.nonStreaming); n > 0 {
 		return fmt.Errorf("HTTP requests that still run: %d", n)
 	}
 	return nil
@@ -222,15 +222,15 @@ func (a *Adapter) endRequest(h *moduleHandler, streaming bool) {
 
 // Wait waits until no handler is running a request. If ctx ends first, it returns the context's error.
 func (a *Adapter) Wait(ctx context.Context) error {
-	if a.awaitZero(ctx, &a.inFlight) > 0 {
+	if a.awaitNoRequests(ctx, &a.inFlight) > 0 {
 		return ctx.Err()
 	}
 	return nil
 }
 
-// awaitZero waits until *count is 0 or ctx ends, and returns its last value. count must point to one of the request counters that a.mu
-// guards.
-func (a *Adapter) awaitZero(ctx context.Context, count *int) int {
+// awaitNoRequests waits until *count is 0 or ctx ends, and returns its last value. count must point to one of the request counters
+// that a.mu guards.
+func (a *Adapter) awaitNoRequests(ctx context.Context, count *int) int {
 	for {
 		a.mu.Lock()
 		n, idle := *count, a.idle.Next()

@@ -71,3 +71,15 @@ func (p *Port) Take(c net.Conn) { p.ServeConn(c) }
 func (a *Adapter) ServeHere(w http.ResponseWriter, r *http.Request, module string) bool {
 	return a.ServeLocal(w, r, module)
 }
+
+// Deprecated: Use [RecordCall].
+//
+//go:fix inline
+func Measure(r *http.Request, module string) (end func(remote bool, httpStatus int, response http.Header)) {
+	return RecordCall(r, module)
+}
+
+// Deprecated: Use [Port.CloseUntrusted].
+//
+//go:fix inline
+func (p *Port) Review(isTrusted func(net.Conn) bool) { p.CloseUntrusted(isTrusted) }

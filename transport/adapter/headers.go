@@ -105,8 +105,8 @@ func SignPrincipal(h http.Header, auth *trust.PeerAuth) {
 // signatureLifetime is how long a handler may call other modules on behalf of the user, if the request is not a stream.
 const signatureLifetime = time.Hour
 
-// takeSignature returns the signature that SignPrincipal has written, and removes its headers so that the handler does not see them.
-func takeSignature(h http.Header) (signature contract.Signature) {
+// extractSignature returns the signature that SignPrincipal has written, and removes its headers so that the handler does not see them.
+func extractSignature(h http.Header) (signature contract.Signature) {
 	for name, to := range map[string]*string{headerSignature: &signature.Text, headerSigner: &signature.By} {
 		raw, err := base64.StdEncoding.DecodeString(h.Get(name))
 		if err == nil {
@@ -141,7 +141,7 @@ func SetStreaming(h http.Header) { h.Set(headerStreaming, "1") }
 
 // RefusalReason returns the reason why a node has refused a request without calling its handler. ok is false if the response is not
 // such a refusal.
-func RefusalReason(resp *http.Response) (reason string, ok bool) {
+func RefusalReason(resp *http.Response) (reason string, refused bool) {
 	if resp.StatusCode != http.StatusServiceUnavailable {
 		return "", false
 	}

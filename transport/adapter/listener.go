@@ -63,7 +63,7 @@ type portConn struct {
 	releaseSlot func()
 	// hasUnreadBody is true if the gateway may still be sending the body of a request whose handler has returned.
 	hasUnreadBody atomic.Bool
-	// distrusted is true once Port.Review has found that the peer is no longer trusted.
+	// distrusted is true once Port.CloseUntrusted has found that the peer is no longer trusted.
 	distrusted atomic.Bool
 }
 

@@ -20,12 +20,12 @@ const (
 	headerReport   = HeaderPrefix + "Report"
 )
 
-// Measure adds a request to a module's http.Handler to the request's call tree. It does nothing unless that tree is being recorded
+// RecordCall adds a request to a module's http.Handler to the request's call tree. It does nothing unless that tree is being recorded
 // (see contract.Journal.Measured).
 //
 // The gateway calls the returned function, end, when the response begins. If there was no response, it passes status 0 and no header.
 // Only the first call of end has an effect.
-func Measure(r *http.Request, module string) (end func(remote bool, httpStatus int, response http.Header)) {
+func RecordCall(r *http.Request, module string) (end func(remote bool, httpStatus int, response http.Header)) {
 	journal := contract.JournalOf(r.Context())
 	if !journal.Measured() {
 		return func(bool, int, http.Header) {}
@@ -62,9 +62,9 @@ func Measure(r *http.Request, module string) (end func(remote bool, httpStatus i
 	}
 }
 
-// startMeasuring starts to record the handler's calls to modules, if the gateway has requested that with headerMeasured. It returns
+// startRecordingCalls starts to record the handler's calls to modules, if the gateway has requested that with headerMeasured. It returns
 // the context for the handler.
-func (w *responseWriter) startMeasuring(ctx context.Context, request http.Header) context.Context {
+func (w *responseWriter) startRecordingCalls(ctx context.Context, request http.Header) context.Context {
 	if mode := request.Get(headerMeasured); mode != "" {
 		delete(request, headerMeasured)
 		ctx, w.measurement = calltree.Begin(ctx, time.Now(), mode == "brief")
@@ -72,9 +72,9 @@ func (w *responseWriter) startMeasuring(ctx context.Context, request http.Header
 	return ctx
 }
 
-// addReportHeader reports the handler's duration and calls to the gateway in a response header, if the gateway has requested that. It
+// addCallReportHeader reports the handler's duration and calls to the gateway in a response header, if the gateway has requested that. It
 // is called just before the headers are sent.
-func (w *responseWriter) addReportHeader() {
+func (w *responseWriter) addCallReportHeader() {
 	if report := w.measurement.Report(); report != nil {
 		w.Header().Set(headerReport, base64.StdEncoding.EncodeToString(report))
 	}

@@ -86,10 +86,10 @@ type connKey struct{}
 // ServeConn starts to serve HTTP on c. It closes c if the port already has its maximum number of connections.
 func (p *Port) ServeConn(c net.Conn) { p.listener.add(c) }
 
-// Review ends the connections of gateways that isTrusted rejects, in two steps. After the first call, the next response on such a
+// CloseUntrusted ends the connections of gateways that isTrusted rejects, in two steps. After the first call, the next response on such a
 // connection has "Connection: close", so that the gateway reconnects. A later call closes the connection if it is still open and
 // rejected, together with its requests and streams.
-func (p *Port) Review(isTrusted func(net.Conn) bool) {
+func (p *Port) CloseUntrusted(isTrusted func(net.Conn) bool) {
 	for c := range p.listener.openConns.Range {
 		if c := c.(*portConn); !isTrusted(c) && c.distrusted.Swap(true) {
 			_ = c.Conn.Close() // no lingering; the HTTP server then frees the slot
@@ -117,7 +117,7 @@ func (p *Port) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		w.WriteHeader(http.StatusNoContent)
 		return
 	case r.Header.Get(headerHello) != "":
-		refuse(w, reasonStopping)
+		writeRefusal(w, reasonStopping)
 		return
 	case !r.Context().Value(peerKey{}).(*trust.Peer).MayCallAs(string(contract.Gateway)):
 		http.Error(w, reasonNotGateway, http.StatusForbidden)
@@ -126,10 +126,10 @@ func (p *Port) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, "This port is for the nodes of a holon cluster.", http.StatusBadRequest)
 		return
 	case instance != p.instanceID:
-		refuse(w, reasonOtherProcess)
+		writeRefusal(w, reasonOtherProcess)
 		return
 	case draining:
-		refuse(w, reasonStopping)
+		writeRefusal(w, reasonStopping)
 		return
 	}
 	body, err := bufferBody(w, r)
@@ -139,7 +139,7 @@ func (p *Port) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	streaming := r.Header.Get(headerStreaming) != ""
 	h := p.adapter.beginRequest(module, streaming)
 	if h == nil {
-		refuse(w, reasonNoModule)
+		writeRefusal(w, reasonNoModule)
 		return
 	}
 	defer p.adapter.endRequest(h, streaming)
@@ -188,8 +188,8 @@ func bufferBody(w http.ResponseWriter, r *http.Request) (io.ReadCloser, error) {
 	}{io.MultiReader(&buffered, r.Body), r.Body}, nil
 }
 
-// refuse responds that the handler was not called, so that the gateway can safely try another instance.
-func refuse(w http.ResponseWriter, reason string) {
+// writeRefusal responds that the handler was not called, so that the gateway can safely try another instance.
+func writeRefusal(w http.ResponseWriter, reason string) {
 	w.Header().Set(headerRefused, reason)
 	w.WriteHeader(http.StatusServiceUnavailable)
 }

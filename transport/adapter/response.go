@@ -56,7 +56,7 @@ func (w *responseWriter) writeHeaderLocked(code int) {
 	w.cleanHeaders(code)
 	if code >= 200 || code == http.StatusSwitchingProtocols {
 		w.status = code
-		w.addReportHeader()
+		w.addCallReportHeader()
 	}
 	w.inner.WriteHeader(code)
 }
@@ -150,7 +150,7 @@ func (w *responseWriter) finish() {
 	defer w.mu.Unlock()
 	if w.status == 0 {
 		w.cleanHeaders(http.StatusOK) // the server is about to send the implicit 200
-		w.addReportHeader()
+		w.addCallReportHeader()
 	}
 	w.finished = true
 }

@@ -49,10 +49,10 @@ func TestReviewEndsConnections(t *testing.T) {
 	stream := request(streaming, "/stream")
 	fine := func(c net.Conn) bool { return c.RemoteAddr().String() == trusted.LocalAddr().String() }
 
-	port.Review(fine)
+	port.CloseUntrusted(fine)
 	require.True(t, closes(busy), "a gateway with a new certificate connects again, and no request fails")
 
-	port.Review(fine)
+	port.CloseUntrusted(fine)
 	for _, c := range []net.Conn{busy, idle} {
 		_, err := c.Read(make([]byte, 1))
 		require.ErrorIs(t, err, io.EOF)

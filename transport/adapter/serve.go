@@ -49,8 +49,8 @@ func (a *Adapter) serve(h *moduleHandler, rw http.ResponseWriter, r *http.Reques
 		defer context.AfterFunc(ctx, w.closeHijacked)()
 	}
 	peer, _ := r.Context().Value(peerKey{}).(*trust.Peer) // nil for a gateway in this process
-	// Admit verifies the gateway's signature of the user. It cannot fail here, because the Port accepts requests only from gateways.
-	if principal, _, _ := peer.Admit(readPrincipal(r.Header), takeSignature(r.Header)); !principal.Anonymous() {
+	// Admit checks that the peer may act for the user. It cannot fail here, because the Port accepts requests only from gateways.
+	if principal, _, _ := peer.Admit(readPrincipal(r.Header), extractSignature(r.Header)); !principal.Anonymous() {
 		ctx = contract.WithPrincipal(ctx, principal)
 	}
 	ctx = propagation.TraceContext{}.Extract(ctx, propagation.HeaderCarrier(r.Header))
@@ -59,7 +59,7 @@ func (a *Adapter) serve(h *moduleHandler, rw http.ResponseWriter, r *http.Reques
 		ctx, span = a.tracer.Start(ctx, h.module+" "+r.Method, trace.WithSpanKind(trace.SpanKindServer),
 			trace.WithAttributes(attribute.String("holon.module", h.module), attribute.String("url.path", r.URL.Path)))
 	}
-	handlerRequest := isolatedRequest(w.startMeasuring(ctx, r.Header), r)
+	handlerRequest := isolatedRequest(w.startRecordingCalls(ctx, r.Header), r)
 	defer func() {
 		panicValue := recover()
 		if panicValue != nil {

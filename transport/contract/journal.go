@@ -53,21 +53,21 @@ type Journal struct {
 
 // journalContext combines a journal with the context that carries it, so that both need only one allocation.
 type journalContext struct {
-	scopeContext
+	requestValuesContext
 	journal Journal
 }
 
 // WithJournal starts to record a request's calls to modules. It returns the context to make the calls with, and the Journal that
 // records them. began is the time at which the request started.
 func WithJournal(ctx context.Context, began time.Time) (context.Context, *Journal) {
-	j := &journalContext{scopeContext: scopeContext{Context: ctx, scope: *scopeOf(ctx)}}
+	j := &journalContext{requestValuesContext: requestValuesContext{Context: ctx, requestValues: *requestValuesOf(ctx)}}
 	j.journal.startedAt = began
-	j.scopeContext.journal = &j.journal
-	return &j.scopeContext, &j.journal
+	j.requestValuesContext.journal = &j.journal
+	return &j.requestValuesContext, &j.journal
 }
 
 // JournalOf returns the Journal that records the calls of the context's request, or nil if they are not recorded.
-func JournalOf(ctx context.Context) *Journal { return scopeOf(ctx).journal }
+func JournalOf(ctx context.Context) *Journal { return requestValuesOf(ctx).journal }
 
 // Measure makes the journal record nested calls too, as a [Tree], until [Journal.End] is called.
 func (j *Journal) Measure() {
@@ -89,7 +89,7 @@ func (j *Journal) Add(started time.Time, b Branch) {
 		return
 	}
 	b.Start = started.Sub(j.startedAt)
-	size, limit := 1+b.Inside.size(), maxListedCalls
+	size, limit := 1+b.Inside.storedCalls(), maxListedCalls
 	if j.Measured() {
 		limit = maxMeasuredCalls
 	}

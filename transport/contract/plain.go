@@ -47,7 +47,7 @@ type typeChecker struct {
 
 func (c typeChecker) check(path string, t reflect.Type) error {
 	if c.allowText && EncodesAsText(t) {
-		return checkText(path, t, len(c.ancestors) > 0 && c.ancestors[len(c.ancestors)-1].Kind() == reflect.Pointer)
+		return checkTextMarshaler(path, t, len(c.ancestors) > 0 && c.ancestors[len(c.ancestors)-1].Kind() == reflect.Pointer)
 	}
 	if slices.Contains(c.ancestors, t) {
 		return fmt.Errorf("%s: %s contains itself", path, t)
@@ -83,14 +83,14 @@ func (c typeChecker) checkKey(path string, key reflect.Type) error {
 	case key.Kind() == reflect.String, c.allowText && isInteger(key):
 		return nil
 	case c.allowText && key.Implements(textMarshaler) && reflect.PointerTo(key).Implements(textUnmarshaler):
-		return checkText(path, key, false)
+		return checkTextMarshaler(path, key, false)
 	default:
 		return fmt.Errorf("%s: a map's keys must be strings or integers, or have MarshalText and UnmarshalText, and %s is none of these", path, key)
 	}
 }
 
-// checkText returns an error for a type whose MarshalText would not be called, or would omit some of its fields.
-func checkText(path string, t reflect.Type, behindPointer bool) error {
+// checkTextMarshaler returns an error for a type whose MarshalText would not be called, or would omit some of its fields.
+func checkTextMarshaler(path string, t reflect.Type, behindPointer bool) error {
 	if !behindPointer && !t.Implements(textMarshaler) { // encoding/json would not call it, and an event would lose the value
 		return fmt.Errorf("%s: the MarshalText of %s has a pointer receiver: use *%[2]s", path, t)
 	}

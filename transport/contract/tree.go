@@ -74,11 +74,11 @@ func (t Tree) Depth() (depth int) {
 	return min(depth, t.Count()) // the calls in Again may have had fewer nested calls
 }
 
-// size returns the number of calls that the tree stores at all levels.
-func (t Tree) size() int {
+// storedCalls returns the number of calls that the tree stores at all levels.
+func (t Tree) storedCalls() int {
 	n := len(t.Calls)
 	for i := range t.Calls {
-		n += t.Calls[i].Inside.size()
+		n += t.Calls[i].Inside.storedCalls()
 	}
 	return n
 }

@@ -22,7 +22,7 @@ func TestEarlierReleases(t *testing.T) {
 	} {
 		t.Run(commit, func(t *testing.T) {
 			t.Parallel()
-			kept := formatstest.ReleaseMessages(t, commit)
+			kept := formatstest.LoadMessagesOfRelease(t, commit)
 			local := events.NewLocal()
 			defer local.Close()
 			in, err := local.Subscribe(t.Context(), "till.ledger")

@@ -59,8 +59,8 @@ type Node struct {
 	server     *wire.Server
 	port       *adapter.Port
 
-	// offeredMethods is the number of methods that this node offered at Listen or at the last Renew. Methods are only ever added, so
-	// the count is enough to detect a change.
+	// offeredMethods is the number of methods that this node offered at Listen or at the last ReconnectIfMethodsAdded. Methods are
+	// only ever added, so the count is enough to detect a change.
 	offeredMethods atomic.Int64
 }
 
@@ -106,9 +106,9 @@ func (n *Node) Listen(ln net.Listener, onFailure func(error)) {
 	n.server.Start(ln, onFailure)
 }
 
-// Renew makes the other nodes reconnect if this node has begun to offer more methods. A peer receives the list of methods only when it
-// connects. No call fails because of the reconnection.
-func (n *Node) Renew() {
+// ReconnectIfMethodsAdded makes the other nodes reconnect if this node has begun to offer more methods. A peer receives the list of
+// methods only when it connects. No call fails because of the reconnection.
+func (n *Node) ReconnectIfMethodsAdded() {
 	if n.server == nil {
 		return
 	}
@@ -133,11 +133,11 @@ func (n *Node) InFlight() int {
 	return calls
 }
 
-// Review ends the connections from nodes that are no longer trusted.
-func (n *Node) Review() {
+// CloseUntrusted ends the connections from nodes that are no longer trusted.
+func (n *Node) CloseUntrusted() {
 	n.server.Review(n.params.Trust.Trusts)
 	if n.port != nil {
-		n.port.Review(n.params.Trust.Trusts)
+		n.port.CloseUntrusted(n.params.Trust.Trusts)
 	}
 }
 

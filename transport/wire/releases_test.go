@@ -15,7 +15,7 @@ import (
 // TestFirstRelease reads what nodes of release 0.1 send.
 func TestFirstRelease(t *testing.T) {
 	t.Parallel()
-	kept := formatstest.ReleaseMessages(t, "0.1")
+	kept := formatstest.LoadMessagesOfRelease(t, "0.1")
 	payload := func(name string, from int, want frameKind, id uint64) []byte {
 		k, got, size := parseFrameHead(kept[name][from:])
 		require.Equal(t, []any{want, id}, []any{k, got})

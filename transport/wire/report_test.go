@@ -51,7 +51,7 @@ func readReport(report []byte) contract.Branch {
 // TestFirstReport reads a measured call and its report as the first release with a meter sends them.
 func TestFirstReport(t *testing.T) {
 	t.Parallel()
-	kept := formatstest.ReleaseMessages(t, "meter")
+	kept := formatstest.LoadMessagesOfRelease(t, "meter")
 	kind, id, report, err := wire.NewReader(bytes.NewReader(kept["report"])).Next()
 	require.NoError(t, err)
 	require.Equal(t, []any{wire.Kind(129), uint64(1)}, []any{kind, id})

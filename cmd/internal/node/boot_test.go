@@ -18,7 +18,7 @@ import (
 // idleHost opens no store.
 type idleHost struct{ readiness.Host }
 
-func (idleHost) Opening() (module, progress string) { return "", "" }
+func (idleHost) StoreOpenProgress() (module, progress string) { return "", "" }
 
 // TestBootUndoesAnEndedStart ends a start in each way while its second step runs.
 func TestBootUndoesAnEndedStart(t *testing.T) {

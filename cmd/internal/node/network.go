@@ -126,7 +126,7 @@ func (w *network) version(module string, in balance.Instance) string {
 // review ends the connections of nodes that are not trusted any more.
 func (w *network) review(ctx context.Context) {
 	w.door.Recheck(func() { w.greetAll(ctx) })
-	w.mesh.Review()
+	w.mesh.CloseUntrusted()
 }
 
 // greetFor is how long members have to show their certificates again after a secret was dropped.

@@ -118,7 +118,7 @@ func (n *node) start(ctx context.Context) (stopped bool, err error) {
 		{name: "homes", start: n.claims.Settle, stop: n.claims.Unsettle, budget: time.Second},
 		{name: "continuous backup", start: n.continuous.Start, stop: nothing, budget: time.Second},
 		{name: "modules", start: host.Start, stop: host.Shutdown, budgetNow: host.StopTimeout},
-		{name: "routers", start: host.StartRouters, stop: stopping(host.StopRouters), budget: 7 * time.Second},
+		{name: "routers", start: host.StartConsumers, stop: stopping(host.StopConsumers), budget: 7 * time.Second},
 		{name: "requests", start: n.public.Serve, stop: n.drain, budget: 20 * time.Second, waiting: n.inFlight},
 		{name: "relays", start: host.StartRelays, stop: stopping(host.StopRelays), budget: 11 * time.Second},
 		{name: "restarts", start: n.api.Restart.Start, stop: n.api.Restart.Stop, budgetNow: n.stopTimeout},

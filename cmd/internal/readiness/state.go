@@ -20,7 +20,7 @@ import (
 type Host interface {
 	Check(context.Context) map[string]error
 	Placed() []string
-	Opening() (module, progress string)
+	StoreOpenProgress() (module, progress string)
 	PauseRelays()
 	ResumeRelays()
 }
@@ -79,7 +79,7 @@ func (s *State) Stage() string {
 	if doing := s.doing.Load(); doing != nil {
 		text = *doing
 	}
-	if module, progress := s.Host.Opening(); module != "" {
+	if module, progress := s.Host.StoreOpenProgress(); module != "" {
 		text += " of " + module + ", " + progress
 	}
 	return text

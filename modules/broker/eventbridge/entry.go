@@ -21,13 +21,13 @@ const (
 	timeFieldBytes = 14
 )
 
-// entry is an event in the form that PutEvents takes, together with its index in the batch.
-type entry struct {
+// putEventsEntry is an event in the form that PutEvents takes, together with its index in the batch.
+type putEventsEntry struct {
 	types.PutEventsRequestEntry
 	index int
 }
 
-func newEntry(bus string, e broker.Event, index int) entry {
+func newEntry(bus string, e broker.Event, index int) putEventsEntry {
 	request := types.PutEventsRequestEntry{
 		EventBusName: &bus,
 		Source:       aws.String(e.Attributes["source"]),
@@ -38,11 +38,11 @@ func newEntry(bus string, e broker.Event, index int) entry {
 	if at, err := time.Parse(time.RFC3339Nano, e.Attributes["time"]); err == nil {
 		request.Time = &at
 	}
-	return entry{request, index}
+	return putEventsEntry{request, index}
 }
 
 // size returns the entry's size in bytes, by the formula in the EventBridge user guide.
-func (e entry) size() int {
+func (e putEventsEntry) size() int {
 	return timeFieldBytes + len(*e.Source) + len(*e.DetailType) + len(*e.Detail)
 }
 
@@ -64,7 +64,7 @@ func xrayTraceHeader(traceparent string) *string {
 }
 
 // splitIntoCalls groups entries, in order, into calls of PutEvents that stay within the limits for number and size.
-func splitIntoCalls(entries []entry) (calls [][]entry) {
+func splitIntoCalls(entries []putEventsEntry) (calls [][]putEventsEntry) {
 	first, size := 0, 0
 	for i, e := range entries {
 		if i > first && (i-first == maxEntriesPerCall || size+e.size() > maxMultiEntryBytes) {

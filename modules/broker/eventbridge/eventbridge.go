@@ -30,13 +30,13 @@ func Kind() broker.Kind {
 	return broker.Kind{
 		Name: "eventbridge",
 		Target: func() broker.Target {
-			return &target{Concurrency: 8, Timeout: 10 * time.Second, CheckBusEvery: 30 * time.Second}
+			return &targetSettings{Concurrency: 8, Timeout: 10 * time.Second, CheckBusEvery: 30 * time.Second}
 		},
 	}
 }
 
-// target holds the settings for sending events to Amazon EventBridge.
-type target struct {
+// targetSettings holds the settings for sending events to Amazon EventBridge.
+type targetSettings struct {
 	Bus                 string        `yaml:"bus" help:"name or ARN of the event bus"`
 	Region              string        `yaml:"region" help:"AWS region; empty means that of the bus's ARN, of AWS_REGION or of the profile"`
 	Endpoint            string        `yaml:"endpoint" help:"URL of the API, such as a VPC endpoint; empty means that of the region"`
@@ -59,7 +59,7 @@ var (
 	regionPattern = regexp.MustCompile(`^[a-z0-9]+(-[a-z0-9]+)+$`)
 )
 
-func (t *target) Validate() error {
+func (t *targetSettings) Validate() error {
 	errs := []error{
 		configs.Between("concurrency", t.Concurrency, 1, 512),
 		configs.Between("timeout", t.Timeout, 10*time.Millisecond, 10*time.Minute),
@@ -83,21 +83,21 @@ func (t *target) Validate() error {
 }
 
 // regionOfBus returns the region in the bus's ARN, or "" if the bus is given by name.
-func (t *target) regionOfBus() string {
+func (t *targetSettings) regionOfBus() string {
 	if found := busPattern.FindStringSubmatch(t.Bus); found != nil {
 		return found[1]
 	}
 	return ""
 }
 
-func (t *target) String() string {
+func (t *targetSettings) String() string {
 	if t.Region == "" || t.regionOfBus() != "" {
 		return "bus " + t.Bus
 	}
 	return "bus " + t.Bus + " in " + t.Region
 }
 
-func (t *target) Open(env broker.Env) (broker.Sender, error) {
+func (t *targetSettings) Open(env broker.Env) (broker.Sender, error) {
 	awsConfig, err := t.loadAWSConfig()
 	if err != nil {
 		return nil, err
@@ -122,7 +122,7 @@ func (t *target) Open(env broker.Env) (broker.Sender, error) {
 
 // loadAWSConfig reads the AWS environment variables and profile. It does not use the network: the SDK fetches credentials only when
 // they are needed.
-func (t *target) loadAWSConfig() (aws.Config, error) {
+func (t *targetSettings) loadAWSConfig() (aws.Config, error) {
 	options := []func(*config.LoadOptions) error{
 		config.WithRegion(cmp.Or(t.Region, t.regionOfBus())),
 		config.WithDefaultsMode(aws.DefaultsModeStandard), // the mode auto would query the metadata service now
@@ -148,7 +148,7 @@ func (t *target) loadAWSConfig() (aws.Config, error) {
 }
 
 // accessKey reads the access key from the settings or their files. The result is empty if the settings have no key.
-func (t *target) accessKey(context.Context) (aws.Credentials, error) {
+func (t *targetSettings) accessKey(context.Context) (aws.Credentials, error) {
 	id, idErr := broker.Secret("access_key_id", t.AccessKeyID, t.AccessKeyIDFile)
 	secret, secretErr := broker.Secret("secret_access_key", t.SecretAccessKey, t.SecretAccessKeyFile)
 	token, tokenErr := broker.Secret("session_token", t.SessionToken, t.SessionTokenFile)

@@ -23,12 +23,12 @@ type sender struct {
 }
 
 func (s *sender) Send(ctx context.Context, batch []broker.Event) error {
-	client, err := s.prepare(ctx)
+	client, err := s.checkedClient(ctx)
 	if err != nil {
 		return err
 	}
 	errs := make([]error, len(batch))
-	entries := make([]entry, 0, len(batch))
+	entries := make([]putEventsEntry, 0, len(batch))
 	for i, event := range batch {
 		if e := newEntry(s.bus, event, i); e.size() < maxCallBytes {
 			entries = append(entries, e)
@@ -44,8 +44,8 @@ func (s *sender) Send(ctx context.Context, batch []broker.Event) error {
 	return broker.Results(errs)
 }
 
-// prepare returns a client with current credentials, and checks that the bus exists.
-func (s *sender) prepare(ctx context.Context) (*api.Client, error) {
+// checkedClient returns a client with current credentials, and checks that the bus exists.
+func (s *sender) checkedClient(ctx context.Context) (*api.Client, error) {
 	ctx, cancel := context.WithTimeout(ctx, s.timeout)
 	defer cancel()
 	client, err := s.clients.get(ctx)
@@ -57,7 +57,7 @@ func (s *sender) prepare(ctx context.Context) (*api.Client, error) {
 
 // putEvents sends the entries with PutEvents, and writes the result of each to errs. It returns an error only for a failure that would
 // affect other calls too.
-func putEvents(ctx context.Context, client *api.Client, call []entry, errs []error) (fault error) {
+func putEvents(ctx context.Context, client *api.Client, call []putEventsEntry, errs []error) (fault error) {
 	input := &api.PutEventsInput{Entries: make([]types.PutEventsRequestEntry, len(call))}
 	for i, e := range call {
 		input.Entries[i] = e.PutEventsRequestEntry
@@ -86,7 +86,7 @@ func putEvents(ctx context.Context, client *api.Client, call []entry, errs []err
 }
 
 // failAll sets err as the result of each entry of the call.
-func failAll(call []entry, errs []error, err error) {
+func failAll(call []putEventsEntry, errs []error, err error) {
 	for _, e := range call {
 		errs[e.index] = err
 	}

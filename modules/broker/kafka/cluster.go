@@ -108,13 +108,13 @@ func (c clusterSettings) withHint(err error) error {
 	case op != nil && op.Timeout():
 		return fmt.Errorf("the broker does not respond: %w", err)
 	case notTLS, errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF), errors.Is(err, syscall.ECONNRESET), errors.Is(err, syscall.EPIPE):
-		return fmt.Errorf("the broker closed the connection: if this lasts, check %s: %w", c.settingsToCheck(), err)
+		return fmt.Errorf("the broker closed the connection: if this lasts, check %s: %w", c.suspectSettingsHint(), err)
 	}
 	return err
 }
 
-// settingsToCheck lists the settings that may be wrong if a broker closes connections without giving a reason.
-func (c clusterSettings) settingsToCheck() string {
+// suspectSettingsHint lists the settings that may be wrong if a broker closes connections without giving a reason.
+func (c clusterSettings) suspectSettingsHint() string {
 	transport, user := "whether it needs use_tls: true", "whether it needs sasl"
 	if c.usesTLS() {
 		transport = "that the port has TLS"

@@ -3,7 +3,7 @@
 //
 // The sender (sender.go) and the receiver (receiver.go) both use franz-go through client (client.go), which explains failures to
 // operators. The receiver is a member of a consumer group. Its offsetCommitter (offsets.go) commits an offset only after the record is
-// stored, and its resetGuard (resets.go) keeps a reset of the offsets from delivering very old records again.
+// stored, and its offsetResetGuard (resets.go) keeps a reset of the offsets from delivering very old records again.
 package kafka
 
 import (
@@ -28,10 +28,10 @@ func Kind() broker.Kind {
 	return broker.Kind{
 		Name: "kafka",
 		Target: func() broker.Target {
-			return &target{Mode: broker.Binary, Compression: "none", MaxBytes: configs.MiB}
+			return &targetSettings{Mode: broker.Binary, Compression: "none", MaxBytes: configs.MiB}
 		},
 		Source: func() broker.Source {
-			return &source{Start: startEarliest, SessionTimeout: 10 * time.Second}
+			return &sourceSettings{Start: startEarliest, SessionTimeout: 10 * time.Second}
 		},
 	}
 }
@@ -47,8 +47,8 @@ var compressionCodecs = map[string]kgo.CompressionCodec{
 	"lz4": kgo.Lz4Compression(), "zstd": kgo.ZstdCompression(),
 }
 
-// target holds the settings for sending events to Kafka.
-type target struct {
+// targetSettings holds the settings for sending events to Kafka.
+type targetSettings struct {
 	Brokers     []string      `yaml:"brokers" help:"host:port of one or more brokers of the cluster"`
 	Topic       string        `yaml:"topic" help:"Kafka topic to write to; {topic} in it stands for the event's topic, as in shop.{topic}"`
 	Mode        broker.Mode   `yaml:"mode" help:"binary puts the CloudEvents attributes into headers, and structured puts them into the body"`
@@ -63,16 +63,16 @@ type target struct {
 	Replicas    int           `yaml:"replication_factor" like:"replicas" help:"copies of each partition of a topic that is created; 0 means the broker's default"`
 }
 
-func (t *target) cluster() clusterSettings {
+func (t *targetSettings) cluster() clusterSettings {
 	return clusterSettings{
 		brokers: t.Brokers, useTLS: t.UseTLS, tls: t.TLS, sasl: t.SASL, insecure: t.Insecure,
 		createTopics: t.Create, partitions: t.Partitions, replicas: t.Replicas,
 	}
 }
 
-func (t *target) String() string { return fmt.Sprintf("topic %s at %s", t.Topic, t.cluster()) }
+func (t *targetSettings) String() string { return fmt.Sprintf("topic %s at %s", t.Topic, t.cluster()) }
 
-func (t *target) Validate() error {
+func (t *targetSettings) Validate() error {
 	return errors.Join(
 		t.cluster().validate(),
 		validateTopic(t.Topic, pattern.Topic),
@@ -82,8 +82,8 @@ func (t *target) Validate() error {
 	)
 }
 
-// source holds the settings for receiving messages from Kafka.
-type source struct {
+// sourceSettings holds the settings for receiving messages from Kafka.
+type sourceSettings struct {
 	Brokers        []string      `yaml:"brokers" help:"host:port of one or more brokers of the cluster"`
 	Topic          string        `yaml:"topic" help:"Kafka topic to read"`
 	Group          string        `yaml:"group" help:"consumer group; give each inlet and each installation its own"`
@@ -98,18 +98,18 @@ type source struct {
 	Replicas       int           `yaml:"replication_factor" like:"replicas" help:"copies of each partition of a topic that is created; 0 means the broker's default"`
 }
 
-func (s *source) cluster() clusterSettings {
+func (s *sourceSettings) cluster() clusterSettings {
 	return clusterSettings{
 		brokers: s.Brokers, useTLS: s.UseTLS, tls: s.TLS, sasl: s.SASL, insecure: s.Insecure,
 		createTopics: s.Create, partitions: s.Partitions, replicas: s.Replicas,
 	}
 }
 
-func (s *source) String() string {
+func (s *sourceSettings) String() string {
 	return fmt.Sprintf("topic %s, group %s, at %s", s.Topic, s.Group, s.cluster())
 }
 
-func (s *source) Validate() error {
+func (s *sourceSettings) Validate() error {
 	var groupErr error
 	if s.Group == "" {
 		groupErr = configs.Invalid("group", "must be set: name a consumer group that only this inlet uses")

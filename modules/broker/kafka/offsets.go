@@ -22,7 +22,7 @@ const minCommitInterval = 100 * time.Millisecond
 // partitions that this member owns. It also saves the offsets in that database, through broker.Positions.
 type offsetCommitter struct {
 	topic        string
-	guard        *resetGuard
+	guard        *offsetResetGuard
 	commitNeeded chan struct{}
 	// commitMu is held during a commit, so that a partition is not given up while its offset is being committed.
 	commitMu sync.Mutex
@@ -34,9 +34,10 @@ type offsetCommitter struct {
 // pendingRecord holds the last stored record of a partition. It is nil once that record's offset is committed.
 type pendingRecord = atomic.Pointer[kgo.Record]
 
-// track prepares to commit the offsets of one poll. records holds the last polled record of each partition. Call markStored when the
-// records are in the database, to schedule the commit. Rebalances must stay blocked from the poll until track returns.
-func (o *offsetCommitter) track(records []*kgo.Record) (markStored func()) {
+// prepareCommit prepares to commit the offsets of one poll. records holds the last polled record of each partition. Call markStored
+// when the records are in the database, to schedule the commit. Rebalances must stay blocked from the poll until prepareCommit
+// returns.
+func (o *offsetCommitter) prepareCommit(records []*kgo.Record) (markStored func()) {
 	last := map[*pendingRecord]*kgo.Record{}
 	for _, r := range records {
 		p, _ := o.pending.LoadOrStore(r.Partition, new(pendingRecord))

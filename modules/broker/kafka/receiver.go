@@ -29,13 +29,13 @@ const (
 
 // receiver implements broker.Receiver. Each call of Receive joins the consumer group with a new client.
 type receiver struct {
-	settings  source
+	settings  sourceSettings
 	options   []kgo.Opt
 	env       broker.Env
 	outageLog rate.Sometimes
 }
 
-func (s *source) Open(env broker.Env) (broker.Receiver, error) {
+func (s *sourceSettings) Open(env broker.Env) (broker.Receiver, error) {
 	options, err := s.cluster().clientOptions(env)
 	if err != nil {
 		return nil, err
@@ -45,7 +45,7 @@ func (s *source) Open(env broker.Env) (broker.Receiver, error) {
 		start = start.AtEnd()
 	}
 	if env.Positions == nil {
-		env.Positions = noPositions{}
+		env.Positions = noopPositions{}
 	}
 	return &receiver{settings: *s, env: env, outageLog: rate.Sometimes{Interval: time.Minute}, options: append(options,
 		kgo.ConsumerGroup(s.Group),
@@ -58,7 +58,7 @@ func (s *source) Open(env broker.Env) (broker.Receiver, error) {
 		kgo.FetchMaxBytes(maxFetchBytes),
 		kgo.FetchMaxWait(500*time.Millisecond), // a newly assigned partition has to wait for the fetch in flight
 		kgo.ConsumeStartOffset(start),
-		kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()), // skips no new record; receipts and the resetGuard drop old ones
+		kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()), // skips no new record; receipts and the offsetResetGuard drop old ones
 	)}, nil
 }
 
@@ -67,7 +67,7 @@ func (s *source) Open(env broker.Env) (broker.Receiver, error) {
 func (*receiver) Shared() bool { return true }
 
 func (r *receiver) Receive(ctx context.Context, sink broker.Sink) error {
-	guard := &resetGuard{positions: r.env.Positions, log: r.env.Log}
+	guard := &offsetResetGuard{positions: r.env.Positions, log: r.env.Log}
 	offsets := &offsetCommitter{topic: r.settings.Topic, guard: guard, commitNeeded: make(chan struct{}, 1)}
 	connected := sync.OnceFunc(sink.Connected)
 	var c *client
@@ -120,8 +120,8 @@ func (r *receiver) consume(ctx context.Context, c *client, offsets *offsetCommit
 		pollCtx, cancel := context.WithTimeout(ctx, idleCheckInterval)
 		fetches := c.PollRecords(pollCtx, maxStoreBatch)
 		cancel()
-		records, committable, err := offsets.guard.filter(ctx, fetches)
-		markStored := offsets.track(committable)
+		records, committable, err := offsets.guard.dropOldRecords(ctx, fetches)
+		markStored := offsets.prepareCommit(committable)
 		// Store may block for minutes, so a rebalance must not wait for it. A member that takes over a partition starts at the
 		// committed offset. If both members store a message, the second copy is recognised by its ID and dropped.
 		c.AllowRebalance()
@@ -157,16 +157,17 @@ func (r *receiver) handlePollError(ctx context.Context, c *client, err error) er
 	}
 	switch {
 	case errors.Is(err, context.DeadlineExceeded):
-		return r.checkIdle(ctx, c)
+		return r.checkAfterEmptyPoll(ctx, c)
 	case isRebalanceError(err): // the client rejoins the group by itself
 		return nil
 	}
 	return r.withHint(c, err)
 }
 
-// checkIdle checks the broker and the topic after a poll that returned nothing. It only logs a warning if some partitions can still be
-// read. An error would make the receiver leave the group, which would stop those partitions too and make all members rebalance.
-func (r *receiver) checkIdle(ctx context.Context, c *client) error {
+// checkAfterEmptyPoll checks the broker and the topic after a poll that returned nothing. It only logs a warning if some partitions
+// can still be read. An error would make the receiver leave the group, which would stop those partitions too and make all members
+// rebalance.
+func (r *receiver) checkAfterEmptyPoll(ctx context.Context, c *client) error {
 	err := c.diagnoseTopic(ctx, r.settings.Topic)
 	if _, partial := errors.AsType[partialOutageError](err); !partial {
 		return err

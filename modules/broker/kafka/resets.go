@@ -12,10 +12,10 @@ import (
 	"holon/modules/broker"
 )
 
-// resetGuard keeps old Kafka records from being processed twice after the consumer group's offsets were reset or lost. Duplicates can
-// be recognised only from a certain offset of each partition, called its floor, so the guard skips the records below it. It does
-// respect an offset that an operator has committed for the group, for example after a restore.
-type resetGuard struct {
+// offsetResetGuard keeps old Kafka records from being processed twice after the consumer group's offsets were reset or lost.
+// Duplicates can be recognised only from a certain offset of each partition, called its floor, so the guard skips the records below
+// it. It does respect an offset that an operator has committed for the group, for example after a restore.
+type offsetResetGuard struct {
 	positions broker.Positions
 	log       *slog.Logger
 	// namePrefix begins the name under which each partition's offset is saved. It identifies this consumer's configuration entry (the
@@ -33,14 +33,16 @@ type partitionCursor struct {
 	floorTime         time.Time
 }
 
-func (g *resetGuard) positionName(partition int32) string { return fmt.Sprint(g.namePrefix, partition) }
+func (g *offsetResetGuard) positionName(partition int32) string {
+	return fmt.Sprint(g.namePrefix, partition)
+}
 
 // adjustStartOffsets decides where to start reading newly assigned partitions. If the group has lost a partition's offset, reading
 // starts at the lowest offset at which duplicates can still be recognised.
 //
 // It then calls commitEndOffsets for the partitions that still start at their end. If fromLatest is true, it also records that the
 // records before the start offsets were skipped.
-func (g *resetGuard) adjustStartOffsets(ctx context.Context, starts map[int32]kgo.Offset, fromLatest bool, commitEndOffsets func() error) error {
+func (g *offsetResetGuard) adjustStartOffsets(ctx context.Context, starts map[int32]kgo.Offset, fromLatest bool, commitEndOffsets func() error) error {
 	for partition, start := range starts {
 		floor, at, err := g.positions.Floor(ctx, g.positionName(partition))
 		switch committed := start.EpochOffset().Offset; {
@@ -69,13 +71,13 @@ func (g *resetGuard) adjustStartOffsets(ctx context.Context, starts map[int32]kg
 	return g.positions.Save(ctx, startOffsets, true)
 }
 
-// filter drops the fetched records that are too old to be recognised as duplicates, and returns the others in toStore. committable has
-// the last record of each partition whose offset may be committed once toStore is stored.
+// dropOldRecords drops the fetched records that are too old to be recognised as duplicates, and returns the others in toStore.
+// committable has the last record of each partition whose offset may be committed once toStore is stored.
 //
 // A record counts as old only if both its offset and its timestamp are old, compared with the result of Positions.Floor. The offset
 // alone is not enough, because a broker that has lost records reuses their offsets for new records. For the same reason, the client
 // reads from the start of the partition after a reset.
-func (g *resetGuard) filter(ctx context.Context, fetches kgo.Fetches) (toStore, committable []*kgo.Record, err error) {
+func (g *offsetResetGuard) dropOldRecords(ctx context.Context, fetches kgo.Fetches) (toStore, committable []*kgo.Record, err error) {
 	fetches.EachPartition(func(p kgo.FetchTopicPartition) {
 		found, _ := g.cursors.LoadOrStore(p.Partition, new(partitionCursor))
 		c := found.(*partitionCursor)
@@ -105,10 +107,10 @@ func (g *resetGuard) filter(ctx context.Context, fetches kgo.Fetches) (toStore, 
 	return toStore, committable, err
 }
 
-// noPositions is a broker.Positions that stores nothing. It is used if the Env has none.
-type noPositions struct{}
+// noopPositions is a broker.Positions that stores nothing. It is used if the Env has none.
+type noopPositions struct{}
 
-func (noPositions) Floor(context.Context, string) (int64, time.Time, error) {
+func (noopPositions) Floor(context.Context, string) (int64, time.Time, error) {
 	return 0, time.Time{}, nil
 }
-func (noPositions) Save(context.Context, map[string]int64, bool) error { return nil }
+func (noopPositions) Save(context.Context, map[string]int64, bool) error { return nil }

@@ -37,7 +37,7 @@ var errClosed = errors.New("the outlet is closed")
 // records. franz-go keeps a record that may have reached the broker until the result is known, so only closing the client empties its
 // buffer.
 type sender struct {
-	settings target
+	settings targetSettings
 	options  []kgo.Opt
 	// sendLock is a read-write lock. It is a semaphore, so that a caller can stop waiting when its context ends.
 	sendLock *semaphore.Weighted
@@ -47,7 +47,7 @@ type sender struct {
 	closed  bool
 }
 
-func (t *target) Open(env broker.Env) (broker.Sender, error) {
+func (t *targetSettings) Open(env broker.Env) (broker.Sender, error) {
 	options, err := t.cluster().clientOptions(env)
 	if err != nil {
 		return nil, err
@@ -129,11 +129,11 @@ func isInvalidRecord(err error) bool { return errors.Is(err, kerr.InvalidRecord)
 
 // send sends a batch while it holds sendLock with the given weight. It returns the result of each event, or an error if it has sent
 // none.
-func (s *sender) send(ctx context.Context, batch []broker.Event, weight int64) ([]error, error) {
-	if err := s.sendLock.Acquire(ctx, weight); err != nil {
+func (s *sender) send(ctx context.Context, batch []broker.Event, lockWeight int64) ([]error, error) {
+	if err := s.sendLock.Acquire(ctx, lockWeight); err != nil {
 		return nil, unconfirmedError(err)
 	}
-	defer s.sendLock.Release(weight)
+	defer s.sendLock.Release(lockWeight)
 	c, err := s.currentClient()
 	if err != nil {
 		return nil, err

@@ -47,9 +47,9 @@ func newConnection(client *amqp.Connection, socket net.Conn) *connection {
 	return c
 }
 
-// untilBlocked returns a context that is cancelled when RabbitMQ stops reading from the connection because of a memory or disk alarm.
+// alarmContext returns a context that is cancelled when RabbitMQ stops reading from the connection because of a memory or disk alarm.
 // The context's cause describes the alarm. During an alarm, the returned context is already cancelled.
-func (c *connection) untilBlocked() context.Context {
+func (c *connection) alarmContext() context.Context {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.unblockedCtx
@@ -67,7 +67,7 @@ func (c *connection) isDead() bool { return c.aborted.Load() || c.IsClosed() }
 // close closes the connection after RabbitMQ has processed all that was sent, or after closeTimeout.
 func (c *connection) close() {
 	defer time.AfterFunc(closeTimeout, c.abort).Stop()
-	if !c.isDead() && c.untilBlocked().Err() == nil {
+	if !c.isDead() && c.alarmContext().Err() == nil {
 		_ = c.Close() // fails only if the connection has already ended
 	}
 	c.abort()
@@ -142,9 +142,9 @@ func simplifyError(err error) error {
 
 // withHint simplifies an error, and adds advice for the operator if an exchange, a queue or a permission is missing. create is the
 // value of the "create" setting.
-func withHint(err error, create bool) error {
+func withHint(err error, createEnabled bool) error {
 	switch {
-	case hasCode(err, amqp.NotFound) && !create:
+	case hasCode(err, amqp.NotFound) && !createEnabled:
 		return fmt.Errorf("%w: create it in RabbitMQ, or set create to true", simplifyError(err))
 	case hasCode(err, amqp.NotFound):
 		return fmt.Errorf("%w: create it in RabbitMQ", simplifyError(err))

@@ -20,7 +20,7 @@ const maxUnconfirmed = 256
 
 // publisher publishes on one AMQP channel in confirm mode. Only one goroutine may use it at a time.
 type publisher struct {
-	target  *target
+	target  *targetSettings
 	channel *amqp.Channel
 	returns <-chan amqp.Return
 	// awaitCloseReason waits until the channel has been closed, and returns the reason. It may be called more than once.
@@ -29,7 +29,7 @@ type publisher struct {
 }
 
 // newPublisher creates the exchange or queue if the settings require that, and opens a channel in confirm mode.
-func newPublisher(conn *connection, t *target) (*publisher, error) {
+func newPublisher(conn *connection, t *targetSettings) (*publisher, error) {
 	var err error
 	switch {
 	case t.Create && t.Exchange == "":

@@ -22,17 +22,17 @@ func Kind() broker.Kind {
 	return broker.Kind{
 		Name: "rabbitmq",
 		Target: func() broker.Target {
-			return &target{ExchangeType: "topic", RoutingKey: pattern.Topic, Mode: broker.Binary}
+			return &targetSettings{ExchangeType: "topic", RoutingKey: pattern.Topic, Mode: broker.Binary}
 		},
-		Source: func() broker.Source { return &source{Prefetch: 512} },
+		Source: func() broker.Source { return &sourceSettings{Prefetch: 512} },
 	}
 }
 
 // maxNameBytes is AMQP's limit for a routing key and for the name of an exchange or a queue, in bytes.
 const maxNameBytes = 255
 
-// target holds the settings for sending events to RabbitMQ.
-type target struct {
+// targetSettings holds the settings for sending events to RabbitMQ.
+type targetSettings struct {
 	URL          string      `yaml:"url" help:"amqps://HOST[:PORT][/VHOST], or amqp:// for a connection without TLS"`
 	User         string      `yaml:"user" like:"username" help:"user to log in as; empty means that the client certificate names the user"`
 	Password     string      `yaml:"password" secret:"optional" help:"password of the user"`
@@ -46,11 +46,11 @@ type target struct {
 	ExchangeType string      `yaml:"exchange_type" help:"type of the exchange that create makes, such as topic, fanout or x-consistent-hash"`
 }
 
-func (t *target) server() serverSettings {
+func (t *targetSettings) server() serverSettings {
 	return serverSettings{t.URL, t.User, t.Password, t.PasswordFile, t.TLS, t.Insecure}
 }
 
-func (t *target) Validate() error {
+func (t *targetSettings) Validate() error {
 	errs := []error{
 		t.server().validate(), validateName("exchange", t.Exchange), pattern.Validate("routing_key", t.RoutingKey, pattern.Topic, pattern.Key),
 		configs.OneOf("mode", string(t.Mode), string(broker.Binary), string(broker.Structured)),
@@ -65,18 +65,18 @@ func (t *target) Validate() error {
 	return errors.Join(append(errs, validateName("routing_key", fixed), validateName("exchange_type", t.ExchangeType))...)
 }
 
-func (t *target) String() string { return t.destination() + " at " + t.server().String() }
+func (t *targetSettings) String() string { return t.destination() + " at " + t.server().String() }
 
 // destination describes the exchange or queue to which the outlet publishes.
-func (t *target) destination() string {
+func (t *targetSettings) destination() string {
 	if t.Exchange == "" {
 		return "queue " + t.RoutingKey
 	}
 	return "exchange " + t.Exchange
 }
 
-// source holds the settings for receiving messages from RabbitMQ.
-type source struct {
+// sourceSettings holds the settings for receiving messages from RabbitMQ.
+type sourceSettings struct {
 	URL          string     `yaml:"url" help:"amqps://HOST[:PORT][/VHOST], or amqp:// for a connection without TLS"`
 	User         string     `yaml:"user" like:"username" help:"user to log in as; empty means that the client certificate names the user"`
 	Password     string     `yaml:"password" secret:"optional" help:"password of the user"`
@@ -89,11 +89,11 @@ type source struct {
 	Bindings     []string   `yaml:"bindings" help:"bindings that create adds to the queue, each as EXCHANGE=ROUTING_KEY"`
 }
 
-func (s *source) server() serverSettings {
+func (s *sourceSettings) server() serverSettings {
 	return serverSettings{s.URL, s.User, s.Password, s.PasswordFile, s.TLS, s.Insecure}
 }
 
-func (s *source) Validate() error {
+func (s *sourceSettings) Validate() error {
 	errs := []error{s.server().validate(), validateName("queue", s.Queue), configs.Between("prefetch", s.Prefetch, 1, math.MaxUint16)}
 	if s.Queue == "" {
 		errs = append(errs, configs.Invalid("queue", "is missing: name the queue to read"))
@@ -111,7 +111,7 @@ func (s *source) Validate() error {
 	return errors.Join(errs...)
 }
 
-func (s *source) String() string { return fmt.Sprintf("queue %s at %s", s.Queue, s.server()) }
+func (s *sourceSettings) String() string { return fmt.Sprintf("queue %s at %s", s.Queue, s.server()) }
 
 func validateName(key, name string) error {
 	if len(name) > maxNameBytes {

@@ -15,11 +15,11 @@ import (
 // receiver implements broker.Receiver. It must be the queue's only consumer, because RabbitMQ would spread the messages of one key
 // over several consumers.
 type receiver struct {
-	source *source
+	source *sourceSettings
 	dialer dialer
 }
 
-func (s *source) Open(env broker.Env) (broker.Receiver, error) {
+func (s *sourceSettings) Open(env broker.Env) (broker.Receiver, error) {
 	d, err := newDialer(s.server(), env, "inlet")
 	if err != nil {
 		return nil, err

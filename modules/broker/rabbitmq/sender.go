@@ -18,7 +18,7 @@ const maxIdlePublishers = 16
 // sender implements broker.Sender with one connection. Each batch uses a separate channel, so a message that makes RabbitMQ close its
 // channel does not affect other batches.
 type sender struct {
-	target *target
+	target *targetSettings
 	dialer dialer
 	// lifetime is cancelled by Close.
 	lifetime context.Context
@@ -31,7 +31,7 @@ type sender struct {
 	idlePublishers chan *publisher
 }
 
-func (t *target) Open(env broker.Env) (broker.Sender, error) {
+func (t *targetSettings) Open(env broker.Env) (broker.Sender, error) {
 	d, err := newDialer(t.server(), env, "outlet")
 	if err != nil {
 		return nil, err
@@ -46,7 +46,7 @@ func (s *sender) Send(ctx context.Context, batch []broker.Event) error {
 	if err != nil {
 		return err
 	}
-	unblocked := conn.untilBlocked()
+	unblocked := conn.alarmContext()
 	result := make(chan error, 1)
 	go func() {
 		defer s.batches.Done()
@@ -89,7 +89,7 @@ func (s *sender) connect(ctx context.Context) (*connection, chan *publisher, err
 		}
 		s.conn, s.idlePublishers = conn, make(chan *publisher, maxIdlePublishers)
 	}
-	if err := context.Cause(s.conn.untilBlocked()); err != nil {
+	if err := context.Cause(s.conn.alarmContext()); err != nil {
 		return nil, nil, err
 	}
 	s.batches.Add(1)

@@ -14,7 +14,7 @@ import (
 func encode(e broker.Event, mode broker.Mode) (http.Header, []byte) {
 	header := http.Header{}
 	for name, value := range binding.Headers(e.Attributes, binding.HTTPPrefix, mode == broker.Structured) {
-		header.Set(name, escape(value))
+		header.Set(name, percentEncode(value))
 	}
 	contentType, body := binding.Content(e.Attributes, e.Data, mode == broker.Structured)
 	header.Set("Content-Type", contentType)
@@ -26,14 +26,14 @@ func readAttributes(header http.Header) map[string]string {
 	attributes := map[string]string{}
 	for name, values := range header {
 		if len(values) > 0 {
-			binding.ReadHeader(attributes, name, unescape(values[0]), binding.HTTPPrefix)
+			binding.ReadHeader(attributes, name, percentDecode(values[0]), binding.HTTPPrefix)
 		}
 	}
 	return attributes
 }
 
-// escape percent-encodes spaces, double quotes, percent signs and every byte that is not printable ASCII.
-func escape(value string) string {
+// percentEncode percent-encodes spaces, double quotes, percent signs and every byte that is not printable ASCII.
+func percentEncode(value string) string {
 	out := make([]byte, 0, len(value))
 	for _, c := range []byte(value) {
 		if c <= ' ' || c > '~' || c == '"' || c == '%' {
@@ -45,8 +45,9 @@ func escape(value string) string {
 	return string(out)
 }
 
-// unescape reverses escape. Many senders do not encode their headers, so a value that cannot be decoded is returned unchanged.
-func unescape(value string) string {
+// percentDecode reverses percentEncode. Many senders do not encode their headers, so a value that cannot be decoded is returned
+// unchanged.
+func percentDecode(value string) string {
 	if decoded, err := url.PathUnescape(value); err == nil && utf8.ValidString(decoded) {
 		return decoded
 	}

@@ -12,9 +12,9 @@ import (
 func FuzzEscape(f *testing.F) {
 	f.Add(" \"ü\" %41 +\r\n\x00")
 	f.Fuzz(func(t *testing.T, value string) {
-		require.True(t, httpguts.ValidHeaderFieldValue(escape(value)))
+		require.True(t, httpguts.ValidHeaderFieldValue(percentEncode(value)))
 		if utf8.ValidString(value) {
-			require.Equal(t, value, unescape(escape(value)))
+			require.Equal(t, value, percentDecode(percentEncode(value)))
 		}
 	})
 }

@@ -14,19 +14,19 @@ import (
 	"holon/transport/status"
 )
 
-// hook holds the settings for receiving webhooks.
-type hook struct {
+// hookSettings holds the settings for receiving webhooks.
+type hookSettings struct {
 	Secret       string `yaml:"secret" secret:"optional" help:"whsec_ and base64, which the sender signs with; of several, separated by commas, any one will do"`
 	SecretFile   string `yaml:"secret_file" help:"file with the secret, or with one secret on each line"`
 	TrustHeaders bool   `yaml:"trust_headers" help:"take CloudEvents in binary mode, although the signature does not cover their ce- headers"`
 }
 
-func (h *hook) Validate() error { return validateSecret(h.Secret) }
+func (h *hookSettings) Validate() error { return validateSecret(h.Secret) }
 
-func (h *hook) String() string { return "Standard Webhooks" }
+func (h *hookSettings) String() string { return "Standard Webhooks" }
 
 // Open returns a Verifier that reads the secrets for each request, so that their file can be replaced while the node runs.
-func (h *hook) Open(broker.Env) (broker.Verifier, error) {
+func (h *hookSettings) Open(broker.Env) (broker.Verifier, error) {
 	if _, err := readKeys(h.Secret, h.SecretFile); err != nil {
 		return nil, err
 	}
@@ -72,7 +72,7 @@ func verifySignature(keys signingKeys, signed http.Header, body []byte) error {
 
 // toMessage converts a request whose signature is valid. The signature does not cover the ce- headers, so anyone who has seen the
 // request can send it again with different ones. They are therefore used only if trust_headers is set.
-func (h *hook) toMessage(id string, header http.Header, body []byte) (broker.Message, error) {
+func (h *hookSettings) toMessage(id string, header http.Header, body []byte) (broker.Message, error) {
 	attributes, contentType := readAttributes(header), header.Get("Content-Type")
 	switch {
 	case h.TrustHeaders:

@@ -23,7 +23,7 @@ const maxResponseBytes = 64 << 10
 
 // sender implements broker.Sender with one signed POST request for each event.
 type sender struct {
-	target    *target
+	target    *targetSettings
 	userAgent string
 	transport *http.Transport
 	limiter   *fanout.Limiter
@@ -104,9 +104,9 @@ func (s *sender) newRequest(ctx context.Context, e broker.Event, c credentials) 
 // that drops known ids would otherwise ignore it.
 func webhookID(e broker.Event) string {
 	if replay := e.Attributes["replayid"]; replay != "" {
-		return escape(e.ID() + "_" + replay)
+		return percentEncode(e.ID() + "_" + replay)
 	}
-	return escape(e.ID())
+	return percentEncode(e.ID())
 }
 
 func (s *sender) Close() error {

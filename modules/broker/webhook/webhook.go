@@ -25,14 +25,14 @@ func Kind() broker.Kind {
 	return broker.Kind{
 		Name: "webhook",
 		Target: func() broker.Target {
-			return &target{Mode: broker.Structured, Concurrency: 8, Timeout: 15 * time.Second}
+			return &targetSettings{Mode: broker.Structured, Concurrency: 8, Timeout: 15 * time.Second}
 		},
-		Hook: func() broker.Hook { return &hook{} },
+		Hook: func() broker.Hook { return &hookSettings{} },
 	}
 }
 
-// target holds the settings for sending events as webhooks.
-type target struct {
+// targetSettings holds the settings for sending events as webhooks.
+type targetSettings struct {
 	URL               string        `yaml:"url" secret:"optional" help:"where each event is posted; it is masked, as its path or query may be a secret"`
 	URLFile           string        `yaml:"url_file" help:"file with the URL"`
 	Secret            string        `yaml:"secret" secret:"optional" help:"whsec_ and base64, which signs the requests; several, separated by commas, all sign"`
@@ -48,7 +48,7 @@ type target struct {
 }
 
 // Validate checks the settings. It accepts an empty URL, because the URL is a secret that only the sending nodes need.
-func (t *target) Validate() error {
+func (t *targetSettings) Validate() error {
 	var urlErr error
 	if t.URL != "" {
 		_, urlErr = endpoint.Parse("url", t.URL, t.TLS, t.Insecure)
@@ -60,7 +60,7 @@ func (t *target) Validate() error {
 }
 
 // String returns the URL's scheme and host. It omits the path and the query, which may be secret, and does not read url_file.
-func (t *target) String() string {
+func (t *targetSettings) String() string {
 	u, err := url.Parse(t.URL)
 	switch {
 	case t.URLFile != "":
@@ -71,7 +71,7 @@ func (t *target) String() string {
 	return u.Scheme + "://" + u.Host
 }
 
-func (t *target) Open(env broker.Env) (broker.Sender, error) {
+func (t *targetSettings) Open(env broker.Env) (broker.Sender, error) {
 	if _, err := t.readCredentials(); err != nil {
 		return nil, err
 	}
@@ -93,7 +93,7 @@ type credentials struct {
 	authorization string
 }
 
-func (t *target) readCredentials() (c credentials, err error) {
+func (t *targetSettings) readCredentials() (c credentials, err error) {
 	if c.url, err = t.readURL(); err != nil {
 		return c, err
 	}
@@ -110,7 +110,7 @@ func (t *target) readCredentials() (c credentials, err error) {
 }
 
 // readURL returns the validated URL from the setting url or url_file.
-func (t *target) readURL() (*url.URL, error) {
+func (t *targetSettings) readURL() (*url.URL, error) {
 	text, err := broker.Secret("url", t.URL, t.URLFile)
 	switch {
 	case err != nil:

@@ -205,7 +205,7 @@ func TestRequestOfAnEarlierGateway(t *testing.T) {
 	methods, handlers := run.HookMethods()
 	require.NoError(t, d.Register(contract.Contract{Module: "pay", Methods: methods}, handlers...))
 	d.Serve("pay")
-	request := &wire.Request{Method: "pay.bank#hook", Caller: "gateway", Body: formatstest.ReleaseMessages(t, "ef92411")["hook"]}
+	request := &wire.Request{Method: "pay.bank#hook", Caller: "gateway", Body: formatstest.LoadMessagesOfRelease(t, "ef92411")["hook"]}
 	require.NoError(t, d.HandleRequest(t.Context(), request, new(bytes.Buffer)))
 	require.Equal(t, [2]string{"1", "ada"}, [2]string{store.writes[0][0].ID, store.writes[0][0].Event.Key})
 	request.Caller = "order"

@@ -2,7 +2,7 @@ package formatstest
 
 import "testing"
 
-// Deprecated: Use [ReleaseMessages].
+// Deprecated: Use [LoadMessagesOfRelease].
 //
 //go:fix inline
-func Kept(t *testing.T, commit string) map[string][]byte { return ReleaseMessages(t, commit) }
+func Kept(t *testing.T, commit string) map[string][]byte { return LoadMessagesOfRelease(t, commit) }

@@ -11,9 +11,9 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// ReleaseMessages loads the encoded messages that an earlier release has produced, by name, for compatibility tests. It reads
+// LoadMessagesOfRelease loads the encoded messages that an earlier release has produced, by name, for compatibility tests. It reads
 // testdata/releases/<commit>.txt. Each line of that file has a name, a space, and the message in hexadecimal.
-func ReleaseMessages(t *testing.T, commit string) map[string][]byte {
+func LoadMessagesOfRelease(t *testing.T, commit string) map[string][]byte {
 	t.Helper()
 	text, err := os.ReadFile(filepath.Join("testdata", "releases", commit+".txt"))
 	require.NoError(t, err)

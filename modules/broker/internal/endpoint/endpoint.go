@@ -37,7 +37,7 @@ func Parse(key, text string, tlsSettings broker.TLS, insecure bool) (*url.URL, e
 		return nil, configs.Invalid(key, "must not have a user or a password before its host: credentials have their own settings")
 	}
 	ip, _ := netip.ParseAddr(u.Hostname()) // ip is the zero Addr if the host is a name
-	if kind := forbiddenKind(ip); kind != "" {
+	if kind := describeForbiddenAddr(ip); kind != "" {
 		return nil, configs.Invalid(key, "must not name %s, which is %s", ip, kind)
 	}
 	policy := cleartext.Policy{TLSRequested: tlsSettings != broker.TLS{}, HasCredentials: true, Insecure: insecure}
@@ -74,7 +74,7 @@ func CheckAddress(_, address string, _ syscall.RawConn) error {
 	if err != nil {
 		return err
 	}
-	if kind := forbiddenKind(to.Addr()); kind != "" {
+	if kind := describeForbiddenAddr(to.Addr()); kind != "" {
 		return fmt.Errorf("outlets do not connect to %s: check the host's DNS record", kind)
 	}
 	return nil
@@ -83,9 +83,9 @@ func CheckAddress(_, address string, _ syscall.RawConn) error {
 // awsMetadataAddr is the IPv6 address of EC2's metadata service. It needs a check of its own because it is not link-local.
 var awsMetadataAddr = netip.MustParseAddr("fd00:ec2::254")
 
-// forbiddenKind describes ip if it is an address that no legitimate receiver has, such as "a multicast address". It returns "" for an
-// allowed address.
-func forbiddenKind(ip netip.Addr) string {
+// describeForbiddenAddr describes ip if it is an address that no legitimate receiver has, such as "a multicast address". It returns ""
+// for an allowed address.
+func describeForbiddenAddr(ip netip.Addr) string {
 	switch ip = ip.Unmap().WithZone(""); {
 	case ip.IsLinkLocalUnicast():
 		return "a link-local address"

@@ -30,13 +30,13 @@ func New(concurrency int, timeout time.Duration) *Limiter {
 // that would affect the other requests too. After such a fault, this batch and all concurrent batches start no further requests.
 //
 // Run returns the number of requests that it has started. If that is less than n, it also returns the reason.
-func (l *Limiter) Run(ctx context.Context, n int, request func(ctx context.Context, i int) (fault error)) (started int, reason error) {
-	healthy, fail := l.currentHealth()
+func (l *Limiter) Run(ctx context.Context, count int, request func(ctx context.Context, i int) (fault error)) (started int, reason error) {
+	healthy, fail := l.faultContext()
 	startWindow, cancel := l.withStartDeadline(ctx)
 	defer cancel()
 	var wg sync.WaitGroup
 	defer wg.Wait()
-	for i := range n {
+	for i := range count {
 		if err := l.acquireSlot(healthy, startWindow); err != nil {
 			return i, err
 		}
@@ -49,12 +49,12 @@ func (l *Limiter) Run(ctx context.Context, n int, request func(ctx context.Conte
 			}
 		})
 	}
-	return n, nil
+	return count, nil
 }
 
-// currentHealth returns the context that is cancelled when the receiver fails, and its cancel function. If an earlier batch has
+// faultContext returns the context that is cancelled when the receiver fails, and its cancel function. If an earlier batch has
 // already cancelled the context, it creates a new one.
-func (l *Limiter) currentHealth() (context.Context, context.CancelCauseFunc) {
+func (l *Limiter) faultContext() (context.Context, context.CancelCauseFunc) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.healthy == nil || l.healthy.Err() != nil {

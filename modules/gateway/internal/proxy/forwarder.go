@@ -62,7 +62,7 @@ func (f *forwarder) serve(w *statusWriter, r *http.Request, st *requestState, bo
 	st.upstream = &upstreamRequest{service: f.service, repeatable: isRepeatable(f.route, r), body: body, clientCtx: r.Context(), isStream: isStream(f.route, r), remoteAddr: r.RemoteAddr}
 	if f.route.ToHandler {
 		st.upstream.maxWait = min(balance.MaxWait, f.route.Timeout/2)
-		st.endCallRecord = adapter.Measure(r, f.route.Service)
+		st.endCallRecord = adapter.RecordCall(r, f.route.Service)
 	}
 	f.service.budget.Earn()
 	ctx, cancel := f.withCancellation(r, st)
