@@ -24,6 +24,10 @@ import (
 	"holon/cmd/internal/nodetest"
 )
 
+// Some tests move their thread into another network namespace. That must never be the main thread: /proc/net shows the main thread's
+// namespace, so nodes that run in this process would no longer find each other's sockets there. This keeps it for the main goroutine.
+func init() { runtime.LockOSThread() }
+
 // machine is a network of its own: nothing else listens there, so that nodes get their usual ports. It is the thread of the
 // goroutine that made it; processes that this goroutine starts are in it.
 type machine struct {
