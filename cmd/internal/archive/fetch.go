@@ -34,7 +34,7 @@ type Progress func(done, total int64)
 // Fetch writes the databases of the instant into dir, which only this user may read, and checks them in full. If a running node
 // compacts the instant away meanwhile, Fetch chooses again and changes c. progress may be nil.
 //
-// Errors: *DamagedError, *backup.RoomError, those of Choose, of the target and of the file system.
+// Errors: *DamagedError, *backup.NoSpaceError, those of Choose, of the target and of the file system.
 func (c *Choice) Fetch(ctx context.Context, dir string, progress Progress) (backup.Manifest, error) {
 	for lost := 1; ; {
 		err := c.download(ctx, dir, progress)

@@ -15,7 +15,7 @@ import (
 const gcPercent = 200
 
 // OutsideHeap is memory, in bytes, that the collector knows nothing of: the program's text and the page caches of the
-// databases (storesCache in package modules), which grow with the data.
+// databases (totalPageCache in package modules), which grow with the data.
 const OutsideHeap = 96 << 20
 
 // leastMemory is what a node needs beside the passwords it hashes, and hashMemory what each of those takes, in bytes.
