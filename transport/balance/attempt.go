@@ -18,21 +18,21 @@ type Attempt struct {
 	guarded *guardedCall
 }
 
-// guardedCall holds the data that a Guard needs to count one call in its comparison of versions.
+// guardedCall holds the data that a Guard needs to count one call as a success or failure of the version that serves it.
 type guardedCall struct {
 	guard *Guard
-	// round and breaks are copies of Guard.round and Entry.breaks from the start of the call. They show whether the guard was reset,
-	// or a connection to the instance broke, while the call was running.
+	// round is how often the guard had been reset when the call began. breaks is how often the instance's connections had broken by
+	// then. A higher value in Guard.resets or Entry.breaks thus shows a reset or a broken connection during the call.
 	round, breaks int
 	began         time.Time
-	// block is the group of requests in which this call is counted. It is nil if there was no choice between ready versions, because
-	// such a call is useless for comparing versions.
+	// block is the group of consecutive requests in which this call is counted. It is nil unless the call could have gone to several
+	// ready versions, because only such calls show which version fails more.
 	block *requestBlock
 	// result is the success or failure that has been counted for this call so far. Guard.mu protects it.
 	result requestCounts
 }
 
-// minStreamAge is the age at which a call whose response began successfully counts as a stream.
+// minStreamAge is how long a call with a successful response must have run to count as a long-lived stream.
 const minStreamAge = time.Second
 
 func (c *guardedCall) isStream() bool {
@@ -47,15 +47,16 @@ func (a Attempt) MarkHealthy() {
 	a.MarkResponding()
 }
 
-// MarkResponding records that the response has begun successfully. The guard counts the call as a success unless it fails later.
+// MarkResponding records that the response has begun successfully. The call counts as a success of the instance's version, unless it
+// fails later.
 func (a Attempt) MarkResponding() {
 	if a.guarded != nil {
 		a.guarded.guard.recordAndCompare(a, requestCounts{worked: 1})
 	}
 }
 
-// MarkErrorResponse records that the response has begun with an application error. The guard counts the call as a failure, however it
-// ends.
+// MarkErrorResponse records that the response has begun with an application error. The call counts as a failure of the instance's
+// version, however it ends.
 func (a Attempt) MarkErrorResponse() {
 	if a.guarded != nil {
 		a.guarded.guard.recordAndCompare(a, requestCounts{failed: 1})
@@ -98,7 +99,8 @@ func (sh Share) canPick(repeatable bool, exclude []*Entry, worstRank int) bool {
 	})
 }
 
-// pick chooses an instance of this version, and begins a call on it. It also returns the current value of Entry.breaks.
+// pick chooses an instance of this version, and begins a call on it. breaks is how often that instance's connections have broken since
+// it last responded.
 func (sh Share) pick(repeatable bool, exclude []*Entry, worstRank int) (_ *Entry, breaks int) {
 	s := sh.Set
 	s.mu.Lock()

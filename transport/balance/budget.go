@@ -19,8 +19,8 @@ const (
 type Budget struct {
 	mu     sync.Mutex
 	tenths int
-	// earned is the credit that calls have added since refilledAt, in tenths of a retry. refilledAt is when minRetriesPerSecond was
-	// last applied.
+	// earned is the retry credit that calls have added since refilledAt, in tenths of a retry. refilledAt is when the budget was last
+	// refilled.
 	earned     int
 	refilledAt time.Time
 }

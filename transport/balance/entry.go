@@ -15,7 +15,7 @@ type Entry struct {
 	instance Instance
 	endpoint endpoint.Endpoint
 	closer   io.Closer
-	// version never changes, and is read without the lock.
+	// version is the version of the software that the instance runs. It never changes, so it is read without the lock.
 	version string
 
 	inFlight int
@@ -34,15 +34,15 @@ type Entry struct {
 	ejectedUntil, anyProbeAt, probeStarted time.Time
 	probing                                bool
 	removed                                bool
-	// unreachable is true while the owner of the set cannot reach the instance with its own checks. The pointer comes from
-	// Params.Away, and may be nil.
+	// unreachable is true while health checks outside this package cannot reach the instance. The pointer comes from Params.Away, and
+	// may be nil.
 	unreachable *atomic.Bool
-	// rank is the instance's preference class, such as rankReady, computed once for each pick. unreachable changes without the lock,
-	// so a pick that computed the rank repeatedly could miss the entry.
+	// rank says how healthy the instance is, such as rankReady or rankDraining. It is computed once each time the set picks an
+	// instance. Otherwise the pick could miss this entry, because the field unreachable changes without the lock.
 	rank int
 }
 
-// Unreachable reports whether the owner of the set has marked the instance as unreachable, through Params.Away.
+// Unreachable reports whether health checks outside this package cannot reach the instance. Params.Away supplies their result.
 func (e *Entry) Unreachable() bool { return e.unreachable != nil && e.unreachable.Load() }
 
 // Instance returns the entry's ID, address and state.
@@ -55,24 +55,27 @@ func (e *Entry) Instance() Instance {
 // Endpoint returns the endpoint that Params.Factory created for the instance.
 func (e *Entry) Endpoint() endpoint.Endpoint { return e.endpoint }
 
-// Outcome classifies the end of a call, for the ejection of instances and the comparison of versions.
+// Outcome says how a call ended. Outcomes decide whether a failing instance is ejected, and whether a failing canary version loses its
+// traffic.
 type Outcome int
 
-// The outcomes of a call. Worked is a success, or a rejection for a valid reason. Failed is a failure of both the instance and its
-// version. Unknown is not counted at all; an example is a call that the caller cancels.
+// These are the ways in which a call can end. Worked is a success, or a rejection for a valid reason. Failed is a failure of both the
+// instance and the software version that it runs. Unknown is not counted at all; an example is a call that the caller cancels.
 const (
 	Worked Outcome = iota
 	Failed
 	Unknown
-	// Erred is an application error. It counts against the version, but shows that the instance works.
+	// Erred means that the instance responded with an application error. The instance counts as healthy, but the call counts as a
+	// failure of its software version.
 	Erred
-	// Late is a timeout that is too short to count against the instance. It counts against the version, because all versions get the
-	// same timeouts.
+	// Late means that the call timed out, but its timeout was too short to blame the instance. The call still counts as a failure of
+	// the instance's software version, because all versions get the same timeouts.
 	Late
-	// Broken is a connection that broke before the response was complete. It counts against the instance, and may count against the
-	// version.
+	// Broken means that the connection broke before the response was complete. It is a failure of the instance, and may also count as
+	// a failure of its software version.
 	Broken
-	// Unreached is a call that could not connect. It counts against the instance, but not against its version.
+	// Unreached means that the call could not connect. It is a failure of the instance, but not of the software version that the
+	// instance runs.
 	Unreached
 )
 
@@ -92,7 +95,8 @@ func (e *Entry) markHealthyLocked() {
 	e.consecutiveFailures, e.ejections, e.probing = 0, 0, false
 }
 
-// endEjection returns an ejected instance to service, and updates the group's count. The caller holds the set's lock.
+// endEjection lets an instance that was ejected for failing receive calls again. It also updates the number of ejected instances in
+// the set's Group. The caller holds the set's lock.
 func (e *Entry) endEjection() {
 	if !e.ejectedUntil.IsZero() && !e.removed {
 		e.set.params.Group.ejected.Add(-1)
@@ -103,8 +107,10 @@ func (e *Entry) endEjection() {
 // Done ends a call that one of the Pick methods has begun, and records its outcome. Call it exactly once.
 func (e *Entry) Done(o Outcome) { e.endCall(o, false) }
 
-// endCall records the outcome of a call, and ejects the instance if it keeps failing. With keepLastOfVersion, the last ready instance
-// of a version is not ejected, because a Guard needs further calls to compare that version with others.
+// endCall records the outcome of a call, and ejects the instance if it keeps failing.
+//
+// If keepLastOfVersion is true, the last ready instance of a version is never ejected. A Guard needs further calls to that version to
+// see whether it fails more often than the others.
 func (e *Entry) endCall(o Outcome, keepLastOfVersion bool) {
 	s := e.set
 	s.mu.Lock()
@@ -165,8 +171,8 @@ func (e *Entry) isLastReadyOfVersion() bool {
 	return !slices.ContainsFunc(e.set.entries, func(o *Entry) bool { return o != e && o.version == e.version && healthRank(o) == rankReady })
 }
 
-// maxBreaksPerCrash is how many times in a row one crash can break an instance's connections, before the instance refuses new
-// connections.
+// maxBreaksPerCrash is how many times in a row one crash of an instance can break its connections. More breaks than that are blamed on
+// the instance's software version.
 const maxBreaksPerCrash = 3
 
 // countsAgainstVersion reports whether an outcome counts against the instance's version. breaksAtStart is the value of e.breaks when

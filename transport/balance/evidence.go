@@ -17,7 +17,8 @@ import (
 // distribution). The evidence of several blocks adds up. The guard finds the range of blocks with the most evidence (Page's CUSUM), so
 // that earlier results do not dilute it.
 const (
-	// falseAlarmRate is the accepted probability that, within one alarmPeriod, a healthy version wrongly loses its traffic.
+	// falseAlarmRate is the accepted probability that a healthy canary version is mistaken for a failing one, and loses its traffic.
+	// It applies to each alarmPeriod.
 	falseAlarmRate = 1e-5
 	alarmPeriod    = 24 * time.Hour
 	// A version loses its traffic only if it has failed at least minFailures times. Its failure rate must also exceed that of another
@@ -25,20 +26,20 @@ const (
 	minFailures       = 10
 	minRateDifference = 0.05
 
-	// These constants set the size of a block, a group of consecutive requests within which versions are compared. The version with
-	// the lowest weight should get about minShareRequests requests in each block. A block holds at least minBlockSize requests.
+	// Failure rates are compared within blocks of consecutive requests, and these constants set a block's size. The version with the
+	// least traffic should get about minShareRequests requests in each block. A block holds at least minBlockSize requests.
 	minShareRequests = 4
 	minBlockSize     = 16
-	// nearBlocks is how many blocks of requests before and after a new result are used to compare versions. maxBlocks is how many
-	// blocks a Guard keeps, because results may arrive late.
+	// Requests are counted in blocks of consecutive requests. After each result, the versions' failure rates are compared over
+	// nearBlocks blocks before and after that request. A Guard keeps maxBlocks blocks, because results may arrive late.
 	nearBlocks = 128
 	maxBlocks  = 4096
 )
 
-// decayingFailureCounter counts the failures of about the last alarmPeriod, with exponential decay.
+// decayingFailureCounter counts recent failures, with an exponential decay over alarmPeriod.
 //
-// Each failure triggers a statistical test that could wrongly blame a healthy version, so falseAlarmRate is divided by this count.
-// False alarms thus stay rare at any request rate, and a quiet service needs less evidence.
+// The count keeps false alarms rare at any request rate. Each failure triggers a statistical test that could wrongly blame a healthy
+// version, so falseAlarmRate is divided by the count. A quiet service thus needs less evidence.
 type decayingFailureCounter struct {
 	failures  float64
 	updatedAt time.Time
@@ -48,16 +49,17 @@ func (c *decayingFailureCounter) add(now time.Time) {
 	c.failures, c.updatedAt = 1+c.failures*math.Exp(-now.Sub(c.updatedAt).Seconds()/alarmPeriod.Seconds()), now
 }
 
-// evidenceThreshold returns the log likelihood ratio above which a version loses its traffic. Equally good versions reach the value x
-// with a probability of at most exp(-x).
+// evidenceThreshold returns how strong the statistical evidence must be before a failing version loses its traffic. The result is a
+// log likelihood ratio. Equally good versions reach the value x with a probability of at most exp(-x).
 func (c *decayingFailureCounter) evidenceThreshold() float64 {
 	return math.Log(max(c.failures, minFailures) / falseAlarmRate)
 }
 
-// oddsRatios are the test's hypotheses of how much higher a bad version's odds of failure are. Each is tested separately.
+// oddsRatios are the hypotheses with which a failing version is detected: its odds of failure are 4, 16 or 256 times those of another
+// version. Each hypothesis is tested separately.
 var oddsRatios = [...]float64{4, 16, 256}
 
-// versionComparison holds the request counts of a suspect version and of the version that it is compared with.
+// versionComparison holds the request counts of two versions of a service, to test whether suspect fails more often than other.
 type versionComparison struct{ suspect, other requestCounts }
 
 func (c *versionComparison) add(o versionComparison) {
@@ -86,22 +88,23 @@ func (c *requestCounts) add(o requestCounts) {
 	c.begun, c.worked, c.failed = c.begun+o.begun, c.worked+o.worked, c.failed+o.failed
 }
 
-// minFailureRate and maxFailureRate bound the failure rate, because a request without a result could count either way.
+// minFailureRate returns the failure rate if all requests without a result succeed. maxFailureRate assumes that they all fail.
 func (c requestCounts) minFailureRate() float64 { return float64(c.failed) / float64(c.begun) }
 func (c requestCounts) maxFailureRate() float64 { return float64(c.begun-c.worked) / float64(c.begun) }
 
 func (c requestCounts) finishedCount() int { return c.worked + c.failed }
 
-// requestBlock counts the results of a group of consecutive requests, within which versions are compared. All its requests were split
-// between the versions with the same weights. Guard.mu protects it.
+// requestBlock counts the successes and failures of a group of consecutive requests. Its requests were all split between the versions
+// with the same weights, so the versions' failure rates are comparable. Guard.mu protects it.
 type requestBlock struct {
-	// number is the position of this group of requests among all that the Guard has created, starting at 0.
+	// number is the sequence number of this group of requests, starting at 0.
 	number int
 	shares []Share
 	// capacityLeft is how many more requests may join this group. failed counts the group's failed requests.
 	capacityLeft, failed int
 	countsByEntry        map[*Entry]*requestCounts
-	// evidenceCache holds the computed comparison for each pair of versions. It is cleared when a count changes.
+	// evidenceCache caches, for each pair of versions, the statistical evidence that the first fails more often than the second. It is
+	// cleared when a count changes.
 	evidenceCache map[[2]string]blockEvidence
 }
 
@@ -183,8 +186,8 @@ func logLikelihoodRatio(requestsA, failuresA, requestsB, failuresB int, oddsRati
 // logSumExp is log(exp(a) + exp(b)).
 func logSumExp(a, b float64) float64 { return max(a, b) + math.Log1p(math.Exp(-math.Abs(a-b))) }
 
-// evidenceRange sums up consecutive groups of requests (blocks): the counts of two versions, and the evidence that one of them is
-// worse.
+// evidenceRange is the statistical evidence that one version fails more often than another, summed over consecutive groups of
+// requests. It also holds the request counts of both versions.
 type evidenceRange struct {
 	versionComparison
 
@@ -241,9 +244,10 @@ func reasonToPullVersion(blocks []*requestBlock, suspect, other string, threshol
 		suspect, s.failed, s.finishedCount(), failurePercent(s), other, o.failed, o.finishedCount(), failurePercent(o))
 }
 
-// explainedByOneInstance reports whether a version's failures come from a single bad instance, rather than from the version itself.
-// That requires other ready instances of the version. They must show at most half of the difference in failure rate between the two
-// versions.
+// explainedByOneInstance reports whether a version's failures come from one bad instance, so that the version is not to blame.
+//
+// Two conditions must hold. The version has another ready instance. Without the worst instance, the gap between the failure rates of
+// the two versions shrinks to half or less.
 func explainedByOneInstance(instances map[*Entry]requestCounts, suspect, other requestCounts) bool {
 	var worst *Entry
 	for e, t := range instances {

@@ -16,14 +16,15 @@ type Guard struct {
 
 	mu       sync.Mutex
 	versions map[string]*VersionState
-	// sources holds the functions that were passed to Follow, by caller. Each lists the versions that currently have instances.
+	// sources holds functions that list the versions which currently have instances. Each caller of Follow registers one function,
+	// under its own key.
 	sources map[any]func() []Share
 	// blocks holds the results of recent requests, in groups of consecutive requests. The oldest group comes first.
 	blocks         []*requestBlock
 	recentFailures decayingFailureCounter
 	random         *rand.Rand
-	// round counts how often a version was given its traffic back, which resets the comparison. Calls that began before the latest
-	// reset are not counted.
+	// resets counts how often the recorded requests were discarded, which happens when a failing version gets its traffic back. Calls
+	// that began before the latest reset are not counted.
 	round int
 }
 
@@ -42,9 +43,13 @@ func (g *Guard) Follow(user any, shares func() []Share) {
 	}
 }
 
-// pickOrder is the order in which Pick considers instances. Ready instances come first, then draining instances, then instances of
-// versions that were pulled for failing, and finally ejected and unreachable instances. Each step selects either the pulled versions
-// or the others, and their instances up to worstRank.
+// pickOrder lists the instances that Pick tries, from best to worst:
+//   - ready instances
+//   - draining instances
+//   - instances of versions that have lost their traffic for failing (pulled)
+//   - ejected and unreachable instances
+//
+// In each step, worstRank is the least healthy state that an instance may have.
 var pickOrder = [...]struct {
 	pulled    bool
 	worstRank int
@@ -79,12 +84,12 @@ func (g *Guard) Pick(shares []Share, repeatable bool, exclude []*Entry) Attempt 
 	return Attempt{}
 }
 
-// maxOpenBlocks is how many groups of requests (blocks) may be filling up at once. Each group is for one set of versions and weights.
-// Retried calls and the different routes of a module use different sets.
+// maxOpenBlocks is how many groups of requests may accept new requests at once. Several are needed, because each group is for one
+// combination of versions and weights. Retried calls and the different routes of a module use different combinations.
 const maxOpenBlocks = 4
 
-// openBlockFor returns the group of requests in which to count a new request. The group must have free capacity, and the same versions
-// and weights as shares. openBlockFor starts a new group if none fits. The caller holds mu.
+// openBlockFor returns the group of requests in which to count a new request. It reuses a group that is not full and has the same
+// versions and weights as shares, or else starts a new group. The caller holds mu.
 func (g *Guard) openBlockFor(shares []Share) *requestBlock {
 	for _, b := range g.blocks[max(len(g.blocks)-maxOpenBlocks, 0):] {
 		if b.capacityLeft > 0 && slices.EqualFunc(b.shares, shares, sameVersionAndWeight) {
@@ -126,8 +131,8 @@ func (g *Guard) recordAndCompare(a Attempt, result requestCounts) {
 	}
 }
 
-// recordResult adds the result of a call to the counts, and reports whether the versions need to be compared again. A failure replaces
-// an earlier success of the same call, and is final. The caller holds mu.
+// recordResult counts a call as a success or failure of its version. It returns true if the versions' failure rates must now be
+// compared again. A call that was counted as a success can still become a failure, but not the reverse. The caller holds mu.
 func (g *Guard) recordResult(a Attempt, result requestCounts) bool {
 	call := a.guarded
 	if call.round != g.round || call.result == result || call.result.failed > 0 {
@@ -172,7 +177,7 @@ func (g *Guard) pullFailingVersions(b *requestBlock, version string, failed bool
 	return pulls
 }
 
-// Pulled reports whether the guard has taken the traffic away from a version. For a nil Guard it returns false.
+// Pulled reports whether a version has lost its traffic because it failed too often. For a nil Guard it returns false.
 func (g *Guard) Pulled(version string) bool {
 	if g == nil {
 		return false
@@ -182,14 +187,14 @@ func (g *Guard) Pulled(version string) bool {
 	return g.isPulledLocked(version)
 }
 
-// isPulledLocked reports whether the guard has taken the traffic away from a version. The caller holds mu.
+// isPulledLocked reports whether a version has lost its traffic because it failed too often. The caller holds mu.
 func (g *Guard) isPulledLocked(version string) bool {
 	v := g.versions[version]
 	return v != nil && !v.Pulled.IsZero()
 }
 
-// state returns a snapshot of the versions that have an instance, or that have lost their traffic for failing. It deletes the counters
-// of all other versions.
+// state returns a snapshot of the request counts of each version. It covers the versions that have an instance or have lost their
+// traffic for failing, and deletes the counters of all other versions.
 func (g *Guard) state() GuardState {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -218,8 +223,8 @@ func (g *Guard) versionState(name string) *VersionState {
 	return g.versions[name]
 }
 
-// restoreVersion gives the traffic back to a version that lost it for failing, or to all such versions if version is "". It returns
-// one Pull for each restored version.
+// restoreVersion sends traffic again to a version that lost it for failing. An empty version restores all such versions. The result
+// describes when and why each restored version had lost its traffic.
 func (g *Guard) restoreVersion(version string) (ended []Pull) {
 	g.mu.Lock()
 	defer g.mu.Unlock()

@@ -15,7 +15,8 @@ import (
 	"holon/transport/versions"
 )
 
-// The kinds of traffic that a Guard can split between versions: that of a gateway route, or the calls to a module.
+// A canary release splits traffic between versions. These constants name the kind of traffic: the requests of a gateway route, or the
+// calls to a module.
 const (
 	KindRoute  = "route"
 	KindModule = "module"
@@ -34,7 +35,8 @@ type GuardState struct {
 // failing.
 type VersionState struct {
 	Version string `json:"version"`
-	// Requests counts the version's successes and failures since the guard first saw the version or last restored it.
+	// Requests counts the version's finished requests, successful or not. The count restarts when a failing version gets its traffic
+	// back.
 	Requests uint64 `json:"requests"`
 	Failures uint64 `json:"failures"`
 	// Pulled is when the version lost its traffic for failing too often, or zero. Why gives the reason in one sentence, with the
@@ -43,7 +45,7 @@ type VersionState struct {
 	Why    string    `json:"why,omitempty"`
 }
 
-// Pull records that a guard has taken the traffic away from a version.
+// Pull records when and why a canary version lost its traffic for failing too often.
 type Pull struct {
 	Kind    string    `json:"kind"`
 	Name    string    `json:"name"`
@@ -52,8 +54,8 @@ type Pull struct {
 	Why     string    `json:"why"`
 }
 
-// Guards holds a node's canary guards: one Guard for each gateway route or module whose versions are compared. It is safe for
-// concurrent use.
+// Guards protects all canary releases of a node. It holds a Guard, which stops the traffic to a failing version, for each protected
+// gateway route and module. It is safe for concurrent use.
 type Guards struct {
 	log     *slog.Logger
 	modules map[string]*Guard
@@ -62,7 +64,8 @@ type Guards struct {
 	routes map[string]*Guard
 }
 
-// NewGuards returns a node's Guards, with one guard for each of the given modules.
+// NewGuards returns the canary protection of a node. Each of the given modules gets a Guard, which stops the calls to a failing
+// version.
 func NewGuards(log *slog.Logger, modules ...string) *Guards {
 	gs := &Guards{log: log, modules: make(map[string]*Guard), routes: make(map[string]*Guard)}
 	for _, name := range modules {
@@ -76,7 +79,8 @@ func (gs *Guards) logPulledVersion(p Pull) {
 	gs.log.Warn("version pulled, because it fails more than another", "audit", "canary", "kind", p.Kind, "name", p.Name, "version", p.Version, "why", p.Why)
 }
 
-// Module returns the Guard that compares the versions of a module. It returns nil if the module has no Guard, or if gs is nil.
+// Module returns the Guard that stops the calls to a failing version of the named module. It returns nil if the module has no Guard,
+// or if gs is nil.
 func (gs *Guards) Module(name string) *Guard {
 	if gs == nil {
 		return nil
@@ -84,8 +88,8 @@ func (gs *Guards) Module(name string) *Guard {
 	return gs.modules[name]
 }
 
-// Routes replaces the list of routes whose versions are compared, and returns the Guard of each by name. A route that was already
-// listed keeps its Guard, so a version that has lost its traffic does not get it back.
+// Routes sets which gateway routes are protected from failing canary versions, and returns each route's Guard by name. A route that
+// was already protected keeps its Guard, so a version that has lost its traffic does not get it back.
 func (gs *Guards) Routes(names []string) map[string]*Guard {
 	gs.mu.Lock()
 	defer gs.mu.Unlock()
@@ -99,7 +103,8 @@ func (gs *Guards) Routes(names []string) map[string]*Guard {
 	return maps.Clone(next)
 }
 
-// sortedGuards returns the guards sorted by name, a module before a route of the same name.
+// sortedGuards returns the Guard of every module and route, sorted by name. If a module and a route have the same name, the module
+// comes first.
 func (gs *Guards) sortedGuards() []*Guard {
 	if gs == nil {
 		return nil
@@ -111,7 +116,8 @@ func (gs *Guards) sortedGuards() []*Guard {
 	return all
 }
 
-// States returns the state of the versions of every guarded route and module, sorted by name. gs may be nil.
+// States returns the request and failure counts of each version, for every route and module with canary protection. The result is
+// sorted by name. gs may be nil.
 func (gs *Guards) States() []GuardState {
 	var out []GuardState
 	for _, g := range gs.sortedGuards() {
@@ -120,10 +126,10 @@ func (gs *Guards) States() []GuardState {
 	return out
 }
 
-// Retry gives the traffic back to a version of a route or module that lost it for failing, and discards the recorded failures. An
-// empty version selects all such versions.
+// Retry sends traffic again to a version that lost it for failing, and discards the recorded failures. name is a route or a module. An
+// empty version restores all of its versions that have lost their traffic.
 //
-// Retry returns one Pull for each restored version, and there may be none. It fails with NotFound and the reason "no_such_guard" or
+// The result describes each restored version, and may be empty. Retry fails with NotFound and the reason "no_such_guard" or
 // "no_such_version".
 func (gs *Guards) Retry(name, version string) ([]Pull, error) {
 	var ended []Pull
@@ -176,7 +182,7 @@ func (gs *Guards) Describe(to chan<- *prometheus.Desc) {
 	to <- guardPulled
 }
 
-// Collect sends the holon_canary metrics of each version, for prometheus.Collector. A node that compares no versions has no series.
+// Collect sends the holon_canary metrics of each version, for prometheus.Collector. A node without canary protection has no series.
 func (gs *Guards) Collect(to chan<- prometheus.Metric) {
 	for _, g := range gs.States() {
 		for _, v := range g.Versions {

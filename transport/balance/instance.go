@@ -43,7 +43,7 @@ func Parse(text string) (Instance, error) {
 	return Instance{ID: id, Addr: addr, Draining: state == stateDraining}, nil
 }
 
-// Boot returns the part of the ID after the tilde, which identifies one start of the node.
+// Boot returns the ID of one start of the node's process. In an instance ID "<node>~<boot>", it is the part after the tilde.
 func (i Instance) Boot() string {
 	_, boot, _ := strings.Cut(i.ID, "~")
 	return boot

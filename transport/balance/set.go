@@ -29,7 +29,7 @@ const (
 // ejectionBackoff gives the length of an ejection, which doubles each time that the instance fails again.
 var ejectionBackoff = wake.Backoff{Min: time.Second, Max: 30 * time.Second}
 
-// The ranks of instances, from the most preferred to the least.
+// These ranks order instances by health. The set picks an instance of the lowest rank that is available.
 const (
 	rankReady = iota
 	rankDraining
@@ -42,22 +42,25 @@ type Params struct {
 	// Factory creates the endpoint of an instance, and a closer for when the instance is removed. It runs under the set's lock, so it
 	// must not dial.
 	Factory sd.Factory
-	// Self is the ID of an instance that the set ignores. It may be empty.
+	// Self is the instance ID of this process, which the set leaves out so that it never picks itself. It may be empty.
 	Self string
-	// Ejected is called for each ejection with its duration, outside the set's lock. It may be nil.
+	// Ejected is called when a failing instance is taken out of rotation, with the length of that pause. It runs outside the set's
+	// lock, and may be nil.
 	Ejected func(Instance, time.Duration)
-	// Away lets the owner of the set mark an instance as unreachable. It is called once for each instance, and returns a flag that the
-	// owner sets while its own checks cannot reach the instance. The set then picks the instance last, and sends it no test calls.
-	// Both the function and its result may be nil.
+	// Away connects the set to health checks outside this package. It is called once for each instance, and returns a flag that is
+	// true while those checks cannot reach the instance. The set then picks the instance last, and sends it no test calls. Both the
+	// function and its result may be nil.
 	Away func(Instance) *atomic.Bool
-	// Version returns an instance's version, which a Guard needs. It is called once for each instance, and may be nil.
+	// Version returns the software version that an instance runs, so that a canary release can split traffic by version. It is called
+	// once for each instance, and may be nil.
 	Version func(Instance) string
-	// Group links sets that can take each other's calls, so that the limit on ejected instances applies to them together. It is nil
-	// for an independent set.
+	// Group joins several sets whose instances can replace each other. At most half of all their instances are then ejected for
+	// failing. It is nil for an independent set.
 	Group *Group
 }
 
-// Group applies the limit on ejections to several sets together: at most half of all their instances are ejected.
+// Group limits how many failing instances are taken out of rotation (ejected) across several sets: at most half of all their
+// instances.
 type Group struct{ total, ejected atomic.Int64 }
 
 // Set holds the instances of one module or service, and picks one for each call. It is safe for concurrent use.
@@ -79,9 +82,11 @@ func NewSet(p Params) *Set {
 	return &Set{params: p, random: newRandom()}
 }
 
-// Update replaces the set's instances with these, given in the form of Instance.String. An instance that stays keeps its state. Update
-// returns the closers of the removed instances, whose Close may wait for running calls, and an error for each instance that it had to
-// skip.
+// Update replaces the set's instances. Each is given as text, such as "<node>~<boot>@<addr>;<state>". An instance that stays keeps its
+// state.
+//
+// Update returns an error for each instance that it had to skip. It also returns the closers of the removed instances, whose Close may
+// wait for running calls.
 func (s *Set) Update(instances []string) (closers []io.Closer, errs []error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -153,9 +158,11 @@ func (s *Set) Pick(repeatable bool, exclude []*Entry) *Entry {
 	return s.pick("", repeatable, exclude, rankUnreachable)
 }
 
-// PickFor is like Pick, but returns the same instance for the same key on every node, regardless of load. It chooses among the
-// healthiest instances available: ready before draining, ejected and unreachable. If the key is the ID of such an instance, it returns
-// that instance. An empty key makes it equal to Pick.
+// PickFor chooses an instance by key, and begins a call on it as Pick does. The same key gives the same instance on every node,
+// regardless of load.
+//
+// Only the healthiest instances available are considered: ready before draining, ejected and unreachable. If the key is the ID of one
+// of them, PickFor returns that instance. With an empty key, PickFor equals Pick.
 func (s *Set) PickFor(key string, repeatable bool, exclude []*Entry) *Entry {
 	return s.pick(key, repeatable, exclude, rankUnreachable)
 }
@@ -231,8 +238,8 @@ func (s *Set) PickAt(node string) *Entry {
 	return nil
 }
 
-// twoRandomEntries returns two different random instances in the state that rank names, such as rankReady. If there are fewer, the
-// missing results are nil. The caller holds mu.
+// twoRandomEntries returns two different random instances with the given health, such as rankReady. If there are fewer, the missing
+// results are nil. The caller holds mu.
 func (s *Set) twoRandomEntries(rank int, exclude []*Entry) (one, other *Entry) {
 	seen := 0
 	for _, e := range s.entries {
@@ -261,8 +268,8 @@ func (s *Set) twoRandomEntries(rank int, exclude []*Entry) (one, other *Entry) {
 	return one, other
 }
 
-// mayEject reports whether another instance may be ejected. At most half of the instances in the set's Group may be. The caller holds
-// mu.
+// mayEject reports whether one more failing instance may be taken out of rotation. The limit is half of all instances in the set's
+// Group. The caller holds mu.
 func (s *Set) mayEject() bool {
 	return s.params.Group.ejected.Load()+1 <= s.params.Group.total.Load()/2
 }
@@ -293,7 +300,8 @@ func (s *Set) Endpoint() (endpoint.Endpoint, error) {
 
 var _ lb.Balancer = (*Set)(nil)
 
-// Shares returns the versions in the set. The weight of each is its number of ready instances, and at least 1.
+// Shares returns each version in the set with its share of the traffic. A version's weight is its number of ready instances, and at
+// least 1.
 func (s *Set) Shares() (shares []Share) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -364,9 +372,10 @@ type State struct {
 	// Calls counts the finished calls, except canceled calls and short timeouts (the outcomes Unknown and Late). Failed counts the
 	// failures among them.
 	Calls, Failed uint64
-	// Until is when an ejected instance may be probed. It is zero if the instance is not ejected.
+	// Until is the earliest time at which an instance that was ejected for failing gets a test call. It is zero if the instance is not
+	// ejected.
 	Until time.Time
-	// Away is true if the owner of the set has marked the instance as unreachable, through Params.Away.
+	// Away is true if health checks outside this package cannot reach the instance. Params.Away supplies their result.
 	Away bool
 }
 
@@ -381,13 +390,13 @@ func (s *Set) States() []State {
 	return out
 }
 
-// Load counts the finished and the failed calls to the instance on one node. It counts them as State does.
+// Load counts the finished and the failed calls to the instance on one node. Canceled calls and short timeouts are left out.
 type Load struct {
 	Node          string
 	Calls, Failed uint64
 }
 
-// AppendLoads appends the Load of each instance that has had a call.
+// AppendLoads appends the numbers of finished and failed calls of each instance that has had a call.
 func (s *Set) AppendLoads(to []Load) []Load {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -11,8 +11,8 @@ const (
 	MaxWait = 4 * time.Second
 	// RetryInterval is how often a waiting call tries again the instances that it could not reach.
 	RetryInterval = 50 * time.Millisecond
-	// HangThreshold is the shortest timeout that counts as a failure of the instance. A call that times out sooner has the outcome
-	// Late.
+	// HangThreshold is the shortest timeout that counts as a failure of the instance. If a call times out sooner, the caller may just
+	// have allowed too little time, and the outcome is Late.
 	HangThreshold = time.Second
 )
 

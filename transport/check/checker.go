@@ -19,9 +19,10 @@ type Params[K, V comparable] struct {
 	// Mine reports whether this node is responsible for probing an instance. It is called before each probe. If it is nil, the node
 	// probes all instances.
 	Mine func(K) bool
-	// Found is called when the health of an instance changes, with the version that was passed to Watch.
+	// Found is called when the health of an instance changes. version identifies the instance's registration, and is the value that
+	// was passed to Watch.
 	Found func(k K, version V, h Health)
-	// Control can refuse addresses before they are dialed. It may be nil.
+	// Control can forbid a probe to connect to an address, like net.Dialer.Control. It may be nil.
 	Control Control
 	// Roots are the trusted certificate authorities. If it is nil, the system's are used.
 	Roots *x509.CertPool
@@ -50,8 +51,8 @@ func New[K, V comparable](p Params[K, V]) *Checker[K, V] {
 	return &Checker[K, V]{params: p, targets: make(map[K]*watchedTarget[K, V]), wakeup: make(chan struct{}, 1), slots: make(chan struct{}, maxConcurrentProbes)}
 }
 
-// Watch starts probing an instance, starting from the given health. If the instance is already watched with the same version and
-// target, Watch only updates its health, which another node may have determined.
+// Watch starts probing an instance, whose health is initially the given one. A repeated call with the same version and target only
+// updates the health, for example with a result from another node.
 func (c *Checker[K, V]) Watch(instance K, version V, target Target, health Health) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -88,7 +89,7 @@ func (c *Checker[K, V]) forget(instance K) {
 	}
 }
 
-// Start starts probing in the background. Only Stop ends that, not the end of ctx.
+// Start starts probing in the background. Probing continues until Stop is called, even if ctx ends.
 func (c *Checker[K, V]) Start(ctx context.Context) {
 	ctx, c.cancel = context.WithCancel(context.WithoutCancel(ctx))
 	c.group.Go(func() { c.run(ctx) })
@@ -180,7 +181,7 @@ type watchedTarget[K, V comparable] struct {
 }
 
 // recordResult applies the result of a probe, and reports whether the health has changed. An instance of unknown health passes after
-// one success, so that a new instance does not have to wait for Rise probes.
+// one success, so that a new instance is usable without waiting for several probes.
 func (t *watchedTarget[K, V]) recordResult(err error, now time.Time) bool {
 	previous := t.health
 	if err == nil {

@@ -140,8 +140,8 @@ func failureReason(err error) error {
 // errBroken is the reason for a network error that has no more specific description.
 var errBroken = errors.New("the connection could not be opened, or broke")
 
-// noResponseReason describes why a request got no response. If the instance accepted the connection and then failed, the reason is
-// wrongProtocol. The actual error is not used, because it varies with timing when the instance uses another protocol.
+// noResponseReason describes why a probe got no response. If the instance accepted the connection and then failed, it returns the text
+// wrongProtocol instead of err. With a wrong protocol, err would vary with timing.
 func noResponseReason(err error, wrongProtocol string) error {
 	op, ok := errors.AsType[*net.OpError](err)
 	if why := failureReason(err); !errors.Is(why, errBroken) || ok && op.Op == "dial" {

@@ -38,7 +38,7 @@ func ValidPath(p string) bool {
 type Health struct {
 	// Status is Passing, Failing or Unknown.
 	Status string
-	// Reason explains a Failing status.
+	// Reason says why the health checks fail, if Status is Failing.
 	Reason string
 	// Since is when Status last changed.
 	Since time.Time

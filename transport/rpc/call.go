@@ -35,8 +35,8 @@ func Bind[Req, Resp any](l Link, m contract.Method[Req, Resp]) func(context.Cont
 	}
 }
 
-// BindBackground is like Bind, for a method that the caller polls even while the program has no users. The calls appear in the metrics
-// but not in Traffic, so that an idle program looks idle in the console.
+// BindBackground is like Bind, for a method that the caller polls even while the program has no users. The calls appear in the
+// metrics, but Dispatcher.Traffic leaves them out, so that holon's web console shows an idle program as idle.
 func BindBackground[Req, Resp any](l Link, m contract.Method[Req, Resp]) func(context.Context, Req) (Resp, error) {
 	for _, place := range []string{placeLocal, placeRemote} {
 		l.d.metrics.stats.statsFor(l.caller, m.Name, place).background.Store(true)
@@ -169,8 +169,9 @@ func (c *boundCall[Req, Resp]) invoke(ctx context.Context, req Req) (resp Resp, 
 	return (*handler)(c.slot.withCallInfo(handlerCtx, c.caller), req)
 }
 
-// withPrincipal gives a local handler the principal that it would get on another node. A caller listed in Params.Grants calls under
-// its own module's identity. That identity is not passed on: the calls that the handler makes in turn are anonymous.
+// withPrincipal sets the identity under which a local handler runs, by the same rules as on another node. Usually the caller's
+// principal is kept. A caller that Params.Grants permits calls as its own module instead. A module's identity is not passed on, so
+// further calls by the handler are anonymous.
 func (c *boundCall[Req, Resp]) withPrincipal(ctx context.Context) context.Context {
 	switch {
 	case c.permission == allowedForModule:
@@ -225,8 +226,8 @@ func isolateContext(ctx context.Context) context.Context {
 	return out
 }
 
-// finish ends the span, counts the error and removes its cause. With an error it returns the zero reply, because the wire would not
-// carry a partial reply either.
+// finish ends a call's span and counts its error. It returns the error without the wrapped cause, which the caller must not see. After
+// an error the reply is zero, because a remote call would not return a partial reply either.
 func (c *boundCall[Req, Resp]) finish(ctx context.Context, m *callMetrics, span trace.Span, resp Resp, err error) (Resp, error) {
 	var failure *status.Error
 	if err != nil {
@@ -267,15 +268,15 @@ func (c *boundCall[Req, Resp]) denyCaller(ctx context.Context, _ Req) (resp Resp
 type callRecord struct {
 	journal  *contract.Journal
 	measured bool
-	// The fields below are set only if the request is sampled. The calls that the handler makes in turn go into recorder for a local
-	// handler, and arrive in report from a remote handler.
+	// The fields below are set only for a sampled request, whose whole tree of calls is recorded. origin is where this call was made.
+	// recorder collects the calls of a local handler, and report holds the encoded calls of a remote handler.
 	origin   calltree.Origin
 	recorder calltree.Recorder
 	report   []byte
 }
 
-// newCallRecord starts the record of one call. It must run on the caller's goroutine before the call begins, because it may walk the
-// stack.
+// newCallRecord starts recording one call for journal, the list of calls that a request has made. It must run on the caller's
+// goroutine before the call begins, because it may walk the stack.
 func newCallRecord(ctx context.Context, journal *contract.Journal) callRecord {
 	r := callRecord{journal: journal, measured: journal.Measured()}
 	if r.measured {

@@ -14,7 +14,7 @@ import (
 	"holon/transport/wire"
 )
 
-// invokeAt calls the method on the named other node, after the same checks as in invoke.
+// invokeAt calls the method on the named other node. Like every call, it is refused if ctx has ended or a transaction is open.
 func (c *boundCall[Req, Resp]) invokeAt(ctx context.Context, node string, req Req) (resp Resp, err error) {
 	inTx, caused, journal := contract.CallState(ctx)
 	if err := ctx.Err(); err != nil {
@@ -105,7 +105,7 @@ func (c *boundCall[Req, Resp]) isServing() bool { return c.slot.isServing() }
 
 func (c *boundCall[Req, Resp]) servingChanged() <-chan struct{} { return c.d.servingChanged.Next() }
 
-// hasIdempotencyKey reports whether the request has a contract.Once with a key, which makes a retry safe.
+// hasIdempotencyKey reports whether the request carries an idempotency key in its contract.Once field. Such a call is safe to retry.
 func (c *boundCall[Req, Resp]) hasIdempotencyKey(req *Req) bool {
 	return c.onceField != nil && reflect.ValueOf(req).Elem().FieldByIndex(c.onceField).FieldByName("Key").Len() > 0
 }
@@ -123,7 +123,8 @@ func findIdempotencyKeyField(t reflect.Type) []int {
 	return nil
 }
 
-// isRemoteError reports whether err was received from another node. Such errors have no cause, unlike those that arise on this node.
+// isRemoteError reports whether err was received from another node. It recognizes such an error by the absence of a wrapped cause,
+// which errors from this node have.
 func isRemoteError(err error) bool {
 	e, ok := errors.AsType[*status.Error](err)
 	return ok && e.Unwrap() == nil

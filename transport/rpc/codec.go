@@ -27,8 +27,8 @@ var (
 	}.DecMode()
 )
 
-// encodeBody appends the CBOR encoding of a request or reply to a buffer. from is a pointer to the value. converter converts the
-// value's text marshalers, and is nil for most types.
+// encodeBody appends the CBOR encoding of a request or reply to a buffer. from is a pointer to the value. converter first turns fields
+// with a MarshalText method into strings, and is nil for most types.
 func encodeBody(converter *textConverter, from any, to *bytes.Buffer) error {
 	if converter != nil {
 		wireValue := reflect.New(converter.wireType)

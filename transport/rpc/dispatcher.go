@@ -32,8 +32,8 @@ type Params struct {
 	Remote *Remote
 	// Tracer creates the spans of calls from other nodes. It may be nil.
 	Tracer trace.TracerProvider
-	// Grants and Allows list, by method name, the callers that the program permits in addition to the method's Callers. A caller in
-	// Grants calls as contract.ModulePrincipal. A caller in Allows keeps the principal of its context.
+	// Grants and Allows list, by method name, further callers that the program permits beyond those in the method's contract. A caller
+	// in Grants calls under its own module's identity. A caller in Allows calls on behalf of the current user.
 	Grants, Allows map[string][]contract.Caller
 	// Metrics registers the metrics of calls. Two dispatchers cannot share a registerer.
 	Metrics prometheus.Registerer
@@ -61,8 +61,8 @@ type Dispatcher struct {
 	callReturned wake.Signal
 	// withdrawn has a channel for each module that takes calls. The channel is closed when the module stops taking them.
 	withdrawn map[string]chan struct{}
-	// bindErrors holds, by method, the conflicting descriptions that Bind has found. Bind cannot return an error, so Register reports
-	// them.
+	// bindErrors holds an error for each method that callers have described in conflicting ways, such as with different types. Bind
+	// finds these conflicts but cannot return an error, so Register reports them.
 	bindErrors map[string]error
 }
 
@@ -82,14 +82,14 @@ func New(p Params) (*Dispatcher, error) {
 	return d, nil
 }
 
-// Link is a dispatcher together with the name of one caller. Generated clients are built from a Link, so the caller is fixed when the
-// process is wired, and a call cannot claim to come from another module.
+// Link is the handle through which one module calls other modules. It holds the dispatcher and the caller's name. Each generated
+// client is built from a Link at start-up, so a call cannot claim to come from another module.
 type Link struct {
 	d      *Dispatcher
 	caller contract.Caller
 }
 
-// For returns the Link with which caller makes its calls.
+// For returns a handle whose calls are all made in the name of caller.
 func (d *Dispatcher) For(caller contract.Caller) Link { return Link{d: d, caller: caller} }
 
 // Withdrawn returns a channel that is closed when the module that owns this Link stops taking calls on this node, because it restarts,
@@ -267,8 +267,8 @@ func (d *Dispatcher) runningCalls(module string) map[string]int64 {
 	return calls
 }
 
-// setServing starts or stops the calls to a module, by applying change to each of its methods and raw handlers. It also updates the
-// channel of Link.Withdrawn, and wakes the calls that wait for an instance.
+// setServing starts or stops the calls to a module, by applying change to each of the module's handlers. It then wakes the calls that
+// wait for an instance. When the calls stop, it also closes the channel that Link.Withdrawn has returned.
 func (d *Dispatcher) setServing(module string, serving bool, change func(untypedSlot)) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -291,8 +291,8 @@ type permission int
 
 const (
 	denied permission = iota
-	// allowedForUser lets the caller call on behalf of the current user: the call keeps the principal of its context. The method's
-	// Callers or Params.Allows give this permission.
+	// allowedForUser lets the caller call on behalf of the current user. Either the method's contract or Params.Allows gives this
+	// permission.
 	allowedForUser
 	// allowedForModule lets the caller call under its own identity, contract.ModulePrincipal. Params.Grants gives this permission.
 	allowedForModule
@@ -325,8 +325,8 @@ type Traffic struct {
 	Waiting int
 }
 
-// Traffic returns the call statistics of each pair of caller and module that has had a call. It leaves out the polling calls of
-// BindBackground. It is cheap enough to call every second.
+// Traffic returns call statistics for each pair of caller and module that has had a call. Background polling (BindBackground) is left
+// out. Traffic is cheap enough to call every second.
 func (d *Dispatcher) Traffic() []Traffic {
 	var out []Traffic
 	for _, stats := range d.metrics.stats.snapshot() {
@@ -359,7 +359,7 @@ type Load struct {
 	Calls, Failed uint64
 }
 
-// Loads returns the load of each instance on another node that this node has called.
+// Loads returns how many calls this node has sent to each instance on other nodes, and how many of them failed.
 func (d *Dispatcher) Loads() []Load {
 	if d.remote == nil {
 		return nil
@@ -391,8 +391,8 @@ func moduleOf(method string) string {
 // elapsed returns the time since the dispatcher was created. It reads only the monotonic clock, which costs half as much as time.Now.
 func (d *Dispatcher) elapsed() time.Duration { return time.Since(d.epoch) }
 
-// errorForCaller returns a handler's error without its cause, which the caller must not see. It logs an Internal error, because the
-// cause would otherwise be lost.
+// errorForCaller removes the wrapped cause from a handler's error, because the calling module must not see internal details. An
+// Internal error is logged first, so that its cause is not lost.
 func (d *Dispatcher) errorForCaller(ctx context.Context, caller contract.Caller, method string, err error) *status.Error {
 	e := status.WithoutCause(err)
 	if e.Code == status.Internal {

@@ -19,12 +19,13 @@ var (
 	errServedLocally = errors.New("the module now runs on this node")
 	// errConnClosedEarly means that a new connection was unusable at once, for example because the node is shutting down.
 	errConnClosedEarly = errors.New("the connection was closed as soon as it was made")
-	// errConnectTimeout means that the call's wait deadline passed during a dial.
+	// errConnectTimeout means that a call gave up waiting while the connection to a node was still being dialed.
 	errConnectTimeout          = errors.New("no connection could be made in time")
 	errCanceledWhileConnecting = errors.New("the call was canceled while connecting")
 )
 
-// errAllIncompatible ends the search for an instance when every instance has failed with ErrUnknownMethod.
+// errAllIncompatible means that no instance offers the method in the major version that this node uses. It ends the search for an
+// instance.
 var errAllIncompatible = errors.New("every instance was tried")
 
 func callerNotAllowedError(caller contract.Caller, method string) *status.Error {
@@ -61,8 +62,8 @@ func unreachableError(module string, lastErr, stopReason error) error {
 	return e.WithCause(fmt.Errorf("%w: %w", stopReason, lastErr))
 }
 
-// outcomeUnknownError returns the error of a call that may have run. Its code is not Unavailable, because that code guarantees that
-// nothing was done.
+// outcomeUnknownError returns the error for a call whose response was lost, and which may therefore have run. It avoids the code
+// Unavailable, which guarantees that nothing was done.
 func outcomeUnknownError(module string, lost error) error {
 	return status.New(status.DeadlineExceeded, "outcome_unknown",
 		"the node of module %s was lost before it answered: the request may have taken effect", module).WithCause(lost)

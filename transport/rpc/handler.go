@@ -67,7 +67,8 @@ func CallOf(ctx context.Context) Call {
 
 type callKey struct{}
 
-// callState is the context value of a call that passes through middleware or an endpoint.
+// callState is stored in a call's context for middleware and go-kit endpoints. It names the method and the caller, and records whether
+// the handler was reached.
 type callState struct {
 	Call
 
@@ -104,8 +105,8 @@ func (h Handler) Wrap(middleware ...endpoint.Middleware) Handler {
 	return h.wrap(middleware)
 }
 
-// WithoutMiddleware returns a handler that Wrap leaves unchanged. It is for a method that must work even when a limiter refuses all
-// others.
+// WithoutMiddleware returns a copy of the handler to which no middleware can be added. Use it for a method that must work even when a
+// rate limiter refuses all other methods.
 func (h Handler) WithoutMiddleware() Handler {
 	h.wrap = nil
 	return h

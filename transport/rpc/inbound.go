@@ -127,7 +127,7 @@ func (s *methodSlot[Req, Resp]) verifyPrincipal(ctx context.Context, d *Dispatch
 		r.Peer.Node, s.info.Name, principal.Subject, err)
 }
 
-// callerNotInCertificateError returns the error for a node whose certificate does not cover the caller that it names.
+// callerNotInCertificateError returns the error for a node that calls in the name of a module which its certificate does not permit.
 func callerNotInCertificateError(r *wire.Request) error {
 	if r.Caller == string(contract.Node) {
 		return status.New(status.PermissionDenied, "no_operator", "the certificate of node %s does not allow it to control other nodes", r.Peer.Node).

@@ -100,7 +100,7 @@ type callStats struct {
 
 	caller        contract.Caller
 	method, place string
-	// background is set by BindBackground, and excludes the calls from Traffic.
+	// background is true if the calls are background polling (BindBackground), which Dispatcher.Traffic leaves out.
 	background atomic.Bool
 	// The padding makes the size a multiple of 64 bytes, which the allocator aligns to a cache line.
 	_ [12]byte
@@ -115,7 +115,7 @@ func (s *callStats) observe(duration time.Duration) {
 	s.sum.Add(int64(duration))
 }
 
-// endedCalls returns the number of observed calls.
+// endedCalls returns the number of finished calls, which is the sum of the histogram's buckets.
 func (s *callStats) endedCalls() (n uint64) {
 	for i := range s.buckets {
 		n += s.buckets[i].Load()

@@ -16,10 +16,11 @@ import (
 	"holon/transport/wire"
 )
 
-// peerPool holds one peer for each node that runs a module which this node may call.
+// peerPool holds the connections to other nodes, with one peer for each node. It covers the nodes that run a module which this node
+// may call.
 type peerPool struct {
 	dial func(context.Context, balance.Instance) (*wire.Conn, error)
-	// stopping is closed when the Remote stops. Calls in flight are then no longer waited for.
+	// stopping is closed at shutdown. A connection is then closed without waiting for its calls in flight.
 	stopping chan struct{}
 
 	// mu guards byKey and the field users of each peer. It is never held together with a peer's lock.
@@ -47,7 +48,7 @@ func (pp *peerPool) acquire(instance string) (endpoint.Endpoint, io.Closer, erro
 	return p.send, p, nil
 }
 
-// release undoes one acquire, and reports whether that was the last use of the peer.
+// release records that one module no longer uses the connection to a node. It reports whether no module uses that connection any more.
 func (pp *peerPool) release(p *peer) (unused bool) {
 	pp.mu.Lock()
 	defer pp.mu.Unlock()
@@ -70,13 +71,13 @@ func (pp *peerPool) find(in balance.Instance) *peer {
 type peer struct {
 	pool     *peerPool
 	instance balance.Instance
-	// users counts the modules whose balance.Set contains the peer. The pool's lock guards it.
+	// users counts the modules that have an instance on this peer's node. The pool's lock guards it.
 	users int
 
 	// mu guards the fields below.
 	mu   sync.Mutex
 	conn *wire.Conn
-	// draining holds the retired connections, on which calls may still be in flight.
+	// draining holds old connections that take no new calls, but may still have calls in flight.
 	draining map[*wire.Conn]bool
 	// dialing is closed when the current dial ends. It is nil while no dial is in progress.
 	dialing chan struct{}
@@ -139,8 +140,8 @@ func (p *peer) connection(ctx context.Context, deadline time.Time) (*wire.Conn, 
 	}
 }
 
-// maxQuickRenewals limits how often a node is redialed without a pause, if it ends each new connection at once with a go-away. After
-// that many times in a row, the next dial waits for minDialDelay.
+// maxQuickRenewals is how many times in a row a node is redialed at once after it has requested a new connection. The next dial then
+// waits for minDialDelay, so that a node which ends every new connection causes no busy loop.
 const maxQuickRenewals = 3
 
 // connEndedTooSoon reports whether the next dial must wait, because the current connection became unusable right after it was made. The
@@ -171,7 +172,8 @@ func awaitDial(ctx context.Context, dialing <-chan struct{}, deadline time.Time)
 
 func acceptsCalls(c *wire.Conn) bool { return c.Err() == nil && !c.GoingAway() }
 
-// startDial retires the current connection and dials in the background. The caller holds mu.
+// startDial dials a new connection in the background. The current connection takes no new calls, but its calls in flight may finish.
+// The caller holds mu.
 func (p *peer) startDial() {
 	done := make(chan struct{})
 	p.dialing = done

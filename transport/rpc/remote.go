@@ -18,14 +18,15 @@ import (
 
 // RemoteParams are the parameters of NewRemote.
 type RemoteParams struct {
-	// Self is the ID of this process, "<node>~<boot>". Its own instances are never called remotely.
+	// Self is the ID of this process: the node's name and the ID of this start, as "<node>~<boot>". Instances with this ID are never
+	// called over the network.
 	Self string
 	// Instancer returns the service discovery for a module.
 	Instancer func(module string) sd.Instancer
 	// Modules are the contracts of the modules that may be called on other nodes, in the major versions that this binary uses.
 	Modules []contract.Contract
-	// Guards splits the calls to a module between its versions during a canary release, and may be nil. Version returns the version of
-	// such a module on an instance.
+	// Guards splits the calls to a module between its versions during a canary release. It may be nil. Version returns which version
+	// of a module an instance runs.
 	Guards  *balance.Guards
 	Version func(module string, in balance.Instance) string
 	// Patience is the maximum time that a call waits for an instance; 0 means 4 s. A call never waits for more than half of the time
@@ -46,8 +47,8 @@ type Remote struct {
 	metrics     *remoteMetrics
 	peers       *peerPool
 
-	// mu makes sure that only one call of Stop runs the functions in stops, which end the service discovery of each module.
-	// Start fills the slice without the lock, so it must return before Stop is called.
+	// mu guards stops, the functions that end each module's service discovery, so that concurrent calls of Stop run them only once.
+	// Start fills stops without the lock, so Start must return before Stop is called.
 	mu    sync.Mutex
 	stops []func()
 }
@@ -64,8 +65,8 @@ type remoteModule struct {
 	guard *balance.Guard
 }
 
-// pick chooses an instance that is not in tried. Only method calls are split between versions by the canary guard; messages such as
-// event batches are not.
+// pick chooses an instance that is not in tried. During a canary release, method calls are split between the module's versions. Other
+// messages, such as batches of events, go to any version.
 func (m *remoteModule) pick(out *outgoingCall, tried []*balance.Entry) balance.Attempt {
 	if m.guard == nil || out.local == nil {
 		return balance.Attempt{Entry: m.set.PickFor(out.affinityKey, out.repeatable, tried)}
@@ -173,7 +174,7 @@ func (r *Remote) Instances(module string) (_ []balance.Instance, changed <-chan 
 	return m.set.Instances(), changed
 }
 
-// remoteMetrics counts ejections, retries, and waits for an instance.
+// remoteMetrics counts the retries of calls, the waits for an instance, and the instances that were taken out of rotation for failing.
 type remoteMetrics struct {
 	ejections, repeats, waits prometheus.Counter
 	waiting                   prometheus.Gauge

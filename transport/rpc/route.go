@@ -22,14 +22,14 @@ type outgoingCall struct {
 	decodeReply func(reply []byte) error
 	// repeatable means that the call may be retried even if it may already have run.
 	repeatable bool
-	// local reports whether the module has started on this node meanwhile. It is nil for messages from SendRaw, which are never
-	// handled locally.
+	// local reports whether the module has started on this node while the call waits. It is nil for messages that must go to another
+	// node, such as batches of events.
 	local localServingState
 	// waitDeadline is when the call stops waiting for an instance or a connection.
 	waitDeadline time.Time
-	// waiting is incremented while the call waits for an instance. It may be nil.
+	// waiting points to a gauge of the calls that wait for an instance. This call adds 1 while it waits. The pointer may be nil.
 	waiting *atomic.Int64
-	// background is true for a polling call from BindBackground, which is not counted in the instance's load.
+	// background is true for background polling (BindBackground), which is left out of the instance's call statistics.
 	background bool
 	// With noWait, the call fails at once if no instance can be reached.
 	noWait bool
@@ -43,7 +43,7 @@ type outgoingCall struct {
 // function values would be allocated for each call.
 type localServingState interface {
 	isServing() bool
-	// servingChanged returns a channel that is closed when the result of isServing may have changed.
+	// servingChanged returns a channel that is closed when a module starts or stops taking calls on this node.
 	servingChanged() <-chan struct{}
 }
 
@@ -186,8 +186,8 @@ func (r *Remote) waitForInstance(ctx context.Context, out *outgoingCall, changed
 	return balance.Wait(ctx, out.waitDeadline, retryAfter, changed, localChanged)
 }
 
-// sendOn checks that the node at the other end of conn offers the method and may run the module. It then adds the signature of the
-// principal, and makes the call.
+// sendOn sends the call over conn. It first checks that the other node offers the method and is permitted to run the module. It also
+// attaches the signature that proves the user's identity.
 func (out *outgoingCall) sendOn(ctx context.Context, conn *wire.Conn) error {
 	if err := checkMethodOffered(conn.Peer(), out); err != nil {
 		return err

@@ -24,17 +24,18 @@ type methodSlot[Req, Resp any] struct {
 	handlerHolder[handlerFunc[Req, Resp]]
 
 	info contract.Info
-	// reqForm and respForm convert the text marshalers in the request and the reply to strings, for encoding. Each is nil if its type
-	// has no text marshalers.
+	// reqConverter and respConverter turn the fields that have a MarshalText method into strings, before the request or reply is
+	// encoded. Each is nil if its type has no such field.
 	reqForm, respForm *textConverter
 	// refusalLog throttles the log of refused calls from other nodes.
 	refusalLog rate.Sometimes
-	// needsCallInfo is set if the handler has middleware or is an endpoint, either of which may use CallOf.
+	// needsCallInfo is true if the handler's context must carry the names of the method and the caller. Only middleware and go-kit
+	// endpoints read them, through CallOf.
 	needsCallInfo atomic.Bool
 }
 
-// untypedSlot lets the dispatcher manage the handler of a method or of raw messages, without knowing the request and reply types.
-// serve, withdraw, unregister and wasEverRegistered need the dispatcher's lock.
+// untypedSlot holds the handler of one method or message type, for code that does not know the request and reply types. The caller of
+// startServing, stopServing, unregister and wasEverRegistered must hold the dispatcher's lock.
 type untypedSlot interface {
 	startServing()
 	stopServing()

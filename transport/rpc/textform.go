@@ -15,15 +15,15 @@ import (
 // which nodes of earlier releases send and expect as numbers.
 type textConverter struct {
 	wireType reflect.Type
-	// encode fills a zero value of the wire type from the original type, and decode does the reverse.
+	// encode converts a value to the type that is sent to other nodes, and decode converts it back. The target must be a zero value.
 	encode, decode convertFunc
 }
 
 // convertFunc converts the value from, and stores the result in to, which must be zero.
 type convertFunc func(to, from reflect.Value) error
 
-// newTextConverter returns the conversion that replaces the text marshalers in t with strings. It returns nil if t has none, or if t
-// is a type that Register will refuse.
+// newTextConverter returns a converter that replaces the values in t that have a MarshalText method with strings. It returns nil if t
+// has no such value, or if t cannot be sent to other nodes at all.
 func newTextConverter(t reflect.Type) *textConverter {
 	if contract.ValidatePlain("", t) != nil {
 		return nil
@@ -34,8 +34,8 @@ func newTextConverter(t reflect.Type) *textConverter {
 	return nil
 }
 
-// converterForType returns the type in which t is sent to other nodes, with the conversions to and from it. A type without text
-// marshalers is sent as itself.
+// converterForType returns the type in which t is sent to other nodes, with the conversions in both directions. Values with a
+// MarshalText method are sent as strings, and all others unchanged.
 func converterForType(t reflect.Type) textConverter {
 	if contract.EncodesAsText(t) {
 		return textConverter{reflect.TypeFor[*string](), encodeText, decodeText}
@@ -48,8 +48,8 @@ func converterForType(t reflect.Type) textConverter {
 	return textConverter{t, assignValue, assignValue}
 }
 
-// converterForComposite builds the conversion of a container or struct type from the conversions of its elements or fields. differs is
-// false if none of them contains a text marshaler.
+// converterForComposite returns how a container or struct type is converted for sending to other nodes. differs is false if no element
+// or field has a MarshalText method, so that nothing needs converting.
 func converterForComposite(t reflect.Type) (_ textConverter, differs bool) {
 	switch t.Kind() {
 	case reflect.Pointer:
@@ -211,8 +211,8 @@ func unmarshalText(to, from reflect.Value) error {
 	})
 }
 
-// callMarshaler runs a marshaling method of an application's type. It keeps only the text of an error or panic, so that the call fails
-// with the same status code on whichever node the method fails.
+// callMarshaler runs a method such as MarshalText of an application's type. If the method fails or panics, only the text of the error
+// is kept. The call thus gets the same status code whether the failure happens on the calling or the serving node.
 func callMarshaler(method string, t reflect.Type, call func() error) (err error) {
 	defer func() {
 		if p := recover(); p != nil {

@@ -52,8 +52,9 @@ func (d *Dispatcher) SendRaw(
 	return d.SendRawFor(ctx, "", caller, name, body, decodeReply)
 }
 
-// SendRawFor is like SendRaw, but prefers the instance that all nodes choose for key. It uses the next instance while that one fails
-// or drains. An empty key allows any instance, and a key that is an instance's ID selects that instance.
+// SendRawFor sends bytes to a handler on another node as SendRaw does, but chooses the instance by key. All nodes choose the same
+// instance for the same key, and use the next instance while the chosen one fails or drains. An empty key allows any instance, and a
+// key that is an instance's ID selects that instance.
 func (d *Dispatcher) SendRawFor(
 	ctx context.Context, key string, caller contract.Caller, name string, body []byte, decodeReply func(reply []byte) error,
 ) error {
@@ -68,7 +69,8 @@ func (d *Dispatcher) SendRawFor(
 	return d.remote.call(ctx, &out)
 }
 
-// SendRawAt makes one attempt to send a raw message to the module's instance on the named node. Its errors are those of [BindAt].
+// SendRawAt sends bytes to a handler that was registered with HandleRaw on the named node. It makes one attempt, and returns the same
+// errors as [BindAt].
 func (d *Dispatcher) SendRawAt(ctx context.Context, node string, caller contract.Caller, name string, body []byte) error {
 	module := d.remoteModule(name)
 	if module == nil {
@@ -120,8 +122,8 @@ func (s *methodSlot[Req, Resp]) forward(send sendFunc) {
 	s.startServing()
 }
 
-// CallEncoded makes a call that another process has forwarded, with all the checks of Bind. The method must have been bound or
-// registered on this dispatcher.
+// CallEncoded calls a method with an encoded request that another process, such as a CLI command, has forwarded. The call passes the
+// same checks as any other. The method must have been bound or registered on this dispatcher.
 func (l Link) CallEncoded(ctx context.Context, method string, request []byte) (reply []byte, err error) {
 	l.d.mu.RLock()
 	s, ok := l.d.slots[method].(encodedSlot)

@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// resetAfterIntervals says when the throttling of a key starts over. If the key does not occur for this many of its current intervals,
-// its interval falls back to Interval.Min.
+// resetAfterIntervals says when a repeated log message counts as new again. Once the message has been absent for this many of its
+// current intervals, its interval falls back to Interval.Min.
 const resetAfterIntervals = 10
 
 // LogThrottle limits how often a log message is written, separately for each key, such as a peer or a kind of error. A message

@@ -50,8 +50,8 @@ func Admit(w http.ResponseWriter, identify func() (contract.Principal, error), a
 	return principal, applyLimits(principal)
 }
 
-// CheckRoles returns the 403 for a principal that has none of the roles. It returns nil if the principal has one of them, or if roles is
-// empty. It is holon's machinery: an author sets Route.Roles.
+// CheckRoles returns a 403 error unless the principal has one of the roles, or roles is empty. Module authors do not call it, but set
+// Route.Roles instead.
 func CheckRoles(principal contract.Principal, roles []string) error {
 	if len(roles) == 0 || slices.ContainsFunc(roles, func(role string) bool { return slices.Contains(principal.Roles, role) }) {
 		return nil

@@ -25,7 +25,7 @@ type Params struct {
 	// License is the SPDX identifier of the API's license. It may be empty.
 	License string
 	Auth    Authenticator
-	// Schemes are the accepted schemes of the Authorization header. The default is Bearer.
+	// Schemes lists the accepted schemes of the Authorization header. The default is Bearer.
 	Schemes []string
 	Cookie  Cookie
 	Errors  ErrorFormat
@@ -99,12 +99,14 @@ func New(p Params) (*API, error) {
 // ServeHTTP routes a request, authenticates it, applies the limits and runs its handler. The package comment describes the steps.
 func (a *API) ServeHTTP(rw http.ResponseWriter, r *http.Request) { a.dispatcher.serve(rw, r) }
 
-// ServeModule serves a request with the routes of one module only. The gateway calls it for a configured route that leads to a module.
+// ServeModule serves a request with the routes of the named module only. The gateway calls it when a route in its configuration
+// forwards requests to that module.
 func (a *API) ServeModule(w http.ResponseWriter, r *http.Request, module string) {
 	a.dispatcher.serveModule(w, r, module)
 }
 
-// SetProxyRouter makes the API offer every request to o before it tries the routes of modules. Call it once, before the API serves.
+// SetProxyRouter adds the routes of the gateway's proxy. The API looks up every request in router before it tries the routes of
+// modules. Call it once, before the API serves.
 func (a *API) SetProxyRouter(o ProxyRouter) { a.dispatcher.proxyRouter = o }
 
 // RemoveProxyRoute deletes the metrics and samples of a proxy route that is no longer configured.
@@ -142,8 +144,8 @@ func (a *API) Traffic() []Traffic { return a.stats.Traffic() }
 // Counts returns the totals of each route that has completed a request. It is cheap enough to be called every second.
 func (a *API) Counts() []Count { return a.stats.Counts() }
 
-// Samples returns the sampled requests of each route that has any, sorted by route and method. An API takes samples only if it has a
-// Recorder.
+// Samples returns recently sampled requests with their trees of calls, grouped and sorted by route and method. Requests are sampled
+// only if Params.Recorder is set.
 func (a *API) Samples() []RouteSamples { return a.stats.Samples() }
 
 // unwrapAPI lets NewServer find the API in a handler that embeds it.

@@ -52,8 +52,8 @@ func Identify(ctx context.Context, a Authenticator, header []string) (contract.P
 	return conventionsOf(ctx).identify(ctx, a, header)
 }
 
-// identify returns the principal of the token in an Authorization header. An error's hint may suggest the sign-in route; identify
-// replaces that hint if the API has no such route.
+// identify returns the principal of the token in an Authorization header. If the API has no sign-in route, identify replaces any hint
+// in the error that would suggest that route.
 func (cv *apiConventions) identify(ctx context.Context, a Authenticator, header []string) (contract.Principal, error) {
 	token, err := cv.parseToken(header)
 	if err != nil {

@@ -28,8 +28,8 @@ import (
 
 // bodyReader reads request bodies and forms within a size limit, and converts failures into errors for the client.
 type bodyReader struct {
-	// defaultLimit is the API's default size limit, Limits.MaxBody. It is not enforced here, and only decides which setting an error's
-	// hint names.
+	// defaultLimit is the API's default limit on a body's size, Limits.MaxBody. It is used only to name the right setting in the error
+	// for a body that is too large.
 	defaultLimit int64
 	schemas      huma.Registry
 	metrics      *serverMetrics
@@ -92,8 +92,8 @@ func (b *bodyReader) tooLargeError(limit int64) error {
 	return status.New(status.TooLarge, "", "the request body is over %d bytes", limit).With(status.DetailHint, "the limit is "+setting)
 }
 
-// explainCompressedBody turns the error of a malformed body into 415 if the body is compressed. The header alone is no reason to
-// refuse a request: some clients put a character set there, and a middleware may have decompressed the body.
+// explainCompressedBody replaces the error for a malformed body with 415 if the request has a Content-Encoding. A request is not
+// refused for that header alone: some clients put a character set there, and a middleware may have decompressed the body.
 func explainCompressedBody(r *http.Request, err error) error {
 	if coding := r.Header.Get("Content-Encoding"); coding == "" || coding == "identity" || status.From(err).Code != status.Malformed {
 		return err

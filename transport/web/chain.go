@@ -132,7 +132,7 @@ func (ch *routeChain) authenticateAndLimit(c huma.Context, next func(huma.Contex
 	ch.rejectOrContinue(err, c, next)
 }
 
-// limitPublicRoute applies the limits to a route that needs no token.
+// limitPublicRoute applies the rate limits to a route that needs no token.
 func (ch *routeChain) limitPublicRoute(c huma.Context, next func(huma.Context)) {
 	r, w := humago.Unwrap(c)
 	ch.rejectOrContinue(ch.applyLimits(w, r, contract.PrincipalOf(c.Context())), c, next)
@@ -152,8 +152,8 @@ func (ch *routeChain) identify(ctx context.Context, header []string) (contract.P
 	return principal, nil
 }
 
-// applyLimits checks the scopes of an API key and the caller's rate limit, through Guard.Admit. It does nothing if the API has no
-// Guard.
+// applyLimits returns an error if the caller has exceeded its rate limit, or if its API key does not permit the route. Params.Guard
+// makes both checks, and they are skipped if it is nil.
 func (ch *routeChain) applyLimits(w http.ResponseWriter, r *http.Request, principal contract.Principal) error {
 	if ch.guard == nil {
 		return nil
@@ -161,7 +161,7 @@ func (ch *routeChain) applyLimits(w http.ResponseWriter, r *http.Request, princi
 	return ch.guard.Admit(w.Header(), r, ch.info, principal)
 }
 
-// rejectOrContinue ends a step. It sends err, or calls next if err is nil.
+// rejectOrContinue ends a middleware: it sends err to the client, or calls next if err is nil.
 func (ch *routeChain) rejectOrContinue(err error, c huma.Context, next func(huma.Context)) {
 	if err != nil {
 		ch.conventions.errors.reject(c, err)
@@ -222,8 +222,8 @@ func (ch *routeChain) readBody(c huma.Context, next func(huma.Context)) {
 	next(c)
 }
 
-// limitConcurrency applies the concurrency limit, through Guard.Enter. If the request is admitted, it reports the response's status to
-// the Guard at the end.
+// limitConcurrency is the middleware that limits how many requests run at once, through Guard.Enter. When an admitted request ends, it
+// reports the response's status to that limiter.
 func (ch *routeChain) limitConcurrency(c huma.Context, next func(huma.Context)) {
 	r, w := humago.Unwrap(c)
 	done, err := ch.guard.Enter(c.Context(), r, ch.info, contract.PrincipalOf(c.Context()))
@@ -262,14 +262,14 @@ func (ch *routeChain) authenticateOptionally(c huma.Context, next func(huma.Cont
 	next(c)
 }
 
-// checkParams rejects a request with parameters that huma would silently change.
+// checkParams rejects a request whose parameters huma would silently change, for example by truncating a number.
 func (ch *routeChain) checkParams(c huma.Context, next func(huma.Context)) {
 	r, _ := humago.Unwrap(c)
 	ch.rejectOrContinue(ch.params.Check(r), c, next)
 }
 
-// newAccessCheck returns a function that authenticates the header again, for RecheckAccess. The function also fails if the caller's
-// roles have changed.
+// newAccessCheck returns a function that verifies, during a long request, that the caller's token is still valid. The function also
+// fails if the caller's roles have changed.
 func (c *chainConfig) newAccessCheck(principal contract.Principal, header []string) func(context.Context) error {
 	return func(ctx context.Context) error {
 		current, err := c.conventions.identify(ctx, c.auth, header)

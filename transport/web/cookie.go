@@ -19,7 +19,8 @@ import (
 // Cookie lets browsers send their token in an HttpOnly cookie. The gateway then refuses requests from other sites that could change
 // something. Routes set the cookie with SetTokens.
 type Cookie struct {
-	// Name is the name of the cookie; "" means that there is none. A refresh token goes into a second one, Name + "_refresh".
+	// Name is the name of the cookie with the access token. If it is empty, no cookies are used. The refresh token goes into the
+	// cookie Name + "_refresh".
 	Name string
 	// Domain shares the cookie with subdomains. By default only the gateway's host gets it.
 	Domain string
@@ -30,11 +31,11 @@ type Cookie struct {
 	TrustedOrigins []string
 }
 
-// Tokens are what SetTokens stores in a browser.
+// Tokens holds the access and refresh tokens that SetTokens stores in a browser's cookies.
 type Tokens struct {
 	// Access is the token that authenticates requests. Refresh may be empty.
 	Access, Refresh string
-	// AccessTTL and RefreshTTL say how long the browser keeps them; 0 means until it is closed.
+	// AccessTTL and RefreshTTL say how long the browser keeps each token. 0 means until the browser is closed.
 	AccessTTL, RefreshTTL time.Duration
 }
 
@@ -55,7 +56,7 @@ func ClearTokens(ctx context.Context) { SetTokens(ctx, Tokens{}) }
 // out of its response body, where scripts could read them.
 func RefreshTokenOf(ctx context.Context) string { return cookieJarOf(ctx).refresh }
 
-// cookieConfig is a validated Cookie.
+// cookieConfig holds the validated settings of the cookies that carry tokens.
 type cookieConfig struct {
 	Cookie
 	origins *http.CrossOriginProtection
@@ -170,7 +171,7 @@ func (cv *apiConventions) authenticateByCookie(w *response, r *http.Request, p *
 		r.Header["Authorization"] = []string{cv.schemes[0] + " " + token}
 		w.signedInByCookie = true
 	}
-	// browsers require Secure in the first two cases
+	// Browsers require the Secure attribute with SameSite=None, and for names with a prefix such as "__Host-".
 	secure := c.SameSite == http.SameSiteNoneMode || strings.HasPrefix(c.Name, "__") || !isDirectHTTPLoopback(w, r)
 	return r.WithContext(context.WithValue(r.Context(), cookieJarKey{}, cookieJar{cookieConfig: c, refresh: singleCookieValue(refresh), secure: secure})), nil
 }
@@ -219,7 +220,8 @@ func provideCookieJar(c huma.Context, next func(huma.Context)) {
 	next(c)
 }
 
-// appendCookiesContext keeps the Set-Cookie field of a route's output from replacing the cookies of SetTokens.
+// appendCookiesContext is a huma.Context that adds Set-Cookie headers instead of replacing them. A cookie in a route's output thus
+// does not remove the cookies that SetTokens has set.
 type appendCookiesContext struct{ humaContext }
 
 // humaContext is an alias that allows embedding huma.Context. Under its own name, the embedded field would hide the interface's method

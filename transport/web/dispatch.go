@@ -79,7 +79,8 @@ func (d *dispatcher) serve(rw http.ResponseWriter, r *http.Request) {
 	d.route(w, r)
 }
 
-// route rejects a request that is too large, forged or not valid text. It passes all other requests to their handlers.
+// route passes a request to the handler of its route. It rejects a request that is too large, is forged by another site, or has a path
+// that is not valid text.
 func (d *dispatcher) route(w *response, r *http.Request) {
 	p := d.findProxyRoute(r)
 	d.selectCORS(w, r, p)
@@ -138,7 +139,7 @@ func (d *dispatcher) rejectInvalidText(w http.ResponseWriter, r *http.Request) {
 	d.rejectUnrouted(w, r, ProblemOf(r.Context(), status.New(status.Invalid, "", "the request's path or query is not valid text")))
 }
 
-// checkHeadLimits returns a problem if the request's target or headers exceed a limit, and nil otherwise.
+// checkHeadLimits returns the error response for a request whose URL or headers exceed a limit, and nil otherwise.
 func (d *dispatcher) checkHeadLimits(r *http.Request) *Problem {
 	exceeded := func(l limitID, httpStatus int, format string, maximum int) *Problem {
 		d.metrics.countRefusal(l)
@@ -216,7 +217,7 @@ func allowedMethods(r *http.Request, matches func(probe *http.Request) bool) (al
 	return allow
 }
 
-// methodNotAllowed sets the Allow header and returns the problem for status 405.
+// methodNotAllowed sets the Allow header and returns the error response with status 405.
 func methodNotAllowed(w http.ResponseWriter, r *http.Request, allow []string) *Problem {
 	w.Header().Set("Allow", strings.Join(allow, ", "))
 	return newProblem(r.Context(), http.StatusMethodNotAllowed, r.Method+" is not allowed for this path").withHint("use " + strings.Join(allow, " or "))
@@ -287,8 +288,8 @@ func (d *dispatcher) serveThroughMiddleware(w *response, r *http.Request) {
 	httpStatus = cmp.Or(w.status, http.StatusOK)
 }
 
-// resumeAfterMiddleware is the inner handler of Params.Middleware. It wraps the middleware's ResponseWriter in a new response, and
-// routes the request.
+// resumeAfterMiddleware routes a request that has passed the program's middleware (Params.Middleware). It wraps that middleware's
+// ResponseWriter again, so that later steps find the request's state.
 func (d *dispatcher) resumeAfterMiddleware(w http.ResponseWriter, r *http.Request) {
 	p, ok := r.Context().Value(middlewareCallKey{}).(*middlewareCall)
 	if !ok {

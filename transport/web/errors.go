@@ -36,7 +36,8 @@ func WriteRefusal(w http.ResponseWriter, r *http.Request, httpStatus int, code, 
 	writeProblem(w, r, p)
 }
 
-// writeProblem sends a problem without huma, and stores its code and reason for the Recorder. A gRPC call gets a grpc-status instead.
+// writeProblem sends an error response directly, without huma. It also stores the error's code and reason for the list of recent
+// failed requests. A gRPC call gets a grpc-status instead.
 func writeProblem(w http.ResponseWriter, r *http.Request, p *Problem) {
 	contract.JournalOf(r.Context()).Fail(p.Code)
 	switch state := requestStateOf(w); {
@@ -108,8 +109,8 @@ func (ew errorWriter) prepareResponse(h http.Header, r *http.Request, p *Problem
 	return body
 }
 
-// routeError carries a handler's problem through huma to routeTable.encodeResponse. It hides the problem's headers, which huma would
-// otherwise write a second time.
+// routeError carries a handler's error response through huma to routeTable.encodeResponse. It hides the response's headers, which huma
+// would otherwise write a second time.
 type routeError struct{ problem *Problem }
 
 func (e routeError) Error() string { return e.problem.Detail }
@@ -189,18 +190,18 @@ func (f ErrorFormat) encodeCustom(r *http.Request, p *Problem) (body []byte, err
 
 func isErrorStatus(httpStatus int) bool { return httpStatus >= 400 && httpStatus <= 599 }
 
-// maxConvertedProblem is the size in bytes of the largest problem document that is converted.
+// maxConvertedProblem is the size in bytes of the largest problem+json response that is converted to the API's custom error format.
 const maxConvertedProblem = 64 << 10
 
 // problemConverter is a ResponseWriter that converts problem+json responses to the API's custom ErrorFormat. It is used for modules
 // that have their own http.Handler. Such a handler may run on another node, which lacks the format.
 type problemConverter struct {
 	http.ResponseWriter
-	// status is the status of the buffered problem, or 0 if nothing is buffered.
+	// status is the HTTP status of the buffered error response, or 0 if nothing is buffered.
 	status int
 	buffer bytes.Buffer
-	// passThrough is true if the gateway itself writes the error. That error already has the right format, even if its media type is
-	// that of problems.
+	// passThrough is true if the response must not be converted, because the gateway itself writes the error in the right format. The
+	// media type alone does not show that, since a custom format may also use problem+json.
 	passThrough bool
 }
 
@@ -222,7 +223,7 @@ func (pc *problemConverter) Write(p []byte) (int, error) {
 	return pc.ResponseWriter.Write(p)
 }
 
-// FlushError does nothing while a problem is buffered.
+// FlushError flushes the response, unless an error response is being buffered for conversion.
 func (pc *problemConverter) FlushError() error {
 	if pc.status != 0 {
 		return nil
@@ -240,7 +241,7 @@ func (pc *problemConverter) sendBuffer() {
 	pc.status = 0
 }
 
-// finish converts and sends a buffered problem. It is called when the handler has returned.
+// finish converts a buffered error response to the API's format, and sends it. It is called when the handler has returned.
 func (pc *problemConverter) finish(r *http.Request, cv *apiConventions) {
 	if pc.status == 0 {
 		return

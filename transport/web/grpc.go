@@ -11,8 +11,8 @@ import (
 
 const grpcType = "application/grpc"
 
-// isGRPC reports whether a request is a gRPC call. Any client can claim that, so the result may decide how a request is refused, but
-// must not lift a limit.
+// isGRPC reports whether a request is a gRPC call. Any client can make its request look like gRPC. So use the result only to choose
+// the format of an error, never to lift a limit.
 func isGRPC(r *http.Request) bool {
 	return r.ProtoMajor == 2 && r.Method == http.MethodPost && hasGRPCType(r)
 }
@@ -25,7 +25,8 @@ func hasGRPCType(r *http.Request) bool {
 
 // grpcResult is the outcome of a gRPC call. The HTTP status of such a call is always 200.
 type grpcResult struct {
-	// httpStatus represents the gRPC code in metrics and records. It is 0 if the request is not a gRPC call.
+	// httpStatus is the HTTP status that corresponds to the call's gRPC code, for metrics and logs. It is 0 if the request is not a
+	// gRPC call.
 	httpStatus int16
 	code       uint8
 }
@@ -59,8 +60,8 @@ func SetGRPCStatus(w http.ResponseWriter, code uint32) (httpStatus int) {
 	return int(known.httpStatus)
 }
 
-// grpcCodeFor returns the gRPC code for the HTTP status of an error. By default clients retry only Unavailable, so limits that a retry
-// would exceed again get other codes.
+// grpcCodeFor returns the gRPC code for the HTTP status of an error. gRPC clients retry only the code Unavailable by default. A
+// request that would exceed the same limit again therefore gets another code.
 func grpcCodeFor(httpStatus int) codes.Code {
 	switch httpStatus {
 	case http.StatusUnauthorized:
@@ -82,7 +83,7 @@ func grpcCodeFor(httpStatus int) codes.Code {
 	}
 }
 
-// writeGRPC ends a gRPC call with a problem. The status goes into the headers if the response has not begun, and into the trailers
+// writeGRPC ends a gRPC call with the error p. The status goes into the headers if the response has not begun, and into the trailers
 // otherwise.
 func writeGRPC(w http.ResponseWriter, p *Problem) {
 	code, prefix := grpcCodeFor(p.Status), ""
@@ -126,8 +127,7 @@ func percentEncode(text string) string {
 	return b.String()
 }
 
-// checkProtocol returns a problem for a gRPC call to a route that is not for gRPC, and for any other request to a gRPC route.
-// Otherwise it returns nil.
+// checkProtocol returns an error response if the request and the route disagree on whether to use gRPC, and nil otherwise.
 func (p *ProxyRoute) checkProtocol(r *http.Request) *Problem {
 	refusal := func(httpStatus int, code, detail, hint string) *Problem {
 		problem := newProblem(r.Context(), httpStatus, "route "+p.Name+" "+detail)

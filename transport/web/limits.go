@@ -98,7 +98,8 @@ type Limit struct {
 	Setting string `json:"setting,omitempty"`
 	// Now is the limit's current value as text. Sizes are written as in the configuration, such as 1MiB.
 	Now string `json:"now,omitempty"`
-	// Refusal is the result of exceeding the limit: a status and an error code, or what happens to the connection.
+	// Refusal describes what a client gets for exceeding the limit: an HTTP status with an error code, or what happens to the
+	// connection.
 	Refusal string `json:"refusal"`
 }
 

@@ -22,8 +22,8 @@ type suspendedChain struct {
 	// request is the request before the middleware, and wildcards are the names of its path values.
 	request   *http.Request
 	wildcards []string
-	// state is the request's state after the steps inside the middleware have run. It is set when they return, which may be after the
-	// response has ended and in another goroutine.
+	// state holds the results of the steps that run inside the module's middleware, such as the caller's ID. It is set when those
+	// steps return. That may happen in another goroutine, after the response has ended.
 	state atomic.Pointer[requestState]
 }
 

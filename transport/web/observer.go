@@ -29,7 +29,8 @@ const RequestIDHeader = "X-Request-Id"
 
 const tracerName = "holon/transport/web"
 
-// requestObserver traces each request, logs it, and passes it to the Recorder.
+// requestObserver traces and logs each request. It also adds failed, slow and refused requests to the Recorder, an in-memory list for
+// operators.
 type requestObserver struct {
 	tracer   trace.Tracer
 	recorder *Recorder
@@ -111,15 +112,16 @@ func (o *requestObserver) end(w *response, r *http.Request) {
 // codeTokenExpired is the error code of an expired token. Expiry is routine, so logDenial skips it.
 const codeTokenExpired = "token_expired"
 
-// logDenial logs why a token was refused, in more detail than the client gets. It is rate-limited, but the debug message of each
-// request has the reason too.
+// logDenial logs why a token was refused, in more detail than the client gets. These messages are rate-limited, but each request's
+// debug message has the reason too.
 func (o *requestObserver) logDenial(ctx context.Context, state *requestState) {
 	if state.denialCode != codeTokenExpired && o.denialLogLimit.Allow() {
 		o.log.InfoContext(ctx, "token refused", "route", state.route, "why", state.reason)
 	}
 }
 
-// newRequestRecord builds the Recorder's entry for a request. Few requests need one, so it may allocate.
+// newRequestRecord describes a finished request for the list of recent failed, slow and refused requests. It may allocate, because few
+// requests are listed.
 func newRequestRecord(state *requestState, r *http.Request, httpStatus int) Request {
 	out := Request{
 		Time: state.start, Method: truncateText(r.Method, maxRecordedMethod), Route: state.route, Path: truncateText(r.URL.Path, maxRecordedPath),

@@ -19,10 +19,12 @@ import (
 // Despite its name, Admission is unrelated to [Admit] and Guard.Admit. They run later, and decide whether a particular caller may
 // proceed, by its token and its rate limits.
 type Admission interface {
-	// Busy reports whether the node lacks free capacity, so that a request must wait in Come. The API calls it once for each request.
+	// Busy reports whether the node is overloaded, so that a new request must wait for capacity by calling Come. The API calls Busy
+	// once for each request.
 	Busy() bool
-	// Come waits for free capacity, and reports whether the request may proceed. at is a ticket: unless it is 0, the API passes it to
-	// Leave when an admitted request ends. leaving is closed when the server drains, and all requests may then proceed.
+	// Come waits until the node has capacity for a request, and reports whether the request may proceed. Unless ticket is 0, the API
+	// passes it to Leave when the admitted request ends. draining is closed when the server begins to drain, and all requests may then
+	// proceed.
 	Come(says AdmissionHints, leaving <-chan struct{}) (at int64, ok bool)
 	Leave(at int64)
 }
@@ -34,8 +36,8 @@ type AdmissionHints struct {
 	Known, Keyed bool
 }
 
-// exemptFromShedding reports whether a request must be served even under overload. That holds for proxy routes marked Vital, and for
-// routes that call no module (Route.Alone) and have no path parameters.
+// exemptFromShedding reports whether a request must be served even under overload. Two kinds of routes are exempt: proxy routes with
+// Vital set, and routes that call no module and have no path parameters.
 func (d *dispatcher) exemptFromShedding(r *http.Request) bool {
 	if p := d.findProxyRoute(r); p != nil {
 		return p.Vital

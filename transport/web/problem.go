@@ -34,18 +34,21 @@ type Problem struct {
 	Details map[string]string `json:"-"`
 
 	header http.Header
-	// extensions are the additional JSON members of a route's own error type. They are sent together with the problem's members.
+	// extensions holds the additional JSON members of an error type that a route defines itself. They are sent in the same JSON object
+	// as the standard members.
 	extensions map[string]json.RawMessage
 	cause      error
-	// hiddenCauses are the errors that a route has passed to a 5xx error of huma. They are logged, but never sent.
+	// hiddenCauses holds the internal errors that a handler has passed to a function such as huma.Error500InternalServerError. They
+	// are logged, but never sent to the client.
 	hiddenCauses error
 	// denialReason explains to the operator why a token was refused.
 	denialReason string
-	// fromHuma is true if huma made the problem for a request that it refused. It is false if a route returns a Problem as its output.
+	// fromHuma is true if huma has refused the request, for example during validation. It is false if the route's handler returns a
+	// Problem as its output.
 	fromHuma bool
 }
 
-// Error returns the detail.
+// Error returns the explanation for the client, p.Detail.
 func (p *Problem) Error() string { return p.Detail }
 
 // GetStatus returns the HTTP status, for huma.
@@ -59,7 +62,7 @@ const (
 	blankProblemType = "about:blank"
 )
 
-// ContentType makes huma label the body as a problem.
+// ContentType makes huma send the error with the media type application/problem+json.
 func (p *Problem) ContentType(string) string { return problemMediaType }
 
 // GetHeaders returns the headers that are sent with the problem. The caller may add to them.
@@ -70,8 +73,8 @@ func (p *Problem) GetHeaders() http.Header {
 	return p.header
 }
 
-// ProblemOf turns any error into a problem. A status.Error and an error with the method GetStatus() int, such as huma's, keep their
-// status and message. Any other error becomes a 500 whose detail is only "internal error".
+// ProblemOf converts any error to an RFC 9457 error response. A status.Error keeps its status and message, and so does an error with
+// the method GetStatus() int, such as huma's. Any other error becomes a 500 with the text "internal error".
 func ProblemOf(ctx context.Context, err error) *Problem {
 	var p *Problem
 	if httpErr := asHTTPError(err); httpErr != nil {
@@ -94,7 +97,8 @@ func ProblemOf(ctx context.Context, err error) *Problem {
 	return p
 }
 
-// errorHeader returns an error's headers without writing to the error, which requests may share. Problem.GetHeaders can write to it.
+// errorHeader returns the response headers of an error. It avoids Problem.GetHeaders, which may modify an error that concurrent
+// requests share.
 func errorHeader(err huma.HeadersError) http.Header {
 	if p, ok := err.(*Problem); ok {
 		return p.header
@@ -121,7 +125,8 @@ func problemFromStatus(ctx context.Context, e *status.Error) *Problem {
 // statusClientGone is the customary status for a request whose client has disconnected.
 const statusClientGone = 499
 
-// newProblem returns a problem with the title, code and challenge that follow from the HTTP status, and with the context's trace ID.
+// newProblem returns an error response with the given HTTP status and the context's trace ID. The status determines the title, the
+// error code and the WWW-Authenticate header.
 func newProblem(ctx context.Context, httpStatus int, detail string) *Problem {
 	p := &Problem{Type: blankProblemType, Title: http.StatusText(httpStatus), Status: httpStatus, Detail: detail}
 	if httpStatus == statusClientGone {
@@ -152,7 +157,7 @@ func defaultCode(httpStatus int) string {
 	return strings.ReplaceAll(strings.ToLower(http.StatusText(httpStatus)), " ", "_")
 }
 
-// humaProblem builds the problem for a request that huma could not parse or validate.
+// humaProblem builds the error response for a request that huma could not parse or validate.
 func humaProblem(ctx context.Context, httpStatus int, detail string, errs []error) *Problem {
 	p := problemWithErrors(ctx, httpStatus, detail, errs)
 	p.fromHuma = true
@@ -168,8 +173,8 @@ func humaProblem(ctx context.Context, httpStatus int, detail string, errs []erro
 	return p
 }
 
-// problemWithErrors returns a problem that lists errs. With a status of 500 or more, it lists only errors of the type
-// huma.ErrorDetailer, and keeps the others for the log.
+// problemWithErrors returns an error response that lists errs. With a status of 500 or more, the client sees only errors of the type
+// huma.ErrorDetailer, and the other errors are kept for the log.
 func problemWithErrors(ctx context.Context, httpStatus int, detail string, errs []error) *Problem {
 	p := newProblem(ctx, httpStatus, detail)
 	for _, err := range errs {
@@ -233,8 +238,8 @@ func asUnlessWrappedByStatus[E error](err error) (E, bool) {
 	return found, first == inside
 }
 
-// problemFromHTTPError converts an error that has its own HTTP status. It always makes a new problem, since requests may share the
-// error.
+// problemFromHTTPError builds the response for an error that has its own HTTP status. It always returns a new Problem, because
+// concurrent requests may share the error.
 func problemFromHTTPError(ctx context.Context, httpErr huma.StatusError) *Problem {
 	p := newProblem(ctx, httpErr.GetStatus(), httpErr.Error())
 	if p.Status == http.StatusUnauthorized || p.Status == http.StatusForbidden {
@@ -246,8 +251,8 @@ func problemFromHTTPError(ctx context.Context, httpErr huma.StatusError) *Proble
 	if original, ok := httpErr.(*Problem); ok {
 		p.Details, p.hiddenCauses = maps.Clone(original.Details), original.hiddenCauses
 	}
-	// Huma would send the error as JSON. Of that JSON, code, hint and errors go into the problem's fields. Members that a problem does
-	// not have become extension members (RFC 9457).
+	// Encode the error as JSON, as huma would. Its members code, hint and errors fill the fields of the response. Unknown members are
+	// kept as extension members (RFC 9457).
 	raw, err := json.Marshal(httpErr)
 	if err != nil || json.Unmarshal(raw, &p.extensions) != nil {
 		return p

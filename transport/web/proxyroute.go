@@ -23,13 +23,13 @@ type ProxyRouter interface {
 // ProxyRoute is a route that the gateway's proxy serves, usually by forwarding requests to an upstream. It holds the route's
 // statistics, so keep the same value for as long as the route exists.
 type ProxyRoute struct {
-	// Name identifies the route in metrics, traces and records.
+	// Name identifies the route in metrics, traces and the list of recent failed requests.
 	Name string
 	// Timeout is how long the upstream may be silent, and MaxBody limits a request's body in bytes. Handler enforces both.
 	Timeout time.Duration
 	MaxBody int64
-	// Streams gives each chunk of the request body and of the response a timeout of its own. Upgrades does the same for requests with
-	// an Upgrade header.
+	// Streams allows long-lived requests: the timeout applies to each chunk of the body and of the response. Upgrades allows the same,
+	// but only for requests with an Upgrade header.
 	Streams  bool
 	Upgrades bool
 	// GRPC restricts the route to gRPC calls, whose request bodies may pause for any time. Handler reports each call's status with
@@ -144,10 +144,12 @@ func (d *dispatcher) serveModule(w http.ResponseWriter, r *http.Request, module 
 	writeProblem(w, r, ProblemOf(r.Context(), status.New(status.NotFound, "no_route", "module %s has no route for %s", module, r.URL.Path)))
 }
 
-// SetSubject reports the authenticated caller of a request on a ProxyRoute, for the Recorder.
+// SetSubject stores the ID of the authenticated caller of a proxied request. `holon requests` shows it if the request fails or is
+// slow.
 func SetSubject(w http.ResponseWriter, subject string) { requestStateOf(w).subject = subject }
 
-// ArrivalTime returns when a request arrived, before any wait for admission. Outside of an API it returns the current time.
+// ArrivalTime returns when a request arrived, before any wait because the node was overloaded. Outside of an API it returns the
+// current time.
 func ArrivalTime(w http.ResponseWriter) time.Time {
 	state := requestStateOf(w)
 	return state.start.Add(-state.queueTime)
@@ -161,7 +163,7 @@ func SetFailureReason(w http.ResponseWriter, why string) {
 	}
 }
 
-// SetAbortReason reports why a response is about to be aborted, as an error code and a sentence for the Recorder.
+// SetAbortReason stores why a response is about to be aborted, as an error code and a sentence. `holon requests` shows both.
 func SetAbortReason(w http.ResponseWriter, code, why string) {
 	state := requestStateOf(w)
 	state.abortCode, state.reason = code, why

@@ -46,7 +46,7 @@ type Request struct {
 	Path string `json:"path"`
 	// Status is 0 if the response was aborted before it began.
 	Status int `json:"status"`
-	// Code is the problem's code. For an aborted response it is "upstream_timeout", "aborted" or "panicked".
+	// Code is the error code of the response. For an aborted response it is "upstream_timeout", "aborted" or "panicked".
 	Code string `json:"code,omitempty"`
 	// Why explains the failure in a sentence, if the reason is known.
 	Why  string        `json:"why,omitempty"`
@@ -64,15 +64,16 @@ type Request struct {
 	MoreCalls int             `json:"more_calls,omitempty"`
 }
 
-// Recorder keeps the failed, slow and refused requests of the last minutes in memory. Each kind has its own buffer. Failures that
-// clients cause are kept apart from the server's failures, so that a flood of them cannot evict the latter.
+// Recorder keeps the failed, slow and refused requests of the last minutes in memory, for operators. Each kind has its own buffer.
+// Client errors and server errors also have separate buffers, so that a flood of client errors cannot evict the server errors.
 type Recorder struct {
 	slowThreshold time.Duration
 
 	mu sync.Mutex
 	// Each kind of request has a buffer, and failures are divided by whose fault they were. mu guards the buffers and waiters.
 	serverFailures, clientFailures, slowRequests, refusedRequests requestRing
-	// waiters has the channels of Await by trace ID. waiterCount lets a request skip the lock while there are no waiters.
+	// waiters holds, by trace ID, the channels on which callers of Await wait for a request. waiterCount is their number, and lets a
+	// request skip the lock while it is 0.
 	waiters     map[string]chan<- Request
 	waiterCount atomic.Int64
 }
@@ -122,7 +123,8 @@ func (r *Recorder) List(f Filter) []Request {
 	return out
 }
 
-// classify returns the buffer and the kind for a request. The buffer is nil if the request is not to be recorded.
+// classify decides whether a finished request counts as failed, slow or refused. It returns the buffer in which to keep the request,
+// and the name of that kind. The buffer is nil for any other request.
 func (r *Recorder) classify(state *requestState, httpStatus int) (*requestRing, string) {
 	switch {
 	case state.abortCode != "" && state.abortCode != codeAborted, httpStatus >= http.StatusInternalServerError:

@@ -23,15 +23,16 @@ type response struct {
 	http.ResponseWriter
 	// status is 0 until the response begins.
 	status int
-	// exchange is the HTTP server's state for this request. It is nil unless a Server has passed the request directly to this
-	// response.
+	// exchange is the HTTP server's state for this request. It is nil if a middleware lies in between, or if the request came through
+	// another kind of server.
 	exchange *httpserver.Exchange
 	// signedInByCookie is true if the token came from a cookie. The response must then be marked private, because caches recognize a
 	// personal response only by the request's Authorization header.
 	signedInByCookie bool
 	// statusOverride, if it is not 0, replaces the status that is passed to WriteHeader.
 	statusOverride int16
-	// blockedCookies is set if the request came from an untrusted origin. The response must not set these cookies then.
+	// blockedCookies names the token cookies that the response must not set, because the request came from an untrusted origin. It is
+	// nil otherwise.
 	blockedCookies *cookieConfig
 	// cors is the policy that applies to the request, or nil if the API adds no CORS headers. origin is the request's Origin header.
 	cors   *CORS
@@ -108,8 +109,8 @@ func (w *response) Hijack() (net.Conn, *bufio.ReadWriter, error) {
 // Unwrap lets http.ResponseController find the connection.
 func (w *response) Unwrap() http.ResponseWriter { return w.ResponseWriter }
 
-// startSample begins to record the request's calls to modules as a sample of its route. It returns nil if the route has enough samples
-// for now.
+// startSample begins to record the request's duration and its calls to modules, as an example for the route's statistics. It returns
+// nil if the route has enough examples for now.
 func (w *response) startSample(ctx context.Context, m *routestats.Route, module string, mayStream bool) *routestats.Sampling {
 	s := m.StartSampling(ctx, w.state.journal, w.state.start, module, mayStream)
 	if s != nil {
@@ -148,7 +149,7 @@ func (w *response) servePreflight(r *http.Request) bool {
 	return true
 }
 
-// reportedStatus returns the status that metrics and records show. For a gRPC call, it is derived from the grpc-status.
+// reportedStatus returns the HTTP status to show in metrics and logs. For a gRPC call, it is derived from the grpc-status.
 func (w *response) reportedStatus() int {
 	if s := w.state.grpc.httpStatus; s != 0 {
 		return int(s)
@@ -156,20 +157,21 @@ func (w *response) reportedStatus() int {
 	return w.status
 }
 
-// endSampleBeforeStream stops recording a sampled request before its response starts to stream. Middleware nests several response
-// values, so it visits all of them.
+// endSampleBeforeStream stops recording a request's calls and duration before its response starts to stream. With middleware, a
+// request has several nested writers, and recording stops in all of them.
 func endSampleBeforeStream(w http.ResponseWriter) {
 	for a := findWriter[*response](w); a != nil; a = findWriter[*response](a.ResponseWriter) {
 		a.sampling.End(http.StatusOK)
 	}
 }
 
-// requestState collects the facts about a request that its span, log message and record need at the end.
+// requestState collects facts about a request, such as its route, caller and duration. They are traced and logged when the request
+// ends.
 type requestState struct {
 	start time.Time
-	// queueTime is how long the request had to wait because the node was overloaded. The wait precedes the time in start.
+	// queueTime is how long the request had to wait because the node was overloaded. The field start is the time after that wait.
 	queueTime time.Duration
-	// duration is set by recordStats. For a request without a route it is 0 until requestObserver.end.
+	// duration is how long the request took. It is set when the route's handler returns, or at the very end if no route matched.
 	duration time.Duration
 	// bodyWait and responseWait are the parts of duration that were spent waiting for the client to send the body and to read the
 	// response.
@@ -185,7 +187,8 @@ type requestState struct {
 	// denialCode is the error code with which the client's token was refused.
 	denialCode string
 	grpc       grpcResult
-	// journal lists the request's calls to modules, and is nil if the API has no Recorder. span is nil unless the trace is recorded.
+	// journal lists the request's calls to modules, and is nil unless Params.Recorder is set. span is the request's trace span, and is
+	// nil unless the trace is recorded.
 	journal *contract.Journal
 	span    trace.Span
 }

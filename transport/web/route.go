@@ -27,7 +27,9 @@ type Route struct {
 	ID      string
 	Summary string
 	// About is a longer description than Summary, in sentences.
-	About  string
+	About string
+	// Access says whether the route needs a token. Its zero value is [SignedIn], so a route needs a token unless it is declared
+	// [Public].
 	Access Access
 	// Knows makes authentication optional on a Public route: a valid token sets the principal. A token that is invalid, or that cannot be
 	// checked at the moment, is ignored.
@@ -35,8 +37,8 @@ type Route struct {
 	// Alone says that the route calls no module, so it cannot fail because one is unavailable or slow. The gateway serves it even under
 	// overload, if its path has no parameters.
 	Alone bool
-	// Scope lets further API keys use the route: any key with a scope of the form "<Scope>:NAME". Keys with a matching module: or
-	// route: scope are admitted anyway. The module itself must check NAME.
+	// Scope admits additional API keys to the route: those with a scope of the form "<Scope>:NAME". The module must check NAME
+	// itself. Keys whose scope names this module or this route are admitted in any case.
 	Scope string
 	// NeedsClient makes the client's address available to the handler, through [ClientOf].
 	NeedsClient bool
@@ -44,7 +46,7 @@ type Route struct {
 	Keyed bool
 	// Status is the HTTP status of a successful response, 200 by default.
 	Status int
-	// Codes are the errors that the module may return, for the OpenAPI document. The gateway adds its own.
+	// Codes lists the error codes that the module may return, for the OpenAPI document. The gateway adds the codes of its own errors.
 	Codes []status.Code
 	// Timeout limits the handler's time. The default is gateway.request_timeout.
 	Timeout time.Duration
@@ -87,7 +89,7 @@ type Access uint8
 const (
 	// SignedIn routes need a token.
 	SignedIn Access = iota
-	// Public routes need no token, and ignore one unless [Route.Knows] is set.
+	// Public routes need no token. They ignore a token that is sent, unless [Route.Knows] turns on optional authentication.
 	Public
 )
 
@@ -101,14 +103,14 @@ func Add[In, Out any](a *API, r Route, fn func(context.Context, *In) (*Out, erro
 	addRoute(a.table, r, fn)
 }
 
-// RouteInfo summarizes a route, for the checks of scopes and limits and for `holon describe`.
+// RouteInfo summarizes a route. The gateway uses it to check API keys and rate limits, and `holon describe` prints it.
 type RouteInfo struct {
 	Module, Method, Path, ID string
 	Access                   Access
 	Keyed                    bool
 	// Alone is true if the route calls no module.
 	Alone bool
-	// Scope is a further kind of API key scope that gives access to the route; see Route.Scope.
+	// Scope admits additional API keys to the route: those with a scope of the form "<Scope>:NAME".
 	Scope string
 	// Yields is true if the route is left out when it conflicts with another module. Knows is true if the route is public, but
 	// authenticates a token that is sent.

@@ -51,8 +51,8 @@ type routeTable struct {
 	optionalRoutes []optionalRoute
 }
 
-// newRouteTable returns a table that so far serves only the OpenAPI document and its page. It also sets chains.body, because reading a
-// body needs huma's schemas, which are created here.
+// newRouteTable returns a table that so far serves only the OpenAPI document and the docs page. It also creates the reader of request
+// bodies in chains.body, which needs the table's JSON schemas.
 func newRouteTable(p Params, chains *chainConfig) *routeTable {
 	t := &routeTable{mux: http.NewServeMux(), conventions: chains.conventions, limits: p.Limits, log: p.Log, chains: chains,
 		lenient: p.Lenient, lenientByID: make(map[string]bool)}

@@ -81,8 +81,8 @@ func OnDrain(ctx context.Context, f func()) (stop func() bool) {
 	return context.AfterFunc(drainContext(ctx), f)
 }
 
-// serverHandler implements httpserver.Handler for a Server. It passes requests to the Server's handler, and turns the refusals of
-// package httpserver into problems and metrics.
+// serverHandler connects the low-level HTTP server (package httpserver) to the program's http.Handler. It also writes the error
+// responses for requests that the server refuses, and counts them in the metrics.
 type serverHandler struct {
 	handler http.Handler
 	// servesAPI is true if the handler is an API. Only then may an error response suggest changing a setting of the gateway.
@@ -96,15 +96,15 @@ type serverHandler struct {
 	http2Warning sync.Once
 }
 
-// limitByCause maps each cause of a refusal to the limit under which it is counted.
+// limitByCause maps each reason for refusing a request to the limit whose metric counts it.
 var limitByCause = [...]limitID{
 	httpserver.SlowHeaders: limitHeaderTimeout, httpserver.SlowBody: limitBodyTimeout, httpserver.SlowReader: limitWriteTimeout,
 	httpserver.LargeHeaders: limitHeaderSize, httpserver.Malformed: limitMalformed, httpserver.UnwantedHTTP2: limitMalformed,
 	httpserver.TooManyFromAddress: limitConnectionsPerAddress, httpserver.TooManyStreams: limitConnections,
 }
 
-// settingHints holds, for each refusal that a gateway setting can prevent, a hint that names the setting. It replaces the error's
-// general hint.
+// settingHints holds the hints for refused requests that a setting of the gateway could allow. Each hint names that setting, and
+// replaces the general hint in the error response.
 var settingHints = map[httpserver.Cause]string{
 	httpserver.LargeHeaders:   "the limits are gateway.max_header_size and gateway.max_url",
 	httpserver.UnwantedHTTP2:  "send HTTP/1.1, or set gateway.http2 to always for HTTP/2 without TLS",

@@ -121,8 +121,8 @@ func RecheckAccess(ctx context.Context, check func(context.Context) error, onDen
 	return c.stop
 }
 
-// accessChecker runs the checks of RecheckAccess. It uses a timer instead of a goroutine, because most requests end before the first
-// check.
+// accessChecker periodically verifies that the caller of a long request still has access. It uses a timer instead of a goroutine,
+// because most requests end before the first check.
 type accessChecker struct {
 	ctx      context.Context
 	check    func(context.Context) error
@@ -158,7 +158,7 @@ func (c *accessChecker) run() {
 	}
 }
 
-// beginCheck stores the cancel function of a check, and reports whether the check may run.
+// beginCheck stores the function that cancels the next access check. It returns false if the checks have been stopped.
 func (c *accessChecker) beginCheck(cancel context.CancelFunc) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()

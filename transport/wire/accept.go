@@ -44,9 +44,10 @@ func isTemporary(err error) bool {
 	return errors.As(err, &t) && t.Temporary() && !errors.Is(err, net.ErrClosed)
 }
 
-// admitConn adds a new connection to conns, and reports whether to serve it. At Limits.Connections it evicts the oldest connection
-// that has not finished its handshake, or refuses the new one if there is none. Real nodes finish the handshake at once, so silent
-// clients cannot lock them out.
+// admitConn registers a new connection, and reports whether to serve it.
+//
+// At Limits.Connections, it closes the oldest connection that is still in its handshake. If all have finished their handshakes, it
+// refuses the new connection. Real nodes finish the handshake at once, so silent clients cannot lock them out.
 func (s *Server) admitConn(nc net.Conn) bool {
 	s.mu.Lock()
 	open, closed := len(s.conns), s.closed
@@ -82,7 +83,8 @@ func (s *Server) oldestConnInHandshake(latest net.Conn) net.Conn {
 	return oldest
 }
 
-// markHandshakeDone records that a connection has finished its handshake, which protects it from eviction.
+// markHandshakeDone records that a connection has finished its handshake. It can then no longer be closed in favor of a new
+// connection.
 func (s *Server) markHandshakeDone(nc net.Conn) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -132,8 +134,8 @@ func (s *Server) serveConn(nc net.Conn) {
 	s.serveCalls(l, hello, renewals)
 }
 
-// authenticate sets the deadline for the whole handshake and runs ServerParams.Secure. It also returns a connection together with an
-// error, so that the caller can close it.
+// authenticate verifies the identity of the connecting node, with ServerParams.Secure. It also sets the deadline for the whole
+// handshake. Even after an error it returns a connection, which the caller must close.
 func (s *Server) authenticate(nc net.Conn) (net.Conn, error) {
 	if err := nc.SetDeadline(time.Now().Add(s.params.Limits.Handshake)); err != nil {
 		return nc, err
@@ -218,8 +220,8 @@ func (s *Server) serveOtherProtocol(nc net.Conn, prefix []byte, forget func()) e
 	}
 }
 
-// handshake reads and checks the dialer's hello frame, and responds with this node's. The caller has already read the protocol's
-// opening bytes. If the dialer is refused, it receives the reason in an error frame.
+// handshake reads and checks the connecting node's description of itself (its hello), and responds with this node's. The caller has
+// already read the protocol's opening bytes. A node that is refused receives the reason in an error frame.
 func (s *Server) handshake(l *framedConn) (Hello, error) {
 	h, err := l.in.readHello(s.params.Hello().Release)
 	if err == nil {
@@ -242,7 +244,8 @@ func (s *Server) handshake(l *framedConn) (Hello, error) {
 	return h, err
 }
 
-// checkPeer returns an error if a dialer must be refused. It checks the dialer's certificate first, and then runs ServerParams.Check.
+// checkPeer returns an error if the connecting node must be refused. It checks that node's certificate first, and then runs
+// ServerParams.Check.
 func (s *Server) checkPeer(nc net.Conn, h Hello) error {
 	identity := trust.PeerOf(nc)
 	if err := identity.Rejection(); err != nil {
@@ -260,8 +263,8 @@ func (s *Server) checkPeer(nc net.Conn, h Hello) error {
 	return nil
 }
 
-// serveCalls serves the calls of a peer until the connection ends and all handlers have returned. renewals is how often Renew had been
-// called before the handshake, which reveals a Renew during the handshake.
+// serveCalls serves the calls of a peer until the connection ends and all handlers have returned. renewals is the value of s.renewals
+// before the handshake. If it has changed since, this node's description may be outdated, and the peer must reconnect.
 func (s *Server) serveCalls(l *framedConn, hello Hello, renewals int) {
 	conn := &serverConn{framedConn: l, exec: s.exec, hello: hello, connectedAt: time.Now(), names: newStringInterner(), identity: trust.PeerOf(l.nc), calls: make(map[uint64]*callTask)}
 	conn.start()

@@ -22,7 +22,8 @@ type pendingCall struct {
 	repeatable bool
 }
 
-// complete sets the call's result and wakes the goroutine in Conn.Call. The call must have been taken out of the table.
+// complete sets the call's result and wakes the goroutine that waits in Conn.Call. The caller must first have removed the call from
+// the callTable.
 func (c *pendingCall) complete(err error) {
 	c.err = err
 	c.done <- struct{}{}
@@ -86,8 +87,8 @@ func (t *callTable) has(id uint64) bool {
 	return t.byID[id] != nil
 }
 
-// setReport stores a copy of a report frame, which lists the calls that the remote handler has made and precedes its response. The
-// lock prevents a caller that cancels from reusing the call's memory meanwhile.
+// setReport stores a copy of the encoded list of calls that the remote handler has made. That list arrives just before the response.
+// The copy is made under the lock, because a canceled call's memory could otherwise be reused meanwhile.
 func (t *callTable) setReport(id uint64, report []byte) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

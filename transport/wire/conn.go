@@ -78,7 +78,7 @@ func Dial(ctx context.Context, p DialParams) (*Conn, error) {
 	return c, nil
 }
 
-// Peer returns the hello that the peer has sent.
+// Peer returns the other node's description of itself, which it sent in the handshake.
 func (c *Conn) Peer() Hello { return c.peer }
 
 // VerifiedPeer returns the peer's authenticated identity, or nil if the connection is not authenticated.
@@ -87,7 +87,7 @@ func (c *Conn) VerifiedPeer() *trust.Peer { return trust.PeerOf(c.nc) }
 // InFlight returns the number of calls that wait for a response.
 func (c *Conn) InFlight() int { return int(c.calls.count.Load()) }
 
-// GoingAway reports whether the peer has sent a go-away. New calls then fail at once.
+// GoingAway reports whether the peer has announced that it will close the connection. New calls then fail at once.
 func (c *Conn) GoingAway() bool { return c.goingAway.Load() }
 
 // Done returns a channel that is closed when the connection has ended, for any reason.
@@ -148,8 +148,8 @@ func (c *Conn) Call(ctx context.Context, r *Request, decode func(body []byte) er
 	return err
 }
 
-// send encodes a call and passes it to the writer. After an error the caller still owns call. Otherwise call is in the table, or has
-// already been completed.
+// send encodes a call and queues it for writing. After an error, the caller may reuse call at once. Otherwise the caller must wait for
+// the result, which another goroutine sets.
 func (c *Conn) send(ctx context.Context, r *Request, call *pendingCall) (id uint64, err error) {
 	timeLeft := noDeadline
 	if deadline, ok := ctx.Deadline(); ok {
@@ -222,8 +222,8 @@ func (c *Conn) sendLarge(ctx context.Context, head, body []byte, call *pendingCa
 	return id, nil
 }
 
-// abortLargeCall cancels a partly sent call and returns err. If the call was completed meanwhile, it returns the call's id and no
-// error, so that Call picks up that result.
+// abortLargeCall cancels a partly sent call and returns err. If the call already has a result, it returns the call's id and no error
+// instead, so that Conn.Call returns that result.
 func (c *Conn) abortLargeCall(id uint64, err error) (uint64, error) {
 	if id == 0 {
 		return 0, err
@@ -235,7 +235,8 @@ func (c *Conn) abortLargeCall(id uint64, err error) (uint64, error) {
 	return 0, err
 }
 
-// lockWriter locks the writer as soon as fewer than maxPendingBytes bytes are pending. After an error the writer is not locked.
+// lockWriter waits until fewer than maxPendingBytes bytes are queued for writing, and then locks the frame writer. After an error the
+// writer is not locked.
 func (c *Conn) lockWriter(ctx context.Context, maxPendingBytes int) error {
 	ok, connErr := c.out.lockWhenQueueBelow(ctx.Done(), maxPendingBytes)
 	switch {
@@ -250,8 +251,8 @@ func (c *Conn) lockWriter(ctx context.Context, maxPendingBytes int) error {
 
 var errTooManyCalls = errors.New("too many calls are open on this connection")
 
-// register adds a call to the table and returns its id. The caller holds the writer's lock, so that ids increase in the order of the
-// frames.
+// register records a call as waiting for its response, and returns the call's new id. The caller holds the frame writer's lock, so
+// that calls are sent in the order of their ids.
 func (c *Conn) register(call *pendingCall) (id uint64, err error) {
 	if c.goingAway.Load() {
 		return 0, c.notSentError(WhyGoing, errGoingAway)
@@ -273,7 +274,7 @@ func (c *Conn) recycle(call *pendingCall) {
 	c.callPool.Put(call)
 }
 
-// suspectPingTimeout is how long a peer that is reported as gone has to send any data after a ping.
+// suspectPingTimeout is how long to wait for any data after pinging a peer that service discovery reports as gone.
 const suspectPingTimeout = time.Second
 
 var errSuspected = errors.New("the node is reported as gone, and does not respond to a ping")

@@ -116,8 +116,10 @@ func (c *Conn) handleError(f frame, arriving partialMessages) error {
 	return nil
 }
 
-// handleGoAway stops new calls, fails the calls after lastAcceptedID, which the server will not run, and acknowledges the go-away. It
-// sets goingAway under the writer's lock, so that no new call can follow the acknowledgement.
+// handleGoAway handles the server's announcement that it will close the connection. It stops new calls, and acknowledges the
+// announcement. Calls with an id above lastAcceptedID fail, because the server will not run them.
+//
+// goingAway is set under the writer's lock, so that no new call can follow the acknowledgement.
 func (c *Conn) handleGoAway(lastAcceptedID uint64) {
 	c.out.mu.Lock()
 	c.goingAway.Store(true)

@@ -28,11 +28,12 @@ const (
 	WhyIdentity = "identity"
 	// WhyDown means that the connection ended before the call was written.
 	WhyDown = "down"
-	// WhyGoing means that the peer has sent a go-away.
+	// WhyGoing means that the peer accepts no new calls, because it is about to close the connection.
 	WhyGoing = "going"
 	// WhyFull means that this node already has Limits.Calls calls in flight on the connection.
 	WhyFull = "full"
-	// WhyRefused means that the peer refused the call: it had no capacity, or its handler returned NotBegun.
+	// WhyRefused means that the peer refused the call without running it, for example because it had no capacity. A handler can also
+	// refuse a call, with NotBegun.
 	WhyRefused = "refused"
 )
 
@@ -42,7 +43,8 @@ func (e *NotSentError) Error() string {
 
 func (e *NotSentError) Unwrap() error { return e.Err }
 
-// As converts the error to a *status.Error with the code Unavailable, which guarantees that a retry is safe.
+// As converts the error to a *status.Error with the code Unavailable. That code guarantees that the call has not run, so it can be
+// retried.
 func (e *NotSentError) As(target any) bool {
 	return asStatus(target, status.New(status.Unavailable, "peer_unavailable", "the node that should answer could not take the call").
 		With(status.DetailRetryAfter, "1").WithCause(e.Err))

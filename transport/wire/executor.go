@@ -86,7 +86,8 @@ type callTask struct {
 	canceled atomic.Bool
 }
 
-// cancel cancels the handler's context and suppresses the response. The task must still be in serverConn.calls.
+// cancel cancels the handler's context and suppresses the response. The call must not have finished yet, because finished tasks are
+// reused.
 func (t *callTask) cancel() {
 	t.canceled.Store(true)
 	t.ctx.stop()
@@ -149,8 +150,8 @@ func (t *callTask) sendFrame(k frameKind, payload []byte) {
 	}
 }
 
-// appendReport appends the frame that lists the calls which the handler has made, unless there is no such list or it was already sent.
-// This frame precedes the first frame of the response, so that both are sent in one write.
+// appendReport appends a frame that lists the calls which the handler has made. It does nothing if there is no list, or if the list
+// was already sent. The frame goes just before the response, so that one write sends both.
 func (t *callTask) appendReport(b []byte) []byte {
 	report := t.request.Report
 	if len(report) == 0 || len(report) > maxFramePayload {

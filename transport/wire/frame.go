@@ -122,8 +122,8 @@ func unexpectedEOF(err error, bytesRead int) error {
 	return err
 }
 
-// readHello reads the peer's hello, and checks that both nodes have a protocol version in common. If the peer has sent an error frame
-// instead, readHello returns that error.
+// readHello reads the peer's description of itself, the first frame of the handshake. It fails if the two nodes have no protocol
+// version in common. If the peer has sent an error frame instead, readHello returns that error.
 func (r *frameReader) readHello(ownRelease string) (Hello, error) {
 	f, err := r.readOpeningFrame()
 	if err != nil {
@@ -202,7 +202,8 @@ func parseChunk(payload []byte) (total int, piece []byte, err error) {
 	return int(size), payload[chunkPrefixSize:], nil
 }
 
-// begin starts a partial message. It allocates the whole message at once, so the caller must have checked total against its limits.
+// begin starts to collect a message that arrives in chunks. It allocates the whole message at once, so the caller must have checked
+// total against the size limits.
 func (p partialMessages) begin(id uint64, total int, keep bool, now time.Time) (*partialMessage, error) {
 	if len(p) >= maxChunkedMessages {
 		return nil, malformedf("more than %d messages in chunks at once", maxChunkedMessages)
@@ -227,7 +228,8 @@ func (m *partialMessage) add(total int, piece []byte) error {
 	return nil
 }
 
-// end adds the data of the last frame, removes the message from p, and checks that the message is complete.
+// end adds the last chunk to the message m, and removes m from the messages that are still arriving. It fails if the message is
+// incomplete.
 func (p partialMessages) end(id uint64, m *partialMessage, piece []byte) error {
 	delete(p, id)
 	if err := m.add(m.total, piece); err != nil {

@@ -24,15 +24,16 @@ type Request struct {
 	Body       []byte
 	// Peer is the authenticated identity of the calling node. The server sets it. It is nil if the connection is not authenticated.
 	Peer *trust.Peer
-	// Repeatable means that the caller will retry on another node if the response is lost; see Conn.Suspect. It is not sent.
+	// Repeatable means that the caller will retry on another node if the response is lost. Conn.Suspect fails such calls early when
+	// the peer seems dead. The field is not sent.
 	Repeatable bool
 	// Measured makes the serving node return a Report, the encoded list of calls that the handler makes in turn. On that node, the
 	// Handler sets Report to at most 65536 bytes. On the calling node, Conn.Call sets Report when it arrives with the reply or error.
 	// Nodes of older releases send no report.
 	Measured bool
 	Report   []byte
-	// Brief makes recording the handler's own calls cheaper: Report may omit the source line and the goroutine of each handler's first
-	// call.
+	// Brief makes it cheaper for the serving node to record which calls the handler makes. The node may then omit the source line and
+	// the goroutine of each handler's first call.
 	Brief bool
 }
 
@@ -197,7 +198,8 @@ func cutCallHeader(message []byte) (header, body []byte, err error) {
 	return header, body, err
 }
 
-// These limits bound the memory of an interner. They are large enough for the method and module names of a real peer.
+// These limits bound the memory of a connection's cache of names (stringInterner). They are large enough for the method and module
+// names of a real peer.
 const (
 	maxInternedNames  = 1024
 	maxInternedLength = 128
@@ -236,7 +238,8 @@ func (n *stringInterner) internLong(b []byte) string {
 	return n.lastLongText
 }
 
-// internList decodes and interns a list of names, such as roles. Calls share the slice, so it is clipped to make append copy it.
+// internList decodes a list of names, such as roles, and reuses the slice of an earlier equal list. The slice is shared between calls,
+// so it has no spare capacity, and append copies it.
 func (n *stringInterner) internList(b []byte) ([]string, error) {
 	if list, ok := n.lists[string(b)]; ok {
 		return list, nil

@@ -34,7 +34,8 @@ const magic = "HOLON/1\n"
 // magicPrefix is how a connection's opening bytes begin in every major version of the format.
 const magicPrefix = "HOLON/"
 
-// Hello is the description of a node that it sends in the handshake. Boot identifies one start of the node's process.
+// Hello is the description of itself that a node sends in the handshake. Boot is an ID that changes each time the node's process
+// starts.
 type Hello struct {
 	Cluster, Node, Boot string
 	Modules             []Module
@@ -49,10 +50,10 @@ type Module struct {
 	Methods []string
 }
 
-// String returns "<node>~<boot>", which identifies the process.
+// String returns the ID of the node's process, "<node>~<boot>". The boot part changes at each start.
 func (h Hello) String() string { return h.Node + "~" + h.Boot }
 
-// The tags of the fields in a hello, and in each of its modules.
+// These tags identify the fields in a node's handshake message, and in each module that the message lists.
 const (
 	helloOldest  = 1
 	helloCluster = 2
@@ -165,7 +166,8 @@ func formatReleaseSuffix(release string) string {
 	return fmt.Sprintf(" (release %.64s)", release)
 }
 
-// handshake exchanges hello frames with the server, and checks the server's. After a failure, why is the value for NotSentError.Why.
+// handshake sends this node's description to the server, and reads and checks the server's description. After a failure, why names the
+// stage that failed, such as WhyIdentity.
 func (c *Conn) handshake(ctx context.Context, p DialParams) (why string, err error) {
 	deadline, _ := ctx.Deadline()
 	if err := c.nc.SetDeadline(deadline); err != nil {

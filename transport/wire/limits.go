@@ -12,7 +12,7 @@ const (
 	MaxMessage = 4 << 20
 	// maxFramePayload is the maximum size in bytes of a frame without its head.
 	maxFramePayload = 64 << 10
-	// maxHelloSize is the maximum size in bytes of a hello.
+	// maxHelloSize is the maximum size in bytes of the message in which a node describes itself during the handshake.
 	maxHelloSize = 256 << 10
 	// maxHeaderSize is the maximum size in bytes of a call's header.
 	maxHeaderSize = 16 << 10

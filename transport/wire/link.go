@@ -57,8 +57,9 @@ func (l *framedConn) fail(err error) {
 	})
 }
 
-// keepAlive pings a peer that has been silent for Limits.Quiet. It closes the connection if nothing arrives within Limits.Answer after
-// that, or if a write blocks for the sum of both. Without pings, a dead peer or a broken network would look like an idle connection.
+// keepAlive detects a dead peer or a broken network, which would otherwise look like an idle connection. It pings a peer that has been
+// silent for Limits.Quiet, and closes the connection if nothing arrives within Limits.Answer. It also closes the connection if a write
+// blocks for the sum of both times.
 func (l *framedConn) keepAlive() {
 	timer := time.NewTimer(l.limits.Quiet)
 	defer timer.Stop()

@@ -63,7 +63,8 @@ func NewMetrics(r prometheus.Registerer) (*Metrics, error) {
 
 func (m *Metrics) countRefusal(reason string) { m.refused.WithLabelValues(reason).Inc() }
 
-// capacityUses reports how much of each limit the server uses. Limits.Calls applies per connection, so the busiest connection counts.
+// capacityUses reports how much of each limit the server uses. For Limits.Calls, which applies to each connection separately, it
+// reports the busiest connection.
 func (m *Metrics) capacityUses() []capacity.Use {
 	s := m.server.Load()
 	if s == nil {
@@ -91,7 +92,8 @@ const (
 	maxLogKeys = 1024
 )
 
-// logThrottleKey is the key of the log throttle. For a reply that is too large, peer holds the method.
+// logThrottleKey identifies a repeated log message, so that it can be rate-limited. For the message about a reply that is too large,
+// peer holds the method's name instead.
 type logThrottleKey struct{ peer, reason string }
 
 // reportRefusal counts the error that has ended or refused a connection, and logs it subject to the throttle. It ignores a normal end.

@@ -151,8 +151,8 @@ func (s *Server) Review(isTrusted func(net.Conn) bool) {
 	}
 }
 
-// Renew makes all peers reconnect, so that they receive this node's current Hello. The calls that they have sent on the old
-// connections still complete there.
+// Renew makes all peers reconnect, so that a new handshake gives them this node's current list of methods. Calls that were sent on the
+// old connections still complete there.
 func (s *Server) Renew() {
 	s.mu.Lock()
 	s.renewals++
@@ -178,8 +178,8 @@ func (s *Server) Close() error {
 	return nil
 }
 
-// addPeer registers a connection after its handshake. If the server began to drain or made all peers reconnect during the handshake,
-// the peer now gets the go-away frame that it has missed.
+// addPeer registers a connection after its handshake. During the handshake, the server may have begun to drain or told all peers to
+// reconnect. The new peer has missed that notice, so addPeer sends it now.
 func (s *Server) addPeer(p *serverConn, renewals int) {
 	s.mu.Lock()
 	s.peers[p] = struct{}{}

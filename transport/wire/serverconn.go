@@ -20,7 +20,8 @@ type serverConn struct {
 	// identity is the authenticated identity of the dialer, or nil if the connection is not authenticated.
 	identity *trust.Peer
 	inFlight atomic.Int64
-	// closing is set when the connection is drained. The read error that follows is then a normal end.
+	// closing is true once the server closes the connection in an orderly way, after its last call. The read error that follows is
+	// then no failure.
 	closing atomic.Bool
 	// tasks waits for the running calls.
 	tasks sync.WaitGroup
@@ -28,7 +29,8 @@ type serverConn struct {
 	// mu guards the fields below. The writer's lock is never taken while it is held.
 	mu    sync.Mutex
 	calls map[uint64]*callTask
-	// highestID is the highest call id received so far. goAwayID is the id in the go-away: later calls are dropped.
+	// highestID is the highest call id received so far. goAwayID is the last call id that the server accepts after it has announced
+	// the end of the connection.
 	highestID, goAwayID     uint64
 	goAwaySent, goAwayAcked bool
 	// incompleteCalls counts the chunked calls that are still arriving.
@@ -118,8 +120,9 @@ func (c *serverConn) handleChunk(f frame, arriving partialMessages) error {
 	return m.add(total, piece)
 }
 
-// acceptCallID checks that a new call's id is higher than all earlier ids. drop is true for a call that arrives after the server has
-// sent its go-away. Such a call needs no response, because the dialer fails it when it receives the go-away.
+// acceptCallID checks that a new call's id is higher than all earlier ids. drop is true if the call comes too late, after the server
+// has announced the end of the connection. Such a call needs no response, because the calling node fails it when the announcement
+// arrives.
 func (c *serverConn) acceptCallID(id uint64, chunked bool) (drop bool, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -200,7 +203,7 @@ func (c *serverConn) startCall(id uint64, message []byte, ownsMessage bool, arri
 	return nil
 }
 
-// releaseCapacity releases the memory that was reserved for a partial call.
+// releaseCapacity releases the memory that was reserved for a call whose chunks were still arriving.
 func (c *serverConn) releaseCapacity(m *partialMessage) {
 	if m.keep {
 		m.keep = false
@@ -239,11 +242,11 @@ func (c *serverConn) cancelAllCalls() {
 	}
 }
 
-// goAway sends a go-away. Only the calls that have already begun to arrive are still served.
+// goAway announces to the peer that the connection will be closed. Only the calls that have already begun to arrive are still served.
 func (c *serverConn) goAway() { c.goAwayAfter(0) }
 
-// goAwayAfter sends a go-away, unless one was sent before. Calls with ids up to lastAcceptedID are still served, and so are all calls
-// that have already begun to arrive.
+// goAwayAfter announces to the peer that the connection will be closed, unless that was announced before. Calls with ids up to
+// lastAcceptedID are still served, and so are all calls that have already begun to arrive.
 func (c *serverConn) goAwayAfter(lastAcceptedID uint64) {
 	c.mu.Lock()
 	if c.goAwaySent {
@@ -256,7 +259,8 @@ func (c *serverConn) goAwayAfter(lastAcceptedID uint64) {
 	c.out.enqueue(kindGoAway, last, nil)
 }
 
-// handleGoAwayAck records that the dialer will send no new calls.
+// handleGoAwayAck handles the peer's confirmation that it will send no new calls, after the server has announced the end of the
+// connection.
 func (c *serverConn) handleGoAwayAck(id uint64) error {
 	c.mu.Lock()
 	if !c.goAwaySent || id != c.goAwayID {
@@ -268,8 +272,8 @@ func (c *serverConn) handleGoAwayAck(id uint64) error {
 	return nil
 }
 
-// unlockAndCloseIfDrained unlocks mu. If the peer has acknowledged the go-away and no call is left, it also closes the connection
-// for writing, after the last response.
+// unlockAndCloseIfDrained unlocks mu, and closes the connection for writing if it is no longer needed. That is the case when no call
+// is left and the peer has confirmed that it will send no more. Queued responses are written first.
 func (c *serverConn) unlockAndCloseIfDrained() {
 	drained := c.goAwaySent && c.goAwayAcked && len(c.calls) == 0 && c.incompleteCalls == 0
 	c.mu.Unlock()

@@ -14,11 +14,12 @@ const (
 	// maxPendingBeforeChunk makes a large message wait with its next chunk until the queue is short. A small frame is thus delayed by
 	// little more than one chunk.
 	maxPendingBeforeChunk = maxFramePayload
-	// maxDirectWriteBytes limits how much callers write to the socket on their own goroutines. The count restarts whenever data
-	// arrives from the peer. The socket accepts this much even if the peer does not read. A further write might block, and a caller
-	// must remain able to cancel.
+	// maxDirectWriteBytes limits how many bytes callers may write to the socket themselves, without the background writer. The count
+	// restarts whenever data arrives from the peer. The socket accepts this much even if the peer does not read. A further write might
+	// block, and the caller could then not cancel its call.
 	maxDirectWriteBytes = 64 << 10
-	// maxDirectWrites limits how many writes a sender makes for other senders, before writeLoop takes over.
+	// maxDirectWrites limits how many writes a sending goroutine makes for the frames of other goroutines. The background writer then
+	// takes over.
 	maxDirectWrites = 4
 	// maxIdleBuffer is the capacity of the largest buffer that shrinkBuffers keeps.
 	maxIdleBuffer = 64 << 10
@@ -51,7 +52,8 @@ type frameWriter struct {
 	writing        bool
 	closeRequested bool
 	err            error
-	// startedBytes counts the bytes that were passed to Write. Bytes after that position have certainly not been sent.
+	// startedBytes counts the bytes that were passed to the connection's Write. Later bytes of the outgoing stream have certainly not
+	// been sent.
 	startedBytes uint64
 }
 
@@ -132,8 +134,8 @@ func (w *frameWriter) writeLoop() {
 	}
 }
 
-// flush writes the pending frames, in at most maxWrites writes, and reports whether none are left. The caller must have set writing.
-// flush clears that flag only if it returns true.
+// flush writes the queued frames in at most maxWrites writes, and reports whether none are left. The caller must have set w.writing to
+// true. flush resets it only if no frames are left.
 func (w *frameWriter) flush(maxWrites int) (done bool) {
 	var written []byte
 	for ; ; maxWrites-- {
@@ -207,7 +209,7 @@ func (w *frameWriter) closeWrite() {
 	}
 }
 
-// fail stops all writing and wakes the waiting senders. startedBytes does not change afterwards.
+// fail stops all writing and wakes the waiting senders. Afterwards startedBytes is final, and shows which frames were never sent.
 func (w *frameWriter) fail(err error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -32,19 +32,21 @@ func (b *briefContext) Value(key any) any {
 // The handlers that package rpc calls with this context get such a context too.
 func Brief(ctx context.Context) context.Context { return &briefContext{Context: ctx} }
 
-// IsBrief reports whether ctx comes from [Brief], so that the source line of its first call is not looked up.
+// IsBrief reports whether ctx is marked for cheaper recording of calls, which omits the source line of a handler's first call. [Brief]
+// sets that mark.
 func IsBrief(ctx context.Context) bool { return ctx.Value(briefKey{}) != nil }
 
-// Origin is the source line and the goroutine from which a call was made. They go into the call's contract.Branch.
+// Origin is the source line and the goroutine from which a call to a module was made. Both appear in the tree of calls that is
+// recorded for a request.
 type Origin struct {
 	Site      string
 	Goroutine uint64
-	// Brief is true if the caller's context comes from the function Brief, which skips the lookup of Site and Goroutine for the first
-	// call.
+	// Brief is true if the call is recorded in the cheaper mode that leaves Site and Goroutine empty for a handler's first call.
 	Brief bool
 }
 
-// OriginOf returns the origin of the call that package rpc is making with ctx on this goroutine.
+// OriginOf returns the source line and the goroutine from which the current call to a module is made. Package rpc calls it on the
+// caller's goroutine.
 func OriginOf(ctx context.Context) Origin {
 	b, isBrief := ctx.Value(briefKey{}).(*briefContext)
 	o := Origin{Brief: isBrief}
@@ -74,13 +76,13 @@ func findCallSite() (site string, goroutine uint64) {
 	return site, goroutineID()
 }
 
-// stackFrame is the information that findCallSite needs about a program counter.
+// stackFrame describes the code at one program counter: its source line, and whether it is holon's transport code or generated code.
 type stackFrame struct {
 	site                   string
 	inTransport, generated bool
 }
 
-// frameCache maps a program counter to its *frame. The size of the program bounds it.
+// frameCache maps a program counter to its *stackFrame. The size of the program limits the number of entries.
 var frameCache sync.Map
 
 func stackFrameAt(pc uintptr) *stackFrame {

@@ -18,18 +18,19 @@ const (
 	// MaxReport is the maximum size in bytes of an encoded call tree. That much fits in one frame between nodes and, as base64, in the
 	// headers of an HTTP response.
 	MaxReport = 64 << 10
-	// maxTextBytes limits the total size of one call's strings. A route keeps thousands of calls, and each may come from another
-	// report.
+	// maxTextBytes limits the total size of the strings in one recorded call that another node reports. The limit bounds memory,
+	// because a route keeps thousands of such calls.
 	maxTextBytes = 1 << 10
 	maxCount     = 1 << 30
 	maxDuration  = 365 * 24 * time.Hour
 )
 
-// decoder allows enough nesting for a chain of 256 calls, the most that a tree holds. The constant options cannot cause an error.
+// decoder decodes the trees of calls that other nodes report. It allows enough nesting for a chain of 256 calls, the most that a tree
+// holds. The constant options cannot cause an error.
 var decoder, _ = cbor.DecOptions{MaxNestedLevels: 3*256 + 1}.DecMode()
 
-// Recorder records the calls that one handler makes in turn. It is used only for sampled requests; other requests have the zero
-// Recorder.
+// Recorder records the calls that one handler makes to other modules. Only a sample of the requests is recorded, and the others have
+// the zero Recorder.
 type Recorder struct {
 	began   time.Time
 	journal *contract.Journal
@@ -69,8 +70,8 @@ func (r Recorder) Report() []byte {
 	return append(report, encoded...)
 }
 
-// ApplyReport decodes the duration and the nested calls that another node has reported for a call, and stores them in b. If the report
-// is missing or invalid, it sets b.Unseen.
+// ApplyReport completes b, the record of a call to another node, with that node's report: the handler's duration and the calls that it
+// made. If the report is missing or invalid, ApplyReport sets b.Unseen.
 func ApplyReport(b *contract.Branch, report []byte) {
 	b.Served, b.Unseen = b.Took, true
 	served, n := binary.Uvarint(report)

@@ -12,12 +12,12 @@ import (
 	"time"
 )
 
-// Rate says how often the requests of a route are sampled, which records the tree of their calls.
+// Rate says how many requests of a route are sampled. For a sampled request, the tree of its calls to modules is recorded.
 type Rate struct {
-	// A route measures Burst requests in a row, and then one in each Interval.
+	// Burst is how many requests of a route may be sampled in a row. After that, one request is sampled in each Interval.
 	Burst    int64
 	Interval time.Duration
-	// PerCall bounds the overhead of sampling: a route records about one call for each PerCall that its requests take. Recording a
+	// PerCall limits the overhead of sampling: a route records about one call to a module per PerCall of request time. Recording a
 	// call costs up to 15 µs, which is under 1 % of 2 ms.
 	PerCall time.Duration
 }
@@ -34,16 +34,16 @@ const maxSkipDuration = time.Second
 // epoch is the zero point of the sampler's times. Durations since it use the monotonic clock.
 var epoch = time.Now()
 
-// Sampler chooses which requests of one route are measured. It is a token bucket built on atomics, because a rate.Limiter would make
-// every request of the route take a lock.
+// Sampler chooses the requests of one route whose calls to modules are recorded. It is a token bucket built on atomics, because a
+// rate.Limiter would make every request take a lock.
 type Sampler struct {
-	// fullAt is when the bucket will be full again, in nanoseconds since epoch. It is 0 before the first request.
+	// fullAt is when the token bucket will be full again, in nanoseconds since the process started. It is 0 before the first request.
 	fullAt atomic.Int64
 	// measured counts the sampled requests. toSkip is how many further requests are not sampled. The skipping ends early at resumeAt.
 	measured, toSkip, resumeAt atomic.Int64
 }
 
-// ShouldMeasure reports whether to measure a request that began at now.
+// ShouldMeasure reports whether to sample a request, that is, to record its calls to modules. now is when the request began.
 func (s *Sampler) ShouldMeasure(now time.Time) bool {
 	at := int64(now.Sub(epoch))
 	if s.toSkip.Load() > 0 && at < s.resumeAt.Load() {

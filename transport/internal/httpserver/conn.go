@@ -123,8 +123,8 @@ func (c *conn) writeChunk(p []byte) (int, error) {
 
 // extendDeadline gives the client more time, unless the handler or net/http has set its own deadline.
 //
-// Such a deadline may lie in the past, to interrupt another goroutine's read or write. Hijack does that after the HTTP/2 preface. If
-// the deadline were overwritten, that goroutine would stay blocked.
+// Their deadline must not be overwritten, because it may lie in the past to interrupt another goroutine's read or write. That
+// goroutine would stay blocked. Hijack interrupts a read in this way after the HTTP/2 preface.
 func (c *conn) extendDeadline(set func(net.Conn, time.Time) error, until time.Time, overridden *atomic.Bool) {
 	c.deadlineMu.Lock()
 	defer c.deadlineMu.Unlock()
@@ -185,8 +185,8 @@ func (c *conn) markIdle() {
 	}
 }
 
-// requestPhase is the progress of a connection's current request. It determines what a missed deadline means, and whether a response
-// is a handler's or net/http's own.
+// requestPhase says how far a connection's current request has progressed, such as reading the headers or responding. The phase shows
+// what the client was too slow for, and whether a response comes from a handler or from net/http.
 type requestPhase uint32
 
 const (
@@ -207,11 +207,11 @@ const (
 
 func (c *conn) currentPhase() requestPhase { return requestPhase(c.phase.Load()) }
 
-// setPhase changes the phase. The phase is atomic because net/http's background read, which detects a disconnect during a response,
-// loads it concurrently.
+// setPhase records how far the current request has progressed. The value is atomic, because net/http's background read loads it
+// concurrently. That read detects a disconnect during a response.
 func (c *conn) setPhase(p requestPhase) { c.phase.Store(uint32(p)) }
 
-// beginRequest prepares the connection for a handler.
+// beginRequest resets the connection's state for a new request, just before the handler runs.
 func (c *conn) beginRequest(hasBody bool) {
 	c.exchange.reset()
 	c.hasReadDeadline.Store(false)
@@ -222,8 +222,9 @@ func (c *conn) beginRequest(hasBody bool) {
 	c.setPhase(phaseResponding)
 }
 
-// advancePhaseOnDeadline infers net/http's progress from the read deadlines that it sets. On a reused connection, net/http sets one
-// for the first four bytes of a request, and another for the headers. On a new connection it sets only the second.
+// advancePhaseOnDeadline updates the progress of the current request whenever net/http sets a read deadline. On a reused connection,
+// net/http sets one deadline for the first four bytes of a request, and another for the headers. On a new connection it sets only the
+// deadline for the headers.
 func (c *conn) advancePhaseOnDeadline(deadlineCleared bool) {
 	switch now := c.currentPhase(); {
 	case now == phaseIdle:

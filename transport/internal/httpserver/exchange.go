@@ -11,29 +11,31 @@ import (
 // requests.
 type Exchange struct {
 	server *Server
-	// conn is nil for an HTTP/2 stream.
+	// conn is the request's HTTP/1.1 connection. It is nil for an HTTP/2 request.
 	conn *conn
-	// bodyBudget and responseBudget limit how long the server waits for the client to send and to read. A streaming request gets the
-	// full time again for each chunk. The exception is a leftover body that net/http discards after the response has begun.
+	// bodyBudget and responseBudget limit how long the server waits for the client to send the body and to read the response. For a
+	// streaming request, each chunk gets the full time again. That does not apply while net/http discards an unread body after the
+	// response has begun.
 	bodyBudget, responseBudget timeBudget
 	// chunkTimeout is how long each chunk of a streaming request's body may take. It is 0 for other requests.
 	chunkTimeout time.Duration
 	responded    atomic.Bool
 	// duplex is true if the handler may read the request body after the response has begun.
 	duplex bool
-	// cause holds the Cause that has ended the request, or 0.
+	// cause says why the request was refused or aborted, as a Cause. It is 0 if neither has happened.
 	cause atomic.Uint32
 }
 
 type exchangeKey struct{}
 
-// ExchangeOf returns the Exchange of a request's context, or nil if the request did not come through a Server.
+// ExchangeOf returns the server's state for the request that ctx belongs to. It returns nil if the request did not come through a
+// Server.
 func ExchangeOf(ctx context.Context) *Exchange {
 	x, _ := ctx.Value(exchangeKey{}).(*Exchange)
 	return x
 }
 
-// reset prepares the Exchange for a new request.
+// reset clears the state of the previous request, so that x can be used for a new request.
 func (x *Exchange) reset() {
 	x.chunkTimeout, x.duplex = 0, false
 	x.bodyBudget.reset(MaxBodyStall)
@@ -48,11 +50,12 @@ func (x *Exchange) IsTLS() bool { return x.server.tls != nil }
 // DrainContext returns a context that ends when the server begins to drain.
 func (x *Exchange) DrainContext() context.Context { return x.server.drainCtx }
 
-// SetStreaming gives each chunk of the body chunkTimeout, and each chunk of the response MaxResponseStall, with no minimum throughput.
-// Call it before the body is read or the response is written.
+// SetStreaming exempts a long-lived request from the minimum throughput. Each chunk of the body may then take chunkTimeout, and each
+// chunk of the response MaxResponseStall. Call it before the body is read or the response is written.
 func (x *Exchange) SetStreaming(chunkTimeout time.Duration) { x.chunkTimeout = chunkTimeout }
 
-// IsStreaming reports whether SetStreaming was called.
+// IsStreaming reports whether the request has a timeout for each chunk instead of a minimum throughput. SetStreaming selects that
+// mode.
 func (x *Exchange) IsStreaming() bool { return x.chunkTimeout > 0 }
 
 // EnableDuplex records that the handler may read the body while it writes the response. With HTTP/1.1, a response that begins before
@@ -149,14 +152,14 @@ type timeBudget struct {
 	waited atomic.Int64
 }
 
-// reset prepares the budget for a new request.
+// reset gives the client of a new request its full waiting time, maxStall.
 func (b *timeBudget) reset(maxStall time.Duration) {
 	b.refill(maxStall)
 	b.until = time.Time{}
 	b.waited.Store(0)
 }
 
-// refill gives the client the full maxStall to wait again, as for a new chunk of a stream.
+// refill resets the time for which the client may stall to maxStall. A stream calls it for each new chunk.
 func (b *timeBudget) refill(maxStall time.Duration) { b.max, b.remaining = maxStall, maxStall }
 
 // deadline returns the deadline for the next transfer, and whether it has changed. To keep updates rare, the deadline moves only by a

@@ -16,7 +16,8 @@ type bodyFramingScanner struct {
 	hasContent bool
 
 	hasContentLength, hasTransferEncoding bool
-	// started is true after the first non-empty line, which empty lines may precede. complete is true after the last header.
+	// started is true once the request's first line has been seen; empty lines before it do not count. complete is true after the last
+	// header.
 	started, complete bool
 	// pipelined is true if a part of the request was read together with the previous request, and was therefore not scanned.
 	pipelined bool
@@ -60,7 +61,7 @@ func (f *bodyFramingScanner) endLine() {
 	f.length, f.hasContent = 0, false
 }
 
-// The detail and the hint for a request with an unsupported HTTP version.
+// These texts form the error response for a request with an unsupported HTTP version.
 const (
 	unsupportedVersionDetail = "this version of HTTP is not supported"
 	unsupportedVersionHint   = "send HTTP/1.1"

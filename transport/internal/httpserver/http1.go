@@ -15,13 +15,13 @@ import (
 	"holon/transport/internal/linger"
 )
 
-// newHTTP1 returns the http.Server that serves each conn.
+// newHTTP1 returns the http.Server for HTTP/1.1 connections.
 func newHTTP1(l Limits) *http.Server {
 	h := &http.Server{
 		Handler:           http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { ExchangeOf(r.Context()).conn.serve(w, r) }),
 		ReadHeaderTimeout: l.ReadHeaderTimeout,
-		// This timeout is only a placeholder, since conn sets the real deadlines of a body. Without it, net/http would clear the
-		// deadline of the headers before the handler starts.
+		// conn sets the real deadlines for reading a body, so this value is only a placeholder. With no ReadTimeout, net/http would
+		// clear the deadline of the headers before the handler starts.
 		ReadTimeout:    l.ReadHeaderTimeout + MaxBodyStall,
 		MaxHeaderBytes: l.MaxHeadBytes,
 		ConnContext: func(ctx context.Context, c net.Conn) context.Context {
@@ -161,8 +161,8 @@ func parseErrorStatus(p []byte) (httpStatus int, ok bool) {
 	return httpStatus, err == nil && httpStatus >= 400
 }
 
-// refusalForStatus returns the refusal that replaces one of net/http's own errors. net/http sends 501 and 505 for unsupported
-// features. These become 400, because the fault is the client's.
+// refusalForStatus returns the error response to send in place of net/http's plain-text error with this status. The statuses 501 and
+// 505, for unsupported features, become 400, because the fault is the client's.
 func refusalForStatus(httpStatus int) *Refusal {
 	switch httpStatus {
 	case http.StatusRequestHeaderFieldsTooLarge:

@@ -20,8 +20,8 @@ const (
 	// maxFrameSize is the largest frame that the server accepts, and the minimum that HTTP/2 allows. It is small because each
 	// connection keeps a buffer of this size, and a handler gets no byte of a frame before the frame is complete.
 	maxFrameSize = 16 << 10
-	// http2HeadFactor is how many times Limits.MaxHeadBytes net/http accepts over HTTP/2. When net/http itself refuses headers, it may
-	// end the connection with all its streams. The margin lets the Handler refuse moderately oversized headers instead.
+	// http2HeadFactor raises net/http's own limit on HTTP/2 headers to this multiple of Limits.MaxHeadBytes. Moderately oversized
+	// headers then reach the Handler, which refuses only that request. net/http might end the connection with all its streams.
 	http2HeadFactor = 4
 )
 
@@ -37,8 +37,8 @@ func isHTTP2Preface(r *http.Request) bool {
 
 type http2ConnKey struct{}
 
-// newHTTP2 returns the http.Server that serves each http2Conn. It has no read or write timeout, because those of net/http apply to a
-// whole body or response.
+// newHTTP2 returns the http.Server for HTTP/2 connections. It has no read or write timeout, because net/http would apply such a
+// timeout to a whole body or response.
 func newHTTP2(l Limits) *http.Server {
 	h := &http.Server{
 		Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -97,7 +97,7 @@ type http2Conn struct {
 	conn      *conn
 	transport *http2Transport
 	addr      netip.Addr
-	// stopDrainNotice cancels the GOAWAY that the start of a drain would send.
+	// stopDrainNotice unregisters the callback that sends a GOAWAY frame on this connection when the server begins to drain.
 	stopDrainNotice func() bool
 
 	mu sync.Mutex
@@ -128,8 +128,8 @@ func (h *http2Conn) Read(p []byte) (int, error) { return h.transport.in.Read(p) 
 // smallWriteBytes is the size below which the system call costs more than copying the bytes.
 const smallWriteBytes = 1000
 
-// Write lets other goroutines run after a small write, if the connection has several requests. net/http collects their frames until
-// Write returns, and sends them with one system call. grpc-go's writer does the same.
+// Write sends p. After a small write on a connection with several requests, it yields to other goroutines. net/http collects the
+// frames of the other requests meanwhile, and sends them with one system call. grpc-go's writer does the same.
 func (h *http2Conn) Write(p []byte) (int, error) {
 	n, err := h.transport.send(p)
 	if n < smallWriteBytes && h.concurrentRequests() > 1 {
@@ -188,8 +188,8 @@ func (h *http2Conn) concurrentRequests() int {
 	return max(h.handlers, 1)
 }
 
-// updateState brings the connection's phase and flushTimer up to date after a handler or stream has begun or ended. It releases a
-// closed connection once its last handler has returned. The caller holds mu.
+// updateState updates whether the connection counts as idle, and starts or stops flushTimer. It runs when a handler or stream begins
+// or ends. Once a closed connection has no running handler, it stops counting towards the connection limits. The caller holds mu.
 func (h *http2Conn) updateState() {
 	h.flushTimer.Stop()
 	switch {
@@ -226,15 +226,16 @@ type streamAdmission uint8
 const (
 	admitStream streamAdmission = iota
 	refuseStream
-	// resetStream sends no response. It applies when there are too many refusals in flight, as when clients do not read them.
+	// resetStream means that the request is aborted without a response. It is used when too many error responses are already in
+	// flight, for example because clients do not read them.
 	resetStream
 )
 
 // streamLimiter limits the open HTTP/2 requests of all connections together. The first request of each connection is not counted,
 // because the connection limit covers it.
 type streamLimiter struct {
-	// capacity is how many concurrent requests are admitted; 0 means any number. byAddress holds how many of them one client address
-	// can rely on.
+	// capacity is how many concurrent requests are admitted; 0 means any number. byAddress counts the requests of each client address,
+	// and holds the limit for one address.
 	capacity  int64
 	used      atomic.Int64
 	byAddress addressCounter

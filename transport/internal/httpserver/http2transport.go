@@ -33,15 +33,15 @@ type http2Transport struct {
 	// buffered holds the bytes that were read before the switch to HTTP/2.
 	buffered []byte
 	received frameScanner
-	// timedBlock identifies the incomplete header block for which a read deadline is set: it is the block's number plus 1. It is 0 if
-	// no deadline is set.
+	// timedBlock identifies the request headers that are still arriving under a read deadline. It is the sequence number of their
+	// HTTP/2 header block, plus 1. It is 0 if no deadline is set.
 	timedBlock uint64
 
 	writeMu     sync.Mutex
 	sent        frameScanner
 	writeBudget timeBudget
 
-	// goAwayDue is true once the client should get gracefulGoAway.
+	// goAwayDue is true once the client should get a GOAWAY frame, which stops it from starting requests.
 	goAwayDue atomic.Bool
 	// These fields track the client's flow control. granted is the sum of its increments of the connection window, and dataSent is how
 	// much of that window was used. window is the initial window of each stream. They are copied from the frame scanners, so that
@@ -94,7 +94,7 @@ func (t *http2Transport) updateHeaderDeadline() {
 	_ = t.conn.Conn.SetReadDeadline(until) // the next read reports any error
 }
 
-// send writes frames for net/http, followed by gracefulGoAway if that is due.
+// send writes net/http's frames to the client. If a GOAWAY frame is waiting to be sent, it follows them.
 func (t *http2Transport) send(p []byte) (int, error) {
 	t.writeMu.Lock()
 	defer t.writeMu.Unlock()
@@ -105,7 +105,8 @@ func (t *http2Transport) send(p []byte) (int, error) {
 	return n, err
 }
 
-// goAway sends gracefulGoAway, either now or after the frame that is being written.
+// goAway sends a GOAWAY frame that stops new requests and refuses none. If another frame is partly written, the GOAWAY follows that
+// frame.
 func (t *http2Transport) goAway() {
 	t.goAwayDue.Store(true)
 	t.writeMu.Lock()
@@ -115,7 +116,8 @@ func (t *http2Transport) goAway() {
 	}
 }
 
-// sendGoAwayIfDue writes gracefulGoAway if it is due, no GOAWAY has been sent, and no frame is incomplete. The caller holds writeMu.
+// sendGoAwayIfDue writes the GOAWAY frame that goAway has requested. It does nothing if a GOAWAY was already sent, or while another
+// frame is partly written. The caller holds writeMu.
 func (t *http2Transport) sendGoAwayIfDue() error {
 	if !t.goAwayDue.Load() || t.sent.sawGoAway || !t.sent.atFrameBoundary() {
 		return nil
@@ -170,7 +172,8 @@ func (f *frameScanner) atFrameBoundary() bool {
 	return f.frameCount > 0 && f.remaining == 0 && f.bufLen == 0 && !f.continued
 }
 
-// inHeaderBlock reports whether the preface or a header block is incomplete.
+// inHeaderBlock reports whether the scanner is in the middle of the HTTP/2 connection preface, or of a request's or response's
+// headers.
 func (f *frameScanner) inHeaderBlock() bool {
 	return f.frameCount == 0 || f.continued || f.remaining > 0 && (f.frameCount == 1 || f.kind == http2.FrameHeaders || f.kind == http2.FrameContinuation)
 }

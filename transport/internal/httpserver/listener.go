@@ -8,8 +8,9 @@ import (
 	"time"
 )
 
-// limitListener enforces the connection limits of a Server. It closes a connection that exceeds the limit of its address. At the total
-// limit, it holds one accepted connection until a slot is free, and further clients wait in the socket's backlog.
+// limitListener enforces the connection limits of a Server. If one client address has too many connections, it closes the new
+// connection. If the server as a whole has too many, one accepted connection waits until another closes, and further clients wait in
+// the socket's backlog.
 type limitListener struct {
 	net.Listener
 	server *Server

@@ -104,7 +104,8 @@ func (s *Server) Connections() int { return s.openConns.Count() }
 // Full reports whether Limits.MaxConns connections are open, so that the next client must wait.
 func (s *Server) Full() bool { return s.slots != nil && len(s.slots) == cap(s.slots) }
 
-// serveRequest passes a request to Handler.Serve, or to Handler.Refuse if refusal is not nil.
+// serveRequest is the common entry point for requests of both protocols: conn.serve calls it for HTTP/1.1, and serveStream for HTTP/2.
+// It passes the request to Handler.Serve, or to Handler.Refuse if refusal is not nil.
 func (s *Server) serveRequest(w http.ResponseWriter, r *http.Request, x *Exchange, refusal *Refusal) {
 	s.inFlight.Add(1)
 	defer s.inFlight.Add(-1)
@@ -180,7 +181,7 @@ type Handler interface {
 // Cause is the reason why a request or a connection was refused or aborted.
 type Cause uint8
 
-// The values of Cause. The zero Cause means none.
+// These are the reasons for refusing or aborting a request or a connection. The zero Cause means that neither has happened.
 const (
 	SlowHeaders Cause = iota + 1
 	SlowBody
@@ -191,7 +192,7 @@ const (
 	UnwantedHTTP2
 	// TooManyFromAddress means that a connection exceeded Limits.MaxConnsPerAddress.
 	TooManyFromAddress
-	// TooManyStreams means that a request exceeded the limit for all HTTP/2 connections together.
+	// TooManyStreams means that a request was refused because too many requests were open on all HTTP/2 connections together.
 	TooManyStreams
 )
 

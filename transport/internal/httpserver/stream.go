@@ -94,8 +94,8 @@ func serveStream(conn *http2Conn, w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// growStack gives the goroutine a stack of 16 KiB while there is little to copy. Each stream has a new goroutine, whose stack would
-// otherwise be doubled several times deep in the handler.
+// growStack grows the goroutine's stack to 16 KiB in one step, while the stack is still cheap to copy. Each HTTP/2 request has a new
+// goroutine, whose stack would otherwise be doubled several times deep in the handler.
 //
 //go:noinline
 func growStack(i int) byte {
@@ -217,8 +217,8 @@ func (b *streamBody) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// stallTimer is the deadline for one direction of a stream. Unlike net/http's deadlines, it runs only while a read or a write is
-// blocked, and setting it sends no message to the connection's goroutine.
+// stallTimer aborts a read or write of an HTTP/2 stream that stays blocked for too long. Unlike net/http's deadlines, it runs only
+// during the read or write, and setting it sends no message to the connection's goroutine.
 type stallTimer struct {
 	// onExpire aborts the blocked read or write. Its argument is true if the deadline was the handler's.
 	onExpire func(byHandler bool)
@@ -232,7 +232,8 @@ type stallTimer struct {
 	stopped bool
 }
 
-// setWaitDeadline begins a wait that expires at due. The zero time ends the wait.
+// setWaitDeadline starts the timer for a read or write that must finish by due. Pass the zero time when the read or write has
+// finished.
 func (t *stallTimer) setWaitDeadline(due time.Time) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -240,7 +241,8 @@ func (t *stallTimer) setWaitDeadline(due time.Time) {
 	t.expireOrReschedule()
 }
 
-// setHandlerDeadline sets the handler's own deadline. The zero time clears it.
+// setHandlerDeadline sets a deadline that the HTTP handler has chosen, which replaces the server's limit on slow clients. The zero
+// time clears it.
 func (t *stallTimer) setHandlerDeadline(deadline time.Time) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

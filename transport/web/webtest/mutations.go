@@ -10,7 +10,8 @@ import (
 // mutation adds one defect to a message.
 type mutation func(*rand.Rand, *message)
 
-// mutations returns all mutations. Those of the body's length appear twice, because request smuggling relies on them.
+// mutations returns all ways to add a defect to a request. The defects of the body's length appear twice, so that they are chosen more
+// often: request smuggling relies on them.
 func mutations() []mutation {
 	return slices.Concat(requestLineMutations(), headerMutations(), lengthMutations(), lengthMutations(), chunkMutations())
 }

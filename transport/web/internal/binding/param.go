@@ -12,7 +12,7 @@ import (
 	"holon/transport/status"
 )
 
-// Params are the parameters of a route that huma could misread, and that are therefore checked in each request.
+// Params lists the parameters of a route that need an extra check in each request, because huma could silently change their values.
 type Params []param
 
 // param is a parameter of a route, or a text field of the route's form.
@@ -24,7 +24,8 @@ type param struct {
 	// exploded is true if each item of a list is sent as a separate value. isMap is true for a deepObject with arbitrary keys.
 	// unsupported is true if huma cannot parse the parameter's type.
 	isList, exploded, isMap, unsupported bool
-	// defaults replace a list or a form field that is absent. Huma handles the defaults of other parameters.
+	// defaults holds the default values for a list parameter or form field that the request omits. Huma applies the defaults of other
+	// parameters.
 	defaults []string
 }
 

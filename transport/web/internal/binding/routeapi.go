@@ -31,7 +31,7 @@ func (api *RouteAPI) OpenAPI() *huma.OpenAPI {
 	return &huma.OpenAPI{Components: &huma.Components{Schemas: api}}
 }
 
-// DocumentOperation adds the route to the real document, and collects the defaults of its body.
+// DocumentOperation adds the route to the API's OpenAPI document, and collects the default values of the body's fields.
 func (api *RouteAPI) DocumentOperation(op *huma.Operation) {
 	api.API.OpenAPI().AddOperation(op)
 	if api.Body != nil {

@@ -31,7 +31,8 @@ type Sample struct {
 // RouteSamples holds the latest samples of one route and method.
 type RouteSamples struct {
 	Method string `json:"method"`
-	// Route is the pattern, or the name of a route to a module that is an http.Handler. Module is the route's owner.
+	// Route is the route's path pattern, or its name if a module's own http.Handler serves it. Module is the module that serves the
+	// route.
 	Route  string `json:"route"`
 	Module string `json:"module"`
 	// Requests counts all requests since the node started, sampled or not.
@@ -61,7 +62,7 @@ type sampleSet struct {
 
 	mu   sync.Mutex
 	kept RouteSamples
-	// largestCalls is the number of calls of kept.Largest.
+	// largestCalls is the highest number of calls that a sampled request has made. That request is in kept.Largest.
 	largestCalls int
 	// goodCount counts the samples with a status below 400. sawSiblings is true once a sample has shown a handler that makes several
 	// calls.
@@ -69,8 +70,8 @@ type sampleSet struct {
 	sawSiblings bool
 }
 
-// fullSampleEvery is how often a sample records the source line of every call, on a route whose handlers make at most one call each.
-// The other samples of such a route skip that costly lookup.
+// fullSampleEvery means that every 16th sampled request records the source line of each call. The others skip that costly lookup, as
+// long as no handler of the route makes more than one call.
 const fullSampleEvery = 16
 
 // canSkipCallSites reports whether the next sample may skip the costly lookup of the source line of each handler's first call (see
@@ -86,7 +87,8 @@ func hasSiblingCalls(t contract.Tree) bool {
 	return len(t.Calls) > 1 || len(t.Calls) == 1 && hasSiblingCalls(t.Calls[0].Inside)
 }
 
-// add stores a sample. It also reports the sample's cost to the sampler, which may then skip some requests.
+// add stores a sampled request. It also passes the number of recorded calls to the sampler, which may then skip some requests to limit
+// the overhead.
 func (s *sampleSet) add(module string, sample Sample, brief bool) {
 	calls := sample.Tree.Count()
 	s.sampler.RecordCost(sample.Time, sample.Took, calls)
@@ -123,23 +125,24 @@ type Sampling struct {
 	start    time.Time
 	journal  *contract.Journal
 	exchange *httpserver.Exchange
-	// mayStream is true if the response may be a stream. The sample then ends when a successful response begins.
+	// mayStream is true if the response may be a long-lived stream. The measurement then ends when a successful response begins.
 	mayStream bool
 	brief     bool
 	ended     atomic.Bool
 }
 
-// IsBrief reports whether this sample skips the lookup of call sites. The caller should then run the request with calltree.Brief.
+// IsBrief reports whether this request is recorded in the cheaper mode, without the source line of each handler's first call. If so,
+// run the request with a context from calltree.Brief.
 func (s *Sampling) IsBrief() bool { return s != nil && s.brief }
 
-// ResponseBegins ends the sample if the response may be a stream and has a successful status.
+// ResponseBegins stops measuring a request whose successful response may be a long-lived stream. For other requests it does nothing.
 func (s *Sampling) ResponseBegins(httpStatus int) {
 	if s != nil && s.mayStream && (httpStatus/100 == 2 || httpStatus == http.StatusSwitchingProtocols) {
 		s.End(httpStatus)
 	}
 }
 
-// End stores the sample. Only the first call has an effect.
+// End stops measuring the request, and stores its duration and calls. Only the first call of End has an effect.
 func (s *Sampling) End(httpStatus int) {
 	if s == nil || s.ended.Swap(true) {
 		return

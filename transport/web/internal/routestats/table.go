@@ -92,8 +92,8 @@ func (t *Table) Remove(method, route string) {
 	delete(t.routes, methodRoute{method, route})
 }
 
-// Route holds the statistics of one route and method. Its first request creates its series. The counter of the usual status is cached,
-// and the counters of other statuses are looked up for each request.
+// Route holds the metrics and sampled requests of one route and method. Its Prometheus series are created at the first request. The
+// counter for the route's usual status is cached, and other counters are looked up for each request.
 type Route struct {
 	table       *Table
 	key         methodRoute

@@ -101,7 +101,7 @@ func (r *recentRate) add(at time.Time) {
 	r.current.Add(1)
 }
 
-// advanceToMinute starts a new count if the minute has changed. to is the current minute since the Unix epoch.
+// advanceToMinute starts a new count if the minute has changed. minute is the current time in minutes since the Unix epoch.
 func (r *recentRate) advanceToMinute(minute int64) {
 	switch was := r.minute.Load(); {
 	case was == minute || !r.minute.CompareAndSwap(was, minute):
