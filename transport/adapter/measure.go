@@ -67,7 +67,7 @@ func RecordCall(r *http.Request, module string) (end func(remote bool, httpStatu
 func (w *responseWriter) startRecordingCalls(ctx context.Context, request http.Header) context.Context {
 	if mode := request.Get(headerMeasured); mode != "" {
 		delete(request, headerMeasured)
-		ctx, w.measurement = calltree.Begin(ctx, time.Now(), mode == "brief")
+		ctx, w.measurement = calltree.StartRecording(ctx, time.Now(), mode == "brief")
 	}
 	return ctx
 }

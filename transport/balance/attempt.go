@@ -15,16 +15,16 @@ import (
 type Attempt struct {
 	*Entry
 
-	guarded *guardedCall
+	guarded *canaryCall
 }
 
-// guardedCall holds the data that a Guard needs to count one call as a success or failure of the version that serves it.
-type guardedCall struct {
+// canaryCall holds the data that a Guard needs to count one call as a success or failure of the version that serves it.
+type canaryCall struct {
 	guard *Guard
-	// round is how often the guard had been reset when the call began. breaks is how often the instance's connections had broken by
+	// resets is how often the guard had been reset when the call began. breaks is how often the instance's connections had broken by
 	// then. A higher value in Guard.resets or Entry.breaks thus shows a reset or a broken connection during the call.
-	round, breaks int
-	began         time.Time
+	resets, breaks int
+	began          time.Time
 	// block is the group of consecutive requests in which this call is counted. It is nil unless the call could have gone to several
 	// ready versions, because only such calls show which version fails more.
 	block *requestBlock
@@ -35,7 +35,7 @@ type guardedCall struct {
 // minStreamAge is how long a call with a successful response must have run to count as a long-lived stream.
 const minStreamAge = time.Second
 
-func (c *guardedCall) isStream() bool {
+func (c *canaryCall) isStream() bool {
 	c.guard.mu.Lock()
 	defer c.guard.mu.Unlock()
 	return c.result.worked > 0 && time.Since(c.began) >= minStreamAge
@@ -51,7 +51,7 @@ func (a Attempt) MarkHealthy() {
 // fails later.
 func (a Attempt) MarkResponding() {
 	if a.guarded != nil {
-		a.guarded.guard.recordAndCompare(a, requestCounts{worked: 1})
+		a.guarded.guard.recordResultAndCompareVersions(a, requestCounts{worked: 1})
 	}
 }
 
@@ -59,24 +59,24 @@ func (a Attempt) MarkResponding() {
 // version, however it ends.
 func (a Attempt) MarkErrorResponse() {
 	if a.guarded != nil {
-		a.guarded.guard.recordAndCompare(a, requestCounts{failed: 1})
+		a.guarded.guard.recordResultAndCompareVersions(a, requestCounts{failed: 1})
 	}
 }
 
 // Done ends the call and records its outcome. Call it exactly once.
-func (a Attempt) Done(o Outcome) {
+func (a Attempt) Done(outcome Outcome) {
 	if a.guarded == nil {
-		a.Entry.Done(o)
+		a.Entry.Done(outcome)
 		return
 	}
-	judged := o
-	if o == Failed && a.guarded.isStream() {
+	judged := outcome
+	if outcome == Failed && a.guarded.isStream() {
 		judged = Broken // a shared fault ends all streams, and may hit one version just before the other
 	}
 	blamesVersion := a.countsAgainstVersion(judged, a.guarded.breaks)
-	a.endCall(o, o != Unreached)
+	a.endCall(outcome, outcome != Unreached)
 	switch {
-	case o == Worked:
+	case outcome == Worked:
 		a.MarkResponding()
 	case blamesVersion:
 		a.MarkErrorResponse()
@@ -95,7 +95,7 @@ func (sh Share) canPick(repeatable bool, exclude []*Entry, worstRank int) bool {
 	sh.Set.mu.Lock()
 	defer sh.Set.mu.Unlock()
 	return slices.ContainsFunc(sh.Set.entries, func(e *Entry) bool {
-		return e.version == sh.Version && !slices.Contains(exclude, e) && (healthRank(e) <= worstRank || e.mayProbe(time.Now(), repeatable))
+		return e.version == sh.Version && !slices.Contains(exclude, e) && (healthRank(e) <= worstRank || e.mayReceiveTestCall(time.Now(), repeatable))
 	})
 }
 

@@ -105,18 +105,18 @@ func (e *Entry) endEjection() {
 }
 
 // Done ends a call that one of the Pick methods has begun, and records its outcome. Call it exactly once.
-func (e *Entry) Done(o Outcome) { e.endCall(o, false) }
+func (e *Entry) Done(outcome Outcome) { e.endCall(outcome, false) }
 
 // endCall records the outcome of a call, and ejects the instance if it keeps failing.
 //
 // If keepLastOfVersion is true, the last ready instance of a version is never ejected. A Guard needs further calls to that version to
 // see whether it fails more often than the others.
-func (e *Entry) endCall(o Outcome, keepLastOfVersion bool) {
+func (e *Entry) endCall(outcome Outcome, keepLastOfVersion bool) {
 	s := e.set
 	s.mu.Lock()
 	e.inFlight--
 	var ejectionTime time.Duration
-	switch o {
+	switch outcome {
 	case Worked, Erred:
 		e.calls++
 		e.markHealthyLocked()
@@ -142,9 +142,9 @@ func (e *Entry) endCall(o Outcome, keepLastOfVersion bool) {
 	}
 }
 
-// mayProbe reports whether a call may be sent to this ejected instance now, to test whether it works again. It is false for an
+// mayReceiveTestCall reports whether a call may be sent to this ejected instance now, to test whether it works again. It is false for an
 // instance that is not ejected. The caller holds the set's lock.
-func (e *Entry) mayProbe(now time.Time, repeatable bool) bool {
+func (e *Entry) mayReceiveTestCall(now time.Time, repeatable bool) bool {
 	if e.ejectedUntil.IsZero() || e.probing && now.Sub(e.probeStarted) < maxProbeDuration || e.Unreachable() {
 		return false
 	}
@@ -181,13 +181,13 @@ const maxBreaksPerCrash = 3
 // A broken connection is ambiguous. A handler that panics breaks its own connection, but a crashing instance breaks all of its
 // connections at once. Calls that break together therefore count as one failure, until that has happened more than maxBreaksPerCrash
 // times in a row.
-func (e *Entry) countsAgainstVersion(o Outcome, breaksAtStart int) bool {
+func (e *Entry) countsAgainstVersion(outcome Outcome, breaksAtStart int) bool {
 	e.set.mu.Lock()
 	defer e.set.mu.Unlock()
-	switch o {
+	switch outcome {
 	case Worked, Failed, Erred:
 		e.breaks = 0
-		return o != Worked
+		return outcome != Worked
 	case Broken:
 		if breaksAtStart >= e.breaks {
 			e.breaks++

@@ -84,8 +84,8 @@ type blockEvidence struct {
 // not count.
 type requestCounts struct{ begun, worked, failed int }
 
-func (c *requestCounts) add(o requestCounts) {
-	c.begun, c.worked, c.failed = c.begun+o.begun, c.worked+o.worked, c.failed+o.failed
+func (c *requestCounts) add(other requestCounts) {
+	c.begun, c.worked, c.failed = c.begun+other.begun, c.worked+other.worked, c.failed+other.failed
 }
 
 // minFailureRate returns the failure rate if all requests without a result succeed. maxFailureRate assumes that they all fail.
@@ -219,9 +219,9 @@ func strongestEvidenceRange(blocks []*requestBlock, suspect, other string) (best
 	return best
 }
 
-// reasonToPullVersion decides whether the version suspect should lose its traffic, because it fails more often than the version other.
+// reasonToStopVersion decides whether the version suspect should lose its traffic, because it fails more often than the version other.
 // It returns the reason as a sentence, or "" if the version should keep its traffic.
-func reasonToPullVersion(blocks []*requestBlock, suspect, other string, threshold float64) string {
+func reasonToStopVersion(blocks []*requestBlock, suspect, other string, threshold float64) string {
 	best := strongestEvidenceRange(blocks, suspect, other)
 	if best.evidence <= threshold {
 		return ""
@@ -237,18 +237,18 @@ func reasonToPullVersion(blocks []*requestBlock, suspect, other string, threshol
 			}
 		}
 	}
-	if explainedByOneInstance(instances, s, o) {
+	if failuresComeFromOneInstance(instances, s, o) {
 		return ""
 	}
 	return fmt.Sprintf("version %s failed %d of %d requests (%d%%) while version %s failed %d of %d (%d%%)",
 		suspect, s.failed, s.finishedCount(), failurePercent(s), other, o.failed, o.finishedCount(), failurePercent(o))
 }
 
-// explainedByOneInstance reports whether a version's failures come from one bad instance, so that the version is not to blame.
+// failuresComeFromOneInstance reports whether a version's failures come from one bad instance, so that the version is not to blame.
 //
 // Two conditions must hold. The version has another ready instance. Without the worst instance, the gap between the failure rates of
 // the two versions shrinks to half or less.
-func explainedByOneInstance(instances map[*Entry]requestCounts, suspect, other requestCounts) bool {
+func failuresComeFromOneInstance(instances map[*Entry]requestCounts, suspect, other requestCounts) bool {
 	var worst *Entry
 	for e, t := range instances {
 		if t.failed > instances[worst].failed {

@@ -25,7 +25,7 @@ type Guard struct {
 	random         *rand.Rand
 	// resets counts how often the recorded requests were discarded, which happens when a failing version gets its traffic back. Calls
 	// that began before the latest reset are not counted.
-	round int
+	resets int
 }
 
 func newGuard(kind, name string, onPull func(Pull)) *Guard {
@@ -33,13 +33,13 @@ func newGuard(kind, name string, onPull func(Pull)) *Guard {
 		versions: make(map[string]*VersionState), sources: make(map[any]func() []Share)}
 }
 
-// Follow registers a function that lists the versions which currently have instances, so that Guards.States can show them. user is a
-// key that identifies the caller. A second call with the same key replaces the function, and a nil function removes it.
-func (g *Guard) Follow(user any, shares func() []Share) {
+// Follow registers a function that lists the versions which currently have instances, so that Guards.States can show them. key is a
+// value that identifies the caller. A second call with the same key replaces the function, and a nil function removes it.
+func (g *Guard) Follow(key any, listVersions func() []Share) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.sources[user] = shares; shares == nil {
-		delete(g.sources, user)
+	if g.sources[key] = listVersions; listVersions == nil {
+		delete(g.sources, key)
 	}
 }
 
@@ -74,9 +74,9 @@ func (g *Guard) Pick(shares []Share, repeatable bool, exclude []*Entry) Attempt 
 		if e == nil {
 			continue // the set has changed since canPick
 		}
-		call := &guardedCall{guard: g, round: g.round, breaks: breaks, began: time.Now()}
+		call := &canaryCall{guard: g, resets: g.resets, breaks: breaks, began: time.Now()}
 		if i == 0 && len(candidates) > 1 {
-			call.block = g.openBlockFor(candidates)
+			call.block = g.findOrStartRequestBlock(candidates)
 			call.block.addCounts(e, requestCounts{begun: 1})
 		}
 		return Attempt{Entry: e, guarded: call}
@@ -88,9 +88,9 @@ func (g *Guard) Pick(shares []Share, repeatable bool, exclude []*Entry) Attempt 
 // combination of versions and weights. Retried calls and the different routes of a module use different combinations.
 const maxOpenBlocks = 4
 
-// openBlockFor returns the group of requests in which to count a new request. It reuses a group that is not full and has the same
+// findOrStartRequestBlock returns the group of requests in which to count a new request. It reuses a group that is not full and has the same
 // versions and weights as shares, or else starts a new group. The caller holds mu.
-func (g *Guard) openBlockFor(shares []Share) *requestBlock {
+func (g *Guard) findOrStartRequestBlock(shares []Share) *requestBlock {
 	for _, b := range g.blocks[max(len(g.blocks)-maxOpenBlocks, 0):] {
 		if b.capacityLeft > 0 && slices.EqualFunc(b.shares, shares, sameVersionAndWeight) {
 			return b
@@ -105,9 +105,9 @@ func (g *Guard) openBlockFor(shares []Share) *requestBlock {
 	return b
 }
 
-// neighboringBlocks returns the groups of requests just before and after b, including b. A late result, such as a timeout, is thus
+// neighboringRequestBlocks returns the groups of requests just before and after b, including b. A late result, such as a timeout, is thus
 // compared with requests that began at about the same time. It returns nil if b is too old to be kept. The caller holds mu.
-func (g *Guard) neighboringBlocks(b *requestBlock) []*requestBlock {
+func (g *Guard) neighboringRequestBlocks(b *requestBlock) []*requestBlock {
 	at := b.number - g.blocks[0].number
 	if at < 0 {
 		return nil
@@ -117,13 +117,13 @@ func (g *Guard) neighboringBlocks(b *requestBlock) []*requestBlock {
 
 func sameVersionAndWeight(a, b Share) bool { return a.Version == b.Version && a.Weight == b.Weight }
 
-// recordAndCompare records the success or failure of a call. It then takes the traffic away from any version that now clearly fails
+// recordResultAndCompareVersions records the success or failure of a call. It then takes the traffic away from any version that now clearly fails
 // more often than another.
-func (g *Guard) recordAndCompare(a Attempt, result requestCounts) {
+func (g *Guard) recordResultAndCompareVersions(a Attempt, result requestCounts) {
 	var pulls []Pull
 	g.mu.Lock()
 	if g.recordResult(a, result) {
-		pulls = g.pullFailingVersions(a.guarded.block, a.version, result.failed > 0)
+		pulls = g.stopFailingVersions(a.guarded.block, a.version, result.failed > 0)
 	}
 	g.mu.Unlock()
 	for _, p := range pulls {
@@ -135,7 +135,7 @@ func (g *Guard) recordAndCompare(a Attempt, result requestCounts) {
 // compared again. A call that was counted as a success can still become a failure, but not the reverse. The caller holds mu.
 func (g *Guard) recordResult(a Attempt, result requestCounts) bool {
 	call := a.guarded
-	if call.round != g.round || call.result == result || call.result.failed > 0 {
+	if call.resets != g.resets || call.result == result || call.result.failed > 0 {
 		return false
 	}
 	v, before := g.versionState(a.version), call.result
@@ -155,11 +155,11 @@ func (g *Guard) recordResult(a Attempt, result requestCounts) bool {
 	return true
 }
 
-// pullFailingVersions compares the versions after a new result, and takes the traffic away from any version that is clearly worse. The
+// stopFailingVersions compares the versions after a new result, and takes the traffic away from any version that is clearly worse. The
 // last remaining version always keeps its traffic. The caller holds mu.
 //
 // A failure is evidence against its own version. A success is evidence against the other versions, whose failures may be much older.
-func (g *Guard) pullFailingVersions(b *requestBlock, version string, failed bool) (pulls []Pull) {
+func (g *Guard) stopFailingVersions(b *requestBlock, version string, failed bool) (pulls []Pull) {
 	for _, share := range b.shares {
 		suspect, other := share.Version, version
 		if failed {
@@ -168,10 +168,10 @@ func (g *Guard) pullFailingVersions(b *requestBlock, version string, failed bool
 		if suspect == other || !b.hasEvidenceAgainst(suspect, other) || g.isPulledLocked(suspect) || g.isPulledLocked(other) {
 			continue
 		}
-		if why := reasonToPullVersion(g.neighboringBlocks(b), suspect, other, g.recentFailures.evidenceThreshold()); why != "" {
+		if why := reasonToStopVersion(g.neighboringRequestBlocks(b), suspect, other, g.recentFailures.evidenceThreshold()); why != "" {
 			v := g.versionState(suspect)
 			v.Pulled, v.Why = time.Now(), why
-			pulls = append(pulls, g.newPull(v))
+			pulls = append(pulls, g.describeStoppedVersion(v))
 		}
 	}
 	return pulls
@@ -225,19 +225,19 @@ func (g *Guard) versionState(name string) *VersionState {
 
 // restoreVersion sends traffic again to a version that lost it for failing. An empty version restores all such versions. The result
 // describes when and why each restored version had lost its traffic.
-func (g *Guard) restoreVersion(version string) (ended []Pull) {
+func (g *Guard) restoreVersion(version string) (restored []Pull) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	for _, name := range slices.Sorted(maps.Keys(g.versions)) {
 		if v := g.versions[name]; !v.Pulled.IsZero() && (version == "" || sameVersion(version, name)) {
-			ended = append(ended, g.newPull(v))
+			restored = append(restored, g.describeStoppedVersion(v))
 			v.Pulled, v.Why, v.Requests, v.Failures = time.Time{}, "", 0, 0
-			g.blocks, g.round = nil, g.round+1
+			g.blocks, g.resets = nil, g.resets+1
 		}
 	}
-	return ended
+	return restored
 }
 
-func (g *Guard) newPull(v *VersionState) Pull {
+func (g *Guard) describeStoppedVersion(v *VersionState) Pull {
 	return Pull{Kind: g.kind, Name: g.name, Version: v.Version, At: v.Pulled, Why: v.Why}
 }

@@ -69,13 +69,13 @@ type Guards struct {
 func NewGuards(log *slog.Logger, modules ...string) *Guards {
 	gs := &Guards{log: log, modules: make(map[string]*Guard), routes: make(map[string]*Guard)}
 	for _, name := range modules {
-		gs.modules[name] = newGuard(KindModule, name, gs.logPulledVersion)
+		gs.modules[name] = newGuard(KindModule, name, gs.logStoppedVersion)
 	}
 	return gs
 }
 
-// logPulledVersion logs that a failing version has lost its traffic. The same message serves as the entry in the audit log.
-func (gs *Guards) logPulledVersion(p Pull) {
+// logStoppedVersion logs that a failing version has lost its traffic. The same message serves as the entry in the audit log.
+func (gs *Guards) logStoppedVersion(p Pull) {
 	gs.log.Warn("version pulled, because it fails more than another", "audit", "canary", "kind", p.Kind, "name", p.Name, "version", p.Version, "why", p.Why)
 }
 
@@ -90,13 +90,13 @@ func (gs *Guards) Module(name string) *Guard {
 
 // Routes sets which gateway routes are protected from failing canary versions, and returns each route's Guard by name. A route that
 // was already protected keeps its Guard, so a version that has lost its traffic does not get it back.
-func (gs *Guards) Routes(names []string) map[string]*Guard {
+func (gs *Guards) Routes(routeNames []string) map[string]*Guard {
 	gs.mu.Lock()
 	defer gs.mu.Unlock()
-	next := make(map[string]*Guard, len(names))
-	for _, name := range names {
+	next := make(map[string]*Guard, len(routeNames))
+	for _, name := range routeNames {
 		if next[name] = gs.routes[name]; next[name] == nil {
-			next[name] = newGuard(KindRoute, name, gs.logPulledVersion)
+			next[name] = newGuard(KindRoute, name, gs.logStoppedVersion)
 		}
 	}
 	gs.routes = next
@@ -126,16 +126,16 @@ func (gs *Guards) States() []GuardState {
 	return out
 }
 
-// Retry sends traffic again to a version that lost it for failing, and discards the recorded failures. name is a route or a module. An
+// Retry sends traffic again to a version that lost it for failing, and discards the recorded failures. An
 // empty version restores all of its versions that have lost their traffic.
 //
 // The result describes each restored version, and may be empty. Retry fails with NotFound and the reason "no_such_guard" or
 // "no_such_version".
-func (gs *Guards) Retry(name, version string) ([]Pull, error) {
+func (gs *Guards) Retry(routeOrModule, version string) ([]Pull, error) {
 	var ended []Pull
 	var names, known []string
 	for _, g := range gs.sortedGuards() {
-		if names = append(names, g.name); g.name != name {
+		if names = append(names, g.name); g.name != routeOrModule {
 			continue
 		}
 		for _, v := range g.state().Versions {
@@ -144,11 +144,11 @@ func (gs *Guards) Retry(name, version string) ([]Pull, error) {
 		ended = append(ended, g.restoreVersion(version)...)
 	}
 	switch {
-	case !slices.Contains(names, name):
-		return nil, status.New(status.NotFound, "no_such_guard", "this node guards no route or module named %q", name).
+	case !slices.Contains(names, routeOrModule):
+		return nil, status.New(status.NotFound, "no_such_guard", "this node guards no route or module named %q", routeOrModule).
 			With(status.DetailHint, "it guards: "+joinNames(names))
 	case version != "" && !slices.ContainsFunc(known, func(v string) bool { return sameVersion(v, version) }):
-		return nil, status.New(status.NotFound, "no_such_version", "%s has no version %q", name, version).
+		return nil, status.New(status.NotFound, "no_such_version", "%s has no version %q", routeOrModule, version).
 			With(status.DetailHint, "its versions: "+joinNames(known))
 	}
 	return ended, nil

@@ -186,7 +186,7 @@ func (s *Set) pickLocked(key string, repeatable bool, exclude []*Entry, worstRan
 	now := time.Now()
 	keyIsID := key != "" && slices.ContainsFunc(s.entries, func(e *Entry) bool { return e.instance.ID == key })
 	for _, e := range s.entries {
-		if e.mayProbe(now, repeatable) && !slices.Contains(exclude, e) && (!keyIsID || e.instance.ID == key) {
+		if e.mayReceiveTestCall(now, repeatable) && !slices.Contains(exclude, e) && (!keyIsID || e.instance.ID == key) {
 			e.probing, e.probeStarted = true, now
 			e.inFlight++
 			return e
@@ -195,7 +195,7 @@ func (s *Set) pickLocked(key string, repeatable bool, exclude []*Entry, worstRan
 	}
 	// Try the ready instances first, then the draining, ejected and unreachable instances, as far as worstRank allows.
 	for rank := range worstRank + 1 {
-		if e := s.chooseInRank(key, rank, exclude); e != nil {
+		if e := s.chooseByHealthRank(key, rank, exclude); e != nil {
 			e.inFlight++
 			return e
 		}
@@ -203,9 +203,9 @@ func (s *Set) pickLocked(key string, repeatable bool, exclude []*Entry, worstRan
 	return nil
 }
 
-// chooseInRank returns an instance in the state that rank names, such as rankReady, or nil. Without a key, it takes the less busy of
+// chooseByHealthRank returns an instance in the state that rank names, such as rankReady, or nil. Without a key, it takes the less busy of
 // two random instances. With a key, it uses rendezvous hashing. The caller holds mu.
-func (s *Set) chooseInRank(key string, rank int, exclude []*Entry) *Entry {
+func (s *Set) chooseByHealthRank(key string, rank int, exclude []*Entry) *Entry {
 	if key == "" {
 		one, other := s.twoRandomEntries(rank, exclude)
 		if other != nil && other.inFlight < one.inFlight {

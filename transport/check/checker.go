@@ -36,7 +36,7 @@ type Checker[K, V comparable] struct {
 	params  Params[K, V]
 	mu      sync.Mutex
 	targets map[K]*watchedTarget[K, V]
-	queue   dueQueue[K, V]
+	queue   probeQueue[K, V]
 	wakeup  chan struct{}
 	slots   chan struct{}
 	group   sync.WaitGroup
@@ -106,7 +106,7 @@ func (c *Checker[K, V]) Stop() {
 // run starts each probe when it is due, with at most maxConcurrentProbes at once.
 func (c *Checker[K, V]) run(ctx context.Context) {
 	for {
-		t, delay := c.nextDue()
+		t, delay := c.popDueTarget()
 		if t == nil {
 			select {
 			case <-ctx.Done():
@@ -131,8 +131,8 @@ func (c *Checker[K, V]) run(ctx context.Context) {
 // idleSleep is how long run sleeps if no target is queued. Watch wakes it earlier.
 const idleSleep = time.Minute
 
-// nextDue removes and returns the target that is due. If none is due, it returns nil and the time to wait.
-func (c *Checker[K, V]) nextDue() (*watchedTarget[K, V], time.Duration) {
+// popDueTarget removes and returns the target that is due. If none is due, it returns nil and the time to wait.
+func (c *Checker[K, V]) popDueTarget() (*watchedTarget[K, V], time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if len(c.queue) == 0 {
@@ -201,27 +201,27 @@ func (t *watchedTarget[K, V]) recordResult(err error, now time.Time) bool {
 	return t.health != previous
 }
 
-// dueQueue is a heap of targets, with the one that is due first on top.
-type dueQueue[K, V comparable] []*watchedTarget[K, V]
+// probeQueue is a heap of targets, with the one that is due first on top.
+type probeQueue[K, V comparable] []*watchedTarget[K, V]
 
-func (q dueQueue[K, V]) Len() int { return len(q) }
+func (q probeQueue[K, V]) Len() int { return len(q) }
 
-func (q dueQueue[K, V]) Less(i, j int) bool { return q[i].due.Before(q[j].due) }
+func (q probeQueue[K, V]) Less(i, j int) bool { return q[i].due.Before(q[j].due) }
 
-func (q dueQueue[K, V]) Swap(i, j int) {
+func (q probeQueue[K, V]) Swap(i, j int) {
 	q[i], q[j] = q[j], q[i]
 	q[i].heapIndex, q[j].heapIndex = i, j
 }
 
 // Push appends a target to the queue. Only package heap calls it.
-func (q *dueQueue[K, V]) Push(x any) {
+func (q *probeQueue[K, V]) Push(x any) {
 	t := x.(*watchedTarget[K, V])
 	t.heapIndex = len(*q)
 	*q = append(*q, t)
 }
 
 // Pop removes and returns the last target of the queue. Only package heap calls it.
-func (q *dueQueue[K, V]) Pop() any {
+func (q *probeQueue[K, V]) Pop() any {
 	old := *q
 	t := old[len(old)-1]
 	old[len(old)-1] = nil

@@ -141,13 +141,13 @@ func failureReason(err error) error {
 var errBroken = errors.New("the connection could not be opened, or broke")
 
 // noResponseReason describes why a probe got no response. If the instance accepted the connection and then failed, it returns the text
-// wrongProtocol instead of err. With a wrong protocol, err would vary with timing.
-func noResponseReason(err error, wrongProtocol string) error {
+// wrongProtocolReason instead of err. With a wrong protocol, err would vary with timing.
+func noResponseReason(err error, wrongProtocolReason string) error {
 	op, ok := errors.AsType[*net.OpError](err)
 	if why := failureReason(err); !errors.Is(why, errBroken) || ok && op.Op == "dial" {
 		return why
 	}
-	return errors.New(wrongProtocol)
+	return errors.New(wrongProtocolReason)
 }
 
 // messagePrefixSize is the size of the prefix of a gRPC message: one byte for compression, and four for the length.

@@ -67,7 +67,7 @@ func BindAt[Req, Resp any](l Link, m contract.Method[Req, Resp]) func(ctx contex
 		case remote.remoteModule == nil || node == self:
 			return local.invoke(ctx, req)
 		default:
-			return remote.invokeAt(ctx, node, req)
+			return remote.invokeOnNode(ctx, node, req)
 		}
 	}
 }
@@ -152,18 +152,18 @@ func (c *boundCall[Req, Resp]) invoke(ctx context.Context, req Req) (resp Resp, 
 			c.d.callReturned.Send()
 		}
 		if err != nil || span != nil {
-			resp, err = c.finish(ctx, &c.localMetrics, span, resp, err)
+			resp, err = c.finishCall(ctx, &c.localMetrics, span, resp, err)
 		}
-		c.addToJournal(&rec, placeLocal, started, took, err)
+		c.recordFinishedCall(&rec, placeLocal, started, took, err)
 	}()
 	handlerCtx := ctx
 	if c.d.strict {
 		handlerCtx = isolateContext(ctx)
 	}
 	if rec.measured {
-		handlerCtx, rec.recorder = calltree.Begin(handlerCtx, c.d.epoch.Add(started), rec.origin.Brief)
+		handlerCtx, rec.recorder = calltree.StartRecording(handlerCtx, c.d.epoch.Add(started), rec.origin.Brief)
 	}
-	if c.d.strict || c.slot.reqForm != nil || c.slot.respForm != nil {
+	if c.d.strict || c.slot.reqConverter != nil || c.slot.respConverter != nil {
 		return c.invokeWithCopies(handlerCtx, req, *handler)
 	}
 	return (*handler)(c.slot.withCallInfo(handlerCtx, c.caller), req)
@@ -191,7 +191,7 @@ func (c *boundCall[Req, Resp]) withPrincipal(ctx context.Context) context.Contex
 func (c *boundCall[Req, Resp]) invokeWithCopies(ctx context.Context, req Req, handler handlerFunc[Req, Resp]) (resp Resp, err error) {
 	body := bufferPool.Get().(*bytes.Buffer)
 	defer releaseBuffer(body)
-	if err := encodeBody(c.slot.reqForm, &req, body); err != nil {
+	if err := encodeBody(c.slot.reqConverter, &req, body); err != nil {
 		return resp, fmt.Errorf("encode the request: %w", err)
 	}
 	reqCopy, err := c.slot.decodeRequest(body.Bytes())
@@ -203,10 +203,10 @@ func (c *boundCall[Req, Resp]) invokeWithCopies(ctx context.Context, req Req, ha
 		return resp, err
 	}
 	body.Reset()
-	if err := encodeBody(c.slot.respForm, &reply, body); err != nil {
+	if err := encodeBody(c.slot.respConverter, &reply, body); err != nil {
 		return resp, fmt.Errorf("encode the reply: %w", err)
 	}
-	if err := decodeBody(c.slot.respForm, body.Bytes(), &resp); err != nil {
+	if err := decodeBody(c.slot.respConverter, body.Bytes(), &resp); err != nil {
 		return resp, fmt.Errorf("decode the reply: %w", err)
 	}
 	return resp, nil
@@ -226,9 +226,9 @@ func isolateContext(ctx context.Context) context.Context {
 	return out
 }
 
-// finish ends a call's span and counts its error. It returns the error without the wrapped cause, which the caller must not see. After
+// finishCall ends a call's span and counts its error. It returns the error without the wrapped cause, which the caller must not see. After
 // an error the reply is zero, because a remote call would not return a partial reply either.
-func (c *boundCall[Req, Resp]) finish(ctx context.Context, m *callMetrics, span trace.Span, resp Resp, err error) (Resp, error) {
+func (c *boundCall[Req, Resp]) finishCall(ctx context.Context, m *callMetrics, span trace.Span, resp Resp, err error) (Resp, error) {
 	var failure *status.Error
 	if err != nil {
 		if m == &c.remoteMetrics && isRemoteError(err) {
@@ -253,7 +253,7 @@ func (c *boundCall[Req, Resp]) finish(ctx context.Context, m *callMetrics, span 
 func (c *boundCall[Req, Resp]) recordRefusal(ctx context.Context, e *status.Error) error {
 	c.localMetrics.countFailure(e.Code)
 	rec := newCallRecord(ctx, contract.JournalOf(ctx))
-	c.addToJournal(&rec, placeLocal, c.d.elapsed(), 0, e)
+	c.recordFinishedCall(&rec, placeLocal, c.d.elapsed(), 0, e)
 	return e
 }
 
@@ -285,8 +285,8 @@ func newCallRecord(ctx context.Context, journal *contract.Journal) callRecord {
 	return r
 }
 
-// addToJournal adds a finished call to the list of calls that its request has made, if the request keeps such a list.
-func (c *boundCall[Req, Resp]) addToJournal(r *callRecord, place string, started, took time.Duration, err error) {
+// recordFinishedCall adds a finished call to the list of calls that its request has made, if the request keeps such a list.
+func (c *boundCall[Req, Resp]) recordFinishedCall(r *callRecord, place string, started, took time.Duration, err error) {
 	if r.journal == nil {
 		return
 	}

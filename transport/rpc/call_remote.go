@@ -14,8 +14,8 @@ import (
 	"holon/transport/wire"
 )
 
-// invokeAt calls the method on the named other node. Like every call, it is refused if ctx has ended or a transaction is open.
-func (c *boundCall[Req, Resp]) invokeAt(ctx context.Context, node string, req Req) (resp Resp, err error) {
+// invokeOnNode calls the method on the named other node. Like every call, it is refused if ctx has ended or a transaction is open.
+func (c *boundCall[Req, Resp]) invokeOnNode(ctx context.Context, node string, req Req) (resp Resp, err error) {
 	inTx, caused, journal := contract.CallState(ctx)
 	if err := ctx.Err(); err != nil {
 		return resp, c.recordRefusal(ctx, status.From(err))
@@ -63,9 +63,9 @@ func (c *boundCall[Req, Resp]) invokeRemote(ctx context.Context, req Req, journa
 		took := c.d.elapsed() - started
 		c.remoteMetrics.observe(took)
 		if err != nil || span != nil {
-			resp, err = c.finish(ctx, &c.remoteMetrics, span, resp, err)
+			resp, err = c.finishCall(ctx, &c.remoteMetrics, span, resp, err)
 		}
-		c.addToJournal(&rec, placeRemote, started, took, err)
+		c.recordFinishedCall(&rec, placeRemote, started, took, err)
 	}()
 	principal := contract.PrincipalOf(ctx)
 	if principal.Module() {
@@ -73,7 +73,7 @@ func (c *boundCall[Req, Resp]) invokeRemote(ctx context.Context, req Req, journa
 	}
 	body := bufferPool.Get().(*bytes.Buffer)
 	defer releaseBuffer(body)
-	if err := encodeBody(c.slot.reqForm, &req, body); err != nil {
+	if err := encodeBody(c.slot.reqConverter, &req, body); err != nil {
 		return resp, status.Wrap(err)
 	}
 	c.d.remote.retryBudget.Earn()
@@ -83,7 +83,7 @@ func (c *boundCall[Req, Resp]) invokeRemote(ctx context.Context, req Req, journa
 		decodeReply: func(reply []byte) error {
 			var zero Resp // discard anything that an earlier attempt has decoded
 			resp = zero
-			return decodeBody(c.slot.respForm, reply, &resp)
+			return decodeBody(c.slot.respConverter, reply, &resp)
 		},
 		request: wire.Request{
 			Method: c.method, Caller: string(c.caller), Principal: principal,
@@ -92,7 +92,7 @@ func (c *boundCall[Req, Resp]) invokeRemote(ctx context.Context, req Req, journa
 		},
 	}
 	if node != "" {
-		err = c.d.remote.callAt(ctx, &out, node)
+		err = c.d.remote.callOnNode(ctx, &out, node)
 	} else {
 		err = c.d.remote.call(ctx, &out)
 	}

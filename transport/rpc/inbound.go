@@ -36,7 +36,7 @@ func (d *Dispatcher) HandleRequest(ctx context.Context, r *wire.Request, reply *
 	if !r.Measured {
 		return s.handleRequest(ctx, d, r, reply)
 	}
-	ctx, recorder := calltree.Begin(ctx, time.Now(), r.Brief)
+	ctx, recorder := calltree.StartRecording(ctx, time.Now(), r.Brief)
 	err := s.handleRequest(ctx, d, r, reply)
 	r.Report = recorder.Report()
 	return err
@@ -105,7 +105,7 @@ func (s *methodSlot[Req, Resp]) handleRequest(ctx context.Context, d *Dispatcher
 	if err != nil {
 		return err
 	}
-	return encodeBody(s.respForm, &resp, reply)
+	return encodeBody(s.respConverter, &resp, reply)
 }
 
 // verifyPrincipal returns the principal of a call from another node. It refuses the call if the node cannot prove that a gateway has

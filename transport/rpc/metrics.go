@@ -65,10 +65,10 @@ type callMetrics struct {
 	failures *prometheus.CounterVec
 }
 
-func (m *metrics) seriesFor(caller contract.Caller, method, place string) callMetrics {
+func (m *metrics) seriesFor(caller contract.Caller, method, localOrRemote string) callMetrics {
 	return callMetrics{
-		callStats: m.stats.statsFor(caller, method, place),
-		failures:  m.failures.MustCurryWith(prometheus.Labels{"caller": string(caller), "method": method, "place": place}),
+		callStats: m.stats.statsFor(caller, method, localOrRemote),
+		failures:  m.failures.MustCurryWith(prometheus.Labels{"caller": string(caller), "method": method, "place": localOrRemote}),
 	}
 }
 
@@ -138,16 +138,16 @@ type callStatsCollector struct {
 	all []*callStats
 }
 
-// statsFor returns the statistics for one caller's calls to one method, and creates them on first use. place says whether the calls are
+// statsFor returns the statistics for one caller's calls to one method, and creates them on first use. localOrRemote says whether the calls are
 // local or remote.
-func (c *callStatsCollector) statsFor(caller contract.Caller, method, place string) *callStats {
+func (c *callStatsCollector) statsFor(caller contract.Caller, method, localOrRemote string) *callStats {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	at := slices.IndexFunc(c.all, func(o *callStats) bool { return o.caller == caller && o.method == method && o.place == place })
+	at := slices.IndexFunc(c.all, func(o *callStats) bool { return o.caller == caller && o.method == method && o.place == localOrRemote })
 	if at >= 0 {
 		return c.all[at]
 	}
-	stats := &callStats{caller: caller, method: method, place: place}
+	stats := &callStats{caller: caller, method: method, place: localOrRemote}
 	c.all = append(c.all, stats)
 	return stats
 }

@@ -117,7 +117,7 @@ func (p *peer) connection(ctx context.Context, deadline time.Time) (*wire.Conn, 
 			return nil, errInstanceGone
 		case p.conn != nil && p.connEndedTooSoon():
 			p.dialErr, p.nextDialAt = errConnClosedEarly, p.connectedAt.Add(minDialDelay)
-			p.retireConn()
+			p.drainCurrentConn()
 			fallthrough
 		case p.dialing == nil && time.Now().Before(p.nextDialAt):
 			err := p.dialErr
@@ -179,7 +179,7 @@ func (p *peer) startDial() {
 	p.dialing = done
 	ctx, cancel := context.WithTimeout(context.Background(), dialTimeout)
 	p.cancelDial = cancel
-	p.retireConn()
+	p.drainCurrentConn()
 	p.goroutines.Go(func() {
 		conn, err := p.pool.dial(ctx, p.instance)
 		cancel()
@@ -199,8 +199,8 @@ func (p *peer) startDial() {
 	})
 }
 
-// retireConn stops using the current connection, and lets its calls in flight finish. The other side then closes it. The caller holds mu.
-func (p *peer) retireConn() {
+// drainCurrentConn stops using the current connection, and lets its calls in flight finish. The other side then closes it. The caller holds mu.
+func (p *peer) drainCurrentConn() {
 	c := p.conn
 	if c == nil {
 		return
@@ -244,8 +244,8 @@ func (p *peer) Close() error {
 	return errors.Join(errs...)
 }
 
-// fillState adds to s the state of the connection to the node, and the version and methods that the node offers for the module.
-func (p *peer) fillState(module *remoteModule, s *State) {
+// addConnectionState adds to s the state of the connection to the node, and the version and methods that the node offers for the module.
+func (p *peer) addConnectionState(module *remoteModule, s *State) {
 	p.mu.Lock()
 	conn, dialErr := p.conn, p.dialErr
 	p.mu.Unlock()

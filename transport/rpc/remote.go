@@ -157,7 +157,7 @@ func (r *Remote) States(module string) []State {
 	for _, known := range m.set.States() {
 		s := State{State: known}
 		if p := r.peers.find(known.Instance); p != nil {
-			p.fillState(m, &s)
+			p.addConnectionState(m, &s)
 		}
 		out = append(out, s)
 	}

@@ -114,7 +114,7 @@ func (r *Remote) call(ctx context.Context, out *outgoingCall) error {
 			firstLost, out.waitDeadline = lostErr, r.waitDeadline(ctx) // a new deadline, because the first attempt may have used up the old one
 			r.metrics.repeats.Inc()
 		case isUnsent && ctx.Err() == nil:
-			attempt.Done(notSentOutcome(unsent))
+			attempt.Done(classifyUnsentCall(unsent))
 		case errors.Is(err, ErrUnknownMethod):
 			if !out.instance.Draining { // a draining instance may soon be replaced by a compatible one
 				incompatible++
@@ -126,15 +126,15 @@ func (r *Remote) call(ctx context.Context, out *outgoingCall) error {
 			attempt.Done(balance.Unknown)
 			return giveUp(err, ctx.Err())
 		default:
-			attempt.Done(errorOutcome(err, time.Since(began)))
+			attempt.Done(classifyCallError(err, time.Since(began)))
 			return err
 		}
 		tried, lastErr = append(tried, attempt.Entry), err
 	}
 }
 
-// notSentOutcome classifies an unsent call for the balancer. An instance that is shutting down or has no capacity has not failed.
-func notSentOutcome(e *wire.NotSentError) balance.Outcome {
+// classifyUnsentCall classifies an unsent call for the balancer. An instance that is shutting down or has no capacity has not failed.
+func classifyUnsentCall(e *wire.NotSentError) balance.Outcome {
 	switch e.Why {
 	case wire.WhyGoing, wire.WhyRefused, wire.WhyFull:
 		return balance.Unknown
@@ -143,9 +143,9 @@ func notSentOutcome(e *wire.NotSentError) balance.Outcome {
 	}
 }
 
-// errorOutcome classifies a call's error for the balancer. A timeout counts as a failure of the instance only if the instance had at
+// classifyCallError classifies a call's error for the balancer. A timeout counts as a failure of the instance only if the instance had at
 // least balance.HangThreshold to respond. A cancellation says nothing about the instance.
-func errorOutcome(err error, took time.Duration) balance.Outcome {
+func classifyCallError(err error, took time.Duration) balance.Outcome {
 	switch code := status.CodeOf(err); {
 	case code == status.DeadlineExceeded && took >= balance.HangThreshold:
 		return balance.Failed
@@ -220,8 +220,8 @@ func checkMethodOffered(h wire.Hello, out *outgoingCall) error {
 	return err
 }
 
-// callAt makes one attempt on the instance of the named node. The result does not affect the balancing of other calls.
-func (r *Remote) callAt(ctx context.Context, out *outgoingCall, node string) error {
+// callOnNode makes one attempt on the instance of the named node. The result does not affect the balancing of other calls.
+func (r *Remote) callOnNode(ctx context.Context, out *outgoingCall, node string) error {
 	e := out.module.set.PickAt(node)
 	if e == nil {
 		return noSuchNodeError(node)

@@ -26,7 +26,7 @@ type methodSlot[Req, Resp any] struct {
 	info contract.Info
 	// reqConverter and respConverter turn the fields that have a MarshalText method into strings, before the request or reply is
 	// encoded. Each is nil if its type has no such field.
-	reqForm, respForm *textConverter
+	reqConverter, respConverter *textConverter
 	// refusalLog throttles the log of refused calls from other nodes.
 	refusalLog rate.Sometimes
 	// needsCallInfo is true if the handler's context must carry the names of the method and the caller. Only middleware and go-kit
@@ -54,7 +54,7 @@ func findOrAddSlot[Req, Resp any](d *Dispatcher, m contract.Method[Req, Resp]) (
 	found, ok := d.slots[m.Name]
 	if !ok {
 		s := &methodSlot[Req, Resp]{info: m.Info(), refusalLog: rate.Sometimes{Interval: time.Minute}}
-		s.reqForm, s.respForm = newTextConverter(s.info.Req), newTextConverter(s.info.Resp)
+		s.reqConverter, s.respConverter = newTextConverter(s.info.Req), newTextConverter(s.info.Resp)
 		d.slots[m.Name] = s
 		return s, nil
 	}
@@ -79,7 +79,7 @@ func checkSameMethod(a, b contract.Info) error {
 
 // decodeRequest decodes the body of a call.
 func (s *methodSlot[Req, Resp]) decodeRequest(body []byte) (req Req, err error) {
-	if err := decodeBody(s.reqForm, body, &req); err != nil {
+	if err := decodeBody(s.reqConverter, body, &req); err != nil {
 		return req, status.New(status.Malformed, "", "the request of %s cannot be read", s.info.Name).WithCause(err)
 	}
 	return req, nil

@@ -80,14 +80,14 @@ func (d *Dispatcher) SendRawAt(ctx context.Context, node string, caller contract
 		module: module, decodeReply: func([]byte) error { return nil },
 		request: wire.Request{Method: name, Caller: string(caller), Body: body},
 	}
-	return d.remote.callAt(ctx, &out, node)
+	return d.remote.callOnNode(ctx, &out, node)
 }
 
 // sendFunc sends an encoded request to another process, and returns the encoded reply.
 type sendFunc = func(ctx context.Context, method string, request []byte) (reply []byte, err error)
 
-// encodedSlot gives access to a method's handler with encoded requests and replies, for code that does not have the method's Go types.
-type encodedSlot interface {
+// encodedCallHandler gives access to a method's handler with encoded requests and replies, for code that does not have the method's Go types.
+type encodedCallHandler interface {
 	forward(send sendFunc)
 	callEncoded(ctx context.Context, l Link, request []byte) ([]byte, error)
 }
@@ -98,7 +98,7 @@ func (d *Dispatcher) Forward(send func(ctx context.Context, method string, reque
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for _, s := range d.slots {
-		if method, ok := s.(encodedSlot); ok {
+		if method, ok := s.(encodedCallHandler); ok {
 			method.forward(send)
 		}
 	}
@@ -107,14 +107,14 @@ func (d *Dispatcher) Forward(send func(ctx context.Context, method string, reque
 func (s *methodSlot[Req, Resp]) forward(send sendFunc) {
 	s.register(func(ctx context.Context, req Req) (resp Resp, _ error) {
 		var request bytes.Buffer
-		if err := encodeBody(s.reqForm, &req, &request); err != nil {
+		if err := encodeBody(s.reqConverter, &req, &request); err != nil {
 			return resp, status.New(status.Malformed, "", "the request of %s cannot be encoded: %v", s.info.Name, err)
 		}
 		reply, err := send(ctx, s.info.Name, request.Bytes())
 		if err != nil {
 			return resp, err
 		}
-		if err := decodeBody(s.respForm, reply, &resp); err != nil {
+		if err := decodeBody(s.respConverter, reply, &resp); err != nil {
 			return resp, status.New(status.Malformed, "", "the reply of %s cannot be read: %v", s.info.Name, err)
 		}
 		return resp, nil
@@ -126,7 +126,7 @@ func (s *methodSlot[Req, Resp]) forward(send sendFunc) {
 // same checks as any other. The method must have been bound or registered on this dispatcher.
 func (l Link) CallEncoded(ctx context.Context, method string, request []byte) (reply []byte, err error) {
 	l.d.mu.RLock()
-	s, ok := l.d.slots[method].(encodedSlot)
+	s, ok := l.d.slots[method].(encodedCallHandler)
 	l.d.mu.RUnlock()
 	if !ok {
 		return nil, status.New(status.Unimplemented, "no_such_method", "this node has no method %.64q", method)
@@ -145,7 +145,7 @@ func (s *methodSlot[Req, Resp]) callEncoded(ctx context.Context, l Link, request
 		return nil, err
 	}
 	var reply bytes.Buffer
-	if err := encodeBody(s.respForm, &resp, &reply); err != nil {
+	if err := encodeBody(s.respConverter, &resp, &reply); err != nil {
 		return nil, fmt.Errorf("encode the reply of %s: %w", s.info.Name, err)
 	}
 	return reply.Bytes(), nil

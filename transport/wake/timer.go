@@ -5,10 +5,10 @@ import (
 	"time"
 )
 
-// Sleep waits for d and returns nil. If ctx ends first, it returns ctx.Err().
-func Sleep(ctx context.Context, d time.Duration) error {
+// Sleep waits for the duration and returns nil. If ctx ends first, it returns ctx.Err().
+func Sleep(ctx context.Context, duration time.Duration) error {
 	select {
-	case <-time.After(d):
+	case <-time.After(duration):
 		return nil
 	case <-ctx.Done():
 		return ctx.Err()

@@ -65,7 +65,7 @@ type API struct {
 // New builds an API with the routes of all modules in p.Surfaces. It fails if two routes have the same method and path.
 func New(p Params) (*API, error) {
 	configureHuma()
-	d, err := newConventions(p)
+	d, err := newAuthAndErrorSettings(p)
 	if err != nil {
 		return nil, err
 	}
@@ -85,7 +85,7 @@ func New(p Params) (*API, error) {
 	}}
 	// The API's own paths are registered first, so that a module which uses such a path gets the usual error for a conflict.
 	routes.mux.HandleFunc("/", a.dispatcher.serveUnmatched)
-	if err := routes.mount(a, p.Surfaces, p.Prefixes); err != nil {
+	if err := routes.addModuleRoutes(a, p.Surfaces, p.Prefixes); err != nil {
 		return nil, err
 	}
 	d.hasSignInRoute = slices.ContainsFunc(routes.routes, func(r *RouteInfo) bool { return r.Method+" "+r.Path == signInRoute })
@@ -107,7 +107,7 @@ func (a *API) ServeModule(w http.ResponseWriter, r *http.Request, module string)
 
 // SetProxyRouter adds the routes of the gateway's proxy. The API looks up every request in router before it tries the routes of
 // modules. Call it once, before the API serves.
-func (a *API) SetProxyRouter(o ProxyRouter) { a.dispatcher.proxyRouter = o }
+func (a *API) SetProxyRouter(router ProxyRouter) { a.dispatcher.proxyRouter = router }
 
 // RemoveProxyRoute deletes the metrics and samples of a proxy route that is no longer configured.
 func (a *API) RemoveProxyRoute(p *ProxyRoute) {

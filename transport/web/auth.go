@@ -40,7 +40,7 @@ func TokenOf(ctx context.Context) string {
 
 // SchemeOf returns the Authorization scheme with which clients should send tokens to the API that serves this request: the first of
 // Params.Schemes, or Bearer.
-func SchemeOf(ctx context.Context) string { return conventionsOf(ctx).schemes[0] }
+func SchemeOf(ctx context.Context) string { return authAndErrorSettingsOf(ctx).schemes[0] }
 
 // ErrNoToken is the cause of a 401 for a request without a token. A custom error format (see ErrorsAs) can test errors.Is(p,
 // web.ErrNoToken), to distinguish this case from a token that is malformed, invalid or expired.
@@ -49,12 +49,12 @@ var ErrNoToken = errors.New("the request has no token")
 // Identify returns the principal of the token in an Authorization header. It accepts the schemes of the API that serves the context's
 // request. If the token is malformed or invalid, the error has the details for a WWW-Authenticate challenge.
 func Identify(ctx context.Context, a Authenticator, header []string) (contract.Principal, error) {
-	return conventionsOf(ctx).identify(ctx, a, header)
+	return authAndErrorSettingsOf(ctx).authenticateToken(ctx, a, header)
 }
 
-// identify returns the principal of the token in an Authorization header. If the API has no sign-in route, identify replaces any hint
+// authenticateToken returns the principal of the token in an Authorization header. If the API has no sign-in route, it replaces any hint
 // in the error that would suggest that route.
-func (cv *apiConventions) identify(ctx context.Context, a Authenticator, header []string) (contract.Principal, error) {
+func (cv *authAndErrorSettings) authenticateToken(ctx context.Context, a Authenticator, header []string) (contract.Principal, error) {
 	token, err := cv.parseToken(header)
 	if err != nil {
 		return contract.Principal{}, err
@@ -72,7 +72,7 @@ func (cv *apiConventions) identify(ctx context.Context, a Authenticator, header 
 
 // parseToken returns the token in an Authorization header with one of the API's schemes. If there is none, it returns Unauthenticated
 // with a hint.
-func (cv *apiConventions) parseToken(header []string) (string, error) {
+func (cv *authAndErrorSettings) parseToken(header []string) (string, error) {
 	if len(header) == 0 || header[0] == "" {
 		hint := "send it as "
 		if cv.hasSignInRoute {
@@ -93,28 +93,28 @@ func (cv *apiConventions) parseToken(header []string) (string, error) {
 }
 
 // hasKnownScheme reports whether an Authorization header begins with one of the API's schemes.
-func (cv *apiConventions) hasKnownScheme(header string) bool {
+func (cv *authAndErrorSettings) hasKnownScheme(header string) bool {
 	scheme, _, _ := strings.Cut(header, " ")
 	return slices.ContainsFunc(cv.schemes, func(own string) bool { return strings.EqualFold(scheme, own) })
 }
 
-func (cv *apiConventions) tokenNameForErrors() string {
+func (cv *authAndErrorSettings) tokenNameForErrors() string {
 	if cv.schemes[0] == bearerScheme {
 		return "bearer token"
 	}
 	return "token with the scheme " + cv.schemes[0]
 }
 
-func (cv *apiConventions) exampleAuthHeader() string {
+func (cv *authAndErrorSettings) exampleAuthHeader() string {
 	return "Authorization: " + cv.schemes[0] + " TOKEN"
 }
 
 // authChallenge returns the value of the WWW-Authenticate header for a request without a token.
-func (cv *apiConventions) authChallenge() string { return cv.authChallengeWith("") }
+func (cv *authAndErrorSettings) authChallenge() string { return cv.authChallengeWith("") }
 
 // authChallengeWith returns the value of a WWW-Authenticate header, with one challenge for each accepted scheme. extraParams holds
 // further parameters, which are appended to each challenge.
-func (cv *apiConventions) authChallengeWith(extraParams string) string {
+func (cv *authAndErrorSettings) authChallengeWith(extraParams string) string {
 	all := make([]string, len(cv.schemes))
 	for i, scheme := range cv.schemes {
 		all[i] = scheme + ` realm="` + cv.realm + `"` + extraParams
@@ -123,8 +123,8 @@ func (cv *apiConventions) authChallengeWith(extraParams string) string {
 }
 
 // challengeParams returns the challenge parameters that explain why a token was refused.
-func challengeParams(fault string, e *status.Error) string {
-	params := `, error="` + fault + `", error_description="` + strings.Map(sanitizeChallengeRune, e.Message) + `"`
+func challengeParams(oauthErrorCode string, e *status.Error) string {
+	params := `, error="` + oauthErrorCode + `", error_description="` + strings.Map(sanitizeChallengeRune, e.Message) + `"`
 	if scope := e.Details[status.DetailScope]; scope != "" {
 		params += `, scope="` + strings.Map(sanitizeChallengeRune, scope) + `"`
 	}
@@ -170,7 +170,7 @@ func moveQueryToken(r *http.Request) bool {
 		if err != nil {
 			token = ""
 		}
-		tokens = append(tokens, conventionsOf(r.Context()).schemes[0]+" "+token)
+		tokens = append(tokens, authAndErrorSettingsOf(r.Context()).schemes[0]+" "+token)
 	}
 	if len(tokens) == 0 {
 		return false

@@ -121,7 +121,7 @@ func normalizeContentType(h http.Header) {
 // ended too, and reading the body fails with os.ErrDeadlineExceeded.
 func BodyTimedOut(r *http.Request) bool {
 	x := httpserver.ExchangeOf(r.Context())
-	return x != nil && x.EndedBy(httpserver.SlowBody)
+	return x != nil && x.WasAbortedFor(httpserver.SlowBody)
 }
 
 // WriteBodyTimeout sends 408 for a request whose body did not arrive in time.
@@ -142,7 +142,7 @@ const (
 	maxFormFiles = 100
 )
 
-// readForm reads a whole multipart or URL-encoded form of at most limit bytes. The caller must pass the form to removeForm.
+// readForm reads a whole multipart or URL-encoded form of at most limit bytes. The caller must pass the form to removeFormFiles.
 func (b *bodyReader) readForm(r *http.Request, limit int64) (*multipart.Form, error) {
 	mediaType, params, _ := mime.ParseMediaType(r.Header.Get("Content-Type"))
 	switch {
@@ -176,7 +176,7 @@ func (b *bodyReader) readForm(r *http.Request, limit int64) (*multipart.Form, er
 		err = validateForm(form)
 	}
 	if err != nil {
-		removeForm(form)
+		removeFormFiles(form)
 		return nil, err
 	}
 	return form, nil
@@ -220,9 +220,9 @@ func validateForm(form *multipart.Form) error {
 	return nil
 }
 
-// removeForm deletes a form's temporary file. It empties the file first: huma leaves it open, which would keep its disk space in use until
+// removeFormFiles deletes a form's temporary file. It empties the file first: huma leaves it open, which would keep its disk space in use until
 // the next garbage collection.
-func removeForm(form *multipart.Form) {
+func removeFormFiles(form *multipart.Form) {
 	for _, list := range form.File {
 		for _, header := range list {
 			f, err := header.Open()

@@ -39,17 +39,17 @@ func LoadCertificate(certFile, keyFile string, log *slog.Logger) (*Certificate, 
 
 // Config returns the TLS configuration of a server that presents the certificate.
 func (c *Certificate) Config() *tls.Config {
-	return &tls.Config{MinVersion: tls.VersionTLS12, GetCertificate: c.get}
+	return &tls.Config{MinVersion: tls.VersionTLS12, GetCertificate: c.getCertificate}
 }
 
 // Leaf returns the certificate that is in use, without its chain of issuers.
 func (c *Certificate) Leaf() *x509.Certificate {
-	pair, _ := c.get(nil) // get never fails
+	pair, _ := c.getCertificate(nil) // get never fails
 	return pair.Leaf
 }
 
-// get returns the current pair, after reloading it if a file has changed.
-func (c *Certificate) get(*tls.ClientHelloInfo) (*tls.Certificate, error) {
+// getCertificate returns the current pair, after reloading it if a file has changed.
+func (c *Certificate) getCertificate(*tls.ClientHelloInfo) (*tls.Certificate, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if time.Since(c.checkedAt) < certCheckInterval {

@@ -25,7 +25,7 @@ type chainConfig struct {
 	auth        Authenticator
 	guard       Guard
 	clientAddr  func(*http.Request) netip.Addr
-	conventions *apiConventions
+	conventions *authAndErrorSettings
 	body        bodyReader
 	stats       *routestats.Table
 	metrics     *serverMetrics
@@ -57,13 +57,13 @@ func (ch *routeChain) steps() huma.Middlewares {
 	if r.Access == SignedIn {
 		chain = append(chain, ch.authenticateAndLimit)
 	} else if ch.guard != nil {
-		chain = append(chain, ch.limitPublicRoute)
+		chain = append(chain, ch.rateLimitPublicRoute)
 	}
 	if r.NeedsToken {
-		chain = append(chain, ch.provideToken)
+		chain = append(chain, ch.addTokenToContext)
 	}
 	if ch.middleware != nil {
-		chain = append(chain, middlewareStep(ch.middleware, r))
+		chain = append(chain, asHumaMiddleware(ch.middleware, r))
 	}
 	if r.takesBody {
 		chain = append(chain, ch.readBody, ch.setDeadline)
@@ -72,10 +72,10 @@ func (ch *routeChain) steps() huma.Middlewares {
 		chain = append(chain, ch.limitConcurrency)
 	}
 	if r.NeedsClient && ch.clientAddr != nil {
-		chain = append(chain, ch.provideClientAddr)
+		chain = append(chain, ch.addClientAddrToContext)
 	}
 	if ch.conventions.cookies != nil {
-		chain = append(chain, provideCookieJar)
+		chain = append(chain, addCookieJarToContext)
 	}
 	if r.Knows { // after the guard, which must treat the route as public whatever the scopes of an API key are
 		chain = append(chain, ch.authenticateOptionally)
@@ -124,7 +124,9 @@ func acceptQueryToken(c huma.Context, next func(huma.Context)) {
 func (ch *routeChain) authenticateAndLimit(c huma.Context, next func(huma.Context)) {
 	r, w := humago.Unwrap(c)
 	principal, err := Admit(w,
-		func() (contract.Principal, error) { return ch.identify(c.Context(), r.Header["Authorization"]) },
+		func() (contract.Principal, error) {
+			return ch.authenticateToken(c.Context(), r.Header["Authorization"])
+		},
 		func(p contract.Principal) error { return ch.applyLimits(w, r, p) })
 	if err == nil {
 		c, err = huma.WithContext(c, contract.WithPrincipal(c.Context(), principal)), CheckRoles(principal, ch.route.Roles)
@@ -132,20 +134,20 @@ func (ch *routeChain) authenticateAndLimit(c huma.Context, next func(huma.Contex
 	ch.rejectOrContinue(err, c, next)
 }
 
-// limitPublicRoute applies the rate limits to a route that needs no token.
-func (ch *routeChain) limitPublicRoute(c huma.Context, next func(huma.Context)) {
+// rateLimitPublicRoute applies the rate limits to a route that needs no token.
+func (ch *routeChain) rateLimitPublicRoute(c huma.Context, next func(huma.Context)) {
 	r, w := humago.Unwrap(c)
 	ch.rejectOrContinue(ch.applyLimits(w, r, contract.PrincipalOf(c.Context())), c, next)
 }
 
-// identify returns the principal of a token. If ctx has no deadline yet, the route's timeout limits the check.
-func (ch *routeChain) identify(ctx context.Context, header []string) (contract.Principal, error) {
+// authenticateToken returns the principal of a token. If ctx has no deadline yet, the route's timeout limits the check.
+func (ch *routeChain) authenticateToken(ctx context.Context, header []string) (contract.Principal, error) {
 	if _, hasDeadline := ctx.Deadline(); !hasDeadline {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, ch.route.Timeout)
 		defer cancel()
 	}
-	principal, err := ch.conventions.identify(ctx, ch.auth, header)
+	principal, err := ch.conventions.authenticateToken(ctx, ch.auth, header)
 	if err != nil {
 		return contract.Principal{}, err // an Authenticator may return an unverified principal with its error
 	}
@@ -170,8 +172,8 @@ func (ch *routeChain) rejectOrContinue(err error, c huma.Context, next func(huma
 	next(c)
 }
 
-// provideToken puts the request's token into the context, for TokenOf.
-func (ch *routeChain) provideToken(c huma.Context, next func(huma.Context)) {
+// addTokenToContext puts the request's token into the context, for TokenOf.
+func (ch *routeChain) addTokenToContext(c huma.Context, next func(huma.Context)) {
 	r, _ := humago.Unwrap(c)
 	if token, err := ch.conventions.parseToken(r.Header["Authorization"]); err == nil {
 		c = huma.WithValue(c, tokenKey{}, token)
@@ -196,7 +198,7 @@ func (ch *routeChain) readBody(c huma.Context, next func(huma.Context)) {
 		if form, err = ch.body.readForm(r, ch.route.MaxBody); err != nil {
 			break
 		}
-		defer removeForm(form)
+		defer removeFormFiles(form)
 		r.MultipartForm, r.Body = form, http.NoBody // huma reads the form from this field
 		if once.Key != "" {
 			body, err = formDigest(form)
@@ -236,8 +238,8 @@ func (ch *routeChain) limitConcurrency(c huma.Context, next func(huma.Context)) 
 	next(c)
 }
 
-// provideClientAddr puts the client's address into the context, for ClientOf.
-func (ch *routeChain) provideClientAddr(c huma.Context, next func(huma.Context)) {
+// addClientAddrToContext puts the client's address into the context, for ClientOf.
+func (ch *routeChain) addClientAddrToContext(c huma.Context, next func(huma.Context)) {
 	r, _ := humago.Unwrap(c)
 	next(huma.WithValue(c, clientKey{}, ch.clientAddr(r)))
 }
@@ -253,7 +255,7 @@ func (ch *routeChain) authenticateOptionally(c huma.Context, next func(huma.Cont
 		return
 	}
 	ctx, cancel := context.WithTimeout(c.Context(), optionalAuthTimeout)
-	p, err := ch.conventions.identify(ctx, ch.auth, r.Header["Authorization"])
+	p, err := ch.conventions.authenticateToken(ctx, ch.auth, r.Header["Authorization"])
 	cancel()
 	if err == nil {
 		w.(*response).state.subject = p.Subject
@@ -272,7 +274,7 @@ func (ch *routeChain) checkParams(c huma.Context, next func(huma.Context)) {
 // fails if the caller's roles have changed.
 func (c *chainConfig) newAccessCheck(principal contract.Principal, header []string) func(context.Context) error {
 	return func(ctx context.Context) error {
-		current, err := c.conventions.identify(ctx, c.auth, header)
+		current, err := c.conventions.authenticateToken(ctx, c.auth, header)
 		if err == nil && !slices.Equal(current.Roles, principal.Roles) {
 			err = status.New(status.PermissionDenied, "", "the caller has lost a role")
 		}

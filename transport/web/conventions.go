@@ -13,9 +13,9 @@ import (
 	"golang.org/x/net/http/httpguts"
 )
 
-// apiConventions describes how an API accepts tokens and writes errors, both of which a program can customize. Functions that get only
+// authAndErrorSettings describes how an API accepts tokens and writes errors, both of which a program can customize. Functions that get only
 // a request find the conventions in its context.
-type apiConventions struct {
+type authAndErrorSettings struct {
 	// schemes are the accepted schemes of the Authorization header. The hints in error responses suggest the first.
 	schemes []string
 	realm   string
@@ -31,12 +31,12 @@ const (
 	signInRoute  = "POST /sessions"
 )
 
-// defaultConventions are the token scheme and the error format of an API that customizes neither. They apply if a request's context
+// defaultAuthAndErrorSettings are the token scheme and the error format of an API that customizes neither. They apply if a request's context
 // has no others.
-var defaultConventions = apiConventions{schemes: []string{bearerScheme}, realm: "holon", hasSignInRoute: true}
+var defaultAuthAndErrorSettings = authAndErrorSettings{schemes: []string{bearerScheme}, realm: "holon", hasSignInRoute: true}
 
-func newConventions(p Params) (*apiConventions, error) {
-	d := defaultConventions
+func newAuthAndErrorSettings(p Params) (*authAndErrorSettings, error) {
+	d := defaultAuthAndErrorSettings
 	if len(p.Schemes) > 0 {
 		d.schemes, d.realm = slices.Clone(p.Schemes), strings.Map(sanitizeChallengeRune, cmp.Or(p.Title, d.realm))
 	}
@@ -52,29 +52,29 @@ func newConventions(p Params) (*apiConventions, error) {
 }
 
 // isCustom reports whether the program has customized how tokens are accepted or how errors are written.
-func (cv *apiConventions) isCustom() bool {
-	return cv.cookies != nil || cv.errors.isCustom() || cv.realm != defaultConventions.realm || !slices.Equal(cv.schemes, defaultConventions.schemes)
+func (cv *authAndErrorSettings) isCustom() bool {
+	return cv.cookies != nil || cv.errors.isCustom() || cv.realm != defaultAuthAndErrorSettings.realm || !slices.Equal(cv.schemes, defaultAuthAndErrorSettings.schemes)
 }
 
-type conventionsKey struct{}
+type authAndErrorSettingsKey struct{}
 
-func conventionsOf(ctx context.Context) *apiConventions {
-	if d, ok := ctx.Value(conventionsKey{}).(*apiConventions); ok {
+func authAndErrorSettingsOf(ctx context.Context) *authAndErrorSettings {
+	if d, ok := ctx.Value(authAndErrorSettingsKey{}).(*authAndErrorSettings); ok {
 		return d
 	}
-	return &defaultConventions
+	return &defaultAuthAndErrorSettings
 }
 
 // attachToRequest returns a copy of the request whose context holds the API's settings for tokens and errors.
-func (cv *apiConventions) attachToRequest(r *http.Request) *http.Request {
-	return r.WithContext(context.WithValue(r.Context(), conventionsKey{}, cv))
+func (cv *authAndErrorSettings) attachToRequest(r *http.Request) *http.Request {
+	return r.WithContext(context.WithValue(r.Context(), authAndErrorSettingsKey{}, cv))
 }
 
 // cookieScheme is the name of the cookie's security scheme in the OpenAPI document.
 const cookieScheme = "cookieAuth"
 
 // securitySchemes describes the ways to send a token, for the OpenAPI document.
-func (cv *apiConventions) securitySchemes() map[string]*huma.SecurityScheme {
+func (cv *authAndErrorSettings) securitySchemes() map[string]*huma.SecurityScheme {
 	description := "An API key, or a token of an issuer that the gateway takes."
 	if cv.hasSignInRoute {
 		description = "The access_token of POST /sessions, an API key, or a token of another issuer that the gateway takes."
@@ -99,7 +99,7 @@ func (cv *apiConventions) securitySchemes() map[string]*huma.SecurityScheme {
 
 // securityRequirements lists the ways to authenticate for a route, for the OpenAPI document. The result is never nil, because in
 // OpenAPI only an empty list means that a route needs no authentication.
-func (cv *apiConventions) securityRequirements(r Route) []map[string][]string {
+func (cv *authAndErrorSettings) securityRequirements(r Route) []map[string][]string {
 	requirements := []map[string][]string{}
 	if r.Knows {
 		requirements = append(requirements, map[string][]string{})

@@ -149,7 +149,7 @@ func (c *cookieConfig) isUntrustedOrigin(r *http.Request, cors *CORS) bool {
 
 // authenticateByCookie moves the token from a request's cookie into its Authorization header, where all later steps expect it. It
 // returns a problem if another site has forged the request. p is nil for the routes of modules.
-func (cv *apiConventions) authenticateByCookie(w *response, r *http.Request, p *ProxyRoute) (*http.Request, *Problem) {
+func (cv *authAndErrorSettings) authenticateByCookie(w *response, r *http.Request, p *ProxyRoute) (*http.Request, *Problem) {
 	c := cv.cookies
 	access, refresh := c.extractTokens(r.Header)
 	if p != nil && !p.Token && !p.Module {
@@ -210,8 +210,8 @@ func cookieJarOf(ctx context.Context) cookieJar {
 	return j
 }
 
-// provideCookieJar is the middleware that lets a route's handler set cookies with SetTokens.
-func provideCookieJar(c huma.Context, next func(huma.Context)) {
+// addCookieJarToContext is the middleware that lets a route's handler set cookies with SetTokens.
+func addCookieJarToContext(c huma.Context, next func(huma.Context)) {
 	if j := cookieJarOf(c.Context()); j.cookieConfig != nil {
 		_, w := humago.Unwrap(c)
 		j.header = w.Header()

@@ -117,4 +117,4 @@ func Confirm(ctx context.Context, check func(context.Context) error, onDenied fu
 // Bearer returns the bearer token in an Authorization header. If there is none, it returns Unauthenticated with a hint.
 //
 // Deprecated: Use [TokenOf] on a route with NeedsToken. It also accepts the other schemes of the API.
-func Bearer(header []string) (string, error) { return defaultConventions.parseToken(header) }
+func Bearer(header []string) (string, error) { return defaultAuthAndErrorSettings.parseToken(header) }

@@ -33,7 +33,7 @@ type dispatcher struct {
 	middleware http.Handler
 	// cors is the policy for the routes of modules. It holds nil if there is none.
 	cors        atomic.Pointer[CORS]
-	conventions *apiConventions
+	conventions *authAndErrorSettings
 	// customConventions is true if the program has customized how tokens are accepted or errors are written. Only then are these
 	// settings put into every request's context, which costs an allocation.
 	customConventions bool
@@ -69,8 +69,8 @@ func (d *dispatcher) serve(rw http.ResponseWriter, r *http.Request) {
 			defer d.admission.Leave(ticket)
 		}
 	}
-	r = r.WithContext(d.observer.begin(w, r))
-	defer d.observer.end(w, r)
+	r = r.WithContext(d.observer.beginRequest(w, r))
+	defer d.observer.endRequest(w, r)
 	defer d.recoverPanic(w, r)
 	if d.middleware != nil {
 		d.serveThroughMiddleware(w, r)
@@ -145,7 +145,7 @@ func (d *dispatcher) checkHeadLimits(r *http.Request) *Problem {
 		d.metrics.countRefusal(l)
 		return newProblem(r.Context(), httpStatus, fmt.Sprintf(format, maximum)).withHint("the limit is " + d.limits.Describe()[l].Setting)
 	}
-	switch fields, bytes := headerSize(r); {
+	switch fields, bytes := headerCountAndSize(r); {
 	case len(r.RequestURI) > d.limits.MaxURL:
 		return exceeded(limitURL, http.StatusRequestURITooLong, "the request's target is over %d bytes", d.limits.MaxURL)
 	case fields > d.limits.MaxHeaderFields:
@@ -157,8 +157,8 @@ func (d *dispatcher) checkHeadLimits(r *http.Request) *Problem {
 	}
 }
 
-// headerSize returns the number of a request's header fields, and their size in HTTP/1.1 form. It does not count Host.
-func headerSize(r *http.Request) (fields, bytes int) {
+// headerCountAndSize returns the number of a request's header fields, and their size in HTTP/1.1 form. It does not count Host.
+func headerCountAndSize(r *http.Request) (fields, bytes int) {
 	for name, values := range r.Header {
 		fields += len(values)
 		for _, v := range values {
@@ -187,7 +187,7 @@ func (d *dispatcher) serveUnmatched(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	allow := allowedMethods(r, func(probe *http.Request) bool {
-		return d.table.matches(probe) || d.proxyRouter != nil && d.proxyRouter.Find(probe) != nil
+		return d.table.hasRouteFor(probe) || d.proxyRouter != nil && d.proxyRouter.Find(probe) != nil
 	})
 	if len(allow) == 0 {
 		d.rejectNoRoute(w, r, "see /docs for the routes")
@@ -242,7 +242,7 @@ func (d *dispatcher) recoverPanic(w *response, r *http.Request) {
 		if w.state.abortCode == "" {
 			w.state.abortCode = codeAborted
 		}
-		if w.exchange != nil && w.exchange.EndedBy(httpserver.SlowReader) {
+		if w.exchange != nil && w.exchange.WasAbortedFor(httpserver.SlowReader) {
 			w.state.reason = "the client did not read the response (write_timeout: " + describeStallLimit(httpserver.MaxResponseStall) + ")"
 		}
 		panic(http.ErrAbortHandler)
@@ -294,7 +294,7 @@ func (d *dispatcher) resumeAfterMiddleware(w http.ResponseWriter, r *http.Reques
 	p, ok := r.Context().Value(middlewareCallKey{}).(*middlewareCall)
 	if !ok {
 		r = d.conventions.attachToRequest(r)
-		writeProblem(w, r, d.conventions.errors.logAndConvert(r.Context(), status.Wrap(errContextReplaced)))
+		writeProblem(w, r, d.conventions.errors.logAndConvertToProblem(r.Context(), status.Wrap(errContextReplaced)))
 		return
 	}
 	r = r.WithContext(r.Context()) // a copy, because later steps change its fields

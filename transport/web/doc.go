@@ -28,9 +28,9 @@
 //     [Guard]'s rate limits, the roles, [Surface.Middleware] (middleware.go), reading the body (body.go) and the Guard's concurrency limits.
 //   - Huma fills and validates the input struct. The closure in addRoute then calls the function that the module passed to [Add], and
 //     converts an error into a [Problem] (problem.go).
-//   - routeTable.encodeResponse encodes the output or the problem, and huma writes it. response.begin adds the CORS, cache and
+//   - routeTable.encodeResponse encodes the output or the problem, and huma writes it. response.prepareHeaders adds the CORS, cache and
 //     connection headers just before the status is sent.
-//   - As the calls return, routeChain.measureRequest counts the request, and requestObserver.end ends the span and records the request.
+//   - As the calls return, routeChain.measureRequest counts the request, and requestObserver.endRequest ends the span and records the request.
 //
 // A step that rejects a request sends the error with writeProblem (errors.go), and the later steps do not run.
 package web

@@ -50,7 +50,7 @@ func writeProblem(w http.ResponseWriter, r *http.Request, p *Problem) {
 		writeGRPC(w, p)
 		return
 	}
-	d := conventionsOf(r.Context())
+	d := authAndErrorSettingsOf(r.Context())
 	if d.errors.isCustom() {
 		if s := findWriter[*problemConverter](w); s != nil {
 			s.passThrough = true
@@ -72,9 +72,9 @@ type errorWriter struct {
 // isCustom reports whether the program has chosen its own format.
 func (ew errorWriter) isCustom() bool { return ew.format.body != nil }
 
-// logAndConvert converts an error into a Problem, and logs the cause of an internal error. The cause is not logged twice: errors from
+// logAndConvertToProblem converts an error into a Problem, and logs the cause of an internal error. The cause is not logged twice: errors from
 // calls to modules arrive here with their cause already logged and removed.
-func (ew errorWriter) logAndConvert(ctx context.Context, err error) *Problem {
+func (ew errorWriter) logAndConvertToProblem(ctx context.Context, err error) *Problem {
 	p := ProblemOf(ctx, err)
 	if e, isStatus := errors.AsType[*status.Error](p.cause); p.hiddenCauses != nil {
 		ew.log.ErrorContext(ctx, "request failed", "err", fmt.Errorf("%w: %w", p.cause, p.hiddenCauses))
@@ -90,7 +90,7 @@ func (ew errorWriter) logAndConvert(ctx context.Context, err error) *Problem {
 // reject sends the error response for a request that was refused before it reached the route's handler.
 func (ew errorWriter) reject(c huma.Context, err error) {
 	r, w := humago.Unwrap(c)
-	writeProblem(w, r, ew.logAndConvert(c.Context(), err))
+	writeProblem(w, r, ew.logAndConvertToProblem(c.Context(), err))
 }
 
 // prepareResponse sets the headers of an error response and returns its body.
@@ -241,15 +241,15 @@ func (pc *problemConverter) sendBuffer() {
 	pc.status = 0
 }
 
-// finish converts a buffered error response to the API's format, and sends it. It is called when the handler has returned.
-func (pc *problemConverter) finish(r *http.Request, cv *apiConventions) {
+// sendConvertedError converts a buffered error response to the API's format, and sends it. It is called when the handler has returned.
+func (pc *problemConverter) sendConvertedError(r *http.Request, cv *authAndErrorSettings) {
 	if pc.status == 0 {
 		return
 	}
 	var p Problem
 	if json.Unmarshal(pc.buffer.Bytes(), &p) == nil && p.Type == blankProblemType && p.Code != "" { // converts only documents that WriteProblem made
 		p.Status = pc.status
-		if p.Status == http.StatusUnauthorized && pc.Header().Get("WWW-Authenticate") == defaultConventions.authChallenge() {
+		if p.Status == http.StatusUnauthorized && pc.Header().Get("WWW-Authenticate") == defaultAuthAndErrorSettings.authChallenge() {
 			p.GetHeaders().Set("WWW-Authenticate", cv.authChallenge())
 		}
 		pc.Header().Del("Content-Length")

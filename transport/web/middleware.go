@@ -14,9 +14,9 @@ import (
 	"holon/transport/status"
 )
 
-// suspendedChain remembers how to continue serving a request, while the request passes through a module's own middleware
+// middlewareContinuation remembers how to continue serving a request, while the request passes through a module's own middleware
 // (Surface.Middleware).
-type suspendedChain struct {
+type middlewareContinuation struct {
 	operation *huma.Operation
 	next      func(huma.Context)
 	// request is the request before the middleware, and wildcards are the names of its path values.
@@ -27,20 +27,20 @@ type suspendedChain struct {
 	state atomic.Pointer[requestState]
 }
 
-type suspendedChainKey struct{}
+type middlewareContinuationKey struct{}
 
 var wildcardPattern = regexp.MustCompile(`\{(\w+)`)
 
-// middlewareStep adapts a module's own net/http middleware (Surface.Middleware) so that it can run as huma middleware of a route.
-func middlewareStep(middleware http.Handler, route Route) func(huma.Context, func(huma.Context)) {
+// asHumaMiddleware adapts a module's own net/http middleware (Surface.Middleware) so that it can run as huma middleware of a route.
+func asHumaMiddleware(middleware http.Handler, route Route) func(huma.Context, func(huma.Context)) {
 	var wildcards []string
 	for _, found := range wildcardPattern.FindAllStringSubmatch(route.Path, -1) {
 		wildcards = append(wildcards, found[1])
 	}
 	return func(c huma.Context, next func(huma.Context)) {
 		r, w := humago.Unwrap(c)
-		s := &suspendedChain{operation: c.Operation(), next: next, request: r, wildcards: wildcards}
-		middleware.ServeHTTP(w, r.WithContext(context.WithValue(c.Context(), suspendedChainKey{}, s)))
+		s := &middlewareContinuation{operation: c.Operation(), next: next, request: r, wildcards: wildcards}
+		middleware.ServeHTTP(w, r.WithContext(context.WithValue(c.Context(), middlewareContinuationKey{}, s)))
 		if result := s.state.Load(); result != nil {
 			state := requestStateOf(w)
 			state.subject, state.reason, state.denialCode = cmp.Or(result.subject, state.subject), cmp.Or(result.reason, state.reason), cmp.Or(result.denialCode, state.denialCode)
@@ -52,10 +52,10 @@ var errContextReplaced = errors.New("an HTTP middleware replaced the request's c
 
 // resumeAfterModuleMiddleware is the inner handler of a module's own middleware (Surface.Middleware). It runs the route's remaining
 // steps, with the request and the writer that the middleware has passed on.
-func (cv *apiConventions) resumeAfterModuleMiddleware(w http.ResponseWriter, r *http.Request) {
-	s, ok := r.Context().Value(suspendedChainKey{}).(*suspendedChain)
+func (cv *authAndErrorSettings) resumeAfterModuleMiddleware(w http.ResponseWriter, r *http.Request) {
+	s, ok := r.Context().Value(middlewareContinuationKey{}).(*middlewareContinuation)
 	if !ok {
-		writeProblem(w, r, cv.errors.logAndConvert(r.Context(), status.Wrap(errContextReplaced)))
+		writeProblem(w, r, cv.errors.logAndConvertToProblem(r.Context(), status.Wrap(errContextReplaced)))
 		return
 	}
 	r = r.WithContext(r.Context()) // a copy, because later steps change its fields

@@ -48,9 +48,9 @@ func newRequestObserver(p Params) requestObserver {
 	return o
 }
 
-// begin assigns the request's ID and starts its trace. The returned context also holds the journal, which lists the request's calls to
+// beginRequest assigns the request's ID and starts its trace. The returned context also holds the journal, which lists the request's calls to
 // modules.
-func (o *requestObserver) begin(w *response, r *http.Request) context.Context {
+func (o *requestObserver) beginRequest(w *response, r *http.Request) context.Context {
 	state := &w.state
 	state.start, state.route = time.Now(), routestats.NoRoute
 	id, _ := uuid.NewV7() // sorts by time; without randomness it is the nil UUID, and the request is served anyway
@@ -66,8 +66,8 @@ func (o *requestObserver) begin(w *response, r *http.Request) context.Context {
 	return ctx
 }
 
-// end ends the request's span, logs the request and records it. It is the last step of a request, and also runs during a panic.
-func (o *requestObserver) end(w *response, r *http.Request) {
+// endRequest ends the request's span, logs the request and records it. It is the last step of a request, and also runs during a panic.
+func (o *requestObserver) endRequest(w *response, r *http.Request) {
 	state, httpStatus := &w.state, w.reportedStatus()
 	if httpStatus == 0 && state.abortCode == "" {
 		httpStatus = http.StatusOK // net/http is about to send this status
@@ -133,7 +133,7 @@ func newRequestRecord(state *requestState, r *http.Request, httpStatus int) Requ
 	case state.abortCode != "":
 		out.Code = state.abortCode
 	case out.Code == "" && httpStatus >= http.StatusBadRequest:
-		out.Code = defaultCode(httpStatus) // huma's own errors do not reach the journal
+		out.Code = defaultErrorCode(httpStatus) // huma's own errors do not reach the journal
 	}
 	out.Calls, out.MoreCalls = state.journal.Calls()
 	return out

@@ -25,8 +25,8 @@ type Admission interface {
 	// Come waits until the node has capacity for a request, and reports whether the request may proceed. Unless ticket is 0, the API
 	// passes it to Leave when the admitted request ends. draining is closed when the server begins to drain, and all requests may then
 	// proceed.
-	Come(says AdmissionHints, leaving <-chan struct{}) (at int64, ok bool)
-	Leave(at int64)
+	Come(hints AdmissionHints, draining <-chan struct{}) (ticket int64, admitted bool)
+	Leave(ticket int64)
 }
 
 // AdmissionHints helps to decide which requests to serve first under overload. The hints come from headers that have not been verified

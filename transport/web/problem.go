@@ -85,7 +85,7 @@ func ProblemOf(ctx context.Context, err error) *Problem {
 	}
 	if headersErr, ok := asUnlessWrappedByStatus[huma.HeadersError](err); ok {
 		for name, values := range errorHeader(headersErr) {
-			if name = http.CanonicalHeaderKey(name); name != "Www-Authenticate" || !slices.Equal(values, []string{defaultConventions.authChallenge()}) {
+			if name = http.CanonicalHeaderKey(name); name != "Www-Authenticate" || !slices.Equal(values, []string{defaultAuthAndErrorSettings.authChallenge()}) {
 				// Leave out huma's default WWW-Authenticate challenge, since the API may use another scheme.
 				p.GetHeaders()[name] = slices.Clone(values)
 			}
@@ -113,7 +113,7 @@ func problemFromStatus(ctx context.Context, e *status.Error) *Problem {
 		p.GetHeaders().Set("Retry-After", after)
 	}
 	if fault := e.Details[status.DetailTokenFault]; fault != "" {
-		p.GetHeaders().Set("WWW-Authenticate", conventionsOf(ctx).authChallengeWith(challengeParams(fault, e)))
+		p.GetHeaders().Set("WWW-Authenticate", authAndErrorSettingsOf(ctx).authChallengeWith(challengeParams(fault, e)))
 		p.denialReason = e.Message
 		if why := e.Unwrap(); why != nil {
 			p.denialReason += ": " + why.Error()
@@ -133,9 +133,9 @@ func newProblem(ctx context.Context, httpStatus int, detail string) *Problem {
 		p.Title = "Client Closed Request"
 	}
 	if httpStatus == http.StatusUnauthorized {
-		p.GetHeaders().Set("WWW-Authenticate", conventionsOf(ctx).authChallenge())
+		p.GetHeaders().Set("WWW-Authenticate", authAndErrorSettingsOf(ctx).authChallenge())
 	}
-	p.Code = defaultCode(httpStatus)
+	p.Code = defaultErrorCode(httpStatus)
 	if id := trace.SpanContextFromContext(ctx).TraceID(); id.IsValid() {
 		p.TraceID = id.String()
 	}
@@ -148,9 +148,9 @@ func (p *Problem) withHint(hint string) *Problem {
 	return p
 }
 
-// defaultCode returns the error code for an HTTP status. That is the name of the matching status.Code, or else the status text in
+// defaultErrorCode returns the error code for an HTTP status. That is the name of the matching status.Code, or else the status text in
 // snake_case, as for 415.
-func defaultCode(httpStatus int) string {
+func defaultErrorCode(httpStatus int) string {
 	if c := status.FromHTTP(httpStatus); c.HTTP() == httpStatus {
 		return c.String()
 	}

@@ -79,7 +79,7 @@ func (d *dispatcher) findProxyRoute(r *http.Request) *ProxyRoute {
 		announced := r.WithContext(r.Context())
 		announced.Method = r.Header.Get("Access-Control-Request-Method")
 		p := d.proxyRouter.Find(announced)
-		if p != nil && p.CORS != nil || p == nil && d.cors.Load() != nil && d.table.matches(announced) {
+		if p != nil && p.CORS != nil || p == nil && d.cors.Load() != nil && d.table.hasRouteFor(announced) {
 			return p
 		}
 	}
@@ -122,7 +122,7 @@ func (d *dispatcher) serveProxyRoute(w *response, r *http.Request, p *ProxyRoute
 	}
 	s := &problemConverter{ResponseWriter: w}
 	p.Handler.ServeHTTP(s, r)
-	s.finish(r, d.conventions)
+	s.sendConvertedError(r, d.conventions)
 }
 
 // serveModule serves a request with the routes of the named module only.

@@ -166,7 +166,7 @@ func (r *Recorder) Await(traceID string) (result <-chan Request, stop func()) {
 	}
 	r.waiters[traceID] = ch
 	r.waiterCount.Add(1)
-	return ch, func() { r.takeWaiter(traceID) }
+	return ch, func() { r.takeTraceWaiter(traceID) }
 }
 
 // takeWaiterForContext removes and returns the channel that Await has registered for the context's trace ID. Usually there is none,
@@ -175,11 +175,11 @@ func (r *Recorder) takeWaiterForContext(ctx context.Context) chan<- Request {
 	if r.waiterCount.Load() == 0 {
 		return nil
 	}
-	return r.takeWaiter(trace.SpanContextFromContext(ctx).TraceID().String())
+	return r.takeTraceWaiter(trace.SpanContextFromContext(ctx).TraceID().String())
 }
 
-// takeWaiter removes and returns the channel that Await has registered for a trace ID, or nil if there is none.
-func (r *Recorder) takeWaiter(traceID string) chan<- Request {
+// takeTraceWaiter removes and returns the channel that Await has registered for a trace ID, or nil if there is none.
+func (r *Recorder) takeTraceWaiter(traceID string) chan<- Request {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	ch := r.waiters[traceID]

@@ -48,7 +48,7 @@ func (w *response) WriteHeader(code int) {
 		code = int(w.statusOverride)
 	}
 	if code != http.StatusContinue && w.status < 200 && w.status != http.StatusSwitchingProtocols {
-		w.begin(code) // may run again, because an informational status precedes the final one
+		w.prepareHeaders(code) // may run again, because an informational status precedes the final one
 	}
 	w.ResponseWriter.WriteHeader(code)
 }
@@ -56,7 +56,7 @@ func (w *response) WriteHeader(code int) {
 // Write begins the response with status 200 if it has not begun yet.
 func (w *response) Write(p []byte) (int, error) {
 	if w.status == 0 {
-		w.begin(http.StatusOK)
+		w.prepareHeaders(http.StatusOK)
 	}
 	return w.ResponseWriter.Write(p)
 }
@@ -64,14 +64,14 @@ func (w *response) Write(p []byte) (int, error) {
 // FlushError sends the buffered data, which also begins the response. http.ResponseController calls it.
 func (w *response) FlushError() error {
 	if w.status == 0 {
-		w.begin(http.StatusOK)
+		w.prepareHeaders(http.StatusOK)
 	}
 	return http.NewResponseController(w.ResponseWriter).Flush()
 }
 
-// begin records the status, and makes the last changes to the headers before they are sent. These concern CORS, caching, cookies and
+// prepareHeaders records the status, and makes the last changes to the headers before they are sent. These concern CORS, caching, cookies and
 // whether the connection stays open.
-func (w *response) begin(code int) {
+func (w *response) prepareHeaders(code int) {
 	w.status = code
 	w.sampling.ResponseBegins(code)
 	if w.cors != nil && code >= http.StatusOK {

@@ -31,7 +31,7 @@ type routeTable struct {
 	mux         *http.ServeMux
 	huma        huma.API
 	routes      []*RouteInfo
-	conventions *apiConventions
+	conventions *authAndErrorSettings
 	limits      Limits
 	log         *slog.Logger
 	chains      *chainConfig
@@ -91,9 +91,9 @@ type optionalRoute struct {
 	mount      func()
 }
 
-// mount adds the routes of all modules. Huma and the mux panic on an invalid route. mount returns such a panic as an error that names
+// addModuleRoutes adds the routes of all modules. Huma and the mux panic on an invalid route. addModuleRoutes returns such a panic as an error that names
 // the module.
-func (t *routeTable) mount(a *API, surfaces []Surface, prefixes []string) (err error) {
+func (t *routeTable) addModuleRoutes(a *API, surfaces []Surface, prefixes []string) (err error) {
 	defer func() {
 		if r := recover(); r != nil {
 			err = fmt.Errorf("mount the routes of module %q: %v", t.module, r)
@@ -150,7 +150,7 @@ func patternsConflict(r Route, pattern string) (conflict bool) {
 // the module's handler fn.
 func addRoute[In, Out any](t *routeTable, r Route, fn func(context.Context, *In) (*Out, error)) {
 	if err := r.validate(); err != nil {
-		panic(err) // mount returns it as an error
+		panic(err) // addModuleRoutes returns it as an error
 	}
 	r.Timeout, r.MaxBody = cmp.Or(r.Timeout, t.limits.RequestTimeout), cmp.Or(r.MaxBody, t.limits.MaxBody)
 	body, takesJSON := reflect.TypeFor[In]().FieldByName("Body")
@@ -192,7 +192,7 @@ func addRoute[In, Out any](t *routeTable, r Route, fn func(context.Context, *In)
 			err = errKeyIgnored
 		}
 		if err != nil {
-			return nil, routeError{t.conventions.errors.logAndConvert(ctx, err)}
+			return nil, routeError{t.conventions.errors.logAndConvertToProblem(ctx, err)}
 		}
 		return out, nil
 	})
@@ -203,8 +203,8 @@ func addRoute[In, Out any](t *routeTable, r Route, fn func(context.Context, *In)
 	t.routes = append(t.routes, info)
 }
 
-// matches reports whether the mux has a route for the request, other than the fallback.
-func (t *routeTable) matches(r *http.Request) bool {
+// hasRouteFor reports whether the mux has a route for the request, other than the fallback.
+func (t *routeTable) hasRouteFor(r *http.Request) bool {
 	_, pattern := t.mux.Handler(r)
 	return pattern != "/" && pattern != ""
 }
@@ -224,7 +224,7 @@ func (t *routeTable) encodeResponse(c huma.Context, httpStatus string, body any)
 		for _, name := range []string{"Cache-Control", "Content-Encoding", "Content-Length", "ETag", "Expires", "Last-Modified"} {
 			w.Header().Del(name) // these headers describe the discarded body
 		}
-		p = t.conventions.errors.logAndConvert(c.Context(), status.Wrap(fmt.Errorf("encode the response: %w", err)))
+		p = t.conventions.errors.logAndConvertToProblem(c.Context(), status.Wrap(fmt.Errorf("encode the response: %w", err)))
 	}
 	resp := w.(*response)
 	if p.denialReason != "" {

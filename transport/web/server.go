@@ -39,7 +39,7 @@ func NewServer(h http.Handler, l Limits, log *slog.Logger) *Server {
 		handler.conventions, handler.metrics = d.conventions, d.metrics
 		d.metrics.server.Store(s)
 	} else {
-		handler.conventions, handler.metrics = &defaultConventions, newServerMetrics()
+		handler.conventions, handler.metrics = &defaultAuthAndErrorSettings, newServerMetrics()
 	}
 	return s
 }
@@ -58,7 +58,7 @@ func (s *Server) InFlight() int { return s.server.InFlight() }
 func (s *Server) Connections() int { return s.server.Connections() }
 
 // Full reports whether Limits.MaxConns connections are open, so that the next client must wait.
-func (s *Server) Full() bool { return s.server.Full() }
+func (s *Server) Full() bool { return s.server.AtConnectionLimit() }
 
 // StartDrain makes clients move to a new connection. HTTP/2 clients get a GOAWAY at once, and HTTP/1.1 clients get Connection: close
 // with their next response. Streams end. The server still accepts requests and connections. The earlier StartDrain is called before
@@ -88,7 +88,7 @@ type serverHandler struct {
 	// servesAPI is true if the handler is an API. Only then may an error response suggest changing a setting of the gateway.
 	servesAPI   bool
 	maxConns    int
-	conventions *apiConventions
+	conventions *authAndErrorSettings
 	metrics     *serverMetrics
 	fullWarning rate.Sometimes
 	log         *slog.Logger
@@ -115,7 +115,7 @@ func (h *serverHandler) Serve(rw http.ResponseWriter, r *http.Request, x *httpse
 	w := &response{ResponseWriter: rw, exchange: x}
 	h.handler.ServeHTTP(w, r)
 	if w.status == 0 {
-		w.begin(http.StatusOK) // net/http is about to send this status
+		w.prepareHeaders(http.StatusOK) // net/http is about to send this status
 	}
 }
 

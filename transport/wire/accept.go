@@ -93,7 +93,7 @@ func (s *Server) markHandshakeDone(nc net.Conn) {
 	}
 }
 
-func (s *Server) forgetConn(nc net.Conn) {
+func (s *Server) untrackConn(nc net.Conn) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	delete(s.conns, nc)
@@ -102,7 +102,7 @@ func (s *Server) forgetConn(nc net.Conn) {
 // serveConn authenticates an accepted connection, performs the handshake, and then serves calls until the connection ends.
 func (s *Server) serveConn(nc net.Conn) {
 	accepted := nc
-	defer s.forgetConn(accepted)
+	defer s.untrackConn(accepted)
 	nc, err := s.authenticate(nc)
 	l := newFramedConn(nc, s.params.Limits, s.params.Metrics)
 	var prefix []byte
@@ -110,7 +110,7 @@ func (s *Server) serveConn(nc net.Conn) {
 		prefix, err = readMagic(nc)
 	}
 	if err == nil && string(prefix) != magic {
-		err = s.serveOtherProtocol(nc, prefix, func() { s.forgetConn(accepted) })
+		err = s.serveOtherProtocol(nc, prefix, func() { s.untrackConn(accepted) })
 		if err == nil {
 			return // ServerParams.Other owns the connection now
 		}
@@ -165,14 +165,14 @@ func readMagic(nc net.Conn) ([]byte, error) {
 			return prefix[:got], nil
 		}
 		if err != nil {
-			return nil, magicReadError(err, got)
+			return nil, classifyOpeningBytesError(err, got)
 		}
 	}
 	return prefix[:], nil
 }
 
-// magicReadError classifies an error from reading the protocol's opening bytes. bytesRead is how many of them had arrived.
-func magicReadError(err error, bytesRead int) error {
+// classifyOpeningBytesError classifies an error from reading the protocol's opening bytes. bytesRead is how many of them had arrived.
+func classifyOpeningBytesError(err error, bytesRead int) error {
 	switch {
 	case errors.Is(err, os.ErrDeadlineExceeded):
 		return refusalf(reasonSlowHandshake, "the peer did not begin the handshake in time")
@@ -195,8 +195,8 @@ const forbiddenResponseFormat = "HTTP/1.1 403 Forbidden\r\nContent-Type: text/pl
 // serveOtherProtocol handles a connection that does not begin with this protocol's opening bytes. prefix holds the bytes read so far.
 //
 // It either returns an error that refuses the connection, or passes the connection to ServerParams.Other. In that case it first calls
-// forget, so that Server.Close does not close the connection.
-func (s *Server) serveOtherProtocol(nc net.Conn, prefix []byte, forget func()) error {
+// untrackConn, so that Server.Close does not close the connection.
+func (s *Server) serveOtherProtocol(nc net.Conn, prefix []byte, untrackConn func()) error {
 	opening := string(prefix)
 	switch {
 	case len(opening) > len(magicPrefix) && strings.HasPrefix(opening, magicPrefix):
@@ -209,7 +209,7 @@ func (s *Server) serveOtherProtocol(nc net.Conn, prefix []byte, forget func()) e
 		if err := nc.SetDeadline(time.Time{}); err != nil {
 			return err
 		}
-		forget()
+		untrackConn()
 		s.params.Other(&trust.Peeked{Conn: nc, First: prefix})
 		return nil
 	case opening[0] >= 'A' && opening[0] <= 'Z':
@@ -263,13 +263,13 @@ func (s *Server) checkPeer(nc net.Conn, h Hello) error {
 	return nil
 }
 
-// serveCalls serves the calls of a peer until the connection ends and all handlers have returned. renewals is the value of s.renewals
+// serveCalls serves the calls of a peer until the connection ends and all handlers have returned. renewalsAtHandshake is the value of s.renewals
 // before the handshake. If it has changed since, this node's description may be outdated, and the peer must reconnect.
-func (s *Server) serveCalls(l *framedConn, hello Hello, renewals int) {
+func (s *Server) serveCalls(l *framedConn, hello Hello, renewalsAtHandshake int) {
 	conn := &serverConn{framedConn: l, exec: s.exec, hello: hello, connectedAt: time.Now(), names: newStringInterner(), identity: trust.PeerOf(l.nc), calls: make(map[uint64]*callTask)}
 	conn.start()
 	s.params.Metrics.acceptedConns.Add(1)
-	s.addPeer(conn, renewals)
+	s.addPeer(conn, renewalsAtHandshake)
 	conn.readLoop()
 	s.params.Metrics.acceptedConns.Add(-1)
 	conn.cancelAllCalls()

@@ -87,9 +87,9 @@ func (t *callTable) has(id uint64) bool {
 	return t.byID[id] != nil
 }
 
-// setReport stores a copy of the encoded list of calls that the remote handler has made. That list arrives just before the response.
+// setCallTree stores a copy of the encoded list of calls that the remote handler has made. That list arrives just before the response.
 // The copy is made under the lock, because a canceled call's memory could otherwise be reused meanwhile.
-func (t *callTable) setReport(id uint64, report []byte) {
+func (t *callTable) setCallTree(id uint64, report []byte) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if call := t.byID[id]; call != nil {

@@ -125,7 +125,7 @@ func (c *Conn) Call(ctx context.Context, r *Request, decode func(body []byte) er
 	call.repeatable = r.Repeatable
 	id, err := c.send(ctx, r, call)
 	if err != nil {
-		c.recycle(call)
+		c.recycleCall(call)
 		return err
 	}
 	select {
@@ -133,7 +133,7 @@ func (c *Conn) Call(ctx context.Context, r *Request, decode func(body []byte) er
 	case <-ctx.Done():
 		if c.calls.take(id) != nil {
 			c.out.enqueue(kindCancel, id, nil)
-			c.recycle(call)
+			c.recycleCall(call)
 			return status.From(ctx.Err())
 		}
 		<-call.done // another goroutine has just taken the call, and will complete it
@@ -144,7 +144,7 @@ func (c *Conn) Call(ctx context.Context, r *Request, decode func(body []byte) er
 	if err = call.err; err == nil {
 		err = decode(call.body)
 	}
-	c.recycle(call)
+	c.recycleCall(call)
 	return err
 }
 
@@ -171,7 +171,7 @@ func (c *Conn) send(ctx context.Context, r *Request, call *pendingCall) (id uint
 	if err := c.lockWriter(ctx, c.limits.Pending); err != nil {
 		return 0, err
 	}
-	id, err = c.register(call)
+	id, err = c.registerCall(call)
 	if err != nil {
 		c.out.unlockAndFlush(true)
 		return 0, err
@@ -200,7 +200,7 @@ func (c *Conn) sendLarge(ctx context.Context, head, body []byte, call *pendingCa
 		}
 		switch {
 		case id == 0:
-			if id, err = c.register(call); err != nil {
+			if id, err = c.registerCall(call); err != nil {
 				c.out.unlockAndFlush(false)
 				return 0, err
 			}
@@ -251,9 +251,9 @@ func (c *Conn) lockWriter(ctx context.Context, maxPendingBytes int) error {
 
 var errTooManyCalls = errors.New("too many calls are open on this connection")
 
-// register records a call as waiting for its response, and returns the call's new id. The caller holds the frame writer's lock, so
+// registerCall records a call as waiting for its response, and returns the call's new id. The caller holds the frame writer's lock, so
 // that calls are sent in the order of their ids.
-func (c *Conn) register(call *pendingCall) (id uint64, err error) {
+func (c *Conn) registerCall(call *pendingCall) (id uint64, err error) {
 	if c.goingAway.Load() {
 		return 0, c.notSentError(WhyGoing, errGoingAway)
 	}
@@ -268,8 +268,8 @@ func (c *Conn) notSentError(why string, err error) error {
 	return &NotSentError{Peer: c.name, Why: why, Err: err}
 }
 
-// recycle returns a call to the pool. No other goroutine may still use the call.
-func (c *Conn) recycle(call *pendingCall) {
+// recycleCall returns a call to the pool. No other goroutine may still use the call.
+func (c *Conn) recycleCall(call *pendingCall) {
 	call.body, call.header, call.err, call.report = reusableBuffer(call.body), reusableBuffer(call.header), nil, nil
 	c.callPool.Put(call)
 }

@@ -43,7 +43,7 @@ func (c *Conn) handleFrame(f frame, arriving partialMessages) error {
 	case kindError:
 		return c.handleError(f, arriving)
 	case kindReport:
-		c.calls.setReport(f.id, f.payload)
+		c.calls.setCallTree(f.id, f.payload)
 	case kindGoAway:
 		c.handleGoAway(f.id)
 	case kindPing:
@@ -59,7 +59,7 @@ func (c *Conn) handleFrame(f frame, arriving partialMessages) error {
 func (c *Conn) handleReply(f frame, arriving partialMessages) error {
 	m := arriving[f.id]
 	if m != nil {
-		if err := arriving.end(f.id, m, f.payload); err != nil {
+		if err := arriving.finishMessage(f.id, m, f.payload); err != nil {
 			return err
 		}
 	}
@@ -88,11 +88,11 @@ func (c *Conn) handleChunk(f frame, arriving partialMessages) error {
 	}
 	m := arriving[f.id]
 	if m == nil {
-		if m, err = arriving.begin(f.id, total, c.calls.has(f.id), time.Time{}); err != nil {
+		if m, err = arriving.startMessage(f.id, total, c.calls.has(f.id), time.Time{}); err != nil {
 			return err
 		}
 	}
-	return m.add(total, piece)
+	return m.appendChunk(total, piece)
 }
 
 // handleError completes a call with the server's error. An error frame with id 0 concerns the whole connection, and ends it.

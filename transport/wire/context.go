@@ -62,8 +62,8 @@ func (c *callContext) Value(key any) any {
 	return inner.Value(key)
 }
 
-// stop cancels the context.
-func (c *callContext) stop() {
+// cancelContext cancels the context.
+func (c *callContext) cancelContext() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	switch {

@@ -46,7 +46,7 @@ func (e *NotSentError) Unwrap() error { return e.Err }
 // As converts the error to a *status.Error with the code Unavailable. That code guarantees that the call has not run, so it can be
 // retried.
 func (e *NotSentError) As(target any) bool {
-	return asStatus(target, status.New(status.Unavailable, "peer_unavailable", "the node that should answer could not take the call").
+	return assignStatusError(target, status.New(status.Unavailable, "peer_unavailable", "the node that should answer could not take the call").
 		With(status.DetailRetryAfter, "1").WithCause(e.Err))
 }
 
@@ -64,11 +64,11 @@ func (e *LostError) Unwrap() error { return e.Err }
 
 // As converts the error to a *status.Error with the code Unavailable. Its reason, "reply_lost", distinguishes it from a NotSentError.
 func (e *LostError) As(target any) bool {
-	return asStatus(target, status.New(status.Unavailable, "reply_lost",
+	return assignStatusError(target, status.New(status.Unavailable, "reply_lost",
 		"the connection was lost before the answer; the work may or may not have been done").WithCause(e.Err))
 }
 
-func asStatus(target any, e *status.Error) bool {
+func assignStatusError(target any, e *status.Error) bool {
 	t, ok := target.(**status.Error)
 	if ok {
 		*t = e

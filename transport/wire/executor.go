@@ -60,8 +60,8 @@ func (e *callExecutor) stop() {
 	e.workers.Wait()
 }
 
-// recycle clears a task and returns it to the pool. The task keeps its buffers unless they are large.
-func (e *callExecutor) recycle(t *callTask) {
+// recycleTask clears a task and returns it to the pool. The task keeps its buffers unless they are large.
+func (e *callExecutor) recycleTask(t *callTask) {
 	t.conn, t.ctx, t.request = nil, nil, Request{}
 	t.body = reusableBuffer(t.body)
 	t.canceled.Store(false)
@@ -90,7 +90,7 @@ type callTask struct {
 // reused.
 func (t *callTask) cancel() {
 	t.canceled.Store(true)
-	t.ctx.stop()
+	t.ctx.cancelContext()
 }
 
 // errHandlerExited is the error of a call whose handler called runtime.Goexit.
@@ -100,7 +100,7 @@ var errHandlerExited = errors.New("the handler did not return")
 func (t *callTask) run() {
 	err := errHandlerExited
 	defer func() {
-		t.ctx.stop()
+		t.ctx.cancelContext()
 		t.respond(err)
 		t.finish()
 	}()
@@ -145,14 +145,14 @@ func (t *callTask) respond(err error) {
 func (t *callTask) sendFrame(k frameKind, payload []byte) {
 	out := t.conn.out
 	if ok, _ := out.lockWhenQueueBelow(nil, out.maxPending); ok {
-		out.pending = appendFrame(t.appendReport(out.pending), k, t.id, payload)
+		out.pending = appendFrame(t.appendCallTreeFrame(out.pending), k, t.id, payload)
 		out.unlockAndFlush(true)
 	}
 }
 
-// appendReport appends a frame that lists the calls which the handler has made. It does nothing if there is no list, or if the list
+// appendCallTreeFrame appends a frame that lists the calls which the handler has made. It does nothing if there is no list, or if the list
 // was already sent. The frame goes just before the response, so that one write sends both.
-func (t *callTask) appendReport(b []byte) []byte {
+func (t *callTask) appendCallTreeFrame(b []byte) []byte {
 	report := t.request.Report
 	if len(report) == 0 || len(report) > maxFramePayload {
 		return b
@@ -180,7 +180,7 @@ func (t *callTask) sendLargeReply() {
 		if ok, _ := out.lockWhenQueueBelow(nil, maxPendingBeforeChunk); !ok {
 			return
 		}
-		out.pending, ended = chunks.appendNextFrame(t.appendReport(out.pending), kindReply)
+		out.pending, ended = chunks.appendNextFrame(t.appendCallTreeFrame(out.pending), kindReply)
 		out.unlockAndFlush(false)
 	}
 }
@@ -195,7 +195,7 @@ func (t *callTask) finish() {
 	conn.mu.Lock()
 	delete(conn.calls, t.id)
 	conn.unlockAndCloseIfDrained()
-	conn.exec.recycle(t)
+	conn.exec.recycleTask(t)
 	conn.tasks.Done()
 }
 

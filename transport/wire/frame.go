@@ -92,9 +92,9 @@ func (r *frameReader) next() (frame, error) {
 	}
 }
 
-// readOpeningFrame reads the first frame of a connection, which must be a hello or an error. Unlike later frames, it gets a newly
+// readHandshakeFrame reads the first frame of a connection, which must be a hello or an error. Unlike later frames, it gets a newly
 // allocated payload.
-func (r *frameReader) readOpeningFrame() (frame, error) {
+func (r *frameReader) readHandshakeFrame() (frame, error) {
 	var head [frameHeadSize]byte
 	if n, err := io.ReadFull(r.in, head[:]); err != nil {
 		return frame{}, unexpectedEOF(err, n)
@@ -125,7 +125,7 @@ func unexpectedEOF(err error, bytesRead int) error {
 // readHello reads the peer's description of itself, the first frame of the handshake. It fails if the two nodes have no protocol
 // version in common. If the peer has sent an error frame instead, readHello returns that error.
 func (r *frameReader) readHello(ownRelease string) (Hello, error) {
-	f, err := r.readOpeningFrame()
+	f, err := r.readHandshakeFrame()
 	if err != nil {
 		return Hello{}, err
 	}
@@ -202,9 +202,9 @@ func parseChunk(payload []byte) (total int, piece []byte, err error) {
 	return int(size), payload[chunkPrefixSize:], nil
 }
 
-// begin starts to collect a message that arrives in chunks. It allocates the whole message at once, so the caller must have checked
+// startMessage starts to collect a message that arrives in chunks. It allocates the whole message at once, so the caller must have checked
 // total against the size limits.
-func (p partialMessages) begin(id uint64, total int, keep bool, now time.Time) (*partialMessage, error) {
+func (p partialMessages) startMessage(id uint64, total int, keep bool, now time.Time) (*partialMessage, error) {
 	if len(p) >= maxChunkedMessages {
 		return nil, malformedf("more than %d messages in chunks at once", maxChunkedMessages)
 	}
@@ -216,8 +216,8 @@ func (p partialMessages) begin(id uint64, total int, keep bool, now time.Time) (
 	return m, nil
 }
 
-// add appends the data of a frame. It fails if total differs from that of the first chunk, or if the data exceeds it.
-func (m *partialMessage) add(total int, piece []byte) error {
+// appendChunk appends the data of a frame. It fails if total differs from that of the first chunk, or if the data exceeds it.
+func (m *partialMessage) appendChunk(total int, piece []byte) error {
 	m.received += len(piece)
 	if total != m.total || m.received > m.total {
 		return malformedf("chunks that do not match the declared size of their message")
@@ -228,11 +228,11 @@ func (m *partialMessage) add(total int, piece []byte) error {
 	return nil
 }
 
-// end adds the last chunk to the message m, and removes m from the messages that are still arriving. It fails if the message is
+// finishMessage adds the last chunk to the message m, and removes m from the messages that are still arriving. It fails if the message is
 // incomplete.
-func (p partialMessages) end(id uint64, m *partialMessage, piece []byte) error {
+func (p partialMessages) finishMessage(id uint64, m *partialMessage, piece []byte) error {
 	delete(p, id)
-	if err := m.add(m.total, piece); err != nil {
+	if err := m.appendChunk(m.total, piece); err != nil {
 		return err
 	}
 	if m.received != m.total {

@@ -50,11 +50,11 @@ func fuzzChunk(fr frame, arriving partialMessages) {
 	}
 	m := arriving[fr.id]
 	if m == nil {
-		if m, err = arriving.begin(fr.id, total, total < 1<<16, time.Time{}); err != nil {
+		if m, err = arriving.startMessage(fr.id, total, total < 1<<16, time.Time{}); err != nil {
 			return
 		}
 	}
-	if m.add(total, piece) == nil && len(m.body) > m.total {
+	if m.appendChunk(total, piece) == nil && len(m.body) > m.total {
 		panic("more than was announced")
 	}
 }

@@ -111,8 +111,8 @@ func appendList(b []byte, tag byte, list []string) []byte {
 	return b
 }
 
-// parseCallHeader resets r, fills it from a call's header, and returns the time left until the deadline. It interns names in n.
-func parseCallHeader(b []byte, r *Request, n *stringInterner) (timeLeft time.Duration, err error) {
+// parseCallHeader resets r, fills it from a call's header, and returns the time left until the deadline. It interns the names.
+func parseCallHeader(b []byte, r *Request, interner *stringInterner) (timeLeft time.Duration, err error) {
 	*r, timeLeft = Request{}, noDeadline
 	var state []byte
 	for len(b) > 0 {
@@ -123,21 +123,21 @@ func parseCallHeader(b []byte, r *Request, n *stringInterner) (timeLeft time.Dur
 		}
 		switch tag {
 		case headerMethod:
-			r.Method = n.intern(value)
+			r.Method = interner.intern(value)
 		case headerCaller:
-			r.Caller = n.intern(value)
+			r.Caller = interner.intern(value)
 		case headerSubject:
 			r.Principal.Subject = string(value)
 		case headerRoles:
-			r.Principal.Roles, err = n.internList(value)
+			r.Principal.Roles, err = interner.internList(value)
 		case headerScopes:
-			r.Principal.Scopes, err = n.internList(value)
+			r.Principal.Scopes, err = interner.internList(value)
 		case headerKey:
 			r.Principal.Key = string(value)
 		case headerSignature:
 			r.Word.Text = string(value)
 		case headerSigner:
-			r.Word.By = n.internLong(value)
+			r.Word.By = interner.internLongString(value)
 		case headerTimeLeft:
 			timeLeft, err = parseTimeLeft(value)
 		case headerTrace:
@@ -229,9 +229,9 @@ func (n *stringInterner) intern(b []byte) string {
 	return s
 }
 
-// internLong returns b as a string, and reuses the previous result if it is equal. It is for certificate chains, which are long and
+// internLongString returns b as a string, and reuses the previous result if it is equal. It is for certificate chains, which are long and
 // rarely differ between calls.
-func (n *stringInterner) internLong(b []byte) string {
+func (n *stringInterner) internLongString(b []byte) string {
 	if string(b) != n.lastLongText {
 		n.lastLongText = string(b)
 	}

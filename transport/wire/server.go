@@ -180,10 +180,10 @@ func (s *Server) Close() error {
 
 // addPeer registers a connection after its handshake. During the handshake, the server may have begun to drain or told all peers to
 // reconnect. The new peer has missed that notice, so addPeer sends it now.
-func (s *Server) addPeer(p *serverConn, renewals int) {
+func (s *Server) addPeer(p *serverConn, renewalsAtHandshake int) {
 	s.mu.Lock()
 	s.peers[p] = struct{}{}
-	draining, outdated := s.draining, s.renewals != renewals
+	draining, outdated := s.draining, s.renewals != renewalsAtHandshake
 	s.mu.Unlock()
 	if draining {
 		p.goAway()

@@ -80,7 +80,7 @@ func (c *serverConn) handleFrame(f frame, arriving partialMessages) error {
 func (c *serverConn) handleCall(f frame, arriving partialMessages) error {
 	m := arriving[f.id]
 	if m != nil {
-		if err := arriving.end(f.id, m, f.payload); err != nil {
+		if err := arriving.finishMessage(f.id, m, f.payload); err != nil {
 			c.releaseCapacity(m)
 			return err
 		}
@@ -110,14 +110,14 @@ func (c *serverConn) handleChunk(f frame, arriving partialMessages) error {
 			return err
 		}
 		keep := c.reserveCapacity(f.id, total)
-		if m, err = arriving.begin(f.id, total, keep, time.Now()); err != nil {
+		if m, err = arriving.startMessage(f.id, total, keep, time.Now()); err != nil {
 			if keep {
 				c.exec.heldBytes.Add(-int64(total))
 			}
 			return err
 		}
 	}
-	return m.add(total, piece)
+	return m.appendChunk(total, piece)
 }
 
 // acceptCallID checks that a new call's id is higher than all earlier ids. drop is true if the call comes too late, after the server
@@ -175,7 +175,7 @@ func (c *serverConn) startCall(id uint64, message []byte, ownsMessage bool, arri
 	}
 	if err != nil || timeLeft == 0 {
 		c.exec.heldBytes.Add(-size)
-		c.exec.recycle(t)
+		c.exec.recycleTask(t)
 		if err == nil {
 			c.out.enqueue(kindError, id, appendError(nil, errDeadlinePassed, false))
 		}

@@ -11,16 +11,16 @@ import (
 	"sync/atomic"
 )
 
-// briefContext is the context of a handler that is expected to make at most one call.
-type briefContext struct {
+// skipCallSiteContext is the context of a handler that is expected to make at most one call.
+type skipCallSiteContext struct {
 	context.Context
 	called atomic.Bool
 }
 
-type briefKey struct{}
+type skipCallSiteKey struct{}
 
-func (b *briefContext) Value(key any) any {
-	if key == (briefKey{}) {
+func (b *skipCallSiteContext) Value(key any) any {
+	if key == (skipCallSiteKey{}) {
 		return b
 	}
 	return b.Context.Value(key)
@@ -30,11 +30,11 @@ func (b *briefContext) Value(key any) any {
 // goroutine. Finding them is the main cost of recording a call, and they are needed only to order several calls.
 //
 // The handlers that package rpc calls with this context get such a context too.
-func Brief(ctx context.Context) context.Context { return &briefContext{Context: ctx} }
+func Brief(ctx context.Context) context.Context { return &skipCallSiteContext{Context: ctx} }
 
 // IsBrief reports whether ctx is marked for cheaper recording of calls, which omits the source line of a handler's first call. [Brief]
 // sets that mark.
-func IsBrief(ctx context.Context) bool { return ctx.Value(briefKey{}) != nil }
+func IsBrief(ctx context.Context) bool { return ctx.Value(skipCallSiteKey{}) != nil }
 
 // Origin is the source line and the goroutine from which a call to a module was made. Both appear in the tree of calls that is
 // recorded for a request.
@@ -48,7 +48,7 @@ type Origin struct {
 // OriginOf returns the source line and the goroutine from which the current call to a module is made. Package rpc calls it on the
 // caller's goroutine.
 func OriginOf(ctx context.Context) Origin {
-	b, isBrief := ctx.Value(briefKey{}).(*briefContext)
+	b, isBrief := ctx.Value(skipCallSiteKey{}).(*skipCallSiteContext)
 	o := Origin{Brief: isBrief}
 	if !isBrief || b.called.Swap(true) {
 		o.Site, o.Goroutine = findCallSite()

@@ -36,9 +36,9 @@ type Recorder struct {
 	journal *contract.Journal
 }
 
-// Begin starts recording the calls that a handler makes. It returns the context to pass to that handler.
-func Begin(ctx context.Context, now time.Time, brief bool) (context.Context, Recorder) {
-	if brief {
+// StartRecording starts recording the calls that a handler makes. It returns the context to pass to that handler.
+func StartRecording(ctx context.Context, now time.Time, skipFirstCallSite bool) (context.Context, Recorder) {
+	if skipFirstCallSite {
 		ctx = Brief(ctx)
 	}
 	ctx, journal := contract.WithJournal(ctx, now)

@@ -43,8 +43,8 @@ type Sampler struct {
 	measured, toSkip, resumeAt atomic.Int64
 }
 
-// ShouldMeasure reports whether to sample a request, that is, to record its calls to modules. now is when the request began.
-func (s *Sampler) ShouldMeasure(now time.Time) bool {
+// ShouldSample reports whether to sample a request, that is, to record its calls to modules. now is when the request began.
+func (s *Sampler) ShouldSample(now time.Time) bool {
 	at := int64(now.Sub(epoch))
 	if s.toSkip.Load() > 0 && at < s.resumeAt.Load() {
 		s.toSkip.Add(-1)

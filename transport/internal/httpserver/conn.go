@@ -64,7 +64,7 @@ func (c *conn) Read(p []byte) (int, error) {
 		at = phaseReadingHeaders
 	}
 	if at == phaseReadingHeaders && err != nil && errors.Is(err, os.ErrDeadlineExceeded) {
-		c.exchange.fail(SlowHeaders)
+		c.exchange.recordFailure(SlowHeaders)
 	}
 	return n, err
 }
@@ -88,7 +88,7 @@ func (c *conn) readBody(p []byte) (int, error) {
 	n, err := c.Conn.Read(p)
 	c.exchange.bodyBudget.recordTransfer(n, time.Since(start))
 	if err != nil && errors.Is(err, os.ErrDeadlineExceeded) && !c.hasReadDeadline.Load() {
-		c.exchange.fail(SlowBody)
+		c.exchange.recordFailure(SlowBody)
 	}
 	return n, err
 }
@@ -116,7 +116,7 @@ func (c *conn) writeChunk(p []byte) (int, error) {
 	n, err := c.Conn.Write(p)
 	c.exchange.responseBudget.recordTransfer(n, time.Since(start))
 	if err != nil && errors.Is(err, os.ErrDeadlineExceeded) {
-		c.exchange.fail(SlowReader)
+		c.exchange.recordFailure(SlowReader)
 	}
 	return n, err
 }
@@ -139,7 +139,7 @@ func (c *conn) SetReadDeadline(t time.Time) error {
 	c.deadlineMu.Lock()
 	defer c.deadlineMu.Unlock()
 	c.hasReadDeadline.Store(!t.IsZero() && c.currentPhase() == phaseReadingBody)
-	c.advancePhaseOnDeadline(t.IsZero())
+	c.inferPhaseFromDeadline(t.IsZero())
 	return c.Conn.SetReadDeadline(t)
 }
 
@@ -222,10 +222,10 @@ func (c *conn) beginRequest(hasBody bool) {
 	c.setPhase(phaseResponding)
 }
 
-// advancePhaseOnDeadline updates the progress of the current request whenever net/http sets a read deadline. On a reused connection,
+// inferPhaseFromDeadline updates the progress of the current request whenever net/http sets a read deadline. On a reused connection,
 // net/http sets one deadline for the first four bytes of a request, and another for the headers. On a new connection it sets only the
 // deadline for the headers.
-func (c *conn) advancePhaseOnDeadline(deadlineCleared bool) {
+func (c *conn) inferPhaseFromDeadline(deadlineCleared bool) {
 	switch now := c.currentPhase(); {
 	case now == phaseIdle:
 		c.setPhase(phaseAwaitingRequest)

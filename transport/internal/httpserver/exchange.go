@@ -16,7 +16,7 @@ type Exchange struct {
 	// bodyBudget and responseBudget limit how long the server waits for the client to send the body and to read the response. For a
 	// streaming request, each chunk gets the full time again. That does not apply while net/http discards an unread body after the
 	// response has begun.
-	bodyBudget, responseBudget timeBudget
+	bodyBudget, responseBudget clientTimeBudget
 	// chunkTimeout is how long each chunk of a streaming request's body may take. It is 0 for other requests.
 	chunkTimeout time.Duration
 	responded    atomic.Bool
@@ -68,8 +68,8 @@ func (x *Exchange) ClientWaitTimes() (body, response time.Duration) {
 	return time.Duration(x.bodyBudget.waited.Load()), time.Duration(x.responseBudget.waited.Load())
 }
 
-// EndedBy reports whether the request was refused or aborted for the reason c.
-func (x *Exchange) EndedBy(c Cause) bool { return x.cause.Load() == uint32(c) }
+// WasAbortedFor reports whether the request was refused or aborted for the reason c.
+func (x *Exchange) WasAbortedFor(c Cause) bool { return x.cause.Load() == uint32(c) }
 
 // PrepareHeader sets or removes the response headers that concern the connection. Call it before each status is written.
 func (x *Exchange) PrepareHeader(h http.Header, httpStatus int) {
@@ -89,7 +89,7 @@ func (x *Exchange) PrepareHeader(h http.Header, httpStatus int) {
 	if final && !x.duplex {
 		x.responded.Store(true)
 	}
-	if x.server.draining.Load() || final && x.conn.bodyPending() {
+	if x.server.draining.Load() || final && x.conn.isDuplexBodyArriving() {
 		h.Set("Connection", "close")
 	}
 }
@@ -111,9 +111,9 @@ func (x *Exchange) responseDeadline(now time.Time) time.Time {
 	return until
 }
 
-// fail records why the request was refused or aborted. Only the first cause is reported to the Handler. With HTTP/1.1, it also marks
+// recordFailure records why the request was refused or aborted. Only the first cause is reported to the Handler. With HTTP/1.1, it also marks
 // the connection as failed.
-func (x *Exchange) fail(c Cause) {
+func (x *Exchange) recordFailure(c Cause) {
 	first := x.cause.CompareAndSwap(0, uint32(c))
 	if x.conn != nil {
 		first = requestPhase(x.conn.phase.Swap(uint32(phaseFailed))) != phaseFailed
@@ -141,10 +141,10 @@ const (
 	NoTimeout = 10 * 365 * 24 * time.Hour
 )
 
-// timeBudget is the time that a client has left to send a body or to read a response. It shrinks only while the server waits for the
+// clientTimeBudget is the time that a client has left to send a body or to read a response. It shrinks only while the server waits for the
 // client, and each transferred byte restores a little, up to max. The total wait is thus at most max plus size / MinBytesPerSecond
 // seconds.
-type timeBudget struct {
+type clientTimeBudget struct {
 	max, remaining time.Duration
 	// until is the current deadline.
 	until time.Time
@@ -153,18 +153,18 @@ type timeBudget struct {
 }
 
 // reset gives the client of a new request its full waiting time, maxStall.
-func (b *timeBudget) reset(maxStall time.Duration) {
+func (b *clientTimeBudget) reset(maxStall time.Duration) {
 	b.refill(maxStall)
 	b.until = time.Time{}
 	b.waited.Store(0)
 }
 
 // refill resets the time for which the client may stall to maxStall. A stream calls it for each new chunk.
-func (b *timeBudget) refill(maxStall time.Duration) { b.max, b.remaining = maxStall, maxStall }
+func (b *clientTimeBudget) refill(maxStall time.Duration) { b.max, b.remaining = maxStall, maxStall }
 
 // deadline returns the deadline for the next transfer, and whether it has changed. To keep updates rare, the deadline moves only by a
 // second or more.
-func (b *timeBudget) deadline(now time.Time) (until time.Time, changed bool) {
+func (b *clientTimeBudget) deadline(now time.Time) (until time.Time, changed bool) {
 	until = now.Add(b.remaining)
 	if until.Sub(b.until) < time.Second {
 		return b.until, false
@@ -175,7 +175,7 @@ func (b *timeBudget) deadline(now time.Time) (until time.Time, changed bool) {
 
 // recordTransfer subtracts the duration of a read or write from the client's remaining time, and adds time for the bytes that were
 // transferred.
-func (b *timeBudget) recordTransfer(byteCount int, elapsed time.Duration) {
+func (b *clientTimeBudget) recordTransfer(byteCount int, elapsed time.Duration) {
 	b.waited.Add(int64(elapsed))
 	b.remaining = min(b.max, b.remaining-elapsed+time.Duration(byteCount)*time.Second/MinBytesPerSecond)
 }

@@ -15,8 +15,8 @@ import (
 	"holon/transport/internal/linger"
 )
 
-// newHTTP1 returns the http.Server for HTTP/1.1 connections.
-func newHTTP1(l Limits) *http.Server {
+// newHTTP1Server returns the http.Server for HTTP/1.1 connections.
+func newHTTP1Server(l Limits) *http.Server {
 	h := &http.Server{
 		Handler:           http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { ExchangeOf(r.Context()).conn.serve(w, r) }),
 		ReadHeaderTimeout: l.ReadHeaderTimeout,
@@ -45,7 +45,7 @@ func (c *conn) serve(w http.ResponseWriter, r *http.Request) {
 		c.switchToHTTP2(w)
 		return
 	case c.negotiatedHTTP2:
-		c.exchange.fail(Malformed)
+		c.exchange.recordFailure(Malformed)
 		panic(http.ErrAbortHandler) // the client negotiated HTTP/2, and would not understand an HTTP/1.1 response
 	case preface && c.server.tls == nil:
 		refusal.Cause = UnwantedHTTP2
@@ -55,15 +55,17 @@ func (c *conn) serve(w http.ResponseWriter, r *http.Request) {
 		c.refused.Store(true)
 	}
 	defer func() {
-		if c.bodyPending() {
+		if c.isDuplexBodyArriving() {
 			c.bodyAbandoned.Store(true)
 		}
 	}()
 	c.server.serveRequest(w, r, &c.exchange, refusal)
 }
 
-// bodyPending reports whether the client may still be sending the body of a full-duplex request.
-func (c *conn) bodyPending() bool { return c.exchange.duplex && c.currentPhase() != phaseResponding }
+// isDuplexBodyArriving reports whether the client may still be sending the body of a full-duplex request.
+func (c *conn) isDuplexBodyArriving() bool {
+	return c.exchange.duplex && c.currentPhase() != phaseResponding
+}
 
 // onStateChange is net/http's ConnState hook. net/http reports StateIdle after every response that keeps the connection open.
 func (c *conn) onStateChange(state http.ConnState) {
@@ -115,7 +117,7 @@ func (c *conn) writeOutsideHandler(p []byte) (int, error) {
 		_ = c.Conn.SetWriteDeadline(time.Now().Add(MaxResponseStall)) // the write reports any error
 		return c.Conn.Write(p)
 	case c.negotiatedHTTP2: // the client would not understand an HTTP/1.1 response
-		c.exchange.fail(Malformed)
+		c.exchange.recordFailure(Malformed)
 		return len(p), nil
 	}
 	// Before net/http closes the connection, it reads the bytes that the client is still sending. That read needs a deadline.
@@ -126,7 +128,7 @@ func (c *conn) writeOutsideHandler(p []byte) (int, error) {
 
 // writeRefusal sends the error response for a request that could not be parsed. The Handler builds the response.
 func (c *conn) writeRefusal(to net.Conn, refusal *Refusal) error {
-	c.exchange.fail(refusal.Cause)
+	c.exchange.recordFailure(refusal.Cause)
 	w := &bufferedResponse{Response: http.Response{ProtoMajor: 1, ProtoMinor: 1, Close: true, Header: make(http.Header)}}
 	w.Header().Set("Date", time.Now().UTC().Format(http.TimeFormat))
 	blank := &http.Request{Method: http.MethodGet, URL: new(url.URL), Header: make(http.Header), Body: http.NoBody, RemoteAddr: c.RemoteAddr().String()}

@@ -37,9 +37,9 @@ func isHTTP2Preface(r *http.Request) bool {
 
 type http2ConnKey struct{}
 
-// newHTTP2 returns the http.Server for HTTP/2 connections. It has no read or write timeout, because net/http would apply such a
+// newHTTP2Server returns the http.Server for HTTP/2 connections. It has no read or write timeout, because net/http would apply such a
 // timeout to a whole body or response.
-func newHTTP2(l Limits) *http.Server {
+func newHTTP2Server(l Limits) *http.Server {
 	h := &http.Server{
 		Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			serveStream(r.Context().Value(http2ConnKey{}).(*http2Conn), w, r)
@@ -116,7 +116,7 @@ func newHTTP2Conn(c *conn, buffered []byte) *http2Conn {
 		m.stopDrainNotice = context.AfterFunc(c.server.drainCtx, m.transport.goAway)
 	}
 	m.flushTimer = time.AfterFunc(MaxResponseStall, func() {
-		c.exchange.fail(SlowReader)
+		c.exchange.recordFailure(SlowReader)
 		_ = m.Close() // net/http notices the closed connection
 	})
 	m.flushTimer.Stop()
@@ -149,7 +149,7 @@ func (h *http2Conn) onStateChange(state http.ConnState) {
 	defer h.mu.Unlock()
 	if !h.closed {
 		h.hasStreams = state != http.StateIdle
-		h.updateState()
+		h.updateIdleState()
 	}
 }
 
@@ -167,7 +167,7 @@ func (h *http2Conn) beginHandler() (admission streamAdmission, connOpen bool) {
 	if h.handlers++; h.handlers > 1 {
 		return h.conn.server.streamLimit.acquire(h.addr), true
 	}
-	h.updateState()
+	h.updateIdleState()
 	return admitStream, true
 }
 
@@ -178,7 +178,7 @@ func (h *http2Conn) endHandler() {
 		h.conn.server.streamLimit.release(h.addr)
 		return
 	}
-	h.updateState()
+	h.updateIdleState()
 }
 
 // concurrentRequests returns how many requests share the connection, at least 1.
@@ -188,9 +188,9 @@ func (h *http2Conn) concurrentRequests() int {
 	return max(h.handlers, 1)
 }
 
-// updateState updates whether the connection counts as idle, and starts or stops flushTimer. It runs when a handler or stream begins
+// updateIdleState updates whether the connection counts as idle, and starts or stops flushTimer. It runs when a handler or stream begins
 // or ends. Once a closed connection has no running handler, it stops counting towards the connection limits. The caller holds mu.
-func (h *http2Conn) updateState() {
+func (h *http2Conn) updateIdleState() {
 	h.flushTimer.Stop()
 	switch {
 	case h.handlers > 0:
@@ -215,7 +215,7 @@ func (h *http2Conn) Close() error {
 	defer h.mu.Unlock()
 	if !h.closed {
 		h.closed = true
-		h.updateState()
+		h.updateIdleState()
 	}
 	return err
 }

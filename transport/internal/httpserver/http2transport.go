@@ -39,7 +39,7 @@ type http2Transport struct {
 
 	writeMu     sync.Mutex
 	sent        frameScanner
-	writeBudget timeBudget
+	writeBudget clientTimeBudget
 
 	// goAwayDue is true once the client should get a GOAWAY frame, which stops it from starting requests.
 	goAwayDue atomic.Bool
@@ -68,7 +68,7 @@ func (t *http2Transport) receive(p []byte) (n int, err error) {
 	} else {
 		t.updateHeaderDeadline()
 		if n, err = t.conn.Conn.Read(p); errors.Is(err, os.ErrDeadlineExceeded) {
-			t.conn.exchange.fail(SlowHeaders)
+			t.conn.exchange.recordFailure(SlowHeaders)
 		}
 	}
 	t.received.scan(p[:n])

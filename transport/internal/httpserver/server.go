@@ -65,7 +65,7 @@ func New(handler Handler, l Limits, log *slog.Logger) *Server {
 	if l.MaxConns > 0 {
 		s.slots = make(chan struct{}, l.MaxConns)
 	}
-	s.http1, s.http2 = newHTTP1(l), newHTTP2(l)
+	s.http1, s.http2 = newHTTP1Server(l), newHTTP2Server(l)
 	for _, h := range []*http.Server{s.http1, s.http2} {
 		h.IdleTimeout = l.IdleTimeout
 		h.DisableGeneralOptionsHandler = true                          // otherwise net/http would respond to OPTIONS * itself
@@ -83,14 +83,14 @@ func (s *Server) EnableTLS(c *tls.Config) {
 	}
 }
 
-// Start serves on ln until Shutdown, in addition to the listeners of earlier calls. If serving on ln fails before Shutdown, died is
+// Start serves on ln until Shutdown, in addition to the listeners of earlier calls. If serving on ln fails before Shutdown, onFailure is
 // called once.
-func (s *Server) Start(ln net.Listener, died func(error)) {
+func (s *Server) Start(ln net.Listener, onFailure func(error)) {
 	limited := newLimitListener(ln, s)
 	s.listeners = append(s.listeners, limited)
 	s.serving.Go(func() {
 		if err := s.http1.Serve(limited); !s.stopping.Load() {
-			died(err)
+			onFailure(err)
 		}
 	})
 }
@@ -101,8 +101,8 @@ func (s *Server) InFlight() int { return int(s.inFlight.Load()) }
 // Connections returns how many connections are open, including idle ones.
 func (s *Server) Connections() int { return s.openConns.Count() }
 
-// Full reports whether Limits.MaxConns connections are open, so that the next client must wait.
-func (s *Server) Full() bool { return s.slots != nil && len(s.slots) == cap(s.slots) }
+// AtConnectionLimit reports whether Limits.MaxConns connections are open, so that the next client must wait.
+func (s *Server) AtConnectionLimit() bool { return s.slots != nil && len(s.slots) == cap(s.slots) }
 
 // serveRequest is the common entry point for requests of both protocols: conn.serve calls it for HTTP/1.1, and serveStream for HTTP/2.
 // It passes the request to Handler.Serve, or to Handler.Refuse if refusal is not nil.
@@ -113,7 +113,7 @@ func (s *Server) serveRequest(w http.ResponseWriter, r *http.Request, x *Exchang
 		s.handler.Serve(w, r, x)
 		return
 	}
-	x.fail(refusal.Cause)
+	x.recordFailure(refusal.Cause)
 	s.handler.Refuse(w, r, refusal)
 }
 
@@ -145,7 +145,7 @@ func (s *Server) Shutdown(ctx context.Context) error {
 	s.stopping.Store(true)
 	var err error
 	for _, ln := range s.listeners {
-		if closeErr := ln.Close(); !errors.Is(closeErr, net.ErrClosed) { // ErrClosed means that the listener failed earlier, which died has reported
+		if closeErr := ln.Close(); !errors.Is(closeErr, net.ErrClosed) { // ErrClosed means that the listener failed earlier, which onFailure has reported
 			err = errors.Join(err, closeErr)
 		}
 	}

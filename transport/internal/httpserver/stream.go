@@ -26,9 +26,9 @@ const resetDelay = 100 * time.Millisecond
 // expiredDeadline is a time in the past. As a deadline, it makes net/http abort a read or write at once.
 var expiredDeadline = time.Unix(1, 0)
 
-// stream is the ResponseWriter of an HTTP/2 request. It limits slow clients as an HTTP/1.1 connection does, but a timeout ends only
+// http2ResponseWriter is the ResponseWriter of an HTTP/2 request. It limits slow clients as an HTTP/1.1 connection does, but a timeout ends only
 // this stream and not the connection.
-type stream struct {
+type http2ResponseWriter struct {
 	http.ResponseWriter
 	conn     *http2Conn
 	exchange Exchange
@@ -62,7 +62,7 @@ func serveStream(conn *http2Conn, w http.ResponseWriter, r *http.Request) {
 	case admitStream:
 	}
 
-	s := &stream{ResponseWriter: w, conn: conn, exchange: Exchange{server: server}}
+	s := &http2ResponseWriter{ResponseWriter: w, conn: conn, exchange: Exchange{server: server}}
 	s.exchange.reset()
 	s.writeTimer.onExpire = s.abortResponse
 	defer s.writeTimer.stop()
@@ -76,7 +76,7 @@ func serveStream(conn *http2Conn, w http.ResponseWriter, r *http.Request) {
 		if s.unreadBody.Store(r.ContentLength); r.ContentLength < 0 {
 			s.unreadBody.Store(math.MaxInt64)
 		}
-		body = &streamBody{r.Body, s}
+		body = &http2RequestBody{r.Body, s}
 	}
 	*r = *r.WithContext(ctx) // in place, which saves an allocation
 	r.Body = body
@@ -105,29 +105,29 @@ func growStack(i int) byte {
 
 // abortBody cancels the request's context and makes reads of its body fail, as a missed deadline does with HTTP/1.1. The response can
 // still be sent.
-func (s *stream) abortBody(byHandler bool, cancel func()) {
+func (s *http2ResponseWriter) abortBody(byHandler bool, cancel func()) {
 	if !byHandler {
-		s.exchange.fail(SlowBody)
+		s.exchange.recordFailure(SlowBody)
 	}
 	_ = http.NewResponseController(s.ResponseWriter).SetReadDeadline(expiredDeadline) // net/http's streams always support deadlines
 	cancel()
 }
 
 // abortResponse resets the stream.
-func (s *stream) abortResponse(bool) {
-	s.exchange.fail(SlowReader)
+func (s *http2ResponseWriter) abortResponse(bool) {
+	s.exchange.recordFailure(SlowReader)
 	_ = http.NewResponseController(s.ResponseWriter).SetWriteDeadline(expiredDeadline) // net/http's streams always support deadlines
 }
 
 // WriteHeader sends the status, and records whether it is an error.
-func (s *stream) WriteHeader(httpStatus int) {
+func (s *http2ResponseWriter) WriteHeader(httpStatus int) {
 	s.isError = s.isError || httpStatus >= http.StatusBadRequest
 	s.ResponseWriter.WriteHeader(httpStatus)
 }
 
 // Write sends a part of the response, and fails if the client stalls or reads too slowly. The requests of a connection share its
 // bandwidth, so each needs only its share of the minimum throughput.
-func (s *stream) Write(p []byte) (sent int, err error) {
+func (s *http2ResponseWriter) Write(p []byte) (sent int, err error) {
 	if s.exceedsContentLength(len(p)) {
 		return 0, http.ErrContentLength
 	}
@@ -151,7 +151,7 @@ func (s *stream) Write(p []byte) (sent int, err error) {
 
 // exceedsContentLength counts more bytes as written, and reports whether the total exceeds the response's Content-Length. With HTTP/2,
 // net/http would send some of the excess.
-func (s *stream) exceedsContentLength(newBytes int) bool {
+func (s *http2ResponseWriter) exceedsContentLength(newBytes int) bool {
 	if s.written == 0 {
 		s.contentLength = math.MaxInt64
 		if declared := s.Header()["Content-Length"]; len(declared) > 0 {
@@ -165,7 +165,7 @@ func (s *stream) exceedsContentLength(newBytes int) bool {
 }
 
 // FlushError sends the buffered bytes. It fails if the client stalls or reads too slowly.
-func (s *stream) FlushError() error {
+func (s *http2ResponseWriter) FlushError() error {
 	start := time.Now()
 	s.writeTimer.setWaitDeadline(s.exchange.responseDeadline(start))
 	err := http.NewResponseController(s.ResponseWriter).Flush()
@@ -184,27 +184,27 @@ func asNetError(err error) error {
 }
 
 // SetReadDeadline sets a deadline that replaces the server's own limit on slow clients for the rest of the body.
-func (s *stream) SetReadDeadline(t time.Time) error {
+func (s *http2ResponseWriter) SetReadDeadline(t time.Time) error {
 	s.readTimer.setHandlerDeadline(t)
 	return nil
 }
 
 // SetWriteDeadline sets a deadline that replaces the server's own limit on slow clients for the whole response.
-func (s *stream) SetWriteDeadline(t time.Time) error {
+func (s *http2ResponseWriter) SetWriteDeadline(t time.Time) error {
 	s.writeTimer.setHandlerDeadline(t)
 	return nil
 }
 
 // Unwrap lets http.ResponseController find the other methods of net/http's writer.
-func (s *stream) Unwrap() http.ResponseWriter { return s.ResponseWriter }
+func (s *http2ResponseWriter) Unwrap() http.ResponseWriter { return s.ResponseWriter }
 
-// streamBody reads the body of an HTTP/2 request. A read fails if the client stalls or sends too slowly.
-type streamBody struct {
+// http2RequestBody reads the body of an HTTP/2 request. A read fails if the client stalls or sends too slowly.
+type http2RequestBody struct {
 	io.ReadCloser
-	stream *stream
+	stream *http2ResponseWriter
 }
 
-func (b *streamBody) Read(p []byte) (int, error) {
+func (b *http2RequestBody) Read(p []byte) (int, error) {
 	s, start := b.stream, time.Now()
 	until, _ := s.exchange.bodyDeadline(start)
 	s.readTimer.setWaitDeadline(until)

@@ -12,10 +12,10 @@ import (
 // numbers give the same bytes.
 func Malformed(rng *rand.Rand, routes ...string) []byte {
 	if rng.IntN(20) == 0 {
-		return []byte(pick(rng, nonHTTPOpenings()))
+		return []byte(pick(rng, nonHTTPFirstBytes()))
 	}
 	method, target, _ := strings.Cut(pick(rng, routes), " ")
-	m := &message{method: method, target: target, version: "HTTP/1.1", eol: "\r\n", headers: []string{"Host: x"}}
+	m := &rawRequest{method: method, target: target, version: "HTTP/1.1", eol: "\r\n", headers: []string{"Host: x"}}
 	if method != "GET" && method != "DELETE" {
 		m.headers = append(m.headers, "Content-Type: application/json")
 		m.body = garbageBody(rng)
@@ -34,14 +34,14 @@ func Malformed(rng *rand.Rand, routes ...string) []byte {
 		}
 		return raw
 	case 2: // appends bytes of another protocol
-		return append(raw, pick(rng, nonHTTPOpenings())...)
+		return append(raw, pick(rng, nonHTTPFirstBytes())...)
 	default:
 		return raw
 	}
 }
 
-// message holds the parts of a request before it is encoded.
-type message struct {
+// rawRequest holds the parts of a request before it is encoded.
+type rawRequest struct {
 	method, target, version, eol string
 	headers                      []string
 	body                         string
@@ -49,7 +49,7 @@ type message struct {
 	framed bool
 }
 
-func (m *message) bytes() []byte {
+func (m *rawRequest) bytes() []byte {
 	var b bytes.Buffer
 	b.WriteString(m.method + " " + m.target + " " + m.version + m.eol)
 	for _, h := range m.headers {
@@ -62,14 +62,14 @@ func (m *message) bytes() []byte {
 	return b.Bytes()
 }
 
-func (m *message) addFraming(headers ...string) {
+func (m *rawRequest) addBodyLengthHeaders(headers ...string) {
 	m.headers, m.framed = append(m.headers, headers...), true
 }
 
 func pick[T any](rng *rand.Rand, from []T) T { return from[rng.IntN(len(from))] }
 
-// nonHTTPOpenings returns the first bytes that clients of other protocols send.
-func nonHTTPOpenings() []string {
+// nonHTTPFirstBytes returns the first bytes that clients of other protocols send.
+func nonHTTPFirstBytes() []string {
 	return []string{
 		"\x16\x03\x01\x02\x00\x01\x00\x01\xfc\x03\x03" + strings.Repeat("\xa5", 200), // TLS
 		"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\x00\x00\x00\x04\x00\x00\x00\x00\x00",       // HTTP/2

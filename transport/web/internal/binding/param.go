@@ -43,7 +43,7 @@ func (params Params) Check(r *http.Request) error {
 		if values := p.normalize(source[p.name], bare); bare || !slices.Equal(values, source[p.name]) {
 			source[p.name], rewrite = values, rewrite || p.in == "query"
 		}
-		if fault := p.check(r, source); fault != "" {
+		if fault := p.validationMessage(r, source); fault != "" {
 			return status.New(status.Invalid, "", "validation failed").WithField(p.in+"."+p.name, fault)
 		}
 	}
@@ -99,8 +99,8 @@ func hasDistinctValues(values []string) bool {
 	return slices.ContainsFunc(values, func(v string) bool { return v != values[0] })
 }
 
-// check returns a message if the parameter is invalid, and "" otherwise. It covers only the mistakes that huma would miss.
-func (p param) check(r *http.Request, source url.Values) string {
+// validationMessage returns a message if the parameter is invalid, and "" otherwise. It covers only the mistakes that huma would miss.
+func (p param) validationMessage(r *http.Request, source url.Values) string {
 	if p.in == "form" && r.MultipartForm.File[p.name] != nil {
 		return "expected text, not a file" // huma would count the field as given, leave it empty and not validate it
 	}
@@ -113,7 +113,7 @@ func (p param) check(r *http.Request, source url.Values) string {
 			return "expected the first value not to be empty" // huma would drop all values
 		case p.unsupported && source.Get(name) != "":
 			return "the route cannot read this parameter"
-		case mayOverflow(p.item) && slices.ContainsFunc(strings.Split(strings.Join(values, ","), ","), p.overflows):
+		case mayOverflow(p.item) && slices.ContainsFunc(strings.Split(strings.Join(values, ","), ","), p.isOutOfRange):
 			return "expected number in the range of " + p.item.Kind().String()
 		}
 	}
@@ -126,8 +126,8 @@ func mayOverflow(t reflect.Type) bool {
 	return isNumber(t) && (t.Bits() < 64 || t.Kind() == reflect.Float64)
 }
 
-// overflows reports whether a number is not finite, or beyond the range of the parameter's type.
-func (p param) overflows(text string) bool {
+// isOutOfRange reports whether a number is not finite, or beyond the range of the parameter's type.
+func (p param) isOutOfRange(text string) bool {
 	n, _ := strconv.ParseFloat(text, 64) // exact for 32-bit integers; huma itself refuses text that is not a number
 	zero := reflect.Zero(p.item)
 	return math.IsNaN(n) || math.IsInf(n, 0) || p.item.Kind() == reflect.Float32 && math.IsInf(float64(float32(n)), 0) ||

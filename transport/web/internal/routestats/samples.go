@@ -89,7 +89,7 @@ func hasSiblingCalls(t contract.Tree) bool {
 
 // add stores a sampled request. It also passes the number of recorded calls to the sampler, which may then skip some requests to limit
 // the overhead.
-func (s *sampleSet) add(module string, sample Sample, brief bool) {
+func (s *sampleSet) add(module string, sample Sample, skippedCallSites bool) {
 	calls := sample.Tree.Count()
 	s.sampler.RecordCost(sample.Time, sample.Took, calls)
 	s.mu.Lock()
@@ -105,7 +105,7 @@ func (s *sampleSet) add(module string, sample Sample, brief bool) {
 		*list = slices.Delete(*list, 0, 1)
 	}
 	*list, s.kept.Module = append(*list, sample), module
-	if calls > s.largestCalls || calls == s.largestCalls && !brief {
+	if calls > s.largestCalls || calls == s.largestCalls && !skippedCallSites {
 		s.kept.Largest, s.largestCalls = sample, calls
 	}
 }
@@ -158,7 +158,7 @@ func (s *Sampling) End(httpStatus int) {
 // StartSampling begins to sample a request, whose calls to modules are collected in journal. It returns nil if journal is nil, or if
 // the route has taken enough samples for now.
 func (r *Route) StartSampling(ctx context.Context, journal *contract.Journal, start time.Time, module string, mayStream bool) *Sampling {
-	if journal == nil || !r.samples.sampler.ShouldMeasure(start) && !journal.Measured() {
+	if journal == nil || !r.samples.sampler.ShouldSample(start) && !journal.Measured() {
 		return nil
 	}
 	brief := !journal.Measured() && r.samples.canSkipCallSites() // a test's own journal always gets the full tree

@@ -103,7 +103,7 @@ type Route struct {
 	usualCount prometheus.Counter
 	durations  prometheus.Histogram
 	inFlight   prometheus.Gauge
-	recent     recentRate
+	recent     recentRateCounter
 	errors     atomic.Uint64
 	// requests and totalNanos hold the number of requests and their total duration. The histogram has both too, but is too expensive
 	// to read every second.

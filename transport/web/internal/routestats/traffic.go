@@ -90,19 +90,19 @@ func quantile(h *dto.Histogram, q float64) float64 {
 	return from * 1000
 }
 
-// recentRate counts the events of the current and the previous minute, without a lock.
-type recentRate struct{ minute, current, previous atomic.Int64 }
+// recentRateCounter counts the events of the current and the previous minute, without a lock.
+type recentRateCounter struct{ minute, current, previous atomic.Int64 }
 
 const secondsPerMinute = int64(time.Minute / time.Second)
 
 // add counts one event. If two goroutines see the minute change at the same time, a count may be lost, which is acceptable.
-func (r *recentRate) add(at time.Time) {
+func (r *recentRateCounter) add(at time.Time) {
 	r.advanceToMinute(at.Unix() / secondsPerMinute)
 	r.current.Add(1)
 }
 
 // advanceToMinute starts a new count if the minute has changed. minute is the current time in minutes since the Unix epoch.
-func (r *recentRate) advanceToMinute(minute int64) {
+func (r *recentRateCounter) advanceToMinute(minute int64) {
 	switch was := r.minute.Load(); {
 	case was == minute || !r.minute.CompareAndSwap(was, minute):
 	case was == minute-1:
@@ -115,7 +115,7 @@ func (r *recentRate) advanceToMinute(minute int64) {
 
 // rate returns the events per second over the last 60 seconds. It adds to the current minute's count a proportional part of the
 // previous minute's.
-func (r *recentRate) rate(at time.Time) float64 {
+func (r *recentRateCounter) rate(at time.Time) float64 {
 	r.advanceToMinute(at.Unix() / secondsPerMinute)
 	secondsLeft := float64(secondsPerMinute - at.Unix()%secondsPerMinute)
 	return math.Round(100*(float64(r.current.Load())+float64(r.previous.Load())*secondsLeft/float64(secondsPerMinute))/float64(secondsPerMinute)) / 100

@@ -14,7 +14,7 @@ import (
 func TestRecentRate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		<-time.After(time.Until(time.Now().Truncate(time.Minute).Add(time.Minute)))
-		var r recentRate
+		var r recentRateCounter
 		for range 300 { // five a second
 			r.add(time.Now())
 			<-time.After(200 * time.Millisecond)
