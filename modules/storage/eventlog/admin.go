@@ -21,18 +21,19 @@ type adminStore struct {
 	deliveries *deliveryWriter
 }
 
-// List returns the state of each delivery that matches the filter, with one entry per event and subscriber. The newest event comes
-// first. Within an event, its subscribers at the time of publishing come first, and then its unfinished replays. Finished replays are
-// not listed.
+// List returns the state of each delivery that matches the filter, with one entry per event and subscriber.
 //
-// The last event's entries are always complete, so the result may exceed f.Limit. To get the next page, set f.Before to that event's
-// id.
+// The newest event comes first. Each event has an entry for each of its original subscribers, followed by its unfinished replays
+// (deliveries that were requested again later). Finished replays are not listed.
+//
+// The entries of one event are never split across pages, so the result may exceed f.Limit. To get the next page, set f.Before to the
+// id of the last event.
 //
 // A delivery that no longer exists is listed as Delivered, even if an operator has dropped it. The exception is a dropped delivery to
-// an outlet (a broker or webhook), which is listed as Dropped until the event is replayed.
+// a broker or webhook, which is listed as Dropped until the event is replayed.
 //
-// A filter by time finds only events whose time is within an hour of the timestamp in their id. That holds for all events, unless the
-// clock was set back by more.
+// A filter by time finds only events whose time is within an hour of the timestamp in their id. All events are, unless the clock was
+// set back by more than an hour.
 func (a *adminStore) List(ctx context.Context, f events.Filter) (entries []events.Entry, err error) {
 	if f.Limit <= 0 {
 		f.Limit = math.MaxInt
@@ -46,8 +47,9 @@ func (a *adminStore) List(ctx context.Context, f events.Filter) (entries []event
 	return entries, wrapError(err, "list events")
 }
 
-// selectEntries lists waiting, retrying or parked deliveries with their events. It starts from the table deliveries, which is small
-// even if there are millions of events. The inner query applies the limit: the result ends with the event of match number $9 + 1.
+// selectEntries lists the unfinished deliveries with their events. It starts from the table of deliveries, which is small even if
+// there are millions of events. $9 is the page size: the inner query finds match number $9 + 1, and the result ends with that match's
+// event.
 var selectEntries = logSQL.addPerEngine(
 	`SELECT d.event, coalesce(e.topic, ''), d.key, coalesce(e.version, 0), coalesce(e.schema, 0),
 		coalesce(e.time, 0), coalesce(e.trace, ''), coalesce(e.cause, ''),
@@ -82,11 +84,11 @@ const (
 )
 
 var (
-	// selectEventPage reads the next batch of events that match a filter, newest first. A filter by subscriber matches an event that
-	// was published to that subscriber, or that is being replayed to it.
+	// selectEventPage reads the next batch of events that match a filter, newest first. A filter by subscriber matches the events that
+	// were published to that subscriber, or are being delivered to it again.
 	//
-	// If the filter selects the state Delivered, the SQLite text skips events without a finished delivery. A long backlog would
-	// otherwise produce many batches without a match. On PostgreSQL, listByEvent discards such events itself.
+	// For the state Delivered, the SQLite statement skips events without a finished delivery. A long backlog would otherwise produce
+	// many batches without a match. On PostgreSQL, the Go code discards such events instead.
 	selectEventPage = logSQL.addPerEngine(
 		`SELECT id, topic, key, version, schema, time, trace, cause, subscribers FROM events
 			WHERE `+eventFilterSQLite+` AND ($7 = '' OR instr(',' || subscribers || ',', ',' || $7 || ',')
@@ -111,8 +113,9 @@ const (
 	// empty. A finished delivery is deleted, so the condition looks for a missing row.
 	hasFinishedDelivery = `(id, CASE $7 WHEN '' THEN 1 + length(subscribers) - length(replace(subscribers, ',', '')) ELSE 1 END)
 			NOT IN (SELECT event, count(*) FROM deliveries WHERE replay = '' AND $7 IN ('', subscriber) GROUP BY event)`
-	// isOutlet is an SQL condition for subscribers that forward events to a broker or webhook. Only their dropped deliveries are
-	// listed as dropped. Those of other subscribers are listed as delivered, as in earlier releases.
+	// isOutlet is an SQL condition for subscribers that forward events to a broker or webhook. When an operator drops a delivery to
+	// such a subscriber, it is listed as dropped. A dropped delivery to any other subscriber is listed as delivered, as in earlier
+	// releases.
 	isOutlet = `subscriber LIKE 'outlet.%'`
 )
 
@@ -122,8 +125,8 @@ type eventWithSubscribers struct {
 	subscribers string
 }
 
-// listByEvent lists the deliveries that match f, including finished deliveries. Those have no row any more. So it reads the events in
-// batches, newest first, and looks up which of their deliveries still exist.
+// listByEvent lists the deliveries that match f, including finished deliveries. A finished delivery has no row any more, so the search
+// starts from the events. It reads them in batches, newest first, and looks up which of their deliveries still exist.
 func listByEvent(ctx context.Context, q statements, f events.Filter) (entries []events.Entry, err error) {
 	for size := minPageSize; ; size = min(2*size, maxPageSize) {
 		page, err := queryAll(ctx, q[selectEventPage], scanEventWithSubscribers, filterArgs(f, size)...)
@@ -167,13 +170,13 @@ func listByEvent(ctx context.Context, q statements, f events.Filter) (entries []
 	}
 }
 
-// entriesForEvent returns the state of an event's delivery to each of its subscribers, followed by its unfinished replays. unfinished
-// holds the event's deliveries that still exist, and is modified.
+// entriesForEvent returns the state of each delivery of an event. The deliveries to the original subscribers come first, and then any
+// unfinished redeliveries. unfinished holds the event's deliveries that still have a row. The function modifies that slice.
 func entriesForEvent(event *eventWithSubscribers, unfinished []events.Entry) []events.Entry {
 	var entries []events.Entry
 	for name := range strings.SplitSeq(event.subscribers, ",") {
-		// The match is usually the first element. It comes later only if CatchUp has created or renumbered the delivery after the
-		// event was published.
+		// The subscriber's delivery is usually first in the list. It comes later only if it was created or renumbered after the event
+		// was published, when a new subscriber caught up on missed events.
 		i := slices.IndexFunc(unfinished, func(e events.Entry) bool { return e.Subscriber == name && e.Replay == "" })
 		if i >= 0 {
 			entries = append(entries, unfinished[i])
@@ -242,7 +245,8 @@ const changeBatchSize = 500
 // than an event handler may hold its transaction by default.
 const changeTimeout = 45 * time.Second
 
-// errWritesBlocked is the error of a command whose batch has exceeded changeTimeout.
+// errWritesBlocked is returned by an operator's command, such as a retry, if the database does not complete one of its writes within
+// changeTimeout.
 var errWritesBlocked = status.New(status.Unavailable, "storage_busy", "the module's database has taken no write for %s", changeTimeout).
 	With(status.DetailHint, "if the node's log names an event handler that holds its transaction, restart the node with HOLON_DELIVERY_PARK=EVENT_ID and try again")
 
@@ -254,8 +258,8 @@ var (
 			AND `+deliveryState+` <> $11 ORDER BY d.id LIMIT $12`,
 		`SELECT d.id FROM deliveries d WHERE d.id > $9 AND d.id <= $10 AND `+deliveryFilterPostgres+`
 			AND `+deliveryState+` <> $11 ORDER BY d.id LIMIT $12`)
-	// resetAttempts makes the listed deliveries due again. Like insertDropped and deleteDropped, it checks that each delivery is still
-	// in the state $2, which may have changed since the ids were selected.
+	// resetAttempts schedules the listed deliveries for an immediate retry. It skips a delivery that is no longer in the state $2,
+	// because the state may have changed since the ids were selected. insertDropped and deleteDropped make the same check.
 	resetAttempts = logSQL.addPerEngine(
 		`UPDATE deliveries AS d SET attempts = 0, due = 0, parked = 0, reason = ''
 			WHERE `+idInListSQLite+` AND ($2 = '' OR `+deliveryState+` = $2) AND `+deliveryState+` <> 'waiting'
@@ -286,8 +290,9 @@ const (
 	idInListPostgres = `id IN (SELECT value::bigint FROM json_array_elements_text($1::json) AS value)`
 )
 
-// Retry makes the matching retrying and parked deliveries due at once, resets their attempts, and returns them without their events.
-// After an error it returns the deliveries of the batches that were already committed.
+// Retry schedules the matching failed deliveries for an immediate attempt, and resets their attempt counts. This includes parked
+// deliveries (dead letters). It returns the deliveries without their events. Retry commits in batches, so after an error it returns
+// the deliveries that were already changed.
 func (a *adminStore) Retry(ctx context.Context, f events.Filter) (retried []events.Delivery, err error) {
 	err = a.forEachBatch(ctx, f, events.Waiting, func(ctx context.Context, ids string) error {
 		var batch []events.Delivery
@@ -307,8 +312,8 @@ func (a *adminStore) Retry(ctx context.Context, f events.Filter) (retried []even
 	return retried, wrapError(err, "retry deliveries")
 }
 
-// Drop permanently removes the matching waiting, retrying and parked deliveries, and returns their ids. After an error it returns the
-// ids of the batches that were already committed.
+// Drop permanently removes the unfinished deliveries that match f, including dead letters, and returns their ids. It commits in
+// batches, so after an error it returns the ids that were already removed.
 func (a *adminStore) Drop(ctx context.Context, f events.Filter) (dropped []int64, err error) {
 	err = a.forEachBatch(ctx, f, "", func(ctx context.Context, ids string) error {
 		var batch []int64
@@ -337,11 +342,11 @@ func dropDeliveries(ctx context.Context, q statements, ids string, state events.
 	return dropped, err
 }
 
-// DropOldest drops and returns up to limit of a subscriber's oldest deliveries with ids above afterID. It includes parked deliveries
-// (dead letters), but skips replays that are still being attempted.
+// DropOldest deletes and returns up to limit of a subscriber's oldest deliveries with ids above afterID. It includes parked deliveries
+// (dead letters). It skips redeliveries of past events that are still being attempted.
 //
-// The Event of each returned delivery has only an id, and a time if the log still has the event. Unlike Drop, DropOldest does not make
-// other nodes reload their deliveries.
+// The Event of each returned delivery has only its id and, if the log still has the event, its time. Unlike Drop, DropOldest does not
+// make other nodes reload their deliveries.
 func (a *adminStore) DropOldest(ctx context.Context, subscriber string, afterID int64, limit int) (oldest []events.Delivery, err error) {
 	scan := func(r row, d *events.Delivery) error {
 		var at int64
@@ -402,12 +407,12 @@ var (
 			AND $7::text || $8::text IS NOT NULL ORDER BY id LIMIT $10`)
 )
 
-// Replay delivers past events to one subscriber again. It creates a delivery for each event of the topics that matches f, oldest
-// first, and returns their number. replayID labels these deliveries, so that the subscriber does not discard them as duplicates.
-// Replay ignores f.Subscriber, f.State, and events that are published after it has begun.
+// Replay delivers past events to one subscriber again, oldest first, and returns their number. It selects the events of the given
+// topics that match f, but ignores f.Subscriber and f.State. Events that are published after the call has begun are not included.
+// replayID labels the new deliveries, so that the subscriber does not discard them as duplicates.
 //
-// Replay commits the deliveries in batches, and calls committed after each. Their field Event is nil, because the events could take
-// too much memory. After an error, the deliveries that were counted remain.
+// Replay commits the deliveries in batches, and passes each batch to the callback committed. Their field Event is nil, because the
+// events could take too much memory. After an error, the batches that were already committed remain, and are counted in the result.
 func (a *adminStore) Replay(
 	ctx context.Context, subscriber, replayID string, topics []string, f events.Filter, committed func([]events.Delivery),
 ) (created int, err error) {

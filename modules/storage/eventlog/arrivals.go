@@ -38,8 +38,8 @@ const insertArrivalEvents = `WITH batch AS (
 	SELECT nextval('delivery_ids'), id, name, key, shard, '', 0, 0, (reason <> '')::int, reason
 	FROM batch, unnest(string_to_array(subscribers, ',')) AS name ORDER BY place`
 
-// Arrivals stores the messages that a module receives from brokers and webhooks (its inlets) as events in the module's Log. It also
-// records the id of each message that has one, as a receipt, to recognize duplicates. Module authors do not need this type.
+// Arrivals stores the messages that a module receives from brokers and webhooks, as events in the module's [Log]. To detect
+// duplicates, it also records the id of each message that has an id. Module authors do not need this type.
 type Arrivals struct {
 	db         *database
 	ids        *eventIDGenerator
@@ -58,8 +58,8 @@ func NewArrivals(db *storage.DB, log *Log) *Arrivals {
 	return &Arrivals{db: log.db, ids: log.ids, deliveries: log.deliveries, events: log.events, queries: queries}
 }
 
-// Receive stores a batch of incoming messages as events, and skips duplicates. It sets the field New of each message that was not seen
-// before. All this happens in one transaction, which takes two round trips on PostgreSQL. Receive implements [events.ArrivalLog].
+// Receive stores a batch of incoming messages as events, and skips duplicates. It sets the field New of each message that is not a
+// duplicate. It uses one transaction, which takes two round trips on PostgreSQL. Receive implements [events.ArrivalLog].
 func (s *Arrivals) Receive(ctx context.Context, batch []*events.Arrival, committed func(*events.Arrival, []events.Delivery)) error {
 	addReceipts, appendEvents := s.addReceiptsSQLite, s.appendEventsSQLite
 	if s.db.onPostgres {
@@ -93,7 +93,8 @@ func (s *Arrivals) addReceiptsSQLite(ctx context.Context, q statements, batch []
 	return nil
 }
 
-// addReceiptsPostgres is like addReceiptsSQLite, but uses one statement for the batch.
+// addReceiptsPostgres records the ids of a batch of incoming messages with one statement. It sets the field New of each message that
+// is not a duplicate. A message without an id is always new.
 func (s *Arrivals) addReceiptsPostgres(ctx context.Context, q statements, batch []*events.Arrival) error {
 	var inlets, sources, ids []string
 	first := make(map[[3]string]*events.Arrival, len(batch)) // a batch may contain a message twice
@@ -110,8 +111,9 @@ func (s *Arrivals) addReceiptsPostgres(ctx context.Context, q statements, batch 
 	return err
 }
 
-// appendEventsSQLite appends an event for each incoming message. If a message has a Reason, its deliveries are parked as dead letters
-// at once, and committed does not get them.
+// appendEventsSQLite appends an event for each incoming message, and passes its deliveries to the callback committed after the commit.
+// If the message's field Reason is set, the message cannot be handled. Its deliveries are then stored as dead letters, and are not
+// passed to the callback.
 func (s *Arrivals) appendEventsSQLite(ctx context.Context, batch []*events.Arrival, committed func(*events.Arrival, []events.Delivery)) error {
 	q, err := s.db.Within(ctx)
 	if err != nil {
@@ -135,8 +137,8 @@ func (s *Arrivals) appendEventsSQLite(ctx context.Context, batch []*events.Arriv
 	return nil
 }
 
-// appendEventsPostgres is like appendEventsSQLite, but uses one statement that is sent with the commit. The deliveries that it passes
-// to committed have no ids.
+// appendEventsPostgres appends an event for each incoming message, with one statement that is sent together with the commit. It works
+// like appendEventsSQLite, except that the callback committed gets deliveries without ids.
 func (s *Arrivals) appendEventsPostgres(ctx context.Context, batch []*events.Arrival, committed func(*events.Arrival, []events.Delivery)) error {
 	for _, a := range batch {
 		a.Event.ID = s.ids.next()

@@ -20,17 +20,19 @@ var (
 )
 
 const (
-	// countedRows is a subquery for the deliveries that a backlog count reads: those whose ids are listed in $2, and up to $4 with ids
-	// above $1. $3 is the value of currentEpoch for which $1 and $2 were computed. If the database was restarted or restored since,
-	// the subquery ignores both and starts at the first delivery.
+	// countedRows is a subquery for the deliveries to count as backlog. It returns those whose ids are listed in $2, and up to $4 more
+	// with ids above $1.
+	//
+	// A restart or restore of the database invalidates $1 and $2. To detect that, $3 is the value that the SQL expression currentEpoch
+	// had when they were computed. If the value has changed, the subquery starts at the first delivery.
 	countedRows = `(SELECT d.* FROM json_array_elements_text($2::json) AS value, LATERAL (
 				SELECT id, event, subscriber, replay, parked FROM deliveries WHERE ` + idEqualsValue + `
 			) AS d WHERE $3 = (SELECT ` + currentEpoch + `)
 		UNION ALL (SELECT id, event, subscriber, replay, parked FROM deliveries
 			WHERE id > (SELECT CASE WHEN $3 = ` + currentEpoch + ` THEN $1::bigint ELSE 0 END) ORDER BY id LIMIT (SELECT $4::bigint))
 		) AS deliveries`
-	// maxIDsBelowFloor limits how many old deliveries a backlog count looks up by id instead of scanning for them. If there are more,
-	// the scan starts early enough to cover the rest.
+	// maxIDsBelowFloor limits how many old deliveries are looked up by id when the backlog is counted. Newer deliveries are found by a
+	// range scan. If there are more old deliveries than this, the scan starts early enough to cover the rest.
 	maxIDsBelowFloor = 1000
 	// fullCountInterval is how often a backlog count scans the whole table of deliveries, so that rows which an operator has inserted
 	// with SQL are counted too.
@@ -51,16 +53,17 @@ type backlogCounter struct {
 	horizon *commitHorizon
 
 	mu sync.Mutex
-	// The floor is the id above which the count scans. idsBelowFloor lists the only deliveries up to floor that can still exist. Both are
-	// valid until the database is restarted or restored, which changes epoch. resetAt is when floor was last set to 0. mu guards these
-	// four fields.
+	// epoch is a value that changes when the database is restarted or restored, which invalidates the next two fields. floor is the
+	// delivery id above which the table is scanned. idsBelowFloor lists the deliveries up to floor that may still exist. resetAt is
+	// when floor was last set to 0. mu guards these four fields.
 	epoch         string
 	floor         int64
 	idsBelowFloor []int64
 	resetAt       time.Time
 }
 
-// count returns the backlog of each subscriber. It first moves the start of its scan forward as far as is safe.
+// count returns the number of unfinished deliveries of each subscriber. To keep its table scan short, it first skips the ids at which
+// no new delivery can appear.
 func (c *backlogCounter) count(ctx context.Context, q statements) ([]events.Backlog, error) {
 	horizon, epoch := c.horizon.current()
 	c.mu.Lock()

@@ -15,8 +15,8 @@ import (
 	"holon/transport/wake"
 )
 
-// catchUpStore gives a new subscriber the events that it has missed. It misses an event if the publishing node ran an older release,
-// which did not have that subscriber.
+// catchUpStore gives a newly added subscriber the events that it has missed. A subscriber misses an event if the publishing node still
+// ran an older release, which did not have that subscriber.
 type catchUpStore struct {
 	db         *database
 	deliveries *deliveryWriter
@@ -31,8 +31,8 @@ var (
 		`SELECT subscriber, event FROM caught_up WHERE subscriber IN (SELECT value FROM json_array_elements_text($1::json) AS value)`)
 	insertCaughtUp = logSQL.addForBothEngines(`INSERT INTO caught_up (subscriber, event) VALUES ($1, $2) ON CONFLICT DO NOTHING`)
 	upsertCaughtUp = logSQL.addForBothEngines(upsertCaughtUpText)
-	// selectMissingEvents selects the events above the id $1 that have one of the topics $2, but not the subscriber $3. $2 and $3 come
-	// from commaDelimited.
+	// selectMissingEvents selects the events that were published without a delivery for the subscriber $3. It searches the topics $2,
+	// and the ids above $1. $2 and $3 have the form ",a,b,".
 	selectMissingEvents = logSQL.addPerEngine(
 		`SELECT id, key, topic FROM events WHERE id > $1 AND instr($2, ',' || topic || ',') AND
 			NOT instr(',' || subscribers || ',', $3) ORDER BY id LIMIT $4`,
@@ -55,12 +55,13 @@ var (
 		) UPDATE deliveries AS d SET id = moved.next FROM moved WHERE d.id = moved.id`)
 )
 
-// upsertCaughtUpText sets a row of the table caught_up, which serves as a key-value store. The table records how far the log was
-// searched for each subscriber's missed events. It also holds the offsets read from brokers and, on SQLite, how far the log was
-// checked for the effects of a restore.
+// upsertCaughtUpText sets a row of the table caught_up, which serves as a key-value store. The table holds three kinds of progress:
+//   - how far the log was searched for the events that each subscriber has missed
+//   - how far each partition of a broker was read
+//   - on SQLite, how far the log was checked for events that a restore has lost
 const upsertCaughtUpText = `INSERT INTO caught_up (subscriber, event) VALUES ($1, $2) ON CONFLICT (subscriber) DO UPDATE SET event = excluded.event`
 
-// Listen returns since when a subscriber of the module has listened to a topic. The first call stores and returns the current time.
+// Listen returns the time at which a subscription to a topic has started. The first call stores and returns the current time.
 func (c *catchUpStore) Listen(ctx context.Context, subscriber, topic string) (since time.Time, err error) {
 	var micros int64
 	err = c.db.Write(writeflag.Upkeep.Set(ctx), func(ctx context.Context, q statements) error {
@@ -107,12 +108,13 @@ func (c *catchUpStore) Rejoin(ctx context.Context, subscriber, topic string, max
 // are long transactions and differences between the nodes' clocks.
 const maxCommitDelay = time.Minute
 
-// catchUpProgress records how far the log has been searched for events that a subscriber has missed. The subscriber has missed none up
-// to the event id upTo. If a search above upTo finds none either, the progress can move to newest.
+// catchUpProgress records how far the log has been searched for events that a subscriber has missed. upTo is the last event id that is
+// known to need no further search. newest becomes the next upTo, if the current search finds no missed event.
 type catchUpProgress struct {
 	upTo, newest string
-	// rowNames are the keys of the subscriber's rows in the table caught_up. A subscriber that forwards to a broker or webhook
-	// (isOutlet) has one row for each topic. A node whose release lacks a topic then cannot advance the progress of that topic.
+	// rowNames are the keys of the rows in the table caught_up that store this progress. Most subscribers have one row. A subscriber
+	// that forwards to a broker or webhook (isOutlet) has one row per topic. This keeps a node with an older release from advancing
+	// the progress of a topic that it does not forward.
 	rowNames []string
 	isOutlet bool
 }
@@ -121,8 +123,8 @@ type catchUpProgress struct {
 // webhook.
 func outletRowName(subscriber, topic string) string { return subscriber + "," + topic }
 
-// readCatchUpProgress reads how far the log has been searched for events that a subscriber has missed. If that is recorded for each topic, it
-// returns the lowest value.
+// readCatchUpProgress reads how far the log has been searched for events that a subscriber has missed. If the subscriber has a
+// separate position for each topic, the lowest position counts.
 func (c *catchUpStore) readCatchUpProgress(ctx context.Context, q statements, subscriber string, topics ...string) (p catchUpProgress, err error) {
 	names := []string{subscriber}
 	for _, topic := range topics {
@@ -151,7 +153,7 @@ func (c *catchUpStore) readCatchUpProgress(ctx context.Context, q statements, su
 	return p, nil
 }
 
-// save records that the subscriber has missed no event up to p.newest.
+// save records that the search for a subscriber's missed events is complete up to the event id p.newest.
 func (p catchUpProgress) save(ctx context.Context, q statements) error {
 	for _, name := range p.rowNames {
 		if err := q.exec(ctx, upsertCaughtUp, name, p.newest); err != nil {
@@ -220,8 +222,8 @@ func (c *catchUpStore) CatchUp(ctx context.Context, subscriber string, since map
 	if err != nil {
 		return 0, fmt.Errorf("create the deliveries that %s has missed: %w", subscriber, err)
 	}
-	// Restore the order only for a subscriber that forwards to a broker or webhook. Any other subscriber may already have received
-	// later events, because its deliveries do not wait until all nodes run a release that has it.
+	// Reorder the deliveries only for a subscriber that forwards to a broker or webhook. Other subscribers start to receive events
+	// before all nodes have been upgraded, so they may already have received later events.
 	if c.db.onPostgres && p.isOutlet && created > 0 {
 		err = c.restoreDeliveryOrder(ctx, subscriber, oldest)
 	}
@@ -231,15 +233,19 @@ func (c *catchUpStore) CatchUp(ctx context.Context, subscriber string, since map
 // maxReorderAttempts is how often restoreDeliveryOrder tries to lock the table of deliveries, with a pause of one second between attempts.
 const maxReorderAttempts = 60
 
-// restoreDeliveryOrder renumbers a subscriber's deliveries so that those of each key are in the order of their events, beginning at
-// fromEventID. PostgreSQL needs this after CatchUp: an event that another node publishes meanwhile can get a lower delivery id than
-// the older, missed events.
+// restoreDeliveryOrder renumbers a subscriber's deliveries, so that each key's events are delivered in order. It begins at the event
+// fromEventID.
 //
-// restoreDeliveryOrder locks the table, so that no event is published during its own statement. Waiting for the lock blocks publishers too, so
-// it uses a short lock timeout and retries.
+// PostgreSQL needs this after deliveries were added for missed events. An event that another node publishes meanwhile can get a lower
+// delivery id than those older events.
+//
+// The table is locked, so that no event is published during the renumbering. Waiting for the lock blocks publishers too, so each
+// attempt has a short lock timeout.
 func (c *catchUpStore) restoreDeliveryOrder(ctx context.Context, subscriber, fromEventID string) error {
 	for try := 1; ; try++ {
-		err := c.db.Write(storage.Freeing(ctx), func(ctx context.Context, q statements) error { // the update must see every commit before the lock
+		// This write frees no disk space. storage.Freeing is used because it also selects READ COMMITTED, so that the update sees every
+		// commit that precedes the lock. It also allows the write on a full disk.
+		err := c.db.Write(storage.Freeing(ctx), func(ctx context.Context, q statements) error {
 			for _, lock := range []*statement{setLockTimeout, lockDeliveries} {
 				if err := q.exec(ctx, lock); err != nil {
 					return err

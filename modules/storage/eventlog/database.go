@@ -11,7 +11,7 @@ import (
 	"holon/transport/events"
 )
 
-// database is the module's database, with the prepared statements of the event log. The stores within a Log all use the same value.
+// database is the module's database, with the prepared statements of the event log. All parts of a [Log] share one instance.
 type database struct {
 	*storage.Queries[statements]
 	// onPostgres is true on PostgreSQL, where other nodes write to the log too.
@@ -28,11 +28,8 @@ func (db *database) exec(ctx context.Context, s *statement, args ...any) error {
 // row is a *sql.Row or a *sql.Rows.
 type row interface{ Scan(into ...any) error }
 
-// read calls fn with the statements that are prepared on the read-only connections. After an error it returns the zero value, even if
-// fn has succeeded.
-//
-// There is no transaction, so the statements of one call do not share a snapshot. On PostgreSQL, fn may be called again after a
-// failure.
+// read runs fn outside a transaction, with statements that use the read-only connections. So two queries in fn may see different
+// snapshots. On PostgreSQL, fn may be called again after a failure. With an error, read always returns the zero value of T.
 func read[T any](ctx context.Context, db *database, fn func(context.Context, statements) (T, error)) (T, error) {
 	var result, zero T
 	err := db.Read(ctx, func(ctx context.Context, q statements) (err error) {
@@ -141,8 +138,8 @@ func fromMicros(us int64) time.Time { return time.UnixMicro(us).UTC() }
 // futureMargin is how far the timestamp in an event id must lie in the future to count as the result of a clock that was set wrongly.
 const futureMargin = time.Hour
 
-// futureIDThreshold returns the time above which the timestamp in an event id counts as the result of a wrong clock. That is
-// futureMargin after the later of now and cutoff.
+// futureIDThreshold returns the latest plausible timestamp for an event id. An id with a later timestamp was made while the clock was
+// wrong. The result is max(now, cutoff) + futureMargin.
 func (db *database) futureIDThreshold(cutoff time.Time) time.Time {
 	now := db.now()
 	if cutoff.After(now) {

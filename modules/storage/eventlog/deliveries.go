@@ -46,9 +46,10 @@ func (w *deliveryWriter) add(ctx context.Context, q statements, d *events.Delive
 	return wrapError(q.exec(ctx, insertDelivery, args...), "append delivery")
 }
 
-// addReplays inserts new deliveries of past events in one transaction, labelled with replayID. The caller sets the EventID and Key of
-// each delivery, and holds retentionMu. If the subscriber forwards to a broker or webhook, these events are no longer listed as
-// dropped for it.
+// addReplays schedules past events to be delivered to a subscriber again, in one transaction. replayID labels the new deliveries. If
+// the subscriber forwards to a broker or webhook, these events are no longer listed as dropped for it.
+//
+// The caller must set the EventID and Key of each delivery, and must hold retentionMu.
 func (w *deliveryWriter) addReplays(ctx context.Context, subscriber, replayID string, deliveries []events.Delivery, committed func([]events.Delivery)) error {
 	return w.db.Write(ctx, func(ctx context.Context, q statements) error {
 		ids := make([]string, len(deliveries))

@@ -27,8 +27,8 @@ type eventStore struct {
 var (
 	insertEvent = logSQL.addForSQLite(`INSERT INTO events (id, topic, key, version, schema, time, trace, cause, subscribers, data, timer)
 		VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, coalesce(?, x''), ?)`)
-	// insertEventWithDeliveries writes an event and its deliveries in one statement. $9 has the comma-separated subscribers, and $11
-	// is the shard.
+	// insertEventWithDeliveries writes an event and its deliveries in one statement. $9 has the comma-separated subscribers. $11 is
+	// the shard of the event's key, which decides which node delivers the event.
 	insertEventWithDeliveries = logSQL.addForPostgres(`WITH event AS (
 			INSERT INTO events (id, topic, key, version, schema, time, trace, cause, subscribers, data, timer)
 			VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, coalesce($10, ''::bytea), $12))
@@ -71,9 +71,11 @@ func (s *eventStore) Append(ctx context.Context, e *events.Event, subscribers []
 	return storage.AfterCommit(ctx, func() { committed(deliveries) })
 }
 
-// AppendLast is like Append, but assigns the event's id as late as possible, and so is for a caller that does not need e.ID. On
-// PostgreSQL the id is assigned with the commit, when the transaction's other statements hold their locks. So the ids of one key's
-// events ascend in the order of commits.
+// AppendLast adds an event and its deliveries to the transaction in ctx, for a caller that does not need e.ID. Unlike Append, it
+// assigns the id as late as possible.
+//
+// On PostgreSQL that is at the commit, when the transaction already holds its locks. Events with the same key therefore get their ids
+// in commit order.
 func (s *eventStore) AppendLast(ctx context.Context, e *events.Event, subscribers []string, committed func([]events.Delivery)) error {
 	if !s.db.onPostgres {
 		return s.Append(ctx, e, subscribers, committed)
@@ -86,9 +88,9 @@ func (s *eventStore) AppendLast(ctx context.Context, e *events.Event, subscriber
 	return s.appendWithCommit(ctx, stored, lazyEventID{s.ids, stored}, subscribers, committed)
 }
 
-// appendWithCommit sends the event and its deliveries to PostgreSQL in the same message as the commit. So the deliveries get their ids
-// just before the commit, however long the transaction has run, and are rarely committed out of order. id is a string or a
-// lazyEventID.
+// appendWithCommit inserts an event and its deliveries on PostgreSQL, in the same round trip as the commit. The deliveries then get
+// their ids at the last moment, so even a long transaction rarely commits them out of order. id is the event's id: a string, or a
+// lazyEventID if it is not assigned yet.
 func (s *eventStore) appendWithCommit(ctx context.Context, e *events.Event, id any, subscribers []string, committed func([]events.Delivery)) error {
 	var deliveries []events.Delivery
 	err := storage.WithCommit(writeflag.AnyOrder.Set(ctx), postgres.CommitStatement{
@@ -137,8 +139,8 @@ func (s *eventStore) Open(ctx context.Context, afterID int64, limit int) ([]even
 	return open, wrapError(err, "read open deliveries")
 }
 
-// Skip lets a relay jump over the deliveries of other subscribers. It returns an id such that the subscriber has no pending delivery
-// above afterID and up to that id. It is for SQLite only.
+// Skip lets a relay jump over the deliveries of other subscribers. The subscriber has no pending delivery with an id in the range
+// (afterID, upTo]. Skip is for SQLite only.
 func (s *eventStore) Skip(ctx context.Context, subscriber string, afterID int64) (upTo int64, err error) {
 	upTo, err = readValue[int64](ctx, s.db, selectSkipTarget, subscriber, afterID)
 	if err != nil {
@@ -202,8 +204,9 @@ var (
 
 // PostgreSQL gets these statements together with the commit, so they are not prepared in advance.
 const (
-	// idInListAndEpoch is an SQL condition for the deliveries whose ids are in $1. $2 is the value of currentEpoch when they were
-	// read, or empty for no check. If the database was restarted or restored since, nothing matches.
+	// idInListAndEpoch is an SQL condition for the deliveries whose ids are in $1. It matches nothing if the database was restarted or
+	// restored since the ids were read. To detect that, $2 is the value that the SQL expression currentEpoch had at that time. An
+	// empty $2 skips this check.
 	idInListAndEpoch = `$2 IN ('', (SELECT ` + currentEpoch + `))
 		AND ctid = ANY (ARRAY(SELECT (SELECT ctid FROM deliveries WHERE ` + idEqualsValue + `) FROM json_array_elements_text($1::json) AS value))`
 	deleteDeliveredPostgres = `DELETE FROM deliveries WHERE ` + idInListAndEpoch
@@ -216,6 +219,8 @@ func (s *eventStore) Settle(ctx context.Context, outcomes []events.Outcome) erro
 	if len(outcomes) == 0 {
 		return nil
 	}
+	// Saving a failure frees no disk space, but the relay must be able to save its results on a full disk too, which storage.Freeing
+	// allows. On PostgreSQL it also selects READ COMMITTED, which avoids serialization conflicts.
 	return s.db.Write(storage.Freeing(ctx), func(ctx context.Context, q statements) error {
 		done := make(map[string][]int64, 1) // the ids of finished deliveries, by epoch
 		for i := range outcomes {
@@ -239,7 +244,7 @@ func (s *eventStore) Settle(ctx context.Context, outcomes []events.Outcome) erro
 	})
 }
 
-// saveFailure saves the outcome of a delivery that is to be retried or is parked.
+// saveFailure saves the result of a failed delivery attempt. The delivery is either scheduled for a retry, or parked as a dead letter.
 func (s *eventStore) saveFailure(ctx context.Context, q statements, o *events.Outcome) error {
 	attempts, due, parked := o.Attempts, toMicrosOrZero(o.Due), boolToInt(o.State == events.Parked)
 	if s.db.onPostgres {
@@ -248,14 +253,14 @@ func (s *eventStore) saveFailure(ctx context.Context, q statements, o *events.Ou
 	return q.exec(ctx, updateFailedSQLite, attempts, due, parked, o.Reason, o.ID)
 }
 
-// deleteDelivered deletes finished deliveries, and sorts ids in place. epoch is the value of currentEpoch when they were read. If
-// PostgreSQL was restarted or restored since, nothing is deleted.
+// deleteDelivered deletes finished deliveries, and sorts ids in place. It deletes nothing if PostgreSQL was restarted or restored
+// since the ids were read. To detect that, epoch is the value that the SQL expression currentEpoch had at that time.
 func (s *eventStore) deleteDelivered(ctx context.Context, q statements, ids []int64, epoch string) error {
 	slices.Sort(ids)
 	if s.db.onPostgres {
 		return storage.WithCommit(ctx, postgres.CommitStatement{SQL: deleteDeliveredPostgres, Args: []any{jsonArray(ids), epoch}})
 	}
-	// Delete each run of consecutive ids with one range statement.
+	// Delete each range of consecutive ids with one statement.
 	for len(ids) > 0 {
 		n := 1
 		for n < len(ids) && ids[n]-ids[n-1] <= 1 {
@@ -269,7 +274,7 @@ func (s *eventStore) deleteDelivered(ctx context.Context, q statements, ids []in
 	return nil
 }
 
-// boolToInt returns 1 for true and 0 for false, as the column parked stores it.
+// boolToInt returns 1 for true and 0 for false, for a boolean that is stored in an integer column.
 func boolToInt(b bool) int64 {
 	if b {
 		return 1
@@ -297,9 +302,8 @@ var (
 		ON CONFLICT (one) DO UPDATE SET last = excluded.last WHERE forgotten.last < excluded.last`)
 )
 
-// selectFutureEvents selects events whose id contains a timestamp in the future, although their real time is not. This happens after
-// the clock was once far ahead: ids never decrease, so all later ids stay ahead until the real time reaches them. Only the column time
-// shows the age of such an event.
+// selectFutureEvents selects past events whose ids contain a future timestamp. Such ids appear after the clock was once far ahead: ids
+// never decrease, so they stay ahead until the real time catches up. Only the column "time" shows the real age of these events.
 var (
 	selectFutureEvents = logSQL.addForBothEngines(`SELECT id, time FROM events WHERE id >= $1 AND time <= $2 AND
 		id NOT IN (SELECT event FROM deliveries WHERE event >= $1) ORDER BY id LIMIT $3`)
@@ -331,10 +335,11 @@ func (s *eventStore) Forget(ctx context.Context, cutoff time.Time, limit int) (i
 	return len(ids), nil
 }
 
-// expiredIDBound returns an id that is above the ids of all expired events. Normally that is the lowest id with the timestamp cutoff.
+// expiredIDBound returns an id that is above the ids of all events older than cutoff. Ids begin with a timestamp, so this is normally
+// the lowest id for the time cutoff.
 //
-// After the clock was once far ahead, an expired event can have an id with a timestamp in the future. The result is then just above
-// that id. All events with lower ids were published earlier, so they count as expired too, whatever their own time is.
+// If the clock was once far ahead, an old event can have an id with a future timestamp. The result is then just above that id. All
+// events with lower ids were published earlier, so they count as expired too, whatever their stored time is.
 func (s *eventStore) expiredIDBound(ctx context.Context, cutoff time.Time, limit int) (string, error) {
 	future, limitID := s.db.futureIDThreshold(cutoff), minIDAt(cutoff)
 	ahead, err := readAll(ctx, s.db, selectFutureEvents, scanEventTime, minIDAt(future), future.UnixMicro(), limit)

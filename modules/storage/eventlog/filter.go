@@ -6,9 +6,10 @@ import (
 	"holon/transport/events"
 )
 
-// These conditions implement events.Filter. A statement takes the filter as its first eight parameters, which filterArgs returns: $1
-// and $2 bound the event's id, $3 and $4 bound its time, $5 is the topic, $6 the key, $7 the subscriber and $8 the state. The bounds
-// of the id are always set, so that only that range of the primary key is scanned.
+// These SQL conditions apply an events.Filter. They use a statement's first eight parameters, which filterArgs returns:
+//   - $1 and $2 bound the event's id. They are always set, so that only that range of the primary key is scanned.
+//   - $3 and $4 bound the event's time.
+//   - $5 is the topic, $6 the key, $7 the subscriber and $8 the state.
 const (
 	eventFilterSQLite        = idAndKeyFilter + ` AND ` + timeAndTopicFilterSQLite
 	eventFilterPostgres      = idAndKeyFilter + ` AND ` + timeAndTopicFilterPostgres
@@ -17,8 +18,9 @@ const (
 	// PostgreSQL needs the casts, because it infers the type of a parameter from its first use.
 	timeAndTopicFilterPostgres = `($3::bigint IS NULL OR time >= $3) AND ($4::bigint IS NULL OR time < $4) AND ($5 = '' OR topic = $5)`
 
-	// These two conditions apply a filter to the table deliveries, with the alias d. They read a delivery's event only to filter by
-	// time or topic. Any other filter therefore still finds a delivery whose event is gone, so that an operator can drop it.
+	// These two SQL conditions apply an events.Filter to the table of deliveries, which must have the alias d. They read the
+	// delivery's event only if the filter has a time or a topic. So an operator can still find and drop a delivery whose event is
+	// gone.
 	deliveryFilterSQLite = deliveryColumnFilter + ` AND ($3 IS NULL AND $4 IS NULL AND $5 = ''
 		OR EXISTS (SELECT 1 FROM events WHERE id = d.event AND ` + timeAndTopicFilterSQLite + `))`
 	deliveryFilterPostgres = deliveryColumnFilter + ` AND ($3::bigint IS NULL AND $4::bigint IS NULL AND $5 = ''
@@ -31,8 +33,8 @@ const (
 	deliveryState = `CASE WHEN d.parked <> 0 THEN 'parked' WHEN d.attempts > 0 OR d.due > 0 THEN 'retrying' ELSE 'waiting' END`
 )
 
-// maxIDTimeSkew is how far the timestamp in an event's id may differ from the event's time. A filter by time misses events with a
-// larger difference. The two differ if the write had to wait. They also differ after the clock was set back, because ids never
+// maxIDTimeSkew is how far the timestamp in an event's id may differ from the event's stored time. A filter by time misses events with
+// a larger difference. A difference arises if the write had to wait. It also arises after the clock was set back, because ids never
 // decrease.
 const maxIDTimeSkew = time.Hour
 
@@ -64,8 +66,8 @@ func filterArgs(f events.Filter, extraArgs ...any) []any {
 	return append([]any{from, below, since, until, f.Topic, f.Key, f.Subscriber, string(f.State)}, extraArgs...)
 }
 
-// ceilMicros rounds t up to whole microseconds since 1970. Times are stored in microseconds, so comparing them with the result is as
-// exact as comparing them with t.
+// ceilMicros returns t in microseconds since 1970, rounded up. Stored times are whole microseconds, so "stored < result" holds exactly
+// if "stored < t" does.
 func ceilMicros(t time.Time) int64 {
 	us := t.UnixMicro()
 	if t.Nanosecond()%1000 != 0 {

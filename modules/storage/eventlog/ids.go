@@ -16,8 +16,8 @@ import (
 // eventIDGenerator assigns the ids of events and timers.
 type eventIDGenerator struct {
 	db *database
-	// mu guards sequence on PostgreSQL. SQLite needs no lock, because sequence is used only while the database opens and inside write
-	// transactions, which run one at a time.
+	// mu guards the field sequence on PostgreSQL. SQLite needs no lock: it generates ids only while the database opens and inside
+	// write transactions, which run one at a time.
 	mu       sync.Mutex
 	sequence uuidSequence
 }
@@ -31,7 +31,7 @@ func (g *eventIDGenerator) next() string {
 	return g.sequence.next(g.db.now())
 }
 
-// lazyEventID is a statement's argument that assigns an event's id only when the driver sends the statement.
+// lazyEventID is an SQL argument for the id of a new event. The id is generated only when the driver encodes the argument.
 type lazyEventID struct {
 	ids   *eventIDGenerator
 	event *events.Event
@@ -62,7 +62,7 @@ const (
 // next returns the next id. The time in the id is now, or later if the clock is behind the last id.
 func (s *uuidSequence) next(now time.Time) string {
 	if ms := now.UnixMilli(); ms > s.unixMilli {
-		// The highest random bit starts as 0, which leaves space for increments.
+		// Start the random bits in the lower half of their range, so that later ids in the same millisecond can count upwards.
 		s.unixMilli, s.randA, s.randB = ms, uint16(rand.Uint32N(1<<11)), rand.Uint64N(maxRandB+1)
 	} else {
 		s.increment()
@@ -70,8 +70,8 @@ func (s *uuidSequence) next(now time.Time) string {
 	return s.String()
 }
 
-// increment adds a random amount to the last id. An overflow of randB carries into randA, and an overflow of randA carries into the
-// timestamp.
+// increment adds a random amount to the last UUID. An overflow carries from the lower random field (randB) into the upper one (randA),
+// and from there into the timestamp.
 func (s *uuidSequence) increment() {
 	if s.randB += 1 + rand.Uint64N(1<<32); s.randB <= maxRandB {
 		return
@@ -104,7 +104,7 @@ func (s *uuidSequence) String() string {
 	return u.String()
 }
 
-// minIDAt returns the lowest possible id for the time t.
+// minIDAt returns the lowest event id that has the timestamp t. Event ids are UUIDv7s, which sort by time.
 func minIDAt(t time.Time) string {
 	s := uuidSequence{unixMilli: max(t.UnixMilli(), 0)}
 	return s.String()

@@ -24,19 +24,21 @@ var (
 	selectReceipt = logSQL.addForBothEngines(`SELECT EXISTS (SELECT 1 FROM inbox WHERE event IN (?, ?) AND subscriber = ? AND replay IN (?, ?))`)
 )
 
-// timerReplayPrefix marks the inbox rows that record a fired timer instead of an event. It begins the value of their column replay.
+// timerReplayPrefix distinguishes the inbox rows for fired timers from the rows for events. In a timer's row, the column "replay"
+// begins with this prefix.
 const timerReplayPrefix = "timer"
 
-// Has reports whether the subscriber has already handled an event. For an event that a timer has published, any handled event of the
-// same timer counts too.
+// Has reports whether the subscriber has already handled an event. A timer may publish its event more than once, so any handled event
+// of the same timer counts too.
 func (in *inbox) Has(ctx context.Context, r events.Receipt) (bool, error) {
 	has, err := readValue[bool](ctx, in.db, selectReceipt, r.Event, r.Timer, r.Subscriber, r.Replay, timerReplayPrefix+r.Replay)
 	return has, wrapError(err, "check the inbox for a receipt")
 }
 
-// Once runs fn unless the event has been handled before, and reports whether fn ran. It records the event as handled in the same
-// transaction as the writes of fn. Both are committed only if fn and Once return nil. Once returns an error of fn unchanged; its other
-// errors are those of storage.Queries.Write.
+// Once runs the handler fn unless the event has been handled before, and reports whether fn ran.
+//
+// One transaction holds the writes of fn and the record that the event was handled. It is committed only if fn and Once return nil. An
+// error from fn is returned unchanged. All other errors come from storage.Queries.Write.
 func (in *inbox) Once(ctx context.Context, r events.Receipt, fn func(context.Context) error) (ran bool, err error) {
 	err = in.db.Write(writeflag.Interruptible.Set(ctx), func(ctx context.Context, q statements) error {
 		e := &events.Effect{Receipt: r}
@@ -58,6 +60,8 @@ func (in *inbox) OnceEach(ctx context.Context, effects []*events.Effect) error {
 		}
 		tx := contract.TransactionOf(ctx)
 		for _, e := range effects {
+			// Despite its name, Ran means "this event is new" here: addReceipts has set it before any handler runs. So this skips the
+			// events that were handled before. The field is part of the released API, and cannot be renamed.
 			if !e.Ran {
 				continue
 			}
@@ -69,8 +73,10 @@ func (in *inbox) OnceEach(ctx context.Context, effects []*events.Effect) error {
 	})
 }
 
-// addReceipts records events as handled, and sets the field Ran for each event that was not recorded before. If a timer has published
-// the event, the timer is recorded too, and Ran is set only if both are new. addReceipts must be called inside a write transaction.
+// addReceipts records in the inbox that events were handled. It must be called inside a write transaction.
+//
+// It sets the field Ran of each new event, meaning that the event's handler should run. For an event that a timer has published, the
+// timer is recorded too, and must also be new.
 func (in *inbox) addReceipts(ctx context.Context, q statements, effects []*events.Effect) error {
 	add := in.insertReceiptsSQLite
 	if in.db.onPostgres {
@@ -96,7 +102,8 @@ func (in *inbox) addReceipts(ctx context.Context, q statements, effects []*event
 	return err
 }
 
-// insertReceiptsSQLite records events as handled, one by one. It sets the field Ran to whether the event was not recorded before.
+// insertReceiptsSQLite inserts an inbox row for each event, to record that it was handled. It sets the field Ran to true for a new
+// event, and to false for a duplicate.
 func (in *inbox) insertReceiptsSQLite(ctx context.Context, q statements, effects []*events.Effect) error {
 	for _, e := range effects {
 		n, err := q.execCount(ctx, insertReceipt, e.Event, e.Subscriber, e.Replay, in.db.now().UnixMicro(), e.Key)
@@ -107,7 +114,8 @@ func (in *inbox) insertReceiptsSQLite(ctx context.Context, q statements, effects
 	return nil
 }
 
-// insertReceiptsPostgres is like insertReceiptsSQLite, but uses one statement for the batch.
+// insertReceiptsPostgres records a batch of events as handled, with one statement. It sets the field Ran to true for a new event, and
+// to false for a duplicate.
 func (in *inbox) insertReceiptsPostgres(ctx context.Context, q statements, effects []*events.Effect) error {
 	var ids, subscribers, replays, keys []string
 	first := make(map[events.Receipt]*events.Effect, len(effects)) // a batch may contain an event twice
@@ -136,6 +144,8 @@ var (
 // Claim reserves the handling of an event for holder, so that no other node runs the same job. The reservation lasts for duration from
 // now, and a duration of 0 releases it. Claim returns false while another holder has the reservation. It is for PostgreSQL only.
 func (in *inbox) Claim(ctx context.Context, r events.Receipt, holder string, duration time.Duration) (claimed bool, err error) {
+	// A claim frees no disk space. storage.Freeing is used for its other effects: the write runs at READ COMMITTED, so competing nodes
+	// cause no serialization conflict, and it is allowed on a full disk.
 	err = in.db.Write(storage.Freeing(ctx), func(ctx context.Context, q statements) error {
 		if duration == 0 {
 			return q.exec(ctx, deleteClaim, r.Event, r.Subscriber, r.Replay, holder)
@@ -163,9 +173,11 @@ var (
 		) AS ahead WHERE handled_at < $4`)
 )
 
-// ForgetReceipts deletes up to limit records of handled events that are older than cutoff, and returns their number. It also finds
-// events whose ids contain a timestamp in the future, from a clock that was once ahead. A record that was itself written while the
-// clock was ahead stays longer by that difference.
+// ForgetReceipts cleans up the inbox. It deletes up to limit records of events that were handled before cutoff, and returns their
+// number.
+//
+// It also finds events whose ids contain a future timestamp, because the clock was once ahead. If the record itself was written while
+// the clock was an hour ahead, it is kept an hour longer.
 func (in *inbox) ForgetReceipts(ctx context.Context, cutoff time.Time, limit int) (int, error) {
 	keys, err := readAll(ctx, in.db, selectOldReceipts, scanReceiptKey, minIDAt(cutoff), cutoff.UnixMicro(), limit)
 	if err == nil && len(keys) != limit {
@@ -183,5 +195,5 @@ func (in *inbox) ForgetReceipts(ctx context.Context, cutoff time.Time, limit int
 	return len(keys), nil
 }
 
-// scanReceiptKey scans the three columns of the primary key of a row that records a handled event or a received message.
+// scanReceiptKey scans the primary key of a row that is kept to detect duplicates. The key has three columns.
 func scanReceiptKey(r row, key *[3]string) error { return r.Scan(&key[0], &key[1], &key[2]) }

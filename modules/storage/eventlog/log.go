@@ -14,8 +14,8 @@ import (
 //go:embed migrations arrivals
 var migrationFiles embed.FS
 
-// Log is the event log, the inbox and the timers of one module. It creates and connects the parts that do the work, and [Log.Ports]
-// returns them. A Log is safe for concurrent use while its database is open.
+// Log stores the published events, the inbox and the timers of one module. Callers use it through the interfaces that [Log.Ports]
+// returns. A Log is safe for concurrent use while its database is open.
 type Log struct {
 	db         *database
 	ids        *eventIDGenerator
@@ -59,7 +59,7 @@ func attachMigrations(db *storage.DB, name, dir string) {
 	db.Attach(name, migrations)
 }
 
-// Ports returns the log's stores, grouped by the interfaces through which package events publishes, delivers and receives events.
+// Ports returns the storage interfaces through which package events publishes, delivers and receives the module's events.
 func (l *Log) Ports() *events.Ports {
 	return &events.Ports{
 		Shared: l.db.onPostgres, Log: l.events, Admin: l.admin, Poller: l.poller, CatchUp: l.catchUp, Reconcile: l.reconcile,
@@ -67,11 +67,11 @@ func (l *Log) Ports() *events.Ports {
 	}
 }
 
-// Rejoin returns the time from which an outlet, a subscriber that forwards to a broker or webhook, gets a topic's events. The first
+// Rejoin returns the time from which a topic's events are forwarded to a broker or webhook. subscriber names the forwarder. The first
 // call stores the current time.
 //
-// An outlet may have been removed from the settings and added again much later. If it has missed an event older than maxAbsence, it
-// starts again from now. missed is then the time of the first event that it will not get.
+// An operator may remove a forwarder from the settings, and add it again much later. If it has missed an event older than maxAbsence,
+// it starts again from now. missed is then the time of the first event that is skipped.
 func (l *Log) Rejoin(ctx context.Context, subscriber, topic string, maxAbsence time.Duration) (since, missed time.Time, err error) {
 	return l.catchUp.Rejoin(ctx, subscriber, topic, maxAbsence)
 }
@@ -86,16 +86,16 @@ func (l *Log) prepare(ctx context.Context, db storage.DBTX) (statements, error) 
 	return q, l.loadLastIDs(ctx, q)
 }
 
-// selectLastIDs reads the highest event id so far, and the highest id of an existing delivery. Finished deliveries are deleted, so
-// their ids may be reused after a restart.
+// selectLastIDs reads the highest event id that was ever used, and the highest id of an existing delivery. Finished deliveries are
+// deleted, so their ids may be reused after a restart.
 var selectLastIDs = logSQL.addForSQLite(`SELECT
 max(coalesce((SELECT max(id) FROM events), ''), coalesce((SELECT last FROM forgotten), '')),
 coalesce((SELECT max(id) FROM deliveries), 0)`)
 
-// loadLastIDs makes the ids of new events and deliveries continue after the ids in the database.
+// loadLastIDs reads the highest stored ids of events and deliveries, so that new ids continue after them.
 //
-// This must happen while the database opens, not at the first Append. By then the relay may have finished and deleted all stored
-// deliveries. New ids would start too low, and the relay would ignore them.
+// It must run while the database opens. By the time of the first new event, the relay may have finished and deleted all stored
+// deliveries. New delivery ids would then start too low, and the relay would ignore them.
 func (l *Log) loadLastIDs(ctx context.Context, q statements) error {
 	var event string
 	if err := q[selectLastIDs].QueryRowContext(ctx).Scan(&event, &l.deliveries.lastID); err != nil {

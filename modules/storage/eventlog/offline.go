@@ -24,11 +24,13 @@ const (
 // oldestOpenKey is the key in the result of Summary for the time of the oldest undelivered event. All other keys hold counts.
 const oldestOpenKey = "oldest_open_us"
 
-// Summary counts the "events", the "open" and "parked" deliveries, and the "receipts" in a module's SQLite file. It returns nil for a
-// file without an event log.
-//
-// The key "oldest_open_us" has the time of the oldest event with an open or parked delivery, in microseconds since 1970. It is absent
-// if there is no such event.
+// Summary returns statistics about the event log in a module's SQLite file, or nil if the file has no log. The keys are:
+//   - "events": the number of events
+//   - "open": the number of pending deliveries
+//   - "parked": the number of dead letters
+//   - "receipts": the number of inbox rows, which record handled events
+//   - "oldest_open_us": the time of the oldest event with an unfinished delivery, in microseconds since 1970. It is absent if there is
+//     no such event.
 func Summary(ctx context.Context, db storage.DBTX) (map[string]int64, error) {
 	if exists, err := hasLog(ctx, db); err != nil || !exists {
 		return nil, err
@@ -45,18 +47,17 @@ func Summary(ctx context.Context, db storage.DBTX) (map[string]int64, error) {
 	return counts, nil
 }
 
-// PrepareRestoredLog prepares the event log in an SQLite file that was restored from a backup. now is the time of the restore. The result counts
-// the "open" deliveries, how many of them were "retrying", the "parked" deliveries (dead letters), and the "receipts" (records of
-// handled events). It is nil for a file without an event log.
+// PrepareRestoredLog prepares the event log in an SQLite file that was restored from a backup. now is the time of the restore.
 //
 // Deliveries that were being retried become due at once, because the causes of their failures are as old as the backup. Parked
-// deliveries stay parked for an operator.
+// deliveries (dead letters) are left for an operator.
 //
-// All receipts get the time now, so that they do not expire early. They are needed because restored publishers repeat deliveries that
-// were already handled.
+// The inbox's receipts, its records of handled events, get the time now so that they do not expire early. The subscribers need them,
+// because a restored publisher repeats deliveries that were already handled. If only the publisher is restored, its subscribers'
+// receipts expire as usual. So the caller must refuse such a restore if the backup is older than the receipts' retention time.
 //
-// This protects only modules that are restored together. If a publisher is restored alone, its subscribers' receipts expire as usual.
-// So the caller must refuse such a restore if the backup is older than receipts are kept.
+// The result has the counts "open" (pending deliveries), "retrying" (the pending deliveries that were being retried), "parked" and
+// "receipts". It is nil for a file without an event log.
 func PrepareRestoredLog(ctx context.Context, db storage.DBTX, now time.Time) (map[string]int64, error) {
 	counts, err := Summary(ctx, db)
 	if err != nil || counts == nil {
@@ -87,7 +88,8 @@ func hasLog(ctx context.Context, db storage.DBTX) (bool, error) {
 
 const (
 	selectLastEventEver = `SELECT coalesce((SELECT max(id) FROM events), (SELECT last FROM forgotten), '')`
-	// countHandledAfter excludes the events in the file's own log, because a subscriber may listen to its own module too.
+	// countHandledAfter counts the events above the id $1 that the subscriber $2 has handled. It counts only events from other
+	// modules, although a subscriber may listen to its own module too.
 	countHandledAfter = `SELECT count(DISTINCT event) FROM inbox WHERE event > $1 AND subscriber = $2 AND replay NOT LIKE '` + timerReplayPrefix + `%'
 		AND event NOT IN (SELECT id FROM events)`
 )
@@ -112,8 +114,8 @@ func HandledAfter(ctx context.Context, db storage.DBTX, subscriber, afterEventID
 	return count, wrapError(err, "count the events that %s has handled", subscriber)
 }
 
-// selectSince selects the events from the id $1 on. It returns ” in place of the column timer, which the files of earlier releases
-// lack.
+// selectSince selects the events from the id $1 on. It returns an empty string in place of the column "timer", which the files of
+// earlier releases lack.
 const selectSince = `SELECT id, topic, key, version, schema, time, trace, cause, data, '' FROM events WHERE id >= $1 ORDER BY id`
 
 // ForEachEventSince calls fn for each event in a module's SQLite file from a time on, oldest first. No module may have the file open.

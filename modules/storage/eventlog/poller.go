@@ -14,12 +14,12 @@ import (
 	"holon/transport/events"
 )
 
-// deliveryPoller serves the relays of a log on PostgreSQL, where several nodes publish and deliver at once. It renews each relay's lease, and
-// reads the pending deliveries of the shards (groups of keys) that the relay handles.
+// deliveryPoller lets relays poll for pending deliveries on PostgreSQL, where several nodes publish and deliver at once. Each relay
+// handles some shards (groups of event keys), and holds a lease that the poller renews.
 //
-// The delivery ids of one key ascend in the order of commits, because the transactions that publish for a key change a common row.
-// Across keys, ids can be committed out of order, so a cursor would skip a late commit. Instead, the relays keep polling all ids above
-// the horizon, the id below which no new delivery can appear.
+// Deliveries with the same key get their ids in commit order, because their publishers change a common row. Deliveries with different
+// keys can be committed out of order, so a simple cursor would skip a late commit. Instead, a relay keeps polling every id above the
+// horizon: the id below which no new delivery can appear.
 type deliveryPoller struct {
 	db      *database
 	horizon *commitHorizon
@@ -35,8 +35,9 @@ var (
 
 const (
 	lastIDQuery = `SELECT CASE WHEN is_called THEN last_value ELSE last_value - 1 END AS id FROM delivery_ids`
-	// writersQuery reads the last delivery id, and then the running transactions that have taken an id. It finds them by the lock that
-	// nextval holds on the sequence until a transaction ends. The reference to last.id forces this order of the two reads.
+	// writersQuery finds the transactions that may still commit a delivery. It first reads the last delivery id, and then lists the
+	// running transactions that have taken an id. It recognizes them by the lock that nextval holds on the sequence. The reference to
+	// last.id forces this order of the two reads.
 	writersQuery = `SELECT json_build_object('LastID', last.id, 'Writers', ARRAY(SELECT virtualtransaction FROM pg_locks
 			WHERE last.id IS NOT NULL AND relation = 'delivery_ids'::regclass AND mode = 'RowExclusiveLock'
 				AND database = (SELECT oid FROM pg_database WHERE datname = current_database())))
@@ -44,8 +45,8 @@ const (
 	revisionColumns = `(SELECT ` + currentEpoch + `), (SELECT n FROM desk_changes WHERE one = 1)`
 )
 
-// Enlist registers a node as one that delivers events, by renewing its lease for leaseDuration from now. A duration of 0 ends the
-// lease. Enlist returns all nodes with a lease, sorted, and how often an operator has changed deliveries.
+// Enlist registers a node as one that delivers events. The registration is a lease that lasts for leaseDuration, and a duration of 0
+// ends it. relays are the sorted names of all registered nodes. changes is a counter that rises when an operator changes deliveries.
 func (p *deliveryPoller) Enlist(ctx context.Context, node string, leaseDuration time.Duration) (relays []string, changes int64, err error) {
 	h, err := p.Heartbeat(ctx, node, leaseDuration)
 	return h.Nodes, h.Changes, err
@@ -59,6 +60,8 @@ func (p *deliveryPoller) Heartbeat(ctx context.Context, node string, leaseDurati
 	defer p.horizon.samplingMu.Unlock()
 	var others, writers []byte
 	var due int64
+	// A heartbeat frees no disk space. storage.Freeing is used for its other effects: the write runs at READ COMMITTED, so the
+	// heartbeats of different nodes cause no serialization conflict, and it is allowed on a full disk.
 	err = p.db.Write(storage.Freeing(ctx), func(ctx context.Context, q statements) error {
 		return q[upsertHeartbeat].QueryRowContext(ctx, node, leaseDuration.Microseconds()).Scan(&others, &h.Epoch, &h.Changes, &due, &writers)
 	})
@@ -83,14 +86,17 @@ func (p *deliveryPoller) LastID(ctx context.Context) (int64, error) {
 	return id, wrapError(err, "read the last id of a delivery")
 }
 
-// PostgreSQL's statistics of a queue are usually wrong: the table is empty when it is analyzed, and long during a burst. So the
-// statements on deliveries leave the planner only one good plan. Each requests an order that only the right index has, with a LIMIT
-// that makes sorting more expensive. Parameters are wrapped in subqueries and filters in a CASE, so that the planner can neither
-// estimate them nor choose another index for them.
+// The statements below are written so that PostgreSQL's planner has only one good plan. The planner cannot rely on its statistics,
+// because the table of deliveries is usually empty when it is analyzed, and large during a burst.
+//
+// Each statement requests an order that only the right index provides, and has a LIMIT that makes sorting less attractive. Parameters
+// are wrapped in subqueries, and filters in a CASE. The planner then cannot estimate them, or choose another index for them.
 
-// selectPoll selects the pending deliveries of the subscriber $1 in the shards of the bit mask $3. A row includes the event if its
-// payload has at most $7 bytes. Each row also has two values that show whether the relay's earlier reads are stale. To return those
-// values even without a delivery, the result then has one row with the id 0.
+// selectPoll selects the pending deliveries of the subscriber $1. The bit mask $3 selects the shards (groups of event keys). A row
+// includes the event if its payload has at most $7 bytes.
+//
+// The first two columns change whenever the relay must reload its deliveries, for example after a restore. The relay always needs
+// these columns, so a result without deliveries has one placeholder row with the id 0.
 var selectPoll = logSQL.addForPostgres(`SELECT ` + revisionColumns + `, coalesce(d.id, 0), coalesce(d.event, ''), coalesce(d.key, ''), coalesce(d.replay, ''),
 		coalesce(d.attempts, 0), coalesce(d.due, 0), coalesce(e.topic, ''), coalesce(e.version, 0), coalesce(e.schema, 0),
 		coalesce(e.time, 0), coalesce(e.trace, ''), coalesce(e.cause, ''), e.data, coalesce(e.timer, '')
@@ -114,8 +120,8 @@ const (
 	maxPolledPayload = 4096
 )
 
-// Poll returns the first pending deliveries that the query selects, ordered by id. revision comes from the same snapshot, and changes
-// whenever the relay's earlier reads may have become stale.
+// Poll returns the first pending deliveries that the query selects, ordered by id. If revision differs from that of an earlier call,
+// the relay must reload the deliveries that it has in memory. Both results come from one database snapshot.
 func (p *deliveryPoller) Poll(ctx context.Context, query events.Poll) (open []events.Delivery, revision events.Revision, err error) {
 	var shards int64
 	for _, shard := range query.Shards {
@@ -146,8 +152,9 @@ func (p *deliveryPoller) Poll(ctx context.Context, query events.Poll) (open []ev
 }
 
 var (
-	// selectOpenInShards finds the keys that have pending deliveries in the shards $4, and returns the first pending deliveries of
-	// each such key. Both steps use one snapshot, so a relay never sees a delivery without the earlier deliveries of its key.
+	// selectOpenInShards selects pending deliveries in two steps. It first finds the event keys that have pending deliveries in the
+	// shards (groups of keys) $4. It then returns the oldest pending deliveries of each key. Both steps use one snapshot, so a relay
+	// never sees a delivery without the earlier deliveries of its key.
 	selectOpenInShards = logSQL.addForPostgres(`WITH found AS (
 			SELECT id, key FROM deliveries WHERE subscriber = $1 AND id > $2 AND parked = 0
 				AND shard IN (SELECT value::bigint FROM json_array_elements_text($4::json) AS value) ORDER BY id LIMIT $3
@@ -156,23 +163,23 @@ var (
 		FROM page, (SELECT DISTINCT key FROM found) AS k CROSS JOIN LATERAL (
 			` + openOfKeyQuery + ` LIMIT $5
 		) AS d ORDER BY d.id`)
-	// selectOpenOfKeys returns the first open deliveries of each key in $2.
+	// selectOpenOfKeys selects the oldest pending deliveries for each event key in the JSON array $2.
 	selectOpenOfKeys = logSQL.addForPostgres(`SELECT d.id, d.event, d.subscriber, d.key, d.replay, d.attempts, d.due, 0, 0
 		FROM (SELECT value AS key FROM json_array_elements_text($2::json) AS value) AS k CROSS JOIN LATERAL (
 			` + openOfKeyQuery + ` LIMIT $3
 		) AS d ORDER BY d.id`)
 )
 
-// openOfKeyQuery selects the pending deliveries of the key k.key. Only the index deliveries_of_key has this order. That forces the
-// planner to use the index, although its statistics of a queue table are usually wrong.
+// openOfKeyQuery is a subquery for the pending deliveries of one event key, k.key. Its ORDER BY forces the planner to use the index
+// deliveries_of_key. The planner might otherwise choose badly, because its statistics of a queue table are usually wrong.
 const openOfKeyQuery = `SELECT * FROM deliveries WHERE subscriber = $1 AND key BETWEEN k.key AND k.key AND parked = 0 ORDER BY key, id`
 
 // maxDeliveriesPerKey limits how many pending deliveries of one key a query returns.
 const maxDeliveriesPerKey = 256
 
-// Mine returns a subscriber's pending deliveries in the shards that the calling relay handles. It finds up to limit deliveries with
-// ids above afterID, and returns the first pending deliveries of each of their keys. A relay calls it only if its store lacks the
-// newer method Poll.
+// Mine returns the pending deliveries that the calling relay is responsible for: those of one subscriber in the given shards (groups
+// of event keys). It first finds up to limit deliveries with ids above afterID. For each of their keys, it then returns the oldest
+// pending deliveries. Relays call Mine only on a store that lacks the newer method Poll.
 func (p *deliveryPoller) Mine(ctx context.Context, subscriber string, shards []int64, afterID int64, limit int) (page events.Page, err error) {
 	return p.readDeliveryPage(ctx, afterID, limit, selectOpenInShards, subscriber, afterID, limit, jsonArray(shards), maxDeliveriesPerKey)
 }
@@ -208,31 +215,33 @@ func (p *deliveryPoller) readDeliveryPage(ctx context.Context, afterID int64, li
 	return page, nil
 }
 
-// inFlightIDSample is a snapshot of the assignment of delivery ids. LastID is the highest id that had been assigned. Writers are the
-// running transactions that had taken an id, and so could still commit a delivery up to LastID.
+// inFlightIDSample records which transactions could still commit a delivery at one moment. LastID is the highest delivery id that had
+// been assigned. Writers are the transactions that had taken an id and were still running.
 type inFlightIDSample struct {
 	LastID  int64
 	Writers []string
 }
 
-// commitHorizon tracks the delivery id below which no new delivery can appear: every id up to it is committed or never will be.
+// commitHorizon tracks the delivery id below which no new delivery can appear. Every id up to it is either committed or abandoned.
 //
-// Each heartbeat samples the highest assigned id, and the running transactions that have taken an id. Once all those transactions have
-// ended, the horizon moves to the sampled id. Other transactions do not hold it back, however old they are.
+// At each heartbeat, the relay samples the highest assigned id, and the running transactions that have taken an id. Once all those
+// transactions have ended, the tracked id advances to the sampled id. Transactions that have taken no id do not delay this, however
+// old they are.
 type commitHorizon struct {
-	// samplingMu is held during a whole heartbeat, so that the snapshots of running transactions are applied in the order in which
-	// they were read. It is locked before mu.
+	// samplingMu makes the relay's heartbeats run one at a time. Each heartbeat reads the list of running transactions, and these
+	// lists must be applied in the order in which they were read. Lock samplingMu before mu.
 	samplingMu sync.Mutex
 
-	// mu guards the fields below. pending is the snapshot whose transactions must end before id can move to its LastID.
+	// mu guards the fields below. No new delivery can appear below id. pending holds the next candidate for id, with the transactions
+	// that must end first. epoch changes when the database is restarted or restored.
 	mu      sync.Mutex
 	epoch   string
 	id      int64
 	pending inFlightIDSample
 }
 
-// applySample takes a new snapshot of the running transactions into account, and returns the id below which no new delivery can appear. A
-// changed epoch means that the database was restarted or restored, and resets that id to 0.
+// applySample updates and returns the id below which no new delivery can appear. sample lists the transactions that are now inserting
+// deliveries. epoch is a value that changes when the database is restarted or restored. Such a change resets the id to 0.
 func (h *commitHorizon) applySample(epoch string, sample inFlightIDSample) int64 {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -248,8 +257,8 @@ func (h *commitHorizon) applySample(epoch string, sample inFlightIDSample) int64
 	return h.id
 }
 
-// current returns the id below which no new delivery can appear. That id is valid only as long as currentEpoch equals epoch, which is
-// until the database is restarted or restored.
+// current returns the id below which no new delivery can appear. A restart or restore of the database invalidates that id. To detect
+// this, compare epoch with the value of the SQL expression currentEpoch.
 func (h *commitHorizon) current() (id int64, epoch string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -12,11 +12,12 @@ var upsertPositions = inletSQL.addForBothEngines(upsertCaughtUpText)
 var selectPositions = inletSQL.addForBothEngines(`SELECT coalesce((SELECT event FROM caught_up WHERE subscriber = $1), '[]'), (SELECT min(stored_at) FROM holon_inlet_receipts)`)
 
 const (
-	// positionPrefix begins the key of a row in the table caught_up that holds the offsets read from a broker's partition. No
-	// subscriber's name begins with it, so earlier releases ignore these rows.
+	// positionPrefix begins the keys under which the offsets of a broker's partitions are saved. The table caught_up holds these rows
+	// next to rows that are keyed by subscriber. No subscriber's name has this prefix, so earlier releases ignore the offsets.
 	positionPrefix = "#position "
-	// positionPeriod is how long the newest saved offset of a partition is overwritten, before a further offset is added to the
-	// history. It is well below one day, which is how much longer message ids are kept than their events.
+	// positionPeriod is the time between two entries in the history of a broker partition's offsets. Within this time, a new offset
+	// overwrites the newest entry. The period must be well below one day, because the ids of received messages outlive their events by
+	// only one day.
 	positionPeriod = 6 * time.Hour
 )
 
@@ -28,15 +29,15 @@ type partitionPosition struct {
 	Last   time.Time `json:"last"`
 }
 
-// Positions records how far a module has read each partition of a broker, and when. It implements broker.Positions. To get a
-// *Positions, convert a *Arrivals.
+// Positions records how far a module has read each partition of a message broker, and when. It implements broker.Positions. It shares
+// the data of [Arrivals], so create it with the conversion (*Positions)(arrivals).
 type Positions Arrivals
 
 // readPartitionPositions returns the history of how far a broker's partition was read, oldest first.
 //
-// The ids of received messages are kept only for a limited time, to recognize duplicates. An entry has expired if some of its message
-// ids may be gone, which is so if it began before the oldest remaining id was stored. Only the newest expired entry is returned, and
-// firstExpired reports whether the list begins with such an entry.
+// Message ids are stored to detect duplicates, but only for a limited time. An entry counts as expired if it began before the oldest
+// remaining id was stored, because some of its ids may be gone. The list omits all expired entries except the newest. firstExpired
+// reports whether list[0] is expired.
 func readPartitionPositions(ctx context.Context, q statements, partition string) (list []partitionPosition, firstExpired bool, err error) {
 	var text []byte
 	var oldestReceipt sql.NullInt64

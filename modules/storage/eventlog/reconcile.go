@@ -12,9 +12,11 @@ import (
 	"holon/transport/events"
 )
 
-// reconcileStore has the queries that find and repair differences after a restore. A restored publisher may have lost events that
-// subscribers have handled, and a restored subscriber may have lost the effects of delivered events. Each module needs both sides: its
-// log as a publisher, and its inbox as a subscriber.
+// reconcileStore finds and repairs the differences between a publisher and a subscriber after one of them was restored from a backup.
+// It does so by comparing the publisher's event log with the subscriber's inbox.
+//
+// A restored publisher may have lost events that subscribers have handled. A restored subscriber may have lost the effects of
+// delivered events. A module can be both publisher and subscriber, so this type has the queries for both sides.
 type reconcileStore struct {
 	db         *database
 	deliveries *deliveryWriter
@@ -22,16 +24,16 @@ type reconcileStore struct {
 	storeID func() string
 	// lastEventAtOpen is the id of the last event that the log had when it was opened. It is set only on SQLite.
 	lastEventAtOpen string
-	// savedCheckpoints remembers the arguments of this node's last SetCheckpoint for each name, so that an unchanged value is not
-	// written again.
+	// savedCheckpoints avoids writing an unchanged value again. It maps each name to the arguments of this node's last call of
+	// SetCheckpoint.
 	savedCheckpoints sync.Map
 }
 
 var (
 	insertResumed = logSQL.addForBothEngines(`INSERT INTO resumed (after) VALUES ($1) ON CONFLICT DO NOTHING`)
-	// deleteResumed removes old rows from the table resumed, which has the id of the log's last event at each start of the module. A
-	// row is old if its id is below that of the last expired event. The events after it may have expired too, and would be mistaken
-	// for events that a restore has lost.
+	// deleteResumed cleans up the table "resumed", which records the id of the newest event at each start of the module. It deletes
+	// the ids below the last expired event. The events after such an id may have expired too, and would be mistaken for events that a
+	// restore has lost.
 	deleteResumed = logSQL.addForBothEngines(`DELETE FROM resumed WHERE after < (SELECT last FROM forgotten)`)
 	selectGaps    = logSQL.addForBothEngines(`SELECT after, coalesce((SELECT min(id) FROM events WHERE id > after), '` + aboveAllIDs + `') FROM resumed
 		WHERE after >= coalesce((SELECT last FROM forgotten), '') ORDER BY after DESC LIMIT $1`)
@@ -58,15 +60,16 @@ var (
 			SELECT event FROM inbox WHERE event IN (SELECT value FROM json_array_elements_text($1::json) AS value) AND subscriber = $2 AND `+isNotCorrection+`)`)
 )
 
-// isNotCorrection is an SQL condition that excludes the inbox rows of corrections, the messages that carry a key's current state after
-// a restore. Such a row has the id of an event, but does not prove that the subscriber has handled that event.
+// isNotCorrection is an SQL condition for the inbox rows that prove that an event was handled. It excludes the rows of corrections. A
+// correction is a message with a key's current state, which a subscriber gets after a restore. It reuses the id of an event that the
+// subscriber may never have handled.
 const isNotCorrection = `replay NOT LIKE 'as-is-%'`
 
 // maxGaps limits how many ranges of possibly lost events Gaps returns. The newest ranges are kept.
 const maxGaps = 64
 
-// Resume is called at each start of the module. It records the id of the log's last event, because a restore may have lost the events
-// that followed it. It also removes expired records of earlier starts and of dropped deliveries.
+// Resume records the id of the newest event when the module starts. If the module was just restored from a backup, the lost events lie
+// directly after that id. Resume also deletes expired records of earlier starts and of dropped deliveries.
 func (s *reconcileStore) Resume(ctx context.Context) error {
 	if s.db.onPostgres {
 		return nil // on PostgreSQL the log has no single start, so SetCheckpoint records the progress instead
@@ -87,8 +90,9 @@ func (s *reconcileStore) Resume(ctx context.Context) error {
 func (s *reconcileStore) Gaps(ctx context.Context) ([]events.Gap, error) {
 	gaps, err := readAll(ctx, s.db, selectGaps, func(r row, g *events.Gap) error { return r.Scan(&g.After, &g.Before) }, maxGaps)
 	if s.db.onPostgres {
-		// On PostgreSQL, these ranges exist only if the data was copied from SQLite. Omit the newest range if it has no end yet,
-		// because other nodes may still be adding events to it. The comparison that begins at Checkpoint covers those ids.
+		// On PostgreSQL, ranges of possibly lost events exist only if the data was copied from SQLite. Omit the newest range if it has
+		// no end yet, because other nodes may still be adding events to it. Subscribers check those ids anyway, when they compare
+		// their inbox with the log.
 		gaps = slices.DeleteFunc(gaps, func(g events.Gap) bool { return g.Before == aboveAllIDs })
 	}
 	return gaps, wrapError(err, "read the gaps of the event log")
@@ -117,7 +121,7 @@ func (s *reconcileStore) Store() string {
 	return s.storeID()
 }
 
-// Latest returns the id of the newest event that a subscriber of the module has handled, or "".
+// Latest returns the id of the newest event that the subscriber has handled, or "" if it has handled none.
 func (s *reconcileStore) Latest(ctx context.Context, subscriber string) (string, error) {
 	event, err := readValue[string](ctx, s.db, selectLatestHandled, subscriber)
 	return event, wrapError(err, "read the last event that %s has handled", subscriber)
@@ -138,8 +142,8 @@ func (s *reconcileStore) Heard(ctx context.Context, subscriber string, gaps []ev
 	return keys, wrapError(err, "list the keys that %s has handled in the gaps of the log", subscriber)
 }
 
-// Unhear deletes the inbox's records that a subscriber has handled events of the given keys. It does so only within gaps, the ranges
-// of event ids that the publisher has lost in a restore.
+// Unhear makes a subscriber forget that it has handled events which the publisher has lost in a restore. It deletes their inbox rows,
+// for the given event keys only. gaps are the ranges of lost event ids.
 func (s *reconcileStore) Unhear(ctx context.Context, subscriber string, gaps []events.Gap, keys []string) error {
 	err := s.db.Write(ctx, func(ctx context.Context, q statements) error {
 		for _, g := range gaps {
@@ -160,8 +164,9 @@ func (s *reconcileStore) Missed(ctx context.Context, subscriber string, eventIDs
 
 var (
 	selectEpoch = logSQL.addForPostgres(`SELECT ` + currentEpoch)
-	// selectCheckpoint reads the event id up to which a log and an inbox have been compared. SQLite stores it in the table caught_up,
-	// which every release has. The row's key contains a space, so it cannot clash with the subscriber names there.
+	// selectCheckpoint reads how far a subscriber's inbox has been checked against the publisher's event log. The result is an event
+	// id. SQLite stores it in the table caught_up, which every release has. The row's key contains a space, so it cannot clash with
+	// the subscriber names in that table.
 	selectCheckpoint = logSQL.addPerEngine(
 		`SELECT coalesce((SELECT event FROM caught_up WHERE subscriber = $1), '')`,
 		`SELECT coalesce((SELECT event FROM holon_checkpoints WHERE name = $1), '')`)
@@ -169,8 +174,9 @@ var (
 		upsertCaughtUpText+` WHERE $3 <> '' AND caught_up.event <> excluded.event`,
 		`INSERT INTO holon_checkpoints (name, event) SELECT $1::text, $2::text WHERE $3 IN ('', `+currentEpoch+`)
 			ON CONFLICT (name) DO UPDATE SET event = excluded.event WHERE $3 <> '' AND holon_checkpoints.event <> excluded.event`)
-	// rewindCheckpoint makes the comparison of log and inbox named $4 start earlier. If the subscriber $3 has handled events between
-	// the ids $1 and $2, the comparison goes back to the last event that it handled before them.
+	// rewindCheckpoint moves back the saved position up to which an inbox has been checked against the publisher's log. $4 names the
+	// position. It moves only if the subscriber $3 has handled events between the ids $1 and $2. The new position is the last event
+	// that was handled before that range.
 	rewindCheckpoint = logSQL.addPerEngine(
 		`UPDATE caught_up
 			SET event = coalesce((SELECT event FROM inbox WHERE event <= $1 AND subscriber = $3 AND key <> '' ORDER BY event DESC LIMIT 1), '')
@@ -197,8 +203,9 @@ var (
 const currentEpoch = `extract(epoch FROM pg_postmaster_start_time())::text || '/' ||
 	(SELECT oid FROM pg_database WHERE datname = current_database()) || '/' || pg_relation_filenode('events_pkey')`
 
-// sqliteOverlap is how far a comparison of log and inbox reaches back, on SQLite, before the point where the last comparison ended. It
-// can be short, because events are handled there almost in the order of their ids.
+// sqliteOverlap is how much is checked twice when a subscriber on SQLite resumes checking its inbox against the publisher's log. The
+// overlap covers events that were handled out of order. It can be short, because on SQLite events are handled almost in the order of
+// their ids.
 const sqliteOverlap = 10 * time.Second
 
 // Epoch returns a value that changes whenever the data may have been restored. It is constant on SQLite, whose file cannot be restored
@@ -211,9 +218,9 @@ func (s *reconcileStore) Epoch(ctx context.Context) (string, error) {
 	return epoch, wrapError(err, "read the epoch of the database")
 }
 
-// Checkpoint returns the event id after which the named comparison of log and inbox must continue. The id lies somewhat before the
-// event that SetCheckpoint has saved, so that events which were committed late are covered. If nothing was saved, the id is below
-// those of all events.
+// Checkpoint returns the event id after which a subscriber resumes checking its inbox against the publisher's log. name identifies the
+// saved position. The result is slightly before that position, to cover events that were committed late. If no position was saved, the
+// result is below all event ids.
 func (s *reconcileStore) Checkpoint(ctx context.Context, name string) (afterID string, err error) {
 	afterID, err = readValue[string](ctx, s.db, selectCheckpoint, name)
 	if err != nil {
@@ -227,15 +234,19 @@ func (s *reconcileStore) Checkpoint(ctx context.Context, name string) (afterID s
 	return minIDAt(time.UnixMilli(position.unixMilli).Add(-maxCommitDelay)), nil
 }
 
-// SetCheckpoint records that the named comparison of log and inbox is complete up to eventID. epoch is the result of Epoch from before
-// the comparison. If the data may have been restored since, nothing is saved. With an empty epoch, eventID is saved only if the name
-// has no value yet.
+// SetCheckpoint saves how far a subscriber has checked its inbox against the publisher's log: up to eventID. name identifies the saved
+// position.
+//
+// epoch detects a restore during the check: pass the value that Epoch returned before the check began. If that value has changed,
+// nothing is saved. With an empty epoch, eventID is saved only if the name has no position yet.
 func (s *reconcileStore) SetCheckpoint(ctx context.Context, name, eventID, epoch string) error {
 	eventID = min(eventID, minIDAt(s.db.now())) // the clock of the publishing node may be ahead of the other clocks
 	checkpoint := [2]string{eventID, epoch}
 	if last, _ := s.savedCheckpoints.Load(name); epoch != "" && last == checkpoint {
 		return nil // the checkpoint is unchanged
 	}
+	// This write frees no disk space. storage.Freeing is used for its other effects: the write runs at READ COMMITTED, so nodes that
+	// save the same position cause no serialization conflict, and it is allowed on a full disk.
 	if err := s.db.exec(storage.Freeing(ctx), upsertCheckpoint, name, eventID, epoch); err != nil {
 		return fmt.Errorf("set the checkpoint of %s: %w", name, err)
 	}
@@ -243,11 +254,12 @@ func (s *reconcileStore) SetCheckpoint(ctx context.Context, name, eventID, epoch
 	return nil
 }
 
-// Rewind prepares for a subscriber to discard its state for some keys, after the publisher has lost events in a restore. gaps are the
-// ranges of lost event ids.
+// Rewind updates a subscriber's inbox after the publisher has lost events in a restore. The subscriber is about to discard its state
+// for the given event keys. gaps are the ranges of lost event ids.
 //
-// Rewind labels the inbox rows of those keys and ranges with replayID, so that their events no longer count as handled. It also moves
-// the comparison named checkpoint back to the last event that was handled before those ranges.
+// The lost events of those keys must no longer count as handled, so Rewind labels their inbox rows with replayID. checkpoint names the
+// saved position up to which the inbox has been checked against the publisher's log. Rewind moves it back to the last event that was
+// handled before the gaps.
 func (s *reconcileStore) Rewind(ctx context.Context, subscriber, checkpoint, replayID string, gaps []events.Gap, keys []string) error {
 	defer s.savedCheckpoints.Delete(checkpoint)
 	err := s.db.Write(ctx, func(ctx context.Context, q statements) error {
@@ -264,14 +276,14 @@ func (s *reconcileStore) Rewind(ctx context.Context, subscriber, checkpoint, rep
 	return wrapError(err, "mark the receipts of keys that %s forgets", subscriber)
 }
 
-// Handled lists up to limit events with ids above afterID that a subscriber has handled, oldest first. It includes only inbox rows
-// that name a key, because only then can the subscriber discard its state if the publisher has lost the event.
+// Handled lists the ids of up to limit events that a subscriber has handled, oldest first and starting after afterID. It omits inbox
+// rows without an event key. If the publisher had lost such an event, the subscriber could not tell which state to discard.
 func (s *reconcileStore) Handled(ctx context.Context, subscriber, afterID string, limit int) ([]string, error) {
 	ids, err := readAll(ctx, s.db, selectHandled, scanValue[string], afterID, subscriber, limit)
 	return ids, wrapError(err, "list the events that %s has handled", subscriber)
 }
 
-// Unknown returns the ids of the given events that the log does not have, except those that may have expired.
+// Unknown returns those of eventIDs that are missing from the event log. It omits ids that are old enough to have expired.
 func (s *reconcileStore) Unknown(ctx context.Context, eventIDs []string) ([]string, error) {
 	unknown, err := readAll(ctx, s.db, selectUnknown, scanValue[string], jsonArray(eventIDs))
 	return unknown, wrapError(err, "check which events the log has")

@@ -98,7 +98,7 @@ func (s *timerStore) Timers(ctx context.Context, topic, key string, limit int) (
 	return timers, wrapError(err, "read timers")
 }
 
-// CountTimers counts the timers up to limit, and returns the due time of the first.
+// CountTimers returns the number of timers, but stops counting at limit. next is when the earliest timer is due.
 func (s *timerStore) CountTimers(ctx context.Context, limit int) (count int, next time.Time, err error) {
 	var due int64
 	err = s.db.Read(ctx, func(ctx context.Context, q statements) error {
@@ -124,8 +124,8 @@ func (s *timerStore) MoveTimer(ctx context.Context, topic, key string, due time.
 	return n > 0, err
 }
 
-// Fire removes timers and calls fn for each, all in one transaction. It skips a timer that was moved or dropped since it was read. If
-// a timer was set again for the same time, fn gets the new payload.
+// Fire deletes the due timers and calls fn for each, all in one transaction. It skips a timer that was rescheduled or deleted since
+// the caller read it. If a timer was set again for the same time, fn gets the new payload.
 func (s *timerStore) Fire(ctx context.Context, due []events.Timer, fn func(context.Context, events.Timer) error) error {
 	return s.db.Write(ctx, func(ctx context.Context, q statements) error {
 		for _, t := range due {

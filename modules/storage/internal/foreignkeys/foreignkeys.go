@@ -52,7 +52,8 @@ type foreignKey struct {
 	parentColumns, isUsedQuery string
 	// hasUpdateAction is true if the key's ON UPDATE action changes the child rows.
 	hasUpdateAction bool
-	// repairSQL sets the references of the orphans to NULL if the key has ON DELETE SET NULL, and otherwise deletes the orphans.
+	// repairSQL repairs the child rows whose parent row is missing. It sets their references to NULL if the key has ON DELETE SET
+	// NULL, and otherwise deletes them.
 	repairSQL string
 	// orphans is the number of child rows whose parent row does not exist.
 	orphans int
@@ -70,7 +71,7 @@ const foreignKeysQuery = `WITH broken AS MATERIALIZED (SELECT "table" AS child, 
 		coalesce((SELECT n FROM broken WHERE broken.child = pairs.child AND fkid = id), 0)
 	FROM pairs GROUP BY child, id`
 
-// readForeignKeys returns all foreign keys of the database. To count the orphans, it reads every child row.
+// readForeignKeys returns all foreign keys of the database. It reads every child row, to count the rows whose parent is missing.
 func readForeignKeys(ctx context.Context, db database.DBTxConn) (keys []foreignKey, err error) {
 	rows, err := db.QueryContext(ctx, foreignKeysQuery)
 	if err != nil {
@@ -89,8 +90,8 @@ func readForeignKeys(ctx context.Context, db database.DBTxConn) (keys []foreignK
 
 // OrphansError reports rows whose parent rows do not exist.
 type OrphansError struct {
-	// Rows describes the orphans by their tables. Repair is SQL for both engines that deletes them, or sets their references to NULL
-	// if the key has ON DELETE SET NULL.
+	// Rows says which tables have rows without a parent row. Repair is SQL that deletes those rows, or sets their references to NULL
+	// if the key has ON DELETE SET NULL. That SQL works on SQLite and PostgreSQL.
 	Rows, Repair string
 }
 
@@ -101,11 +102,11 @@ func (e *OrphansError) Error() string { return e.Rows }
 // that there were no such rows before.
 type MigrationGuard struct{ keysBefore []foreignKey }
 
-// NewMigrationGuard records the state of the foreign keys before a migration runs, for a later Check.
+// NewMigrationGuard records the state of the foreign keys before a migration runs, so that [MigrationGuard.Check] can compare it
+// afterwards.
 //
-// It rejects at once the migrations that Check cannot handle. Check cannot detect that a migration gives one row's key to another row.
-// If inTransaction is false, Check also comes too late for a rollback, so any deletion of parent rows and any change of their keys is
-// rejected too.
+// It rejects two kinds of migration in advance. The first kind may give a parent row's key to another row, which Check cannot detect.
+// The second kind deletes parent rows or changes their keys outside a transaction, so that Check would come too late for a rollback.
 func NewMigrationGuard(ctx context.Context, db database.DBTxConn, migration string, inTransaction bool) (MigrationGuard, error) {
 	keys, _ := readForeignKeys(ctx, db) // the migration may repair a key that SQLite cannot check; otherwise Check fails
 	text := normalize(migration)
@@ -136,8 +137,8 @@ func NewMigrationGuard(ctx context.Context, db database.DBTxConn, migration stri
 	return MigrationGuard{keys}, nil
 }
 
-// Check returns an [*OrphansError] if a foreign key has more orphans than before the migration. Earlier orphans are tolerated, because
-// a later migration may repair them.
+// Check returns an [*OrphansError] if the migration has increased the number of rows whose parent row is missing. Rows that had no
+// parent before are tolerated, because a later migration may repair them.
 func (g MigrationGuard) Check(ctx context.Context, db database.DBTxConn) error {
 	keys, err := readForeignKeys(ctx, db)
 	if err != nil {

@@ -36,7 +36,7 @@ type conn struct {
 	// searchPath is the server's default search path. synchronousCommit is the server's synchronous_commit, raised to "on" if it was
 	// "off" or "local".
 	searchPath, synchronousCommit string
-	// initialSettings is a JSON object of the settings that resetSteps must restore, because DISCARD ALL would remove them.
+	// initialSettings holds the settings to apply again after the connection was reset with DISCARD ALL, as a JSON object.
 	initialSettings []byte
 
 	// prepared holds the statements that are prepared on this connection. Only the session that has borrowed the connection uses this
@@ -48,13 +48,13 @@ type conn struct {
 	// standbyWaitCancelled is set when the server warns that a commit has stopped waiting for the synchronous standby.
 	standbyWaitCancelled bool
 
-	// waitingSince is the value of Pool.clock when the connection began to wait for the server, or 0 if it is not waiting. abortErr is
-	// the reason why the connection was aborted, or nil.
+	// waitingSince is the tick of the pool's clock at which the connection began to wait for the server, or 0 if it is not waiting.
+	// abortErr is the reason why the connection was aborted, or nil.
 	waitingSince atomic.Int64
 	abortErr     atomic.Pointer[error]
 
-	// idleSince is the value of Pool.clock when the connection was returned to the pool. retired is true if the connection must be
-	// closed instead of being reused. Pool.mu guards these three fields.
+	// idleSince is the tick of the pool's clock at which the connection was returned to the pool. retired is true if the connection
+	// must be closed instead of being reused. Pool.mu guards these three fields.
 	idleSince             int64
 	lentForWrite, retired bool
 }
@@ -69,7 +69,7 @@ type pipelineStep struct {
 	// rows collects the result's rows, and onRow is called for each row. If both are nil, the rows are discarded.
 	rows  *rows
 	onRow func(scan func(into ...any) error) error
-	// speculated is true if the caller was told that the statement changed one row, as a guess before the statement was sent.
+	// speculated is true if the driver has reported one changed row before it sent the statement. That guess must be verified later.
 	speculated bool
 
 	preparePending, done bool
@@ -120,9 +120,9 @@ func (c *conn) close() {
 	_ = c.pg.Close(ctx) // the connection is unusable even if this fails
 }
 
-// runMonitored calls work, a function that waits for the server. It records when the wait began, so that Pool.checkConns can detect a
-// hung server. If the connection is lost unexpectedly, the pool's other connections are probably lost too, so runMonitored keeps them
-// all from being reused.
+// runMonitored calls work, which waits for the server, and watches for a dead server meanwhile. It records when the wait began, so
+// that the pool's health check can detect a hang. If the connection is lost unexpectedly, runMonitored keeps all of the pool's
+// connections from being reused, because they are probably lost too.
 func (c *conn) runMonitored(ctx context.Context, work func() error) error {
 	c.waitingSince.Store(c.pool.clock.Load())
 	err := work()
@@ -160,7 +160,8 @@ type roundTrip struct {
 	sent   bool
 }
 
-// send queues statements in a pipeline. They reach the server when the caller first calls receive on the result.
+// send queues statements for one round trip, without writing to the network yet. The first call of receive on the returned roundTrip
+// transmits them.
 func (c *conn) send(ctx context.Context, steps []*pipelineStep) *roundTrip {
 	p := c.pg.StartPipeline(ctx)
 	for _, st := range steps {
@@ -211,8 +212,8 @@ func (rt *roundTrip) receive(mayPause bool) (more bool, err error) {
 	return more, err
 }
 
-// readResult reads the result of the next statement in the pipeline, and removes the statement from rt.steps if it has succeeded. If
-// mayPause is true and the row buffer fills up, it stops early and returns more = true.
+// readResult reads the result of the next statement in the pipeline. A successful statement is removed from rt.steps. If mayPause is
+// true, readResult stops when the row buffer is full, and reports that more rows remain.
 func (rt *roundTrip) readResult(mayPause bool) (more bool, err error) {
 	st := rt.steps[0]
 	for rt.reader == nil {

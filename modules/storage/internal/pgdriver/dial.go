@@ -27,8 +27,8 @@ const (
 // dialer opens the connections of a pool. If the database URL lists several hosts, it remembers which host accepts writes.
 type dialer struct {
 	config *Config
-	// lastHost is the index of the host that the last successful dial reached. acceptsLivenessSettings is true if that host accepted
-	// all the keepalive and timeout settings, which also shows that it is not a pooler.
+	// lastHost is the index of the host that the last successful dial reached. acceptsLivenessSettings is true if that host has
+	// accepted the keepalive and timeout settings. A connection pooler would not accept them.
 	lastHost                atomic.Int32
 	acceptsLivenessSettings atomic.Bool
 }
@@ -43,8 +43,8 @@ func (d *dialer) dial(ctx context.Context) (*conn, *ConnectError) {
 		}
 	}
 	if d.acceptsLivenessSettings.Swap(false) {
-		// Send the keepalive and timeout settings as startup parameters, because this node may crash before its first query applies
-		// them. A pooler would reject such parameters, so only a host that has accepted the settings before gets them.
+		// Send the keepalive and timeout settings already at connection startup, in case this node crashes before its first query. A
+		// pooler would reject them there, so send them only to a host that has accepted them before.
 		maps.Copy(hosts[first].RuntimeParams, d.livenessSettings())
 	}
 	conns, errs := make([]*conn, len(hosts)), make([]error, len(hosts))
@@ -89,8 +89,8 @@ func (d *dialer) dial(ctx context.Context) (*conn, *ConnectError) {
 // and both entries stay in the same configuration.
 func splitHosts(config *pgx.ConnConfig) (hosts []*pgx.ConnConfig) {
 	for i := 0; i <= len(config.Fallbacks); {
-		// Each host uses the fallback addresses of its own copy of the configuration. With those of another copy, pgx would not find
-		// the TLS client certificate.
+		// Give each host a separate copy of the configuration, and take its fallback addresses from that same copy. With fallbacks
+		// from another copy, pgx would not find the TLS client certificate.
 		host := config.Copy()
 		targets := append([]*pgconn.FallbackConfig{{Host: host.Host, Port: host.Port, TLSConfig: host.TLSConfig}}, host.Fallbacks...)
 		host.Host, host.Port, host.TLSConfig, host.Fallbacks = targets[i].Host, targets[i].Port, targets[i].TLSConfig, nil
@@ -139,8 +139,10 @@ func (d *dialer) livenessSettings() map[string]string {
 	return settings
 }
 
-// serverInfoQuery is the first query on a new connection. $1 is the process id that the peer sent at startup. A pooler invents that
-// id, so a mismatch reveals a pooler. Without a pooler, the query also applies those settings in $2 that the server supports.
+// serverInfoQuery is the first query on a new connection, and reads the server's state and settings.
+//
+// It also detects a connection pooler. $1 is the process id that was received at startup. A pooler makes that id up, so it differs
+// from the real one. If there is no pooler, the query applies the settings in $2 that the server supports.
 const serverInfoQuery = `SELECT pg_is_in_recovery(), current_setting('transaction_read_only')::bool, pg_backend_pid() <> $1::bigint,
 	extract(epoch FROM pg_postmaster_start_time()), current_setting('search_path'), current_setting('synchronous_commit'),
 	least(current_setting('max_connections')::int,

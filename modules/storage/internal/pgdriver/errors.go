@@ -18,8 +18,9 @@ var (
 	// ErrStaleStatement is wrapped in the error of a statement that was prepared before its tables changed. A retry prepares the
 	// statement again.
 	ErrStaleStatement = errors.New("the schema has changed")
-	// ErrSpeculation means that the driver guessed a statement's result wrongly. The driver had delayed the statement and reported one
-	// changed row, but the statement then failed or changed another number of rows. The error may be wrapped.
+	// ErrSpeculation means that the driver has reported a statement's result too early, and wrongly. To save a round trip, it delayed
+	// the statement and reported one changed row. The statement later failed, or changed another number of rows. The error may be
+	// wrapped.
 	ErrSpeculation = errors.New("speculation failed: a held statement did not change exactly one row")
 
 	errTransactionEnded = errors.New("the transaction was ended by one of its own statements")
@@ -43,7 +44,8 @@ func (e *ConnectError) Unwrap() error { return e.Cause }
 const (
 	codeTooManyConnections = "53300"
 	codeReadOnly           = "25006"
-	// The server returns these for a statement that cannot run inside a transaction, and for a procedure that commits inside one.
+	// These SQLSTATE codes mean that a statement must run outside a transaction. The first is for a statement such as VACUUM, and the
+	// second for a procedure that commits.
 	codeActiveTransaction, codeInvalidTermination = "25001", "2D000"
 )
 

@@ -33,9 +33,10 @@ type Config struct {
 const (
 	// If Config.MaxConns is 0, the pool's limit is the server's limit divided by serverShareDivisor, within these bounds.
 	serverShareDivisor, minDefaultLimit, maxDefaultLimit = 6, 4, 16
-	// acquireTimeout is how long a statement waits for a connection. The shorter unreachableTimeout applies once a connection attempt
-	// has timed out. It counts from the start of the next attempt and not for each statement, so that queued writes do not add up
-	// their waits and miss their deadlines.
+	// acquireTimeout is how long a statement waits for a connection.
+	//
+	// The shorter unreachableTimeout applies after a connection attempt has timed out. All statements then share one deadline, counted
+	// from the start of the next attempt. Otherwise queued writes would wait one after another, and miss their own deadlines.
 	acquireTimeout, unreachableTimeout = 5 * time.Second, time.Second
 )
 
@@ -44,8 +45,8 @@ type Pool struct {
 	config     Config
 	dialer     dialer
 	statements statementCache
-	// clock counts the calls of checkConns. Unlike the real time, it does not advance while the process is frozen, so a freeze causes
-	// no timeouts. lastResponseTick is the clock's value at the server's last response.
+	// clock measures time in ticks of the pool's periodic health check. It stands still while the process is frozen, so a freeze
+	// causes no timeouts. lastResponseTick is the tick at which the server last responded.
 	clock, lastResponseTick atomic.Int64
 
 	// streams is the number of connections that are occupied by large results which callers are still reading. ReserveStreamingConn limits
@@ -76,8 +77,8 @@ type Pool struct {
 // waiter is a session that waits for a connection. It receives the connection on result, or nil after err was set.
 type waiter struct {
 	forWrite bool
-	// dialAttempted is true if a connection attempt has begun since this session started to wait. Only such an attempt may fail the
-	// session, because the cause of an earlier failure may be gone.
+	// dialAttempted is true if a connection attempt has begun since this session started to wait. Until then, a failed attempt does
+	// not fail this session, because the server may have recovered after that attempt began.
 	dialAttempted bool
 	result        chan *conn
 	err           error
@@ -105,8 +106,9 @@ func (p *Pool) Usage() (used, limit int) {
 	return len(p.open) - len(p.idle) + len(p.waiters), p.limit
 }
 
-// ReserveStreamingConn reports whether one more streamed result may occupy a connection of db, which must come from [Pool.Open]. If so, the
-// caller must call done afterwards. Streams get at most half of the pool, so that the node's other work can continue.
+// ReserveStreamingConn requests permission to keep a connection while a caller reads a large result. db must come from [Pool.Open]. If
+// reserved is true, the caller must call done afterwards. Such results may occupy at most half of the pool, so that the node's other
+// work can continue.
 func ReserveStreamingConn(db *sql.DB) (done func(), reserved bool) {
 	p := db.Driver().(*connector).pool
 	_, limit := p.Usage()
@@ -134,8 +136,8 @@ func (p *Pool) registerDB() {
 	p.goroutines.Go(func() { p.dialLoop(ctx, requests) })
 }
 
-// unregisterDB records that a sql.DB of the pool has closed. No existing connection is reused afterwards, because any of them may still
-// show that sql.DB's application name. When the last sql.DB closes, the pool closes too.
+// unregisterDB records that one of the sql.DBs that share the pool has closed. The pool's current connections are not reused
+// afterwards, because they may still show that sql.DB's name in pg_stat_activity. When the last sql.DB closes, the pool closes too.
 func (p *Pool) unregisterDB() {
 	p.lifecycleMu.Lock()
 	defer p.lifecycleMu.Unlock()
@@ -153,8 +155,8 @@ func (p *Pool) unregisterDB() {
 	p.statements.clear()
 }
 
-// acquire borrows a connection, preferably one that already has the server settings in role. It first pings a connection that has been
-// idle for more than a second.
+// acquire borrows a connection from the pool. It prefers a connection that already has the requested PostgreSQL settings. If the
+// connection has been idle for more than a second, acquire pings it first.
 func (p *Pool) acquire(ctx context.Context, role *Role) (*conn, error) {
 	for {
 		c, err := p.waitForConn(ctx, role)
@@ -226,8 +228,8 @@ func (p *Pool) hasUsableConn() bool {
 	return slices.ContainsFunc(p.open, func(c *conn) bool { return !c.retired })
 }
 
-// mayLendConn reports whether the pool may lend another connection. A pool of several connections keeps one of them from writes. Reads and
-// the node's internal work can then continue while writes wait for a lock or for the standby. The caller holds mu.
+// mayLendConn reports whether the pool may lend another connection. Writes may not take the last connection, unless the pool has only
+// one. So reads and the node's internal work can continue while writes wait for a lock or for the standby. The caller holds mu.
 func (p *Pool) mayLendConn(forWrite bool) bool {
 	return !forWrite || p.config.Dedicated || p.writeConns < max(p.limit-1, 1)
 }

@@ -19,7 +19,7 @@ const (
 	probeAfter = 2 * time.Second
 )
 
-// durationToTicks returns how many times Pool.clock advances in the given duration.
+// durationToTicks converts a duration to ticks of the pool's clock, which advances once per health check.
 func durationToTicks(d time.Duration) int64 { return int64(d / tickInterval) }
 
 // checkConns is the pool's periodic health check. It closes connections that have been idle for too long, and aborts connections that
@@ -80,9 +80,10 @@ func (p *Pool) dialLoop(ctx context.Context, requests <-chan struct{}) {
 	}
 }
 
-// addConn adds a new connection to the pool, and removes the older connections that it makes obsolete. If they lead to another server
-// process, there was a failover or a restart, so they are aborted at once. If they lead to the same server through another host, they
-// may finish their work first.
+// addConn adds a new connection to the pool, and removes older connections that lead elsewhere.
+//
+// A connection to a different server process is aborted at once, because there was a failover or a restart. A connection to the same
+// server through a different host may finish its work first.
 func (p *Pool) addConn(c *conn) {
 	c.pool = p
 	p.lastResponseTick.Store(p.clock.Load())
@@ -102,8 +103,9 @@ func (p *Pool) addConn(c *conn) {
 	p.release(c)
 }
 
-// handleDialError records a failed connection attempt. If the attempt confirms that the server is down, it aborts all connections. It
-// reports whether sessions are still waiting, either for an existing connection or for the server to accept more connections.
+// handleDialError records a failed connection attempt, and reports whether any session is still waiting for a connection. Sessions
+// keep waiting if an existing connection may become free, or if the server only has too many clients. If the server is down,
+// handleDialError aborts all connections.
 func (p *Pool) handleDialError(err *ConnectError) (hasWaiters bool) {
 	p.mu.Lock()
 	p.dialErr, p.dialStartedAt = err, time.Time{}

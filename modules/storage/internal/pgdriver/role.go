@@ -18,28 +18,29 @@ type Role struct {
 	UTC bool
 }
 
-// isModuleWrite reports whether these transactions are the serializable writes of a module. Such writes may wait long for a lock or
-// for the synchronous standby.
+// isModuleWrite reports whether r is the configuration for a module's ordinary write transactions, which are SERIALIZABLE. Such writes
+// may wait a long time for a lock or for the synchronous standby.
 func (r *Role) isModuleWrite() bool { return !r.ReadOnly && !r.ReadCommitted }
 
 // Settings are the PostgreSQL settings that a session applies to each connection that it borrows.
 type Settings struct {
 	// Schema is put before the server's default search path. ApplicationName appears in pg_stat_activity.
 	Schema, ApplicationName string
-	// OnlySchema omits the server's default search path.
+	// OnlySchema makes Schema the whole search_path, without the server's default entries.
 	OnlySchema bool
 	// The server enforces these timeouts. 0 means no timeout.
 	StatementTimeout, LockTimeout, IdleInTransactionTimeout time.Duration
-	// AllowSeqScan allows query plans that read whole tables. Such plans are otherwise avoided: under SERIALIZABLE they lock all of a
-	// small table, and a prepared statement keeps its plan after the table has grown.
+	// AllowSeqScan allows query plans that read whole tables. By default they are avoided, for two reasons. Under SERIALIZABLE, such a
+	// scan locks the whole table. And a prepared statement would keep scanning after a small table has grown.
 	AllowSeqScan bool
 }
 
-// applySettings is the statement that applies a [Settings] value: to the transaction if $1 is true, and otherwise to the server
-// session.
+// applySettings is the statement that applies a [Settings] value. If $1 is true, the settings last only until the transaction ends.
 //
-// It turns jit off. With enable_seqscan off, a statement that needs a scan gets a very high cost, and the server would spend 100 ms
-// compiling it. It also enables warnings, because only a warning reports that the standby has not confirmed a commit.
+// It also turns JIT compilation off. With enable_seqscan off, an unavoidable table scan gets a very high cost estimate, and the server
+// would spend 100 ms compiling it.
+//
+// It also enables warnings, because the server uses only a warning to report that the standby has not confirmed a commit.
 var applySettings = builtInStatement(`SELECT set_config('search_path', $2, $1), set_config('application_name', $3, $1),
 	set_config('statement_timeout', $4, $1), set_config('lock_timeout', $5, $1), set_config('idle_in_transaction_session_timeout', $6, $1),
 	set_config('enable_seqscan', $7, $1), set_config('synchronous_commit', $8, $1), set_config('jit', 'off', $1),
@@ -53,8 +54,8 @@ func (s *Settings) newApplyStep(c *conn, txOnly bool) *pipelineStep {
 		path = ""
 	}
 	if s.Schema != "" {
-		// Remove "$user", because the schema with the user's name may belong to another module. Temporary tables may belong to another
-		// module too, and would be searched first unless pg_temp is listed last.
+		// Remove "$user" from the search path, because the schema with the user's name may belong to another module. Also list pg_temp
+		// last. PostgreSQL would otherwise search temporary tables first, and another module may have left some.
 		path = strings.TrimLeft(strings.TrimPrefix(path, `"$user"`), ", ")
 		path = strings.TrimSuffix(pgx.Identifier{s.Schema}.Sanitize()+", "+path, ", ") + ", pg_temp"
 	}

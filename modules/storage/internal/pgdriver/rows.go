@@ -25,8 +25,8 @@ const readAheadBytes = 1 << 20
 type rows struct {
 	session *Session
 	fields  []pgconn.FieldDescription
-	// values holds the columns of the bufferedRows rows that Next has not returned yet. bufferedBytes estimates how much was read
-	// since the buffer was last empty.
+	// values holds the buffered rows that Next has not returned yet, as one flat list of column values. bufferedRows is the number of
+	// those rows. bufferedBytes estimates how much was read since the buffer was last empty.
 	values                      []driver.Value
 	bufferedRows, bufferedBytes int
 	closed                      bool
@@ -139,7 +139,8 @@ func (r *rows) ColumnTypeScanType(i int) reflect.Type {
 	return reflect.TypeFor[string]()
 }
 
-// typeModifierOffset is the header size that the server adds to the modifier of a variable-length type.
+// typeModifierOffset must be subtracted from a column's type modifier to get its declared size. For example, PostgreSQL reports 14 for
+// varchar(10).
 const typeModifierOffset = 4
 
 // ColumnTypeLength returns the maximum length of a text or bytea column.

@@ -13,8 +13,8 @@ import (
 	"holon/modules/storage/internal/sqlscan"
 )
 
-// isScript reports whether SQL without arguments should be sent unprepared. That applies if it may contain several statements, or is
-// not a query, INSERT, UPDATE or DELETE and so is not worth preparing.
+// isScript reports whether SQL without arguments should be sent as plain text instead of being prepared. SQL that may contain several
+// statements cannot be prepared. Statements other than queries, INSERT, UPDATE and DELETE are not worth preparing.
 func isScript(text string) bool {
 	kind := classifyStatement(text)
 	return kind == kindOther || kind == kindBegin || strings.Contains(strings.TrimRight(text, "; \t\r\n"), ";")
@@ -22,8 +22,8 @@ func isScript(text string) bool {
 
 var errStatementAfterCommit = errors.New("behind a pooler, the statements after a COMMIT or ROLLBACK would lose their schema: send them separately")
 
-// trailingCommit matches a COMMIT at the end of a script. Behind a pooler, that COMMIT must be sent in one round trip with the
-// statements that reset the server session.
+// trailingCommit matches a COMMIT at the end of an SQL script. A connection pooler gives the backend to another client after that
+// COMMIT. So the driver must reset the backend's state in the same round trip.
 var trailingCommit = regexp.MustCompile(`(?i)(^|;)\s*COMMIT(\s+(WORK|TRANSACTION))?[\s;]*$`)
 
 // continuesAfterTransaction reports whether a script has a statement after a COMMIT or ROLLBACK.
@@ -104,8 +104,9 @@ var resetAll = builtInStatement("RESET ALL")
 
 // execOutsideTransaction runs a statement that is not allowed in a transaction, such as CREATE INDEX CONCURRENTLY.
 //
-// The session's settings must then apply to the whole server session, and a pooler must not pass them on to another client. A pooler
-// reassigns a server session only after a Sync message. So this method sends no Sync, and closes the connection instead.
+// Without a transaction, the session's settings must be applied to the PostgreSQL backend itself. A connection pooler must not pass
+// that backend on to another client. A pooler does so only after the protocol message Sync, so this method sends no Sync, and closes
+// the connection instead.
 func (s *Session) execOutsideTransaction(ctx context.Context, text string) error {
 	if err := s.ensureConn(ctx); err != nil {
 		return s.reportError(ctx, err)

@@ -15,12 +15,13 @@ type Session struct {
 	role *Role
 	encoder
 	conn *conn
-	// connLostErr is set when a session with an exclusive, direct connection loses that connection. The session does not reconnect,
-	// because a new connection would lack the state of the old one.
+	// connLostErr is the error with which the session has lost its connection for good. It is set only for a session that keeps one
+	// connection for life, without a pooler. Such a session does not reconnect, because a new connection would lack the state of the
+	// old one.
 	connLostErr error
 	tx          transaction
-	// confirmed is true if the last transaction needs no further wait for the synchronous standby, because its commit has waited
-	// already or it sent nothing.
+	// confirmed is true if the last transaction does not need to wait for the synchronous standby any more. Either its commit has
+	// already waited, or it sent nothing to the server.
 	confirmed bool
 
 	// streamingRows is a large result that the server is still sending, or nil. readMore continues its round trip.
@@ -58,7 +59,8 @@ func (s *Session) newStep(ctx context.Context, text string, args []any) (*pipeli
 	return s.bind(described, args)
 }
 
-// ensureConn gives the session a connection that is ready for a statement. It first buffers the remainder of a streamed result.
+// ensureConn gives the session a connection that is ready for a statement. If the server is still sending an earlier query's rows,
+// ensureConn first reads them into memory.
 func (s *Session) ensureConn(ctx context.Context) (err error) {
 	s.continueReading(s.streamingRows, false)
 	if err := cmp.Or(s.connLostErr, s.tx.fatalErr); err != nil {
@@ -83,11 +85,13 @@ func (s *Session) ensureConn(ctx context.Context) (err error) {
 // pooler. Its settings are then applied only once, and statements need no BEGIN before them.
 func (s *Session) ownsServerSession() bool { return s.pool.config.Dedicated && !s.conn.behindPooler }
 
-// stepsAfterCommit returns the statements that reset the server session after a COMMIT, or nil if no reset is needed.
+// stepsAfterCommit returns the statements that reset PostgreSQL's session state after a COMMIT, or nil if no reset is needed.
 //
-// A session that keeps its connection, such as a migration's, may have changed any setting. A pooler passes the server session to
-// another client after the COMMIT's round trip, so the reset must be part of that round trip. Unless Begin started the transaction,
-// temporary tables are kept, because the migration's next statement may need them.
+// The reset is needed behind a pooler, for a Session that keeps its connection. Such a Session runs migrations, for example, which may
+// change any setting. The pooler gives the backend to another client right after the COMMIT, so the reset must be in the same round
+// trip.
+//
+// Unless Begin started the transaction, temporary tables are kept, because the migration's next statement may need them.
 func (s *Session) stepsAfterCommit() []*pipelineStep {
 	if s.pool.config.Dedicated && s.conn.behindPooler {
 		return s.conn.resetSteps(s.tx.begin == nil)
@@ -115,8 +119,8 @@ func (s *Session) releaseConn() {
 	s.pool.release(c)
 }
 
-// beginSteps returns the statements that open a transaction: begin, unless it is nil, and then the session's settings if the
-// connection lacks them. Behind a pooler, the settings last only as long as the transaction.
+// beginSteps returns the statements that open a transaction. The first is the BEGIN statement begin, unless that is nil. The next
+// applies the session's settings, if the connection lacks them. Behind a pooler, the settings last only as long as the transaction.
 func (s *Session) beginSteps(begin *statement) (steps []*pipelineStep) {
 	if begin != nil {
 		steps = append(steps, &pipelineStep{statement: begin})
@@ -130,9 +134,9 @@ func (s *Session) beginSteps(begin *statement) (steps []*pipelineStep) {
 	return steps
 }
 
-// stepsBeforeStatement returns what must be sent before the caller's next statement. As needed, that is BEGIN, the settings, the transaction's
-// advisory lock, and the statements that were delayed so far. autoCommit is true if the BEGIN is only for this one statement, and the
-// caller must then commit.
+// stepsBeforeStatement returns the statements to send before the caller's next statement. They may include BEGIN, the session's
+// settings, an advisory lock, and earlier writes that were delayed. If autoCommit is true, the BEGIN is only for this one statement,
+// and the caller must add a COMMIT.
 func (s *Session) stepsBeforeStatement(onlyReads bool) (before []*pipelineStep, autoCommit bool) {
 	switch r := s.role; {
 	case s.tx.begin != nil:
@@ -153,8 +157,8 @@ func (s *Session) stepsBeforeStatement(onlyReads bool) (before []*pipelineStep, 
 	}
 }
 
-// execute sends statements in one round trip, preceded by BEGIN, the settings and any delayed statements if those are due. If the last
-// statement has a large result, execute may return before the result is complete. The remaining rows are then read on demand.
+// execute sends statements in one round trip. It first adds whatever is still unsent: BEGIN, the session's settings and delayed
+// writes. If the last statement has a large result, execute may return early, and the remaining rows are read on demand.
 func (s *Session) execute(ctx context.Context, steps ...*pipelineStep) error {
 	if err := s.ensureConn(ctx); err != nil {
 		return s.reportError(ctx, err)
@@ -189,7 +193,8 @@ func (s *Session) execute(ctx context.Context, steps ...*pipelineStep) error {
 	return err
 }
 
-// continueReading reads more of r, if r is the result that is being streamed. Unless mayPause is set, it reads to the end.
+// continueReading fetches more rows of a large result. It does nothing unless the server is still sending r. If mayPause is true, it
+// stops when the row buffer is full, and otherwise reads all rows.
 func (s *Session) continueReading(r *rows, mayPause bool) {
 	if r == nil || r != s.streamingRows {
 		return
@@ -201,9 +206,11 @@ func (s *Session) continueReading(r *rows, mayPause bool) {
 	}
 }
 
-// applyResults updates the session after a round trip that ended with err. It records row counts, tracks the settings and the end of
-// the transaction, and releases the connection if possible. If autoCommit is set and the transaction is still open, it rolls the
-// transaction back.
+// applyResults updates the session's state after a round trip, whose error is err. It records row counts, changed settings and the end
+// of the transaction. It then releases the connection if possible.
+//
+// autoCommit means that the round trip included its own BEGIN and COMMIT. If that transaction is still open, applyResults rolls it
+// back.
 func (s *Session) applyResults(ctx context.Context, steps []*pipelineStep, autoCommit bool, err error) error {
 	c, rolledBack := s.conn, err != nil
 	for _, st := range steps {
@@ -221,7 +228,7 @@ func (s *Session) applyResults(ctx context.Context, steps []*pipelineStep, autoC
 		}
 	}
 	if autoCommit && !c.pg.IsClosed() && c.inTransaction() {
-		// if this fails, the connection is lost, and the transaction with it
+		// The error can be ignored: a failed rollback means that the connection is lost, which also ends the transaction.
 		_ = c.run(context.WithoutCancel(ctx), &pipelineStep{statement: rollbackCommand})
 	}
 	switch {

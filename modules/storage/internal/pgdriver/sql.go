@@ -47,7 +47,7 @@ func (c *connector) Close() error {
 	return nil
 }
 
-// sqlConn adapts a Session to driver.Conn.
+// sqlConn implements database/sql's driver.Conn on top of a [Session], which borrows real connections from the pool.
 type sqlConn struct{ session *Session }
 
 func (c sqlConn) ExecContext(ctx context.Context, text string, args []driver.NamedValue) (driver.Result, error) {

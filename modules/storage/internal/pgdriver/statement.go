@@ -28,8 +28,8 @@ type statement struct {
 	paramOIDs     []uint32
 	resultFormats []int16
 	kind          statementKind
-	// missScore measures how often the guess "this statement changes exactly one row" was wrong. It rises with each wrong guess, and
-	// falls slowly with each right one. At maxMissScore, the driver stops guessing.
+	// missScore measures how often the statement has not changed exactly one row. It rises with each such execution, and falls slowly
+	// with every other. Below maxMissScore, the driver may report one changed row without waiting for the server.
 	missScore atomic.Int32
 }
 
@@ -88,8 +88,8 @@ func (s *statement) setDescription(d *pgconn.StatementDescription) {
 	}
 }
 
-// The driver guesses that a delayed statement changes exactly one row. With these values, it stops guessing for a statement when the
-// guess is wrong more than about one time in ten.
+// These values decide when the driver stops guessing that a statement will change exactly one row. Each wrong guess adds missWeight to
+// the statement's score, and guessing stops at maxMissScore. That happens if more than about one guess in ten is wrong.
 const missWeight, maxMissScore = 8, 32
 
 // usuallyChangesOneRow reports whether the statement usually changes exactly one row.

@@ -28,22 +28,25 @@ type transaction struct {
 
 	speculative bool
 	held        []*pipelineStep
-	// mispredicted are the delayed statements whose guessed result was wrong: they failed, or did not change exactly one row.
+	// mispredicted lists the statements for which the driver has wrongly assumed success. The driver delays writes, and guesses that
+	// each will change one row. These statements then failed, or changed another number of rows.
 	mispredicted []*pipelineStep
 
-	// changedRows is true if a statement is known to have changed rows, so that the commit waits for the synchronous standby by
-	// itself. Changes inside a WITH are not detected, which only costs an unnecessary statement to force that wait.
+	// changedRows is true if the transaction is known to have changed rows. PostgreSQL then waits for the synchronous standby at the
+	// commit. Otherwise the driver may have to force that wait with an extra statement. Changes inside a WITH are not detected, which
+	// only costs that extra statement.
 	changedRows bool
 	// firstErr is the first error of a statement. Once fatalErr is set, all further statements fail with it.
 	firstErr, fatalErr error
 }
 
-// maxHeldStatements limits how many statements a transaction delays, while it reports one changed row for each. Without the limit, a
-// caller that repeats a statement until it changes no row would loop forever.
+// maxHeldStatements limits how many statements a transaction delays. The driver reports one changed row for each delayed statement.
+// Without the limit, a caller that repeats a statement until it changes no row would loop forever.
 const maxHeldStatements = 1024
 
-// verifyGuessedRowCounts checks the row counts that were guessed for delayed statements against their real results. err is the error of the round
-// trip that sent the statements. A wrong guess or a failed statement fails the transaction with ErrSpeculation.
+// verifyGuessedRowCounts checks the results of statements that were delayed to save round trips. Their callers may already have been
+// told that one row changed. If that was wrong or a statement has failed, the transaction fails with ErrSpeculation. err is the error
+// of the round trip that sent the statements.
 func (t *transaction) verifyGuessedRowCounts(held []*pipelineStep, err error) error {
 	for _, st := range held {
 		if !st.done {
@@ -65,8 +68,9 @@ func (t *transaction) verifyGuessedRowCounts(held []*pipelineStep, err error) er
 	return t.fatalErr
 }
 
-// Begin starts a transaction without a round trip. The transaction is SERIALIZABLE unless readCommitted is set. If speculative is set,
-// Exec may delay statements and guess their row counts. The caller must call End afterwards.
+// Begin starts a transaction, without contacting the server yet. The caller must call End afterwards. The transaction is SERIALIZABLE
+// unless readCommitted is set. If speculative is set, Exec may save round trips: it delays a write, and reports one changed row as a
+// guess.
 func (s *Session) Begin(readCommitted, speculative bool) {
 	s.tx, s.confirmed = transaction{begin: beginStatement(s.role.ReadOnly, readCommitted), speculative: speculative}, false
 	if !readCommitted {
@@ -74,7 +78,7 @@ func (s *Session) Begin(readCommitted, speculative bool) {
 	}
 }
 
-// newLockKey returns a random key that is never 0.
+// newLockKey returns a random, non-zero key for a PostgreSQL advisory lock.
 func newLockKey() int64 { return rand.Int64() | 1 }
 
 var takeAdvisoryLock = builtInStatement("SELECT pg_advisory_xact_lock($1)")
@@ -83,11 +87,15 @@ func newAdvisoryLockStep(lockKey int64) *pipelineStep {
 	return &pipelineStep{statement: takeAdvisoryLock, values: [][]byte{strconv.AppendInt(nil, lockKey, 10)}}
 }
 
-// LockKey returns the key with which another session can wait for the end of this transaction. See [Session.AwaitTransaction].
+// LockKey returns the key of the advisory lock that the transaction holds, or 0 if it has none. Another session can pass the key to
+// [Session.AwaitTransaction], to wait until this transaction has ended.
 func (s *Session) LockKey() int64 { return s.tx.lockKey }
 
-// AwaitTransaction waits until the transaction with the given lock key has ended on the server. If the response to a commit was lost,
-// the commit may still be in flight. Until the transaction has ended, the absence of its changes does not prove a rollback.
+// AwaitTransaction waits until another session's transaction has ended on the server. lockKey is the key of the advisory lock that the
+// transaction holds.
+//
+// Call it after the response to a commit was lost, before checking whether the changes exist. The commit may still be running, so
+// missing changes would not yet prove a rollback.
 func (s *Session) AwaitTransaction(ctx context.Context, lockKey int64) error {
 	return s.execute(ctx, newAdvisoryLockStep(lockKey))
 }
@@ -109,12 +117,11 @@ func (s *Session) End() {
 	s.releaseConn()
 }
 
-// Err returns the first error of a statement in the transaction. The code that ran the statement may have replaced or ignored that
-// error.
+// Err returns the first error of any statement in the transaction, even if the statement's caller has ignored or replaced that error.
 func (s *Session) Err() error { return s.tx.firstErr }
 
-// Exec runs a statement that returns no rows. In a transaction that was begun as speculative, Exec may delay an INSERT, UPDATE or
-// DELETE until the next round trip.
+// Exec runs a statement that returns no rows. If [Session.Begin] has allowed it, Exec delays an INSERT, UPDATE or DELETE until the
+// next round trip, and reports one changed row as a guess.
 func (s *Session) Exec(ctx context.Context, text string, args []any) (driver.Result, error) {
 	st, err := s.newStep(ctx, text, args)
 	if err != nil {
@@ -143,8 +150,8 @@ type heldResult struct {
 // LastInsertId returns an error, because PostgreSQL does not support it.
 func (*heldResult) LastInsertId() (int64, error) { return driver.RowsAffected(0).LastInsertId() }
 
-// RowsAffected returns 1 as a guess if the statement has not been sent yet, and otherwise the real count. If that guess is often wrong
-// for this statement, RowsAffected sends the delayed statements now and returns the real count.
+// RowsAffected returns the number of changed rows. If the statement has not been sent yet, it guesses 1, to save a round trip. For a
+// statement whose guesses were often wrong, it instead sends the delayed statements now, and returns the real count.
 func (r *heldResult) RowsAffected() (int64, error) {
 	if !r.step.done {
 		if r.step.usuallyChangesOneRow() {
@@ -158,7 +165,8 @@ func (r *heldResult) RowsAffected() (int64, error) {
 	return r.step.tag.RowsAffected(), nil
 }
 
-// Flush sends the statements that Exec has delayed, and verifies the row counts that were guessed for them.
+// Flush sends the statements that Exec has delayed to save round trips. It fails if a row count that was reported in advance turns out
+// to be wrong.
 func (s *Session) Flush(ctx context.Context) error {
 	if len(s.tx.held) == 0 {
 		return s.tx.fatalErr
@@ -166,12 +174,12 @@ func (s *Session) Flush(ctx context.Context) error {
 	return s.execute(ctx)
 }
 
-// HeldStatements are the delayed statements of a transaction that has sent nothing to the server yet. Any session with the same schema
-// can execute them.
+// HeldStatements are writes that one session has delayed, and that any session with the same schema can send instead. They come from a
+// transaction that has sent nothing to the server yet.
 type HeldStatements struct{ steps []*pipelineStep }
 
-// DetachHeldStatements removes and returns the statements that Exec has delayed, so that another session can run them. It returns nil unless the
-// transaction is speculative, has not failed, and has sent nothing yet.
+// DetachHeldStatements removes and returns the statements that Exec has delayed, so that another session can run them. It returns nil
+// if the transaction has already sent something, has failed, or no longer delays statements.
 func (s *Session) DetachHeldStatements() *HeldStatements {
 	t := &s.tx
 	if !t.speculative || t.beginSent || t.fatalErr != nil || len(t.held) == 0 {
@@ -182,20 +190,21 @@ func (s *Session) DetachHeldStatements() *HeldStatements {
 	return held
 }
 
-// AttachHeldStatements adds statements that were taken from another session to this session's transaction. The next Flush sends them.
+// AttachHeldStatements adds the unsent statements of another session to this session's transaction. The next Flush sends them.
 func (s *Session) AttachHeldStatements(held *HeldStatements) {
 	s.tx.held = append(s.tx.held, held.steps...)
 }
 
-// HasWrongRowCountGuess reports whether the guessed result was wrong for any statement in held. That is so if the statement has failed in this
-// transaction, or did not change the one row that its caller was told.
+// HasWrongRowCountGuess reports whether one of the given delayed statements had an unexpected result in this transaction. Either the
+// statement failed, or its caller was wrongly told that it changed one row.
 func (s *Session) HasWrongRowCountGuess(held *HeldStatements) bool {
 	return slices.ContainsFunc(s.tx.mispredicted, func(st *pipelineStep) bool { return slices.Contains(held.steps, st) })
 }
 
-// CommitStatement is a statement that is sent in the same round trip as COMMIT. Row is called for each row of its result. Proof is SQL
-// with the arguments Proven, which shows after a lost connection whether the commit has succeeded. The type mirrors
-// postgres.CommitStatement.
+// CommitStatement is a statement that is sent in the same round trip as COMMIT. The type mirrors postgres.CommitStatement.
+//
+// Row is called for each row of the result. Proof is a second SQL statement, and Proven are its arguments. It is run if the connection
+// is lost during the commit, to find out whether the commit has succeeded.
 type CommitStatement struct {
 	SQL    string
 	Args   []any
@@ -204,15 +213,18 @@ type CommitStatement struct {
 	Proven []any
 }
 
-// The code below ensures that a transaction does not rely on data that a failover could lose.
+// The code below keeps a transaction from relying on data that a failover could lose.
 //
-// A commit waits for the synchronous standby after the primary has written it to disk. If that wait is cancelled, or the primary
-// restarts, other sessions can read the commit although the standby lacks it. The standby receives commits in order. So what a session
-// has read is safe once the standby has confirmed a later commit of that session. PostgreSQL waits for the standby only if the
-// transaction has written something, so a transaction that only reads must force a write.
+// Such data can be visible on the primary. A commit is first written to the primary's disk, and then waits for the synchronous
+// standby. If that wait is cancelled, or the primary restarts, other sessions can read data that the standby lacks.
+//
+// The standby receives commits in order. So once it has confirmed a session's own commit, it also has all data that the session read
+// before. PostgreSQL waits for that confirmation only if the transaction has written something, so a transaction that only reads must
+// force a write.
 
-// forceStandbyWait is the cheapest statement that makes a commit wait for the standby: a shared row lock is written to the write-ahead
-// log, and blocks no other transaction. Without a synchronous standby it writes nothing. The session's schema must belong to a module.
+// forceStandbyWait makes PostgreSQL wait for the synchronous standby at the commit of a transaction that has changed nothing. It takes
+// a shared row lock, which is the cheapest way to write to the write-ahead log, and blocks no other transaction. Without a synchronous
+// standby it writes nothing. It needs the table holon_store, which every module's schema has.
 var forceStandbyWait = builtInStatement(`SELECT FROM holon_store WHERE current_setting('synchronous_standby_names') <> '' FOR KEY SHARE`)
 
 // Commit sends any delayed statements, and then sends the given statements and COMMIT in one round trip. With waitForStandby, it waits
@@ -277,8 +289,8 @@ func (s *Session) Rollback(ctx context.Context) error {
 	return s.applyResults(ctx, steps, false, s.conn.run(ctx, steps...))
 }
 
-// WaitForStandby rolls back the transaction if it is still open. It then waits until the synchronous standby, if there is one, has all data
-// that the session has read. It must use the connection that read the data, because another connection may lead to a new primary.
+// WaitForStandby waits until the synchronous standby, if there is one, has all data that the session has read. It first rolls back the
+// transaction, if that is still open. It uses the connection that read the data, because another connection may lead to a new primary.
 func (s *Session) WaitForStandby(ctx context.Context) error {
 	s.continueReading(s.streamingRows, false)
 	if s.confirmed || s.tx.begin != nil && !s.tx.beginSent {

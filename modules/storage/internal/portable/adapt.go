@@ -79,8 +79,8 @@ func (c *columnDecl) replaceTokens(ts tokens, text string) {
 	c.edits = append(c.edits, edit{ts[0].start, ts[len(ts)-1].end, text})
 }
 
-// adaptToSQLite records the edits that make the column's type and default work on SQLite. The text of its error has no subject, as in "is an
-// array, …", because the caller puts the column's name before it.
+// adaptToSQLite records the edits that make the column's type and default work on SQLite. An error's text continues a sentence, as in
+// "is an array, …". The caller puts the column's name before it.
 func (c *columnDecl) adaptToSQLite() error {
 	if c.typ.index("[") >= 0 {
 		return errors.New("is an array, which SQLite cannot store: use jsonb, or a separate table")
@@ -114,9 +114,9 @@ func (c *columnDecl) adaptToSQLite() error {
 	return c.adaptDefault(typ)
 }
 
-// replaceTypeAndAddCheck replaces the column's type, and adds a CHECK constraint with the given condition. acceptedValues goes into an SQL comment
-// inside the constraint, so that it appears in SQLite's error. The constraint has no name, because SQLite would use that name for the
-// following checks too.
+// replaceTypeAndAddCheck replaces the column's type, and adds a CHECK constraint with the given condition. acceptedValues describes
+// the valid values, and appears in SQLite's error through an SQL comment in the constraint. A constraint name cannot serve this
+// purpose, because SQLite would report that name for the following checks too.
 func (c *columnDecl) replaceTypeAndAddCheck(typ, acceptedValues, condition string) {
 	c.replaceTokens(c.typ, typ+" CHECK (/* write "+acceptedValues+" */ "+condition+")")
 }
@@ -131,8 +131,8 @@ func (c *columnDecl) identityClause() tokens {
 	return nil
 }
 
-// AutoIncrement is the clause that keeps SQLite from reusing the id of a deleted row. SQLite stores the SQL comment with the schema.
-// It marks the column as one whose values PostgreSQL generates too.
+// AutoIncrement is the SQLite clause that replaces PostgreSQL's serial and identity columns. It keeps SQLite from reusing the id of a
+// deleted row. The SQL comment stays in the stored schema, where it shows that PostgreSQL generates this column's values too.
 const AutoIncrement = "AUTOINCREMENT /* serial */"
 
 // declareAutoIncrement turns a serial or identity column into SQLite's auto-incremented primary key.
@@ -230,8 +230,8 @@ func convertLiteralForSQLite(typ, literal string) (string, error) {
 	return literal, nil
 }
 
-// setComputedDefault replaces the default with an expression. It rejects a column that ALTER TABLE adds, because SQLite allows that
-// only for an empty table: the migration would pass its tests and fail in production.
+// setComputedDefault replaces the column's default with an expression. It returns an error for a column that ALTER TABLE adds. SQLite
+// allows such a default only if the table is empty, so the migration would pass its tests and fail in production.
 func (c *columnDecl) setComputedDefault(ts tokens, text string) error {
 	if c.addedByAlter {
 		return errors.New("has a default that SQLite cannot add to a table with rows: " +

@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// Decimal is an exact number: sign × 0.digits × 10^point.
+// Decimal is an exact decimal number. For example, 12.5 is stored as digits "125" and point 2, meaning 0.125 × 10².
 type Decimal struct {
 	sign int
 	// digits has no leading or trailing zeros.

@@ -110,8 +110,8 @@ func wrapRows(r driver.Rows, err error) (driver.Rows, error) {
 	return rows{inner}, nil
 }
 
-// columnType returns the type of column i, and whether its values may need conversion from text. That is true for the types that
-// emulate PostgreSQL's, such as timestamptz_text. It is also true for an expression, whose type has an empty name.
+// columnType returns the declared type of column i, and whether its text values may need conversion. They do if the type emulates a
+// PostgreSQL type, such as timestamptz_text. They also may if the column is an expression, which has no declared type.
 func (r rows) columnType(i int) (Type, bool) {
 	declared := r.ColumnTypeDatabaseTypeName(i)
 	if declared != "" && !strings.Contains(declared, "_TEXT") {
@@ -159,8 +159,8 @@ func (t Type) decode(text string) driver.Value {
 	return text
 }
 
-// castRewrites maps a type to the texts that replace "CAST(" and "AS type)" around the operand. SQLite does not support these types,
-// and would for example cast a time to the number 2026.
+// castRewrites says how to rewrite CAST(x AS type) for the types that SQLite lacks. Each entry has the SQL to put before and after x.
+// Without the rewrite, SQLite would for example cast a time to the number 2026.
 var castRewrites = map[string][2]string{
 	"timestamptz":              {"timestamptz(", ")"},
 	"timestamp with time zone": {"timestamptz(", ")"},
@@ -209,12 +209,12 @@ func hasCast(sql string) bool {
 // same name, so the shell can sort and check decimal columns too.
 const decimalCollation = "decimal"
 
-// RegisterFunctions adds a collation for decimals and the functions now() and timestamptz() to all SQLite connections that the process
-// opens later. Columns that emulate PostgreSQL's types need them. Integrity checks and backups need them too, because they read
-// indexes.
+// RegisterFunctions adds a collation for decimals, and the SQL functions now() and timestamptz(), to all SQLite connections that are
+// opened later. They are needed by columns that emulate PostgreSQL's types, and by integrity checks and backups that read those
+// columns' indexes.
 //
-// A program that registers its own now() must still start. So RegisterFunctions is not called at init, and it skips names that are
-// taken.
+// A program may register its own now(), which must not fail. So RegisterFunctions is not called at init, and skips names that are
+// already registered.
 var RegisterFunctions = sync.OnceFunc(func() {
 	_ = sqlite.RegisterCollationUtf8(decimalCollation, compareDecimals)
 	_ = sqlite.RegisterScalarFunction("now", 0, func(*sqlite.FunctionContext, []driver.Value) (driver.Value, error) {

@@ -13,17 +13,18 @@ import (
 )
 
 const (
-	// Directive is the line that lets a migration use PostgreSQL's column types on SQLite. [Adapt] rewrites such a migration.
+	// Directive is a comment line that an author puts into a migration to use PostgreSQL's column types on SQLite too. [Adapt] then
+	// rewrites the migration for SQLite.
 	Directive = "-- +holon portable"
-	// BreakingDirective is a line in a migration. It declares that older binaries, which lack the migration, must no longer write to
-	// the database.
+	// BreakingDirective is a comment line that an author puts into an incompatible migration. Once that migration is applied, older
+	// releases must no longer write to the database.
 	BreakingDirective = "-- +holon breaks older releases"
 )
 
 var directiveLine = regexp.MustCompile(`(?im)^[ \t]*--[ \t]*\+[ \t]*holon\b.*`)
 
-// ParseDirectives reports whether a migration has [BreakingDirective], ignoring spaces and case. It also returns the "+holon" lines
-// that are not valid directives.
+// ParseDirectives reads the "-- +holon" comment lines of a migration. breaks is true if one of them declares that the migration breaks
+// older releases, in any spacing or case. unknown lists the lines that are not valid.
 func ParseDirectives(migration string) (breaks bool, unknown []string) {
 	normalize := func(line string) string { return strings.ToLower(strings.Join(strings.Fields(line), "")) }
 	for _, line := range directiveLine.FindAllString(migration, -1) {
@@ -36,10 +37,12 @@ func ParseDirectives(migration string) (breaks bool, unknown []string) {
 	return breaks, unknown
 }
 
-// hasDirective reports whether a text contains [Directive]. It allows the same spacing as goose does in its own directives.
+// hasDirective reports whether a migration has the line "-- +holon portable". It allows the same spacing as goose does in its own
+// directives.
 var hasDirective = regexp.MustCompile(`(?m)^[ \t]*--[ \t]*\+holon portable\s*$`).MatchString
 
-// AnyHasDirective reports whether any of the migrations has [Directive]. It skips unreadable files, which fail later when they are run.
+// AnyHasDirective reports whether any migration has the line "-- +holon portable". It skips unreadable files, which fail later when
+// they are run.
 func AnyHasDirective(migrations fs.FS) bool {
 	names, _ := fs.Glob(migrations, "*.sql")
 	for _, name := range names {
@@ -50,8 +53,8 @@ func AnyHasDirective(migrations fs.FS) bool {
 	return false
 }
 
-// ForSQLite returns the migrations, rewritten for SQLite. Opening a file fails if it has [Directive] and declares a column that SQLite
-// cannot support.
+// ForSQLite returns the migrations, rewritten for SQLite. Opening a file fails if it has the line "-- +holon portable" and declares a
+// column that SQLite cannot support.
 func ForSQLite(migrations fs.FS) fs.FS {
 	return rewritingFS{migrations, func(text string) (string, error) {
 		var err error
@@ -67,9 +70,11 @@ func ForSQLite(migrations fs.FS) fs.FS {
 // NoTransaction matches the directive that makes goose run a migration without a transaction.
 var NoTransaction = regexp.MustCompile(`(?im)^--\s*\+goose\s+NO TRANSACTION`)
 
-// rewriteAsOneTransaction rewrites a migration so that goose runs it in one transaction, which can be rolled back if it breaks a foreign key.
-// It replaces the migration's own BEGIN and COMMIT with no-ops, and also the pragmas that would reduce durability. It returns the
-// migration unchanged if one of its statements cannot run in a transaction.
+// rewriteAsOneTransaction rewrites a migration so that goose runs it in one transaction. The migration can then be rolled back if it
+// breaks a foreign key.
+//
+// The migration's own BEGIN and COMMIT become no-ops, as do pragmas that would reduce durability. If one of its statements cannot run
+// in a transaction, the migration is returned unchanged.
 func rewriteAsOneTransaction(up, remainder string) string {
 	var edits []edit
 	inTrigger := false // in a trigger, END closes the body and does not commit
@@ -134,8 +139,8 @@ func updateTables(tables []string, statement tokens) []string {
 	return tables
 }
 
-// InUTF8 returns the migrations without the byte order mark that editors on Windows write. It converts a file from UTF-16 if the mark
-// indicates that.
+// InUTF8 returns the migrations as plain UTF-8. It removes the byte order mark that editors on Windows write, and converts files that
+// are in UTF-16.
 func InUTF8(migrations fs.FS) fs.FS {
 	return rewritingFS{migrations, func(text string) (string, error) {
 		var order binary.ByteOrder

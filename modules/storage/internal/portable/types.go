@@ -101,9 +101,11 @@ type Column struct {
 
 const directiveHint = ` in a migration with the line "` + Directive + `"`
 
-// Problem describes how the column misbehaves and how to declare it instead, or returns two empty strings. sharedMigrations is true if
-// PostgreSQL runs the same migrations. Otherwise the column's type on PostgreSQL is unknown, and Problem reports only what goes wrong
-// on SQLite.
+// Problem checks whether the column's declaration works on both SQLite and PostgreSQL. If it does not, effect says what goes wrong,
+// and remedy says how to declare the column instead. Otherwise both are empty.
+//
+// sharedMigrations is true if both engines run the same migrations. If it is false, the type on PostgreSQL is unknown, so only
+// problems on SQLite are reported.
 func (c Column) Problem(sharedMigrations bool) (effect, remedy string) {
 	switch fam := familyByType[c.Type.Name]; {
 	case c.Type.IsAdapted():

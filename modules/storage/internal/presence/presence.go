@@ -12,24 +12,26 @@ import (
 	"github.com/jackc/pgx/v5"
 )
 
-// Table is the table that holds a lease for each node that has the schema open.
+// Table is the name of the table in which nodes register that they use a module's PostgreSQL schema. Each row is a lease that its node
+// keeps renewing.
 const Table = "holon_nodes"
 
-// LeaseDuration is how long a row of [Table] stays valid after it was renewed.
+// LeaseDuration is how long a node counts as using a PostgreSQL schema after it has last renewed its lease.
 const LeaseDuration = 12 * time.Second
 
-// LeasedPrefix marks the PostgreSQL sessions of a node that holds a lease: it precedes the node's name in their application_name. No
-// node name begins with it.
+// LeasedPrefix precedes a node's name in the application_name of its PostgreSQL sessions. It shows that the node also registers itself
+// in the table of leases, which older releases do not. No node name begins with this prefix.
 const LeasedPrefix = "@"
 
-// SessionName returns the application name under which PostgreSQL lists a session. owner is a node's name, or one of the tasks
-// "schema" and "copy".
+// SessionName returns the application_name for a PostgreSQL session that uses a schema. owner is the name of the node. For a session
+// that maintains the schema or copies its data, owner is "schema" or "copy".
 func SessionName(schema, owner string) string { return "holon " + schema + " " + owner }
 
-// Node is a node that has the schema open, or had it open when it vanished.
+// Node is a cluster node that is using a PostgreSQL schema, or that has crashed recently while using it.
 type Node struct {
 	Name string
-	// Until is the end of the node's lease, by the server's clock. It is zero for a node that was found by its sessions.
+	// Until is when the node's lease on the schema expires, by the database server's clock. It is zero if the node was found through
+	// pg_stat_activity instead of through a lease.
 	Until time.Time
 }
 
@@ -39,9 +41,11 @@ type Querier interface {
 	QueryRowContext(context.Context, string, ...any) *sql.Row
 }
 
-// nodesBySessionQuery finds nodes by their sessions in pg_stat_activity, because older releases write no leases. For a node that does
-// use leases, only a session that is not idle counts. A pooler keeps idle sessions after the node has gone, whereas a session in a
-// transaction may belong to a node that was frozen just before its commit.
+// nodesBySessionQuery finds the nodes that use a schema by their sessions in pg_stat_activity. It is needed because older releases
+// write no leases.
+//
+// For a node that does write leases, idle sessions are ignored, because a connection pooler keeps them after the node has gone. Its
+// other sessions still count, because the node may have been frozen just before a commit.
 const nodesBySessionQuery = `SELECT DISTINCT ltrim(who, '` + LeasedPrefix + `'), NULL::timestamptz
 	FROM pg_stat_activity, substr(application_name, length($1) + 1) AS who
 	WHERE datname = current_database() AND starts_with(application_name, $1)
@@ -52,7 +56,8 @@ const nodesBySessionQuery = `SELECT DISTINCT ltrim(who, '` + LeasedPrefix + `'),
 // time, so the row was restored from a dump of a server whose clock is ahead.
 const nodesByLeaseQuery = ` UNION ALL SELECT node, until FROM %s WHERE until BETWEEN clock_timestamp() AND clock_timestamp() + interval '1 minute'`
 
-// Nodes returns the nodes that have the schema open, sorted by name. A node may appear twice, for its lease and for a session.
+// Nodes returns the nodes that are using a PostgreSQL schema, sorted by name. Nodes are found by their leases and by their database
+// sessions, so a node may appear twice.
 func Nodes(ctx context.Context, db Querier, schema string) (nodes []Node, err error) {
 	table, query := pgx.Identifier{schema, Table}.Sanitize(), nodesBySessionQuery
 	var hasLeaseTable bool

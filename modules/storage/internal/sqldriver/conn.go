@@ -14,13 +14,15 @@ import (
 	"holon/transport/contract"
 )
 
-// transaction is the implementation behind a sql.Tx. It is a savepoint in an outer transaction (nestedTx), a transaction of its own
-// (heldTx), or such a transaction that retries after conflicts (replayingTx).
+// transaction is the implementation behind a sql.Tx. There are three kinds:
+//   - nestedTx is a savepoint in an outer transaction.
+//   - heldTx is a top-level transaction.
+//   - replayingTx is a top-level transaction that retries its statements after a serialization conflict.
 type transaction interface {
 	driver.Tx
 	execute(context.Context, *statementCall) error
-	// joinFromContext lets code that has no access to the sql.Tx take part in the transaction. The caller puts contextValue into that code's
-	// context, and passes the code to runInTx.
+	// joinFromContext lets a function run statements in this transaction through its context, without access to the sql.Tx. The caller
+	// puts contextValue into the function's context, and calls the function through runInTx.
 	joinFromContext() (contextValue any, runInTx func(work func() error) error)
 }
 
@@ -109,7 +111,8 @@ func (c *conn) execute(ctx context.Context, call *statementCall) error {
 // CheckNamedValue accepts every argument, and leaves its conversion to the underlying driver.
 func (c *conn) CheckNamedValue(*driver.NamedValue) error { return nil }
 
-// Ping succeeds before the store has opened, because libraries ping in their constructors.
+// Ping checks the database. Before the module has first opened its database, Ping always succeeds, because some libraries ping in
+// their constructors.
 func (c *conn) Ping(ctx context.Context) error {
 	if !c.handle.store.WasOpened() {
 		return nil
@@ -117,11 +120,11 @@ func (c *conn) Ping(ctx context.Context) error {
 	return c.execute(ctx, c.newCall("SELECT 1", nil))
 }
 
-// Prepare only stores the text, so it works before the store has opened.
+// Prepare only stores the SQL text, so it works even before the module has opened its database.
 func (c *conn) Prepare(text string) (driver.Stmt, error) { return stmt{c, text}, nil }
 
-// ResetSession has nothing to reset. It and IsValid exist only because database/sql would otherwise discard a connection after a
-// cancelled context has rolled back its transaction.
+// ResetSession does nothing. database/sql discards a connection after a cancelled transaction, unless the connection has the methods
+// ResetSession and IsValid.
 func (*conn) ResetSession(context.Context) error { return nil }
 func (*conn) IsValid() bool                      { return true }
 func (*conn) Close() error                       { return nil }
@@ -148,8 +151,8 @@ func (*conn) Begin() (driver.Tx, error)                 { return nil, errors.Err
 func (stmt) Exec([]driver.Value) (driver.Result, error) { return nil, errors.ErrUnsupported }
 func (stmt) Query([]driver.Value) (driver.Rows, error)  { return nil, errors.ErrUnsupported }
 
-// txProbe finds the transaction behind a sql.Tx, or behind a library's wrapper of one. JoinTx passes it as the argument of a dummy
-// statement, and conn.ExecContext fills it in instead of running the statement.
+// txProbe extracts this driver's transaction from a sql.Tx, which has no method for that. JoinTx passes a txProbe as the argument of a
+// dummy statement. The driver recognizes the argument, and stores the transaction in it instead of running the statement.
 type txProbe struct {
 	contextValue any
 	runInTx      func(func() error) error

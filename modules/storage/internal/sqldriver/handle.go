@@ -27,21 +27,22 @@ type Conn interface {
 type Store interface {
 	// Join returns the write transaction that ctx carries, or nil if ctx carries none.
 	Join(ctx context.Context) (*StoreTx, error)
-	// Write runs fn in a write transaction. Unless runOnce is set, fn runs again after a serialization conflict, and twice under
-	// --strict, which tests that fn can be repeated.
+	// Write runs fn in a write transaction. It runs fn again after a serialization conflict. With the flag --strict, it always runs fn
+	// twice, to test that fn can be repeated. runOnce disables both repetitions.
 	Write(ctx context.Context, runOnce bool, fn func(context.Context, Conn) error) error
 	// Read calls fn with the pool of read-only connections, and calls it again after a serialization conflict.
 	Read(ctx context.Context, fn func(context.Context, Conn) error) error
 	// ReadOnce calls fn with the pool of read-only connections, and never retries it.
 	ReadOnce(ctx context.Context, fn func(*sql.DB) error) error
-	// ReserveStream reports whether a large result may keep its connection while the caller reads the rows. If so, the caller must
-	// call done afterwards. PostgreSQL limits such results, because the modules of a node share connections.
+	// ReserveStream requests permission to keep a connection while a caller reads a large result. If it is granted, the caller must
+	// call done afterwards. On PostgreSQL the number of such results is limited, because the modules of a node share connections.
 	ReserveStream() (done func(), ok bool)
 	// RetryConflicts calls work, and retries it after a pause while it fails with a conflict. It may be called only on PostgreSQL.
 	RetryConflicts(ctx context.Context, work func() error) error
 	// TranslateError converts a database error to the error that callers should see.
 	TranslateError(error) error
-	// WasOpened reports whether the store has ever been open. NotOpenError returns the error for using the store while it is not open.
+	// WasOpened reports whether the database has ever been open. NotOpenError returns the error for a call that is made while the
+	// database is not open.
 	WasOpened() bool
 	NotOpenError() error
 }
@@ -52,8 +53,8 @@ type Timeouts struct {
 	// Wait is how long a statement waits for other transactions. Idle is how long a transaction from BeginTx may stay open without a
 	// statement.
 	//
-	// Idle is the longer one. If a goroutine blocks on its own open transaction, Wait then expires first, and its error explains that
-	// mistake.
+	// Idle must be longer than Wait. A goroutine that blocks on its own open transaction then gets the timeout error of Wait, which
+	// explains that mistake.
 	Wait, Idle time.Duration
 }
 
@@ -81,7 +82,7 @@ type Handle struct {
 	inFlight wake.InFlight
 }
 
-// New returns a handle for a store. The caller must call Shutdown.
+// New returns a [Handle], which provides a sql.DB for a module's database. The caller must call Shutdown.
 func New(store Store, module string, isPostgres bool, log *slog.Logger) *Handle {
 	h := &Handle{
 		Timeouts: Timeouts{Wait: 5 * time.Second, Idle: 10 * time.Second},
@@ -102,14 +103,15 @@ func (h *Handle) Driver() driver.Driver { return h }
 // Open always fails, because a handle has no data source name.
 func (*Handle) Open(string) (driver.Conn, error) { return nil, errors.ErrUnsupported }
 
-// Stop rolls back the transactions from BeginTx and ends streamed results, so that the store need not wait for them.
+// Stop rolls back the open transactions from BeginTx, and ends the large results that callers are still reading. The database can then
+// close without waiting for those callers.
 func (h *Handle) Stop() {
 	h.inFlight.Close()
 	h.stop()
 }
 
-// Shutdown stops the handle, waits for its transactions and streams to end, and closes the sql.DB. Call it after the store's work has
-// ended.
+// Shutdown calls Stop, waits until all open transactions and results have ended, and closes the sql.DB. Call it after the module's
+// database has finished its work.
 func (h *Handle) Shutdown() {
 	h.Stop()
 	<-h.inFlight.Idle()
@@ -181,8 +183,8 @@ func isReadOnlyError(err error) bool {
 	return ok && e.Code == "25006"
 }
 
-// tryStartStreaming arranges for the remaining rows of r to be fetched on demand, instead of being read into memory. It returns false if too
-// many results are being streamed already, or if the handle has stopped. Stopping the handle ends the stream.
+// tryStartStreaming makes a large result fetch its remaining rows on demand, instead of reading them all into memory. It returns false
+// if too many results already do so, or if [Handle.Stop] was called. A later Stop ends the result early.
 func (h *Handle) tryStartStreaming(r *rows) bool {
 	select {
 	case h.streamSlots <- struct{}{}:
@@ -219,8 +221,8 @@ func (h *Handle) tryStartStreaming(r *rows) bool {
 
 var errWaitTimeout = errors.New("timed out waiting for other transactions")
 
-// withWaitTimeout limits how long work may wait for other transactions. work must call started when its wait is over. If that does not
-// happen within Timeouts.Wait, work's context is cancelled.
+// withWaitTimeout calls work, and cancels its context if it waits longer than Timeouts.Wait for other transactions. Once work has its
+// own transaction, it must call the function started, which stops the timer.
 func (h *Handle) withWaitTimeout(ctx context.Context, work func(ctx context.Context, started func() bool) error) error {
 	limited, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -236,7 +238,7 @@ func (h *Handle) withWaitTimeout(ctx context.Context, work func(ctx context.Cont
 		With(status.DetailRetryAfter, "1").WithCause(errors.New(hint))
 }
 
-// write runs fn in a write transaction of the store. It fails if fn has not started within Timeouts.Wait.
+// write runs fn in a write transaction. It fails if other transactions keep fn from starting within Timeouts.Wait.
 func (h *Handle) write(ctx context.Context, runOnce bool, fn func(context.Context, Conn) error) error {
 	return h.withWaitTimeout(ctx, func(ctx context.Context, started func() bool) error {
 		return h.store.Write(ctx, runOnce, func(ctx context.Context, conn Conn) error {

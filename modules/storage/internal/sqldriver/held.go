@@ -15,21 +15,22 @@ var (
 	errEndedInUse = errors.New("the transaction was rolled back: commit it after storage.InTx has returned, not inside of its function")
 )
 
-// heldTx is a top-level transaction from BeginTx. The store offers transactions only for the duration of a callback. So a goroutine
-// holds the transaction open, by blocking in such a callback until requestEnd is called.
+// heldTx is a top-level transaction from BeginTx. The underlying database offers transactions only for the duration of a callback. So
+// a goroutine blocks inside such a callback, and keeps the transaction open until the caller commits or rolls back.
 type heldTx struct {
 	handle  *Handle
 	storeTx *StoreTx
-	// contextValue identifies the transaction in a context. It is nil for a read-only transaction.
+	// contextValue is the value to put into a context, so that statements with that context join this transaction. It is nil for a
+	// read-only transaction.
 	contextValue any
 
 	mu sync.Mutex
-	// users is the number of statements and functions that are using the transaction. lastUsedAt is when the last one returned. mu
-	// guards these fields, ending and endErr.
+	// users counts the running statements and callbacks that are using the transaction. lastUsedAt is when the last of them returned.
+	// mu guards users, lastUsedAt, ending and endErr.
 	users      int
 	lastUsedAt time.Time
-	// ending is true once a commit or rollback was requested. endErr is the reason for the rollback, or nil for a commit. requestEnd
-	// sets both once. released is closed when ending is true and no statement or function uses the transaction any more.
+	// ending is true once a commit or rollback was requested. endErr is the reason for the rollback, or nil for a commit. Both are set
+	// only once. The channel released is closed after that request, as soon as the transaction is no longer in use.
 	ending   bool
 	endErr   error
 	released chan struct{}
@@ -119,8 +120,8 @@ func (t *heldTx) idleTime() time.Duration {
 	return time.Since(t.lastUsedAt)
 }
 
-// requestEnd requests a commit if endErr is nil, and otherwise a rollback. Only the first call has an effect. It reports whether the
-// transaction is still in use, in which case a commit becomes a rollback.
+// requestEnd requests the end of the transaction: a commit if endErr is nil, and otherwise a rollback. Only the first call has an
+// effect. inUse is true if a statement or callback is still using the transaction. A requested commit then becomes a rollback.
 func (t *heldTx) requestEnd(endErr error) (inUse bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

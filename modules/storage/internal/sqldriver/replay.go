@@ -15,17 +15,19 @@ import (
 // conflict.
 const maxReplayBytes = 1 << 20
 
-// replayingTx is a transaction from BeginTx that recovers from PostgreSQL's serialization conflicts where possible. The caller's code
-// cannot be run again, but its statements can. If they return the same results in a new transaction, the caller would have acted the
-// same way, and can continue in that transaction. GORM needs this, because it wraps each write in BeginTx.
+// replayingTx is a transaction from BeginTx that recovers from PostgreSQL's serialization conflicts where possible. GORM needs this,
+// because it wraps each write in BeginTx.
+//
+// After a conflict, the driver runs the transaction's earlier statements again in a new transaction. If they return the same results,
+// the caller's code would have acted the same way. The caller then continues in the new transaction, without noticing the conflict.
 type replayingTx struct {
 	*heldTx
 	// begin starts a new transaction, to replace one that had a conflict. ctx is the context that was passed to BeginTx.
 	begin func() (*heldTx, error)
 	ctx   context.Context
 
-	// history holds the statements so far, with copies of their arguments and results. replayDisabled is set once the history is
-	// incomplete.
+	// history records the transaction's statements with their arguments and results, so that they can run again after a conflict.
+	// replayDisabled is true once a statement could not be recorded.
 	history        []statementCall
 	historyBytes   int
 	replayDisabled bool
@@ -46,8 +48,8 @@ func (t *replayingTx) Commit() error {
 	return t.retryOnConflict(t.ctx, func() error { return t.heldTx.Commit() })
 }
 
-// joinFromContext lets other code take part in the transaction. That code's statements are not recorded, so the transaction can no longer be
-// replayed after a conflict.
+// joinFromContext lets a function run statements in this transaction through its context. Those statements are not recorded, so the
+// transaction can no longer be retried after a serialization conflict.
 func (t *replayingTx) joinFromContext() (contextValue any, runInTx func(func() error) error) {
 	t.disableReplay()
 	return t.heldTx.joinFromContext()

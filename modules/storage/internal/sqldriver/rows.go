@@ -19,13 +19,15 @@ const (
 // rows is the result of a query. It implements driver.Rows.
 type rows struct {
 	types []*sql.ColumnType
-	// values holds the columns of the bufferedRows rows that Next has not returned yet.
+	// values holds the buffered rows that Next has not returned yet, as one flat list of column values. bufferedRows is the number of
+	// those rows.
 	values       []any
 	bufferedRows int
 	// source supplies the remaining rows of a large result. It is nil once all rows are buffered.
 	source *sql.Rows
-	// translateError and endStream are set only if the rows are fetched on demand. translateError converts the errors of source.
-	// endStream is called after source is closed, and returns an error if the handle has stopped the stream early.
+	// translateError converts a database error that occurs while further rows are fetched. endStream is called after the underlying
+	// result is closed, and returns an error if a shutdown has cut the result short. Both are set only for a large result whose rows
+	// are fetched on demand.
 	translateError func(error) error
 	endStream      func() error
 }
@@ -121,14 +123,13 @@ func (r *rows) ColumnTypeLength(i int) (int64, bool)                { return r.t
 func (r *rows) ColumnTypeNullable(i int) (nullable, ok bool)        { return r.types[i].Nullable() }
 func (r *rows) ColumnTypePrecisionScale(i int) (int64, int64, bool) { return r.types[i].DecimalSize() }
 
-// newSingleValueRows returns a result with one row and one unnamed column. The column has no type, so the wrapper hides the ColumnType
-// methods.
+// newSingleValueRows returns a result with one row and one unnamed column. The column has no type, so the result does not implement
+// the driver's optional ColumnType methods.
 func newSingleValueRows(value any) driver.Rows {
 	return struct{ driver.Rows }{&rows{types: []*sql.ColumnType{{}}, values: []any{value}, bufferedRows: 1}}
 }
 
-// result is the result of an Exec. Unlike the underlying driver's result, it stays usable after its connection has moved on to other
-// work.
+// result is a copy of the result of an Exec. Unlike the underlying driver's result, it stays valid after the connection is reused.
 type result struct {
 	lastInsertID, rowsAffected int64
 	hasID                      bool

@@ -26,11 +26,11 @@ var (
 // they come from several goroutines, and tracks their savepoints. A retried write gets a new StoreTx.
 type StoreTx struct {
 	Conn Conn
-	// OnSavepoint is called for each new savepoint, and undo is called after a rollback to that savepoint. undo must discard the work
-	// that was scheduled for the commit since the savepoint, such as events to publish.
+	// OnSavepoint is called for each new savepoint. It returns a function undo, which is called after a rollback to that savepoint.
+	// undo must cancel the actions that were queued since the savepoint, such as events to publish at the commit.
 	OnSavepoint func() (undo func())
-	// Interruptible lets a context cancel a running statement. It is off for most writes, because the cancellation would roll back the
-	// other writes that share the database transaction.
+	// Interruptible lets a context cancel a running statement. It is false for most writes: several writes share one database
+	// transaction, and a cancellation would roll back all of them.
 	Interruptible bool
 
 	mu         sync.Mutex
@@ -120,7 +120,7 @@ func (s *StoreTx) releaseSavepoint(ctx context.Context, depth int) error {
 }
 
 func (s *StoreTx) rollBackTo(ctx context.Context, depth int) error {
-	// a failure is fatal, because callers often ignore the error of a rollback
+	// If the rollback fails, fail the whole transaction, because callers often ignore the error of a rollback.
 	if s.fatalErr = s.execSavepointCommand(ctx, "ROLLBACK TO", depth); s.fatalErr == nil {
 		s.savepoints[depth].undo()
 		s.savepoints = s.savepoints[:depth+1]
@@ -155,8 +155,8 @@ func (n *nestedTx) Rollback() error { return n.end(false) }
 
 // end commits or rolls back the nested transaction.
 //
-// It does nothing after the context has ended. In that case database/sql calls Rollback from another goroutine, which must not undo
-// what the outer transaction does meanwhile. The savepoint then stays open, so the outer transaction fails.
+// It does nothing once the nested transaction's context has ended. database/sql then calls Rollback from another goroutine, which
+// could undo newer statements of the outer transaction. Instead the savepoint stays open, which makes the outer transaction fail.
 func (n *nestedTx) end(commit bool) error {
 	return n.withConn(n.ctx, func(ctx context.Context) (err error) {
 		depth := slices.Index(n.savepoints, n.savepoint)

@@ -8,15 +8,17 @@ import "context"
 type Flag uint8
 
 const (
-	// Upkeep flags a housekeeping write, which happens even while the module is unused. The write runs like any other, but it does not
-	// cause the module's storage histograms to be exported.
+	// Upkeep flags a housekeeping write, which happens even while the module is unused. A module's storage histograms are exported
+	// only once the module has been used, and such a write does not count as use.
 	Upkeep Flag = iota
-	// Interruptible flags a write whose context may end in the middle of a statement, because it runs event handlers. Such an
-	// interruption makes SQLite roll back the whole transaction, which several writes share. So SQLite's writer runs the flagged write
-	// before the others. On both engines, the flag also lets a context cancel the write's statements through storage.SQL.
+	// Interruptible flags a write that may be cancelled in the middle of a statement, such as a write that runs event handlers.
+	//
+	// SQLite batches several writes in one transaction, and a cancelled statement rolls back all of them. So a flagged write runs
+	// first in its batch. On both engines, the flag also lets a context cancel the statements that the write runs through storage.SQL.
 	Interruptible
-	// AnyOrder flags a statement that is sent with the commit, and whose result does not depend on other writes. When PostgreSQL
-	// commits several writes in one transaction, the statements of the other writes may then run before it.
+	// AnyOrder flags a statement whose result does not depend on other writes. It applies to statements that are sent together with
+	// the commit. When several writes share one PostgreSQL transaction, the statements of later writes may then run before the flagged
+	// statement.
 	AnyOrder
 )
 
