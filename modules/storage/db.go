@@ -110,14 +110,14 @@ func New(p Params) (*DB, error) {
 func newDB(p Params) *DB {
 	d := &DB{
 		module: p.Module, log: p.Log, metrics: newMetrics(), lifecycleLock: semaphore.NewWeighted(1),
-		migrations: migrationSet{module: p.Module, release: p.Release, log: p.Log, moduleFiles: portable.InUTF8(p.Migrations), onPostgres: p.Server != nil},
+		migrations: migrationSet{module: p.Module, release: p.Release, log: p.Log, moduleFiles: portable.ConvertToUTF8(p.Migrations), onPostgres: p.Server != nil},
 		store:      storeIDTracker{module: p.Module, release: p.Release, log: p.Log, dir: p.Dir, newStore: p.NewStore, server: p.Server},
 		diskFull:   diskFullState{module: p.Module, log: p.Log},
 		ownership:  ownershipCheck{module: p.Module},
 	}
 	d.inFlight.Close()
 	d.migrations.location = d.store.location
-	d.migrations.isPortable = sync.OnceValue(func() bool { return portable.AnyHasDirective(d.migrations.moduleFiles) })
+	d.migrations.isPortable = sync.OnceValue(func() bool { return portable.HasPortableMigration(d.migrations.moduleFiles) })
 	if p.Server != nil {
 		d.engine = newPostgresEngine(d, p)
 	} else {

@@ -20,7 +20,7 @@ import (
 // Parts are migrated in the order in which they were attached, and before the module. So a module may use the tables of its parts, but
 // a part cannot depend on the module.
 func (d *DB) Attach(name string, migrations fs.FS) {
-	p := schemaComponent{name, name + versionSuffix, portable.InUTF8(migrations)}
+	p := schemaComponent{name, name + versionSuffix, portable.ConvertToUTF8(migrations)}
 	if name == d.module {
 		p.name = partPrefix + name
 	}

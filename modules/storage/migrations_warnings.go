@@ -65,8 +65,8 @@ func (s *migrationSet) columnProblems(ctx context.Context, db querier) (found []
 	var p Problem
 	var c portable.Column
 	err = forEachRow(ctx, db, query, []any{portable.AutoIncrement}, []any{&p.Table, &p.Column, &p.Type, &c.RowID}, func() {
-		c.Type = portable.ParseType(p.Type)
-		if p.Effect, p.Remedy = c.Problem(sharedMigrations); p.Effect != "" && !slices.Contains(holonTables, p.Table) {
+		c.Type = portable.ParseColumnType(p.Type)
+		if p.Effect, p.Remedy = c.PortabilityProblem(sharedMigrations); p.Effect != "" && !slices.Contains(holonTables, p.Table) {
 			found = append(found, p)
 		}
 	})

@@ -47,7 +47,7 @@ type groupCommitter struct {
 // pendingWrite holds the buffered statements of a write function that has returned. They wait to be committed together with those of
 // other writes.
 type pendingWrite struct {
-	statements       *pgdriver.HeldStatements
+	statements       *pgdriver.DelayedStatements
 	commitStatements []pgdriver.CommitStatement
 	queuedAt         time.Time
 	done             chan error
@@ -56,7 +56,7 @@ type pendingWrite struct {
 // commit commits the buffered statements of one write, in one transaction with the other waiting writes. If it returns
 // pgdriver.ErrSpeculation, the write function must run again in its own transaction. If ctx ends before the statements are taken for
 // sending, the write is withdrawn.
-func (g *groupCommitter) commit(ctx context.Context, buffered *pgdriver.HeldStatements, commitStatements []pgdriver.CommitStatement) error {
+func (g *groupCommitter) commit(ctx context.Context, buffered *pgdriver.DelayedStatements, commitStatements []pgdriver.CommitStatement) error {
 	w := &pendingWrite{statements: buffered, commitStatements: commitStatements, queuedAt: time.Now(), done: make(chan error, 1)}
 	g.mu.Lock()
 	g.waiting = append(g.waiting, w)
@@ -145,7 +145,7 @@ func (g *groupCommitter) commitGroup(ctx context.Context, session *pgdriver.Sess
 		session.Begin(false, true)
 		var commitStatements []pgdriver.CommitStatement
 		for _, w := range group {
-			session.AttachHeldStatements(w.statements)
+			session.AttachDelayedStatements(w.statements)
 			commitStatements = append(commitStatements, w.commitStatements...)
 		}
 		err := session.Flush(ctx)

@@ -27,7 +27,7 @@ func (s *postgresSchema) table(name string) string { return quoteName(s.name) + 
 // migrationOptions returns the session settings for changing the schema. Such a session has no time limit, except when it waits for a
 // lock.
 func (s *postgresSchema) migrationOptions() postgres.SessionOptions {
-	name := presence.SessionName(s.name, "schema")
+	name := presence.ApplicationName(s.name, "schema")
 	return postgres.SessionOptions{Schema: s.name, Name: name, Loose: true, Patient: true, LockTimeout: migrationLockTimeout}
 }
 
@@ -58,9 +58,9 @@ func (e *olderNodesError) Error() string { return "nodes of an older release are
 // checkNoNodeUsesSchema returns an *olderNodesError if any node has the module open. A node that is still starting, or is copying data,
 // does not count.
 func (s *postgresSchema) checkNoNodeUsesSchema(ctx context.Context, db querier) error {
-	nodes, err := presence.Nodes(ctx, db, s.name)
+	nodes, err := presence.NodesUsingSchema(ctx, db, s.name)
 	if err == nil && len(nodes) > 0 {
-		return &olderNodesError{strings.Join(presence.Names(nodes), ", ")}
+		return &olderNodesError{strings.Join(presence.DistinctNodeNames(nodes), ", ")}
 	}
 	return err
 }

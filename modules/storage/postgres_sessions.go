@@ -40,7 +40,7 @@ type postgresPools struct {
 // open creates the pools, which connect when they are first used.
 func (p *postgresPools) open(schema *postgresSchema, node string, writers int) {
 	open := func(options postgres.SessionOptions, size int) *sql.DB {
-		options.Schema, options.Name, options.Shared, options.UTC = schema.name, presence.SessionName(schema.name, presence.LeasedPrefix+node), true, schema.migrations.isPortable()
+		options.Schema, options.Name, options.Shared, options.UTC = schema.name, presence.ApplicationName(schema.name, presence.LeasedPrefix+node), true, schema.migrations.isPortable()
 		return schema.database.Open(options, size)
 	}
 	p.writing = open(postgres.SessionOptions{}, 2*writers) // half of the sessions are for resolveUnconfirmedCommit

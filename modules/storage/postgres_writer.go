@@ -155,7 +155,7 @@ func (w *postgresWriter) runAndCommit(ctx context.Context, r *writeRequest) erro
 // runWriteFunction waits for a free session, and runs the write function on it. If the driver has only buffered the function's statements,
 // runWriteFunction returns them, so that they can be committed with other writes. Otherwise it commits or rolls back, and returns the
 // result.
-func (w *postgresWriter) runWriteFunction(ctx context.Context, r *writeRequest) (held *pgdriver.HeldStatements, err error) {
+func (w *postgresWriter) runWriteFunction(ctx context.Context, r *writeRequest) (held *pgdriver.DelayedStatements, err error) {
 	var slot *writeSlot
 	select {
 	case slot = <-w.free:
@@ -186,7 +186,7 @@ func (w *postgresWriter) runWriteFunction(ctx context.Context, r *writeRequest) 
 	err = r.runAndFlushTallies()
 	sessionErr = slot.withSession(func(session *pgdriver.Session) {
 		if err == nil && !readCommitted {
-			held = session.DetachHeldStatements()
+			held = session.DetachDelayedStatements()
 		}
 		if held == nil {
 			err = w.finishTransaction(ctx, session, r.commitStatements, err)
@@ -236,7 +236,7 @@ func (w *postgresWriter) commit(ctx context.Context, session *pgdriver.Session, 
 	}
 	unconfirmed, err := session.Commit(ctx, commitStatements, true)
 	if unconfirmed {
-		return &unconfirmedCommitError{err, session.LockKey()}
+		return &unconfirmedCommitError{err, session.AdvisoryLockKey()}
 	}
 	if err == nil {
 		w.metrics.commits.Inc()
@@ -274,7 +274,7 @@ func (w *postgresWriter) resolveUnconfirmedCommit(ctx context.Context, lockKey i
 	for {
 		err := withSession(ctx, w.pools.writing, func(session *pgdriver.Session) error {
 			session.Begin(true, false)
-			if err := session.AwaitTransaction(ctx, lockKey); err != nil {
+			if err := session.WaitForTransactionEnd(ctx, lockKey); err != nil {
 				return err
 			}
 			switch _, err := session.Exec(ctx, commitStatements[proof].Proof, commitStatements[proof].Proven); {

@@ -92,7 +92,7 @@ func (m *sqliteMigrator) newHistory(p schemaComponent) (migrationHistory, error)
 		text, err := fs.ReadFile(p.migrations, source.Path)
 		return err == nil && hasPostgresFolder(p.migrations) && !foreignkeys.MustBeDisabledFor(portable.UpSection(string(text)))
 	}}
-	h.provider, err = newGooseProvider(m.pool, portable.ForSQLite(p.migrations), versions)
+	h.provider, err = newGooseProvider(m.pool, portable.RewriteForSQLite(p.migrations), versions)
 	if err != nil {
 		return migrationHistory{}, fmt.Errorf("read migrations of %s: %w", p.name, err)
 	}
@@ -130,7 +130,7 @@ func (m *sqliteMigrator) applyPending(ctx context.Context, h migrationHistory) e
 // foreignkeys. A migration that violates a foreign key is retried without enforcement, because only its final state has to be
 // consistent.
 func (m *sqliteMigrator) runMigration(ctx context.Context, h migrationHistory, source *goose.Source, pending []*goose.Source, enforceForeignKeys bool) error {
-	files := portable.ForSQLite(h.migrations)
+	files := portable.RewriteForSQLite(h.migrations)
 	text, err := fs.ReadFile(files, source.Path)
 	if err != nil {
 		return err
@@ -182,7 +182,7 @@ func (m *sqliteMigrator) checkForeignKeys(ctx context.Context) error {
 		return nil
 	}
 	err := foreignkeys.MigrationGuard{}.Check(ctx, m.pool)
-	if orphans, ok := errors.AsType[*foreignkeys.OrphansError](err); ok {
+	if orphans, ok := errors.AsType[*foreignkeys.OrphanedRowsError](err); ok {
 		all := append([]string{"none"}, sortedMigrations(m.migrations.moduleFiles)...)
 		return fmt.Errorf("migrations left %w (the last migration is %s), and no release starts until they are repaired. "+
 			"Add a migration with the next number, or run its SQL with sqlite3 on %s while the node is stopped. "+

@@ -38,11 +38,11 @@ func (a *adminStore) List(ctx context.Context, f events.Filter) (entries []event
 	if f.Limit <= 0 {
 		f.Limit = math.MaxInt
 	}
-	entries, err = read(ctx, a.db, func(ctx context.Context, q statements) ([]events.Entry, error) {
+	entries, err = withReadStatements(ctx, a.db, func(ctx context.Context, q preparedStatements) ([]events.Entry, error) {
 		if f.State == "" || f.State == events.Delivered {
-			return listByEvent(ctx, q, f)
+			return listDeliveriesByEvent(ctx, q, f)
 		}
-		return queryAll(ctx, q[selectEntries], scanEntry, filterArgs(f, f.Limit-1)...)
+		return queryAll(ctx, q[selectEntries], scanEventAndDeliveryState, filterArgs(f, f.Limit-1)...)
 	})
 	return entries, wrapError(err, "list events")
 }
@@ -66,17 +66,17 @@ var selectEntries = logSQL.addPerEngine(
 		(SELECT d.event FROM deliveries d WHERE `+deliveryFilterPostgres+` ORDER BY d.event DESC LIMIT 1 OFFSET $9), '')
 	ORDER BY d.event DESC, d.id`)
 
-// scanEntry scans an event without its payload, followed by the state of one of its deliveries.
-func scanEntry(r row, e *events.Entry) error {
+// scanEventAndDeliveryState scans an event without its payload, followed by the state of one of its deliveries.
+func scanEventAndDeliveryState(r rowScanner, e *events.Entry) error {
 	var at, due int64
 	v := &e.Event
 	err := r.Scan(&v.ID, &v.Topic, &v.Key, &v.Version, &v.Schema, &at, &v.Trace, &v.Cause,
 		&e.Subscriber, &e.Replay, &e.State, &e.Attempts, &due, &e.Reason)
-	v.Time, e.Due = fromMicros(at), fromMicrosOrZero(due)
+	v.Time, e.Due = fromUnixMicros(at), fromUnixMicrosOrZero(due)
 	return err
 }
 
-// These constants bound how many events listByEvent reads per query. Each query scans the whole table of deliveries once, so the
+// These constants bound how many events listDeliveriesByEvent reads per query. Each query scans the whole table of deliveries once, so the
 // number doubles as long as too few events match the filter.
 const (
 	minPageSize = 128
@@ -125,16 +125,16 @@ type eventWithSubscribers struct {
 	subscribers string
 }
 
-// listByEvent lists the deliveries that match f, including finished deliveries. A finished delivery has no row any more, so the search
+// listDeliveriesByEvent lists the deliveries that match f, including finished deliveries. A finished delivery has no row any more, so the search
 // starts from the events. It reads them in batches, newest first, and looks up which of their deliveries still exist.
-func listByEvent(ctx context.Context, q statements, f events.Filter) (entries []events.Entry, err error) {
+func listDeliveriesByEvent(ctx context.Context, q preparedStatements, f events.Filter) (entries []events.Entry, err error) {
 	for size := minPageSize; ; size = min(2*size, maxPageSize) {
 		page, err := queryAll(ctx, q[selectEventPage], scanEventWithSubscribers, filterArgs(f, size)...)
 		if err != nil || len(page) == 0 {
 			return entries, err
 		}
 		ids := jsonArray(mapSlice(page, func(e eventWithSubscribers) string { return e.ID }))
-		open, err := queryAll(ctx, q[selectPageDeliveries], scanDeliveryEntry, ids)
+		open, err := queryAll(ctx, q[selectPageDeliveries], scanDeliveryState, ids)
 		if err != nil {
 			return nil, err
 		}
@@ -151,7 +151,7 @@ func listByEvent(ctx context.Context, q statements, f events.Filter) (entries []
 			byEvent[e.Event.ID] = append(byEvent[e.Event.ID], e)
 		}
 		for i := range page {
-			for _, e := range entriesForEvent(&page[i], byEvent[page[i].ID]) {
+			for _, e := range deliveryStatesForEvent(&page[i], byEvent[page[i].ID]) {
 				if e.State == events.Delivered && wasDropped[[2]string{e.Event.ID, e.Subscriber}] {
 					e.State = events.Dropped
 				}
@@ -170,9 +170,9 @@ func listByEvent(ctx context.Context, q statements, f events.Filter) (entries []
 	}
 }
 
-// entriesForEvent returns the state of each delivery of an event. The deliveries to the original subscribers come first, and then any
+// deliveryStatesForEvent returns the state of each delivery of an event. The deliveries to the original subscribers come first, and then any
 // unfinished redeliveries. unfinished holds the event's deliveries that still have a row. The function modifies that slice.
-func entriesForEvent(event *eventWithSubscribers, unfinished []events.Entry) []events.Entry {
+func deliveryStatesForEvent(event *eventWithSubscribers, unfinished []events.Entry) []events.Entry {
 	var entries []events.Entry
 	for name := range strings.SplitSeq(event.subscribers, ",") {
 		// The subscriber's delivery is usually first in the list. It comes later only if it was created or renumbered after the event
@@ -193,21 +193,21 @@ func entriesForEvent(event *eventWithSubscribers, unfinished []events.Entry) []e
 }
 
 // scanEventWithSubscribers scans an event without its payload, followed by the names of its subscribers.
-func scanEventWithSubscribers(r row, p *eventWithSubscribers) error {
+func scanEventWithSubscribers(r rowScanner, p *eventWithSubscribers) error {
 	var at int64
 	err := r.Scan(&p.ID, &p.Topic, &p.Key, &p.Version, &p.Schema, &at, &p.Trace, &p.Cause, &p.subscribers)
-	p.Time = fromMicros(at)
+	p.Time = fromUnixMicros(at)
 	return err
 }
 
 // scanDroppedDelivery scans an event id and a subscriber.
-func scanDroppedDelivery(r row, d *[2]string) error { return r.Scan(&d[0], &d[1]) }
+func scanDroppedDelivery(r rowScanner, d *[2]string) error { return r.Scan(&d[0], &d[1]) }
 
-// scanDeliveryEntry scans the state of an unfinished delivery. Of the delivery's event, it sets only the id.
-func scanDeliveryEntry(r row, e *events.Entry) error {
+// scanDeliveryState scans the state of an unfinished delivery. Of the delivery's event, it sets only the id.
+func scanDeliveryState(r rowScanner, e *events.Entry) error {
 	var due int64
 	err := r.Scan(&e.Event.ID, &e.Subscriber, &e.Replay, &e.State, &e.Attempts, &due, &e.Reason)
-	e.Due = fromMicrosOrZero(due)
+	e.Due = fromUnixMicrosOrZero(due)
 	return err
 }
 
@@ -221,16 +221,16 @@ var (
 // newest event.
 func (a *adminStore) Tail(ctx context.Context, afterID string, limit int) (tail []events.Event, err error) {
 	if afterID == "" {
-		tail, err = readAll(ctx, a.db, selectNewestEvent, scanEvent)
+		tail, err = queryRowsReadOnly(ctx, a.db, selectNewestEvent, scanEvent)
 	} else {
-		tail, err = readAll(ctx, a.db, selectTail, scanEvent, afterID, limit)
+		tail, err = queryRowsReadOnly(ctx, a.db, selectTail, scanEvent, afterID, limit)
 	}
 	return tail, wrapError(err, "read the end of the event log")
 }
 
 // Event returns an event with its payload, or nil if the log has no event with this id.
 func (a *adminStore) Event(ctx context.Context, id string) (*events.Event, error) {
-	found, err := readAll(ctx, a.db, selectEvents, scanEvent, jsonArray([]string{id}))
+	found, err := queryRowsReadOnly(ctx, a.db, selectEvents, scanEvent, jsonArray([]string{id}))
 	if len(found) == 0 {
 		return nil, wrapError(err, "read event")
 	}
@@ -296,9 +296,9 @@ const (
 func (a *adminStore) Retry(ctx context.Context, f events.Filter) (retried []events.Delivery, err error) {
 	err = a.forEachBatch(ctx, f, events.Waiting, func(ctx context.Context, ids string) error {
 		var batch []events.Delivery
-		err := a.db.Write(ctx, func(ctx context.Context, q statements) (err error) {
+		err := a.db.Write(ctx, func(ctx context.Context, q preparedStatements) (err error) {
 			batch, err = queryAll(ctx, q[resetAttempts], scanDelivery, ids, string(f.State))
-			return errors.Join(err, a.deliveries.incrementRevision(ctx, q))
+			return errors.Join(err, a.deliveries.incrementChangeCounter(ctx, q))
 		})
 		if err == nil {
 			slices.SortFunc(batch, func(a, b events.Delivery) int { return cmp.Compare(a.ID, b.ID) })
@@ -307,7 +307,7 @@ func (a *adminStore) Retry(ctx context.Context, f events.Filter) (retried []even
 		return err
 	})
 	if err == nil && len(retried) == 0 && a.db.onPostgres { // the delivering node must still end a pause of its relay
-		err = a.db.Write(ctx, a.deliveries.incrementRevision)
+		err = a.db.Write(ctx, a.deliveries.incrementChangeCounter)
 	}
 	return retried, wrapError(err, "retry deliveries")
 }
@@ -317,11 +317,11 @@ func (a *adminStore) Retry(ctx context.Context, f events.Filter) (retried []even
 func (a *adminStore) Drop(ctx context.Context, f events.Filter) (dropped []int64, err error) {
 	err = a.forEachBatch(ctx, f, "", func(ctx context.Context, ids string) error {
 		var batch []int64
-		err := a.db.Write(storage.Freeing(ctx), func(ctx context.Context, q statements) (err error) {
+		err := a.db.Write(storage.Freeing(ctx), func(ctx context.Context, q preparedStatements) (err error) {
 			if batch, err = dropDeliveries(ctx, q, ids, f.State); err != nil {
 				return err
 			}
-			return a.deliveries.incrementRevision(ctx, q)
+			return a.deliveries.incrementChangeCounter(ctx, q)
 		})
 		if err == nil {
 			dropped = append(dropped, batch...)
@@ -333,11 +333,11 @@ func (a *adminStore) Drop(ctx context.Context, f events.Filter) (dropped []int64
 
 // dropDeliveries removes the deliveries in the JSON array ids, records them in the table dropped, and returns their sorted ids. If
 // state is not empty, it removes only deliveries in that state.
-func dropDeliveries(ctx context.Context, q statements, ids string, state events.State) ([]int64, error) {
-	if err := q.exec(ctx, insertDropped, ids, string(state)); err != nil {
+func dropDeliveries(ctx context.Context, q preparedStatements, idsJSON string, state events.State) ([]int64, error) {
+	if err := q.exec(ctx, insertDropped, idsJSON, string(state)); err != nil {
 		return nil, err
 	}
-	dropped, err := queryAll(ctx, q[deleteDropped], scanValue[int64], ids, string(state))
+	dropped, err := queryAll(ctx, q[deleteDropped], scanValue[int64], idsJSON, string(state))
 	slices.Sort(dropped)
 	return dropped, err
 }
@@ -348,18 +348,18 @@ func dropDeliveries(ctx context.Context, q statements, ids string, state events.
 // The Event of each returned delivery has only its id and, if the log still has the event, its time. Unlike Drop, DropOldest does not
 // make other nodes reload their deliveries.
 func (a *adminStore) DropOldest(ctx context.Context, subscriber string, afterID int64, limit int) (oldest []events.Delivery, err error) {
-	scan := func(r row, d *events.Delivery) error {
+	scan := func(r rowScanner, d *events.Delivery) error {
 		var at int64
 		err := r.Scan(&d.ID, &d.EventID, &at)
-		d.Subscriber, d.Event = subscriber, &events.Event{ID: d.EventID, Time: fromMicrosOrZero(at)}
+		d.Subscriber, d.Event = subscriber, &events.Event{ID: d.EventID, Time: fromUnixMicrosOrZero(at)}
 		return err
 	}
-	oldest, err = readAll(ctx, a.db, selectOldestDeliveries, scan, subscriber, afterID, limit)
+	oldest, err = queryRowsReadOnly(ctx, a.db, selectOldestDeliveries, scan, subscriber, afterID, limit)
 	ids := mapSlice(oldest, func(d events.Delivery) int64 { return d.ID })
 	var dropped []int64
 	if err == nil && len(ids) > 0 {
 		// The write ignores the cancellation of ctx, because the caller must learn which deliveries were dropped.
-		err = a.db.Write(storage.Freeing(context.WithoutCancel(ctx)), func(ctx context.Context, q statements) (err error) {
+		err = a.db.Write(storage.Freeing(context.WithoutCancel(ctx)), func(ctx context.Context, q preparedStatements) (err error) {
 			dropped, err = dropDeliveries(ctx, q, jsonArray(ids), "")
 			return err
 		})
@@ -372,20 +372,20 @@ func (a *adminStore) DropOldest(ctx context.Context, subscriber string, afterID 
 
 // forEachBatch calls fn for each batch of deliveries that match f and are not in skipState. fn gets their ids as a JSON array.
 // Deliveries that are added after the start are ignored, so the loop ends however fast they arrive.
-func (a *adminStore) forEachBatch(ctx context.Context, f events.Filter, skipState events.State, fn func(ctx context.Context, ids string) error) error {
+func (a *adminStore) forEachBatch(ctx context.Context, f events.Filter, skipState events.State, fn func(ctx context.Context, idsJSON string) error) error {
 	f.Before = ""
-	last, err := readValue[int64](ctx, a.db, selectLastDelivery)
+	last, err := queryValueReadOnly[int64](ctx, a.db, selectLastDelivery)
 	if err != nil {
 		return err
 	}
 	var afterID int64
 	for {
-		ids, err := readAll(ctx, a.db, selectMatchingIDs, scanValue[int64], filterArgs(f, afterID, last, string(skipState), changeBatchSize)...)
-		if err != nil || len(ids) == 0 {
+		idsJSON, err := queryRowsReadOnly(ctx, a.db, selectMatchingIDs, scanValue[int64], filterArgs(f, afterID, last, string(skipState), changeBatchSize)...)
+		if err != nil || len(idsJSON) == 0 {
 			return err
 		}
 		batchCtx, cancel := context.WithTimeout(ctx, changeTimeout)
-		err = fn(batchCtx, jsonArray(ids))
+		err = fn(batchCtx, jsonArray(idsJSON))
 		cancel()
 		if errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil {
 			return errWritesBlocked
@@ -393,7 +393,7 @@ func (a *adminStore) forEachBatch(ctx context.Context, f events.Filter, skipStat
 		if err != nil {
 			return err
 		}
-		afterID = ids[len(ids)-1]
+		afterID = idsJSON[len(idsJSON)-1]
 	}
 }
 
@@ -416,14 +416,14 @@ var (
 func (a *adminStore) Replay(
 	ctx context.Context, subscriber, replayID string, topics []string, f events.Filter, committed func([]events.Delivery),
 ) (created int, err error) {
-	last, err := readValue[string](ctx, a.db, selectLastEvent)
+	last, err := queryValueReadOnly[string](ctx, a.db, selectLastEvent)
 	if err != nil {
 		return 0, fmt.Errorf("replay events: %w", err)
 	}
 	if end := last + successorSuffix; f.Before == "" || f.Before > end {
 		f.Before = end
 	}
-	args := filterArgs(f, commaDelimited(topics...), changeBatchSize)
+	args := filterArgs(f, joinAndEncloseInCommas(topics...), changeBatchSize)
 	for {
 		batch, err := a.replayBatch(ctx, subscriber, replayID, args, committed)
 		created += len(batch)
@@ -441,14 +441,14 @@ func (a *adminStore) replayBatch(
 ) (batch []events.Delivery, err error) {
 	a.deliveries.retentionMu.Lock()
 	defer a.deliveries.retentionMu.Unlock()
-	batch, err = readAll(ctx, a.db, selectEventsToReplay, scanEventIDAndKey, args...)
+	batch, err = queryRowsReadOnly(ctx, a.db, selectEventsToReplay, scanEventIDAndKey, args...)
 	if err != nil || len(batch) == 0 {
 		return nil, err
 	}
-	if err := a.deliveries.addReplays(ctx, subscriber, replayID, batch, committed); err != nil {
+	if err := a.deliveries.addRedeliveries(ctx, subscriber, replayID, batch, committed); err != nil {
 		return nil, err
 	}
 	return batch, nil
 }
 
-func scanEventIDAndKey(r row, d *events.Delivery) error { return r.Scan(&d.EventID, &d.Key) }
+func scanEventIDAndKey(r rowScanner, d *events.Delivery) error { return r.Scan(&d.EventID, &d.Key) }

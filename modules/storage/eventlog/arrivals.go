@@ -45,15 +45,15 @@ type Arrivals struct {
 	ids        *eventIDGenerator
 	deliveries *deliveryWriter
 	events     *eventStore
-	queries    *storage.Queries[statements]
+	queries    *storage.Queries[preparedStatements]
 }
 
 // NewArrivals returns the store for the messages that a module receives from brokers and webhooks. It adds a table for their ids to
 // db, and must be called before db is opened. The table has its own migrations, so that a release without this feature can ignore it.
 func NewArrivals(db *storage.DB, log *Log) *Arrivals {
 	attachMigrations(db, "holon_inlet", "arrivals")
-	queries := storage.BindReadCommitted(db, func(ctx context.Context, db storage.DBTX) (statements, error) {
-		return inletSQL.prepare(ctx, db, log.db.onPostgres)
+	queries := storage.BindReadCommitted(db, func(ctx context.Context, db storage.DBTX) (preparedStatements, error) {
+		return inletSQL.prepareAll(ctx, db, log.db.onPostgres)
 	})
 	return &Arrivals{db: log.db, ids: log.ids, deliveries: log.deliveries, events: log.events, queries: queries}
 }
@@ -65,7 +65,7 @@ func (s *Arrivals) Receive(ctx context.Context, batch []*events.Arrival, committ
 	if s.db.onPostgres {
 		addReceipts, appendEvents = s.addReceiptsPostgres, s.appendEventsPostgres
 	}
-	return s.queries.Write(ctx, func(ctx context.Context, q statements) error {
+	return s.queries.Write(ctx, func(ctx context.Context, q preparedStatements) error {
 		if err := addReceipts(ctx, q, batch); err != nil {
 			return fmt.Errorf("write the receipts of an inlet: %w", err)
 		}
@@ -79,13 +79,13 @@ func (s *Arrivals) Receive(ctx context.Context, batch []*events.Arrival, committ
 
 // addReceiptsSQLite records the id of each incoming message, and sets the message's field New if the id was not recorded before. A
 // message without an id is always new.
-func (s *Arrivals) addReceiptsSQLite(ctx context.Context, q statements, batch []*events.Arrival) error {
+func (s *Arrivals) addReceiptsSQLite(ctx context.Context, q preparedStatements, batch []*events.Arrival) error {
 	now := s.db.now().UnixMicro()
 	for _, a := range batch {
 		if a.New = a.ID == ""; a.New {
 			continue
 		}
-		n, err := q.execCount(ctx, insertInletReceipts, a.Inlet, a.Source, a.ID, now)
+		n, err := q.execRowsAffected(ctx, insertInletReceipts, a.Inlet, a.Source, a.ID, now)
 		if a.New = n > 0; err != nil {
 			return err
 		}
@@ -95,7 +95,7 @@ func (s *Arrivals) addReceiptsSQLite(ctx context.Context, q statements, batch []
 
 // addReceiptsPostgres records the ids of a batch of incoming messages with one statement. It sets the field New of each message that
 // is not a duplicate. A message without an id is always new.
-func (s *Arrivals) addReceiptsPostgres(ctx context.Context, q statements, batch []*events.Arrival) error {
+func (s *Arrivals) addReceiptsPostgres(ctx context.Context, q preparedStatements, batch []*events.Arrival) error {
 	var inlets, sources, ids []string
 	first := make(map[[3]string]*events.Arrival, len(batch)) // a batch may contain a message twice
 	for _, a := range batch {
@@ -176,8 +176,8 @@ func (s *Arrivals) appendEventsPostgres(ctx context.Context, batch []*events.Arr
 // message is no longer recognized.
 func (s *Arrivals) ForgetReceipts(ctx context.Context, cutoff time.Time, limit int) (int, error) {
 	var n int64
-	err := s.queries.Write(storage.Freeing(ctx), func(ctx context.Context, q statements) (err error) {
-		n, err = q.execCount(ctx, deleteInletReceipts, cutoff.UnixMicro(), limit)
+	err := s.queries.Write(storage.Freeing(ctx), func(ctx context.Context, q preparedStatements) (err error) {
+		n, err = q.execRowsAffected(ctx, deleteInletReceipts, cutoff.UnixMicro(), limit)
 		return err
 	})
 	if err != nil {

@@ -50,7 +50,7 @@ const backlogColumns = `SELECT subscriber, count(*) FILTER (WHERE parked = 0) AS
 // The counter scans only the ids above a lower bound, the floor. It raises the floor only to ids below which no new delivery can
 // appear. It remembers the few deliveries that remain below the floor, and looks them up by id.
 type backlogCounter struct {
-	horizon *commitHorizon
+	horizon *committedIDTracker
 
 	mu sync.Mutex
 	// epoch is a value that changes when the database is restarted or restored, which invalidates the next two fields. floor is the
@@ -64,8 +64,8 @@ type backlogCounter struct {
 
 // count returns the number of unfinished deliveries of each subscriber. To keep its table scan short, it first skips the ids at which
 // no new delivery can appear.
-func (c *backlogCounter) count(ctx context.Context, q statements) ([]events.Backlog, error) {
-	horizon, epoch := c.horizon.current()
+func (c *backlogCounter) count(ctx context.Context, q preparedStatements) ([]events.Backlog, error) {
+	horizon, epoch := c.horizon.lastCommittedOrAbandonedID()
 	c.mu.Lock()
 	if epoch != c.epoch || time.Since(c.resetAt) >= fullCountInterval {
 		c.epoch, c.floor, c.idsBelowFloor, c.resetAt = epoch, 0, nil, time.Now()
@@ -91,11 +91,11 @@ func (c *backlogCounter) count(ctx context.Context, q statements) ([]events.Back
 	return queryAll(ctx, q[selectBacklogAboveFloor], scanBacklog, floor, jsonArray(below), epoch, math.MaxInt64)
 }
 
-func scanBacklog(r row, b *events.Backlog) error {
+func scanBacklog(r rowScanner, b *events.Backlog) error {
 	var oldest sql.NullInt64
 	err := r.Scan(&b.Subscriber, &b.Open, &b.Replays, &b.Parked, &oldest)
 	if oldest.Valid {
-		b.Oldest = fromMicros(oldest.Int64)
+		b.Oldest = fromUnixMicros(oldest.Int64)
 	}
 	return err
 }

@@ -64,13 +64,13 @@ const upsertCaughtUpText = `INSERT INTO caught_up (subscriber, event) VALUES ($1
 // Listen returns the time at which a subscription to a topic has started. The first call stores and returns the current time.
 func (c *catchUpStore) Listen(ctx context.Context, subscriber, topic string) (since time.Time, err error) {
 	var micros int64
-	err = c.db.Write(writeflag.Upkeep.Set(ctx), func(ctx context.Context, q statements) error {
+	err = c.db.Write(writeflag.Upkeep.Set(ctx), func(ctx context.Context, q preparedStatements) error {
 		return q[insertListening].QueryRowContext(ctx, subscriber, topic, time.Now().UnixMicro()).Scan(&micros)
 	})
 	if err != nil {
 		return time.Time{}, fmt.Errorf("record since when %s listens to %s: %w", subscriber, topic, err)
 	}
-	return fromMicros(micros), nil
+	return fromUnixMicros(micros), nil
 }
 
 // Rejoin returns the time from which a subscriber that forwards to a broker or webhook gets a topic's events. If the subscriber has
@@ -79,23 +79,23 @@ func (c *catchUpStore) Rejoin(ctx context.Context, subscriber, topic string, max
 	if since, err = c.Listen(ctx, subscriber, topic); err != nil {
 		return since, missed, err
 	}
-	err = c.db.exec(writeflag.Upkeep.Set(ctx), insertCaughtUp, outletRowName(subscriber, topic), minIDAt(since))
+	err = c.db.exec(writeflag.Upkeep.Set(ctx), insertCaughtUp, topicProgressKey(subscriber, topic), minEventIDAt(since))
 	if err != nil {
 		return time.Time{}, time.Time{}, fmt.Errorf("record that %s subscribes to %s: %w", subscriber, topic, err)
 	}
-	first, err := read(ctx, c.db, func(ctx context.Context, q statements) ([]events.Event, error) {
-		p, err := c.readCatchUpProgress(ctx, q, subscriber, topic)
+	first, err := withReadStatements(ctx, c.db, func(ctx context.Context, q preparedStatements) ([]events.Event, error) {
+		p, err := c.readSearchProgress(ctx, q, subscriber, topic)
 		if err != nil {
 			return nil, err
 		}
-		missing, err := queryAll(ctx, q[selectMissingEvents], scanMissingEvent, max(p.upTo, minIDAt(since)), commaDelimited(topic), commaDelimited(subscriber), 1)
-		if err != nil || len(missing) == 0 || missing[0].id >= minIDAt(c.db.now().Add(-maxAbsence)) {
+		missing, err := queryAll(ctx, q[selectMissingEvents], scanMissedEvent, max(p.upTo, minEventIDAt(since)), joinAndEncloseInCommas(topic), joinAndEncloseInCommas(subscriber), 1)
+		if err != nil || len(missing) == 0 || missing[0].id >= minEventIDAt(c.db.now().Add(-maxAbsence)) {
 			return nil, err
 		}
 		return queryAll(ctx, q[selectEvents], scanEvent, jsonArray([]string{missing[0].id}))
 	})
 	if err == nil && len(first) > 0 {
-		since, missed = fromMicros(c.db.now().UnixMicro()), first[0].Time
+		since, missed = fromUnixMicros(c.db.now().UnixMicro()), first[0].Time
 		err = c.db.exec(writeflag.Upkeep.Set(ctx), updateListening, subscriber, topic, since.UnixMicro())
 	}
 	if err != nil {
@@ -108,9 +108,9 @@ func (c *catchUpStore) Rejoin(ctx context.Context, subscriber, topic string, max
 // are long transactions and differences between the nodes' clocks.
 const maxCommitDelay = time.Minute
 
-// catchUpProgress records how far the log has been searched for events that a subscriber has missed. upTo is the last event id that is
+// missedEventSearchProgress records how far the log has been searched for events that a subscriber has missed. upTo is the last event id that is
 // known to need no further search. newest becomes the next upTo, if the current search finds no missed event.
-type catchUpProgress struct {
+type missedEventSearchProgress struct {
 	upTo, newest string
 	// rowNames are the keys of the rows in the table caught_up that store this progress. Most subscribers have one row. A subscriber
 	// that forwards to a broker or webhook (isOutlet) has one row per topic. This keeps a node with an older release from advancing
@@ -119,19 +119,19 @@ type catchUpProgress struct {
 	isOutlet bool
 }
 
-// outletRowName returns the key in the table caught_up for one topic of an outlet, a subscriber that forwards events to a broker or
+// topicProgressKey returns the key in the table caught_up for one topic of an outlet, a subscriber that forwards events to a broker or
 // webhook.
-func outletRowName(subscriber, topic string) string { return subscriber + "," + topic }
+func topicProgressKey(subscriber, topic string) string { return subscriber + "," + topic }
 
-// readCatchUpProgress reads how far the log has been searched for events that a subscriber has missed. If the subscriber has a
+// readSearchProgress reads how far the log has been searched for events that a subscriber has missed. If the subscriber has a
 // separate position for each topic, the lowest position counts.
-func (c *catchUpStore) readCatchUpProgress(ctx context.Context, q statements, subscriber string, topics ...string) (p catchUpProgress, err error) {
+func (c *catchUpStore) readSearchProgress(ctx context.Context, q preparedStatements, subscriber string, topics ...string) (p missedEventSearchProgress, err error) {
 	names := []string{subscriber}
 	for _, topic := range topics {
-		names = append(names, outletRowName(subscriber, topic))
+		names = append(names, topicProgressKey(subscriber, topic))
 	}
 	type progressRow struct{ name, event string }
-	rows, err := queryAll(ctx, q[selectCaughtUp], func(r row, n *progressRow) error { return r.Scan(&n.name, &n.event) }, jsonArray(names))
+	rows, err := queryAll(ctx, q[selectCaughtUp], func(r rowScanner, n *progressRow) error { return r.Scan(&n.name, &n.event) }, jsonArray(names))
 	if err != nil {
 		return p, err
 	}
@@ -148,13 +148,13 @@ func (c *catchUpStore) readCatchUpProgress(ctx context.Context, q statements, su
 		return p, err
 	}
 	if c.db.onPostgres {
-		p.newest = max(p.upTo, min(p.newest, minIDAt(c.db.now().Add(-maxCommitDelay))))
+		p.newest = max(p.upTo, min(p.newest, minEventIDAt(c.db.now().Add(-maxCommitDelay))))
 	}
 	return p, nil
 }
 
 // save records that the search for a subscriber's missed events is complete up to the event id p.newest.
-func (p catchUpProgress) save(ctx context.Context, q statements) error {
+func (p missedEventSearchProgress) save(ctx context.Context, q preparedStatements) error {
 	for _, name := range p.rowNames {
 		if err := q.exec(ctx, upsertCaughtUp, name, p.newest); err != nil {
 			return err
@@ -163,20 +163,20 @@ func (p catchUpProgress) save(ctx context.Context, q statements) error {
 	return nil
 }
 
-// missingEvent is an event for which a subscriber has never had a delivery.
-type missingEvent struct{ id, key, topic string }
+// missedEvent is an event for which a subscriber has never had a delivery.
+type missedEvent struct{ id, key, topic string }
 
-func scanMissingEvent(r row, e *missingEvent) error { return r.Scan(&e.id, &e.key, &e.topic) }
+func scanMissedEvent(r rowScanner, e *missedEvent) error { return r.Scan(&e.id, &e.key, &e.topic) }
 
 // Lacks reports whether a subscriber has missed events of the topics. That happens when the publishing node ran an older release
 // without that subscriber. Lacks reads only the events since the last search that found none missing.
 func (c *catchUpStore) Lacks(ctx context.Context, subscriber string, topics []string) (lacks bool, err error) {
-	var p catchUpProgress
-	lacks, err = read(ctx, c.db, func(ctx context.Context, q statements) (_ bool, err error) {
-		if p, err = c.readCatchUpProgress(ctx, q, subscriber, topics...); err != nil {
+	var p missedEventSearchProgress
+	lacks, err = withReadStatements(ctx, c.db, func(ctx context.Context, q preparedStatements) (_ bool, err error) {
+		if p, err = c.readSearchProgress(ctx, q, subscriber, topics...); err != nil {
 			return false, err
 		}
-		missing, err := queryAll(ctx, q[selectMissingEvents], scanMissingEvent, p.upTo, commaDelimited(topics...), commaDelimited(subscriber), 1)
+		missing, err := queryAll(ctx, q[selectMissingEvents], scanMissedEvent, p.upTo, joinAndEncloseInCommas(topics...), joinAndEncloseInCommas(subscriber), 1)
 		return len(missing) > 0, err
 	})
 	if err == nil && !lacks && p.upTo != p.newest {
@@ -193,27 +193,27 @@ func (c *catchUpStore) Lacks(ctx context.Context, subscriber string, topics []st
 func (c *catchUpStore) CatchUp(ctx context.Context, subscriber string, since map[string]time.Time) (created int, err error) {
 	topics, earliestID := make([]string, 0, len(since)), ""
 	for topic, from := range since {
-		if topics = append(topics, topic); earliestID == "" || minIDAt(from) < earliestID {
-			earliestID = minIDAt(from)
+		if topics = append(topics, topic); earliestID == "" || minEventIDAt(from) < earliestID {
+			earliestID = minEventIDAt(from)
 		}
 	}
 	c.deliveries.retentionMu.Lock()
 	defer c.deliveries.retentionMu.Unlock()
 	var oldest string
-	var p catchUpProgress
-	err = c.db.Write(ctx, func(ctx context.Context, q statements) (err error) {
+	var p missedEventSearchProgress
+	err = c.db.Write(ctx, func(ctx context.Context, q preparedStatements) (err error) {
 		created = 0
-		if p, err = c.readCatchUpProgress(ctx, q, subscriber, topics...); err != nil {
+		if p, err = c.readSearchProgress(ctx, q, subscriber, topics...); err != nil {
 			return err
 		}
-		missing, err := queryAll(ctx, q[selectMissingEvents], scanMissingEvent, max(p.upTo, earliestID), commaDelimited(topics...), commaDelimited(subscriber), math.MaxInt64)
+		missing, err := queryAll(ctx, q[selectMissingEvents], scanMissedEvent, max(p.upTo, earliestID), joinAndEncloseInCommas(topics...), joinAndEncloseInCommas(subscriber), math.MaxInt64)
 		if err != nil {
 			return err
 		}
-		missing = slices.DeleteFunc(missing, func(e missingEvent) bool { return e.id < minIDAt(since[e.topic]) })
+		missing = slices.DeleteFunc(missing, func(e missedEvent) bool { return e.id < minEventIDAt(since[e.topic]) })
 		if created = len(missing); created > 0 {
 			oldest = missing[0].id
-			if err := errors.Join(c.addMissingDeliveries(ctx, q, subscriber, missing), c.deliveries.incrementRevision(ctx, q)); err != nil {
+			if err := errors.Join(c.addMissingDeliveries(ctx, q, subscriber, missing), c.deliveries.incrementChangeCounter(ctx, q)); err != nil {
 				return err
 			}
 		}
@@ -245,8 +245,8 @@ func (c *catchUpStore) restoreDeliveryOrder(ctx context.Context, subscriber, fro
 	for try := 1; ; try++ {
 		// This write frees no disk space. storage.Freeing is used because it also selects READ COMMITTED, so that the update sees every
 		// commit that precedes the lock. It also allows the write on a full disk.
-		err := c.db.Write(storage.Freeing(ctx), func(ctx context.Context, q statements) error {
-			for _, lock := range []*statement{setLockTimeout, lockDeliveries} {
+		err := c.db.Write(storage.Freeing(ctx), func(ctx context.Context, q preparedStatements) error {
+			for _, lock := range []*perEngineSQL{setLockTimeout, lockDeliveries} {
 				if err := q.exec(ctx, lock); err != nil {
 					return err
 				}
@@ -254,7 +254,7 @@ func (c *catchUpStore) restoreDeliveryOrder(ctx context.Context, subscriber, fro
 			if err := q.exec(ctx, reorderDeliveries, subscriber, fromEventID); err != nil {
 				return err
 			}
-			return c.deliveries.incrementRevision(ctx, q)
+			return c.deliveries.incrementChangeCounter(ctx, q)
 		})
 		if err == nil || try == maxReorderAttempts || wake.Sleep(ctx, time.Second) != nil {
 			return err
@@ -264,14 +264,14 @@ func (c *catchUpStore) restoreDeliveryOrder(ctx context.Context, subscriber, fro
 
 // addMissingDeliveries creates a delivery for each event that a subscriber has missed. To keep the order of events, it gives higher
 // ids to the subscriber's unfinished deliveries of later events.
-func (c *catchUpStore) addMissingDeliveries(ctx context.Context, q statements, subscriber string, missing []missingEvent) error {
+func (c *catchUpStore) addMissingDeliveries(ctx context.Context, q preparedStatements, subscriber string, missing []missedEvent) error {
 	open, err := queryAll(ctx, q[selectOpenAfter], scanDeliveryAndEventID, subscriber, missing[0].id)
 	if err != nil {
 		return err
 	}
 	for _, e := range missing {
 		for len(open) > 0 && open[0].EventID < e.id {
-			if err := c.deliveries.moveToEnd(ctx, q, open[0].ID); err != nil {
+			if err := c.deliveries.moveToEndOfQueue(ctx, q, open[0].ID); err != nil {
 				return err
 			}
 			open = open[1:]
@@ -284,14 +284,14 @@ func (c *catchUpStore) addMissingDeliveries(ctx context.Context, q statements, s
 		}
 	}
 	for _, d := range open {
-		if err := c.deliveries.moveToEnd(ctx, q, d.ID); err != nil {
+		if err := c.deliveries.moveToEndOfQueue(ctx, q, d.ID); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func scanDeliveryAndEventID(r row, d *events.Delivery) error { return r.Scan(&d.ID, &d.EventID) }
+func scanDeliveryAndEventID(r rowScanner, d *events.Delivery) error { return r.Scan(&d.ID, &d.EventID) }
 
-// commaDelimited joins names with commas, and adds a comma at each end. A statement can then search for a whole name as a substring.
-func commaDelimited(names ...string) string { return "," + strings.Join(names, ",") + "," }
+// joinAndEncloseInCommas joins names with commas, and adds a comma at each end. A statement can then search for a whole name as a substring.
+func joinAndEncloseInCommas(names ...string) string { return "," + strings.Join(names, ",") + "," }

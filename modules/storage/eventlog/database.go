@@ -13,7 +13,7 @@ import (
 
 // database is the module's database, with the prepared statements of the event log. All parts of a [Log] share one instance.
 type database struct {
-	*storage.Queries[statements]
+	*storage.Queries[preparedStatements]
 	// onPostgres is true on PostgreSQL, where other nodes write to the log too.
 	onPostgres bool
 	// now is the wall clock. Only tests replace it.
@@ -21,18 +21,18 @@ type database struct {
 }
 
 // exec runs one statement in a transaction of its own.
-func (db *database) exec(ctx context.Context, s *statement, args ...any) error {
-	return db.Write(ctx, func(ctx context.Context, q statements) error { return q.exec(ctx, s, args...) })
+func (db *database) exec(ctx context.Context, s *perEngineSQL, args ...any) error {
+	return db.Write(ctx, func(ctx context.Context, q preparedStatements) error { return q.exec(ctx, s, args...) })
 }
 
-// row is a *sql.Row or a *sql.Rows.
-type row interface{ Scan(into ...any) error }
+// rowScanner is a *sql.Row or a *sql.Rows.
+type rowScanner interface{ Scan(into ...any) error }
 
-// read runs fn outside a transaction, with statements that use the read-only connections. So two queries in fn may see different
+// withReadStatements runs fn outside a transaction, with statements that use the read-only connections. So two queries in fn may see different
 // snapshots. On PostgreSQL, fn may be called again after a failure. With an error, read always returns the zero value of T.
-func read[T any](ctx context.Context, db *database, fn func(context.Context, statements) (T, error)) (T, error) {
+func withReadStatements[T any](ctx context.Context, db *database, fn func(context.Context, preparedStatements) (T, error)) (T, error) {
 	var result, zero T
-	err := db.Read(ctx, func(ctx context.Context, q statements) (err error) {
+	err := db.Read(ctx, func(ctx context.Context, q preparedStatements) (err error) {
 		result, err = fn(ctx, q)
 		return err
 	})
@@ -42,21 +42,23 @@ func read[T any](ctx context.Context, db *database, fn func(context.Context, sta
 	return result, nil
 }
 
-// readAll runs a query on a read-only connection, and returns its rows.
-func readAll[T any](ctx context.Context, db *database, s *statement, scan func(row, *T) error, args ...any) ([]T, error) {
-	return read(ctx, db, func(ctx context.Context, q statements) ([]T, error) { return queryAll(ctx, q[s], scan, args...) })
+// queryRowsReadOnly runs a query on a read-only connection, and returns its rows.
+func queryRowsReadOnly[T any](ctx context.Context, db *database, s *perEngineSQL, scan func(rowScanner, *T) error, args ...any) ([]T, error) {
+	return withReadStatements(ctx, db, func(ctx context.Context, q preparedStatements) ([]T, error) {
+		return queryAll(ctx, q[s], scan, args...)
+	})
 }
 
-// readValue runs a query on a read-only connection, and returns the only column of its only row.
-func readValue[T any](ctx context.Context, db *database, s *statement, args ...any) (T, error) {
-	return read(ctx, db, func(ctx context.Context, q statements) (value T, err error) {
+// queryValueReadOnly runs a query on a read-only connection, and returns the only column of its only row.
+func queryValueReadOnly[T any](ctx context.Context, db *database, s *perEngineSQL, args ...any) (T, error) {
+	return withReadStatements(ctx, db, func(ctx context.Context, q preparedStatements) (value T, err error) {
 		err = q[s].QueryRowContext(ctx, args...).Scan(&value)
 		return value, err
 	})
 }
 
 // queryAll runs a prepared statement, and returns its rows. It must be called inside a callback of the database's Read or Write.
-func queryAll[T any](ctx context.Context, stmt *sql.Stmt, scan func(row, *T) error, args ...any) (out []T, err error) {
+func queryAll[T any](ctx context.Context, stmt *sql.Stmt, scan func(rowScanner, *T) error, args ...any) (out []T, err error) {
 	rows, err := stmt.QueryContext(ctx, args...)
 	if err != nil {
 		return nil, err
@@ -90,23 +92,23 @@ func mapSlice[S, T any](items []S, field func(S) T) []T {
 }
 
 // scanEvent scans the columns id, topic, key, version, schema, time, trace, cause, data and timer.
-func scanEvent(r row, e *events.Event) error {
+func scanEvent(r rowScanner, e *events.Event) error {
 	var at int64
 	err := r.Scan(&e.ID, &e.Topic, &e.Key, &e.Version, &e.Schema, &at, &e.Trace, &e.Cause, &e.Data, &e.Timer)
-	e.Time = fromMicros(at)
+	e.Time = fromUnixMicros(at)
 	return err
 }
 
 // scanDelivery scans the columns id, event, subscriber, key, replay, attempts and due.
-func scanDelivery(r row, d *events.Delivery) error {
+func scanDelivery(r rowScanner, d *events.Delivery) error {
 	var due int64
 	err := r.Scan(&d.ID, &d.EventID, &d.Subscriber, &d.Key, &d.Replay, &d.Attempts, &due)
-	d.Due = fromMicrosOrZero(due)
+	d.Due = fromUnixMicrosOrZero(due)
 	return err
 }
 
 // scanValue scans a single column.
-func scanValue[T any](r row, t *T) error { return r.Scan(t) }
+func scanValue[T any](r rowScanner, t *T) error { return r.Scan(t) }
 
 // jsonArray encodes a list as a JSON array, which is how statements take a list as one parameter.
 func jsonArray[T string | int64 | [3]string](ids []T) string {
@@ -117,30 +119,30 @@ func jsonArray[T string | int64 | [3]string](ids []T) string {
 	return string(text)
 }
 
-// toMicrosOrZero converts an optional time to its stored form: microseconds since 1970, or 0 for the zero time.
-func toMicrosOrZero(t time.Time) int64 {
+// toUnixMicrosOrZero converts an optional time to its stored form: microseconds since 1970, or 0 for the zero time.
+func toUnixMicrosOrZero(t time.Time) int64 {
 	if t.IsZero() {
 		return 0
 	}
 	return t.UnixMicro()
 }
 
-// fromMicrosOrZero is the inverse of toMicrosOrZero.
-func fromMicrosOrZero(us int64) time.Time {
-	if us == 0 {
+// fromUnixMicrosOrZero is the inverse of toUnixMicrosOrZero.
+func fromUnixMicrosOrZero(micros int64) time.Time {
+	if micros == 0 {
 		return time.Time{}
 	}
-	return fromMicros(us)
+	return fromUnixMicros(micros)
 }
 
-func fromMicros(us int64) time.Time { return time.UnixMicro(us).UTC() }
+func fromUnixMicros(micros int64) time.Time { return time.UnixMicro(micros).UTC() }
 
 // futureMargin is how far the timestamp in an event id must lie in the future to count as the result of a clock that was set wrongly.
 const futureMargin = time.Hour
 
-// futureIDThreshold returns the latest plausible timestamp for an event id. An id with a later timestamp was made while the clock was
+// latestPlausibleIDTime returns the latest plausible timestamp for an event id. An id with a later timestamp was made while the clock was
 // wrong. The result is max(now, cutoff) + futureMargin.
-func (db *database) futureIDThreshold(cutoff time.Time) time.Time {
+func (db *database) latestPlausibleIDTime(cutoff time.Time) time.Time {
 	now := db.now()
 	if cutoff.After(now) {
 		now = cutoff

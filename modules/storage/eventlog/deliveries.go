@@ -35,7 +35,7 @@ var (
 )
 
 // add assigns an id to a new delivery, and inserts it. It must be called inside a write transaction.
-func (w *deliveryWriter) add(ctx context.Context, q statements, d *events.Delivery) (err error) {
+func (w *deliveryWriter) add(ctx context.Context, q preparedStatements, d *events.Delivery) (err error) {
 	if d.ID, err = w.nextID(ctx, q); err != nil {
 		return err
 	}
@@ -46,12 +46,12 @@ func (w *deliveryWriter) add(ctx context.Context, q statements, d *events.Delive
 	return wrapError(q.exec(ctx, insertDelivery, args...), "append delivery")
 }
 
-// addReplays schedules past events to be delivered to a subscriber again, in one transaction. replayID labels the new deliveries. If
+// addRedeliveries schedules past events to be delivered to a subscriber again, in one transaction. replayID labels the new deliveries. If
 // the subscriber forwards to a broker or webhook, these events are no longer listed as dropped for it.
 //
 // The caller must set the EventID and Key of each delivery, and must hold retentionMu.
-func (w *deliveryWriter) addReplays(ctx context.Context, subscriber, replayID string, deliveries []events.Delivery, committed func([]events.Delivery)) error {
-	return w.db.Write(ctx, func(ctx context.Context, q statements) error {
+func (w *deliveryWriter) addRedeliveries(ctx context.Context, subscriber, replayID string, deliveries []events.Delivery, committed func([]events.Delivery)) error {
+	return w.db.Write(ctx, func(ctx context.Context, q preparedStatements) error {
 		ids := make([]string, len(deliveries))
 		for i := range deliveries {
 			d := &deliveries[i]
@@ -68,7 +68,7 @@ func (w *deliveryWriter) addReplays(ctx context.Context, subscriber, replayID st
 }
 
 // nextID returns the id for a new delivery. It must be called inside a write transaction.
-func (w *deliveryWriter) nextID(ctx context.Context, q statements) (int64, error) {
+func (w *deliveryWriter) nextID(ctx context.Context, q preparedStatements) (int64, error) {
 	if !w.db.onPostgres {
 		w.lastID++
 		return w.lastID, nil
@@ -78,8 +78,8 @@ func (w *deliveryWriter) nextID(ctx context.Context, q statements) (int64, error
 	return id, err
 }
 
-// moveToEnd gives an existing delivery a new id, which is higher than all others.
-func (w *deliveryWriter) moveToEnd(ctx context.Context, q statements, id int64) error {
+// moveToEndOfQueue gives an existing delivery a new id, which is higher than all others.
+func (w *deliveryWriter) moveToEndOfQueue(ctx context.Context, q preparedStatements, id int64) error {
 	next, err := w.nextID(ctx, q)
 	if err == nil {
 		err = q.exec(ctx, updateDeliveryID, next, id)
@@ -87,9 +87,9 @@ func (w *deliveryWriter) moveToEnd(ctx context.Context, q statements, id int64) 
 	return err
 }
 
-// incrementRevision increments a change counter, which makes the relays of all nodes reload their deliveries. It does nothing on
+// incrementChangeCounter increments a change counter, which makes the relays of all nodes reload their deliveries. It does nothing on
 // SQLite. It must be called in the transaction that has changed the deliveries.
-func (w *deliveryWriter) incrementRevision(ctx context.Context, q statements) error {
+func (w *deliveryWriter) incrementChangeCounter(ctx context.Context, q preparedStatements) error {
 	if !w.db.onPostgres {
 		return nil
 	}

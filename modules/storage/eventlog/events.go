@@ -54,7 +54,7 @@ func (s *eventStore) Append(ctx context.Context, e *events.Event, subscribers []
 	e.ID = s.ids.next()
 	stored := cloneEvent(e)
 	if s.db.onPostgres {
-		return s.appendWithCommit(ctx, stored, e.ID, subscribers, committed)
+		return s.appendAtCommit(ctx, stored, e.ID, subscribers, committed)
 	}
 	err = q.exec(ctx, insertEvent, e.ID, e.Topic, e.Key, e.Version, e.Schema, e.Time.UnixMicro(), e.Trace, e.Cause,
 		strings.Join(subscribers, ","), stored.Data, e.Timer)
@@ -85,13 +85,13 @@ func (s *eventStore) AppendLast(ctx context.Context, e *events.Event, subscriber
 	}
 	stored := cloneEvent(e)
 	stored.ID = ""
-	return s.appendWithCommit(ctx, stored, lazyEventID{s.ids, stored}, subscribers, committed)
+	return s.appendAtCommit(ctx, stored, lazyEventID{s.ids, stored}, subscribers, committed)
 }
 
-// appendWithCommit inserts an event and its deliveries on PostgreSQL, in the same round trip as the commit. The deliveries then get
+// appendAtCommit inserts an event and its deliveries on PostgreSQL, in the same round trip as the commit. The deliveries then get
 // their ids at the last moment, so even a long transaction rarely commits them out of order. id is the event's id: a string, or a
 // lazyEventID if it is not assigned yet.
-func (s *eventStore) appendWithCommit(ctx context.Context, e *events.Event, id any, subscribers []string, committed func([]events.Delivery)) error {
+func (s *eventStore) appendAtCommit(ctx context.Context, e *events.Event, id any, subscribers []string, committed func([]events.Delivery)) error {
 	var deliveries []events.Delivery
 	err := storage.WithCommit(writeflag.AnyOrder.Set(ctx), postgres.CommitStatement{
 		SQL: insertEventWithDeliveries.postgres,
@@ -115,7 +115,7 @@ func (s *eventStore) appendWithCommit(ctx context.Context, e *events.Event, id a
 // microseconds, as in the database.
 func cloneEvent(e *events.Event) *events.Event {
 	clone := *e
-	clone.Time, clone.Data = fromMicros(e.Time.UnixMicro()), bytes.Clone(e.Data)
+	clone.Time, clone.Data = fromUnixMicros(e.Time.UnixMicro()), bytes.Clone(e.Data)
 	return &clone
 }
 
@@ -135,14 +135,14 @@ var (
 // Open lists the open deliveries, which are those that are waiting or being retried. It returns up to limit of them with ids above
 // afterID, in ascending order and without their events.
 func (s *eventStore) Open(ctx context.Context, afterID int64, limit int) ([]events.Delivery, error) {
-	open, err := readAll(ctx, s.db, selectOpen, scanDelivery, afterID, limit)
+	open, err := queryRowsReadOnly(ctx, s.db, selectOpen, scanDelivery, afterID, limit)
 	return open, wrapError(err, "read open deliveries")
 }
 
 // Skip lets a relay jump over the deliveries of other subscribers. The subscriber has no pending delivery with an id in the range
 // (afterID, upTo]. Skip is for SQLite only.
 func (s *eventStore) Skip(ctx context.Context, subscriber string, afterID int64) (upTo int64, err error) {
-	upTo, err = readValue[int64](ctx, s.db, selectSkipTarget, subscriber, afterID)
+	upTo, err = queryValueReadOnly[int64](ctx, s.db, selectSkipTarget, subscriber, afterID)
 	if err != nil {
 		return 0, fmt.Errorf("find the next delivery of %s: %w", subscriber, err)
 	}
@@ -163,7 +163,7 @@ func (s *eventStore) Load(ctx context.Context, deliveries []*events.Delivery) er
 			ids = append(ids, d.EventID)
 		}
 	}
-	err := s.db.Read(ctx, func(ctx context.Context, q statements) error {
+	err := s.db.Read(ctx, func(ctx context.Context, q preparedStatements) error {
 		for batch := range slices.Chunk(ids, loadBatchSize) {
 			loaded, err := queryAll(ctx, q[selectEvents], scanEvent, jsonArray(batch))
 			if err != nil {
@@ -188,7 +188,7 @@ func (s *eventStore) Load(ctx context.Context, deliveries []*events.Delivery) er
 
 // Backlog counts the unfinished deliveries of each subscriber, sorted by name. On SQLite it reads every delivery.
 func (s *eventStore) Backlog(ctx context.Context) ([]events.Backlog, error) {
-	backlog, err := read(ctx, s.db, func(ctx context.Context, q statements) ([]events.Backlog, error) {
+	backlog, err := withReadStatements(ctx, s.db, func(ctx context.Context, q preparedStatements) ([]events.Backlog, error) {
 		if s.db.onPostgres {
 			return s.counter.count(ctx, q)
 		}
@@ -221,7 +221,7 @@ func (s *eventStore) Settle(ctx context.Context, outcomes []events.Outcome) erro
 	}
 	// Saving a failure frees no disk space, but the relay must be able to save its results on a full disk too, which storage.Freeing
 	// allows. On PostgreSQL it also selects READ COMMITTED, which avoids serialization conflicts.
-	return s.db.Write(storage.Freeing(ctx), func(ctx context.Context, q statements) error {
+	return s.db.Write(storage.Freeing(ctx), func(ctx context.Context, q preparedStatements) error {
 		done := make(map[string][]int64, 1) // the ids of finished deliveries, by epoch
 		for i := range outcomes {
 			switch o := &outcomes[i]; o.State {
@@ -245,8 +245,8 @@ func (s *eventStore) Settle(ctx context.Context, outcomes []events.Outcome) erro
 }
 
 // saveFailure saves the result of a failed delivery attempt. The delivery is either scheduled for a retry, or parked as a dead letter.
-func (s *eventStore) saveFailure(ctx context.Context, q statements, o *events.Outcome) error {
-	attempts, due, parked := o.Attempts, toMicrosOrZero(o.Due), boolToInt(o.State == events.Parked)
+func (s *eventStore) saveFailure(ctx context.Context, q preparedStatements, o *events.Outcome) error {
+	attempts, due, parked := o.Attempts, toUnixMicrosOrZero(o.Due), boolToInt(o.State == events.Parked)
 	if s.db.onPostgres {
 		return storage.WithCommit(ctx, postgres.CommitStatement{SQL: updateFailedPostgres, Args: []any{jsonArray([]int64{o.ID}), o.Epoch, attempts, due, parked, o.Reason}})
 	}
@@ -255,7 +255,7 @@ func (s *eventStore) saveFailure(ctx context.Context, q statements, o *events.Ou
 
 // deleteDelivered deletes finished deliveries, and sorts ids in place. It deletes nothing if PostgreSQL was restarted or restored
 // since the ids were read. To detect that, epoch is the value that the SQL expression currentEpoch had at that time.
-func (s *eventStore) deleteDelivered(ctx context.Context, q statements, ids []int64, epoch string) error {
+func (s *eventStore) deleteDelivered(ctx context.Context, q preparedStatements, ids []int64, epoch string) error {
 	slices.Sort(ids)
 	if s.db.onPostgres {
 		return storage.WithCommit(ctx, postgres.CommitStatement{SQL: deleteDeliveredPostgres, Args: []any{jsonArray(ids), epoch}})
@@ -314,12 +314,12 @@ func (s *eventStore) Forget(ctx context.Context, cutoff time.Time, limit int) (i
 	s.deliveries.retentionMu.Lock() // otherwise a replay could add a delivery for an event that is about to be removed
 	defer s.deliveries.retentionMu.Unlock()
 	var ids []string
-	upTo, err := s.expiredIDBound(ctx, cutoff, limit)
+	upTo, err := s.upperBoundOfExpiredIDs(ctx, cutoff, limit)
 	if err == nil {
-		ids, err = readAll(ctx, s.db, selectOldEvents, scanValue[string], upTo, limit)
+		ids, err = queryRowsReadOnly(ctx, s.db, selectOldEvents, scanValue[string], upTo, limit)
 	}
 	if err == nil && len(ids) > 0 {
-		err = s.db.Write(storage.Freeing(ctx), func(ctx context.Context, q statements) error {
+		err = s.db.Write(storage.Freeing(ctx), func(ctx context.Context, q preparedStatements) error {
 			if err := q.exec(ctx, deleteEvents, jsonArray(ids)); err != nil {
 				return err
 			}
@@ -335,14 +335,14 @@ func (s *eventStore) Forget(ctx context.Context, cutoff time.Time, limit int) (i
 	return len(ids), nil
 }
 
-// expiredIDBound returns an id that is above the ids of all events older than cutoff. Ids begin with a timestamp, so this is normally
+// upperBoundOfExpiredIDs returns an id that is above the ids of all events older than cutoff. Ids begin with a timestamp, so this is normally
 // the lowest id for the time cutoff.
 //
 // If the clock was once far ahead, an old event can have an id with a future timestamp. The result is then just above that id. All
 // events with lower ids were published earlier, so they count as expired too, whatever their stored time is.
-func (s *eventStore) expiredIDBound(ctx context.Context, cutoff time.Time, limit int) (string, error) {
-	future, limitID := s.db.futureIDThreshold(cutoff), minIDAt(cutoff)
-	ahead, err := readAll(ctx, s.db, selectFutureEvents, scanEventTime, minIDAt(future), future.UnixMicro(), limit)
+func (s *eventStore) upperBoundOfExpiredIDs(ctx context.Context, cutoff time.Time, limit int) (string, error) {
+	future, limitID := s.db.latestPlausibleIDTime(cutoff), minEventIDAt(cutoff)
+	ahead, err := queryRowsReadOnly(ctx, s.db, selectFutureEvents, scanEventIDAndTime, minEventIDAt(future), future.UnixMicro(), limit)
 	for _, e := range ahead {
 		if e.micros >= cutoff.UnixMicro() {
 			break
@@ -352,10 +352,10 @@ func (s *eventStore) expiredIDBound(ctx context.Context, cutoff time.Time, limit
 	return limitID, err
 }
 
-// eventTime is an event's id and its stored time.
-type eventTime struct {
+// eventIDAndTime is an event's id and its stored time.
+type eventIDAndTime struct {
 	id     string
 	micros int64
 }
 
-func scanEventTime(r row, d *eventTime) error { return r.Scan(&d.id, &d.micros) }
+func scanEventIDAndTime(r rowScanner, d *eventIDAndTime) error { return r.Scan(&d.id, &d.micros) }

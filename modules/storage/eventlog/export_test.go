@@ -12,7 +12,7 @@ func (s *Sequence) Next(now time.Time) string { return s.s.next(now) }
 func (s *Sequence) After(id string) error { return s.s.continueAfter(id) }
 
 // MinIDAt returns the lowest possible id for a time.
-func MinIDAt(t time.Time) string { return minIDAt(t) }
+func MinIDAt(t time.Time) string { return minEventIDAt(t) }
 
 // SetClock gives a log another clock.
 func SetClock(l *Log, now func() time.Time) { l.db.now = now }
@@ -21,7 +21,7 @@ func SetClock(l *Log, now func() time.Time) { l.db.now = now }
 const ChangeBatchSize = changeBatchSize
 
 // Statements lists the statements whose query plans the tests check.
-var Statements = map[string]*statement{
+var Statements = map[string]*perEngineSQL{
 	"last": selectLastIDs, "done": deleteDeliveryRange, "refused": updateFailedSQLite, "open": selectOpen, "events": selectEvents,
 	"backlog": selectBacklog, "entries": selectEntries, "page": selectEventPage, "of page": selectPageDeliveries, "tail": selectTail,
 	"newest": selectNewestEvent, "taken": selectMatchingIDs, "revived": resetAttempts, "dropped": deleteDropped,
@@ -32,7 +32,7 @@ var Statements = map[string]*statement{
 }
 
 // SQLite returns the statement's text for SQLite.
-func (s *statement) SQLite() string { return s.sqlite }
+func (s *perEngineSQL) SQLite() string { return s.sqlite }
 
 // Postgres returns the statement's text for PostgreSQL.
-func (s *statement) Postgres() string { return s.postgres }
+func (s *perEngineSQL) Postgres() string { return s.postgres }

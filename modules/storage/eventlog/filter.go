@@ -56,19 +56,19 @@ func filterArgs(f events.Filter, extraArgs ...any) []any {
 		below = min(below, f.Before)
 	}
 	if !f.Since.IsZero() {
-		since = ceilMicros(f.Since)
-		from = max(from, minIDAt(f.Since.Add(-maxIDTimeSkew)))
+		since = unixMicrosRoundedUp(f.Since)
+		from = max(from, minEventIDAt(f.Since.Add(-maxIDTimeSkew)))
 	}
 	if !f.Until.IsZero() {
-		until = ceilMicros(f.Until)
-		below = min(below, minIDAt(f.Until.Add(maxIDTimeSkew)))
+		until = unixMicrosRoundedUp(f.Until)
+		below = min(below, minEventIDAt(f.Until.Add(maxIDTimeSkew)))
 	}
 	return append([]any{from, below, since, until, f.Topic, f.Key, f.Subscriber, string(f.State)}, extraArgs...)
 }
 
-// ceilMicros returns t in microseconds since 1970, rounded up. Stored times are whole microseconds, so "stored < result" holds exactly
+// unixMicrosRoundedUp returns t in microseconds since 1970, rounded up. Stored times are whole microseconds, so "stored < result" holds exactly
 // if "stored < t" does.
-func ceilMicros(t time.Time) int64 {
+func unixMicrosRoundedUp(t time.Time) int64 {
 	us := t.UnixMicro()
 	if t.Nanosecond()%1000 != 0 {
 		us++

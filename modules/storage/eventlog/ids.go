@@ -104,8 +104,8 @@ func (s *uuidSequence) String() string {
 	return u.String()
 }
 
-// minIDAt returns the lowest event id that has the timestamp t. Event ids are UUIDv7s, which sort by time.
-func minIDAt(t time.Time) string {
+// minEventIDAt returns the lowest event id that has the timestamp t. Event ids are UUIDv7s, which sort by time.
+func minEventIDAt(t time.Time) string {
 	s := uuidSequence{unixMilli: max(t.UnixMilli(), 0)}
 	return s.String()
 }

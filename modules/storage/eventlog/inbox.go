@@ -31,7 +31,7 @@ const timerReplayPrefix = "timer"
 // Has reports whether the subscriber has already handled an event. A timer may publish its event more than once, so any handled event
 // of the same timer counts too.
 func (in *inbox) Has(ctx context.Context, r events.Receipt) (bool, error) {
-	has, err := readValue[bool](ctx, in.db, selectReceipt, r.Event, r.Timer, r.Subscriber, r.Replay, timerReplayPrefix+r.Replay)
+	has, err := queryValueReadOnly[bool](ctx, in.db, selectReceipt, r.Event, r.Timer, r.Subscriber, r.Replay, timerReplayPrefix+r.Replay)
 	return has, wrapError(err, "check the inbox for a receipt")
 }
 
@@ -40,7 +40,7 @@ func (in *inbox) Has(ctx context.Context, r events.Receipt) (bool, error) {
 // One transaction holds the writes of fn and the record that the event was handled. It is committed only if fn and Once return nil. An
 // error from fn is returned unchanged. All other errors come from storage.Queries.Write.
 func (in *inbox) Once(ctx context.Context, r events.Receipt, fn func(context.Context) error) (ran bool, err error) {
-	err = in.db.Write(writeflag.Interruptible.Set(ctx), func(ctx context.Context, q statements) error {
+	err = in.db.Write(writeflag.Interruptible.Set(ctx), func(ctx context.Context, q preparedStatements) error {
 		e := &events.Effect{Receipt: r}
 		err := in.addReceipts(ctx, q, []*events.Effect{e})
 		if ran = e.Ran; !ran || err != nil {
@@ -54,7 +54,7 @@ func (in *inbox) Once(ctx context.Context, r events.Receipt, fn func(context.Con
 // OnceEach runs the handlers of several events in order, in one transaction. It skips each event that has been handled before. The
 // first error rolls back the whole transaction, and is returned unchanged.
 func (in *inbox) OnceEach(ctx context.Context, effects []*events.Effect) error {
-	return in.db.Write(writeflag.Interruptible.Set(ctx), func(ctx context.Context, q statements) error {
+	return in.db.Write(writeflag.Interruptible.Set(ctx), func(ctx context.Context, q preparedStatements) error {
 		if err := in.addReceipts(ctx, q, effects); err != nil {
 			return err
 		}
@@ -77,7 +77,7 @@ func (in *inbox) OnceEach(ctx context.Context, effects []*events.Effect) error {
 //
 // It sets the field Ran of each new event, meaning that the event's handler should run. For an event that a timer has published, the
 // timer is recorded too, and must also be new.
-func (in *inbox) addReceipts(ctx context.Context, q statements, effects []*events.Effect) error {
+func (in *inbox) addReceipts(ctx context.Context, q preparedStatements, effects []*events.Effect) error {
 	add := in.insertReceiptsSQLite
 	if in.db.onPostgres {
 		add = in.insertReceiptsPostgres
@@ -104,9 +104,9 @@ func (in *inbox) addReceipts(ctx context.Context, q statements, effects []*event
 
 // insertReceiptsSQLite inserts an inbox row for each event, to record that it was handled. It sets the field Ran to true for a new
 // event, and to false for a duplicate.
-func (in *inbox) insertReceiptsSQLite(ctx context.Context, q statements, effects []*events.Effect) error {
+func (in *inbox) insertReceiptsSQLite(ctx context.Context, q preparedStatements, effects []*events.Effect) error {
 	for _, e := range effects {
-		n, err := q.execCount(ctx, insertReceipt, e.Event, e.Subscriber, e.Replay, in.db.now().UnixMicro(), e.Key)
+		n, err := q.execRowsAffected(ctx, insertReceipt, e.Event, e.Subscriber, e.Replay, in.db.now().UnixMicro(), e.Key)
 		if e.Ran = n > 0; err != nil {
 			return err
 		}
@@ -116,7 +116,7 @@ func (in *inbox) insertReceiptsSQLite(ctx context.Context, q statements, effects
 
 // insertReceiptsPostgres records a batch of events as handled, with one statement. It sets the field Ran to true for a new event, and
 // to false for a duplicate.
-func (in *inbox) insertReceiptsPostgres(ctx context.Context, q statements, effects []*events.Effect) error {
+func (in *inbox) insertReceiptsPostgres(ctx context.Context, q preparedStatements, effects []*events.Effect) error {
 	var ids, subscribers, replays, keys []string
 	first := make(map[events.Receipt]*events.Effect, len(effects)) // a batch may contain an event twice
 	for _, e := range slices.Backward(effects) {
@@ -125,7 +125,7 @@ func (in *inbox) insertReceiptsPostgres(ctx context.Context, q statements, effec
 	for _, e := range effects {
 		ids, subscribers, replays, keys = append(ids, e.Event), append(subscribers, e.Subscriber), append(replays, e.Replay), append(keys, e.Key)
 	}
-	scan := func(rows row, r *events.Receipt) error { return rows.Scan(&r.Event, &r.Subscriber, &r.Replay) }
+	scan := func(rows rowScanner, r *events.Receipt) error { return rows.Scan(&r.Event, &r.Subscriber, &r.Replay) }
 	added, err := queryAll(ctx, q[insertReceipts], scan, ids, subscribers, replays, keys, in.db.now().UnixMicro())
 	for _, r := range added {
 		first[r].Ran = true
@@ -146,11 +146,11 @@ var (
 func (in *inbox) Claim(ctx context.Context, r events.Receipt, holder string, duration time.Duration) (claimed bool, err error) {
 	// A claim frees no disk space. storage.Freeing is used for its other effects: the write runs at READ COMMITTED, so competing nodes
 	// cause no serialization conflict, and it is allowed on a full disk.
-	err = in.db.Write(storage.Freeing(ctx), func(ctx context.Context, q statements) error {
+	err = in.db.Write(storage.Freeing(ctx), func(ctx context.Context, q preparedStatements) error {
 		if duration == 0 {
 			return q.exec(ctx, deleteClaim, r.Event, r.Subscriber, r.Replay, holder)
 		}
-		n, err := q.execCount(ctx, upsertClaim, r.Event, r.Subscriber, r.Replay, holder, duration.Microseconds())
+		n, err := q.execRowsAffected(ctx, upsertClaim, r.Event, r.Subscriber, r.Replay, holder, duration.Microseconds())
 		claimed = n > 0
 		return err
 	})
@@ -179,11 +179,11 @@ var (
 // It also finds events whose ids contain a future timestamp, because the clock was once ahead. If the record itself was written while
 // the clock was an hour ahead, it is kept an hour longer.
 func (in *inbox) ForgetReceipts(ctx context.Context, cutoff time.Time, limit int) (int, error) {
-	keys, err := readAll(ctx, in.db, selectOldReceipts, scanReceiptKey, minIDAt(cutoff), cutoff.UnixMicro(), limit)
+	keys, err := queryRowsReadOnly(ctx, in.db, selectOldReceipts, scanReceiptKey, minEventIDAt(cutoff), cutoff.UnixMicro(), limit)
 	if err == nil && len(keys) != limit {
 		var ahead [][3]string
-		future := in.db.futureIDThreshold(cutoff)
-		ahead, err = readAll(ctx, in.db, selectFutureReceipts, scanReceiptKey, minIDAt(future), future.UnixMicro(), limit-len(keys), cutoff.UnixMicro())
+		future := in.db.latestPlausibleIDTime(cutoff)
+		ahead, err = queryRowsReadOnly(ctx, in.db, selectFutureReceipts, scanReceiptKey, minEventIDAt(future), future.UnixMicro(), limit-len(keys), cutoff.UnixMicro())
 		keys = append(keys, ahead...)
 	}
 	if err == nil && len(keys) > 0 {
@@ -196,4 +196,4 @@ func (in *inbox) ForgetReceipts(ctx context.Context, cutoff time.Time, limit int
 }
 
 // scanReceiptKey scans the primary key of a row that is kept to detect duplicates. The key has three columns.
-func scanReceiptKey(r row, key *[3]string) error { return r.Scan(&key[0], &key[1], &key[2]) }
+func scanReceiptKey(r rowScanner, key *[3]string) error { return r.Scan(&key[0], &key[1], &key[2]) }

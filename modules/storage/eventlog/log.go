@@ -34,7 +34,7 @@ type Log struct {
 func New(db *storage.DB) *Log {
 	attachMigrations(db, "eventlog", "migrations")
 	d := &database{onPostgres: db.Shared(), now: time.Now}
-	ids, deliveries, horizon := &eventIDGenerator{db: d}, &deliveryWriter{db: d}, &commitHorizon{}
+	ids, deliveries, horizon := &eventIDGenerator{db: d}, &deliveryWriter{db: d}, &committedIDTracker{}
 	l := &Log{
 		db: d, ids: ids, deliveries: deliveries,
 		events:    &eventStore{db: d, ids: ids, deliveries: deliveries, counter: &backlogCounter{horizon: horizon}},
@@ -45,7 +45,7 @@ func New(db *storage.DB) *Log {
 		inbox:     &inbox{db: d},
 		timers:    &timerStore{db: d, ids: ids},
 	}
-	d.Queries = storage.BindReadCommitted(db, l.prepare).MayRepeat()
+	d.Queries = storage.BindReadCommitted(db, l.prepareStatements).MayRepeat()
 	return l
 }
 
@@ -76,10 +76,10 @@ func (l *Log) Rejoin(ctx context.Context, subscriber, topic string, maxAbsence t
 	return l.catchUp.Rejoin(ctx, subscriber, topic, maxAbsence)
 }
 
-// prepare prepares the log's statements on db. On SQLite it also loads the highest ids of events and deliveries, so that new ids
+// prepareStatements prepares the log's statements on db. On SQLite it also loads the highest ids of events and deliveries, so that new ids
 // continue after them.
-func (l *Log) prepare(ctx context.Context, db storage.DBTX) (statements, error) {
-	q, err := logSQL.prepare(ctx, db, l.db.onPostgres)
+func (l *Log) prepareStatements(ctx context.Context, db storage.DBTX) (preparedStatements, error) {
+	q, err := logSQL.prepareAll(ctx, db, l.db.onPostgres)
 	if err != nil || l.db.onPostgres {
 		return q, err
 	}
@@ -96,7 +96,7 @@ coalesce((SELECT max(id) FROM deliveries), 0)`)
 //
 // It must run while the database opens. By the time of the first new event, the relay may have finished and deleted all stored
 // deliveries. New delivery ids would then start too low, and the relay would ignore them.
-func (l *Log) loadLastIDs(ctx context.Context, q statements) error {
+func (l *Log) loadLastIDs(ctx context.Context, q preparedStatements) error {
 	var event string
 	if err := q[selectLastIDs].QueryRowContext(ctx).Scan(&event, &l.deliveries.lastID); err != nil {
 		return fmt.Errorf("read the last ids of the event log: %w", err)

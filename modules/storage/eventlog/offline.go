@@ -32,7 +32,7 @@ const oldestOpenKey = "oldest_open_us"
 //   - "oldest_open_us": the time of the oldest event with an unfinished delivery, in microseconds since 1970. It is absent if there is
 //     no such event.
 func Summary(ctx context.Context, db storage.DBTX) (map[string]int64, error) {
-	if exists, err := hasLog(ctx, db); err != nil || !exists {
+	if exists, err := hasEventLogTables(ctx, db); err != nil || !exists {
 		return nil, err
 	}
 	var events, open, parked, receipts int64
@@ -78,8 +78,8 @@ func PrepareRestoredLog(ctx context.Context, db storage.DBTX, now time.Time) (ma
 	return counts, nil
 }
 
-// hasLog reports whether an SQLite file has the tables of the event log.
-func hasLog(ctx context.Context, db storage.DBTX) (bool, error) {
+// hasEventLogTables reports whether an SQLite file has the tables of the event log.
+func hasEventLogTables(ctx context.Context, db storage.DBTX) (bool, error) {
 	var tables int
 	err := db.QueryRowContext(ctx,
 		`SELECT count(*) FROM sqlite_schema WHERE type = 'table' AND name IN ('events', 'deliveries', 'inbox')`).Scan(&tables)
@@ -97,7 +97,7 @@ const (
 // LastEventID returns the id of the newest event that was ever published in a module's SQLite file, even if that event has expired. It returns
 // "" if there was none.
 func LastEventID(ctx context.Context, db storage.DBTX) (event string, err error) {
-	if exists, err := hasLog(ctx, db); err != nil || !exists {
+	if exists, err := hasEventLogTables(ctx, db); err != nil || !exists {
 		return "", err
 	}
 	err = db.QueryRowContext(ctx, selectLastEventEver).Scan(&event)
@@ -107,7 +107,7 @@ func LastEventID(ctx context.Context, db storage.DBTX) (event string, err error)
 // HandledAfter counts the events of other modules that a subscriber has handled, and that are newer than the given event. db is the
 // SQLite file of the subscriber's module.
 func HandledAfter(ctx context.Context, db storage.DBTX, subscriber, afterEventID string) (count int, err error) {
-	if exists, err := hasLog(ctx, db); err != nil || !exists {
+	if exists, err := hasEventLogTables(ctx, db); err != nil || !exists {
 		return 0, err
 	}
 	err = db.QueryRowContext(ctx, countHandledAfter, afterEventID, subscriber).Scan(&count)
@@ -120,10 +120,10 @@ const selectSince = `SELECT id, topic, key, version, schema, time, trace, cause,
 
 // ForEachEventSince calls fn for each event in a module's SQLite file from a time on, oldest first. No module may have the file open.
 func ForEachEventSince(ctx context.Context, db storage.DBTX, from time.Time, fn func(events.Event) error) error {
-	if exists, err := hasLog(ctx, db); err != nil || !exists {
+	if exists, err := hasEventLogTables(ctx, db); err != nil || !exists {
 		return err
 	}
-	rows, err := db.QueryContext(ctx, selectSince, minIDAt(from))
+	rows, err := db.QueryContext(ctx, selectSince, minEventIDAt(from))
 	if err != nil {
 		return fmt.Errorf("read events: %w", err)
 	}

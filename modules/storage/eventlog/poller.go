@@ -22,7 +22,7 @@ import (
 // horizon: the id below which no new delivery can appear.
 type deliveryPoller struct {
 	db      *database
-	horizon *commitHorizon
+	horizon *committedIDTracker
 }
 
 var (
@@ -62,10 +62,10 @@ func (p *deliveryPoller) Heartbeat(ctx context.Context, node string, leaseDurati
 	var due int64
 	// A heartbeat frees no disk space. storage.Freeing is used for its other effects: the write runs at READ COMMITTED, so the
 	// heartbeats of different nodes cause no serialization conflict, and it is allowed on a full disk.
-	err = p.db.Write(storage.Freeing(ctx), func(ctx context.Context, q statements) error {
+	err = p.db.Write(storage.Freeing(ctx), func(ctx context.Context, q preparedStatements) error {
 		return q[upsertHeartbeat].QueryRowContext(ctx, node, leaseDuration.Microseconds()).Scan(&others, &h.Epoch, &h.Changes, &due, &writers)
 	})
-	var s inFlightIDSample
+	var s deliveryWritersSnapshot
 	if err == nil {
 		err = errors.Join(json.Unmarshal(others, &h.Nodes), json.Unmarshal(writers, &s))
 	}
@@ -76,13 +76,13 @@ func (p *deliveryPoller) Heartbeat(ctx context.Context, node string, leaseDurati
 		h.Nodes = append(h.Nodes, node)
 	}
 	slices.Sort(h.Nodes)
-	h.LastID, h.Horizon, h.NextTimer = s.LastID, p.horizon.applySample(h.Epoch, s), fromMicrosOrZero(due)
+	h.LastID, h.Horizon, h.NextTimer = s.LastID, p.horizon.updateFromSample(h.Epoch, s), fromUnixMicrosOrZero(due)
 	return h, nil
 }
 
 // LastID returns the highest id that was assigned to a delivery, committed or not.
 func (p *deliveryPoller) LastID(ctx context.Context) (int64, error) {
-	id, err := readValue[int64](ctx, p.db, selectLastID)
+	id, err := queryValueReadOnly[int64](ctx, p.db, selectLastID)
 	return id, wrapError(err, "read the last id of a delivery")
 }
 
@@ -131,18 +131,18 @@ func (p *deliveryPoller) Poll(ctx context.Context, query events.Poll) (open []ev
 	if query.Events {
 		maxPayload = maxPolledPayload
 	}
-	scan := func(r row, d *events.Delivery) error {
+	scan := func(r rowScanner, d *events.Delivery) error {
 		var e events.Event
 		var due, at int64
 		err := r.Scan(&revision.Epoch, &revision.Changes, &d.ID, &d.EventID, &d.Key, &d.Replay, &d.Attempts, &due,
 			&e.Topic, &e.Version, &e.Schema, &at, &e.Trace, &e.Cause, &e.Data, &e.Timer)
-		d.Subscriber, d.Due = query.Subscriber, fromMicrosOrZero(due)
+		d.Subscriber, d.Due = query.Subscriber, fromUnixMicrosOrZero(due)
 		if e.Topic != "" {
-			e.ID, e.Key, e.Time, d.Event = d.EventID, d.Key, fromMicros(at), &e
+			e.ID, e.Key, e.Time, d.Event = d.EventID, d.Key, fromUnixMicros(at), &e
 		}
 		return err
 	}
-	open, err = readAll(ctx, p.db, selectPoll, scan, query.Subscriber, query.After, shards, jsonArray(query.SkipIDs), jsonArray(query.SkipKeys), query.Limit, maxPayload)
+	open, err = queryRowsReadOnly(ctx, p.db, selectPoll, scan, query.Subscriber, query.After, shards, jsonArray(query.SkipIDs), jsonArray(query.SkipKeys), query.Limit, maxPayload)
 	if err != nil {
 		return nil, events.Revision{}, fmt.Errorf("read open deliveries: %w", err)
 	}
@@ -191,12 +191,12 @@ func (p *deliveryPoller) Next(ctx context.Context, subscriber string, keys []str
 
 // readDeliveryPage runs a query for pending deliveries. The result also says where the next query continues, and which keys may have more
 // deliveries than were returned.
-func (p *deliveryPoller) readDeliveryPage(ctx context.Context, afterID int64, limit int, query *statement, args ...any) (page events.Page, err error) {
+func (p *deliveryPoller) readDeliveryPage(ctx context.Context, afterID int64, limit int, query *perEngineSQL, args ...any) (page events.Page, err error) {
 	var found int
-	page.Open, err = readAll(ctx, p.db, query, func(r row, d *events.Delivery) error {
+	page.Open, err = queryRowsReadOnly(ctx, p.db, query, func(r rowScanner, d *events.Delivery) error {
 		var due int64
 		err := r.Scan(&d.ID, &d.EventID, &d.Subscriber, &d.Key, &d.Replay, &d.Attempts, &due, &page.Last, &found)
-		d.Due = fromMicrosOrZero(due)
+		d.Due = fromUnixMicrosOrZero(due)
 		return err
 	}, args...)
 	if err != nil {
@@ -215,19 +215,19 @@ func (p *deliveryPoller) readDeliveryPage(ctx context.Context, afterID int64, li
 	return page, nil
 }
 
-// inFlightIDSample records which transactions could still commit a delivery at one moment. LastID is the highest delivery id that had
+// deliveryWritersSnapshot records which transactions could still commit a delivery at one moment. LastID is the highest delivery id that had
 // been assigned. Writers are the transactions that had taken an id and were still running.
-type inFlightIDSample struct {
+type deliveryWritersSnapshot struct {
 	LastID  int64
 	Writers []string
 }
 
-// commitHorizon tracks the delivery id below which no new delivery can appear. Every id up to it is either committed or abandoned.
+// committedIDTracker tracks the delivery id below which no new delivery can appear. Every id up to it is either committed or abandoned.
 //
 // At each heartbeat, the relay samples the highest assigned id, and the running transactions that have taken an id. Once all those
 // transactions have ended, the tracked id advances to the sampled id. Transactions that have taken no id do not delay this, however
 // old they are.
-type commitHorizon struct {
+type committedIDTracker struct {
 	// samplingMu makes the relay's heartbeats run one at a time. Each heartbeat reads the list of running transactions, and these
 	// lists must be applied in the order in which they were read. Lock samplingMu before mu.
 	samplingMu sync.Mutex
@@ -237,16 +237,16 @@ type commitHorizon struct {
 	mu      sync.Mutex
 	epoch   string
 	id      int64
-	pending inFlightIDSample
+	pending deliveryWritersSnapshot
 }
 
-// applySample updates and returns the id below which no new delivery can appear. sample lists the transactions that are now inserting
+// updateFromSample updates and returns the id below which no new delivery can appear. sample lists the transactions that are now inserting
 // deliveries. epoch is a value that changes when the database is restarted or restored. Such a change resets the id to 0.
-func (h *commitHorizon) applySample(epoch string, sample inFlightIDSample) int64 {
+func (h *committedIDTracker) updateFromSample(epoch string, sample deliveryWritersSnapshot) int64 {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if epoch != h.epoch {
-		h.epoch, h.id, h.pending = epoch, 0, inFlightIDSample{}
+		h.epoch, h.id, h.pending = epoch, 0, deliveryWritersSnapshot{}
 	}
 	if !slices.ContainsFunc(h.pending.Writers, func(w string) bool { return slices.Contains(sample.Writers, w) }) {
 		h.id, h.pending = h.pending.LastID, sample
@@ -257,9 +257,9 @@ func (h *commitHorizon) applySample(epoch string, sample inFlightIDSample) int64
 	return h.id
 }
 
-// current returns the id below which no new delivery can appear. A restart or restore of the database invalidates that id. To detect
+// lastCommittedOrAbandonedID returns the id below which no new delivery can appear. A restart or restore of the database invalidates that id. To detect
 // this, compare epoch with the value of the SQL expression currentEpoch.
-func (h *commitHorizon) current() (id int64, epoch string) {
+func (h *committedIDTracker) lastCommittedOrAbandonedID() (id int64, epoch string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return h.id, h.epoch

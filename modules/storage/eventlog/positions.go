@@ -38,7 +38,7 @@ type Positions Arrivals
 // Message ids are stored to detect duplicates, but only for a limited time. An entry counts as expired if it began before the oldest
 // remaining id was stored, because some of its ids may be gone. The list omits all expired entries except the newest. firstExpired
 // reports whether list[0] is expired.
-func readPartitionPositions(ctx context.Context, q statements, partition string) (list []partitionPosition, firstExpired bool, err error) {
+func readPartitionPositions(ctx context.Context, q preparedStatements, partition string) (list []partitionPosition, firstExpired bool, err error) {
 	var text []byte
 	var oldestReceipt sql.NullInt64
 	if err = q[selectPositions].QueryRowContext(ctx, positionPrefix+partition).Scan(&text, &oldestReceipt); err == nil {
@@ -56,7 +56,7 @@ func readPartitionPositions(ctx context.Context, q statements, partition string)
 // Floor returns the offset in a broker's partition below which duplicates may no longer be recognized, because the recorded message
 // ids have expired. savedAt is when that offset was saved. Both are zero if nothing has expired.
 func (s *Positions) Floor(ctx context.Context, partition string) (offset int64, savedAt time.Time, err error) {
-	err = s.queries.Read(ctx, func(ctx context.Context, q statements) error {
+	err = s.queries.Read(ctx, func(ctx context.Context, q preparedStatements) error {
 		list, expired, err := readPartitionPositions(ctx, q, partition)
 		if expired {
 			offset, savedAt = list[0].Offset, list[0].Last
@@ -70,7 +70,7 @@ func (s *Positions) Floor(ctx context.Context, partition string) (offset int64, 
 // and are saved only for partitions that have no saved offset yet.
 func (s *Positions) Save(ctx context.Context, offsets map[string]int64, isStart bool) error {
 	now := s.db.now().UTC()
-	return s.queries.Write(ctx, func(ctx context.Context, q statements) error {
+	return s.queries.Write(ctx, func(ctx context.Context, q preparedStatements) error {
 		for partition, offset := range offsets {
 			list, _, err := readPartitionPositions(ctx, q, partition)
 			switch last := len(list) - 1; {

@@ -74,8 +74,8 @@ func (s *reconcileStore) Resume(ctx context.Context) error {
 	if s.db.onPostgres {
 		return nil // on PostgreSQL the log has no single start, so SetCheckpoint records the progress instead
 	}
-	err := s.db.Write(writeflag.Upkeep.Set(ctx), func(ctx context.Context, q statements) error {
-		for _, old := range []*statement{deleteResumed, deleteExpiredDrops} {
+	err := s.db.Write(writeflag.Upkeep.Set(ctx), func(ctx context.Context, q preparedStatements) error {
+		for _, old := range []*perEngineSQL{deleteResumed, deleteExpiredDrops} {
 			if err := q.exec(ctx, old); err != nil {
 				return err
 			}
@@ -88,7 +88,7 @@ func (s *reconcileStore) Resume(ctx context.Context) error {
 // Gaps returns the ranges of event ids in which a restore may have lost events, newest first. Each range lies between the last event
 // before a start of the module and the first event after that start.
 func (s *reconcileStore) Gaps(ctx context.Context) ([]events.Gap, error) {
-	gaps, err := readAll(ctx, s.db, selectGaps, func(r row, g *events.Gap) error { return r.Scan(&g.After, &g.Before) }, maxGaps)
+	gaps, err := queryRowsReadOnly(ctx, s.db, selectGaps, func(r rowScanner, g *events.Gap) error { return r.Scan(&g.After, &g.Before) }, maxGaps)
 	if s.db.onPostgres {
 		// On PostgreSQL, ranges of possibly lost events exist only if the data was copied from SQLite. Omit the newest range if it has
 		// no end yet, because other nodes may still be adding events to it. Subscribers check those ids anyway, when they compare
@@ -101,7 +101,7 @@ func (s *reconcileStore) Gaps(ctx context.Context) ([]events.Gap, error) {
 // Delivered lists up to limit deliveries that a subscriber has finished, oldest first. It considers only events with ids above afterID
 // that were published from since on. Dropped deliveries do not count.
 func (s *reconcileStore) Delivered(ctx context.Context, subscriber, afterID string, since time.Time, limit int) ([]events.Delivery, error) {
-	done, err := readAll(ctx, s.db, selectDelivered, scanEventIDAndKey, max(afterID, minIDAt(since)), commaDelimited(subscriber), subscriber, limit)
+	done, err := queryRowsReadOnly(ctx, s.db, selectDelivered, scanEventIDAndKey, max(afterID, minEventIDAt(since)), joinAndEncloseInCommas(subscriber), subscriber, limit)
 	return done, wrapError(err, "list the events that were delivered to %s", subscriber)
 }
 
@@ -110,7 +110,7 @@ func (s *reconcileStore) Delivered(ctx context.Context, subscriber, afterID stri
 func (s *reconcileStore) Again(ctx context.Context, subscriber, replayID string, deliveries []events.Delivery, committed func([]events.Delivery)) error {
 	s.deliveries.retentionMu.Lock()
 	defer s.deliveries.retentionMu.Unlock()
-	return wrapError(s.deliveries.addReplays(ctx, subscriber, replayID, deliveries, committed), "deliver events to %s again", subscriber)
+	return wrapError(s.deliveries.addRedeliveries(ctx, subscriber, replayID, deliveries, committed), "deliver events to %s again", subscriber)
 }
 
 // Store returns the id of the module's database on PostgreSQL, where all nodes use the same database. It returns "" on SQLite.
@@ -123,14 +123,14 @@ func (s *reconcileStore) Store() string {
 
 // Latest returns the id of the newest event that the subscriber has handled, or "" if it has handled none.
 func (s *reconcileStore) Latest(ctx context.Context, subscriber string) (string, error) {
-	event, err := readValue[string](ctx, s.db, selectLatestHandled, subscriber)
+	event, err := queryValueReadOnly[string](ctx, s.db, selectLatestHandled, subscriber)
 	return event, wrapError(err, "read the last event that %s has handled", subscriber)
 }
 
 // Heard finds the keys for which a subscriber has handled events that the publisher has lost in a restore. gaps are the ranges of
 // event ids that the publisher's log lacks. Heard returns up to limit keys.
 func (s *reconcileStore) Heard(ctx context.Context, subscriber string, gaps []events.Gap, limit int) ([]string, error) {
-	keys, err := read(ctx, s.db, func(ctx context.Context, q statements) (keys []string, err error) {
+	keys, err := withReadStatements(ctx, s.db, func(ctx context.Context, q preparedStatements) (keys []string, err error) {
 		for _, g := range gaps {
 			found, err := queryAll(ctx, q[selectKeysInGap], scanValue[string], g.After, g.Before, subscriber, limit-len(keys))
 			if keys = append(keys, found...); err != nil || len(keys) == limit {
@@ -145,7 +145,7 @@ func (s *reconcileStore) Heard(ctx context.Context, subscriber string, gaps []ev
 // Unhear makes a subscriber forget that it has handled events which the publisher has lost in a restore. It deletes their inbox rows,
 // for the given event keys only. gaps are the ranges of lost event ids.
 func (s *reconcileStore) Unhear(ctx context.Context, subscriber string, gaps []events.Gap, keys []string) error {
-	err := s.db.Write(ctx, func(ctx context.Context, q statements) error {
+	err := s.db.Write(ctx, func(ctx context.Context, q preparedStatements) error {
 		for _, g := range gaps {
 			if err := q.exec(ctx, deleteReceiptsInGap, g.After, g.Before, subscriber, jsonArray(keys)); err != nil {
 				return err
@@ -158,7 +158,7 @@ func (s *reconcileStore) Unhear(ctx context.Context, subscriber string, gaps []e
 
 // Missed returns the ids of the given events that a subscriber of the module has not handled.
 func (s *reconcileStore) Missed(ctx context.Context, subscriber string, eventIDs []string) ([]string, error) {
-	missed, err := readAll(ctx, s.db, selectMissed, scanValue[string], jsonArray(eventIDs), subscriber)
+	missed, err := queryRowsReadOnly(ctx, s.db, selectMissed, scanValue[string], jsonArray(eventIDs), subscriber)
 	return missed, wrapError(err, "list the events that %s has not handled", subscriber)
 }
 
@@ -214,7 +214,7 @@ func (s *reconcileStore) Epoch(ctx context.Context) (string, error) {
 	if !s.db.onPostgres {
 		return "file", nil
 	}
-	epoch, err := readValue[string](ctx, s.db, selectEpoch)
+	epoch, err := queryValueReadOnly[string](ctx, s.db, selectEpoch)
 	return epoch, wrapError(err, "read the epoch of the database")
 }
 
@@ -222,16 +222,16 @@ func (s *reconcileStore) Epoch(ctx context.Context) (string, error) {
 // saved position. The result is slightly before that position, to cover events that were committed late. If no position was saved, the
 // result is below all event ids.
 func (s *reconcileStore) Checkpoint(ctx context.Context, name string) (afterID string, err error) {
-	afterID, err = readValue[string](ctx, s.db, selectCheckpoint, name)
+	afterID, err = queryValueReadOnly[string](ctx, s.db, selectCheckpoint, name)
 	if err != nil {
 		return "", fmt.Errorf("read the checkpoint of %s: %w", name, err)
 	}
 	var position uuidSequence
 	_ = position.continueAfter(afterID) // a missing checkpoint leaves the time at 0
 	if !s.db.onPostgres {
-		return minIDAt(time.UnixMilli(position.unixMilli).Add(-sqliteOverlap)), nil
+		return minEventIDAt(time.UnixMilli(position.unixMilli).Add(-sqliteOverlap)), nil
 	}
-	return minIDAt(time.UnixMilli(position.unixMilli).Add(-maxCommitDelay)), nil
+	return minEventIDAt(time.UnixMilli(position.unixMilli).Add(-maxCommitDelay)), nil
 }
 
 // SetCheckpoint saves how far a subscriber has checked its inbox against the publisher's log: up to eventID. name identifies the saved
@@ -240,7 +240,7 @@ func (s *reconcileStore) Checkpoint(ctx context.Context, name string) (afterID s
 // epoch detects a restore during the check: pass the value that Epoch returned before the check began. If that value has changed,
 // nothing is saved. With an empty epoch, eventID is saved only if the name has no position yet.
 func (s *reconcileStore) SetCheckpoint(ctx context.Context, name, eventID, epoch string) error {
-	eventID = min(eventID, minIDAt(s.db.now())) // the clock of the publishing node may be ahead of the other clocks
+	eventID = min(eventID, minEventIDAt(s.db.now())) // the clock of the publishing node may be ahead of the other clocks
 	checkpoint := [2]string{eventID, epoch}
 	if last, _ := s.savedCheckpoints.Load(name); epoch != "" && last == checkpoint {
 		return nil // the checkpoint is unchanged
@@ -262,7 +262,7 @@ func (s *reconcileStore) SetCheckpoint(ctx context.Context, name, eventID, epoch
 // handled before the gaps.
 func (s *reconcileStore) Rewind(ctx context.Context, subscriber, checkpoint, replayID string, gaps []events.Gap, keys []string) error {
 	defer s.savedCheckpoints.Delete(checkpoint)
-	err := s.db.Write(ctx, func(ctx context.Context, q statements) error {
+	err := s.db.Write(ctx, func(ctx context.Context, q preparedStatements) error {
 		for _, g := range gaps {
 			if err := q.exec(ctx, rewindCheckpoint, g.After, g.Before, subscriber, checkpoint); err != nil {
 				return err
@@ -279,12 +279,12 @@ func (s *reconcileStore) Rewind(ctx context.Context, subscriber, checkpoint, rep
 // Handled lists the ids of up to limit events that a subscriber has handled, oldest first and starting after afterID. It omits inbox
 // rows without an event key. If the publisher had lost such an event, the subscriber could not tell which state to discard.
 func (s *reconcileStore) Handled(ctx context.Context, subscriber, afterID string, limit int) ([]string, error) {
-	ids, err := readAll(ctx, s.db, selectHandled, scanValue[string], afterID, subscriber, limit)
+	ids, err := queryRowsReadOnly(ctx, s.db, selectHandled, scanValue[string], afterID, subscriber, limit)
 	return ids, wrapError(err, "list the events that %s has handled", subscriber)
 }
 
 // Unknown returns those of eventIDs that are missing from the event log. It omits ids that are old enough to have expired.
 func (s *reconcileStore) Unknown(ctx context.Context, eventIDs []string) ([]string, error) {
-	unknown, err := readAll(ctx, s.db, selectUnknown, scanValue[string], jsonArray(eventIDs))
+	unknown, err := queryRowsReadOnly(ctx, s.db, selectUnknown, scanValue[string], jsonArray(eventIDs))
 	return unknown, wrapError(err, "check which events the log has")
 }

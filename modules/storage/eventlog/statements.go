@@ -12,33 +12,33 @@ import (
 // statement is declared in the file that uses it.
 var logSQL, inletSQL statementSet
 
-// statement is the text of an SQL statement for each engine. The text is empty for an engine that does not use the statement.
-type statement struct{ sqlite, postgres string }
+// perEngineSQL is the text of an SQL statement for each engine. The text is empty for an engine that does not use the statement.
+type perEngineSQL struct{ sqlite, postgres string }
 
 // statementSet lists statements that are prepared together. It changes only while the package is initialized.
-type statementSet []*statement
+type statementSet []*perEngineSQL
 
 // addPerEngine declares a statement whose text differs between the engines.
-func (set *statementSet) addPerEngine(sqlite, postgres string) *statement {
-	s := &statement{sqlite: sqlite, postgres: postgres}
+func (set *statementSet) addPerEngine(sqlite, postgres string) *perEngineSQL {
+	s := &perEngineSQL{sqlite: sqlite, postgres: postgres}
 	*set = append(*set, s)
 	return s
 }
 
 // addForBothEngines declares a statement with the same text on both engines.
-func (set *statementSet) addForBothEngines(text string) *statement {
+func (set *statementSet) addForBothEngines(text string) *perEngineSQL {
 	return set.addPerEngine(text, text)
 }
 
 // addForSQLite declares a statement that only SQLite uses.
-func (set *statementSet) addForSQLite(text string) *statement { return set.addPerEngine(text, "") }
+func (set *statementSet) addForSQLite(text string) *perEngineSQL { return set.addPerEngine(text, "") }
 
 // addForPostgres declares a statement that only PostgreSQL uses.
-func (set *statementSet) addForPostgres(text string) *statement { return set.addPerEngine("", text) }
+func (set *statementSet) addForPostgres(text string) *perEngineSQL { return set.addPerEngine("", text) }
 
-// prepare prepares the statements of one engine on db.
-func (set *statementSet) prepare(ctx context.Context, db storage.DBTX, onPostgres bool) (q statements, err error) {
-	q = make(statements, len(*set))
+// prepareAll prepares the statements of one engine on db.
+func (set *statementSet) prepareAll(ctx context.Context, db storage.DBTX, onPostgres bool) (q preparedStatements, err error) {
+	q = make(preparedStatements, len(*set))
 	for _, s := range *set {
 		text := s.sqlite
 		if onPostgres {
@@ -54,18 +54,18 @@ func (set *statementSet) prepare(ctx context.Context, db storage.DBTX, onPostgre
 	return q, nil
 }
 
-// statements maps each declared statement to its prepared form, either on one writing connection or on the pool of read-only
+// preparedStatements maps each declared statement to its prepared form, either on one writing connection or on the pool of read-only
 // connections.
-type statements map[*statement]*sql.Stmt
+type preparedStatements map[*perEngineSQL]*sql.Stmt
 
 // exec runs a statement whose result is not needed.
-func (q statements) exec(ctx context.Context, s *statement, args ...any) error {
+func (q preparedStatements) exec(ctx context.Context, s *perEngineSQL, args ...any) error {
 	_, err := q[s].ExecContext(ctx, args...)
 	return err
 }
 
-// execCount runs a statement, and returns the number of rows that it has changed.
-func (q statements) execCount(ctx context.Context, s *statement, args ...any) (int64, error) {
+// execRowsAffected runs a statement, and returns the number of rows that it has changed.
+func (q preparedStatements) execRowsAffected(ctx context.Context, s *perEngineSQL, args ...any) (int64, error) {
 	result, err := q[s].ExecContext(ctx, args...)
 	if err != nil {
 		return 0, err

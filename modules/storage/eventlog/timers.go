@@ -60,7 +60,7 @@ func (s *timerStore) DropTimer(ctx context.Context, topic, key string) (bool, er
 	if err != nil {
 		return false, err
 	}
-	n, err := q.execCount(ctx, deleteTimer, topic, key)
+	n, err := q.execRowsAffected(ctx, deleteTimer, topic, key)
 	return n > 0, wrapError(err, "change timer")
 }
 
@@ -68,32 +68,32 @@ func (s *timerStore) DropTimer(ctx context.Context, topic, key string) (bool, er
 // or zero if there is none.
 func (s *timerStore) DueTimers(ctx context.Context, dueBy time.Time, limit int) (due []events.Timer, next time.Time, err error) {
 	var first sql.NullInt64
-	if due, err = readAll(ctx, s.db, selectDueTimers, scanTimer, dueBy.UnixMicro(), limit); err == nil {
-		first, err = readValue[sql.NullInt64](ctx, s.db, selectNextDue, dueBy.UnixMicro())
+	if due, err = queryRowsReadOnly(ctx, s.db, selectDueTimers, scanTimer, dueBy.UnixMicro(), limit); err == nil {
+		first, err = queryValueReadOnly[sql.NullInt64](ctx, s.db, selectNextDue, dueBy.UnixMicro())
 	}
 	if err != nil {
 		return nil, time.Time{}, fmt.Errorf("read timers: %w", err)
 	}
 	if first.Valid {
-		next = fromMicros(first.Int64)
+		next = fromUnixMicros(first.Int64)
 	}
 	return due, next, nil
 }
 
 // scanTimer scans the columns id, topic, key, due, version, schema and data.
-func scanTimer(r row, t *events.Timer) error {
+func scanTimer(r rowScanner, t *events.Timer) error {
 	var due int64
 	err := r.Scan(&t.ID, &t.Topic, &t.Key, &due, &t.Version, &t.Schema, &t.Data)
-	t.Due = fromMicros(due)
+	t.Due = fromUnixMicros(due)
 	return err
 }
 
 // Timers returns up to limit timers, earliest first. An empty topic or key matches all.
 func (s *timerStore) Timers(ctx context.Context, topic, key string, limit int) (timers []events.Timer, err error) {
 	if topic != "" && key != "" { // a lookup by primary key avoids a scan of all timers
-		timers, err = readAll(ctx, s.db, selectTimer, scanTimer, topic, key)
+		timers, err = queryRowsReadOnly(ctx, s.db, selectTimer, scanTimer, topic, key)
 	} else {
-		timers, err = readAll(ctx, s.db, selectMatchingTimers, scanTimer, topic, key, limit)
+		timers, err = queryRowsReadOnly(ctx, s.db, selectMatchingTimers, scanTimer, topic, key, limit)
 	}
 	return timers, wrapError(err, "read timers")
 }
@@ -101,23 +101,23 @@ func (s *timerStore) Timers(ctx context.Context, topic, key string, limit int) (
 // CountTimers returns the number of timers, but stops counting at limit. next is when the earliest timer is due.
 func (s *timerStore) CountTimers(ctx context.Context, limit int) (count int, next time.Time, err error) {
 	var due int64
-	err = s.db.Read(ctx, func(ctx context.Context, q statements) error {
+	err = s.db.Read(ctx, func(ctx context.Context, q preparedStatements) error {
 		return q[countTimers].QueryRowContext(ctx, limit).Scan(&count, &due)
 	})
 	if err != nil || count == 0 {
 		return 0, time.Time{}, wrapError(err, "count timers")
 	}
-	return count, fromMicros(due), nil
+	return count, fromUnixMicros(due), nil
 }
 
 // MoveTimer changes a timer's due time, or removes the timer if due is zero. It reports whether the timer existed.
 func (s *timerStore) MoveTimer(ctx context.Context, topic, key string, due time.Time) (existed bool, err error) {
 	var n int64
-	err = s.db.Write(ctx, func(ctx context.Context, q statements) (err error) {
+	err = s.db.Write(ctx, func(ctx context.Context, q preparedStatements) (err error) {
 		if due.IsZero() {
-			n, err = q.execCount(ctx, deleteTimer, topic, key)
+			n, err = q.execRowsAffected(ctx, deleteTimer, topic, key)
 		} else {
-			n, err = q.execCount(ctx, updateTimer, due.UnixMicro(), topic, key)
+			n, err = q.execRowsAffected(ctx, updateTimer, due.UnixMicro(), topic, key)
 		}
 		return wrapError(err, "change timer")
 	})
@@ -127,7 +127,7 @@ func (s *timerStore) MoveTimer(ctx context.Context, topic, key string, due time.
 // Fire deletes the due timers and calls fn for each, all in one transaction. It skips a timer that was rescheduled or deleted since
 // the caller read it. If a timer was set again for the same time, fn gets the new payload.
 func (s *timerStore) Fire(ctx context.Context, due []events.Timer, fn func(context.Context, events.Timer) error) error {
-	return s.db.Write(ctx, func(ctx context.Context, q statements) error {
+	return s.db.Write(ctx, func(ctx context.Context, q preparedStatements) error {
 		for _, t := range due {
 			var removed events.Timer
 			err := scanTimer(q[deleteDueTimer].QueryRowContext(ctx, t.Topic, t.Key, t.Due.UnixMicro()), &removed)

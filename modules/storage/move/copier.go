@@ -143,7 +143,7 @@ func (c *Copier) run(ctx context.Context, module string, work func(*moduleCopy, 
 	if err != nil {
 		return job.result, err
 	}
-	pool := c.Server.Open(postgres.SessionOptions{Schema: schema, Name: presence.SessionName(schema, "copy"), Loose: true, Patient: true}, 1)
+	pool := c.Server.Open(postgres.SessionOptions{Schema: schema, Name: presence.ApplicationName(schema, "copy"), Loose: true, Patient: true}, 1)
 	defer func() { err = errors.Join(err, pool.Close()) }()
 	if job.conn, err = pool.Conn(ctx); err != nil {
 		return job.result, err

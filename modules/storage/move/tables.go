@@ -33,7 +33,7 @@ type column struct {
 	// isKey is true for a column of the primary key, and notNull if PostgreSQL rejects NULL in it.
 	isKey, notNull bool
 	// sqliteType is the column's declared type in SQLite. matchTables sets it.
-	sqliteType portable.Type
+	sqliteType portable.ColumnType
 }
 
 // postgresOnlyTables are not copied, because they only coordinate the nodes that use one schema. They hold the running relays, the
@@ -169,11 +169,11 @@ func matchTables(ctx context.Context, file storage.DBTX, module string, tables [
 func (c column) typeProblem(toSQLite bool) string {
 	switch {
 	case c.kind == kindUnsupported:
-		return fmt.Sprintf("is of type %s, which SQLite and PostgreSQL keep differently; change it to %s", c.sqlType, portable.ReplacementType(c.sqlType))
+		return fmt.Sprintf("is of type %s, which SQLite and PostgreSQL keep differently; change it to %s", c.sqlType, portable.SuggestPortableType(c.sqlType))
 	case (c.kind == kindTime || c.kind == kindDate) && strings.Contains(c.sqliteType.Name, "int"):
 		return "is a time on the server and a number in the file; give it one type in a migration"
 	case toSQLite && c.sqliteType.IsSerial():
-		effect, remedy := portable.Column{Type: c.sqliteType}.Problem(false)
+		effect, remedy := portable.Column{Type: c.sqliteType}.PortabilityProblem(false)
 		return fmt.Sprintf("is of type %s: %s; %s", c.sqliteType.Name, effect, remedy)
 	}
 	return ""
@@ -189,7 +189,7 @@ func sqliteTables(ctx context.Context, file storage.DBTX, module string) (map[st
 		if found[name] == nil {
 			found[name] = &table{module: module, name: name}
 		}
-		found[name].columns = append(found[name].columns, column{name: col, sqliteType: portable.ParseType(declared)})
+		found[name].columns = append(found[name].columns, column{name: col, sqliteType: portable.ParseColumnType(declared)})
 	})
 	return found, err
 }

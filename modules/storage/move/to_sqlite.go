@@ -116,7 +116,7 @@ const (
 func (c *moduleCopy) waitForNodesToStop(ctx context.Context) error {
 	var first []presence.Node
 	for start, reported := time.Now(), false; ; {
-		nodes, err := presence.Nodes(ctx, c.conn, c.schemaName())
+		nodes, err := presence.NodesUsingSchema(ctx, c.conn, c.schemaName())
 		if err != nil || len(nodes) == 0 {
 			return err
 		}
@@ -130,7 +130,7 @@ func (c *moduleCopy) waitForNodesToStop(ctx context.Context) error {
 			return c.runningError(nodes)
 		}
 		if graceOver && !reported {
-			c.Tell("waiting for the lease of node " + strings.Join(presence.Names(nodes), ", ") + " to end")
+			c.Tell("waiting for the lease of node " + strings.Join(presence.DistinctNodeNames(nodes), ", ") + " to end")
 			reported = true
 		}
 		if err := wake.Sleep(ctx, nodePollInterval); err != nil {
@@ -140,7 +140,7 @@ func (c *moduleCopy) waitForNodesToStop(ctx context.Context) error {
 }
 
 func (c *moduleCopy) runningError(nodes []presence.Node) error {
-	return &RunningError{Module: c.module, Where: c.Server.Where(), Nodes: len(presence.Names(nodes))}
+	return &RunningError{Module: c.module, Where: c.Server.Where(), Nodes: len(presence.DistinctNodeNames(nodes))}
 }
 
 // blockNewLeases keeps nodes from taking a lease until the transaction ends. It fails if a node has taken one since
@@ -149,7 +149,7 @@ func (c *moduleCopy) blockNewLeases(ctx context.Context, tx storage.DBTX) error 
 	if _, err := tx.ExecContext(ctx, "LOCK TABLE "+presence.Table+" IN EXCLUSIVE MODE"); err != nil {
 		return fmt.Errorf("lock the table of leases: %w", err)
 	}
-	nodes, err := presence.Nodes(ctx, tx, c.schemaName())
+	nodes, err := presence.NodesUsingSchema(ctx, tx, c.schemaName())
 	if nodes = slices.DeleteFunc(nodes, func(n presence.Node) bool { return n.Until.IsZero() }); err == nil && len(nodes) > 0 {
 		return c.runningError(nodes)
 	}

@@ -53,7 +53,7 @@ func (c column) normalize(v any) (any, error) {
 		return c.kind.normalizeTime(v)
 	case kindDecimal:
 		if d, ok := portable.ParseDecimal(valueText(v)); ok {
-			return c.sqliteType.ApplyScale(d), nil
+			return c.sqliteType.RoundToScale(d), nil
 		}
 		return nil, errors.New("holds a value that is not a finite number; correct the row")
 	case kindJSONB:
@@ -208,7 +208,7 @@ func convertForSQLite(c column, v any) (any, error) {
 		if err != nil {
 			return nil, fmt.Errorf("holds a time out of range: %w; correct the row", err)
 		}
-		if c.sqliteType.IsAdapted() { // in other columns, the module's times are in the driver's own format
+		if c.sqliteType.EmulatesPostgresType() { // in other columns, the module's times are in the driver's own format
 			return text, nil
 		}
 	case portable.Decimal:

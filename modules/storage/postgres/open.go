@@ -80,7 +80,7 @@ func (c Config) Open(options SessionOptions, size int) *sql.DB {
 		settings.StatementTimeout, settings.IdleInTransactionTimeout = c.statementTimeout, idleInTransactionTimeout
 		settings.LockTimeout = cmp.Or(options.LockTimeout, defaultLockTimeout)
 	}
-	db := c.poolFor(options, size).Open(pgdriver.Role{Settings: settings, ReadOnly: options.Reads, ReadCommitted: options.Loose, UTC: options.UTC})
+	db := c.poolFor(options, size).Open(pgdriver.SessionConfig{Settings: settings, ReadOnly: options.Reads, ReadCommitted: options.Loose, UTC: options.UTC})
 	db.SetMaxOpenConns(size)
 	db.SetMaxIdleConns(size)
 	if !options.Shared {

@@ -17,15 +17,15 @@ import (
 	"holon/modules/storage/internal/sqlscan"
 )
 
-// The patterns in this file match SQL after normalize has put it in lower case, with one space around each token.
+// The patterns in this file match SQL after normalizeSQL has put it in lower case, with one space around each token.
 var (
 	pragmaOffPattern = regexp.MustCompile(` pragma foreign_keys [=(] (off|0|false|no) `)
 	needsOffPattern  = regexp.MustCompile(` drop table | replace into | or replace [^(]| pragma legacy_alter_table |` + pragmaOffPattern.String())
 )
 
-// normalize returns the tokens of SQL in lower case, without quotes, and each surrounded by spaces. It omits string literals that
+// normalizeSQL returns the tokens of SQL in lower case, without quotes, and each surrounded by spaces. It omits string literals that
 // contain a space or a semicolon.
-func normalize(sql string) string {
+func normalizeSQL(sql string) string {
 	var out strings.Builder
 	for _, token := range sqlscan.Tokens(sql) {
 		if token != "[" && token != "]" && (token[0] != '\'' || !strings.ContainsAny(token, " ;")) {
@@ -38,7 +38,7 @@ func normalize(sql string) string {
 // MustBeDisabledFor reports whether a migration must run with foreign keys off. That is so if it turns them off itself, or if it drops a table
 // or replaces rows, which SQLite would treat as deletes.
 func MustBeDisabledFor(migration string) bool {
-	return needsOffPattern.MatchString(normalize(migration))
+	return needsOffPattern.MatchString(normalizeSQL(migration))
 }
 
 // Remedy is the advice in the error for a migration that would break foreign keys.
@@ -88,15 +88,15 @@ func readForeignKeys(ctx context.Context, db database.DBTxConn) (keys []foreignK
 	return keys, rows.Err()
 }
 
-// OrphansError reports rows whose parent rows do not exist.
-type OrphansError struct {
+// OrphanedRowsError reports rows whose parent rows do not exist.
+type OrphanedRowsError struct {
 	// Rows says which tables have rows without a parent row. Repair is SQL that deletes those rows, or sets their references to NULL
 	// if the key has ON DELETE SET NULL. That SQL works on SQLite and PostgreSQL.
 	Rows, Repair string
 }
 
 // Error says which tables have rows without a parent row.
-func (e *OrphansError) Error() string { return e.Rows }
+func (e *OrphanedRowsError) Error() string { return e.Rows }
 
 // MigrationGuard verifies that a migration which runs with foreign keys off leaves no new rows without a parent row. Its zero value assumes
 // that there were no such rows before.
@@ -109,7 +109,7 @@ type MigrationGuard struct{ keysBefore []foreignKey }
 // The second kind deletes parent rows or changes their keys outside a transaction, so that Check would come too late for a rollback.
 func NewMigrationGuard(ctx context.Context, db database.DBTxConn, migration string, inTransaction bool) (MigrationGuard, error) {
 	keys, _ := readForeignKeys(ctx, db) // the migration may repair a key that SQLite cannot check; otherwise Check fails
-	text := normalize(migration)
+	text := normalizeSQL(migration)
 	if inTransaction && pragmaOffPattern.MatchString(text) { // the author has explicitly disabled ON DELETE and ON UPDATE
 		return MigrationGuard{keys}, nil
 	}
@@ -137,7 +137,7 @@ func NewMigrationGuard(ctx context.Context, db database.DBTxConn, migration stri
 	return MigrationGuard{keys}, nil
 }
 
-// Check returns an [*OrphansError] if the migration has increased the number of rows whose parent row is missing. Rows that had no
+// Check returns an [*OrphanedRowsError] if the migration has increased the number of rows whose parent row is missing. Rows that had no
 // parent before are tolerated, because a later migration may repair them.
 func (g MigrationGuard) Check(ctx context.Context, db database.DBTxConn) error {
 	keys, err := readForeignKeys(ctx, db)
@@ -153,5 +153,5 @@ func (g MigrationGuard) Check(ctx context.Context, db database.DBTxConn) error {
 	if len(rows) == 0 {
 		return nil
 	}
-	return &OrphansError{strings.Join(rows, ", and "), strings.Join(repairs, " ")}
+	return &OrphanedRowsError{strings.Join(rows, ", and "), strings.Join(repairs, " ")}
 }

@@ -27,7 +27,7 @@ type conn struct {
 	// behindPooler is true if the peer is a pooler. Each transaction may then get a different server session, which other clients use
 	// too.
 	behindPooler bool
-	// hasLivenessSettings is true if the server has accepted all the keepalive and timeout settings of dialer.livenessSettings.
+	// hasLivenessSettings is true if the server has accepted all the keepalive and timeout settings of dialer.keepaliveAndTimeoutSettings.
 	hasLivenessSettings bool
 	// serverStartTime identifies the server process, so it changes with a restart or a failover. maxConnections is the lowest of the
 	// connection limits of the server, the user and the database.
@@ -87,21 +87,21 @@ const txStatusIdle, txStatusFailed = 'I', 'E'
 
 func (c *conn) inTransaction() bool { return c.pg.TxStatus() != txStatusIdle }
 
-// hasWaitedFor reports whether the connection has been waiting for a response for longer than timeout.
-func (c *conn) hasWaitedFor(timeout time.Duration) bool {
+// hasWaitedLongerThan reports whether the connection has been waiting for a response for longer than timeout.
+func (c *conn) hasWaitedLongerThan(timeout time.Duration) bool {
 	since := c.waitingSince.Load()
 	return since > 0 && c.pool.clock.Load()-since > durationToTicks(timeout)
 }
 
-// resetSteps returns the statements that restore the server session to its initial state. With keepTempTables, temporary tables
+// stepsToResetSession returns the statements that restore the server session to its initial state. With keepTempTables, temporary tables
 // remain. The statements cannot run inside a transaction.
-func (c *conn) resetSteps(keepTempTables bool) []*pipelineStep {
-	restore := unpreparedStep(`SELECT set_config(key, value, false) FROM json_each_text($1::json) WHERE current_setting(key, true) IS NOT NULL`)
+func (c *conn) stepsToResetSession(keepTempTables bool) []*pipelineStep {
+	restore := newUnpreparedStep(`SELECT set_config(key, value, false) FROM json_each_text($1::json) WHERE current_setting(key, true) IS NOT NULL`)
 	restore.values = [][]byte{c.initialSettings}
 	if keepTempTables {
-		return []*pipelineStep{unpreparedStep("SET SESSION AUTHORIZATION DEFAULT"), {statement: resetAll}, restore}
+		return []*pipelineStep{newUnpreparedStep("SET SESSION AUTHORIZATION DEFAULT"), {statement: resetAll}, restore}
 	}
-	return []*pipelineStep{unpreparedStep("DISCARD ALL"), restore}
+	return []*pipelineStep{newUnpreparedStep("DISCARD ALL"), restore}
 }
 
 // abort closes the socket, so that the current and all later operations fail with cause. Any goroutine may call it.
@@ -120,10 +120,10 @@ func (c *conn) close() {
 	_ = c.pg.Close(ctx) // the connection is unusable even if this fails
 }
 
-// runMonitored calls work, which waits for the server, and watches for a dead server meanwhile. It records when the wait began, so
-// that the pool's health check can detect a hang. If the connection is lost unexpectedly, runMonitored keeps all of the pool's
+// runWithHangDetection calls work, which waits for the server, and watches for a dead server meanwhile. It records when the wait began, so
+// that the pool's health check can detect a hang. If the connection is lost unexpectedly, runWithHangDetection keeps all of the pool's
 // connections from being reused, because they are probably lost too.
-func (c *conn) runMonitored(ctx context.Context, work func() error) error {
+func (c *conn) runWithHangDetection(ctx context.Context, work func() error) error {
 	c.waitingSince.Store(c.pool.clock.Load())
 	err := work()
 	c.waitingSince.Store(0)
@@ -136,7 +136,7 @@ func (c *conn) runMonitored(ctx context.Context, work func() error) error {
 	case ctx.Err() != nil:
 		return errors.Join(ctx.Err(), err)
 	}
-	c.pool.retireConns(allConns)
+	c.pool.closeConnsWhenIdle(matchAllConns)
 	if _, fromServer := errors.AsType[*pgconn.PgError](err); fromServer {
 		return err
 	}
@@ -186,7 +186,7 @@ func (c *conn) send(ctx context.Context, steps []*pipelineStep) *roundTrip {
 // receive reads the results of the pipelined statements. If mayPause is true, it stops as soon as a statement's row buffer is full,
 // and returns more = true. The caller must then call receive again.
 func (rt *roundTrip) receive(mayPause bool) (more bool, err error) {
-	err = rt.conn.runMonitored(rt.ctx, func() (err error) {
+	err = rt.conn.runWithHangDetection(rt.ctx, func() (err error) {
 		if !rt.sent {
 			rt.sent, err = true, rt.pipeline.Sync()
 		}
@@ -203,9 +203,9 @@ func (rt *roundTrip) receive(mayPause bool) (more bool, err error) {
 		}
 		return cmp.Or(err, rt.pipeline.Close())
 	})
-	if len(rt.steps) > 0 && !rt.steps[0].describeOnly && isStaleStatement(err) {
+	if len(rt.steps) > 0 && !rt.steps[0].describeOnly && isStaleStatementError(err) {
 		if failed := rt.steps[0].statement; rt.conn.pool.statements.get(failed.statementKey) == failed {
-			rt.conn.pool.resetStatements()
+			rt.conn.pool.resetStatementCache()
 		}
 		err = fmt.Errorf("%w: %w", ErrStaleStatement, err)
 	}

@@ -45,7 +45,7 @@ func (d *dialer) dial(ctx context.Context) (*conn, *ConnectError) {
 	if d.acceptsLivenessSettings.Swap(false) {
 		// Send the keepalive and timeout settings already at connection startup, in case this node crashes before its first query. A
 		// pooler would reject them there, so send them only to a host that has accepted them before.
-		maps.Copy(hosts[first].RuntimeParams, d.livenessSettings())
+		maps.Copy(hosts[first].RuntimeParams, d.keepaliveAndTimeoutSettings())
 	}
 	conns, errs := make([]*conn, len(hosts)), make([]error, len(hosts))
 	ctx, cancel := context.WithCancel(ctx)
@@ -130,8 +130,8 @@ func (d *dialer) connect(ctx context.Context, config *pgx.ConnConfig, multiHost 
 	return c, nil
 }
 
-// livenessSettings returns settings that make the server end a session within a minute after the node has vanished.
-func (d *dialer) livenessSettings() map[string]string {
+// keepaliveAndTimeoutSettings returns settings that make the server end a session within a minute after the node has vanished.
+func (d *dialer) keepaliveAndTimeoutSettings() map[string]string {
 	settings := map[string]string{"tcp_keepalives_idle": "20", "tcp_keepalives_interval": "5", "tcp_keepalives_count": "4", "tcp_user_timeout": "40s"}
 	if !d.config.Dedicated {
 		settings["idle_session_timeout"] = "45s" // the pool closes an idle connection much earlier
@@ -153,7 +153,7 @@ const serverInfoQuery = `SELECT pg_is_in_recovery(), current_setting('transactio
 
 // readServerInfo runs serverInfoQuery and stores the results in c. It rejects a standby, and with mustWrite also a read-only server.
 func (d *dialer) readServerInfo(ctx context.Context, c *conn, pg *pgconn.PgConn, mustWrite bool) error {
-	settings := d.livenessSettings()
+	settings := d.keepaliveAndTimeoutSettings()
 	text, err := json.Marshal(settings)
 	if err != nil {
 		return err

@@ -12,8 +12,8 @@
 //     its INSERT, UPDATE and DELETE statements, and sends them together (transaction.go).
 //
 // A statement passes through the files in this order. sql.go adapts a Session to database/sql. The Session (session.go) finds the
-// statement's types in a cache and encodes its arguments (statement.go), which gives a step. It adds the steps that its [Role] needs
-// (role.go), and sends them all in one round trip (conn.go). rows.go decodes the result. SQL that cannot be prepared takes the path in
+// statement's types in a cache and encodes its arguments (statement.go), which gives a step. It adds the steps that its [SessionConfig] needs
+// (session_config.go), and sends them all in one round trip (conn.go). rows.go decodes the result. SQL that cannot be prepared takes the path in
 // script.go instead.
 //
 // The Pool lends connections (pool.go). In the background it opens them, closes idle ones and detects a failed server

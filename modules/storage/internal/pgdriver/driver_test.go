@@ -108,9 +108,9 @@ func TestValues(t *testing.T) {
 	}
 }
 
-// TestRolesShareAConnection checks that each statement gets its role's schema and isolation level, whatever ran on the connection
+// TestSessionConfigsShareAConnection checks that each statement gets its session's schema and isolation level, whatever ran on the connection
 // before.
-func TestRolesShareAConnection(t *testing.T) {
+func TestSessionConfigsShareAConnection(t *testing.T) {
 	directAndPooled(t, func(t *testing.T, d database) {
 		const selectState = `SELECT concat_ws(' ', name, current_setting('transaction_isolation'), current_setting('transaction_read_only')) FROM t`
 		roles := map[string]*sql.DB{

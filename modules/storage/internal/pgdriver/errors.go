@@ -57,9 +57,9 @@ func errorCode(err error) string {
 	return ""
 }
 
-// isStaleStatement reports whether err suggests that a schema change has made a statement's cached parameter or result types wrong. A
+// isStaleStatementError reports whether err suggests that a schema change has made a statement's cached parameter or result types wrong. A
 // false positive is harmless: an invalid statement fails again when the driver next requests its types.
-func isStaleStatement(err error) bool {
+func isStaleStatementError(err error) bool {
 	e, ok := errors.AsType[*pgconn.PgError](err)
 	return ok && e.Where == "" &&
 		(e.Routine == "RevalidateCachedQuery" || e.Routine == "PortalSetResultFormat" || strings.HasPrefix(e.Code, "42") && e.Position > 0)

@@ -65,7 +65,7 @@ type Pool struct {
 	limit        int
 	open         []*conn
 	idle         []*conn
-	waiters      []*waiter
+	waiters      []*connWaiter
 	// writeConns is the number of connections that are lent for writes.
 	writeConns int
 	// dialErr is the error of the last connection attempt, or nil if that attempt succeeded.
@@ -74,8 +74,8 @@ type Pool struct {
 	dialStartedAt time.Time
 }
 
-// waiter is a session that waits for a connection. It receives the connection on result, or nil after err was set.
-type waiter struct {
+// connWaiter is a session that waits for a connection. It receives the connection on result, or nil after err was set.
+type connWaiter struct {
 	forWrite bool
 	// dialAttempted is true if a connection attempt has begun since this session started to wait. Until then, a failed attempt does
 	// not fail this session, because the server may have recovered after that attempt began.
@@ -92,11 +92,11 @@ func NewPool(c Config) *Pool {
 	return p
 }
 
-// Open returns a sql.DB that borrows its connections from the pool. role sets its schema, isolation level and timeouts. The caller
+// Open returns a sql.DB that borrows its connections from the pool. sessionConfig sets its schema, isolation level and timeouts. The caller
 // must close the sql.DB.
-func (p *Pool) Open(role Role) *sql.DB {
+func (p *Pool) Open(sessionConfig SessionConfig) *sql.DB {
 	p.registerDB()
-	return sql.OpenDB(&connector{p, role})
+	return sql.OpenDB(&connector{p, sessionConfig})
 }
 
 // Usage returns the number of lent connections plus the number of waiting sessions, and the pool's limit.
@@ -142,7 +142,7 @@ func (p *Pool) unregisterDB() {
 	p.lifecycleMu.Lock()
 	defer p.lifecycleMu.Unlock()
 	if p.openDBs--; p.openDBs > 0 {
-		p.retireConns(allConns)
+		p.closeConnsWhenIdle(matchAllConns)
 		return
 	}
 	p.stop()
@@ -151,15 +151,15 @@ func (p *Pool) unregisterDB() {
 	p.dialRequests = nil
 	p.failWaiters(errPoolClosed, true)
 	p.mu.Unlock()
-	p.retireConns(allConns)
+	p.closeConnsWhenIdle(matchAllConns)
 	p.statements.clear()
 }
 
 // acquire borrows a connection from the pool. It prefers a connection that already has the requested PostgreSQL settings. If the
 // connection has been idle for more than a second, acquire pings it first.
-func (p *Pool) acquire(ctx context.Context, role *Role) (*conn, error) {
+func (p *Pool) acquire(ctx context.Context, sessionConfig *SessionConfig) (*conn, error) {
 	for {
-		c, err := p.waitForConn(ctx, role)
+		c, err := p.waitForConn(ctx, sessionConfig)
 		if err != nil || p.clock.Load()-c.idleSince <= durationToTicks(time.Second) {
 			return c, err
 		}
@@ -174,17 +174,17 @@ func (p *Pool) acquire(ctx context.Context, role *Role) (*conn, error) {
 }
 
 // waitForConn returns an idle connection, or waits until one is released or opened.
-func (p *Pool) waitForConn(ctx context.Context, role *Role) (*conn, error) {
+func (p *Pool) waitForConn(ctx context.Context, sessionConfig *SessionConfig) (*conn, error) {
 	p.mu.Lock()
 	if p.dialRequests == nil {
 		p.mu.Unlock()
 		return nil, errPoolClosed
 	}
-	if len(p.idle) > 0 && p.mayLendConn(role.isModuleWrite()) {
+	if len(p.idle) > 0 && p.mayLendConn(sessionConfig.isSerializableWrite()) {
 		defer p.mu.Unlock()
-		return p.lendIdleConn(&role.Settings, role.isModuleWrite()), nil
+		return p.lendIdleConn(&sessionConfig.Settings, sessionConfig.isSerializableWrite()), nil
 	}
-	w := &waiter{forWrite: role.isModuleWrite(), result: make(chan *conn, 1)}
+	w := &connWaiter{forWrite: sessionConfig.isSerializableWrite(), result: make(chan *conn, 1)}
 	p.waiters = append(p.waiters, w)
 	timeout := acquireTimeout
 	switch {
@@ -196,7 +196,7 @@ func (p *Pool) waitForConn(ctx context.Context, role *Role) (*conn, error) {
 			timeout -= time.Since(p.dialStartedAt)
 		}
 	}
-	p.serveWaiters()
+	p.lendConnsToWaiters()
 	p.mu.Unlock()
 	timer := time.NewTimer(timeout)
 	defer timer.Stop()
@@ -252,8 +252,8 @@ func (p *Pool) lendIdleConn(settings *Settings, forWrite bool) *conn {
 	return c
 }
 
-// serveWaiters lends idle connections to the waiters in order of arrival, and wakes dialLoop if more are needed. The caller holds mu.
-func (p *Pool) serveWaiters() {
+// lendConnsToWaiters lends idle connections to the waiters in order of arrival, and wakes dialLoop if more are needed. The caller holds mu.
+func (p *Pool) lendConnsToWaiters() {
 	for i := 0; i < len(p.waiters) && len(p.idle) > 0; {
 		if w := p.waiters[i]; p.mayLendConn(w.forWrite) {
 			w.result <- p.lendIdleConn(nil, w.forWrite)
@@ -262,20 +262,20 @@ func (p *Pool) serveWaiters() {
 			i++
 		}
 	}
-	if p.needsConn() {
+	if p.shouldOpenConn() {
 		wake.Notify(p.dialRequests)
 	}
 }
 
-// needsConn reports whether the pool is below its limit and has a waiter that could use a new connection. The caller holds mu.
-func (p *Pool) needsConn() bool {
-	return len(p.open) < p.limit && slices.ContainsFunc(p.waiters, func(w *waiter) bool { return p.mayLendConn(w.forWrite) })
+// shouldOpenConn reports whether the pool is below its limit and has a waiter that could use a new connection. The caller holds mu.
+func (p *Pool) shouldOpenConn() bool {
+	return len(p.open) < p.limit && slices.ContainsFunc(p.waiters, func(w *connWaiter) bool { return p.mayLendConn(w.forWrite) })
 }
 
 // failWaiters returns err to the sessions that are waiting for a connection. Unless failAll is set, it spares the sessions that began
 // to wait after the last connection attempt started. The caller holds mu.
 func (p *Pool) failWaiters(err error, failAll bool) {
-	p.waiters = slices.DeleteFunc(p.waiters, func(w *waiter) bool {
+	p.waiters = slices.DeleteFunc(p.waiters, func(w *connWaiter) bool {
 		if failAll || w.dialAttempted {
 			w.err = err
 			w.result <- nil
@@ -298,17 +298,17 @@ func (p *Pool) release(c *conn) {
 	} else {
 		p.open = slices.DeleteFunc(p.open, func(other *conn) bool { return other == c })
 	}
-	p.serveWaiters()
+	p.lendConnsToWaiters()
 	p.mu.Unlock()
 	if !keep {
 		c.close()
 	}
 }
 
-func allConns(*conn) bool { return true }
+func matchAllConns(*conn) bool { return true }
 
-// retireConns closes the matching connections: idle ones at once, and lent ones when they are released. It calls matches with mu held.
-func (p *Pool) retireConns(matches func(*conn) bool) {
+// closeConnsWhenIdle closes the matching connections: idle ones at once, and lent ones when they are released. It calls matches with mu held.
+func (p *Pool) closeConnsWhenIdle(matches func(*conn) bool) {
 	var closing []*conn
 	p.mu.Lock()
 	p.open = slices.DeleteFunc(p.open, func(c *conn) bool {
@@ -320,16 +320,16 @@ func (p *Pool) retireConns(matches func(*conn) bool) {
 		return true
 	})
 	p.idle = slices.DeleteFunc(p.idle, func(c *conn) bool { return c.retired })
-	p.serveWaiters()
+	p.lendConnsToWaiters()
 	p.mu.Unlock()
 	for _, c := range closing {
 		c.close()
 	}
 }
 
-// resetStatements empties the statement cache. It also has all connections closed once they are idle, which removes their prepared
+// resetStatementCache empties the statement cache. It also has all connections closed once they are idle, which removes their prepared
 // statements from the server.
-func (p *Pool) resetStatements() {
+func (p *Pool) resetStatementCache() {
 	p.statements.clear()
-	p.retireConns(allConns)
+	p.closeConnsWhenIdle(matchAllConns)
 }

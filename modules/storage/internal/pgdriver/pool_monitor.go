@@ -20,13 +20,13 @@ const (
 )
 
 // durationToTicks converts a duration to ticks of the pool's clock, which advances once per health check.
-func durationToTicks(d time.Duration) int64 { return int64(d / tickInterval) }
+func durationToTicks(duration time.Duration) int64 { return int64(duration / tickInterval) }
 
 // checkConns is the pool's periodic health check. It closes connections that have been idle for too long, and aborts connections that
 // have waited too long for a response. If the server seems down, it requests a new connection as a test.
 func (p *Pool) checkConns(context.Context) {
 	now := p.clock.Add(1)
-	p.retireConns(func(c *conn) bool {
+	p.closeConnsWhenIdle(func(c *conn) bool {
 		return now-c.idleSince > durationToTicks(maxIdleTime) && slices.Contains(p.idle, c)
 	})
 	p.mu.Lock()
@@ -35,7 +35,7 @@ func (p *Pool) checkConns(context.Context) {
 		if c.hostIndex != p.dialer.lastHost.Load() { // a newer connection has reached another host
 			limit = min(limit, probeAfter)
 		}
-		if limit > 0 && c.hasWaitedFor(limit) {
+		if limit > 0 && c.hasWaitedLongerThan(limit) {
 			c.abort(fmt.Errorf("the database server has not responded for %s: %w", limit, io.ErrUnexpectedEOF))
 		}
 	}
@@ -49,7 +49,7 @@ func (p *Pool) checkConns(context.Context) {
 // time. The caller holds mu.
 func (p *Pool) serverSeemsDown() bool {
 	return p.config.ResponseTimeout > 0 && p.clock.Load()-p.lastResponseTick.Load() > durationToTicks(probeAfter) &&
-		slices.ContainsFunc(p.open, func(c *conn) bool { return c.hasWaitedFor(probeAfter) })
+		slices.ContainsFunc(p.open, func(c *conn) bool { return c.hasWaitedLongerThan(probeAfter) })
 }
 
 // dialLoop opens connections, one at a time, while a waiter needs one or the server must be probed. It returns when ctx ends.
@@ -61,7 +61,7 @@ func (p *Pool) dialLoop(ctx context.Context, requests <-chan struct{}) {
 		case <-requests:
 		}
 		p.mu.Lock()
-		wanted := p.needsConn() || p.serverSeemsDown()
+		wanted := p.shouldOpenConn() || p.serverSeemsDown()
 		for _, w := range p.waiters {
 			w.dialAttempted = wanted
 		}
@@ -87,7 +87,7 @@ func (p *Pool) dialLoop(ctx context.Context, requests <-chan struct{}) {
 func (p *Pool) addConn(c *conn) {
 	c.pool = p
 	p.lastResponseTick.Store(p.clock.Load())
-	p.retireConns(func(old *conn) bool {
+	p.closeConnsWhenIdle(func(old *conn) bool {
 		if old.serverStartTime != c.serverStartTime {
 			old.abort(fmt.Errorf("another database server has taken over: %w", io.ErrUnexpectedEOF))
 		}
@@ -119,11 +119,11 @@ func (p *Pool) handleDialError(err *ConnectError) (hasWaiters bool) {
 	if !p.hasUsableConn() && errorCode(err) != codeTooManyConnections {
 		p.failWaiters(err, serverDown)
 	}
-	p.serveWaiters()
+	p.lendConnsToWaiters()
 	hasWaiters = len(p.waiters) > 0
 	p.mu.Unlock()
 	if serverDown {
-		p.retireConns(func(c *conn) bool {
+		p.closeConnsWhenIdle(func(c *conn) bool {
 			c.abort(fmt.Errorf("the database server does not respond (%s): %w", err.Error(), io.ErrUnexpectedEOF))
 			return true
 		})

@@ -68,7 +68,7 @@ func (r *rows) decode(f *pgconn.FieldDescription, raw []byte) (driver.Value, err
 		return nil, fmt.Errorf("its type %d is unknown", f.DataTypeOID)
 	}
 	value, err := t.Codec.DecodeDatabaseSQLValue(r.session.types, f.DataTypeOID, f.Format, raw)
-	if at, isTime := value.(time.Time); isTime && r.session.role.UTC {
+	if at, isTime := value.(time.Time); isTime && r.session.sessionConfig.UTC {
 		return at.UTC(), err
 	}
 	return value, err
@@ -78,7 +78,7 @@ func (r *rows) decode(f *pgconn.FieldDescription, raw []byte) (driver.Value, err
 func (r *rows) Next(into []driver.Value) error {
 	if r.bufferedRows == 0 {
 		r.values, r.bufferedBytes = nil, 0
-		r.session.continueReading(r, true)
+		r.session.readMoreRows(r, true)
 	}
 	if r.bufferedRows == 0 {
 		return cmp.Or(r.err, io.EOF)
@@ -90,7 +90,7 @@ func (r *rows) Next(into []driver.Value) error {
 // Close reads and discards the remaining rows, which frees the connection.
 func (r *rows) Close() error {
 	r.closed = true
-	r.session.continueReading(r, false)
+	r.session.readMoreRows(r, false)
 	return r.err
 }
 

@@ -13,9 +13,9 @@ import (
 	"holon/modules/storage/internal/sqlscan"
 )
 
-// isScript reports whether SQL without arguments should be sent as plain text instead of being prepared. SQL that may contain several
+// needsSimpleProtocol reports whether SQL without arguments should be sent as plain text instead of being prepared. SQL that may contain several
 // statements cannot be prepared. Statements other than queries, INSERT, UPDATE and DELETE are not worth preparing.
-func isScript(text string) bool {
+func needsSimpleProtocol(text string) bool {
 	kind := classifyStatement(text)
 	return kind == kindOther || kind == kindBegin || strings.Contains(strings.TrimRight(text, "; \t\r\n"), ";")
 }
@@ -26,8 +26,8 @@ var errStatementAfterCommit = errors.New("behind a pooler, the statements after 
 // COMMIT. So the driver must reset the backend's state in the same round trip.
 var trailingCommit = regexp.MustCompile(`(?i)(^|;)\s*COMMIT(\s+(WORK|TRANSACTION))?[\s;]*$`)
 
-// continuesAfterTransaction reports whether a script has a statement after a COMMIT or ROLLBACK.
-func continuesAfterTransaction(text string) bool {
+// hasStatementAfterTxEnd reports whether a script has a statement after a COMMIT or ROLLBACK.
+func hasStatementAfterTxEnd(text string) bool {
 	atStart, txEnded := true, false // atStart is true for the first token of a statement
 	for _, token := range sqlscan.Tokens(text) {
 		if atStart && txEnded && token != ";" {
@@ -45,20 +45,20 @@ func (s *Session) execScript(ctx context.Context, text string) (tag pgconn.Comma
 		return tag, s.reportError(ctx, err)
 	}
 	s.StopDelayingStatements() // the script may set a savepoint, after which errors must not be delayed
-	if s.conn.behindPooler && continuesAfterTransaction(text) {
-		return tag, s.applyResults(ctx, nil, false, errStatementAfterCommit)
+	if s.conn.behindPooler && hasStatementAfterTxEnd(text) {
+		return tag, s.updateAfterRoundTrip(ctx, nil, false, errStatementAfterCommit)
 	}
-	if s.stepsAfterCommit() != nil && trailingCommit.MatchString(text) {
+	if s.resetStepsAfterCommit() != nil && trailingCommit.MatchString(text) {
 		if tag, err = s.execScript(ctx, trailingCommit.ReplaceAllString(text, "")); err == nil {
 			err = s.execute(ctx, &pipelineStep{statement: commitCommand})
 		}
 		return tag, err
 	}
-	needsBegin := s.tx.begin == nil && !s.conn.inTransaction() && !s.ownsServerSession()
-	if needsBegin && classifyStatement(text) == kindBegin { // send the role's BEGIN first, so that the script's BEGIN only adds options
+	needsBegin := s.tx.begin == nil && !s.conn.inTransaction() && !s.hasExclusiveBackend()
+	if needsBegin && classifyStatement(text) == kindBegin { // send the session's own BEGIN first, so that the script's BEGIN only adds options
 		first, remainder, _ := strings.Cut(text, ";")
-		steps := slices.Insert(s.beginSteps(beginStatement(s.role.ReadOnly, s.role.ReadCommitted)), 1, unpreparedStep(first))
-		if err := s.applyResults(ctx, steps, false, s.conn.run(ctx, steps...)); err != nil {
+		steps := slices.Insert(s.stepsToBeginTransaction(beginStatement(s.sessionConfig.ReadOnly, s.sessionConfig.ReadCommitted)), 1, newUnpreparedStep(first))
+		if err := s.updateAfterRoundTrip(ctx, steps, false, s.conn.run(ctx, steps...)); err != nil {
 			return tag, err
 		}
 		text, needsBegin = remainder, false
@@ -82,25 +82,25 @@ func (s *Session) WithPgxConn(ctx context.Context, work func(*pgx.Conn) error) e
 	if err := s.ensureConn(ctx); err != nil {
 		return s.reportError(ctx, err)
 	}
-	c, held := s.conn, s.tx.held
+	c, delayed := s.conn, s.tx.delayed
 	before, autoCommit := s.stepsBeforeStatement(false)
 	var err error
 	if len(before) > 0 {
-		err = s.tx.verifyGuessedRowCounts(held, c.run(ctx, before...))
+		err = s.tx.verifyGuessedRowCounts(delayed, c.run(ctx, before...))
 	}
 	if err == nil {
-		err = c.runMonitored(ctx, func() error { return work(c.pgx) })
+		err = c.runWithHangDetection(ctx, func() error { return work(c.pgx) })
 	}
 	if autoCommit && err == nil && c.inTransaction() {
-		err = c.run(ctx, append([]*pipelineStep{{statement: commitCommand}}, s.stepsAfterCommit()...)...)
+		err = c.run(ctx, append([]*pipelineStep{{statement: commitCommand}}, s.resetStepsAfterCommit()...)...)
 	}
-	if !s.ownsServerSession() { // work may have ended the transaction in which the settings were applied
+	if !s.hasExclusiveBackend() { // work may have ended the transaction in which the settings were applied
 		c.settings, c.pendingSettings = nil, nil
 	}
-	return s.applyResults(ctx, before, autoCommit, err)
+	return s.updateAfterRoundTrip(ctx, before, autoCommit, err)
 }
 
-var resetAll = builtInStatement("RESET ALL")
+var resetAll = newInternalStatement("RESET ALL")
 
 // execOutsideTransaction runs a statement that is not allowed in a transaction, such as CREATE INDEX CONCURRENTLY.
 //
@@ -113,11 +113,11 @@ func (s *Session) execOutsideTransaction(ctx context.Context, text string) error
 	}
 	c := s.conn
 	rt := c.send(ctx, []*pipelineStep{
-		{statement: beginReadCommitted}, s.role.newApplyStep(c, false), {statement: commitCommand},
-		unpreparedStep(text), {statement: resetAll}, {statement: commitCommand},
+		{statement: beginReadCommitted}, s.sessionConfig.newSetConfigStep(c, false), {statement: commitCommand},
+		newUnpreparedStep(text), {statement: resetAll}, {statement: commitCommand},
 	})
 	rt.pipeline.SendFlushRequest()
-	err := c.runMonitored(ctx, func() error {
+	err := c.runWithHangDetection(ctx, func() error {
 		err := rt.pipeline.Flush()
 		for err == nil && len(rt.steps) > 0 {
 			_, err = rt.readResult(false)

@@ -11,7 +11,7 @@ import (
 	"holon/modules/storage/postgres"
 )
 
-// TestTransactionControlStatements checks that a transaction begun by a BEGIN statement has the role's mode, and ends with COMMIT or
+// TestTransactionControlStatements checks that a transaction begun by a BEGIN statement has the session's mode, and ends with COMMIT or
 // ROLLBACK.
 func TestTransactionControlStatements(t *testing.T) {
 	directAndPooled(t, func(t *testing.T, d database) {

@@ -11,9 +11,9 @@ import (
 // Session is what database/sql sees as a connection. It borrows a real connection from the pool for each transaction, from the first
 // statement until the end. With Config.Dedicated, it keeps one connection for its whole life. It is not safe for concurrent use.
 type Session struct {
-	pool *Pool
-	role *Role
-	encoder
+	pool          *Pool
+	sessionConfig *SessionConfig
+	argumentEncoder
 	conn *conn
 	// connLostErr is the error with which the session has lost its connection for good. It is set only for a session that keeps one
 	// connection for life, without a pooler. Such a session does not reconnect, because a new connection would lack the state of the
@@ -32,7 +32,7 @@ type Session struct {
 // describeStatement returns the statement for text, with its parameter and column types. The pool caches the server's description for all
 // sessions.
 func (s *Session) describeStatement(ctx context.Context, text string) (*statement, error) {
-	k := statementKey{s.role.Schema, text}
+	k := statementKey{s.sessionConfig.Schema, text}
 	if known := s.pool.statements.get(k); known != nil {
 		return known, nil
 	}
@@ -41,13 +41,13 @@ func (s *Session) describeStatement(ctx context.Context, text string) (*statemen
 		return nil, err
 	}
 	if !s.pool.statements.add(st.statement) {
-		s.pool.resetStatements()
+		s.pool.resetStatementCache()
 	}
 	return st.statement, nil
 }
 
-// newStep makes a statement ready to send: it looks up the parameter types, and encodes the arguments.
-func (s *Session) newStep(ctx context.Context, text string, args []any) (*pipelineStep, error) {
+// newPipelineStep makes a statement ready to send: it looks up the parameter types, and encodes the arguments.
+func (s *Session) newPipelineStep(ctx context.Context, text string, args []any) (*pipelineStep, error) {
 	text, args, err := stripPgxOptions(ctx, text, args)
 	if err != nil {
 		return nil, err
@@ -62,39 +62,39 @@ func (s *Session) newStep(ctx context.Context, text string, args []any) (*pipeli
 // ensureConn gives the session a connection that is ready for a statement. If the server is still sending an earlier query's rows,
 // ensureConn first reads them into memory.
 func (s *Session) ensureConn(ctx context.Context) (err error) {
-	s.continueReading(s.streamingRows, false)
+	s.readMoreRows(s.streamingRows, false)
 	if err := cmp.Or(s.connLostErr, s.tx.fatalErr); err != nil {
 		return err
 	}
 	if s.conn == nil {
-		if s.conn, err = s.pool.acquire(ctx, s.role); err != nil && s.tx.begin != nil {
+		if s.conn, err = s.pool.acquire(ctx, s.sessionConfig); err != nil && s.tx.begin != nil {
 			s.tx.fatalErr = err
 		}
 	}
-	if err != nil || !s.ownsServerSession() || s.conn.settings != nil || s.conn.pg.TxStatus() == txStatusFailed {
+	if err != nil || !s.hasExclusiveBackend() || s.conn.settings != nil || s.conn.pg.TxStatus() == txStatusFailed {
 		return err
 	}
-	if err = s.conn.run(ctx, s.role.newApplyStep(s.conn, false), s.role.newSessionDefaultsStep()); err != nil {
-		return s.applyResults(ctx, nil, false, err)
+	if err = s.conn.run(ctx, s.sessionConfig.newSetConfigStep(s.conn, false), s.sessionConfig.newTxDefaultsStep()); err != nil {
+		return s.updateAfterRoundTrip(ctx, nil, false, err)
 	}
-	s.conn.settings = &s.role.Settings
+	s.conn.settings = &s.sessionConfig.Settings
 	return nil
 }
 
-// ownsServerSession reports whether this Session has a PostgreSQL backend to itself: it never returns its connection, and there is no
+// hasExclusiveBackend reports whether this Session has a PostgreSQL backend to itself: it never returns its connection, and there is no
 // pooler. Its settings are then applied only once, and statements need no BEGIN before them.
-func (s *Session) ownsServerSession() bool { return s.pool.config.Dedicated && !s.conn.behindPooler }
+func (s *Session) hasExclusiveBackend() bool { return s.pool.config.Dedicated && !s.conn.behindPooler }
 
-// stepsAfterCommit returns the statements that reset PostgreSQL's session state after a COMMIT, or nil if no reset is needed.
+// resetStepsAfterCommit returns the statements that reset PostgreSQL's session state after a COMMIT, or nil if no reset is needed.
 //
 // The reset is needed behind a pooler, for a Session that keeps its connection. Such a Session runs migrations, for example, which may
 // change any setting. The pooler gives the backend to another client right after the COMMIT, so the reset must be in the same round
 // trip.
 //
 // Unless Begin started the transaction, temporary tables are kept, because the migration's next statement may need them.
-func (s *Session) stepsAfterCommit() []*pipelineStep {
+func (s *Session) resetStepsAfterCommit() []*pipelineStep {
 	if s.pool.config.Dedicated && s.conn.behindPooler {
-		return s.conn.resetSteps(s.tx.begin == nil)
+		return s.conn.stepsToResetSession(s.tx.begin == nil)
 	}
 	return nil
 }
@@ -105,8 +105,8 @@ func (s *Session) Reset(ctx context.Context) error {
 	if err := s.ensureConn(ctx); err != nil {
 		return s.reportError(ctx, err)
 	}
-	steps := s.conn.resetSteps(false)
-	return s.applyResults(ctx, steps, false, s.conn.run(ctx, steps...))
+	steps := s.conn.stepsToResetSession(false)
+	return s.updateAfterRoundTrip(ctx, steps, false, s.conn.run(ctx, steps...))
 }
 
 // releaseConn returns the connection to the pool, unless the session still needs it.
@@ -119,16 +119,16 @@ func (s *Session) releaseConn() {
 	s.pool.release(c)
 }
 
-// beginSteps returns the statements that open a transaction. The first is the BEGIN statement begin, unless that is nil. The next
+// stepsToBeginTransaction returns the statements that open a transaction. The first is the BEGIN statement begin, unless that is nil. The next
 // applies the session's settings, if the connection lacks them. Behind a pooler, the settings last only as long as the transaction.
-func (s *Session) beginSteps(begin *statement) (steps []*pipelineStep) {
+func (s *Session) stepsToBeginTransaction(begin *statement) (steps []*pipelineStep) {
 	if begin != nil {
 		steps = append(steps, &pipelineStep{statement: begin})
 	}
-	if c := s.conn; !s.ownsServerSession() && !c.hasSettings(&s.role.Settings) {
-		steps = append(steps, s.role.newApplyStep(c, c.behindPooler))
+	if c := s.conn; !s.hasExclusiveBackend() && !c.hasSettings(&s.sessionConfig.Settings) {
+		steps = append(steps, s.sessionConfig.newSetConfigStep(c, c.behindPooler))
 		if !c.behindPooler {
-			c.settings, c.pendingSettings = nil, &s.role.Settings
+			c.settings, c.pendingSettings = nil, &s.sessionConfig.Settings
 		}
 	}
 	return steps
@@ -138,22 +138,22 @@ func (s *Session) beginSteps(begin *statement) (steps []*pipelineStep) {
 // settings, an advisory lock, and earlier writes that were delayed. If autoCommit is true, the BEGIN is only for this one statement,
 // and the caller must add a COMMIT.
 func (s *Session) stepsBeforeStatement(onlyReads bool) (before []*pipelineStep, autoCommit bool) {
-	switch r := s.role; {
+	switch r := s.sessionConfig; {
 	case s.tx.begin != nil:
 		if !s.tx.beginSent {
-			before, s.tx.beginSent = s.beginSteps(s.tx.begin), true
+			before, s.tx.beginSent = s.stepsToBeginTransaction(s.tx.begin), true
 			if s.tx.lockKey != 0 {
 				before = append(before, newAdvisoryLockStep(s.tx.lockKey))
 			}
 		}
-		before, s.tx.held = append(before, s.tx.held...), nil
+		before, s.tx.delayed = append(before, s.tx.delayed...), nil
 		return before, false
-	case s.ownsServerSession() || s.conn.inTransaction(): // the caller has executed its own BEGIN
+	case s.hasExclusiveBackend() || s.conn.inTransaction(): // the caller has executed its own BEGIN
 		return nil, false
 	case r.ReadCommitted && !s.conn.behindPooler && (onlyReads || !r.ReadOnly):
-		return s.beginSteps(nil), false
+		return s.stepsToBeginTransaction(nil), false
 	default:
-		return s.beginSteps(beginStatement(r.ReadOnly, r.ReadCommitted)), true
+		return s.stepsToBeginTransaction(beginStatement(r.ReadOnly, r.ReadCommitted)), true
 	}
 }
 
@@ -167,7 +167,7 @@ func (s *Session) execute(ctx context.Context, steps ...*pipelineStep) error {
 	if len(steps) > 0 {
 		last = steps[len(steps)-1]
 	}
-	held := s.tx.held
+	delayed := s.tx.delayed
 	before, autoCommit := s.stepsBeforeStatement(last != nil && (last.kind == kindSelect || last.describeOnly))
 	all := slices.Concat(before, steps)
 	if autoCommit {
@@ -177,25 +177,25 @@ func (s *Session) execute(ctx context.Context, steps ...*pipelineStep) error {
 		return nil
 	}
 	if all[len(all)-1].statement == commitCommand {
-		all = append(all, s.stepsAfterCommit()...)
+		all = append(all, s.resetStepsAfterCommit()...)
 	}
 	rt := s.conn.send(ctx, all)
 	read := func(mayPause bool) (more bool, err error) {
 		if more, err = rt.receive(mayPause); !more {
-			err = s.applyResults(ctx, all, autoCommit, s.tx.verifyGuessedRowCounts(held, err))
+			err = s.updateAfterRoundTrip(ctx, all, autoCommit, s.tx.verifyGuessedRowCounts(delayed, err))
 		}
 		return more, err
 	}
-	more, err := read(last != nil && last.rows != nil && len(held) == 0)
+	more, err := read(last != nil && last.rows != nil && len(delayed) == 0)
 	if more {
 		s.streamingRows, s.readMore = last.rows, read
 	}
 	return err
 }
 
-// continueReading fetches more rows of a large result. It does nothing unless the server is still sending r. If mayPause is true, it
+// readMoreRows fetches more rows of a large result. It does nothing unless the server is still sending r. If mayPause is true, it
 // stops when the row buffer is full, and otherwise reads all rows.
-func (s *Session) continueReading(r *rows, mayPause bool) {
+func (s *Session) readMoreRows(r *rows, mayPause bool) {
 	if r == nil || r != s.streamingRows {
 		return
 	}
@@ -206,12 +206,12 @@ func (s *Session) continueReading(r *rows, mayPause bool) {
 	}
 }
 
-// applyResults updates the session's state after a round trip, whose error is err. It records row counts, changed settings and the end
+// updateAfterRoundTrip updates the session's state after a round trip, whose error is err. It records row counts, changed settings and the end
 // of the transaction. It then releases the connection if possible.
 //
-// autoCommit means that the round trip included its own BEGIN and COMMIT. If that transaction is still open, applyResults rolls it
+// autoCommit means that the round trip included its own BEGIN and COMMIT. If that transaction is still open, updateAfterRoundTrip rolls it
 // back.
-func (s *Session) applyResults(ctx context.Context, steps []*pipelineStep, autoCommit bool, err error) error {
+func (s *Session) updateAfterRoundTrip(ctx context.Context, steps []*pipelineStep, autoCommit bool, err error) error {
 	c, rolledBack := s.conn, err != nil
 	for _, st := range steps {
 		if !st.done {
@@ -236,7 +236,7 @@ func (s *Session) applyResults(ctx context.Context, steps []*pipelineStep, autoC
 		if s.tx.begin != nil {
 			s.tx.fatalErr = err
 		}
-		if s.ownsServerSession() {
+		if s.hasExclusiveBackend() {
 			s.connLostErr = err
 		}
 	case !c.inTransaction():
@@ -247,8 +247,8 @@ func (s *Session) applyResults(ctx context.Context, steps []*pipelineStep, autoC
 			s.tx.fatalErr = cmp.Or(s.tx.fatalErr, err, errTransactionEnded)
 		}
 	}
-	if errorCode(err) == codeReadOnly && !s.role.ReadOnly {
-		s.pool.retireConns(allConns) // another host may accept writes by now
+	if errorCode(err) == codeReadOnly && !s.sessionConfig.ReadOnly {
+		s.pool.closeConnsWhenIdle(matchAllConns) // another host may accept writes by now
 	}
 	s.releaseConn()
 	return s.reportError(ctx, err)
@@ -260,7 +260,7 @@ func (s *Session) invalidateSettings(tag pgconn.CommandTag) {
 	case command == "DISCARD ALL" || command == "DEALLOCATE ALL":
 		clear(s.conn.prepared)
 		fallthrough
-	case command == "RESET" || command == "SET" && !s.ownsServerSession():
+	case command == "RESET" || command == "SET" && !s.hasExclusiveBackend():
 		s.conn.settings, s.conn.pendingSettings = nil, nil
 	}
 }

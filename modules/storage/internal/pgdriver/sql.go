@@ -24,12 +24,12 @@ func WithSession(sqlConnection *sql.Conn, work func(*Session) error) error {
 
 // connector creates the sessions of one sql.DB, which all have the same settings. It implements driver.Connector and driver.Driver.
 type connector struct {
-	pool *Pool
-	role Role
+	pool          *Pool
+	sessionConfig SessionConfig
 }
 
 func (c *connector) Connect(ctx context.Context) (driver.Conn, error) {
-	s := &Session{pool: c.pool, role: &c.role, encoder: encoder{types: pgtype.NewMap()}}
+	s := &Session{pool: c.pool, sessionConfig: &c.sessionConfig, argumentEncoder: argumentEncoder{types: pgtype.NewMap()}}
 	if c.pool.config.Dedicated {
 		if err := s.ensureConn(ctx); err != nil {
 			return nil, s.reportError(ctx, err)
@@ -51,7 +51,7 @@ func (c *connector) Close() error {
 type sqlConn struct{ session *Session }
 
 func (c sqlConn) ExecContext(ctx context.Context, text string, args []driver.NamedValue) (driver.Result, error) {
-	if len(args) == 0 && isScript(text) {
+	if len(args) == 0 && needsSimpleProtocol(text) {
 		tag, err := c.session.execScript(ctx, text)
 		return driver.RowsAffected(tag.RowsAffected()), err
 	}
@@ -59,7 +59,7 @@ func (c sqlConn) ExecContext(ctx context.Context, text string, args []driver.Nam
 }
 
 func (c sqlConn) QueryContext(ctx context.Context, text string, args []driver.NamedValue) (driver.Rows, error) {
-	st, err := c.session.newStep(ctx, text, argValues(args))
+	st, err := c.session.newPipelineStep(ctx, text, argValues(args))
 	if err != nil {
 		return nil, err
 	}
@@ -80,16 +80,16 @@ func (c sqlConn) PrepareContext(ctx context.Context, text string) (driver.Stmt, 
 }
 
 func (c sqlConn) BeginTx(ctx context.Context, o driver.TxOptions) (driver.Tx, error) {
-	begin := beginStatement(c.session.role.ReadOnly || o.ReadOnly, c.session.role.ReadCommitted)
+	begin := beginStatement(c.session.sessionConfig.ReadOnly || o.ReadOnly, c.session.sessionConfig.ReadCommitted)
 	if level := sql.IsolationLevel(o.Isolation); level != sql.LevelDefault {
 		if level == sql.LevelSnapshot {
 			level = sql.LevelRepeatableRead
 		}
 		text := "BEGIN ISOLATION LEVEL " + strings.ToUpper(level.String())
-		if c.session.role.ReadOnly || o.ReadOnly {
+		if c.session.sessionConfig.ReadOnly || o.ReadOnly {
 			text += " READ ONLY"
 		}
-		begin = unpreparedStep(text).statement
+		begin = newUnpreparedStep(text).statement
 	}
 	c.session.tx, c.session.confirmed = transaction{begin: begin}, false
 	return sqlTx{c.session, ctx}, nil
@@ -100,7 +100,7 @@ func (c sqlConn) Ping(ctx context.Context) error {
 	if err := c.session.ensureConn(ctx); err != nil {
 		return err
 	}
-	return c.session.applyResults(ctx, nil, false, c.session.conn.run(ctx))
+	return c.session.updateAfterRoundTrip(ctx, nil, false, c.session.conn.run(ctx))
 }
 
 // ResetSession is called by database/sql before it reuses a session. If the session keeps its connection between transactions,

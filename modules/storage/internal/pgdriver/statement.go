@@ -43,8 +43,8 @@ func newStatement(k statementKey) *statement {
 	return &statement{statementKey: k, name: "holon_" + strconv.FormatInt(statementCounter.Add(1), 10), kind: classifyStatement(k.text)}
 }
 
-// unpreparedStep makes SQL ready to send once, without the server keeping it as a prepared statement.
-func unpreparedStep(text string) *pipelineStep {
+// newUnpreparedStep makes SQL ready to send once, without the server keeping it as a prepared statement.
+func newUnpreparedStep(text string) *pipelineStep {
 	return &pipelineStep{statement: &statement{statementKey: statementKey{text: text}}}
 }
 
@@ -77,9 +77,9 @@ func classifyStatement(text string) (k statementKind) {
 	return k
 }
 
-// builtInStatement declares a statement that the driver itself sends, such as COMMIT. The driver neither requests its types from the
+// newInternalStatement declares a statement that the driver itself sends, such as COMMIT. The driver neither requests its types from the
 // server nor caches it.
-func builtInStatement(text string) *statement { return newStatement(statementKey{text: text}) }
+func newInternalStatement(text string) *statement { return newStatement(statementKey{text: text}) }
 
 func (s *statement) setDescription(d *pgconn.StatementDescription) {
 	s.paramOIDs, s.resultFormats = d.ParamOIDs, make([]int16, len(d.Fields))
@@ -138,15 +138,15 @@ func (c *statementCache) clear() {
 	c.byKey = nil
 }
 
-// encoder converts arguments to PostgreSQL's wire format. It is not safe for concurrent use.
-type encoder struct {
+// argumentEncoder converts arguments to PostgreSQL's wire format. It is not safe for concurrent use.
+type argumentEncoder struct {
 	types   *pgtype.Map
 	builder pgx.ExtendedQueryBuilder
 }
 
 // bind encodes args for one execution of s. It copies the encoded arguments, because the caller may change them before the statement
 // is sent.
-func (e *encoder) bind(s *statement, args []any) (_ *pipelineStep, err error) {
+func (e *argumentEncoder) bind(s *statement, args []any) (_ *pipelineStep, err error) {
 	defer recoverAsError(&err)
 	if len(args) != len(s.paramOIDs) {
 		return nil, fmt.Errorf("the statement has %d parameters and got %d arguments: %s", len(s.paramOIDs), len(args), s.text)

@@ -13,8 +13,8 @@ import (
 
 // transaction is the state of a session's open transaction. The zero value means that none is open.
 //
-// A speculative transaction saves round trips by guessing. It holds back each INSERT, UPDATE and DELETE, and tells the caller that one
-// row has changed. It sends the held statements, in order, with the next statement that needs the server. Before it commits, it
+// A speculative transaction saves round trips by guessing. It delays each INSERT, UPDATE and DELETE, and tells the caller that one
+// row has changed. It sends the delayed statements, in order, with the next statement that needs the server. Before it commits, it
 // compares each guess with the real count, and fails with ErrSpeculation if a guess was wrong. So a caller whose transaction commits
 // has seen the same results as without speculation.
 type transaction struct {
@@ -27,7 +27,7 @@ type transaction struct {
 	lockKey int64
 
 	speculative bool
-	held        []*pipelineStep
+	delayed     []*pipelineStep
 	// mispredicted lists the statements for which the driver has wrongly assumed success. The driver delays writes, and guesses that
 	// each will change one row. These statements then failed, or changed another number of rows.
 	mispredicted []*pipelineStep
@@ -40,15 +40,15 @@ type transaction struct {
 	firstErr, fatalErr error
 }
 
-// maxHeldStatements limits how many statements a transaction delays. The driver reports one changed row for each delayed statement.
+// maxDelayedStatements limits how many statements a transaction delays. The driver reports one changed row for each delayed statement.
 // Without the limit, a caller that repeats a statement until it changes no row would loop forever.
-const maxHeldStatements = 1024
+const maxDelayedStatements = 1024
 
 // verifyGuessedRowCounts checks the results of statements that were delayed to save round trips. Their callers may already have been
 // told that one row changed. If that was wrong or a statement has failed, the transaction fails with ErrSpeculation. err is the error
 // of the round trip that sent the statements.
-func (t *transaction) verifyGuessedRowCounts(held []*pipelineStep, err error) error {
-	for _, st := range held {
+func (t *transaction) verifyGuessedRowCounts(delayed []*pipelineStep, err error) error {
+	for _, st := range delayed {
 		if !st.done {
 			t.mispredicted = append(t.mispredicted, st)
 			break
@@ -72,31 +72,31 @@ func (t *transaction) verifyGuessedRowCounts(held []*pipelineStep, err error) er
 // unless readCommitted is set. If speculative is set, Exec may save round trips: it delays a write, and reports one changed row as a
 // guess.
 func (s *Session) Begin(readCommitted, speculative bool) {
-	s.tx, s.confirmed = transaction{begin: beginStatement(s.role.ReadOnly, readCommitted), speculative: speculative}, false
+	s.tx, s.confirmed = transaction{begin: beginStatement(s.sessionConfig.ReadOnly, readCommitted), speculative: speculative}, false
 	if !readCommitted {
-		s.tx.lockKey = newLockKey()
+		s.tx.lockKey = newAdvisoryLockKey()
 	}
 }
 
-// newLockKey returns a random, non-zero key for a PostgreSQL advisory lock.
-func newLockKey() int64 { return rand.Int64() | 1 }
+// newAdvisoryLockKey returns a random, non-zero key for a PostgreSQL advisory lock.
+func newAdvisoryLockKey() int64 { return rand.Int64() | 1 }
 
-var takeAdvisoryLock = builtInStatement("SELECT pg_advisory_xact_lock($1)")
+var takeAdvisoryLock = newInternalStatement("SELECT pg_advisory_xact_lock($1)")
 
 func newAdvisoryLockStep(lockKey int64) *pipelineStep {
 	return &pipelineStep{statement: takeAdvisoryLock, values: [][]byte{strconv.AppendInt(nil, lockKey, 10)}}
 }
 
-// LockKey returns the key of the advisory lock that the transaction holds, or 0 if it has none. Another session can pass the key to
-// [Session.AwaitTransaction], to wait until this transaction has ended.
-func (s *Session) LockKey() int64 { return s.tx.lockKey }
+// AdvisoryLockKey returns the key of the advisory lock that the transaction holds, or 0 if it has none. Another session can pass the key to
+// [Session.WaitForTransactionEnd], to wait until this transaction has ended.
+func (s *Session) AdvisoryLockKey() int64 { return s.tx.lockKey }
 
-// AwaitTransaction waits until another session's transaction has ended on the server. lockKey is the key of the advisory lock that the
+// WaitForTransactionEnd waits until another session's transaction has ended on the server. lockKey is the key of the advisory lock that the
 // transaction holds.
 //
 // Call it after the response to a commit was lost, before checking whether the changes exist. The commit may still be running, so
 // missing changes would not yet prove a rollback.
-func (s *Session) AwaitTransaction(ctx context.Context, lockKey int64) error {
+func (s *Session) WaitForTransactionEnd(ctx context.Context, lockKey int64) error {
 	return s.execute(ctx, newAdvisoryLockStep(lockKey))
 }
 
@@ -109,7 +109,7 @@ func (s *Session) AcquireConn(ctx context.Context) error { return s.ensureConn(c
 
 // End finishes the transaction and releases its connection. If the transaction is still open on the server, End closes the connection.
 func (s *Session) End() {
-	s.continueReading(s.streamingRows, false)
+	s.readMoreRows(s.streamingRows, false)
 	s.tx = transaction{}
 	if c := s.conn; c != nil && c.inTransaction() {
 		c.close()
@@ -123,13 +123,13 @@ func (s *Session) Err() error { return s.tx.firstErr }
 // Exec runs a statement that returns no rows. If [Session.Begin] has allowed it, Exec delays an INSERT, UPDATE or DELETE until the
 // next round trip, and reports one changed row as a guess.
 func (s *Session) Exec(ctx context.Context, text string, args []any) (driver.Result, error) {
-	st, err := s.newStep(ctx, text, args)
+	st, err := s.newPipelineStep(ctx, text, args)
 	if err != nil {
 		return nil, err
 	}
-	if t := &s.tx; t.speculative && st.kind == kindModify && len(t.held) < maxHeldStatements && t.fatalErr == nil && ctx.Err() == nil {
-		t.held = append(t.held, st)
-		return &heldResult{s, ctx, st}, nil
+	if t := &s.tx; t.speculative && st.kind == kindModify && len(t.delayed) < maxDelayedStatements && t.fatalErr == nil && ctx.Err() == nil {
+		t.delayed = append(t.delayed, st)
+		return &delayedStatementResult{s, ctx, st}, nil
 	}
 	if st.kind == kindOther { // may be a SAVEPOINT, as in execScript
 		s.StopDelayingStatements()
@@ -140,19 +140,21 @@ func (s *Session) Exec(ctx context.Context, text string, args []any) (driver.Res
 	return driver.RowsAffected(st.tag.RowsAffected()), nil
 }
 
-// heldResult is the result of a statement that Exec has delayed until the next round trip.
-type heldResult struct {
+// delayedStatementResult is the result of a statement that Exec has delayed until the next round trip.
+type delayedStatementResult struct {
 	session *Session
 	ctx     context.Context
 	step    *pipelineStep
 }
 
 // LastInsertId returns an error, because PostgreSQL does not support it.
-func (*heldResult) LastInsertId() (int64, error) { return driver.RowsAffected(0).LastInsertId() }
+func (*delayedStatementResult) LastInsertId() (int64, error) {
+	return driver.RowsAffected(0).LastInsertId()
+}
 
 // RowsAffected returns the number of changed rows. If the statement has not been sent yet, it guesses 1, to save a round trip. For a
 // statement whose guesses were often wrong, it instead sends the delayed statements now, and returns the real count.
-func (r *heldResult) RowsAffected() (int64, error) {
+func (r *delayedStatementResult) RowsAffected() (int64, error) {
 	if !r.step.done {
 		if r.step.usuallyChangesOneRow() {
 			r.step.speculated = true
@@ -168,37 +170,37 @@ func (r *heldResult) RowsAffected() (int64, error) {
 // Flush sends the statements that Exec has delayed to save round trips. It fails if a row count that was reported in advance turns out
 // to be wrong.
 func (s *Session) Flush(ctx context.Context) error {
-	if len(s.tx.held) == 0 {
+	if len(s.tx.delayed) == 0 {
 		return s.tx.fatalErr
 	}
 	return s.execute(ctx)
 }
 
-// HeldStatements are writes that one session has delayed, and that any session with the same schema can send instead. They come from a
+// DelayedStatements are writes that one session has delayed, and that any session with the same schema can send instead. They come from a
 // transaction that has sent nothing to the server yet.
-type HeldStatements struct{ steps []*pipelineStep }
+type DelayedStatements struct{ steps []*pipelineStep }
 
-// DetachHeldStatements removes and returns the statements that Exec has delayed, so that another session can run them. It returns nil
+// DetachDelayedStatements removes and returns the statements that Exec has delayed, so that another session can run them. It returns nil
 // if the transaction has already sent something, has failed, or no longer delays statements.
-func (s *Session) DetachHeldStatements() *HeldStatements {
+func (s *Session) DetachDelayedStatements() *DelayedStatements {
 	t := &s.tx
-	if !t.speculative || t.beginSent || t.fatalErr != nil || len(t.held) == 0 {
+	if !t.speculative || t.beginSent || t.fatalErr != nil || len(t.delayed) == 0 {
 		return nil
 	}
-	held := &HeldStatements{t.held}
-	t.held = nil
-	return held
+	delayed := &DelayedStatements{t.delayed}
+	t.delayed = nil
+	return delayed
 }
 
-// AttachHeldStatements adds the unsent statements of another session to this session's transaction. The next Flush sends them.
-func (s *Session) AttachHeldStatements(held *HeldStatements) {
-	s.tx.held = append(s.tx.held, held.steps...)
+// AttachDelayedStatements adds the unsent statements of another session to this session's transaction. The next Flush sends them.
+func (s *Session) AttachDelayedStatements(delayed *DelayedStatements) {
+	s.tx.delayed = append(s.tx.delayed, delayed.steps...)
 }
 
 // HasWrongRowCountGuess reports whether one of the given delayed statements had an unexpected result in this transaction. Either the
 // statement failed, or its caller was wrongly told that it changed one row.
-func (s *Session) HasWrongRowCountGuess(held *HeldStatements) bool {
-	return slices.ContainsFunc(s.tx.mispredicted, func(st *pipelineStep) bool { return slices.Contains(held.steps, st) })
+func (s *Session) HasWrongRowCountGuess(delayed *DelayedStatements) bool {
+	return slices.ContainsFunc(s.tx.mispredicted, func(st *pipelineStep) bool { return slices.Contains(delayed.steps, st) })
 }
 
 // CommitStatement is a statement that is sent in the same round trip as COMMIT. The type mirrors postgres.CommitStatement.
@@ -225,7 +227,7 @@ type CommitStatement struct {
 // forceStandbyWait makes PostgreSQL wait for the synchronous standby at the commit of a transaction that has changed nothing. It takes
 // a shared row lock, which is the cheapest way to write to the write-ahead log, and blocks no other transaction. Without a synchronous
 // standby it writes nothing. It needs the table holon_store, which every module's schema has.
-var forceStandbyWait = builtInStatement(`SELECT FROM holon_store WHERE current_setting('synchronous_standby_names') <> '' FOR KEY SHARE`)
+var forceStandbyWait = newInternalStatement(`SELECT FROM holon_store WHERE current_setting('synchronous_standby_names') <> '' FOR KEY SHARE`)
 
 // Commit sends any delayed statements, and then sends the given statements and COMMIT in one round trip. With waitForStandby, it waits
 // for the synchronous standby even if no row was changed. If outcomeUnknown is true, the transaction may have been committed in spite
@@ -240,14 +242,14 @@ func (s *Session) Commit(ctx context.Context, statements []CommitStatement, wait
 		return false, nil
 	}
 	if (!t.beginSent || t.lockKey == 0) && slices.ContainsFunc(statements, func(l CommitStatement) bool { return l.Proof != "" }) {
-		t.lockKey = newLockKey() // the server must hold the lock before the commit is sent
+		t.lockKey = newAdvisoryLockKey() // the server must hold the lock before the commit is sent
 		if err := s.execute(ctx, newAdvisoryLockStep(t.lockKey)); err != nil {
 			return false, err
 		}
 	}
 	steps := make([]*pipelineStep, len(statements), len(statements)+2)
 	for i, l := range statements {
-		if steps[i], err = s.newStep(ctx, l.SQL, l.Args); err != nil {
+		if steps[i], err = s.newPipelineStep(ctx, l.SQL, l.Args); err != nil {
 			return false, err
 		}
 		steps[i].onRow, t.changedRows = l.Row, t.changedRows || l.Proof != "" // a statement with a proof inserts a row
@@ -280,19 +282,19 @@ func (s *Session) Commit(ctx context.Context, statements []CommitStatement, wait
 
 // Rollback rolls the transaction back, and discards the statements that were not sent yet.
 func (s *Session) Rollback(ctx context.Context) error {
-	s.continueReading(s.streamingRows, false)
-	s.tx.held = nil
+	s.readMoreRows(s.streamingRows, false)
+	s.tx.delayed = nil
 	if s.conn == nil || !s.conn.inTransaction() {
 		return nil
 	}
 	steps := []*pipelineStep{{statement: rollbackCommand}}
-	return s.applyResults(ctx, steps, false, s.conn.run(ctx, steps...))
+	return s.updateAfterRoundTrip(ctx, steps, false, s.conn.run(ctx, steps...))
 }
 
 // WaitForStandby waits until the synchronous standby, if there is one, has all data that the session has read. It first rolls back the
 // transaction, if that is still open. It uses the connection that read the data, because another connection may lead to a new primary.
 func (s *Session) WaitForStandby(ctx context.Context) error {
-	s.continueReading(s.streamingRows, false)
+	s.readMoreRows(s.streamingRows, false)
 	if s.confirmed || s.tx.begin != nil && !s.tx.beginSent {
 		return nil
 	}
@@ -304,13 +306,13 @@ func (s *Session) WaitForStandby(ctx context.Context) error {
 	if c.inTransaction() {
 		steps, c.pendingSettings = append(steps, &pipelineStep{statement: rollbackCommand}), nil
 	}
-	steps = append(append(steps, s.beginSteps(beginReadCommitted)...), &pipelineStep{statement: forceStandbyWait}, &pipelineStep{statement: commitCommand})
+	steps = append(append(steps, s.stepsToBeginTransaction(beginReadCommitted)...), &pipelineStep{statement: forceStandbyWait}, &pipelineStep{statement: commitCommand})
 	c.standbyWaitCancelled = false
 	err := c.run(ctx, steps...)
 	if err == nil && c.standbyWaitCancelled {
 		err = ErrUnconfirmed
 	}
-	if err = s.applyResults(ctx, nil, true, err); err != nil {
+	if err = s.updateAfterRoundTrip(ctx, nil, true, err); err != nil {
 		return fmt.Errorf("wait for the standby to confirm the data that was read: %w", err)
 	}
 	return nil

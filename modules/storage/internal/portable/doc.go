@@ -4,12 +4,12 @@
 // Storage has three drivers, which are layers. Package sqldriver, on top, routes the statements of storage.SQL to a module's readers
 // or writer. Those use package pgdriver on PostgreSQL. On SQLite they use SQLite's own driver, which this package wraps if a migration
 // has the directive.
-//   - [ForSQLite] rewrites the migration files before goose reads them (migrations.go), and [Adapt] rewrites their column declarations
+//   - [RewriteForSQLite] rewrites the migration files before goose reads them (migrations.go), and [AdaptColumnsToSQLite] rewrites their column declarations
 //     (adapt.go). An adapted column has a type that ends in _text, such as timestamptz_text. SQLite then stores text without
 //     converting it, and the name shows the PostgreSQL type.
 //   - [WrapConnector] converts arguments, casts and results at run time (driver.go). time.go and decimal.go define the text of the
 //     values.
-//   - [Column.Problem] describes a column that behaves differently on the two engines (types.go).
+//   - [Column.PortabilityProblem] describes a column that behaves differently on the two engines (types.go).
 //
 // Database files contain the adapted declarations and the text of the values, so both are a stored format.
 package portable

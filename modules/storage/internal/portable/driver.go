@@ -18,7 +18,7 @@ func WrapConnector(c driver.Connector) driver.Connector { return connector{c} }
 type connector struct{ driver.Connector }
 
 func (c connector) Connect(ctx context.Context) (driver.Conn, error) {
-	inner, err := assertType[sqliteConn](c.Connector.Connect(ctx))
+	inner, err := assertTypeOrClose[sqliteConn](c.Connector.Connect(ctx))
 	if err != nil {
 		return nil, err
 	}
@@ -52,9 +52,9 @@ type (
 	}
 )
 
-// assertType converts a value from SQLite's driver to the interface T, and passes err through. It closes a value that does not
+// assertTypeOrClose converts a value from SQLite's driver to the interface T, and passes err through. It closes a value that does not
 // implement T.
-func assertType[T any](value interface{ Close() error }, err error) (T, error) {
+func assertTypeOrClose[T any](value interface{ Close() error }, err error) (T, error) {
 	full, ok := value.(T)
 	if err == nil && !ok {
 		_ = value.Close() // the error below is more useful
@@ -77,7 +77,7 @@ func (conn) CheckNamedValue(v *driver.NamedValue) (err error) {
 }
 
 func (c conn) PrepareContext(ctx context.Context, query string) (driver.Stmt, error) {
-	inner, err := assertType[sqliteStmt](c.sqliteConn.PrepareContext(ctx, adaptCasts(query)))
+	inner, err := assertTypeOrClose[sqliteStmt](c.sqliteConn.PrepareContext(ctx, rewriteCastsForSQLite(query)))
 	if err != nil {
 		return nil, err
 	}
@@ -85,11 +85,11 @@ func (c conn) PrepareContext(ctx context.Context, query string) (driver.Stmt, er
 }
 
 func (c conn) QueryContext(ctx context.Context, query string, args []driver.NamedValue) (driver.Rows, error) {
-	return wrapRows(c.sqliteConn.QueryContext(ctx, adaptCasts(query), args))
+	return wrapRows(c.sqliteConn.QueryContext(ctx, rewriteCastsForSQLite(query), args))
 }
 
 func (c conn) ExecContext(ctx context.Context, query string, args []driver.NamedValue) (driver.Result, error) {
-	return c.sqliteConn.ExecContext(ctx, adaptCasts(query), args)
+	return c.sqliteConn.ExecContext(ctx, rewriteCastsForSQLite(query), args)
 }
 
 type stmt struct{ sqliteStmt }
@@ -103,7 +103,7 @@ func (s stmt) QueryContext(ctx context.Context, args []driver.NamedValue) (drive
 type rows struct{ sqliteRows }
 
 func wrapRows(r driver.Rows, err error) (driver.Rows, error) {
-	inner, err := assertType[sqliteRows](r, err)
+	inner, err := assertTypeOrClose[sqliteRows](r, err)
 	if err != nil {
 		return nil, err
 	}
@@ -112,12 +112,12 @@ func wrapRows(r driver.Rows, err error) (driver.Rows, error) {
 
 // columnType returns the declared type of column i, and whether its text values may need conversion. They do if the type emulates a
 // PostgreSQL type, such as timestamptz_text. They also may if the column is an expression, which has no declared type.
-func (r rows) columnType(i int) (Type, bool) {
+func (r rows) columnType(i int) (ColumnType, bool) {
 	declared := r.ColumnTypeDatabaseTypeName(i)
 	if declared != "" && !strings.Contains(declared, "_TEXT") {
-		return Type{}, false
+		return ColumnType{}, false
 	}
-	return ParseType(declared), true
+	return ParseColumnType(declared), true
 }
 
 func (r rows) Next(into []driver.Value) error {
@@ -143,7 +143,7 @@ func (r rows) ColumnTypeScanType(i int) reflect.Type {
 }
 
 // decode converts stored text to the value that the PostgreSQL driver would return.
-func (t Type) decode(text string) driver.Value {
+func (t ColumnType) decode(text string) driver.Value {
 	switch t.Name {
 	case timeType, dateType, "": // an expression such as max(created_at) has no type in SQLite, so its text decides
 		if at, ok := parseStoredTime(text); ok {
@@ -151,7 +151,7 @@ func (t Type) decode(text string) driver.Value {
 		}
 	case decimalType:
 		if d, ok := ParseDecimal(text); ok {
-			return t.ApplyScale(d).String()
+			return t.RoundToScale(d).String()
 		}
 	case jsonType: // a string cannot be scanned into a json.RawMessage
 		return []byte(text)
@@ -170,25 +170,25 @@ var castRewrites = map[string][2]string{
 	"jsonb":                    {"CAST(", "AS blob)"},
 }
 
-// adaptCasts rewrites a statement's casts for SQLite. Queries contain casts because sqlc needs them to infer the type of a parameter
+// rewriteCastsForSQLite rewrites a statement's casts for SQLite. Queries contain casts because sqlc needs them to infer the type of a parameter
 // or a result.
-func adaptCasts(sql string) string {
+func rewriteCastsForSQLite(sql string) string {
 	if !hasCast(sql) {
 		return sql
 	}
-	var edits []edit
+	var edits []textEdit
 	all := tokenize(sql)
 	for i, t := range all {
-		if !t.is("CAST") {
+		if !t.isOneOf("CAST") {
 			continue
 		}
 		inner, _, _ := all[i+1:].cutParens()
-		as := inner.index("AS")
+		as := inner.indexOfKeywords("AS")
 		if as < 0 {
 			continue
 		}
 		if rewrite, known := castRewrites[strings.ToLower(inner[as+1:].join(" "))]; known {
-			edits = append(edits, edit{t.start, all[i+1].end, rewrite[0]}, edit{inner[as].start, all[i+2+len(inner)].end, rewrite[1]})
+			edits = append(edits, textEdit{t.start, all[i+1].end, rewrite[0]}, textEdit{inner[as].start, all[i+2+len(inner)].end, rewrite[1]})
 		}
 	}
 	return applyEdits(sql, edits)

@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	// Directive is a comment line that an author puts into a migration to use PostgreSQL's column types on SQLite too. [Adapt] then
+	// Directive is a comment line that an author puts into a migration to use PostgreSQL's column types on SQLite too. [AdaptColumnsToSQLite] then
 	// rewrites the migration for SQLite.
 	Directive = "-- +holon portable"
 	// BreakingDirective is a comment line that an author puts into an incompatible migration. Once that migration is applied, older
@@ -25,43 +25,43 @@ var directiveLine = regexp.MustCompile(`(?im)^[ \t]*--[ \t]*\+[ \t]*holon\b.*`)
 
 // ParseDirectives reads the "-- +holon" comment lines of a migration. breaks is true if one of them declares that the migration breaks
 // older releases, in any spacing or case. unknown lists the lines that are not valid.
-func ParseDirectives(migration string) (breaks bool, unknown []string) {
+func ParseDirectives(migration string) (breaksOlderReleases bool, unknown []string) {
 	normalize := func(line string) string { return strings.ToLower(strings.Join(strings.Fields(line), "")) }
 	for _, line := range directiveLine.FindAllString(migration, -1) {
 		if normalize(line) == normalize(BreakingDirective) {
-			breaks = true
-		} else if !hasDirective(line) {
+			breaksOlderReleases = true
+		} else if !hasPortableDirective(line) {
 			unknown = append(unknown, strings.TrimSpace(line))
 		}
 	}
-	return breaks, unknown
+	return breaksOlderReleases, unknown
 }
 
-// hasDirective reports whether a migration has the line "-- +holon portable". It allows the same spacing as goose does in its own
+// hasPortableDirective reports whether a migration has the line "-- +holon portable". It allows the same spacing as goose does in its own
 // directives.
-var hasDirective = regexp.MustCompile(`(?m)^[ \t]*--[ \t]*\+holon portable\s*$`).MatchString
+var hasPortableDirective = regexp.MustCompile(`(?m)^[ \t]*--[ \t]*\+holon portable\s*$`).MatchString
 
-// AnyHasDirective reports whether any migration has the line "-- +holon portable". It skips unreadable files, which fail later when
+// HasPortableMigration reports whether any migration has the line "-- +holon portable". It skips unreadable files, which fail later when
 // they are run.
-func AnyHasDirective(migrations fs.FS) bool {
+func HasPortableMigration(migrations fs.FS) bool {
 	names, _ := fs.Glob(migrations, "*.sql")
 	for _, name := range names {
-		if text, err := fs.ReadFile(migrations, name); err == nil && hasDirective(string(text)) {
+		if text, err := fs.ReadFile(migrations, name); err == nil && hasPortableDirective(string(text)) {
 			return true
 		}
 	}
 	return false
 }
 
-// ForSQLite returns the migrations, rewritten for SQLite. Opening a file fails if it has the line "-- +holon portable" and declares a
+// RewriteForSQLite returns the migrations, rewritten for SQLite. Opening a file fails if it has the line "-- +holon portable" and declares a
 // column that SQLite cannot support.
-func ForSQLite(migrations fs.FS) fs.FS {
+func RewriteForSQLite(migrations fs.FS) fs.FS {
 	return rewritingFS{migrations, func(text string) (string, error) {
 		var err error
 		up := UpSection(text)
 		remainder := text[len(up):]
-		if hasDirective(text) {
-			up, err = Adapt(up)
+		if hasPortableDirective(text) {
+			up, err = AdaptColumnsToSQLite(up)
 		}
 		return rewriteAsOneTransaction(up, remainder), err
 	}}
@@ -76,19 +76,19 @@ var NoTransaction = regexp.MustCompile(`(?im)^--\s*\+goose\s+NO TRANSACTION`)
 // The migration's own BEGIN and COMMIT become no-ops, as do pragmas that would reduce durability. If one of its statements cannot run
 // in a transaction, the migration is returned unchanged.
 func rewriteAsOneTransaction(up, remainder string) string {
-	var edits []edit
+	var edits []textEdit
 	inTrigger := false // in a trigger, END closes the body and does not commit
 	for _, s := range tokenize(up).split(";") {
 		switch pragma, _ := s.cutPrefix("PRAGMA"); {
 		case len(pragma) == 0:
-		case s.index("TRIGGER") > 0 && s.index("BEGIN") > 0: // at any position, because goose needs no semicolon before StatementEnd
+		case s.indexOfKeywords("TRIGGER") > 0 && s.indexOfKeywords("BEGIN") > 0: // at any position, because goose needs no semicolon before StatementEnd
 			inTrigger = true
-		case inTrigger && s[0].is("END"):
+		case inTrigger && s[0].isOneOf("END"):
 			inTrigger = false
-		case s[0].is("BEGIN", "COMMIT", "END"), pragma[0].is("synchronous", "journal_mode"):
-			edits = append(edits, edit{s[0].start, s[len(s)-1].end, "SELECT 1"})
-		case pragma[0].is("foreign_keys", "foreign_key_check", "defer_foreign_keys", "legacy_alter_table", "cache_size"):
-		case s[0].is("PRAGMA", "VACUUM", "ATTACH", "DETACH", "ROLLBACK"):
+		case s[0].isOneOf("BEGIN", "COMMIT", "END"), pragma[0].isOneOf("synchronous", "journal_mode"):
+			edits = append(edits, textEdit{s[0].start, s[len(s)-1].end, "SELECT 1"})
+		case pragma[0].isOneOf("foreign_keys", "foreign_key_check", "defer_foreign_keys", "legacy_alter_table", "cache_size"):
+		case s[0].isOneOf("PRAGMA", "VACUUM", "ATTACH", "DETACH", "ROLLBACK"):
 			return up + remainder
 		}
 	}
@@ -108,7 +108,7 @@ func TablesAfterMigrations(migrations fs.FS, folders ...string) (tables []string
 		for _, name := range names {
 			text, _ := fs.ReadFile(migrations, name) // an unreadable file fails later, when it is run
 			for _, statement := range tokenize(UpSection(string(text))).split(";") {
-				tables = updateTables(tables, statement)
+				tables = tablesAfterStatement(tables, statement)
 			}
 		}
 	}
@@ -116,9 +116,9 @@ func TablesAfterMigrations(migrations fs.FS, folders ...string) (tables []string
 	return slices.Compact(tables)
 }
 
-// updateTables applies a statement that creates, drops or renames a table to the list of tables.
-func updateTables(tables []string, statement tokens) []string {
-	if len(statement) < 3 || !statement[1].is("TABLE") {
+// tablesAfterStatement applies a statement that creates, drops or renames a table to the list of tables.
+func tablesAfterStatement(tables []string, statement tokens) []string {
+	if len(statement) < 3 || !statement[1].isOneOf("TABLE") {
 		return tables
 	}
 	remainder, _ := statement[2:].cutPrefix("IF NOT EXISTS")
@@ -127,11 +127,11 @@ func updateTables(tables []string, statement tokens) []string {
 	}
 	tableName := func(t token) string { return strings.ToLower(strings.Trim(t.text, `"`)) }
 	renamed, renames := remainder[1:].cutPrefix("RENAME TO")
-	if statement[0].is("DROP") || renames {
+	if statement[0].isOneOf("DROP") || renames {
 		tables = slices.DeleteFunc(tables, func(table string) bool { return table == tableName(remainder[0]) })
 	}
 	switch {
-	case statement[0].is("CREATE"):
+	case statement[0].isOneOf("CREATE"):
 		return append(tables, tableName(remainder[0]))
 	case renames && len(renamed) > 0:
 		return append(tables, tableName(renamed[0]))
@@ -139,9 +139,9 @@ func updateTables(tables []string, statement tokens) []string {
 	return tables
 }
 
-// InUTF8 returns the migrations as plain UTF-8. It removes the byte order mark that editors on Windows write, and converts files that
+// ConvertToUTF8 returns the migrations as plain UTF-8. It removes the byte order mark that editors on Windows write, and converts files that
 // are in UTF-16.
-func InUTF8(migrations fs.FS) fs.FS {
+func ConvertToUTF8(migrations fs.FS) fs.FS {
 	return rewritingFS{migrations, func(text string) (string, error) {
 		var order binary.ByteOrder
 		switch {

@@ -33,7 +33,7 @@ func TestAdapt(t *testing.T) {
 		if to == "" {
 			to = from
 		}
-		got, err := Adapt("SELECT ';'; CREATE TABLE IF NOT EXISTS t (" + from + ");")
+		got, err := AdaptColumnsToSQLite("SELECT ';'; CREATE TABLE IF NOT EXISTS t (" + from + ");")
 		require.NoError(t, err)
 		require.Equal(t, "SELECT ';'; CREATE TABLE IF NOT EXISTS t ("+to+");", got)
 	}
@@ -41,7 +41,7 @@ func TestAdapt(t *testing.T) {
 
 func TestAdaptReportsEveryRejectedColumn(t *testing.T) {
 	t.Parallel()
-	_, err := Adapt(`CREATE TABLE t (a serial, b text[], c timestamp, d timestamptz(3), e numeric(5,-2), f date DEFAULT 'soon',
+	_, err := AdaptColumnsToSQLite(`CREATE TABLE t (a serial, b text[], c timestamp, d timestamptz(3), e numeric(5,-2), f date DEFAULT 'soon',
 		h bool DEFAULT 'maybe', i bytea DEFAULT 'ab', PRIMARY KEY (a));
 		ALTER TABLE t ADD g timestamptz NOT NULL DEFAULT now()`)
 	for _, says := range []string{
@@ -74,10 +74,10 @@ func FuzzAdapt(f *testing.F) {
 	f.Add("PRAGMA; BEGIN; CREATE TRIGGER t AFTER INSERT ON t BEGIN SELECT 1; END; END")
 	f.Add("SELECT CAST(cast(a AS uuid) AS date), CAST(AS json), CAST(b")
 	f.Fuzz(func(t *testing.T, sql string) {
-		if got := adaptCasts(sql); !strings.Contains(strings.ToUpper(sql), "CAST") {
+		if got := rewriteCastsForSQLite(sql); !strings.Contains(strings.ToUpper(sql), "CAST") {
 			require.Equal(t, sql, got)
 		}
-		got, err := Adapt(sql)
+		got, err := AdaptColumnsToSQLite(sql)
 		if err == nil && !strings.Contains(strings.ToUpper(sql), "TABLE") {
 			require.Equal(t, sql, got)
 		}

@@ -24,14 +24,14 @@ func tokenize(sql string) (all tokens) {
 	return all
 }
 
-// is reports whether the token equals one of the keywords or symbols, ignoring case.
-func (t token) is(keywords ...string) bool { return sqlscan.IsOneOf(t.text, keywords...) }
+// isOneOf reports whether the token equals one of the keywords or symbols, ignoring case.
+func (t token) isOneOf(keywords ...string) bool { return sqlscan.IsOneOf(t.text, keywords...) }
 
 // cutPrefix removes the space-separated keywords from the start of ts, and reports whether they were there.
 func (ts tokens) cutPrefix(keywords string) (tokens, bool) {
 	remainder := ts
 	for keyword := range strings.FieldsSeq(keywords) {
-		if len(remainder) == 0 || !remainder[0].is(keyword) {
+		if len(remainder) == 0 || !remainder[0].isOneOf(keyword) {
 			return ts, false
 		}
 		remainder = remainder[1:]
@@ -39,8 +39,8 @@ func (ts tokens) cutPrefix(keywords string) (tokens, bool) {
 	return remainder, true
 }
 
-// index returns the first position of the space-separated keywords outside of parentheses, or -1.
-func (ts tokens) index(keywords string) int {
+// indexOfKeywords returns the first position of the space-separated keywords outside of parentheses, or -1.
+func (ts tokens) indexOfKeywords(keywords string) int {
 	depth := 0
 	for i, t := range ts {
 		if _, found := ts[i:].cutPrefix(keywords); found && depth == 0 {
@@ -58,7 +58,7 @@ func (ts tokens) index(keywords string) int {
 
 // split splits ts at each separator that is outside of parentheses.
 func (ts tokens) split(separator string) (parts []tokens) {
-	for at := ts.index(separator); at >= 0; at = ts.index(separator) {
+	for at := ts.indexOfKeywords(separator); at >= 0; at = ts.indexOfKeywords(separator) {
 		parts, ts = append(parts, ts[:at]), ts[at+1:]
 	}
 	return append(parts, ts)
@@ -67,7 +67,7 @@ func (ts tokens) split(separator string) (parts []tokens) {
 // cutParens returns the tokens inside the parentheses at the start of ts, and the tokens after them.
 func (ts tokens) cutParens() (inner, remainder tokens, ok bool) {
 	if inner, ok = ts.cutPrefix("("); ok {
-		if end := inner.index(")"); end >= 0 {
+		if end := inner.indexOfKeywords(")"); end >= 0 {
 			return inner[:end], inner[end+1:], true
 		}
 	}
@@ -83,14 +83,14 @@ func (ts tokens) join(separator string) string {
 	return strings.Join(texts, separator)
 }
 
-// edit replaces the bytes from start to end of an SQL text.
-type edit struct {
+// textEdit replaces the bytes from start to end of an SQL text.
+type textEdit struct {
 	start, end int
 	text       string
 }
 
-func applyEdits(sql string, edits []edit) string {
-	slices.SortStableFunc(edits, func(a, b edit) int { return cmp.Compare(a.start, b.start) })
+func applyEdits(sql string, edits []textEdit) string {
+	slices.SortStableFunc(edits, func(a, b textEdit) int { return cmp.Compare(a.start, b.start) })
 	var out strings.Builder
 	copied := 0
 	for _, e := range edits {

@@ -14,18 +14,18 @@ const (
 	jsonType    = "json_text"
 )
 
-// Type is the declared type of a column in SQLite.
-type Type struct {
+// ColumnType is the declared type of a column in SQLite.
+type ColumnType struct {
 	// Name is in lower case and has no arguments, for example "double precision". The name of an array type ends in [].
 	Name string
 	// Scale is the number of digits after the point for a decimal type, or -1 if it is unlimited.
 	Scale int
 }
 
-// ParseType reads a declared type such as NUMERIC(20, 2).
-func ParseType(declared string) Type {
+// ParseColumnType reads a declared type such as NUMERIC(20, 2).
+func ParseColumnType(declared string) ColumnType {
 	name, arguments, has := strings.Cut(strings.ToLower(declared), "(")
-	t := Type{Name: strings.Join(strings.Fields(name), " "), Scale: -1}
+	t := ColumnType{Name: strings.Join(strings.Fields(name), " "), Scale: -1}
 	if has {
 		_, scale, _ := strings.Cut(strings.TrimSuffix(arguments, ")"), ",")
 		t.Scale, _ = strconv.Atoi(strings.TrimSpace(scale)) // numeric(20) has scale 0
@@ -33,25 +33,25 @@ func ParseType(declared string) Type {
 	return t
 }
 
-// IsAdapted reports whether the type emulates a PostgreSQL type on SQLite, as timestamptz_text does. [Adapt] writes such types into
+// EmulatesPostgresType reports whether the type emulates a PostgreSQL type on SQLite, as timestamptz_text does. [AdaptColumnsToSQLite] writes such types into
 // migrations.
-func (t Type) IsAdapted() bool {
+func (t ColumnType) EmulatesPostgresType() bool {
 	return t.Name == timeType || t.Name == dateType || t.Name == decimalType || t.Name == jsonType
 }
 
 // StoresTextUnchanged reports whether SQLite stores text unchanged in a column of this type. In other columns, SQLite converts numeric text to a
 // number.
-func (t Type) StoresTextUnchanged() bool {
+func (t ColumnType) StoresTextUnchanged() bool {
 	has := func(part string) bool { return strings.Contains(t.Name, part) }
 	return !has("int") && (has("text") || has("char") || has("clob") || has("blob") || t.Name == "" || t.Name == "any")
 }
 
 // IsSerial reports whether the type is a serial type, whose values only PostgreSQL generates.
-func (t Type) IsSerial() bool { return familyByType[t.Name] == familySerial }
+func (t ColumnType) IsSerial() bool { return familyByType[t.Name] == familySerial }
 
-// ApplyScale rounds value to the scale of a decimal column, such as two digits for numeric_text(20, 2). For other types it returns
+// RoundToScale rounds value to the scale of a decimal column, such as two digits for numeric_text(20, 2). For other types it returns
 // value unchanged.
-func (t Type) ApplyScale(value Decimal) Decimal {
+func (t ColumnType) RoundToScale(value Decimal) Decimal {
 	if t.Name != decimalType || t.Scale < 0 {
 		return value
 	}
@@ -93,7 +93,7 @@ var familyByType = map[string]typeFamily{
 
 // Column describes a column of an SQLite table.
 type Column struct {
-	Type Type
+	Type ColumnType
 	// RowID is true for a plain integer primary key, which was not declared as serial or as an identity. SQLite generates its values,
 	// but PostgreSQL does not.
 	RowID bool
@@ -101,14 +101,14 @@ type Column struct {
 
 const directiveHint = ` in a migration with the line "` + Directive + `"`
 
-// Problem checks whether the column's declaration works on both SQLite and PostgreSQL. If it does not, effect says what goes wrong,
+// PortabilityProblem checks whether the column's declaration works on both SQLite and PostgreSQL. If it does not, effect says what goes wrong,
 // and remedy says how to declare the column instead. Otherwise both are empty.
 //
 // sharedMigrations is true if both engines run the same migrations. If it is false, the type on PostgreSQL is unknown, so only
 // problems on SQLite are reported.
-func (c Column) Problem(sharedMigrations bool) (effect, remedy string) {
+func (c Column) PortabilityProblem(sharedMigrations bool) (effect, remedy string) {
 	switch fam := familyByType[c.Type.Name]; {
-	case c.Type.IsAdapted():
+	case c.Type.EmulatesPostgresType():
 	case fam == familySerial:
 		return "SQLite does not fill it, so every id is NULL", "declare it bigserial PRIMARY KEY" + directiveHint
 	case fam == familyDecimal:
@@ -127,14 +127,14 @@ func (c Column) Problem(sharedMigrations bool) (effect, remedy string) {
 	case fam == familyReal:
 		return "PostgreSQL rounds it to about 6 digits, so db copy refuses most values", "declare it double precision"
 	case fam == familyUnknown:
-		return "PostgreSQL lacks the type, or db copy refuses it", "declare it " + ReplacementType(c.Type.Name)
+		return "PostgreSQL lacks the type, or db copy refuses it", "declare it " + SuggestPortableType(c.Type.Name)
 	}
 	return "", ""
 }
 
-// ReplacementType suggests a column type that works on both SQLite and PostgreSQL, to replace the named type, which works on only one
+// SuggestPortableType suggests a column type that works on both SQLite and PostgreSQL, to replace the named type, which works on only one
 // of them.
-func ReplacementType(name string) string {
+func SuggestPortableType(name string) string {
 	switch {
 	case strings.HasSuffix(name, "]"), name == "hstore":
 		return "jsonb" + directiveHint

@@ -23,9 +23,9 @@ const LeaseDuration = 12 * time.Second
 // in the table of leases, which older releases do not. No node name begins with this prefix.
 const LeasedPrefix = "@"
 
-// SessionName returns the application_name for a PostgreSQL session that uses a schema. owner is the name of the node. For a session
+// ApplicationName returns the application_name for a PostgreSQL session that uses a schema. owner is the name of the node. For a session
 // that maintains the schema or copies its data, owner is "schema" or "copy".
-func SessionName(schema, owner string) string { return "holon " + schema + " " + owner }
+func ApplicationName(schema, owner string) string { return "holon " + schema + " " + owner }
 
 // Node is a cluster node that is using a PostgreSQL schema, or that has crashed recently while using it.
 type Node struct {
@@ -56,9 +56,9 @@ const nodesBySessionQuery = `SELECT DISTINCT ltrim(who, '` + LeasedPrefix + `'),
 // time, so the row was restored from a dump of a server whose clock is ahead.
 const nodesByLeaseQuery = ` UNION ALL SELECT node, until FROM %s WHERE until BETWEEN clock_timestamp() AND clock_timestamp() + interval '1 minute'`
 
-// Nodes returns the nodes that are using a PostgreSQL schema, sorted by name. Nodes are found by their leases and by their database
+// NodesUsingSchema returns the nodes that are using a PostgreSQL schema, sorted by name. Nodes are found by their leases and by their database
 // sessions, so a node may appear twice.
-func Nodes(ctx context.Context, db Querier, schema string) (nodes []Node, err error) {
+func NodesUsingSchema(ctx context.Context, db Querier, schema string) (nodes []Node, err error) {
 	table, query := pgx.Identifier{schema, Table}.Sanitize(), nodesBySessionQuery
 	var hasLeaseTable bool
 	if err := db.QueryRowContext(ctx, `SELECT to_regclass($1) IS NOT NULL`, table).Scan(&hasLeaseTable); err != nil {
@@ -67,7 +67,7 @@ func Nodes(ctx context.Context, db Querier, schema string) (nodes []Node, err er
 	if hasLeaseTable {
 		query += fmt.Sprintf(nodesByLeaseQuery, table)
 	}
-	rows, err := db.QueryContext(ctx, query+` ORDER BY 1`, SessionName(schema, ""))
+	rows, err := db.QueryContext(ctx, query+` ORDER BY 1`, ApplicationName(schema, ""))
 	if err != nil {
 		return nil, fmt.Errorf("list the running nodes: %w", err)
 	}
@@ -83,8 +83,8 @@ func Nodes(ctx context.Context, db Querier, schema string) (nodes []Node, err er
 	return nodes, rows.Err()
 }
 
-// Names returns the distinct names in a result of [Nodes].
-func Names(nodes []Node) (names []string) {
+// DistinctNodeNames returns the distinct names in a result of [NodesUsingSchema].
+func DistinctNodeNames(nodes []Node) (names []string) {
 	for _, n := range nodes {
 		names = append(names, n.Name)
 	}

@@ -16,14 +16,14 @@ import (
 
 // transaction is the implementation behind a sql.Tx. There are three kinds:
 //   - nestedTx is a savepoint in an outer transaction.
-//   - heldTx is a top-level transaction.
+//   - topLevelTx is a top-level transaction.
 //   - replayingTx is a top-level transaction that retries its statements after a serialization conflict.
 type transaction interface {
 	driver.Tx
 	execute(context.Context, *statementCall) error
-	// joinFromContext lets a function run statements in this transaction through its context, without access to the sql.Tx. The caller
+	// shareThroughContext lets a function run statements in this transaction through its context, without access to the sql.Tx. The caller
 	// puts contextValue into the function's context, and calls the function through runInTx.
-	joinFromContext() (contextValue any, runInTx func(work func() error) error)
+	shareThroughContext() (contextValue any, runInTx func(work func() error) error)
 }
 
 // conn implements driver.Conn, and driver.Tx for its current transaction. It holds no database connection.
@@ -50,22 +50,22 @@ func (c *conn) BeginTx(ctx context.Context, o driver.TxOptions) (driver.Tx, erro
 	return c, nil
 }
 
-func (c *conn) Commit() error   { return c.takeTx().Commit() }
-func (c *conn) Rollback() error { return c.takeTx().Rollback() }
+func (c *conn) Commit() error   { return c.detachTx().Commit() }
+func (c *conn) Rollback() error { return c.detachTx().Rollback() }
 
-// takeTx removes the current transaction from the connection and returns it.
-func (c *conn) takeTx() (tx transaction) {
+// detachTx removes the current transaction from the connection and returns it.
+func (c *conn) detachTx() (tx transaction) {
 	tx, c.tx, c.readOnly = c.tx, nil, false
 	return tx
 }
 
 func (c *conn) ExecContext(ctx context.Context, text string, args []driver.NamedValue) (driver.Result, error) {
 	if len(args) == 1 {
-		if p, ok := args[0].Value.(*txProbe); ok {
-			return result{}, p.fillFrom(c)
+		if p, ok := args[0].Value.(*txExtractor); ok {
+			return execResult{}, p.extractFrom(c)
 		}
 	}
-	call := c.newCall(text, args)
+	call := c.newStatementCall(text, args)
 	err := c.execute(ctx, call)
 	return call.result, err
 }
@@ -74,7 +74,7 @@ func (c *conn) QueryContext(ctx context.Context, text string, args []driver.Name
 	if h := c.handle; !h.isPostgres && !h.store.WasOpened() && strings.EqualFold(text, "select sqlite_version()") {
 		return newSingleValueRows(sqlite.SQLITE_VERSION), nil // gorm.Open sends this from a constructor, before the store is open
 	}
-	call := c.newCall(text, args)
+	call := c.newStatementCall(text, args)
 	call.wantsRows = true
 	if err := c.execute(ctx, call); err != nil {
 		return nil, err
@@ -85,7 +85,7 @@ func (c *conn) QueryContext(ctx context.Context, text string, args []driver.Name
 	return call.rows, nil
 }
 
-func (c *conn) newCall(text string, named []driver.NamedValue) *statementCall {
+func (c *conn) newStatementCall(text string, named []driver.NamedValue) *statementCall {
 	call := &statementCall{statement: parseStatement(text), args: make([]any, len(named))}
 	if c.handle.isPostgres && len(named) > 0 {
 		call.text = sqlscan.ToDollarParameters(text)
@@ -117,7 +117,7 @@ func (c *conn) Ping(ctx context.Context) error {
 	if !c.handle.store.WasOpened() {
 		return nil
 	}
-	return c.execute(ctx, c.newCall("SELECT 1", nil))
+	return c.execute(ctx, c.newStatementCall("SELECT 1", nil))
 }
 
 // Prepare only stores the SQL text, so it works even before the module has opened its database.
@@ -151,19 +151,19 @@ func (*conn) Begin() (driver.Tx, error)                 { return nil, errors.Err
 func (stmt) Exec([]driver.Value) (driver.Result, error) { return nil, errors.ErrUnsupported }
 func (stmt) Query([]driver.Value) (driver.Rows, error)  { return nil, errors.ErrUnsupported }
 
-// txProbe extracts this driver's transaction from a sql.Tx, which has no method for that. JoinTx passes a txProbe as the argument of a
+// txExtractor extracts this driver's transaction from a sql.Tx, which has no method for that. JoinTx passes a txExtractor as the argument of a
 // dummy statement. The driver recognizes the argument, and stores the transaction in it instead of running the statement.
-type txProbe struct {
+type txExtractor struct {
 	contextValue any
 	runInTx      func(func() error) error
 }
 
-func (p *txProbe) fillFrom(c *conn) error {
+func (p *txExtractor) extractFrom(c *conn) error {
 	if c.readOnly {
 		return errors.New("the transaction is read-only")
 	}
 	if c.tx != nil {
-		p.contextValue, p.runInTx = c.tx.joinFromContext()
+		p.contextValue, p.runInTx = c.tx.shareThroughContext()
 	}
 	return nil
 }
@@ -173,7 +173,7 @@ var errNotATransaction = errors.New("it is not a transaction of a handle from st
 // JoinTx lets fn take part in an open sql.Tx: it calls fn with a context that carries that transaction. exec is the ExecContext method
 // of the sql.Tx, or of a library's wrapper around it.
 func JoinTx(ctx context.Context, exec func(context.Context, string, ...any) (sql.Result, error), fn func(context.Context) error) error {
-	var p txProbe
+	var p txExtractor
 	if _, err := exec(ctx, "SELECT $1", &p); err != nil {
 		return fmt.Errorf("join a transaction: %w", err)
 	}

@@ -21,9 +21,9 @@ const maxReplayBytes = 1 << 20
 // After a conflict, the driver runs the transaction's earlier statements again in a new transaction. If they return the same results,
 // the caller's code would have acted the same way. The caller then continues in the new transaction, without noticing the conflict.
 type replayingTx struct {
-	*heldTx
+	*topLevelTx
 	// begin starts a new transaction, to replace one that had a conflict. ctx is the context that was passed to BeginTx.
-	begin func() (*heldTx, error)
+	begin func() (*topLevelTx, error)
 	ctx   context.Context
 
 	// history records the transaction's statements with their arguments and results, so that they can run again after a conflict.
@@ -36,7 +36,7 @@ type replayingTx struct {
 var errResultChanged = errors.New("a replayed statement returned a different result")
 
 func (t *replayingTx) execute(ctx context.Context, c *statementCall) error {
-	if err := t.retryOnConflict(ctx, func() error { return t.heldTx.execute(ctx, c) }); err != nil {
+	if err := t.retryOnConflict(ctx, func() error { return t.topLevelTx.execute(ctx, c) }); err != nil {
 		t.disableReplay()
 		return err
 	}
@@ -45,14 +45,14 @@ func (t *replayingTx) execute(ctx context.Context, c *statementCall) error {
 }
 
 func (t *replayingTx) Commit() error {
-	return t.retryOnConflict(t.ctx, func() error { return t.heldTx.Commit() })
+	return t.retryOnConflict(t.ctx, func() error { return t.topLevelTx.Commit() })
 }
 
-// joinFromContext lets a function run statements in this transaction through its context. Those statements are not recorded, so the
+// shareThroughContext lets a function run statements in this transaction through its context. Those statements are not recorded, so the
 // transaction can no longer be retried after a serialization conflict.
-func (t *replayingTx) joinFromContext() (contextValue any, runInTx func(func() error) error) {
+func (t *replayingTx) shareThroughContext() (contextValue any, runInTx func(func() error) error) {
 	t.disableReplay()
-	return t.heldTx.joinFromContext()
+	return t.topLevelTx.shareThroughContext()
 }
 
 func (t *replayingTx) disableReplay() { t.history, t.replayDisabled = nil, true }
@@ -71,7 +71,7 @@ func (t *replayingTx) retryOnConflict(ctx context.Context, operation func() erro
 		if err == nil {
 			err = operation()
 		}
-		if isConflict(err) {
+		if isSerializationConflict(err) {
 			conflict = err
 			t.abort(err)
 		}
@@ -83,7 +83,7 @@ func (t *replayingTx) retryOnConflict(ctx context.Context, operation func() erro
 	return err
 }
 
-func isConflict(err error) bool { return postgres.KindOf(err) == postgres.Conflict }
+func isSerializationConflict(err error) bool { return postgres.KindOf(err) == postgres.Conflict }
 
 // replay runs the recorded statements again in a new transaction. If a statement returns a different result than before, replay aborts
 // the new transaction with the original conflict.
@@ -92,11 +92,11 @@ func (t *replayingTx) replay(ctx context.Context, conflict error) error {
 	if err != nil {
 		return err
 	}
-	t.heldTx = next
+	t.topLevelTx = next
 	for _, original := range t.history {
 		repeated := original
 		err := next.execute(ctx, &repeated)
-		if isConflict(err) {
+		if isSerializationConflict(err) {
 			return err
 		}
 		if err != nil || repeated.result != original.result || original.rows != nil && !original.rows.equal(repeated.rows) {

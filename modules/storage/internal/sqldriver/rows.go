@@ -129,23 +129,23 @@ func newSingleValueRows(value any) driver.Rows {
 	return struct{ driver.Rows }{&rows{types: []*sql.ColumnType{{}}, values: []any{value}, bufferedRows: 1}}
 }
 
-// result is a copy of the result of an Exec. Unlike the underlying driver's result, it stays valid after the connection is reused.
-type result struct {
+// execResult is a copy of the result of an Exec. Unlike the underlying driver's result, it stays valid after the connection is reused.
+type execResult struct {
 	lastInsertID, rowsAffected int64
 	hasID                      bool
 }
 
 var errNoLastInsertID = errors.New("PostgreSQL has no LastInsertId: use INSERT … RETURNING id with QueryRowContext, which works with SQLite too")
 
-func readResult(from sql.Result) (result, error) {
+func copyExecResult(from sql.Result) (execResult, error) {
 	id, idErr := from.LastInsertId()
 	changed, err := from.RowsAffected()
-	return result{id, changed, idErr == nil}, err
+	return execResult{id, changed, idErr == nil}, err
 }
 
-func (r result) RowsAffected() (int64, error) { return r.rowsAffected, nil }
+func (r execResult) RowsAffected() (int64, error) { return r.rowsAffected, nil }
 
-func (r result) LastInsertId() (int64, error) {
+func (r execResult) LastInsertId() (int64, error) {
 	if !r.hasID {
 		return 0, errNoLastInsertID
 	}

@@ -46,7 +46,7 @@ func parseStatement(text string) statement {
 		if afterSemicolon { // END closes the body of a trigger or a function, and otherwise commits
 			closesBody := hasBody && sqlscan.IsOneOf(token, "END")
 			afterSemicolon, isScript, hasBody = false, true, hasBody && !closesBody
-			hasLaterControl = hasLaterControl || !closesBody && isControlKeyword(token)
+			hasLaterControl = hasLaterControl || !closesBody && isTxControlKeyword(token)
 		}
 		hasBody = hasBody || sqlscan.IsOneOf(token, "BEGIN")
 		if len(head) < cap(head) && (len(head) > 0 || token != "(") {
@@ -62,7 +62,7 @@ func parseStatement(text string) statement {
 		if !modifies && !isScript {
 			st.kind = kindRead
 		}
-	case isControlKeyword(head[0]):
+	case isTxControlKeyword(head[0]):
 		if st.kind = kindTransactionControl; !isScript {
 			st.kind, st.savepoint = parseSavepoint(head)
 		}
@@ -70,8 +70,8 @@ func parseStatement(text string) statement {
 	return st
 }
 
-func isControlKeyword(first string) bool {
-	return sqlscan.IsOneOf(first, "BEGIN", "START", "COMMIT", "END", "ABORT", "ROLLBACK", "SAVEPOINT", "RELEASE")
+func isTxControlKeyword(firstWord string) bool {
+	return sqlscan.IsOneOf(firstWord, "BEGIN", "START", "COMMIT", "END", "ABORT", "ROLLBACK", "SAVEPOINT", "RELEASE")
 }
 
 // parseSavepoint parses SAVEPOINT a, RELEASE [SAVEPOINT] a and ROLLBACK [WORK | TRANSACTION] TO [SAVEPOINT] a. Anything else is
@@ -110,7 +110,7 @@ type statementCall struct {
 	// wantsRows is true for a query, and false for an Exec.
 	wantsRows bool
 	rows      *rows
-	result    result
+	result    execResult
 }
 
 // runOn runs the statement on conn, and buffers about maxBytes of its rows. It may be called again for a retry.
@@ -118,7 +118,7 @@ func (c *statementCall) runOn(ctx context.Context, conn Conn, maxBytes int) erro
 	if !c.wantsRows {
 		res, err := conn.ExecContext(ctx, c.text, c.args...)
 		if err == nil {
-			c.result, err = readResult(res)
+			c.result, err = copyExecResult(res)
 		}
 		return err
 	}

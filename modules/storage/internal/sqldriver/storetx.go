@@ -52,7 +52,7 @@ func (s *StoreTx) End() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	err := s.fatalErr
-	if err == nil && s.hasNestedTxAfter(-1) {
+	if err == nil && s.hasNestedTxDeeperThan(-1) {
 		err = errNestedLeftOpen
 	}
 	s.fatalErr = ErrTxEnded
@@ -97,7 +97,7 @@ func (s *StoreTx) endNamedSavepoint(ctx context.Context, st statement) error {
 		case st.kind == kindRelease:
 			return s.releaseSavepoint(ctx, depth)
 		default:
-			return s.rollBackTo(ctx, depth)
+			return s.rollBackToSavepoint(ctx, depth)
 		}
 	}
 	return fmt.Errorf("the transaction has no savepoint %q", st.savepoint)
@@ -119,7 +119,7 @@ func (s *StoreTx) releaseSavepoint(ctx context.Context, depth int) error {
 	return nil
 }
 
-func (s *StoreTx) rollBackTo(ctx context.Context, depth int) error {
+func (s *StoreTx) rollBackToSavepoint(ctx context.Context, depth int) error {
 	// If the rollback fails, fail the whole transaction, because callers often ignore the error of a rollback.
 	if s.fatalErr = s.execSavepointCommand(ctx, "ROLLBACK TO", depth); s.fatalErr == nil {
 		s.savepoints[depth].undo()
@@ -133,8 +133,8 @@ func (s *StoreTx) execSavepointCommand(ctx context.Context, verb string, depth i
 	return err
 }
 
-// hasNestedTxAfter reports whether a nested transaction is open that is deeper than the savepoint at depth.
-func (s *StoreTx) hasNestedTxAfter(depth int) bool {
+// hasNestedTxDeeperThan reports whether a nested transaction is open that is deeper than the savepoint at depth.
+func (s *StoreTx) hasNestedTxDeeperThan(depth int) bool {
 	return slices.ContainsFunc(s.savepoints[depth+1:], func(p *savepoint) bool { return p.isNestedTx })
 }
 
@@ -160,7 +160,7 @@ func (n *nestedTx) Rollback() error { return n.end(false) }
 func (n *nestedTx) end(commit bool) error {
 	return n.withConn(n.ctx, func(ctx context.Context) (err error) {
 		depth := slices.Index(n.savepoints, n.savepoint)
-		if n.hasNestedTxAfter(depth) {
+		if n.hasNestedTxDeeperThan(depth) {
 			n.fatalErr = errNestedOverlap
 			return n.fatalErr
 		}
@@ -169,13 +169,13 @@ func (n *nestedTx) end(commit bool) error {
 				return nil
 			}
 		}
-		if rollbackErr := n.rollBackTo(ctx, depth); rollbackErr != nil {
+		if rollbackErr := n.rollBackToSavepoint(ctx, depth); rollbackErr != nil {
 			return cmp.Or(err, rollbackErr)
 		}
 		return cmp.Or(err, n.releaseSavepoint(ctx, depth))
 	})
 }
 
-func (n *nestedTx) joinFromContext() (contextValue any, runInTx func(func() error) error) {
+func (n *nestedTx) shareThroughContext() (contextValue any, runInTx func(func() error) error) {
 	return contract.TransactionOf(n.ctx), func(work func() error) error { return work() }
 }

@@ -15,9 +15,9 @@ var (
 	errEndedInUse = errors.New("the transaction was rolled back: commit it after storage.InTx has returned, not inside of its function")
 )
 
-// heldTx is a top-level transaction from BeginTx. The underlying database offers transactions only for the duration of a callback. So
+// topLevelTx is a top-level transaction from BeginTx. The underlying database offers transactions only for the duration of a callback. So
 // a goroutine blocks inside such a callback, and keeps the transaction open until the caller commits or rolls back.
-type heldTx struct {
+type topLevelTx struct {
 	handle  *Handle
 	storeTx *StoreTx
 	// contextValue is the value to put into a context, so that statements with that context join this transaction. It is nil for a
@@ -42,17 +42,17 @@ type heldTx struct {
 
 // begin starts a top-level transaction, for a caller whose context carries none.
 func (h *Handle) begin(ctx context.Context, readOnly bool) (transaction, error) {
-	begin := func() (*heldTx, error) { return h.beginHeldTx(ctx, readOnly) }
+	begin := func() (*topLevelTx, error) { return h.beginTopLevelTx(ctx, readOnly) }
 	t, err := begin()
 	if h.isPostgres {
-		return &replayingTx{heldTx: t, begin: begin, ctx: ctx}, err
+		return &replayingTx{topLevelTx: t, begin: begin, ctx: ctx}, err
 	}
 	return t, err
 }
 
-// beginHeldTx starts a goroutine that begins a transaction and holds it open. It returns once the transaction has begun.
-func (h *Handle) beginHeldTx(ctx context.Context, readOnly bool) (*heldTx, error) {
-	t := &heldTx{handle: h, released: make(chan struct{}), done: make(chan struct{})}
+// beginTopLevelTx starts a goroutine that begins a transaction and holds it open. It returns once the transaction has begun.
+func (h *Handle) beginTopLevelTx(ctx context.Context, readOnly bool) (*topLevelTx, error) {
+	t := &topLevelTx{handle: h, released: make(chan struct{}), done: make(chan struct{})}
 	begun := make(chan struct{})
 	keepOpen := func(storeTx *StoreTx) error {
 		t.storeTx, t.lastUsedAt = storeTx, time.Now()
@@ -90,7 +90,7 @@ func (h *Handle) beginHeldTx(ctx context.Context, readOnly bool) (*heldTx, error
 // waitForEnd blocks until a commit or rollback was requested and the transaction is no longer in use. It returns nil for a commit, and
 // otherwise the reason for the rollback. It requests a rollback itself if the transaction stays idle for too long, or the handle
 // stops.
-func (t *heldTx) waitForEnd(ctx context.Context) error {
+func (t *topLevelTx) waitForEnd(ctx context.Context) error {
 	h := t.handle
 	timer := time.NewTimer(h.Timeouts.Idle)
 	defer timer.Stop()
@@ -111,7 +111,7 @@ func (t *heldTx) waitForEnd(ctx context.Context) error {
 	}
 }
 
-func (t *heldTx) idleTime() time.Duration {
+func (t *topLevelTx) idleTime() time.Duration {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.users > 0 {
@@ -122,7 +122,7 @@ func (t *heldTx) idleTime() time.Duration {
 
 // requestEnd requests the end of the transaction: a commit if endErr is nil, and otherwise a rollback. Only the first call has an
 // effect. inUse is true if a statement or callback is still using the transaction. A requested commit then becomes a rollback.
-func (t *heldTx) requestEnd(endErr error) (inUse bool) {
+func (t *topLevelTx) requestEnd(endErr error) (inUse bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if !t.ending {
@@ -136,7 +136,7 @@ func (t *heldTx) requestEnd(endErr error) (inUse bool) {
 }
 
 // runInTx calls work, and keeps the transaction open until work returns.
-func (t *heldTx) runInTx(work func() error) error {
+func (t *topLevelTx) runInTx(work func() error) error {
 	t.mu.Lock()
 	if t.ending {
 		defer t.mu.Unlock()
@@ -154,15 +154,15 @@ func (t *heldTx) runInTx(work func() error) error {
 	return t.handle.store.TranslateError(work())
 }
 
-func (t *heldTx) execute(ctx context.Context, c *statementCall) error {
+func (t *topLevelTx) execute(ctx context.Context, c *statementCall) error {
 	return t.runInTx(func() error { return t.storeTx.execute(ctx, c) })
 }
 
-func (t *heldTx) joinFromContext() (contextValue any, runInTx func(func() error) error) {
+func (t *topLevelTx) shareThroughContext() (contextValue any, runInTx func(func() error) error) {
 	return t.contextValue, t.runInTx
 }
 
-func (t *heldTx) Commit() error {
+func (t *topLevelTx) Commit() error {
 	if inUse := t.requestEnd(nil); inUse {
 		return t.endErr
 	}
@@ -171,13 +171,13 @@ func (t *heldTx) Commit() error {
 }
 
 // Rollback never fails: even if the database cannot be reached, an uncommitted transaction ends with its connection.
-func (t *heldTx) Rollback() error {
+func (t *topLevelTx) Rollback() error {
 	t.abort(errRolledBack)
 	return nil
 }
 
 // abort rolls the transaction back. Later uses fail with cause.
-func (t *heldTx) abort(cause error) {
+func (t *topLevelTx) abort(cause error) {
 	if inUse := t.requestEnd(cause); !inUse { // otherwise the caller may be that user, and waiting would deadlock
 		<-t.done
 	}

@@ -8,9 +8,8 @@ import (
 	"github.com/jackc/pgx/v5"
 )
 
-// Role describes how a session's transactions run: their server settings, isolation level and read-only mode. It is not a PostgreSQL
-// role.
-type Role struct {
+// SessionConfig describes how a session's transactions run: their server settings, isolation level and read-only mode.
+type SessionConfig struct {
 	Settings
 	// ReadOnly makes the server reject writes. ReadCommitted selects READ COMMITTED instead of SERIALIZABLE.
 	ReadOnly, ReadCommitted bool
@@ -18,9 +17,9 @@ type Role struct {
 	UTC bool
 }
 
-// isModuleWrite reports whether r is the configuration for a module's ordinary write transactions, which are SERIALIZABLE. Such writes
+// isSerializableWrite reports whether r is the configuration for a module's ordinary write transactions, which are SERIALIZABLE. Such writes
 // may wait a long time for a lock or for the synchronous standby.
-func (r *Role) isModuleWrite() bool { return !r.ReadOnly && !r.ReadCommitted }
+func (r *SessionConfig) isSerializableWrite() bool { return !r.ReadOnly && !r.ReadCommitted }
 
 // Settings are the PostgreSQL settings that a session applies to each connection that it borrows.
 type Settings struct {
@@ -41,14 +40,14 @@ type Settings struct {
 // would spend 100 ms compiling it.
 //
 // It also enables warnings, because the server uses only a warning to report that the standby has not confirmed a commit.
-var applySettings = builtInStatement(`SELECT set_config('search_path', $2, $1), set_config('application_name', $3, $1),
+var applySettings = newInternalStatement(`SELECT set_config('search_path', $2, $1), set_config('application_name', $3, $1),
 	set_config('statement_timeout', $4, $1), set_config('lock_timeout', $5, $1), set_config('idle_in_transaction_session_timeout', $6, $1),
 	set_config('enable_seqscan', $7, $1), set_config('synchronous_commit', $8, $1), set_config('jit', 'off', $1),
 	set_config('client_min_messages', 'warning', $1), set_config('default_transaction_isolation', 'read committed', $1)`)
 
-// newApplyStep returns the statement, ready to send, that applies the settings to c. If txOnly is true, they last only until the
+// newSetConfigStep returns the statement, ready to send, that applies the settings to c. If txOnly is true, they last only until the
 // transaction ends.
-func (s *Settings) newApplyStep(c *conn, txOnly bool) *pipelineStep {
+func (s *Settings) newSetConfigStep(c *conn, txOnly bool) *pipelineStep {
 	path := c.searchPath
 	if s.OnlySchema {
 		path = ""
@@ -66,21 +65,21 @@ func (s *Settings) newApplyStep(c *conn, txOnly bool) *pipelineStep {
 	}}
 }
 
-// newSessionDefaultsStep returns the statement, ready to send, that makes r's isolation level and read-only mode the defaults of the server
+// newTxDefaultsStep returns the statement, ready to send, that makes r's isolation level and read-only mode the defaults of the server
 // session.
-func (r *Role) newSessionDefaultsStep() *pipelineStep {
-	return unpreparedStep("SET SESSION CHARACTERISTICS AS TRANSACTION" + strings.TrimPrefix(beginStatement(r.ReadOnly, r.ReadCommitted).text, "BEGIN"))
+func (r *SessionConfig) newTxDefaultsStep() *pipelineStep {
+	return newUnpreparedStep("SET SESSION CHARACTERISTICS AS TRANSACTION" + strings.TrimPrefix(beginStatement(r.ReadOnly, r.ReadCommitted).text, "BEGIN"))
 }
 
 // These statements begin and end transactions. None specifies READ WRITE, which would override an operator who has made the server
 // read-only.
 var (
-	beginSerializable          = builtInStatement("BEGIN ISOLATION LEVEL SERIALIZABLE")
-	beginSerializableReadOnly  = builtInStatement("BEGIN ISOLATION LEVEL SERIALIZABLE READ ONLY")
-	beginReadCommitted         = builtInStatement("BEGIN ISOLATION LEVEL READ COMMITTED")
-	beginReadCommittedReadOnly = builtInStatement("BEGIN ISOLATION LEVEL READ COMMITTED READ ONLY")
-	commitCommand              = builtInStatement("COMMIT")
-	rollbackCommand            = builtInStatement("ROLLBACK")
+	beginSerializable          = newInternalStatement("BEGIN ISOLATION LEVEL SERIALIZABLE")
+	beginSerializableReadOnly  = newInternalStatement("BEGIN ISOLATION LEVEL SERIALIZABLE READ ONLY")
+	beginReadCommitted         = newInternalStatement("BEGIN ISOLATION LEVEL READ COMMITTED")
+	beginReadCommittedReadOnly = newInternalStatement("BEGIN ISOLATION LEVEL READ COMMITTED READ ONLY")
+	commitCommand              = newInternalStatement("COMMIT")
+	rollbackCommand            = newInternalStatement("ROLLBACK")
 )
 
 func beginStatement(readOnly, readCommitted bool) *statement {
