@@ -129,6 +129,8 @@ func (s *Scheduler) runWhileClaimed(ctx context.Context, e *parsedSchedule, sent
 // made on another node.
 func (s *Scheduler) renewClaim(ctx context.Context, e *parsedSchedule, acceptsRuns bool) error {
 	runRequested := false
+	// This write frees no disk space. storage.Freeing is used for its other effects: the write runs at READ COMMITTED on PostgreSQL,
+	// and it is allowed on a full disk.
 	err := s.queries.Write(storage.Freeing(ctx), func(ctx context.Context, q storage.DBTX) (err error) {
 		if err = s.renewClaimInTx(ctx, q, e); err == nil && acceptsRuns {
 			runRequested, err = execChangesRow(ctx, q, takeRunRequestSQL, e.Name)
@@ -165,6 +167,8 @@ func (s *Scheduler) renewClaimInTx(ctx context.Context, q storage.DBTX, e *parse
 
 // execInTransaction runs a statement in its own transaction, and reports whether it changed a row.
 func (s *Scheduler) execInTransaction(ctx context.Context, statement string, args ...any) (changed bool, err error) {
+	// This write frees no disk space. storage.Freeing is used for its other effects: the write runs at READ COMMITTED on PostgreSQL,
+	// and it is allowed on a full disk.
 	err = s.queries.Write(storage.Freeing(ctx), func(ctx context.Context, q storage.DBTX) (err error) {
 		changed, err = execChangesRow(ctx, q, statement, args...)
 		return err
