@@ -4,8 +4,8 @@
 //
 // [Server] (server.go) accepts connections through a limitListener (listener.go). Each connection begins as a conn (conn.go,
 // http1.go), which serves HTTP/1.1; a bodyFramingScanner (framing.go) protects it against request smuggling. A connection that opens
-// with the HTTP/2 preface becomes an http2Conn (http2.go) over an http2Transport (http2transport.go), and each of its requests is a
-// stream (stream.go).
+// with the HTTP/2 preface becomes an http2Conn (http2.go) over an http2Transport (http2transport.go), and each of its requests gets
+// an http2ResponseWriter (stream.go).
 //
 // With either protocol, a request has an [Exchange] (exchange.go), which holds the time that the client has left to send the body and
 // to read the response.
