@@ -101,8 +101,8 @@ func (a *Admin) Disks() []DiskState {
 	return out
 }
 
-// ClockJump returns the recent jump of this node's wall clock that [Clock] has not accepted yet. It returns the zero value if there is
-// no such jump.
+// ClockJump returns the current sudden change of this node's wall clock, or the zero value if there is none. A change is reported for
+// an hour, after which [Clock] accepts the new time as correct.
 func (a *Admin) ClockJump() ClockJump {
 	if len(a.outboxes) == 0 {
 		return ClockJump{}
@@ -252,7 +252,8 @@ func (a *Admin) unknownSubscriberError(name string) error {
 // MaxTimersCounted is the number at which TimerCounts stops counting, so that it stays cheap with a million timers.
 const MaxTimersCounted = 10_000
 
-// TimerCount says how many timers a module has, and when the earliest is due. The count, Waiting, stops at MaxTimersCounted.
+// TimerCount says how many timers a module has, and when the earliest is due. The field Waiting has the number of timers, but at most
+// MaxTimersCounted.
 type TimerCount struct {
 	Module  string
 	Waiting int
@@ -376,7 +377,7 @@ func (a *Admin) readEventsAfter(ctx context.Context, after map[string]string, li
 	return out, nil
 }
 
-// emptyLogCursor stands in a cursor for a module whose event log was empty. It sorts below every event id.
+// emptyLogCursor is the read position that Admin.Tail reports for a module whose event log is empty. It sorts below every event id.
 const emptyLogCursor = "0"
 
 // parseCursor converts a cursor of Tail into the id of the last event read from each module. A cursor has the form "order=<event

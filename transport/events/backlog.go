@@ -33,8 +33,9 @@ type backlogCounter struct {
 	open atomic.Int64
 	// counted is the backlog as it was last counted in the database. It is nil before the first count.
 	counted atomic.Pointer[[]Backlog]
-	// arrived counts the deliveries that this node has created for messages from external systems. arrivedAtCount is the value of
-	// arrived when the last count of the backlog began.
+	// arrived counts the deliveries that this node has created for messages from external systems. arrivedAtCount is a copy of that
+	// counter, taken when the backlog was last counted in the database. The difference shows how many deliveries that count may have
+	// missed.
 	arrived, arrivedAtCount atomic.Int64
 }
 

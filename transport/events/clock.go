@@ -44,7 +44,7 @@ type Clock struct {
 type ClockJump struct {
 	// By is how far the clock is ahead of the expected time. It is negative if the clock is behind, and zero if it has not jumped.
 	By time.Duration `json:"by"`
-	// Since is when the jump was noticed, according to the clock as it ran before the jump.
+	// Since is when the jump was noticed. It is the time that the wall clock would have shown without the jump.
 	Since time.Time `json:"since,omitzero"`
 }
 
@@ -54,8 +54,8 @@ func NewClock(log *slog.Logger) *Clock {
 	return &Clock{log: log, wall: time.Now, uptime: uptime, trustedWall: now.Round(0), trustedAt: now, trustedUptime: uptime()}
 }
 
-// Jump returns the recent jump of the wall clock that the Clock has not accepted yet. It returns the zero value if there is no such
-// jump.
+// Jump returns the current sudden change of the wall clock, or the zero value if there is none. A change is reported for an hour,
+// after which the Clock accepts the new time as correct.
 func (c *Clock) Jump() ClockJump {
 	c.now()
 	c.mu.Lock()
@@ -96,8 +96,9 @@ func (c *Clock) now() time.Time {
 	return expected
 }
 
-// dueTime returns the due time to store for a timer that is requested for the time at. Normally that is at itself. If at has passed
-// only because the wall clock has just jumped ahead, dueTime returns c.now(), so that the timer still fires at once.
+// dueTime returns the due time to store for a new timer. Normally that is the requested time, at. The exception is a time that has
+// passed only because the wall clock has just jumped ahead. The caller expects such a timer to fire at once, so dueTime returns
+// c.now(), which ignores the jump.
 func (c *Clock) dueTime(at time.Time) time.Time {
 	if now := c.now(); at.After(now) && !at.After(c.wall()) {
 		return now

@@ -24,17 +24,17 @@ type ConsumerParams struct {
 	// declared subscriber.
 	Declared      []contract.Subscriber
 	Subscriptions []Subscription
-	// Ports gives access to the module's database. If Ports is nil, the field Inbox is used instead; its value should implement all of
-	// [Store].
+	// Ports gives access to the module's database, with one interface for each concern. If Ports is nil, the consumer uses the field
+	// Inbox instead. That value should implement the whole interface [Store].
 	Ports *Ports
 	Inbox Inbox
 	// Middleware wraps the handling of each event. The first one is the outermost.
 	Middleware []message.HandlerMiddleware
 	// Source delivers the module's messages. The consumer subscribes with each subscriber's name as the watermill topic.
 	//
-	// Source should be a *Local or embed one, because only a Local also forwards [Publisher]'s Since and Ask requests. With another
-	// source, a new subscriber misses the events published during a rolling upgrade, and no subscriber is repaired after a restore
-	// from a backup.
+	// Source should be a *[Local] or embed a *Local, because only that type lets publishers query a subscriber. Two features depend on
+	// such queries. A new subscriber gets the events that were published during a rolling upgrade, and subscribers are repaired after
+	// a restore from a backup.
 	Source   message.Subscriber
 	Settings Settings
 	Log      *slog.Logger

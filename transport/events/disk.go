@@ -27,8 +27,8 @@ var errDiskTimeout = errors.New("the disk did not report its free space")
 // DiskState is the result of the last check of the disk that holds a module's store.
 type DiskState struct {
 	Module string `json:"module"`
-	// Low is true while the module refuses to publish events because the disk is almost full. The condition began at Since, and ends
-	// when Need bytes are free.
+	// Low is true while the module refuses to publish events because the disk is almost full. The field Since says when that began. It
+	// ends when the free space reaches the number of bytes in the field Need.
 	Low   bool      `json:"low"`
 	Since time.Time `json:"since,omitzero"`
 	// Free, Reusable, MinFree and Need are in bytes:
@@ -43,7 +43,7 @@ type DiskState struct {
 	Need     int64 `json:"need_bytes"`
 	// Looked is the time of the last check of the free space. It is zero before the first check.
 	Looked time.Time `json:"looked,omitzero"`
-	// SilentSince is set if the check of the free space has been hanging for seconds, and is the time when that check began. Writes to
+	// SilentSince is the start of a check of the free space that has been hanging for seconds. It is zero if no check hangs. Writes to
 	// such a disk are likely to hang too.
 	SilentSince time.Time `json:"silent_since,omitzero"`
 	// Elsewhere is true if the module's data is on PostgreSQL, whose disk this node cannot see.
@@ -64,7 +64,7 @@ type diskMonitor struct {
 	// last is the result of the latest check, and is never nil. Its times include the monotonic clock's reading, so setting the wall
 	// clock back does not delay the next check.
 	last atomic.Pointer[DiskState]
-	// checkingSince is the start of the running check, or nil.
+	// checkingSince is when the current check of the free space began. It is nil if no check is running.
 	checkingSince atomic.Pointer[time.Time]
 }
 

@@ -24,18 +24,18 @@ type Arrival struct {
 	// dead letters with this reason.
 	Reason string
 	// Subscribers and New are outputs. [Outbox.Receive] sets Subscribers to the subscribers of the event's topic. The event log sets
-	// New if the message is not a duplicate.
+	// New to true if the message is not a duplicate.
 	Subscribers []string
 	New         bool
 }
 
 // ArrivalLog is the part of a module's event log that stores messages from external systems.
 type ArrivalLog interface {
-	// Receive stores the messages that are not duplicates as events, in order and in one transaction. It also writes a receipt for
-	// each message, by which it recognizes later duplicates.
+	// Receive stores messages as events, in order and in one transaction, and skips duplicates. It records each message, so that it
+	// can recognize later duplicates.
 	//
-	// After the commit it calls committed for each new message, with the deliveries that are not parked. On PostgreSQL these
-	// deliveries have no ID.
+	// After the commit it calls committed for each new message, with the message's deliveries except for dead letters. On PostgreSQL
+	// these deliveries have no ID.
 	Receive(ctx context.Context, batch []*Arrival, committed func(*Arrival, []Delivery)) error
 	// ForgetReceipts deletes old receipts, the records by which duplicate messages are recognized. It deletes up to limit receipts
 	// that are older than before, and returns their number.
@@ -68,7 +68,7 @@ func (o *Outbox) Receive(ctx context.Context, log ArrivalLog, batch []*Arrival) 
 	})
 }
 
-// InletCapacity returns how many more messages from external systems the outbox can accept now. share is the fraction of
+// InletCapacity returns how many more messages from external systems the outbox can accept now. backlogFraction is the fraction of
 // Settings.MaxBacklog that may be filled, such as 0.5. If there is no capacity left, InletCapacity fails with Unavailable
 // "event_backlog_full".
 func (o *Outbox) InletCapacity(ctx context.Context, backlogFraction float64) (int, error) {
@@ -85,8 +85,8 @@ func (o *Outbox) InletCapacity(ctx context.Context, backlogFraction float64) (in
 	return 0, backlogFullError("the inlets of module %s wait: %d or more of its deliveries are waiting (%.0f %% of delivery.max_backlog)", o.module, limit, 100*backlogFraction)
 }
 
-// ReadsInlet reports whether this node is the one chosen to read an inlet, an external source of messages. For some seconds after a
-// node with that inlet has started, died or was frozen, no node may be chosen, or two.
+// ReadsInlet reports whether this node is the one chosen to read an inlet, an external source of messages. The choice takes some
+// seconds to settle when a node with that inlet starts, dies or freezes. In that time, no node or two nodes may be chosen.
 func (o *Outbox) ReadsInlet(inlet string) bool { return o.relay.ReadsInlet(inlet) }
 
 // CleanUpArrivals periodically deletes the old records by which [Outbox.Receive] recognizes duplicates, until ctx ends. The records
@@ -95,8 +95,8 @@ func (o *Outbox) CleanUpArrivals(ctx context.Context, log ArrivalLog) {
 	o.cleanUpAsLeader(ctx, "receipts of inlets", o.settings.Keep+model.ReceiptGrace, log.ForgetReceipts)
 }
 
-// badMessageError returns a permanent error if a payload is not JSON but an invalid external message that was stored as text. The
-// first line of such a payload says why the message is invalid.
+// badMessageError returns a permanent error if a payload stands for an invalid message from an external system. Such a payload is text
+// instead of JSON. Its first line says why the message is invalid.
 func badMessageError(data []byte) error {
 	text, bad := bytes.CutPrefix(data, []byte("bad message: "))
 	if !bad {

@@ -101,7 +101,7 @@ func lazyHistogram(family *prometheus.HistogramVec, subscriber string) func() pr
 	return sync.OnceValue(func() prometheus.Observer { return family.WithLabelValues(subscriber) })
 }
 
-// addOutbox reports an outbox in the gauges. It replaces an earlier outbox of the same module.
+// addOutbox makes the gauges report the state of an outbox. The outbox replaces an earlier outbox of the same module.
 func (m *Metrics) addOutbox(o *Outbox) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -173,7 +173,8 @@ func boolToFloat(yes bool) float64 {
 	return 0
 }
 
-// consumerMetrics implements consumer.Metrics. It is a type of its own, so that Metrics does not export these methods.
+// consumerMetrics has the methods through which a consumer updates the node's metrics. It is a separate type, so that these methods
+// are not part of the public type Metrics.
 type consumerMetrics struct{ *Metrics }
 
 func (m consumerMetrics) HandlingTime(subscriber string) func() prometheus.Observer {

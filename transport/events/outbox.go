@@ -59,17 +59,17 @@ type OutboxParams struct {
 	// including modules that run on other nodes.
 	Topics      []contract.AnyTopic
 	Subscribers []contract.Subscriber
-	// Ports gives access to the module's database. If Ports is nil, the field Store is used instead; its value should implement all of
-	// the interface [Store].
+	// Ports gives access to the module's database, with one interface for each concern. If Ports is nil, the outbox uses the field
+	// Store instead. That value should implement the whole interface [Store].
 	Ports *Ports
 	Store Log
-	// Publisher sends messages to subscribers. The relay passes the subscriber's name as the watermill topic. The value should
-	// implement all of the interface [Publisher].
+	// Publisher sends messages to subscribers. The relay passes the subscriber's name as the watermill topic. For all features, the
+	// value must also implement this package's larger interface [Publisher].
 	Publisher message.Publisher
 	Settings  Settings
 	// Free returns the free bytes of the disk that holds the store.
 	Free func() (int64, error)
-	// Reusable returns the free bytes inside the store's own file. It may be nil.
+	// Reusable returns how many bytes inside the database file are unused, and can take new data. It may be nil.
 	Reusable func() int64
 	Log      *slog.Logger
 	Metrics  *Metrics
@@ -78,7 +78,7 @@ type OutboxParams struct {
 	// Release is the program's version, which is added to the metadata of each message. It may be empty.
 	Release string
 	// Boot is a unique id of this start of the node, and must not contain a comma. If it is empty, the outbox creates an id. Pass the
-	// same id to all outboxes of a node: modules on PostgreSQL then all choose the same node to deliver to a given subscriber.
+	// same id to all outboxes of a node. On PostgreSQL, all modules then choose the same node to deliver to a given subscriber.
 	Boot string
 	// Watched maps a topic to a function that is called with each event of that topic after the commit. The function must not block.
 	Watched map[string]func(*Event)
@@ -301,8 +301,9 @@ func (o *Outbox) checkCapacity() error {
 	return o.disk.errorIfLow()
 }
 
-// SetStateProvider sets the function that returns the module's current state. After a restore from a backup, the outbox sends that
-// state to subscribers that had handled events which are now lost. Call it before Start.
+// SetStateProvider sets the function that returns the module's current state. A restore from a backup may lose events that subscribers
+// have already handled. The outbox then repairs these subscribers by sending them the current state. Call SetStateProvider before
+// Start.
 func (o *Outbox) SetStateProvider(p StateProvider) { o.relay.SetStateProvider(p) }
 
 // Start starts the relay, the timers and the other background work. An outbox is started only once: a module that restarts gets a new
@@ -351,8 +352,8 @@ func (o *Outbox) cleanUpEvents(ctx context.Context) {
 	o.cleanUpAsLeader(ctx, "events", o.settings.Keep, o.store.Log.Forget)
 }
 
-// cleanUpAsLeader periodically deletes rows that are older than keep, until ctx ends. It skips a round if this node is not the
-// module's leader.
+// cleanUpAsLeader periodically deletes rows that are older than retention, until ctx ends. Only one node of the module, its leader,
+// deletes rows; the other nodes skip each round.
 func (o *Outbox) cleanUpAsLeader(ctx context.Context, rowKind string, retention time.Duration, remove model.RemoveFunc) {
 	model.CleanUp(ctx, o.clock.now, o.log, rowKind, retention, func(ctx context.Context, before time.Time, limit int) (int, error) {
 		if !o.IsLeader() {
@@ -366,7 +367,7 @@ func (o *Outbox) cleanUpAsLeader(ctx context.Context, rowKind string, retention 
 // nothing to wait for. Publish keeps working. Call Resume to continue, even if Hold has failed.
 func (o *Outbox) Hold(ctx context.Context) error { return o.relay.Hold(ctx) }
 
-// Resume undoes Hold, and sends the waiting deliveries at once.
+// Resume continues the delivery of events after [Outbox.Hold] has paused it. The waiting deliveries are sent at once.
 func (o *Outbox) Resume() { o.relay.Resume() }
 
 // SetDraining(true) pauses the delivery of events from this node, and SetDraining(false) resumes it at once. It may be called before
@@ -434,8 +435,8 @@ func (o *Outbox) Replay(ctx context.Context, subscriber, replayID string, f Filt
 	return n, o.recountAfterCommand(ctx, "replay", err)
 }
 
-// recountAfterCommand finishes an operator's command. If the command has failed, it wraps err. Otherwise it counts
-// the backlog again.
+// recountAfterCommand counts the backlog again after an operator's command has changed deliveries. err is the command's result. If err
+// is not nil, recountAfterCommand only wraps and returns it.
 func (o *Outbox) recountAfterCommand(ctx context.Context, command string, err error) error {
 	if err != nil {
 		return fmt.Errorf("%s events of %s: %w", command, o.module, err)

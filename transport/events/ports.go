@@ -23,15 +23,17 @@ type (
 	// Settings configure retries, timeouts, retention and limits of event delivery.
 	Settings = model.Settings
 
-	// Ports groups the interfaces through which an Outbox and a Consumer use a module's database.
+	// Ports groups the interfaces through which an Outbox and a Consumer use a module's database, with one interface for each concern.
 	Ports = model.Ports
 	// Store is everything that an Outbox and a Consumer need of a module's database.
 	Store = model.Store
-	// Log stores a module's published events and their deliveries. It is the minimum that an Outbox needs of a [Store].
+	// Log stores a module's published events and their deliveries. An Outbox works with only a Log, but needs a whole [Store] for all
+	// features.
 	Log = model.Log
 	// LogAdmin is the part of a Log that serves an operator's commands.
 	LogAdmin = model.LogAdmin
-	// Inbox records which events a module has handled. It is the minimum that a Consumer needs of a [Store].
+	// Inbox records which events a module has handled. A Consumer works with only an Inbox, but needs a whole [Store] for all
+	// features.
 	Inbox = model.Inbox
 	// Outcome is the result of a delivery, as the log saves it.
 	Outcome = model.Outcome
@@ -49,10 +51,11 @@ type (
 	Timer = model.Timer
 	// Gap is a range of event ids in which the log has no events.
 	Gap = model.Gap
-	// Heartbeat is what a node reads from an event log on PostgreSQL each time it renews its lease.
+	// Heartbeat is the current state of an event log on PostgreSQL. Each node that delivers from the log holds a lease there, and
+	// reads this state at each renewal.
 	Heartbeat = model.Heartbeat
-	// Revision is a version of an event log on PostgreSQL. It changes after a restore or an operator's command, when deliveries in
-	// memory may be stale.
+	// Revision is a version number of an event log on PostgreSQL. It changes after a restore from a backup, and after an operator's
+	// command. A relay then knows that the deliveries in its memory may be stale.
 	Revision = model.Revision
 	// Poll is a query for unfinished deliveries in an event log on PostgreSQL.
 	Poll = model.Poll
@@ -76,7 +79,7 @@ type (
 
 	// RelayState says whether a subscriber receives a module's events, and if not, why.
 	RelayState = relay.RelayState
-	// Traffic counts the events that one module has delivered to one subscriber, and those that wait.
+	// Traffic counts the delivered and the waiting events from one module to one subscriber.
 	Traffic = relay.Traffic
 )
 
@@ -96,7 +99,8 @@ func States() []State { return []State{Waiting, Retrying, Parked, Delivered} }
 // cannot change, because each stored delivery has its shard number.
 const Shards = model.Shards
 
-// ShardOf returns the shard of a key.
+// ShardOf returns the partition (shard) to which an event key is hashed. On PostgreSQL, nodes divide the deliveries among themselves
+// by shard.
 func ShardOf(key string) int64 {
 	h := fnv.New32a()
 	_, _ = h.Write([]byte(key)) // never fails
@@ -155,14 +159,14 @@ var (
 	ErrFirstRelease = bus.ErrFirstRelease
 )
 
-// NewLocal returns a Local without subscriptions.
+// NewLocal returns an in-process message bus that has no subscriptions yet.
 func NewLocal() *Local { return bus.NewLocal() }
 
 // NewDirect returns a publisher that reaches subscribers in this process through local, and subscribers on other nodes through t. t
 // may be nil.
 //
-// If t is not an InstanceTransport, long-running handlers (jobs) are not balanced across instances. If t is not a FirstTransport,
-// events for a node of release 0.1 wait until that node is upgraded.
+// Two features need optional interfaces of t. Without [InstanceTransport], long-running handlers are not balanced across instances.
+// Without [FirstTransport], events for a node of release 0.1 wait until that node is upgraded.
 func NewDirect(local *Local, t Transport) *Direct {
 	full, isFull := t.(bus.FullTransport)
 	if t != nil && !isFull {

@@ -65,11 +65,12 @@ func Subscribe(s contract.Subscriber, handlers ...Handler) Subscription {
 	return sub
 }
 
-// Forget lets holon correct a subscriber's data after its module, or the module that it subscribes to, was restored from a backup. forget
-// must delete all that the subscriber keeps about the keys. The subscriber then gets the current state of each key that still exists.
-// forget uses transactions of its own, and may be called again for the same keys.
+// Forget returns a handler that lets holon repair a subscriber after a restore from a backup. The restored module may be the
+// subscriber's or the publisher's.
 //
-// The subscriber must be Replayable, and all its topics must be of one module.
+// forget must delete all data that the subscriber keeps about the keys. The subscriber then gets the current state of each key that
+// still exists. forget uses transactions of its own, and may be called again for the same keys. The subscriber must be declared
+// Replayable, and all its topics must belong to one module.
 func Forget(forget func(ctx context.Context, keys []string) error) Handler {
 	return Handler{consumer.Handler{Forget: forget}}
 }

@@ -15,7 +15,8 @@ import (
 const (
 	// timerBatchSize limits how many timers fire in one transaction, because the transaction blocks the module's other writes.
 	timerBatchSize = 256
-	// maxTimerSleep is the longest pause between two checks for due timers. It exists because setting the clock wakes no goroutine.
+	// maxTimerSleep is the longest pause between two checks for due timers. A change of the wall clock can make a timer due without
+	// waking the sleeping loop, so the loop must check regularly.
 	maxTimerSleep = time.Minute
 	// timerRetryDelay is the pause after timers could not fire.
 	timerRetryDelay = time.Second
@@ -26,14 +27,15 @@ type timerRunner struct {
 	store model.TimerStore
 	clock *Clock
 	log   *slog.Logger
-	// Timers fire only on the module's leader node (isLeader), and only while the outbox accepts new events (admit returns nil).
+	// isLeader reports whether this node is the one that fires the module's timers. admit returns an error while the outbox refuses
+	// new events, and timers then wait.
 	isLeader func() bool
 	admit    func() error
 	// fire publishes the event of a timer, in the transaction that deletes the timer.
 	fire func(context.Context, Timer) error
-	// changed wakes the loop in run when a timer may be due earlier than the loop expects.
+	// changed wakes the timer loop when a timer may be due before the loop's next check.
 	changed chan struct{}
-	// nextCheck is when the loop in run will next check for due timers, in Unix microseconds.
+	// nextCheck is when the timer loop will next check for due timers, in Unix microseconds.
 	nextCheck atomic.Int64
 }
 
@@ -88,8 +90,8 @@ func (r *timerRunner) wakeIfEarlier(due time.Time) {
 	}
 }
 
-// wakeIfSoon wakes the timer loop if a timer is due within two heartbeat intervals. The relay calls it for timers that another node
-// may have set.
+// wakeIfSoon wakes the timer loop if a timer is due within two seconds (twice relay.HeartbeatInterval). The relay calls it for timers
+// that another node may have set.
 func (r *timerRunner) wakeIfSoon(due time.Time) {
 	if due.Sub(r.clock.now()) < 2*relay.HeartbeatInterval {
 		wake.Notify(r.changed)

@@ -46,11 +46,12 @@ func Missed(fn func(ctx context.Context)) Watcher {
 	}}
 }
 
-// Topic describes the topic that is watched. Its name is empty for a watcher from [Missed].
+// Topic describes the topic that is watched. Its name is empty if [Missed] has created the watcher, because such a watcher has no
+// topic.
 func (w Watcher) Topic() contract.TopicInfo { return w.topic }
 
-// Call calls the watcher's function. Modules do not need it. It fails for an event that it cannot decode. Pass nil to a watcher from
-// [Missed].
+// Call decodes an event and passes it to the watcher's function. It fails if the event cannot be decoded. Pass nil as the event if
+// [Missed] has created the watcher. Modules do not need Call.
 func (w Watcher) Call(ctx context.Context, e *Event) error {
 	if e == nil {
 		return w.call(ctx, nil)
@@ -66,7 +67,8 @@ func (w Watcher) Call(ctx context.Context, e *Event) error {
 // is ready for use.
 type Feed[E any] struct {
 	mu sync.Mutex
-	// recent is a ring buffer with event number n at n % maxFeedLag. sent is the number of the next event.
+	// recent is a ring buffer of the latest events. Events are numbered, and event n is at index n % maxFeedLag. sent is the number of
+	// the next event.
 	recent []E
 	sent   int
 	// generation counts the calls of Disconnect. A client that connected at an earlier count is disconnected.
@@ -75,7 +77,7 @@ type Feed[E any] struct {
 }
 
 const (
-	// maxFeedLag is how many events a client may be behind.
+	// maxFeedLag is how many events a client of a Feed may fall behind before it is disconnected.
 	maxFeedLag = 1024
 	// keepAliveInterval is the longest time without a write to a stream. It is shorter than the timeouts of proxies and of web.Stream.
 	keepAliveInterval = 5 * time.Second
@@ -84,7 +86,8 @@ const (
 // ErrMissed means that a client of a Feed was disconnected because it has missed events.
 var ErrMissed = errors.New("the client has missed events")
 
-// Watch returns the watchers that send the events of these topics to the feed, and disconnect its clients when events were missed.
+// Watch returns watchers that connect the feed to the given topics. They send each event to the feed. If this instance misses events,
+// they disconnect the feed's clients.
 func (f *Feed[E]) Watch(topics ...contract.Topic[E]) []Watcher {
 	watchers := []Watcher{Missed(f.Disconnect)}
 	for _, t := range topics {
@@ -183,8 +186,8 @@ func (f *Feed[E]) Serve(s Stream, view func(E) (data any, ok bool)) error {
 	}
 }
 
-// feedPosition is a client's read position in a Feed. next is the number of the next event to read, and generation is Feed.generation
-// at the time when the client connected.
+// feedPosition is a client's read position in a Feed. next is the number of the next event to read. generation is how often
+// Feed.Disconnect had been called when the client connected.
 type feedPosition struct{ next, generation int }
 
 func (f *Feed[E]) currentPosition() feedPosition {

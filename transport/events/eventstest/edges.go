@@ -32,8 +32,8 @@ const (
 	edgeSales    = edgeKeys * edgeVersions
 )
 
-// newBlockedSystem returns a running test system in which one event has been delivered, and further events are blocked at a barrier.
-// install puts the barrier into the step under test.
+// newBlockedSystem returns a running test system whose deliveries are blocked at the step under test. One event has been delivered
+// before. install must insert the barrier, which blocks its callers, into that step.
 func (s Setup) newBlockedSystem(t *testing.T, install func(sys *testSystem, h *barrier)) (sys *testSystem, h *barrier) {
 	t.Helper()
 	sys, h = newSystem(t, s), newBarrier()
@@ -49,9 +49,11 @@ func (s Setup) newBlockedSystem(t *testing.T, install func(sys *testSystem, h *b
 	return sys, h
 }
 
-// recoverFromCrash continues after a simulated crash; sys is the copy that crashed has left behind. It stops crashed, and checks that the copy
-// has handled the given number of events while the blocked deliveries are still unfinished. Then it runs the copy until all events are
-// handled.
+// recoverFromCrash checks that a system recovers from a simulated crash. crashed is the original system, which is stopped here, and
+// sys runs on a copy of its files.
+//
+// At first, sys must have handled wantHandled events, and the deliveries that b has blocked must be unfinished. Then sys runs until
+// all events are handled.
 func (sys *testSystem) recoverFromCrash(t *testing.T, crashed *testSystem, b *barrier, wantHandled int) {
 	t.Helper()
 	b.release()

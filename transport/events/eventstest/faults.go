@@ -140,7 +140,8 @@ func (p faultyPublisher) Publish(topic string, messages ...*message.Message) err
 	}
 }
 
-// barrier blocks its callers from the moment it is armed until it is released.
+// barrier lets a test stop goroutines at one point in the code. It has no effect until the test activates (arms) it. It then blocks
+// all callers until the test releases it.
 type barrier struct {
 	armed             atomic.Bool
 	reached, released chan struct{}
@@ -154,7 +155,8 @@ func newBarrier() *barrier {
 	return h
 }
 
-// block blocks if the barrier is armed, and reports whether it was.
+// block waits until the test releases the barrier, and returns true. If the test has not activated (armed) the barrier yet, block
+// returns false at once.
 func (b *barrier) block() bool {
 	if !b.armed.Load() {
 		return false

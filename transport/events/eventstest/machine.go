@@ -42,7 +42,7 @@ type stateMachine struct {
 	t      *testing.T
 	sys    *testSystem
 	faults *faultPlan
-	// versions has the latest version of each key. committed has the events that the publisher's log must contain, in order.
+	// versions has the latest version of each event key. committed lists the events that the publisher's log must contain, in order.
 	versions  map[string]int64
 	committed []sale
 	// poisoned has the test events that were made to fail so often that they may have become dead letters.

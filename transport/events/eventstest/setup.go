@@ -9,7 +9,7 @@ import (
 	"holon/transport/events"
 )
 
-// Features are the optional guarantees of a backend.
+// Features lists the optional guarantees of the message backend under test, which is a watermill publisher and subscriber.
 type Features struct {
 	// Refuses is true if a Publish to a topic without a subscriber fails. Otherwise the backend must keep the messages until a
 	// subscriber appears.
@@ -21,7 +21,8 @@ type Features struct {
 	KeyOrder bool
 }
 
-// Setup creates the backend and the stores for the tests. Both must be cleaned up when the test ends.
+// Setup has the functions that create the message backend and the databases under test. Each function must clean up what it has
+// created when the test ends.
 type Setup struct {
 	Features
 	// Pubsub creates the watermill publisher and subscriber under test.

@@ -38,9 +38,10 @@ func newTestTopic(name string) contract.Topic[sale] {
 		Key: func(s sale) string { return s.Key }, Version: func(s sale) int64 { return s.Version }}
 }
 
-// testSystem is the system under test. It has two modules: "shop" publishes events (sales), and "till" subscribes to them. For each sale,
-// till's handler publishes an event of its own (a posting) in the same transaction. A posting names the sale as its cause, so till's
-// log shows which sales were handled and how often.
+// testSystem is the system under test. It has two modules: "shop" publishes events, and "till" subscribes to them.
+//
+// For each event, till's handler publishes an event of its own in the same transaction. That second event names the first as its
+// cause. So till's event log shows which events were handled, and how often.
 type testSystem struct {
 	setup      Setup
 	settings   events.Settings
@@ -82,7 +83,8 @@ func (sys *testSystem) openStores(t *testing.T) {
 	sys.resetOutbox(t)
 }
 
-// resetOutbox replaces the publishing module's outboxes with one new outbox, which uses the current settings and wrappers.
+// resetOutbox replaces the publishing module's outboxes with one new outbox. Call it after changing the test's settings, or its
+// wrappers that inject faults.
 func (sys *testSystem) resetOutbox(t *testing.T) {
 	t.Helper()
 	sys.outboxes = nil
@@ -238,7 +240,8 @@ type testingT interface {
 	Context() context.Context
 }
 
-// handledEvents returns the subscriber's log, which has one event for each event that it has handled. sales returns the publisher's log.
+// handledEvents returns the subscriber's event log, which has one event for each event that the subscriber has handled.
+// publishedEvents returns the publisher's event log.
 func (sys *testSystem) handledEvents(t testingT) []events.Event   { return readLog(t, sys.till) }
 func (sys *testSystem) publishedEvents(t testingT) []events.Event { return readLog(t, sys.shop) }
 
@@ -333,8 +336,8 @@ func (sys *testSystem) awaitHandledCount(t *testing.T, count int) {
 	require.Eventually(t, func() bool { return len(sys.handledEvents(t)) == count }, waitTimeout, time.Millisecond)
 }
 
-// lockedStore is a store whose writes hold a lock for reading. A test that holds the lock exclusively can copy the files while nothing is
-// written.
+// lockedStore wraps a store so that a test can copy its files consistently. Each write holds a read lock. The test takes the write
+// lock while it copies the files.
 type lockedStore struct {
 	Store
 	writeLock *sync.RWMutex

@@ -47,12 +47,13 @@ type (
 		// Reconcile is the subscriber's response to the request in batchRequest.Reconcile.
 		Reconcile *model.ReconcileResponse `cbor:"3,keyasint,omitempty"`
 	}
-	// messageResult is the result of one message. An empty Verdict means that the message was acknowledged.
+	// messageResult is the subscriber's response to one message. Its field Verdict names the kind of failure, and is empty if the
+	// message was acknowledged.
 	messageResult struct {
 		Verdict string `cbor:"1,keyasint,omitempty"`
 		Reason  string `cbor:"2,keyasint,omitempty"`
-		// JobRunning means that the event is still being handled in the background. Verdict is then VerdictPostponed, because earlier
-		// releases do not know VerdictJobRunning and would count it as a failed attempt.
+		// JobRunning means that the event is still being handled in the background. The field Verdict then says "postponed" for the
+		// sake of earlier releases. They would count the unknown value VerdictJobRunning as a failed attempt.
 		JobRunning bool `cbor:"3,keyasint,omitempty"`
 		// JobQueued is set in addition to JobRunning if the handling has not started yet, because the subscriber is at its concurrency
 		// limit.
@@ -157,7 +158,8 @@ func decodeResponse(raw []byte) (resp batchResponse, err error) {
 	return resp, err
 }
 
-// legacyUnknownTopic is part of the permanent error with which release 0.1 rejects a topic that only later releases know.
+// legacyUnknownTopic identifies the error with which a node of release 0.1 permanently rejects a topic that it does not know. It is a
+// part of that error's text.
 const legacyUnknownTopic = " does not know topic "
 
 // decodeMode limits the size of what a peer can make this node decode. A valid batch has few messages and few attributes.

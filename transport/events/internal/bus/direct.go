@@ -36,7 +36,7 @@ type InstanceTransport interface {
 	CarryTo(ctx context.Context, instance, subscriber string, batch []byte, onResponse func(response []byte) error) error
 }
 
-// FullTransport is a Transport with both optional extensions, InstanceTransport and FirstTransport. Package events wraps any other
+// FullTransport is a Transport that can also send to a specific instance, and to nodes of release 0.1. Package events wraps a simpler
 // Transport to fill in the missing methods.
 type FullTransport interface {
 	Transport
@@ -51,7 +51,7 @@ type Direct struct {
 	transport FullTransport
 }
 
-// NewDirect returns a Direct that reaches other nodes through t, or only this process if t is nil.
+// NewDirect returns a publisher that reaches subscribers in this process through local, and on other nodes through t. t may be nil.
 func NewDirect(local *Local, t FullTransport) *Direct { return &Direct{local: local, transport: t} }
 
 // maxBatchBytes limits the payloads in one batch. It is a quarter of the largest message that package wire accepts.
@@ -110,7 +110,7 @@ func (d *Direct) sendToInstance(ctx context.Context, subscriber string, batch []
 	return d.transport.Carry(ctx, subscriber, batch, onResponse)
 }
 
-// Close does nothing, because Direct owns neither the Local nor the transport.
+// Close does nothing. The caller of NewDirect owns the in-process bus and the transport.
 func (d *Direct) Close() error { return nil }
 
 // countFittingInBatch returns how many of the messages fit into the next batch. That is at least one.
@@ -154,7 +154,7 @@ func roundTrip(ctx context.Context, subscriber string, batch any,
 	return resp, nil
 }
 
-// resultErrors converts a response into one error for each message, which is nil if the message was acknowledged.
+// resultErrors converts a response into one error for each message. The error is nil if the message was acknowledged.
 func resultErrors(subscriber string, resp batchResponse, messageCount int) ([]error, error) {
 	if len(resp.Results) != messageCount {
 		return nil, fmt.Errorf("publish to %s: %d results for %d messages", subscriber, len(resp.Results), messageCount)
@@ -297,8 +297,8 @@ func (d *Direct) Since(ctx context.Context, subscriber string) (map[string]time.
 	}
 	resp, err := roundTrip(ctx, subscriber, newBatch(nil), d.transport.Carry)
 	if errors.Is(err, ErrFirstRelease) {
-		// A node of release 0.1 cannot report the times, and none are needed. If it has the subscriber, all publishers of that release
-		// knew the subscriber too, so no delivery is missing. Only check that the subscriber is there.
+		// A node of release 0.1 cannot report when its subscriber first subscribed. That time is not needed: all publishers of that
+		// release know the same subscribers, so no delivery is missing. Only check that the subscriber runs there.
 		_, err = roundTrip(ctx, subscriber, newLegacyBatch(nil), d.transport.CarryFirst)
 	}
 	since = make(map[string]time.Time, len(resp.ListeningFor))
@@ -308,8 +308,9 @@ func (d *Direct) Since(ctx context.Context, subscriber string) (map[string]time.
 	return since, err
 }
 
-// Ask sends a ReconcileRequest to a subscriber, in this process or on another node, and returns the response. The response is empty if
-// the subscriber's node runs a release that does not support such requests.
+// Ask sends a subscriber a request to check or repair its state after a restore from a backup, and returns the response. The
+// subscriber may run in this process or on another node. The response is empty if the subscriber's release does not support such
+// requests.
 func (d *Direct) Ask(ctx context.Context, subscriber string, req model.ReconcileRequest) (model.ReconcileResponse, error) {
 	r, err := d.local.Ask(ctx, subscriber, req)
 	if d.transport == nil || !errors.Is(err, ErrNobody) {

@@ -21,8 +21,9 @@ type Local struct {
 	// since has the time at which each subscriber first subscribed to each of its topics. A subscriber that has not reported these
 	// times has no entry.
 	since map[string]map[string]time.Time
-	// responders has the function that answers each subscriber's reconcile requests. The values are pointers, so that a stopping
-	// consumer can check that it removes its own function and not its successor's.
+	// responders has, for each subscriber, the function that answers a publisher's checks after a restore from a backup. The values
+	// are pointers so that they can be compared. A stopping consumer must not remove the function of the consumer that has replaced
+	// it.
 	responders map[string]*model.RespondFunc
 	closed     bool
 }
@@ -30,8 +31,8 @@ type Local struct {
 // subscription is the channel through which one subscriber in this process receives its messages.
 type subscription struct {
 	messages chan *message.Message
-	// closed is closed when the subscription ends. Senders hold a read lock on the mutex sending, so that the channel messages is not
-	// closed during a send.
+	// closed is closed when the subscription ends. The mutex sending keeps the messages channel from being closed during a send: each
+	// sender holds a read lock on it.
 	closed    chan struct{}
 	closeOnce sync.Once
 	sending   sync.RWMutex
@@ -88,8 +89,8 @@ func (l *Local) subscriptionOf(subscriber string) *subscription {
 	return l.subscriptions[subscriber]
 }
 
-// awaitResult waits until a message is acked or nacked, or its deadline has passed. An ack or nack wins over an expired deadline.
-// Otherwise one slow message would fail the later messages of its batch, which were answered long ago.
+// awaitResult waits until a message is acked or nacked, or its deadline has passed. If both have happened, the ack or nack counts. The
+// messages of a batch are awaited in order, so otherwise one slow message would make all later messages time out.
 func awaitResult(subscriber string, m *message.Message, deadline <-chan struct{}) error {
 	select {
 	case <-m.Acked():
@@ -194,8 +195,8 @@ func AttachFuncOf(source message.Subscriber) model.AttachFunc {
 
 func (l *Local) local() *Local { return l }
 
-// attach registers the data with which l answers Since and Ask for a subscriber. It ignores a second subscriber with the same name,
-// which Subscribe then rejects.
+// attach registers a subscriber, so that publishers can query it. since is the answer to Local.Since, and respond answers Local.Ask. A
+// second subscriber with the same name is ignored here, and rejected by Subscribe.
 func (l *Local) attach(subscriber string, since map[string]time.Time, respond model.RespondFunc) (detach func()) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -212,8 +213,8 @@ func (l *Local) attach(subscriber string, since map[string]time.Time, respond mo
 	}
 }
 
-// Ask passes a ReconcileRequest to a subscriber in this process, and returns the response. It returns ErrNobody if the subscriber does
-// not run here.
+// Ask passes a request to a subscriber in this process, to check or repair its state after a restore from a backup. It returns
+// ErrNobody if the subscriber does not run here.
 func (l *Local) Ask(ctx context.Context, subscriber string, req model.ReconcileRequest) (model.ReconcileResponse, error) {
 	l.mu.RLock()
 	respond, subscribed := l.responders[subscriber], l.subscriptions[subscriber] != nil
@@ -224,8 +225,8 @@ func (l *Local) Ask(ctx context.Context, subscriber string, req model.ReconcileR
 	return (*respond)(ctx, req)
 }
 
-// nackError builds the error of a nacked message from the verdict and the reason that the consumer has put into its metadata. A
-// third-party handler sets neither, and its nack counts as a failed attempt.
+// nackError returns the error of a nacked message. The consumer has put the kind of failure and the error text into the message's
+// metadata. A third-party handler sets neither, and its nack counts as a failed attempt.
 func nackError(m *message.Message) error {
 	return model.NewRefusal(cmp.Or(model.Verdict(m.Metadata[model.AttrVerdict]), model.VerdictRejected), m.Metadata[model.AttrReason])
 }

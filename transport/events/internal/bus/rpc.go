@@ -14,8 +14,8 @@ import (
 	"holon/transport/wire"
 )
 
-// batchMethod and legacyBatchMethod return the rpc method that receives a subscriber's batches. No method of a contract can have such
-// a name. Release 0.1 knows only the legacy method and the legacy format.
+// batchMethod returns the name of the rpc method that receives a subscriber's batches. legacyBatchMethod does the same for release
+// 0.1, which knows only its own method and format. Both names contain "#", so they cannot clash with a method of a contract.
 func batchMethod(subscriber string) string { return subscriber + "#batches" }
 
 func legacyBatchMethod(subscriber string) string { return subscriber + "#events" }
@@ -25,9 +25,9 @@ type rpcTransport struct {
 	dispatcher *rpc.Dispatcher
 	// remote tracks the instances of modules on other nodes. It is nil on a node without a cluster.
 	remote *rpc.Remote
-	// affinity has a routing key for each subscriber, which sends all its batches to the same instance. Two instances would roll back
-	// each other's transactions. A subscriber that declares a Timeout or a Concurrency has no key, because the relay chooses the
-	// instance for each of its events.
+	// affinity has a routing key for each subscriber, so that all its batches go to the same instance. Two instances that handled the
+	// batches would roll back each other's transactions. A subscriber with long-running handlers (it declares a Timeout or a
+	// Concurrency) has no key, because the relay chooses an instance for each event.
 	affinity map[string]string
 }
 
@@ -74,8 +74,8 @@ func NewTransport(d *rpc.Dispatcher, remote *rpc.Remote, subscribers []contract.
 	return c
 }
 
-// Register adds the rpc methods that receive batches for the subscribers. They work while the dispatcher serves the subscriber's
-// module.
+// Register adds the rpc methods through which other nodes send events to the subscribers. Each method works only while d serves the
+// subscriber's module.
 func (l *Local) Register(d *rpc.Dispatcher, subscribers []contract.Subscriber) error {
 	var errs []error
 	for _, s := range subscribers {

@@ -32,8 +32,8 @@ import (
 
 // Config is what a Consumer needs. The consumer and its parts only read it.
 type Config struct {
-	// The fields from Module to Tracer are copied from events.ConsumerParams, which documents them. Store is the module's database,
-	// called Ports there.
+	// The fields from Module to Tracer are the consumer's options, which events.ConsumerParams documents. Module is the module's name,
+	// and Release is the program's version. Store gives access to the module's database.
 	Module, Release string
 	Store           *model.Ports
 	Middleware      []message.HandlerMiddleware
@@ -41,8 +41,8 @@ type Config struct {
 	Settings        model.Settings
 	Log             *slog.Logger
 	Tracer          trace.TracerProvider
-	// Attach registers a subscriber to answer the Since and Ask requests of publishing nodes. It is nil if the message source or the
-	// database does not support those requests.
+	// Attach registers a subscriber with the message source, so that publishing nodes can query it after an upgrade or a restore. It
+	// is nil if the message source or the database does not support such queries.
 	Attach model.AttachFunc
 	// Now is the clock that decides when the records of handled events (receipts) are old enough to delete.
 	Now     func() time.Time
@@ -66,7 +66,8 @@ type Subscription struct {
 	Handlers []Handler
 }
 
-// Handler is a subscriber's code for one topic, or its Forget function.
+// Handler holds one of a subscriber's callbacks: either the code for one topic, or the function that deletes the data of some keys
+// after a restore (Forget).
 type Handler struct {
 	Topic contract.TopicInfo
 	// Prepare runs before the transaction and may be nil. Handle runs in the transaction.
@@ -89,10 +90,11 @@ type Consumer struct {
 
 // activeWork tracks the running work of a consumer, so that Stop can cancel it and wait for it.
 type activeWork struct {
-	// requests counts the messages and reconcile requests that are being handled. It refuses new requests once the consumer stops.
+	// requests counts the requests that are being handled: deliveries of events, and a publisher's checks after a restore. It refuses
+	// new requests once the consumer stops.
 	requests wake.InFlight
-	// jobs counts the events that are being handled in background goroutines. It never refuses a new job, because an accepted message
-	// may start one while the consumer stops.
+	// jobs counts the events that are being handled in background goroutines. It admits new jobs even while the consumer stops,
+	// because a message that was accepted earlier may still start a job.
 	jobs wake.InFlight
 	// stopping is canceled when the consumer stops and its background work must give up. Start sets it.
 	stopping context.Context
@@ -129,8 +131,8 @@ func New(cfg Config, declared []contract.Subscriber, subscriptions []Subscriptio
 	return c, errors.Join(errs...)
 }
 
-// SetStopTimeout sets how long Stop waits for handlers. It is for tests. It is not a method, because the alias events.Consumer would make a
-// method public.
+// SetStopTimeout sets how long Consumer.Stop waits for handlers. It is for tests. It is a function because a method would become
+// public API through the alias events.Consumer.
 func SetStopTimeout(c *Consumer, timeout time.Duration) { c.stopTimeout = timeout }
 
 // Module returns the name of the module.
@@ -196,7 +198,7 @@ func (c *Consumer) Stop() {
 	c.detach()
 }
 
-// detach removes the consumer from the metrics and from the source.
+// detach removes the consumer's subscribers from the metrics and from the message source.
 func (c *Consumer) detach() {
 	for _, h := range c.handlers {
 		c.cfg.Metrics.HideJobSlots(h.subscriber.Name, h.jobs.slots)

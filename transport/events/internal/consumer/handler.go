@@ -24,8 +24,8 @@ import (
 	"holon/transport/status"
 )
 
-// subscriberHandler handles the messages of one subscriber. It passes each event to the effectWriter, which runs the handler in a
-// transaction. An event with a prepare function or with middleware goes through the jobRunner first.
+// subscriberHandler handles the messages of one subscriber. It passes each event to the effectWriter, which runs the event's handler
+// in a transaction. Events that need a preparation step or middleware go to the jobRunner first, which handles them in the background.
 type subscriberHandler struct {
 	cfg        *Config
 	subscriber contract.Subscriber
@@ -82,8 +82,8 @@ func newSubscriberHandler(jobs *jobRunner, handlers []Handler) (*subscriberHandl
 	return h, errors.Join(errs...)
 }
 
-// attach registers the subscriber with the message source. The source can then tell publishing nodes when the subscriber first
-// subscribed, and can forward their reconcile requests.
+// attach registers the subscriber with the message source, so that publishing nodes can query it. They query when it first subscribed
+// and, after a restore from a backup, which events it has handled.
 func (h *subscriberHandler) attach(ctx context.Context) (err error) {
 	if h.cfg.Attach == nil {
 		return nil
@@ -106,7 +106,8 @@ func (h *subscriberHandler) attach(ctx context.Context) (err error) {
 	return nil
 }
 
-// respond answers a publishing node's ReconcileRequest. A stopping consumer cancels the request and waits for it.
+// respond answers a publishing node that checks or repairs this subscriber after a restore from a backup. If the consumer stops
+// meanwhile, it cancels this call and waits until the call returns.
 func (h *subscriberHandler) respond(ctx context.Context, responder *reconcile.Responder, req model.ReconcileRequest) (model.ReconcileResponse, error) {
 	if responder == nil {
 		return model.ReconcileResponse{}, nil
@@ -209,13 +210,14 @@ func (h *subscriberHandler) dispatch(ctx context.Context, e *model.Event, replay
 }
 
 // needsUpgradeError means that the subscriber's node is too old to know an event's topic or schema. The event waits until that node is
-// upgraded. As a dead letter the event might be forgotten, and a handler would understand it only partly.
+// upgraded. The alternatives are worse: a dead letter might be forgotten, and an old handler would understand the event only partly.
 //
-// A removed handler causes the same error. So keep a topic's handler as long as deliveries may be waiting, or have an operator drop
-// them.
+// Removing a topic's handler causes the same error. So keep the handler as long as deliveries may be waiting, or have an operator drop
+// those deliveries.
 type needsUpgradeError struct {
 	subscriber, topic string
-	// schema is the event's schema, and knownSchema the subscriber's. knownSchema is 0 if the subscriber does not know the topic.
+	// schema is the version of the event's payload format, and knownSchema is the version that the subscriber knows. knownSchema is 0
+	// if the subscriber does not know the topic.
 	schema, knownSchema int
 	// publisherRelease and subscriberRelease are the program versions of the two nodes. Each is empty if it is unknown.
 	publisherRelease, subscriberRelease string
@@ -230,7 +232,7 @@ func (e *needsUpgradeError) Error() string {
 		e.topic, e.schema, model.ReleaseSuffix(e.publisherRelease), e.subscriber, model.ReleaseSuffix(e.subscriberRelease), knows)
 }
 
-// As lets status.From convert the error to Unavailable.
+// As makes the error count as a status error with the code Unavailable, for errors.As and status.From.
 func (e *needsUpgradeError) As(target any) bool {
 	s, ok := target.(**status.Error)
 	if ok {
@@ -300,7 +302,7 @@ func verdictForError(err error) model.Verdict {
 	}
 }
 
-// validateLimits rejects a Timeout or a Concurrency that is probably a mistake.
+// validateLimits rejects a subscriber whose declared Timeout or Concurrency is probably a mistake.
 func validateLimits(s contract.Subscriber) error {
 	switch {
 	case s.Timeout != 0 && s.Timeout < time.Millisecond:
@@ -313,8 +315,8 @@ func validateLimits(s contract.Subscriber) error {
 	return nil
 }
 
-// validateForget checks that a subscriber has an events.Forget handler if, and only if, its contract declares Forgets. Such a
-// subscriber must also be Replayable, and listen to only one module.
+// validateForget checks a subscriber's support for deleting its data after a restore. The subscriber must have an events.Forget
+// handler if, and only if, its contract sets Forgets. Such a subscriber must also allow replays, and listen to only one module.
 func validateForget(s contract.Subscriber, hasForget bool) error {
 	switch {
 	case s.Forgets && !hasForget:

@@ -18,18 +18,20 @@ import (
 )
 
 const (
-	// A claim is a lease in the database that keeps other nodes from running the same job. It lasts claimDuration, and is renewed
-	// every claimRenewInterval. So another node can take over the job of a dead node within claimDuration.
+	// A node claims a background job with a lease in the database, so that no other node runs the job. The lease lasts claimDuration,
+	// and is renewed every claimRenewInterval. If the node dies, another node can take over within claimDuration.
 	claimDuration      = 30 * time.Second
 	claimRenewInterval = 10 * time.Second
-	// maxJobWait is how long a delivery waits for its background job before it responds "still running". It applies to subscribers
-	// that declare a Timeout or a Concurrency. The wait is short because it delays a stopping node. It also delays other keys while
-	// the relay is testing, with this delivery, whether the subscriber is available.
+	// maxJobWait is how long a delivery waits for its event's background job before it responds "still running". It applies to
+	// subscribers that declare a Timeout or a Concurrency.
+	//
+	// The wait is short for two reasons. It delays a stopping node. And the relay may be using this delivery to test whether the
+	// subscriber is available, while all other events wait.
 	maxJobWait = 3 * time.Second
-	// abandonCheckInterval is how often a queued job checks that the relay still polls it. If not, the job has moved to another
-	// instance or was dropped.
+	// abandonCheckInterval is how often a background job that has not started checks whether its result is still wanted. The relay
+	// stops polling for the result if the event was dropped, or has moved to another instance.
 	abandonCheckInterval = 2 * model.JobPollInterval
-	// jobErrorRetention is how long the error of a job is kept for the relay's next poll.
+	// jobErrorRetention is how long the error of a failed background job is kept, so that the relay can still fetch it.
 	jobErrorRetention = time.Minute
 )
 
@@ -72,12 +74,12 @@ type jobRunner struct {
 type job struct {
 	// prepareCtx is the context of the event's prepare function while that function runs, and nil otherwise.
 	prepareCtx atomic.Pointer[context.Context]
-	// waiters counts the deliveries that wait for the job.
+	// waiters counts the delivery requests that are currently waiting for this job's result.
 	waiters atomic.Int32
-	// polled is set whenever a delivery stops waiting for the job, and shows that the relay still wants the result. started is set
-	// when the job has passed the concurrency limit.
+	// polled shows that the relay still wants the job's result. It is set at the end of each request that has waited for the result.
+	// started is set once the subscriber's concurrency limit has let the job start.
 	polled, started atomic.Bool
-	// done is closed after ran and err are set.
+	// done is closed when the job has ended. Its results, the fields ran and err, may be read from then on.
 	done chan struct{}
 	ran  bool
 	err  error
@@ -95,7 +97,8 @@ func newJobRunner(cfg *Config, s contract.Subscriber, work *activeWork, writer *
 }
 
 // awaitJob waits for the background job that handles an event, and first starts that job if there is none. ctx is the context of the
-// delivery. If noWait is true and the subscriber is at its concurrency limit, await starts no new job and returns errJobQueued.
+// delivery. With noWait, a new job is created only if the subscriber is below its concurrency limit. Otherwise awaitJob returns
+// errJobQueued.
 func (jr *jobRunner) awaitJob(ctx context.Context, r model.Receipt, e *model.Event, handler Handler, noWait bool) (ran bool, err error) {
 	jr.mu.Lock()
 	j := jr.byReceipt[r]
@@ -157,8 +160,8 @@ func (jr *jobRunner) removeJob(r model.Receipt, j *job) {
 	}
 }
 
-// run is the goroutine of a job, and processes one event. If the subscriber has a concurrency limit, run first waits for a free slot.
-// On PostgreSQL it then also claims the job, so that no other node runs it.
+// run handles one event in a background goroutine. If the subscriber has a concurrency limit, run first waits until the limit allows
+// another job. On PostgreSQL such a job also takes a lease in the database, so that no other node runs it.
 func (jr *jobRunner) run(ctx context.Context, j *job, r model.Receipt, e *model.Event, handler Handler) {
 	defer jr.work.jobs.End()
 	ctx, cancel := context.WithCancelCause(ctx)
@@ -193,8 +196,9 @@ func (jr *jobRunner) run(ctx context.Context, j *job, r model.Receipt, e *model.
 // slotsFull reports whether the subscriber is at its concurrency limit, so that a new job would have to wait.
 func (jr *jobRunner) slotsFull() bool { return jr.slots != nil && len(jr.slots) == cap(jr.slots) }
 
-// isAlreadyHandled reports whether the event has been handled already. It checks only if the subscriber is at its concurrency limit.
-// A job may finish between two of the relay's polls, and the next poll should not wait in the queue only to learn that.
+// isAlreadyHandled reports whether the event has been handled already, so that a duplicate need not wait for free capacity. Duplicates
+// are normal, because the relay polls for a job's result by sending the event again. Below the concurrency limit nothing waits, so the
+// result is then false without a check.
 func (jr *jobRunner) isAlreadyHandled(ctx context.Context, r model.Receipt) bool {
 	if !jr.slotsFull() {
 		return false
@@ -234,8 +238,8 @@ func (jr *jobRunner) acquireSlot(ctx context.Context, j *job) error {
 	}
 }
 
-// claimJob keeps other nodes from running the job until release is called. If the database is unreachable for too long, another node may
-// take the claim over, and onLost is called.
+// claimJob takes a lease in the database that keeps other nodes from running the job, until release is called. If the database is
+// unreachable for too long, another node may take the lease over. claimJob then calls onLost.
 func (jr *jobRunner) claimJob(ctx context.Context, j *job, r model.Receipt, onLost context.CancelCauseFunc) (release func(), err error) {
 	holder := jr.claimHolder
 	if claimed, err := jr.cfg.Store.Inbox.Claim(ctx, r, holder, claimDuration); err != nil {
@@ -279,16 +283,16 @@ func (jr *jobRunner) process(ctx context.Context, j *job, r model.Receipt, e *mo
 	return jr.attempt(ctx, j, r, e, handler, alreadyHandled)
 }
 
-// attempt runs the event's prepare function, and then its handler in a transaction. A middleware may cause several attempts for one
-// event.
+// attempt makes one attempt to handle an event. It calls the optional prepare function outside a transaction, and then the handler
+// inside a transaction. A middleware may cause several attempts for one event.
 func (jr *jobRunner) attempt(ctx context.Context, j *job, r model.Receipt, e *model.Event, handler Handler, alreadyHandled bool) (ran bool, err error) {
 	if !alreadyHandled && handler.Prepare != nil {
 		if err := jr.prepare(ctx, j, e, handler); err != nil {
 			return false, err
 		}
 	}
-	// The prepare function has succeeded, which counts even if it was late. If the database is briefly unavailable, retry only the
-	// transaction, so that long work is not repeated.
+	// The slow preparation step has succeeded, even if it exceeded its timeout. If the database is briefly unavailable, retry only the
+	// transaction, so that the slow step is not repeated.
 	for until := time.Now().Add(jr.prepareTimeout); ; {
 		var handlerErr error
 		ran, err = jr.writeEffect(ctx, r, func(ctx context.Context) error {
@@ -314,7 +318,8 @@ func (jr *jobRunner) writeEffect(ctx context.Context, r model.Receipt, run func(
 	return jr.writer.runWithReceipt(ctx, r, run)
 }
 
-// prepare calls the prepare function of events.OnPrepared, with its timeout.
+// prepare runs the slow part of an event's handling, which precedes the transaction, with a timeout. That part is the prepare function
+// that the module has passed to events.OnPrepared.
 func (jr *jobRunner) prepare(ctx context.Context, j *job, e *model.Event, handler Handler) error {
 	limited, cancel := context.WithTimeout(ctx, jr.prepareTimeout)
 	defer cancel()

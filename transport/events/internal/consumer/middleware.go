@@ -50,14 +50,14 @@ type middlewareCall struct {
 	handler Handler
 	// runAttempt runs the event's prepare function, and then its handler in a transaction.
 	runAttempt func(context.Context, *model.Event, Handler) (ran bool, err error)
-	// jobCtx is the context that the outermost middleware received.
+	// jobCtx is the context of the event's background job, before any middleware has added a timeout or a cancellation.
 	jobCtx context.Context
 
 	// mu serializes the attempts, and guards the fields below except repeat.
 	mu             sync.Mutex
 	committed, ran bool
-	// returned is true once the middleware chain has returned. Later calls of the handler are refused, because they could commit after
-	// the next event of the same key.
+	// returned is true once the middleware chain has returned. A middleware that calls the handler after that gets an error. Such a
+	// late call could commit after the next event of the same key.
 	returned bool
 	// lastErr is the error of the last attempt.
 	lastErr error
@@ -147,8 +147,8 @@ func (c *middlewareCall) attempt(m *message.Message) error {
 	e := *c.event
 	e.Data = m.Payload
 	var handlerErr error
-	// slow is true if a middleware's timeout is this event's own fault, and so counts as a failed attempt. That requires two things:
-	// the context ended while the event's code was running, and at most half of the time was spent waiting for the database.
+	// slow is true if this event's own code has caused a middleware's timeout. Only such a timeout counts as a failed attempt. The
+	// code must have been running when the timeout passed, and waiting for the database must have taken at most half of the time.
 	var slow bool
 	began := time.Now()
 	queuedAt := began
@@ -191,8 +191,8 @@ func (c *middlewareCall) attempt(m *message.Message) error {
 // attempt, because other writes used up the time.
 var errStoreWait = status.New(status.Unavailable, "", "a middleware's timeout passed while the event waited for the store")
 
-// runWithCancel runs a handler in its transaction, and cancels it when a middleware cancels the message's context. The transaction's
-// context does not inherit that cancellation, because the events of a batch share the transaction.
+// runWithCancel runs a handler in its transaction, and cancels the handler if a middleware cancels the message's context. The
+// transaction's context cannot simply derive from the message's, because several events share one transaction.
 func runWithCancel(msg, tx context.Context, canceled func() bool, handle func(context.Context) error) error {
 	tx, cancel := context.WithCancelCause(tx)
 	defer context.AfterFunc(msg, func() {
@@ -212,8 +212,8 @@ func middlewareCancelError(ctx context.Context) error {
 	return errors.New("a middleware has canceled the message's context")
 }
 
-// errorWithCause makes errors.Cause of github.com/pkg/errors return the handler's own error. watermill's IgnoreErrors relies on that
-// function.
+// errorWithCause wraps an error so that watermill's IgnoreErrors middleware can find the handler's original error. That middleware
+// calls errors.Cause of github.com/pkg/errors.
 type errorWithCause struct {
 	error
 

@@ -19,8 +19,8 @@ import (
 // transaction of its own.
 var errRunAlone = errors.New("the batch was rolled back")
 
-// errContended aborts a batch of handlers whose transaction PostgreSQL has rolled back repeatedly. A long transaction always loses to
-// short transactions that change the same rows. So the handlers are queued again, to run in smaller batches.
+// errContended aborts a batch of handlers after PostgreSQL has rolled back its transaction several times for conflicts. The handlers
+// are queued again, to run in smaller batches. A long transaction would always lose to short transactions that change the same rows.
 var errContended = errors.New("the batch conflicts with other transactions")
 
 // effectWriter runs the handlers of concurrent events together in one transaction (group commit). Each handler call is an effect.
@@ -28,7 +28,7 @@ var errContended = errors.New("the batch conflicts with other transactions")
 // A transaction or a savepoint for each effect would cost more than most handlers do. So if one effect fails, the whole batch is
 // rolled back, and each effect runs again alone. Handlers must tolerate running again anyway.
 //
-// The writer has no goroutine of its own. The goroutine of one waiting effect becomes the leader, and writes the batch.
+// The writer has no goroutine of its own. It chooses one of the waiting callers, whose goroutine then writes the whole batch.
 type effectWriter struct {
 	inbox    model.Inbox
 	watchdog handlerWatchdog
@@ -40,17 +40,19 @@ type effectWriter struct {
 	sizer           batchSizer
 }
 
-// pendingEffect is a handler call that is queued in the effectWriter. Its goroutine waits either for the result, or to be chosen to
-// write the next batch.
+// pendingEffect is a call of an event handler that waits to run in a transaction shared with other handlers (a batch). The caller's
+// goroutine waits for the result, and may be chosen to run the batch.
 type pendingEffect struct {
 	effect model.Effect
 	// handlerErr is the handler's own result, and timedOut is true if the handler exceeded its timeout.
 	handlerErr error
 	timedOut   bool
-	// runs counts how often the handler has run in its batch, and lastDuration is how long the last run took.
+	// runs counts how often the handler has run in its current batch, whose transaction may be retried. lastDuration is how long the
+	// last run took.
 	runs         int
 	lastDuration time.Duration
-	// inDivisibleBatch is true while the handler is part of a batch that is large enough to be split after repeated conflicts.
+	// inDivisibleBatch is true while the handler shares a transaction with so many others that the group can be split. A group is
+	// split after repeated transaction conflicts.
 	inDivisibleBatch bool
 	becomeLeader     chan struct{}
 	done             chan error
@@ -136,8 +138,8 @@ func (w *effectWriter) waitTimeoutError(ctx context.Context) error {
 	return status.New(status.Unavailable, "", "timed out waiting for the store").WithCause(ctx.Err())
 }
 
-// writeBatch runs and commits one batch of handlers in the calling goroutine. The batch consists of leader, the caller's own handler,
-// and others from the queue. Afterwards it starts the next batch.
+// writeBatch runs several handlers in one transaction, in the calling goroutine, and commits it. The batch consists of ownCall, which
+// is the caller's own handler call, and other calls from the queue. Afterwards writeBatch starts the next batch.
 func (w *effectWriter) writeBatch(ctx context.Context, leader *pendingEffect) {
 	batch := w.collectBatch(leader)
 	n := len(batch)
@@ -147,15 +149,15 @@ func (w *effectWriter) writeBatch(ctx context.Context, leader *pendingEffect) {
 	}
 	err := errRunAlone
 	defer func() { w.finishBatch(batch, err) }()
-	// The timeout of the event whose goroutine writes the batch must not cancel the other events.
+	// This goroutine runs the handlers of other events too. So its own event's timeout must not cancel the transaction.
 	err = w.inbox.OnceEach(context.WithoutCancel(ctx), effects)
 	if err != nil && n > 1 && !errors.Is(err, errContended) && !isStoreFailure(err, batch) {
 		err = errRunAlone
 	}
 }
 
-// finishBatch passes the transaction's result to each handler call of a batch. If the batch has failed with errContended, its calls
-// return to the front of the queue instead.
+// finishBatch passes a transaction's result to each handler call that ran in it. If the transaction was aborted for repeated conflicts
+// (errContended), the calls return to the front of the queue instead.
 func (w *effectWriter) finishBatch(batch []*pendingEffect, err error) {
 	w.mu.Lock()
 	w.batchesInFlight--
@@ -172,8 +174,10 @@ func (w *effectWriter) finishBatch(batch []*pendingEffect, err error) {
 	}
 }
 
-// collectBatch builds a batch from leader and as many queued handler calls as fit. It yields the processor as long as more calls keep
-// arriving, but never sleeps. Events arrive in bursts, and without the yield the first event would get a transaction to itself.
+// collectBatch returns the handler calls for the next transaction: ownCall, and as many queued calls as fit.
+//
+// Events arrive in bursts, and the first event should not get a transaction to itself. So collectBatch yields the processor as long as
+// more calls keep arriving. It never sleeps.
 func (w *effectWriter) collectBatch(leader *pendingEffect) []*pendingEffect {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -189,9 +193,9 @@ func (w *effectWriter) collectBatch(leader *pendingEffect) []*pendingEffect {
 	return batch
 }
 
-// isStoreFailure reports whether a batch failed because the database is unavailable or full. Running each handler alone would then
-// fail too, and only keep the writer busy. The result is false if a handler has returned such an error itself, because the cause may
-// then be elsewhere.
+// isStoreFailure reports whether a batch of handlers failed because the database is unavailable or full. Retrying each handler alone
+// is then useless, and would only keep the database's writer busy. An error that a handler has returned does not count, because it may
+// come from another service.
 func isStoreFailure(err error, batch []*pendingEffect) bool {
 	return isUnavailable(err) && !slices.ContainsFunc(batch, func(p *pendingEffect) bool { return isUnavailable(p.handlerErr) })
 }
@@ -214,8 +218,8 @@ func (w *effectWriter) removeFromQueue(p *pendingEffect) bool {
 	return true
 }
 
-// startBatches starts as many batches as may run at once. For each batch, it wakes the goroutine of the first queued handler call to
-// write it. The caller holds mu.
+// startBatches starts as many transactions for the queued handler calls as may run at once. Each transaction is run by the goroutine
+// that waits first in the queue, which startBatches wakes. The caller holds mu.
 func (w *effectWriter) startBatches() {
 	for ; len(w.waiting) > 0 && w.batchesInFlight < w.sizer.concurrency; w.batchesInFlight++ {
 		w.waiting[0].becomeLeader <- struct{}{}
@@ -232,7 +236,8 @@ func (w *effectWriter) startBatches() {
 type handlerWatchdog struct {
 	timeout time.Duration
 	log     *slog.Logger
-	// stuck is the set of handlers that have exceeded the timeout and not returned. Its keys are the model.Receipts of their events.
+	// stuck is the set of handlers that have exceeded the timeout and not returned. Each key is a model.Receipt, which names the
+	// subscriber and the event.
 	stuck sync.Map
 }
 
@@ -287,18 +292,20 @@ type batchSizer struct {
 	// concurrency is how many batch transactions may run at once, and size is the maximum number of handlers in each.
 	concurrency, size int
 	shared            bool
-	// sizeLimit caps the batch size after transaction conflicts. It drops to half the size of a batch that kept conflicting, and then
-	// rises by one with each batch.
+	// sizeLimit caps the number of handlers in one transaction after conflicts. When a transaction keeps conflicting, the limit drops
+	// to half of that transaction's handlers. It then rises by one with each transaction.
 	sizeLimit int
-	// rollbackScore measures how much parallel batches conflict. Each rollback of a parallel batch adds 1. Each batch that needed no
-	// retry, or did not run in parallel, subtracts 1.
+	// rollbackScore measures how much the parallel transactions of handlers conflict with each other. Each rollback of such a
+	// transaction adds 1. Each transaction that ran alone, or needed no retry, subtracts 1.
 	rollbackScore int
-	// serialUntil is the time until which batches run one at a time.
+	// serialUntil is the time until which the handlers' transactions run one at a time, because parallel transactions conflicted too
+	// often.
 	serialUntil time.Time
 }
 
 const (
-	// The batch sizes on SQLite, on PostgreSQL, and on PostgreSQL while handlers read, which keeps rows locked for longer.
+	// The most handlers in one transaction: on SQLite, on PostgreSQL, and on PostgreSQL if the handlers also read. The last limit is
+	// low because a handler that reads keeps rows locked for longer.
 	sqliteBatchSize, postgresBatchSize, readingBatchSize = 128, 512, 64
 	// In parallel mode, up to parallelBatches transactions run at once, each with up to parallelBatchSize handlers. More handlers in
 	// flight would make conflicts more likely.
@@ -307,7 +314,8 @@ const (
 	minRoundTrip = 150 * time.Microsecond
 	// maxBatchRuns is how often a batch's transaction may be tried before the batch is split into smaller batches.
 	maxBatchRuns = 4
-	// Batches run one at a time for serialPeriod after rollbackScore has reached maxRollbackScore.
+	// maxRollbackScore limits the rollbacks of parallel transactions, as batchSizer.rollbackScore counts them. At this limit,
+	// transactions run one at a time for serialPeriod.
 	maxRollbackScore = 24
 	serialPeriod     = 30 * time.Second
 )
@@ -322,7 +330,8 @@ func newBatchSizer(onPostgres bool) batchSizer {
 // nextSize returns the maximum number of handlers in the next batch transaction.
 func (s *batchSizer) nextSize() int { return min(s.size, s.sizeLimit) }
 
-// adjustAfterBatch adjusts the size and the number of parallel batches, from the handler durations and rollbacks of a finished batch.
+// adjustAfterBatch tunes how many handlers share a transaction, and how many transactions run at once. It uses the handler durations
+// and the rollbacks of the transaction that has just ended.
 func (s *batchSizer) adjustAfterBatch(batch []*pendingEffect, now time.Time) {
 	s.sizeLimit = min(s.sizeLimit+1, postgresBatchSize)
 	ran, waited, runs := 0, 0, 0

@@ -38,8 +38,8 @@ type Event struct {
 	Trace string `json:"trace,omitempty"`
 	// Cause is the id of the event whose handler published this event. It is empty if the event was not published by an event handler.
 	Cause string `json:"cause,omitempty"`
-	// Timer is the id of the timer that published this event, or empty. A timer that is restored from a backup publishes a second
-	// event with the same Timer.
+	// Timer is the id of the timer that published this event, or empty. If a restore from a backup makes the timer fire again, the
+	// second event has the same id here.
 	Timer string `json:"-"`
 	// Data is the payload in JSON.
 	Data []byte `json:"-"`
@@ -59,8 +59,8 @@ type Delivery struct {
 	EventID    string
 	Key        string
 	Subscriber string
-	// Replay is the id of the replay, such as an operator's "holon events replay", that sends the event once more. It is empty for an
-	// event's original delivery.
+	// Replay is set if this delivery sends an event once more, for example after an operator's "holon events replay". It is the id of
+	// that replay. It is empty for an event's original delivery.
 	Replay string
 	// Attempts counts the failed attempts. Due is the earliest time of the next attempt; zero means at once.
 	Attempts int
@@ -101,18 +101,18 @@ const (
 	attrTimer      = "timerid"
 	attrReplay     = "replayid"
 	AttrRelease    = "release"
-	// AttrNoWait tells the subscriber to handle the event only if it can start at once. The relay sets it when the event is already
-	// queued at another instance.
+	// AttrNoWait tells the subscriber to handle the event only if its handler can start at once. The relay sets it when it offers an
+	// event to a second instance, because the first instance is busy.
 	AttrNoWait = "atonce"
 )
 
 const (
-	// maxAttributes is the capacity of a new message's metadata.
+	// maxAttributes is the number of metadata entries for which a new message preallocates space.
 	maxAttributes = 14
 
 	specVersion = "1.0"
 	contentType = "application/json"
-	// sourcePrefix precedes the name of the publishing module in the attribute source.
+	// sourcePrefix begins a message's CloudEvents attribute "source". The name of the publishing module follows.
 	sourcePrefix = "holon/"
 )
 

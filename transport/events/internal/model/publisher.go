@@ -24,28 +24,30 @@ import (
 // embeds the *Direct that it wraps.
 type Publisher interface {
 	message.Publisher
-	// Since returns the time at which a subscriber first subscribed to each of its topics. After a rolling upgrade, the relay uses
-	// these times to send a new subscriber the events that were published before this node knew it.
+	// Since returns the time at which a subscriber first subscribed to each of its topics. During a rolling upgrade, a node may
+	// publish events before it knows of a new subscriber. The relay later uses these times to send the subscriber those missed events.
 	Since(ctx context.Context, subscriber string) (map[string]time.Time, error)
 	// Ask sends a ReconcileRequest to a subscriber and returns the response. The relay uses it to find and repair differences between
 	// its event log and the subscriber after a restore from a backup.
 	Ask(ctx context.Context, subscriber string, req ReconcileRequest) (ReconcileResponse, error)
 }
 
-// ReconcileRequest is sent by a publishing node to compare its event log with what a subscriber has handled, and to repair the
-// subscriber after a restore from a backup.
+// ReconcileRequest is sent by a publishing node to check and repair a subscriber after a restore from a backup. The node uses it to
+// compare its event log with the events that the subscriber has handled.
 //
-// Every field is optional. The subscriber executes Forget before it answers Gaps and Events. If Unhear is set, it answers neither of
-// them. The response to an empty request only describes the state of the subscriber's inbox.
+// Every field is optional. The response to an empty request only describes the subscriber's record of handled events (its inbox). The
+// subscriber executes the field Forget before it answers the fields Gaps and Events. If the field Unhear is set, it answers neither
+// Gaps nor Events.
 type ReconcileRequest struct {
-	// Compared is the ReconcileResponse.Run value that the publisher saw at its last successful comparison. If the subscriber still
-	// has that value, the publisher's log contains every event that the subscriber has handled so far.
+	// Compared is the version of the subscriber's record of handled events when the publisher last compared that record with its log.
+	// The publisher copies it from ReconcileResponse.Run. If the version is still current, the log contains every event that the
+	// subscriber has handled so far.
 	Compared string `cbor:"5,keyasint,omitempty"`
 	// Forget lists event keys whose data the subscriber must delete, because it has handled events of these keys that the publisher's
 	// log has lost. Gaps has the id ranges of the lost events.
 	Forget []string `cbor:"1,keyasint,omitempty"`
-	// Unhear lists event keys for which the subscriber must delete its records of handled events (receipts). Only the receipts of
-	// events in the id ranges of Gaps are deleted.
+	// Unhear lists event keys for which the subscriber must delete its records of handled events. Only the records of events in the id
+	// ranges of the field Gaps are deleted.
 	Unhear []string `cbor:"2,keyasint,omitempty"`
 	// Gaps are ranges of event ids in which the publisher's log has no events. The subscriber responds with the keys of any events
 	// that it has handled in these ranges.
@@ -58,11 +60,12 @@ type ReconcileRequest struct {
 
 // ReconcileResponse is the subscriber's report of which events it has handled, in reply to a ReconcileRequest.
 type ReconcileResponse struct {
-	// Run is an opaque version of the subscriber's inbox. It changes whenever the inbox may have been restored from a backup or was
-	// repaired, which makes the publisher compare again. It is empty if the subscriber does not support comparisons.
+	// Run is an opaque version of the subscriber's record of handled events (its inbox). It changes after a repair, and whenever the
+	// inbox may have been restored from a backup. The publisher then compares the inbox with its event log again. Run is empty if the
+	// subscriber does not support that.
 	Run string `cbor:"1,keyasint,omitempty"`
-	// Known is the event id at which the publisher should begin to compare. Up to this id, the subscriber's inbox matched the
-	// publisher's log at the last comparison.
+	// Known is the event id from which the publisher should compare its log with the events that the subscriber has handled. Up to
+	// this id, both sides agreed when they were last compared.
 	Known string `cbor:"2,keyasint,omitempty"`
 	// Keys lists the keys of events that the subscriber has handled in the id ranges of ReconcileRequest.Gaps. The list may be
 	// incomplete, so the publisher repeats the request.
@@ -71,17 +74,18 @@ type ReconcileResponse struct {
 	Missed []string `cbor:"5,keyasint,omitempty"`
 	// Shared is true if the subscriber's database is on PostgreSQL, where several nodes use it at once.
 	Shared bool `cbor:"6,keyasint,omitempty"`
-	// Lists is true if the subscriber supports ReconcileRequest.HandledAfter. Handled then has the first of the requested event ids,
-	// oldest first.
+	// Lists is true if the subscriber's release can list the events that it has handled. Handled is the first page of that list,
+	// oldest first, as requested by ReconcileRequest.HandledAfter.
 	Lists   bool     `cbor:"7,keyasint,omitempty"`
 	Handled []string `cbor:"8,keyasint,omitempty"`
 }
 
-// RespondFunc executes a ReconcileRequest for one subscriber.
+// RespondFunc answers a publishing node that checks or repairs one subscriber after a restore from a backup.
 type RespondFunc func(ctx context.Context, req ReconcileRequest) (ReconcileResponse, error)
 
-// AttachFunc registers a subscriber with the source of its messages. Until detach is called, the source answers Publisher.Since with
-// since, and Publisher.Ask by calling respond.
+// AttachFunc registers a subscriber with the source of its messages, so that publishing nodes can query the subscriber. since has the
+// time of the first subscription to each topic. respond answers the checks after a restore from a backup. Calling detach ends the
+// registration.
 type AttachFunc func(subscriber string, since map[string]time.Time, respond RespondFunc) (detach func())
 
 // StateProvider returns a module's current state for some event keys, in the form of events. It returns no event for a key that does
@@ -90,7 +94,7 @@ type StateProvider func(ctx context.Context, keys []string) ([]contract.Fact, er
 
 // PartialError is the error of a Publish in which some messages failed. It has the result of each message.
 type PartialError struct {
-	// Errs has one element for each message, which is nil if the message was acknowledged.
+	// Errs has one element for each message. The element is nil if the message was acknowledged.
 	Errs []error
 }
 
@@ -140,7 +144,7 @@ type RateLimit struct {
 	EventsPerRequest int
 }
 
-// NewRefusal returns the error with which a subscriber refuses one message. The verdict tells the relay what to do next.
+// NewRefusal returns the error with which a subscriber refuses one message. v tells the relay whether to retry, postpone or give up.
 func NewRefusal(v Verdict, reason string) *RefusedError {
 	return &RefusedError{verdict: v, reason: reason}
 }
@@ -173,7 +177,8 @@ func VerdictOf(failure error) Verdict {
 	return VerdictPostponed
 }
 
-// The consumer writes its verdict and the reason into the message's metadata, because watermill's Nack carries neither.
+// These metadata keys carry the kind of a failure (its Verdict) and its error text. The consumer sets them on the message, because
+// watermill's Nack carries neither.
 const (
 	AttrVerdict = "holon-verdict"
 	AttrReason  = "holon-reason"
@@ -193,14 +198,15 @@ var (
 	ErrPublishOnly = errors.New("the publisher cannot send requests to a subscriber")
 )
 
-// FirstLine returns at most n bytes of a text's first line. It removes NUL bytes and invalid UTF-8, which PostgreSQL cannot store.
+// FirstLine returns at most maxBytes bytes of a text's first line. It removes NUL bytes and invalid UTF-8, which PostgreSQL cannot
+// store.
 func FirstLine(text string, maxBytes int) string {
 	first, _, _ := strings.Cut(strings.ReplaceAll(text, "\x00", ""), "\n")
 	return strings.ToValidUTF8(first[:min(len(first), maxBytes)], "")
 }
 
-// DefaultInstance means that the relay has chosen no instance. The messages then go to this process if it runs the subscriber, and
-// otherwise to an instance that the transport chooses.
+// DefaultInstance means that the relay does not care which instance of the subscriber's module gets a message. The message goes to
+// this process if the subscriber runs here. Otherwise the transport chooses an instance.
 const DefaultInstance = ""
 
 type instanceKey struct{}

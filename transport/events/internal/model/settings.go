@@ -36,15 +36,15 @@ const (
 	// JobPollInterval is how often the relay polls for the result of an event that the subscriber is still handling in the background.
 	// It polls by sending the event again.
 	JobPollInterval = time.Second
-	// ReceiptGrace is how much longer than an event its receipt, the record that it was handled, is kept. Without the receipt, a
-	// redelivered event would be handled twice.
+	// ReceiptGrace is how much longer the record that an event was handled (its receipt) is kept than the event itself. Without that
+	// record, a redelivered event would be handled twice.
 	ReceiptGrace = 24 * time.Hour
 	// StopTimeout is how long a stopping outbox waits for responses, and a stopping consumer for handlers.
 	StopTimeout = 10 * time.Second
 )
 
-// ConcurrencyOf returns how many of a subscriber's events may be handled at once on one instance. It returns 0 if the subscriber
-// declares neither a Timeout nor a Concurrency.
+// ConcurrencyOf returns how many of a subscriber's events may be handled at once on one instance. It returns 0 if the subscriber's
+// contract sets neither Timeout nor Concurrency.
 func ConcurrencyOf(s contract.Subscriber) int {
 	if s.Concurrency == 0 && s.Timeout > 0 {
 		return defaultConcurrency

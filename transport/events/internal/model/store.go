@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// Ports groups the interfaces through which the outbox and the consumer use a module's database. Package eventlog implements each
-// interface with its own type. Package events converts a single Store value into Ports.
+// Ports groups the database interfaces that a module's outbox and consumer use. Package eventlog implements each interface with a
+// separate type, which the interface's comment names. Package events can also build Ports from a single Store value.
 type Ports struct {
 	// Shared is true if the database is on PostgreSQL, where several nodes use it at once.
 	Shared    bool
@@ -19,18 +19,19 @@ type Ports struct {
 	Timers    TimerStore
 }
 
-// LogPort stores a module's published events and their deliveries.
+// LogPort stores a module's published events and their deliveries. The type eventStore of package eventlog implements it.
 type LogPort interface {
 	DeliveryLog
-	// AppendLast adds an event like Append does, but may assign the event's id only at the commit. On PostgreSQL that keeps the ids of
-	// one key's events in the order of commits.
+	// AppendLast adds an event and its deliveries to the transaction of ctx. Unlike Append, it may assign the event's id as late as
+	// the commit. On PostgreSQL that keeps the ids of one key's events in the order of commits.
 	AppendLast(ctx context.Context, e *Event, subscribers []string, committed func([]Delivery)) error
-	// Skip returns an id upTo such that the subscriber has no waiting or retrying delivery between after and upTo. A reader uses it to
-	// jump over the backlog of other subscribers.
+	// Skip lets a reader of the log jump over the backlog of other subscribers. This subscriber has no waiting or retrying delivery
+	// between the ids after and upTo.
 	Skip(ctx context.Context, subscriber string, after int64) (upTo int64, err error)
 }
 
-// AdminPort lists, retries, drops and replays deliveries, mostly for an operator's commands.
+// AdminPort lists, retries, drops and replays deliveries, mostly for an operator's commands. The type adminStore of package eventlog
+// implements it.
 type AdminPort interface {
 	LogAdmin
 	// DropOldest deletes and returns up to limit of a subscriber's oldest unfinished deliveries with ids above after. It limits the
@@ -38,24 +39,27 @@ type AdminPort interface {
 	DropOldest(ctx context.Context, subscriber string, after int64, limit int) ([]Delivery, error)
 }
 
-// ReconcilePort has the database operations that compare an event log with a subscriber's inbox after a restore from a backup, and
-// repair the differences.
+// ReconcilePort has the database operations that repair a subscriber after a restore from a backup. They compare the publisher's event
+// log with the subscriber's record of handled events. The type reconcileStore of package eventlog implements it.
 type ReconcilePort interface {
 	ReconcileStore
-	// Rewind is called before a subscriber deletes its data for some keys. It makes the events of these keys in the given id ranges
-	// count as not handled, by tagging their receipts with the replay id. It also moves the named checkpoint, where the next
-	// comparison starts, back to the last receipt before those events.
+	// Rewind marks some handled events as not handled, before a subscriber deletes its data for their keys. It selects the events of
+	// the given keys in the id ranges gaps, and tags the inbox's records of these events with the replay id.
+	//
+	// checkpoint names the stored event id at which the next comparison with the publisher's log starts. Rewind moves that id back to
+	// the last handled event before the ranges.
 	Rewind(ctx context.Context, subscriber, checkpoint, replay string, gaps []Gap, keys []string) error
 }
 
-// InboxPort stores which events a module has handled, and which node is running each long-running handler.
+// InboxPort stores which events a module has handled, and which node is running each long-running handler. The type inbox of package
+// eventlog implements it.
 type InboxPort interface {
 	Inbox
 	JobStore
 }
 
-// FullStore combines the interfaces of all fields of Ports. It has three more methods than Store, which is a released interface and so
-// cannot be extended.
+// FullStore is a single value that can serve as every field of Ports. It adds three methods to Store. Store itself cannot get new
+// methods, because it is part of the released API.
 type FullStore interface {
 	Store
 	LogPort
@@ -68,8 +72,8 @@ func PortsOf(s FullStore) *Ports {
 	return &Ports{Shared: s.Shared(), Log: s, Admin: s, Poller: s, CatchUp: s, Reconcile: s, Inbox: s, Timers: s}
 }
 
-// Store is everything that an outbox and a consumer need of a module's database. An outbox also accepts a plain Log, and a consumer a
-// plain Inbox; they then log which features are missing.
+// Store is everything that an outbox and a consumer need of a module's database. An outbox also works with only a Log, and a consumer
+// with only an Inbox. Each then logs which features are missing.
 type Store interface {
 	Log
 	Inbox
@@ -81,23 +85,25 @@ type Store interface {
 	// Shared reports whether the database is on PostgreSQL, where several nodes use it at once.
 	Shared() bool
 
-	// AppendLast adds an event like Append does, but may assign the event's id only at the commit. On PostgreSQL that keeps the ids of
-	// one key's events in the order of commits.
+	// AppendLast adds an event and its deliveries to the transaction of ctx. Unlike Append, it may assign the event's id as late as
+	// the commit. On PostgreSQL that keeps the ids of one key's events in the order of commits.
 	AppendLast(ctx context.Context, e *Event, subscribers []string, committed func([]Delivery)) error
-	// Mine returns the waiting and retrying deliveries that the calling node should send: those to one subscriber, in the given key
-	// shards, with ids above after. The relay calls it only if the store has no Poll method.
+	// Mine returns the waiting and retrying deliveries that the calling node should send to a subscriber. shards are the node's hash
+	// partitions of the event keys. Only deliveries with ids above after are returned. The relay calls Mine only if the store has no
+	// Poll method.
 	Mine(ctx context.Context, subscriber string, shards []int64, after int64, limit int) (Page, error)
 }
 
-// TimerStore stores a module's timers, which are events scheduled to be published later.
+// TimerStore stores a module's timers, which are events scheduled to be published later. The type timerStore of package eventlog
+// implements it.
 type TimerStore interface {
 	// SetTimer writes a timer in the transaction that ctx belongs to, and replaces a timer with the same topic and key. committed is called
 	// after the commit, and must not block.
 	SetTimer(ctx context.Context, t Timer, committed func()) error
 	// DropTimer removes a timer in the transaction that ctx belongs to, and reports whether it existed.
 	DropTimer(ctx context.Context, topic, key string) (bool, error)
-	// DueTimers returns up to limit timers that are due at the time by, earliest first. next is the due time of the first timer after
-	// by.
+	// DueTimers returns up to limit timers whose due time is not later than the argument by, earliest first. next is the due time of
+	// the earliest timer that is not due yet.
 	DueTimers(ctx context.Context, by time.Time, limit int) (due []Timer, next time.Time, err error)
 	// Fire deletes the given timers and calls fn with the stored version of each, all in one transaction. It skips a timer that was
 	// rescheduled or canceled since it was read.
@@ -110,9 +116,10 @@ type TimerStore interface {
 	MoveTimer(ctx context.Context, topic, key string, due time.Time) (bool, error)
 }
 
-// JobStore keeps a long-running handler (a job) from running twice for the same event.
+// JobStore keeps a long-running handler (a job) from running twice for the same event. The type inbox of package eventlog implements
+// it.
 type JobStore interface {
-	// Has reports whether the inbox has the receipt r, which means that the subscriber has handled the event.
+	// Has reports whether the subscriber named in r has already handled the event named in r.
 	Has(ctx context.Context, r Receipt) (bool, error)
 	// Claim takes or renews a lease on handling the event of r, for the given duration from now. It returns false while another holder
 	// has the lease. A duration of 0 releases the lease. Claim may be called only on PostgreSQL.
@@ -120,6 +127,7 @@ type JobStore interface {
 }
 
 // CatchUpStore creates the deliveries that a new subscriber has missed, because the publishing node did not know that subscriber yet.
+// The type catchUpStore of package eventlog implements it.
 type CatchUpStore interface {
 	// Listen records that a subscriber listens to a topic, and returns the time at which that was first recorded.
 	Listen(ctx context.Context, subscriber, topic string) (since time.Time, err error)
@@ -137,17 +145,17 @@ type CatchUpStore interface {
 type ReconcileStore interface {
 	// These methods use the publisher's event log:
 
-	// Resume records which event is the last in the log at this start of the module. Gaps is computed from these records. Resume is
-	// called at each start, before any delivery.
+	// Resume records the id of the log's newest event when the module starts. A restore from a backup may have lost events just after
+	// that id, which the method Gaps reports. Resume is called at each start, before any delivery.
 	Resume(ctx context.Context) error
 	// Gaps returns the ranges of event ids in which a restore from a backup may have lost events. There is one range for each start of
 	// the module: from the last event before the start to the first event after it.
 	Gaps(ctx context.Context) ([]Gap, error)
-	// Unknown returns the ids among events that the log has lost or never had. Events that were deleted because of their age are not
-	// returned.
+	// Unknown takes event ids, and returns the ids that the log has lost or never had. Events that were deleted because of their age
+	// are not returned.
 	Unknown(ctx context.Context, events []string) ([]string, error)
-	// Delivered returns up to limit finished deliveries to a subscriber, oldest first. It selects events with an id above after that
-	// were published at since or later.
+	// Delivered returns up to limit finished deliveries to a subscriber, oldest first. It includes only events whose id is greater
+	// than the argument after, and whose time is not before the argument since.
 	Delivered(ctx context.Context, subscriber, after string, since time.Time, limit int) ([]Delivery, error)
 	// Again delivers events once more: it creates a new delivery for the event of each given delivery, tagged with the replay id. It
 	// calls committed with the new deliveries after the commit.
@@ -155,39 +163,43 @@ type ReconcileStore interface {
 
 	// These methods use the subscriber's inbox, its record of handled events:
 
-	// Store returns an id of the PostgreSQL database, which is the same on all nodes that use it. So a publisher compares its log with
-	// that database once, and not with each node. On SQLite the id is empty, because the file may have been replaced before any start.
+	// Store returns an id of the subscriber's PostgreSQL database, which is the same on all nodes. With this id, a publisher checks
+	// that database for a restore only once, and not once for each node. On SQLite the id is empty, because the file may have been
+	// replaced before any start.
 	Store() string
 	// Latest returns the id of the newest event that a subscriber has handled, or "".
 	Latest(ctx context.Context, subscriber string) (event string, err error)
-	// Handled returns the ids of up to limit events above after that a subscriber has handled, oldest first. It lists only events
-	// whose receipt has a key, so that the subscriber can undo them.
+	// Handled lists the ids of events that a subscriber has handled, oldest first. It returns up to limit ids that are greater than
+	// the argument after. It omits events that were recorded without their key, because the subscriber cannot undo them.
 	Handled(ctx context.Context, subscriber, after string, limit int) ([]string, error)
-	// Missed returns the ids among events that the subscriber has not handled.
+	// Missed takes event ids, and returns the ids of the events that the subscriber has not handled.
 	Missed(ctx context.Context, subscriber string, events []string) ([]string, error)
 	// Heard finds events that a subscriber has handled although the publisher's log has lost them. It searches the id ranges gaps, and
 	// returns up to limit keys of such events.
 	Heard(ctx context.Context, subscriber string, gaps []Gap, limit int) (keys []string, err error)
-	// Unhear deletes a subscriber's receipts, its records of handled events, for the given keys in the id ranges gaps. It is the last
-	// step of repairing those keys, after which Heard no longer returns them.
+	// Unhear deletes the records that a subscriber has handled certain events: the events of the given keys in the id ranges gaps.
+	// This is the last step of repairing these keys after a restore. Afterwards the method Heard no longer returns the keys.
 	Unhear(ctx context.Context, subscriber string, gaps []Gap, keys []string) error
 
-	// These methods are used for both the event log and the inbox. Like Unknown, they are called only on PostgreSQL, or if the store
-	// has a Rewind method:
+	// The following methods serve both the publisher's event log and the subscriber's inbox. On SQLite they are called only if the
+	// store has a Rewind method. The same applies to the method Unknown.
 
 	// Epoch returns an opaque value that changes whenever the database may have been restored from a backup.
 	Epoch(ctx context.Context) (string, error)
-	// Checkpoint returns the named checkpoint, the event id at which a comparison after a restore starts. Every event that was
-	// committed after the checkpoint was set has a higher id. If there is no such checkpoint, all events have a higher id.
+	// Checkpoint returns the event id that is stored under a name. After a restore from a backup, publisher and subscriber compare
+	// their events from that id on. Every event that was committed after the id was stored has a higher id. If nothing is stored under
+	// the name, the result is lower than all event ids.
 	Checkpoint(ctx context.Context, name string) (after string, err error)
-	// SetCheckpoint sets the named checkpoint, where the next comparison starts, to an event id. epoch is an earlier result of Epoch;
-	// if the database may have been restored since, nothing is changed. If epoch is empty, the checkpoint is set only if it does not
-	// exist yet.
+	// SetCheckpoint stores an event id under a name. After a restore from a backup, publisher and subscriber compare their events from
+	// that id on.
+	//
+	// Pass an earlier result of the method Epoch as epoch. If the database may have been restored since that call, nothing is stored.
+	// If epoch is empty, the id is stored only if the name has none yet.
 	SetCheckpoint(ctx context.Context, name, event, epoch string) error
 }
 
 // PollStore lets several nodes deliver from one event log on PostgreSQL. The event keys are hashed into shards, and each node delivers
-// some of the shards.
+// some of the shards. The type deliveryPoller of package eventlog implements it.
 //
 // Two nodes may briefly deliver the same shard, for example after a node has joined or was frozen. That only costs duplicate work:
 // both send a key's events in order, and the subscriber skips duplicates.
@@ -196,12 +208,13 @@ type PollStore interface {
 	// 0 ends the lease. It returns the sorted names of all nodes with a lease, and the number of times an operator has changed
 	// deliveries.
 	Enlist(ctx context.Context, node string, during time.Duration) (nodes []string, changes int64, err error)
-	// Heartbeat renews a node's lease like Enlist, and also returns the state of the log that the relay checks every second.
+	// Heartbeat takes or renews a node's lease, which registers the node as delivering from this log. It also returns the current
+	// state of the log. The relay calls it every second.
 	Heartbeat(ctx context.Context, node string, during time.Duration) (Heartbeat, error)
 	// LastID returns the highest id that was assigned to a delivery, committed or not.
 	LastID(ctx context.Context) (int64, error)
-	// Poll returns the first waiting and retrying deliveries that match p, ordered by id. It reads the log's Revision in the same
-	// snapshot, so that the caller can detect a restore or an operator's change.
+	// Poll returns the first waiting and retrying deliveries that match p, ordered by id. It also returns the log's version (Revision)
+	// from the same snapshot. A new version shows the caller that the log was restored, or changed by an operator.
 	Poll(ctx context.Context, p Poll) ([]Delivery, Revision, error)
 	// Next returns the oldest waiting and retrying deliveries to a subscriber for each of the given event keys.
 	Next(ctx context.Context, subscriber string, keys []string) (Page, error)
@@ -213,7 +226,7 @@ type Log interface {
 	LogAdmin
 }
 
-// DeliveryLog is the part of a Log that publishing and delivering need.
+// DeliveryLog has the methods of an event log that publish events and track their deliveries. It lacks the operator's commands.
 type DeliveryLog interface {
 	// Append adds an event, and a delivery for each subscriber, to the transaction that ctx belongs to. It sets the event's ID. It
 	// calls committed with the deliveries after the commit, in the order of commits, and never after a rollback. committed must not
@@ -249,16 +262,16 @@ type Outcome struct {
 	Attempts int
 	Reason   string
 	Due      time.Time
-	// Epoch is the value of Store.Epoch at the time when the delivery was read. It lets the store ignore results from before a restore
-	// of the database. It is empty on SQLite.
+	// Epoch lets the store ignore this result if the database was restored from a backup after the delivery was read. It is the value
+	// that Store.Epoch returned at the time of that read. It is empty on SQLite.
 	Epoch string
 }
 
 // Backlog counts one subscriber's unfinished deliveries in one log.
 type Backlog struct {
 	Subscriber string
-	// Open counts the waiting and retrying deliveries. Replays counts how many of them a replay has created. Oldest is the time of the
-	// oldest waiting or retrying event that is not a replay, or zero.
+	// Open counts the waiting and retrying deliveries. Replays counts how many of these deliveries resend an earlier event. Oldest is
+	// the time of the oldest waiting or retrying event, not counting replays. It is zero if there is no such event.
 	Open, Replays int
 	Oldest        time.Time
 	Parked        int
@@ -277,8 +290,9 @@ type LogAdmin interface {
 	Retry(ctx context.Context, f Filter) ([]Delivery, error)
 	// Drop permanently removes the matching waiting, retrying and parked deliveries, and returns their ids.
 	Drop(ctx context.Context, f Filter) ([]int64, error)
-	// Replay creates a new delivery to one subscriber for each matching event of the topics, oldest first and under the given replay
-	// id. It returns their number, and calls committed as Append does.
+	// Replay sends past events to one subscriber again. It creates a new delivery for each matching event of the topics, oldest first,
+	// and tags it with the replay id. It returns the number of new deliveries. After the commit it passes them to committed, which
+	// must not block.
 	Replay(ctx context.Context, subscriber, replay string, topics []string, f Filter, committed func([]Delivery)) (int, error)
 }
 
@@ -311,12 +325,12 @@ type Entry struct {
 
 // Inbox records which events a module's subscribers have handled, so that duplicate deliveries are skipped. Each record is a Receipt.
 type Inbox interface {
-	// Once runs fn unless the receipt r shows that the event was handled already, and reports whether fn ran. It writes the receipt in
-	// the same transaction as fn's changes. The transaction commits only if both fn and Once return nil.
+	// Once runs the event handler fn, unless the event that r names was handled already. It reports whether fn ran. It records the
+	// event as handled in the same transaction as fn's changes. The transaction commits only if both fn and Once return nil.
 	Once(ctx context.Context, r Receipt, fn func(context.Context) error) (ran bool, err error)
-	// OnceEach runs several event handlers in one transaction, and skips those whose events were handled already. It sets Ran of each
-	// effect. If one handler fails, it rolls back all of them and returns an error. Each handler gets the values of its own
-	// Effect.Context.
+	// OnceEach runs several event handlers in one transaction, and skips each event that was handled already. It sets Effect.Ran for
+	// each new event. If one handler fails, OnceEach rolls back all of them and returns an error. Each handler gets the values of its
+	// own Effect.Context.
 	OnceEach(ctx context.Context, effects []*Effect) error
 	// ForgetReceipts deletes up to limit records of handled events that are older than before, and returns their number.
 	ForgetReceipts(ctx context.Context, before time.Time, limit int) (int, error)
@@ -325,21 +339,22 @@ type Inbox interface {
 // Effect is one call of an event handler. It runs in the same transaction that writes its Receipt, which records the event as handled.
 type Effect struct {
 	Receipt
-	// Context is the context of the event's handler. Run gets a context with its values and with the transaction.
+	// Context supplies the context values for the event's handler. The store adds the transaction, and passes the result to Run.
 	Context context.Context
 	Run     func(context.Context) error
-	// Ran reports whether the handler ran. It is false if the event had been handled before.
+	// Ran is true if the event is new, and false if it had been handled before. Despite the name, the store sets Ran before it runs
+	// the handler. So Ran does not show that the handler has run or succeeded.
 	Ran bool
 }
 
 // Receipt records that a subscriber has handled an event, so that a duplicate delivery is skipped.
 type Receipt struct {
 	Subscriber, Event, Replay string
-	// Key is the event's key. It is set only for a subscriber with an events.Forget handler, which may have to undo the event after a
-	// restore.
+	// Key is the event's key. It is needed to undo the event if the publisher loses that event in a restore from a backup. So it is
+	// set only for a subscriber that can undo events, which requires an events.Forget handler.
 	Key string
-	// Timer is the id of the timer that published the event. If it is set, the subscriber skips a second event of the same timer,
-	// which a restored database may publish.
+	// Timer is the id of the timer that published the event, or empty. A timer may fire again after its database was restored from a
+	// backup. The subscriber recognizes the second event by this id, and skips it.
 	Timer string
 }
 
@@ -360,11 +375,11 @@ type Gap struct {
 	Before string `cbor:"2,keyasint"`
 }
 
-// Page is one page of waiting and retrying deliveries, as returned by Store.Mine or Store.Next. If it has a delivery, it also has all
-// earlier committed and unfinished deliveries of the same key.
+// Page is one page of a query for waiting and retrying deliveries. A page never skips ahead within an event key: with each delivery it
+// includes all earlier committed and unfinished deliveries of that key.
 type Page struct {
 	Open []Delivery
-	// Last is the highest id that was scanned, and More is true if higher ones exist.
+	// Last is the highest delivery id that the query has scanned. More is true if the log has deliveries with higher ids.
 	Last int64
 	More bool
 	// Deep lists the event keys that have more waiting deliveries than this page includes.
@@ -375,8 +390,8 @@ type Page struct {
 // cannot change, because each stored delivery has its shard number.
 const Shards = 64
 
-// Revision is a version of an event log on PostgreSQL. It changes after a restore or an operator's command, when the deliveries that a
-// relay has in memory may be stale.
+// Revision is a version number of an event log on PostgreSQL. It changes after a restore from a backup, and after an operator's
+// command. A relay then knows that the deliveries in its memory may be stale.
 type Revision struct {
 	// Epoch changes whenever the database may have been restored from a backup. Changes counts how often an operator has changed
 	// deliveries.
@@ -384,13 +399,15 @@ type Revision struct {
 	Changes int64
 }
 
-// Heartbeat is what a node reads from an event log on PostgreSQL each time it renews its lease.
+// Heartbeat is the current state of an event log on PostgreSQL. Each node that delivers from the log holds a lease there, and reads
+// this state at each renewal.
 type Heartbeat struct {
 	Revision
 	// Nodes are the names of the nodes that have a lease, sorted.
 	Nodes []string
-	// LastID is the highest id assigned to a delivery, committed or not. Horizon is the id up to which all transactions have ended: no
-	// further delivery with an id up to Horizon can appear, unless the database is restored.
+	// LastID is the highest id assigned to a delivery, committed or not. Horizon is the id up to which the list of deliveries is
+	// complete, because all transactions that got such ids have ended. Only a restore of the database can add a delivery at or below
+	// Horizon.
 	LastID, Horizon int64
 	// NextTimer is the due time of the first timer, or zero.
 	NextTimer time.Time

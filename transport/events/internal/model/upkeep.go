@@ -20,8 +20,9 @@ const (
 )
 
 // Outage rate-limits the log messages about an operation that keeps failing. It logs the first failure, at most one more per
-// LogInterval, and the recovery. A message for every try would flood the log just when an operator needs it. The zero Outage supports
-// only the method Failed.
+// LogInterval, and the recovery. A message for every try would flood the log just when an operator needs it.
+//
+// The zero value has no logger, and supports only the method Outage.Failed.
 type Outage struct {
 	log *slog.Logger
 	// recoveredMessage is logged at the end of an outage, and attrs are added to each message.
@@ -95,8 +96,8 @@ type RemoveFunc func(ctx context.Context, before time.Time, limit int) (int, err
 // CleanUp periodically deletes the rows that are older than keep, until ctx ends. It deletes in small batches, because each batch
 // blocks the module's other writes.
 //
-// The first round is delayed by one interval. So an event that is redelivered after a crash still finds the record that it was
-// handled.
+// The first round waits for one interval. That gives events which are redelivered after a crash time to be recognized as duplicates,
+// before their records are deleted.
 func CleanUp(ctx context.Context, now func() time.Time, log *slog.Logger, rowKind string, keep time.Duration, remove RemoveFunc) {
 	wake.Every(ctx, CleanupInterval, func(ctx context.Context) {
 		for n := CleanupBatchSize; n == CleanupBatchSize; {

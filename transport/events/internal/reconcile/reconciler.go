@@ -15,13 +15,14 @@ import (
 )
 
 const (
-	// CurrentStatePrefix begins the replay id of a message that carries the current state of a key, which is sent to repair a
-	// subscriber after a restore.
+	// CurrentStatePrefix marks a message that carries the current state of a key instead of a logged event. Such messages repair a
+	// subscriber after a restore from a backup. The prefix begins the message's replay id.
 	//
-	// The subscriber's receipt for such a message is special in two ways. It has no key, or the next comparison would take the message
-	// for a lost event. And it does not prove that the logged event with the same id was handled.
+	// The subscriber records such a message as handled, with two differences. The record has no key; otherwise the next check for a
+	// restore would take the message for a lost event. And the record does not count for the logged event that has the same id.
 	CurrentStatePrefix = "as-is-"
-	// CorrectionPrefix begins the name of the checkpoint that records when a subscriber was last repaired after a restore.
+	// CorrectionPrefix begins the name under which a subscriber's database stores when that subscriber was last repaired after a
+	// restore.
 	CorrectionPrefix = "corrected "
 	// pageSize limits the keys or events in one request or response.
 	pageSize = 500
@@ -32,10 +33,12 @@ const (
 	sendSize = 64
 )
 
-// These functions return the names of a subscriber's three checkpoints, which are ids stored in a database. The log and inbox
-// checkpoints say where the next comparison starts, on the publisher's and on the subscriber's side. The correction checkpoint has the
-// time of the subscriber's last repair. The names differ because all three are in one database if a module subscribes to its own
-// events.
+// These functions return the names under which a database stores three ids (checkpoints) for each subscriber:
+//   - log: the event id from which the publisher looks for differences after a restore
+//   - inbox: the same on the subscriber's side
+//   - last repair: an id that has the time at which the subscriber was last repaired
+//
+// The names differ because all three are in one database if a module subscribes to its own events.
 func logCheckpointName(subscriber string) string        { return "log " + subscriber }
 func inboxCheckpointName(subscriber string) string      { return "inbox " + subscriber }
 func correctionCheckpointName(subscriber string) string { return CorrectionPrefix + subscriber }
@@ -48,17 +51,18 @@ var errCannotList = errors.New("a node of the subscriber is of an earlier releas
 // event log with the subscriber's inbox, its record of handled events. It is not safe for concurrent use.
 //
 // Backups are taken at different times, so either side may be ahead:
-//   - The subscriber has handled events that the log has lost. It then deletes its data for their keys, and receives the current state
-//     of each key.
-//   - The log has delivered events that the subscriber has lost. They are delivered again.
+//   - The subscriber has handled events that the log has lost. The subscriber then deletes its data for their keys, and receives the
+//     current state of each key.
+//   - The log has delivered events that the subscriber has lost. These events are delivered again.
 //
 // A comparison starts at a checkpoint, the event id up to which both sides last agreed. Each restore forks the log's history, and a
 // later restore may bring back another fork. So each repair moves the checkpoint back, until the log has the event at the checkpoint.
 // Earlier events need no check, because two forks that share an event share all earlier events too.
 //
-// SQLite is restored only while its node is stopped, so it is compared after each start. PostgreSQL can be restored, or fail over,
-// while nodes keep writing to it. So it is also compared whenever its epoch, a value that reveals a possible restore, changes. Its ids
-// are not in the order of commits, so that comparison starts at a checkpoint that is stored in the database and was restored with it.
+// SQLite is restored only while its node is stopped, so the comparison runs after each start. PostgreSQL can be restored, or fail
+// over, while nodes keep writing to it. So the comparison also runs whenever the database reports a possible restore, by a new value
+// of model.Store.Epoch. On PostgreSQL, event ids are not in the order of commits. The comparison therefore starts at a checkpoint that
+// is stored in the database, and was restored with it.
 type Reconciler struct {
 	Peer
 	Module string
@@ -68,21 +72,24 @@ type Reconciler struct {
 	Keep time.Duration
 	// State returns the publishing module's current state for some keys. It is nil if the module has no such function.
 	State model.StateProvider
-	// WaitForSends waits until the relay has no deliveries in flight to the subscriber. The relay starts none during Run.
+	// WaitForSends waits until the relay has no deliveries in flight to the subscriber. The relay starts no new deliveries while
+	// Reconciler.Run runs.
 	WaitForSends func()
 	// Send publishes events directly to the subscriber, without storing them in the event log.
 	Send func(ctx context.Context, deliveries []model.Delivery) error
 	// Enqueue passes newly committed deliveries to the relay.
 	Enqueue func([]model.Delivery)
 
-	// comparedRun and comparedEpoch are the versions of the subscriber's inbox and of the log's database at the last successful
-	// comparison. A change of either indicates a possible restore, and causes a new comparison.
+	// comparedRun and comparedEpoch detect a restore from a backup. comparedRun is the version of the subscriber's database when it
+	// last matched the event log, and comparedEpoch is the version of the publisher's database. If either version changes, the two
+	// sides are compared again.
 	comparedRun, comparedEpoch string
 	failures                   model.Outage
 }
 
-// Run compares the event log with the subscriber's inbox and repairs the differences, if either may have been restored since the last
-// comparison. A failure is logged, and the next call tries again.
+// Run repairs the subscriber if its database or the publisher's may have been restored from a backup since the last check. It finds
+// the differences by comparing the event log with the events that the subscriber has handled. A failure is logged, and the next call
+// tries again.
 func (r *Reconciler) Run(ctx context.Context) {
 	inbox, err := r.request(ctx, model.ReconcileRequest{Compared: r.comparedRun})
 	if err != nil || inbox.Run == "" {
@@ -105,11 +112,11 @@ func (r *Reconciler) Run(ctx context.Context) {
 	}
 }
 
-// SetCheckpoint records that the log, up to its newest event, has every event that the subscriber has handled. The next comparison
-// starts there. It does so only on PostgreSQL, and only for a subscriber with an events.Forget handler.
+// SetCheckpoint records that the log and the subscriber agree up to the log's newest event. After a restore from a backup, the search
+// for differences starts at that event. SetCheckpoint does nothing on SQLite, or if the subscriber has no events.Forget handler.
 //
-// epoch is an earlier result of model.Store.Epoch; nothing is recorded if the database may have been restored since. With an empty
-// epoch, an existing checkpoint is left unchanged.
+// Pass an earlier result of model.Store.Epoch as epoch. If the database may have been restored since that call, nothing is recorded.
+// If epoch is empty, an existing record is left unchanged.
 func (r *Reconciler) SetCheckpoint(ctx context.Context, epoch string) error {
 	if !r.Store.Shared || !r.Forgets {
 		return nil
@@ -191,8 +198,9 @@ func (r *Reconciler) undoEventsMissingFromLog(ctx context.Context, after string)
 	}
 }
 
-// lostIDRanges returns an id range for each consecutive series of events that the log does not have. events are the sorted ids above after
-// that the subscriber has handled, and unknown are the ids among them that the log lacks.
+// lostIDRanges groups the events that the log has lost into id ranges, with one range for each consecutive series. events lists the
+// ids that the subscriber has handled, sorted, and all greater than the argument after. unknown lists which of these ids the log
+// lacks.
 func lostIDRanges(after string, events, unknown []string) (gaps []model.Gap) {
 	inGap := false
 	for _, id := range events {
@@ -236,8 +244,8 @@ func (r *Reconciler) undoEventsInGaps(ctx context.Context, gaps []model.Gap) (ke
 	return 0, nil
 }
 
-// sendCurrentState sends the subscriber the current state of some keys, in the form of events. All these events get the id eventID. It
-// is the id of a past event, so they sort before every event that follows.
+// sendCurrentState sends the subscriber the current state of some keys, in the form of events. All these events get the id eventID,
+// which belongs to a past event. So they sort before all later events.
 func (r *Reconciler) sendCurrentState(ctx context.Context, eventID string, keys []string) error {
 	facts, err := r.State(ctx, keys)
 	if err != nil {
@@ -289,9 +297,9 @@ func (r *Reconciler) redeliverLostEvents(ctx context.Context, from string) error
 	return nil
 }
 
-// findMissedDeliveries finds events that the log has delivered but the subscriber has no record of, among the event ids above after. It reads
-// the log in pages, and stops at the first page with such events. last is the id of the last event checked, or empty at the end of the
-// log.
+// findMissedDeliveries finds events that were delivered, but that the subscriber has no record of. It reads the log in pages, starting
+// above the event id in the argument after. It stops at the first page that has such events. last is the id of the last event checked,
+// or empty at the end of the log.
 func (r *Reconciler) findMissedDeliveries(ctx context.Context, after string) (missed []model.Delivery, last string, err error) {
 	since := time.Now().Add(-r.Keep) // the receipts of older events may have been removed
 	for len(missed) == 0 {

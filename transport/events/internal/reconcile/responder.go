@@ -8,24 +8,25 @@ import (
 	"holon/transport/events/internal/model"
 )
 
-// Responder is the subscriber's side of the comparison after a restore. It answers the requests of a publishing node's Reconciler from
-// the subscriber's record of handled events.
+// Responder tells a publishing node which events a subscriber has handled, and executes that node's repair requests. The publishing
+// node's Reconciler sends these requests after a restore from a backup.
 type Responder struct {
 	subscriber string
 	inbox      *model.Ports
 	forget     func(ctx context.Context, keys []string) error
-	// runPrefix is the first part of ReconcileResponse.Run, the version of the inbox. On PostgreSQL it identifies the database. On
-	// SQLite it is a new id at each start, because the file may have been replaced.
+	// runPrefix identifies the subscriber's database, and begins the version that each response reports (ReconcileResponse.Run). On
+	// PostgreSQL it is the database's id. On SQLite it is a new id at each start, because the file may have been replaced.
 	runPrefix string
 }
 
-// NewResponder returns the responder of a subscriber with an events.Forget handler. Call it before the subscriber handles any event.
+// NewResponder returns a Responder, which lets publishers repair a subscriber after a restore from a backup. forget is the
+// subscriber's events.Forget handler. Call NewResponder before the subscriber handles any event.
 func NewResponder(ctx context.Context, subscriber string, inbox *model.Ports, forget func(context.Context, []string) error) (*Responder, error) {
 	r := &Responder{subscriber: subscriber, inbox: inbox, forget: forget, runPrefix: cmp.Or(inbox.Reconcile.Store(), model.NewID())}
 	return r, r.advanceCheckpoint(ctx, "")
 }
 
-// Respond executes a publishing node's request on the subscriber's inbox, and returns the response.
+// Respond executes a publishing node's request to read or repair the subscriber's record of handled events.
 func (r *Responder) Respond(ctx context.Context, req model.ReconcileRequest) (model.ReconcileResponse, error) {
 	resp, epoch, err := r.describeInbox(ctx, req.Compared)
 	if err != nil {
@@ -55,9 +56,11 @@ func (r *Responder) Respond(ctx context.Context, req model.ReconcileRequest) (mo
 	return resp, err
 }
 
-// describeInbox returns the fields that every response has, such as the version of the inbox. comparedRun is the version at the
-// publisher's last comparison. If it is still current, both sides agree, so describeInbox also moves the start of the next comparison
-// forward.
+// describeInbox fills the fields that every response has, such as the version of the subscriber's record of handled events (its
+// inbox).
+//
+// comparedRun is the version that the publisher has last compared with its log. If that version is still current, both sides agree.
+// describeInbox then stores that the next comparison can start at the newest handled event.
 func (r *Responder) describeInbox(ctx context.Context, comparedRun string) (resp model.ReconcileResponse, epoch string, err error) {
 	if epoch, err = r.inbox.Reconcile.Epoch(ctx); err != nil {
 		return resp, "", err
@@ -76,8 +79,11 @@ func (r *Responder) describeInbox(ctx context.Context, comparedRun string) (resp
 	return resp, epoch, err
 }
 
-// advanceCheckpoint makes the next comparison start at the newest handled event. epoch is an earlier result of model.Store.Epoch;
-// nothing changes if the database may have been restored since. With an empty epoch, an existing checkpoint is left unchanged.
+// advanceCheckpoint stores the id of the newest handled event. After a restore from a backup, the search for differences to the
+// publisher's log starts at that id.
+//
+// Pass an earlier result of model.Store.Epoch as epoch. If the database may have been restored since that call, nothing is stored. If
+// epoch is empty, an existing id is left unchanged.
 func (r *Responder) advanceCheckpoint(ctx context.Context, epoch string) error {
 	latest, err := r.inbox.Reconcile.Latest(ctx, r.subscriber)
 	if err != nil {
@@ -86,10 +92,11 @@ func (r *Responder) advanceCheckpoint(ctx context.Context, epoch string) error {
 	return r.inbox.Reconcile.SetCheckpoint(ctx, inboxCheckpointName(r.subscriber), latest, epoch)
 }
 
-// forgetKeys calls the subscriber's events.Forget handler, which deletes its data for the requested keys.
+// forgetKeys calls the subscriber's events.Forget handler, which deletes the subscriber's data for the requested keys.
 //
-// It first records in the inbox that a repair has begun. The publisher may stop at any step, and may come back with a log from another
-// backup. The record also changes the version of the inbox, so that any other publishing node compares again.
+// It first records in the database that a repair has begun. That is necessary because the publisher may stop at any step, and return
+// with a log from another backup. The record also changes the version that responses report, so every other publishing node checks the
+// subscriber again.
 func (r *Responder) forgetKeys(ctx context.Context, req model.ReconcileRequest, epoch string) error {
 	id := model.NewID()
 	if err := r.inbox.Reconcile.SetCheckpoint(ctx, correctionCheckpointName(r.subscriber), id, epoch); err != nil {

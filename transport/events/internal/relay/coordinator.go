@@ -19,10 +19,12 @@ const (
 	// lasts.
 	HeartbeatInterval = time.Second
 	leaseDuration     = 3 * time.Second
-	// maxNodeNameLength bounds the name of a node's lease, in bytes, because the name is the key of a database index. The name lists
-	// subscribers. If a subscriber does not fit, its deliveries are divided among the nodes instead of assigned to one.
+	// maxNodeNameLength bounds the name of a node's lease, in bytes, because a database index has that name as its key. The name
+	// includes a list of subscribers, so that all events for each subscriber can be sent by one node. For a subscriber that does not
+	// fit into the list, several nodes share the sending.
 	maxNodeNameLength = 2000
-	// inletPrefix marks an entry in a node's lease name as an external message source (an inlet). No subscriber's name begins with it.
+	// inletPrefix distinguishes external message sources (inlets) from subscribers in the list that a node stores as its lease name.
+	// No subscriber's name begins with this prefix.
 	inletPrefix = "#"
 )
 
@@ -33,8 +35,9 @@ type coordinator interface {
 	newReader(base readerBase) reader
 	// run keeps track of which work belongs to this node as other nodes come and go, until ctx ends.
 	run(ctx context.Context)
-	// isLeader reports whether this node does the tasks that only one node should do. readsInlet reports whether this node is chosen
-	// to read an external message source. uncountedWriters returns how many nodes add deliveries that the backlog estimate misses.
+	// isLeader reports whether this node is the module's leader, which fires timers and deletes old events. readsInlet reports whether
+	// this node is chosen to read an external message source. uncountedWriters returns how many nodes add deliveries without updating
+	// this node's estimate of the backlog.
 	isLeader() bool
 	readsInlet(inlet string) bool
 	uncountedWriters() int
@@ -53,27 +56,29 @@ func (singleNodeCoordinator) isLeader() bool         { return true }
 func (singleNodeCoordinator) readsInlet(string) bool { return true }
 func (singleNodeCoordinator) uncountedWriters() int  { return 0 }
 
-// leaseCoordinator divides a module's deliveries among the nodes that share its event log on PostgreSQL. Each node keeps a lease in the
-// database, and computes its own part from the list of all leases. Gossip is not involved.
+// leaseCoordinator divides a module's deliveries among the nodes that share its event log on PostgreSQL. Each node keeps a lease in
+// the database, and computes its own share of the work from the list of all leases. Gossip is not involved.
 //
-// Event keys are hashed into shards, and the shards are assigned to nodes by a hash of the lease names. But if two nodes deliver to
-// one subscriber, they change the same rows and roll back each other's transactions. So a lease name also lists subscribers, and the
-// nodes that list a subscriber leave all their shards of it to one chosen node.
+// Event keys are hashed into shards, and the shards are assigned to nodes by a hash of the lease names. But two nodes that deliver to
+// one subscriber change the same rows, and roll back each other's transactions. To avoid that, each node lists subscribers in the name
+// of its lease. Among the nodes that list a subscriber, one is chosen to deliver the shards of them all to that subscriber.
 //
 // A node that does not list the subscriber delivers its own shards. Nodes of earlier releases list no subscribers. No node lists a
 // subscriber with long-running handlers (jobs).
 type leaseCoordinator struct {
 	cfg      *Config
 	draining *atomic.Bool
-	// node is the name of this node's lease. It is an id of this start of the node, followed by the names of subscribers and external
-	// message sources (inlets), separated by commas.
+	// node is the name under which this node holds its lease in the database. It is a comma-separated list. The first entry is an id
+	// that is new at each start of the node. The names of subscribers and of external message sources (inlets) follow.
 	node string
 	// readers and outlets are indexed by subscriber, and do not change once run has begun.
 	readers map[string]*pollReader
 	outlets map[string]*outlet
-	// revision is the log's version at the last heartbeat, and nil before the first heartbeat. Only the goroutine of run uses it.
+	// revision is the version that the event log had at the last lease renewal. It is nil before the first renewal. Only the goroutine
+	// of leaseCoordinator.run uses it.
 	revision *model.Revision
-	// leader is true while this node is responsible for key shard 0, which makes it the module's leader.
+	// leader is true while this node is the module's leader, which fires timers and deletes old events. The leader is the node that
+	// owns the first hash partition of the event keys (shard 0).
 	leader atomic.Bool
 	// nodes has the names of the nodes that had a lease at the last heartbeat. It is nil before the first heartbeat.
 	nodes atomic.Pointer[[]string]
@@ -179,8 +184,8 @@ func (c *leaseCoordinator) uncountedWriters() int {
 	return 1
 }
 
-// leaseName returns the name of this node's lease. It is an id, followed by as many subscribers and external message sources (inlets)
-// as fit, separated by commas.
+// leaseName returns the name under which this node holds its lease in the database. The name is a comma-separated list: an id of the
+// node, followed by as many subscribers and external message sources (inlets) as fit.
 func leaseName(cfg *Config) string {
 	var entries []string
 	for _, s := range cfg.Subscribers {
@@ -206,7 +211,8 @@ func leaseNameIncludes(node, entry string) bool {
 	return slices.Contains(strings.Split(node, ",")[1:], entry)
 }
 
-// nodesWithLeaseEntry returns the nodes whose lease names include the given subscriber or message source.
+// nodesWithLeaseEntry returns the nodes that list the given subscriber or message source. Each element of nodes is the name of a
+// node's lease, which contains such a list.
 func nodesWithLeaseEntry(nodes []string, entry string) []string {
 	return slices.DeleteFunc(slices.Clone(nodes), func(node string) bool { return !leaseNameIncludes(node, entry) })
 }
@@ -219,8 +225,10 @@ func shardOwners(nodes []string) (owners [model.Shards]string) {
 	return owners
 }
 
-// shardsForNode returns the key shards that a node delivers to a subscriber. The nodes whose lease names include the subscriber leave all
-// their shards to one chosen node. That choice depends only on the nodes' ids, so all modules choose the same node.
+// shardsForNode returns the hash partitions of event keys (shards) that a node delivers to a subscriber.
+//
+// owners gives each shard's normal owner. If that owner lists the subscriber in its lease name, the shard goes to one node that is
+// chosen for this subscriber instead. The choice depends only on the nodes' ids, so all modules choose the same node.
 func shardsForNode(node, subscriber string, nodes []string, owners [model.Shards]string) (shards []int64) {
 	listing, byID := nodesWithLeaseEntry(nodes, subscriber), make(map[string]string)
 	for _, name := range listing {

@@ -23,8 +23,8 @@ type destination interface {
 	// reserveCapacity counts deliveries that are about to be sent against the destination's limits. It may also choose the instance that gets
 	// each delivery. The caller holds queue.mu.
 	reserveCapacity(now time.Time, batch, retries []*queuedDelivery)
-	// reserveOtherInstance looks for a less busy instance for an event that is queued at the given instance. If another instance has free
-	// capacity, it reserves capacity there for the event.
+	// reserveOtherInstance looks for an instance that can start an event which is still waiting at the given, busy instance. If it
+	// finds such an instance, it reserves capacity there for the event.
 	reserveOtherInstance(instance string) (other string, ok bool)
 	// releaseInstance frees the capacity that was reserved at an instance for one event, by reserveCapacity or reserveOtherInstance.
 	releaseInstance(instance string)
@@ -52,24 +52,25 @@ type destination interface {
 type nextAction int
 
 const (
-	// recordResults handles each delivery according to its result.
+	// recordResults makes the sender finish, retry or postpone each delivery, according to the subscriber's response.
 	recordResults nextAction = iota
-	// leaveRunning keeps the delivery in flight. The relay is stopping and no longer waits, but the subscriber continues to handle the
-	// event.
+	// leaveRunning makes the sender record no result, and keep the delivery in flight. The relay is stopping and no longer waits, but
+	// the subscriber continues to handle the event.
 	leaveRunning
-	// leaveQueued leaves the event queued at its first instance, because the attempt to move it to another instance has failed.
+	// leaveQueued lets the event keep waiting at the busy instance that got it first. The relay has offered the event to another
+	// instance, which did not take it.
 	leaveQueued
 	// retryOnOtherInstance sends the event again at once, to another instance. Only the failed instance backs off, not the whole
 	// queue.
 	retryOnOtherInstance
 )
 
-// plainDestination is the destination for an ordinary subscriber, which gets its events in batches. It adds no limits, and does not
+// plainDestination is the sending policy for an ordinary subscriber, which gets its events in batches. It adds no limits, and does not
 // choose an instance.
 type plainDestination struct{}
 
-// sendContext returns a context that is not canceled when the relay stops. A response that arrives during the stop avoids a second
-// delivery.
+// sendContext returns a context that is not canceled when the relay stops. So the relay still gets the response, and need not send the
+// event again after a restart.
 func (plainDestination) sendContext(relayCtx context.Context, _ string) (context.Context, context.CancelFunc) {
 	return context.WithoutCancel(relayCtx), func() {}
 }
@@ -90,8 +91,8 @@ func (plainDestination) needsCatchUp() bool          { return false }
 func (plainDestination) catchesUpOnEveryNode() bool  { return false }
 func (plainDestination) addToState(*RelayState)      {}
 
-// instanceBalancer is the destination for a subscriber that declares a Timeout or a Concurrency, whose events are long-running jobs. It
-// balances the jobs across the instances of the subscriber's module.
+// instanceBalancer spreads long-running event handlers (jobs) across the instances of the subscriber's module. It is the destination
+// of each subscriber that declares a Timeout or a Concurrency.
 type instanceBalancer struct {
 	plainDestination
 	// mu is queue.mu. It guards inFlight and backoffs.

@@ -19,8 +19,8 @@ const maxLoadedEvents = 16384
 // queuedDelivery is a delivery in memory. queue.mu guards its mutable fields.
 type queuedDelivery struct {
 	model.Delivery
-	// postponedAt is when the delivery was last put back into the queue without counting a failed attempt. postponements counts how
-	// often that happened while the subscriber accepted other deliveries.
+	// postponedAt is when the delivery was last postponed, that is, put back into the queue without counting a failed attempt.
+	// postponements counts only the postponements during which the subscriber accepted other deliveries.
 	postponedAt   time.Time
 	postponements int
 	// savedReason is the error text that was last written to the log to explain why the delivery is postponed. reasonSavedAt is the
@@ -34,12 +34,14 @@ type queuedDelivery struct {
 	loweredRate bool
 	// removed is true if the delivery was dropped while it was in flight.
 	removed bool
-	// outdated is true if the queue was discarded, to be reloaded from the log, while this delivery was in flight.
+	// outdated is true if the queue was emptied for a reload from the log while this delivery was in flight. This copy of the delivery
+	// may then be stale.
 	outdated bool
-	// epoch is the value of model.Store.Epoch when the delivery was read. It lets the store ignore the result if the database was
-	// restored since. It is empty on SQLite.
+	// epoch lets the store ignore the delivery's result if the database is restored from a backup in the meantime. It is the value
+	// that model.Store.Epoch had when the delivery was read. It is empty on SQLite.
 	epoch string
-	// instance is the instance of the subscriber's module that gets this delivery next. Only a instanceBalancer sets it.
+	// instance is the instance of the subscriber's module that gets this delivery next. It is set only for a subscriber with
+	// long-running handlers, by instanceBalancer.
 	instance string
 }
 
@@ -49,14 +51,14 @@ type keyQueues struct {
 	limit int
 	// byKey has the deliveries of each event key, oldest first.
 	byKey map[string][]*queuedDelivery
-	// These hold the first delivery of each key, unless it is in flight. It is in firstAttempts or retries if it is due now, and in
-	// scheduled if it is due later.
+	// These lists hold the next delivery of each event key, unless that delivery is in flight. A delivery that is due now is in
+	// firstAttempts or in retries. A delivery that is due later is in scheduled.
 	firstAttempts, retries dueList
 	scheduled              dueHeap
 	size                   int
 	loadedEvents           int // the number of deliveries that have their event
-	// hasOutdated is true if a delivery from before the last reload of the queue has been put back. The queue must then be reloaded
-	// again.
+	// hasOutdated is true if the queues must be reloaded from the log again. It is set when a delivery that was in flight during the
+	// last reload returns unfinished, because that copy may be stale.
 	hasOutdated bool
 }
 
@@ -88,7 +90,8 @@ func (q *keyQueues) add(delivery model.Delivery) *queuedDelivery {
 	return d
 }
 
-// scheduleFirstOfKey makes a delivery that is now the first of its key eligible for sending: at its due time, or at once if it has none.
+// scheduleFirstOfKey schedules a delivery that has reached the front of its key's queue. The delivery may be sent at its due time, or
+// at once if it has no due time.
 func (q *keyQueues) scheduleFirstOfKey(d *queuedDelivery) {
 	if !d.Due.IsZero() {
 		heap.Push(&q.scheduled, d)
@@ -97,7 +100,8 @@ func (q *keyQueues) scheduleFirstOfKey(d *queuedDelivery) {
 	q.markDue(d)
 }
 
-// markDue makes the first delivery of a key ready to send, by adding it to firstAttempts or to retries.
+// markDue makes a delivery at the front of its key's queue ready to send. It adds the delivery to the list q.firstAttempts or
+// q.retries.
 func (q *keyQueues) markDue(d *queuedDelivery) {
 	if d.Attempts == 0 {
 		q.firstAttempts.add(d)
@@ -280,8 +284,8 @@ func (h *dueHeap) Pop() any {
 	return d
 }
 
-// postponedShare means that one in four deliveries taken from a dueList is a postponed delivery, as long as the list has both regular
-// and postponed deliveries.
+// postponedShare reserves every fourth send for deliveries that the subscriber has postponed before. It applies while both postponed
+// and other deliveries are ready to send.
 const postponedShare = 4
 
 // dueList has the deliveries that are ready to send, in the order in which they became due. Postponed deliveries are in a separate
@@ -300,7 +304,7 @@ func (l *dueList) add(d *queuedDelivery) {
 	l.postponed = append(l.postponed, d)
 }
 
-// take removes and returns up to n deliveries.
+// take removes and returns up to limit deliveries.
 func (l *dueList) take(limit int) []*queuedDelivery {
 	out := make([]*queuedDelivery, 0, min(limit, len(l.regular)+len(l.postponed)))
 	for len(out) < cap(out) {

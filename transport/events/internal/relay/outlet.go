@@ -20,12 +20,12 @@ const (
 	outletStopGrace = 2 * time.Second
 )
 
-// outlet is the destination for a subscriber outside the program, such as a broker. Such a system may be unavailable for days, and
+// outlet controls the sending to a subscriber outside the program, such as a broker. Such a system may be unavailable for days, and
 // that must not stop the module from publishing. So its deliveries do not count towards Settings.MaxBacklog. Each outlet has its own
 // backlog limit, beyond which the oldest deliveries are dropped.
 type outlet struct {
-	// destination is the wrapped implementation: a instanceBalancer if the outlet declares a Timeout or a Concurrency, and otherwise a
-	// plainDestination.
+	// destination is the sending policy that the outlet wraps. It is an instanceBalancer if the external subscriber declares a Timeout
+	// or a Concurrency, and otherwise a plainDestination.
 	destination
 	cfg          *Config
 	name         string
@@ -34,17 +34,20 @@ type outlet struct {
 	reader       reader
 	recorder     *resultRecorder
 	droppedTotal prometheus.Counter
-	// These rate-limit four log messages, in this order: some replicas lack the outlet, deliveries were dropped, dropping has failed,
-	// and the send rate was lowered.
+	// Each of these fields rate-limits one log message:
+	//   - replicasLog: some replicas are not configured for this external subscriber
+	//   - overflowLog: deliveries were dropped
+	//   - trimLog: dropping has failed
+	//   - rateLog: the send rate was lowered
 	replicasLog, overflowLog, trimLog, rateLog *model.Outage
 
 	// The lock queue.mu guards the fields below.
 	throttle throttle
 	dropped  droppedEventRange
-	// replicaPause pauses sending while the outlet is not configured on all replicas of the module.
+	// replicaPause pauses sending while some replicas of the module are not configured for this external subscriber.
 	replicaPause backoff
-	// mustCatchUp blocks sending until the missing deliveries have been created. Deliveries are missing for events that were published
-	// by a replica without this outlet.
+	// mustCatchUp blocks sending until the missing deliveries have been created. A replica that is not configured for this external
+	// subscriber publishes events without creating deliveries for it.
 	mustCatchUp bool
 }
 
@@ -87,11 +90,12 @@ func (o *outlet) onPublishResult(relayCtx context.Context, a publishAttempt) nex
 	return o.destination.onPublishResult(relayCtx, a)
 }
 
-// adjustRate adapts the send rate to the results of a Publish call: rate-limit errors lower it, and successes raise it.
+// adjustRate adapts the send rate to the results of a Publish call: rate-limit errors lower the rate, and successes raise it.
 //
-// Each delivery lowers the rate only once. If it is refused again while other deliveries pass, the limit may concern only that event,
-// which then backs off by itself. A receiver that accepts nothing is down rather than slow, so the whole queue backs off and the rate
-// stays as it is.
+// Each delivery lowers the rate only once. If the same delivery is refused again while others succeed, the limit may concern only that
+// event. That delivery then backs off by itself.
+//
+// A receiver that accepts nothing is down rather than slow. The whole queue then backs off, and the rate does not change.
 func (o *outlet) adjustRate(ctx context.Context, a publishAttempt) {
 	o.queue.mu.Lock()
 	accepted := len(a.sent)
@@ -116,22 +120,22 @@ func (o *outlet) adjustRate(ctx context.Context, a publishAttempt) {
 	}
 }
 
-// resetsBackoff returns true. An external receiver that accepts events between its refusals is working, and a growing backoff would
-// send it too little.
+// resetsBackoff returns true, so that each successful delivery resets the backoff. An external receiver that accepts some events is
+// working. A growing backoff would send it fewer events than it can take.
 func (*outlet) resetsBackoff() bool { return true }
 
-// onPostponed saves the error in the log if the postponed batch was a single delivery. That delivery may be the only one waiting, and
-// its error may be specific to its event.
+// onPostponed saves the receiver's error in the event log, where an operator can see it. It does so only for a batch of one delivery.
+// That delivery may be the only one waiting, and the error may be specific to its event.
 func (o *outlet) onPostponed(a publishAttempt) {
 	if len(a.sent) == 1 {
 		o.recorder.savePostponeReason(a.sent[0], a.failures[0])
 	}
 }
 
-// onDelivered resets the record of dropped deliveries once a replay has resent them.
+// onDelivered clears the summary of dropped deliveries once an operator's replay has resent them.
 //
-// That is assumed when a replay delivers the first dropped event, and was started after the last dropped event. Both kinds of ids are
-// UUIDv7s, so they can be compared. If the first dropped event has expired, any dropped event counts.
+// The replay must have started after the last dropped event. Replay ids and event ids are both UUIDv7s, so comparing them shows that.
+// The replay must also deliver the first dropped event. If that event has expired, any other dropped event is enough.
 func (o *outlet) onDelivered(d *queuedDelivery) {
 	if d.Replay == "" {
 		return
@@ -144,8 +148,9 @@ func (o *outlet) onDelivered(d *queuedDelivery) {
 	}
 }
 
-// setReplicaCounts pauses the outlet while it is configured on only some replicas of the module, and reports whether it is paused. The
-// other replicas publish events without a delivery for the outlet, and later events of the same keys must not overtake those events.
+// setReplicaCounts pauses sending while only some replicas of the module are configured for this external subscriber. It reports
+// whether sending is paused. The other replicas create no deliveries for the subscriber, so later events could overtake their events
+// of the same key.
 func (o *outlet) setReplicaCounts(withOutlet, total int) (paused bool) {
 	o.queue.mu.Lock()
 	if withOutlet == total {
@@ -163,9 +168,11 @@ func (o *outlet) setReplicaCounts(withOutlet, total int) (paused bool) {
 	return true
 }
 
-// needsCatchUp reports whether the relay must now create the deliveries that replicas without this outlet have left out. It returns
-// true once after all replicas have got the outlet. It also returns true once whenever this node takes over the delivery, because the
-// node may never have seen such a replica.
+// needsCatchUp reports whether the relay must now create missing deliveries. Deliveries are missing if a replica has published events
+// while it was not configured for this external subscriber.
+//
+// The result is true once when all replicas have become configured. It is also true once each time this node takes over the sending,
+// because the node may not have seen an earlier, unconfigured replica.
 func (o *outlet) needsCatchUp() bool {
 	o.queue.mu.Lock()
 	defer o.queue.mu.Unlock()
@@ -175,8 +182,9 @@ func (o *outlet) needsCatchUp() bool {
 	return due
 }
 
-// catchesUpOnEveryNode makes every node create the outlet's missing deliveries, because one node's configuration may lack a topic of
-// the outlet. It returns false while some replicas lack the outlet entirely.
+// catchesUpOnEveryNode reports whether every node should create this external subscriber's missing deliveries. Normally every node
+// should, because a single node's configuration may lack one of the subscriber's topics. The result is false while some replicas are
+// not configured for the subscriber at all.
 func (o *outlet) catchesUpOnEveryNode() bool {
 	o.queue.mu.Lock()
 	defer o.queue.mu.Unlock()
@@ -190,8 +198,8 @@ func (o *outlet) addToState(s *RelayState) {
 	}
 }
 
-// trimBacklog drops the oldest deliveries if the outlet's backlog exceeds its limit. Deliveries of a replay are neither counted nor dropped,
-// because they resend what was dropped earlier.
+// trimBacklog drops the oldest deliveries to this external subscriber if its backlog exceeds the limit. Deliveries of a replay are
+// neither counted nor dropped, because a replay resends events that were dropped earlier.
 func (o *outlet) trimBacklog(ctx context.Context, b model.Backlog) {
 	excess := b.Open - b.Replays + b.Parked - o.maxBacklog
 	if excess <= 0 || !o.reader.isLeader() {
@@ -202,8 +210,8 @@ func (o *outlet) trimBacklog(ctx context.Context, b model.Backlog) {
 	}
 }
 
-// dropOldest drops the outlet's oldest deliveries. Unlike an operator's drop command, it does not make the relay reload the queues of
-// other subscribers.
+// dropOldest drops the oldest deliveries to this external subscriber. Unlike an operator's drop command, it does not make the relay
+// reload the queues of other subscribers.
 func (o *outlet) dropOldest(ctx context.Context, count int) error {
 	before, ids := o.droppedSoFar(), make(map[int64]bool)
 	defer func() {
@@ -235,8 +243,8 @@ func (o *outlet) droppedSoFar() droppedEventRange {
 	return o.dropped
 }
 
-// logDropped logs that deliveries were dropped, with the replay command that sends them again. It logs once a minute, and also
-// whenever the previously logged command would miss some events.
+// logDropped logs that deliveries were dropped, with the replay command that sends them again. It logs at most once a minute, unless
+// the command has changed because it must start at an earlier event.
 func (o *outlet) logDropped(ctx context.Context, before droppedEventRange) {
 	dropped, keep := o.droppedSoFar(), o.cfg.Settings.Keep
 	if dropped.count == 0 || !o.overflowLog.Failed(nil) && dropped.oldest.Equal(before.oldest) {

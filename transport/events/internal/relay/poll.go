@@ -35,28 +35,29 @@ type deliveryKey struct {
 // pollReader fills a subscriber's queue by polling an event log on PostgreSQL, to which several nodes write. queue.mu guards its
 // fields.
 //
-// Deliveries are not committed in the order of their ids there, so the reader cannot simply continue after the last id that it has
-// read. Instead it keeps a floor, the id up to which it has read everything. Each poll returns the deliveries above the floor that are
-// not in memory yet. The floor advances to the log's horizon, the id up to which all transactions have ended.
+// PostgreSQL does not commit deliveries in the order of their ids. So the reader cannot simply continue after the last id that it has
+// read. Instead it keeps readUpTo, the id up to which it has read everything. Each poll returns the deliveries above that id that are
+// not in memory yet. readUpTo advances only as far as completeUpTo, the id up to which all writing transactions have ended.
 //
-// The events of a key stay in order, because a snapshot that has one of them also has all earlier events of that key.
+// The events of a key stay in order, because a snapshot that has an event also has all earlier events of its key.
 type pollReader struct {
 	readerBase
-	// shards are the key shards that this node delivers to the subscriber. revision is the version of the log from which the queue was
-	// filled.
+	// shards are the hash partitions of event keys that this node delivers to the subscriber. revision is the version that the log had
+	// when the queue was filled.
 	shards   []int64
 	revision model.Revision
-	// floor is the id up to which every unfinished delivery has been read. lastID is the highest id that the log has assigned. horizon
-	// is the id up to which all transactions have ended.
+	// These are delivery ids. The reader has read every unfinished delivery up to readUpTo. lastID is the highest id that the log has
+	// assigned. No new delivery can appear up to completeUpTo, because all transactions that got such ids have ended.
 	floor, lastID, horizon int64
-	// inMemory has the deliveries that a poll must not queue again: those in the queue, and finished deliveries whose results are not
-	// saved yet.
+	// inMemory keeps a poll from queuing a delivery twice. It has the queued deliveries, and the finished deliveries whose results are
+	// not saved yet.
 	//
-	// The value is true for a stale delivery, one that was read before the queue was last reloaded. Its id may belong to another
-	// delivery by now, and the store may ignore its result. If a poll finds a stale delivery again, its key waits until the result is
-	// saved, and is then read separately.
+	// The value is true if the delivery is stale, which means that it was read before the queue was last reloaded. A stale delivery's
+	// id may belong to another delivery by now, and the store may ignore its result. If a poll returns a stale delivery, that event
+	// key waits until the result is saved. The key is then read separately.
 	inMemory map[deliveryKey]bool
-	// savedSinceRead are the deliveries whose results were saved since the last read began.
+	// savedSinceRead lists the finished deliveries whose results were saved after the last read of the log began. The next read
+	// removes them from inMemory.
 	savedSinceRead []deliveryKey
 	// skippedKeys are event keys that normal polls skip, because the key has too many deliveries queued or must wait for a result to
 	// be saved. readSkippedKeys reads their deliveries with a query of its own.
@@ -153,8 +154,8 @@ func (r *pollReader) poll(ctx context.Context) bool {
 	return true
 }
 
-// readSkippedKeys reads the next deliveries of the event keys that normal polls skip. It reads a key only when that key has no
-// delivery left in the queue.
+// readSkippedKeys reads the next deliveries of the event keys in r.skippedKeys, such as very busy keys, which normal polls leave out.
+// It reads a key only when that key has no delivery left in the queue.
 func (r *pollReader) readSkippedKeys(ctx context.Context) {
 	q := r.queue
 	q.mu.Lock()
@@ -205,8 +206,8 @@ func (r *pollReader) beginRead(ctx context.Context) bool {
 		q.readBackoff.remaining(time.Now()) == 0 && ctx.Err() == nil
 }
 
-// add queues a delivery, unless it is in memory already. It returns false if the copy in memory is from before the last reload of the
-// queue; later deliveries of the key must then wait. The caller holds queue.mu.
+// add queues a delivery, unless the delivery is in memory already. It returns false if later deliveries of the same key must wait.
+// They must wait if the copy in memory was read before the queue was last reloaded. The caller holds queue.mu.
 func (r *pollReader) add(d model.Delivery) bool {
 	key := deliveryKey{d.ID, d.EventID}
 	stale, known := r.inMemory[key]
@@ -217,9 +218,10 @@ func (r *pollReader) add(d model.Delivery) bool {
 	return !stale
 }
 
-// reset empties the queue, so that it is reloaded from the given version of the log. Deliveries in flight are marked as outdated. If
-// they come back unfinished they are discarded, because they may have been dropped or may belong to another node by then. The caller
-// holds queue.mu.
+// reset empties the queue, so that the next poll fills it again. revision is the log's current version. The caller holds queue.mu.
+//
+// Deliveries in flight are marked as outdated, and are discarded if their attempt does not finish them. By then an operator may have
+// dropped them, or another node may be responsible for them.
 func (r *pollReader) reset(revision model.Revision) {
 	if r.revision.Epoch != revision.Epoch {
 		r.horizon = 0
@@ -248,11 +250,11 @@ func (r *pollReader) clearQueue() {
 	r.generation++
 }
 
-// applyHeartbeat updates the reader after a lease renewal. It reloads the queue if this node's key shards or the log's revision have
-// changed.
+// applyHeartbeat updates the reader with the state of the log, which the node reads at each renewal of its lease. It reloads the queue
+// if this node's share of the event keys (shards) or the log's version has changed.
 //
-// revised is true if the revision differs from that of the previous heartbeat. Comparing with r.revision alone is not enough, because
-// a poll may already have seen a newer revision than h has.
+// revised is true if the log's version differs from that of the previous heartbeat. Comparing with r.revision alone is not enough,
+// because a poll may already have seen a newer version than h has.
 func (r *pollReader) applyHeartbeat(h model.Heartbeat, shards []int64, revised bool) {
 	r.queue.mu.Lock()
 	if revised && r.revision != h.Revision || !slices.Equal(r.shards, shards) {
@@ -266,7 +268,7 @@ func (r *pollReader) applyHeartbeat(h model.Heartbeat, shards []int64, revised b
 	r.setLastID(h.LastID)
 }
 
-// setLastID makes the reader poll soon if the log has assigned new ids.
+// setLastID records the highest delivery id that the log has assigned. If that id has changed, the reader polls soon.
 func (r *pollReader) setLastID(id int64) {
 	r.queue.mu.Lock()
 	r.hasNews, r.lastID = r.hasNews || id != r.lastID, id
@@ -308,8 +310,8 @@ func (r *pollReader) onRetry(map[int64]bool) {
 	r.queue.retryNow()
 }
 
-// isLeader reports whether this node does the subscriber's tasks that only one node should do. That is the node which delivers key
-// shard 0.
+// isLeader reports whether this node runs the maintenance for the subscriber, such as the repair after a restore from a backup. That
+// is the node which delivers the first hash partition of the event keys (shard 0) to this subscriber.
 func (r *pollReader) isLeader() bool {
 	r.queue.mu.Lock()
 	defer r.queue.mu.Unlock()

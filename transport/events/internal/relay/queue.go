@@ -19,8 +19,9 @@ const (
 	maxRequestedPause = time.Hour
 	// MaxPauseReasonLength bounds the reason that is shown for a pause, in bytes.
 	MaxPauseReasonLength = 200
-	// If a subscriber accepts nothing for suspectSubscriberAfter, the whole queue backs off, even if each postponed delivery was
-	// thought to fail for a reason of its own. This applies only if several keys are waiting, because retrying a single key is cheap.
+	// suspectSubscriberAfter is how long a subscriber may accept nothing before the relay treats it as unavailable. The whole queue
+	// then backs off, even if each delivery seemed to fail for a reason of its own. This applies only if several event keys are
+	// waiting, because retrying a single key is cheap.
 	suspectSubscriberAfter = time.Minute
 )
 
@@ -35,8 +36,8 @@ var pauseBackoff = wake.Backoff{Min: minPause, Max: maxPause}
 type queue struct {
 	// changed wakes the subscriber's delivery loop, subscriberRelay.run.
 	changed chan struct{}
-	// retryNowCalls counts the calls of retryNow. A sender compares it before and after a Publish, to notice a call that came while
-	// its batch was in flight.
+	// retryNowCalls counts the requests to skip the backoff (calls of retryNow). A sender reads it before and after a Publish, to
+	// notice a request that came while its batch was in flight.
 	retryNowCalls atomic.Uint32
 
 	// mu guards the fields below, the queued deliveries, and the state of the subscriber's reader and destination.
@@ -59,10 +60,10 @@ func (q *queue) notify() { wake.Notify(q.changed) }
 
 // take returns the deliveries that are due, which then count as in flight. The caller holds mu.
 //
-// During a backoff it returns only a probe, which tests whether the subscriber is back. The first probes are single deliveries. Those
-// might be events that always fail, so after a long backoff a probe is a whole batch plus up to eight retries, with different
-// deliveries each time. A new event is then part of the next probe, however many wait before it. Such probing costs some tens of
-// rolled back transactions every ten seconds.
+// During a backoff it returns only a probe: a few deliveries that test whether the subscriber is back. The first probes are single
+// deliveries. But a single event might always fail. So after a long backoff, a probe is a whole batch plus up to eight retries, with
+// different deliveries each time. A new event is then part of the next probe, however many events wait before it. Such probing costs
+// some tens of rolled back transactions every ten seconds.
 func (q *queue) take(now time.Time, maxNew, maxRetries int) (batch, retries []*queuedDelivery) {
 	switch {
 	case !q.sendBackoff.active():
@@ -157,12 +158,13 @@ func (q *queue) endBackoffIfEmpty(now time.Time) bool {
 	return !q.sendBackoff.active()
 }
 
-// subscriberSeemsDown decides why a whole batch was postponed. It returns true if the subscriber seems to be unavailable, so that the
-// whole queue should back off. It returns false if only these deliveries fail, so that each should back off alone.
+// subscriberSeemsDown reports whether the subscriber seems to be unavailable, after it has postponed a whole batch. If so, the whole
+// queue should back off. Otherwise only these deliveries fail, and each should back off alone.
 //
-// The deliveries are at fault if the subscriber has accepted other deliveries since it last postponed them. For a single delivery, one
-// such observation is enough. Several deliveries may just have met a disk with space for only a few events, so they need a second
-// observation. Failing deliveries thus delay the others by only a pause or two, and a full disk is not retried with every event.
+// A delivery is suspected if the subscriber postpones it twice, and accepts other deliveries in between. For a batch of one delivery,
+// one such observation is enough. A larger batch needs a second observation, because it may just have met a disk with space for only a
+// few events. As a result, failing deliveries delay the others by only a pause or two, and a full disk is not retried with every
+// event.
 func (q *queue) subscriberSeemsDown(sent []*queuedDelivery) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -180,13 +182,14 @@ func (q *queue) subscriberSeemsDown(sent []*queuedDelivery) bool {
 	return blamed
 }
 
-// othersAcceptedSincePostponed reports whether the subscriber has accepted other deliveries since it last postponed d. The caller holds mu.
+// othersAcceptedSincePostponed reports whether the subscriber has accepted any delivery since it last answered d with "try later". If
+// so, the problem probably lies with d, and not with the subscriber. The caller holds mu.
 func (q *queue) othersAcceptedSincePostponed(d *queuedDelivery) bool {
 	return !d.postponedAt.IsZero() && q.acceptedAt.After(d.postponedAt)
 }
 
-// retryNow ends the current backoff pause, so that the queue and its postponed deliveries are sent at once. It also applies to
-// deliveries that are in flight now and come back postponed.
+// retryNow ends the current backoff pause, so that all deliveries which wait for an unavailable subscriber are sent at once. If a
+// delivery is in flight now and finds the subscriber unavailable, it skips its pause too.
 func (q *queue) retryNow() {
 	q.retryNowCalls.Add(1)
 	q.skipPauses()
@@ -234,7 +237,8 @@ type backoff struct {
 	since, until time.Time
 	// reason is the text of the last error.
 	reason string
-	// requestedUntil is the end of a pause that the subscriber has requested. A success does not shorten it; only skipPause does.
+	// requestedUntil is the end of a pause that the subscriber has requested. A successful delivery does not end this pause early.
+	// Only the method skipPause does.
 	requestedUntil time.Time
 	// count is the number of consecutive pauses, and lastPause is the length of the latest pause. endedAt is when the previous backoff
 	// ended.
@@ -257,8 +261,8 @@ func (b *backoff) recordResult(now time.Time, err error) {
 	b.extend(now, model.FirstLine(err.Error(), MaxPauseReasonLength))
 }
 
-// extend starts the next, longer pause after a failure. The pauses start small again only if the operation has worked for at least as
-// long as the last pause. Otherwise a disk with space for just a few events would keep resetting the backoff.
+// extend starts the next, longer pause after a failure. The pause returns to its minimum only after the operation has worked for at
+// least as long as the last pause. Otherwise a disk with space for just a few events would keep resetting the backoff.
 func (b *backoff) extend(now time.Time, reason string) {
 	if b.reason = reason; now.Before(b.until) {
 		return // a concurrent try has begun this pause already
@@ -273,7 +277,7 @@ func (b *backoff) extend(now time.Time, reason string) {
 	b.count++
 }
 
-// end makes the backoff inactive, unless a requested pause still lasts.
+// end makes the backoff inactive. It does nothing during a pause that the subscriber has requested.
 func (b *backoff) end(now time.Time) {
 	if b.active() && !now.Before(b.requestedUntil) {
 		b.since, b.until, b.reason, b.endedAt = time.Time{}, time.Time{}, "", now

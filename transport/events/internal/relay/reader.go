@@ -22,22 +22,24 @@ type reader interface {
 	read(ctx context.Context) (next time.Time)
 	// recheck is called every RecheckInterval, so that the reader can find deliveries of which it was not notified.
 	recheck()
-	// reloadQueue makes the reader reload its queue from the log. It is called after missing deliveries were created, which can change the
-	// ids of queued deliveries.
+	// reloadQueue makes the reader fill its queue from the log again. The relay calls it after creating deliveries that a new
+	// subscriber had missed, because that can change the ids of queued deliveries.
 	reloadQueue()
-	// onRetry and onDrop report that an operator has reset or removed deliveries in the log.
+	// onRetry and onDrop tell the reader about an operator's command. The command has reset (onRetry) or removed (onDrop) these
+	// deliveries in the log.
 	onRetry(ids map[int64]bool)
 	onDrop(ids map[int64]bool)
 	// onResultSaved is called when the log has recorded that a delivery succeeded or became a dead letter.
 	onResultSaved(key deliveryKey)
-	// isLeader reports whether this node does the subscriber's tasks that only one node should do, such as the comparison after a
-	// restore.
+	// isLeader reports whether this node runs the maintenance for the subscriber, such as the repair after a restore from a backup.
+	// Only one node should do that for each subscriber. It need not be the module's leader.
 	isLeader() bool
-	// hasShards reports whether this node delivers any keys to the subscriber. The caller holds queue.mu.
+	// hasShards reports whether this node is responsible for delivering any event keys to the subscriber. The caller holds queue.mu.
 	hasShards() bool
 }
 
-// readerBase has the state and the helpers that both readers need.
+// readerBase has the state and the helpers that the readers of the event log share: cursorReader on SQLite, and pollReader on
+// PostgreSQL.
 type readerBase struct {
 	cfg        *Config
 	subscriber string
@@ -87,13 +89,13 @@ type cursorReader struct {
 	readerBase
 	// cursor is the highest delivery id that has been queued or skipped. latest is the highest delivery id known to be committed.
 	cursor, latest int64
-	// alreadyQueued has the delivery ids that were in the queue when an operator's retry made the reader go back in the log. It keeps
-	// them from being queued twice.
+	// alreadyQueued keeps deliveries from being queued twice. An operator's retry command makes the reader read part of the log again.
+	// This set has the ids of the deliveries that were in the queue at that moment.
 	alreadyQueued map[int64]bool
 }
 
-// onCommit queues a delivery that has just been committed, unless the queue is full or older deliveries must be read first. The store
-// calls it in the order of ids.
+// onCommit queues a delivery that has just been committed, unless the queue is full or older deliveries must be read first.
+// Relay.Enqueue calls it after each commit, in the order of delivery ids.
 func (r *cursorReader) onCommit(d model.Delivery) {
 	q := r.queue
 	q.mu.Lock()
@@ -144,8 +146,8 @@ func (r *cursorReader) readPage(ctx context.Context, after int64) (open []model.
 	return open, skipTo, err
 }
 
-// addPage queues this subscriber's deliveries from a page that readPage has returned, and advances the read position. latest is the
-// value that r.latest had before the read. The caller holds queue.mu.
+// addPage queues this subscriber's deliveries from one read of the log, and advances the read position. open and skipTo are the
+// results of readPage. latest is the highest id that was known to be committed before the read. The caller holds queue.mu.
 func (r *cursorReader) addPage(open []model.Delivery, skipTo, latest int64) {
 	q, reachedEnd := r.queue, len(open) < ReadBatchSize
 	for _, d := range open {
@@ -204,7 +206,8 @@ func (r *cursorReader) onDrop(ids map[int64]bool) {
 	r.queue.notify()
 }
 
-// reloadQueue does nothing. On SQLite, missing deliveries are created before the first read, so the queue never needs a reload.
+// reloadQueue does nothing on SQLite. A reload is needed only if deliveries that a new subscriber has missed are inserted among queued
+// deliveries. On SQLite they are inserted before the queue is first filled.
 func (*cursorReader) reloadQueue()              {}
 func (*cursorReader) onResultSaved(deliveryKey) {}
 func (*cursorReader) isLeader() bool            { return true }

@@ -36,8 +36,8 @@ import (
 
 // Config is what a Relay needs. The relay and its parts only read it.
 type Config struct {
-	// Module, Release, Boot, Outlets and Inlets are copied from the fields of events.OutboxParams with the same names, which are
-	// documented there.
+	// Module is the module's name, Release the program's version, and Boot a unique id of this start of the node. These fields,
+	// Outlets and Inlets are copied from events.OutboxParams, which has the details.
 	Module, Release, Boot string
 	Outlets               map[string]int
 	Inlets                []string
@@ -74,7 +74,7 @@ type Relay struct {
 	outlets     map[string]*outlet
 	coordinator coordinator
 	results     *resultWriter
-	// sends counts the running Publish calls. It refuses new calls between Hold and Resume.
+	// sends counts the running Publish calls. It refuses new calls while the relay is paused.
 	sends wake.InFlight
 	// draining is true while this node sends nothing and leaves its deliveries to the module's other nodes.
 	draining atomic.Bool
@@ -123,8 +123,8 @@ func (r *Relay) SetStateProvider(p model.StateProvider) {
 	}
 }
 
-// Prepare records the end of the event log at this start of the module. After a restore from a backup, that record shows where events
-// may have been lost. Call it before Run.
+// Prepare records which event is the newest in the log when the module starts. After a restore from a backup, that record shows where
+// events may have been lost. Call it before Run.
 func (r *Relay) Prepare(ctx context.Context) error {
 	if err := r.cfg.Store.Reconcile.Resume(ctx); err != nil {
 		return err
@@ -160,8 +160,8 @@ func (r *Relay) OnCommit(deliveries []model.Delivery) {
 	r.Enqueue(deliveries)
 }
 
-// Enqueue passes newly committed deliveries to their subscribers' queues, without adding them to the backlog estimate. Replays use it
-// directly.
+// Enqueue passes newly committed deliveries to their subscribers' queues. Unlike OnCommit, it does not update the estimate of how many
+// deliveries are waiting. Replays call it instead of OnCommit.
 func (r *Relay) Enqueue(deliveries []model.Delivery) {
 	for _, d := range deliveries {
 		if s := r.subscribers[d.Subscriber]; s != nil {
@@ -191,7 +191,8 @@ func (r *Relay) SetDraining(draining bool) {
 	}
 }
 
-// RetryNow ends the backoff of the matching subscribers, and that of their postponed deliveries.
+// RetryNow makes the relay retry at once for the matching subscribers. It ends the backoff of each subscriber's queue, and of the
+// single deliveries that the subscriber has postponed.
 func (r *Relay) RetryNow(matches func(subscriber string) bool) {
 	for name, s := range r.subscribers {
 		if matches(name) {
@@ -246,14 +247,14 @@ func (r *Relay) IsOutlet(subscriber string) bool {
 	return strings.HasPrefix(subscriber, outletPrefix)
 }
 
-// IsLeader reports whether this node does the work that only one node of the module should do.
+// IsLeader reports whether this node is the module's leader, the one node that fires timers and deletes old events.
 func (r *Relay) IsLeader() bool { return r.coordinator.isLeader() }
 
 // ReadsInlet reports whether this node is the one chosen to read an inlet, an external source of messages.
 func (r *Relay) ReadsInlet(inlet string) bool { return r.coordinator.readsInlet(inlet) }
 
-// UncountedWriters returns the number of nodes whose new deliveries are missing from the backlog estimate until the next periodic
-// count. On PostgreSQL these are all nodes of the module. On SQLite the result is 0.
+// UncountedWriters returns how many nodes add deliveries without updating this node's estimate of the backlog. Their deliveries appear
+// only at the next periodic count. On PostgreSQL these are all nodes of the module. On SQLite the result is 0.
 func (r *Relay) UncountedWriters() int { return r.coordinator.uncountedWriters() }
 
 // Subscribers returns the names of the subscribers, sorted.
@@ -274,8 +275,8 @@ func (r *Relay) Traffic(counted model.Backlog) Traffic {
 	return r.subscribers[counted.Subscriber].traffic(counted)
 }
 
-// AddUnsavedFailures completes entries that were listed from the log. It adds the attempt counts and errors of recent failures that
-// the relay has not saved yet.
+// AddUnsavedFailures brings a list of deliveries that was read from the log up to date. It adds the attempt counts and errors of
+// recent failures that the relay has not saved yet.
 func (r *Relay) AddUnsavedFailures(entries []model.Entry) { r.results.addUnsavedFailures(entries) }
 
 // SetQueueLimit sets how many deliveries of each subscriber are kept in memory. It is for tests, which call it before Run.

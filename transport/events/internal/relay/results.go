@@ -24,18 +24,21 @@ const (
 	MaxUnsavedResults = 8192
 )
 
-// upgradeBackoff delays a delivery that waits for the upgrade of its subscriber's node. The node's start ends the delay early.
+// upgradeBackoff spaces the retries of an event that the subscriber's release is too old to handle. When the subscriber's node starts
+// again, the current delay ends early.
 var upgradeBackoff = wake.Backoff{Min: minPause, Max: time.Minute}
 
 // Metrics are the metrics of the deliveries from one module to one subscriber.
 type Metrics struct {
-	// Outcomes counts deliveries, with the labels Subscriber and outcome. Delivered is its counter for successes; the other counters
-	// are created on first use. Lag returns the histogram of the time from an event's creation to its delivery.
+	// Outcomes counts the deliveries by subscriber and outcome, and Subscriber is the value of its first label. Delivered is the
+	// counter for successes. The counters for other outcomes are created on first use. Lag returns the histogram of the time from an
+	// event's creation to its delivery.
 	Subscriber string
 	Outcomes   *prometheus.CounterVec
 	Delivered  prometheus.Counter
 	Lag        func() prometheus.Observer
-	// Total counts the successful deliveries from this module only, whereas Delivered counts them from all modules.
+	// Total counts the successful deliveries from this module to the subscriber. The field Delivered differs: it counts the deliveries
+	// from all modules.
 	Total *atomic.Uint64
 }
 
@@ -52,9 +55,9 @@ type resultRecorder struct {
 	reader     reader
 	results    *resultWriter
 	metrics    Metrics
-	// estimatesBacklog is true if each new or finished delivery adjusts the module's backlog estimate. It is false for an external
-	// system (an outlet), whose deliveries do not count. It is also false on PostgreSQL, where one node may publish what another
-	// delivers.
+	// estimatesBacklog is true if each new or finished delivery updates the estimate of how many deliveries the module has waiting. It
+	// is false for an external subscriber (an outlet), whose deliveries do not count. It is also false on PostgreSQL, where an event
+	// may be published by one node and delivered by another.
 	estimatesBacklog bool
 }
 
@@ -106,9 +109,9 @@ func (r *resultRecorder) recordFailure(d *queuedDelivery, failure error) {
 	}
 }
 
-// savePostponeReason writes to the log why a delivery is postponed, so that an operator can see it. It skips the first postponement,
-// and counts no failed attempt. The error text may differ each time, by a port or a request id, so it is replaced at most once per
-// model.LogInterval.
+// savePostponeReason writes to the event log why a delivery is postponed, so that an operator can see the reason. It counts no failed
+// attempt, and writes nothing the first time that a delivery is postponed. It updates the text at most once per model.LogInterval,
+// because each error may differ by a port or a request id.
 func (r *resultRecorder) savePostponeReason(d *queuedDelivery, failure error) {
 	reason := model.FirstLine(failure.Error(), model.MaxReasonLength)
 	r.queue.mu.Lock()
@@ -201,7 +204,8 @@ func (w *resultWriter) flushAll(ctx context.Context) {
 	}
 }
 
-// flush saves one batch and returns the pause before the next. That is 0 if nothing is left, and FlushRetryDelay after an error.
+// flush saves one batch of delivery results, and returns how long to wait before the next batch. It returns 0 if no results are left,
+// and FlushRetryDelay after an error.
 func (w *resultWriter) flush(ctx context.Context) time.Duration {
 	w.mu.Lock()
 	batch := slices.Clone(w.pending[:min(len(w.pending), w.batchSize)])
@@ -250,8 +254,8 @@ func (w *resultWriter) backpressureDelay() time.Duration {
 	return w.interval
 }
 
-// addUnsavedFailures updates entries from the log with the failed attempts that have not been saved yet. Saving can take long, because
-// a stuck handler in the same module blocks the database.
+// addUnsavedFailures updates a list of deliveries that was read from the log with recent failed attempts, which are still only in
+// memory. Saving them can take long, because a stuck handler in the same module blocks the database.
 func (w *resultWriter) addUnsavedFailures(entries []model.Entry) {
 	failures := make(map[[2]string]model.Outcome)
 	w.mu.Lock()

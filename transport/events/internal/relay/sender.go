@@ -43,8 +43,8 @@ func newSender(rec *resultRecorder, dest destination, publisher *guardedPublishe
 type publishAttempt struct {
 	// instance is the instance of the subscriber's module that gets the batch.
 	instance string
-	// noWait tells the subscriber to handle the event only if it can start at once. It is set when the event is already queued at
-	// another instance.
+	// noWait tells the subscriber to handle the event only if its handler can start at once. It is set when the relay offers an event
+	// to a second instance, because the first instance is busy.
 	noWait bool
 	began  time.Time
 	// sent has the deliveries that were published, and events has their events in the same order.
@@ -84,8 +84,9 @@ func (s *sender) deliver(ctx context.Context, batch []*queuedDelivery) {
 	s.dest.releaseInstance(instance)
 }
 
-// waitToPoll waits until it is time to poll again for events that the subscriber is still handling. It returns the deliveries to poll
-// for. It gives a delivery back to the queue instead if that delivery was dropped or is outdated, or if ctx has ended.
+// waitToPoll waits until it is time to poll again for the results of events that the subscriber is still handling. It returns the
+// deliveries to poll for. Deliveries that were dropped or became stale meanwhile go back to the queue instead. If ctx has ended, all
+// deliveries go back.
 func (s *sender) waitToPoll(ctx context.Context, running []*queuedDelivery) []*queuedDelivery {
 	s.queue.notify() // the response may have ended a backoff, or unblocked other keys
 	_ = wake.Sleep(ctx, model.JobPollInterval)
@@ -100,11 +101,11 @@ func (s *sender) waitToPoll(ctx context.Context, running []*queuedDelivery) []*q
 	})
 }
 
-// tryOtherInstance tries to move an event that is queued at a busy instance to another instance. It returns the instance that has the
+// tryOtherInstance tries to move an event that is waiting at a busy instance to another instance. It returns the instance that has the
 // event afterwards.
 //
-// The event moves only if it can start there at once. Other nodes may have filled that instance too, and an event that moved from
-// queue to queue would never reach the front.
+// The event moves only if its handler can start there at once, because other nodes may have filled that instance too. An event that
+// moved from queue to queue would never reach the front.
 func (s *sender) tryOtherInstance(ctx context.Context, from string, job []*queuedDelivery) (instance string, running []*queuedDelivery) {
 	to, ok := s.dest.reserveOtherInstance(from)
 	if !ok {
@@ -118,8 +119,8 @@ func (s *sender) tryOtherInstance(ctx context.Context, from string, job []*queue
 	return to, running
 }
 
-// send publishes a batch once and records the results. running has the deliveries that the subscriber is still handling in background
-// jobs. queued is true if the last of these jobs has not even started.
+// send publishes a batch once and records the results. running has the deliveries that the subscriber is still handling in the
+// background. queued is true if the last of these deliveries is still waiting for its handler to start.
 func (s *sender) send(relayCtx context.Context, batch []*queuedDelivery, a publishAttempt) (running []*queuedDelivery, queued bool) {
 	ctx, endSend := s.dest.sendContext(relayCtx, a.instance)
 	defer endSend()
@@ -166,8 +167,10 @@ func (s *sender) send(relayCtx context.Context, batch []*queuedDelivery, a publi
 	return running, queued
 }
 
-// buildMessages converts a batch into watermill messages, and sets a.sent and a.events. A delivery becomes a dead letter instead if
-// its event is gone or is listed in Settings.Park. If the events cannot be read, the whole batch returns to the queue.
+// buildMessages converts a batch into watermill messages, and records the included deliveries and events in a.sent and a.events.
+//
+// A delivery becomes a dead letter instead if its event is no longer in the log, or if an operator has listed the event in
+// Settings.Park. If the events cannot be read, the whole batch returns to the queue.
 func (s *sender) buildMessages(ctx context.Context, batch []*queuedDelivery, a *publishAttempt) []*message.Message {
 	events, err := s.loadEvents(ctx, batch)
 	s.loadOutage.Report(context.Background(), "could not read events", err) //nolint:contextcheck // the end of ctx is a failure too
@@ -213,8 +216,8 @@ func (s *sender) loadEvents(ctx context.Context, batch []*queuedDelivery) ([]*mo
 	return events, err
 }
 
-// backOff puts a batch back into the queue without counting a failed attempt, and pauses the queue. outcome is the label value for the
-// metrics.
+// backOff puts a batch back into the queue without counting a failed attempt, and pauses the queue. outcome, such as "unreachable", is
+// the label under which the metrics count the batch.
 func (s *sender) backOff(ctx context.Context, batch []*queuedDelivery, outcome string, reason error) {
 	s.recorder.metrics.countOutcome(outcome, len(batch))
 	if s.queue.requeueAndBackOff(batch, reason) && s.subscriberDown.Failed(reason) {

@@ -16,8 +16,8 @@ const (
 	BatchSize = 64
 	// MaxSends is how many batches may be in flight to one subscriber at once. Retries are counted separately.
 	MaxSends = 8
-	// A Publish call that takes longer than slowSendTime no longer counts towards the limit of concurrent calls. Its deliveries still
-	// count as in flight.
+	// slowSendTime keeps slow Publish calls from blocking others. A call that takes longer no longer counts towards the limit of
+	// concurrent calls. Its deliveries still count towards the limit of deliveries in flight.
 	slowSendTime = 250 * time.Millisecond
 	// RecheckInterval is how often an idle relay checks the log for deliveries of which it was not notified. It then also checks
 	// whether the log or the subscriber was restored from a backup.
@@ -44,8 +44,9 @@ var (
 		batchSize: BatchSize, maxInFlight: MaxSends * BatchSize, maxSends: MaxSends, maxRetrySends: MaxSends,
 		flushInterval: FlushInterval, flushSize: FlushSize,
 	}
-	// The batches are larger on PostgreSQL. A transaction costs round trips there, so the subscriber should find many events waiting
-	// after each commit. Saving a batch of results takes only one statement, and blocks no other writer.
+	// postgresLimits has larger batches than SQLite's limits. A transaction costs network round trips on PostgreSQL, so the subscriber
+	// should handle many events in each transaction. Large batches of results are cheap too: saving a batch takes one statement, and
+	// blocks no other writer.
 	postgresLimits = deliveryLimits{
 		batchSize: 256, maxInFlight: 1024, maxSends: MaxSends, maxRetrySends: MaxSends,
 		flushInterval: 50 * time.Millisecond, flushSize: 2048,
@@ -72,14 +73,15 @@ type subscriberRelay struct {
 	reconciler reconcile.Reconciler
 
 	batchSize int
-	// capacity is how many more first attempts may be in flight. queue.mu guards it.
+	// capacity is how many more deliveries may be put in flight, not counting retries. queue.mu guards it.
 	capacity int
 	// sendSlots and retrySlots are semaphores that limit the concurrent Publish calls for first attempts and for retries. Each retry
 	// is sent alone, so that an event which has failed before does not delay other events.
 	sendSlots, retrySlots chan struct{}
-	// sending counts the goroutines that send.
+	// sending counts the goroutines that are sending deliveries to the subscriber.
 	sending sync.WaitGroup
-	// catchUpCheckedAt is the time of the last periodic check for missing deliveries. Only the goroutine of run uses it.
+	// catchUpCheckedAt is when the relay last checked the log for events without a delivery to this subscriber. Only the goroutine of
+	// subscriberRelay.run uses it.
 	catchUpCheckedAt time.Time
 }
 
@@ -176,8 +178,9 @@ func (r *subscriberRelay) takeDue(now time.Time) (batch, retries []*queuedDelive
 	return batch, retries, RecheckInterval
 }
 
-// sendFirstAttempts sends a batch, and then frees its place in the semaphore sendSlots and in the limit of deliveries in flight. A
-// slow batch frees the semaphore early; otherwise eight slow events would block all others.
+// sendFirstAttempts sends a batch of deliveries that have not failed before. Afterwards it releases the batch's share of two limits:
+// the concurrent Publish calls (sendSlots), and the deliveries in flight. A slow batch releases its sendSlots place early. Otherwise
+// eight slow events would block all other events.
 func (r *subscriberRelay) sendFirstAttempts(ctx context.Context, batch []*queuedDelivery) {
 	freeSlot := func() { <-r.sendSlots; r.queue.notify() }
 	slow := time.AfterFunc(slowSendTime, freeSlot)
@@ -212,11 +215,11 @@ func (r *subscriberRelay) createMissingDeliveries(ctx context.Context) bool {
 	}
 }
 
-// checkForMissingDeliveries checks, at most once per catchUpInterval, for events that have no delivery to the subscriber. The store remembers how
-// far it has checked, so the next start has less to read.
+// checkForMissingDeliveries looks for events that have no delivery to the subscriber, at most once per catchUpInterval. The store
+// remembers how far it has checked, so the next start has less to read.
 //
-// On PostgreSQL it also creates the missing deliveries. A node that did not know the subscriber may have published events and then
-// left. If no new node replaces it, no check at startup would find those events.
+// On PostgreSQL it also creates the missing deliveries. Checking only at startup would not be enough there. A node that does not know
+// the subscriber may publish events and leave, without any other node starting afterwards.
 func (r *subscriberRelay) checkForMissingDeliveries(ctx context.Context) {
 	if time.Since(r.catchUpCheckedAt) < catchUpInterval {
 		return
@@ -247,12 +250,13 @@ type RelayState struct {
 	Subscriber string `json:"subscriber"`
 	// Resting is true while deliveries are paused, because the subscriber or the module's own store is unavailable.
 	Resting bool `json:"resting"`
-	// Since is when the pause began, and Reason is the last error. Until is the time of the next try; zero means one try every second.
+	// Since is when deliveries to the subscriber were paused, and Reason is the last error. Until is the time of the next try. If
+	// Until is zero, the relay tries once a second.
 	Since  time.Time `json:"since,omitzero"`
 	Reason string    `json:"reason,omitempty"`
 	Until  time.Time `json:"until,omitzero"`
-	// Dropped counts the deliveries that this node has dropped because an outlet exceeded its limit, and DroppedSince is the time of their
-	// oldest event. A replay from that time resets both, and so does a restart of the module.
+	// Dropped counts the deliveries to an external system that this node has dropped because the backlog was too large. DroppedSince
+	// is the time of the oldest dropped event. Both are reset by a replay that starts at that time, and by a restart of the module.
 	Dropped      int64     `json:"dropped,omitzero"`
 	DroppedSince time.Time `json:"dropped_since,omitzero"`
 }
@@ -270,13 +274,13 @@ func (r *subscriberRelay) state() RelayState {
 	return s
 }
 
-// Traffic counts the events that one module of this node has delivered to one subscriber, and those that wait.
+// Traffic counts the delivered and the waiting events from one module of this node to one subscriber.
 type Traffic struct {
 	Module, Subscriber string
 	// Delivered counts the events delivered since the node started. It is not reset when the module restarts.
 	Delivered uint64
-	// Open counts the waiting and retrying deliveries, as far as is known without reading the log. Parked counts the dead letters, and
-	// Oldest is the time of the oldest waiting event; both are from the last periodic count.
+	// Open estimates the number of waiting and retrying deliveries, without reading the log. Parked counts the dead letters. Oldest is
+	// the time of the oldest waiting event. Parked and Oldest come from the last periodic count of the backlog.
 	Open, Parked int
 	Oldest       time.Time
 	// Resting is true while deliveries are paused, because the subscriber or the module's own store is unavailable.

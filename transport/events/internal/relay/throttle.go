@@ -8,31 +8,34 @@ import (
 )
 
 const (
-	// minPacedRate and maxPacedRate bound the send rate, in requests per second. At maxPacedRate, throttling is off. From below
-	// minPacedRate, it would take too long to speed up again.
+	// minPacedRate and maxPacedRate bound the send rate, in requests per second. At maxPacedRate, throttling is off. The minimum
+	// exists because recovering from a lower rate would take too long.
 	minPacedRate, maxPacedRate = 1, 10_000
-	// After a rate-limit error, the send rate is multiplied by a factor between minCutRatio and maxCutRatio. It then rises again, and
-	// levels off at twice that factor times the old rate, but at most at plateauRatio times the old rate.
+	// These ratios shape the send rate after a rate-limit error. The rate first drops to a fraction of the old rate, between
+	// minCutRatio and maxCutRatio. It then rises, and levels off at twice that fraction, but at most at plateauRatio. For example, a
+	// rate that drops to 30 % levels off at 60 %.
 	minCutRatio, maxCutRatio, plateauRatio = 0.05, 0.92, 0.97
-	// These constants set how slowly the send rate recovers after a rate-limit error. It should be slow, because each such error costs
-	// a request and a pause. The recovery takes rampRequests requests, plus the requests that fit into rampPauses times the pause or
-	// into maxRampTime, whichever is shorter.
+	// These constants set how slowly the send rate recovers after a rate-limit error. The recovery should be slow, because each such
+	// error costs a request and a pause.
+	//
+	// The recovery is measured in requests: rampRequests, plus the requests that the lowered rate allows in a certain time. That time
+	// is rampPauses times the length of the pause, but at most maxRampTime.
 	rampRequests, rampPauses, maxRampTime = 20, 12, time.Minute
 	// minTimerWait is about the shortest wait that a Go timer measures reliably. Requests that are due closer together than that are
 	// sent at the same time.
 	minTimerWait = 2 * time.Millisecond
 )
 
-// throttle limits the rate of requests to an external receiver that has a rate limit. The limit is unknown, so the send rate follows
-// the curve of TCP's CUBIC. It drops at a rate-limit error, levels off just below the refused rate, and then rises faster and faster
-// until the next error. Only accepted requests advance the curve.
+// throttle limits the rate of requests to an external receiver whose rate limit is unknown. It searches for the limit as TCP's CUBIC
+// does. The send rate drops at a rate-limit error, and then recovers to just below the rate that was refused. From there it rises
+// faster and faster until the next error. Only accepted requests raise the rate.
 //
 // The zero value does not limit anything. A throttle is not safe for concurrent use.
 type throttle struct {
 	// eventsPerRequest is how many events one request to the receiver carries. It is 0 until the first rate-limit error.
 	eventsPerRequest int
-	// After a rate-limit error, the send rate starts at base and levels off at plateau, both in requests per second. ramp is the
-	// number of accepted requests that this takes.
+	// After a rate-limit error, the send rate starts at base and levels off at plateau, both in requests per second. ramp is how many
+	// accepted requests it takes to get from base to plateau.
 	base, plateau, ramp float64
 	// accepted counts the accepted requests since cutAt, when the rate was last lowered.
 	accepted float64
@@ -70,9 +73,10 @@ func (t *throttle) recordSend(now time.Time, events int) {
 	}
 }
 
-// adjustRate updates the send rate with the result of a Publish call, and reports whether it has lowered the rate. After a rate-limit
-// error, the receiver's real limit lies between the refused rate and the throughput since the previous reduction. So the new rate is
-// the geometric mean of the two.
+// adjustRate updates the send rate with the result of a Publish call, and reports whether it has lowered the rate.
+//
+// After a rate-limit error, the receiver's real limit lies between two known rates. The upper is the rate that was just refused. The
+// lower is the average throughput since the previous reduction. The new rate is their geometric mean.
 func (t *throttle) adjustRate(began time.Time, acceptedEvents int, limit model.RateLimit) (lowered bool) {
 	if !began.After(t.cutAt) { // the batch was sent before the last cut, at the old rate
 		return false
