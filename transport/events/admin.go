@@ -328,9 +328,9 @@ func (a *Admin) Tail(ctx context.Context, cursor string, limit int, wait time.Du
 	defer cancel()
 	for stopped := a.countStoppedOutboxes(); ; {
 		// Subscribe to the change notifications before reading the logs, so that no commit in between is missed.
-		signals := []reflect.SelectCase{receiveCase(waiting.Done())}
+		signals := []reflect.SelectCase{selectCaseForSignal(waiting.Done())}
 		for _, o := range a.outboxes {
-			signals = append(signals, receiveCase(o.logChanged.Next()))
+			signals = append(signals, selectCaseForSignal(o.logChanged.Next()))
 		}
 		out, err := a.readEventsAfter(ctx, after, limit)
 		if err != nil || len(out) > 0 || a.countStoppedOutboxes() != stopped {
@@ -342,7 +342,7 @@ func (a *Admin) Tail(ctx context.Context, cursor string, limit int, wait time.Du
 	}
 }
 
-func receiveCase(signal <-chan struct{}) reflect.SelectCase {
+func selectCaseForSignal(signal <-chan struct{}) reflect.SelectCase {
 	return reflect.SelectCase{Dir: reflect.SelectRecv, Chan: reflect.ValueOf(signal)}
 }
 

@@ -42,24 +42,24 @@ type backlogCounter struct {
 // run counts the backlog periodically until ctx ends. After each count, the relay drops the oldest deliveries to any external system
 // (outlet) that is over its limit.
 func (c *backlogCounter) run(ctx context.Context) {
-	outage := model.NewOutage(c.log, "the backlog can be counted again")
+	outage := model.NewOutageLogger(c.log, "the backlog can be counted again")
 	for first := true; ctx.Err() == nil; first = false {
 		started := time.Now()
 		err := c.recount(ctx)
 		duration := time.Since(started)
-		outage.Report(ctx, "could not count the backlog", err)
+		outage.RecordResult(ctx, "could not count the backlog", err)
 		if first {
 			c.warnOfUnknownSubscribers()
 		}
 		if err == nil {
-			c.relay.TrimOutlets(ctx, c.lastCount())
+			c.relay.TrimExternalBacklogs(ctx, c.lastCount())
 		}
 		_ = wake.Sleep(ctx, max(countInterval, countPauseFactor*duration))
 	}
 }
 
-// readFromLog counts the backlog in the database. A subscriber without unfinished deliveries gets an entry with zeros.
-func (c *backlogCounter) readFromLog(ctx context.Context) ([]Backlog, error) {
+// countInLog counts the backlog in the database. A subscriber without unfinished deliveries gets an entry with zeros.
+func (c *backlogCounter) countInLog(ctx context.Context) ([]Backlog, error) {
 	backlog, err := c.store.Backlog(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("count the backlog of %s: %w", c.module, err)
@@ -75,7 +75,7 @@ func (c *backlogCounter) readFromLog(ctx context.Context) ([]Backlog, error) {
 // recount counts the backlog in the database, and replaces the estimate in c.open with the exact number.
 func (c *backlogCounter) recount(ctx context.Context) error {
 	arrived := c.arrived.Load()
-	backlog, err := c.readFromLog(ctx)
+	backlog, err := c.countInLog(ctx)
 	if err != nil {
 		return err
 	}

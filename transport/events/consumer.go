@@ -50,7 +50,7 @@ type ConsumerParams struct {
 
 // NewConsumer validates the subscriptions against the declared subscribers, and returns their consumer.
 func NewConsumer(p ConsumerParams) (*Consumer, error) {
-	inbox, attach := p.Ports, bus.AttachFuncOf(p.Source)
+	inbox, attach := p.Ports, bus.RegisterSubscriberFuncOf(p.Source)
 	if inbox == nil || attach == nil {
 		inbox, attach = adaptConsumerParams(p)
 	}

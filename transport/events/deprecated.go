@@ -278,7 +278,7 @@ func adaptOutboxParams(p OutboxParams) (*Ports, Publisher) {
 		return p.Ports, publisher
 	}
 	if full, ok := p.Store.(model.FullStore); ok {
-		return model.PortsOf(full), publisher
+		return model.PortsFromStore(full), publisher
 	}
 	s := &partialStore{
 		Log:          p.Store,
@@ -300,14 +300,14 @@ func adaptOutboxParams(p OutboxParams) (*Ports, Publisher) {
 	if shared, ok := p.Store.(SharedLog); ok && shared.Shared() {
 		s.shared, s.PolledLog = true, optional[PolledLog](shared, &pagedLog{SharedLog: shared, epoch: s.Epoch}, nil)
 	}
-	return model.PortsOf(s), publisher
+	return model.PortsFromStore(s), publisher
 }
 
 // adaptConsumerParams completes the inbox and the source of a consumer, and logs which features are missing.
-func adaptConsumerParams(p ConsumerParams) (*Ports, model.AttachFunc) {
+func adaptConsumerParams(p ConsumerParams) (*Ports, model.RegisterSubscriberFunc) {
 	var missing missingFeatures
 	defer missing.warn(p.Log, p.Module, "give NewConsumer an events.Store as its Inbox and an *events.Local as its Source")
-	attach := bus.AttachFuncOf(p.Source)
+	attach := bus.RegisterSubscriberFuncOf(p.Source)
 	if attach == nil {
 		missing.add(p.Source, featureCatchUp, featureReconcile)
 	}
@@ -315,7 +315,7 @@ func adaptConsumerParams(p ConsumerParams) (*Ports, model.AttachFunc) {
 		return p.Ports, attach
 	}
 	if full, ok := p.Inbox.(model.FullStore); ok {
-		return model.PortsOf(full), attach
+		return model.PortsFromStore(full), attach
 	}
 	checkpoints, canList := p.Inbox.(Checkpointed)
 	s := &partialStore{
@@ -336,9 +336,9 @@ func adaptConsumerParams(p ConsumerParams) (*Ports, model.AttachFunc) {
 		s.ComparedInbox, s.Checkpointed = stub{}, stub{}
 	}
 	if attach == nil || s.Listener == nil {
-		return model.PortsOf(s), nil
+		return model.PortsFromStore(s), nil
 	}
-	return model.PortsOf(s), func(subscriber string, since map[string]time.Time, respond model.RespondFunc) func() {
+	return model.PortsFromStore(s), func(subscriber string, since map[string]time.Time, respond model.ReconcileHandlerFunc) func() {
 		return attach(subscriber, since, func(ctx context.Context, req ReconcileRequest) (ReconcileResponse, error) {
 			if !canCompare {
 				return ReconcileResponse{}, nil
@@ -487,7 +487,7 @@ func (p withoutLists) Ask(ctx context.Context, subscriber string, req ReconcileR
 type withoutCorrections struct{ Checkpointed }
 
 func (c withoutCorrections) SetCheckpoint(ctx context.Context, name, event, epoch string) error {
-	if strings.HasPrefix(name, reconcile.CorrectionPrefix) {
+	if strings.HasPrefix(name, reconcile.LastRepairPrefix) {
 		return nil
 	}
 	return c.Checkpointed.SetCheckpoint(ctx, name, event, epoch)

@@ -57,7 +57,7 @@ type diskMonitor struct {
 	reusable func() int64
 	clock    *Clock
 	log      *slog.Logger
-	outage   *model.Outage
+	outage   *model.OutageLogger
 	// checkWanted asks the background goroutine to check the free space now.
 	checkWanted chan struct{}
 	started     atomic.Bool
@@ -71,7 +71,7 @@ type diskMonitor struct {
 func newDiskMonitor(p OutboxParams, clock *Clock) *diskMonitor {
 	m := &diskMonitor{
 		free: p.Free, reusable: p.Reusable, clock: clock, log: p.Log, checkWanted: make(chan struct{}, 1),
-		outage: model.NewOutage(p.Log, "the disk responds again"),
+		outage: model.NewOutageLogger(p.Log, "the disk responds again"),
 	}
 	if m.reusable == nil {
 		m.reusable = func() int64 { return 0 }
@@ -80,9 +80,9 @@ func newDiskMonitor(p OutboxParams, clock *Clock) *diskMonitor {
 	return m
 }
 
-// errorIfLow returns a StorageFull error if the disk was almost full at the last check. If that result is old, errorIfLow requests a
-// new check in the background. Before the monitor has started, errorIfLow does the check itself.
-func (m *diskMonitor) errorIfLow() error {
+// errorIfAlmostFull returns a StorageFull error if the disk was almost full at the last check. If that result is old, errorIfAlmostFull requests a
+// new check in the background. Before the monitor has started, errorIfAlmostFull does the check itself.
+func (m *diskMonitor) errorIfAlmostFull() error {
 	if m.isStale() {
 		if !m.started.Load() {
 			m.readFreeSpace()
@@ -117,7 +117,7 @@ func (m *diskMonitor) run(ctx context.Context) {
 		case <-m.checkWanted:
 		case <-tick.C:
 			m.clock.now() // so that an idle node notices a jump of the clock too
-			if since := m.state().SilentSince; !since.IsZero() && m.outage.Failed(errDiskTimeout) {
+			if since := m.state().SilentSince; !since.IsZero() && m.outage.RecordFailure(errDiskTimeout) {
 				m.log.Error("the disk does not respond", "since", since, "err", errDiskTimeout)
 			}
 		}
@@ -135,7 +135,7 @@ func (m *diskMonitor) readFreeSpace() {
 	}
 	defer m.checkingSince.Store(nil)
 	free, err := m.free()
-	m.outage.Recovered(context.Background())
+	m.outage.RecordRecovery(context.Background())
 	s := *m.last.Load()
 	s.Looked = time.Now()
 	defer m.last.Store(&s)

@@ -45,7 +45,7 @@ type ArrivalLog interface {
 // Receive publishes messages from an external system as events, in one transaction of its own, and skips duplicates. Like
 // [Outbox.Publish], it fails while too many deliveries are waiting or the disk is almost full.
 func (o *Outbox) Receive(ctx context.Context, log ArrivalLog, batch []*Arrival) error {
-	if err := o.admitWrite(); err != nil {
+	if err := o.checkCapacityAndCountRefusal(); err != nil {
 		return err
 	}
 	now := eventTime()
@@ -64,7 +64,7 @@ func (o *Outbox) Receive(ctx context.Context, log ArrivalLog, batch []*Arrival) 
 		}
 		o.backlog.arrived.Add(int64(len(deliveries)))
 		e := a.Event
-		o.topics[e.Topic].afterCommit(&e)(deliveries)
+		o.topics[e.Topic].afterCommitCallback(&e)(deliveries)
 	})
 }
 
@@ -74,7 +74,7 @@ func (o *Outbox) Receive(ctx context.Context, log ArrivalLog, batch []*Arrival) 
 func (o *Outbox) InletCapacity(ctx context.Context, backlogFraction float64) (int, error) {
 	// On PostgreSQL the backlog is counted only every few seconds. Assume that every replica has added as many deliveries since then
 	// as this node.
-	b, limit, replicas := o.backlog, int64(math.Ceil(backlogFraction*float64(o.settings.MaxBacklog))), int64(o.relay.UncountedWriters())
+	b, limit, replicas := o.backlog, int64(math.Ceil(backlogFraction*float64(o.settings.MaxBacklog))), int64(o.relay.NodesMissingFromBacklogEstimate())
 	free := func() int64 { return limit - (b.arrived.Load()-b.arrivedAtCount.Load())*replicas - b.open.Load() }
 	if free() <= 0 && b.open.Load() < limit/2 {
 		_ = b.recount(ctx) // the subscribers may have kept up; the periodic count logs a failure

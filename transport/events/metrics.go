@@ -82,8 +82,8 @@ func NewMetrics(r prometheus.Registerer) (*Metrics, error) {
 	return m, nil
 }
 
-// forRelay returns the metrics of the deliveries from a module to a subscriber.
-func (m *Metrics) forRelay(module, subscriber string) relay.Metrics {
+// relayMetrics returns the metrics of the deliveries from a module to a subscriber.
+func (m *Metrics) relayMetrics(module, subscriber string) relay.Metrics {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	key := [2]string{module, subscriber}
@@ -181,7 +181,7 @@ func (m consumerMetrics) HandlingTime(subscriber string) func() prometheus.Obser
 	return lazyHistogram(m.handlingTime, subscriber)
 }
 
-func (m consumerMetrics) ShowJobSlots(subscriber string, slots chan struct{}, replace bool) {
+func (m consumerMetrics) RegisterJobSemaphore(subscriber string, slots chan struct{}, replace bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if slots != nil && (replace || m.jobSlots[subscriber] == nil) {
@@ -189,7 +189,7 @@ func (m consumerMetrics) ShowJobSlots(subscriber string, slots chan struct{}, re
 	}
 }
 
-func (m consumerMetrics) HideJobSlots(subscriber string, slots chan struct{}) {
+func (m consumerMetrics) UnregisterJobSemaphore(subscriber string, slots chan struct{}) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.jobSlots[subscriber] == slots {

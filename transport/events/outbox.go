@@ -101,8 +101,8 @@ type topic struct {
 	notifyWatchers func(*Event)
 }
 
-// afterCommit returns the function that the store calls after the commit of e.
-func (t *topic) afterCommit(e *Event) func([]Delivery) {
+// afterCommitCallback returns the function that the store calls after the commit of e.
+func (t *topic) afterCommitCallback(e *Event) func([]Delivery) {
 	if t.notifyWatchers == nil {
 		return t.committed
 	}
@@ -132,11 +132,11 @@ func NewOutbox(p OutboxParams) (*Outbox, error) {
 	cfg := relay.Config{
 		Module: p.Module, Release: p.Release, Boot: p.Boot, Outlets: p.Outlets, Inlets: p.Inlets, Topics: make(map[string][]string),
 		Store: store, Publisher: publisher, Instances: bus.InstanceLister(p.Publisher), Settings: p.Settings, Log: p.Log,
-		Metrics: func(subscriber string) relay.Metrics { return p.Metrics.forRelay(p.Module, subscriber) },
+		Metrics: func(subscriber string) relay.Metrics { return p.Metrics.relayMetrics(p.Module, subscriber) },
 		DroppedCounter: func(outlet string) prometheus.Counter {
 			return p.Metrics.droppedTotal.WithLabelValues(outlet, p.Module)
 		},
-		OpenDeliveries: &o.backlog.open, LogChanged: &o.logChanged, OnNextTimer: o.timers.wakeIfSoon,
+		OpenDeliveries: &o.backlog.open, LogChanged: &o.logChanged, OnNextTimer: o.timers.wakeIfDueSoon,
 	}
 	err := errors.Join(o.addTopics(p), o.addSubscribers(p.Subscribers, &cfg))
 	o.relay = relay.New(cfg)
@@ -216,7 +216,7 @@ func (o *Outbox) Publish(ctx context.Context, f contract.Fact) error {
 		Topic: f.Topic, Key: f.Key, Version: f.Version, Schema: f.Schema, Time: eventTime(),
 		Trace: model.Traceparent(trace.SpanContextFromContext(ctx)), Cause: contract.CauseOf(ctx), Data: data,
 	}
-	return o.appendEvent(ctx, e, t.subscribers, t.afterCommit(e))
+	return o.appendEvent(ctx, e, t.subscribers, t.afterCommitCallback(e))
 }
 
 // PublishAt sets a timer that publishes an event at the given time. The timer is set if, and only if, the transaction of ctx commits. There
@@ -228,7 +228,7 @@ func (o *Outbox) PublishAt(ctx context.Context, at time.Time, f contract.Fact) e
 		return err
 	}
 	t := Timer{Topic: f.Topic, Key: f.Key, Due: o.clock.dueTime(at).UTC().Truncate(time.Microsecond), Version: f.Version, Schema: f.Schema, Data: data}
-	return o.store.Timers.SetTimer(ctx, t, func() { o.timers.wakeIfEarlier(t.Due) })
+	return o.store.Timers.SetTimer(ctx, t, func() { o.timers.wakeIfDueBeforeNextCheck(t.Due) })
 }
 
 // Cancel removes the timer that PublishAt has set for a topic and key, in the transaction that ctx belongs to. It reports whether the timer
@@ -250,7 +250,7 @@ func (o *Outbox) publishTimer(ctx context.Context, timer Timer) error {
 		return o.store.Timers.SetTimer(ctx, timer, func() {})
 	}
 	e := &Event{Topic: timer.Topic, Key: timer.Key, Version: timer.Version, Schema: timer.Schema, Time: eventTime(), Timer: timer.ID, Data: timer.Data}
-	return o.store.Log.Append(ctx, e, t.subscribers, t.afterCommit(e))
+	return o.store.Log.Append(ctx, e, t.subscribers, t.afterCommitCallback(e))
 }
 
 // eventTime returns the current time with the precision that the log stores.
@@ -270,7 +270,7 @@ func (o *Outbox) validateAndEncode(ctx context.Context, f contract.Fact) ([]byte
 		return nil, fmt.Errorf("publish %s: the event has no key", f.Topic)
 	}
 	if contract.CauseOf(ctx) == "" { // otherwise the caller is an event handler
-		if err := o.admitWrite(); err != nil {
+		if err := o.checkCapacityAndCountRefusal(); err != nil {
 			return nil, err
 		}
 	}
@@ -284,8 +284,8 @@ func (o *Outbox) validateAndEncode(ctx context.Context, f contract.Fact) ([]byte
 	return data, nil
 }
 
-// admitWrite returns an error if the backlog is full or the disk is low, and counts that refusal in the metrics.
-func (o *Outbox) admitWrite() error {
+// checkCapacityAndCountRefusal returns an error if the backlog is full or the disk is low, and counts that refusal in the metrics.
+func (o *Outbox) checkCapacityAndCountRefusal() error {
 	err := o.checkCapacity()
 	if err != nil {
 		o.refusedTotal.Inc()
@@ -298,7 +298,7 @@ func (o *Outbox) checkCapacity() error {
 	if open := o.backlog.open.Load(); open >= int64(o.settings.MaxBacklog) {
 		return backlogFullError("module %s refuses writes: %d of its deliveries are waiting (delivery.max_backlog)", o.module, open)
 	}
-	return o.disk.errorIfLow()
+	return o.disk.errorIfAlmostFull()
 }
 
 // SetStateProvider sets the function that returns the module's current state. A restore from a backup may lose events that subscribers
@@ -309,7 +309,7 @@ func (o *Outbox) SetStateProvider(p StateProvider) { o.relay.SetStateProvider(p)
 // Start starts the relay, the timers and the other background work. An outbox is started only once: a module that restarts gets a new
 // outbox.
 func (o *Outbox) Start(ctx context.Context) error {
-	if err := o.relay.Prepare(ctx); err != nil {
+	if err := o.relay.PrepareRestoreDetection(ctx); err != nil {
 		return err
 	}
 	o.disk.start()
@@ -331,7 +331,7 @@ func (o *Outbox) Start(ctx context.Context) error {
 		case <-time.After(model.StopTimeout):
 			o.log.Warn("deliveries were still in flight when the outbox stopped; they are sent again, and have no second effect")
 		}
-		o.relay.Flush(flushCtx)
+		o.relay.FlushResults(flushCtx)
 	}
 	return nil
 }
@@ -354,8 +354,8 @@ func (o *Outbox) cleanUpEvents(ctx context.Context) {
 
 // cleanUpAsLeader periodically deletes rows that are older than retention, until ctx ends. Only one node of the module, its leader,
 // deletes rows; the other nodes skip each round.
-func (o *Outbox) cleanUpAsLeader(ctx context.Context, rowKind string, retention time.Duration, remove model.RemoveFunc) {
-	model.CleanUp(ctx, o.clock.now, o.log, rowKind, retention, func(ctx context.Context, before time.Time, limit int) (int, error) {
+func (o *Outbox) cleanUpAsLeader(ctx context.Context, rowKind string, retention time.Duration, remove model.DeleteExpiredFunc) {
+	model.DeleteExpiredPeriodically(ctx, o.clock.now, o.log, rowKind, retention, func(ctx context.Context, before time.Time, limit int) (int, error) {
 		if !o.IsLeader() {
 			return 0, nil
 		}
@@ -365,10 +365,10 @@ func (o *Outbox) cleanUpAsLeader(ctx context.Context, rowKind string, retention 
 
 // Hold pauses the delivery of events, and waits until the outstanding responses have arrived or ctx ends. A later Stop then has
 // nothing to wait for. Publish keeps working. Call Resume to continue, even if Hold has failed.
-func (o *Outbox) Hold(ctx context.Context) error { return o.relay.Hold(ctx) }
+func (o *Outbox) Hold(ctx context.Context) error { return o.relay.PauseSending(ctx) }
 
 // Resume continues the delivery of events after [Outbox.Hold] has paused it. The waiting deliveries are sent at once.
-func (o *Outbox) Resume() { o.relay.Resume() }
+func (o *Outbox) Resume() { o.relay.ResumeSending() }
 
 // SetDraining(true) pauses the delivery of events from this node, and SetDraining(false) resumes it at once. It may be called before
 // Start.
@@ -386,7 +386,7 @@ func (o *Outbox) IsLeader() bool { return o.relay.IsLeader() }
 
 // Backlog counts the unfinished deliveries of each subscriber. Subscribers without a backlog are listed too. It reads every unfinished
 // delivery, so it is slow for a large backlog.
-func (o *Outbox) Backlog(ctx context.Context) ([]Backlog, error) { return o.backlog.readFromLog(ctx) }
+func (o *Outbox) Backlog(ctx context.Context) ([]Backlog, error) { return o.backlog.countInLog(ctx) }
 
 // Disk returns the result of the last check of the disk that holds the module's store. It never blocks.
 func (o *Outbox) Disk() DiskState {
@@ -396,7 +396,7 @@ func (o *Outbox) Disk() DiskState {
 }
 
 // RelayStates returns the state of the deliveries to each subscriber, sorted by subscriber.
-func (o *Outbox) RelayStates() []RelayState { return o.relay.States() }
+func (o *Outbox) RelayStates() []RelayState { return o.relay.SubscriberStates() }
 
 // Retry sends the matching deliveries again at once, resets their attempt counts, and returns their number. It applies to deliveries
 // that wait for a retry or are parked as dead letters.
@@ -424,9 +424,9 @@ func (o *Outbox) Replay(ctx context.Context, subscriber, replayID string, f Filt
 	if len(topics) == 0 {
 		return 0, nil
 	}
-	admit := o.admitWrite
+	admit := o.checkCapacityAndCountRefusal
 	if o.relay.IsOutlet(subscriber) { // an outlet's deliveries do not count towards the backlog
-		admit = o.disk.errorIfLow
+		admit = o.disk.errorIfAlmostFull
 	}
 	if err := admit(); err != nil {
 		return 0, err

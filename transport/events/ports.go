@@ -120,22 +120,22 @@ func DefaultSettings() Settings {
 
 // Refused wraps err for a Publisher to report that the receiver has rejected one event. This counts as a failed attempt: the event is
 // retried, and becomes a dead letter after the last retry.
-func Refused(err error) error { return model.NewRefusal(model.VerdictRejected, err.Error()) }
+func Refused(err error) error { return model.NewRefusedError(model.VerdictRejected, err.Error()) }
 
 // Permanent wraps err for a Publisher to report a failure that no retry can fix. The event is parked as a dead letter at once.
-func Permanent(err error) error { return model.NewRefusal(model.VerdictPermanent, err.Error()) }
+func Permanent(err error) error { return model.NewRefusedError(model.VerdictPermanent, err.Error()) }
 
 // RetryAfter wraps err for a Publisher to make the relay pause, for at most an hour. This does not count as a failed attempt. If the
 // subscriber is an external system (an outlet), the relay also lowers its send rate, as for [Throttled] with one event per request.
 func RetryAfter(err error, pause time.Duration) error {
-	return model.NewRateLimited(err.Error(), model.RateLimit{Pause: pause, EventsPerRequest: 1})
+	return model.NewRateLimitError(err.Error(), model.RateLimit{Pause: pause, EventsPerRequest: 1})
 }
 
 // Throttled wraps err for a Publisher to report that an external receiver has hit its rate limit. The relay then slows down to the
 // rate that the receiver allows. eventsPerRequest is the most events that one request carries. This does not count as a failed
 // attempt.
 func Throttled(err error, eventsPerRequest int) error {
-	return model.NewRateLimited(err.Error(), model.RateLimit{EventsPerRequest: max(eventsPerRequest, 1)})
+	return model.NewRateLimitError(err.Error(), model.RateLimit{EventsPerRequest: max(eventsPerRequest, 1)})
 }
 
 // These aliases export the types that carry messages from a relay to a subscriber. Package internal/bus defines and documents them.

@@ -43,7 +43,7 @@ func TestEarlierReleases(t *testing.T) {
 			direct := events.NewDirect(events.NewLocal(), cannedResponse(kept["answers"]))
 			var partial *events.PartialError
 			require.ErrorAs(t, direct.Publish("till.ledger", message.NewMessage("1", nil), message.NewMessage("2", nil)), &partial)
-			require.Equal(t, []error{nil, model.NewRefusal("refused", "closed: the books are closed")}, partial.Errs)
+			require.Equal(t, []error{nil, model.NewRefusedError("refused", "closed: the books are closed")}, partial.Errs)
 		})
 	}
 }

@@ -41,11 +41,11 @@ type timerRunner struct {
 
 // run fires timers until ctx ends.
 func (r *timerRunner) run(ctx context.Context) {
-	outage := model.NewOutage(r.log, "timers fire again")
+	outage := model.NewOutageLogger(r.log, "timers fire again")
 	for {
 		r.nextCheck.Store(math.MaxInt64) // the check may miss a timer that is set meanwhile, so every new timer must wake the loop
-		wait, err := r.fireDue(ctx)
-		outage.Report(ctx, "could not fire due timers, trying again", err)
+		wait, err := r.fireDueTimers(ctx)
+		outage.RecordResult(ctx, "could not fire due timers, trying again", err)
 		r.nextCheck.Store(time.Now().Add(wait).UnixMicro())
 		select {
 		case <-ctx.Done():
@@ -56,9 +56,9 @@ func (r *timerRunner) run(ctx context.Context) {
 	}
 }
 
-// fireDue fires all due timers, and returns the time until the next check. It uses r.clock, so a sudden forward jump of the wall clock
+// fireDueTimers fires all due timers, and returns the time until the next check. It uses r.clock, so a sudden forward jump of the wall clock
 // does not fire timers early.
-func (r *timerRunner) fireDue(ctx context.Context) (wait time.Duration, err error) {
+func (r *timerRunner) fireDueTimers(ctx context.Context) (wait time.Duration, err error) {
 	if !r.isLeader() {
 		return maxTimerSleep, nil
 	}
@@ -83,16 +83,16 @@ func (r *timerRunner) fireDue(ctx context.Context) (wait time.Duration, err erro
 	return 0, nil
 }
 
-// wakeIfEarlier wakes the timer loop if a new timer is due before the loop's next check.
-func (r *timerRunner) wakeIfEarlier(due time.Time) {
+// wakeIfDueBeforeNextCheck wakes the timer loop if a new timer is due before the loop's next check.
+func (r *timerRunner) wakeIfDueBeforeNextCheck(due time.Time) {
 	if due.UnixMicro() < r.nextCheck.Load() {
 		wake.Notify(r.changed)
 	}
 }
 
-// wakeIfSoon wakes the timer loop if a timer is due within two seconds (twice relay.HeartbeatInterval). The relay calls it for timers
+// wakeIfDueSoon wakes the timer loop if a timer is due within two seconds (twice relay.HeartbeatInterval). The relay calls it for timers
 // that another node may have set.
-func (r *timerRunner) wakeIfSoon(due time.Time) {
+func (r *timerRunner) wakeIfDueSoon(due time.Time) {
 	if due.Sub(r.clock.now()) < 2*relay.HeartbeatInterval {
 		wake.Notify(r.changed)
 	}

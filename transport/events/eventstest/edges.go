@@ -34,19 +34,19 @@ const (
 
 // newBlockedSystem returns a running test system whose deliveries are blocked at the step under test. One event has been delivered
 // before. install must insert the barrier, which blocks its callers, into that step.
-func (s Setup) newBlockedSystem(t *testing.T, install func(sys *testSystem, h *barrier)) (sys *testSystem, h *barrier) {
+func (s Setup) newBlockedSystem(t *testing.T, install func(sys *testSystem, b *barrier)) (sys *testSystem, b *barrier) {
 	t.Helper()
-	sys, h = newSystem(t, s), newBarrier()
-	install(sys, h)
+	sys, b = newSystem(t, s), newBarrier()
+	install(sys, b)
 	sys.resetOutbox(t)
-	sys.run(t)
-	t.Cleanup(h.release)
-	sys.publishAndCommit(t, sold.Fact(sale{"first", 1}))
+	sys.startConsumerAndOutboxes(t)
+	t.Cleanup(b.release)
+	sys.publishAndCommit(t, sold.Fact(testEvent{"first", 1}))
 	sys.awaitDelivered(t, waitTimeout)
-	h.armed.Store(true)
+	b.armed.Store(true)
 	sys.publishManyEvents(t, edgeKeys, edgeVersions)
-	<-h.reached
-	return sys, h
+	<-b.reached
+	return sys, b
 }
 
 // recoverFromCrash checks that a system recovers from a simulated crash. crashed is the original system, which is stopped here, and
@@ -69,7 +69,7 @@ func (s Setup) testCrashBeforeCommit(t *testing.T) {
 	sys.publishManyEvents(t, edgeKeys, edgeVersions)
 	var next *testSystem
 	require.NoError(t, sys.shop.Update(t.Context(), func(ctx context.Context) error {
-		if err := sys.outboxes[0].Publish(ctx, sold.Fact(sale{"late", 1})); err != nil {
+		if err := sys.outboxes[0].Publish(ctx, sold.Fact(testEvent{"late", 1})); err != nil {
 			return err
 		}
 		next = sys.copyFiles(t)
@@ -83,7 +83,7 @@ func (s Setup) testCrashBeforeSend(t *testing.T) {
 	t.Parallel()
 	sys := newSystem(t, s)
 	sys.publishManyEvents(t, edgeKeys, edgeVersions)
-	next := sys.crash(t)
+	next := sys.simulateCrash(t)
 	require.Equal(t, edgeSales, next.backlog(t).Open)
 	next.runToCompletion(t)
 }
@@ -93,14 +93,14 @@ func (s Setup) testCrashBeforeHandler(t *testing.T) {
 	sys, h := s.newBlockedSystem(t, func(sys *testSystem, h *barrier) {
 		sys.wrapPublisher = func(p message.Publisher) message.Publisher { return publisherBlockedBeforeSend{p, h} }
 	})
-	next := sys.crash(t)
+	next := sys.simulateCrash(t)
 	next.recoverFromCrash(t, sys, h, 1)
 }
 
 func (s Setup) testCrashDuringHandler(t *testing.T) {
 	t.Parallel()
 	sys, h := s.newBlockedSystem(t, func(sys *testSystem, h *barrier) {
-		sys.handlerErr = func(sale) error {
+		sys.handlerErr = func(testEvent) error {
 			h.block()
 			return nil
 		}
@@ -115,7 +115,7 @@ func (s Setup) testCrashBeforeAck(t *testing.T) {
 		sys.wrapPublisher = func(p message.Publisher) message.Publisher { return publisherBlockedAfterSend{p, h} }
 	})
 	sys.awaitHandledCount(t, 1+edgeKeys) // the first version of each key; the later ones wait for its acknowledgement
-	next := sys.crash(t)
+	next := sys.simulateCrash(t)
 	next.recoverFromCrash(t, sys, h, 1+edgeKeys)
 }
 
@@ -125,7 +125,7 @@ func (s Setup) testCrashBeforeResultSaved(t *testing.T) {
 		sys.wrapLog = func(l events.Log) events.Log { return logBlockedBeforeSave{l, h} }
 	})
 	sys.awaitHandledCount(t, 1+edgeSales)
-	next := sys.crash(t)
+	next := sys.simulateCrash(t)
 	next.recoverFromCrash(t, sys, h, 1+edgeSales)
 }
 
@@ -136,8 +136,8 @@ func (s Setup) newRejectingSystem(t *testing.T, schedule []time.Duration, state 
 	sys = newSystem(t, s)
 	sys.settings.Retry = schedule
 	sys.resetOutbox(t)
-	sys.handlerErr = func(sale) error { return errors.New("out of ink") }
-	sys.run(t)
+	sys.handlerErr = func(testEvent) error { return errors.New("out of ink") }
+	sys.startConsumerAndOutboxes(t)
 	sys.publishManyEvents(t, edgeKeys, edgeVersions)
 	require.Eventually(t, func() bool {
 		entries = sys.entriesInState(t, state)
@@ -149,7 +149,7 @@ func (s Setup) newRejectingSystem(t *testing.T, schedule []time.Duration, state 
 func (s Setup) testCrashDuringRetryWait(t *testing.T) {
 	t.Parallel()
 	sys, entries := s.newRejectingSystem(t, []time.Duration{time.Second, time.Hour}, events.Retrying, edgeKeys)
-	next := sys.crash(t)
+	next := sys.simulateCrash(t)
 	sys.stop()
 	survived := next.entriesInState(t, events.Retrying)
 	require.Equal(t, entries, survived)
@@ -169,12 +169,12 @@ func (s Setup) testCrashDuringRetryWait(t *testing.T) {
 func (s Setup) testCrashWithDeadLetters(t *testing.T) {
 	t.Parallel()
 	sys, entries := s.newRejectingSystem(t, nil, events.Parked, edgeSales)
-	next := sys.crash(t)
+	next := sys.simulateCrash(t)
 	sys.stop()
 	survived := next.entriesInState(t, events.Parked)
 	require.Equal(t, entries, survived)
-	next.run(t)
-	next.publishAndCommit(t, sold.Fact(sale{"late", 1}))
+	next.startConsumerAndOutboxes(t)
+	next.publishAndCommit(t, sold.Fact(testEvent{"late", 1}))
 	next.awaitDelivered(t, waitTimeout)
 	require.Len(t, next.handledEvents(t), 1, "what is parked stays so")
 	n, err := next.outboxes[0].Retry(t.Context(), events.Filter{State: events.Parked})

@@ -37,12 +37,12 @@ func allFaults() []fault {
 // delivered normally.
 type faultPlan struct {
 	mu        sync.Mutex
-	remaining map[sale][]fault
+	remaining map[testEvent][]fault
 }
 
-func newFaultPlan() *faultPlan { return &faultPlan{remaining: make(map[sale][]fault)} }
+func newFaultPlan() *faultPlan { return &faultPlan{remaining: make(map[testEvent][]fault)} }
 
-func (f *faultPlan) setFaults(s sale, list []fault) {
+func (f *faultPlan) setFaults(s testEvent, list []fault) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.remaining[s] = list
@@ -56,7 +56,7 @@ func (f *faultPlan) removeAll() {
 }
 
 // takeNextFault removes and returns the next planned fault of a test event, if that fault is one of the given kinds. Otherwise it returns "".
-func (f *faultPlan) takeNextFault(s sale, kinds ...fault) fault {
+func (f *faultPlan) takeNextFault(s testEvent, kinds ...fault) fault {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	list := f.remaining[s]
@@ -68,7 +68,7 @@ func (f *faultPlan) takeNextFault(s sale, kinds ...fault) fault {
 }
 
 // injectHandlerFault returns an error or panics if the next planned fault of the event s is a handler failure.
-func (f *faultPlan) injectHandlerFault(s sale) error {
+func (f *faultPlan) injectHandlerFault(s testEvent) error {
 	switch f.takeNextFault(s, faultRejected, faultPanic, faultUnavailable) {
 	case faultRejected:
 		return errors.New("injected rejection")
@@ -95,7 +95,7 @@ func (p faultyPublisher) Publish(topic string, messages ...*message.Message) err
 	var sent, duplicates []*message.Message
 	var indexes, lost []int
 	for i, m := range messages {
-		var s sale
+		var s testEvent
 		if err := json.Unmarshal(m.Payload, &s); err != nil {
 			return err
 		}

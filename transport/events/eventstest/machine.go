@@ -22,11 +22,11 @@ import (
 // handled in the order of their versions. Machine can run under testing/synctest if the backend can.
 func Machine(t *testing.T, s Setup) {
 	rapid.Check(noDeadlineT{t}, func(r *rapid.T) {
-		m := newMachine(t, s)
+		m := newStateMachine(t, s)
 		r.Cleanup(func() { m.discardSystem(m.sys) })
 		r.Repeat(map[string]func(*rapid.T){
 			"sell": m.publishRandomEvents, "sell more": m.publishRandomEvents, "sell yet more": m.publishRandomEvents, "undo": m.publishAndRollBack,
-			"wait": m.sleepRandomTime, "wait more": m.sleepRandomTime, "close or open": m.toggleConsumer, "retry": m.retryDeliveries, "replay": m.replayEvents,
+			"wait": m.sleepRandomTime, "wait more": m.sleepRandomTime, "close or open": m.startOrStopConsumer, "retry": m.retryDeliveries, "replay": m.replayEvents,
 			"restart": m.restartOutbox, "crash": m.crash, // these two take most of the time
 		})
 		m.finishDeliveries(r)
@@ -44,16 +44,16 @@ type stateMachine struct {
 	faults *faultPlan
 	// versions has the latest version of each event key. committed lists the events that the publisher's log must contain, in order.
 	versions  map[string]int64
-	committed []sale
+	committed []testEvent
 	// poisoned has the test events that were made to fail so often that they may have become dead letters.
-	poisoned map[sale]bool
+	poisoned map[testEvent]bool
 	// replays counts the replays of each event.
 	replays  map[string]int
 	replayed int
 }
 
-func newMachine(t *testing.T, s Setup) *stateMachine {
-	m := &stateMachine{t: t, faults: newFaultPlan(), versions: make(map[string]int64), poisoned: make(map[sale]bool), replays: make(map[string]int)}
+func newStateMachine(t *testing.T, s Setup) *stateMachine {
+	m := &stateMachine{t: t, faults: newFaultPlan(), versions: make(map[string]int64), poisoned: make(map[testEvent]bool), replays: make(map[string]int)}
 	m.startSystem(newSystem(t, s))
 	m.sys.startConsumer(t)
 	return m
@@ -77,13 +77,13 @@ func (m *stateMachine) discardSystem(sys *testSystem) {
 }
 
 // drawRandomEvents generates random test events for one transaction, and plans the faults to inject into their deliveries.
-func (m *stateMachine) drawRandomEvents(r *rapid.T) (facts []contract.Fact, sales []sale) {
+func (m *stateMachine) drawRandomEvents(r *rapid.T) (facts []contract.Fact, sales []testEvent) {
 	versions := make(map[string]int64)
 	for range rapid.IntRange(1, 3).Draw(r, "sales") {
-		s := sale{Key: rapid.SampledFrom([]string{"a", "b", "c", "d"}).Draw(r, "key")}
+		s := testEvent{Key: rapid.SampledFrom([]string{"a", "b", "c", "d"}).Draw(r, "key")}
 		versions[s.Key]++
 		s.Version = m.versions[s.Key] + versions[s.Key]
-		facts = append(facts, rapid.SampledFrom([]contract.Topic[sale]{sold, repaid}).Draw(r, "topic").Fact(s))
+		facts = append(facts, rapid.SampledFrom([]contract.Topic[testEvent]{sold, repaid}).Draw(r, "topic").Fact(s))
 		sales = append(sales, s)
 		switch rapid.IntRange(0, 5).Draw(r, "luck") {
 		case 0:
@@ -118,7 +118,7 @@ func (m *stateMachine) sleepRandomTime(r *rapid.T) {
 func (m *stateMachine) crash(*rapid.T) {
 	old := m.sys
 	open := old.consumer != nil
-	m.startSystem(old.crash(m.t))
+	m.startSystem(old.simulateCrash(m.t))
 	if open {
 		m.sys.startConsumer(m.t)
 	}
@@ -132,7 +132,7 @@ func (m *stateMachine) restartOutbox(*rapid.T) {
 	m.sys.startOutboxes(m.t)
 }
 
-func (m *stateMachine) toggleConsumer(*rapid.T) {
+func (m *stateMachine) startOrStopConsumer(*rapid.T) {
 	if m.sys.consumer == nil {
 		m.sys.startConsumer(m.t)
 		return
@@ -184,7 +184,7 @@ func (m *stateMachine) finishDeliveries(r *rapid.T) {
 }
 
 func (m *stateMachine) checkInvariants(r *rapid.T) {
-	var sales []sale
+	var sales []testEvent
 	first := make(map[string]*events.Event) // the first posting for each cause
 	times := make(map[string]int)
 	postings := m.sys.handledEvents(r)
@@ -196,7 +196,7 @@ func (m *stateMachine) checkInvariants(r *rapid.T) {
 	}
 	last := make(map[string]string)
 	for _, e := range m.sys.publishedEvents(r) {
-		s := sale{e.Key, e.Version}
+		s := testEvent{e.Key, e.Version}
 		sales = append(sales, s)
 		require.Equal(r, 1+m.replays[e.ID], times[e.ID], "effects of %v", s)
 		delete(times, e.ID)

@@ -35,9 +35,9 @@ const waitTimeout = 60 * time.Second
 func (s Setup) testHandledOnce(t *testing.T) {
 	t.Parallel()
 	sys := newSystem(t, s)
-	sys.run(t)
-	sys.publishAndCommit(t, sold.Fact(sale{"a", 1}), sold.Fact(sale{"b", 1}))
-	sys.publishAndCommit(t, repaid.Fact(sale{"a", 2}))
+	sys.startConsumerAndOutboxes(t)
+	sys.publishAndCommit(t, sold.Fact(testEvent{"a", 1}), sold.Fact(testEvent{"b", 1}))
+	sys.publishAndCommit(t, repaid.Fact(testEvent{"a", 2}))
 	sys.awaitExactlyOnce(t)
 	sys.requireKeyOrder(t)
 	for _, p := range sys.handledEvents(t) {
@@ -48,9 +48,9 @@ func (s Setup) testHandledOnce(t *testing.T) {
 func (s Setup) testRollbackNotDelivered(t *testing.T) {
 	t.Parallel()
 	sys := newSystem(t, s)
-	sys.run(t)
-	require.ErrorIs(t, sys.publish(t.Context(), errRollBack, sold.Fact(sale{"a", 1})), errRollBack)
-	sys.publishAndCommit(t, sold.Fact(sale{"b", 1}))
+	sys.startConsumerAndOutboxes(t)
+	require.ErrorIs(t, sys.publish(t.Context(), errRollBack, sold.Fact(testEvent{"a", 1})), errRollBack)
+	sys.publishAndCommit(t, sold.Fact(testEvent{"b", 1}))
 	sys.awaitExactlyOnce(t)
 	require.Len(t, sys.handledEvents(t), 1)
 }
@@ -78,7 +78,7 @@ func (s Setup) testDuplicateDeliveries(t *testing.T) {
 	sys.wrapPublisher = func(p message.Publisher) message.Publisher { return duplicatingPublisher{p} }
 	sys.resetOutbox(t)
 	sys.addOutbox(t)
-	sys.run(t)
+	sys.startConsumerAndOutboxes(t)
 	sys.publishManyEvents(t, 50, 4)
 	sys.awaitExactlyOnce(t)
 }
@@ -91,13 +91,13 @@ func (s Setup) testKeyOrder(t *testing.T, keys, versions int) {
 		sys.settings.Retry = append(sys.settings.Retry, time.Millisecond)
 	}
 	sys.resetOutbox(t)
-	sys.handlerErr = func(sale) error {
+	sys.handlerErr = func(testEvent) error {
 		if rand.IntN(3) == 0 {
 			return errors.New("not this time")
 		}
 		return nil
 	}
-	sys.run(t)
+	sys.startConsumerAndOutboxes(t)
 	sys.publishManyEvents(t, keys, versions)
 	sys.awaitDelivered(t, 5*waitTimeout)
 	sys.awaitExactlyOnce(t)
@@ -111,7 +111,7 @@ func (s Setup) testPoisonEvent(t *testing.T, otherEvents int) {
 	sys := newSystem(t, s)
 	var mu sync.Mutex
 	fixed, tries := false, 0
-	sys.handlerErr = func(p sale) error {
+	sys.handlerErr = func(p testEvent) error {
 		mu.Lock()
 		defer mu.Unlock()
 		if p.Key != "poison" || fixed {
@@ -120,10 +120,10 @@ func (s Setup) testPoisonEvent(t *testing.T, otherEvents int) {
 		tries++
 		return errors.New("this one cannot be handled")
 	}
-	sys.run(t)
-	sys.publishAndCommit(t, sold.Fact(sale{"poison", 1}))
+	sys.startConsumerAndOutboxes(t)
+	sys.publishAndCommit(t, sold.Fact(testEvent{"poison", 1}))
 	sys.publishManyEvents(t, max(otherEvents/10, 1), 10)
-	sys.publishAndCommit(t, sold.Fact(sale{"poison", 2}))
+	sys.publishAndCommit(t, sold.Fact(testEvent{"poison", 2}))
 	sys.awaitDelivered(t, waitTimeout)
 	sys.logDeliveryLag(t)
 
@@ -162,9 +162,9 @@ func (s Setup) testLateSubscriber(t *testing.T) {
 func (s Setup) testReplay(t *testing.T) {
 	t.Parallel()
 	sys := newSystem(t, s)
-	sys.run(t)
-	sys.publishAndCommit(t, sold.Fact(sale{"a", 1}), sold.Fact(sale{"b", 1}))
-	sys.publishAndCommit(t, repaid.Fact(sale{"a", 2}))
+	sys.startConsumerAndOutboxes(t)
+	sys.publishAndCommit(t, sold.Fact(testEvent{"a", 1}), sold.Fact(testEvent{"b", 1}))
+	sys.publishAndCommit(t, repaid.Fact(testEvent{"a", 2}))
 	sys.awaitDelivered(t, waitTimeout)
 	for round := 1; round <= 2; round++ {
 		n, err := sys.outboxes[0].Replay(t.Context(), ledger.Name, fmt.Sprint("replay-", round), events.Filter{Key: "a"})
@@ -190,15 +190,15 @@ func (s Setup) testDropDeliveries(t *testing.T) {
 	sys := newSystem(t, s)
 	sys.settings.Retry = []time.Duration{time.Hour}
 	sys.resetOutbox(t)
-	sys.handlerErr = func(p sale) error {
+	sys.handlerErr = func(p testEvent) error {
 		if p.Version == 1 {
 			return errors.New("never")
 		}
 		return nil
 	}
-	sys.run(t)
-	sys.publishAndCommit(t, sold.Fact(sale{"a", 1}), sold.Fact(sale{"b", 1}))
-	sys.publishAndCommit(t, repaid.Fact(sale{"a", 2}))
+	sys.startConsumerAndOutboxes(t)
+	sys.publishAndCommit(t, sold.Fact(testEvent{"a", 1}), sold.Fact(testEvent{"b", 1}))
+	sys.publishAndCommit(t, repaid.Fact(testEvent{"a", 2}))
 	require.Eventually(t, func() bool { return len(sys.entriesInState(t, events.Retrying)) == 2 }, waitTimeout, time.Millisecond)
 	n, err := sys.outboxes[0].Drop(t.Context(), events.Filter{Key: "a", State: events.Retrying})
 	require.NoError(t, err)
@@ -220,14 +220,14 @@ func (s Setup) testUnavailableSubscriber(t *testing.T) {
 	sys.settings.Retry = []time.Duration{time.Millisecond}
 	sys.resetOutbox(t)
 	var tries atomic.Int64
-	sys.handlerErr = func(sale) error {
+	sys.handlerErr = func(testEvent) error {
 		if tries.Add(1) <= 3 {
 			return status.New(status.Unavailable, "", "a dependency is unavailable")
 		}
 		return nil
 	}
-	sys.run(t)
-	sys.publishAndCommit(t, sold.Fact(sale{"a", 1}))
+	sys.startConsumerAndOutboxes(t)
+	sys.publishAndCommit(t, sold.Fact(testEvent{"a", 1}))
 	sys.awaitExactlyOnce(t)
 	require.Empty(t, sys.entriesInState(t, events.Parked))
 }

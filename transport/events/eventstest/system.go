@@ -19,8 +19,8 @@ import (
 	"holon/transport/events"
 )
 
-// sale is the payload of every event in these tests.
-type sale struct {
+// testEvent is the payload of every event in these tests.
+type testEvent struct {
 	Key     string `json:"key"`
 	Version int64  `json:"version"`
 }
@@ -33,9 +33,9 @@ var (
 	ledger = contract.Subscriber{Name: "till.ledger", Topics: []contract.AnyTopic{sold, repaid}, Replayable: true}
 )
 
-func newTestTopic(name string) contract.Topic[sale] {
-	return contract.Topic[sale]{Name: name, Schema: 1,
-		Key: func(s sale) string { return s.Key }, Version: func(s sale) int64 { return s.Version }}
+func newTestTopic(name string) contract.Topic[testEvent] {
+	return contract.Topic[testEvent]{Name: name, Schema: 1,
+		Key: func(s testEvent) string { return s.Key }, Version: func(s testEvent) int64 { return s.Version }}
 }
 
 // testSystem is the system under test. It has two modules: "shop" publishes events, and "till" subscribes to them.
@@ -53,7 +53,7 @@ type testSystem struct {
 	// crash holds it exclusively.
 	writeLock *sync.RWMutex
 	// handlerErr, if set, returns the error with which the subscriber's handler fails for an event.
-	handlerErr func(sale) error
+	handlerErr func(testEvent) error
 	// wrapPublisher and wrapLog, if set, wrap the publisher and the event log of the publishing module, to inject faults.
 	wrapPublisher func(message.Publisher) message.Publisher
 	wrapLog       func(events.Log) events.Log
@@ -78,7 +78,7 @@ func (sys *testSystem) openStores(t *testing.T) {
 	if sys.pub == nil {
 		sys.pub, sys.sub = sys.setup.Pubsub(t)
 	}
-	sys.shop, sys.till = lockedStore{sys.setup.Store(t, sys.dir, "shop"), sys.writeLock}, lockedStore{sys.setup.Store(t, sys.dir, "till"), sys.writeLock}
+	sys.shop, sys.till = copyableStore{sys.setup.Store(t, sys.dir, "shop"), sys.writeLock}, copyableStore{sys.setup.Store(t, sys.dir, "till"), sys.writeLock}
 	sys.tillOutbox = sys.newOutbox(t, sys.till, "till", posted)
 	sys.resetOutbox(t)
 }
@@ -139,7 +139,7 @@ func (sys *testSystem) startConsumer(t *testing.T) {
 
 // recordHandledEvent is the subscriber's handler. It records the event by publishing an event of its own. It writes first and may fail afterwards,
 // so that a failure requires a rollback.
-func (sys *testSystem) recordHandledEvent(ctx context.Context, s sale) error {
+func (sys *testSystem) recordHandledEvent(ctx context.Context, s testEvent) error {
 	if err := sys.tillOutbox.Publish(ctx, posted.Fact(s)); err != nil {
 		return err
 	}
@@ -149,8 +149,8 @@ func (sys *testSystem) recordHandledEvent(ctx context.Context, s sale) error {
 	return nil
 }
 
-// run starts the consumer and the outboxes.
-func (sys *testSystem) run(t *testing.T) {
+// startConsumerAndOutboxes starts the consumer and the outboxes.
+func (sys *testSystem) startConsumerAndOutboxes(t *testing.T) {
 	t.Helper()
 	sys.startConsumer(t)
 	sys.startOutboxes(t)
@@ -210,7 +210,7 @@ func (sys *testSystem) publishManyEvents(t *testing.T, keys, versions int) {
 					if v%2 == 0 {
 						topic = repaid
 					}
-					if err := sys.publish(t.Context(), nil, topic.Fact(sale{Key: numberedKey(k), Version: v})); err != nil {
+					if err := sys.publish(t.Context(), nil, topic.Fact(testEvent{Key: numberedKey(k), Version: v})); err != nil {
 						t.Error(err)
 						return
 					}
@@ -314,7 +314,7 @@ func (sys *testSystem) logDeliveryLag(t *testing.T) {
 // runToCompletion runs the system after a crash, and requires that every published event is handled exactly once.
 func (sys *testSystem) runToCompletion(t *testing.T) {
 	t.Helper()
-	sys.run(t)
+	sys.startConsumerAndOutboxes(t)
 	sys.awaitExactlyOnce(t)
 	if sys.setup.KeyOrder {
 		sys.requireKeyOrder(t)
@@ -336,68 +336,68 @@ func (sys *testSystem) awaitHandledCount(t *testing.T, count int) {
 	require.Eventually(t, func() bool { return len(sys.handledEvents(t)) == count }, waitTimeout, time.Millisecond)
 }
 
-// lockedStore wraps a store so that a test can copy its files consistently. Each write holds a read lock. The test takes the write
+// copyableStore wraps a store so that a test can copy its files consistently. Each write holds a read lock. The test takes the write
 // lock while it copies the files.
-type lockedStore struct {
+type copyableStore struct {
 	Store
 	writeLock *sync.RWMutex
 }
 
-func (s lockedStore) lock() (unlock func()) {
+func (s copyableStore) lock() (unlock func()) {
 	s.writeLock.RLock()
 	return s.writeLock.RUnlock
 }
 
-func (s lockedStore) Update(ctx context.Context, fn func(context.Context) error) error {
+func (s copyableStore) Update(ctx context.Context, fn func(context.Context) error) error {
 	defer s.lock()()
 	return s.Store.Update(ctx, fn)
 }
 
-func (s lockedStore) Once(ctx context.Context, r events.Receipt, fn func(context.Context) error) (bool, error) {
+func (s copyableStore) Once(ctx context.Context, r events.Receipt, fn func(context.Context) error) (bool, error) {
 	defer s.lock()()
 	return s.Store.Once(ctx, r, fn)
 }
 
-func (s lockedStore) OnceEach(ctx context.Context, effects []*events.Effect) error {
+func (s copyableStore) OnceEach(ctx context.Context, effects []*events.Effect) error {
 	defer s.lock()()
 	return s.Store.OnceEach(ctx, effects)
 }
 
-func (s lockedStore) Settle(ctx context.Context, outcomes []events.Outcome) error {
+func (s copyableStore) Settle(ctx context.Context, outcomes []events.Outcome) error {
 	defer s.lock()()
 	return s.Store.Settle(ctx, outcomes)
 }
 
-func (s lockedStore) Forget(ctx context.Context, before time.Time, limit int) (int, error) {
+func (s copyableStore) Forget(ctx context.Context, before time.Time, limit int) (int, error) {
 	defer s.lock()()
 	return s.Store.Forget(ctx, before, limit)
 }
 
-func (s lockedStore) ForgetReceipts(ctx context.Context, before time.Time, limit int) (int, error) {
+func (s copyableStore) ForgetReceipts(ctx context.Context, before time.Time, limit int) (int, error) {
 	defer s.lock()()
 	return s.Store.ForgetReceipts(ctx, before, limit)
 }
 
-func (s lockedStore) Retry(ctx context.Context, f events.Filter) ([]events.Delivery, error) {
+func (s copyableStore) Retry(ctx context.Context, f events.Filter) ([]events.Delivery, error) {
 	defer s.lock()()
 	return s.Store.Retry(ctx, f)
 }
 
-func (s lockedStore) Drop(ctx context.Context, f events.Filter) ([]int64, error) {
+func (s copyableStore) Drop(ctx context.Context, f events.Filter) ([]int64, error) {
 	defer s.lock()()
 	return s.Store.Drop(ctx, f)
 }
 
-func (s lockedStore) Replay(
+func (s copyableStore) Replay(
 	ctx context.Context, subscriber, replay string, topics []string, f events.Filter, committed func([]events.Delivery),
 ) (int, error) {
 	defer s.lock()()
 	return s.Store.Replay(ctx, subscriber, replay, topics, f, committed)
 }
 
-// crash simulates killing the process now. It returns a new system on a copy of the database files, opened but not started. The old
+// simulateCrash simulates killing the process now. It returns a new system on a copy of the database files, opened but not started. The old
 // system keeps running, but the test ignores it. A backend that stores messages keeps them across the crash.
-func (sys *testSystem) crash(t *testing.T) *testSystem {
+func (sys *testSystem) simulateCrash(t *testing.T) *testSystem {
 	t.Helper()
 	sys.writeLock.Lock()
 	defer sys.writeLock.Unlock()

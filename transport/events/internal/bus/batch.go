@@ -111,7 +111,7 @@ func decodeBatch(raw []byte) (_ []*message.Message, _ *model.ReconcileRequest, e
 		var header batchHeader // the header can be decoded even if the rest cannot
 		if decodeCBOR(raw, &header) == nil && header.Format > batchFormatVersion {
 			return nil, nil, status.New(status.Unavailable, "later_release", "the batch%s has format %d, and the subscriber's node reads %d: it waits until that is upgraded",
-				model.ReleaseSuffix(header.Release), header.Format, batchFormatVersion)
+				model.ReleaseSuffixForError(header.Release), header.Format, batchFormatVersion)
 		}
 	}
 	if err != nil {

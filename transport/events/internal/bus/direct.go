@@ -59,7 +59,7 @@ const maxBatchBytes = 1 << 20
 
 // Publish sends messages to a subscriber, in this process or on another node, and waits for the result of each message.
 func (d *Direct) Publish(subscriber string, messages ...*message.Message) error {
-	if len(messages) == 0 || model.InstanceOf(messages[0].Context()) == model.DefaultInstance {
+	if len(messages) == 0 || model.InstanceFromContext(messages[0].Context()) == model.DefaultInstance {
 		err := d.local.Publish(subscriber, messages...)
 		if d.transport == nil || len(messages) == 0 || !errors.Is(err, ErrNobody) {
 			return err
@@ -80,7 +80,7 @@ func (d *Direct) Publish(subscriber string, messages ...*message.Message) error 
 		}
 		errs, messages = append(errs, results...), messages[n:]
 	}
-	return partialError(errs)
+	return combineMessageErrors(errs)
 }
 
 // InstanceLister returns a function that lists the instances of a subscriber's module that can take new work. The list is always empty
@@ -104,8 +104,8 @@ func (d *Direct) instances(subscriber string) (all []string) {
 
 // sendToInstance sends a batch to the instance that the context names, or lets the transport choose.
 func (d *Direct) sendToInstance(ctx context.Context, subscriber string, batch []byte, onResponse func([]byte) error) error {
-	if model.InstanceOf(ctx) != model.DefaultInstance {
-		return d.transport.CarryTo(ctx, model.InstanceOf(ctx), subscriber, batch, onResponse)
+	if model.InstanceFromContext(ctx) != model.DefaultInstance {
+		return d.transport.CarryTo(ctx, model.InstanceFromContext(ctx), subscriber, batch, onResponse)
 	}
 	return d.transport.Carry(ctx, subscriber, batch, onResponse)
 }
@@ -133,7 +133,7 @@ func (d *Direct) sendBatch(subscriber string, messages []*message.Message) ([]er
 	if err != nil {
 		return nil, err
 	}
-	return resultErrors(subscriber, resp, len(messages))
+	return errorsFromResponse(subscriber, resp, len(messages))
 }
 
 // roundTrip encodes a batch of either format, sends it, and decodes the response.
@@ -154,8 +154,8 @@ func roundTrip(ctx context.Context, subscriber string, batch any,
 	return resp, nil
 }
 
-// resultErrors converts a response into one error for each message. The error is nil if the message was acknowledged.
-func resultErrors(subscriber string, resp batchResponse, messageCount int) ([]error, error) {
+// errorsFromResponse converts a response into one error for each message. The error is nil if the message was acknowledged.
+func errorsFromResponse(subscriber string, resp batchResponse, messageCount int) ([]error, error) {
 	if len(resp.Results) != messageCount {
 		return nil, fmt.Errorf("publish to %s: %d results for %d messages", subscriber, len(resp.Results), messageCount)
 	}
@@ -168,7 +168,7 @@ func resultErrors(subscriber string, resp batchResponse, messageCount int) ([]er
 			result.Verdict = string(model.VerdictJobRunning)
 		}
 		if result.Verdict != "" {
-			errs[i] = model.NewRefusal(model.Verdict(result.Verdict), result.Reason)
+			errs[i] = model.NewRefusedError(model.Verdict(result.Verdict), result.Reason)
 		}
 	}
 	return errs, nil
@@ -269,7 +269,7 @@ func sendLegacyBatch(subscriber string, messages []*message.Message, transport F
 	sent, indexes := messages[:0:0], []int(nil)
 	for i, m := range messages {
 		if schema := m.Metadata[model.AttrSchema]; schema != legacySchema {
-			errs[i] = model.NewRefusal(model.VerdictNeedsUpgrade, fmt.Sprintf("%v, which does not know schema %s of %s", ErrFirstRelease, schema, m.Metadata[model.AttrType]))
+			errs[i] = model.NewRefusedError(model.VerdictNeedsUpgrade, fmt.Sprintf("%v, which does not know schema %s of %s", ErrFirstRelease, schema, m.Metadata[model.AttrType]))
 			continue
 		}
 		sent, indexes = append(sent, m), append(indexes, i)
@@ -281,7 +281,7 @@ func sendLegacyBatch(subscriber string, messages []*message.Message, transport F
 	if err != nil {
 		return nil, err
 	}
-	failures, err := resultErrors(subscriber, resp, len(sent))
+	failures, err := errorsFromResponse(subscriber, resp, len(sent))
 	for i, failure := range failures {
 		errs[indexes[i]] = failure
 	}

@@ -24,7 +24,7 @@ type Local struct {
 	// responders has, for each subscriber, the function that answers a publisher's checks after a restore from a backup. The values
 	// are pointers so that they can be compared. A stopping consumer must not remove the function of the consumer that has replaced
 	// it.
-	responders map[string]*model.RespondFunc
+	responders map[string]*model.ReconcileHandlerFunc
 	closed     bool
 }
 
@@ -45,7 +45,7 @@ var errClosed = errors.New("closed")
 
 // NewLocal returns a Local without subscriptions.
 func NewLocal() *Local {
-	return &Local{subscriptions: make(map[string]*subscription), since: make(map[string]map[string]time.Time), responders: make(map[string]*model.RespondFunc)}
+	return &Local{subscriptions: make(map[string]*subscription), since: make(map[string]map[string]time.Time), responders: make(map[string]*model.ReconcileHandlerFunc)}
 }
 
 // Publish passes messages to a subscriber in this process. It waits until each message is acked or nacked, or its context has ended.
@@ -71,11 +71,11 @@ func (l *Local) Publish(subscriber string, messages ...*message.Message) error {
 			errs[i] = fmt.Errorf("publish to %s: %w", subscriber, ErrNobody)
 		}
 	}
-	return partialError(errs)
+	return combineMessageErrors(errs)
 }
 
-// partialError combines the per-message results of a Publish into one error. It returns nil if all messages were acknowledged.
-func partialError(errs []error) error {
+// combineMessageErrors combines the per-message results of a Publish into one error. It returns nil if all messages were acknowledged.
+func combineMessageErrors(errs []error) error {
 	if cmp.Or(errs...) == nil {
 		return nil
 	}
@@ -185,19 +185,19 @@ func (l *Local) Since(_ context.Context, subscriber string) (map[string]time.Tim
 	return l.since[subscriber], nil
 }
 
-// AttachFuncOf returns the function that registers a subscriber with source. It returns nil unless source is a *Local or embeds one.
-func AttachFuncOf(source message.Subscriber) model.AttachFunc {
+// RegisterSubscriberFuncOf returns the function that registers a subscriber with source. It returns nil unless source is a *Local or embeds one.
+func RegisterSubscriberFuncOf(source message.Subscriber) model.RegisterSubscriberFunc {
 	if l, ok := source.(interface{ local() *Local }); ok {
-		return l.local().attach
+		return l.local().registerSubscriber
 	}
 	return nil
 }
 
 func (l *Local) local() *Local { return l }
 
-// attach registers a subscriber, so that publishers can query it. since is the answer to Local.Since, and respond answers Local.Ask. A
+// registerSubscriber registers a subscriber, so that publishers can query it. since is the answer to Local.Since, and respond answers Local.Ask. A
 // second subscriber with the same name is ignored here, and rejected by Subscribe.
-func (l *Local) attach(subscriber string, since map[string]time.Time, respond model.RespondFunc) (detach func()) {
+func (l *Local) registerSubscriber(subscriber string, since map[string]time.Time, respond model.ReconcileHandlerFunc) (detach func()) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.responders[subscriber] == nil {
@@ -228,5 +228,5 @@ func (l *Local) Ask(ctx context.Context, subscriber string, req model.ReconcileR
 // nackError returns the error of a nacked message. The consumer has put the kind of failure and the error text into the message's
 // metadata. A third-party handler sets neither, and its nack counts as a failed attempt.
 func nackError(m *message.Message) error {
-	return model.NewRefusal(cmp.Or(model.Verdict(m.Metadata[model.AttrVerdict]), model.VerdictRejected), m.Metadata[model.AttrReason])
+	return model.NewRefusedError(cmp.Or(model.Verdict(m.Metadata[model.AttrVerdict]), model.VerdictRejected), m.Metadata[model.AttrReason])
 }

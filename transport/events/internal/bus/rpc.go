@@ -67,7 +67,7 @@ func (t rpcTransport) CarryFirst(ctx context.Context, subscriber string, batch [
 func NewTransport(d *rpc.Dispatcher, remote *rpc.Remote, subscribers []contract.Subscriber) FullTransport {
 	c := rpcTransport{dispatcher: d, remote: remote, affinity: make(map[string]string)}
 	for _, s := range subscribers {
-		if model.ConcurrencyOf(s) == 0 {
+		if model.ConcurrencyLimit(s) == 0 {
 			c.affinity[s.Name] = s.Name
 		}
 	}

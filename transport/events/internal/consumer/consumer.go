@@ -43,7 +43,7 @@ type Config struct {
 	Tracer          trace.TracerProvider
 	// Attach registers a subscriber with the message source, so that publishing nodes can query it after an upgrade or a restore. It
 	// is nil if the message source or the database does not support such queries.
-	Attach model.AttachFunc
+	Attach model.RegisterSubscriberFunc
 	// Now is the clock that decides when the records of handled events (receipts) are old enough to delete.
 	Now     func() time.Time
 	Metrics Metrics
@@ -54,10 +54,10 @@ type Metrics interface {
 	// HandlingTime returns a function that returns the histogram of a subscriber's handler durations. The histogram is created on
 	// first use.
 	HandlingTime(subscriber string) func() prometheus.Observer
-	// ShowJobSlots exports how full a subscriber's concurrency semaphore is, until HideJobSlots is called. If the semaphore of an
+	// RegisterJobSemaphore exports how full a subscriber's concurrency semaphore is, until UnregisterJobSemaphore is called. If the semaphore of an
 	// earlier consumer is still exported, it is replaced only if replace is true.
-	ShowJobSlots(subscriber string, slots chan struct{}, replace bool)
-	HideJobSlots(subscriber string, slots chan struct{})
+	RegisterJobSemaphore(subscriber string, slots chan struct{}, replace bool)
+	UnregisterJobSemaphore(subscriber string, slots chan struct{})
 }
 
 // Subscription is a subscriber together with its handlers.
@@ -81,15 +81,15 @@ type Handler struct {
 type Consumer struct {
 	cfg      *Config
 	handlers []*subscriberHandler
-	work     *activeWork
+	work     *workTracker
 	// stopTimeout is how long Stop waits for handlers.
 	stopTimeout time.Duration
 	// stop shuts the router down and waits for the handlers. It is nil before Start and after Stop.
 	stop func()
 }
 
-// activeWork tracks the running work of a consumer, so that Stop can cancel it and wait for it.
-type activeWork struct {
+// workTracker tracks the running work of a consumer, so that Stop can cancel it and wait for it.
+type workTracker struct {
 	// requests counts the requests that are being handled: deliveries of events, and a publisher's checks after a restore. It refuses
 	// new requests once the consumer stops.
 	requests wake.InFlight
@@ -102,7 +102,7 @@ type activeWork struct {
 
 // New validates the subscriptions against the declared subscribers, and returns their consumer.
 func New(cfg Config, declared []contract.Subscriber, subscriptions []Subscription) (*Consumer, error) {
-	c := &Consumer{cfg: &cfg, work: new(activeWork), stopTimeout: model.StopTimeout}
+	c := &Consumer{cfg: &cfg, work: new(workTracker), stopTimeout: model.StopTimeout}
 	writer, claimHolder := newEffectWriter(c.cfg), uuid.NewString()
 	var errs []error
 	handled := make(map[string]bool)
@@ -118,7 +118,7 @@ func New(cfg Config, declared []contract.Subscriber, subscriptions []Subscriptio
 		default:
 			handled[s.Name] = true
 			jobs := newJobRunner(c.cfg, declared[i], c.work, writer, claimHolder)
-			cfg.Metrics.ShowJobSlots(s.Name, jobs.slots, false)
+			cfg.Metrics.RegisterJobSemaphore(s.Name, jobs.slots, false)
 			h, err := newSubscriberHandler(jobs, s.Handlers)
 			c.handlers, errs = append(c.handlers, h), append(errs, err)
 		}
@@ -154,10 +154,10 @@ func (c *Consumer) Start(ctx context.Context) error {
 		stopJobs()
 		cancel()
 		running.Wait()
-		c.detach()
+		c.unregisterSubscribers()
 	}
 	for _, h := range c.handlers {
-		if err := h.attach(ctx); err != nil {
+		if err := h.registerWithSource(ctx); err != nil {
 			shutDown()
 			return err
 		}
@@ -166,7 +166,7 @@ func (c *Consumer) Start(ctx context.Context) error {
 	routerErr := make(chan error, 1)
 	running.Go(func() { routerErr <- router.Run(runCtx) })
 	running.Go(func() {
-		model.CleanUp(runCtx, c.cfg.Now, c.cfg.Log, "receipts", c.cfg.Settings.Keep+model.ReceiptGrace, c.cfg.Store.Inbox.ForgetReceipts)
+		model.DeleteExpiredPeriodically(runCtx, c.cfg.Now, c.cfg.Log, "receipts", c.cfg.Settings.Keep+model.ReceiptGrace, c.cfg.Store.Inbox.ForgetReceipts)
 	})
 	select {
 	case <-router.Running():
@@ -175,7 +175,7 @@ func (c *Consumer) Start(ctx context.Context) error {
 		return fmt.Errorf("run the router of %s: %w", c.cfg.Module, err)
 	}
 	for _, h := range c.handlers {
-		c.cfg.Metrics.ShowJobSlots(h.subscriber.Name, h.jobs.slots, true)
+		c.cfg.Metrics.RegisterJobSemaphore(h.subscriber.Name, h.jobs.slots, true)
 	}
 	c.stop = func() {
 		defer time.AfterFunc(c.stopTimeout/2, stopJobs).Stop()
@@ -195,20 +195,20 @@ func (c *Consumer) Stop() {
 		c.stop()
 		c.stop = nil
 	}
-	c.detach()
+	c.unregisterSubscribers()
 }
 
-// detach removes the consumer's subscribers from the metrics and from the message source.
-func (c *Consumer) detach() {
+// unregisterSubscribers removes the consumer's subscribers from the metrics and from the message source.
+func (c *Consumer) unregisterSubscribers() {
 	for _, h := range c.handlers {
-		c.cfg.Metrics.HideJobSlots(h.subscriber.Name, h.jobs.slots)
+		c.cfg.Metrics.UnregisterJobSemaphore(h.subscriber.Name, h.jobs.slots)
 		h.detach()
 	}
 }
 
 // wait waits for all requests and background jobs to end, and returns false if the timeout passes first. It waits for the requests
 // first, because they can start jobs.
-func (w *activeWork) wait(timeout time.Duration) bool {
+func (w *workTracker) wait(timeout time.Duration) bool {
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 	return w.requests.Wait(ctx) == nil && w.jobs.Wait(ctx) == nil

@@ -29,7 +29,7 @@ import (
 type subscriberHandler struct {
 	cfg        *Config
 	subscriber contract.Subscriber
-	work       *activeWork
+	work       *workTracker
 	writer     *effectWriter
 	jobs       *jobRunner
 	byTopic    map[string]Handler
@@ -39,7 +39,7 @@ type subscriberHandler struct {
 	// tracer is nil if tracing is off.
 	tracer trace.Tracer
 	// upgradeWarning rate-limits the warnings about events that this release is too old to handle.
-	upgradeWarning model.Outage
+	upgradeWarning model.OutageLogger
 	// detach unregisters the subscriber from the message source.
 	detach func()
 }
@@ -68,7 +68,7 @@ func newSubscriberHandler(jobs *jobRunner, handlers []Handler) (*subscriberHandl
 		}
 		h.byTopic[handler.Topic.Name] = handler
 	}
-	errs = append(errs, validateForget(s, h.forget != nil))
+	errs = append(errs, validateForgetHandler(s, h.forget != nil))
 	for _, t := range s.Topics {
 		info := t.Info()
 		handler, ok := h.byTopic[info.Name]
@@ -82,9 +82,9 @@ func newSubscriberHandler(jobs *jobRunner, handlers []Handler) (*subscriberHandl
 	return h, errors.Join(errs...)
 }
 
-// attach registers the subscriber with the message source, so that publishing nodes can query it. They query when it first subscribed
+// registerWithSource registers the subscriber with the message source, so that publishing nodes can query it. They query when it first subscribed
 // and, after a restore from a backup, which events it has handled.
-func (h *subscriberHandler) attach(ctx context.Context) (err error) {
+func (h *subscriberHandler) registerWithSource(ctx context.Context) (err error) {
 	if h.cfg.Attach == nil {
 		return nil
 	}
@@ -164,7 +164,7 @@ func (h *subscriberHandler) handle(m *message.Message) error {
 		if v := verdictForError(err); v == model.VerdictPostponed || v == model.VerdictNeedsUpgrade {
 			level = slog.LevelDebug // this repeats often, and the age of the backlog shows it
 		}
-		if _, later := errors.AsType[*needsUpgradeError](err); later && h.upgradeWarning.Failed(err) {
+		if _, later := errors.AsType[*needsUpgradeError](err); later && h.upgradeWarning.RecordFailure(err) {
 			level = slog.LevelWarn // an operator has to upgrade this node
 		}
 		h.cfg.Log.Log(ctx, level, "subscriber returned an error", append(logAttrs(h.subscriber.Name, e), "took", duration, "err", err)...)
@@ -229,7 +229,7 @@ func (e *needsUpgradeError) Error() string {
 		knows = fmt.Sprintf("knows schema %d", e.knownSchema)
 	}
 	return fmt.Sprintf("%s (schema %d%s) waits for an upgrade: subscriber %s%s %s",
-		e.topic, e.schema, model.ReleaseSuffix(e.publisherRelease), e.subscriber, model.ReleaseSuffix(e.subscriberRelease), knows)
+		e.topic, e.schema, model.ReleaseSuffixForError(e.publisherRelease), e.subscriber, model.ReleaseSuffixForError(e.subscriberRelease), knows)
 }
 
 // As makes the error count as a status error with the code Unavailable, for errors.As and status.From.
@@ -309,15 +309,15 @@ func validateLimits(s contract.Subscriber) error {
 		return fmt.Errorf("subscriber %q has the Timeout %s: give it a unit, as in 5 * time.Minute, or leave it out", s.Name, s.Timeout)
 	case s.Concurrency < 0 || s.Concurrency > model.MaxConcurrency:
 		return fmt.Errorf("subscriber %q has the Concurrency %d: use 1 to %d, or leave it out", s.Name, s.Concurrency, model.MaxConcurrency)
-	case s.Forgets && model.ConcurrencyOf(s) > 0: // a correction after a restore would have to wait for the jobs, or they would undo it
+	case s.Forgets && model.ConcurrencyLimit(s) > 0: // a correction after a restore would have to wait for the jobs, or they would undo it
 		return fmt.Errorf("subscriber %q declares Forgets and a Timeout or Concurrency: give the long work a subscriber of its own", s.Name)
 	}
 	return nil
 }
 
-// validateForget checks a subscriber's support for deleting its data after a restore. The subscriber must have an events.Forget
+// validateForgetHandler checks a subscriber's support for deleting its data after a restore. The subscriber must have an events.Forget
 // handler if, and only if, its contract sets Forgets. Such a subscriber must also allow replays, and listen to only one module.
-func validateForget(s contract.Subscriber, hasForget bool) error {
+func validateForgetHandler(s contract.Subscriber, hasForget bool) error {
 	switch {
 	case s.Forgets && !hasForget:
 		return fmt.Errorf("subscriber %q declares that it forgets and has no handler for that (events.Forget)", s.Name)

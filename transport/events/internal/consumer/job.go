@@ -55,7 +55,7 @@ var errStopping = status.New(status.Unavailable, "", "the subscriber's node is s
 type jobRunner struct {
 	cfg        *Config
 	subscriber contract.Subscriber
-	work       *activeWork
+	work       *workTracker
 	writer     *effectWriter
 	// middleware is the module's chain of event middleware, or nil if the module has none.
 	middleware message.HandlerFunc
@@ -85,12 +85,12 @@ type job struct {
 	err  error
 }
 
-func newJobRunner(cfg *Config, s contract.Subscriber, work *activeWork, writer *effectWriter, claimHolder string) *jobRunner {
+func newJobRunner(cfg *Config, s contract.Subscriber, work *workTracker, writer *effectWriter, claimHolder string) *jobRunner {
 	jr := &jobRunner{
 		cfg: cfg, subscriber: s, work: work, writer: writer, middleware: buildMiddlewareChain(cfg.Middleware), claimHolder: claimHolder,
 		prepareTimeout: cmp.Or(max(s.Timeout, 0), cfg.Settings.Timeout), byReceipt: make(map[model.Receipt]*job),
 	}
-	if n := model.ConcurrencyOf(s); n > 0 {
+	if n := model.ConcurrencyLimit(s); n > 0 {
 		jr.slots = make(chan struct{}, n)
 	}
 	return jr
@@ -102,7 +102,7 @@ func newJobRunner(cfg *Config, s contract.Subscriber, work *activeWork, writer *
 func (jr *jobRunner) awaitJob(ctx context.Context, r model.Receipt, e *model.Event, handler Handler, noWait bool) (ran bool, err error) {
 	jr.mu.Lock()
 	j := jr.byReceipt[r]
-	if j == nil && noWait && jr.slotsFull() {
+	if j == nil && noWait && jr.atConcurrencyLimit() {
 		jr.mu.Unlock()
 		return false, errJobQueued
 	}
@@ -135,7 +135,7 @@ func (jr *jobRunner) awaitJob(ctx context.Context, r model.Receipt, e *model.Eve
 	if p := j.prepareCtx.Load(); p != nil && errors.Is((*p).Err(), context.DeadlineExceeded) {
 		return false, fmt.Errorf("prepare: ignores its context, and %s", jr.describePrepareTimeout())
 	}
-	if err := jr.writer.watchdog.stuckError(r); err != nil {
+	if err := jr.writer.watchdog.errorIfStuck(r); err != nil {
 		return false, err
 	}
 	if jr.slots != nil && !j.started.Load() {
@@ -178,7 +178,7 @@ func (jr *jobRunner) run(ctx context.Context, j *job, r model.Receipt, e *model.
 	defer recoverPanic(&j.err)
 	handled := jr.isAlreadyHandled(ctx, r)
 	if jr.slots != nil && !handled {
-		if j.err = jr.acquireSlot(ctx, j); j.err != nil {
+		if j.err = jr.acquireConcurrencySlot(ctx, j); j.err != nil {
 			return
 		}
 		defer func() { <-jr.slots }()
@@ -190,26 +190,28 @@ func (jr *jobRunner) run(ctx context.Context, j *job, r model.Receipt, e *model.
 			defer release()
 		}
 	}
-	j.ran, j.err = jr.process(ctx, j, r, e, handler, handled)
+	j.ran, j.err = jr.handleUnlessDuplicate(ctx, j, r, e, handler, handled)
 }
 
-// slotsFull reports whether the subscriber is at its concurrency limit, so that a new job would have to wait.
-func (jr *jobRunner) slotsFull() bool { return jr.slots != nil && len(jr.slots) == cap(jr.slots) }
+// atConcurrencyLimit reports whether the subscriber is at its concurrency limit, so that a new job would have to wait.
+func (jr *jobRunner) atConcurrencyLimit() bool {
+	return jr.slots != nil && len(jr.slots) == cap(jr.slots)
+}
 
 // isAlreadyHandled reports whether the event has been handled already, so that a duplicate need not wait for free capacity. Duplicates
 // are normal, because the relay polls for a job's result by sending the event again. Below the concurrency limit nothing waits, so the
 // result is then false without a check.
 func (jr *jobRunner) isAlreadyHandled(ctx context.Context, r model.Receipt) bool {
-	if !jr.slotsFull() {
+	if !jr.atConcurrencyLimit() {
 		return false
 	}
 	has, err := jr.cfg.Store.Inbox.Has(ctx, r)
 	return has && err == nil // after an error, process checks again and returns it
 }
 
-// acquireSlot waits until the subscriber's concurrency limit lets the job start. It gives up if the relay stops polling for the job's
+// acquireConcurrencySlot waits until the subscriber's concurrency limit lets the job start. It gives up if the relay stops polling for the job's
 // result.
-func (jr *jobRunner) acquireSlot(ctx context.Context, j *job) error {
+func (jr *jobRunner) acquireConcurrencySlot(ctx context.Context, j *job) error {
 	waiting, abandon := context.WithCancel(ctx)
 	var watcher sync.WaitGroup
 	defer watcher.Wait()
@@ -269,9 +271,9 @@ func (jr *jobRunner) claimJob(ctx context.Context, j *job, r model.Receipt, onLo
 	}, nil
 }
 
-// process runs the event's prepare function and handler, through the middleware if there is any. It skips them if the event has been
+// handleUnlessDuplicate runs the event's prepare function and handler, through the middleware if there is any. It skips them if the event has been
 // handled already.
-func (jr *jobRunner) process(ctx context.Context, j *job, r model.Receipt, e *model.Event, handler Handler, alreadyHandled bool) (ran bool, err error) {
+func (jr *jobRunner) handleUnlessDuplicate(ctx context.Context, j *job, r model.Receipt, e *model.Event, handler Handler, alreadyHandled bool) (ran bool, err error) {
 	if !alreadyHandled {
 		if alreadyHandled, err = jr.cfg.Store.Inbox.Has(ctx, r); err != nil {
 			return false, err
@@ -280,14 +282,14 @@ func (jr *jobRunner) process(ctx context.Context, j *job, r model.Receipt, e *mo
 	if !alreadyHandled && jr.middleware != nil {
 		return jr.runWithMiddleware(ctx, j, r, e, handler)
 	}
-	return jr.attempt(ctx, j, r, e, handler, alreadyHandled)
+	return jr.prepareAndHandle(ctx, j, r, e, handler, alreadyHandled)
 }
 
-// attempt makes one attempt to handle an event. It calls the optional prepare function outside a transaction, and then the handler
+// prepareAndHandle makes one attempt to handle an event. It calls the optional prepare function outside a transaction, and then the handler
 // inside a transaction. A middleware may cause several attempts for one event.
-func (jr *jobRunner) attempt(ctx context.Context, j *job, r model.Receipt, e *model.Event, handler Handler, alreadyHandled bool) (ran bool, err error) {
+func (jr *jobRunner) prepareAndHandle(ctx context.Context, j *job, r model.Receipt, e *model.Event, handler Handler, alreadyHandled bool) (ran bool, err error) {
 	if !alreadyHandled && handler.Prepare != nil {
-		if err := jr.prepare(ctx, j, e, handler); err != nil {
+		if err := jr.callPrepareFunc(ctx, j, e, handler); err != nil {
 			return false, err
 		}
 	}
@@ -295,7 +297,7 @@ func (jr *jobRunner) attempt(ctx context.Context, j *job, r model.Receipt, e *mo
 	// transaction, so that the slow step is not repeated.
 	for until := time.Now().Add(jr.prepareTimeout); ; {
 		var handlerErr error
-		ran, err = jr.writeEffect(ctx, r, func(ctx context.Context) error {
+		ran, err = jr.runHandlerInTransaction(ctx, r, func(ctx context.Context) error {
 			if handlerErr = errReceiptLost; !alreadyHandled {
 				handlerErr = handler.Handle(ctx, e)
 			}
@@ -310,17 +312,17 @@ func (jr *jobRunner) attempt(ctx context.Context, j *job, r model.Receipt, e *mo
 	}
 }
 
-// writeEffect runs a handler in the transaction that also records the event as handled. The transaction has its own timeout, and is
+// runHandlerInTransaction runs a handler in the transaction that also records the event as handled. The transaction has its own timeout, and is
 // not canceled with the job.
-func (jr *jobRunner) writeEffect(ctx context.Context, r model.Receipt, run func(context.Context) error) (bool, error) {
+func (jr *jobRunner) runHandlerInTransaction(ctx context.Context, r model.Receipt, run func(context.Context) error) (bool, error) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), jr.cfg.Settings.Timeout)
 	defer cancel()
 	return jr.writer.runWithReceipt(ctx, r, run)
 }
 
-// prepare runs the slow part of an event's handling, which precedes the transaction, with a timeout. That part is the prepare function
+// callPrepareFunc runs the slow part of an event's handling, which precedes the transaction, with a timeout. That part is the prepare function
 // that the module has passed to events.OnPrepared.
-func (jr *jobRunner) prepare(ctx context.Context, j *job, e *model.Event, handler Handler) error {
+func (jr *jobRunner) callPrepareFunc(ctx context.Context, j *job, e *model.Event, handler Handler) error {
 	limited, cancel := context.WithTimeout(ctx, jr.prepareTimeout)
 	defer cancel()
 	j.prepareCtx.Store(&limited)

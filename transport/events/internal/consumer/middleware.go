@@ -34,7 +34,7 @@ func buildMiddlewareChain(middleware []message.HandlerMiddleware) message.Handle
 		if !ok {
 			return nil, errors.New("a middleware replaced the message's context: derive the new context from msg.Context()")
 		}
-		return nil, w.attempt(m)
+		return nil, w.attemptHandling(m)
 	})
 	for _, m := range slices.Backward(middleware) {
 		next = m(next)
@@ -75,7 +75,7 @@ func (jr *jobRunner) runWithMiddleware(ctx context.Context, j *job, r model.Rece
 				return false, err
 			}
 		}
-		return jr.attempt(ctx, j, r, e, h, false)
+		return jr.prepareAndHandle(ctx, j, r, e, h, false)
 	}
 	m := model.ToMessage(e, r.Replay) // a new message, because a middleware's Ack must not reach the relay before the commit
 	m.Payload = bytes.Clone(m.Payload)
@@ -101,23 +101,23 @@ func (jr *jobRunner) runWithMiddleware(ctx context.Context, j *job, r model.Rece
 		return false, err
 	}
 	// The middleware has skipped the event. Record the event as handled anyway, or it would be handled after the next restart.
-	return jr.writeEffect(ctx, r, func(context.Context) error { return nil })
+	return jr.runHandlerInTransaction(ctx, r, func(context.Context) error { return nil })
 }
 
 // runMiddlewareChain runs the middleware and returns its error. It converts a panic into an error.
 func runMiddlewareChain(middleware message.HandlerFunc, m *message.Message) (err error) {
 	defer recoverPanic(&err)
 	produced, err := middleware(m)
-	return cmp.Or(err, unsupportedUseError(m, produced))
+	return cmp.Or(err, validateMiddlewareResult(m, produced))
 }
 
 // breakerErrors are the error texts of watermill's CircuitBreaker middleware. They are compared as text, so that programs without a
 // circuit breaker do not link the gobreaker library.
 var breakerErrors = []string{"circuit breaker is open", "too many requests"}
 
-// unsupportedUseError returns an error if a middleware has produced messages or called Nack, which only watermill's own router
+// validateMiddlewareResult returns an error if a middleware has produced messages or called Nack, which only watermill's own router
 // supports.
-func unsupportedUseError(m *message.Message, produced []*message.Message) error {
+func validateMiddlewareResult(m *message.Message, produced []*message.Message) error {
 	if len(produced) > 0 {
 		return fmt.Errorf("a middleware returned %d messages, which holon does not publish: publish them in the middleware, or call Outbox.Publish in the handler",
 			len(produced))
@@ -130,9 +130,9 @@ func unsupportedUseError(m *message.Message, produced []*message.Message) error 
 	}
 }
 
-// attempt is the innermost handler of the middleware chain. It runs the event's prepare function and handler once, unless an earlier
+// attemptHandling is the innermost handler of the middleware chain. It runs the event's prepare function and handler once, unless an earlier
 // attempt has committed.
-func (c *middlewareCall) attempt(m *message.Message) error {
+func (c *middlewareCall) attemptHandling(m *message.Message) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	ctx := m.Context()
@@ -193,14 +193,14 @@ var errStoreWait = status.New(status.Unavailable, "", "a middleware's timeout pa
 
 // runWithCancel runs a handler in its transaction, and cancels the handler if a middleware cancels the message's context. The
 // transaction's context cannot simply derive from the message's, because several events share one transaction.
-func runWithCancel(msg, tx context.Context, canceled func() bool, handle func(context.Context) error) error {
-	tx, cancel := context.WithCancelCause(tx)
-	defer context.AfterFunc(msg, func() {
+func runWithCancel(msgCtx, txCtx context.Context, canceled func() bool, handle func(context.Context) error) error {
+	txCtx, cancel := context.WithCancelCause(txCtx)
+	defer context.AfterFunc(msgCtx, func() {
 		if canceled() {
-			cancel(context.Cause(msg))
+			cancel(context.Cause(msgCtx))
 		}
 	})()
-	return handle(tx)
+	return handle(txCtx)
 }
 
 // middlewareCancelError returns the error for a context that a middleware has canceled or timed out. Unlike context.Canceled, this
@@ -240,14 +240,14 @@ var errRolledBack = errors.New("rolled back by events.Repeat")
 // transaction of its own, so that no other event is rolled back.
 func (jr *jobRunner) attemptAndRollBack(ctx context.Context, j *job, r model.Receipt, e *model.Event, handler Handler) error {
 	if handler.Prepare != nil {
-		if err := jr.prepare(ctx, j, e, handler); err != nil {
+		if err := jr.callPrepareFunc(ctx, j, e, handler); err != nil {
 			return err
 		}
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), jr.cfg.Settings.Timeout)
 	defer cancel()
 	a := jr.writer
-	err := a.runInOwnTransaction(ctx, &pendingEffect{effect: model.Effect{Receipt: r, Run: func(ctx context.Context) error {
+	err := a.runInOwnTransaction(ctx, &queuedHandlerCall{effect: model.Effect{Receipt: r, Run: func(ctx context.Context) error {
 		_, err := a.watchdog.run(ctx, r, func(ctx context.Context) error { return handler.Handle(ctx, e) })
 		return cmp.Or(err, errRolledBack)
 	}}})

@@ -34,15 +34,15 @@ type effectWriter struct {
 	watchdog handlerWatchdog
 
 	mu      sync.Mutex
-	waiting []*pendingEffect
+	waiting []*queuedHandlerCall
 	// batchesInFlight counts the batches that are being collected or written. mu guards this field, waiting and sizer.
 	batchesInFlight int
 	sizer           batchSizer
 }
 
-// pendingEffect is a call of an event handler that waits to run in a transaction shared with other handlers (a batch). The caller's
+// queuedHandlerCall is a call of an event handler that waits to run in a transaction shared with other handlers (a batch). The caller's
 // goroutine waits for the result, and may be chosen to run the batch.
-type pendingEffect struct {
+type queuedHandlerCall struct {
 	effect model.Effect
 	// handlerErr is the handler's own result, and timedOut is true if the handler exceeded its timeout.
 	handlerErr error
@@ -54,7 +54,7 @@ type pendingEffect struct {
 	// inDivisibleBatch is true while the handler shares a transaction with so many others that the group can be split. A group is
 	// split after repeated transaction conflicts.
 	inDivisibleBatch bool
-	becomeLeader     chan struct{}
+	chosenToWrite    chan struct{}
 	done             chan error
 }
 
@@ -68,7 +68,7 @@ func newEffectWriter(cfg *Config) *effectWriter {
 // runWithReceipt runs a handler in a transaction that also writes the receipt r, the record that the event was handled. If the receipt exists
 // already, the handler is skipped. The result says whether the handler ran.
 func (w *effectWriter) runWithReceipt(ctx context.Context, r model.Receipt, handle func(context.Context) error) (bool, error) {
-	p := &pendingEffect{becomeLeader: make(chan struct{}, 1), done: make(chan error, 1)}
+	p := &queuedHandlerCall{chosenToWrite: make(chan struct{}, 1), done: make(chan error, 1)}
 	p.effect = model.Effect{Receipt: r, Context: ctx, Run: func(ctx context.Context) error {
 		if p.inDivisibleBatch && p.runs >= maxBatchRuns {
 			return errContended
@@ -83,7 +83,7 @@ func (w *effectWriter) runWithReceipt(ctx context.Context, r model.Receipt, hand
 	err := errRunAlone
 	if _, stuck := w.watchdog.findStuckHandler(); !stuck {
 		err = w.runInBatch(ctx, p)
-	} else if err := w.watchdog.stuckError(r); err != nil {
+	} else if err := w.watchdog.errorIfStuck(r); err != nil {
 		return false, err
 	}
 	if errors.Is(err, errRunAlone) && (!p.timedOut || p.handlerErr == nil) {
@@ -97,7 +97,7 @@ func (w *effectWriter) runWithReceipt(ctx context.Context, r model.Receipt, hand
 
 // runInBatch queues a handler call for the next batch transaction, and waits for its result. The calling goroutine may be chosen to
 // write that batch.
-func (w *effectWriter) runInBatch(ctx context.Context, p *pendingEffect) error {
+func (w *effectWriter) runInBatch(ctx context.Context, p *queuedHandlerCall) error {
 	w.mu.Lock()
 	w.waiting = append(w.waiting, p)
 	w.startBatches()
@@ -106,7 +106,7 @@ func (w *effectWriter) runInBatch(ctx context.Context, p *pendingEffect) error {
 		select {
 		case err := <-p.done:
 			return err
-		case <-p.becomeLeader:
+		case <-p.chosenToWrite:
 			w.writeBatch(ctx, p)
 		case <-ctxDone:
 			if w.removeFromQueue(p) {
@@ -117,7 +117,7 @@ func (w *effectWriter) runInBatch(ctx context.Context, p *pendingEffect) error {
 }
 
 // runInOwnTransaction runs one handler in a transaction of its own.
-func (w *effectWriter) runInOwnTransaction(ctx context.Context, p *pendingEffect) (err error) {
+func (w *effectWriter) runInOwnTransaction(ctx context.Context, p *queuedHandlerCall) (err error) {
 	begun := false
 	p.effect.Ran, err = w.inbox.Once(ctx, p.effect.Receipt, func(ctx context.Context) error {
 		begun = true
@@ -140,8 +140,8 @@ func (w *effectWriter) waitTimeoutError(ctx context.Context) error {
 
 // writeBatch runs several handlers in one transaction, in the calling goroutine, and commits it. The batch consists of ownCall, which
 // is the caller's own handler call, and other calls from the queue. Afterwards writeBatch starts the next batch.
-func (w *effectWriter) writeBatch(ctx context.Context, leader *pendingEffect) {
-	batch := w.collectBatch(leader)
+func (w *effectWriter) writeBatch(ctx context.Context, ownCall *queuedHandlerCall) {
+	batch := w.collectBatch(ownCall)
 	n := len(batch)
 	effects := make([]*model.Effect, n)
 	for i, p := range batch {
@@ -158,7 +158,7 @@ func (w *effectWriter) writeBatch(ctx context.Context, leader *pendingEffect) {
 
 // finishBatch passes a transaction's result to each handler call that ran in it. If the transaction was aborted for repeated conflicts
 // (errContended), the calls return to the front of the queue instead.
-func (w *effectWriter) finishBatch(batch []*pendingEffect, err error) {
+func (w *effectWriter) finishBatch(batch []*queuedHandlerCall, err error) {
 	w.mu.Lock()
 	w.batchesInFlight--
 	w.sizer.adjustAfterBatch(batch, time.Now())
@@ -178,17 +178,17 @@ func (w *effectWriter) finishBatch(batch []*pendingEffect, err error) {
 //
 // Events arrive in bursts, and the first event should not get a transaction to itself. So collectBatch yields the processor as long as
 // more calls keep arriving. It never sleeps.
-func (w *effectWriter) collectBatch(leader *pendingEffect) []*pendingEffect {
+func (w *effectWriter) collectBatch(ownCall *queuedHandlerCall) []*queuedHandlerCall {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	for before := -1; len(w.waiting) != before && len(w.waiting) < w.sizer.nextSize()-1; {
+	for before := -1; len(w.waiting) != before && len(w.waiting) < w.sizer.nextBatchSize()-1; {
 		before = len(w.waiting)
 		w.mu.Unlock()
 		runtime.Gosched()
 		w.mu.Lock()
 	}
-	n := min(len(w.waiting), w.sizer.nextSize()-1)
-	batch := append([]*pendingEffect{leader}, w.waiting[:n]...)
+	n := min(len(w.waiting), w.sizer.nextBatchSize()-1)
+	batch := append([]*queuedHandlerCall{ownCall}, w.waiting[:n]...)
 	w.waiting = w.waiting[n:]
 	return batch
 }
@@ -196,8 +196,8 @@ func (w *effectWriter) collectBatch(leader *pendingEffect) []*pendingEffect {
 // isStoreFailure reports whether a batch of handlers failed because the database is unavailable or full. Retrying each handler alone
 // is then useless, and would only keep the database's writer busy. An error that a handler has returned does not count, because it may
 // come from another service.
-func isStoreFailure(err error, batch []*pendingEffect) bool {
-	return isUnavailable(err) && !slices.ContainsFunc(batch, func(p *pendingEffect) bool { return isUnavailable(p.handlerErr) })
+func isStoreFailure(err error, batch []*queuedHandlerCall) bool {
+	return isUnavailable(err) && !slices.ContainsFunc(batch, func(p *queuedHandlerCall) bool { return isUnavailable(p.handlerErr) })
 }
 
 // isUnavailable reports whether an error has the code Unavailable or StorageFull.
@@ -207,7 +207,7 @@ func isUnavailable(err error) bool {
 }
 
 // removeFromQueue removes a handler call from the queue. It returns false if the call is already part of a batch.
-func (w *effectWriter) removeFromQueue(p *pendingEffect) bool {
+func (w *effectWriter) removeFromQueue(p *queuedHandlerCall) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	at := slices.Index(w.waiting, p)
@@ -222,7 +222,7 @@ func (w *effectWriter) removeFromQueue(p *pendingEffect) bool {
 // that waits first in the queue, which startBatches wakes. The caller holds mu.
 func (w *effectWriter) startBatches() {
 	for ; len(w.waiting) > 0 && w.batchesInFlight < w.sizer.concurrency; w.batchesInFlight++ {
-		w.waiting[0].becomeLeader <- struct{}{}
+		w.waiting[0].chosenToWrite <- struct{}{}
 		w.waiting = w.waiting[1:]
 	}
 	if len(w.waiting) == 0 {
@@ -269,8 +269,8 @@ func (w *handlerWatchdog) findStuckHandler() (r model.Receipt, found bool) {
 	return r, false
 }
 
-// stuckError returns an error if the handler of the given event is still running past its timeout, and otherwise nil.
-func (w *handlerWatchdog) stuckError(r model.Receipt) error {
+// errorIfStuck returns an error if the handler of the given event is still running past its timeout, and otherwise nil.
+func (w *handlerWatchdog) errorIfStuck(r model.Receipt) error {
 	if _, stuck := w.stuck.Load(r); !stuck {
 		return nil
 	}
@@ -327,12 +327,12 @@ func newBatchSizer(onPostgres bool) batchSizer {
 	return batchSizer{concurrency: 1, size: sqliteBatchSize, sizeLimit: postgresBatchSize}
 }
 
-// nextSize returns the maximum number of handlers in the next batch transaction.
-func (s *batchSizer) nextSize() int { return min(s.size, s.sizeLimit) }
+// nextBatchSize returns the maximum number of handlers in the next batch transaction.
+func (s *batchSizer) nextBatchSize() int { return min(s.size, s.sizeLimit) }
 
 // adjustAfterBatch tunes how many handlers share a transaction, and how many transactions run at once. It uses the handler durations
 // and the rollbacks of the transaction that has just ended.
-func (s *batchSizer) adjustAfterBatch(batch []*pendingEffect, now time.Time) {
+func (s *batchSizer) adjustAfterBatch(batch []*queuedHandlerCall, now time.Time) {
 	s.sizeLimit = min(s.sizeLimit+1, postgresBatchSize)
 	ran, waited, runs := 0, 0, 0
 	for _, effect := range batch {

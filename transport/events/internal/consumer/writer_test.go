@@ -13,7 +13,7 @@ func TestBatchSizer(t *testing.T) {
 	p, now := batchSizer{concurrency: 1, size: readingBatchSize, shared: true}, time.Now()
 	learn := func(times, runs int, took time.Duration) [2]int {
 		for range times {
-			p.adjustAfterBatch([]*pendingEffect{{runs: runs, lastDuration: took}, {runs: runs, lastDuration: took}, {runs: runs, lastDuration: time.Second}, {}}, now)
+			p.adjustAfterBatch([]*queuedHandlerCall{{runs: runs, lastDuration: took}, {runs: runs, lastDuration: took}, {runs: runs, lastDuration: time.Second}, {}}, now)
 		}
 		return [2]int{p.concurrency, p.size}
 	}

@@ -4,7 +4,7 @@
 //   - store.go has [Ports], the interfaces of a module's database, with their arguments and results.
 //   - publisher.go has [Publisher], the port to subscribers, and [Verdict], which says what a failure means for a delivery.
 //   - settings.go has [Settings], and the limits on which the relay and the consumer must agree.
-//   - upkeep.go has [Outage], which logs repeated failures, and [CleanUp], which removes expired rows.
+//   - upkeep.go has [OutageLogger], which logs repeated failures, and [DeleteExpiredPeriodically], which removes expired rows.
 package model
 
 import (

@@ -80,13 +80,13 @@ type ReconcileResponse struct {
 	Handled []string `cbor:"8,keyasint,omitempty"`
 }
 
-// RespondFunc answers a publishing node that checks or repairs one subscriber after a restore from a backup.
-type RespondFunc func(ctx context.Context, req ReconcileRequest) (ReconcileResponse, error)
+// ReconcileHandlerFunc answers a publishing node that checks or repairs one subscriber after a restore from a backup.
+type ReconcileHandlerFunc func(ctx context.Context, req ReconcileRequest) (ReconcileResponse, error)
 
-// AttachFunc registers a subscriber with the source of its messages, so that publishing nodes can query the subscriber. since has the
+// RegisterSubscriberFunc registers a subscriber with the source of its messages, so that publishing nodes can query the subscriber. since has the
 // time of the first subscription to each topic. respond answers the checks after a restore from a backup. Calling detach ends the
 // registration.
-type AttachFunc func(subscriber string, since map[string]time.Time, respond RespondFunc) (detach func())
+type RegisterSubscriberFunc func(subscriber string, since map[string]time.Time, respond ReconcileHandlerFunc) (detach func())
 
 // StateProvider returns a module's current state for some event keys, in the form of events. It returns no event for a key that does
 // not exist. A module registers its provider with modules.ProvideState, so that subscribers can be repaired after a restore.
@@ -144,13 +144,13 @@ type RateLimit struct {
 	EventsPerRequest int
 }
 
-// NewRefusal returns the error with which a subscriber refuses one message. v tells the relay whether to retry, postpone or give up.
-func NewRefusal(v Verdict, reason string) *RefusedError {
+// NewRefusedError returns the error with which a subscriber refuses one message. v tells the relay whether to retry, postpone or give up.
+func NewRefusedError(v Verdict, reason string) *RefusedError {
 	return &RefusedError{verdict: v, reason: reason}
 }
 
-// NewRateLimited returns an error that postpones a delivery, and tells the relay to pause or slow down as limit says.
-func NewRateLimited(reason string, limit RateLimit) *RefusedError {
+// NewRateLimitError returns an error that postpones a delivery, and tells the relay to pause or slow down as limit says.
+func NewRateLimitError(reason string, limit RateLimit) *RefusedError {
 	return &RefusedError{verdict: VerdictPostponed, reason: reason, limit: limit}
 }
 
@@ -216,15 +216,15 @@ func WithInstance(ctx context.Context, instance string) context.Context {
 	return context.WithValue(ctx, instanceKey{}, instance)
 }
 
-// InstanceOf returns the id of the module instance to which messages with this context must go, as set by WithInstance. It returns
+// InstanceFromContext returns the id of the module instance to which messages with this context must go, as set by WithInstance. It returns
 // DefaultInstance if none was set.
-func InstanceOf(ctx context.Context) string {
+func InstanceFromContext(ctx context.Context) string {
 	instance, _ := ctx.Value(instanceKey{}).(string)
 	return instance
 }
 
-// ReleaseSuffix returns " of release X" for an error message, or "" if the release is unknown.
-func ReleaseSuffix(release string) string {
+// ReleaseSuffixForError returns " of release X" for an error message, or "" if the release is unknown.
+func ReleaseSuffixForError(release string) string {
 	if release == "" {
 		return ""
 	}

@@ -43,9 +43,9 @@ const (
 	StopTimeout = 10 * time.Second
 )
 
-// ConcurrencyOf returns how many of a subscriber's events may be handled at once on one instance. It returns 0 if the subscriber's
+// ConcurrencyLimit returns how many of a subscriber's events may be handled at once on one instance. It returns 0 if the subscriber's
 // contract sets neither Timeout nor Concurrency.
-func ConcurrencyOf(s contract.Subscriber) int {
+func ConcurrencyLimit(s contract.Subscriber) int {
 	if s.Concurrency == 0 && s.Timeout > 0 {
 		return defaultConcurrency
 	}

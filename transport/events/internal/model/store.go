@@ -67,8 +67,8 @@ type FullStore interface {
 	ReconcilePort
 }
 
-// PortsOf returns Ports whose fields all refer to the same store.
-func PortsOf(s FullStore) *Ports {
+// PortsFromStore returns Ports whose fields all refer to the same store.
+func PortsFromStore(s FullStore) *Ports {
 	return &Ports{Shared: s.Shared(), Log: s, Admin: s, Poller: s, CatchUp: s, Reconcile: s, Inbox: s, Timers: s}
 }
 

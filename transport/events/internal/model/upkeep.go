@@ -19,11 +19,11 @@ const (
 	CleanupBatchSize = 500
 )
 
-// Outage rate-limits the log messages about an operation that keeps failing. It logs the first failure, at most one more per
+// OutageLogger rate-limits the log messages about an operation that keeps failing. It logs the first failure, at most one more per
 // LogInterval, and the recovery. A message for every try would flood the log just when an operator needs it.
 //
-// The zero value has no logger, and supports only the method Outage.Failed.
-type Outage struct {
+// The zero value has no logger, and supports only the method RecordFailure.
+type OutageLogger struct {
 	log *slog.Logger
 	// recoveredMessage is logged at the end of an outage, and attrs are added to each message.
 	recoveredMessage string
@@ -39,23 +39,23 @@ type Outage struct {
 	logged   bool
 }
 
-// NewOutage returns an Outage that logs its end with the given message.
-func NewOutage(log *slog.Logger, recoveredMessage string, attrs ...any) *Outage {
-	return &Outage{log: log, recoveredMessage: recoveredMessage, attrs: slices.Clip(attrs)}
+// NewOutageLogger returns an OutageLogger that logs its end with the given message.
+func NewOutageLogger(log *slog.Logger, recoveredMessage string, attrs ...any) *OutageLogger {
+	return &OutageLogger{log: log, recoveredMessage: recoveredMessage, attrs: slices.Clip(attrs)}
 }
 
-// Report records the result of one try. After a failure it logs failedMessage, at a limited rate. After a success it logs the
+// RecordResult records the result of one try. After a failure it logs failedMessage, at a limited rate. After a success it logs the
 // recovery. It ignores a failure if ctx has ended.
-func (o *Outage) Report(ctx context.Context, failedMessage string, err error) {
+func (o *OutageLogger) RecordResult(ctx context.Context, failedMessage string, err error) {
 	if err == nil {
-		o.Recovered(ctx)
-	} else if ctx.Err() == nil && o.Failed(err) {
+		o.RecordRecovery(ctx)
+	} else if ctx.Err() == nil && o.RecordFailure(err) {
 		o.log.ErrorContext(ctx, failedMessage, append(o.attrs, "err", err)...) //nolint:sloglint // each caller passes a literal
 	}
 }
 
-// Failed records a failure, and reports whether the caller should log it.
-func (o *Outage) Failed(err error) (shouldLog bool) {
+// RecordFailure records a failure, and reports whether the caller should log it.
+func (o *OutageLogger) RecordFailure(err error) (shouldLog bool) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	now := time.Now()
@@ -67,15 +67,15 @@ func (o *Outage) Failed(err error) (shouldLog bool) {
 	return true
 }
 
-// Recovered ends the outage. It logs the recovery only if a failure of this outage was logged.
-func (o *Outage) Recovered(ctx context.Context) {
+// RecordRecovery ends the outage. It logs the recovery only if a failure of this outage was logged.
+func (o *OutageLogger) RecordRecovery(ctx context.Context) {
 	if since, logged := o.Reset(); logged {
 		o.log.InfoContext(ctx, o.recoveredMessage, append(o.attrs, "after", time.Since(since).Round(time.Millisecond))...) //nolint:sloglint // likewise
 	}
 }
 
 // Reset ends the outage silently. It returns when the outage began, and whether it was logged.
-func (o *Outage) Reset() (since time.Time, logged bool) {
+func (o *OutageLogger) Reset() (since time.Time, logged bool) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	since, logged = o.since, o.logged
@@ -84,21 +84,21 @@ func (o *Outage) Reset() (since time.Time, logged bool) {
 }
 
 // LastError returns the start of the outage and its last error, or nil while the operation works.
-func (o *Outage) LastError() (since time.Time, err error) {
+func (o *OutageLogger) LastError() (since time.Time, err error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return o.since, o.err
 }
 
-// RemoveFunc removes up to limit rows that are older than before, and returns their number.
-type RemoveFunc func(ctx context.Context, before time.Time, limit int) (int, error)
+// DeleteExpiredFunc removes up to limit rows that are older than before, and returns their number.
+type DeleteExpiredFunc func(ctx context.Context, before time.Time, limit int) (int, error)
 
-// CleanUp periodically deletes the rows that are older than keep, until ctx ends. It deletes in small batches, because each batch
+// DeleteExpiredPeriodically periodically deletes the rows that are older than keep, until ctx ends. It deletes in small batches, because each batch
 // blocks the module's other writes.
 //
 // The first round waits for one interval. That gives events which are redelivered after a crash time to be recognized as duplicates,
 // before their records are deleted.
-func CleanUp(ctx context.Context, now func() time.Time, log *slog.Logger, rowKind string, keep time.Duration, remove RemoveFunc) {
+func DeleteExpiredPeriodically(ctx context.Context, now func() time.Time, log *slog.Logger, rowKind string, keep time.Duration, remove DeleteExpiredFunc) {
 	wake.Every(ctx, CleanupInterval, func(ctx context.Context) {
 		for n := CleanupBatchSize; n == CleanupBatchSize; {
 			var err error

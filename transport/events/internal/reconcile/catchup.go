@@ -1,6 +1,6 @@
 // Package reconcile repairs differences between a module's event log and a subscriber's inbox. It is holon's machinery.
 //
-//   - [CatchUp] creates the deliveries that are missing because the publishing node did not know the subscriber yet.
+//   - [MissedDeliveryCreator] creates the deliveries that are missing because the publishing node did not know the subscriber yet.
 //   - [Reconciler] compares the log with the inbox after either may have been restored from a backup, and corrects the subscriber.
 //   - [Responder] is the Reconciler's counterpart on the subscriber's node.
 //
@@ -29,12 +29,12 @@ type Peer struct {
 	Log        *slog.Logger
 }
 
-// CatchUp creates the deliveries that a new subscriber has missed during a rolling upgrade.
+// MissedDeliveryCreator creates the deliveries that a new subscriber has missed during a rolling upgrade.
 //
 // The subscriber may start on an upgraded node while the publishing node still runs the old release. That node does not know the
 // subscriber, and creates no deliveries for it. After its own upgrade, the publishing node asks the subscriber when it first
 // subscribed, and creates the deliveries from that time on.
-type CatchUp struct {
+type MissedDeliveryCreator struct {
 	Peer
 	// Topics are the module's topics that the subscriber gets.
 	Topics []string
@@ -42,13 +42,13 @@ type CatchUp struct {
 	OnCreated func(n int)
 }
 
-// Needed reports whether the log has events of the subscriber's topics for which no delivery to the subscriber was created.
-func (c *CatchUp) Needed(ctx context.Context) (bool, error) {
+// HasMissingDeliveries reports whether the log has events of the subscriber's topics for which no delivery to the subscriber was created.
+func (c *MissedDeliveryCreator) HasMissingDeliveries(ctx context.Context) (bool, error) {
 	return c.Store.CatchUp.Lacks(ctx, c.Subscriber, c.Topics)
 }
 
 // Run creates the missing deliveries.
-func (c *CatchUp) Run(ctx context.Context) error {
+func (c *MissedDeliveryCreator) Run(ctx context.Context) error {
 	requestCtx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	since, err := c.Publisher.Since(requestCtx, c.Subscriber)

@@ -21,9 +21,9 @@ const (
 	// The subscriber records such a message as handled, with two differences. The record has no key; otherwise the next check for a
 	// restore would take the message for a lost event. And the record does not count for the logged event that has the same id.
 	CurrentStatePrefix = "as-is-"
-	// CorrectionPrefix begins the name under which a subscriber's database stores when that subscriber was last repaired after a
+	// LastRepairPrefix begins the name under which a subscriber's database stores when that subscriber was last repaired after a
 	// restore.
-	CorrectionPrefix = "corrected "
+	LastRepairPrefix = "corrected "
 	// pageSize limits the keys or events in one request or response.
 	pageSize = 500
 	// readSize is how many finished deliveries are read from the log at once. It is large because each read scans all unfinished
@@ -41,7 +41,7 @@ const (
 // The names differ because all three are in one database if a module subscribes to its own events.
 func logCheckpointName(subscriber string) string        { return "log " + subscriber }
 func inboxCheckpointName(subscriber string) string      { return "inbox " + subscriber }
-func correctionCheckpointName(subscriber string) string { return CorrectionPrefix + subscriber }
+func lastRepairCheckpointName(subscriber string) string { return LastRepairPrefix + subscriber }
 
 // errCannotList means that a request for the list of handled events has reached a node whose release does not support it. That can
 // happen during a rolling upgrade of the subscriber's nodes.
@@ -84,7 +84,7 @@ type Reconciler struct {
 	// last matched the event log, and comparedEpoch is the version of the publisher's database. If either version changes, the two
 	// sides are compared again.
 	comparedRun, comparedEpoch string
-	failures                   model.Outage
+	failures                   model.OutageLogger
 }
 
 // Run repairs the subscriber if its database or the publisher's may have been restored from a backup since the last check. It finds
@@ -107,7 +107,7 @@ func (r *Reconciler) Run(ctx context.Context) {
 	}
 	if err == nil {
 		r.comparedRun, r.comparedEpoch = inbox.Run, epoch
-	} else if ctx.Err() == nil && r.failures.Failed(err) {
+	} else if ctx.Err() == nil && r.failures.RecordFailure(err) {
 		r.Log.WarnContext(ctx, "could not compare a subscriber with the log, trying again", "subscriber", r.Subscriber, "err", err)
 	}
 }
@@ -139,7 +139,7 @@ func (r *Reconciler) repairSubscriber(ctx context.Context, inbox model.Reconcile
 	if err != nil {
 		return err
 	}
-	keys, err := r.undoEventsInGaps(ctx, gaps)
+	keys, err := r.undoEventsInIDRanges(ctx, gaps)
 	if err != nil {
 		return err
 	}
@@ -190,7 +190,7 @@ func (r *Reconciler) undoEventsMissingFromLog(ctx context.Context, after string)
 		if err != nil {
 			return keys, err
 		}
-		n, err := r.undoEventsInGaps(ctx, lostIDRanges(after, resp.Handled, unknown))
+		n, err := r.undoEventsInIDRanges(ctx, lostIDRanges(after, resp.Handled, unknown))
 		if keys += n; err != nil || len(resp.Handled) < pageSize {
 			return keys, err
 		}
@@ -216,10 +216,10 @@ func lostIDRanges(after string, events, unknown []string) (gaps []model.Gap) {
 	return gaps
 }
 
-// undoEventsInGaps undoes the events that the subscriber has handled in the id ranges gaps, where the log has no events. The subscriber
+// undoEventsInIDRanges undoes the events that the subscriber has handled in the id ranges gaps, where the log has no events. The subscriber
 // deletes its data for the keys of those events, receives each key's current state, and then deletes its records of those events.
-// undoEventsInGaps returns the number of keys.
-func (r *Reconciler) undoEventsInGaps(ctx context.Context, gaps []model.Gap) (keys int, err error) {
+// undoEventsInIDRanges returns the number of keys.
+func (r *Reconciler) undoEventsInIDRanges(ctx context.Context, gaps []model.Gap) (keys int, err error) {
 	for len(gaps) > 0 {
 		found, err := r.request(ctx, model.ReconcileRequest{Gaps: gaps})
 		if err != nil || len(found.Keys) == 0 {

@@ -23,7 +23,7 @@ type Responder struct {
 // subscriber's events.Forget handler. Call NewResponder before the subscriber handles any event.
 func NewResponder(ctx context.Context, subscriber string, inbox *model.Ports, forget func(context.Context, []string) error) (*Responder, error) {
 	r := &Responder{subscriber: subscriber, inbox: inbox, forget: forget, runPrefix: cmp.Or(inbox.Reconcile.Store(), model.NewID())}
-	return r, r.advanceCheckpoint(ctx, "")
+	return r, r.setCheckpointToNewestEvent(ctx, "")
 }
 
 // Respond executes a publishing node's request to read or repair the subscriber's record of handled events.
@@ -38,7 +38,7 @@ func (r *Responder) Respond(ctx context.Context, req model.ReconcileRequest) (mo
 		}
 	}
 	if len(req.Forget) > 0 {
-		if err := r.forgetKeys(ctx, req, epoch); err != nil {
+		if err := r.callForgetHandler(ctx, req, epoch); err != nil {
 			return resp, fmt.Errorf("call the Forget handler of %s: %w", r.subscriber, err)
 		}
 	}
@@ -59,19 +59,19 @@ func (r *Responder) Respond(ctx context.Context, req model.ReconcileRequest) (mo
 // describeInbox fills the fields that every response has, such as the version of the subscriber's record of handled events (its
 // inbox).
 //
-// comparedRun is the version that the publisher has last compared with its log. If that version is still current, both sides agree.
+// comparedVersion is the version that the publisher has last compared with its log. If that version is still current, both sides agree.
 // describeInbox then stores that the next comparison can start at the newest handled event.
-func (r *Responder) describeInbox(ctx context.Context, comparedRun string) (resp model.ReconcileResponse, epoch string, err error) {
+func (r *Responder) describeInbox(ctx context.Context, comparedVersion string) (resp model.ReconcileResponse, epoch string, err error) {
 	if epoch, err = r.inbox.Reconcile.Epoch(ctx); err != nil {
 		return resp, "", err
 	}
-	corrected, err := r.inbox.Reconcile.Checkpoint(ctx, correctionCheckpointName(r.subscriber))
+	corrected, err := r.inbox.Reconcile.Checkpoint(ctx, lastRepairCheckpointName(r.subscriber))
 	if err != nil {
 		return resp, "", err
 	}
 	resp = model.ReconcileResponse{Run: r.runPrefix + "/" + epoch + "/" + corrected, Shared: r.inbox.Shared, Lists: true}
-	if comparedRun == resp.Run {
-		if err := r.advanceCheckpoint(ctx, epoch); err != nil {
+	if comparedVersion == resp.Run {
+		if err := r.setCheckpointToNewestEvent(ctx, epoch); err != nil {
 			return resp, "", err
 		}
 	}
@@ -79,12 +79,12 @@ func (r *Responder) describeInbox(ctx context.Context, comparedRun string) (resp
 	return resp, epoch, err
 }
 
-// advanceCheckpoint stores the id of the newest handled event. After a restore from a backup, the search for differences to the
+// setCheckpointToNewestEvent stores the id of the newest handled event. After a restore from a backup, the search for differences to the
 // publisher's log starts at that id.
 //
 // Pass an earlier result of model.Store.Epoch as epoch. If the database may have been restored since that call, nothing is stored. If
 // epoch is empty, an existing id is left unchanged.
-func (r *Responder) advanceCheckpoint(ctx context.Context, epoch string) error {
+func (r *Responder) setCheckpointToNewestEvent(ctx context.Context, epoch string) error {
 	latest, err := r.inbox.Reconcile.Latest(ctx, r.subscriber)
 	if err != nil {
 		return err
@@ -92,14 +92,14 @@ func (r *Responder) advanceCheckpoint(ctx context.Context, epoch string) error {
 	return r.inbox.Reconcile.SetCheckpoint(ctx, inboxCheckpointName(r.subscriber), latest, epoch)
 }
 
-// forgetKeys calls the subscriber's events.Forget handler, which deletes the subscriber's data for the requested keys.
+// callForgetHandler calls the subscriber's events.Forget handler, which deletes the subscriber's data for the requested keys.
 //
 // It first records in the database that a repair has begun. That is necessary because the publisher may stop at any step, and return
 // with a log from another backup. The record also changes the version that responses report, so every other publishing node checks the
 // subscriber again.
-func (r *Responder) forgetKeys(ctx context.Context, req model.ReconcileRequest, epoch string) error {
+func (r *Responder) callForgetHandler(ctx context.Context, req model.ReconcileRequest, epoch string) error {
 	id := model.NewID()
-	if err := r.inbox.Reconcile.SetCheckpoint(ctx, correctionCheckpointName(r.subscriber), id, epoch); err != nil {
+	if err := r.inbox.Reconcile.SetCheckpoint(ctx, lastRepairCheckpointName(r.subscriber), id, epoch); err != nil {
 		return err
 	}
 	if err := r.inbox.Reconcile.Rewind(ctx, r.subscriber, inboxCheckpointName(r.subscriber), CurrentStatePrefix+id, req.Gaps, req.Forget); err != nil {

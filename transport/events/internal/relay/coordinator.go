@@ -36,11 +36,11 @@ type coordinator interface {
 	// run keeps track of which work belongs to this node as other nodes come and go, until ctx ends.
 	run(ctx context.Context)
 	// isLeader reports whether this node is the module's leader, which fires timers and deletes old events. readsInlet reports whether
-	// this node is chosen to read an external message source. uncountedWriters returns how many nodes add deliveries without updating
+	// this node is chosen to read an external message source. nodesMissingFromBacklogEstimate returns how many nodes add deliveries without updating
 	// this node's estimate of the backlog.
 	isLeader() bool
 	readsInlet(inlet string) bool
-	uncountedWriters() int
+	nodesMissingFromBacklogEstimate() int
 }
 
 // singleNodeCoordinator is the coordinator for SQLite, where this node does everything.
@@ -51,10 +51,10 @@ func (singleNodeCoordinator) newReader(base readerBase) reader {
 	return &cursorReader{readerBase: base}
 }
 
-func (singleNodeCoordinator) run(context.Context)    {}
-func (singleNodeCoordinator) isLeader() bool         { return true }
-func (singleNodeCoordinator) readsInlet(string) bool { return true }
-func (singleNodeCoordinator) uncountedWriters() int  { return 0 }
+func (singleNodeCoordinator) run(context.Context)                  {}
+func (singleNodeCoordinator) isLeader() bool                       { return true }
+func (singleNodeCoordinator) readsInlet(string) bool               { return true }
+func (singleNodeCoordinator) nodesMissingFromBacklogEstimate() int { return 0 }
 
 // leaseCoordinator divides a module's deliveries among the nodes that share its event log on PostgreSQL. Each node keeps a lease in
 // the database, and computes its own share of the work from the list of all leases. Gossip is not involved.
@@ -103,7 +103,7 @@ func (c *leaseCoordinator) run(ctx context.Context) {
 	}()
 	tick := time.NewTicker(HeartbeatInterval)
 	defer tick.Stop()
-	outage := model.NewOutage(c.cfg.Log, "the event log is reachable again")
+	outage := model.NewOutageLogger(c.cfg.Log, "the event log is reachable again")
 	for joining := true; ; {
 		lease := leaseDuration
 		if c.draining.Load() {
@@ -113,7 +113,7 @@ func (c *leaseCoordinator) run(ctx context.Context) {
 		if h, err := c.cfg.Store.Poller.Heartbeat(ctx, c.node, lease); err == nil && joining && len(h.Nodes) > 1 {
 			joining = false // the other nodes deliver this node's shards until they notice it
 		} else {
-			outage.Report(ctx, "the event log cannot be reached: events wait", err)
+			outage.RecordResult(ctx, "the event log cannot be reached: events wait", err)
 			if err == nil && c.applyHeartbeat(h) {
 				halfway = time.After(HeartbeatInterval / 2)
 			}
@@ -177,7 +177,7 @@ func (c *leaseCoordinator) readsInlet(inlet string) bool {
 	return nodes != nil && rendezvous.Owner("inlet", inlet, nodesWithLeaseEntry(*nodes, inletPrefix+inlet)) == c.node
 }
 
-func (c *leaseCoordinator) uncountedWriters() int {
+func (c *leaseCoordinator) nodesMissingFromBacklogEstimate() int {
 	if nodes := c.nodes.Load(); nodes != nil {
 		return max(len(*nodes), 1)
 	}
@@ -189,7 +189,7 @@ func (c *leaseCoordinator) uncountedWriters() int {
 func leaseName(cfg *Config) string {
 	var entries []string
 	for _, s := range cfg.Subscribers {
-		if model.ConcurrencyOf(s) == 0 {
+		if model.ConcurrencyLimit(s) == 0 {
 			entries = append(entries, s.Name)
 		}
 	}

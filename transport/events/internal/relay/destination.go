@@ -13,13 +13,13 @@ import (
 )
 
 // destination controls how fast, and to which instance, the relay sends one subscriber's deliveries. There are three implementations:
-//   - plainDestination, for an ordinary subscriber
-//   - instanceBalancer, for a subscriber with long-running handlers (jobs); it embeds plainDestination
+//   - defaultDestination, for an ordinary subscriber
+//   - instanceBalancer, for a subscriber with long-running handlers (jobs); it embeds defaultDestination
 //   - outlet, for an external system; it wraps one of the other two
 type destination interface {
-	// sendAllowance returns how many first attempts and how many retries may be sent now. If pause is above 0, nothing may be sent for
+	// currentSendLimits returns how many first attempts and how many retries may be sent now. If pause is above 0, nothing may be sent for
 	// that long. The caller holds queue.mu.
-	sendAllowance(now time.Time) (maxNew, maxRetries int, pause time.Duration)
+	currentSendLimits(now time.Time) (maxNew, maxRetries int, pause time.Duration)
 	// reserveCapacity counts deliveries that are about to be sent against the destination's limits. It may also choose the instance that gets
 	// each delivery. The caller holds queue.mu.
 	reserveCapacity(now time.Time, batch, retries []*queuedDelivery)
@@ -31,29 +31,29 @@ type destination interface {
 	// sendContext returns the context for one Publish call. That context decides how long a stopping relay waits for the response.
 	sendContext(relayCtx context.Context, instance string) (context.Context, context.CancelFunc)
 	// onPublishResult receives the results of each Publish, and returns what the sender does next.
-	onPublishResult(relayCtx context.Context, a publishAttempt) nextAction
-	// resetsBackoff reports whether each successful delivery resets the queue's backoff to its shortest pause.
-	resetsBackoff() bool
+	onPublishResult(relayCtx context.Context, a publishAttempt) actionAfterPublish
+	// successResetsBackoff reports whether each successful delivery resets the queue's backoff to its shortest pause.
+	successResetsBackoff() bool
 	// onPostponed is called when the subscriber has postponed a whole batch and the queue backs off. onDelivered is called for each
 	// successful delivery.
 	onPostponed(a publishAttempt)
 	onDelivered(d *queuedDelivery)
-	// needsCatchUp reports whether the relay must first create missing deliveries, for events that were published by a node which did
+	// mustCreateMissingDeliveries reports whether the relay must first create missing deliveries, for events that were published by a node which did
 	// not know this subscriber.
-	needsCatchUp() bool
-	// catchesUpOnEveryNode reports whether every node should periodically create this subscriber's missing deliveries. Otherwise only
+	mustCreateMissingDeliveries() bool
+	// allNodesCreateMissingDeliveries reports whether every node should periodically create this subscriber's missing deliveries. Otherwise only
 	// one chosen node does.
-	catchesUpOnEveryNode() bool
-	// addToState adds the destination's details to the state that is shown to operators. The caller holds queue.mu.
-	addToState(s *RelayState)
+	allNodesCreateMissingDeliveries() bool
+	// fillRelayState adds the destination's details to the state that is shown to operators. The caller holds queue.mu.
+	fillRelayState(s *RelayState)
 }
 
-// nextAction tells the sender what to do with a batch of deliveries after a Publish call has returned.
-type nextAction int
+// actionAfterPublish tells the sender what to do with a batch of deliveries after a Publish call has returned.
+type actionAfterPublish int
 
 const (
 	// recordResults makes the sender finish, retry or postpone each delivery, according to the subscriber's response.
-	recordResults nextAction = iota
+	recordResults actionAfterPublish = iota
 	// leaveRunning makes the sender record no result, and keep the delivery in flight. The relay is stopping and no longer waits, but
 	// the subscriber continues to handle the event.
 	leaveRunning
@@ -65,36 +65,36 @@ const (
 	retryOnOtherInstance
 )
 
-// plainDestination is the sending policy for an ordinary subscriber, which gets its events in batches. It adds no limits, and does not
+// defaultDestination is the sending policy for an ordinary subscriber, which gets its events in batches. It adds no limits, and does not
 // choose an instance.
-type plainDestination struct{}
+type defaultDestination struct{}
 
 // sendContext returns a context that is not canceled when the relay stops. So the relay still gets the response, and need not send the
 // event again after a restart.
-func (plainDestination) sendContext(relayCtx context.Context, _ string) (context.Context, context.CancelFunc) {
+func (defaultDestination) sendContext(relayCtx context.Context, _ string) (context.Context, context.CancelFunc) {
 	return context.WithoutCancel(relayCtx), func() {}
 }
 
-func (plainDestination) sendAllowance(time.Time) (int, int, time.Duration) {
+func (defaultDestination) currentSendLimits(time.Time) (int, int, time.Duration) {
 	return math.MaxInt, math.MaxInt, 0
 }
-func (plainDestination) reserveCapacity(_ time.Time, _, _ []*queuedDelivery) {}
-func (plainDestination) reserveOtherInstance(string) (string, bool)          { return "", false }
-func (plainDestination) releaseInstance(string)                              {}
-func (plainDestination) onPublishResult(context.Context, publishAttempt) nextAction {
+func (defaultDestination) reserveCapacity(_ time.Time, _, _ []*queuedDelivery) {}
+func (defaultDestination) reserveOtherInstance(string) (string, bool)          { return "", false }
+func (defaultDestination) releaseInstance(string)                              {}
+func (defaultDestination) onPublishResult(context.Context, publishAttempt) actionAfterPublish {
 	return recordResults
 }
-func (plainDestination) resetsBackoff() bool         { return false }
-func (plainDestination) onPostponed(publishAttempt)  {}
-func (plainDestination) onDelivered(*queuedDelivery) {}
-func (plainDestination) needsCatchUp() bool          { return false }
-func (plainDestination) catchesUpOnEveryNode() bool  { return false }
-func (plainDestination) addToState(*RelayState)      {}
+func (defaultDestination) successResetsBackoff() bool            { return false }
+func (defaultDestination) onPostponed(publishAttempt)            {}
+func (defaultDestination) onDelivered(*queuedDelivery)           {}
+func (defaultDestination) mustCreateMissingDeliveries() bool     { return false }
+func (defaultDestination) allNodesCreateMissingDeliveries() bool { return false }
+func (defaultDestination) fillRelayState(*RelayState)            {}
 
 // instanceBalancer spreads long-running event handlers (jobs) across the instances of the subscriber's module. It is the destination
 // of each subscriber that declares a Timeout or a Concurrency.
 type instanceBalancer struct {
-	plainDestination
+	defaultDestination
 	// mu is queue.mu. It guards inFlight and backoffs.
 	mu *sync.Mutex
 	// instances lists the instances that accept new jobs, and concurrency is how many jobs each runs at once.
@@ -111,7 +111,7 @@ func newInstanceBalancer(q *queue, instances func() []string, concurrency int) *
 	return &instanceBalancer{mu: &q.mu, instances: instances, concurrency: concurrency, inFlight: make(map[string]int), backoffs: make(map[string]*backoff)}
 }
 
-func (s *instanceBalancer) sendAllowance(now time.Time) (maxNew, maxRetries int, pause time.Duration) {
+func (s *instanceBalancer) currentSendLimits(now time.Time) (maxNew, maxRetries int, pause time.Duration) {
 	if _, hasCapacity := s.leastBusyInstance(now); hasCapacity {
 		maxNew = 1
 	}
@@ -148,7 +148,7 @@ func (*instanceBalancer) sendContext(relayCtx context.Context, instance string) 
 	return model.WithInstance(relayCtx, instance), func() {}
 }
 
-func (s *instanceBalancer) onPublishResult(relayCtx context.Context, a publishAttempt) nextAction {
+func (s *instanceBalancer) onPublishResult(relayCtx context.Context, a publishAttempt) actionAfterPublish {
 	accepted := a.err == nil && !a.allPostponed() && (a.failures == nil || model.VerdictOf(a.failures[0]) != model.VerdictNeedsUpgrade)
 	othersAvailable := s.updateBackoff(time.Now(), a.instance, accepted)
 	switch {
@@ -175,7 +175,7 @@ func (s *instanceBalancer) updateBackoff(now time.Time, instance string, accepte
 		s.backoffs[instance].end(now)
 		return false
 	}
-	s.backoffs[instance].extend(now, "")
+	s.backoffs[instance].startNextPause(now, "")
 	return slices.ContainsFunc(s.instances(), func(other string) bool { return !s.isPaused(now, other) })
 }
 
@@ -212,5 +212,5 @@ func (s *instanceBalancer) availableInstances(now time.Time) []string {
 
 func (s *instanceBalancer) isPaused(now time.Time, instance string) bool {
 	b := s.backoffs[instance]
-	return b != nil && b.remaining(now) > 0
+	return b != nil && b.remainingPause(now) > 0
 }

@@ -21,7 +21,7 @@ func takenIDs(items []*queuedDelivery) []int64 {
 // Postponed deliveries come after the others, but are not starved.
 func TestDueList(t *testing.T) {
 	t.Parallel()
-	var h dueList
+	var h dueDeliveryList
 	for id := range int64(4) {
 		h.add(&queuedDelivery{Delivery: model.Delivery{ID: 100 + id}, postponedAt: time.Unix(1e9, 0)})
 	}

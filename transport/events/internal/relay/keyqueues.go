@@ -53,8 +53,8 @@ type keyQueues struct {
 	byKey map[string][]*queuedDelivery
 	// These lists hold the next delivery of each event key, unless that delivery is in flight. A delivery that is due now is in
 	// firstAttempts or in retries. A delivery that is due later is in scheduled.
-	firstAttempts, retries dueList
-	scheduled              dueHeap
+	firstAttempts, retries dueDeliveryList
+	scheduled              dueTimeHeap
 	size                   int
 	loadedEvents           int // the number of deliveries that have their event
 	// hasOutdated is true if the queues must be reloaded from the log again. It is set when a delivery that was in flight during the
@@ -85,14 +85,14 @@ func (q *keyQueues) add(delivery model.Delivery) *queuedDelivery {
 	q.size++
 	q.byKey[delivery.Key] = append(q.byKey[delivery.Key], d)
 	if len(q.byKey[delivery.Key]) == 1 {
-		q.scheduleFirstOfKey(d)
+		q.scheduleFrontDelivery(d)
 	}
 	return d
 }
 
-// scheduleFirstOfKey schedules a delivery that has reached the front of its key's queue. The delivery may be sent at its due time, or
+// scheduleFrontDelivery schedules a delivery that has reached the front of its key's queue. The delivery may be sent at its due time, or
 // at once if it has no due time.
-func (q *keyQueues) scheduleFirstOfKey(d *queuedDelivery) {
+func (q *keyQueues) scheduleFrontDelivery(d *queuedDelivery) {
 	if !d.Due.IsZero() {
 		heap.Push(&q.scheduled, d)
 		return
@@ -129,7 +129,7 @@ func (q *keyQueues) nextDue() (time.Time, bool) {
 
 // removeFinished removes a finished delivery, so that the next delivery of its key can be sent.
 func (q *keyQueues) removeFinished(d *queuedDelivery) {
-	q.decrementCounts(d)
+	q.subtractFromCounters(d)
 	queue := q.byKey[d.Key]
 	if len(queue) == 1 {
 		delete(q.byKey, d.Key)
@@ -137,7 +137,7 @@ func (q *keyQueues) removeFinished(d *queuedDelivery) {
 	}
 	queue[0] = nil
 	q.byKey[d.Key] = queue[1:]
-	q.scheduleFirstOfKey(queue[1])
+	q.scheduleFrontDelivery(queue[1])
 }
 
 // requeue schedules a delivery that was in flight to be sent again at the time due. If the delivery was dropped meanwhile, requeue
@@ -148,7 +148,7 @@ func (q *keyQueues) requeue(d *queuedDelivery, due time.Time) {
 		return
 	}
 	d.Due, q.hasOutdated = due, q.hasOutdated || d.outdated
-	q.scheduleFirstOfKey(d)
+	q.scheduleFrontDelivery(d)
 }
 
 // resetAttempts applies an operator's retry command to the deliveries whose ids are in retried. It resets their attempt counts, and
@@ -190,7 +190,7 @@ func (q *keyQueues) retryPostponed() {
 
 // remove removes deliveries by id. A delivery in flight is only marked, and blocks its key until its response arrives.
 func (q *keyQueues) remove(ids map[int64]bool) {
-	idle := q.firstOfKeysNotInFlight()
+	idle := q.frontDeliveriesNotInFlight()
 	gone := func(d *queuedDelivery) bool { return ids[d.ID] && idle[d] }
 	q.firstAttempts.remove(gone)
 	q.retries.remove(gone)
@@ -207,7 +207,7 @@ func (q *keyQueues) remove(ids map[int64]bool) {
 				d.removed = true
 				kept = append(kept, d)
 			default:
-				q.decrementCounts(d)
+				q.subtractFromCounters(d)
 			}
 		}
 		clear(queue[len(kept):])
@@ -216,7 +216,7 @@ func (q *keyQueues) remove(ids map[int64]bool) {
 			delete(q.byKey, key)
 			continue
 		case kept[0] != head:
-			q.scheduleFirstOfKey(kept[0])
+			q.scheduleFrontDelivery(kept[0])
 		}
 		q.byKey[key] = kept
 	}
@@ -224,8 +224,8 @@ func (q *keyQueues) remove(ids map[int64]bool) {
 
 // removeAllNotInFlight removes all deliveries that are not in flight, and returns them.
 func (q *keyQueues) removeAllNotInFlight() (cleared []*queuedDelivery) {
-	idle := q.firstOfKeysNotInFlight()
-	q.firstAttempts, q.retries, q.scheduled, q.hasOutdated = dueList{}, dueList{}, nil, false
+	idle := q.frontDeliveriesNotInFlight()
+	q.firstAttempts, q.retries, q.scheduled, q.hasOutdated = dueDeliveryList{}, dueDeliveryList{}, nil, false
 	for key, queue := range q.byKey {
 		kept := 0
 		if !idle[queue[0]] {
@@ -233,7 +233,7 @@ func (q *keyQueues) removeAllNotInFlight() (cleared []*queuedDelivery) {
 		}
 		for _, d := range queue[kept:] {
 			cleared = append(cleared, d)
-			q.decrementCounts(d)
+			q.subtractFromCounters(d)
 		}
 		if kept == 0 {
 			delete(q.byKey, key)
@@ -244,8 +244,8 @@ func (q *keyQueues) removeAllNotInFlight() (cleared []*queuedDelivery) {
 	return cleared
 }
 
-// firstOfKeysNotInFlight returns the first delivery of each key, except for deliveries that are in flight.
-func (q *keyQueues) firstOfKeysNotInFlight() map[*queuedDelivery]bool {
+// frontDeliveriesNotInFlight returns the first delivery of each key, except for deliveries that are in flight.
+func (q *keyQueues) frontDeliveriesNotInFlight() map[*queuedDelivery]bool {
 	idle := make(map[*queuedDelivery]bool)
 	for _, d := range slices.Concat(q.firstAttempts.regular, q.firstAttempts.postponed, q.retries.regular, q.retries.postponed, q.scheduled) {
 		idle[d] = true
@@ -253,30 +253,30 @@ func (q *keyQueues) firstOfKeysNotInFlight() map[*queuedDelivery]bool {
 	return idle
 }
 
-// decrementCounts updates the counters for a delivery that leaves the queues.
-func (q *keyQueues) decrementCounts(d *queuedDelivery) {
+// subtractFromCounters updates the counters for a delivery that leaves the queues.
+func (q *keyQueues) subtractFromCounters(d *queuedDelivery) {
 	if q.size--; d.Event != nil {
 		q.loadedEvents--
 	}
 }
 
-// dueHeap is a min-heap ordered by due time, and then by id.
-type dueHeap []*queuedDelivery
+// dueTimeHeap is a min-heap ordered by due time, and then by id.
+type dueTimeHeap []*queuedDelivery
 
-func (h dueHeap) Len() int { return len(h) }
+func (h dueTimeHeap) Len() int { return len(h) }
 
-func (h dueHeap) Less(i, j int) bool {
+func (h dueTimeHeap) Less(i, j int) bool {
 	if h[i].Due.Equal(h[j].Due) {
 		return h[i].ID < h[j].ID
 	}
 	return h[i].Due.Before(h[j].Due)
 }
 
-func (h dueHeap) Swap(i, j int) { h[i], h[j] = h[j], h[i] }
+func (h dueTimeHeap) Swap(i, j int) { h[i], h[j] = h[j], h[i] }
 
-func (h *dueHeap) Push(x any) { *h = append(*h, x.(*queuedDelivery)) }
+func (h *dueTimeHeap) Push(x any) { *h = append(*h, x.(*queuedDelivery)) }
 
-func (h *dueHeap) Pop() any {
+func (h *dueTimeHeap) Pop() any {
 	last := len(*h) - 1
 	d := (*h)[last]
 	(*h)[last] = nil
@@ -288,15 +288,15 @@ func (h *dueHeap) Pop() any {
 // and other deliveries are ready to send.
 const postponedShare = 4
 
-// dueList has the deliveries that are ready to send, in the order in which they became due. Postponed deliveries are in a separate
+// dueDeliveryList has the deliveries that are ready to send, in the order in which they became due. Postponed deliveries are in a separate
 // list, because they may fail again and must not block the others. They still get a share of the sends, because their problem may be
 // over.
-type dueList struct {
+type dueDeliveryList struct {
 	regular, postponed []*queuedDelivery
 	taken              int
 }
 
-func (l *dueList) add(d *queuedDelivery) {
+func (l *dueDeliveryList) add(d *queuedDelivery) {
 	if d.postponedAt.IsZero() {
 		l.regular = append(l.regular, d)
 		return
@@ -305,7 +305,7 @@ func (l *dueList) add(d *queuedDelivery) {
 }
 
 // take removes and returns up to limit deliveries.
-func (l *dueList) take(limit int) []*queuedDelivery {
+func (l *dueDeliveryList) take(limit int) []*queuedDelivery {
 	out := make([]*queuedDelivery, 0, min(limit, len(l.regular)+len(l.postponed)))
 	for len(out) < cap(out) {
 		from := &l.regular
@@ -319,7 +319,7 @@ func (l *dueList) take(limit int) []*queuedDelivery {
 }
 
 // remove removes the deliveries for which gone returns true.
-func (l *dueList) remove(gone func(*queuedDelivery) bool) {
+func (l *dueDeliveryList) remove(gone func(*queuedDelivery) bool) {
 	l.regular = slices.DeleteFunc(l.regular, gone)
 	l.postponed = slices.DeleteFunc(l.postponed, gone)
 }

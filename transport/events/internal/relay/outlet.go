@@ -25,7 +25,7 @@ const (
 // backlog limit, beyond which the oldest deliveries are dropped.
 type outlet struct {
 	// destination is the sending policy that the outlet wraps. It is an instanceBalancer if the external subscriber declares a Timeout
-	// or a Concurrency, and otherwise a plainDestination.
+	// or a Concurrency, and otherwise a defaultDestination.
 	destination
 	cfg          *Config
 	name         string
@@ -39,7 +39,7 @@ type outlet struct {
 	//   - overflowLog: deliveries were dropped
 	//   - trimLog: dropping has failed
 	//   - rateLog: the send rate was lowered
-	replicasLog, overflowLog, trimLog, rateLog *model.Outage
+	replicasLog, overflowLog, trimLog, rateLog *model.OutageLogger
 
 	// The lock queue.mu guards the fields below.
 	throttle throttle
@@ -56,16 +56,16 @@ func newOutlet(base destination, maxBacklog int, rec *resultRecorder) *outlet {
 	return &outlet{
 		destination: base, cfg: cfg, name: name, maxBacklog: maxBacklog, queue: rec.queue, reader: rec.reader, recorder: rec, mustCatchUp: cfg.Store.Shared,
 		droppedTotal: cfg.DroppedCounter(strings.TrimPrefix(name, outletPrefix)),
-		replicasLog:  model.NewOutage(cfg.Log, "all replicas have an outlet now", "subscriber", name),
-		overflowLog:  new(model.Outage), trimLog: new(model.Outage), rateLog: new(model.Outage),
+		replicasLog:  model.NewOutageLogger(cfg.Log, "all replicas have an outlet now", "subscriber", name),
+		overflowLog:  new(model.OutageLogger), trimLog: new(model.OutageLogger), rateLog: new(model.OutageLogger),
 	}
 }
 
-func (o *outlet) sendAllowance(now time.Time) (maxNew, maxRetries int, pause time.Duration) {
+func (o *outlet) currentSendLimits(now time.Time) (maxNew, maxRetries int, pause time.Duration) {
 	if o.mustCatchUp {
 		return 0, 0, RecheckInterval
 	}
-	maxNew, maxRetries, _ = o.destination.sendAllowance(now)
+	maxNew, maxRetries, _ = o.destination.currentSendLimits(now)
 	return min(maxNew, o.throttle.maxEventsPerSend()), min(maxRetries, o.throttle.maxEventsPerSend()), o.throttle.nextAt.Sub(now)
 }
 
@@ -83,7 +83,7 @@ func (o *outlet) sendContext(relayCtx context.Context, instance string) (context
 	return ctx, func() { stop(); cancel(); endSend() }
 }
 
-func (o *outlet) onPublishResult(relayCtx context.Context, a publishAttempt) nextAction {
+func (o *outlet) onPublishResult(relayCtx context.Context, a publishAttempt) actionAfterPublish {
 	if a.err == nil {
 		o.adjustRate(relayCtx, a)
 	}
@@ -105,7 +105,7 @@ func (o *outlet) adjustRate(ctx context.Context, a publishAttempt) {
 		if err != nil {
 			accepted--
 		}
-		if d := a.sent[i]; model.RateLimitOf(err).EventsPerRequest > 0 && (!d.loweredRate || !o.queue.othersAcceptedSincePostponed(d)) {
+		if d := a.sent[i]; model.RateLimitOf(err).EventsPerRequest > 0 && (!d.loweredRate || !o.queue.acceptedOthersSincePostponing(d)) {
 			d.postponements = 0 // the event is not to blame, so its own backoff does not grow
 			firstLimited, refusal = cmp.Or(firstLimited, d), err
 		}
@@ -115,14 +115,14 @@ func (o *outlet) adjustRate(ctx context.Context, a publishAttempt) {
 		firstLimited.loweredRate = true
 	}
 	o.queue.mu.Unlock()
-	if lowered && o.rateLog.Failed(refusal) {
+	if lowered && o.rateLog.RecordFailure(refusal) {
 		o.cfg.Log.WarnContext(ctx, "an outlet slows down, because its receiver limits the rate", "subscriber", o.name, "err", refusal)
 	}
 }
 
-// resetsBackoff returns true, so that each successful delivery resets the backoff. An external receiver that accepts some events is
+// successResetsBackoff returns true, so that each successful delivery resets the backoff. An external receiver that accepts some events is
 // working. A growing backoff would send it fewer events than it can take.
-func (*outlet) resetsBackoff() bool { return true }
+func (*outlet) successResetsBackoff() bool { return true }
 
 // onPostponed saves the receiver's error in the event log, where an operator can see it. It does so only for a batch of one delivery.
 // That delivery may be the only one waiting, and the error may be specific to its event.
@@ -143,7 +143,7 @@ func (o *outlet) onDelivered(d *queuedDelivery) {
 	o.queue.mu.Lock()
 	defer o.queue.mu.Unlock()
 	r := &o.dropped
-	if d.Replay > r.lastID && (d.EventID == r.firstID || r.expired(o.cfg.Settings.Keep) && d.EventID <= r.lastID) {
+	if d.Replay > r.lastID && (d.EventID == r.firstID || r.oldestHasExpired(o.cfg.Settings.Keep) && d.EventID <= r.lastID) {
 		*r = droppedEventRange{}
 	}
 }
@@ -156,43 +156,43 @@ func (o *outlet) setReplicaCounts(withOutlet, total int) (paused bool) {
 	if withOutlet == total {
 		o.replicaPause.end(time.Now())
 		o.queue.mu.Unlock()
-		o.replicasLog.Recovered(context.Background())
+		o.replicasLog.RecordRecovery(context.Background())
 		return false
 	}
 	reason := fmt.Sprintf("only %d of the %d replicas of module %s have this outlet: configure it on all of them", withOutlet, total, o.cfg.Module)
 	o.replicaPause, o.mustCatchUp = backoff{since: cmp.Or(o.replicaPause.since, time.Now()), reason: reason}, true
 	o.queue.mu.Unlock()
-	if o.replicasLog.Failed(nil) {
+	if o.replicasLog.RecordFailure(nil) {
 		o.cfg.Log.Warn("a replica lacks an outlet, so the outlet's events wait", "subscriber", o.name, "hint", reason)
 	}
 	return true
 }
 
-// needsCatchUp reports whether the relay must now create missing deliveries. Deliveries are missing if a replica has published events
+// mustCreateMissingDeliveries reports whether the relay must now create missing deliveries. Deliveries are missing if a replica has published events
 // while it was not configured for this external subscriber.
 //
 // The result is true once when all replicas have become configured. It is also true once each time this node takes over the sending,
 // because the node may not have seen an earlier, unconfigured replica.
-func (o *outlet) needsCatchUp() bool {
+func (o *outlet) mustCreateMissingDeliveries() bool {
 	o.queue.mu.Lock()
 	defer o.queue.mu.Unlock()
-	blocked := o.replicaPause.active() || !o.reader.hasShards()
+	blocked := o.replicaPause.isActive() || !o.reader.deliversAnyKeys()
 	due := o.mustCatchUp && !blocked
 	o.mustCatchUp = blocked
 	return due
 }
 
-// catchesUpOnEveryNode reports whether every node should create this external subscriber's missing deliveries. Normally every node
+// allNodesCreateMissingDeliveries reports whether every node should create this external subscriber's missing deliveries. Normally every node
 // should, because a single node's configuration may lack one of the subscriber's topics. The result is false while some replicas are
 // not configured for the subscriber at all.
-func (o *outlet) catchesUpOnEveryNode() bool {
+func (o *outlet) allNodesCreateMissingDeliveries() bool {
 	o.queue.mu.Lock()
 	defer o.queue.mu.Unlock()
-	return !o.replicaPause.active()
+	return !o.replicaPause.isActive()
 }
 
-func (o *outlet) addToState(s *RelayState) {
-	o.replicaPause.addToState(s)
+func (o *outlet) fillRelayState(s *RelayState) {
+	o.replicaPause.fillRelayState(s)
 	if time.Since(o.dropped.droppedAt) < o.cfg.Settings.Keep { // after that, no replay finds the events
 		s.Dropped, s.DroppedSince = o.dropped.count, o.dropped.oldest
 	}
@@ -202,10 +202,10 @@ func (o *outlet) addToState(s *RelayState) {
 // neither counted nor dropped, because a replay resends events that were dropped earlier.
 func (o *outlet) trimBacklog(ctx context.Context, b model.Backlog) {
 	excess := b.Open - b.Replays + b.Parked - o.maxBacklog
-	if excess <= 0 || !o.reader.isLeader() {
+	if excess <= 0 || !o.reader.runsSubscriberMaintenance() {
 		return
 	}
-	if err := o.dropOldest(ctx, excess); err != nil && ctx.Err() == nil && o.trimLog.Failed(err) {
+	if err := o.dropOldest(ctx, excess); err != nil && ctx.Err() == nil && o.trimLog.RecordFailure(err) {
 		o.cfg.Log.ErrorContext(ctx, "could not drop the oldest deliveries of an outlet", "subscriber", o.name, "err", err)
 	}
 }
@@ -213,7 +213,7 @@ func (o *outlet) trimBacklog(ctx context.Context, b model.Backlog) {
 // dropOldest drops the oldest deliveries to this external subscriber. Unlike an operator's drop command, it does not make the relay
 // reload the queues of other subscribers.
 func (o *outlet) dropOldest(ctx context.Context, count int) error {
-	before, ids := o.droppedSoFar(), make(map[int64]bool)
+	before, ids := o.droppedEvents(), make(map[int64]bool)
 	defer func() {
 		if len(ids) > 0 {
 			o.reader.onDrop(ids)
@@ -237,7 +237,7 @@ func (o *outlet) dropOldest(ctx context.Context, count int) error {
 	return nil
 }
 
-func (o *outlet) droppedSoFar() droppedEventRange {
+func (o *outlet) droppedEvents() droppedEventRange {
 	o.queue.mu.Lock()
 	defer o.queue.mu.Unlock()
 	return o.dropped
@@ -246,13 +246,13 @@ func (o *outlet) droppedSoFar() droppedEventRange {
 // logDropped logs that deliveries were dropped, with the replay command that sends them again. It logs at most once a minute, unless
 // the command has changed because it must start at an earlier event.
 func (o *outlet) logDropped(ctx context.Context, before droppedEventRange) {
-	dropped, keep := o.droppedSoFar(), o.cfg.Settings.Keep
-	if dropped.count == 0 || !o.overflowLog.Failed(nil) && dropped.oldest.Equal(before.oldest) {
+	dropped, keep := o.droppedEvents(), o.cfg.Settings.Keep
+	if dropped.count == 0 || !o.overflowLog.RecordFailure(nil) && dropped.oldest.Equal(before.oldest) {
 		return
 	}
 	hint := fmt.Sprintf("when the outlet sends again, run the earliest command that a node has logged for this outage: "+
 		"holon events replay --subscriber %s --since %s", o.name, dropped.oldest.UTC().Format(time.RFC3339))
-	if dropped.expired(keep) {
+	if dropped.oldestHasExpired(keep) {
 		hint = "dropped events that are older than delivery.keep are lost: raise that or max_backlog to lose no more; for the others, " + hint
 	}
 	o.cfg.Log.ErrorContext(ctx, "an outlet has more deliveries than its max_backlog, so the oldest are dropped", "subscriber", o.name,
@@ -279,5 +279,7 @@ func (r *droppedEventRange) add(e *model.Event, now time.Time) {
 	r.count, r.firstID, r.lastID, r.droppedAt = r.count+1, min(r.firstID, e.ID), max(r.lastID, e.ID), now
 }
 
-// expired reports whether the oldest dropped event is older than keep, so that the log may have deleted it.
-func (r *droppedEventRange) expired(keep time.Duration) bool { return time.Since(r.oldest) > keep }
+// oldestHasExpired reports whether the oldest dropped event is older than keep, so that the log may have deleted it.
+func (r *droppedEventRange) oldestHasExpired(keep time.Duration) bool {
+	return time.Since(r.oldest) > keep
+}

@@ -48,7 +48,7 @@ type pollReader struct {
 	revision model.Revision
 	// These are delivery ids. The reader has read every unfinished delivery up to readUpTo. lastID is the highest id that the log has
 	// assigned. No new delivery can appear up to completeUpTo, because all transactions that got such ids have ended.
-	floor, lastID, horizon int64
+	readUpTo, lastID, completeUpTo int64
 	// inMemory keeps a poll from queuing a delivery twice. It has the queued deliveries, and the finished deliveries whose results are
 	// not saved yet.
 	//
@@ -69,10 +69,10 @@ type pollReader struct {
 	hasNews         bool
 }
 
-func (r *pollReader) read(ctx context.Context) (next time.Time) {
+func (r *pollReader) fillQueue(ctx context.Context) (next time.Time) {
 	r.readSkippedKeys(ctx)
 	for {
-		if due := r.nextPoll(); due.After(time.Now()) {
+		if due := r.nextPollTime(); due.After(time.Now()) {
 			return due
 		}
 		if !r.poll(ctx) {
@@ -81,16 +81,16 @@ func (r *pollReader) read(ctx context.Context) (next time.Time) {
 	}
 }
 
-// nextPoll returns when the next poll is due.
-func (r *pollReader) nextPoll() time.Time {
+// nextPollTime returns when the next poll is due.
+func (r *pollReader) nextPollTime() time.Time {
 	r.queue.mu.Lock()
 	defer r.queue.mu.Unlock()
 	switch {
-	case r.queue.readBackoff.remaining(time.Now()) > 0:
+	case r.queue.readBackoff.remainingPause(time.Now()) > 0:
 		return r.queue.readBackoff.until
 	case r.hasNews:
 		return r.polledAt.Add(r.minPause)
-	case r.pause < maxPollPause || r.floor < r.lastID:
+	case r.pause < maxPollPause || r.readUpTo < r.lastID:
 		return r.polledAt.Add(r.pause)
 	default:
 		return r.scannedAt.Add(fullScanInterval)
@@ -106,22 +106,22 @@ func (r *pollReader) poll(ctx context.Context) bool {
 		return false
 	}
 	if r.polledAt, r.hasNews = time.Now(), false; r.polledAt.Sub(r.scannedAt) >= fullScanInterval {
-		r.floor, r.scannedAt = 0, r.polledAt
+		r.readUpTo, r.scannedAt = 0, r.polledAt
 	}
 	query := model.Poll{
-		Subscriber: r.subscriber, Shards: r.shards, After: r.floor, SkipKeys: slices.Collect(maps.Keys(r.skippedKeys)),
+		Subscriber: r.subscriber, Shards: r.shards, After: r.readUpTo, SkipKeys: slices.Collect(maps.Keys(r.skippedKeys)),
 		Limit: ReadBatchSize, Events: q.keys.loadedEvents+ReadBatchSize <= maxLoadedEvents,
 	}
 	for key, stale := range r.inMemory {
-		if key.id > r.floor && !stale {
+		if key.id > r.readUpTo && !stale {
 			query.SkipIDs = append(query.SkipIDs, key.id)
 		}
 	}
-	generation, horizon := r.generation, r.horizon // a horizon is valid only for snapshots that are taken after it
+	generation, completeUpTo := r.generation, r.completeUpTo // valid only for snapshots that are taken later
 	q.mu.Unlock()
 
 	open, revision, err := r.cfg.Store.Poller.Poll(ctx, query)
-	r.recordRead(ctx, err)
+	r.recordReadResult(ctx, err)
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	r.polledAt = time.Now() // otherwise polls that take longer than their pause would leave no time for sending
@@ -132,17 +132,17 @@ func (r *pollReader) poll(ctx context.Context) bool {
 	case r.generation != generation: // the reader was reset meanwhile
 		return true
 	case revision != r.revision:
-		r.reset(revision)
+		r.reloadAtRevision(revision)
 		return true
 	}
 	for _, d := range open {
-		if r.skippedKeys[d.Key] || len(q.keys.byKey[d.Key]) >= maxQueuedPerKey || !r.add(d) {
+		if r.skippedKeys[d.Key] || len(q.keys.byKey[d.Key]) >= maxQueuedPerKey || !r.enqueueIfNew(d) {
 			r.skippedKeys[d.Key] = true
 		}
 	}
 	switch n := len(open); {
 	case n >= query.Limit:
-		horizon, r.minPause, r.pause = min(horizon, open[n-1].ID), 0, 0
+		completeUpTo, r.minPause, r.pause = min(completeUpTo, open[n-1].ID), 0, 0
 	case n >= busyPollSize:
 		r.minPause, r.pause = busyPollPause, busyPollPause
 	case n > 0:
@@ -150,7 +150,7 @@ func (r *pollReader) poll(ctx context.Context) bool {
 	default:
 		r.minPause, r.pause = minPollPause, min(max(2*r.pause, busyPollPause), maxPollPause)
 	}
-	r.floor = max(r.floor, horizon)
+	r.readUpTo = max(r.readUpTo, completeUpTo)
 	return true
 }
 
@@ -173,7 +173,7 @@ func (r *pollReader) readSkippedKeys(ctx context.Context) {
 		return
 	}
 	page, err := r.cfg.Store.Poller.Next(ctx, r.subscriber, keys)
-	r.recordRead(ctx, err)
+	r.recordReadResult(ctx, err)
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if err != nil || r.generation != generation {
@@ -181,7 +181,7 @@ func (r *pollReader) readSkippedKeys(ctx context.Context) {
 	}
 	blocked := make(map[string]bool)
 	for _, d := range page.Open {
-		blocked[d.Key] = blocked[d.Key] || !r.add(d)
+		blocked[d.Key] = blocked[d.Key] || !r.enqueueIfNew(d)
 	}
 	for _, key := range keys {
 		if !blocked[key] && !slices.Contains(page.Deep, key) { // the key was read completely, so polls can include it again
@@ -203,12 +203,12 @@ func (r *pollReader) beginRead(ctx context.Context) bool {
 	}
 	r.savedSinceRead = r.savedSinceRead[:0]
 	return len(r.shards) > 0 && q.keys.needsRefill() && len(q.keys.firstAttempts.regular) < ReadBatchSize &&
-		q.readBackoff.remaining(time.Now()) == 0 && ctx.Err() == nil
+		q.readBackoff.remainingPause(time.Now()) == 0 && ctx.Err() == nil
 }
 
-// add queues a delivery, unless the delivery is in memory already. It returns false if later deliveries of the same key must wait.
+// enqueueIfNew queues a delivery, unless the delivery is in memory already. It returns false if later deliveries of the same key must wait.
 // They must wait if the copy in memory was read before the queue was last reloaded. The caller holds queue.mu.
-func (r *pollReader) add(d model.Delivery) bool {
+func (r *pollReader) enqueueIfNew(d model.Delivery) bool {
 	key := deliveryKey{d.ID, d.EventID}
 	stale, known := r.inMemory[key]
 	if !known {
@@ -218,13 +218,13 @@ func (r *pollReader) add(d model.Delivery) bool {
 	return !stale
 }
 
-// reset empties the queue, so that the next poll fills it again. revision is the log's current version. The caller holds queue.mu.
+// reloadAtRevision empties the queue, so that the next poll fills it again. revision is the log's current version. The caller holds queue.mu.
 //
 // Deliveries in flight are marked as outdated, and are discarded if their attempt does not finish them. By then an operator may have
 // dropped them, or another node may be responsible for them.
-func (r *pollReader) reset(revision model.Revision) {
+func (r *pollReader) reloadAtRevision(revision model.Revision) {
 	if r.revision.Epoch != revision.Epoch {
-		r.horizon = 0
+		r.completeUpTo = 0
 	}
 	if r.revision.Changes != revision.Changes {
 		r.queue.sendBackoff.skipPause() // an operator's command may have gone to another node
@@ -245,7 +245,7 @@ func (r *pollReader) clearQueue() {
 	for key := range r.inMemory {
 		r.inMemory[key] = true
 	}
-	r.floor, r.scannedAt, r.hasNews = 0, time.Now(), true
+	r.readUpTo, r.scannedAt, r.hasNews = 0, time.Now(), true
 	clear(r.skippedKeys)
 	r.generation++
 }
@@ -255,14 +255,14 @@ func (r *pollReader) clearQueue() {
 //
 // revised is true if the log's version differs from that of the previous heartbeat. Comparing with r.revision alone is not enough,
 // because a poll may already have seen a newer version than h has.
-func (r *pollReader) applyHeartbeat(h model.Heartbeat, shards []int64, revised bool) {
+func (r *pollReader) applyHeartbeat(h model.Heartbeat, shards []int64, revisionChanged bool) {
 	r.queue.mu.Lock()
-	if revised && r.revision != h.Revision || !slices.Equal(r.shards, shards) {
+	if revisionChanged && r.revision != h.Revision || !slices.Equal(r.shards, shards) {
 		r.shards = shards
-		r.reset(h.Revision)
+		r.reloadAtRevision(h.Revision)
 	}
 	if r.revision.Epoch == h.Epoch {
-		r.horizon = h.Horizon
+		r.completeUpTo = h.Horizon
 	}
 	r.queue.mu.Unlock()
 	r.setLastID(h.LastID)
@@ -273,7 +273,7 @@ func (r *pollReader) setLastID(id int64) {
 	r.queue.mu.Lock()
 	r.hasNews, r.lastID = r.hasNews || id != r.lastID, id
 	r.queue.mu.Unlock()
-	r.queue.notify()
+	r.queue.wakeDeliveryLoop()
 }
 
 // onCommit makes the reader poll soon. It does not queue the delivery directly, because another node may be responsible for the
@@ -284,7 +284,7 @@ func (r *pollReader) onCommit(model.Delivery) {
 	r.hasNews = true
 	r.queue.mu.Unlock()
 	if !hadNews {
-		r.queue.notify()
+		r.queue.wakeDeliveryLoop()
 	}
 }
 
@@ -294,15 +294,15 @@ func (r *pollReader) onResultSaved(key deliveryKey) {
 	awaited := r.inMemory[key] || len(r.skippedKeys) > 0
 	r.queue.mu.Unlock()
 	if awaited {
-		r.queue.notify()
+		r.queue.wakeDeliveryLoop()
 	}
 }
 
 func (r *pollReader) reloadQueue() {
 	r.queue.mu.Lock()
-	r.reset(r.revision)
+	r.reloadAtRevision(r.revision)
 	r.queue.mu.Unlock()
-	r.queue.notify()
+	r.queue.wakeDeliveryLoop()
 }
 
 func (r *pollReader) onRetry(map[int64]bool) {
@@ -310,14 +310,14 @@ func (r *pollReader) onRetry(map[int64]bool) {
 	r.queue.retryNow()
 }
 
-// isLeader reports whether this node runs the maintenance for the subscriber, such as the repair after a restore from a backup. That
+// runsSubscriberMaintenance reports whether this node runs the maintenance for the subscriber, such as the repair after a restore from a backup. That
 // is the node which delivers the first hash partition of the event keys (shard 0) to this subscriber.
-func (r *pollReader) isLeader() bool {
+func (r *pollReader) runsSubscriberMaintenance() bool {
 	r.queue.mu.Lock()
 	defer r.queue.mu.Unlock()
 	return slices.Contains(r.shards, 0)
 }
 
 func (r *pollReader) onDrop(map[int64]bool) { r.reloadQueue() }
-func (r *pollReader) hasShards() bool       { return len(r.shards) > 0 }
-func (*pollReader) recheck()                {}
+func (r *pollReader) deliversAnyKeys() bool { return len(r.shards) > 0 }
+func (*pollReader) recheckLog()             {}

@@ -55,18 +55,18 @@ type queue struct {
 
 func newQueue() *queue { return &queue{changed: make(chan struct{}, 1), keys: newKeyQueues(maxQueued)} }
 
-// notify wakes the subscriber's delivery loop, subscriberRelay.run.
-func (q *queue) notify() { wake.Notify(q.changed) }
+// wakeDeliveryLoop wakes the subscriber's delivery loop, subscriberRelay.run.
+func (q *queue) wakeDeliveryLoop() { wake.Notify(q.changed) }
 
-// take returns the deliveries that are due, which then count as in flight. The caller holds mu.
+// takeDueOrProbe returns the deliveries that are due, which then count as in flight. The caller holds mu.
 //
 // During a backoff it returns only a probe: a few deliveries that test whether the subscriber is back. The first probes are single
 // deliveries. But a single event might always fail. So after a long backoff, a probe is a whole batch plus up to eight retries, with
 // different deliveries each time. A new event is then part of the next probe, however many events wait before it. Such probing costs
 // some tens of rolled back transactions every ten seconds.
-func (q *queue) take(now time.Time, maxNew, maxRetries int) (batch, retries []*queuedDelivery) {
+func (q *queue) takeDueOrProbe(now time.Time, maxNew, maxRetries int) (batch, retries []*queuedDelivery) {
 	switch {
-	case !q.sendBackoff.active():
+	case !q.sendBackoff.isActive():
 		return q.keys.takeDue(now, maxNew, maxRetries)
 	case q.probes > 0:
 		return q.keys.takeDue(now, 0, 0) // takes nothing, but deliveries that have become due stop waking the loop
@@ -112,7 +112,7 @@ func (q *queue) requeue(d *queuedDelivery, update func() (due time.Time)) {
 
 // requeueAndBackOff puts a batch back into the queue without counting a failed attempt, and pauses the whole queue. It reports whether
 // the subscriber has been failing long enough to warn an operator.
-func (q *queue) requeueAndBackOff(batch []*queuedDelivery, reason error) (long bool) {
+func (q *queue) requeueAndBackOff(batch []*queuedDelivery, reason error) (shouldWarn bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	now := time.Now()
@@ -135,9 +135,9 @@ func (q *queue) pauseFor(pause time.Duration, reason error) {
 	}
 }
 
-// recordAccepted ends the queue's backoff, because the subscriber has accepted a delivery. It returns false if the backoff continues
+// recordAcceptedDelivery ends the queue's backoff, because the subscriber has accepted a delivery. It returns false if the backoff continues
 // because the subscriber has requested a pause. If resetDelay is true, the next backoff starts with the shortest pause.
-func (q *queue) recordAccepted(resetDelay bool) (ended bool) {
+func (q *queue) recordAcceptedDelivery(resetDelay bool) (ended bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.acceptedAt = time.Now()
@@ -145,17 +145,17 @@ func (q *queue) recordAccepted(resetDelay bool) (ended bool) {
 		q.sendBackoff.count = 0
 	}
 	q.sendBackoff.end(q.acceptedAt)
-	return !q.sendBackoff.active()
+	return !q.sendBackoff.isActive()
 }
 
 // endBackoffIfEmpty ends the backoff if the queue is empty, for example after an operator has dropped all deliveries. Otherwise no
 // successful delivery would ever end it. It reports whether the backoff has ended. The caller holds mu.
 func (q *queue) endBackoffIfEmpty(now time.Time) bool {
-	if !q.sendBackoff.active() || q.keys.size > 0 || q.behind {
+	if !q.sendBackoff.isActive() || q.keys.size > 0 || q.behind {
 		return false
 	}
 	q.sendBackoff.end(now)
-	return !q.sendBackoff.active()
+	return !q.sendBackoff.isActive()
 }
 
 // subscriberSeemsDown reports whether the subscriber seems to be unavailable, after it has postponed a whole batch. If so, the whole
@@ -168,13 +168,13 @@ func (q *queue) endBackoffIfEmpty(now time.Time) bool {
 func (q *queue) subscriberSeemsDown(sent []*queuedDelivery) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	blamed := q.sendBackoff.active() || len(q.keys.byKey) > 1 && time.Since(q.acceptedAt) >= suspectSubscriberAfter ||
+	blamed := q.sendBackoff.isActive() || len(q.keys.byKey) > 1 && time.Since(q.acceptedAt) >= suspectSubscriberAfter ||
 		slices.ContainsFunc(sent, func(d *queuedDelivery) bool {
-			return d.postponements == 0 && (len(sent) > 1 || !q.othersAcceptedSincePostponed(d))
+			return d.postponements == 0 && (len(sent) > 1 || !q.acceptedOthersSincePostponing(d))
 		})
 	if blamed && !sent[0].isProbe { // a failed probe shows nothing new about its deliveries
 		for _, d := range sent {
-			if q.othersAcceptedSincePostponed(d) {
+			if q.acceptedOthersSincePostponing(d) {
 				d.postponements++
 			}
 		}
@@ -182,9 +182,9 @@ func (q *queue) subscriberSeemsDown(sent []*queuedDelivery) bool {
 	return blamed
 }
 
-// othersAcceptedSincePostponed reports whether the subscriber has accepted any delivery since it last answered d with "try later". If
+// acceptedOthersSincePostponing reports whether the subscriber has accepted any delivery since it last answered d with "try later". If
 // so, the problem probably lies with d, and not with the subscriber. The caller holds mu.
-func (q *queue) othersAcceptedSincePostponed(d *queuedDelivery) bool {
+func (q *queue) acceptedOthersSincePostponing(d *queuedDelivery) bool {
 	return !d.postponedAt.IsZero() && q.acceptedAt.After(d.postponedAt)
 }
 
@@ -199,25 +199,25 @@ func (q *queue) retryNow() {
 // deliveries in flight.
 func (q *queue) skipPauses() {
 	q.mu.Lock()
-	if q.sendBackoff.active() {
+	if q.sendBackoff.isActive() {
 		q.sendBackoff.skipPause()
 	}
 	q.keys.retryPostponed()
 	q.mu.Unlock()
-	q.notify()
+	q.wakeDeliveryLoop()
 }
 
 func (q *queue) isBackingOff() bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	return q.sendBackoff.active()
+	return q.sendBackoff.isActive()
 }
 
 // waitForBackoff waits until the current pause is over. It returns false if ctx ends first.
 func (q *queue) waitForBackoff(ctx context.Context) bool {
 	for ctx.Err() == nil {
 		q.mu.Lock()
-		remaining := q.sendBackoff.remaining(time.Now())
+		remaining := q.sendBackoff.remainingPause(time.Now())
 		q.mu.Unlock()
 		if remaining == 0 {
 			return true
@@ -247,7 +247,7 @@ type backoff struct {
 	endedAt   time.Time
 }
 
-func (b *backoff) active() bool { return !b.since.IsZero() }
+func (b *backoff) isActive() bool { return !b.since.IsZero() }
 
 // hasManyFailures reports whether the operation has failed more than three times in a row, which is worth a warning to the operator.
 func (b *backoff) hasManyFailures() bool { return b.count > 3 }
@@ -258,16 +258,16 @@ func (b *backoff) recordResult(now time.Time, err error) {
 		b.end(now)
 		return
 	}
-	b.extend(now, model.FirstLine(err.Error(), MaxPauseReasonLength))
+	b.startNextPause(now, model.FirstLine(err.Error(), MaxPauseReasonLength))
 }
 
-// extend starts the next, longer pause after a failure. The pause returns to its minimum only after the operation has worked for at
+// startNextPause starts the next, longer pause after a failure. The pause returns to its minimum only after the operation has worked for at
 // least as long as the last pause. Otherwise a disk with space for just a few events would keep resetting the backoff.
-func (b *backoff) extend(now time.Time, reason string) {
+func (b *backoff) startNextPause(now time.Time, reason string) {
 	if b.reason = reason; now.Before(b.until) {
 		return // a concurrent try has begun this pause already
 	}
-	if !b.active() {
+	if !b.isActive() {
 		if b.since = now; now.Sub(b.endedAt) >= b.lastPause {
 			b.count = 0
 		}
@@ -279,7 +279,7 @@ func (b *backoff) extend(now time.Time, reason string) {
 
 // end makes the backoff inactive. It does nothing during a pause that the subscriber has requested.
 func (b *backoff) end(now time.Time) {
-	if b.active() && !now.Before(b.requestedUntil) {
+	if b.isActive() && !now.Before(b.requestedUntil) {
 		b.since, b.until, b.reason, b.endedAt = time.Time{}, time.Time{}, "", now
 	}
 }
@@ -287,19 +287,19 @@ func (b *backoff) end(now time.Time) {
 // skipPause allows the next try at once. The backoff stays active.
 func (b *backoff) skipPause() { b.until, b.requestedUntil = time.Time{}, time.Time{} }
 
-func (b *backoff) nextTry() time.Time {
+func (b *backoff) nextTryAt() time.Time {
 	if b.requestedUntil.After(b.until) {
 		return b.requestedUntil
 	}
 	return b.until
 }
 
-// remaining returns the time until the next try, or 0 if that is allowed now.
-func (b *backoff) remaining(now time.Time) time.Duration { return max(b.nextTry().Sub(now), 0) }
+// remainingPause returns the time until the next try, or 0 if that is allowed now.
+func (b *backoff) remainingPause(now time.Time) time.Duration { return max(b.nextTryAt().Sub(now), 0) }
 
-// addToState copies the start, the reason and the next try of an active backoff into s, the state that is shown to operators.
-func (b *backoff) addToState(s *RelayState) {
-	if b.active() {
-		s.Resting, s.Since, s.Reason, s.Until = true, b.since, b.reason, b.nextTry()
+// fillRelayState copies the start, the reason and the next try of an active backoff into s, the state that is shown to operators.
+func (b *backoff) fillRelayState(s *RelayState) {
+	if b.isActive() {
+		s.Resting, s.Since, s.Reason, s.Until = true, b.since, b.reason, b.nextTryAt()
 	}
 }

@@ -17,11 +17,11 @@ const ReadBatchSize = 1024
 type reader interface {
 	// onCommit reports a delivery that this node has just committed. It never blocks.
 	onCommit(d model.Delivery)
-	// read moves deliveries from the log into the queue, if there are any and the queue has space. It returns the time at which to
+	// fillQueue moves deliveries from the log into the queue, if there are any and the queue has space. It returns the time at which to
 	// call it again. Zero means that no call is needed until something wakes the delivery loop.
-	read(ctx context.Context) (next time.Time)
-	// recheck is called every RecheckInterval, so that the reader can find deliveries of which it was not notified.
-	recheck()
+	fillQueue(ctx context.Context) (next time.Time)
+	// recheckLog is called every RecheckInterval, so that the reader can find deliveries of which it was not notified.
+	recheckLog()
 	// reloadQueue makes the reader fill its queue from the log again. The relay calls it after creating deliveries that a new
 	// subscriber had missed, because that can change the ids of queued deliveries.
 	reloadQueue()
@@ -31,11 +31,11 @@ type reader interface {
 	onDrop(ids map[int64]bool)
 	// onResultSaved is called when the log has recorded that a delivery succeeded or became a dead letter.
 	onResultSaved(key deliveryKey)
-	// isLeader reports whether this node runs the maintenance for the subscriber, such as the repair after a restore from a backup.
+	// runsSubscriberMaintenance reports whether this node runs the maintenance for the subscriber, such as the repair after a restore from a backup.
 	// Only one node should do that for each subscriber. It need not be the module's leader.
-	isLeader() bool
-	// hasShards reports whether this node is responsible for delivering any event keys to the subscriber. The caller holds queue.mu.
-	hasShards() bool
+	runsSubscriberMaintenance() bool
+	// deliversAnyKeys reports whether this node is responsible for delivering any event keys to the subscriber. The caller holds queue.mu.
+	deliversAnyKeys() bool
 }
 
 // readerBase has the state and the helpers that the readers of the event log share: cursorReader on SQLite, and pollReader on
@@ -44,19 +44,19 @@ type readerBase struct {
 	cfg        *Config
 	subscriber string
 	queue      *queue
-	outage     *model.Outage
+	outage     *model.OutageLogger
 	// generation is incremented when a read in progress becomes stale, for example after an operator's command. The result of that
 	// read is then discarded. queue.mu guards it.
 	generation int
 }
 
 func newReaderBase(cfg *Config, subscriber string, q *queue) readerBase {
-	return readerBase{cfg: cfg, subscriber: subscriber, queue: q, outage: model.NewOutage(cfg.Log, "deliveries can be read again", "subscriber", subscriber)}
+	return readerBase{cfg: cfg, subscriber: subscriber, queue: q, outage: model.NewOutageLogger(cfg.Log, "deliveries can be read again", "subscriber", subscriber)}
 }
 
-// recordRead records the result of a read of the log. After a failure it logs the error and delays the next read. A success ends that
+// recordReadResult records the result of a read of the log. After a failure it logs the error and delays the next read. A success ends that
 // backoff.
-func (r *readerBase) recordRead(ctx context.Context, err error) {
+func (r *readerBase) recordReadResult(ctx context.Context, err error) {
 	r.queue.mu.Lock()
 	if err != nil {
 		r.queue.readBackoff.recordResult(time.Now(), fmt.Errorf("could not read deliveries: %w", err))
@@ -64,7 +64,7 @@ func (r *readerBase) recordRead(ctx context.Context, err error) {
 		r.queue.readBackoff.end(time.Now())
 	}
 	r.queue.mu.Unlock()
-	r.outage.Report(ctx, "could not read deliveries", err)
+	r.outage.RecordResult(ctx, "could not read deliveries", err)
 }
 
 // enqueue adds a delivery that was read from the log to the queue. The caller holds queue.mu.
@@ -109,14 +109,14 @@ func (r *cursorReader) onCommit(d model.Delivery) {
 		r.cursor = d.ID
 	}
 	q.mu.Unlock()
-	q.notify()
+	q.wakeDeliveryLoop()
 }
 
-func (r *cursorReader) read(ctx context.Context) (next time.Time) {
+func (r *cursorReader) fillQueue(ctx context.Context) (next time.Time) {
 	q := r.queue
 	for {
 		q.mu.Lock()
-		if q.behind && q.readBackoff.remaining(time.Now()) > 0 {
+		if q.behind && q.readBackoff.remainingPause(time.Now()) > 0 {
 			next = q.readBackoff.until
 		}
 		if !q.behind || !next.IsZero() || !q.keys.needsRefill() || ctx.Err() != nil {
@@ -127,7 +127,7 @@ func (r *cursorReader) read(ctx context.Context) (next time.Time) {
 		q.mu.Unlock()
 
 		open, skipTo, err := r.readPage(ctx, after)
-		r.recordRead(ctx, err)
+		r.recordReadResult(ctx, err)
 		q.mu.Lock()
 		if err == nil && r.generation == generation {
 			r.addPage(open, skipTo, latest)
@@ -169,7 +169,7 @@ func (r *cursorReader) addPage(open []model.Delivery, skipTo, latest int64) {
 	}
 }
 
-func (r *cursorReader) recheck() {
+func (r *cursorReader) recheckLog() {
 	r.queue.mu.Lock()
 	defer r.queue.mu.Unlock()
 	if r.queue.keys.needsRefill() { // otherwise new commits would wait until the queue has space for a read
@@ -185,7 +185,7 @@ func (r *cursorReader) onRetry(ids map[int64]bool) {
 	r.generation++
 	queued := q.keys.resetAttempts(ids)
 	q.readBackoff.skipPause()
-	if q.sendBackoff.active() {
+	if q.sendBackoff.isActive() {
 		q.sendBackoff.skipPause()
 		q.keys.retryPostponed()
 	}
@@ -195,7 +195,7 @@ func (r *cursorReader) onRetry(ids map[int64]bool) {
 		}
 	}
 	q.mu.Unlock()
-	q.notify()
+	q.wakeDeliveryLoop()
 }
 
 func (r *cursorReader) onDrop(ids map[int64]bool) {
@@ -203,12 +203,12 @@ func (r *cursorReader) onDrop(ids map[int64]bool) {
 	r.generation++
 	r.queue.keys.remove(ids)
 	r.queue.mu.Unlock()
-	r.queue.notify()
+	r.queue.wakeDeliveryLoop()
 }
 
 // reloadQueue does nothing on SQLite. A reload is needed only if deliveries that a new subscriber has missed are inserted among queued
 // deliveries. On SQLite they are inserted before the queue is first filled.
-func (*cursorReader) reloadQueue()              {}
-func (*cursorReader) onResultSaved(deliveryKey) {}
-func (*cursorReader) isLeader() bool            { return true }
-func (*cursorReader) hasShards() bool           { return true }
+func (*cursorReader) reloadQueue()                    {}
+func (*cursorReader) onResultSaved(deliveryKey)       {}
+func (*cursorReader) runsSubscriberMaintenance() bool { return true }
+func (*cursorReader) deliversAnyKeys() bool           { return true }

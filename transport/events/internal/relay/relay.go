@@ -7,13 +7,13 @@
 //   - The sender (sender.go) publishes a batch and interprets the response.
 //   - The resultRecorder (results.go) decides whether a delivery is done, retried or parked, and the resultWriter saves that in the log.
 //
-// The destination (destination.go) adapts the loop to the kind of subscriber: plainDestination, instanceBalancer, or outlet (outlet.go). The
+// The destination (destination.go) adapts the loop to the kind of subscriber: defaultDestination, instanceBalancer, or outlet (outlet.go). The
 // coordinator (coordinator.go) decides which part of the log this node delivers: singleNodeCoordinator on SQLite, leaseCoordinator on PostgreSQL.
 //
 // # Locks
 //
 // queue.mu guards a subscriber's queue, its queued deliveries, and the mutable fields of its reader and its destination. It is never held
-// during a call of the store or of Publish. The locks of the resultWriter, of a model.Outage and of Relay.sends may be taken while it is
+// during a call of the store or of Publish. The locks of the resultWriter, of a model.OutageLogger and of Relay.sends may be taken while it is
 // held, never the other way round. Config.Instances is also called while it is held.
 package relay
 
@@ -103,15 +103,15 @@ func (r *Relay) addSubscriber(s contract.Subscriber, lim deliveryLimits) {
 		cfg: cfg, subscriber: s.Name, queue: q, reader: reader, results: r.results, metrics: cfg.Metrics(s.Name),
 		estimatesBacklog: !isOutlet && !cfg.Store.Shared,
 	}
-	var dest destination = plainDestination{}
-	if n := model.ConcurrencyOf(s); n > 0 {
-		dest, lim = newInstanceBalancer(q, func() []string { return cfg.Instances(s.Name) }, n), jobLimits(n)
+	var dest destination = defaultDestination{}
+	if n := model.ConcurrencyLimit(s); n > 0 {
+		dest, lim = newInstanceBalancer(q, func() []string { return cfg.Instances(s.Name) }, n), deliveryLimitsForJobs(n)
 	}
 	if isOutlet {
 		r.outlets[s.Name] = newOutlet(dest, maxBacklog, rec)
 		dest = r.outlets[s.Name]
 	}
-	pub := newGuardedPublisher(cfg, s.Name, &r.sends, &r.draining)
+	pub := newPausablePublisher(cfg, s.Name, &r.sends, &r.draining)
 	r.subscribers[s.Name] = newSubscriberRelay(s, lim, newSender(rec, dest, pub), r.Enqueue)
 }
 
@@ -123,9 +123,9 @@ func (r *Relay) SetStateProvider(p model.StateProvider) {
 	}
 }
 
-// Prepare records which event is the newest in the log when the module starts. After a restore from a backup, that record shows where
+// PrepareRestoreDetection records which event is the newest in the log when the module starts. After a restore from a backup, that record shows where
 // events may have been lost. Call it before Run.
-func (r *Relay) Prepare(ctx context.Context) error {
+func (r *Relay) PrepareRestoreDetection(ctx context.Context) error {
 	if err := r.cfg.Store.Reconcile.Resume(ctx); err != nil {
 		return err
 	}
@@ -137,7 +137,7 @@ func (r *Relay) Prepare(ctx context.Context) error {
 	return nil
 }
 
-// Run delivers until ctx ends, and returns when all responses have arrived. Call Flush afterwards.
+// Run delivers until ctx ends, and returns when all responses have arrived. Call FlushResults afterwards.
 func (r *Relay) Run(ctx context.Context) {
 	var running sync.WaitGroup
 	running.Go(func() { r.coordinator.run(ctx) })
@@ -148,8 +148,8 @@ func (r *Relay) Run(ctx context.Context) {
 	running.Wait()
 }
 
-// Flush writes the results of finished deliveries that are still in memory to the log. Call it after Run has returned.
-func (r *Relay) Flush(ctx context.Context) { r.results.flushAll(ctx) }
+// FlushResults writes the results of finished deliveries that are still in memory to the log. Call it after Run has returned.
+func (r *Relay) FlushResults(ctx context.Context) { r.results.flushAll(ctx) }
 
 // OnCommit passes the deliveries of a newly committed event to the relay. It never blocks, because it may run in the database's writer
 // goroutine.
@@ -171,14 +171,14 @@ func (r *Relay) Enqueue(deliveries []model.Delivery) {
 	r.cfg.LogChanged.Send()
 }
 
-// Hold stops sending, and waits for the outstanding responses or until ctx ends.
-func (r *Relay) Hold(ctx context.Context) error {
+// PauseSending stops sending, and waits for the outstanding responses or until ctx ends.
+func (r *Relay) PauseSending(ctx context.Context) error {
 	r.sends.Close()
 	return r.sends.Wait(ctx)
 }
 
-// Resume undoes Hold, and sends the waiting deliveries at once.
-func (r *Relay) Resume() {
+// ResumeSending undoes PauseSending, and sends the waiting deliveries at once.
+func (r *Relay) ResumeSending() {
 	r.sends.Open()
 	r.RetryNow(func(string) bool { return true })
 }
@@ -229,8 +229,8 @@ func (r *Relay) OnDrop(ids []int64) {
 	}
 }
 
-// TrimOutlets drops the oldest deliveries to each external system (outlet) whose backlog exceeds its limit.
-func (r *Relay) TrimOutlets(ctx context.Context, backlog []model.Backlog) {
+// TrimExternalBacklogs drops the oldest deliveries to each external system (outlet) whose backlog exceeds its limit.
+func (r *Relay) TrimExternalBacklogs(ctx context.Context, backlog []model.Backlog) {
 	for _, b := range backlog {
 		if o := r.outlets[b.Subscriber]; o != nil {
 			o.trimBacklog(ctx, b)
@@ -253,15 +253,17 @@ func (r *Relay) IsLeader() bool { return r.coordinator.isLeader() }
 // ReadsInlet reports whether this node is the one chosen to read an inlet, an external source of messages.
 func (r *Relay) ReadsInlet(inlet string) bool { return r.coordinator.readsInlet(inlet) }
 
-// UncountedWriters returns how many nodes add deliveries without updating this node's estimate of the backlog. Their deliveries appear
+// NodesMissingFromBacklogEstimate returns how many nodes add deliveries without updating this node's estimate of the backlog. Their deliveries appear
 // only at the next periodic count. On PostgreSQL these are all nodes of the module. On SQLite the result is 0.
-func (r *Relay) UncountedWriters() int { return r.coordinator.uncountedWriters() }
+func (r *Relay) NodesMissingFromBacklogEstimate() int {
+	return r.coordinator.nodesMissingFromBacklogEstimate()
+}
 
 // Subscribers returns the names of the subscribers, sorted.
 func (r *Relay) Subscribers() []string { return slices.Sorted(maps.Keys(r.subscribers)) }
 
-// States returns, for each subscriber, whether its deliveries are paused and why.
-func (r *Relay) States() []RelayState {
+// SubscriberStates returns, for each subscriber, whether its deliveries are paused and why.
+func (r *Relay) SubscriberStates() []RelayState {
 	states := []RelayState{}
 	for _, name := range r.Subscribers() {
 		states = append(states, r.subscribers[name].state())
@@ -269,10 +271,10 @@ func (r *Relay) States() []RelayState {
 	return states
 }
 
-// Traffic returns how many events one subscriber has received and how many are waiting. counted is that subscriber's backlog from the
+// Traffic returns how many events one subscriber has received and how many are waiting. lastBacklog is that subscriber's backlog from the
 // last periodic count.
-func (r *Relay) Traffic(counted model.Backlog) Traffic {
-	return r.subscribers[counted.Subscriber].traffic(counted)
+func (r *Relay) Traffic(lastBacklog model.Backlog) Traffic {
+	return r.subscribers[lastBacklog.Subscriber].traffic(lastBacklog)
 }
 
 // AddUnsavedFailures brings a list of deliveries that was read from the log up to date. It adds the attempt counts and errors of

@@ -67,7 +67,7 @@ func (r *resultRecorder) recordSuccess(d *queuedDelivery, e *model.Event) {
 	if d.Replay == "" { // a replay has no meaningful lag
 		r.metrics.Lag().Observe(max(time.Since(e.Time), 0).Seconds())
 	}
-	r.save(d, model.Outcome{State: model.Delivered})
+	r.queueOutcomeForSaving(d, model.Outcome{State: model.Delivered})
 	r.queue.removeFinished(d)
 }
 
@@ -96,12 +96,12 @@ func (r *resultRecorder) recordFailure(d *queuedDelivery, failure error) {
 		r.metrics.countOutcome("parked", 1)
 		r.cfg.Log.Error("event parked", "subscriber", r.subscriber, "event", d.EventID, "key", d.Key, "attempts", attempts,
 			"err", failure, "hint", "holon events retry --id "+d.EventID)
-		r.save(d, model.Outcome{State: model.Parked, Attempts: attempts, Reason: reason})
+		r.queueOutcomeForSaving(d, model.Outcome{State: model.Parked, Attempts: attempts, Reason: reason})
 		r.queue.removeFinished(d)
 	default:
 		r.metrics.countOutcome("retried", 1)
 		due := now.Add(wake.Jitter(retryDelays[attempts-1]))
-		r.save(d, model.Outcome{State: model.Retrying, Attempts: attempts, Reason: reason, Due: due})
+		r.queueOutcomeForSaving(d, model.Outcome{State: model.Retrying, Attempts: attempts, Reason: reason, Due: due})
 		r.queue.requeue(d, func() time.Time {
 			d.Attempts = attempts
 			return due
@@ -121,12 +121,12 @@ func (r *resultRecorder) savePostponeReason(d *queuedDelivery, failure error) {
 	}
 	r.queue.mu.Unlock()
 	if changed {
-		r.save(d, model.Outcome{State: model.Retrying, Attempts: attempts, Reason: reason})
+		r.queueOutcomeForSaving(d, model.Outcome{State: model.Retrying, Attempts: attempts, Reason: reason})
 	}
 }
 
-// save queues the outcome of a delivery to be written to the log with the next batch.
-func (r *resultRecorder) save(d *queuedDelivery, outcome model.Outcome) {
+// queueOutcomeForSaving queues the outcome of a delivery to be written to the log with the next batch.
+func (r *resultRecorder) queueOutcomeForSaving(d *queuedDelivery, outcome model.Outcome) {
 	outcome.ID, outcome.Epoch = d.ID, d.epoch
 	r.results.add(unsavedResult{Outcome: outcome, event: d.EventID, recorder: r})
 }
@@ -157,7 +157,7 @@ type resultWriter struct {
 	store     *model.Ports
 	interval  time.Duration
 	batchSize int
-	outage    *model.Outage
+	outage    *model.OutageLogger
 	added     chan struct{}
 
 	mu      sync.Mutex
@@ -167,7 +167,7 @@ type resultWriter struct {
 func newResultWriter(cfg *Config, lim deliveryLimits) *resultWriter {
 	return &resultWriter{
 		store: cfg.Store, interval: lim.flushInterval, batchSize: lim.flushSize, added: make(chan struct{}, 1),
-		outage: model.NewOutage(cfg.Log, "the results of deliveries can be saved again"),
+		outage: model.NewOutageLogger(cfg.Log, "the results of deliveries can be saved again"),
 	}
 }
 
@@ -218,7 +218,7 @@ func (w *resultWriter) flush(ctx context.Context) time.Duration {
 		outcomes[i] = r.Outcome
 	}
 	err := w.store.Log.Settle(ctx, outcomes)
-	w.outage.Report(ctx, "could not save the results of deliveries; the events are sent again unless a later try succeeds", err)
+	w.outage.RecordResult(ctx, "could not save the results of deliveries; the events are sent again unless a later try succeeds", err)
 	if err != nil {
 		return FlushRetryDelay
 	}

@@ -24,18 +24,18 @@ type sender struct {
 	subscriber string
 	queue      *queue
 	dest       destination
-	publisher  *guardedPublisher
+	publisher  *pausablePublisher
 	recorder   *resultRecorder
 	// loadOutage rate-limits the log messages about failed reads of events. subscriberDown does the same for messages about a
 	// subscriber that accepts nothing.
-	loadOutage, subscriberDown *model.Outage
+	loadOutage, subscriberDown *model.OutageLogger
 }
 
-func newSender(rec *resultRecorder, dest destination, publisher *guardedPublisher) *sender {
+func newSender(rec *resultRecorder, dest destination, publisher *pausablePublisher) *sender {
 	return &sender{
 		cfg: rec.cfg, subscriber: rec.subscriber, queue: rec.queue, dest: dest, publisher: publisher, recorder: rec,
-		loadOutage:     model.NewOutage(rec.cfg.Log, "events can be read again", "subscriber", rec.subscriber),
-		subscriberDown: model.NewOutage(rec.cfg.Log, "a subscriber accepts events again", "subscriber", rec.subscriber),
+		loadOutage:     model.NewOutageLogger(rec.cfg.Log, "events can be read again", "subscriber", rec.subscriber),
+		subscriberDown: model.NewOutageLogger(rec.cfg.Log, "a subscriber accepts events again", "subscriber", rec.subscriber),
 	}
 }
 
@@ -74,7 +74,7 @@ func (s *sender) deliver(ctx context.Context, batch []*queuedDelivery) {
 			instance, running = s.tryOtherInstance(ctx, instance, running)
 		}
 		if len(running) > 0 {
-			running = s.waitToPoll(ctx, running)
+			running = s.waitForNextJobPoll(ctx, running)
 		}
 		if len(running) == 0 {
 			break
@@ -84,11 +84,11 @@ func (s *sender) deliver(ctx context.Context, batch []*queuedDelivery) {
 	s.dest.releaseInstance(instance)
 }
 
-// waitToPoll waits until it is time to poll again for the results of events that the subscriber is still handling. It returns the
+// waitForNextJobPoll waits until it is time to poll again for the results of events that the subscriber is still handling. It returns the
 // deliveries to poll for. Deliveries that were dropped or became stale meanwhile go back to the queue instead. If ctx has ended, all
 // deliveries go back.
-func (s *sender) waitToPoll(ctx context.Context, running []*queuedDelivery) []*queuedDelivery {
-	s.queue.notify() // the response may have ended a backoff, or unblocked other keys
+func (s *sender) waitForNextJobPoll(ctx context.Context, running []*queuedDelivery) []*queuedDelivery {
+	s.queue.wakeDeliveryLoop() // the response may have ended a backoff, or unblocked other keys
 	_ = wake.Sleep(ctx, model.JobPollInterval)
 	s.queue.mu.Lock()
 	defer s.queue.mu.Unlock()
@@ -146,8 +146,8 @@ func (s *sender) send(relayCtx context.Context, batch []*queuedDelivery, a publi
 		s.backOff(ctx, a.sent, "unreachable", a.err)
 		return nil, false
 	case !a.allPostponed():
-		if s.queue.recordAccepted(s.dest.resetsBackoff()) {
-			s.subscriberDown.Recovered(ctx)
+		if s.queue.recordAcceptedDelivery(s.dest.successResetsBackoff()) {
+			s.subscriberDown.RecordRecovery(ctx)
 		}
 	case s.queue.subscriberSeemsDown(a.sent):
 		s.dest.onPostponed(a)
@@ -173,7 +173,7 @@ func (s *sender) send(relayCtx context.Context, batch []*queuedDelivery, a publi
 // Settings.Park. If the events cannot be read, the whole batch returns to the queue.
 func (s *sender) buildMessages(ctx context.Context, batch []*queuedDelivery, a *publishAttempt) []*message.Message {
 	events, err := s.loadEvents(ctx, batch)
-	s.loadOutage.Report(context.Background(), "could not read events", err) //nolint:contextcheck // the end of ctx is a failure too
+	s.loadOutage.RecordResult(context.Background(), "could not read events", err) //nolint:contextcheck // the end of ctx is a failure too
 	if err != nil {
 		s.backOff(ctx, batch, "unreachable", fmt.Errorf("could not read events: %w", err))
 		return nil
@@ -183,9 +183,9 @@ func (s *sender) buildMessages(ctx context.Context, batch []*queuedDelivery, a *
 	for i, d := range batch {
 		switch e := events[i]; {
 		case e == nil:
-			s.recorder.recordFailure(d, model.NewRefusal(model.VerdictPermanent, "the event is no longer in the log"))
+			s.recorder.recordFailure(d, model.NewRefusedError(model.VerdictPermanent, "the event is no longer in the log"))
 		case slices.Contains(s.cfg.Settings.Park, e.ID):
-			s.recorder.recordFailure(d, model.NewRefusal(model.VerdictPermanent, "the setting delivery.park names the event"))
+			s.recorder.recordFailure(d, model.NewRefusedError(model.VerdictPermanent, "the setting delivery.park names the event"))
 		default:
 			messages, a.sent, a.events = append(messages, s.publisher.newMessage(ctx, e, d.Replay)), append(a.sent, d), append(a.events, e)
 		}
@@ -220,7 +220,7 @@ func (s *sender) loadEvents(ctx context.Context, batch []*queuedDelivery) ([]*mo
 // the label under which the metrics count the batch.
 func (s *sender) backOff(ctx context.Context, batch []*queuedDelivery, outcome string, reason error) {
 	s.recorder.metrics.countOutcome(outcome, len(batch))
-	if s.queue.requeueAndBackOff(batch, reason) && s.subscriberDown.Failed(reason) {
+	if s.queue.requeueAndBackOff(batch, reason) && s.subscriberDown.RecordFailure(reason) {
 		s.cfg.Log.WarnContext(ctx, "a subscriber accepts no events, so they wait", "subscriber", s.subscriber, "err", reason)
 	}
 }
@@ -238,7 +238,7 @@ func (s *sender) honorRequestedPause(ctx context.Context, a publishAttempt) {
 		return
 	}
 	s.queue.pauseFor(pause, reason)
-	if pause > maxPause && s.subscriberDown.Failed(reason) {
+	if pause > maxPause && s.subscriberDown.RecordFailure(reason) {
 		s.cfg.Log.WarnContext(ctx, "a subscriber has requested a pause, so its events wait", "subscriber", s.subscriber, "pause", pause, "err", reason,
 			"hint", "to end the pause: holon events retry --subscriber "+s.subscriber)
 	}
@@ -247,29 +247,29 @@ func (s *sender) honorRequestedPause(ctx context.Context, a publishAttempt) {
 var (
 	// errDraining refuses a Publish on a draining node, because another node may take over its deliveries at any moment.
 	errDraining = errors.New("this node is draining and delivers no events (holon undrain)")
-	// errHeld refuses a Publish while the relay is paused by Relay.Hold, before the module moves to another node.
+	// errHeld refuses a Publish while the relay is paused by Relay.PauseSending, before the module moves to another node.
 	errHeld = errors.New("the module is about to move")
 	// errFaultyPublisher is wrapped by the error of a Publish that panicked or returned the wrong number of results.
 	errFaultyPublisher = errors.New("the publisher is faulty")
 )
 
-// guardedPublisher wraps Config.Publisher for one subscriber. It refuses to publish while the relay is paused or the node is draining.
+// pausablePublisher wraps Config.Publisher for one subscriber. It refuses to publish while the relay is paused or the node is draining.
 // It also converts panics and malformed results into errors, because the publisher may be third-party code.
-type guardedPublisher struct {
+type pausablePublisher struct {
 	cfg        *Config
 	subscriber string
 	// sends counts the running Publish calls, and draining is true while the node is draining. Both point to fields of the Relay.
 	sends    *wake.InFlight
 	draining *atomic.Bool
-	outage   *model.Outage
+	outage   *model.OutageLogger
 }
 
-func newGuardedPublisher(cfg *Config, subscriber string, sends *wake.InFlight, draining *atomic.Bool) *guardedPublisher {
-	outage := model.NewOutage(cfg.Log, "the publisher works again", "subscriber", subscriber)
-	return &guardedPublisher{cfg: cfg, subscriber: subscriber, sends: sends, draining: draining, outage: outage}
+func newPausablePublisher(cfg *Config, subscriber string, sends *wake.InFlight, draining *atomic.Bool) *pausablePublisher {
+	outage := model.NewOutageLogger(cfg.Log, "the publisher works again", "subscriber", subscriber)
+	return &pausablePublisher{cfg: cfg, subscriber: subscriber, sends: sends, draining: draining, outage: outage}
 }
 
-func (p *guardedPublisher) newMessage(ctx context.Context, e *model.Event, replay string) *message.Message {
+func (p *pausablePublisher) newMessage(ctx context.Context, e *model.Event, replay string) *message.Message {
 	m := model.ToMessage(e, replay)
 	if p.cfg.Release != "" {
 		m.Metadata[model.AttrRelease] = p.cfg.Release
@@ -280,7 +280,7 @@ func (p *guardedPublisher) newMessage(ctx context.Context, e *model.Event, repla
 
 // publish sends messages to the subscriber. failures has the error of each message, and is nil if all succeeded. err is set instead if
 // the results are unknown.
-func (p *guardedPublisher) publish(ctx context.Context, messages []*message.Message) (failures []error, err error) {
+func (p *pausablePublisher) publish(ctx context.Context, messages []*message.Message) (failures []error, err error) {
 	if p.draining.Load() {
 		return nil, errDraining
 	}
@@ -293,9 +293,9 @@ func (p *guardedPublisher) publish(ctx context.Context, messages []*message.Mess
 			failures, err = nil, fmt.Errorf("%w: panic: %v\n%s", errFaultyPublisher, r, debug.Stack())
 		}
 		if errors.Is(err, errFaultyPublisher) {
-			p.outage.Report(context.WithoutCancel(ctx), "the publisher panicked or returned the wrong number of results", err)
+			p.outage.RecordResult(context.WithoutCancel(ctx), "the publisher panicked or returned the wrong number of results", err)
 		} else {
-			p.outage.Recovered(ctx)
+			p.outage.RecordRecovery(ctx)
 		}
 	}()
 	err = p.cfg.Publisher.Publish(p.subscriber, messages...)
@@ -311,7 +311,7 @@ func (p *guardedPublisher) publish(ctx context.Context, messages []*message.Mess
 }
 
 // publishWithoutStoring sends events directly to the subscriber, without storing or retrying them. It returns all their errors joined.
-func (p *guardedPublisher) publishWithoutStoring(ctx context.Context, deliveries []model.Delivery) error {
+func (p *pausablePublisher) publishWithoutStoring(ctx context.Context, deliveries []model.Delivery) error {
 	messages := make([]*message.Message, len(deliveries))
 	for i, d := range deliveries {
 		messages[i] = p.newMessage(ctx, d.Event, d.Replay)

@@ -53,9 +53,9 @@ var (
 	}
 )
 
-// jobLimits returns the limits for a subscriber with long-running handlers (jobs), which runs up to concurrency jobs on each instance.
+// deliveryLimitsForJobs returns the limits for a subscriber with long-running handlers (jobs), which runs up to concurrency jobs on each instance.
 // Each event is sent in a Publish call of its own, because it takes long.
-func jobLimits(concurrency int) deliveryLimits {
+func deliveryLimitsForJobs(concurrency int) deliveryLimits {
 	return deliveryLimits{batchSize: 1, maxInFlight: model.MaxConcurrency, maxSends: model.MaxConcurrency, maxRetrySends: concurrency}
 }
 
@@ -68,8 +68,8 @@ type subscriberRelay struct {
 	dest       destination
 	sender     *sender
 	recorder   *resultRecorder
-	publisher  *guardedPublisher
-	catchUp    reconcile.CatchUp
+	publisher  *pausablePublisher
+	catchUp    reconcile.MissedDeliveryCreator
 	reconciler reconcile.Reconciler
 
 	batchSize int
@@ -93,7 +93,7 @@ func newSubscriberRelay(s contract.Subscriber, lim deliveryLimits, sender *sende
 		sendSlots: make(chan struct{}, lim.maxSends), retrySlots: make(chan struct{}, lim.maxRetrySends),
 	}
 	peer := reconcile.Peer{Subscriber: s.Name, Store: cfg.Store, Publisher: cfg.Publisher, Log: cfg.Log}
-	r.catchUp = reconcile.CatchUp{Peer: peer, Topics: cfg.Topics[s.Name], OnCreated: func(n int) {
+	r.catchUp = reconcile.MissedDeliveryCreator{Peer: peer, Topics: cfg.Topics[s.Name], OnCreated: func(n int) {
 		r.recorder.adjustBacklogEstimate(n)
 		r.reader.reloadQueue() // a queued delivery may have a new id now
 	}}
@@ -114,18 +114,18 @@ func (r *subscriberRelay) run(ctx context.Context) {
 	defer recheck.Stop()
 	timer := time.NewTimer(0)
 	defer timer.Stop()
-	r.reconcile(ctx)
+	r.repairAfterRestore(ctx)
 	for ctx.Err() == nil {
-		if r.dest.needsCatchUp() {
+		if r.dest.mustCreateMissingDeliveries() {
 			r.createMissingDeliveries(ctx)
 			r.reader.reloadQueue() // also if another node has created the missing deliveries
 		}
-		nextRead := r.reader.read(ctx)
+		nextRead := r.reader.fillQueue(ctx)
 		batch, retries, wait := r.takeDue(time.Now())
 		for _, d := range retries {
 			r.retrySlots <- struct{}{} // does not block: takeDue has checked for free slots
 			r.sending.Go(func() {
-				defer func() { <-r.retrySlots; r.queue.notify() }()
+				defer func() { <-r.retrySlots; r.queue.wakeDeliveryLoop() }()
 				r.sender.deliver(ctx, []*queuedDelivery{d})
 			})
 		}
@@ -142,9 +142,9 @@ func (r *subscriberRelay) run(ctx context.Context) {
 		case <-r.queue.changed:
 		case <-timer.C:
 		case <-recheck.C:
-			r.reader.recheck()
+			r.reader.recheckLog()
 			r.checkForMissingDeliveries(ctx)
-			r.reconcile(ctx)
+			r.repairAfterRestore(ctx)
 		case <-ctx.Done():
 		}
 	}
@@ -162,14 +162,14 @@ func (r *subscriberRelay) takeDue(now time.Time) (batch, retries []*queuedDelive
 	if r.publisher.sends.Closed() {
 		return nil, nil, RecheckInterval
 	}
-	maxNew, maxRetries, pause := r.dest.sendAllowance(now)
-	if pause = max(pause, q.sendBackoff.remaining(now), r.recorder.results.backpressureDelay()); pause > 0 {
+	maxNew, maxRetries, pause := r.dest.currentSendLimits(now)
+	if pause = max(pause, q.sendBackoff.remainingPause(now), r.recorder.results.backpressureDelay()); pause > 0 {
 		return nil, nil, min(pause, RecheckInterval)
 	}
 	if maxNew = min(maxNew, r.batchSize, r.capacity); len(r.sendSlots) == cap(r.sendSlots) {
 		maxNew = 0
 	}
-	batch, retries = q.take(now, maxNew, min(maxRetries, cap(r.retrySlots)-len(r.retrySlots)))
+	batch, retries = q.takeDueOrProbe(now, maxNew, min(maxRetries, cap(r.retrySlots)-len(r.retrySlots)))
 	r.capacity -= len(batch)
 	r.dest.reserveCapacity(now, batch, retries)
 	if due, ok := q.keys.nextDue(); ok {
@@ -182,7 +182,7 @@ func (r *subscriberRelay) takeDue(now time.Time) (batch, retries []*queuedDelive
 // the concurrent Publish calls (sendSlots), and the deliveries in flight. A slow batch releases its sendSlots place early. Otherwise
 // eight slow events would block all other events.
 func (r *subscriberRelay) sendFirstAttempts(ctx context.Context, batch []*queuedDelivery) {
-	freeSlot := func() { <-r.sendSlots; r.queue.notify() }
+	freeSlot := func() { <-r.sendSlots; r.queue.wakeDeliveryLoop() }
 	slow := time.AfterFunc(slowSendTime, freeSlot)
 	r.sender.deliver(ctx, batch)
 	r.queue.mu.Lock()
@@ -191,7 +191,7 @@ func (r *subscriberRelay) sendFirstAttempts(ctx context.Context, batch []*queued
 	if slow.Stop() {
 		freeSlot()
 	} else {
-		r.queue.notify()
+		r.queue.wakeDeliveryLoop()
 	}
 }
 
@@ -199,7 +199,7 @@ func (r *subscriberRelay) sendFirstAttempts(ctx context.Context, batch []*queued
 // that succeeds, and returns false if ctx ends first. Nothing is sent meanwhile, so that every key keeps its order.
 func (r *subscriberRelay) createMissingDeliveries(ctx context.Context) bool {
 	for {
-		lacks, err := r.catchUp.Needed(ctx)
+		lacks, err := r.catchUp.HasMissingDeliveries(ctx)
 		if err == nil && lacks {
 			err = r.catchUp.Run(ctx)
 		}
@@ -227,8 +227,8 @@ func (r *subscriberRelay) checkForMissingDeliveries(ctx context.Context) {
 	r.catchUpCheckedAt = time.Now()
 	checkCtx, cancel := context.WithTimeout(ctx, RecheckInterval) // the loop is blocked meanwhile, and a handler may hold the store
 	defer cancel()
-	lacks, err := r.catchUp.Needed(checkCtx)
-	if lacks && r.cfg.Store.Shared && (r.reader.isLeader() || r.dest.catchesUpOnEveryNode()) {
+	lacks, err := r.catchUp.HasMissingDeliveries(checkCtx)
+	if lacks && r.cfg.Store.Shared && (r.reader.runsSubscriberMaintenance() || r.dest.allNodesCreateMissingDeliveries()) {
 		err = r.catchUp.Run(ctx)
 	}
 	if err != nil && ctx.Err() == nil {
@@ -236,10 +236,10 @@ func (r *subscriberRelay) checkForMissingDeliveries(ctx context.Context) {
 	}
 }
 
-// reconcile checks whether the log or the subscriber was restored from a backup, and repairs the subscriber if so. Only one node does
+// repairAfterRestore checks whether the log or the subscriber was restored from a backup, and repairs the subscriber if so. Only one node does
 // this for each subscriber, and only while the subscriber is available.
-func (r *subscriberRelay) reconcile(ctx context.Context) {
-	if r.reader.isLeader() && !r.publisher.draining.Load() && !r.queue.isBackingOff() {
+func (r *subscriberRelay) repairAfterRestore(ctx context.Context) {
+	if r.reader.runsSubscriberMaintenance() && !r.publisher.draining.Load() && !r.queue.isBackingOff() {
 		r.reconciler.Run(ctx)
 	}
 }
@@ -268,9 +268,9 @@ func (r *subscriberRelay) state() RelayState {
 	}
 	r.queue.mu.Lock()
 	defer r.queue.mu.Unlock()
-	r.queue.readBackoff.addToState(&s)
-	r.queue.sendBackoff.addToState(&s)
-	r.dest.addToState(&s)
+	r.queue.readBackoff.fillRelayState(&s)
+	r.queue.sendBackoff.fillRelayState(&s)
+	r.dest.fillRelayState(&s)
 	return s
 }
 
@@ -287,15 +287,15 @@ type Traffic struct {
 	Resting bool
 }
 
-func (r *subscriberRelay) traffic(counted model.Backlog) Traffic {
+func (r *subscriberRelay) traffic(lastBacklog model.Backlog) Traffic {
 	t := Traffic{
 		Module: r.cfg.Module, Subscriber: r.name, Delivered: r.recorder.metrics.Total.Load(),
-		Open: counted.Open, Parked: counted.Parked, Oldest: counted.Oldest,
+		Open: lastBacklog.Open, Parked: lastBacklog.Parked, Oldest: lastBacklog.Oldest,
 	}
 	q := r.queue
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	t.Resting = q.sendBackoff.active() || q.readBackoff.active()
+	t.Resting = q.sendBackoff.isActive() || q.readBackoff.isActive()
 	if !q.behind && !r.cfg.Store.Shared { // the queue has all open deliveries, and is newer than the count
 		if t.Open = q.keys.size; t.Open == 0 {
 			t.Oldest = time.Time{}

@@ -44,8 +44,8 @@ type throttle struct {
 	nextAt time.Time
 }
 
-// rate returns the current number of requests a second.
-func (t *throttle) rate() float64 {
+// requestsPerSecond returns the current number of requests a second.
+func (t *throttle) requestsPerSecond() float64 {
 	if t.ramp == 0 {
 		return maxPacedRate
 	}
@@ -60,16 +60,16 @@ func (t *throttle) requestsNeeded(eventCount int) float64 {
 
 // maxEventsPerSend returns how many events may be sent together when the next request is due.
 func (t *throttle) maxEventsPerSend() int {
-	if t.rate() == maxPacedRate {
+	if t.requestsPerSecond() == maxPacedRate {
 		return math.MaxInt
 	}
-	return t.eventsPerRequest * int(1+t.rate()*minTimerWait.Seconds())
+	return t.eventsPerRequest * int(1+t.requestsPerSecond()*minTimerWait.Seconds())
 }
 
 // recordSend records that events are being sent now, and delays the next request to match the current rate.
 func (t *throttle) recordSend(now time.Time, events int) {
-	if t.rate() < maxPacedRate {
-		t.nextAt = now.Add(time.Duration(t.requestsNeeded(events) / t.rate() * float64(time.Second)))
+	if t.requestsPerSecond() < maxPacedRate {
+		t.nextAt = now.Add(time.Duration(t.requestsNeeded(events) / t.requestsPerSecond() * float64(time.Second)))
 	}
 }
 
@@ -84,7 +84,7 @@ func (t *throttle) adjustRate(began time.Time, acceptedEvents int, limit model.R
 	if t.accepted += t.requestsNeeded(acceptedEvents); limit.EventsPerRequest == 0 || t.accepted == 0 {
 		return false
 	}
-	refused, throughput := max(t.rate(), minPacedRate), t.accepted/time.Since(t.cutAt).Seconds()
+	refused, throughput := max(t.requestsPerSecond(), minPacedRate), t.accepted/time.Since(t.cutAt).Seconds()
 	ratio := min(max(math.Sqrt(throughput/refused), minCutRatio), maxCutRatio)
 	t.base, t.plateau = refused*ratio, refused*min(2*ratio, plateauRatio)
 	t.ramp = rampRequests + t.base*min(rampPauses*max(limit.Pause, minPause).Seconds(), maxRampTime.Seconds())
