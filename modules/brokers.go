@@ -17,9 +17,9 @@ import (
 	"holon/transport/events"
 )
 
-// OutletSubscribers returns one subscriber for each outlet, in the order of p.Outlets. An outlet sends events to a broker, and gets
-// them from the relay like any other subscriber. Topics that are not in a Module.Public list are omitted. The method reads only the
-// fields All and Outlets.
+// OutletSubscribers returns the subscribers that forward events to external brokers, one for each entry of p.Outlets and in the same
+// order. The relay delivers events to them like to any other subscriber. Topics that no module lists in Module.Public are omitted. The
+// method reads only p.All and p.Outlets.
 func (p Placement) OutletSubscribers() []contract.Subscriber {
 	var out []contract.Subscriber
 	for _, o := range p.Outlets {
@@ -39,8 +39,8 @@ func (p Placement) OutletSubscribers() []contract.Subscriber {
 // defaultOutletBacklog is how many unsent events a module keeps for a broker, if the outlet's configuration sets no MaxBacklog.
 const defaultOutletBacklog = 1_000_000
 
-// outletBacklogLimits returns how many unsent events a module may keep for each outlet (a destination at a broker). The keys are the
-// outlets' subscriber names.
+// outletBacklogLimits returns how many unsent events a module may keep for each destination at a broker. The map is keyed by the name
+// of the subscriber that forwards events to the destination.
 func (p Placement) outletBacklogLimits() map[string]int {
 	limits := make(map[string]int, len(p.Outlets))
 	for _, o := range p.Outlets {
@@ -62,8 +62,8 @@ func newOutletPublisher(owner scopeModule, n Node, p Placement, store *eventlog.
 	})
 }
 
-// outletRunners registers p, which sends a module's events to brokers, as a background worker of that module. The broker clients then
-// open when the module starts, and close after its relay has stopped. p may be nil.
+// outletRunners makes p, which sends a module's events to brokers, a background worker of that module. The broker clients then open
+// when the module starts, and close after the module's relay has stopped. p may be nil.
 func outletRunners(name scopeModuleName, p *outlets.Publisher) []moduleRunner {
 	if p == nil {
 		return nil
@@ -74,14 +74,15 @@ func outletRunners(name scopeModuleName, p *outlets.Publisher) []moduleRunner {
 // InletState is the status of an inlet on one node. An inlet receives messages from a broker or webhook, and publishes them as events
 // of a module.
 type InletState struct {
-	// Name is the inlet's name, and Module is the module that it feeds. Kind is the name of the broker's Kind, and From describes the
-	// source that the inlet reads.
+	// Name is the name of this source of messages in the configuration. Module is the module that publishes the messages as events.
+	// Kind is the type of broker, such as "kafka". From describes the queue or topic that is read.
 	Name, Module, Kind, From string
-	// State is connecting, receiving, standby, paused or failing. Since is when the inlet entered that state, and Reason is the cause.
+	// State is "connecting", "receiving", "standby", "paused" or "failing". Since is when that state began, and Reason is its cause.
 	State  string
 	Since  time.Time
 	Reason string
-	// These fields count the messages since the node started. Each message is counted in exactly one of them.
+	// These fields count the messages since the node started, each message exactly once. Stored messages became events, and Repeated
+	// messages were duplicates. Parked messages were kept as dead letters. Ignored messages were dropped on purpose.
 	Stored, Repeated, Parked, Ignored int64
 }
 
@@ -89,9 +90,9 @@ func newInletHub(p Placement, metrics prometheus.Registerer) (*inlets.Hub, error
 	return inlets.NewHub(p.Inlets, metrics)
 }
 
-// newModuleInlets creates a module's inlets, which receive messages from brokers and webhooks. They record the IDs of received
-// messages in a table, to detect duplicates. Only a module with Inbound topics gets that table, so that the databases of other modules
-// keep their format.
+// newModuleInlets creates the receivers for the messages that brokers and webhooks send to a module. The receivers record each
+// message's ID in a table, to detect duplicates. Only a module that accepts such messages (Module.Inbound) gets the table, so that
+// other modules' databases keep their format.
 func newModuleInlets(
 	m scopeModule, p Placement, n Node, hub *inlets.Hub, db *storage.DB, store *eventlog.Log, outbox *events.Outbox, log *slog.Logger,
 ) (*inlets.Run, error) {
@@ -106,7 +107,7 @@ func newModuleInlets(
 	return hub.NewRun(params)
 }
 
-// brokerInletNames returns the names of a module's inlets that read from a broker, as opposed to receiving webhooks.
+// brokerInletNames returns the configured names of the broker sources from which a module reads messages. It leaves out webhooks.
 func (p Placement) brokerInletNames(module string) (names []string) {
 	for _, in := range p.Inlets {
 		if in.Module == module && in.Source != nil {

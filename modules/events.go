@@ -19,10 +19,10 @@ import (
 )
 
 // provideEventServices provides the objects that all modules of a node share for sending and receiving events. It also validates the
-// outlets, which send events to brokers.
+// configuration for sending events to brokers.
 //
-// This file only constructs objects, and the [Host] starts them. Host.Start starts the watchers' receivers, Host.StartConsumers the
-// consumers, and Host.StartRelays the outboxes.
+// This file only constructs objects, and the [Host] starts them. Host.Start starts the receivers of broadcast events,
+// Host.StartConsumers starts the consumers, and Host.StartRelays starts the outboxes.
 func provideEventServices() fx.Option {
 	shared := fx.Provide(events.NewLocal, events.NewClock, newDirectPublisher, newWatchHub, func(r prometheus.Registerer) (*events.Metrics, error) {
 		m, err := events.NewMetrics(r)
@@ -82,13 +82,13 @@ func newConsumer(owner scopeModule, params eventParams, pm moduleMiddleware, sub
 	})
 }
 
-// watchDeclaration lists the topics that a module watches: every instance receives their events, at most once and without storage. A
-// module has one declaration for its implementation (Module.Offer), and one for its HTTP routes (Module.Surface).
+// watchDeclaration lists the topics that are broadcast to every instance of a module. Each instance receives an event at most once,
+// and the event is not stored for it. A module has one declaration for its implementation, and one for its HTTP routes.
 type watchDeclaration struct {
 	watching.Declaration
 
-	// title and field are used in errors. title describes the watching code, as in "module order". field is "Module.Watches" or
-	// "Module.SurfaceWatches".
+	// title and field are used in errors. title describes the code that receives the events, as in "module order". field is
+	// "Module.Watches" or "Module.SurfaceWatches".
 	title, field string
 }
 
@@ -104,15 +104,15 @@ func surfaceWatchDeclaration(m Module) watchDeclaration {
 	return w
 }
 
-// newReceiver constructs the receiver that passes the declared topics' events to the watchers. moduleRun.start starts it, and
-// moduleRun.stop stops it. For the watchers of HTTP routes, that happens when the gateway starts and stops.
+// newReceiver constructs the receiver that passes broadcast events to their handlers, the watchers. The receiver starts and stops with
+// its module. For the handlers of HTTP routes, it starts and stops with the gateway.
 func (w watchDeclaration) newReceiver(hub *watching.Hub, watchers []events.Watcher) (*watching.Receiver, error) {
 	return hub.NewReceiver(w.Name, w.title, w.field, watchers)
 }
 
-// newWatchHub creates the hub that broadcasts events to their watchers, the handlers that receive a topic on every instance. The hub
-// gets the declarations of all modules of the program, because it also sends events to other nodes. moduleRun.start opens the hub for
-// a module, and moduleRun.stop closes it.
+// newWatchHub creates the hub that broadcasts events to every instance of the modules that have requested them. The hub gets the
+// declarations of all modules of the program, because it also sends events to other nodes. A module receives from the hub only between
+// moduleRun.start and moduleRun.stop.
 func newWatchHub(p Placement, d *rpc.Dispatcher, o optionalNodeServices, log *slog.Logger, metrics prometheus.Registerer) (*watching.Hub, error) {
 	params := watching.Params{Dispatcher: d, Remote: o.Remote, Log: log, Metrics: metrics}
 	for _, m := range p.All {
@@ -129,8 +129,8 @@ func newWatchReceiver(owner scopeModule, hub *watching.Hub, watchers []events.Wa
 	return offerWatchDeclaration(Module(owner)).newReceiver(hub, watchers)
 }
 
-// provideSurfaceWatchers lets a module's HTTP routes receive the topics in Module.SurfaceWatches. It connects the event handlers
-// (watchers) that the Module.Surface constructor returns. If topics are listed and the constructor returns no watchers, the node fails
+// provideSurfaceWatchers lets a module's HTTP routes receive the broadcast events that Module.SurfaceWatches lists. The routes'
+// constructor must return the handlers for these events. If topics are listed and the constructor returns no handlers, the node fails
 // to start.
 func provideSurfaceWatchers(m Module) fx.Option {
 	w := surfaceWatchDeclaration(m)

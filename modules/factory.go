@@ -31,23 +31,24 @@ type nodeServices struct {
 	log         *slog.Logger
 }
 
-// moduleRunFactory calls a module's constructors and returns the result as a moduleRun. It does so when the node starts, and again
-// whenever a module restarts or moves to this node.
+// moduleRunFactory creates a fresh, unstarted instance of a module by calling the module's constructors. The factory is used when the
+// node starts, and whenever a module restarts or moves to this node.
 type moduleRunFactory struct {
 	*nodeServices
 	layout *wiringLayout
 	// values holds the dependencies that the node's initial modules get from the node.
 	values  wiring.Values
 	metrics *runmetrics.Node
-	// placedCacheSize is the size of the SQLite page cache for each module that the node starts with: an equal share of
-	// totalPageCache. unplacedCacheSize is the size for a module that is added later. Open databases keep their caches, so that module
-	// gets the share that it would have if the node ran all modules.
+	// placedCacheSize is the size of the SQLite page cache for each module that the node starts with. These modules share
+	// totalPageCache equally.
+	//
+	// unplacedCacheSize is the size for a module that is added later: totalPageCache divided among all modules of the program. The
+	// caches of open databases do not shrink to make room.
 	placedCacheSize, unplacedCacheSize int64
 }
 
-// constructInitialModules creates a moduleRun for every module that the node starts with, and returns them in start order. It calls the
-// constructors of the modules that have a separate fx.App. The other modules were constructed in the node's fx.App, and shared holds
-// their components.
+// constructInitialModules returns the modules that the node starts with, in start order. It calls the constructors of each module that
+// has a separate fx.App. The node's fx.App has already constructed the remaining modules, and shared holds their components.
 func (f *moduleRunFactory) constructInitialModules(shared moduleComponents) (all moduleRunList, err error) {
 	runs := make(map[string]*moduleRun)
 	for name, own := range shared.byModule() {
@@ -81,9 +82,10 @@ func (f *moduleRunFactory) constructInitialModules(shared moduleComponents) (all
 	return all, nil
 }
 
-// constructModule constructs a module that restarts or that moves to this node. If a constructor panics, constructModule returns an
-// error, because the node must keep serving its other modules. The caller must stop a result that is not nil, even after an error. If
-// hidden is true, the StatusTable does not show the new moduleRun until it has started.
+// constructModule constructs a module that restarts or moves to this node. A panic in a constructor becomes an error, because the node
+// must keep serving its other modules. The caller must stop a non-nil result, even after an error.
+//
+// If hidden is true, status reports do not show the new instance until it has started.
 func (f *moduleRunFactory) constructModule(p *modulePart, hidden bool) (run *moduleRun, err error) {
 	values := make(wiring.Values)
 	maps.Copy(values, f.layout.unplaced.values)
@@ -103,8 +105,8 @@ func (f *moduleRunFactory) constructModule(p *modulePart, hidden bool) (run *mod
 	return run, f.finishSetup(run)
 }
 
-// constructInOwnApp constructs a module in a separate fx.App. It replaces the prometheus.Registerer in values, so that the module's
-// metrics can be unregistered when the module stops.
+// constructInOwnApp constructs a module in a separate fx.App. The module gets its own prometheus.Registerer, so that its metrics can
+// be unregistered when it stops.
 func (f *moduleRunFactory) constructInOwnApp(p *modulePart, values wiring.Values, options ...fx.Option) (*moduleRun, error) {
 	run := &moduleRun{nodeServices: f.nodeServices, name: p.owner, part: p, hooks: new(wiring.Lifecycle), metrics: f.metrics.NewRun()}
 	wiring.Set[prometheus.Registerer](values, run.metrics)

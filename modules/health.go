@@ -12,10 +12,10 @@ import (
 // errDiskLow is the health error of a module whose disk is nearly full. The module then refuses ordinary application writes.
 var errDiskLow = errors.New("the disk is low: business writes are refused")
 
-// errStopped is the fault of a module that has stopped and has not started again.
+// errStopped is the health error of a module that has stopped and has not started again.
 var errStopped = errors.New("the module is stopped")
 
-// ErrStorageTimeout is the fault of a module whose database does not finish its health check in time.
+// ErrStorageTimeout is the health error of a module whose database does not finish its health check in time.
 var ErrStorageTimeout = errors.New("the storage does not respond in time")
 
 // healthChecker finds the modules of this node that cannot work.
@@ -24,8 +24,8 @@ type healthChecker struct {
 	runs *moduleRunTable
 }
 
-// check returns an error for each module that cannot work, including modules that are starting or stopping. [Host.Check] has the
-// details.
+// check returns an error for each module that cannot work, by name. A module that is starting or stopping has an error too. Low disk
+// space is not an error.
 func (h healthChecker) check(ctx context.Context) map[string]error {
 	faults := h.checkModules(ctx)
 	for _, s := range h.statuses.All() {
@@ -36,8 +36,8 @@ func (h healthChecker) check(ctx context.Context) map[string]error {
 	return faults
 }
 
-// faultsForStatusReport returns the modules' health errors for status reports, by module. Unlike check, it reports low disk space, and
-// does not report a module only because it is starting or stopping.
+// faultsForStatusReport returns the modules' health errors for status reports, by module. Low disk space counts as an error here.
+// Being in the middle of a start or a stop does not.
 func (h healthChecker) faultsForStatusReport(ctx context.Context) map[string]error {
 	faults := h.checkModules(ctx)
 	for _, d := range h.runs.eventAdmin().Disks() {

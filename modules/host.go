@@ -25,13 +25,14 @@ import (
 	"holon/transport/status"
 )
 
-// Host starts and stops the modules of one node. Only holon itself uses it; module authors do not need it.
-//
-// A starting node calls ClaimStores, OpenStores, ClaimHomes, Start, StartConsumers and StartRelays, in this order. A step that fails
-// undoes its partial work. A stopping node calls StopRelays, StopConsumers, Shutdown and CloseStores.
-//
-// StartModules and StopModules take the same steps for some modules while the others keep running. Prepare and StartModules add a
-// module to a running node. Hold and Remove take a module away.
+// Host starts and stops the modules of one node. Only holon itself uses it; module authors do not need it. Its methods are called in
+// these orders:
+//   - To start the node: ClaimStores, OpenStores, ClaimHomes, Start, StartConsumers, StartRelays. A step that fails undoes its partial
+//     work.
+//   - To stop the node: StopRelays, StopConsumers, Shutdown, CloseStores.
+//   - To restart some modules while the rest keep running: StopModules, StartModules.
+//   - To add a module to a running node: Prepare, StartModules.
+//   - To take a module away: Hold, Remove.
 //
 // The caller must not run two steps for the same module at once. It must not start or stop single modules while the whole node starts
 // or stops. Methods that only read may be called at any time.
@@ -43,11 +44,12 @@ type Host struct {
 	health  healthChecker
 	// mesh is nil on a node that does not connect to other nodes.
 	mesh *mesh.Node
-	// claimHome is the argument of ClaimHomes. It is kept for the modules that restart or are added later.
+	// claimHome gets the other nodes' agreement that only this node runs a module. The Host keeps the function from ClaimHomes, for
+	// modules that restart or are added later.
 	claimHome claimHomeFunc
 }
 
-// optionalMeshParams is the fx parameter for the node's connections to other nodes, which a single node lacks.
+// optionalMeshParams is an fx parameter struct with the node's connections to other nodes. Mesh is nil on a node that runs alone.
 type optionalMeshParams struct {
 	fx.In
 
@@ -84,11 +86,11 @@ func (h *Host) ClaimStores(ctx context.Context) error { return h.runs.placedRuns
 // OpenStores locks, opens and migrates the modules' databases.
 func (h *Host) OpenStores(ctx context.Context) error { return h.runs.placedRuns().openStores(ctx) }
 
-// ClaimHomes makes this node the home of each of its modules' databases. The home is the one node that may run a module whose data is
-// in a file.
+// ClaimHomes records in each module's database that only this node may run the module. A module on SQLite needs exactly one such node,
+// called its home.
 //
-// ClaimHomes calls claimHome for all databases concurrently, to get the agreement of the other nodes. If claimHome is nil, each
-// database records this node as its home without such agreement.
+// ClaimHomes calls claimHome for all databases concurrently, to get the agreement of the other nodes. If claimHome is nil, the other
+// nodes are not consulted.
 func (h *Host) ClaimHomes(ctx context.Context, claimHome func(context.Context, *storage.DB) error) error {
 	h.claimHome = claimHome
 	return h.runs.placedRuns().claimHomes(ctx, claimHome)
@@ -97,12 +99,12 @@ func (h *Host) ClaimHomes(ctx context.Context, claimHome func(context.Context, *
 // CloseStores waits for the writes in flight, and closes the databases.
 func (h *Host) CloseStores(ctx context.Context) error { return h.runs.placedRuns().closeStores(ctx) }
 
-// Start starts each module after the modules that it needs. It runs the module's OnStart hooks, starts its Runner, and then lets it
-// serve calls.
+// Start starts the modules, each after its dependencies. For each module it runs the OnStart hooks, starts the background worker, and
+// then begins to serve calls.
 func (h *Host) Start(ctx context.Context) error { return h.runs.placedRuns().startModules(ctx) }
 
-// Shutdown undoes Start, in reverse order. Each module may take its StopTimeout. The error names the modules that took longer or whose
-// hooks failed.
+// Shutdown stops the modules in reverse start order. Each module gets up to its StopTimeout. The error names the modules that took
+// longer, or whose hooks failed.
 func (h *Host) Shutdown(ctx context.Context) error {
 	all := h.runs.placedRuns()
 	for _, run := range all {
@@ -146,8 +148,8 @@ func (h *Host) StartRelays(ctx context.Context) error { return h.runs.placedRuns
 // StopRelays stops receiving from brokers and delivering events. It waits for the responses to the deliveries in flight.
 func (h *Host) StopRelays() { h.runs.placedRuns().stopRelays() }
 
-// PauseRelays stops delivering events and receiving from brokers until ResumeRelays is called. Deliveries in flight are completed.
-// Other nodes that share a module's database take over this node's events.
+// PauseRelays stops delivering events and receiving from brokers until ResumeRelays is called. Deliveries in flight are completed. If
+// other nodes use the same database, they deliver this node's waiting events.
 func (h *Host) PauseRelays() { h.runs.setDraining(true) }
 
 // ResumeRelays undoes PauseRelays. Deliveries continue immediately.
@@ -160,10 +162,10 @@ func (h *Host) Withdraw(module string) {
 	h.node.adapter.Withdraw(module)
 }
 
-// StopModules stops the named modules and closes their databases. Calls to these modules wait for a restart or go to another node.
-// Events for them wait too.
+// StopModules stops the named modules and closes their databases. Calls to these modules then wait for a restart, or go to another
+// node. Events for these modules wait too.
 //
-// If one of the names is not a module on this node, nothing is stopped. After any other error the modules are stopped nevertheless.
+// If a name is not a module on this node, StopModules fails and stops nothing. After any other error the modules are still stopped.
 func (h *Host) StopModules(ctx context.Context, names ...string) error {
 	runs, err := h.runs.lookup(placedOnly, names...)
 	if err != nil {
@@ -173,9 +175,10 @@ func (h *Host) StopModules(ctx context.Context, names ...string) error {
 	return runs.stopAndClose(ctx)
 }
 
-// StartModules starts modules that are stopped, or that [Host.Prepare] has constructed. For a stopped module it calls the constructors
-// again. If one module fails to start, all of the named modules are stopped. A module from Prepare counts as being on this node
-// afterwards, even if its start has failed.
+// StartModules starts modules that were stopped, or that [Host.Prepare] has newly constructed. A stopped module is constructed again
+// first. If one module fails to start, all of the named modules are stopped.
+//
+// A newly constructed module counts as being on this node afterwards, even if its start has failed.
 func (h *Host) StartModules(ctx context.Context, names ...string) error {
 	runs, err := h.runs.lookup(placedOrPrepared, names...)
 	if err != nil {
@@ -220,14 +223,14 @@ func (h *Host) CanRestart(module string) error {
 	return err
 }
 
-// reconstructIfStopped constructs a stopped module again, so that it can restart. If the module is not stopped, it returns old. Even with
-// an error, the result is the module's latest moduleRun.
+// reconstructIfStopped constructs a stopped module again, so that it can restart. If the module is not stopped, the result is old. The
+// result is always the module's latest instance, even together with an error.
 func (h *Host) reconstructIfStopped(ctx context.Context, old *moduleRun) (*moduleRun, error) {
 	stopped, forMove := h.runs.stopState(old.name)
 	if !stopped {
 		return old, nil
 	}
-	// Close the old database again. If it was busy when the module stopped, it is still locked.
+	// Close the database of the previous instance again. If the database was busy when the module stopped, it is still locked.
 	if err := errors.Join(h.CanRestart(old.name), moduleRunList{old}.stopAndClose(ctx)); err != nil {
 		return old, err
 	}
@@ -287,11 +290,12 @@ func (h *Host) RunSchedule(name string) bool {
 }
 
 // Check is the node's health check. It returns an error for each module that cannot work, by name, so the map is empty if all is well.
-// It probes all databases concurrently, and returns at the latest when ctx ends. Low disk space is not an error here, because the
+//
+// Check probes all databases concurrently, and returns at the latest when ctx ends. Low disk space is not an error here, because the
 // module can still serve some requests.
 func (h *Host) Check(ctx context.Context) map[string]error { return h.health.check(ctx) }
 
-// Inlets returns the state of each inlet on this node, sorted by name. An inlet feeds messages from a broker or webhook into a module.
+// Inlets returns the state of each broker or webhook from which this node receives messages, sorted by name.
 func (h *Host) Inlets() (states []InletState) {
 	for _, s := range h.runs.inlets.States() {
 		states = append(states, InletState(s))

@@ -27,17 +27,20 @@ type HTTP struct {
 	// status below 400 while the handler works. While the check fails, the node is not ready, and its instance of the module is chosen
 	// last. If Health is empty, the handler always counts as healthy.
 	Health string
-	// Access is web.SignedIn, the default, or web.Public. With SignedIn, X-Holon-Subject and other headers identify the user. A public
-	// handler gets no identity headers. ForwardToken keeps the client's Authorization header after the gateway has checked it. A
-	// public handler always gets that header.
+	// Access says who may send requests to the handler: web.SignedIn, the default, or web.Public. With SignedIn, X-Holon-Subject and
+	// other headers identify the user. A public handler gets no identity headers.
+	//
+	// ForwardToken passes the client's Authorization header on to the handler, after the gateway has checked it. A public handler
+	// always gets that header.
 	Access       web.Access
 	ForwardToken bool
 	// Timeout limits how long the handler may send nothing, before or during a response. Zero means the setting
 	// gateway.request_timeout. MaxBody limits the size of a request body in bytes. Zero means the setting gateway.max_upload.
 	Timeout time.Duration
 	MaxBody int64
-	// Streams allows bodies that are forwarded piece by piece and need not end, such as server-sent events. Upgrades lets clients
-	// switch to another protocol, such as WebSocket.
+	// Streams allows bodies that are forwarded piece by piece and may never end, such as server-sent events.
+	//
+	// Upgrades lets clients switch to another protocol, such as WebSocket.
 	Streams, Upgrades bool
 	// PassHeaders names headers that may reach the handler although a client could forge them, such as X-HTTP-Method-Override, X-User
 	// or X-Real-IP. If such a header is not listed, the gateway rejects the request or removes the header.
@@ -45,8 +48,9 @@ type HTTP struct {
 	// RawPaths lets paths with %2F, //, backslashes or twice-encoded slashes reach the handler as they were sent. By default, the
 	// gateway rejects or redirects them.
 	RawPaths bool
-	// KeepRedirects leaves the headers Location, Content-Location and Refresh as the handler wrote them. By default, the gateway adds
-	// a stripped Prefix again to the handler's own paths in these headers, but not to the paths of other modules and routes.
+	// KeepRedirects stops the gateway from rewriting the headers Location, Content-Location and Refresh. By default, if the gateway
+	// strips the Prefix /shop/, it turns a redirect to /cart into /shop/cart. Paths that belong to other modules and routes are never
+	// rewritten.
 	KeepRedirects bool
 	// Needs names the modules whose clients the Handler constructor takes.
 	Needs []string

@@ -13,38 +13,41 @@ import (
 	"holon/modules/internal/wiring"
 )
 
-// wiringLayout records in which fx dependency graph each module is constructed. Most modules get a separate fx.App at each start, so that
-// they can restart. The others share the node's graph, which is the fx.App of the node itself.
-//
-// The layout also determines the order in which the modules start. It does not change after the node has been wired.
+// wiringLayout records in which fx.App each module is constructed, and in which order the modules start. Most modules get a separate
+// fx.App at each start, so that they can restart. The remaining modules share the fx.App of the node itself. The layout does not
+// change once the node's fx.App is built.
 type wiringLayout struct {
 	placement Placement
-	// offers holds the implementation (Module.Offer) of each module that this node starts with. surfaces holds the HTTP routes
-	// (Module.Surface) of all modules, and is empty unless this node runs the gateway.
+	// offers holds the implementation (Module.Offer) of each module that this node starts with.
+	//
+	// surfaces holds the HTTP routes (Module.Surface) of all modules. It is empty unless this node runs the gateway.
 	offers, surfaces []*modulePart
 	// unplaced describes the modules that the node did not start with.
 	unplaced *unplacedModules
 	// sharedValues lists the dependencies that one module gets from another module's fx constructors.
 	sharedValues []sharedValue
-	// stopRequests receives the modules' calls of fx.Shutdowner.
+	// stopRequests receives a value whenever a module calls fx.Shutdowner to stop the node.
 	stopRequests chan StopRequest
-	// hooks holds the OnStart and OnStop hooks of the modules that share the node's fx.App, by module. It is empty if the program
-	// builds its own fx.App from Placement.Options, because that app runs the hooks itself.
+	// hooks holds the OnStart and OnStop hooks of the modules that share the node's fx.App, by module. The map is empty if the program
+	// builds its own fx.App, which then runs the hooks itself.
 	hooks map[string]*wiring.Lifecycle
-	// hostCreated is true once fx has constructed the Host. The Host then builds the separate fx.Apps of the modules.
+	// hostCreated is true once fx has constructed the Host, the object that starts and stops modules. The Host then builds the
+	// separate fx.Apps of the modules.
 	hostCreated bool
 }
 
 // modulePart holds the fx options for one half of a module: either its implementation (Module.Offer) or its HTTP routes (Module.Surface).
 type modulePart struct {
-	// module is the module's declaration. It is set only if the part is the module's implementation, and not its HTTP routes.
+	// module is the module's declaration. It is set if this struct holds a module's implementation, and empty if the struct holds HTTP
+	// routes.
 	module Module
-	// title describes the part in errors, as in "module order". owner names the module with which the part starts and stops. The owner
-	// of HTTP routes is always the gateway.
+	// title describes this code in errors, as in "module order".
+	//
+	// owner names the module with which this code starts and stops. For HTTP routes, the owner is always the gateway.
 	title, owner string
 	options      fx.Option
 	usage        wiring.Usage
-	// hasOwnApp is true if the part gets a new fx.App each time its module starts. Otherwise the part shares the node's fx.App, and
+	// hasOwnApp is true if this code gets a new fx.App each time its module starts. Otherwise the code shares the node's fx.App, and
 	// nodeAppReason says why.
 	hasOwnApp     bool
 	nodeAppReason string
@@ -57,20 +60,20 @@ type sharedValue struct {
 	provider, consumer *modulePart
 }
 
-// singleGraphReason explains why a module cannot restart or move if the program builds a single fx.App from Placement.Options. Every
-// module begins with this reason, and assignFxApps replaces it.
+// singleGraphReason is the default explanation of why a module cannot restart or move to another node. It applies if the program
+// builds a single fx.App for all modules. Otherwise assignFxApps replaces it.
 const singleGraphReason = "the program wires it with Placement.Options"
 
-// nodeOnlyKeys lists the types that a module can depend on only if it shares the node's fx.App. The values are the reasons, for use in
-// errors.
+// nodeOnlyKeys lists the types that only the node's own fx.App can supply. A module that needs such a type cannot get a separate
+// fx.App. The values explain that in errors.
 var nodeOnlyKeys = map[wiring.Key]string{
 	wiring.KeyOf[*Host]():                "it takes *modules.Host, which is made after the modules with an app of their own",
 	wiring.KeyOf[*prometheus.Registry](): "it takes *prometheus.Registry, where metrics outlive a run: take a prometheus.Registerer instead",
 }
 
-// assignFxApps decides which modules get a separate fx.App, so that they can restart. All modules do, except for the gateway and the
-// modules that share a value with the node or with another module. The argument lists the types that the node's own fx options need
-// and provide.
+// assignFxApps decides which modules get a separate fx.App, which lets them restart. The gateway stays in the node's fx.App. So does
+// each module that shares a value with the node or with another module. node lists the types that the node's own fx options need and
+// provide.
 func (l *wiringLayout) assignFxApps(node wiring.Usage) {
 	for _, p := range slices.Concat(l.offers, l.surfaces) {
 		p.inspectDependencies()
@@ -81,15 +84,15 @@ func (l *wiringLayout) assignFxApps(node wiring.Usage) {
 	}
 }
 
-// inspectDependencies records which types the part's constructors need and provide. It also marks the part for a separate fx.App,
-// unless the part belongs to the gateway.
+// inspectDependencies records which types the constructors in p need and provide. It also chooses a separate fx.App for p, unless p
+// belongs to the gateway.
 func (p *modulePart) inspectDependencies() {
 	p.usage = wiring.Inspect(p.options)
 	p.hasOwnApp, p.nodeAppReason = p.owner != gatewayModule, "it is part of the node itself"
 }
 
-// keepSharersInNodeApp finds the modules that share a value with the node or with another module, and keeps them in the node's fx.App. It
-// records the values that modules share in l.sharedValues.
+// keepSharersInNodeApp denies a separate fx.App to each module that shares a value with the node or with another module. It records
+// the values that modules share with each other in l.sharedValues.
 func (l *wiringLayout) keepSharersInNodeApp(node wiring.Usage) {
 	for _, k := range node.ExternalKeys() {
 		if k.Group == "" { // groups need no pinning, because the Host collects them from each app
@@ -114,16 +117,17 @@ func (l *wiringLayout) keepSharersInNodeApp(node wiring.Usage) {
 	}
 }
 
-// keepInNodeApp makes the part share the node's fx.App, so its module can neither restart nor move to another node. If it is called
-// several times, the first reason is kept.
+// keepInNodeApp records that p must be constructed in the node's own fx.App, and why. The module of p can then neither restart nor
+// move to another node. After several calls, the first reason is kept.
 func (p *modulePart) keepInNodeApp(reason string) {
 	if p.hasOwnApp {
 		p.hasOwnApp, p.nodeAppReason = false, reason
 	}
 }
 
-// partsProviding returns the parts of modules from which other modules get the type k. If several parts provide k, each is assumed to
-// provide it only for its own use. The result then holds only the gateway's parts.
+// partsProviding returns the module implementations and HTTP routes that supply the type k to other modules. If several of them
+// provide k, each is assumed to provide k only for its own use. The result is then limited to the gateway and the routes that it
+// serves.
 func (l *wiringLayout) partsProviding(k wiring.Key) []*modulePart {
 	found := l.partsExporting(k)
 	if k.Group == "" && len(found) > 1 {
@@ -132,18 +136,19 @@ func (l *wiringLayout) partsProviding(k wiring.Key) []*modulePart {
 	return found
 }
 
-// partsExporting returns the parts of modules that provide the type k without fx.Private, so that other modules can depend on it.
+// partsExporting returns the module implementations and HTTP routes that provide the type k without fx.Private. Other modules can
+// depend on such a type.
 func (l *wiringLayout) partsExporting(k wiring.Key) []*modulePart {
 	return slices.DeleteFunc(slices.Concat(l.offers, l.surfaces), func(p *modulePart) bool { return !slices.Contains(p.usage.Public, k) })
 }
 
-// nodeGraphParts returns the parts of modules that share the node's fx.App, and have no separate one.
+// nodeGraphParts returns the module implementations and HTTP routes that are constructed in the node's own fx.App.
 func (l *wiringLayout) nodeGraphParts() []*modulePart {
 	return slices.DeleteFunc(slices.Concat(l.offers, l.surfaces), func(p *modulePart) bool { return p.hasOwnApp })
 }
 
-// nodeGraphOptions returns the fx options of all modules that share the node's fx.App. The result also provides a wiring.Values, which
-// collects the node's values for the modules that have a separate fx.App.
+// nodeGraphOptions returns the fx options of all modules that share the node's fx.App. The options also provide a wiring.Values. It
+// collects the dependencies that the node passes to modules with a separate fx.App.
 func (l *wiringLayout) nodeGraphOptions() fx.Option {
 	var options []fx.Option
 	var wanted []wiring.Key
@@ -176,9 +181,10 @@ func (l *wiringLayout) buildFxApp(p *modulePart, values wiring.Values, log *slog
 	return nil
 }
 
-// withLifecycle returns the fx options of p, with an fx.Lifecycle and an fx.Shutdowner that belong to p's module. Hooks and shutdown
-// requests thus work the same whether or not the module shares the node's fx.App. The two values are replaced in an enclosing
-// fx.Module, so that the module can still decorate them itself.
+// withLifecycle returns the fx options of p, and gives them their module's own fx.Lifecycle and fx.Shutdowner. Hooks and shutdown
+// requests thus work the same whether or not the module shares the node's fx.App.
+//
+// The two values are replaced in an enclosing fx.Module, so that the module can still decorate them itself.
 func (l *wiringLayout) withLifecycle(p *modulePart, hooks *wiring.Lifecycle) fx.Option {
 	if hooks == nil {
 		return p.options
@@ -210,8 +216,8 @@ func (l *wiringLayout) dependencies(module string) (names []string) {
 	return append(names, l.modulesProvidingValuesTo(module)...)
 }
 
-// modulesProvidingValuesTo returns the modules whose fx constructors provide a dependency of the given module. A provider starts first
-// even if it calls the given module, because a caller can cope with a module that has not started yet.
+// modulesProvidingValuesTo returns the modules whose fx constructors provide a dependency of the given module. Such a provider always
+// starts first, even if it also calls the given module. That is safe because a caller can cope with a module that has not started yet.
 func (l *wiringLayout) modulesProvidingValuesTo(module string) (names []string) {
 	for _, s := range l.sharedValues {
 		if s.consumer.owner == module {

@@ -22,15 +22,15 @@ type Middleware struct {
 	Calls []endpoint.Middleware
 	// Events is the middleware around every event handler. It runs outside the handler's transaction.
 	Events []message.HandlerMiddleware
-	// Routes is the HTTP middleware around the modules' typed routes, and around the handlers of [FromHTTP] modules. It runs after
+	// Routes is the HTTP middleware around every HTTP handler of a module, including the handlers given to [FromHTTP]. It runs after
 	// authentication.
 	Routes []func(http.Handler) http.Handler
 }
 
-// Wrap returns copies of the modules that are wrapped in the middleware. cmd.Program does this for all of its modules. Call Wrap
-// yourself in tests, or to wrap only some modules.
+// Wrap returns copies of the modules with the middleware added. cmd.Program does this for all of its modules. Call Wrap yourself in
+// tests, or to wrap only some modules.
 //
-// Wrap leaves the gateway and the registry unchanged, because health checks, leases and routing must keep working while a limiter
+// Wrap skips the built-in modules gateway and registry. Health checks, leases and routing must keep working even while a rate limiter
 // rejects requests.
 func (w Middleware) Wrap(all ...Module) []Module {
 	out := slices.Clone(all)
@@ -68,8 +68,8 @@ func provideMiddleware[M any](option string, constructor any) fx.Option {
 	const tag = `name:"middleware"`
 	return fx.Options(
 		fx.Provide(fx.Annotate(constructor, fx.ResultTags(tag)), fx.Private),
-		// Depend on the list here, so that an error in its constructor is reported. Its real user takes it as optional, and fx
-		// silently omits an optional value whose constructor has a missing dependency.
+		// Require the middleware list here, so that fx reports a missing dependency of its constructor. Everywhere else the list is
+		// optional, and fx would silently omit it.
 		fx.Invoke(fx.Annotate(func([]M) {}, fx.ParamTags(tag))),
 	)
 }

@@ -35,39 +35,41 @@ type Module struct {
 	// Needs names the modules that this module calls. The constructors in Offer can take the clients of those modules. A needed module
 	// on the same node starts before this module, and stops after it.
 	Needs []string
-	// Uses names the modules that this module calls only if the program has them. Constructors take their clients as optional
-	// dependencies. A module that is listed in both Needs and Uses is required only if the program has it.
+	// Uses names optional dependencies: modules that this module calls if the program includes them. Constructors take their clients
+	// as optional fx parameters. A module may be listed in both Needs and Uses. It is then required if the program includes it, and
+	// otherwise ignored.
 	Uses []string
-	// Grants and Allows list the additional callers of the module's methods. A program sets them with [Module.Grant] and
-	// [Module.Allow].
+	// Grants and Allows list modules that may call this module's methods although the contract does not name them. A program fills the
+	// lists with [Module.Grant] and [Module.Allow].
 	Grants, Allows []Grant
-	// Subscribers declares the module's consumers of events, for its own topics or those of other modules. One instance of the module
-	// handles each event. The option [Subscriptions] in the Offer supplies the handlers.
+	// Subscribers declares the module's consumers of events, for its own topics or the topics of other modules. One instance of the
+	// module handles each event. Supply the handlers with the option [Subscriptions].
 	Subscribers []contract.Subscriber
-	// Watches lists the topics whose events every instance of the module receives, at most once and without storage. The option
-	// [Watches] in Offer supplies the handlers.
+	// Watches lists the topics that are broadcast to every instance of the module. Each instance receives an event at most once, and
+	// the event is not stored for it. Supply the handlers with the option [Watches].
 	//
-	// SurfaceWatches lists the topics that the module's HTTP routes receive in the same way, on every gateway. The constructor in
-	// Surface must then return (web.Surface, []events.Watcher).
+	// SurfaceWatches lists the topics that are broadcast in the same way to the module's HTTP routes, on every gateway. The
+	// constructor in Surface must then return (web.Surface, []events.Watcher).
 	Watches, SurfaceWatches []contract.AnyTopic
 	// Public lists the topics of the Contract that may be sent to brokers and webhooks. No other topic leaves the program. Inbound
 	// lists the topics of the Contract on which messages from brokers and webhooks may be published. A topic cannot be in both lists.
 	Public, Inbound []contract.AnyTopic
-	// Settings returns a pointer to a struct that holds the defaults of the module's section of the configuration. The module's
-	// constructors can take that pointer type, and get the struct with the configured values. Package holon/configs describes the
-	// struct's tags. Settings is nil for a module without settings.
+	// Settings returns a pointer to a struct with the module's default settings. The module's constructors can take that pointer type,
+	// and get the struct with the configured values. Package holon/configs describes the struct's tags. Settings is nil for a module
+	// without settings.
 	Settings func() any
-	// Client is a constructor that takes an rpc.Link and returns the contract's service interface, such as the generated NewClient. A
-	// caller's constructors can take any interface of the contract's package that the result implements. Client is nil for a module
-	// that is never called.
+	// Client constructs the client through which other code calls this module. It is a function that takes an rpc.Link and returns the
+	// contract's service interface, such as the generated NewClient. A caller's constructors can take any interface of the contract's
+	// package that the client implements. Client is nil for a module that is never called.
 	Client any
-	// BaseClient is a fallback for Client: a constructor that supplies the contract's interfaces which the result of Client does not
-	// implement. Set both fields if programs may replace the module's Client. A replacement then keeps working when the contract gains
-	// an interface.
+	// BaseClient constructs a fallback client, which supplies any interface of the contract that the result of Client lacks. Set both
+	// fields if programs may replace the module's Client. A replacement then keeps working when the contract gains an interface.
 	BaseClient any
-	// Surface is a constructor that returns a web.Surface with the module's HTTP routes. It can take the module's own client, the
-	// clients of its Needs and Uses, and the module's settings as they are configured on the gateway's node. Calls through these
-	// clients have the gateway as their caller. Surface is nil for a module without typed routes.
+	// Surface constructs the module's HTTP routes. It is a function that returns a web.Surface, or nil if the module has no typed
+	// routes.
+	//
+	// The function can take the module's own client, and the clients of the modules in Needs and Uses. The called modules see the
+	// gateway as the caller. The function can also take the module's settings, as configured on the gateway's node.
 	Surface any
 	// programMiddleware is the middleware that the program has put around the module with [Middleware.Wrap].
 	programMiddleware Middleware
@@ -82,8 +84,8 @@ type Module struct {
 	StopTimeout time.Duration
 }
 
-// Grant adds callers to a method, beyond those that its contract lists. To names the calling modules. [Module.Grant] and
-// [Module.Allow] create these values.
+// Grant permits more modules to call a method than the method's contract lists. The field To names these modules. [Module.Grant] and
+// [Module.Allow] create Grant values.
 type Grant struct {
 	Method contract.Described
 	To     []string
@@ -119,17 +121,18 @@ type Node struct {
 	Boot string
 	// DataDir is the folder that holds the modules' databases. Dir is this node's own folder below DataDir.
 	DataDir, Dir string
-	// NewStores turns off a safety check for the named modules. Normally a module does not start if its database is missing from the
-	// data directory, or is not the expected database. These modules start with whatever data is there.
+	// NewStores names the modules that may start with a new or unexpected database. Normally a module refuses to start if its database
+	// is missing from the data directory, or has been replaced by another.
 	NewStores []string
 	// Server returns the PostgreSQL server that holds a module's data, or nil if the module uses SQLite. The function itself may be
 	// nil.
 	Server func(module string) *storage.Server
 	// Ports are the addresses on which this process listens.
 	Ports *Ports
-	// HTTPAddr is the value of the setting http.addr. It is also set on a node that runs no gateway, and so does not listen there.
+	// HTTPAddr is the address on which a gateway listens, from the setting http.addr. The field is set even on a node that runs no
+	// gateway.
 	HTTPAddr string
-	// Roots are the certificate authorities to trust for outside services. If Roots is nil, those of the system are trusted.
+	// Roots are the certificate authorities to trust for outside services. If Roots is nil, the system's authorities are trusted.
 	Roots *x509.CertPool
 }
 
@@ -143,7 +146,7 @@ func Names(all []Module) []string {
 	return names
 }
 
-// Contracts returns the contracts of the modules, in the same order. The field Module is set in each of them.
+// Contracts returns the contracts of the modules, in the same order. It fills in each contract's Module field.
 func Contracts(all []Module) []contract.Contract {
 	out := make([]contract.Contract, len(all))
 	for i, m := range all {
@@ -153,8 +156,8 @@ func Contracts(all []Module) []contract.Contract {
 	return out
 }
 
-// DropMissingOptionalNeeds returns a copy of the modules in which Needs no longer names optional modules that are missing from all. A
-// needed module is optional if it is also listed in Uses.
+// DropMissingOptionalNeeds returns a copy of the modules without their dependencies on absent optional modules. It removes a name from
+// a module's Needs if the name is also in Uses, and no module in all has that name.
 func DropMissingOptionalNeeds(all []Module) []Module {
 	out, names := slices.Clone(all), Names(all)
 	for i, m := range out {
@@ -177,7 +180,7 @@ func (m Module) clientConstructors() clients.Constructors {
 	return clients.Constructors{Client: m.Client, Base: m.BaseClient}
 }
 
-// clientProvides reports whether fx can pass the module's client for a constructor parameter of the type k.
+// clientProvides reports whether the module's client can be passed to a constructor that needs the type k.
 func (m Module) clientProvides(k wiring.Key) bool {
 	return k.Name == "" && k.Type != nil && m.clientConstructors().CanProvide(k.Type)
 }

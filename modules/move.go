@@ -14,8 +14,8 @@ import (
 // Placed returns the sorted names of the modules that are on this node now, whether running or stopped.
 func (h *Host) Placed() []string { return h.runs.placedRuns().moduleNames() }
 
-// Store returns the database of a module that is on this node or that [Host.Prepare] has constructed. It returns nil if there is no
-// such database. A module gets a new *storage.DB at each restart.
+// Store returns the database of a module on this node, or nil if there is none. It also finds a module that [Host.Prepare] has
+// constructed and that has not started yet. A module gets a new *storage.DB at each restart.
 func (h *Host) Store(module string) *storage.DB {
 	if runs, err := h.runs.lookup(placedOrPrepared, module); err == nil && len(runs[0].Stores) > 0 {
 		return runs[0].Stores[0]
@@ -35,8 +35,8 @@ func (h *Host) CanMove(module string) error {
 	return nil
 }
 
-// Prepare is the first step of adding a module to a running node. It calls the module's constructors, and makes the other nodes
-// reconnect so that they receive the new list of methods.
+// Prepare is the first step of adding a module to a running node. It calls the module's constructors. It also makes the other nodes
+// reconnect, so that they receive this node's new list of methods.
 //
 // Prepare opens no database, and the module appears in no status report until StartModules starts it. Remove undoes Prepare. A second
 // Prepare of the same module does nothing.
@@ -68,9 +68,9 @@ func (h *Host) Prepare(ctx context.Context, module string) error {
 	return nil
 }
 
-// Hold stops a module that is about to move to another node, and keeps the pause for its callers short. First it stops the module's
-// schedules, inlets and events, while calls are still served. Then it blocks new calls, as in a restart, and gives running calls 1.5 s
-// to finish. Hold returns the time at which it began to block calls.
+// Hold stops a module that is about to move to another node, and keeps the pause for its callers short. First, Hold stops the module's
+// schedules, its events and its reading from brokers, while calls are still served. Then Hold blocks new calls, as in a restart, and
+// gives running calls 1.5 s to finish. It returns the time at which it began to block calls.
 //
 // After an error the module is resumed or started again. The error's reason is "module_busy" if the running calls did not finish.
 //
@@ -102,8 +102,10 @@ func (h *Host) Hold(ctx context.Context, module string) (blockedAt time.Time, er
 	return blockedAt, nil
 }
 
-// Remove takes a module off this node, and leaves its data in place. The module must be stopped, or constructed by Prepare and not yet
-// started. Remove does nothing if the module is running or unknown, or if it shares the node's fx.App.
+// Remove takes a module off this node, and leaves the module's data in place. The module must be stopped, or constructed by Prepare
+// and not yet started.
+//
+// Remove ignores a module that is running or unknown. It also ignores a module that cannot move because it shares the node's fx.App.
 func (h *Host) Remove(module string) {
 	runs, err := h.runs.lookup(placedOrPrepared, module)
 	if err != nil || runs[0].running || !runs[0].part.hasOwnApp {

@@ -70,16 +70,19 @@ func Subscriptions(constructor any) fx.Option {
 	)
 }
 
-// Watches, as an option in Module.Offer, lets every running instance of the module receive the topics in Module.Watches. A module can
-// use this to push events to its connected clients, for example. The constructor returns []events.Watcher, made with [events.Watch].
-// The module does not need [Storage].
+// Watches is an option for a module's implementation (Module.Offer). It supplies the handlers for the topics in Module.Watches, which
+// are broadcast to every running instance of the module. A module can use this to push events to its connected clients, for example.
+//
+// The constructor returns []events.Watcher, made with [events.Watch]. The module does not need [Storage].
 func Watches(constructor any) fx.Option {
 	return fx.Options(fx.Provide(constructor, fx.Private), provideToGroup("receivers", newWatchReceiver))
 }
 
-// ProvideState, as an option in Module.Offer, lets the module's subscribers repair their data after a restore from a backup. A restore
-// of the publisher or of a subscriber can leave the subscriber's data out of step with the publisher's. The subscriber then receives
-// the current state of the affected entities, identified by their event keys.
+// ProvideState is an option for a module's implementation (Module.Offer). It lets the subscribers of the module's events repair their
+// data after a restore from a backup.
+//
+// After either side is restored, the subscriber's data may no longer match the publisher's. The subscriber then receives the current
+// state of each affected entity, such as an order, identified by its event key.
 //
 // The constructor returns the events.StateProvider that reads this state. The module also needs [Storage].
 func ProvideState(constructor any) fx.Option {
@@ -100,10 +103,13 @@ func Run(constructor any) fx.Option {
 	)
 }
 
-// Runner is a module's background worker; see [Run]. It starts after the module's OnStart hooks, and stops before its OnStop hooks.
+// Runner is a module's background worker, which the option [Run] adds. The worker starts after the module's OnStart hooks, and stops
+// before the OnStop hooks.
 //
-// Start must return within a second, and must clean up if it fails. Its context ends when the start is over, so the background work
-// needs a context of its own. Stop must return when the work has ended, within the module's StopTimeout.
+// Start must return within a second, and must clean up if it fails. The context of Start ends when the startup is over, so the
+// background work needs a context of its own.
+//
+// Stop must return when the work has ended, within the module's StopTimeout.
 type Runner interface {
 	Start(ctx context.Context) error
 	Stop()
@@ -116,7 +122,8 @@ func Schedules(constructor any) fx.Option {
 	return fx.Options(
 		fx.Provide(constructor, fx.Private),
 		fx.Provide(func(db *storage.DB, list []schedule.Schedule, c *events.Clock, log *slog.Logger) (*schedule.Scheduler, error) {
-			// If the clock has jumped ahead, ignore the jump until the new time is trusted, so that no schedule runs early.
+			// Ignore a sudden forward jump of the system clock until the new time is trusted. Otherwise a scheduled job could run
+			// early.
 			return schedule.New(db, list, log, func() time.Time { return time.Now().Add(-max(c.Jump().By, 0)) })
 		}, fx.Private),
 		provideToGroup("runners", func(name scopeModuleName, scheduler *schedule.Scheduler) moduleRunner {
@@ -145,14 +152,14 @@ func provideSurface(constructor any) fx.Option {
 	)
 }
 
-// provideToGroup adds the result of a constructor to an fx value group. The group must match a tag in moduleComponents or [Surfaces]: fx
-// reports no error for a misspelled group, which just stays empty.
+// provideToGroup adds the result of a constructor to an fx value group. The group's name must match a struct tag in moduleComponents
+// or [Surfaces]. fx reports no error for a misspelled group, which just stays empty.
 func provideToGroup(group string, constructor any) fx.Option {
 	return fx.Provide(fx.Annotate(constructor, fx.ResultTags(`group:"`+group+`"`)))
 }
 
-// moduleComponents holds the objects of a module that the kernel starts and stops. Options such as [Storage] and [Run] add the objects to
-// these fx value groups, and the moduleRunFactory collects them.
+// moduleComponents holds the objects of a module that holon starts and stops, such as its database and its workers. Each field is an
+// fx value group, which options such as [Storage] and [Run] fill.
 type moduleComponents struct {
 	fx.In
 
@@ -181,8 +188,8 @@ func (c moduleComponents) byModule() map[string]*moduleComponents {
 	return all
 }
 
-// splitByModule distributes the members of an fx value group over their modules. moduleOf returns a member's module, and field selects
-// the list in byModule[module] to which the member is appended.
+// splitByModule sorts the items in group into one list per module. moduleOf returns the name of an item's module. field selects the
+// list in byModule[name] to which the item is appended.
 func splitByModule[T any](byModule map[string]*moduleComponents, group []T, moduleOf func(T) string, field func(*moduleComponents) *[]T) {
 	for _, member := range group {
 		module := moduleOf(member)
@@ -206,7 +213,7 @@ type moduleHandler struct {
 	handler http.Handler
 }
 
-// moduleRunner is a Runner together with the name of its module.
+// moduleRunner is a background worker together with the name of its module.
 type moduleRunner struct {
 	module string
 	Runner

@@ -26,33 +26,34 @@ import (
 // gatewayModule is the name of the gateway module. A node that runs the gateway serves the HTTP routes of all modules.
 const gatewayModule = string(contract.Gateway)
 
-// Placement describes which modules run on a node, and with which configuration. Only holon itself uses it; module authors do not need
-// it.
+// Placement describes which modules run on a node, and with which configuration. Only holon itself uses this type; module authors do
+// not need it.
 type Placement struct {
 	// All lists the modules of the program. Placed names the modules that this node starts with.
 	All    []Module
 	Placed []string
 	// Settings holds the configured settings of the modules, by module name. Each value is the pointer that Module.Settings returned.
 	Settings map[string]any
-	// Strict makes calls inside the process behave like calls over the network. It also runs write functions twice, as can happen on
-	// PostgreSQL.
+	// Strict turns on checks that reveal mistakes early. Calls inside the process then behave like calls over the network. Functions
+	// that write to the database run twice, as can happen when PostgreSQL retries a transaction.
 	Strict bool
 	// Delivery configures the delivery of events.
 	Delivery events.Settings
-	// Outlets send events to brokers, and Inlets turn messages from brokers into events. Each outlet or inlet runs on the nodes of the
-	// modules that own its topics.
+	// Outlets configure which events are sent to external brokers. Inlets configure which messages from brokers become events. Each
+	// entry runs on the nodes of the modules that own its topics.
 	Outlets []broker.Outlet
 	Inlets  []broker.Inlet
 }
 
-// Wire builds the fx dependency graph of a node. It calls constructors, but runs no hooks. Its errors name the module and the remedy.
+// Wire builds the fx dependency graph of a node. It calls constructors, but runs no hooks. Its errors name the module at fault and the
+// remedy.
 //
-// The node argument holds the node's own fx options. They must provide a Node and a prometheus.Registerer. They normally depend on the
-// *Host, which builds a separate fx.App each time a module starts. Without the Host, fx calls only the constructors that a module's
-// fx.Invoke options need.
+// The node argument holds the node's own fx options, which must provide a Node and a prometheus.Registerer. The options normally also
+// depend on the *Host, which builds a separate fx.App each time a module starts. Without the Host, fx calls only the constructors that
+// a module's fx.Invoke options need.
 //
-// If a constructor registers a metric again with promauto, Wire starts over, once. The second attempt needs a new Registerer, so
-// provide it with fx.Provide and not with fx.Supply.
+// If a constructor uses promauto to register a metric that already exists, Wire starts over, once. The second attempt needs a new
+// Registerer, so provide the Registerer with fx.Provide and not with fx.Supply.
 func (p Placement) Wire(log *slog.Logger, node ...fx.Option) error {
 	return defaultmetrics.Construct(func() error { return p.wire(log, node) })
 }
@@ -80,9 +81,12 @@ func (p Placement) wire(log *slog.Logger, node []fx.Option) error {
 	return nil
 }
 
-// Options returns all fx options of the node's modules, for a program that builds its own fx.App. They include the implementation of
-// every module in Placed, and the HTTP routes of all modules if Placed has the gateway. The program must provide a Node, a
-// *slog.Logger and a prometheus.Registerer. All modules share that app and its hooks, so none of them can be restarted.
+// Options returns the fx options of the node's modules, for a program that builds its own fx.App. The result includes the
+// implementation of each module that p.Placed names. If the gateway is among them, the result also includes the HTTP routes of all
+// modules.
+//
+// The program must provide a Node, a *slog.Logger and a prometheus.Registerer. All modules share the program's fx.App and its hooks,
+// so no module can be restarted.
 func (p Placement) Options() (fx.Option, error) {
 	l, err := p.newLayout()
 	if err != nil {
@@ -91,12 +95,13 @@ func (p Placement) Options() (fx.Option, error) {
 	return fx.Options(p.kernelOptions(l), l.nodeGraphOptions()), nil
 }
 
-// kernelOptions provides the objects that all modules of a node share.
+// kernelOptions returns the fx options that provide the objects which all modules of a node share.
 func (p Placement) kernelOptions(l *wiringLayout) fx.Option {
 	return fx.Options(fx.Provide(p.newDispatcher, newAdapter, NewStatusTable, newInletHub, newHost), provideEventServices(), fx.Supply(p, l))
 }
 
-// optionalNodeServices are dependencies that a node may lack: Remote on a node without a cluster, and Tracer on a node without tracing.
+// optionalNodeServices holds the dependencies that a node may lack. A node outside a cluster has no Remote, and a node without tracing
+// has no Tracer.
 type optionalNodeServices struct {
 	fx.In
 
@@ -109,7 +114,8 @@ func (p Placement) newDispatcher(log *slog.Logger, metrics prometheus.Registerer
 	return rpc.New(rpc.Params{Strict: p.Strict, Log: log, Metrics: metrics, Remote: o.Remote, Tracer: tracerOrNil(o.Tracer), Grants: grants, Allows: allows})
 }
 
-// callersAddedByProgram returns the callers that Module.Grant and Module.Allow have added, by method name.
+// callersAddedByProgram returns the modules that may call a method although its contract does not list them, by method name. grants
+// come from Module.Grant, and allows from Module.Allow.
 func callersAddedByProgram(all []Module) (grants, allows map[string][]contract.Caller) {
 	grants, allows = make(map[string][]contract.Caller), make(map[string][]contract.Caller)
 	add := func(callers map[string][]contract.Caller, list []Grant) {
@@ -139,8 +145,8 @@ func tracerOrNil(p trace.TracerProvider) trace.TracerProvider {
 	return p
 }
 
-// newLayout validates the modules' declarations, and collects the fx options of the modules that this node starts with. All modules
-// share the node's fx.App until layout.assignFxApps is called.
+// newLayout validates the modules' declarations, and collects the fx options of the modules that this node starts with. In the result,
+// all modules still share one fx.App. assignFxApps separates them later.
 func (p Placement) newLayout() (*wiringLayout, error) {
 	if err := cmp.Or(validateModules(p.All), p.validateInlets()); err != nil {
 		return nil, err
@@ -225,8 +231,8 @@ func (p Placement) offerDependencies(m Module) []string {
 	return names
 }
 
-// surfaceDependencies returns the modules that the HTTP routes of m can call. The result includes m itself. A module from m.Needs or
-// m.Uses is included only if the m.Surface constructor takes its client.
+// surfaceDependencies returns the modules that the HTTP routes of m can call, including m itself. Another module is included only if m
+// lists it in Needs or Uses, and the routes' constructor takes its client.
 func (p Placement) surfaceDependencies(m Module) (needed []Module) {
 	if m.Client != nil {
 		needed = []Module{m}
@@ -240,8 +246,9 @@ func (p Placement) surfaceDependencies(m Module) (needed []Module) {
 	return needed
 }
 
-// subscribers returns all subscribers of the program, sorted by name: those of the modules, and those that send events to brokers. It
-// includes modules that are not on this node, because an outbox also stores events for subscribers on other nodes.
+// subscribers returns all event subscribers of the program, sorted by name. These are the modules' subscribers, and the subscribers
+// that forward events to brokers. The result covers modules on other nodes too, because an outbox also stores events for their
+// subscribers.
 func (p Placement) subscribers() []contract.Subscriber {
 	out := p.OutletSubscribers()
 	for _, m := range p.All {
@@ -251,11 +258,11 @@ func (p Placement) subscribers() []contract.Subscriber {
 	return out
 }
 
-// Part returns an fx.Module in which the given options can use the clients of the modules in needs. Calls through those clients are
-// made as caller. Each client is provided as every interface of its contract. name is the name of the fx.Module, and the text before
-// its first dot names the holon module that it belongs to.
+// Part returns an fx.Module in which the given options can call the modules listed in needs. Module authors do not need Part. holon
+// uses it to wire the modules and the commands of an operator.
 //
-// Module authors do not need Part. The kernel uses it for the modules, and a node uses it for the commands of an operator.
+// Each needed module's client is provided as every interface of that module's contract. The called modules see caller as the source of
+// the calls. name is the name of the fx.Module. The text before its first dot names the holon module that owns the options.
 func Part(all []Module, name string, caller contract.Caller, needs []string, options ...fx.Option) (fx.Option, error) {
 	module, _, _ := strings.Cut(name, ".")
 	var needed []Module
@@ -272,8 +279,8 @@ func Part(all []Module, name string, caller contract.Caller, needs []string, opt
 	return newScope(name, caller, needed, options...), nil
 }
 
-// newScope returns an fx.Module in which the given options can use the clients of the needed modules, as [Part] describes. All needed
-// modules must have a Client.
+// newScope returns an fx.Module in which the given options can use the clients of the needed modules. The called modules see caller as
+// the source of the calls. All needed modules must have a Client.
 func newScope(name string, caller contract.Caller, needed []Module, options ...fx.Option) fx.Option {
 	module, _, _ := strings.Cut(name, ".")
 	scope := []fx.Option{
@@ -292,15 +299,15 @@ func newScope(name string, caller contract.Caller, needed []Module, options ...f
 	return fx.Module(name, append(scope, provideContractInterfaces(needed, scope))...)
 }
 
-// scopeModuleName is the type through which a constructor gets the name of its own module from fx.
+// scopeModuleName is the name of a module. A constructor takes a parameter of this type to learn which module it belongs to.
 type scopeModuleName string
 
-// scopeModule is the type through which a constructor gets the declaration of its own module from fx. The injection fails in an fx
-// scope that belongs to no module.
+// scopeModule is the declaration of a module. A constructor takes a parameter of this type to learn which module it belongs to. fx
+// reports an error if the constructor belongs to no module.
 type scopeModule Module
 
-// provideContractInterfaces lets constructors depend on any interface of a needed module's contract. It provides the module's client
-// as each such interface that the options in scope need and do not provide themselves.
+// provideContractInterfaces lets constructors take a needed module's client as any interface of that module's contract. It provides
+// only the interfaces that the options in scope need and do not provide themselves.
 func provideContractInterfaces(needed []Module, scope []fx.Option) fx.Option {
 	var options []fx.Option
 	for _, k := range wiring.Inspect(scope...).ExternalKeys() {

@@ -13,9 +13,10 @@ import (
 	"time"
 )
 
-// Ports records the addresses on which the process listens. Code that connects to an address from an outside source checks it against
-// Ports first, so that no client can reach the admin port through a module. Ports is safe for concurrent use. A nil *Ports has no
-// addresses.
+// Ports records the addresses on which the process listens. Before connecting to an address that a client has supplied, check the
+// address against Ports. Otherwise the client could reach the admin port through a module.
+//
+// Ports is safe for concurrent use. A nil *Ports has no addresses.
 type Ports struct {
 	mu    sync.RWMutex
 	addrs map[string]string
@@ -31,7 +32,7 @@ func (p *Ports) Set(purpose string, addr net.Addr) {
 	p.addrs[purpose] = addr.String()
 }
 
-// All returns a copy of the addresses, by purpose.
+// All returns a copy of the listening addresses, keyed by their purpose, such as "admin".
 func (p *Ports) All() map[string]string {
 	all := make(map[string]string)
 	if p == nil {
@@ -88,8 +89,8 @@ func (p *Ports) Check(ctx context.Context, address string) error {
 	})
 }
 
-// checkNotOwn returns an *OwnPortError if the port and one of the resolved addresses reach a listener of this process. It calls
-// resolve only if the port number matches.
+// checkNotOwn returns an *OwnPortError if a connection to the given host and port would reach this process itself. resolve returns the
+// host's IP addresses. It is called only if the process listens on that port number.
 func (p *Ports) checkNotOwn(address string, port uint16, resolve func() []netip.Addr) error {
 	var all []netip.Addr
 	for purpose, text := range p.All() {

@@ -19,15 +19,17 @@ import (
 // defaultStopTimeout applies to a module that sets no StopTimeout.
 const defaultStopTimeout = 10 * time.Second
 
-// moduleRun is one lifetime of a module on this node, called a run: from its constructors until its database is closed. A restart
-// creates a new moduleRun. It needs no lock, because the Host's caller never starts or stops the same module concurrently.
+// moduleRun is one lifetime of a module on this node, from its constructors until its database is closed. A restart creates a new
+// moduleRun.
+//
+// A moduleRun needs no lock, because a module is never started or stopped by two goroutines at once.
 type moduleRun struct {
 	moduleComponents
 	*nodeServices
 
 	name string
-	// part holds the module's declaration and fx options. It is nil if the components come from an fx scope that a program has made
-	// with [Part]. Such a scope is not a module, and has no contract.
+	// part holds the module's declaration and fx options. It is nil for extra code that a program has added with [Part]. Such code is
+	// not a module, and has no contract.
 	part *modulePart
 	// hooks holds the module's OnStart and OnStop hooks. It is nil if the program builds its own fx.App, which then runs them.
 	//
@@ -41,12 +43,12 @@ type moduleRun struct {
 	// the OnStart hooks have begun. running is true once the start is complete.
 	registered, hooksStarted, running bool
 	startedRunners                    []moduleRunner
-	// hidden is true while the module moves between nodes. The StatusTable then does not show the module as starting or stopping.
+	// hidden keeps status reports from showing the module as starting or stopping. It is true while the module moves between nodes.
 	hidden bool
 }
 
-// registerHandlers registers the module's method handlers, event watchers and HTTP handler with the node. A second call does nothing. The
-// handlers receive no calls until the module has started.
+// registerHandlers registers the module's handlers for methods, broadcast events and HTTP requests with the node. The handlers receive
+// no calls until the module has started. A second call of registerHandlers does nothing.
 func (run *moduleRun) registerHandlers() error {
 	if run.registered || run.part == nil {
 		return nil
@@ -103,8 +105,8 @@ func (run *moduleRun) loadBrokerCredentials() error {
 	return errors.Join(errs...)
 }
 
-// start runs the module's OnStart hooks, starts its background workers and event watchers, and lets it serve calls. After an error,
-// the caller must call stop to undo the partial start.
+// start runs the module's OnStart hooks, starts its background work, and lets the module serve calls. The background work includes the
+// handlers of broadcast events. After an error, the caller must call stop to undo the partial start.
 func (run *moduleRun) start(ctx context.Context) error {
 	if err := run.registerHandlers(); err != nil {
 		return err
@@ -139,8 +141,8 @@ func (run *moduleRun) start(ctx context.Context) error {
 	return nil
 }
 
-// startRunner starts a background worker. If ctx is cancelled, it still waits for r.Start to return, so that a worker that did start
-// can be stopped. That extra wait is limited to the module's StopTimeout.
+// startRunner starts a background worker. If ctx is cancelled, startRunner still waits for r.Start to return, so that a worker that
+// did start can be stopped. The module's StopTimeout limits this extra wait.
 func (run *moduleRun) startRunner(ctx context.Context, r Runner) error {
 	waitCtx, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer cancel()
@@ -159,8 +161,10 @@ func (run *moduleRun) stopTimeout() time.Duration {
 	return defaultStopTimeout
 }
 
-// stop undoes start. It first waits for the calls in flight, up to the given timeout. If an event watcher, a background worker or an
-// OnStop hook takes longer than the module's StopTimeout, stop leaves it running and returns an error.
+// stop stops the module. It first waits up to callsTimeout for the calls in flight.
+//
+// The module's StopTimeout limits the wait for its broadcast event handlers, background workers and OnStop hooks. If any of these
+// takes longer, stop leaves it running and returns an error.
 func (run *moduleRun) stop(ctx context.Context, callsTimeout time.Duration) error {
 	run.unregisterHandlers(ctx, callsTimeout)
 	defer run.watchHub.Close(ctx, run.name) // closed last, because a runner or a hook may still publish
@@ -175,7 +179,7 @@ func (run *moduleRun) stop(ctx context.Context, callsTimeout time.Duration) erro
 	return cmp.Or(watcherErr, run.stopRunnersAndHooks(ctx))
 }
 
-// stopRunnersAndHooks stops the runners in reverse order, and then runs the OnStop hooks.
+// stopRunnersAndHooks stops the module's background workers in reverse start order, and then runs its OnStop hooks.
 func (run *moduleRun) stopRunnersAndHooks(ctx context.Context) error {
 	runners, hooksStarted := run.startedRunners, run.hooksStarted
 	run.startedRunners, run.hooksStarted, run.running = nil, false, false
@@ -222,16 +226,16 @@ func runnersOfType[T Runner](run *moduleRun) (found []T) {
 	return found
 }
 
-// holdTimeout is how long Host.Hold waits for calls in flight before a module moves to another node. It is short because new calls are
-// blocked meanwhile. They must have enough time left to also wait for the other node to take over.
+// holdTimeout is how long a module that is about to move to another node waits for its running calls. The timeout is short because new
+// calls are blocked meanwhile. The blocked calls need enough time left to wait for the other node to take over.
 const holdTimeout = 1500 * time.Millisecond
 
-// pauseForMove pauses a module that is about to move to another node. It stops the module's schedules, its reading from brokers and its
-// events, and then blocks new calls. It returns the time at which it began to block calls. After an error, the caller must call
+// pauseForMove pauses a module that is about to move to another node. It stops the module's schedules, its events and its reading from
+// brokers, and then blocks new calls. It returns the time at which it began to block calls. After an error, the caller must call
 // resumeAfterPause.
 //
-// Calls are blocked last to avoid a deadlock. An event handler on any node may call the module. That call would wait for the move,
-// while the move waits for the handler.
+// Calls are blocked last to avoid a deadlock. Otherwise an event handler on any node could call the module and wait for the move,
+// while the move waits for that handler.
 func (run *moduleRun) pauseForMove(ctx context.Context) (blockedAt time.Time, err error) {
 	for _, scheduler := range runnersOfType[*schedule.Scheduler](run) {
 		scheduler.Stop()
@@ -249,7 +253,7 @@ func (run *moduleRun) pauseForMove(ctx context.Context) (blockedAt time.Time, er
 	blockedAt = time.Now()
 	wait, cancel := context.WithTimeout(ctx, holdTimeout)
 	defer cancel()
-	// Hold HTTP requests before calls, because an HTTP handler may call its own module.
+	// Block new HTTP requests before blocking method calls, because an HTTP handler may call a method of its own module.
 	err = run.adapter.Hold(wait, run.name)
 	if err == nil {
 		err = run.dispatcher.Hold(wait, run.name)

@@ -13,16 +13,19 @@ import (
 	"holon/transport/events"
 )
 
-// moduleRunList is a list of modules that start and stop together. Each module comes after the modules that it depends on. If one of the
-// start methods fails, that method undoes its partial work.
+// moduleRunList is a list of modules that start and stop together. Each module comes after the modules that it depends on. A start
+// method that fails undoes its partial work.
 type moduleRunList []*moduleRun
 
-// claimHomeFunc makes this node the home of a module's database: the one node that may run the module. It first gets the agreement of
+// claimHomeFunc makes this node the only node that may run the module that owns a database. The function first gets the agreement of
 // the other nodes.
 type claimHomeFunc func(context.Context, *storage.DB) error
 
-// startAll opens the modules' databases, and starts the modules, their event consumers and their relays. If a step fails, it undoes
-// all steps. A starting node does not use startAll: it calls the Host's method for each step, and opens its ports in between.
+// startAll opens the modules' databases, and starts the modules, their event consumers and their relays. If a step fails, startAll
+// undoes all steps.
+//
+// A node that is itself starting does not use startAll, because it has to open its ports between the steps. It calls the Host's method
+// for each step instead.
 func (runs moduleRunList) startAll(ctx context.Context, claimHome claimHomeFunc) error {
 	claimHomes := func(ctx context.Context) error { return runs.claimHomes(ctx, claimHome) }
 	for _, step := range []func(context.Context) error{runs.claimStores, runs.openStores, claimHomes, runs.startModules, runs.startConsumers, runs.startRelays} {
@@ -33,9 +36,11 @@ func (runs moduleRunList) startAll(ctx context.Context, claimHome claimHomeFunc)
 	return nil
 }
 
-// These timeouts apply when a module stops. runningCallsTimeout limits the wait for its running calls, and storeCloseTimeout the wait
-// for its database to close. When the whole node stops, the shorter abandonedHandlersTimeout replaces runningCallsTimeout: the node
-// has already waited for its requests, so only handlers whose clients have disconnected are left.
+// These timeouts apply when a module stops. runningCallsTimeout limits the wait for the module's running calls. storeCloseTimeout
+// limits the wait for its database to close.
+//
+// When the whole node stops, the shorter abandonedHandlersTimeout replaces runningCallsTimeout. The node has already waited for its
+// requests by then, so the only handlers left have no client any more.
 const (
 	runningCallsTimeout      = 10 * time.Second
 	abandonedHandlersTimeout = 500 * time.Millisecond
@@ -47,8 +52,8 @@ func (runs moduleRunList) stopAndClose(ctx context.Context) error {
 	return errors.Join(runs.stopEventsAndModules(ctx), runs.closeStoresAndMetrics(ctx))
 }
 
-// stopEventsAndModules stops the relays, the consumers and then the modules. Calls are served until events have stopped, so that
-// callers wait as briefly as possible.
+// stopEventsAndModules stops the relays, then the event consumers, and then the modules. The modules keep serving calls until the last
+// step, which keeps the outage for their callers short.
 func (runs moduleRunList) stopEventsAndModules(ctx context.Context) error {
 	runs.stopRelays()
 	runs.stopConsumers()
@@ -88,15 +93,15 @@ func (runs moduleRunList) applyToAllStores(ctx context.Context, steps ...func(*s
 	return nil
 }
 
-// claimHomes records in each database that this node is its home, the one node that may run its module. [Host.ClaimHomes] describes
-// claimHome.
+// claimHomes records in each database that only this node may run the database's module. claimHome gets the other nodes' agreement to
+// that, and may be nil.
 func (runs moduleRunList) claimHomes(ctx context.Context, claimHome claimHomeFunc) error {
 	if claimHome == nil {
 		claimHome = func(ctx context.Context, d *storage.DB) error {
 			return d.RecordHome(ctx, time.Now(), "")
 		}
 	}
-	// The claims run concurrently, because each may have to wait for the node that ran the module before.
+	// Take ownership of all databases concurrently, because each may have to wait for the node that ran its module before.
 	return errors.Join(mapConcurrently(runs.stores(), func(db *storage.DB) error {
 		err := claimHome(ctx, db)
 		if err == nil {
@@ -179,7 +184,8 @@ func (runs moduleRunList) without(name string) moduleRunList {
 	return slices.DeleteFunc(slices.Clone(runs), func(run *moduleRun) bool { return run.name == name })
 }
 
-// moduleNames returns the sorted names of the modules. It skips entries that are not modules, but only fx scopes made with [Part].
+// moduleNames returns the sorted names of the modules. It skips entries that are not modules, but extra code that a program has added
+// with [Part].
 func (runs moduleRunList) moduleNames() []string {
 	return collectFromModules(runs, func(run *moduleRun) []string {
 		if run.part == nil {

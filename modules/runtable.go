@@ -19,18 +19,20 @@ import (
 // time out long before this period ends.
 const moveGracePeriod = 10 * time.Second
 
-// moduleRunTable records which modules are on this node now, and holds the latest moduleRun of each. It is safe for concurrent use: mu
+// moduleRunTable records which modules are on this node now, and holds the latest instance of each. It is safe for concurrent use: mu
 // guards all fields below it.
 type moduleRunTable struct {
 	layout *wiringLayout
 	inlets *inlets.Hub
 
 	mu sync.Mutex
-	// placed lists the modules on this node in start order, including stopped modules. admin controls their outboxes. Both values are
-	// replaced and never modified, so a caller may keep using them after it has released the lock.
+	// placed lists the modules on this node in start order, including stopped modules. admin lets operators control the outboxes of
+	// these modules.
+	//
+	// Both values are replaced and never modified, so a caller may keep using them after releasing the lock.
 	placed moduleRunList
 	admin  *events.Admin
-	// prepared holds the modules that Host.Prepare has constructed and that have not started yet, by name.
+	// prepared holds the modules that are being added to this node, by name. They have been constructed, but not started yet.
 	prepared map[string]*moduleRun
 	// stopped has an entry for each stopped module. The value is nil, or the error of a failed attempt to start the module again.
 	stopped map[string]error
@@ -45,8 +47,8 @@ func newModuleRunTable(l *wiringLayout, inletHub *inlets.Hub, all moduleRunList)
 	return t
 }
 
-// setPlaced replaces the list of the modules on this node. It also replaces t.admin, leaving out the outboxes of modules that are
-// moving to another node. The caller holds mu.
+// setPlaced replaces the list of the modules on this node. It also rebuilds t.admin, through which operators control the outboxes. The
+// outboxes of modules that are moving to another node are left out. The caller holds mu.
 func (t *moduleRunTable) setPlaced(all moduleRunList) {
 	t.placed = t.layout.inStartOrder(all)
 	working := slices.DeleteFunc(slices.Clone(all), t.isStoppedForMove)
@@ -71,8 +73,8 @@ func (t *moduleRunTable) eventAdmin() *events.Admin {
 	return t.admin
 }
 
-// placedOnly and placedOrPrepared are arguments for lookup. placedOnly finds only the modules on this node. placedOrPrepared also
-// finds the modules that Host.Prepare has constructed and that have not started yet.
+// placedOnly and placedOrPrepared are the values of lookup's includePrepared argument. placedOnly finds only the modules on this node.
+// placedOrPrepared also finds modules that are being added and have not started yet.
 const placedOnly, placedOrPrepared = false, true
 
 // lookup returns the named modules in start order. It returns a NotFound error if one of them is not on this node.
@@ -104,8 +106,8 @@ func (t *moduleRunTable) setDraining(draining bool) {
 	}
 }
 
-// addRun adds a newly constructed module to the table. If the module is already on this node, the new moduleRun replaces its old one.
-// Otherwise the module waits in t.prepared until it is started.
+// addRun adds a newly constructed instance of a module to the table. If the module is already on this node, the new instance replaces
+// the old instance. Otherwise it waits in t.prepared until it is started.
 func (t *moduleRunTable) addRun(run *moduleRun) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -173,11 +175,11 @@ func (t *moduleRunTable) remove(module string) {
 	t.setPlaced(t.placed.without(module))
 }
 
-// updateHealthErrors brings the result of a health check up to date. faults holds the errors by module, and probed lists the modules that
-// were checked.
+// updateHealthErrors corrects the result of a health check for changes that happened while the check ran. faults holds the errors by
+// module, and probed lists the modules that were checked.
 //
-// It deletes the errors of modules that have been restarted or removed since the check. It adds an error for each stopped module. A
-// module that was stopped for a move to another node has no error during moveGracePeriod.
+// The error of a module that has since been restarted or removed is deleted. Each stopped module gets an error. A module that is
+// moving to another node has no error during moveGracePeriod.
 func (t *moduleRunTable) updateHealthErrors(faults map[string]error, probed moduleRunList) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

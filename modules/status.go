@@ -33,7 +33,8 @@ type ModuleStatus struct {
 type StatusTable struct {
 	mu       sync.Mutex
 	statuses map[string]ModuleStatus
-	// findFaults checks the modules' databases. It is nil if there is no Host.
+	// findFaults checks the modules' databases, and returns the errors by module. It is nil until the Host, which runs the modules,
+	// has set it.
 	findFaults func(context.Context) map[string]error
 	// isLeaving reports whether the node is draining or stopping. It is nil until SetLeavingFunc is called.
 	isLeaving func() bool
@@ -90,7 +91,8 @@ func (t *StatusTable) Awaited() string {
 	return waitingFor()
 }
 
-// AllWithFaults is like All, but also checks the modules' databases and sets Fault. It returns at the latest when ctx ends.
+// AllWithFaults returns the statuses of all modules, with the result of a fresh health check in each Fault field. It returns at the
+// latest when ctx ends.
 func (t *StatusTable) AllWithFaults(ctx context.Context) []ModuleStatus {
 	out := t.All()
 	t.mu.Lock()

@@ -11,11 +11,11 @@ import (
 	"holon/modules/storage"
 )
 
-// unplacedModules describes the modules that this node did not start with, so that they can be added while the node runs. None of
-// their constructors is called before that. A module with invalid fx options cannot be added, but does not affect the others.
+// unplacedModules describes the modules that this node did not start with, so that they can be added while the node runs. A module's
+// constructors are not called until it is added. A module with invalid fx options cannot be added, but does not affect other modules.
 type unplacedModules struct {
 	offers []*modulePart
-	// values holds the dependencies that these modules will need from the node if they are added.
+	// values holds the dependencies that a module will need from the node if it is added later.
 	values wiring.Values
 	// immovable maps each module that cannot move between running nodes to the reason. It includes modules that this node started
 	// with.
@@ -25,8 +25,10 @@ type unplacedModules struct {
 // inspectUnplacedModules examines the modules that this node does not start with, so that they can be added later. It stores the
 // result in l.unplaced, and must be called after assignFxApps.
 //
-// The returned option collects the dependencies that those modules need from the node. It must be the last option of the node's
-// fx.App. A node that does not use the Host cannot add modules, so nothing is examined for it.
+// The returned option collects the dependencies that these modules need from the node. It must be the last option of the node's
+// fx.App.
+//
+// Only the Host can add modules, so nothing is examined on a node without a Host.
 func (l *wiringLayout) inspectUnplacedModules(node wiring.Usage) fx.Option {
 	unplaced := &unplacedModules{values: make(wiring.Values), immovable: make(map[string]string)}
 	if l.unplaced = unplaced; !slices.Contains(node.Takes, wiring.KeyOf[*Host]()) {
@@ -42,8 +44,8 @@ func (l *wiringLayout) inspectUnplacedModules(node wiring.Usage) fx.Option {
 			unplaced.offers = append(unplaced.offers, p)
 		}
 	}
-	// Pretend that this node runs all modules. A module that would then share a value with another cannot move, whichever modules the
-	// node really runs.
+	// Find the modules that can never move between nodes, by pretending that this node runs all modules. A module cannot move if it
+	// would then share a value with another module.
 	allPlaced := &wiringLayout{placement: l.placement, offers: cloneParts(slices.Concat(l.offers, unplaced.offers)), surfaces: cloneParts(l.surfaces)}
 	allPlaced.keepSharersInNodeApp(node)
 	for _, p := range allPlaced.offers {
@@ -54,10 +56,11 @@ func (l *wiringLayout) inspectUnplacedModules(node wiring.Usage) fx.Option {
 	return wiring.CollectInto(unplaced.dependenciesOnNode(node, wiring.Inspect(l.placement.kernelOptions(l))), unplaced.values)
 }
 
-// dependenciesOnNode returns the types that the modules in u need from the node, if they are added later.
+// dependenciesOnNode returns the types that the node must keep ready for modules that may be added later. The result holds only types
+// that holon provides, or that the node uses anyway.
 //
-// The result holds only types that the kernel provides or that the node uses itself. Any other type would make a constructor run, and
-// perhaps fail, for a module that is not on this node. A module that needs such a type is recorded in u.immovable instead.
+// Any other type would make a constructor run, and perhaps fail, for a module that is not on this node. A module that needs such a
+// type is recorded in u.immovable instead.
 func (u *unplacedModules) dependenciesOnNode(node, kernel wiring.Usage) (keys []wiring.Key) {
 	for _, p := range u.offers {
 		for _, k := range p.usage.ExternalKeys() {
@@ -83,7 +86,7 @@ func cloneParts(parts []*modulePart) (out []*modulePart) {
 	return out
 }
 
-// countStores returns how many of the modules in u have a database.
+// countStores counts the modules that have a database, among the modules that this node did not start with.
 func (u *unplacedModules) countStores() (n int) {
 	for _, p := range u.offers {
 		if slices.Contains(p.usage.Provides, wiring.KeyOf[*storage.DB]()) {

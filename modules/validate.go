@@ -119,8 +119,9 @@ func (h *HTTP) validate() error {
 	return nil
 }
 
-// validateGrants validates the permissions that Module.Grant and Module.Allow have added. It rejects a permission that can have no
-// effect, for example because a name is misspelled. It also rejects a caller that has both kinds of permission for the same method.
+// validateGrants validates the permissions to call methods that a program has added with Module.Grant and Module.Allow. It rejects a
+// permission that can have no effect, for example because a name is misspelled. It also rejects a caller that has both kinds of
+// permission for the same method.
 func validateGrants(all []Module) error {
 	for _, m := range all {
 		if err := cmp.Or(validateCallers(all, m, m.Grants, "grant", "granted"), validateCallers(all, m, m.Allows, "allow", "allowed")); err != nil {
@@ -138,8 +139,8 @@ func validateGrants(all []Module) error {
 	return nil
 }
 
-// validateCallers validates a list of added callers, which is either m.Grants or m.Allows. verb and participle name the kind of
-// permission in the error.
+// validateCallers validates a list of extra permissions to call the methods of m. list is m.Grants or m.Allows. verb and participle
+// are the words for that kind of permission in error messages.
 func validateCallers(all []Module, m Module, list []Grant, verb, participle string) error {
 	for _, g := range list {
 		info := g.Method.Info()
@@ -155,7 +156,7 @@ func validateCallers(all []Module, m Module, list []Grant, verb, participle stri
 	return nil
 }
 
-// validateEvents rejects declarations of topics, subscribers and watches that contradict each other.
+// validateEvents rejects contradictions among the topics that the modules publish and receive.
 func validateEvents(all []Module) error {
 	errs := []error{validateWatches(all)}
 	seen := make(map[string]bool)
@@ -181,7 +182,8 @@ func validateEvents(all []Module) error {
 	return errors.Join(errs...)
 }
 
-// validateBrokerTopics rejects Public and Inbound topics that are not in the module's contract, or that are in both lists.
+// validateBrokerTopics validates the topics that m sends to brokers (Public) and receives from brokers (Inbound). Each topic must be
+// in the module's contract, and in only one of the two lists.
 func validateBrokerTopics(m Module) error {
 	var errs []error
 	inContract := func(field string, topics []contract.AnyTopic) {
@@ -205,7 +207,8 @@ func validateBrokerTopics(m Module) error {
 	return errors.Join(errs...)
 }
 
-// validateWatches rejects a watched topic that its owner does not publish. It accepts a topic whose owner is not in the program.
+// validateWatches rejects a module that expects broadcasts of a topic which the topic's module does not publish. The topic is accepted
+// if its module is not in the program at all.
 func validateWatches(all []Module) error {
 	for _, m := range all {
 		for _, t := range slices.Concat(m.Watches, m.SurfaceWatches) {
@@ -221,7 +224,7 @@ func validateWatches(all []Module) error {
 }
 
 // validateEventComponents checks that a module has the code for the events that it declares. For example, a module with Subscribers
-// must have the option [Subscriptions]. Published and watched topics are checked in the same way.
+// must have the option [Subscriptions]. The topics that it publishes or receives by broadcast are checked in the same way.
 func validateEventComponents(m Module, c moduleComponents) error {
 	if len(m.Contract.Topics) > 0 && !slices.ContainsFunc(c.Outboxes, func(o *events.Outbox) bool { return o.Module() == m.Name }) {
 		return fmt.Errorf("module %q has topics but no storage to publish them from: add modules.Storage to its Offer", m.Name)
@@ -235,8 +238,8 @@ func validateEventComponents(m Module, c moduleComponents) error {
 	return nil
 }
 
-// validateInlets validates the inlets, which feed messages from brokers into modules. It rejects inlets that contradict each other or
-// the declarations of their modules.
+// validateInlets validates the configuration for receiving messages from brokers and webhooks. It rejects entries that contradict each
+// other, or the declaration of the receiving module.
 func (p Placement) validateInlets() error {
 	var errs []error
 	for i, in := range p.Inlets {
@@ -261,8 +264,8 @@ func (p Placement) validateInlets() error {
 	return errors.Join(errs...)
 }
 
-// validateOutlets validates the outlets, which send events to brokers. Each outlet must be complete, have a valid and unique name, and
-// list only public topics.
+// validateOutlets validates the configuration for sending events to brokers and webhooks. Each entry must be complete and have a
+// valid, unique name. It may list only topics that are in a Module.Public list.
 func validateOutlets(p Placement) error {
 	var errs []error
 	seen := make(map[string]bool)

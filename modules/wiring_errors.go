@@ -22,8 +22,8 @@ import (
 	"holon/transport/status"
 )
 
-// optionByResultKey maps a constructor's result type to the name of the option that requires it. For example, []rpc.Handler belongs to
-// [Methods].
+// optionByResultKey maps a type to the name of the module option whose constructor must return that type. For example, []rpc.Handler
+// maps to the option [Methods].
 var optionByResultKey = map[wiring.Key]string{
 	wiring.KeyOf[Runner]():                "modules.Run",
 	wiring.KeyOf[[]rpc.Handler]():         "modules.Methods",
@@ -39,8 +39,8 @@ var optionByResultKey = map[wiring.Key]string{
 // storageKeys lists the types that a module's constructors can take only if the module has the option [Storage].
 var storageKeys = []wiring.Key{wiring.KeyOf[*storage.DB](), wiring.KeyOf[*eventlog.Log](), wiring.KeyOf[*events.Outbox]()}
 
-// explainError turns an error from fx into an error that names the module at fault and the remedy. parts lists the module code that
-// was in the failed fx.App.
+// explainError rewrites an error from fx so that it names the module at fault and the remedy. parts lists the module implementations
+// and HTTP routes that the failed fx.App contained.
 func (l *wiringLayout) explainError(parts []*modulePart, cause error) error {
 	var texts []string
 	for _, p := range parts {
@@ -153,8 +153,8 @@ func (p *modulePart) explainDuplicateProvider(k wiring.Key) string {
 // explainNonConstructor returns advice for a module that passes a value of type t where fx expects a constructor.
 func (p *modulePart) explainNonConstructor(t reflect.Type) string {
 	for _, k := range p.usage.ExternalKeys() {
-		// Skip the named dependencies, which are the lists of middleware. They are optional, so every module without middleware
-		// appears to lack them.
+		// Skip dependencies that have an fx name, which are the lists of middleware. These lists are optional, so a missing list is
+		// not the cause of the error.
 		if option, ok := optionByResultKey[k]; ok && k.Name == "" {
 			return fmt.Sprintf("%s gives %s a value of type %v: give it a constructor that returns %v", p.title, option, t, k)
 		}
@@ -185,8 +185,8 @@ func (l *wiringLayout) warnAboutSharedValues(log *slog.Logger) {
 	}
 }
 
-// warnAboutUnboundMethods logs the methods of hand-written clients that would panic when called. This is not an error, because a
-// program may omit a method that it never calls, or set its function later.
+// warnAboutUnboundMethods logs a warning for each method of a hand-written client that has no function set, and would panic when
+// called. Such a method is not an error, because a program may never call it, or may set its function later.
 func warnAboutUnboundMethods(log *slog.Logger, all []Module) {
 	for _, m := range all {
 		if unbound := m.clientConstructors().UnboundMethods(); unbound != nil {

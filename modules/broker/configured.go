@@ -1,35 +1,36 @@
 package broker
 
-// Outlet configures the sending of some topics to one broker or webhook. It is a loaded and validated entry of the setting outlets.
-// The kernel uses it; module authors do not need it.
+// Outlet is the configuration for sending some topics to one broker or webhook. It holds one validated entry of the "outlets" setting.
+// Only holon itself uses this type.
 type Outlet struct {
 	Name string
-	// Topics are the names of the public topics that the outlet sends, sorted.
+	// Topics lists the names of the topics that are sent to the broker, sorted. Each topic is in its module's Public list.
 	Topics []string
-	// Source replaces "holon" in the source attribute of each event, as in holon/order.
+	// Source is the prefix of each event's CloudEvents source attribute. It replaces "holon" in a source such as holon/order.
 	Source string
-	// MaxBacklog is the number of deliveries that each module keeps for the outlet. If there are more, the oldest are dropped.
+	// MaxBacklog is the number of unsent events that each module keeps for this destination. If there are more, the oldest are
+	// dropped.
 	MaxBacklog int
-	// Kind is the Name of the broker's [Kind], and Target holds the settings for that broker.
+	// Kind is the type of broker, such as "kafka". Target holds the settings for that broker.
 	Kind   string
 	Target Target
 }
 
-// Subscriber returns the outlet's name as a subscriber. The outbox stores and lists the events for the broker under this name.
+// Subscriber returns the subscriber name under which the outbox stores and lists the events for this destination.
 func (o Outlet) Subscriber() string { return "outlet." + o.Name }
 
-// Inlet configures the receiving of messages from one broker or webhook, which a module then publishes as events. It is a loaded and
-// validated entry of the setting inlets. The kernel uses it; module authors do not need it.
+// Inlet is the configuration for receiving messages from one broker or webhook. A module publishes the messages as its events. An
+// Inlet holds one validated entry of the "inlets" setting. Only holon itself uses this type.
 type Inlet struct {
 	Name string
-	// Module is the module that publishes the inlet's messages as events. Its Inbound list contains all topics of the inlet.
+	// Module is the module that publishes the received messages as events. The module must list all their topics in Module.Inbound.
 	Module string
 	// Types maps CloudEvents types to topics. A message whose type maps to "" is acknowledged and ignored.
 	Types map[string]string
-	// Topic is the topic for messages whose type is not in Types. If it is empty, such messages are parked, which means kept as dead
-	// letters.
+	// Topic is the default topic, for messages whose type is not in Types. If Topic is empty, such messages are kept as dead letters.
 	Topic string
-	// Kind is the Name of the broker's [Kind]. Either Source or Hook holds the settings for that broker.
+	// Kind is the type of broker, such as "kafka". The broker's settings are in Source if messages are fetched, or in Hook if they
+	// arrive as webhooks.
 	Kind   string
 	Source Source
 	Hook   Hook

@@ -19,7 +19,7 @@ type Event struct {
 // ID returns the event's id. It is the same each time the event is sent, so a receiver can use it to recognise duplicates.
 func (e Event) ID() string { return e.Attributes["id"] }
 
-// Type returns the event's type. For an event that an outlet sends, this is the name of its topic.
+// Type returns the event's CloudEvents type. For an event that holon sends, the type is the name of the event's topic.
 func (e Event) Type() string { return e.Attributes["type"] }
 
 // Key returns the event's partitionkey attribute, or its subject if it has none. The key names what the event is about, and events

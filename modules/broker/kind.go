@@ -13,11 +13,11 @@ import (
 
 // Kind describes one kind of broker, such as Kafka. A program lists its kinds in cmd.Program.Brokers.
 //
-// Each function returns a pointer to a new struct of settings, filled with the defaults and tagged as package configs describes. Leave
-// a function nil if the broker cannot be used in that way.
+// Each function in a Kind returns a pointer to a new struct of default settings, tagged as package configs describes. Leave a function
+// nil if the broker cannot be used in that way.
 //
-// The struct may have a method Validate() error. Every node calls it, even a node that never uses the broker, so it must not read
-// files or require secrets.
+// The settings struct may have a method Validate() error. Validate must not read files or require secrets, because it also runs on
+// nodes that never use the broker.
 type Kind struct {
 	// Name identifies the kind of broker in the configuration, such as "kafka". It is the key under which the broker's settings
 	// appear.
@@ -32,28 +32,30 @@ type Kind struct {
 
 // Env holds the values that a node provides to the client of a broker.
 type Env struct {
-	// Name is the name of the outlet or inlet. Program and Node are the names of the binary and of the node. Use them to identify the
-	// connection in the broker's list of clients.
+	// Name is the name of this broker connection in the configuration. Program and Node are the names of the binary and of the node.
+	// Use all three to identify the connection in the broker's list of clients.
 	Name, Program, Node string
 	Log                 *slog.Logger
-	// Roots holds the certificate authorities that the node trusts. If it is nil, the node trusts those of the system.
+	// Roots holds the certificate authorities that the node trusts. If Roots is nil, the node trusts the system's authorities.
 	Roots *x509.CertPool
 	// Positions stores how far each partition has been read. It is nil for a client that only sends.
 	Positions Positions
 }
 
-// Positions stores how far an inlet has read each partition. It is for brokers that can deliver old messages again, such as Kafka. The
-// offsets are kept in the module's database, so a restore from a backup sets them back together with the data. Two inlets must not use
-// the same partition name.
+// Positions stores how far each partition has been read. It is for brokers that can deliver old messages again, such as Kafka.
+//
+// The offsets are kept in the module's database, so a restore from a backup sets them back together with the data. Two configured
+// sources must not use the same partition name.
 type Positions interface {
 	// Save records that the messages below the given offsets have been stored. The keys of offsets are partition names.
 	//
-	// If beginning is true, the offsets are where the inlet starts to read, and the messages below them count as skipped. A partition
-	// that already has a position is then left unchanged.
+	// Set beginning to record where reading starts instead. The messages below the offsets then count as skipped, and a partition that
+	// already has a saved offset is left unchanged.
 	Save(ctx context.Context, offsets map[string]int64, beginning bool) error
-	// Floor returns the lowest offset from which it is safe to read the partition again. Messages below that offset were skipped, or
-	// are too old to be recognised as duplicates. at is the time when reading reached that offset. It is zero if no such offset is
-	// recorded for the partition.
+	// Floor returns the lowest offset from which the partition can be read again without processing a message twice. Messages below
+	// that offset were skipped, or are too old to be recognised as duplicates.
+	//
+	// at is the time when reading reached that offset. at is zero if no such offset is recorded for the partition.
 	Floor(ctx context.Context, partition string) (offset int64, at time.Time, err error)
 }
 
@@ -61,23 +63,24 @@ type Positions interface {
 type Target interface {
 	// String describes the destination for operators. It must not contain secrets.
 	String() string
-	// Open reads secrets and certificates, and returns a Sender. It must not use the network, because a node has to start while its
-	// broker is down. Open is called at each start of a module that has topics in the outlet, and an error makes that start fail.
+	// Open reads secrets and certificates, and returns a Sender. Open must not use the network, because a node has to be able to start
+	// while its broker is down.
+	//
+	// Open is called at each start of a module whose events go to this destination. An error makes the module's start fail.
 	Open(Env) (Sender, error)
 }
 
 // Sender sends events to a broker. It connects on first use, and again after a failure.
 type Sender interface {
-	// Send sends a batch of events. It returns when the broker has confirmed or rejected each of them, and at the latest when ctx
-	// ends. Send is called concurrently, but two events with the same key are never in flight at once.
+	// Send sends a batch of events. It returns when the broker has confirmed or rejected each event, and at the latest when ctx ends.
+	// Send is called concurrently, but two events with the same key are never in flight at once.
 	//
-	// Return nil if the broker has confirmed all events, and use [Results] to report a separate result for each event. The kind of
-	// error decides what happens next:
-	//
-	//   - events.Refused means that the event is at fault. It is retried, and parked after the last attempt.
-	//   - events.Permanent means the same, but the event is parked at once.
+	// Return nil if the broker has confirmed all events. Use [Results] to report a separate result for each event. The kind of error
+	// decides what happens next:
+	//   - events.Refused means that the event is at fault. It is retried, and becomes a dead letter after the last attempt.
+	//   - events.Permanent also blames the event, which becomes a dead letter at once.
 	//   - Any other error means that the broker is at fault. The events wait, and no attempt is counted.
-	//   - events.Throttled and events.RetryAfter are faults of the broker that also slow the outlet down.
+	//   - events.Throttled and events.RetryAfter also blame the broker, and slow down the sending.
 	Send(ctx context.Context, batch []Event) error
 	// Close closes the connections and waits for their goroutines to exit.
 	Close() error
@@ -103,17 +106,17 @@ type Source interface {
 
 // Receiver reads messages from a broker.
 type Receiver interface {
-	// Receive connects to the broker and passes its messages to the sink in order, until ctx ends or the connection fails. It must
-	// stop all its goroutines before it returns. After an error the kernel calls Receive again, with a growing delay.
+	// Receive connects to the broker and passes its messages to the sink in order, until ctx ends or the connection fails. Receive
+	// must stop all its goroutines before it returns. After an error holon calls Receive again, with a growing delay.
 	Receive(ctx context.Context, sink Sink) error
 	// Shared reports whether all replicas of a module may receive at the same time. Return true only if the broker sends all messages
 	// with the same key to the same replica. If Shared is false, only one replica receives.
 	Shared() bool
 }
 
-// Sink stores the messages that a [Receiver] has read. The kernel implements it.
+// Sink stores the messages that a [Receiver] has read from a broker. holon provides the implementation.
 type Sink interface {
-	// Connected reports to the kernel that the broker has accepted the receiver.
+	// Connected notifies holon that the receiver is now connected to the broker.
 	Connected()
 	// Store returns nil when the whole batch is on disk. Acknowledge messages to the broker only after that. Duplicates and invalid
 	// messages cause no error, so acknowledge them too.
@@ -132,8 +135,9 @@ type Hook interface {
 	Open(Env) (Verifier, error)
 }
 
-// Verifier authenticates an HTTP request and returns the message in it. If the request is not authentic, return an error: the sender
-// gets its text with status 401.
+// Verifier authenticates a webhook request and returns the message in it.
+//
+// If the request is not authentic, return an error. The sender gets the error's text with status 401.
 //
 // If the request cannot be checked at the moment, return a status.Error with the code Unavailable. The sender then gets status 503,
 // and only operators see the error.

@@ -13,7 +13,8 @@ import (
 	"unicode/utf8"
 )
 
-// Message is a message that was received from a broker. It holds a CloudEvent in binary or structured [Mode], or plain JSON.
+// Message is a message that was received from a broker. It holds plain JSON or a CloudEvent. A CloudEvent's attributes may be in the
+// headers or in the body; see [Mode].
 type Message struct {
 	// ID is the broker's identifier of the message, and must stay the same when the message is delivered again. It is used to
 	// recognise duplicates, unless the message is a CloudEvent with its own source and id. A message without any identifier is kept as
@@ -29,8 +30,10 @@ type Message struct {
 	Body       []byte
 }
 
-// Event parses the message. Plain JSON becomes an event that has the message's ID and no source. After an error, the event still holds
-// the fields that could be parsed, so that the message can be kept as a dead letter under its id.
+// Event parses the message as a CloudEvent. Plain JSON becomes an event that has the message's ID and no source.
+//
+// After an error, the event still holds the fields that could be parsed. The caller can thus keep the message as a dead letter under
+// its id.
 func (m Message) Event() (Event, error) {
 	e := Event{Attributes: make(map[string]string, len(m.Attributes)+2), Data: m.Body}
 	maps.Copy(e.Attributes, m.Attributes)
@@ -62,9 +65,11 @@ func (m Message) Event() (Event, error) {
 
 var byteOrderMark = []byte("\uFEFF")
 
-// unpackStructured checks whether e.Data is a CloudEvent in structured mode. If so, it adds that event's attributes to e, and replaces
-// e.Data with that event's data. Many senders give such a message the content type of plain JSON, or none. A body with a specversion
-// member therefore counts as structured too.
+// unpackStructured unwraps e.Data if it holds a whole CloudEvent, with both attributes and data. The inner attributes are added to e,
+// and the inner data replaces e.Data.
+//
+// Many senders give such a message the content type of plain JSON, or none. Any JSON body with a "specversion" member is therefore
+// unwrapped too.
 func (e *Event) unpackStructured(contentType string) error {
 	mediaType, _, _ := mime.ParseMediaType(contentType) // empty if contentType is malformed
 	declaredStructured := mediaType == StructuredType

@@ -29,8 +29,8 @@ func Secret(name, value, file string) (string, error) {
 	return secret, nil
 }
 
-// TLS holds the certificate settings that the built-in kinds have under the key tls. Use it as a field in the settings of your own
-// kind.
+// TLS holds the certificate settings for connecting to a broker. The built-in brokers have them under the key "tls". To support
+// another broker, add a field of this type to its settings.
 type TLS struct {
 	CAFile     string `yaml:"ca_file" help:"PEM file of the authorities that sign the broker's certificate; empty means those of the system and of the node's ca_file"`
 	CertFile   string `yaml:"cert_file" help:"PEM file of a client certificate, if the broker asks for one"`

@@ -15,26 +15,26 @@ import (
 	"holon/modules/broker/internal/pattern"
 )
 
-// Watermill makes a [Kind] from the Publisher and Subscriber of any watermill package. docs/brokers/other.md has an example, and lists
-// the guarantees that depend on the package.
+// Watermill adds support for any broker that has a package in the Watermill messaging library. docs/brokers/other.md has an example,
+// and lists the guarantees that depend on the package.
 //
-// The two constructor functions are called when the client is first needed, and again after a failure. They may connect to the broker,
-// but must then apply a timeout. Their context ends when the client is no longer used, or when they have returned an error.
+// The functions Publisher and Subscriber are called when a client is first needed, and again after a failure. They may connect to the
+// broker, but must then apply a timeout. Their context ends when the client is no longer used, or when they have returned an error.
 type Watermill struct {
 	// Name identifies the kind of broker in the configuration, such as "nats". It is the key under which the broker's settings appear.
 	Name string
-	// Publisher creates the client of an outlet. Leave it nil if the broker cannot be used for outlets.
+	// Publisher creates the client that sends events to the broker. Leave it nil if sending is not supported.
 	//
-	// The client's Publish method is called concurrently, with one message per call. It must return nil only when the broker has
-	// stored the message. If the message itself is at fault, it should return an error made by events.Refused or events.Permanent.
+	// The client's Publish method is called concurrently, with one message per call. Publish must return nil only when the broker has
+	// stored the message. If the message itself is at fault, Publish should return an error made by events.Refused or
+	// events.Permanent.
 	Publisher func(context.Context, WatermillConfig) (message.Publisher, error)
-	// Subscriber creates the client of an inlet. Leave it nil if the broker cannot be used for inlets.
-	//
-	// The client must redeliver messages that were not acknowledged, and must close its channel when it can no longer receive.
+	// Subscriber creates the client that receives messages from the broker. Leave it nil if receiving is not supported. The client
+	// must redeliver messages that were not acknowledged, and must close its channel when it can no longer receive.
 	Subscriber func(context.Context, WatermillConfig) (message.Subscriber, error)
 }
 
-// WatermillConfig passes the settings of an outlet or inlet to the constructor functions of a [Watermill].
+// WatermillConfig holds the configured settings with which a [Watermill] creates its Publisher or Subscriber.
 type WatermillConfig struct {
 	// URL is the broker's address, without credentials.
 	URL string
@@ -42,9 +42,10 @@ type WatermillConfig struct {
 	User, Password string
 	// TLS is nil for a connection without TLS. If it is not nil, the client must use it.
 	TLS *tls.Config
-	// Topic is the broker's topic, as the settings give it. An outlet's topic may contain the placeholder {topic}.
+	// Topic is the name of the topic at the broker, as configured. For sending, it may contain the placeholder {topic}, which stands
+	// for the event's own topic.
 	Topic string
-	// Group is the name of an inlet's consumer group or durable subscription.
+	// Group is the name of the consumer group or durable subscription through which messages are received.
 	Group string
 	// Create allows the client to create topics and subscriptions.
 	Create bool

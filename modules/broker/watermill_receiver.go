@@ -17,7 +17,7 @@ import (
 // maxWatermillBatch is the largest number of messages in one call of Sink.Store.
 const maxWatermillBatch = 256
 
-// watermillReceiver is the Receiver of a Watermill kind. It creates a new Subscriber for each call of Receive.
+// watermillReceiver receives messages through the Watermill library. It creates a new Subscriber for each call of Receive.
 type watermillReceiver struct {
 	source *watermillSourceSettings
 	env    Env
@@ -30,8 +30,8 @@ func (s *watermillSourceSettings) Open(env Env) (Receiver, error) {
 	return watermillReceiver{s, env}, nil
 }
 
-// Shared returns false, so only one replica of the module receives. Several replicas could break the order of a key's messages,
-// because watermill does not reveal whether a broker sends them all to the same subscriber.
+// Shared returns false, so only one replica of the module receives messages. With several replicas, messages with the same key could
+// be handled out of order. Watermill does not reveal whether a broker sends all of them to the same replica.
 func (watermillReceiver) Shared() bool { return false }
 
 func (r watermillReceiver) Receive(ctx context.Context, sink Sink) error {
@@ -49,8 +49,8 @@ func (r watermillReceiver) Receive(ctx context.Context, sink Sink) error {
 func (r watermillReceiver) subscribe(ctx context.Context, config WatermillConfig, sink Sink) error {
 	var forwarder sync.WaitGroup
 	defer forwarder.Wait()
-	// Until Subscribe has returned, the subscriber's context ends with ctx. From then on it ends only after Close, because
-	// watermill-nats can panic if its context ends first.
+	// Cancelling ctx interrupts Subscribe, but does not cancel the subscriber's context afterwards. That context must outlive Close,
+	// because watermill-nats can panic otherwise.
 	subscriberCtx, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer cancel()
 	detach := context.AfterFunc(ctx, cancel)
@@ -125,8 +125,8 @@ func storeMessages(ctx context.Context, incoming <-chan *message.Message, sink S
 	return ctx.Err()
 }
 
-// fromWatermill converts a watermill message, and accepts the header prefixes of all CloudEvents bindings. It reads the headers in
-// sorted order, so that a message that has an id under two prefixes always gets the same one.
+// fromWatermill converts a Watermill message to a Message. It accepts the header prefixes of all CloudEvents bindings. It reads the
+// headers in sorted order, so that the result is deterministic if an id appears under two prefixes.
 func fromWatermill(from *message.Message) Message {
 	m := Message{ID: from.UUID, Body: from.Payload, Attributes: make(map[string]string, len(from.Metadata))}
 	for _, name := range slices.Sorted(maps.Keys(from.Metadata)) {

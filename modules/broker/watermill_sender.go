@@ -15,19 +15,20 @@ import (
 )
 
 const (
-	// maxConcurrentPublishes limits an outlet's concurrent calls of Publish, including calls that hang.
+	// maxConcurrentPublishes limits the concurrent calls of Publish for one destination, including calls that hang.
 	maxConcurrentPublishes = 32
 	// watermillCloseTimeout is how long Close waits for calls into the client library to return.
 	watermillCloseTimeout = 5 * time.Second
 )
 
-// watermillSender is the Sender of a Watermill kind. It calls Publish separately for each event, because Publish stops at the first
-// failure and does not report which message failed. In a batch, one rejected message would block the messages after it, and those
-// before it would be sent again with every retry.
+// watermillSender sends events through a Publisher of the Watermill library.
+//
+// It calls Publish separately for each event, because Publish stops at the first failure and does not report which message failed. In
+// a batch, one rejected message would block all later messages. The earlier messages would be sent again with every retry.
 type watermillSender struct {
 	target *watermillTargetSettings
 	env    Env
-	// lifetime is cancelled by Close.
+	// lifetime is a context that is cancelled when the sender is closed.
 	lifetime     context.Context
 	cancel       context.CancelFunc
 	publishSlots chan struct{}
@@ -101,8 +102,8 @@ func (s *watermillSender) acquirePublisher() (*watermillPublisher, error) {
 	return s.current, nil
 }
 
-// releasePublisher ends one Send's use of p. If p has failed, the next Send creates a new publisher, and p is closed when its last
-// Send has returned.
+// releasePublisher records that a call of Send no longer uses p. If failed is true, the next Send creates a new publisher, and p is
+// closed once no Send uses it.
 func (s *watermillSender) releasePublisher(p *watermillPublisher, failed bool) {
 	defer s.running.Done()
 	s.mu.Lock()
@@ -194,8 +195,8 @@ func catchPanic(f func() error) (err error) {
 	return f()
 }
 
-// toWatermill converts an event to a watermill message. The metadata has partitionkey in both modes, so that a marshaler can choose a
-// partition by it.
+// toWatermill converts an event to a Watermill message. The metadata always includes the attribute partitionkey, so that the client
+// library can choose a partition by it.
 func toWatermill(e Event, mode Mode) *message.Message {
 	m := message.NewMessage(e.ID(), nil)
 	m.Metadata["partitionkey"] = e.Key()

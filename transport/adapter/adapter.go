@@ -22,14 +22,15 @@ type Params struct {
 	Tracer trace.TracerProvider
 }
 
-// Adapter runs the http.Handlers of one node's plain modules, which are the modules made by modules.FromHTTP. It is safe for
-// concurrent use. A module may go through Register, Serve and Unregister any number of times.
+// Adapter runs the http.Handlers of the modules on one node that were made by modules.FromHTTP. It is safe for concurrent use. A
+// module may go through Register, Serve and Unregister any number of times.
 type Adapter struct {
 	log    *slog.Logger
 	tracer trace.Tracer
 
-	// lifetime is the parent of every request's context, and Stop cancels it. Streaming requests also end with streamLifetime, a child
-	// of lifetime that EndStreams cancels.
+	// lifetime is the parent of every request's context. Stop cancels it.
+	//
+	// streamLifetime is a child of lifetime that additionally ends streaming requests. EndStreams cancels it.
 	lifetime, streamLifetime context.Context
 	cancel                   context.CancelFunc
 	cancelStreams            context.CancelCauseFunc
@@ -37,7 +38,8 @@ type Adapter struct {
 	mu       sync.Mutex
 	handlers map[string]*moduleHandler
 	inFlight int
-	// idle is signalled when a handler has finished its last request in flight, not counting streams. awaitNoRequests waits for it.
+	// idle is signalled when a handler has finished its last request in flight, not counting streams. The signal wakes
+	// awaitNoRequests.
 	idle wake.Signal
 	// checksEnabled is true between StartChecks and StopChecks.
 	checksEnabled  bool
@@ -50,8 +52,8 @@ type moduleHandler struct {
 	module     string
 	http       http.Handler
 	healthPath string
-	// lifetime is the parent context of this handler's requests, and streamLifetime is that of its streaming requests. Each ends with
-	// the Adapter's context of the same name, or when Unregister cancels it.
+	// lifetime is the parent context of this handler's requests, and streamLifetime is the parent context of its streaming requests.
+	// Unregister cancels them. Each also ends with the Adapter's context of the same name.
 	lifetime, streamLifetime context.Context
 	cancel                   context.CancelFunc
 	cancelStreams            context.CancelCauseFunc
@@ -104,9 +106,11 @@ func (a *Adapter) Register(module string, h http.Handler, healthPath string) err
 	return nil
 }
 
-// Unregister removes a module's handler, so that the module can be registered again. It stops the health checks, ends streams and
-// upgraded connections at once, and waits for the other requests. If ctx ends first, it cancels them and returns an error with their
-// number. It does nothing if the module has no handler.
+// Unregister removes a module's handler, if there is one, so that the module can be registered again. It stops the health checks, and
+// ends streams and upgraded connections at once.
+//
+// Unregister waits for ordinary requests to finish. If ctx ends first, it cancels these requests and returns an error with their
+// number.
 func (a *Adapter) Unregister(ctx context.Context, module string) error {
 	a.mu.Lock()
 	h := a.handlers[module]
@@ -131,8 +135,9 @@ func (a *Adapter) Empty() bool {
 	return len(a.handlers) == 0
 }
 
-// Serve lets a module's handler receive requests. It does nothing if the module has no handler. After StartChecks, the first Serve of
-// a handler also starts its health checks, and returns when Faults reflects the first result.
+// Serve lets a module's handler receive requests. It does nothing if the module has no handler.
+//
+// If health checks are enabled, the handler's first Serve also starts its checks, and waits for the first result.
 func (a *Adapter) Serve(module string) {
 	a.setServing(module, true)
 	a.startChecker(module)
@@ -141,9 +146,10 @@ func (a *Adapter) Serve(module string) {
 // Withdraw makes the adapter refuse new requests for a module. Requests in flight continue.
 func (a *Adapter) Withdraw(module string) { a.setServing(module, false) }
 
-// Hold refuses new requests for a module, and waits for its requests in flight. It does not wait for streams and upgraded connections,
-// which continue until Unregister. If ctx ends first, Hold returns an error with the number of running requests. Whether or not Hold
-// succeeds, Serve lets requests through again.
+// Hold refuses new requests for a module, and waits for the module's requests in flight. If ctx ends first, Hold returns an error with
+// the number of running requests. In either case, a later Serve lets requests through again.
+//
+// Hold does not wait for streams and upgraded connections, which continue until Unregister.
 func (a *Adapter) Hold(ctx context.Context, module string) error {
 	h := a.setServing(module, false)
 	if h == nil {
@@ -191,8 +197,10 @@ func (a *Adapter) Faults() map[string]error {
 	return out
 }
 
-// beginRequest counts a new request and returns the module's handler. The caller must then call endRequest. beginRequest returns nil
-// if the module has no handler, does not accept requests now, or already runs maxInFlight requests.
+// beginRequest counts a new request and returns the module's handler. The caller must call endRequest afterwards.
+//
+// The result is nil if the request cannot be served: the module has no handler, refuses requests, or already runs maxInFlight
+// requests.
 func (a *Adapter) beginRequest(module string, streaming bool) *moduleHandler {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -228,8 +236,8 @@ func (a *Adapter) Wait(ctx context.Context) error {
 	return nil
 }
 
-// awaitNoRequests waits until *count is 0 or ctx ends, and returns its last value. count must point to one of the request counters
-// that a.mu guards.
+// awaitNoRequests waits until the request counter *count is 0 or ctx ends, and returns the counter's last value. The counter must be
+// guarded by a.mu.
 func (a *Adapter) awaitNoRequests(ctx context.Context, count *int) int {
 	for {
 		a.mu.Lock()

@@ -9,9 +9,10 @@ import (
 	"time"
 )
 
-// helloRequest is the request that a gateway sends first on each new connection. The operating system may accept a connection that a
-// stopping node never reads. A real request on such a connection would be lost, and the gateway could not know whether it is safe to
-// retry.
+// helloRequest is the handshake that a gateway sends first on each new connection, to check that the node is serving.
+//
+// The operating system may accept a connection that a stopping node never reads. A real request on such a connection would be lost,
+// and the gateway could not know whether a retry is safe.
 const helloRequest = "OPTIONS * HTTP/1.1\r\nHost: node\r\n" + headerHello + ": 1\r\n\r\n"
 
 // errNodeRefuses is the error of a handshake that the node has rejected.

@@ -19,7 +19,8 @@ const HeaderPrefix = "X-Holon-"
 // ViaMarker is part of the name that every gateway adds to the Via header. It shows that a request has passed through a gateway.
 const ViaMarker = ".holon-"
 
-// The headers that a gateway and another node exchange. The handler does not see them.
+// A gateway sets these headers when it forwards a request to another node, or that node sets them in its response. The module's
+// handler does not see them.
 const (
 	headerModule = HeaderPrefix + "Module"
 	// headerInstance names the process that the request is meant for, as "<node name>~<ID of the node's start>". Another process may
@@ -29,7 +30,8 @@ const (
 	headerHello      = HeaderPrefix + "Hello"
 	headerHost       = HeaderPrefix + "Host"
 	headerStreaming  = HeaderPrefix + "Streams"
-	// headerSignature and headerSigner hold the two fields of a contract.Signature, in base64.
+	// headerSignature carries the gateway's signature of the user's identity, and headerSigner carries the signing node's
+	// certificates. Both values are in base64.
 	headerSignature = HeaderPrefix + "Word"
 	headerSigner    = HeaderPrefix + "Word-By"
 	// headerRefused is set in a response if the node has not called the handler. It holds the reason.
@@ -71,7 +73,8 @@ func RemoveHopByHop(h http.Header) {
 	}
 }
 
-// SetPrincipal writes the principal into a request's X-Holon- headers, where handlers and outside services can read it.
+// SetPrincipal writes the authenticated user's identity into a request's X-Holon- headers, where handlers and outside services can
+// read it.
 func SetPrincipal(h http.Header, principal contract.Principal) {
 	set := func(name, value string) {
 		if value != "" {
@@ -84,9 +87,10 @@ func SetPrincipal(h http.Header, principal contract.Principal) {
 	set("Key", principal.Key)
 }
 
-// SignPrincipal signs the principal that SetPrincipal has written, so that another node can verify that it comes from a gateway. Call
-// SetStreaming first: a stream may run for hours, so its signature gets the longest possible lifetime. SignPrincipal does nothing if
-// auth is nil.
+// SignPrincipal signs the user's identity that SetPrincipal has written into h. Another node can then verify that the identity comes
+// from a gateway. SignPrincipal does nothing if auth is nil.
+//
+// For a stream, call SetStreaming first. A stream may run for hours, so its signature gets the longest possible lifetime.
 func SignPrincipal(h http.Header, auth *trust.PeerAuth) {
 	if auth == nil {
 		return
@@ -102,10 +106,12 @@ func SignPrincipal(h http.Header, auth *trust.PeerAuth) {
 	}
 }
 
-// signatureLifetime is how long a handler may call other modules on behalf of the user, if the request is not a stream.
+// signatureLifetime is how long the gateway's signature of a user's identity is valid, except for streams. Until it expires, the
+// handler may call other modules on behalf of the user.
 const signatureLifetime = time.Hour
 
-// extractSignature returns the signature that SignPrincipal has written, and removes its headers so that the handler does not see them.
+// extractSignature returns the gateway's signature of the user's identity from h. It removes the signature's headers, so that the
+// module's handler does not see them.
 func extractSignature(h http.Header) (signature contract.Signature) {
 	for name, to := range map[string]*string{headerSignature: &signature.Text, headerSigner: &signature.By} {
 		raw, err := base64.StdEncoding.DecodeString(h.Get(name))
@@ -117,7 +123,7 @@ func extractSignature(h http.Header) (signature contract.Signature) {
 	return signature
 }
 
-// readPrincipal returns the principal that SetPrincipal has written.
+// readPrincipal returns the authenticated user's identity from a request's X-Holon- headers.
 func readPrincipal(h http.Header) contract.Principal {
 	principal := contract.Principal{Subject: h.Get(HeaderPrefix + "Subject"), Key: h.Get(HeaderPrefix + "Key"), Scopes: strings.Fields(h.Get(HeaderPrefix + "Scopes"))}
 	if roles := h.Get(HeaderPrefix + "Roles"); roles != "" {
@@ -126,8 +132,8 @@ func readPrincipal(h http.Header) contract.Principal {
 	return principal
 }
 
-// SetTarget addresses a request to a module's instance on another node. remoteAddr is the client's address and port, and host is the
-// Host of the client's request.
+// SetTarget sets the headers that route a request to a module's instance on another node. remoteAddr is the client's address and port.
+// host is the Host header of the client's request.
 func SetTarget(h http.Header, module, instance, remoteAddr, host string) {
 	h.Set(headerModule, module)
 	h.Set(headerInstance, instance)
@@ -139,8 +145,8 @@ func SetTarget(h http.Header, module, instance, remoteAddr, host string) {
 // stop.
 func SetStreaming(h http.Header) { h.Set(headerStreaming, "1") }
 
-// RefusalReason returns the reason why a node has refused a request without calling its handler. ok is false if the response is not
-// such a refusal.
+// RefusalReason returns the reason why a node has refused a request without calling its handler. refused is false for any other
+// response.
 func RefusalReason(resp *http.Response) (reason string, refused bool) {
 	if resp.StatusCode != http.StatusServiceUnavailable {
 		return "", false

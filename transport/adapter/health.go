@@ -15,14 +15,15 @@ const (
 	// checkInterval is the time between two health checks of a handler, and checkTimeout is how long each may take.
 	checkInterval = time.Second
 	checkTimeout  = time.Second
-	// unhealthyThreshold is the number of consecutive failed checks that make a handler unhealthy. If the very first check fails, that
-	// is enough. One successful check makes the handler healthy again.
+	// unhealthyThreshold is the number of consecutive failed checks that make a handler unhealthy. A new handler is unhealthy as soon
+	// as its first check fails. One successful check makes a handler healthy again.
 	unhealthyThreshold = 2
 )
 
-// StartChecks starts the health checks of every handler that has a health path, and returns after their first results. The checks run
-// until StopChecks. onChange is called whenever a handler becomes unhealthy or healthy again, which includes a failed first check. It
-// may be nil.
+// StartChecks starts the periodic health checks of all handlers that have a health path, and waits for the first results. The checks
+// run until StopChecks.
+//
+// onChange is called when a handler becomes unhealthy or healthy again, and when its first check fails. onChange may be nil.
 func (a *Adapter) StartChecks(onChange func(module string, fault error)) {
 	a.mu.Lock()
 	a.checksEnabled, a.onHealthChange = true, onChange
@@ -80,8 +81,9 @@ type healthChecker struct {
 	handler *moduleHandler
 	stop    context.CancelFunc
 	stopped chan struct{}
-	// failuresInARow counts consecutive failed checks. overdueCheck is set when a check has timed out, and is closed when the handler
-	// returns from that check.
+	// failuresInARow counts consecutive failed checks.
+	//
+	// overdueCheck is set when a check has timed out. The channel is closed when the handler finally returns from that check.
 	failuresInARow int
 	overdueCheck   chan struct{}
 }

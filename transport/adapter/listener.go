@@ -14,7 +14,7 @@ type connListener struct {
 	pending   chan net.Conn
 	closed    chan struct{}
 	closeOnce sync.Once
-	// slots holds one element for each open connection. Its capacity is the limit.
+	// slots is a semaphore that limits the number of open connections. It holds one element for each.
 	slots chan struct{}
 	// openConns is the set of open connections. Its keys are of type *portConn.
 	openConns sync.Map
@@ -57,7 +57,7 @@ func (l *connListener) Close() error {
 
 func (l *connListener) Addr() net.Addr { return &net.TCPAddr{} }
 
-// portConn is a connection from a gateway. Closing it frees its slot in the connListener.
+// portConn is a connection from a gateway on another node. It counts towards the listener's connection limit until it is closed.
 type portConn struct {
 	net.Conn
 	releaseSlot func()
@@ -67,7 +67,8 @@ type portConn struct {
 	distrusted atomic.Bool
 }
 
-// Close closes the connection. If the gateway may still be sending a body, it lingers so that the response is not lost.
+// Close closes the connection. If the gateway may still be sending a body, the close is delayed, so that a TCP reset does not destroy
+// the response.
 func (c *portConn) Close() error {
 	defer c.releaseSlot()
 	if c.hasUnreadBody.Swap(false) {

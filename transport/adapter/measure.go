@@ -12,19 +12,20 @@ import (
 	"holon/transport/internal/calltree"
 )
 
-// These headers add an HTTP handler's calls to a request's call tree. The gateway sets headerMeasured in the request. The response
-// then has headerReport, which holds the handler's duration and calls up to the start of the response, in base64. The headers are used
-// within one process too, so that the tree does not depend on where the handler runs.
+// These headers let a gateway trace which calls to modules an HTTP handler makes. The gateway sets headerMeasured in the request. The
+// response then has headerReport, with the handler's duration and calls up to the start of the response, in base64.
+//
+// The headers are used within one process too, so that the result does not depend on where the handler runs.
 const (
 	headerMeasured = HeaderPrefix + "Measured"
 	headerReport   = HeaderPrefix + "Report"
 )
 
-// RecordCall adds a request to a module's http.Handler to the request's call tree. It does nothing unless that tree is being recorded
-// (see contract.Journal.Measured).
+// RecordCall records that the gateway passes r to a module's http.Handler, as one entry in the trace of r's calls. It does nothing
+// unless nested calls are being recorded; see contract.Journal.Measured.
 //
-// The gateway calls the returned function, end, when the response begins. If there was no response, it passes status 0 and no header.
-// Only the first call of end has an effect.
+// The gateway calls the returned function, end, when the response begins. If there was no response, the gateway passes status 0 and no
+// header. Only the first call of end has an effect.
 func RecordCall(r *http.Request, module string) (end func(remote bool, httpStatus int, response http.Header)) {
 	journal := contract.JournalOf(r.Context())
 	if !journal.Measured() {

@@ -17,14 +17,16 @@ import (
 )
 
 const (
-	// maxHeaderBytes limits the headers of a request. It has to cover those that the public port accepts, plus those that a gateway
-	// adds.
+	// maxHeaderBytes limits the size of a forwarded request's headers. The limit must cover the headers that a gateway accepts from
+	// clients, plus the headers that the gateway adds.
 	maxHeaderBytes = 1 << 20
-	// maxBufferedBody is the size in bytes up to which a gateway buffers a request's body. The port buffers such bodies too.
+	// maxBufferedBody is the size in bytes up to which a request's body is read into memory first. Both the gateway and the node that
+	// receives the forwarded request do so.
 	maxBufferedBody = 64 << 10
-	// readTimeout limits the time to read a request's headers, and again its buffered body. idleTimeout is how long a connection stays
-	// open without a request. Gateways use a shorter idle timeout, so that they never send a request on a connection that is being
-	// closed.
+	// readTimeout limits the time to read a request's headers, and separately the time to read a buffered body.
+	//
+	// idleTimeout is how long a connection stays open without a request. Gateways use a shorter idle timeout, so that they never send
+	// a request on a connection that is being closed.
 	readTimeout = 10 * time.Second
 	idleTimeout = 2 * time.Minute
 	// drainGracePeriod is how long Drain waits for requests that gateways had already sent when the drain began.
@@ -36,7 +38,7 @@ const (
 	reasonNoModule     = "the module is not here, or takes no requests"
 	reasonOtherProcess = "another process has the address"
 	reasonStopping     = "the node is stopping"
-	// reasonNotGateway is the response to a peer that is not allowed to send any request.
+	// reasonNotGateway is the reason given to a node that may not forward HTTP requests, because it is not a gateway.
 	reasonNotGateway = "the certificate of this node does not name the module gateway"
 )
 
@@ -49,7 +51,7 @@ type Port struct {
 	listener   *connListener
 	done       chan struct{}
 
-	// requests counts the requests for which a gateway is still waiting. Drain closes it.
+	// requests counts the requests for which a gateway is still waiting. After Drain, it admits no new requests.
 	requests wake.InFlight
 }
 
@@ -83,12 +85,13 @@ type peerKey struct{}
 // connKey is the context key for a request's *portConn.
 type connKey struct{}
 
-// ServeConn starts to serve HTTP on c. It closes c if the port already has its maximum number of connections.
+// ServeConn starts to serve HTTP on c. It closes c instead if the maximum number of connections is already open.
 func (p *Port) ServeConn(c net.Conn) { p.listener.add(c) }
 
-// CloseUntrusted ends the connections of gateways that isTrusted rejects, in two steps. After the first call, the next response on such a
-// connection has "Connection: close", so that the gateway reconnects. A later call closes the connection if it is still open and
-// rejected, together with its requests and streams.
+// CloseUntrusted ends the connections from gateways for which isTrusted returns false. It takes two calls to close a connection.
+//
+// After the first call, the next response has "Connection: close", so that the gateway reconnects. If the connection is still open and
+// untrusted at a later call, it is closed together with its requests and streams.
 func (p *Port) CloseUntrusted(isTrusted func(net.Conn) bool) {
 	for c := range p.listener.openConns.Range {
 		if c := c.(*portConn); !isTrusted(c) && c.distrusted.Swap(true) {
@@ -144,8 +147,8 @@ func (p *Port) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	defer p.adapter.endRequest(h, streaming)
 	if r.Header.Get("Expect") != "" {
-		// The gateway has sent "Expect: 100-continue", and the handler may respond before it reads the body. net/http then closes the
-		// connection without draining the body, so the close has to linger.
+		// The gateway has sent "Expect: 100-continue". If the handler responds without reading the body, net/http closes the
+		// connection with data unread, which can destroy the response. Mark the connection so that closing it is delayed.
 		w.WriteHeader(http.StatusContinue)
 		defer r.Context().Value(connKey{}).(*portConn).hasUnreadBody.Store(true)
 	}
@@ -161,9 +164,10 @@ func (p *Port) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	p.adapter.serve(h, w, r)
 }
 
-// bufferBody reads a small request body into memory, and returns a replacement for r.Body. net/http notices a closed connection only
-// after the body has been read. Without buffering, the context of a handler that does not read the body would not end when the gateway
-// disconnects.
+// bufferBody reads a small request body into memory, and returns a replacement for r.Body.
+//
+// Buffering ensures that the handler's context ends when the gateway disconnects, even if the handler never reads the body. net/http
+// notices a closed connection only after the body has been read.
 func bufferBody(w http.ResponseWriter, r *http.Request) (io.ReadCloser, error) {
 	if r.ContentLength == 0 || r.ContentLength > maxBufferedBody || r.Header.Get("Expect") != "" || r.Header.Get(headerStreaming) != "" {
 		return r.Body, nil

@@ -11,16 +11,17 @@ import (
 	"holon/transport/internal/calltree"
 )
 
-// responseWriter is the http.ResponseWriter that a module's handler gets. It removes headers that a handler may not send. It also
-// rejects writes after the handler has returned, because a late write from one of the handler's goroutines could end up in another
-// request's response.
+// responseWriter is the http.ResponseWriter that a module's handler gets. It removes headers that a handler may not send.
+//
+// It also rejects writes after the handler has returned. A late write from a goroutine of the handler could otherwise end up in
+// another request's response.
 type responseWriter struct {
 	inner http.ResponseWriter
 	// upgradeProtocol is the value of the request's Upgrade header, or "" if it has none.
 	upgradeProtocol string
 	// portConn is the request's connection. It is nil if the gateway is in this process.
 	portConn *portConn
-	// measurement records the handler's calls, if the gateway has requested that.
+	// measurement records the handler's calls to modules, if the gateway has requested a report of them.
 	measurement calltree.Recorder
 
 	mu sync.Mutex

@@ -21,9 +21,9 @@ import (
 	"holon/transport/web"
 )
 
-// ServeLocal passes a request from a gateway in this process to a module's handler. The request's headers must hold the principal (see
-// [SetPrincipal]). If the module does not accept requests on this node, ServeLocal does nothing and returns false. Like any handler,
-// it panics with http.ErrAbortHandler to abort a response.
+// ServeLocal passes a request from a gateway in this process to a module's handler. The request's headers must identify the user; see
+// [SetPrincipal]. If the module does not accept requests on this node, ServeLocal does nothing and returns false. Like any handler, it
+// panics with http.ErrAbortHandler to abort a response.
 func (a *Adapter) ServeLocal(w http.ResponseWriter, r *http.Request, module string) bool {
 	streaming := r.Header.Get(headerStreaming) != ""
 	h := a.beginRequest(module, streaming)
@@ -35,8 +35,8 @@ func (a *Adapter) ServeLocal(w http.ResponseWriter, r *http.Request, module stri
 	return true
 }
 
-// serve calls a module's handler, and recovers from its panics. The handler gets a new context that holds only the user, the trace and
-// the record of the request's calls. Local requests, remote requests and health checks all go through serve.
+// serve calls a module's handler, and recovers from its panics. Local requests, remote requests and health checks all go through
+// serve. The handler gets a new context that holds only the user, the trace, and the recorder of the request's calls to modules.
 func (a *Adapter) serve(h *moduleHandler, rw http.ResponseWriter, r *http.Request) {
 	w := &responseWriter{inner: rw, upgradeProtocol: r.Header.Get("Upgrade")}
 	w.portConn, _ = r.Context().Value(connKey{}).(*portConn)
@@ -49,7 +49,8 @@ func (a *Adapter) serve(h *moduleHandler, rw http.ResponseWriter, r *http.Reques
 		defer context.AfterFunc(ctx, w.closeHijacked)()
 	}
 	peer, _ := r.Context().Value(peerKey{}).(*trust.Peer) // nil for a gateway in this process
-	// Admit checks that the peer may act for the user. It cannot fail here, because the Port accepts requests only from gateways.
+	// Admit checks that the sending node may act for the user. Its error can be ignored, because only gateways can send requests here,
+	// and gateways always may.
 	if principal, _, _ := peer.Admit(readPrincipal(r.Header), extractSignature(r.Header)); !principal.Anonymous() {
 		ctx = contract.WithPrincipal(ctx, principal)
 	}
@@ -85,8 +86,8 @@ var (
 	errModuleStopping = errors.New("the module is stopping")
 )
 
-// isolatedRequest copies only those fields of r that could have come over the network, so that a handler sees no difference between a
-// local and a remote gateway.
+// isolatedRequest returns a copy of r with only the fields that can be sent over the network. A handler thus sees no difference
+// between a local and a remote gateway.
 func isolatedRequest(ctx context.Context, r *http.Request) *http.Request {
 	in := &http.Request{
 		Method: r.Method, URL: r.URL, Proto: "HTTP/1.1", ProtoMajor: 1, ProtoMinor: 1, Header: r.Header, Body: r.Body,
@@ -105,8 +106,8 @@ func isolatedRequest(ctx context.Context, r *http.Request) *http.Request {
 	return in.WithContext(ctx)
 }
 
-// handlePanic logs a handler's panic, and sends status 500 if the response has not begun. It returns nil in that case. Otherwise it
-// returns http.ErrAbortHandler, with which the caller must panic.
+// handlePanic logs a handler's panic. If the response has not begun, handlePanic sends status 500 and returns nil. Otherwise it
+// returns http.ErrAbortHandler, and the caller must panic with that value.
 func (a *Adapter) handlePanic(ctx context.Context, h *moduleHandler, w *responseWriter, r *http.Request, panicValue any) any {
 	if err, ok := panicValue.(error); ok && errors.Is(err, http.ErrAbortHandler) {
 		return http.ErrAbortHandler
@@ -150,7 +151,8 @@ func Wrap(h http.Handler, middleware ...func(http.Handler) http.Handler) http.Ha
 	})
 }
 
-// isHealthCheck recognises a health check by the type of its writer. Unlike a header or a path, a client cannot forge that.
+// isHealthCheck reports whether w belongs to a health check. It tests the writer's type, which a client cannot forge, unlike a header
+// or a path.
 func isHealthCheck(w http.ResponseWriter) bool {
 	response, ok := w.(*responseWriter)
 	if ok {

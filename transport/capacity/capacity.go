@@ -33,7 +33,7 @@ func newDescs(labels []string, constLabels prometheus.Labels) (used, limit *prom
 // Describe sends nothing, because a registry would reject a second collector that describes the same metric families.
 func (Collector) Describe(chan<- *prometheus.Desc) {}
 
-// Collect sends two gauges for each limit.
+// Collect sends two gauges for each limited resource: its usage and its limit.
 func (c Collector) Collect(ch chan<- prometheus.Metric) {
 	for _, u := range c() {
 		if u.Limit > 0 {
@@ -57,13 +57,14 @@ type limitCollector struct {
 	state               func() (used, limit int)
 }
 
-// Describe sends descriptions with constant labels, by which a registry distinguishes this collector from others.
+// Describe sends the descriptions of the two gauges. Their constant labels let a Prometheus registry distinguish this collector from
+// other collectors.
 func (c *limitCollector) Describe(ch chan<- *prometheus.Desc) {
 	ch <- c.usedDesc
 	ch <- c.limitDesc
 }
 
-// Collect sends the two gauges, unless the limit is 0.
+// Collect sends one gauge for the resource's usage and one for its limit. It sends nothing if the limit is 0.
 func (c *limitCollector) Collect(ch chan<- prometheus.Metric) {
 	if used, limit := c.state(); limit > 0 {
 		ch <- prometheus.MustNewConstMetric(c.usedDesc, prometheus.GaugeValue, float64(used))

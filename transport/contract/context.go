@@ -2,9 +2,9 @@ package contract
 
 import "context"
 
-// requestValuesContext is a context that carries the principal and holon's other request values in one struct. Every call between
-// modules reads these values. The requestValuesContext is usually the outermost context, so a type assertion finds them without a
-// search through the parents.
+// requestValuesContext is a context that carries the user, the transaction and holon's other per-request values in one struct. Every
+// call between modules reads these values. This context is usually the outermost, so a type assertion finds the values without
+// searching the parents.
 type requestValuesContext struct {
 	context.Context
 	requestValues
@@ -18,12 +18,13 @@ type requestValues struct {
 	journal   *Journal
 }
 
-// emptyRequestValues stands in for holon's request values if a context carries none. It must not be modified.
+// emptyRequestValues is used for a context that carries no user, transaction or other holon values. It must not be modified.
 var emptyRequestValues requestValues
 
 type requestValuesKey struct{}
 
-// Value returns s itself for the key requestValuesKey, so that holon's request values can be found when other contexts wrap s.
+// Value returns s itself for the key requestValuesKey. The user and the other values in s can thus be found even if other contexts
+// wrap s.
 func (s *requestValuesContext) Value(key any) any {
 	if key == (requestValuesKey{}) {
 		return s
@@ -31,7 +32,7 @@ func (s *requestValuesContext) Value(key any) any {
 	return s.Context.Value(key)
 }
 
-// requestValuesOf returns the principal and holon's other request values from ctx, or emptyRequestValues if ctx carries none. The
+// requestValuesOf returns the user and holon's other per-request values from ctx, or emptyRequestValues if ctx carries none. The
 // caller must not modify the result.
 func requestValuesOf(ctx context.Context) *requestValues {
 	if s, ok := ctx.(*requestValuesContext); ok {
@@ -43,15 +44,15 @@ func requestValuesOf(ctx context.Context) *requestValues {
 	return &emptyRequestValues
 }
 
-// CallState returns, in one lookup, the values of ctx that the kernel checks before a call. inTransaction is true if a transaction is
-// open. caused is true if the work is done because of an event. journal records the request's calls, and may be nil.
+// CallState returns the values of ctx that holon checks before each call to a module, in one lookup. inTransaction is true if a
+// transaction is open. caused is true if ctx belongs to the handling of an event. journal records the request's calls, and may be nil.
 func CallState(ctx context.Context) (inTransaction, caused bool, journal *Journal) {
 	s := requestValuesOf(ctx)
 	return s.tx != nil, s.cause != "", s.journal
 }
 
-// WithPrincipal returns a context in which work is done on behalf of the user p. Modules on other machines accept p only with a
-// gateway's signature. So p must be the unchanged result of [PrincipalOf] for an incoming request.
+// WithPrincipal returns a context in which work is done on behalf of the user p. p must be the unchanged result of [PrincipalOf] for
+// an incoming request, because other nodes accept a user only with a gateway's signature.
 func WithPrincipal(ctx context.Context, p Principal) context.Context {
 	s := &requestValuesContext{Context: ctx, requestValues: *requestValuesOf(ctx)}
 	s.principal = p
@@ -61,9 +62,11 @@ func WithPrincipal(ctx context.Context, p Principal) context.Context {
 // PrincipalOf returns the user on whose behalf the context's request is made. For an anonymous request it returns the zero Principal.
 func PrincipalOf(ctx context.Context) Principal { return requestValuesOf(ctx).principal }
 
-// WithinTransaction marks a context as belonging to an open transaction. Calls to other modules with such a context are rejected,
-// because a transaction that waits for another module blocks everything that waits for the transaction. tx identifies the transaction
-// to the code that began it, and must not be nil. It is for the kernel.
+// WithinTransaction marks a context as belonging to an open transaction. Only holon itself calls it. tx identifies the transaction to
+// the code that began it, and must not be nil.
+//
+// Calls to other modules with such a context are rejected. A transaction that waited for another module would block all work that
+// waits for the transaction.
 func WithinTransaction(ctx context.Context, tx any) context.Context {
 	s := &requestValuesContext{Context: ctx, requestValues: *requestValuesOf(ctx)}
 	s.tx = tx

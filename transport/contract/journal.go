@@ -12,9 +12,9 @@ import (
 // These constants limit how many calls are stored for one request. Further calls are only counted.
 const (
 	maxListedCalls = 32
-	// These two limits apply while a request's whole call tree is recorded. Up to maxCallsWithRepeats, every call is stored. From
-	// there up to maxMeasuredCalls, only the first call of each method is stored, so that a long loop does not hide the calls after
-	// it.
+	// These two limits apply while a request's nested calls are recorded too. The first maxCallsWithRepeats calls are all stored.
+	// After that, only the first call of each method is stored, up to maxMeasuredCalls in total. A long loop thus does not hide the
+	// calls after it.
 	maxCallsWithRepeats = 128
 	maxMeasuredCalls    = 256
 )
@@ -33,9 +33,10 @@ type Call struct {
 	Caller Caller `json:"caller,omitempty"`
 }
 
-// Journal records the calls to modules that one request makes, and the request's error code. It normally lists only the calls that
-// this process makes. After [Journal.Measure] it also holds their nested calls on other nodes. All methods work on a nil Journal,
-// which records nothing. Only holon itself uses this type.
+// Journal records the calls to modules that one request makes, and the request's error code. Only holon itself uses this type.
+//
+// A Journal normally lists only the calls that this process makes. After [Journal.Measure] it also holds their nested calls on other
+// nodes. All methods work on a nil Journal, which records nothing.
 type Journal struct {
 	startedAt time.Time
 	measured  atomic.Bool
@@ -51,7 +52,7 @@ type Journal struct {
 	inlineCall [1]Branch
 }
 
-// journalContext combines a journal with the context that carries it, so that both need only one allocation.
+// journalContext is a context that embeds the record of a request's calls, so that the two need only one allocation.
 type journalContext struct {
 	requestValuesContext
 	journal Journal
@@ -76,14 +77,15 @@ func (j *Journal) Measure() {
 	}
 }
 
-// Measured reports whether the journal records nested calls too, as a [Tree]. The handler of each call then records its own calls, on
-// whichever node it runs. They appear in the call's [Branch], in the field Inside.
+// Measured reports whether nested calls are recorded too. If so, the handler of each call records its own calls, on whichever node it
+// runs. The nested calls appear in Branch.Inside.
 func (j *Journal) Measured() bool { return j != nil && j.measured.Load() }
 
 // AddCall records a call that began at started and has no nested calls.
 func (j *Journal) AddCall(started time.Time, c Call) { j.Add(started, Branch{Call: c, Served: c.Took}) }
 
-// Add records a call that began at started, together with its nested calls. If the journal is full, it only counts them.
+// Add records a call that began at started, together with its nested calls. Once the limit on stored calls is reached, Add only counts
+// further calls.
 func (j *Journal) Add(started time.Time, b Branch) {
 	if j == nil {
 		return
@@ -125,8 +127,8 @@ func (j *Journal) lastCallOf(method string) *Branch {
 	return nil
 }
 
-// End stops the recording of nested calls. It returns the calls that have finished, in the order in which they began. A stream or a
-// goroutine may keep using the context afterwards, without the cost of building a tree that is never read.
+// End stops the recording of nested calls, and returns the finished calls in the order in which they began. A stream or a goroutine
+// may keep using the context afterwards, and no longer pays for the recording.
 func (j *Journal) End() Tree {
 	if j != nil {
 		j.measured.Store(false)

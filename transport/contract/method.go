@@ -14,12 +14,12 @@ type Caller string
 const (
 	// Gateway is the caller when an HTTP route calls a method.
 	Gateway Caller = "gateway"
-	// Node is the caller when an operator's command calls a method.
+	// Node is the caller of a method when an operator's command makes the call.
 	Node Caller = "node"
 )
 
-// Method describes one method of a module, with the request type Req and the reply type Resp. Both must be plain types, whose values
-// mean the same in another process. [ValidatePlain] has the rules.
+// Method describes one method of a module, with the request type Req and the reply type Resp. Values of both types must survive being
+// sent to another process; [ValidatePlain] has the rules.
 type Method[Req, Resp any] struct {
 	// Name has the form "<module>.<verb>" in snake_case. It must be unique in the program.
 	Name string
@@ -28,9 +28,10 @@ type Method[Req, Resp any] struct {
 	Idempotent bool
 	// Callers lists the callers that may call the method. A program can add more with modules.Module.Allow and modules.Module.Grant.
 	Callers []Caller
-	// Looks marks a method that only inspects state for operators, and whose reply every node may see. Any node of the cluster may
-	// call the method, with the caller [Node]. That includes nodes that are not allowed to send commands to others. If such a method
-	// does change something, it must check its caller with rpc.PeerOf.
+	// Looks marks a read-only method that shows state to operators, and whose reply every node may see. Any node of the cluster may
+	// call such a method, with [Node] as the caller. Even a node that may not send commands to other nodes can do so.
+	//
+	// If the method does change something, it must check its caller with rpc.PeerOf.
 	Looks bool
 }
 
@@ -62,17 +63,18 @@ type Described interface{ Info() Info }
 
 // Contract lists the methods and topics that a module offers to other modules.
 //
-// Major is the contract's version. Raise it only for a change that is not an addition, because calls are routed only between nodes
-// that have the same major.
+// Major is the contract's major version. Raise it only for an incompatible change, because calls are routed only between nodes that
+// have the same major version.
 type Contract struct {
 	Module  string
 	Major   int
 	Methods []Described
 	// Topics lists the kinds of events that the module publishes.
 	Topics []AnyTopic
-	// Former lists earlier major versions of the contract that the module still serves, for nodes that have not been upgraded yet.
-	// They have methods but no topics. A method's name must be unique over all versions, so a method whose types change needs a new
-	// name.
+	// Former lists earlier major versions of the contract, which the module still serves for nodes that have not been upgraded. These
+	// versions have methods but no topics.
+	//
+	// A method's name must be unique across all versions, so a method whose types change needs a new name.
 	Former []Contract
 }
 
@@ -84,7 +86,8 @@ func (c Contract) Majors() []Contract {
 	return out
 }
 
-// Infos returns the descriptions of the contract's methods, sorted by name. It includes the earlier major versions in Former.
+// Infos returns the descriptions of the contract's methods, sorted by name. It includes the methods of earlier major versions that are
+// still served.
 func (c Contract) Infos() []Info {
 	out := make([]Info, 0, len(c.Methods))
 	for _, major := range c.Majors() {

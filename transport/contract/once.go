@@ -1,7 +1,7 @@
 package contract
 
-// Once is an idempotency key. A client sends one so that its request takes effect at most once, however often it is retried. A key is
-// scoped to the user (the principal's subject) and the operation. The zero value means that the request has no key.
+// Once is an idempotency key. A client sends a key so that its request takes effect at most once, however often it is retried. Keys
+// are separate for each user and each operation. The zero value means that the request has no key.
 type Once struct {
 	// Key is the value that the client has chosen, of 1 to 255 characters. It is empty if the client sent none.
 	Key string `json:"key,omitempty"`

@@ -23,9 +23,10 @@ const maxCursorBytes = 512
 
 var errInvalidCursor = errors.New("not a cursor of this list")
 
-// EncodeCursor returns an opaque, URL-safe cursor, which a client sends back to get the next page of a list. key identifies the last
-// item of the current page, and must be printable text. list names the list, so that the cursor is not valid for any other. It must
-// not contain "|".
+// EncodeCursor returns an opaque, URL-safe cursor, which a client sends back to get the next page of a list.
+//
+// list names the list, so that other lists reject the cursor. The name must not contain "|". key identifies the last item of the
+// current page, and must be printable text.
 func EncodeCursor(list, key string) string {
 	return base64.RawURLEncoding.EncodeToString([]byte(cursorVersion + "|" + list + "|" + key))
 }

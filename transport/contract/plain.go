@@ -25,8 +25,8 @@ func ValidatePlain(path string, t reflect.Type) error {
 	return typeChecker{allowText: true}.check(path, t)
 }
 
-// EncodesAsText reports whether values of t are sent to other modules as the result of their MarshalText method. It returns false for
-// a type that can be sent without that method, such as an integer with named values. Such a type is sent as its underlying value.
+// EncodesAsText reports whether values of t are sent to other modules as the result of their MarshalText method. The method is not
+// used for a type that can be sent without it, such as an integer with named values. Such a type is sent as its underlying value.
 func EncodesAsText(t reflect.Type) bool {
 	return reflect.PointerTo(t).Implements(textMarshaler) && reflect.PointerTo(t).Implements(textUnmarshaler) && typeChecker{}.check("", t) != nil
 }
@@ -38,8 +38,8 @@ var (
 
 // typeChecker checks recursively that values of a type can be sent to another node without loss. [ValidatePlain] has the rules.
 type typeChecker struct {
-	// allowText permits types with a MarshalText method, and map keys that are not strings. If it is false, the checker accepts only
-	// the types that the oldest releases accept too. The encoding of those types must not change.
+	// allowText permits types with a MarshalText method, and map keys that are not strings. The oldest releases support neither. With
+	// allowText false, the checker therefore finds the types whose encoding must never change.
 	allowText bool
 	// ancestors holds the types that enclose the current one, in order to detect recursive types.
 	ancestors []reflect.Type
@@ -89,7 +89,8 @@ func (c typeChecker) checkKey(path string, key reflect.Type) error {
 	}
 }
 
-// checkTextMarshaler returns an error for a type whose MarshalText would not be called, or would omit some of its fields.
+// checkTextMarshaler returns an error if encoding t with its MarshalText method would go wrong. Either the method would not be called,
+// or it would omit some fields of t.
 func checkTextMarshaler(path string, t reflect.Type, behindPointer bool) error {
 	if !behindPointer && !t.Implements(textMarshaler) { // encoding/json would not call it, and an event would lose the value
 		return fmt.Errorf("%s: the MarshalText of %s has a pointer receiver: use *%[2]s", path, t)

@@ -21,7 +21,8 @@ type Principal struct {
 	Scopes []string `json:"scopes,omitempty"`
 	// Key is the ID of the request's API key. It is empty for a user who has signed in.
 	Key string `json:"key,omitempty"`
-	// signature is set if the principal has come from another node. It is a pointer so that logs do not print it.
+	// signature is the gateway's proof that it has authenticated this user. It is set only if the user's identity came from another
+	// node. The field is a pointer so that logs do not print the signature.
 	signature *Signature
 }
 
@@ -29,8 +30,8 @@ type Principal struct {
 // certificates of the node that made it. Only holon itself uses this type.
 type Signature struct{ Text, By string }
 
-// Signature returns the gateway's signature of the principal, or the zero Signature if the principal was created in this process. It
-// is for the kernel.
+// Signature returns the gateway's proof that it has authenticated the user. The result is zero if the user's identity was created in
+// this process. Only holon itself calls this method.
 func (p Principal) Signature() Signature {
 	if p.signature == nil {
 		return Signature{}
@@ -38,7 +39,8 @@ func (p Principal) Signature() Signature {
 	return *p.signature
 }
 
-// WithSignature returns a copy of the principal with the signature that has arrived from another node. It is for the kernel.
+// WithSignature returns a copy of p with the gateway's proof of authentication that has arrived from another node. Only holon itself
+// calls this method.
 func (p Principal) WithSignature(signature Signature) Principal {
 	p.signature = nil
 	if signature != (Signature{}) {
@@ -50,7 +52,7 @@ func (p Principal) WithSignature(signature Signature) Principal {
 // Anonymous reports whether the request was made without a user or an API key.
 func (p Principal) Anonymous() bool { return p.Subject == "" && p.Key == "" && len(p.Roles) == 0 }
 
-// External reports whether the principal is a user of an external token issuer. Such a user has no account in this program.
+// External reports whether the user was authenticated by an external token issuer. Such a user has no account in this program.
 func (p Principal) External() bool { return strings.Contains(p.Subject, "|") }
 
 // ModulePrincipal returns the identity under which module c calls a method on its own behalf, and not for a user. The identity has the
@@ -59,32 +61,32 @@ func ModulePrincipal(c Caller) Principal {
 	return Principal{Subject: moduleSubjectPrefix + string(c), Roles: []string{RoleAdmin}}
 }
 
-// moduleSubjectPrefix begins Principal.Subject if the caller is a module that acts on its own behalf. No user's ID can begin like
-// this: the ID of an account is a UUID, and that of an external user contains "|".
+// moduleSubjectPrefix begins Principal.Subject if the caller is a module that acts on its own behalf. The prefix cannot clash with a
+// user's ID: an account's ID is a UUID, and an external user's ID contains "|".
 const moduleSubjectPrefix = "module:"
 
-// Module reports whether the principal is a module that calls on its own behalf (see modules.Module.Grant), and not a user. Such a
-// principal is valid for that one call: the node of the called module creates it, and no other node accepts it.
+// Module reports whether p identifies a module that calls on its own behalf, and not a user; see modules.Module.Grant. Such an
+// identity is valid for one call only. The called module's node creates it, and no other node accepts it.
 func (p Principal) Module() bool {
 	return strings.HasPrefix(p.Subject, moduleSubjectPrefix) && !p.External()
 }
 
-// Admin reports whether the principal has the admin role.
+// Admin reports whether the caller has the admin role.
 func (p Principal) Admin() bool { return slices.Contains(p.Roles, RoleAdmin) }
 
 // ScopeAll is the scope of an API key that may do everything that its user may do.
 const ScopeAll = "*"
 
-// HasScopeKind reports whether the principal is an API key with at least one scope of the form "<kind>:<name>". [ScopeAll] does not
-// count.
+// HasScopeKind reports whether the caller uses an API key with at least one scope of the form "<kind>:<name>". The wildcard [ScopeAll]
+// does not count.
 func (p Principal) HasScopeKind(kind string) bool {
 	return p.Key != "" && slices.ContainsFunc(p.Scopes, func(scope string) bool { return strings.HasPrefix(scope, kind+":") })
 }
 
-// Covers reports whether the principal's scopes permit access to the resource with the given kind and name. It is always true for a
-// principal without an API key.
+// Covers reports whether the caller's API key permits access to the resource with the given kind and name. It returns true if the
+// caller uses no API key.
 //
-// A key's scope has the form "<kind>:<name>", such as "module:order". A name that ends in * matches all names with that prefix, and
+// A key's scopes have the form "<kind>:<name>", such as "module:order". A name that ends in * matches all names with that prefix, and
 // [ScopeAll] matches everything.
 func (p Principal) Covers(kind, name string) bool {
 	if p.Key == "" {

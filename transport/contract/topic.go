@@ -9,20 +9,23 @@ import (
 )
 
 // Topic describes a kind of event that a module publishes. The event type E must survive encoding without loss; [ValidatePlain] has
-// the rules. Change E only by adding fields, because a subscriber may run an older release, and may get replays of events that are
-// days old.
+// the rules.
+//
+// Change E only by adding fields. A subscriber may run an older release, and may get events again that are days old.
 type Topic[E any] struct {
 	// Name has the form "<module>.<past participle>" in snake_case, such as "order.created". It must be unique in the program.
 	Name string
-	// Schema is the version of E's structure. It starts at 1.
+	// Schema is the version number of the event type's structure. It starts at 1.
 	Schema int
-	// Key returns what an event is about, such as the ID of an order. A subscriber gets the events with the same key in order. Key may
-	// be nil if the topic's events come only from external brokers or webhooks. The key is then that of the broker's message, or else
-	// the message's id.
+	// Key returns what an event is about, such as the ID of an order. A subscriber gets the events with the same key in order.
+	//
+	// Key may be nil if the topic's events come only from external brokers or webhooks. Each event then uses the key of the broker's
+	// message, or else the message's id.
 	Key func(E) string
-	// Version returns the version that the event's entity, such as an order, has after the change. It must increase with every event
-	// for the same key, across all topics, so that a subscriber can recognise an old event. Version may be nil if the topic's events
-	// come only from external brokers or webhooks. The version is then 0.
+	// Version returns the version of the changed entity, such as an order, after the event. Subscribers use it to recognise outdated
+	// events. The version must increase with every event for the same key, across all topics.
+	//
+	// Version may be nil if the topic's events come only from external brokers or webhooks. The version is then 0.
 	Version func(E) int64
 }
 
@@ -31,7 +34,7 @@ func (t Topic[E]) Info() TopicInfo {
 	return TopicInfo{Name: t.Name, Schema: t.Schema, Event: reflect.TypeFor[E]()}
 }
 
-// Fact returns e as an event of this topic, ready for events.Outbox.Publish.
+// Fact wraps e as an event of this topic, ready to be passed to events.Outbox.Publish.
 func (t Topic[E]) Fact(e E) Fact {
 	f := Fact{Topic: t.Name, Schema: t.Schema, Event: e}
 	if t.Key != nil {
@@ -93,18 +96,20 @@ type Subscriber struct {
 	Topics []AnyTopic
 	// Replayable allows an operator to deliver past events to the subscriber again.
 	Replayable bool
-	// Forgets declares that the subscriber has an events.Forget handler, which removes the subscriber's data about an entity. holon
-	// can then repair the subscriber's data automatically after a restore from a backup. That applies to a restore of the subscriber's
-	// module, and of the publishing module.
+	// Forgets declares that the subscriber can delete its data about an entity, with an events.Forget handler. holon can then repair
+	// the subscriber's data automatically after either the subscriber or the publisher is restored from a backup.
 	Forgets bool
-	// Timeout limits how long the preparation of one event may take (see events.OnPrepared). 0 means the setting delivery.timeout.
+	// Timeout limits the slow work for one event that a handler does before its transaction, called preparation; see
+	// events.OnPrepared. 0 means the setting delivery.timeout.
 	//
 	// Concurrency is the number of events that a node prepares at once, up to 1024. 0 means 64 if Timeout is set. The events are
 	// spread over all nodes of the subscriber's module.
 	//
-	// Set at least one of the two for work that takes more than a moment. Each event is then delivered separately, is handled by only
-	// one node, and does not delay events with other keys. If neither is set, events are delivered in batches, and a node prepares up
-	// to 512 at once from each publishing node. A subscriber that sets Forgets cannot set either.
+	// Set at least one of the two fields for work that takes more than a moment. Each event is then delivered separately, is handled
+	// by only one node, and does not delay events with other keys.
+	//
+	// If neither field is set, events are delivered in batches, and a node prepares up to 512 at once from each publishing node. A
+	// subscriber that sets Forgets cannot set either field.
 	Timeout     time.Duration
 	Concurrency int
 }

@@ -11,15 +11,18 @@ type Tree struct {
 	More int `json:"more,omitempty"`
 }
 
-// Branch is one call in a [Tree]. Its Start is relative to the start of the request, or of the handler that made the call. A request
-// to a plain module (an http.Handler) appears as a call of the method "<module>.http", which ends when the response begins.
+// Branch is one call in a [Tree] of nested calls. Its Start is relative to the start of the request, or of the handler that made the
+// call.
+//
+// A request to a module's http.Handler appears as a call of the method "<module>.http", which ends when the response begins.
 type Branch struct {
 	Call
 
-	// Site is the source file and line from which the call was made. It may be empty for a handler's first call, until some handler of
-	// the same HTTP route has made two calls.
+	// Site is the source file and line from which the call was made. For a handler's first call, Site may be empty. It is filled in
+	// for first calls too once any handler of the same HTTP route has made two calls.
 	Site string `json:"site,omitempty"`
-	// Goroutine is 0 for a call from the goroutine of the request or the handler. Every other goroutine has its own number.
+	// Goroutine identifies the goroutine that made the call. It is 0 for the goroutine of the request or the handler. Every other
+	// goroutine has its own number.
 	Goroutine uint64 `json:"goroutine,omitempty"`
 	// Served is how much of the call's duration was spent on the called module's node. The remainder was spent on the network, on
 	// encoding, and waiting for a connection.
@@ -29,8 +32,8 @@ type Branch struct {
 	// Unseen is true if the called node did not report its handler's duration and nested calls. That happens if the node runs an older
 	// release or did not respond.
 	Unseen bool `json:"unseen,omitempty"`
-	// Again is the number of further calls of the same method that were omitted because the tree was full. They are also counted in
-	// Tree.More.
+	// Again counts further calls of the same method that were not stored, because the limit on stored calls was reached. Tree.More
+	// includes these calls too.
 	Again int `json:"again,omitempty"`
 	// Inside holds the calls that the method's handler made.
 	Inside Tree `json:"inside,omitzero"`
@@ -39,8 +42,8 @@ type Branch struct {
 // Module returns the name of the module that owns the called method.
 func (b Branch) Module() string { return modulePrefix(b.Method) }
 
-// WaitsFor reports whether b could begin only after earlier, a call in the same Tree, had ended. Calls from two goroutines that a
-// handler has started count as parallel, even if they were too quick to overlap.
+// WaitsFor reports whether the call b could begin only after the call earlier had ended. Both calls must be in the same Tree. Calls
+// from two goroutines that a handler has started count as parallel, even if they were too quick to overlap.
 func (b Branch) WaitsFor(earlier Branch) bool {
 	return earlier.Start+earlier.Took <= b.Start && (b.Goroutine == earlier.Goroutine || b.Goroutine == 0 || earlier.Goroutine == 0)
 }
@@ -83,8 +86,8 @@ func (t Tree) storedCalls() int {
 	return n
 }
 
-// flatten appends the calls of all levels to calls, each after its nested calls. offset is the start of the tree relative to the
-// request. Half of a call's time on the network is assumed to pass before its handler starts.
+// flatten appends all calls of the tree to calls, with nested calls before their parent. offset is the time from the start of the
+// request to the start of the tree. To place nested calls in time, flatten assumes that the network delay is equal in both directions.
 func (t Tree) flatten(calls []Call, offset time.Duration) []Call {
 	for _, b := range t.Calls {
 		b.Start += offset

@@ -19,7 +19,7 @@ type Mark struct {
 
 // NewerError reports that a later release has written data in a format that this release cannot read.
 type NewerError struct {
-	// What names the data, for example by its path. It is the subject of the error's sentence.
+	// What names the unreadable data, for example by its path. The error message begins with this name.
 	What string
 	// Format is the format of the data, and Known is the highest format that this release can read.
 	Format, Known int
@@ -36,7 +36,7 @@ func (e *NewerError) Error() string {
 	return fmt.Sprintf("%s has format %d, written by %s, and this release reads formats up to %d", e.What, e.Format, by, e.Known)
 }
 
-// Check returns a *NewerError if the format is higher than maxFormat. what names the data in that error.
+// Check returns a *NewerError if the file's format number is higher than maxFormat. The argument what names the file in the error.
 func (m Mark) Check(what string, maxFormat int) error {
 	if m.Format > maxFormat {
 		return &NewerError{What: what, Format: m.Format, Known: maxFormat, Release: m.Release}

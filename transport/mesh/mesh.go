@@ -31,14 +31,15 @@ type Params struct {
 	Contracts []contract.Contract
 	// Cluster returns the id of this node's cluster, or "" if the node has not joined one yet.
 	Cluster func() string
-	// Instancer returns the service discovery source that reports on which nodes a module runs. Version returns the version of the
-	// module that an instance runs.
+	// Instancer returns the service discovery source that lists the nodes on which a module runs.
+	//
+	// Version returns which version of the module an instance runs.
 	Instancer func(module string) sd.Instancer
 	Version   func(module string, in balance.Instance) string
-	// Guards holds the load balancer's protection against failing instances, for each called module. It may be nil.
-	Guards *balance.Guards
-	// Guards splits the calls to each module between the module's versions, and withdraws a version that fails too often. It may be
+	// Guards splits the calls to each module between the module's versions, and stops using a version that fails too often. It may be
 	// nil.
+	Guards *balance.Guards
+	// Trust authenticates the connections to and from other nodes.
 	Trust *trust.PeerAuth
 	// Wait is the longest time that a call waits for an instance of its module. 0 means 4 s.
 	Wait    time.Duration
@@ -53,14 +54,14 @@ type Node struct {
 	metrics *wire.Metrics
 	remote  *rpc.Remote
 
-	// These fields handle incoming calls and HTTP requests, and are set by Attach. port stays nil if the node accepts no requests from
-	// other gateways.
+	// These fields handle incoming calls and HTTP requests, and are set by Attach. port is the HTTP server for gateways on other
+	// nodes, and stays nil if this node does not accept their requests.
 	dispatcher *rpc.Dispatcher
 	server     *wire.Server
 	port       *adapter.Port
 
-	// offeredMethods is the number of methods that this node offered at Listen or at the last ReconnectIfMethodsAdded. Methods are
-	// only ever added, so the count is enough to detect a change.
+	// offeredMethods is the number of methods in the list that other nodes last had to fetch from this node. Methods are only ever
+	// added, so the count is enough to detect a change.
 	offeredMethods atomic.Int64
 }
 
@@ -84,8 +85,9 @@ func New(p Params) (*Node, error) {
 // Remote returns the client for calls to other nodes. The caller passes it to rpc.New, and has to start and stop it.
 func (n *Node) Remote() *rpc.Remote { return n.remote }
 
-// Attach routes incoming calls to the dispatcher, and HTTP requests from other gateways to the adapter. Those gateways may open up to
-// maxGatewayConns connections in total. If it is 0, the node accepts no requests from them.
+// Attach sets the handlers for traffic from other nodes: d serves method calls, and a serves HTTP requests that gateways forward.
+// maxGatewayConns limits the total number of connections from these gateways. If the limit is 0, the node accepts no forwarded
+// requests.
 func (n *Node) Attach(d *rpc.Dispatcher, a *adapter.Adapter, maxGatewayConns int) (err error) {
 	n.dispatcher = d
 	p := wire.ServerParams{
@@ -165,8 +167,8 @@ func (n *Node) Close() error {
 	return err
 }
 
-// Probe reports whether a specific process responds at addr. node is its name, and boot is the ID of that start of the node. Probe
-// returns false if another process has taken over the address.
+// Probe reports whether a specific node process responds at addr. node is the node's name, and boot is the ID that the process got
+// when it started. Probe returns false if another process has taken over the address.
 func (n *Node) Probe(ctx context.Context, addr, node, boot string) bool {
 	conn, err := n.dial(ctx, balance.Instance{ID: node + "~" + boot, Addr: addr})
 	if err != nil {
@@ -203,7 +205,7 @@ func (n *Node) dial(ctx context.Context, in balance.Instance) (*wire.Conn, error
 	})
 }
 
-// Instance is an instance of a plain module (an http.Handler) on another node.
+// Instance describes another node that serves a module's http.Handler.
 type Instance struct {
 	balance.Instance
 
@@ -211,8 +213,8 @@ type Instance struct {
 	Version string
 }
 
-// Follow calls onChange with a module's instances on other nodes: once soon after the call, and again after each change. All calls
-// come from one goroutine. stop returns after the last of them has finished.
+// Follow calls onChange with the list of a module's instances on other nodes, soon after Follow is called and again after each change.
+// onChange is always called from the same goroutine. stop ends the updates, and waits for a running onChange to return.
 func (n *Node) Follow(module string, onChange func([]Instance)) (stop func()) {
 	events := make(chan sd.Event, 1)
 	var follower sync.WaitGroup
@@ -232,10 +234,10 @@ func (n *Node) Follow(module string, onChange func([]Instance)) (stop func()) {
 	})
 }
 
-// parseRemoteInstances parses the instances that an instancer has reported, and omits those on this node.
+// parseRemoteInstances parses the entries that service discovery has reported for a module. It omits the instances on this node.
 func (n *Node) parseRemoteInstances(module string, instances []string) (found []Instance) {
 	for _, text := range instances {
-		// Parse errors are ignored here, because rpc.Remote follows the same instancer and logs them.
+		// Skip an entry that cannot be parsed. rpc.Remote gets the same entries from service discovery, and logs the error.
 		if in, err := balance.Parse(text); err == nil && in.Node() != n.params.Name {
 			found = append(found, Instance{Instance: in, Version: n.params.Version(module, in)})
 		}

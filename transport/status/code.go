@@ -5,7 +5,7 @@ package status
 // The numbers are sent between nodes, so a number is never reused, and a new code is added at the end.
 type Code uint8
 
-// The codes. Each comment states what a caller may conclude from the code.
+// These are all error codes. The comment on each code states what a caller may conclude from it.
 const (
 	// Internal means that the server is at fault. The cause appears only in the log of the node where the error happened.
 	Internal Code = 1

@@ -25,15 +25,15 @@ type Error struct {
 	cause error
 }
 
-// The keys of the details that the gateway turns into headers or fields of an HTTP response.
+// These are keys of Error.Details. The gateway turns their values into headers or fields of the HTTP response.
 const (
-	// DetailHint is one sentence of advice on what to do next.
+	// DetailHint is the key in Error.Details for one sentence of advice on what to do next.
 	DetailHint = "hint"
-	// DetailRetryAfter is the number of whole seconds to wait before a retry.
+	// DetailRetryAfter is the key in Error.Details for the number of whole seconds to wait before a retry.
 	DetailRetryAfter = "retry_after"
 	// DetailTokenFault is the RFC 6750 error code for the caller's bearer token: invalid_request, invalid_token or insufficient_scope.
 	DetailTokenFault = "token_fault"
-	// DetailScope lists the scopes that a token needs, separated by spaces.
+	// DetailScope is the key in Error.Details for the scopes that a token needs, separated by spaces.
 	DetailScope = "scope"
 )
 
@@ -116,10 +116,9 @@ func (e *Error) Is(target error) bool {
 	return ok && t.Code == e.Code && (t.Reason == "" || t.Reason == e.Reason)
 }
 
-// From converts any error to an *Error, and returns nil for nil.
-//
-// If err wraps an *Error, From returns that one unchanged. The two context errors become DeadlineExceeded and Canceled. Any other
-// error becomes Internal, with err as its cause.
+// From converts any error to an *Error, and returns nil for nil. If err wraps an *Error, From returns the wrapped error unchanged.
+// context.DeadlineExceeded and context.Canceled get the codes of the same names. Any other error becomes Internal, with err as its
+// cause.
 func From(err error) *Error {
 	if err == nil {
 		return nil
@@ -139,8 +138,8 @@ func From(err error) *Error {
 	}
 }
 
-// WithoutCause is like [From], but returns a copy without the cause. The result is exactly what one module receives from another. An
-// unknown code, which only a faulty peer can send, becomes Internal.
+// WithoutCause converts err to the *Error that a calling module receives. The result is a copy of what [From] returns, without the
+// underlying cause. An unknown code, which only a faulty peer can send, becomes Internal.
 func WithoutCause(err error) *Error {
 	e := From(err)
 	if e == nil {

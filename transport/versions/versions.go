@@ -16,7 +16,7 @@ const Latest = "latest"
 // version.
 type Choice struct {
 	latest bool
-	// constraint is nil if the Choice selects all versions, or the latest.
+	// constraint is the range of versions to select. It is nil when all versions are selected, or only the latest version.
 	constraint *semver.Constraints
 }
 
@@ -36,7 +36,8 @@ func Parse(text string) (Choice, error) {
 	return Choice{constraint: constraint}, nil
 }
 
-// Select returns the indexes of the selected versions. A text that is not a valid version is selected only by the zero Choice.
+// Select returns the indexes of the versions in all that match the rule c. An invalid version matches only the zero Choice, which
+// selects everything.
 func (c Choice) Select(all []string) (chosen []int) {
 	var greatest *semver.Version
 	for i, text := range all {
@@ -63,8 +64,8 @@ func Canonical(text string) (string, bool) {
 	return text, false
 }
 
-// parseVersion returns nil if the text is not a version. A number without a dot needs the prefix "v", so that a commit such as 1234567
-// or a date such as 2026-01-05 is not mistaken for the latest version.
+// parseVersion parses a semantic version, and returns nil if the text is not a version. A number without a dot needs the prefix "v".
+// Otherwise a commit such as 1234567, or a date such as 2026-01-05, would count as the latest version.
 func parseVersion(text string) *semver.Version {
 	if v, err := semver.StrictNewVersion(text); err == nil {
 		return v

@@ -12,8 +12,8 @@ import (
 	api "github.com/aws/aws-sdk-go-v2/service/eventbridge"
 )
 
-// clientCache holds the SDK client, and replaces it whenever the credentials change. A client caches its signing key for a day unless
-// the access key's id changes, so it would keep using a secret that has been corrected.
+// clientCache holds the AWS SDK client, and replaces it whenever the credentials change. An old client would keep using a replaced
+// secret: it caches its signing key for a day, unless the access key's id changes too.
 type clientCache struct {
 	config    aws.Config
 	endpoint  string
@@ -45,8 +45,8 @@ func (c *clientCache) newClient(key aws.Credentials) *api.Client {
 	return api.NewFromConfig(c.config, func(o *api.Options) {
 		o.Credentials = aws.CredentialsProviderFunc(func(context.Context) (aws.Credentials, error) { return key, nil })
 		o.Retryer = aws.NopRetryer{} // the relay retries, and reports the reason to operators
-		// Only API calls use this transport. Credential providers keep the SDK's own, because they need link-local addresses, which
-		// this transport rejects.
+		// Use the restricted transport only for EventBridge calls. Credential providers keep the SDK's default transport, because they
+		// need link-local addresses, which the restricted transport rejects.
 		o.HTTPClient = &http.Client{
 			Transport:     c.transport,
 			CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },

@@ -14,8 +14,8 @@ const (
 	// maxEntriesPerCall and maxCallBytes are the API's limits for one call of PutEvents. A call must be smaller than maxCallBytes.
 	maxEntriesPerCall = 10
 	maxCallBytes      = 1 << 20
-	// maxMultiEntryBytes limits the size of a call with several entries. It is an older limit of the API, which emulators still
-	// enforce. A larger entry is sent alone.
+	// maxMultiEntryBytes limits the size of a PutEvents request with several entries. AWS has raised this limit, but emulators still
+	// enforce it. A larger entry is sent alone.
 	maxMultiEntryBytes = 256_000
 	// timeFieldBytes is the size that EventBridge counts for an entry's Time field.
 	timeFieldBytes = 14
@@ -46,8 +46,8 @@ func (e putEventsEntry) size() int {
 	return timeFieldBytes + len(*e.Source) + len(*e.DetailType) + len(*e.Detail)
 }
 
-// traceparentPattern matches a W3C traceparent. Its groups are the two parts of an X-Ray trace id, the span id, and the last digit of
-// the flags if the trace is sampled.
+// traceparentPattern matches a W3C traceparent header. Groups 1 and 2 are the two pieces of an X-Ray trace id, and group 3 is the span
+// id. Group 4 matches only if the trace is sampled.
 var traceparentPattern = regexp.MustCompile(`^00-([0-9a-f]{8})([0-9a-f]{24})-([0-9a-f]{16})-[0-9a-f](?:([13579bdf])|[02468ace])$`)
 
 // xrayTraceHeader converts a W3C traceparent to an X-Ray trace header. It returns nil if the traceparent is invalid.

@@ -28,8 +28,8 @@ var hintByErrorCode = map[string]string{
 	"ThrottlingException":                 "to send faster, raise the account's quota",
 }
 
-// apiError builds an error from the API's error code and message. It keeps only the first line of the message, because the other lines
-// of a signature error repeat the request, including its session token.
+// apiError builds an error from the API's error code and the first line of its message. Further lines are dropped because they may
+// repeat the request, including the session token.
 func apiError(code, message string) error {
 	hint := hintByErrorCode[code]
 	if hint != "" {
@@ -44,7 +44,7 @@ func apiError(code, message string) error {
 }
 
 // entryError returns the error for one entry of a PutEvents response, or nil if the entry was accepted. An unknown error code does not
-// use up the event's attempts, because the AWS account may be at fault.
+// count towards the event's retry limit, because the AWS account may be at fault.
 func entryError(result types.PutEventsResultEntry) error {
 	code := aws.ToString(result.ErrorCode)
 	switch code {

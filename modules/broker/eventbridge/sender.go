@@ -13,7 +13,7 @@ import (
 	"holon/transport/events"
 )
 
-// sender implements broker.Sender with calls of PutEvents.
+// sender sends events to Amazon EventBridge with the PutEvents API.
 type sender struct {
 	bus        string
 	timeout    time.Duration
@@ -85,7 +85,7 @@ func putEvents(ctx context.Context, client *api.Client, call []putEventsEntry, e
 	return fault
 }
 
-// failAll sets err as the result of each entry of the call.
+// failAll records err in errs as the result of every event in one PutEvents request.
 func failAll(call []putEventsEntry, errs []error, err error) {
 	for _, e := range call {
 		errs[e.index] = err

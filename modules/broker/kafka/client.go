@@ -57,9 +57,10 @@ func (c *client) OnBrokerConnect(_ kgo.BrokerMetadata, _ time.Duration, _ net.Co
 	}
 }
 
-// abort closes the client because of reason, and returns the error to report. If the client was already closed, that is the earlier
-// reason, so that concurrent calls all report the original cause. If ctx has ended, reason is first replaced by the last connection
-// error, or else by the context's error.
+// abort closes the client because of reason, and returns the error to report.
+//
+// If ctx has ended, the last connection error is reported in place of reason, or else the context's error. If the client was already
+// closed, abort returns the earlier reason, so that concurrent calls all report the original cause.
 func (c *client) abort(ctx context.Context, reason error) error {
 	if ctx.Err() != nil {
 		reason = unconfirmedError(ctx.Err())
@@ -144,7 +145,7 @@ func (c *client) createTopic(ctx context.Context, name string) (kmsg.MetadataRes
 	return created, nil
 }
 
-// diagnoseTopic returns the reason why the client cannot use a topic that ensureTopic has found earlier. It returns nil if it finds no
+// diagnoseTopic returns the reason why the client can no longer use a topic that existed earlier. It returns nil if it finds no
 // problem.
 func (c *client) diagnoseTopic(ctx context.Context, name string) error {
 	topic, err := c.describeTopic(ctx, name)
@@ -160,7 +161,7 @@ func (c *client) diagnoseTopic(ctx context.Context, name string) error {
 	return c.checkLeaders(ctx, name, topic.Partitions)
 }
 
-// checkLeaders returns nil if each partition has a leader that responds. If only some partitions have one, the error is a
+// checkLeaders returns nil if each partition has a leader that responds. If only some partitions lack such a leader, the error is a
 // partialOutageError.
 func (c *client) checkLeaders(ctx context.Context, topic string, partitions []kmsg.MetadataResponseTopicPartition) (failure error) {
 	checked, someReachable := map[int32]bool{}, false

@@ -46,14 +46,14 @@ func (c clusterSettings) tlsPolicy() cleartext.Policy {
 
 func (c clusterSettings) usesTLS() bool { return c.tlsPolicy().UseTLS(c.brokers...) }
 
-// clientOptions reads the secrets and certificates, and returns the franz-go options that outlets and inlets have in common.
+// clientOptions reads the secrets and certificates, and returns the Kafka client options that sending and receiving have in common.
 func (c clusterSettings) clientOptions(env broker.Env) ([]kgo.Opt, error) {
 	options := []kgo.Opt{
 		kgo.SeedBrokers(c.brokers...),
 		kgo.ClientID(cmp.Or(env.Program, "holon") + "." + env.Name + "." + env.Node),
 		kgo.DisableClientMetrics(),
-		// The callers of the client retry by themselves, and show operators the reason meanwhile. The client therefore retries only
-		// long enough to find a new leader.
+		// Retry only long enough to find a new partition leader. holon retries longer failures itself, and shows operators the reason
+		// meanwhile.
 		kgo.RequestRetries(3),
 		kgo.MetadataMinAge(250 * time.Millisecond),
 		kgo.MetadataMaxAge(30 * time.Second),

@@ -36,7 +36,7 @@ func Kind() broker.Kind {
 	}
 }
 
-// The values of an inlet's "start" setting.
+// These are the values of the "start" setting, which selects where a new consumer group begins to read.
 const (
 	startEarliest = "earliest"
 	startLatest   = "latest"

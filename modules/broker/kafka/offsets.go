@@ -15,19 +15,21 @@ import (
 	"holon/transport/wake"
 )
 
-// minCommitInterval is the minimum time between two commits. It keeps a busy inlet from flooding the group's coordinator.
+// minCommitInterval is the minimum time between two commits of offsets. It keeps a busy consumer from flooding Kafka's group
+// coordinator.
 const minCommitInterval = 100 * time.Millisecond
 
-// offsetCommitter commits offsets to the Kafka consumer group once their records are in the module's database. It handles only the
-// partitions that this member owns. It also saves the offsets in that database, through broker.Positions.
+// offsetCommitter commits offsets to the Kafka consumer group once their records are stored in the module's database. It saves the
+// offsets in that database too. It handles only the partitions that are assigned to this consumer.
 type offsetCommitter struct {
 	topic        string
 	guard        *offsetResetGuard
 	commitNeeded chan struct{}
 	// commitMu is held during a commit, so that a partition is not given up while its offset is being committed.
 	commitMu sync.Mutex
-	// pending maps each partition that this member owns to its *pendingRecord. The entry is deleted when the partition goes to another
-	// member. A batch that finishes after the rebalance therefore cannot move the new owner's offset back.
+	// pending maps each partition of this consumer to its last stored record whose offset is not committed yet (a *pendingRecord). The
+	// entry is deleted when the partition goes to another consumer. A batch that finishes after the rebalance therefore cannot move
+	// the new owner's offset back.
 	pending sync.Map
 }
 
@@ -114,8 +116,8 @@ func (o *offsetCommitter) onLost(_ context.Context, _ *kgo.Client, partitions ma
 	}
 }
 
-// commitEndOffsets replaces each start offset that means "the end of the partition" with the actual offset, and commits it. Without
-// the commit, a member that restarts before its first message would skip the messages that arrived in between.
+// commitEndOffsets commits the current end offset of each partition that is to be read from its end, and writes that offset to starts.
+// Without the commit, a consumer that restarts before its first message would skip the messages that arrived in between.
 func (o *offsetCommitter) commitEndOffsets(ctx context.Context, c *kgo.Client, starts map[int32]kgo.Offset) error {
 	const end, readCommitted = -1, 1
 	topic := kmsg.ListOffsetsRequestTopic{Topic: o.topic}

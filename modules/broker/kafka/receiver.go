@@ -62,8 +62,8 @@ func (s *sourceSettings) Open(env broker.Env) (broker.Receiver, error) {
 	)}, nil
 }
 
-// Shared returns true, so all replicas of the module receive at once. That keeps the order of each key, because Kafka assigns each
-// partition to one member of the group.
+// Shared returns true, so all replicas of the module receive at once. Messages with the same key still stay in order, because Kafka
+// assigns each partition to only one replica.
 func (*receiver) Shared() bool { return true }
 
 func (r *receiver) Receive(ctx context.Context, sink broker.Sink) error {
@@ -104,8 +104,8 @@ func (r *receiver) Receive(ctx context.Context, sink broker.Sink) error {
 	committing.Go(func() { stop(r.withHint(c, offsets.run(runCtx, c.Client))) })
 	stop(r.consume(runCtx, c, offsets, sink))
 
-	// Errors of the following steps are ignored. At worst, the next member reads some records again, or gets the partitions only after
-	// the session timeout.
+	// Ignore errors while shutting down the consumer. At worst, the next consumer reads some records again, or gets the partitions
+	// only after the session timeout.
 	defer time.AfterFunc(leaveTimeout, func() { c.cancel(nil) }).Stop()
 	committing.Wait()
 	_ = offsets.commit(c.lifetime, c.Client)
@@ -113,8 +113,8 @@ func (r *receiver) Receive(ctx context.Context, sink broker.Sink) error {
 	return context.Cause(runCtx)
 }
 
-// consume polls for records and stores them, until ctx ends or an error occurs. While it stores one batch, the client fetches the
-// next, and the offsets of the previous one are committed.
+// consume polls for records and stores them, until ctx ends or an error occurs. Fetching the next batch and committing the previous
+// batch run concurrently with storing.
 func (r *receiver) consume(ctx context.Context, c *client, offsets *offsetCommitter, sink broker.Sink) error {
 	for ctx.Err() == nil {
 		pollCtx, cancel := context.WithTimeout(ctx, idleCheckInterval)
@@ -122,8 +122,8 @@ func (r *receiver) consume(ctx context.Context, c *client, offsets *offsetCommit
 		cancel()
 		records, committable, err := offsets.guard.dropOldRecords(ctx, fetches)
 		markStored := offsets.prepareCommit(committable)
-		// Store may block for minutes, so a rebalance must not wait for it. A member that takes over a partition starts at the
-		// committed offset. If both members store a message, the second copy is recognised by its ID and dropped.
+		// Allow rebalances now, because storing the batch may block for minutes. A consumer that takes over a partition starts at the
+		// committed offset. If both consumers store a message, the second copy is recognised by its ID and dropped.
 		c.AllowRebalance()
 		if err != nil {
 			return fmt.Errorf("read the inlet's position: %w", err)
@@ -164,9 +164,10 @@ func (r *receiver) handlePollError(ctx context.Context, c *client, err error) er
 	return r.withHint(c, err)
 }
 
-// checkAfterEmptyPoll checks the broker and the topic after a poll that returned nothing. It only logs a warning if some partitions
-// can still be read. An error would make the receiver leave the group, which would stop those partitions too and make all members
-// rebalance.
+// checkAfterEmptyPoll checks the broker and the topic after a poll that returned nothing.
+//
+// If only some partitions are unavailable, it logs a warning and returns nil. An error would make the receiver leave the consumer
+// group, which would stop the healthy partitions too and cause a rebalance.
 func (r *receiver) checkAfterEmptyPoll(ctx context.Context, c *client) error {
 	err := c.diagnoseTopic(ctx, r.settings.Topic)
 	if _, partial := errors.AsType[partialOutageError](err); !partial {

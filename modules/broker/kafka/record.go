@@ -16,8 +16,8 @@ import (
 // contentTypeHeader is the header in which the CloudEvents binding for Kafka puts the content type.
 const contentTypeHeader = "content-type"
 
-// encodeRecord converts an event to a Kafka record. It lets the client set the timestamp: with the event's own time, the topic's
-// retention could delete a replayed event at once.
+// encodeRecord converts an event to a Kafka record. It leaves the timestamp for the client to set. With the event's own time as the
+// timestamp, Kafka's retention could delete an old event as soon as it is sent again.
 func encodeRecord(e broker.Event, topic string, mode broker.Mode) *kgo.Record {
 	r := &kgo.Record{Topic: topic, Headers: make([]kgo.RecordHeader, 0, len(e.Attributes)+1)}
 	addHeader := func(name, value string) {
@@ -35,8 +35,8 @@ func encodeRecord(e broker.Event, topic string, mode broker.Mode) *kgo.Record {
 	return r
 }
 
-// decodeRecord converts a Kafka record to a message. It returns false if the record carries no message, because it is a transaction
-// marker, or a tombstone that is not a CloudEvent.
+// decodeRecord converts a Kafka record to a message. It returns false for a record that carries no message: a transaction marker, or a
+// tombstone that is not a CloudEvent.
 func decodeRecord(r *kgo.Record) (broker.Message, bool) {
 	m := broker.Message{
 		// The ID includes the timestamp, because a topic that is deleted and created again reuses its offsets.

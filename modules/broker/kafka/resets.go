@@ -12,22 +12,24 @@ import (
 	"holon/modules/broker"
 )
 
-// offsetResetGuard keeps old Kafka records from being processed twice after the consumer group's offsets were reset or lost.
-// Duplicates can be recognised only from a certain offset of each partition, called its floor, so the guard skips the records below
-// it. It does respect an offset that an operator has committed for the group, for example after a restore.
+// offsetResetGuard keeps old Kafka records from being processed twice after the consumer group's offsets were reset or lost. The guard
+// skips records that are too old to be recognised as duplicates.
+//
+// The guard does respect an offset that an operator has committed for the group, for example after a restore.
 type offsetResetGuard struct {
 	positions broker.Positions
 	log       *slog.Logger
-	// namePrefix begins the name under which each partition's offset is saved. It identifies this consumer's configuration entry (the
-	// inlet) and the topic. It includes the topic's id, because a topic that is created again reuses its offsets.
+	// namePrefix begins the name under which each partition's offset is saved. The prefix identifies this consumer's entry in the
+	// configuration, and the topic. It includes the topic's id, because a topic that is created again reuses its offsets.
 	namePrefix string
 	// cursors maps each partition to its *partitionCursor.
 	cursors sync.Map
 }
 
-// partitionCursor tracks the reading of one partition. nextOffset is the offset that is expected next. floor is the lowest offset at
-// which duplicates can still be recognised, and floorTime is when reading reached it. Both are loaded only when the client jumps back
-// to an earlier offset.
+// partitionCursor tracks the reading of one partition. nextOffset is the offset that is expected next.
+//
+// floor is the lowest offset at which duplicates can still be recognised, and floorTime is when reading reached that offset. These two
+// fields are loaded only when the client jumps back to an earlier offset.
 type partitionCursor struct {
 	nextOffset, floor int64
 	floorTime         time.Time
@@ -37,11 +39,11 @@ func (g *offsetResetGuard) positionName(partition int32) string {
 	return fmt.Sprint(g.namePrefix, partition)
 }
 
-// adjustStartOffsets decides where to start reading newly assigned partitions. If the group has lost a partition's offset, reading
-// starts at the lowest offset at which duplicates can still be recognised.
+// adjustStartOffsets decides where to start reading newly assigned partitions. If the consumer group has lost a partition's offset,
+// reading goes back as far as duplicates can still be recognised.
 //
-// It then calls commitEndOffsets for the partitions that still start at their end. If fromLatest is true, it also records that the
-// records before the start offsets were skipped.
+// adjustStartOffsets then calls commitEndOffsets for the partitions that are read from their end. If fromLatest is true, it also saves
+// that all earlier records were skipped.
 func (g *offsetResetGuard) adjustStartOffsets(ctx context.Context, starts map[int32]kgo.Offset, fromLatest bool, commitEndOffsets func() error) error {
 	for partition, start := range starts {
 		floor, at, err := g.positions.Floor(ctx, g.positionName(partition))
@@ -71,10 +73,10 @@ func (g *offsetResetGuard) adjustStartOffsets(ctx context.Context, starts map[in
 	return g.positions.Save(ctx, startOffsets, true)
 }
 
-// dropOldRecords drops the fetched records that are too old to be recognised as duplicates, and returns the others in toStore.
-// committable has the last record of each partition whose offset may be committed once toStore is stored.
+// dropOldRecords drops the fetched records that are too old to be recognised as duplicates, and returns the rest in toStore.
+// committable holds the last record of each partition whose offset may be committed once toStore is stored.
 //
-// A record counts as old only if both its offset and its timestamp are old, compared with the result of Positions.Floor. The offset
+// A record is old only if both its offset and its timestamp are old, compared with the limit that Positions.Floor returns. The offset
 // alone is not enough, because a broker that has lost records reuses their offsets for new records. For the same reason, the client
 // reads from the start of the partition after a reset.
 func (g *offsetResetGuard) dropOldRecords(ctx context.Context, fetches kgo.Fetches) (toStore, committable []*kgo.Record, err error) {
@@ -98,8 +100,8 @@ func (g *offsetResetGuard) dropOldRecords(ctx context.Context, fetches kgo.Fetch
 				toStore = append(toStore, r)
 			}
 		}
-		// Do not commit an offset in the middle of the old records. The next member would assume that an operator had chosen it, and
-		// would store the old records after it.
+		// Do not commit an offset while old records are still being skipped. The next consumer of the partition would take the offset
+		// for an operator's choice, and would store the remaining old records.
 		if !old || c.nextOffset >= min(c.floor, p.LastStableOffset) {
 			committable = append(committable, p.Records[len(p.Records)-1])
 		}

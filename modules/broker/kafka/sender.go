@@ -33,9 +33,9 @@ const (
 
 var errClosed = errors.New("the outlet is closed")
 
-// sender sends events to Kafka. It replaces its franz-go client after each failure of the broker, in order to discard unconfirmed
-// records. franz-go keeps a record that may have reached the broker until the result is known, so only closing the client empties its
-// buffer.
+// sender sends events to Kafka. After each failure of the broker, it replaces its Kafka client in order to discard the unconfirmed
+// records. Closing the client is the only way to do that: the franz-go library keeps a record that may have reached the broker until
+// the result is known.
 type sender struct {
 	settings targetSettings
 	options  []kgo.Opt
@@ -52,7 +52,7 @@ func (t *targetSettings) Open(env broker.Env) (broker.Sender, error) {
 	if err != nil {
 		return nil, err
 	}
-	// franz-go's producer is idempotent by default.
+	// No option for idempotent writes is needed, because the franz-go library enables them by default.
 	return &sender{settings: *t, sendLock: semaphore.NewWeighted(exclusiveWeight), options: append(options,
 		kgo.RequiredAcks(kgo.AllISRAcks()),
 		kgo.RecordPartitioner(kgo.StickyKeyPartitioner(nil)), // murmur2, as in the Java client
@@ -96,8 +96,8 @@ func (s *sender) Send(ctx context.Context, batch []broker.Event) error {
 	if err != nil {
 		return err
 	}
-	// When the broker rejects one record, all records that wait for the same partition fail with it, even those of other calls. To
-	// find the record that is at fault, send each of them alone.
+	// Send each rejected record again on its own, to find the record that is at fault. When the broker rejects a record, all records
+	// waiting for the same partition fail too, even records of other batches.
 	for i := range errs {
 		if isTooLarge(errs[i]) || isInvalidRecord(errs[i]) {
 			errs[i] = s.sendAlone(ctx, batch[i])
@@ -127,8 +127,8 @@ func isTooLarge(err error) bool {
 
 func isInvalidRecord(err error) bool { return errors.Is(err, kerr.InvalidRecord) }
 
-// send sends a batch while it holds sendLock with the given weight. It returns the result of each event, or an error if it has sent
-// none.
+// send sends a batch while holding sendLock. lockWeight selects whether the lock is shared or exclusive. send returns the result of
+// each event, or an error if no event was sent.
 func (s *sender) send(ctx context.Context, batch []broker.Event, lockWeight int64) ([]error, error) {
 	if err := s.sendLock.Acquire(ctx, lockWeight); err != nil {
 		return nil, unconfirmedError(err)
@@ -202,8 +202,8 @@ func produce(ctx context.Context, c *client, records []*kgo.Record, errs []error
 	}
 }
 
-// awaitTopicFailure diagnoses the topics at intervals, and returns the first reason why one of them cannot be written. If ctx ends
-// first, it returns the context's error.
+// awaitTopicFailure checks the topics periodically until a topic cannot be written, and returns the reason. If ctx ends first, it
+// returns the context's error.
 func awaitTopicFailure(ctx context.Context, c *client, topics []string) error {
 	for wake.Sleep(ctx, diagnoseAfter) == nil {
 		for _, topic := range topics {

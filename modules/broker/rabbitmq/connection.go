@@ -105,8 +105,8 @@ func (c *connection) ensureQueue(name string) error {
 	return c.withTempChannel(func(ch *amqp.Channel) error {
 		_, err := ch.QueueDeclare(name, true, false, false, false, amqp.Table{
 			"x-queue-type": "quorum", "x-single-active-consumer": true,
-			// By default, RabbitMQ 4 drops a message after 20 connections have ended without acknowledging it. The value -1 for "no
-			// limit" works only in version 4, so use a very high limit.
+			// Set a very high delivery limit. By default, RabbitMQ 4 drops a message after 20 deliveries without an acknowledgement.
+			// The value -1 for "no limit" works only in version 4.
 			"x-delivery-limit": int32(math.MaxInt32),
 		})
 		return err
@@ -140,8 +140,8 @@ func simplifyError(err error) error {
 	return errors.New(e.Reason)
 }
 
-// withHint simplifies an error, and adds advice for the operator if an exchange, a queue or a permission is missing. create is the
-// value of the "create" setting.
+// withHint simplifies an error, and adds advice for the operator if an exchange, a queue or a permission is missing. createEnabled is
+// the value of the "create" setting.
 func withHint(err error, createEnabled bool) error {
 	switch {
 	case hasCode(err, amqp.NotFound) && !createEnabled:

@@ -14,8 +14,10 @@ import (
 	"holon/transport/events"
 )
 
-// maxUnconfirmed is the number of messages that a publisher may have in flight. The buffer for returned messages has the same size,
-// because the client library drops a return when that buffer is full, and the message would then count as delivered.
+// maxUnconfirmed is the number of messages that a publisher may have in flight.
+//
+// It is also the size of the buffer for messages that RabbitMQ returns as unroutable. The client library drops a returned message if
+// that buffer is full, and the message would then count as delivered.
 const maxUnconfirmed = 256
 
 // publisher publishes on one AMQP channel in confirm mode. Only one goroutine may use it at a time.
@@ -102,8 +104,8 @@ func (p *publisher) validate(key string, m amqp.Publishing) error {
 
 var sizeLimitPattern = regexp.MustCompile(`message size \d+ is larger than (?:configured )?max size (\d+)`)
 
-// closedChannelError returns the error for a message of the given size that was still unconfirmed when the channel was closed. If
-// RabbitMQ's size limit caused the close, only messages above the limit get a permanent error.
+// closedChannelError returns the error for a message that was still unconfirmed when its channel was closed. size is the message's
+// size. If RabbitMQ's size limit caused the close, only messages above the limit get a permanent error.
 func (p *publisher) closedChannelError(size int) error {
 	reason := p.awaitCloseReason()
 	match := sizeLimitPattern.FindStringSubmatch(reason.Error())
@@ -116,8 +118,8 @@ func (p *publisher) closedChannelError(size int) error {
 	return errors.New("RabbitMQ closed the channel because another message was too large")
 }
 
-// unroutableError returns the error for a message that no queue has accepted. A missing queue or binding is a fault in the broker's
-// setup, so the error does not use up the event's attempts.
+// unroutableError returns the error for a message that no queue has accepted. The error blames the broker's setup, so it does not
+// count towards the event's retry limit.
 //
 // Otherwise the event would become a dead letter, and the next event with its key could overtake it. An operator would also have to
 // retry every event that was sent while the queue was missing.

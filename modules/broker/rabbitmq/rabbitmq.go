@@ -67,7 +67,7 @@ func (t *targetSettings) Validate() error {
 
 func (t *targetSettings) String() string { return t.destination() + " at " + t.server().String() }
 
-// destination describes the exchange or queue to which the outlet publishes.
+// destination describes the exchange or queue to which events are published.
 func (t *targetSettings) destination() string {
 	if t.Exchange == "" {
 		return "queue " + t.RoutingKey

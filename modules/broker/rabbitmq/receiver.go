@@ -12,8 +12,8 @@ import (
 	"holon/modules/broker"
 )
 
-// receiver implements broker.Receiver. It must be the queue's only consumer, because RabbitMQ would spread the messages of one key
-// over several consumers.
+// receiver reads messages from a RabbitMQ queue. It must be the queue's only consumer, because RabbitMQ would spread messages with the
+// same key over several consumers.
 type receiver struct {
 	source *sourceSettings
 	dialer dialer
@@ -106,9 +106,10 @@ var (
 	errOtherConsumer = errors.New("it has another consumer, and two would break the order: stop that one, or give the inlet a queue of its own")
 )
 
-// subscribe creates the queue and its bindings if the settings require that, and becomes the queue's only consumer. The exclusive flag
-// is not enough to ensure this: a quorum queue ignores it, and a classic queue with a single active consumer rejects it. subscribe
-// therefore also counts the consumers before and after it subscribes.
+// subscribe becomes the queue's only consumer. It first creates the queue and its bindings if the settings require that.
+//
+// subscribe counts the queue's consumers before and after subscribing, because AMQP's exclusive flag is not enough. A quorum queue
+// ignores the flag, and a classic queue with a single active consumer rejects it.
 func (r receiver) subscribe(conn *connection) (*consumer, error) {
 	if err := r.createQueueAndBindings(conn); err != nil {
 		return nil, err

@@ -15,12 +15,12 @@ import (
 // maxIdlePublishers is the number of publishers whose channels a sender keeps open between batches.
 const maxIdlePublishers = 16
 
-// sender implements broker.Sender with one connection. Each batch uses a separate channel, so a message that makes RabbitMQ close its
+// sender sends events to RabbitMQ over one connection. Each batch uses a separate channel, so a message that makes RabbitMQ close the
 // channel does not affect other batches.
 type sender struct {
 	target *targetSettings
 	dialer dialer
-	// lifetime is cancelled by Close.
+	// lifetime is a context that is cancelled when the sender is closed.
 	lifetime context.Context
 	cancel   context.CancelFunc
 	batches  sync.WaitGroup
@@ -56,8 +56,8 @@ func (s *sender) Send(ctx context.Context, batch []broker.Event) error {
 	case err := <-result:
 		return err
 	case <-unblocked.Done():
-		// Keep the connection, because the end of the alarm is reported on it. During the alarm, RabbitMQ would not even notice a
-		// close.
+		// Keep the connection during RabbitMQ's memory or disk alarm, because the end of the alarm is reported on this connection.
+		// RabbitMQ would not even notice a close meanwhile.
 		return context.Cause(unblocked)
 	case <-ctx.Done():
 		conn.abort()
@@ -65,8 +65,8 @@ func (s *sender) Send(ctx context.Context, batch []broker.Event) error {
 	}
 }
 
-// connect returns a usable connection and its idle publishers, and dials if necessary. On success it adds one to s.batches, and the
-// caller must call Done.
+// connect returns a usable connection, and the pool of its idle publishers. It dials if necessary. After a success, the caller must
+// call s.batches.Done.
 func (s *sender) connect(ctx context.Context) (*connection, chan *publisher, error) {
 	if err := s.lock.Acquire(ctx, 1); err != nil {
 		return nil, nil, fmt.Errorf("connect to %s: %w", s.dialer.server, err)
@@ -96,8 +96,8 @@ func (s *sender) connect(ctx context.Context) (*connection, chan *publisher, err
 	return s.conn, s.idlePublishers, nil
 }
 
-// publish sends a batch with an idle publisher, or with a new one. It keeps the publisher for reuse only if every event was confirmed.
-// After a failure, a new publisher can thus recreate an exchange or queue that was deleted.
+// publish sends a batch on an idle AMQP channel, or opens a new channel. The channel is kept for reuse only if every event was
+// confirmed. After a failure, opening a new channel can recreate an exchange or queue that was deleted.
 func (s *sender) publish(conn *connection, idle chan *publisher, batch []broker.Event) (err error) {
 	var p *publisher
 	select {

@@ -20,7 +20,7 @@ import (
 // dialTimeout limits the total time for the TCP connection, the TLS handshake and the login.
 const dialTimeout = 10 * time.Second
 
-// serverSettings holds the settings that outlets and inlets have in common: the address of RabbitMQ, and the credentials.
+// serverSettings holds the address of RabbitMQ and the credentials, which both sending and receiving need.
 type serverSettings struct {
 	url, user, password, passwordFile string
 	tls                               broker.TLS

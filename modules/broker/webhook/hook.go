@@ -70,8 +70,10 @@ func verifySignature(keys signingKeys, signed http.Header, body []byte) error {
 	return errors.New("no signature in webhook-signature matches: check the secret, and sign the exact bytes of the body")
 }
 
-// toMessage converts a request whose signature is valid. The signature does not cover the ce- headers, so anyone who has seen the
-// request can send it again with different ones. They are therefore used only if trust_headers is set.
+// toMessage converts a webhook request with a valid signature to a message.
+//
+// The CloudEvents headers (ce-*) are used only if the "trust_headers" setting is on. The signature does not cover these headers, so
+// anyone who has seen the request could send it again with other values.
 func (h *hookSettings) toMessage(id string, header http.Header, body []byte) (broker.Message, error) {
 	attributes, contentType := readAttributes(header), header.Get("Content-Type")
 	switch {
@@ -82,7 +84,8 @@ func (h *hookSettings) toMessage(id string, header http.Header, body []byte) (br
 		delete(attributes, "id")
 		delete(attributes, "source")
 	case attributes["type"] != "" && !strings.HasPrefix(strings.ToLower(contentType), broker.StructuredType):
-		// Ignoring the ce-type header could send the event to the wrong topic, so reject the request.
+		// Reject the request, because its ce-type header is not trusted. Simply ignoring the header could send the event to the wrong
+		// topic.
 		return broker.Message{}, errors.New("the signature does not cover the header ce-type: send the CloudEvent in structured mode, " +
 			"or have the receiver set trust_headers")
 	default:

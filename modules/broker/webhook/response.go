@@ -19,7 +19,7 @@ const (
 	maxRetryAfter = time.Hour
 	// maxExcerptBytes limits how much of a response's body is quoted in an error.
 	maxExcerptBytes = 200
-	// minSecretLength is the length from which a part of the URL or of the Authorization header is masked as a possible secret.
+	// minSecretLength is the shortest piece of the URL or of the Authorization header that is masked in errors as a possible secret.
 	minSecretLength = 8
 )
 
@@ -75,7 +75,8 @@ func responseError(host string, response *http.Response, excerpt string) (affect
 	case code == http.StatusTooManyRequests:
 		return true, events.Throttled(err, 1)
 	}
-	// A receiver often responds with 500 to a single event that it cannot handle. That event must not keep the others from being sent.
+	// Status 500 does not stop the other events from being sent. Servers often respond with 500 to a single event that they cannot
+	// handle.
 	return code != http.StatusInternalServerError, err
 }
 
@@ -97,8 +98,8 @@ func retryAfter(header http.Header) time.Duration {
 	return min(max(until.Sub(now), 0), maxRetryAfter)
 }
 
-// maskSecrets replaces the parts of the URL and of the Authorization header that occur in text with "***". Error pages often repeat
-// the request, as in "Cannot POST /hooks/TOKEN".
+// maskSecrets hides secrets in text by replacing pieces of the URL and of the Authorization header with "***". Error pages often
+// repeat the request, as in "Cannot POST /hooks/TOKEN".
 func maskSecrets(text string, u *url.URL, authorization string) string {
 	parts := slices.Concat(strings.Split(u.EscapedPath(), "/"), strings.Split(u.Path, "/"), strings.Fields(authorization),
 		strings.FieldsFunc(u.RawQuery, func(r rune) bool { return r == '&' || r == '=' }))

@@ -23,7 +23,7 @@ const (
 // signingKeys are the keys that sign and verify requests. There are several while a secret is being rotated.
 type signingKeys []*standardwebhooks.Webhook
 
-// readKeys returns the keys in the setting secret or secret_file.
+// readKeys returns the signing keys from the "secret" setting, or from the file that "secret_file" names.
 func readKeys(secret, file string) (signingKeys, error) {
 	text, err := broker.Secret("secret", secret, file)
 	switch {
@@ -53,8 +53,8 @@ func validateSecret(secret string) error {
 	return nil
 }
 
-// parseKeys parses secrets that are separated by commas or white space. The text of an error has no subject, so the caller must put
-// the name of the setting before it.
+// parseKeys parses secrets that are separated by commas or white space. An error's text is an incomplete sentence, so the caller must
+// put the name of the setting before it.
 func parseKeys(text string) (signingKeys, error) {
 	var keys signingKeys
 	for secret := range strings.FieldsFuncSeq(text, func(r rune) bool { return r == ',' || unicode.IsSpace(r) }) {

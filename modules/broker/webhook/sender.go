@@ -21,7 +21,7 @@ import (
 // maxResponseBytes limits how much of a response's body is read. After a longer body, the connection cannot be reused.
 const maxResponseBytes = 64 << 10
 
-// sender implements broker.Sender with one signed POST request for each event.
+// sender sends each event to a webhook as one signed POST request.
 type sender struct {
 	target    *targetSettings
 	userAgent string
@@ -89,8 +89,8 @@ func (s *sender) newRequest(ctx context.Context, e broker.Event, c credentials) 
 	if c.authorization != "" {
 		header.Set("Authorization", c.authorization)
 	}
-	// net/http retries a POST only if it has an Idempotency-Key header. A retry is needed if the receiver has just closed the idle
-	// connection. The nil value enables the retry without sending the header.
+	// Let net/http retry the POST if the server has just closed the idle connection. net/http does so only for a request with an
+	// Idempotency-Key header. The nil value enables the retry without sending the header.
 	header["Idempotency-Key"] = nil
 	request, err := http.NewRequestWithContext(ctx, http.MethodPost, c.url.String(), bytes.NewReader(body))
 	if err != nil {
@@ -100,8 +100,8 @@ func (s *sender) newRequest(ctx context.Context, e broker.Event, c credentials) 
 	return request, nil
 }
 
-// webhookID returns the value of the webhook-id header, which is the same for each attempt. A replay gets a new id, because a receiver
-// that drops known ids would otherwise ignore it.
+// webhookID returns the value of the webhook-id header, which stays the same across retries. An event that an operator replays gets a
+// new id, because the receiving server might otherwise drop it as a duplicate.
 func webhookID(e broker.Event) string {
 	if replay := e.Attributes["replayid"]; replay != "" {
 		return percentEncode(e.ID() + "_" + replay)

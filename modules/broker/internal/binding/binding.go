@@ -11,8 +11,8 @@ import (
 	"strings"
 )
 
-// The prefixes that the CloudEvents bindings put before an attribute's name in a header. NATS uses the prefix of HTTP. The AMQP
-// binding lets senders use either of two.
+// These prefixes go before the name of a CloudEvents attribute in a header, and differ by protocol. NATS uses the same prefix as HTTP.
+// AMQP has two prefixes, and senders may use either.
 const (
 	HTTPPrefix      = "ce-"
 	KafkaPrefix     = "ce_"
@@ -27,10 +27,11 @@ const (
 	dataContentType = "datacontenttype"
 )
 
-// StructuredType is the content type of a message in structured mode.
+// StructuredType is the content type of a message whose body holds a whole CloudEvent, with both attributes and data.
 const StructuredType = "application/cloudevents+json"
 
-// Content returns the content type and the body of an event's message, in structured or in binary mode.
+// Content returns the content type and the body of the message for an event. If structured is true, the body holds the attributes and
+// the data. Otherwise it holds only the data.
 func Content(attributes map[string]string, data []byte, structured bool) (contentType string, body []byte) {
 	if structured {
 		return StructuredType, Structured(attributes, data)
@@ -58,8 +59,8 @@ func appendJSONString(out []byte, s string) []byte {
 	return append(append(append(out, '"'), s...), '"')
 }
 
-// Headers returns the headers of an event's message, except for the content type. In structured mode that is at most traceparent,
-// because the attributes are in the body.
+// Headers returns the headers of the message for an event, except for the content type. If structured is true, the attributes go into
+// the body, so the only possible header is traceparent.
 func Headers(attributes map[string]string, prefix string, structured bool) iter.Seq2[string, string] {
 	return func(yield func(name, value string) bool) {
 		if parent := attributes[traceparent]; parent != "" && !yield(traceparent, parent) || structured {
@@ -73,8 +74,8 @@ func Headers(attributes map[string]string, prefix string, structured bool) iter.
 	}
 }
 
-// ReadHeader adds a header to attributes if its name is traceparent or has one of the prefixes. Names are compared without regard to
-// case. If a message has traceparent both with and without a prefix, the prefixed header wins, whichever comes first.
+// ReadHeader adds a header to attributes if the header carries a CloudEvents attribute. Such a header has one of the prefixes, or is
+// named traceparent. Case is ignored. A traceparent header with a prefix always overrides the header without a prefix.
 func ReadHeader(attributes map[string]string, name, value string, prefixes ...string) {
 	for _, prefix := range prefixes {
 		if len(name) > len(prefix) && strings.EqualFold(name[:len(prefix)], prefix) {

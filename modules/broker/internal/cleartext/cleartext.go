@@ -22,15 +22,15 @@ type Policy struct {
 	Insecure       bool
 }
 
-// exposesCredentials reports whether a connection to host without TLS would send credentials over the network. It returns false for a
-// loopback address, and if the setting insecure allows such connections.
+// exposesCredentials reports whether a connection to host without TLS would send credentials over the network. The result is false for
+// a loopback address. It is also false if the operator has accepted the risk with the "insecure" setting.
 func (p Policy) exposesCredentials(host string) bool {
 	ip, _ := netip.ParseAddr(host) // ip is the zero Addr if host is a name
 	return p.HasCredentials && !p.Insecure && !ip.IsLoopback() && !strings.EqualFold(host, "localhost")
 }
 
-// UseTLS reports whether to connect with TLS, for kinds of broker that have the setting use_tls. That is so if TLS was requested, or
-// if credentials would be exposed on the way to any of the addresses. Each address is a URL or host:port.
+// UseTLS reports whether to connect with TLS, for brokers that have a "use_tls" setting. TLS is used if it was requested, or if
+// credentials would otherwise cross the network unencrypted. Each address is a URL or host:port.
 func (p Policy) UseTLS(addresses ...string) bool {
 	return p.TLSRequested || slices.ContainsFunc(addresses, func(address string) bool {
 		if !strings.Contains(address, "://") {
@@ -44,8 +44,8 @@ func (p Policy) UseTLS(addresses ...string) bool {
 	})
 }
 
-// CheckDial returns an error if a connection without TLS to address (host:port) would expose credentials. Call it before each such
-// connection, because a broker on loopback may advertise other brokers that are remote.
+// CheckDial returns an error if connecting to address (host:port) without TLS would expose credentials. Call it before each connection
+// without TLS, because a local broker may direct the client to remote brokers.
 func (p Policy) CheckDial(address string) error {
 	if host, _, _ := net.SplitHostPort(address); p.exposesCredentials(host) { // host is empty if address is malformed
 		return fmt.Errorf("credentials would go to %s without TLS: set use_tls: true, or insecure: true", address)
@@ -53,8 +53,8 @@ func (p Policy) CheckDial(address string) error {
 	return nil
 }
 
-// CheckURL validates the URL in the setting key, for kinds of broker where the URL's scheme selects TLS. Its errors quote at most the
-// scheme and the host, because other parts of the URL may be secret.
+// CheckURL validates a broker's URL whose scheme decides whether TLS is used. key is the name of the URL's setting. Errors quote at
+// most the scheme and the host, because the rest of the URL may be secret.
 func (p Policy) CheckURL(key string, u *url.URL, tlsScheme string) error {
 	switch {
 	case u.Scheme == tlsScheme:

@@ -26,8 +26,8 @@ const (
 	maxHeaderBytes = 64 << 10
 )
 
-// Parse parses and validates the URL in the setting key. Its errors are made by configs.Invalid. They quote at most the scheme and the
-// host, because other parts of the URL may be secret.
+// Parse parses and validates the URL of an HTTP endpoint. key is the name of the URL's setting. Errors are made by configs.Invalid.
+// They quote at most the scheme and the host, because the rest of the URL may be secret.
 func Parse(key, text string, tlsSettings broker.TLS, insecure bool) (*url.URL, error) {
 	u, err := url.Parse(text)
 	switch {
@@ -47,8 +47,8 @@ func Parse(key, text string, tlsSettings broker.TLS, insecure bool) (*url.URL, e
 	return u, nil
 }
 
-// NewTransport returns a transport that refuses to dial forbidden addresses (see [CheckAddress]). It uses the proxy from the
-// environment variables only if useProxy is true.
+// NewTransport returns an HTTP transport that refuses to dial link-local, multicast and other addresses that [CheckAddress] rejects.
+// The transport uses the proxy from the environment variables only if useProxy is true.
 func NewTransport(config *tls.Config, maxIdleConns int, useProxy bool) *http.Transport {
 	t := &http.Transport{
 		DialContext:            (&net.Dialer{Timeout: connectTimeout, Control: CheckAddress}).DialContext,
@@ -83,8 +83,8 @@ func CheckAddress(_, address string, _ syscall.RawConn) error {
 // awsMetadataAddr is the IPv6 address of EC2's metadata service. It needs a check of its own because it is not link-local.
 var awsMetadataAddr = netip.MustParseAddr("fd00:ec2::254")
 
-// describeForbiddenAddr describes ip if it is an address that no legitimate receiver has, such as "a multicast address". It returns ""
-// for an allowed address.
+// describeForbiddenAddr returns the reason why events must not be sent to ip, such as "a multicast address". It returns "" for an
+// allowed address.
 func describeForbiddenAddr(ip netip.Addr) string {
 	switch ip = ip.Unmap().WithZone(""); {
 	case ip.IsLinkLocalUnicast():

@@ -15,8 +15,8 @@ type Limiter struct {
 	timeout time.Duration
 
 	mu sync.Mutex
-	// healthy is a context that is cancelled when a request shows that the receiver is failing. All running batches then stop starting
-	// requests. reportFault cancels it, with the first error as its cause. The next batch replaces both fields.
+	// healthy is a context that is cancelled when a request shows that the receiving server is failing. All running batches then stop
+	// starting requests. reportFault cancels the context, with the first error as its cause. The next batch gets a new context.
 	healthy     context.Context
 	reportFault context.CancelCauseFunc
 }
@@ -26,10 +26,12 @@ func New(concurrency int, timeout time.Duration) *Limiter {
 	return &Limiter{slots: make(chan struct{}, concurrency), timeout: timeout}
 }
 
-// Run calls request concurrently for each i from 0 to n-1, and waits for those calls. request must return an error only for a fault
-// that would affect the other requests too. After such a fault, this batch and all concurrent batches start no further requests.
+// Run sends one batch: it calls request concurrently for each i from 0 to count-1, and waits for these calls.
 //
-// Run returns the number of requests that it has started. If that is less than n, it also returns the reason.
+// request must return an error only for a fault that would affect the other requests too. After such a fault, this batch and all
+// concurrent batches start no further requests.
+//
+// Run returns the number of requests that it has started. If that is less than count, it also returns the reason.
 func (l *Limiter) Run(ctx context.Context, count int, request func(ctx context.Context, i int) (fault error)) (started int, reason error) {
 	healthy, fail := l.faultContext()
 	startWindow, cancel := l.withStartDeadline(ctx)
@@ -52,8 +54,8 @@ func (l *Limiter) Run(ctx context.Context, count int, request func(ctx context.C
 	return count, nil
 }
 
-// faultContext returns the context that is cancelled when the receiver fails, and its cancel function. If an earlier batch has
-// already cancelled the context, it creates a new one.
+// faultContext returns the context that signals a failure of the receiving server to all running batches, and its cancel function. If
+// an earlier failure has cancelled the context, faultContext creates a new context.
 func (l *Limiter) faultContext() (context.Context, context.CancelCauseFunc) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -63,9 +65,8 @@ func (l *Limiter) faultContext() (context.Context, context.CancelCauseFunc) {
 	return l.healthy, l.reportFault
 }
 
-// withStartDeadline returns a context that ends when it is too late to start a request. A request that started later might be cut off
-// by the deadline of ctx, and the receiver would then get its events twice. Requests can always start during the first half of the
-// remaining time.
+// withStartDeadline returns a context that ends when it is too late to start another request. The deadline of ctx could cut off a
+// later request, and its events would then be sent twice. Requests can always start during the first half of the remaining time.
 func (l *Limiter) withStartDeadline(ctx context.Context) (context.Context, context.CancelFunc) {
 	deadline, ok := ctx.Deadline()
 	if !ok {
@@ -75,7 +76,8 @@ func (l *Limiter) withStartDeadline(ctx context.Context) (context.Context, conte
 		fmt.Errorf("the receiver is too slow for %d requests at once: raise concurrency", cap(l.slots)))
 }
 
-// acquireSlot waits for a free slot and takes it. If one of the contexts has ended by then, it returns that context's cause instead.
+// acquireSlot waits until the concurrency limit allows another request, and counts that request. If either context has ended by then,
+// acquireSlot returns the context's cause instead.
 func (l *Limiter) acquireSlot(healthy, startWindow context.Context) error {
 	select {
 	case l.slots <- struct{}{}:
