@@ -55,16 +55,16 @@ func hasTopic(topics []contract.AnyTopic, name string) bool {
 
 // newOutletPublisher returns the publisher that sends a module's events to the configured brokers and webhooks. It returns nil if none
 // of the module's topics is sent there.
-func newOutletPublisher(owner scopeModule, n Node, p Placement, store *eventlog.Log, direct *events.Direct, log *slog.Logger) *outlets.Publisher {
+func newOutletPublisher(owner enclosingModule, n Node, p Placement, store *eventlog.Log, direct *events.Direct, log *slog.Logger) *outlets.Publisher {
 	return outlets.New(outlets.Params{
 		Module: owner.Name, Public: owner.Public, Outlets: p.Outlets, Store: store, Direct: direct,
 		Env: broker.Env{Program: n.Program, Node: n.Name, Log: log, Roots: n.Roots},
 	})
 }
 
-// outletRunners makes p, which sends a module's events to brokers, a background worker of that module. The broker clients then open
+// brokerPublisherRunners makes p, which sends a module's events to brokers, a background worker of that module. The broker clients then open
 // when the module starts, and close after the module's relay has stopped. p may be nil.
-func outletRunners(name scopeModuleName, p *outlets.Publisher) []moduleRunner {
+func brokerPublisherRunners(name enclosingModuleName, p *outlets.Publisher) []moduleRunner {
 	if p == nil {
 		return nil
 	}
@@ -94,7 +94,7 @@ func newInletHub(p Placement, metrics prometheus.Registerer) (*inlets.Hub, error
 // message's ID in a table, to detect duplicates. Only a module that accepts such messages (Module.Inbound) gets the table, so that
 // other modules' databases keep their format.
 func newModuleInlets(
-	m scopeModule, p Placement, n Node, hub *inlets.Hub, db *storage.DB, store *eventlog.Log, outbox *events.Outbox, log *slog.Logger,
+	m enclosingModule, p Placement, n Node, hub *inlets.Hub, db *storage.DB, store *eventlog.Log, outbox *events.Outbox, log *slog.Logger,
 ) (*inlets.Run, error) {
 	params := inlets.RunParams{
 		Topics: m.Inbound, Subscribers: p.subscribers(), Outbox: outbox,

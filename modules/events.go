@@ -38,8 +38,8 @@ func newDirectPublisher(l *events.Local, d *rpc.Dispatcher, p Placement, o optio
 	return events.NewDirect(l, events.NewTransport(d, o.Remote, p.subscribers()))
 }
 
-// eventParams holds the dependencies that a module's outbox and its event consumer get from the node.
-type eventParams struct {
+// eventDependencies holds the dependencies that a module's outbox and its event consumer get from the node.
+type eventDependencies struct {
 	fx.In
 
 	Node      Node
@@ -56,7 +56,7 @@ type eventParams struct {
 
 // newOutbox constructs the outbox of a module that has a database. moduleRunList.startRelays starts its relay, and
 // moduleRunList.stopRelays stops it.
-func newOutbox(owner scopeModule, params eventParams, db *storage.DB, store *eventlog.Log, outletPublisher *outlets.Publisher) (*events.Outbox, error) {
+func newOutbox(owner enclosingModule, params eventDependencies, db *storage.DB, store *eventlog.Log, outletPublisher *outlets.Publisher) (*events.Outbox, error) {
 	var publisher events.Publisher = params.Direct
 	if outletPublisher != nil {
 		publisher = outletPublisher
@@ -71,7 +71,7 @@ func newOutbox(owner scopeModule, params eventParams, db *storage.DB, store *eve
 
 // newConsumer constructs the consumer that passes delivered events to a module's subscribers. moduleRunList.startConsumers starts it, and
 // moduleRunList.stopConsumers stops it.
-func newConsumer(owner scopeModule, params eventParams, pm moduleMiddleware, subscriptions []events.Subscription, inbox *eventlog.Log) (*events.Consumer, error) {
+func newConsumer(owner enclosingModule, params eventDependencies, pm moduleMiddleware, subscriptions []events.Subscription, inbox *eventlog.Log) (*events.Consumer, error) {
 	middleware, err := pm.eventMiddleware()
 	if err != nil {
 		return nil, err
@@ -82,9 +82,9 @@ func newConsumer(owner scopeModule, params eventParams, pm moduleMiddleware, sub
 	})
 }
 
-// watchDeclaration lists the topics that are broadcast to every instance of a module. Each instance receives an event at most once,
+// watchedTopics lists the topics that are broadcast to every instance of a module. Each instance receives an event at most once,
 // and the event is not stored for it. A module has one declaration for its implementation, and one for its HTTP routes.
-type watchDeclaration struct {
+type watchedTopics struct {
 	watching.Declaration
 
 	// title and field are used in errors. title describes the code that receives the events, as in "module order". field is
@@ -92,12 +92,12 @@ type watchDeclaration struct {
 	title, field string
 }
 
-func offerWatchDeclaration(m Module) watchDeclaration {
-	return watchDeclaration{watching.Declaration{Name: m.Name, Host: m.Name, Topics: m.Watches}, "module " + m.Name, "Module.Watches"}
+func topicsWatchedByImplementation(m Module) watchedTopics {
+	return watchedTopics{watching.Declaration{Name: m.Name, Host: m.Name, Topics: m.Watches}, "module " + m.Name, "Module.Watches"}
 }
 
-func surfaceWatchDeclaration(m Module) watchDeclaration {
-	w := watchDeclaration{watching.Declaration{Name: m.Name + ".surface", Host: gatewayModule}, "the Surface of module " + m.Name, "Module.SurfaceWatches"}
+func topicsWatchedByRoutes(m Module) watchedTopics {
+	w := watchedTopics{watching.Declaration{Name: m.Name + ".surface", Host: gatewayModule}, "the Surface of module " + m.Name, "Module.SurfaceWatches"}
 	if m.Surface != nil { // a program may set Surface to nil to remove a module's routes
 		w.Topics = m.SurfaceWatches
 	}
@@ -106,7 +106,7 @@ func surfaceWatchDeclaration(m Module) watchDeclaration {
 
 // newReceiver constructs the receiver that passes broadcast events to their handlers, the watchers. The receiver starts and stops with
 // its module. For the handlers of HTTP routes, it starts and stops with the gateway.
-func (w watchDeclaration) newReceiver(hub *watching.Hub, watchers []events.Watcher) (*watching.Receiver, error) {
+func (w watchedTopics) newReceiver(hub *watching.Hub, watchers []events.Watcher) (*watching.Receiver, error) {
 	return hub.NewReceiver(w.Name, w.title, w.field, watchers)
 }
 
@@ -116,7 +116,7 @@ func (w watchDeclaration) newReceiver(hub *watching.Hub, watchers []events.Watch
 func newWatchHub(p Placement, d *rpc.Dispatcher, o optionalNodeServices, log *slog.Logger, metrics prometheus.Registerer) (*watching.Hub, error) {
 	params := watching.Params{Dispatcher: d, Remote: o.Remote, Log: log, Metrics: metrics}
 	for _, m := range p.All {
-		for _, w := range []watchDeclaration{offerWatchDeclaration(m), surfaceWatchDeclaration(m)} {
+		for _, w := range []watchedTopics{topicsWatchedByImplementation(m), topicsWatchedByRoutes(m)} {
 			if len(w.Topics) > 0 {
 				params.Declarations = append(params.Declarations, w.Declaration)
 			}
@@ -125,15 +125,15 @@ func newWatchHub(p Placement, d *rpc.Dispatcher, o optionalNodeServices, log *sl
 	return watching.NewHub(params)
 }
 
-func newWatchReceiver(owner scopeModule, hub *watching.Hub, watchers []events.Watcher) (*watching.Receiver, error) {
-	return offerWatchDeclaration(Module(owner)).newReceiver(hub, watchers)
+func newWatchReceiver(owner enclosingModule, hub *watching.Hub, watchers []events.Watcher) (*watching.Receiver, error) {
+	return topicsWatchedByImplementation(Module(owner)).newReceiver(hub, watchers)
 }
 
-// provideSurfaceWatchers lets a module's HTTP routes receive the broadcast events that Module.SurfaceWatches lists. The routes'
+// provideRouteEventWatchers lets a module's HTTP routes receive the broadcast events that Module.SurfaceWatches lists. The routes'
 // constructor must return the handlers for these events. If topics are listed and the constructor returns no handlers, the node fails
 // to start.
-func provideSurfaceWatchers(m Module) fx.Option {
-	w := surfaceWatchDeclaration(m)
+func provideRouteEventWatchers(m Module) fx.Option {
+	w := topicsWatchedByRoutes(m)
 	switch {
 	case slices.Contains(wiring.Inspect(fx.Provide(m.Surface)).Provides, wiring.KeyOf[[]events.Watcher]()):
 		return provideToGroup("receivers", w.newReceiver)

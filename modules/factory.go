@@ -60,7 +60,7 @@ func (f *moduleRunFactory) constructInitialModules(shared moduleComponents) (all
 		case run != nil && run.part != nil:
 			return nil, fmt.Errorf("module %s is placed twice", p.owner)
 		case p.hasOwnApp:
-			if run, err = f.constructInOwnApp(p, maps.Clone(f.values)); err != nil {
+			if run, err = f.constructInSeparateFxApp(p, maps.Clone(f.values)); err != nil {
 				return nil, err
 			}
 		case run == nil:
@@ -73,9 +73,9 @@ func (f *moduleRunFactory) constructInitialModules(shared moduleComponents) (all
 	}
 	all = f.layout.inStartOrder(slices.Collect(maps.Values(runs)))
 	stores := len(all.stores())
-	f.placedCacheSize, f.unplacedCacheSize = totalPageCache/int64(max(stores, 1)), totalPageCache/int64(max(stores+f.layout.unplaced.countStores(), 1))
+	f.placedCacheSize, f.unplacedCacheSize = totalPageCache/int64(max(stores, 1)), totalPageCache/int64(max(stores+f.layout.unplaced.countDatabases(), 1))
 	for _, run := range all {
-		if err := f.finishSetup(run); err != nil {
+		if err := f.finishModuleSetup(run); err != nil {
 			return nil, err
 		}
 	}
@@ -95,19 +95,19 @@ func (f *moduleRunFactory) constructModule(p *modulePart, hidden bool) (run *mod
 		wiring.Set(values, n)
 	}
 	err = defaultmetrics.Construct(func() error {
-		run, err = f.constructInOwnApp(p, values, fx.RecoverFromPanics())
+		run, err = f.constructInSeparateFxApp(p, values, fx.RecoverFromPanics())
 		return err
 	})
 	if err != nil {
 		return nil, err
 	}
 	run.hidden = hidden
-	return run, f.finishSetup(run)
+	return run, f.finishModuleSetup(run)
 }
 
-// constructInOwnApp constructs a module in a separate fx.App. The module gets its own prometheus.Registerer, so that its metrics can
+// constructInSeparateFxApp constructs a module in a separate fx.App. The module gets its own prometheus.Registerer, so that its metrics can
 // be unregistered when it stops.
-func (f *moduleRunFactory) constructInOwnApp(p *modulePart, values wiring.Values, options ...fx.Option) (*moduleRun, error) {
+func (f *moduleRunFactory) constructInSeparateFxApp(p *modulePart, values wiring.Values, options ...fx.Option) (*moduleRun, error) {
 	run := &moduleRun{nodeServices: f.nodeServices, name: p.owner, part: p, hooks: new(wiring.Lifecycle), metrics: f.metrics.NewRun()}
 	wiring.Set[prometheus.Registerer](values, run.metrics)
 	if err := f.layout.buildFxApp(p, values, f.log, run.hooks, fx.Options(options...), fx.Invoke(func(parts moduleComponents) { run.moduleComponents = parts })); err != nil {
@@ -117,16 +117,16 @@ func (f *moduleRunFactory) constructInOwnApp(p *modulePart, values wiring.Values
 	return run, nil
 }
 
-// finishSetup finishes the setup of a module whose constructors have run. It limits the page cache of the module's database, creates the
+// finishModuleSetup finishes the setup of a module whose constructors have run. It limits the page cache of the module's database, creates the
 // database's health check, and registers the module's handlers.
-func (f *moduleRunFactory) finishSetup(run *moduleRun) error {
+func (f *moduleRunFactory) finishModuleSetup(run *moduleRun) error {
 	cache := f.placedCacheSize
 	if slices.Contains(f.layout.unplaced.offers, run.part) {
 		cache = f.unplacedCacheSize
 	}
 	for _, s := range run.Stores {
 		s.LimitCache(cache)
-		run.probes = append(run.probes, &storeProbe{store: s})
+		run.probes = append(run.probes, &databaseHealthChecker{store: s})
 	}
 	if run.part != nil && !run.hidden {
 		f.statuses.Set(run.name, Starting)

@@ -51,9 +51,9 @@ func (h healthChecker) faultsForStatusReport(ctx context.Context) map[string]err
 // checkModules checks concurrently that all databases are writable, and returns the errors by module. The result also has an error for
 // each stopped module, and for each [FromHTTP] module that fails its health check.
 func (h healthChecker) checkModules(ctx context.Context) map[string]error {
-	probed := h.runs.placedRuns()
-	probes := collectFromModules(probed, func(run *moduleRun) []*storeProbe { return run.probes })
-	errs := mapConcurrently(probes, func(p *storeProbe) error { return p.check(ctx) })
+	probed := h.runs.modulesOnNode()
+	probes := collectFromModules(probed, func(run *moduleRun) []*databaseHealthChecker { return run.probes })
+	errs := mapConcurrently(probes, func(p *databaseHealthChecker) error { return p.check(ctx) })
 	faults := make(map[string]error)
 	for i, p := range probes {
 		if errs[i] != nil {
@@ -67,27 +67,27 @@ func (h healthChecker) checkModules(ctx context.Context) map[string]error {
 	return faults
 }
 
-// storeProbe checks that a database is writable. Concurrent callers share one check, so that goroutines do not pile up on a disk that
+// databaseHealthChecker checks that a database is writable. Concurrent callers share one check, so that goroutines do not pile up on a disk that
 // hangs. The database's Close waits for a check that is still running.
-type storeProbe struct {
+type databaseHealthChecker struct {
 	store *storage.DB
 
 	mu      sync.Mutex
-	current *runningStoreCheck // nil while no check is in flight
+	current *runningDatabaseCheck // nil while no check is in flight
 }
 
-// runningStoreCheck is one running check of a database, for which several callers may wait.
-type runningStoreCheck struct {
+// runningDatabaseCheck is one running check of a database, for which several callers may wait.
+type runningDatabaseCheck struct {
 	done chan struct{}
 	err  error // valid after done is closed
 }
 
 // check returns nil if the database is writable. If a check is already running, it waits for that result instead of starting another.
 // If ctx ends first, it returns ErrStorageTimeout and the check keeps running.
-func (p *storeProbe) check(ctx context.Context) error {
+func (p *databaseHealthChecker) check(ctx context.Context) error {
 	p.mu.Lock()
 	if p.current == nil {
-		p.current = &runningStoreCheck{done: make(chan struct{})}
+		p.current = &runningDatabaseCheck{done: make(chan struct{})}
 		go p.run(context.WithoutCancel(ctx), p.current)
 	}
 	call := p.current
@@ -100,7 +100,7 @@ func (p *storeProbe) check(ctx context.Context) error {
 	}
 }
 
-func (p *storeProbe) run(ctx context.Context, call *runningStoreCheck) {
+func (p *databaseHealthChecker) run(ctx context.Context, call *runningDatabaseCheck) {
 	call.err = p.store.Check(ctx)
 	p.mu.Lock()
 	p.current = nil

@@ -46,7 +46,7 @@ type Host struct {
 	mesh *mesh.Node
 	// claimHome gets the other nodes' agreement that only this node runs a module. The Host keeps the function from ClaimHomes, for
 	// modules that restart or are added later.
-	claimHome claimHomeFunc
+	claimHome claimDatabaseOwnershipFunc
 }
 
 // optionalMeshParams is an fx parameter struct with the node's connections to other nodes. Mesh is nil on a node that runs alone.
@@ -76,15 +76,15 @@ func newHost(
 	h.health = healthChecker{nodeServices: s, runs: h.runs}
 	statuses.setFaultsFunc(h.health.faultsForStatusReport)
 	l.warnAboutSharedValues(log)
-	warnAboutUnboundMethods(log, l.placement.All)
+	warnAboutUnsetClientMethods(log, l.placement.All)
 	return h, nil
 }
 
 // ClaimStores locks the modules' databases, so that a node fails early if another process uses its data.
-func (h *Host) ClaimStores(ctx context.Context) error { return h.runs.placedRuns().claimStores(ctx) }
+func (h *Host) ClaimStores(ctx context.Context) error { return h.runs.modulesOnNode().lockStores(ctx) }
 
 // OpenStores locks, opens and migrates the modules' databases.
-func (h *Host) OpenStores(ctx context.Context) error { return h.runs.placedRuns().openStores(ctx) }
+func (h *Host) OpenStores(ctx context.Context) error { return h.runs.modulesOnNode().openStores(ctx) }
 
 // ClaimHomes records in each module's database that only this node may run the module. A module on SQLite needs exactly one such node,
 // called its home.
@@ -93,20 +93,20 @@ func (h *Host) OpenStores(ctx context.Context) error { return h.runs.placedRuns(
 // nodes are not consulted.
 func (h *Host) ClaimHomes(ctx context.Context, claimHome func(context.Context, *storage.DB) error) error {
 	h.claimHome = claimHome
-	return h.runs.placedRuns().claimHomes(ctx, claimHome)
+	return h.runs.modulesOnNode().claimDatabaseOwnership(ctx, claimHome)
 }
 
 // CloseStores waits for the writes in flight, and closes the databases.
-func (h *Host) CloseStores(ctx context.Context) error { return h.runs.placedRuns().closeStores(ctx) }
+func (h *Host) CloseStores(ctx context.Context) error { return h.runs.modulesOnNode().closeStores(ctx) }
 
 // Start starts the modules, each after its dependencies. For each module it runs the OnStart hooks, starts the background worker, and
 // then begins to serve calls.
-func (h *Host) Start(ctx context.Context) error { return h.runs.placedRuns().startModules(ctx) }
+func (h *Host) Start(ctx context.Context) error { return h.runs.modulesOnNode().startModules(ctx) }
 
 // Shutdown stops the modules in reverse start order. Each module gets up to its StopTimeout. The error names the modules that took
 // longer, or whose hooks failed.
 func (h *Host) Shutdown(ctx context.Context) error {
-	all := h.runs.placedRuns()
+	all := h.runs.modulesOnNode()
 	for _, run := range all {
 		h.node.adapter.Withdraw(run.name)
 	}
@@ -128,7 +128,7 @@ func (h *Host) Stop() {
 // StopTimeout returns the maximum time that Shutdown can take with the modules that are on this node now.
 func (h *Host) StopTimeout() time.Duration {
 	sum := abandonedHandlersTimeout
-	for _, run := range h.runs.placedRuns() {
+	for _, run := range h.runs.modulesOnNode() {
 		sum += abandonedHandlersTimeout + run.stopTimeout() + h.node.watchHub.CloseTimeout(run.name)
 	}
 	return sum
@@ -136,24 +136,24 @@ func (h *Host) StopTimeout() time.Duration {
 
 // StartConsumers starts each module's event consumer, which passes delivered events to the handlers of the module's subscribers.
 func (h *Host) StartConsumers(ctx context.Context) error {
-	return h.runs.placedRuns().startConsumers(ctx)
+	return h.runs.modulesOnNode().startConsumers(ctx)
 }
 
 // StopConsumers stops the modules' event consumers, and waits for the event handlers that are running.
-func (h *Host) StopConsumers() { h.runs.placedRuns().stopConsumers() }
+func (h *Host) StopConsumers() { h.runs.modulesOnNode().stopConsumers() }
 
 // StartRelays starts to deliver the modules' events, and to receive messages from brokers.
-func (h *Host) StartRelays(ctx context.Context) error { return h.runs.placedRuns().startRelays(ctx) }
+func (h *Host) StartRelays(ctx context.Context) error { return h.runs.modulesOnNode().startRelays(ctx) }
 
 // StopRelays stops receiving from brokers and delivering events. It waits for the responses to the deliveries in flight.
-func (h *Host) StopRelays() { h.runs.placedRuns().stopRelays() }
+func (h *Host) StopRelays() { h.runs.modulesOnNode().stopRelays() }
 
 // PauseRelays stops delivering events and receiving from brokers until ResumeRelays is called. Deliveries in flight are completed. If
 // other nodes use the same database, they deliver this node's waiting events.
-func (h *Host) PauseRelays() { h.runs.setDraining(true) }
+func (h *Host) PauseRelays() { h.runs.setDeliveryPaused(true) }
 
 // ResumeRelays undoes PauseRelays. Deliveries continue immediately.
-func (h *Host) ResumeRelays() { h.runs.setDraining(false) }
+func (h *Host) ResumeRelays() { h.runs.setDeliveryPaused(false) }
 
 // Withdraw immediately stops a module from accepting calls and requests. The node calls it when another node has taken over the
 // module.
@@ -264,7 +264,7 @@ func (h *Host) StoreOpenProgress() (module, progress string) {
 
 // Stores returns the databases of this node's modules, sorted by module. The database of a stopped module is closed. The module gets a
 // new *storage.DB when it restarts.
-func (h *Host) Stores() []*storage.DB { return h.runs.placedRuns().stores() }
+func (h *Host) Stores() []*storage.DB { return h.runs.modulesOnNode().stores() }
 
 // Events returns the Admin with which operators inspect and control the delivery of this node's events. Do not keep the result: it is
 // replaced whenever a module restarts, is added or is removed.

@@ -23,9 +23,9 @@ type wiringLayout struct {
 	// surfaces holds the HTTP routes (Module.Surface) of all modules. It is empty unless this node runs the gateway.
 	offers, surfaces []*modulePart
 	// unplaced describes the modules that the node did not start with.
-	unplaced *unplacedModules
+	unplaced *modulesNotOnNode
 	// sharedValues lists the dependencies that one module gets from another module's fx constructors.
-	sharedValues []sharedValue
+	sharedValues []crossModuleDependency
 	// stopRequests receives a value whenever a module calls fx.Shutdowner to stop the node.
 	stopRequests chan StopRequest
 	// hooks holds the OnStart and OnStop hooks of the modules that share the node's fx.App, by module. The map is empty if the program
@@ -53,9 +53,9 @@ type modulePart struct {
 	nodeAppReason string
 }
 
-// sharedValue is a dependency that one module gets from the fx constructors of another module. Such sharing works only while both
+// crossModuleDependency is a dependency that one module gets from the fx constructors of another module. Such sharing works only while both
 // modules are on the same node.
-type sharedValue struct {
+type crossModuleDependency struct {
 	key                wiring.Key
 	provider, consumer *modulePart
 }
@@ -78,8 +78,8 @@ func (l *wiringLayout) assignFxApps(node wiring.Usage) {
 	for _, p := range slices.Concat(l.offers, l.surfaces) {
 		p.inspectDependencies()
 	}
-	l.keepSharersInNodeApp(node)
-	for _, p := range l.nodeGraphParts() {
+	l.keepValueSharingModulesInNodeApp(node)
+	for _, p := range l.partsInNodeApp() {
 		l.hooks[p.owner] = new(wiring.Lifecycle) // a Surface shares the gateway's hooks
 	}
 }
@@ -91,26 +91,26 @@ func (p *modulePart) inspectDependencies() {
 	p.hasOwnApp, p.nodeAppReason = p.owner != gatewayModule, "it is part of the node itself"
 }
 
-// keepSharersInNodeApp denies a separate fx.App to each module that shares a value with the node or with another module. It records
+// keepValueSharingModulesInNodeApp denies a separate fx.App to each module that shares a value with the node or with another module. It records
 // the values that modules share with each other in l.sharedValues.
-func (l *wiringLayout) keepSharersInNodeApp(node wiring.Usage) {
-	for _, k := range node.ExternalKeys() {
-		if k.Group == "" { // groups need no pinning, because the Host collects them from each app
-			for _, provider := range l.partsProviding(k) {
-				provider.keepInNodeApp(fmt.Sprintf("the node itself uses its %v", k))
+func (l *wiringLayout) keepValueSharingModulesInNodeApp(node wiring.Usage) {
+	for _, typeKey := range node.ExternalKeys() {
+		if typeKey.Group == "" { // groups need no pinning, because the Host collects them from each app
+			for _, provider := range l.partsSupplyingOtherModules(typeKey) {
+				provider.keepInNodeApp(fmt.Sprintf("the node itself uses its %v", typeKey))
 			}
 		}
 	}
 	for _, consumer := range slices.Concat(l.offers, l.surfaces) {
-		for _, k := range consumer.usage.ExternalKeys() {
-			if reason, ok := nodeOnlyKeys[k]; ok && slices.Contains(node.Public, k) {
+		for _, typeKey := range consumer.usage.ExternalKeys() {
+			if reason, ok := nodeOnlyKeys[typeKey]; ok && slices.Contains(node.Public, typeKey) {
 				consumer.keepInNodeApp(reason)
 			}
-			for _, provider := range l.partsProviding(k) {
-				if provider != consumer && provider.owner != consumer.owner && !slices.Contains(node.Public, k) {
-					l.sharedValues = append(l.sharedValues, sharedValue{k, provider, consumer})
-					provider.keepInNodeApp(fmt.Sprintf("%s takes its %v", consumer.title, k))
-					consumer.keepInNodeApp(fmt.Sprintf("it takes %v from %s", k, provider.title))
+			for _, provider := range l.partsSupplyingOtherModules(typeKey) {
+				if provider != consumer && provider.owner != consumer.owner && !slices.Contains(node.Public, typeKey) {
+					l.sharedValues = append(l.sharedValues, crossModuleDependency{typeKey, provider, consumer})
+					provider.keepInNodeApp(fmt.Sprintf("%s takes its %v", consumer.title, typeKey))
+					consumer.keepInNodeApp(fmt.Sprintf("it takes %v from %s", typeKey, provider.title))
 				}
 			}
 		}
@@ -125,38 +125,38 @@ func (p *modulePart) keepInNodeApp(reason string) {
 	}
 }
 
-// partsProviding returns the module implementations and HTTP routes that supply the type k to other modules. If several of them
-// provide k, each is assumed to provide k only for its own use. The result is then limited to the gateway and the routes that it
+// partsSupplyingOtherModules returns the module implementations and HTTP routes that supply the type typeKey to other modules. If several of them
+// provide the type, each is assumed to provide the type only for its own use. The result is then limited to the gateway and the routes that it
 // serves.
-func (l *wiringLayout) partsProviding(k wiring.Key) []*modulePart {
-	found := l.partsExporting(k)
-	if k.Group == "" && len(found) > 1 {
+func (l *wiringLayout) partsSupplyingOtherModules(typeKey wiring.Key) []*modulePart {
+	found := l.partsExporting(typeKey)
+	if typeKey.Group == "" && len(found) > 1 {
 		return slices.DeleteFunc(found, func(p *modulePart) bool { return p.owner != gatewayModule })
 	}
 	return found
 }
 
-// partsExporting returns the module implementations and HTTP routes that provide the type k without fx.Private. Other modules can
+// partsExporting returns the module implementations and HTTP routes that provide the type typeKey without fx.Private. Other modules can
 // depend on such a type.
-func (l *wiringLayout) partsExporting(k wiring.Key) []*modulePart {
-	return slices.DeleteFunc(slices.Concat(l.offers, l.surfaces), func(p *modulePart) bool { return !slices.Contains(p.usage.Public, k) })
+func (l *wiringLayout) partsExporting(typeKey wiring.Key) []*modulePart {
+	return slices.DeleteFunc(slices.Concat(l.offers, l.surfaces), func(p *modulePart) bool { return !slices.Contains(p.usage.Public, typeKey) })
 }
 
-// nodeGraphParts returns the module implementations and HTTP routes that are constructed in the node's own fx.App.
-func (l *wiringLayout) nodeGraphParts() []*modulePart {
+// partsInNodeApp returns the module implementations and HTTP routes that are constructed in the node's own fx.App.
+func (l *wiringLayout) partsInNodeApp() []*modulePart {
 	return slices.DeleteFunc(slices.Concat(l.offers, l.surfaces), func(p *modulePart) bool { return p.hasOwnApp })
 }
 
-// nodeGraphOptions returns the fx options of all modules that share the node's fx.App. The options also provide a wiring.Values. It
+// nodeAppOptions returns the fx options of all modules that share the node's fx.App. The options also provide a wiring.Values. It
 // collects the dependencies that the node passes to modules with a separate fx.App.
-func (l *wiringLayout) nodeGraphOptions() fx.Option {
+func (l *wiringLayout) nodeAppOptions() fx.Option {
 	var options []fx.Option
 	var wanted []wiring.Key
 	for _, p := range slices.Concat(l.offers, l.surfaces) {
 		if p.hasOwnApp {
 			wanted = append(wanted, p.usage.ExternalKeys()...)
 		} else {
-			options = append(options, l.withLifecycle(p, l.hooks[p.owner]))
+			options = append(options, l.optionsWithModuleLifecycle(p, l.hooks[p.owner]))
 		}
 	}
 	return fx.Options(append(options, wiring.Collect(wanted))...)
@@ -165,7 +165,7 @@ func (l *wiringLayout) nodeGraphOptions() fx.Option {
 // defaultTracerProvider provides a trace.TracerProvider that records nothing, unless the node or a module provides its own. A
 // constructor can therefore take a TracerProvider whether tracing is on or off.
 func (l *wiringLayout) defaultTracerProvider(node wiring.Usage) fx.Option {
-	if k := wiring.KeyOf[trace.TracerProvider](); slices.Contains(node.Public, k) || len(l.partsExporting(k)) > 0 {
+	if typeKey := wiring.KeyOf[trace.TracerProvider](); slices.Contains(node.Public, typeKey) || len(l.partsExporting(typeKey)) > 0 {
 		return fx.Options()
 	}
 	return fx.Provide(func() trace.TracerProvider { return noop.NewTracerProvider() })
@@ -174,18 +174,18 @@ func (l *wiringLayout) defaultTracerProvider(node wiring.Usage) fx.Option {
 // buildFxApp builds a separate fx.App for one module, which calls the module's constructors. values holds the dependencies that the
 // module gets from the node.
 func (l *wiringLayout) buildFxApp(p *modulePart, values wiring.Values, log *slog.Logger, hooks *wiring.Lifecycle, more ...fx.Option) error {
-	if err := fx.New(wiring.DebugLogger(log), values.Provide(p.usage.ExternalKeys()), l.withLifecycle(p, hooks), fx.Options(more...)).Err(); err != nil {
+	if err := fx.New(wiring.DebugLogger(log), values.Provide(p.usage.ExternalKeys()), l.optionsWithModuleLifecycle(p, hooks), fx.Options(more...)).Err(); err != nil {
 		log.Debug("wiring failed", "module", p.owner, "err", err)
-		return l.explainError([]*modulePart{p}, wiring.RootCause(err))
+		return l.explainFxError([]*modulePart{p}, wiring.RootCause(err))
 	}
 	return nil
 }
 
-// withLifecycle returns the fx options of p, and gives them their module's own fx.Lifecycle and fx.Shutdowner. Hooks and shutdown
+// optionsWithModuleLifecycle returns the fx options of p, and gives them their module's own fx.Lifecycle and fx.Shutdowner. Hooks and shutdown
 // requests thus work the same whether or not the module shares the node's fx.App.
 //
 // The two values are replaced in an enclosing fx.Module, so that the module can still decorate them itself.
-func (l *wiringLayout) withLifecycle(p *modulePart, hooks *wiring.Lifecycle) fx.Option {
+func (l *wiringLayout) optionsWithModuleLifecycle(p *modulePart, hooks *wiring.Lifecycle) fx.Option {
 	if hooks == nil {
 		return p.options
 	}
@@ -211,7 +211,7 @@ func (l *wiringLayout) inStartOrder(runs moduleRunList) (sorted moduleRunList) {
 // modules whose fx constructors provide one of its dependencies.
 func (l *wiringLayout) dependencies(module string) (names []string) {
 	if m, err := findModule(l.placement.All, module); err == nil {
-		names = l.placement.offerDependencies(m)
+		names = l.placement.modulesCalledByImplementation(m)
 	}
 	return append(names, l.modulesProvidingValuesTo(module)...)
 }

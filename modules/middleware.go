@@ -78,7 +78,7 @@ func provideMiddleware[M any](option string, constructor any) fx.Option {
 type moduleMiddleware struct {
 	fx.In
 
-	Name      scopeModuleName
+	Name      enclosingModuleName
 	Placement Placement
 	Calls     []endpoint.Middleware       `name:"middleware" optional:"true"`
 	Events    []message.HandlerMiddleware `name:"middleware" optional:"true"`
@@ -102,7 +102,7 @@ func (mw moduleMiddleware) eventMiddleware() ([]message.HandlerMiddleware, error
 	return joinMiddleware(mw.Name, mw.programMiddleware().Events, mw.Events)
 }
 
-func (mw moduleMiddleware) wrapSurface(s web.Surface) (_ web.Surface, err error) {
+func (mw moduleMiddleware) wrapHTTPRoutes(s web.Surface) (_ web.Surface, err error) {
 	s.Middleware, err = joinMiddleware(mw.Name, mw.programMiddleware().Routes, s.Middleware)
 	return s, err
 }
@@ -113,7 +113,7 @@ func (mw moduleMiddleware) wrapHandler(h http.Handler) (http.Handler, error) {
 }
 
 // joinMiddleware returns the program's middleware followed by the module's own. It fails if an entry is nil.
-func joinMiddleware[M ~func(H) H, H any](module scopeModuleName, program, own []M) ([]M, error) {
+func joinMiddleware[M ~func(H) H, H any](module enclosingModuleName, program, own []M) ([]M, error) {
 	all := slices.Concat(program, own)
 	if slices.ContainsFunc(all, func(m M) bool { return m == nil }) {
 		return nil, fmt.Errorf("module %q: a %s in the program's list or in the module's own is nil: leave it out", module, reflect.TypeFor[M]())

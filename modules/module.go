@@ -180,7 +180,7 @@ func (m Module) clientConstructors() clients.Constructors {
 	return clients.Constructors{Client: m.Client, Base: m.BaseClient}
 }
 
-// clientProvides reports whether the module's client can be passed to a constructor that needs the type k.
-func (m Module) clientProvides(k wiring.Key) bool {
-	return k.Name == "" && k.Type != nil && m.clientConstructors().CanProvide(k.Type)
+// clientSatisfiesType reports whether the module's client can be passed to a constructor that needs the type typeKey.
+func (m Module) clientSatisfiesType(typeKey wiring.Key) bool {
+	return typeKey.Name == "" && typeKey.Type != nil && m.clientConstructors().CanProvide(typeKey.Type)
 }

@@ -12,7 +12,7 @@ import (
 )
 
 // Placed returns the sorted names of the modules that are on this node now, whether running or stopped.
-func (h *Host) Placed() []string { return h.runs.placedRuns().moduleNames() }
+func (h *Host) Placed() []string { return h.runs.modulesOnNode().moduleNames() }
 
 // Store returns the database of a module on this node, or nil if there is none. It also finds a module that [Host.Prepare] has
 // constructed and that has not started yet. A module gets a new *storage.DB at each restart.
@@ -29,7 +29,7 @@ func (h *Host) CanMove(module string) error {
 	if _, err := findModule(h.layout.placement.All, module); err != nil {
 		return status.New(status.NotFound, "no_such_module", "%v", err)
 	}
-	if _, reason := h.layout.movableOffer(module); reason != "" {
+	if _, reason := h.layout.implementationIfMovable(module); reason != "" {
 		return status.New(status.Conflict, "module_not_movable", "module %s cannot move: %s", module, reason)
 	}
 	return nil
@@ -44,13 +44,13 @@ func (h *Host) Prepare(ctx context.Context, module string) error {
 	if err := cmp.Or(h.CanMove(module), ctx.Err()); err != nil {
 		return err
 	}
-	if h.runs.placedRuns().find(module) != nil {
+	if h.runs.modulesOnNode().find(module) != nil {
 		return status.New(status.Conflict, "module_here", "this node has module %s already", module)
 	}
 	if _, err := h.runs.lookup(placedOrPrepared, module); err == nil {
 		return nil
 	}
-	p, _ := h.layout.movableOffer(module)
+	p, _ := h.layout.implementationIfMovable(module)
 	run, err := h.factory.constructModule(p, true)
 	if err == nil {
 		err = run.loadBrokerCredentials()

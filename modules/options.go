@@ -42,7 +42,7 @@ func Methods(constructor any) fx.Option {
 func Storage(migrations func() (fs.FS, error)) fx.Option {
 	return fx.Options(
 		provideOutboxAndInlets(),
-		fx.Provide(func(name scopeModuleName, n Node, place Placement, log *slog.Logger, r prometheus.Registerer) (*storage.DB, error) {
+		fx.Provide(func(name enclosingModuleName, n Node, place Placement, log *slog.Logger, r prometheus.Registerer) (*storage.DB, error) {
 			files, err := migrations()
 			if err != nil {
 				return nil, fmt.Errorf("find the migrations of module %s: %w", name, err)
@@ -97,7 +97,7 @@ func ProvideState(constructor any) fx.Option {
 func Run(constructor any) fx.Option {
 	return fx.Options(
 		fx.Provide(constructor, fx.Private),
-		provideToGroup("runners", func(name scopeModuleName, r Runner) moduleRunner {
+		provideToGroup("runners", func(name enclosingModuleName, r Runner) moduleRunner {
 			return moduleRunner{module: string(name), Runner: r}
 		}),
 	)
@@ -126,7 +126,7 @@ func Schedules(constructor any) fx.Option {
 			// early.
 			return schedule.New(db, list, log, func() time.Time { return time.Now().Add(-max(c.Jump().By, 0)) })
 		}, fx.Private),
-		provideToGroup("runners", func(name scopeModuleName, scheduler *schedule.Scheduler) moduleRunner {
+		provideToGroup("runners", func(name enclosingModuleName, scheduler *schedule.Scheduler) moduleRunner {
 			return moduleRunner{module: string(name), Runner: scheduler}
 		}),
 	)
@@ -137,18 +137,18 @@ func Schedules(constructor any) fx.Option {
 func provideOutboxAndInlets() fx.Option {
 	return fx.Options(
 		fx.Provide(eventlog.New, newOutletPublisher, newOutbox, fx.Private),
-		provideToGroup("runners,flatten", outletRunners),
+		provideToGroup("runners,flatten", brokerPublisherRunners),
 		provideToGroup("outboxes", func(o *events.Outbox) *events.Outbox { return o }),
 		provideToGroup("inlets", newModuleInlets),
 	)
 }
 
-// provideSurface passes the HTTP routes that the constructor returns to the gateway, through [Surfaces]. It wraps the routes in the
+// provideHTTPRoutes passes the HTTP routes that the constructor returns to the gateway, through [Surfaces]. It wraps the routes in the
 // program's middleware.
-func provideSurface(constructor any) fx.Option {
+func provideHTTPRoutes(constructor any) fx.Option {
 	return fx.Options(
 		fx.Provide(constructor, fx.Private),
-		provideToGroup("surfaces", moduleMiddleware.wrapSurface),
+		provideToGroup("surfaces", moduleMiddleware.wrapHTTPRoutes),
 	)
 }
 

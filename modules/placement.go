@@ -59,17 +59,17 @@ func (p Placement) Wire(log *slog.Logger, node ...fx.Option) error {
 }
 
 func (p Placement) wire(log *slog.Logger, node []fx.Option) error {
-	l, err := p.newLayout()
+	l, err := p.newWiringLayout()
 	if err != nil {
 		return err
 	}
-	nodeOptions := fx.Options(p.kernelOptions(l), fx.Supply(log), fx.Options(node...))
+	nodeOptions := fx.Options(p.sharedServiceOptions(l), fx.Supply(log), fx.Options(node...))
 	nodeUsage := wiring.Inspect(nodeOptions)
 	l.assignFxApps(nodeUsage)
 	var values wiring.Values
-	if err := fx.New(wiring.DebugLogger(log), l.nodeGraphOptions(), nodeOptions, l.defaultTracerProvider(nodeUsage), fx.Populate(&values), l.inspectUnplacedModules(nodeUsage)).Err(); err != nil {
+	if err := fx.New(wiring.DebugLogger(log), l.nodeAppOptions(), nodeOptions, l.defaultTracerProvider(nodeUsage), fx.Populate(&values), l.inspectModulesNotOnNode(nodeUsage)).Err(); err != nil {
 		log.Debug("wiring failed", "err", err)
-		return l.explainError(l.nodeGraphParts(), wiring.RootCause(err))
+		return l.explainFxError(l.partsInNodeApp(), wiring.RootCause(err))
 	}
 	for _, p := range l.offers {
 		if p.hasOwnApp && !l.hostCreated {
@@ -88,15 +88,15 @@ func (p Placement) wire(log *slog.Logger, node []fx.Option) error {
 // The program must provide a Node, a *slog.Logger and a prometheus.Registerer. All modules share the program's fx.App and its hooks,
 // so no module can be restarted.
 func (p Placement) Options() (fx.Option, error) {
-	l, err := p.newLayout()
+	l, err := p.newWiringLayout()
 	if err != nil {
 		return nil, err
 	}
-	return fx.Options(p.kernelOptions(l), l.nodeGraphOptions()), nil
+	return fx.Options(p.sharedServiceOptions(l), l.nodeAppOptions()), nil
 }
 
-// kernelOptions returns the fx options that provide the objects which all modules of a node share.
-func (p Placement) kernelOptions(l *wiringLayout) fx.Option {
+// sharedServiceOptions returns the fx options that provide the objects which all modules of a node share.
+func (p Placement) sharedServiceOptions(l *wiringLayout) fx.Option {
 	return fx.Options(fx.Provide(p.newDispatcher, newAdapter, NewStatusTable, newInletHub, newHost), provideEventServices(), fx.Supply(p, l))
 }
 
@@ -145,65 +145,65 @@ func tracerOrNil(p trace.TracerProvider) trace.TracerProvider {
 	return p
 }
 
-// newLayout validates the modules' declarations, and collects the fx options of the modules that this node starts with. In the result,
+// newWiringLayout validates the modules' declarations, and collects the fx options of the modules that this node starts with. In the result,
 // all modules still share one fx.App. assignFxApps separates them later.
-func (p Placement) newLayout() (*wiringLayout, error) {
+func (p Placement) newWiringLayout() (*wiringLayout, error) {
 	if err := cmp.Or(validateModules(p.All), p.validateInlets()); err != nil {
 		return nil, err
 	}
-	l := &wiringLayout{placement: p, unplaced: new(unplacedModules), stopRequests: make(chan StopRequest, 1), hooks: make(map[string]*wiring.Lifecycle)}
+	l := &wiringLayout{placement: p, unplaced: new(modulesNotOnNode), stopRequests: make(chan StopRequest, 1), hooks: make(map[string]*wiring.Lifecycle)}
 	for _, name := range p.Placed {
 		m, err := findModule(p.All, name)
 		if err != nil {
 			return nil, err
 		}
-		offer, err := p.offerPart(m)
+		offer, err := p.implementationPart(m)
 		if err != nil {
 			return nil, err
 		}
 		l.offers = append(l.offers, offer)
 	}
 	if slices.Contains(p.Placed, gatewayModule) {
-		l.surfaces = p.surfaceParts()
+		l.surfaces = p.httpRouteParts()
 	}
 	return l, nil
 }
 
-func (p Placement) offerPart(m Module) (*modulePart, error) {
-	options, err := Part(p.All, m.Name, contract.Caller(m.Name), p.offerDependencies(m), m.Offer, p.supplySettings(m))
+func (p Placement) implementationPart(m Module) (*modulePart, error) {
+	options, err := Part(p.All, m.Name, contract.Caller(m.Name), p.modulesCalledByImplementation(m), m.Offer, p.supplySettings(m))
 	if err != nil {
 		return nil, err
 	}
 	return &modulePart{module: m, title: "module " + m.Name, owner: m.Name, options: options, nodeAppReason: singleGraphReason}, nil
 }
 
-// inspectOffer finds out which types a module's implementation needs and provides, without calling its constructors. It is used for
+// inspectImplementation finds out which types a module's implementation needs and provides, without calling its constructors. It is used for
 // modules that this node does not start with. It recovers from panics, because fx panics on some invalid options.
-func (p Placement) inspectOffer(m Module) (offer *modulePart, err error) {
+func (p Placement) inspectImplementation(m Module) (offer *modulePart, err error) {
 	defer func() {
 		if r := recover(); r != nil {
 			err = fmt.Errorf("its options are faulty: %v", r)
 		}
 	}()
-	if offer, err = p.offerPart(m); err == nil {
+	if offer, err = p.implementationPart(m); err == nil {
 		offer.inspectDependencies()
 	}
 	return offer, err
 }
 
-// surfaceParts returns the fx options for the HTTP routes that a gateway serves. These are the routes of all modules (Module.Surface),
+// httpRouteParts returns the fx options for the HTTP routes that a gateway serves. These are the routes of all modules (Module.Surface),
 // and the routes that receive webhooks.
-func (p Placement) surfaceParts() (parts []*modulePart) {
+func (p Placement) httpRouteParts() (parts []*modulePart) {
 	for _, m := range p.All {
 		if m.Surface != nil {
-			options := newScope(m.Name+".surface", contract.Gateway, p.surfaceDependencies(m), provideSurface(m.Surface), provideSurfaceWatchers(m), p.supplySettings(m))
+			options := newFxModuleWithClients(m.Name+".surface", contract.Gateway, p.modulesCalledByRoutes(m), provideHTTPRoutes(m.Surface), provideRouteEventWatchers(m), p.supplySettings(m))
 			parts = append(parts, &modulePart{title: "the Surface of module " + m.Name, owner: gatewayModule, options: options})
 		}
 	}
 	for _, in := range p.Inlets {
 		if in.Hook != nil {
-			route := provideSurface(func(l rpc.Link) web.Surface { return inlets.HookSurface(l, in) })
-			options := newScope(in.Module+".hook."+in.Name, contract.Gateway, nil, route)
+			route := provideHTTPRoutes(func(l rpc.Link) web.Surface { return inlets.HookSurface(l, in) })
+			options := newFxModuleWithClients(in.Module+".hook."+in.Name, contract.Gateway, nil, route)
 			parts = append(parts, &modulePart{title: "the route of inlet " + in.Name, owner: gatewayModule, options: options})
 		}
 	}
@@ -218,9 +218,9 @@ func (p Placement) supplySettings(m Module) fx.Option {
 	return fx.Options()
 }
 
-// offerDependencies returns the modules that the implementation of m can call. These are the modules in m.Needs and m.Uses, except for
+// modulesCalledByImplementation returns the modules that the implementation of m can call. These are the modules in m.Needs and m.Uses, except for
 // any in m.Uses that the program lacks.
-func (p Placement) offerDependencies(m Module) []string {
+func (p Placement) modulesCalledByImplementation(m Module) []string {
 	names := slices.Clone(m.Needs)
 	for _, name := range m.Uses {
 		names = slices.DeleteFunc(names, func(n string) bool { return n == name })
@@ -231,15 +231,15 @@ func (p Placement) offerDependencies(m Module) []string {
 	return names
 }
 
-// surfaceDependencies returns the modules that the HTTP routes of m can call, including m itself. Another module is included only if m
+// modulesCalledByRoutes returns the modules that the HTTP routes of m can call, including m itself. Another module is included only if m
 // lists it in Needs or Uses, and the routes' constructor takes its client.
-func (p Placement) surfaceDependencies(m Module) (needed []Module) {
+func (p Placement) modulesCalledByRoutes(m Module) (needed []Module) {
 	if m.Client != nil {
 		needed = []Module{m}
 	}
-	taken := slices.DeleteFunc(wiring.Inspect(fx.Provide(m.Surface)).Takes, m.clientProvides)
+	taken := slices.DeleteFunc(wiring.Inspect(fx.Provide(m.Surface)).Takes, m.clientSatisfiesType)
 	for _, other := range p.All {
-		if slices.Contains(p.offerDependencies(m), other.Name) && slices.ContainsFunc(taken, other.clientProvides) {
+		if slices.Contains(p.modulesCalledByImplementation(m), other.Name) && slices.ContainsFunc(taken, other.clientSatisfiesType) {
 			needed = append(needed, other)
 		}
 	}
@@ -276,19 +276,19 @@ func Part(all []Module, name string, caller contract.Caller, needs []string, opt
 		}
 		needed = append(needed, m)
 	}
-	return newScope(name, caller, needed, options...), nil
+	return newFxModuleWithClients(name, caller, needed, options...), nil
 }
 
-// newScope returns an fx.Module in which the given options can use the clients of the needed modules. The called modules see caller as
+// newFxModuleWithClients returns an fx.Module in which the given options can use the clients of the needed modules. The called modules see caller as
 // the source of the calls. All needed modules must have a Client.
-func newScope(name string, caller contract.Caller, needed []Module, options ...fx.Option) fx.Option {
+func newFxModuleWithClients(name string, caller contract.Caller, needed []Module, options ...fx.Option) fx.Option {
 	module, _, _ := strings.Cut(name, ".")
 	scope := []fx.Option{
 		fx.Provide(func(d *rpc.Dispatcher) rpc.Link { return d.For(caller) }, fx.Private),
-		fx.Provide(func() scopeModuleName { return scopeModuleName(module) }, fx.Private),
-		fx.Provide(func(p Placement) (scopeModule, error) {
+		fx.Provide(func() enclosingModuleName { return enclosingModuleName(module) }, fx.Private),
+		fx.Provide(func(p Placement) (enclosingModule, error) {
 			m, err := findModule(p.All, module)
-			return scopeModule(m), err
+			return enclosingModule(m), err
 		}, fx.Private),
 		fx.Decorate(func(log *slog.Logger) *slog.Logger { return log.With("module", module) }),
 	}
@@ -299,19 +299,19 @@ func newScope(name string, caller contract.Caller, needed []Module, options ...f
 	return fx.Module(name, append(scope, provideContractInterfaces(needed, scope))...)
 }
 
-// scopeModuleName is the name of a module. A constructor takes a parameter of this type to learn which module it belongs to.
-type scopeModuleName string
+// enclosingModuleName is the name of a module. A constructor takes a parameter of this type to learn which module it belongs to.
+type enclosingModuleName string
 
-// scopeModule is the declaration of a module. A constructor takes a parameter of this type to learn which module it belongs to. fx
+// enclosingModule is the declaration of a module. A constructor takes a parameter of this type to learn which module it belongs to. fx
 // reports an error if the constructor belongs to no module.
-type scopeModule Module
+type enclosingModule Module
 
 // provideContractInterfaces lets constructors take a needed module's client as any interface of that module's contract. It provides
 // only the interfaces that the options in scope need and do not provide themselves.
 func provideContractInterfaces(needed []Module, scope []fx.Option) fx.Option {
 	var options []fx.Option
 	for _, k := range wiring.Inspect(scope...).ExternalKeys() {
-		if i := slices.IndexFunc(needed, func(m Module) bool { return m.clientProvides(k) }); i >= 0 {
+		if i := slices.IndexFunc(needed, func(m Module) bool { return m.clientSatisfiesType(k) }); i >= 0 {
 			options = append(options, needed[i].clientConstructors().Provide(k.Type))
 		}
 	}

@@ -61,7 +61,7 @@ func (p *Ports) Control(_, address string, _ syscall.RawConn) error {
 	if err != nil {
 		return err
 	}
-	return p.checkNotOwn(address, to.Port(), func() []netip.Addr { return []netip.Addr{to.Addr()} })
+	return p.rejectOwnAddress(address, to.Port(), func() []netip.Addr { return []netip.Addr{to.Addr()} })
 }
 
 // resolveTimeout limits the DNS lookup in Check.
@@ -75,7 +75,7 @@ func (p *Ports) Check(ctx context.Context, address string) error {
 	if splitErr != nil || err != nil {
 		return nil //nolint:nilerr // the caller validates the form of the address
 	}
-	return p.checkNotOwn(address, uint16(number), func() []netip.Addr {
+	return p.rejectOwnAddress(address, uint16(number), func() []netip.Addr {
 		if ip, err := netip.ParseAddr(host); err == nil {
 			return []netip.Addr{ip}
 		}
@@ -89,9 +89,9 @@ func (p *Ports) Check(ctx context.Context, address string) error {
 	})
 }
 
-// checkNotOwn returns an *OwnPortError if a connection to the given host and port would reach this process itself. resolve returns the
+// rejectOwnAddress returns an *OwnPortError if a connection to the given host and port would reach this process itself. resolve returns the
 // host's IP addresses. It is called only if the process listens on that port number.
-func (p *Ports) checkNotOwn(address string, port uint16, resolve func() []netip.Addr) error {
+func (p *Ports) rejectOwnAddress(address string, port uint16, resolve func() []netip.Addr) error {
 	var all []netip.Addr
 	for purpose, text := range p.All() {
 		own, err := netip.ParseAddrPort(text)

@@ -37,7 +37,7 @@ type moduleRun struct {
 	// then last as long as the node.
 	hooks   *wiring.Lifecycle
 	metrics *runmetrics.Run
-	probes  []*storeProbe
+	probes  []*databaseHealthChecker
 
 	// registered is true while the module's method handlers and HTTP handler are registered with the node. hooksStarted is true once
 	// the OnStart hooks have begun. running is true once the start is complete.

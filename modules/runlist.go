@@ -17,18 +17,18 @@ import (
 // method that fails undoes its partial work.
 type moduleRunList []*moduleRun
 
-// claimHomeFunc makes this node the only node that may run the module that owns a database. The function first gets the agreement of
+// claimDatabaseOwnershipFunc makes this node the only node that may run the module that owns a database. The function first gets the agreement of
 // the other nodes.
-type claimHomeFunc func(context.Context, *storage.DB) error
+type claimDatabaseOwnershipFunc func(context.Context, *storage.DB) error
 
 // startAll opens the modules' databases, and starts the modules, their event consumers and their relays. If a step fails, startAll
 // undoes all steps.
 //
 // A node that is itself starting does not use startAll, because it has to open its ports between the steps. It calls the Host's method
 // for each step instead.
-func (runs moduleRunList) startAll(ctx context.Context, claimHome claimHomeFunc) error {
-	claimHomes := func(ctx context.Context) error { return runs.claimHomes(ctx, claimHome) }
-	for _, step := range []func(context.Context) error{runs.claimStores, runs.openStores, claimHomes, runs.startModules, runs.startConsumers, runs.startRelays} {
+func (runs moduleRunList) startAll(ctx context.Context, claimHome claimDatabaseOwnershipFunc) error {
+	claimHomes := func(ctx context.Context) error { return runs.claimDatabaseOwnership(ctx, claimHome) }
+	for _, step := range []func(context.Context) error{runs.lockStores, runs.openStores, claimHomes, runs.startModules, runs.startConsumers, runs.startRelays} {
 		if err := step(ctx); err != nil {
 			return errors.Join(err, runs.stopAndClose(context.WithoutCancel(ctx)))
 		}
@@ -73,7 +73,7 @@ func (runs moduleRunList) closeStoresAndMetrics(ctx context.Context) error {
 	return err
 }
 
-func (runs moduleRunList) claimStores(ctx context.Context) error {
+func (runs moduleRunList) lockStores(ctx context.Context) error {
 	return runs.applyToAllStores(ctx, (*storage.DB).Claim)
 }
 
@@ -93,9 +93,9 @@ func (runs moduleRunList) applyToAllStores(ctx context.Context, steps ...func(*s
 	return nil
 }
 
-// claimHomes records in each database that only this node may run the database's module. claimHome gets the other nodes' agreement to
+// claimDatabaseOwnership records in each database that only this node may run the database's module. claimHome gets the other nodes' agreement to
 // that, and may be nil.
-func (runs moduleRunList) claimHomes(ctx context.Context, claimHome claimHomeFunc) error {
+func (runs moduleRunList) claimDatabaseOwnership(ctx context.Context, claimHome claimDatabaseOwnershipFunc) error {
 	if claimHome == nil {
 		claimHome = func(ctx context.Context, d *storage.DB) error {
 			return d.RecordHome(ctx, time.Now(), "")

@@ -43,13 +43,13 @@ type moduleRunTable struct {
 
 func newModuleRunTable(l *wiringLayout, inletHub *inlets.Hub, all moduleRunList) *moduleRunTable {
 	t := &moduleRunTable{layout: l, inlets: inletHub, prepared: make(map[string]*moduleRun), stopped: make(map[string]error), stoppedForMove: make(map[string]time.Time)}
-	t.setPlaced(all)
+	t.setModulesOnNode(all)
 	return t
 }
 
-// setPlaced replaces the list of the modules on this node. It also rebuilds t.admin, through which operators control the outboxes. The
+// setModulesOnNode replaces the list of the modules on this node. It also rebuilds t.admin, through which operators control the outboxes. The
 // outboxes of modules that are moving to another node are left out. The caller holds mu.
-func (t *moduleRunTable) setPlaced(all moduleRunList) {
+func (t *moduleRunTable) setModulesOnNode(all moduleRunList) {
 	t.placed = t.layout.inStartOrder(all)
 	working := slices.DeleteFunc(slices.Clone(all), t.isStoppedForMove)
 	t.admin = events.NewAdmin(working.outboxes(), t.layout.placement.subscribers())
@@ -61,7 +61,7 @@ func (t *moduleRunTable) isStoppedForMove(run *moduleRun) bool {
 	return !t.stoppedForMove[run.name].IsZero()
 }
 
-func (t *moduleRunTable) placedRuns() moduleRunList {
+func (t *moduleRunTable) modulesOnNode() moduleRunList {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.placed
@@ -94,9 +94,9 @@ func (t *moduleRunTable) lookup(includePrepared bool, names ...string) (moduleRu
 	return slices.DeleteFunc(slices.Clone(candidates), func(run *moduleRun) bool { return !slices.Contains(names, run.name) }), nil
 }
 
-// setDraining pauses or resumes the delivery of events and the reading from brokers, for all modules. A pause also applies to modules
+// setDeliveryPaused pauses or resumes the delivery of events and the reading from brokers, for all modules. A pause also applies to modules
 // that are added later.
-func (t *moduleRunTable) setDraining(draining bool) {
+func (t *moduleRunTable) setDeliveryPaused(draining bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.draining = draining
@@ -119,7 +119,7 @@ func (t *moduleRunTable) addRun(run *moduleRun) {
 		t.prepared[run.name] = run
 		return
 	}
-	t.setPlaced(append(t.placed.without(run.name), run))
+	t.setModulesOnNode(append(t.placed.without(run.name), run))
 }
 
 // recordStarted records an attempt to start the modules. startErr is nil if the attempt has succeeded. Even after a failure the
@@ -136,7 +136,7 @@ func (t *moduleRunTable) recordStarted(runs moduleRunList, startErr error) {
 			t.stopped[run.name] = startErr
 		}
 	}
-	t.setPlaced(all)
+	t.setModulesOnNode(all)
 }
 
 // recordStopped marks the modules as stopped.
@@ -153,7 +153,7 @@ func (t *moduleRunTable) recordStoppedForMove(module string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.stopped[module], t.stoppedForMove[module] = nil, time.Now()
-	t.setPlaced(t.placed)
+	t.setModulesOnNode(t.placed)
 }
 
 // stopState reports whether a module is stopped, and whether the reason is a move to another node.
@@ -172,7 +172,7 @@ func (t *moduleRunTable) remove(module string) {
 	delete(t.prepared, module)
 	delete(t.stopped, module)
 	delete(t.stoppedForMove, module)
-	t.setPlaced(t.placed.without(module))
+	t.setModulesOnNode(t.placed.without(module))
 }
 
 // updateHealthErrors corrects the result of a health check for changes that happened while the check ran. faults holds the errors by

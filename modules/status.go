@@ -45,14 +45,14 @@ type StatusTable struct {
 // NewStatusTable returns an empty table.
 func NewStatusTable() *StatusTable { return &StatusTable{statuses: make(map[string]ModuleStatus)} }
 
-// Set records that a module has entered the state s now. If the module is already in that state, Set changes nothing.
-func (t *StatusTable) Set(module string, s State) {
+// Set records that a module has entered the given state now. If the module is already in that state, Set changes nothing.
+func (t *StatusTable) Set(module string, state State) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.statuses[module].State == s {
+	if t.statuses[module].State == state {
 		return
 	}
-	t.statuses[module] = ModuleStatus{Module: module, State: s, Since: time.Now().UTC().Truncate(time.Microsecond)}
+	t.statuses[module] = ModuleStatus{Module: module, State: state, Since: time.Now().UTC().Truncate(time.Microsecond)}
 }
 
 // SetLeavingFunc sets the function that reports whether the node is draining or stopping. [StatusTable.Leaving] calls it.

@@ -11,9 +11,9 @@ import (
 	"holon/modules/storage"
 )
 
-// unplacedModules describes the modules that this node did not start with, so that they can be added while the node runs. A module's
+// modulesNotOnNode describes the modules that this node did not start with, so that they can be added while the node runs. A module's
 // constructors are not called until it is added. A module with invalid fx options cannot be added, but does not affect other modules.
-type unplacedModules struct {
+type modulesNotOnNode struct {
 	offers []*modulePart
 	// values holds the dependencies that a module will need from the node if it is added later.
 	values wiring.Values
@@ -22,15 +22,15 @@ type unplacedModules struct {
 	immovable map[string]string
 }
 
-// inspectUnplacedModules examines the modules that this node does not start with, so that they can be added later. It stores the
+// inspectModulesNotOnNode examines the modules that this node does not start with, so that they can be added later. It stores the
 // result in l.unplaced, and must be called after assignFxApps.
 //
 // The returned option collects the dependencies that these modules need from the node. It must be the last option of the node's
 // fx.App.
 //
 // Only the Host can add modules, so nothing is examined on a node without a Host.
-func (l *wiringLayout) inspectUnplacedModules(node wiring.Usage) fx.Option {
-	unplaced := &unplacedModules{values: make(wiring.Values), immovable: make(map[string]string)}
+func (l *wiringLayout) inspectModulesNotOnNode(node wiring.Usage) fx.Option {
+	unplaced := &modulesNotOnNode{values: make(wiring.Values), immovable: make(map[string]string)}
 	if l.unplaced = unplaced; !slices.Contains(node.Takes, wiring.KeyOf[*Host]()) {
 		return fx.Options()
 	}
@@ -38,7 +38,7 @@ func (l *wiringLayout) inspectUnplacedModules(node wiring.Usage) fx.Option {
 		if slices.Contains(l.placement.Placed, m.Name) {
 			continue
 		}
-		if p, err := l.placement.inspectOffer(m); err != nil {
+		if p, err := l.placement.inspectImplementation(m); err != nil {
 			unplaced.immovable[m.Name] = err.Error()
 		} else {
 			unplaced.offers = append(unplaced.offers, p)
@@ -47,21 +47,21 @@ func (l *wiringLayout) inspectUnplacedModules(node wiring.Usage) fx.Option {
 	// Find the modules that can never move between nodes, by pretending that this node runs all modules. A module cannot move if it
 	// would then share a value with another module.
 	allPlaced := &wiringLayout{placement: l.placement, offers: cloneParts(slices.Concat(l.offers, unplaced.offers)), surfaces: cloneParts(l.surfaces)}
-	allPlaced.keepSharersInNodeApp(node)
+	allPlaced.keepValueSharingModulesInNodeApp(node)
 	for _, p := range allPlaced.offers {
 		if !p.hasOwnApp {
 			unplaced.immovable[p.owner] = p.nodeAppReason
 		}
 	}
-	return wiring.CollectInto(unplaced.dependenciesOnNode(node, wiring.Inspect(l.placement.kernelOptions(l))), unplaced.values)
+	return wiring.CollectInto(unplaced.typesNeededFromNode(node, wiring.Inspect(l.placement.sharedServiceOptions(l))), unplaced.values)
 }
 
-// dependenciesOnNode returns the types that the node must keep ready for modules that may be added later. The result holds only types
+// typesNeededFromNode returns the types that the node must keep ready for modules that may be added later. The result holds only types
 // that holon provides, or that the node uses anyway.
 //
 // Any other type would make a constructor run, and perhaps fail, for a module that is not on this node. A module that needs such a
 // type is recorded in u.immovable instead.
-func (u *unplacedModules) dependenciesOnNode(node, kernel wiring.Usage) (keys []wiring.Key) {
+func (u *modulesNotOnNode) typesNeededFromNode(node, kernel wiring.Usage) (keys []wiring.Key) {
 	for _, p := range u.offers {
 		for _, k := range p.usage.ExternalKeys() {
 			switch {
@@ -86,8 +86,8 @@ func cloneParts(parts []*modulePart) (out []*modulePart) {
 	return out
 }
 
-// countStores counts the modules that have a database, among the modules that this node did not start with.
-func (u *unplacedModules) countStores() (n int) {
+// countDatabases counts the modules that have a database, among the modules that this node did not start with.
+func (u *modulesNotOnNode) countDatabases() (n int) {
 	for _, p := range u.offers {
 		if slices.Contains(p.usage.Provides, wiring.KeyOf[*storage.DB]()) {
 			n++
@@ -96,9 +96,9 @@ func (u *unplacedModules) countStores() (n int) {
 	return n
 }
 
-// movableOffer returns the fx options of a module's implementation, whether or not the module is on this node. If the module cannot
+// implementationIfMovable returns the fx options of a module's implementation, whether or not the module is on this node. If the module cannot
 // move between running nodes, it returns nil and the reason.
-func (l *wiringLayout) movableOffer(module string) (_ *modulePart, reason string) {
+func (l *wiringLayout) implementationIfMovable(module string) (_ *modulePart, reason string) {
 	if reason := l.unplaced.immovable[module]; reason != "" {
 		return nil, reason
 	}

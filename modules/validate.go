@@ -124,7 +124,7 @@ func (h *HTTP) validate() error {
 // permission for the same method.
 func validateGrants(all []Module) error {
 	for _, m := range all {
-		if err := cmp.Or(validateCallers(all, m, m.Grants, "grant", "granted"), validateCallers(all, m, m.Allows, "allow", "allowed")); err != nil {
+		if err := cmp.Or(validateAddedCallers(all, m, m.Grants, "grant", "granted"), validateAddedCallers(all, m, m.Allows, "allow", "allowed")); err != nil {
 			return err
 		}
 	}
@@ -139,9 +139,9 @@ func validateGrants(all []Module) error {
 	return nil
 }
 
-// validateCallers validates a list of extra permissions to call the methods of m. list is m.Grants or m.Allows. verb and participle
+// validateAddedCallers validates a list of extra permissions to call the methods of m. list is m.Grants or m.Allows. verb and participle
 // are the words for that kind of permission in error messages.
-func validateCallers(all []Module, m Module, list []Grant, verb, participle string) error {
+func validateAddedCallers(all []Module, m Module, list []Grant, verb, participle string) error {
 	for _, g := range list {
 		info := g.Method.Info()
 		if !slices.ContainsFunc(m.Contract.Infos(), func(own contract.Info) bool { return own.Name == info.Name }) {

@@ -39,16 +39,16 @@ var optionByResultKey = map[wiring.Key]string{
 // storageKeys lists the types that a module's constructors can take only if the module has the option [Storage].
 var storageKeys = []wiring.Key{wiring.KeyOf[*storage.DB](), wiring.KeyOf[*eventlog.Log](), wiring.KeyOf[*events.Outbox]()}
 
-// explainError rewrites an error from fx so that it names the module at fault and the remedy. parts lists the module implementations
+// explainFxError rewrites an error from fx so that it names the module at fault and the remedy. parts lists the module implementations
 // and HTTP routes that the failed fx.App contained.
-func (l *wiringLayout) explainError(parts []*modulePart, cause error) error {
+func (l *wiringLayout) explainFxError(parts []*modulePart, cause error) error {
 	var texts []string
 	for _, p := range parts {
-		for _, k := range p.usage.MissingKeys(cause) {
-			texts = append(texts, l.explainMissingDependency(p, k))
+		for _, typeKey := range p.usage.MissingKeys(cause) {
+			texts = append(texts, l.explainMissingDependency(p, typeKey))
 		}
-		for _, k := range p.usage.DuplicateKeys(cause) {
-			texts = append(texts, p.explainDuplicateProvider(k))
+		for _, typeKey := range p.usage.DuplicateKeys(cause) {
+			texts = append(texts, p.explainDuplicateProvider(typeKey))
 		}
 		if t := p.usage.NonConstructorType(cause); t != nil {
 			texts = append(texts, p.explainNonConstructor(t))
@@ -72,37 +72,37 @@ func (l *wiringLayout) explainError(parts []*modulePart, cause error) error {
 	}
 }
 
-// explainMissingDependency returns advice for a module whose constructor needs the type k, which nothing provides. It tries the most
+// explainMissingDependency returns advice for a module whose constructor needs the type typeKey, which nothing provides. It tries the most
 // specific causes first.
-func (l *wiringLayout) explainMissingDependency(p *modulePart, k wiring.Key) string {
-	takes := fmt.Sprintf("%s takes %v", p.title, k)
+func (l *wiringLayout) explainMissingDependency(p *modulePart, typeKey wiring.Key) string {
+	takes := fmt.Sprintf("%s takes %v", p.title, typeKey)
 	for _, m := range l.placement.All {
 		client := wiring.Inspect(fx.Provide(m.Client))
-		if len(client.Provides) > 0 && slices.Contains(p.usage.Provides, client.Provides[0]) && slices.Contains(client.Takes, k) {
-			return fmt.Sprintf("the Client of module %s takes %v, which its callers do not have: a Client takes only an rpc.Link", m.Name, k)
+		if len(client.Provides) > 0 && slices.Contains(p.usage.Provides, client.Provides[0]) && slices.Contains(client.Takes, typeKey) {
+			return fmt.Sprintf("the Client of module %s takes %v, which its callers do not have: a Client takes only an rpc.Link", m.Name, typeKey)
 		}
 	}
-	if text := l.explainMissingClient(p, k); text != "" {
+	if text := l.explainMissingClient(p, typeKey); text != "" {
 		return text
 	}
 	if slices.Contains(l.surfaces, p) {
 		return takes + ", which a gateway does not have: a Surface takes its module's Client and Settings and the clients of its Needs, and calls a method for anything else"
 	}
-	if option, ok := optionByResultKey[k]; ok {
-		return fmt.Sprintf("%s gives %s a constructor that does not return %v: change its result type", p.title, option, k)
+	if option, ok := optionByResultKey[typeKey]; ok {
+		return fmt.Sprintf("%s gives %s a constructor that does not return %v: change its result type", p.title, option, typeKey)
 	}
-	if slices.Contains(storageKeys, k) {
+	if slices.Contains(storageKeys, typeKey) {
 		return p.title + " uses a database or events but has no storage: add modules.Storage to its Offer"
 	}
-	if k == wiring.KeyOf[context.Context]() {
+	if typeKey == wiring.KeyOf[context.Context]() {
 		return takes + ", which constructors do not get: move the work that needs one into an fx.Hook"
 	}
 	var owners []string
 	for _, m := range l.placement.All {
 		switch {
-		case m.Settings != nil && reflect.TypeOf(m.Settings()) == k.Type:
+		case m.Settings != nil && reflect.TypeOf(m.Settings()) == typeKey.Type:
 			return fmt.Sprintf("%s, the settings of module %s: declare settings of its own in Module.Settings", takes, m.Name)
-		case slices.Contains(wiring.Inspect(m.Offer).Provides, k):
+		case slices.Contains(wiring.Inspect(m.Offer).Provides, typeKey):
 			owners = append(owners, m.Name)
 		}
 	}
@@ -111,52 +111,52 @@ func (l *wiringLayout) explainMissingDependency(p *modulePart, k wiring.Key) str
 			takes, strings.Join(owners, " and module "))
 	}
 	for _, own := range p.usage.Provides {
-		if own.Type != nil && k.Type.Kind() == reflect.Interface && own.Type.Implements(k.Type) {
+		if own.Type != nil && typeKey.Type.Kind() == reflect.Interface && own.Type.Implements(typeKey.Type) {
 			return fmt.Sprintf("%s but provides %v: return the interface, or use fx.Annotate with fx.As", takes, own)
 		}
-		if own.Type != nil && (own.Type == reflect.PointerTo(k.Type) || k.Type == reflect.PointerTo(own.Type)) {
+		if own.Type != nil && (own.Type == reflect.PointerTo(typeKey.Type) || typeKey.Type == reflect.PointerTo(own.Type)) {
 			return fmt.Sprintf("%s but provides %v: use the same type in both places", takes, own)
 		}
 	}
 	return takes + ", which nothing provides: add its constructor to the Offer with fx.Provide"
 }
 
-// explainMissingClient explains why a module's constructor cannot get k, a type from another module's contract. It returns "" if k is
+// explainMissingClient explains why a module's constructor cannot get typeKey, a type from another module's contract. It returns "" if typeKey is
 // not such a type.
-func (l *wiringLayout) explainMissingClient(p *modulePart, k wiring.Key) string {
+func (l *wiringLayout) explainMissingClient(p *modulePart, typeKey wiring.Key) string {
 	for _, m := range l.placement.All {
 		switch {
-		case m.clientProvides(k):
-			return fmt.Sprintf("%s takes %v: add %q to its Needs", p.title, k, m.Name)
-		case k.Name == "" && m.clientConstructors().IsContractInterface(k.Type) && slices.Contains(p.usage.Provides, wiring.Key{Type: m.clientConstructors().ClientType()}):
+		case m.clientSatisfiesType(typeKey):
+			return fmt.Sprintf("%s takes %v: add %q to its Needs", p.title, typeKey, m.Name)
+		case typeKey.Name == "" && m.clientConstructors().IsContractInterface(typeKey.Type) && slices.Contains(p.usage.Provides, wiring.Key{Type: m.clientConstructors().ClientType()}):
 			return fmt.Sprintf("%s takes %v, which the Client of module %s does not implement: run go generate ./..., or add the methods to "+
-				"a hand-written client. If the interface is not for calls, provide it with fx.Provide", p.title, k, m.Name)
+				"a hand-written client. If the interface is not for calls, provide it with fx.Provide", p.title, typeKey, m.Name)
 		}
 	}
 	return ""
 }
 
-// explainDuplicateProvider returns advice for a module whose fx options provide the type k twice.
-func (p *modulePart) explainDuplicateProvider(k wiring.Key) string {
-	switch option, ok := optionByResultKey[k]; {
-	case k == wiring.KeyOf[Runner]():
+// explainDuplicateProvider returns advice for a module whose fx options provide the type typeKey twice.
+func (p *modulePart) explainDuplicateProvider(typeKey wiring.Key) string {
+	switch option, ok := optionByResultKey[typeKey]; {
+	case typeKey == wiring.KeyOf[Runner]():
 		return p.title + " has modules.Run twice: keep one, and start the other work from it or from an fx.Hook"
 	case ok:
 		return fmt.Sprintf("%s has %s twice: merge them into one", p.title, option)
-	case slices.Contains(storageKeys, k):
+	case slices.Contains(storageKeys, typeKey):
 		return p.title + " has modules.Storage twice: a module has one database"
 	default:
-		return fmt.Sprintf("%s provides %v twice: remove one constructor, or name the values with fx.ResultTags", p.title, k)
+		return fmt.Sprintf("%s provides %v twice: remove one constructor, or name the values with fx.ResultTags", p.title, typeKey)
 	}
 }
 
 // explainNonConstructor returns advice for a module that passes a value of type t where fx expects a constructor.
 func (p *modulePart) explainNonConstructor(t reflect.Type) string {
-	for _, k := range p.usage.ExternalKeys() {
+	for _, typeKey := range p.usage.ExternalKeys() {
 		// Skip dependencies that have an fx name, which are the lists of middleware. These lists are optional, so a missing list is
 		// not the cause of the error.
-		if option, ok := optionByResultKey[k]; ok && k.Name == "" {
-			return fmt.Sprintf("%s gives %s a value of type %v: give it a constructor that returns %v", p.title, option, t, k)
+		if option, ok := optionByResultKey[typeKey]; ok && typeKey.Name == "" {
+			return fmt.Sprintf("%s gives %s a value of type %v: give it a constructor that returns %v", p.title, option, t, typeKey)
 		}
 	}
 	return fmt.Sprintf("%s has a value of type %v where a constructor must be: give a function that returns the value (New, not New())", p.title, t)
@@ -185,9 +185,9 @@ func (l *wiringLayout) warnAboutSharedValues(log *slog.Logger) {
 	}
 }
 
-// warnAboutUnboundMethods logs a warning for each method of a hand-written client that has no function set, and would panic when
+// warnAboutUnsetClientMethods logs a warning for each method of a hand-written client that has no function set, and would panic when
 // called. Such a method is not an error, because a program may never call it, or may set its function later.
-func warnAboutUnboundMethods(log *slog.Logger, all []Module) {
+func warnAboutUnsetClientMethods(log *slog.Logger, all []Module) {
 	for _, m := range all {
 		if unbound := m.clientConstructors().UnboundMethods(); unbound != nil {
 			log.Warn("a module's Client does not bind all of its methods: a call of these will panic", "module", m.Name, "methods", unbound,

@@ -27,7 +27,7 @@ func (e Event) Type() string { return e.Attributes["type"] }
 func (e Event) Key() string { return cmp.Or(e.Attributes["partitionkey"], e.Attributes["subject"]) }
 
 // Structured encodes the event's attributes and data as one JSON object, of the media type [StructuredType].
-func (e Event) Structured() []byte { return binding.Structured(e.Attributes, e.Data) }
+func (e Event) Structured() []byte { return binding.StructuredBody(e.Attributes, e.Data) }
 
 // Mode selects how a CloudEvent is encoded in a broker's message. Use it as the type of a setting.
 type Mode string

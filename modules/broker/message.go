@@ -37,7 +37,7 @@ type Message struct {
 func (m Message) Event() (Event, error) {
 	e := Event{Attributes: make(map[string]string, len(m.Attributes)+2), Data: m.Body}
 	maps.Copy(e.Attributes, m.Attributes)
-	err := e.unpackStructured(m.ContentType)
+	err := e.unwrapStructuredCloudEvent(m.ContentType)
 	if e.Attributes["specversion"] != "" {
 		err = cmp.Or(err, e.validate())
 	}
@@ -65,12 +65,12 @@ func (m Message) Event() (Event, error) {
 
 var byteOrderMark = []byte("\uFEFF")
 
-// unpackStructured unwraps e.Data if it holds a whole CloudEvent, with both attributes and data. The inner attributes are added to e,
+// unwrapStructuredCloudEvent unwraps e.Data if it holds a whole CloudEvent, with both attributes and data. The inner attributes are added to e,
 // and the inner data replaces e.Data.
 //
 // Many senders give such a message the content type of plain JSON, or none. Any JSON body with a "specversion" member is therefore
 // unwrapped too.
-func (e *Event) unpackStructured(contentType string) error {
+func (e *Event) unwrapStructuredCloudEvent(contentType string) error {
 	mediaType, _, _ := mime.ParseMediaType(contentType) // empty if contentType is malformed
 	declaredStructured := mediaType == StructuredType
 	switch {
@@ -90,13 +90,13 @@ func (e *Event) unpackStructured(contentType string) error {
 	}
 	for name, raw := range members {
 		if name != "data" && name != "data_base64" {
-			e.Attributes[name] = attributeText(raw)
+			e.Attributes[name] = jsonValueAsText(raw)
 		}
 	}
 	if e.Attributes["specversion"] == "" {
 		return errors.New("the CloudEvent has no specversion")
 	}
-	if encoded := attributeText(members["data_base64"]); encoded != "" {
+	if encoded := jsonValueAsText(members["data_base64"]); encoded != "" {
 		data, err := base64.StdEncoding.DecodeString(encoded)
 		if err != nil {
 			return fmt.Errorf("data_base64 of the CloudEvent cannot be read: %w", err)
@@ -110,8 +110,8 @@ func (e *Event) unpackStructured(contentType string) error {
 	return nil
 }
 
-// attributeText returns a JSON value as text, because an extension attribute may be a number or a boolean. It returns "" for null.
-func attributeText(raw json.RawMessage) (text string) {
+// jsonValueAsText returns a JSON value as text, because an extension attribute may be a number or a boolean. It returns "" for null.
+func jsonValueAsText(raw json.RawMessage) (text string) {
 	if len(raw) > 1 && raw[0] == '"' && bytes.IndexByte(raw, '\\') < 0 && utf8.Valid(raw) {
 		return string(raw[1 : len(raw)-1])
 	}

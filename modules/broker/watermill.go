@@ -125,12 +125,12 @@ type watermillSettings struct {
 }
 
 func (s watermillSettings) usesTLS() bool {
-	policy := cleartext.Policy{TLSRequested: s.useTLS || s.tls != TLS{}, HasCredentials: s.user+s.password+s.passwordFile != "", Insecure: s.insecure}
+	policy := cleartext.TLSPolicy{TLSRequested: s.useTLS || s.tls != TLS{}, HasCredentials: s.user+s.password+s.passwordFile != "", Insecure: s.insecure}
 	return policy.UseTLS(strings.Split(s.url, ",")...)
 }
 
 func (s watermillSettings) validate(placeholders ...string) error {
-	errs := []error{pattern.Validate("topic", s.topic, placeholders...)}
+	errs := []error{pattern.ValidatePlaceholders("topic", s.topic, placeholders...)}
 	if strings.Contains(s.url, "@") {
 		errs = append(errs, configs.Invalid("url", "must have no user or password: move them to the settings user and password_file"))
 	}

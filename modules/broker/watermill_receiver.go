@@ -136,7 +136,7 @@ func fromWatermill(from *message.Message) Message {
 		case "partitionkey":
 			m.Key = value
 		default:
-			binding.ReadHeader(m.Attributes, name, value, binding.HTTPPrefix, binding.KafkaPrefix, binding.AMQPPrefix, binding.AMQPColonPrefix)
+			binding.AddAttributeFromHeader(m.Attributes, name, value, binding.HTTPPrefix, binding.KafkaPrefix, binding.AMQPPrefix, binding.AMQPColonPrefix)
 		}
 	}
 	return m

@@ -75,7 +75,7 @@ func (s *watermillSender) Send(ctx context.Context, batch []Event) error {
 	if failed = p.err != nil; failed {
 		return fmt.Errorf("connect for %s: %w", s.target, p.config.maskPassword(p.err))
 	}
-	errs := s.publish(ctx, p, batch)
+	errs := s.publishBatch(ctx, p, batch)
 	if failed = !slices.Contains(errs, nil); ctx.Err() != nil {
 		failed = true
 		p.cancel() // Publish may ignore its context, and return only when the publisher is closed
@@ -136,9 +136,9 @@ func (s *watermillSender) runPublisher(ctx context.Context, p *watermillPublishe
 
 var errUnconfirmed = errors.New("the broker has not confirmed the message in time")
 
-// publish publishes the events concurrently and returns the result of each. It returns at the latest when ctx ends, and the events
+// publishBatch publishes the events concurrently and returns the result of each. It returns at the latest when ctx ends, and the events
 // without a result then have errUnconfirmed.
-func (s *watermillSender) publish(ctx context.Context, p *watermillPublisher, batch []Event) []error {
+func (s *watermillSender) publishBatch(ctx context.Context, p *watermillPublisher, batch []Event) []error {
 	type result struct {
 		i   int
 		err error
@@ -153,7 +153,7 @@ func (s *watermillSender) publish(ctx context.Context, p *watermillPublisher, ba
 		case slots <- struct{}{}:
 			i, e := started, batch[started]
 			started++
-			topic, m := pattern.Fill(s.target.Topic, e.Type(), ""), toWatermill(e, s.target.Mode)
+			topic, m := pattern.FillPlaceholders(s.target.Topic, e.Type(), ""), toWatermill(e, s.target.Mode)
 			m.SetContext(ctx)
 			s.running.Go(func() {
 				defer func() { <-s.publishSlots }()
@@ -203,6 +203,6 @@ func toWatermill(e Event, mode Mode) *message.Message {
 	for name, value := range binding.Headers(e.Attributes, binding.HTTPPrefix, mode == Structured) {
 		m.Metadata[name] = value
 	}
-	m.Metadata["content-type"], m.Payload = binding.Content(e.Attributes, e.Data, mode == Structured)
+	m.Metadata["content-type"], m.Payload = binding.ContentTypeAndBody(e.Attributes, e.Data, mode == Structured)
 	return m
 }

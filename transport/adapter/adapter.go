@@ -121,7 +121,7 @@ func (a *Adapter) Unregister(ctx context.Context, module string) error {
 	}
 	defer h.cancel()
 	h.cancelStreams(errModuleStopping)
-	a.stopChecker(h)
+	a.stopHealthChecker(h)
 	if n := a.awaitNoRequests(ctx, &h.inFlight); n > 0 {
 		return fmt.Errorf("module %s still had running requests (%d), which were cancelled: %w", module, n, ctx.Err())
 	}
@@ -140,7 +140,7 @@ func (a *Adapter) Empty() bool {
 // If health checks are enabled, the handler's first Serve also starts its checks, and waits for the first result.
 func (a *Adapter) Serve(module string) {
 	a.setServing(module, true)
-	a.startChecker(module)
+	a.startHealthChecker(module)
 }
 
 // Withdraw makes the adapter refuse new requests for a module. Requests in flight continue.
@@ -236,12 +236,12 @@ func (a *Adapter) Wait(ctx context.Context) error {
 	return nil
 }
 
-// awaitNoRequests waits until the request counter *count is 0 or ctx ends, and returns the counter's last value. The counter must be
+// awaitNoRequests waits until the request counter *inFlight is 0 or ctx ends, and returns the counter's last value. The counter must be
 // guarded by a.mu.
-func (a *Adapter) awaitNoRequests(ctx context.Context, count *int) int {
+func (a *Adapter) awaitNoRequests(ctx context.Context, inFlight *int) int {
 	for {
 		a.mu.Lock()
-		n, idle := *count, a.idle.Next()
+		n, idle := *inFlight, a.idle.Next()
 		a.mu.Unlock()
 		if n == 0 || ctx.Err() != nil {
 			return n

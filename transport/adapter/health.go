@@ -29,7 +29,7 @@ func (a *Adapter) StartChecks(onChange func(module string, fault error)) {
 	a.checksEnabled, a.onHealthChange = true, onChange
 	a.mu.Unlock()
 	for _, h := range a.sortedHandlers() {
-		a.startChecker(h.module)
+		a.startHealthChecker(h.module)
 	}
 }
 
@@ -39,13 +39,13 @@ func (a *Adapter) StopChecks() {
 	a.checksEnabled = false
 	a.mu.Unlock()
 	for _, h := range a.sortedHandlers() {
-		a.stopChecker(h)
+		a.stopHealthChecker(h)
 	}
 }
 
-// startChecker starts the health checks of one module, and returns after the first check. It does nothing if checks are disabled, if
+// startHealthChecker starts the health checks of one module, and returns after the first check. It does nothing if checks are disabled, if
 // the module has no health path, or if its checks already run.
-func (a *Adapter) startChecker(module string) {
+func (a *Adapter) startHealthChecker(module string) {
 	a.mu.Lock()
 	h := a.handlers[module]
 	if !a.checksEnabled || h == nil || h.healthPath == "" || h.checker != nil {
@@ -63,8 +63,8 @@ func (a *Adapter) startChecker(module string) {
 	}()
 }
 
-// stopChecker stops the health checks of one handler, and waits for the checker's goroutine.
-func (a *Adapter) stopChecker(h *moduleHandler) {
+// stopHealthChecker stops the health checks of one handler, and waits for the checker's goroutine.
+func (a *Adapter) stopHealthChecker(h *moduleHandler) {
 	a.mu.Lock()
 	c := h.checker
 	h.checker = nil
@@ -128,7 +128,7 @@ func (c *healthChecker) sendRequest(ctx context.Context) error {
 		Method: http.MethodGet, URL: target, Header: http.Header{"User-Agent": {"holon"}}, Host: c.handler.module, RemoteAddr: "127.0.0.1:0",
 	}).WithContext(ctx)
 	done := make(chan struct{})
-	w := &discardWriter{header: make(http.Header)}
+	w := &healthCheckWriter{header: make(http.Header)}
 	go func() {
 		defer close(done)
 		defer cancel()
@@ -175,24 +175,24 @@ func (a *Adapter) recordHealth(h *moduleHandler, fault error) {
 	}
 }
 
-// discardWriter is the ResponseWriter of a health check. It keeps only the status.
-type discardWriter struct {
+// healthCheckWriter is the ResponseWriter of a health check. It keeps only the status.
+type healthCheckWriter struct {
 	header http.Header
 	status int
 }
 
-func (w *discardWriter) Header() http.Header { return w.header }
+func (w *healthCheckWriter) Header() http.Header { return w.header }
 
-func (w *discardWriter) WriteHeader(code int) {
+func (w *healthCheckWriter) WriteHeader(code int) {
 	if w.status < http.StatusOK {
 		w.status = code
 	}
 }
 
-func (w *discardWriter) Write(p []byte) (int, error) {
+func (w *healthCheckWriter) Write(p []byte) (int, error) {
 	w.WriteHeader(http.StatusOK)
 	return len(p), nil
 }
 
 // FlushError does nothing. It lets a handler flush without getting an error.
-func (w *discardWriter) FlushError() error { return nil }
+func (w *healthCheckWriter) FlushError() error { return nil }

@@ -9,26 +9,26 @@ import (
 	"holon/transport/internal/linger"
 )
 
-// connListener is a net.Listener for connections that were accepted elsewhere. It limits how many of them are open.
-type connListener struct {
+// handoffListener is a net.Listener for connections that were accepted elsewhere. It limits how many of them are open.
+type handoffListener struct {
 	pending   chan net.Conn
 	closed    chan struct{}
 	closeOnce sync.Once
 	// slots is a semaphore that limits the number of open connections. It holds one element for each.
 	slots chan struct{}
-	// openConns is the set of open connections. Its keys are of type *portConn.
+	// openConns is the set of open connections. Its keys are of type *gatewayConn.
 	openConns sync.Map
 }
 
 // add passes c to Accept. It closes c if the limit is reached or the listener is closed.
-func (l *connListener) add(c net.Conn) {
+func (l *handoffListener) add(c net.Conn) {
 	select {
 	case l.slots <- struct{}{}:
 	default:
 		_ = c.Close() // the gateway then tries another instance
 		return
 	}
-	conn := &portConn{Conn: c}
+	conn := &gatewayConn{Conn: c}
 	conn.releaseSlot = sync.OnceFunc(func() {
 		l.openConns.Delete(conn)
 		<-l.slots
@@ -41,7 +41,7 @@ func (l *connListener) add(c net.Conn) {
 	}
 }
 
-func (l *connListener) Accept() (net.Conn, error) {
+func (l *handoffListener) Accept() (net.Conn, error) {
 	select {
 	case c := <-l.pending:
 		return c, nil
@@ -50,15 +50,15 @@ func (l *connListener) Accept() (net.Conn, error) {
 	}
 }
 
-func (l *connListener) Close() error {
+func (l *handoffListener) Close() error {
 	l.closeOnce.Do(func() { close(l.closed) })
 	return nil
 }
 
-func (l *connListener) Addr() net.Addr { return &net.TCPAddr{} }
+func (l *handoffListener) Addr() net.Addr { return &net.TCPAddr{} }
 
-// portConn is a connection from a gateway on another node. It counts towards the listener's connection limit until it is closed.
-type portConn struct {
+// gatewayConn is a connection from a gateway on another node. It counts towards the listener's connection limit until it is closed.
+type gatewayConn struct {
 	net.Conn
 	releaseSlot func()
 	// hasUnreadBody is true if the gateway may still be sending the body of a request whose handler has returned.
@@ -69,7 +69,7 @@ type portConn struct {
 
 // Close closes the connection. If the gateway may still be sending a body, the close is delayed, so that a TCP reset does not destroy
 // the response.
-func (c *portConn) Close() error {
+func (c *gatewayConn) Close() error {
 	defer c.releaseSlot()
 	if c.hasUnreadBody.Swap(false) {
 		return linger.Close(c.Conn)
@@ -78,10 +78,10 @@ func (c *portConn) Close() error {
 }
 
 // NetConn returns the underlying connection.
-func (c *portConn) NetConn() net.Conn { return c.Conn }
+func (c *gatewayConn) NetConn() net.Conn { return c.Conn }
 
 // CloseWrite half-closes the underlying connection. net/http uses it before it closes a connection.
-func (c *portConn) CloseWrite() error {
+func (c *gatewayConn) CloseWrite() error {
 	if half, ok := c.Conn.(interface{ CloseWrite() error }); ok {
 		return half.CloseWrite()
 	}

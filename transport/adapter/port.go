@@ -48,7 +48,7 @@ type Port struct {
 	adapter    *Adapter
 	instanceID string
 	server     *http.Server
-	listener   *connListener
+	listener   *handoffListener
 	done       chan struct{}
 
 	// requests counts the requests for which a gateway is still waiting. After Drain, it admits no new requests.
@@ -58,16 +58,16 @@ type Port struct {
 // NewPort starts an HTTP server that passes requests from gateways on other nodes to the adapter a. instanceID identifies this process
 // as "<node name>~<ID of the node's start>". maxConns limits the number of open connections.
 func NewPort(a *Adapter, instanceID string, maxConns int, log *slog.Logger) *Port {
-	p := &Port{adapter: a, instanceID: instanceID, done: make(chan struct{}), listener: &connListener{pending: make(chan net.Conn), closed: make(chan struct{})}}
+	p := &Port{adapter: a, instanceID: instanceID, done: make(chan struct{}), listener: &handoffListener{pending: make(chan net.Conn), closed: make(chan struct{})}}
 	p.server = &http.Server{
 		Handler: p, ReadHeaderTimeout: readTimeout, IdleTimeout: idleTimeout, MaxHeaderBytes: maxHeaderBytes, DisableGeneralOptionsHandler: true,
 		ErrorLog: slog.NewLogLogger(log.Handler(), slog.LevelDebug),
 		ConnContext: func(ctx context.Context, c net.Conn) context.Context {
-			return context.WithValue(context.WithValue(ctx, connKey{}, c), peerKey{}, trust.PeerOf(c))
+			return context.WithValue(context.WithValue(ctx, connContextKey{}, c), peerContextKey{}, trust.PeerOf(c))
 		},
 		ConnState: func(c net.Conn, state http.ConnState) {
 			if state == http.StateIdle {
-				c.(*portConn).hasUnreadBody.Store(false)
+				c.(*gatewayConn).hasUnreadBody.Store(false)
 			}
 		},
 	}
@@ -79,11 +79,11 @@ func NewPort(a *Adapter, instanceID string, maxConns int, log *slog.Logger) *Por
 	return p
 }
 
-// peerKey is the context key for the *trust.Peer at the other end of a request's connection.
-type peerKey struct{}
+// peerContextKey is the context key for the *trust.Peer at the other end of a request's connection.
+type peerContextKey struct{}
 
-// connKey is the context key for a request's *portConn.
-type connKey struct{}
+// connContextKey is the context key for a request's *gatewayConn.
+type connContextKey struct{}
 
 // ServeConn starts to serve HTTP on c. It closes c instead if the maximum number of connections is already open.
 func (p *Port) ServeConn(c net.Conn) { p.listener.add(c) }
@@ -94,7 +94,7 @@ func (p *Port) ServeConn(c net.Conn) { p.listener.add(c) }
 // untrusted at a later call, it is closed together with its requests and streams.
 func (p *Port) CloseUntrusted(isTrusted func(net.Conn) bool) {
 	for c := range p.listener.openConns.Range {
-		if c := c.(*portConn); !isTrusted(c) && c.distrusted.Swap(true) {
+		if c := c.(*gatewayConn); !isTrusted(c) && c.distrusted.Swap(true) {
 			_ = c.Conn.Close() // no lingering; the HTTP server then frees the slot
 		}
 	}
@@ -122,7 +122,7 @@ func (p *Port) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case r.Header.Get(headerHello) != "":
 		writeRefusal(w, reasonStopping)
 		return
-	case !r.Context().Value(peerKey{}).(*trust.Peer).MayCallAs(string(contract.Gateway)):
+	case !r.Context().Value(peerContextKey{}).(*trust.Peer).MayCallAs(string(contract.Gateway)):
 		http.Error(w, reasonNotGateway, http.StatusForbidden)
 		return
 	case module == "":
@@ -150,7 +150,7 @@ func (p *Port) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		// The gateway has sent "Expect: 100-continue". If the handler responds without reading the body, net/http closes the
 		// connection with data unread, which can destroy the response. Mark the connection so that closing it is delayed.
 		w.WriteHeader(http.StatusContinue)
-		defer r.Context().Value(connKey{}).(*portConn).hasUnreadBody.Store(true)
+		defer r.Context().Value(connContextKey{}).(*gatewayConn).hasUnreadBody.Store(true)
 	}
 	r = r.WithContext(r.Context())
 	r.Body = body

@@ -19,8 +19,8 @@ type responseWriter struct {
 	inner http.ResponseWriter
 	// upgradeProtocol is the value of the request's Upgrade header, or "" if it has none.
 	upgradeProtocol string
-	// portConn is the request's connection. It is nil if the gateway is in this process.
-	portConn *portConn
+	// gatewayConn is the request's connection. It is nil if the gateway is in this process.
+	gatewayConn *gatewayConn
 	// measurement records the handler's calls to modules, if the gateway has requested a report of them.
 	measurement calltree.Recorder
 
@@ -54,7 +54,7 @@ func (w *responseWriter) writeHeaderLocked(code int) {
 	if code == http.StatusSwitchingProtocols && (w.upgradeProtocol == "" || !strings.EqualFold(w.upgradeProtocol, w.Header().Get("Upgrade"))) {
 		code = http.StatusInternalServerError // the client has not requested that protocol
 	}
-	w.cleanHeaders(code)
+	w.removeForbiddenHeaders(code)
 	if code >= 200 || code == http.StatusSwitchingProtocols {
 		w.status = code
 		w.addCallReportHeader()
@@ -62,14 +62,14 @@ func (w *responseWriter) writeHeaderLocked(code int) {
 	w.inner.WriteHeader(code)
 }
 
-// cleanHeaders removes the X-Holon- headers from the response, and the hop-by-hop headers unless the response is an upgrade. If the
+// removeForbiddenHeaders removes the X-Holon- headers from the response, and the hop-by-hop headers unless the response is an upgrade. If the
 // peer is no longer trusted, it adds "Connection: close".
-func (w *responseWriter) cleanHeaders(code int) {
+func (w *responseWriter) removeForbiddenHeaders(code int) {
 	h := w.Header()
 	if code != http.StatusSwitchingProtocols {
 		RemoveHopByHop(h)
 	}
-	if code >= http.StatusOK && w.portConn != nil && w.portConn.distrusted.Load() {
+	if code >= http.StatusOK && w.gatewayConn != nil && w.gatewayConn.distrusted.Load() {
 		h.Set("Connection", "close")
 	}
 	for name := range h {
@@ -145,19 +145,19 @@ func (w *responseWriter) sentStatus() int {
 	return w.status
 }
 
-// finish is called when the handler has returned. It makes all later writes fail.
-func (w *responseWriter) finish() {
+// rejectFurtherWrites is called when the handler has returned. It makes all later writes fail.
+func (w *responseWriter) rejectFurtherWrites() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.status == 0 {
-		w.cleanHeaders(http.StatusOK) // the server is about to send the implicit 200
+		w.removeForbiddenHeaders(http.StatusOK) // the server is about to send the implicit 200
 		w.addCallReportHeader()
 	}
 	w.finished = true
 }
 
-// closeHijacked closes a hijacked connection. The HTTP server no longer tracks such a connection, and would leave it open.
-func (w *responseWriter) closeHijacked() {
+// closeHijackedConn closes a hijacked connection. The HTTP server no longer tracks such a connection, and would leave it open.
+func (w *responseWriter) closeHijackedConn() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.hijackedConn != nil {

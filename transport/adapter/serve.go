@@ -39,16 +39,16 @@ func (a *Adapter) ServeLocal(w http.ResponseWriter, r *http.Request, module stri
 // serve. The handler gets a new context that holds only the user, the trace, and the recorder of the request's calls to modules.
 func (a *Adapter) serve(h *moduleHandler, rw http.ResponseWriter, r *http.Request) {
 	w := &responseWriter{inner: rw, upgradeProtocol: r.Header.Get("Upgrade")}
-	w.portConn, _ = r.Context().Value(connKey{}).(*portConn)
+	w.gatewayConn, _ = r.Context().Value(connContextKey{}).(*gatewayConn)
 	ctx, cancel := context.WithCancelCause(h.lifetime)
 	defer cancel(nil)
 	defer context.AfterFunc(r.Context(), func() { cancel(context.Cause(r.Context())) })()
 	if r.Header.Get(headerStreaming) != "" {
 		r.Header.Del(headerStreaming)
 		defer context.AfterFunc(h.streamLifetime, func() { cancel(context.Cause(h.streamLifetime)) })()
-		defer context.AfterFunc(ctx, w.closeHijacked)()
+		defer context.AfterFunc(ctx, w.closeHijackedConn)()
 	}
-	peer, _ := r.Context().Value(peerKey{}).(*trust.Peer) // nil for a gateway in this process
+	peer, _ := r.Context().Value(peerContextKey{}).(*trust.Peer) // nil for a gateway in this process
 	// Admit checks that the sending node may act for the user. Its error can be ignored, because only gateways can send requests here,
 	// and gateways always may.
 	if principal, _, _ := peer.Admit(readPrincipal(r.Header), extractSignature(r.Header)); !principal.Anonymous() {
@@ -60,13 +60,13 @@ func (a *Adapter) serve(h *moduleHandler, rw http.ResponseWriter, r *http.Reques
 		ctx, span = a.tracer.Start(ctx, h.module+" "+r.Method, trace.WithSpanKind(trace.SpanKindServer),
 			trace.WithAttributes(attribute.String("holon.module", h.module), attribute.String("url.path", r.URL.Path)))
 	}
-	handlerRequest := isolatedRequest(w.startRecordingCalls(ctx, r.Header), r)
+	handlerRequest := copyWireFields(w.startRecordingCalls(ctx, r.Header), r)
 	defer func() {
 		panicValue := recover()
 		if panicValue != nil {
 			panicValue = a.handlePanic(ctx, h, w, r, panicValue)
 		}
-		w.finish()
+		w.rejectFurtherWrites()
 		if handlerRequest.MultipartForm != nil {
 			_ = handlerRequest.MultipartForm.RemoveAll() // net/http does this only for its own copy of the request
 		}
@@ -86,9 +86,9 @@ var (
 	errModuleStopping = errors.New("the module is stopping")
 )
 
-// isolatedRequest returns a copy of r with only the fields that can be sent over the network. A handler thus sees no difference
+// copyWireFields returns a copy of r with only the fields that can be sent over the network. A handler thus sees no difference
 // between a local and a remote gateway.
-func isolatedRequest(ctx context.Context, r *http.Request) *http.Request {
+func copyWireFields(ctx context.Context, r *http.Request) *http.Request {
 	in := &http.Request{
 		Method: r.Method, URL: r.URL, Proto: "HTTP/1.1", ProtoMajor: 1, ProtoMinor: 1, Header: r.Header, Body: r.Body,
 		ContentLength: r.ContentLength, TransferEncoding: r.TransferEncoding, Host: r.Host, RemoteAddr: r.RemoteAddr,
@@ -156,7 +156,7 @@ func Wrap(h http.Handler, middleware ...func(http.Handler) http.Handler) http.Ha
 func isHealthCheck(w http.ResponseWriter) bool {
 	response, ok := w.(*responseWriter)
 	if ok {
-		_, ok = response.inner.(*discardWriter)
+		_, ok = response.inner.(*healthCheckWriter)
 	}
 	return ok
 }

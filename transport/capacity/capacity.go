@@ -23,9 +23,9 @@ type Use struct {
 // unregister them. Use [Of] for a limit that does not live as long as its registry.
 type Collector func() []Use
 
-var usedDesc, limitDesc = newDescs([]string{"resource", "name"}, nil)
+var usedDesc, limitDesc = newGaugeDescs([]string{"resource", "name"}, nil)
 
-func newDescs(labels []string, constLabels prometheus.Labels) (used, limit *prometheus.Desc) {
+func newGaugeDescs(labels []string, constLabels prometheus.Labels) (used, limit *prometheus.Desc) {
 	return prometheus.NewDesc("holon_capacity_used", "How much of a limited resource is in use or waited for.", labels, constLabels),
 		prometheus.NewDesc("holon_capacity_limit", "How much of a resource may be in use before the node waits or refuses.", labels, constLabels)
 }
@@ -47,7 +47,7 @@ func (c Collector) Collect(ch chan<- prometheus.Metric) {
 // [Use] describes them. Unlike a [Collector], the result can be unregistered.
 func Of(resource, name string, state func() (used, limit int)) prometheus.Collector {
 	s := &limitCollector{state: state}
-	s.usedDesc, s.limitDesc = newDescs(nil, prometheus.Labels{"resource": resource, "name": name})
+	s.usedDesc, s.limitDesc = newGaugeDescs(nil, prometheus.Labels{"resource": resource, "name": name})
 	return s
 }
 

@@ -91,7 +91,7 @@ func (j *Journal) Add(started time.Time, b Branch) {
 		return
 	}
 	b.Start = started.Sub(j.startedAt)
-	size, limit := 1+b.Inside.storedCalls(), maxListedCalls
+	size, limit := 1+b.Inside.countStoredCalls(), maxListedCalls
 	if j.Measured() {
 		limit = maxMeasuredCalls
 	}
@@ -151,7 +151,7 @@ func (j *Journal) snapshot() Tree {
 // calls.
 func (j *Journal) Calls() (calls []Call, more int) {
 	t := j.snapshot()
-	calls = t.flatten(nil, 0)
+	calls = t.appendAllCalls(nil, 0)
 	if len(calls) > len(t.Calls) { // the nested calls of parallel calls may interleave
 		slices.SortStableFunc(calls, func(a, b Call) int { return cmp.Compare(a.Start+a.Took, b.Start+b.Took) })
 	}

@@ -22,13 +22,13 @@ import (
 //   - maps of plain types whose keys are strings, integers, or types with those two methods
 //   - structs whose fields are all exported and plain
 func ValidatePlain(path string, t reflect.Type) error {
-	return typeChecker{allowText: true}.check(path, t)
+	return serializableTypeChecker{allowText: true}.check(path, t)
 }
 
 // EncodesAsText reports whether values of t are sent to other modules as the result of their MarshalText method. The method is not
 // used for a type that can be sent without it, such as an integer with named values. Such a type is sent as its underlying value.
 func EncodesAsText(t reflect.Type) bool {
-	return reflect.PointerTo(t).Implements(textMarshaler) && reflect.PointerTo(t).Implements(textUnmarshaler) && typeChecker{}.check("", t) != nil
+	return reflect.PointerTo(t).Implements(textMarshaler) && reflect.PointerTo(t).Implements(textUnmarshaler) && serializableTypeChecker{}.check("", t) != nil
 }
 
 var (
@@ -36,8 +36,8 @@ var (
 	textUnmarshaler = reflect.TypeFor[encoding.TextUnmarshaler]()
 )
 
-// typeChecker checks recursively that values of a type can be sent to another node without loss. [ValidatePlain] has the rules.
-type typeChecker struct {
+// serializableTypeChecker checks recursively that values of a type can be sent to another node without loss. [ValidatePlain] has the rules.
+type serializableTypeChecker struct {
 	// allowText permits types with a MarshalText method, and map keys that are not strings. The oldest releases support neither. With
 	// allowText false, the checker therefore finds the types whose encoding must never change.
 	allowText bool
@@ -45,7 +45,7 @@ type typeChecker struct {
 	ancestors []reflect.Type
 }
 
-func (c typeChecker) check(path string, t reflect.Type) error {
+func (c serializableTypeChecker) check(path string, t reflect.Type) error {
 	if c.allowText && EncodesAsText(t) {
 		return checkTextMarshaler(path, t, len(c.ancestors) > 0 && c.ancestors[len(c.ancestors)-1].Kind() == reflect.Pointer)
 	}
@@ -59,7 +59,7 @@ func (c typeChecker) check(path string, t reflect.Type) error {
 	case reflect.Slice, reflect.Array, reflect.Pointer:
 		return c.check(path, t.Elem())
 	case reflect.Map:
-		return errors.Join(c.checkKey(path, t.Key()), c.check(path, t.Elem()))
+		return errors.Join(c.checkMapKey(path, t.Key()), c.check(path, t.Elem()))
 	case reflect.Struct:
 		if t == reflect.TypeFor[time.Time]() || t == reflect.TypeFor[Principal]() { // its unexported signature is not sent as data
 			return nil
@@ -78,7 +78,7 @@ func (c typeChecker) check(path string, t reflect.Type) error {
 
 func isInteger(t reflect.Type) bool { return reflect.Int <= t.Kind() && t.Kind() <= reflect.Uint64 }
 
-func (c typeChecker) checkKey(path string, key reflect.Type) error {
+func (c serializableTypeChecker) checkMapKey(path string, key reflect.Type) error {
 	switch {
 	case key.Kind() == reflect.String, c.allowText && isInteger(key):
 		return nil
@@ -101,17 +101,17 @@ func checkTextMarshaler(path string, t reflect.Type, behindPointer bool) error {
 	for f := range t.Fields() {
 		marshals := f.Type.Implements(textMarshaler) || reflect.PointerTo(f.Type).Implements(textMarshaler)
 		if f.Anonymous && marshals && (t.NumField() > 1 || f.Type.Kind() == reflect.Pointer) {
-			return embeddedTextError(path+"."+f.Name, f.Type)
+			return embeddedTextMarshalerError(path+"."+f.Name, f.Type)
 		}
 	}
 	return nil
 }
 
-func embeddedTextError(path string, t reflect.Type) error {
+func embeddedTextMarshalerError(path string, t reflect.Type) error {
 	return fmt.Errorf("%s: the MarshalText of an embedded %s does not encode the struct around it: give the field a name", path, t)
 }
 
-func (c typeChecker) checkFields(path string, t reflect.Type) error {
+func (c serializableTypeChecker) checkFields(path string, t reflect.Type) error {
 	var errs []error
 	names := make(map[string]bool, t.NumField())
 	for f := range t.Fields() {
@@ -129,7 +129,7 @@ func (c typeChecker) checkFields(path string, t reflect.Type) error {
 		case names[name]:
 			errs = append(errs, fmt.Errorf("%s: another field is called %q", fieldPath, name))
 		case c.allowText && f.Anonymous && (EncodesAsText(f.Type) || f.Type.Kind() == reflect.Pointer && EncodesAsText(f.Type.Elem())):
-			errs = append(errs, embeddedTextError(fieldPath, f.Type))
+			errs = append(errs, embeddedTextMarshalerError(fieldPath, f.Type))
 		default:
 			errs = append(errs, c.check(fieldPath, f.Type))
 		}

@@ -77,21 +77,21 @@ func (t Tree) Depth() (depth int) {
 	return min(depth, t.Count()) // the calls in Again may have had fewer nested calls
 }
 
-// storedCalls returns the number of calls that the tree stores at all levels.
-func (t Tree) storedCalls() int {
+// countStoredCalls returns the number of calls that the tree stores at all levels.
+func (t Tree) countStoredCalls() int {
 	n := len(t.Calls)
 	for i := range t.Calls {
-		n += t.Calls[i].Inside.storedCalls()
+		n += t.Calls[i].Inside.countStoredCalls()
 	}
 	return n
 }
 
-// flatten appends all calls of the tree to calls, with nested calls before their parent. offset is the time from the start of the
+// appendAllCalls appends all calls of the tree to calls, with nested calls before their parent. offset is the time from the start of the
 // request to the start of the tree. To place nested calls in time, flatten assumes that the network delay is equal in both directions.
-func (t Tree) flatten(calls []Call, offset time.Duration) []Call {
+func (t Tree) appendAllCalls(calls []Call, offset time.Duration) []Call {
 	for _, b := range t.Calls {
 		b.Start += offset
-		calls = append(b.Inside.flatten(calls, b.Start+(b.Took-b.Served)/2), b.Call)
+		calls = append(b.Inside.appendAllCalls(calls, b.Start+(b.Took-b.Served)/2), b.Call)
 	}
 	return calls
 }

@@ -85,16 +85,16 @@ func New(p Params) (*Node, error) {
 // Remote returns the client for calls to other nodes. The caller passes it to rpc.New, and has to start and stop it.
 func (n *Node) Remote() *rpc.Remote { return n.remote }
 
-// Attach sets the handlers for traffic from other nodes: d serves method calls, and a serves HTTP requests that gateways forward.
+// Attach sets the handlers for traffic from other nodes: dispatcher serves method calls, and httpAdapter serves forwarded requests.
 // maxGatewayConns limits the total number of connections from these gateways. If the limit is 0, the node accepts no forwarded
 // requests.
-func (n *Node) Attach(d *rpc.Dispatcher, a *adapter.Adapter, maxGatewayConns int) (err error) {
-	n.dispatcher = d
+func (n *Node) Attach(dispatcher *rpc.Dispatcher, httpAdapter *adapter.Adapter, maxGatewayConns int) (err error) {
+	n.dispatcher = dispatcher
 	p := wire.ServerParams{
-		Handler: d.HandleRequest, Hello: n.hello, Secure: n.params.Trust.Accept, Check: n.checkCluster, Limits: wire.DefaultLimits(), Log: n.params.Log, Metrics: n.metrics,
+		Handler: dispatcher.HandleRequest, Hello: n.handshakeMessage, Secure: n.params.Trust.Accept, Check: n.rejectOtherCluster, Limits: wire.DefaultLimits(), Log: n.params.Log, Metrics: n.metrics,
 	}
 	if maxGatewayConns > 0 {
-		n.port = adapter.NewPort(a, n.instanceID(), maxGatewayConns, n.params.Log)
+		n.port = adapter.NewPort(httpAdapter, n.instanceID(), maxGatewayConns, n.params.Log)
 		p.Other = n.port.ServeConn
 	}
 	n.server, err = wire.NewServer(p)
@@ -181,14 +181,14 @@ func (n *Node) Probe(ctx context.Context, addr, node, boot string) bool {
 // instanceID returns the id under which other nodes address this process.
 func (n *Node) instanceID() string { return n.params.Name + "~" + n.params.Boot }
 
-// hello returns the description of this node that is sent when a connection opens.
-func (n *Node) hello() wire.Hello {
+// handshakeMessage returns the description of this node that is sent when a connection opens.
+func (n *Node) handshakeMessage() wire.Hello {
 	p := &n.params
 	return wire.Hello{Cluster: p.Cluster(), Node: p.Name, Boot: p.Boot, Modules: n.dispatcher.Offered(p.Contracts), Release: p.Release}
 }
 
-// checkCluster rejects a peer that belongs to another cluster. It accepts the peer if either side has not joined a cluster yet.
-func (n *Node) checkCluster(h wire.Hello) error {
+// rejectOtherCluster rejects a peer that belongs to another cluster. It accepts the peer if either side has not joined a cluster yet.
+func (n *Node) rejectOtherCluster(h wire.Hello) error {
 	own := n.params.Cluster()
 	if own != "" && h.Cluster != "" && !trust.SameCluster(h.Cluster, own) {
 		return status.New(status.PermissionDenied, "other_cluster", "node %s belongs to cluster %.8s, this one to %.8s", h.Node, h.Cluster, own)
@@ -200,7 +200,7 @@ func (n *Node) checkCluster(h wire.Hello) error {
 func (n *Node) dial(ctx context.Context, in balance.Instance) (*wire.Conn, error) {
 	var d net.Dialer
 	return wire.Dial(ctx, wire.DialParams{
-		Addr: in.Addr, Expect: wire.Expect{Node: in.Node(), Boot: in.Boot()}, Hello: n.hello, Check: n.checkCluster,
+		Addr: in.Addr, Expect: wire.Expect{Node: in.Node(), Boot: in.Boot()}, Hello: n.handshakeMessage, Check: n.rejectOtherCluster,
 		Dial: n.params.Trust.Dial(d.DialContext), Limits: wire.DefaultLimits(), Log: n.params.Log, Metrics: n.metrics,
 	})
 }

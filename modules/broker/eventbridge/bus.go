@@ -11,9 +11,9 @@ import (
 	"holon/modules/broker"
 )
 
-// busChecker periodically verifies that the event bus exists. This is necessary because PutEvents reports success for a missing bus,
+// busExistenceChecker periodically verifies that the event bus exists. This is necessary because PutEvents reports success for a missing bus,
 // and drops the events.
-type busChecker struct {
+type busExistenceChecker struct {
 	bus      string
 	interval time.Duration
 	env      broker.Env
@@ -24,18 +24,18 @@ type busChecker struct {
 	lastSeen time.Time
 }
 
-func newBusChecker(bus string, interval time.Duration, env broker.Env) *busChecker {
-	return &busChecker{bus: bus, interval: interval, env: env, lock: semaphore.NewWeighted(1)}
+func newBusChecker(bus string, interval time.Duration, env broker.Env) *busExistenceChecker {
+	return &busExistenceChecker{bus: bus, interval: interval, env: env, lock: semaphore.NewWeighted(1)}
 }
 
 // ensureExists returns nil if the bus exists. It calls the API only if the last successful check is older than the interval. An
 // interval of 0 turns the check off.
-func (b *busChecker) ensureExists(ctx context.Context, client *api.Client) error {
+func (b *busExistenceChecker) ensureExists(ctx context.Context, client *api.Client) error {
 	if b.interval == 0 {
 		return nil
 	}
 	if err := b.lock.Acquire(ctx, 1); err != nil {
-		return callError(err)
+		return shortenAPIError(err)
 	}
 	defer b.lock.Release(1)
 	now := time.Now()
@@ -52,9 +52,9 @@ func (b *busChecker) ensureExists(ctx context.Context, client *api.Client) error
 		b.lastSeen = time.Time{}
 		return fmt.Errorf("EventBridge has no bus %s in %s: create it, or correct bus and region", b.bus, client.Options().Region)
 	case code == "AccessDeniedException":
-		return fmt.Errorf("cannot check that the bus exists (allow events:DescribeEventBus, or set check_bus_every: 0s): %w", callError(err))
+		return fmt.Errorf("cannot check that the bus exists (allow events:DescribeEventBus, or set check_bus_every: 0s): %w", shortenAPIError(err))
 	case err != nil:
-		return callError(err)
+		return shortenAPIError(err)
 	case out.Arn == nil:
 		return errUnexpectedResponse
 	}

@@ -63,8 +63,8 @@ func xrayTraceHeader(traceparent string) *string {
 	return aws.String("Root=1-" + parts[1] + "-" + parts[2] + ";Parent=" + parts[3] + ";Sampled=" + sampled)
 }
 
-// splitIntoCalls groups entries, in order, into calls of PutEvents that stay within the limits for number and size.
-func splitIntoCalls(entries []putEventsEntry) (calls [][]putEventsEntry) {
+// splitIntoRequests groups entries, in order, into calls of PutEvents that stay within the limits for number and size.
+func splitIntoRequests(entries []putEventsEntry) (calls [][]putEventsEntry) {
 	first, size := 0, 0
 	for i, e := range entries {
 		if i > first && (i-first == maxEntriesPerCall || size+e.size() > maxMultiEntryBytes) {

@@ -59,8 +59,8 @@ func entryError(result types.PutEventsResultEntry) error {
 	return apiError(code, aws.ToString(result.ErrorMessage))
 }
 
-// callError turns the error of a whole API call into a short one, without the SDK's long preamble.
-func callError(err error) error {
+// shortenAPIError turns the error of a whole API call into a short one, without the SDK's long preamble.
+func shortenAPIError(err error) error {
 	if errors.Is(err, context.DeadlineExceeded) {
 		return errors.New("EventBridge has not responded in time")
 	}
@@ -76,8 +76,8 @@ func callError(err error) error {
 	return err
 }
 
-// isEntryError reports whether a whole call has failed because of the content of one of its entries.
-func isEntryError(err error) bool {
+// isCausedByEntryContent reports whether a whole call has failed because of the content of one of its entries.
+func isCausedByEntryContent(err error) bool {
 	if errorCode(err) == "ValidationException" {
 		return !strings.Contains(strings.ToLower(err.Error()), "eventbusname")
 	}

@@ -76,7 +76,7 @@ func (t *targetSettings) Validate() error {
 		errs = append(errs, configs.Invalid("region", "is %s, but the bus is in %s: remove region", t.Region, busRegion))
 	}
 	if t.Endpoint != "" {
-		_, err := endpoint.Parse("endpoint", t.Endpoint, t.TLS, t.Insecure)
+		_, err := endpoint.ParseURL("endpoint", t.Endpoint, t.TLS, t.Insecure)
 		errs = append(errs, err)
 	}
 	return errors.Join(errs...)
@@ -110,7 +110,7 @@ func (t *targetSettings) Open(env broker.Env) (broker.Sender, error) {
 	}
 	c := &clientCache{config: awsConfig, endpoint: t.Endpoint, transport: endpoint.NewTransport(tlsConfig, t.Concurrency, true)}
 	if url := c.newClient(aws.Credentials{}).Options().BaseEndpoint; url != nil && t.Endpoint == "" {
-		if _, err := endpoint.Parse("the endpoint in AWS_ENDPOINT_URL or in the AWS profile", *url, t.TLS, t.Insecure); err != nil {
+		if _, err := endpoint.ParseURL("the endpoint in AWS_ENDPOINT_URL or in the AWS profile", *url, t.TLS, t.Insecure); err != nil {
 			return nil, err
 		}
 	}

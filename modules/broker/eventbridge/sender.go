@@ -18,12 +18,12 @@ type sender struct {
 	bus        string
 	timeout    time.Duration
 	clients    *clientCache
-	busChecker *busChecker
+	busChecker *busExistenceChecker
 	limiter    *fanout.Limiter
 }
 
 func (s *sender) Send(ctx context.Context, batch []broker.Event) error {
-	client, err := s.checkedClient(ctx)
+	client, err := s.clientAfterBusCheck(ctx)
 	if err != nil {
 		return err
 	}
@@ -36,16 +36,16 @@ func (s *sender) Send(ctx context.Context, batch []broker.Event) error {
 			errs[i] = events.Permanent(fmt.Errorf("the event has %d bytes as an entry, and EventBridge takes less than %d", e.size(), maxCallBytes))
 		}
 	}
-	calls := splitIntoCalls(entries)
-	started, reason := s.limiter.Run(ctx, len(calls), func(ctx context.Context, i int) error { return putEvents(ctx, client, calls[i], errs) })
+	calls := splitIntoRequests(entries)
+	started, reason := s.limiter.RunRequests(ctx, len(calls), func(ctx context.Context, i int) error { return putEvents(ctx, client, calls[i], errs) })
 	for _, call := range calls[started:] {
-		failAll(call, errs, reason)
+		setErrorForEntries(call, errs, reason)
 	}
 	return broker.Results(errs)
 }
 
-// checkedClient returns a client with current credentials, and checks that the bus exists.
-func (s *sender) checkedClient(ctx context.Context) (*api.Client, error) {
+// clientAfterBusCheck returns a client with current credentials, and checks that the bus exists.
+func (s *sender) clientAfterBusCheck(ctx context.Context) (*api.Client, error) {
 	ctx, cancel := context.WithTimeout(ctx, s.timeout)
 	defer cancel()
 	client, err := s.clients.get(ctx)
@@ -71,22 +71,22 @@ func putEvents(ctx context.Context, client *api.Client, call []putEventsEntry, e
 		return nil
 	case err == nil:
 		fault = errUnexpectedResponse
-	case !isEntryError(err):
-		fault = callError(err)
+	case !isCausedByEntryContent(err):
+		fault = shortenAPIError(err)
 	case len(call) == 1:
-		errs[call[0].index] = events.Refused(callError(err))
+		errs[call[0].index] = events.Refused(shortenAPIError(err))
 		return nil
 	default: // the error does not reliably identify the invalid entry, so send each one alone
 		for len(call) > 0 && fault == nil {
 			fault, call = putEvents(ctx, client, call[:1], errs), call[1:]
 		}
 	}
-	failAll(call, errs, fault)
+	setErrorForEntries(call, errs, fault)
 	return fault
 }
 
-// failAll records err in errs as the result of every event in one PutEvents request.
-func failAll(call []putEventsEntry, errs []error, err error) {
+// setErrorForEntries records err in errs as the result of every event in one PutEvents request.
+func setErrorForEntries(call []putEventsEntry, errs []error, err error) {
 	for _, e := range call {
 		errs[e.index] = err
 	}

@@ -63,16 +63,16 @@ func (c *client) OnBrokerConnect(_ kgo.BrokerMetadata, _ time.Duration, _ net.Co
 // closed, abort returns the earlier reason, so that concurrent calls all report the original cause.
 func (c *client) abort(ctx context.Context, reason error) error {
 	if ctx.Err() != nil {
-		reason = unconfirmedError(ctx.Err())
+		reason = unconfirmedEventError(ctx.Err())
 		if err := c.lastConnectErr.Load(); err != nil {
-			reason = unconfirmedError(c.cluster.withHint(*err))
+			reason = unconfirmedEventError(c.cluster.addOperatorHint(*err))
 		}
 	}
 	c.close(reason)
 	return context.Cause(c.lifetime)
 }
 
-func unconfirmedError(err error) error {
+func unconfirmedEventError(err error) error {
 	return fmt.Errorf("the broker has not confirmed the event: %w", err)
 }
 
@@ -96,7 +96,7 @@ func (c *client) ensureTopic(ctx context.Context, name string) error {
 		return err
 	}
 	if err := kerr.ErrorForCode(topic.ErrorCode); err != nil {
-		return topicError{c.withHint(name, err)}
+		return topicError{c.addOperatorHint(name, err)}
 	}
 	c.topicIDs.Store(name, topic.TopicID)
 	return nil
@@ -106,13 +106,13 @@ func (c *client) ensureTopic(ctx context.Context, name string) error {
 func (c *client) describeTopic(ctx context.Context, name string) (kmsg.MetadataResponseTopic, error) {
 	// Ping tries each broker once, so it fails quickly and returns the real cause.
 	if err := c.Ping(ctx); err != nil {
-		return kmsg.MetadataResponseTopic{}, c.cluster.withHint(err)
+		return kmsg.MetadataResponseTopic{}, c.cluster.addOperatorHint(err)
 	}
 	request := kmsg.NewPtrMetadataRequest()
 	request.Topics, request.AllowAutoTopicCreation = []kmsg.MetadataRequestTopic{{Topic: &name}}, false
 	response, err := request.RequestWith(ctx, c)
 	if err != nil {
-		return kmsg.MetadataResponseTopic{}, c.cluster.withHint(err)
+		return kmsg.MetadataResponseTopic{}, c.cluster.addOperatorHint(err)
 	}
 	if len(response.Topics) != 1 {
 		return kmsg.MetadataResponseTopic{}, fmt.Errorf("the broker returned %d topics in the metadata for %q", len(response.Topics), name)
@@ -133,7 +133,7 @@ func (c *client) createTopic(ctx context.Context, name string) (kmsg.MetadataRes
 	var created kmsg.MetadataResponseTopic
 	response, err := request.RequestWith(ctx, c)
 	if err != nil {
-		return created, c.cluster.withHint(err)
+		return created, c.cluster.addOperatorHint(err)
 	}
 	for _, topic := range response.Topics {
 		if err := kerr.TypedErrorForCode(topic.ErrorCode); err != nil && !errors.Is(err, kerr.TopicAlreadyExists) {
@@ -153,10 +153,10 @@ func (c *client) diagnoseTopic(ctx context.Context, name string) error {
 		return err
 	}
 	if err := kerr.ErrorForCode(topic.ErrorCode); err != nil {
-		return c.withHint(name, err)
+		return c.addOperatorHint(name, err)
 	}
 	if id, _ := c.topicIDs.Swap(name, topic.TopicID); id != topic.TopicID && id != [16]byte{} {
-		return c.withHint(name, kerr.UnknownTopicID)
+		return c.addOperatorHint(name, kerr.UnknownTopicID)
 	}
 	return c.checkLeaders(ctx, name, topic.Partitions)
 }
@@ -172,7 +172,7 @@ func (c *client) checkLeaders(ctx context.Context, topic string, partitions []km
 		case !checked[leader]:
 			checked[leader] = true
 			if _, err := c.Broker(int(leader)).Request(ctx, &kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{}}); err != nil {
-				failure = fmt.Errorf("broker %d cannot be reached: check that it runs, and its advertised.listeners: %w", leader, c.cluster.withHint(err))
+				failure = fmt.Errorf("broker %d cannot be reached: check that it runs, and its advertised.listeners: %w", leader, c.cluster.addOperatorHint(err))
 			} else {
 				someReachable = true
 			}
@@ -184,8 +184,8 @@ func (c *client) checkLeaders(ctx context.Context, topic string, partitions []km
 	return failure
 }
 
-// withHint adds advice for the operator to an error about a topic. It passes other errors to clusterSettings.withHint.
-func (c *client) withHint(topic string, err error) error {
+// addOperatorHint adds advice for the operator to an error about a topic. It passes other errors to clusterSettings.addOperatorHint.
+func (c *client) addOperatorHint(topic string, err error) error {
 	switch {
 	case errors.Is(err, kerr.UnknownTopicOrPartition) && !c.cluster.createTopics:
 		return fmt.Errorf("the broker has no topic %q: create it, or set create: true", topic)
@@ -196,5 +196,5 @@ func (c *client) withHint(topic string, err error) error {
 	case errors.Is(err, kerr.ClusterAuthorizationFailed):
 		return fmt.Errorf("not authorized to write: the user needs the ACL Write on the topic, and before Kafka 2.8 IdempotentWrite on the cluster: %w", err)
 	}
-	return c.cluster.withHint(err)
+	return c.cluster.addOperatorHint(err)
 }

@@ -40,8 +40,8 @@ func (c clusterSettings) String() string {
 	return strings.Join(c.brokers, ",")
 }
 
-func (c clusterSettings) tlsPolicy() cleartext.Policy {
-	return cleartext.Policy{TLSRequested: c.useTLS || c.tls != broker.TLS{}, HasCredentials: c.sasl.enabled(), Insecure: c.insecure}
+func (c clusterSettings) tlsPolicy() cleartext.TLSPolicy {
+	return cleartext.TLSPolicy{TLSRequested: c.useTLS || c.tls != broker.TLS{}, HasCredentials: c.sasl.enabled(), Insecure: c.insecure}
 }
 
 func (c clusterSettings) usesTLS() bool { return c.tlsPolicy().UseTLS(c.brokers...) }
@@ -65,7 +65,7 @@ func (c clusterSettings) clientOptions(env broker.Env) ([]kgo.Opt, error) {
 		options = append(options, kgo.SASL(c.sasl.mechanism()))
 	}
 	if !c.usesTLS() {
-		return append(options, kgo.Dialer(c.dialPlain)), nil
+		return append(options, kgo.Dialer(c.dialWithoutTLS)), nil
 	}
 	config, err := c.tls.Config(env)
 	if err != nil {
@@ -82,17 +82,17 @@ func (c clusterSettings) clientOptions(env broker.Env) ([]kgo.Opt, error) {
 	})), nil
 }
 
-// dialPlain connects without TLS, unless that would expose credentials.
-func (c clusterSettings) dialPlain(ctx context.Context, network, addr string) (net.Conn, error) {
+// dialWithoutTLS connects without TLS, unless that would expose credentials.
+func (c clusterSettings) dialWithoutTLS(ctx context.Context, network, addr string) (net.Conn, error) {
 	if err := c.tlsPolicy().CheckDial(addr); err != nil {
 		return nil, err
 	}
 	return (&net.Dialer{Timeout: dialTimeout}).DialContext(ctx, network, addr)
 }
 
-// withHint adds advice for the operator to a connection or login error. The advice comes first, because long errors are truncated when
+// addOperatorHint adds advice for the operator to a connection or login error. The advice comes first, because long errors are truncated when
 // they are shown.
-func (c clusterSettings) withHint(err error) error {
+func (c clusterSettings) addOperatorHint(err error) error {
 	_, untrusted := errors.AsType[*tls.CertificateVerificationError](err)
 	_, notTLS := errors.AsType[tls.RecordHeaderError](err)
 	op, _ := errors.AsType[*net.OpError](err)
@@ -108,13 +108,13 @@ func (c clusterSettings) withHint(err error) error {
 	case op != nil && op.Timeout():
 		return fmt.Errorf("the broker does not respond: %w", err)
 	case notTLS, errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF), errors.Is(err, syscall.ECONNRESET), errors.Is(err, syscall.EPIPE):
-		return fmt.Errorf("the broker closed the connection: if this lasts, check %s: %w", c.suspectSettingsHint(), err)
+		return fmt.Errorf("the broker closed the connection: if this lasts, check %s: %w", c.likelyWrongSettingsHint(), err)
 	}
 	return err
 }
 
-// suspectSettingsHint lists the settings that may be wrong if a broker closes connections without giving a reason.
-func (c clusterSettings) suspectSettingsHint() string {
+// likelyWrongSettingsHint lists the settings that may be wrong if a broker closes connections without giving a reason.
+func (c clusterSettings) likelyWrongSettingsHint() string {
 	transport, user := "whether it needs use_tls: true", "whether it needs sasl"
 	if c.usesTLS() {
 		transport = "that the port has TLS"

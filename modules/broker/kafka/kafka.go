@@ -3,7 +3,7 @@
 //
 // The sender (sender.go) and the receiver (receiver.go) both use franz-go through client (client.go), which explains failures to
 // operators. The receiver is a member of a consumer group. Its offsetCommitter (offsets.go) commits an offset only after the record is
-// stored, and its offsetResetGuard (resets.go) keeps a reset of the offsets from delivering very old records again.
+// stored, and its oldRecordFilter (resets.go) keeps a reset of the offsets from delivering very old records again.
 package kafka
 
 import (
@@ -143,10 +143,10 @@ func (c clusterSettings) validate() error {
 var topicNamePattern = regexp.MustCompile(`^[A-Za-z0-9._-]{1,249}$`)
 
 func validateTopic(value string, placeholders ...string) error {
-	if err := pattern.Validate("topic", value, placeholders...); err != nil {
+	if err := pattern.ValidatePlaceholders("topic", value, placeholders...); err != nil {
 		return err
 	}
-	switch name := pattern.Fill(value, "x", ""); {
+	switch name := pattern.FillPlaceholders(value, "x", ""); {
 	case name == "":
 		return configs.Invalid("topic", "must be set: name a Kafka topic")
 	case !topicNamePattern.MatchString(name) || name == "." || name == "..":

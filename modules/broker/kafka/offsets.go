@@ -23,27 +23,27 @@ const minCommitInterval = 100 * time.Millisecond
 // offsets in that database too. It handles only the partitions that are assigned to this consumer.
 type offsetCommitter struct {
 	topic        string
-	guard        *offsetResetGuard
+	guard        *oldRecordFilter
 	commitNeeded chan struct{}
 	// commitMu is held during a commit, so that a partition is not given up while its offset is being committed.
 	commitMu sync.Mutex
-	// pending maps each partition of this consumer to its last stored record whose offset is not committed yet (a *pendingRecord). The
+	// pending maps each partition of this consumer to its last stored record whose offset is not committed yet (a *lastUncommittedRecord). The
 	// entry is deleted when the partition goes to another consumer. A batch that finishes after the rebalance therefore cannot move
 	// the new owner's offset back.
 	pending sync.Map
 }
 
-// pendingRecord holds the last stored record of a partition. It is nil once that record's offset is committed.
-type pendingRecord = atomic.Pointer[kgo.Record]
+// lastUncommittedRecord holds the last stored record of a partition. It is nil once that record's offset is committed.
+type lastUncommittedRecord = atomic.Pointer[kgo.Record]
 
 // prepareCommit prepares to commit the offsets of one poll. records holds the last polled record of each partition. Call markStored
 // when the records are in the database, to schedule the commit. Rebalances must stay blocked from the poll until prepareCommit
 // returns.
 func (o *offsetCommitter) prepareCommit(records []*kgo.Record) (markStored func()) {
-	last := map[*pendingRecord]*kgo.Record{}
+	last := map[*lastUncommittedRecord]*kgo.Record{}
 	for _, r := range records {
-		p, _ := o.pending.LoadOrStore(r.Partition, new(pendingRecord))
-		last[p.(*pendingRecord)] = r
+		p, _ := o.pending.LoadOrStore(r.Partition, new(lastUncommittedRecord))
+		last[p.(*lastUncommittedRecord)] = r
 	}
 	return func() {
 		for p, r := range last {
@@ -75,13 +75,13 @@ func (o *offsetCommitter) run(ctx context.Context, c *kgo.Client) error {
 func (o *offsetCommitter) commit(ctx context.Context, c *kgo.Client) error {
 	o.commitMu.Lock()
 	defer o.commitMu.Unlock()
-	var pending []*pendingRecord
+	var pending []*lastUncommittedRecord
 	var records []*kgo.Record
 	nextOffsets := map[string]int64{}
 	for _, p := range o.pending.Range {
-		if r := p.(*pendingRecord).Load(); r != nil {
-			pending, records = append(pending, p.(*pendingRecord)), append(records, r)
-			nextOffsets[o.guard.positionName(r.Partition)] = r.Offset + 1
+		if r := p.(*lastUncommittedRecord).Load(); r != nil {
+			pending, records = append(pending, p.(*lastUncommittedRecord)), append(records, r)
+			nextOffsets[o.guard.savedOffsetKey(r.Partition)] = r.Offset + 1
 		}
 	}
 	if len(records) == 0 {
@@ -99,16 +99,16 @@ func (o *offsetCommitter) commit(ctx context.Context, c *kgo.Client) error {
 	return nil
 }
 
-// onRevoked commits the pending offsets before the partitions go to another member.
-func (o *offsetCommitter) onRevoked(ctx context.Context, c *kgo.Client, partitions map[string][]int32) {
+// onPartitionsRevoked commits the pending offsets before the partitions go to another member.
+func (o *offsetCommitter) onPartitionsRevoked(ctx context.Context, c *kgo.Client, partitions map[string][]int32) {
 	if len(partitions) > 0 {
 		_ = o.commit(ctx, c) // if this fails, the next owner reads some records again
-		o.onLost(ctx, c, partitions)
+		o.onPartitionsLost(ctx, c, partitions)
 	}
 }
 
-// onLost drops the pending offsets of partitions that this member no longer owns.
-func (o *offsetCommitter) onLost(_ context.Context, _ *kgo.Client, partitions map[string][]int32) {
+// onPartitionsLost drops the pending offsets of partitions that this member no longer owns.
+func (o *offsetCommitter) onPartitionsLost(_ context.Context, _ *kgo.Client, partitions map[string][]int32) {
 	o.commitMu.Lock()
 	defer o.commitMu.Unlock()
 	for _, partition := range partitions[o.topic] {

@@ -58,7 +58,7 @@ func (s *sourceSettings) Open(env broker.Env) (broker.Receiver, error) {
 		kgo.FetchMaxBytes(maxFetchBytes),
 		kgo.FetchMaxWait(500*time.Millisecond), // a newly assigned partition has to wait for the fetch in flight
 		kgo.ConsumeStartOffset(start),
-		kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()), // skips no new record; receipts and the offsetResetGuard drop old ones
+		kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()), // skips no new record; receipts and the oldRecordFilter drop old ones
 	)}, nil
 }
 
@@ -67,7 +67,7 @@ func (s *sourceSettings) Open(env broker.Env) (broker.Receiver, error) {
 func (*receiver) Shared() bool { return true }
 
 func (r *receiver) Receive(ctx context.Context, sink broker.Sink) error {
-	guard := &offsetResetGuard{positions: r.env.Positions, log: r.env.Log}
+	guard := &oldRecordFilter{positions: r.env.Positions, log: r.env.Log}
 	offsets := &offsetCommitter{topic: r.settings.Topic, guard: guard, commitNeeded: make(chan struct{}, 1)}
 	connected := sync.OnceFunc(sink.Connected)
 	var c *client
@@ -85,8 +85,8 @@ func (r *receiver) Receive(ctx context.Context, sink broker.Sink) error {
 			connected()
 			return starts, nil
 		}),
-		kgo.OnPartitionsRevoked(offsets.onRevoked),
-		kgo.OnPartitionsLost(offsets.onLost),
+		kgo.OnPartitionsRevoked(offsets.onPartitionsRevoked),
+		kgo.OnPartitionsLost(offsets.onPartitionsLost),
 	})...)
 	if err != nil {
 		return err
@@ -101,7 +101,7 @@ func (r *receiver) Receive(ctx context.Context, sink broker.Sink) error {
 
 	runCtx, stop := context.WithCancelCause(ctx)
 	var committing sync.WaitGroup
-	committing.Go(func() { stop(r.withHint(c, offsets.run(runCtx, c.Client))) })
+	committing.Go(func() { stop(r.addOperatorHint(c, offsets.run(runCtx, c.Client))) })
 	stop(r.consume(runCtx, c, offsets, sink))
 
 	// Ignore errors while shutting down the consumer. At worst, the next consumer reads some records again, or gets the partitions
@@ -161,7 +161,7 @@ func (r *receiver) handlePollError(ctx context.Context, c *client, err error) er
 	case isRebalanceError(err): // the client rejoins the group by itself
 		return nil
 	}
-	return r.withHint(c, err)
+	return r.addOperatorHint(c, err)
 }
 
 // checkAfterEmptyPoll checks the broker and the topic after a poll that returned nothing.
@@ -179,8 +179,8 @@ func (r *receiver) checkAfterEmptyPoll(ctx context.Context, c *client) error {
 	return nil
 }
 
-// withHint adds advice for the operator to an error about the consumer group. It passes other errors to client.withHint.
-func (r *receiver) withHint(c *client, err error) error {
+// addOperatorHint adds advice for the operator to an error about the consumer group. It passes other errors to client.addOperatorHint.
+func (r *receiver) addOperatorHint(c *client, err error) error {
 	switch {
 	case errors.Is(err, kerr.GroupAuthorizationFailed):
 		return fmt.Errorf("not authorized for the group %q: the user needs the ACL Read on it: %w", r.settings.Group, err)
@@ -190,5 +190,5 @@ func (r *receiver) withHint(c *client, err error) error {
 	case errors.Is(err, kerr.InconsistentGroupProtocol):
 		return fmt.Errorf("other consumers use the group %q: give the inlet a group of its own: %w", r.settings.Group, err)
 	}
-	return c.withHint(r.settings.Topic, err)
+	return c.addOperatorHint(r.settings.Topic, err)
 }

@@ -29,7 +29,7 @@ func encodeRecord(e broker.Event, topic string, mode broker.Mode) *kgo.Record {
 	for name, value := range binding.Headers(e.Attributes, binding.KafkaPrefix, mode == broker.Structured) {
 		addHeader(name, value)
 	}
-	mediaType, body := binding.Content(e.Attributes, e.Data, mode == broker.Structured)
+	mediaType, body := binding.ContentTypeAndBody(e.Attributes, e.Data, mode == broker.Structured)
 	addHeader(contentTypeHeader, mediaType)
 	r.Value = body
 	return r
@@ -52,7 +52,7 @@ func decodeRecord(r *kgo.Record) (broker.Message, bool) {
 		if strings.EqualFold(h.Key, contentTypeHeader) {
 			m.ContentType = string(h.Value)
 		} else {
-			binding.ReadHeader(m.Attributes, h.Key, string(h.Value), binding.KafkaPrefix)
+			binding.AddAttributeFromHeader(m.Attributes, h.Key, string(h.Value), binding.KafkaPrefix)
 		}
 	}
 	return m, !r.Attrs.IsControl() && (r.Value != nil || m.Attributes["specversion"] != "")

@@ -12,30 +12,30 @@ import (
 	"holon/modules/broker"
 )
 
-// offsetResetGuard keeps old Kafka records from being processed twice after the consumer group's offsets were reset or lost. The guard
+// oldRecordFilter keeps old Kafka records from being processed twice after the consumer group's offsets were reset or lost. The filter
 // skips records that are too old to be recognised as duplicates.
 //
-// The guard does respect an offset that an operator has committed for the group, for example after a restore.
-type offsetResetGuard struct {
+// The filter does respect an offset that an operator has committed for the group, for example after a restore.
+type oldRecordFilter struct {
 	positions broker.Positions
 	log       *slog.Logger
 	// namePrefix begins the name under which each partition's offset is saved. The prefix identifies this consumer's entry in the
 	// configuration, and the topic. It includes the topic's id, because a topic that is created again reuses its offsets.
 	namePrefix string
-	// cursors maps each partition to its *partitionCursor.
+	// cursors maps each partition to its *partitionReadState.
 	cursors sync.Map
 }
 
-// partitionCursor tracks the reading of one partition. nextOffset is the offset that is expected next.
+// partitionReadState tracks the reading of one partition. nextOffset is the offset that is expected next.
 //
 // floor is the lowest offset at which duplicates can still be recognised, and floorTime is when reading reached that offset. These two
 // fields are loaded only when the client jumps back to an earlier offset.
-type partitionCursor struct {
+type partitionReadState struct {
 	nextOffset, floor int64
 	floorTime         time.Time
 }
 
-func (g *offsetResetGuard) positionName(partition int32) string {
+func (g *oldRecordFilter) savedOffsetKey(partition int32) string {
 	return fmt.Sprint(g.namePrefix, partition)
 }
 
@@ -44,9 +44,9 @@ func (g *offsetResetGuard) positionName(partition int32) string {
 //
 // adjustStartOffsets then calls commitEndOffsets for the partitions that are read from their end. If fromLatest is true, it also saves
 // that all earlier records were skipped.
-func (g *offsetResetGuard) adjustStartOffsets(ctx context.Context, starts map[int32]kgo.Offset, fromLatest bool, commitEndOffsets func() error) error {
+func (g *oldRecordFilter) adjustStartOffsets(ctx context.Context, starts map[int32]kgo.Offset, fromLatest bool, commitEndOffsets func() error) error {
 	for partition, start := range starts {
-		floor, at, err := g.positions.Floor(ctx, g.positionName(partition))
+		floor, at, err := g.positions.Floor(ctx, g.savedOffsetKey(partition))
 		switch committed := start.EpochOffset().Offset; {
 		case err != nil:
 			return fmt.Errorf("read the inlet's position: %w", err)
@@ -64,8 +64,8 @@ func (g *offsetResetGuard) adjustStartOffsets(ctx context.Context, starts map[in
 	}
 	startOffsets := map[string]int64{}
 	for partition, start := range starts {
-		g.cursors.Store(partition, &partitionCursor{nextOffset: start.EpochOffset().Offset})
-		startOffsets[g.positionName(partition)] = start.EpochOffset().Offset
+		g.cursors.Store(partition, &partitionReadState{nextOffset: start.EpochOffset().Offset})
+		startOffsets[g.savedOffsetKey(partition)] = start.EpochOffset().Offset
 	}
 	if !fromLatest {
 		return nil
@@ -79,15 +79,15 @@ func (g *offsetResetGuard) adjustStartOffsets(ctx context.Context, starts map[in
 // A record is old only if both its offset and its timestamp are old, compared with the limit that Positions.Floor returns. The offset
 // alone is not enough, because a broker that has lost records reuses their offsets for new records. For the same reason, the client
 // reads from the start of the partition after a reset.
-func (g *offsetResetGuard) dropOldRecords(ctx context.Context, fetches kgo.Fetches) (toStore, committable []*kgo.Record, err error) {
+func (g *oldRecordFilter) dropOldRecords(ctx context.Context, fetches kgo.Fetches) (toStore, committable []*kgo.Record, err error) {
 	fetches.EachPartition(func(p kgo.FetchTopicPartition) {
-		found, _ := g.cursors.LoadOrStore(p.Partition, new(partitionCursor))
-		c := found.(*partitionCursor)
+		found, _ := g.cursors.LoadOrStore(p.Partition, new(partitionReadState))
+		c := found.(*partitionReadState)
 		switch {
 		case len(p.Records) == 0 || err != nil:
 			return
 		case p.Records[0].Offset < c.nextOffset:
-			c.floor, c.floorTime, err = g.positions.Floor(ctx, g.positionName(p.Partition))
+			c.floor, c.floorTime, err = g.positions.Floor(ctx, g.savedOffsetKey(p.Partition))
 			g.log.WarnContext(ctx, "the Kafka client has reset an offset, so the inlet reads records again, and skips those that are too old to be recognised",
 				"partition", p.Partition, "from", c.nextOffset, "to", p.Records[0].Offset, "skips_below", c.floor)
 		case c.nextOffset >= 0 && c.nextOffset < p.LogStartOffset && c.nextOffset < p.Records[0].Offset:

@@ -99,20 +99,20 @@ func (s *sender) Send(ctx context.Context, batch []broker.Event) error {
 	// Send each rejected record again on its own, to find the record that is at fault. When the broker rejects a record, all records
 	// waiting for the same partition fail too, even records of other batches.
 	for i := range errs {
-		if isTooLarge(errs[i]) || isInvalidRecord(errs[i]) {
-			errs[i] = s.sendAlone(ctx, batch[i])
+		if isRecordTooLarge(errs[i]) || isInvalidRecord(errs[i]) {
+			errs[i] = s.sendEventExclusively(ctx, batch[i])
 		}
 	}
 	return broker.Results(errs)
 }
 
-// sendAlone sends one event while no other is in flight, so that a rejection can be attributed to this event.
-func (s *sender) sendAlone(ctx context.Context, e broker.Event) error {
+// sendEventExclusively sends one event while no other is in flight, so that a rejection can be attributed to this event.
+func (s *sender) sendEventExclusively(ctx context.Context, e broker.Event) error {
 	errs, err := s.send(ctx, []broker.Event{e}, exclusiveWeight)
 	switch {
 	case err != nil:
 		return err
-	case isTooLarge(errs[0]):
+	case isRecordTooLarge(errs[0]):
 		return events.Permanent(fmt.Errorf("the event is too large for Kafka, with %d bytes of data: raise the topic's max.message.bytes "+
 			"and the outlet's max_bytes (%s): %w", len(e.Data), s.settings.MaxBytes, errs[0]))
 	case isInvalidRecord(errs[0]):
@@ -121,7 +121,7 @@ func (s *sender) sendAlone(ctx context.Context, e broker.Event) error {
 	return errs[0]
 }
 
-func isTooLarge(err error) bool {
+func isRecordTooLarge(err error) bool {
 	return errors.Is(err, kerr.MessageTooLarge) || errors.Is(err, kerr.RecordListTooLarge)
 }
 
@@ -131,7 +131,7 @@ func isInvalidRecord(err error) bool { return errors.Is(err, kerr.InvalidRecord)
 // each event, or an error if no event was sent.
 func (s *sender) send(ctx context.Context, batch []broker.Event, lockWeight int64) ([]error, error) {
 	if err := s.sendLock.Acquire(ctx, lockWeight); err != nil {
-		return nil, unconfirmedError(err)
+		return nil, unconfirmedEventError(err)
 	}
 	defer s.sendLock.Release(lockWeight)
 	c, err := s.currentClient()
@@ -141,7 +141,7 @@ func (s *sender) send(ctx context.Context, batch []broker.Event, lockWeight int6
 	errs, records := make([]error, len(batch)), make([]*kgo.Record, len(batch))
 	topicErrs := map[string]error{}
 	for i, e := range batch {
-		topic := pattern.Fill(s.settings.Topic, e.Type(), "")
+		topic := pattern.FillPlaceholders(s.settings.Topic, e.Type(), "")
 		if _, checked := topicErrs[topic]; !checked {
 			topicErrs[topic] = c.ensureTopic(ctx, topic)
 		}
@@ -151,13 +151,13 @@ func (s *sender) send(ctx context.Context, batch []broker.Event, lockWeight int6
 			return nil, c.abort(ctx, errs[i])
 		}
 	}
-	produce(ctx, c, records, errs)
+	produceRecords(ctx, c, records, errs)
 	return errs, nil
 }
 
-// produce sends the records that are not nil, and writes their results to errs. When it returns, none of them is left in the client's
+// produceRecords sends the records that are not nil, and writes their results to errs. When it returns, none of them is left in the client's
 // buffer.
-func produce(ctx context.Context, c *client, records []*kgo.Record, errs []error) {
+func produceRecords(ctx context.Context, c *client, records []*kgo.Record, errs []error) {
 	waitCtx, finish := context.WithCancel(ctx)
 	defer finish()
 	var remaining atomic.Int64
@@ -191,13 +191,13 @@ func produce(ctx context.Context, c *client, records []*kgo.Record, errs []error
 	<-done
 	for i, r := range records {
 		switch err := errs[i]; {
-		case r == nil, err == nil, isTooLarge(err), isInvalidRecord(err):
+		case r == nil, err == nil, isRecordTooLarge(err), isInvalidRecord(err):
 		case errors.Is(err, kerr.TopicAuthorizationFailed):
-			errs[i] = c.withHint(r.Topic, err)
+			errs[i] = c.addOperatorHint(r.Topic, err)
 		case errors.Is(err, kgo.ErrRecordRetries) && c.lifetime.Err() == nil: // this error does not name the cause
 			errs[i] = c.abort(ctx, cmp.Or(c.diagnoseTopic(ctx, r.Topic), err))
 		default:
-			errs[i] = c.abort(ctx, c.withHint(r.Topic, err))
+			errs[i] = c.abort(ctx, c.addOperatorHint(r.Topic, err))
 		}
 	}
 }

@@ -47,9 +47,9 @@ func newConnection(client *amqp.Connection, socket net.Conn) *connection {
 	return c
 }
 
-// alarmContext returns a context that is cancelled when RabbitMQ stops reading from the connection because of a memory or disk alarm.
+// contextUntilBrokerAlarm returns a context that is cancelled when RabbitMQ stops reading from the connection because of a memory or disk alarm.
 // The context's cause describes the alarm. During an alarm, the returned context is already cancelled.
-func (c *connection) alarmContext() context.Context {
+func (c *connection) contextUntilBrokerAlarm() context.Context {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.unblockedCtx
@@ -61,13 +61,13 @@ func (c *connection) abort() {
 	_ = c.socket.Close()
 }
 
-// isDead reports whether the connection has been aborted or closed.
-func (c *connection) isDead() bool { return c.aborted.Load() || c.IsClosed() }
+// isClosedOrAborted reports whether the connection has been aborted or closed.
+func (c *connection) isClosedOrAborted() bool { return c.aborted.Load() || c.IsClosed() }
 
 // close closes the connection after RabbitMQ has processed all that was sent, or after closeTimeout.
 func (c *connection) close() {
 	defer time.AfterFunc(closeTimeout, c.abort).Stop()
-	if !c.isDead() && c.alarmContext().Err() == nil {
+	if !c.isClosedOrAborted() && c.contextUntilBrokerAlarm().Err() == nil {
 		_ = c.Close() // fails only if the connection has already ended
 	}
 	c.abort()
@@ -90,7 +90,7 @@ func (c *connection) ensureExchange(name, kind string) error {
 	err := c.withTempChannel(func(ch *amqp.Channel) error {
 		return ch.ExchangeDeclarePassive(name, kind, true, false, false, false, nil)
 	})
-	if !hasCode(err, amqp.NotFound) {
+	if !hasAMQPErrorCode(err, amqp.NotFound) {
 		return err
 	}
 	return c.withTempChannel(func(ch *amqp.Channel) error { return ch.ExchangeDeclare(name, kind, true, false, false, false, nil) })
@@ -99,7 +99,7 @@ func (c *connection) ensureExchange(name, kind string) error {
 // ensureQueue creates a queue that loses no messages and keeps their order, unless a queue with that name exists. It accepts an
 // existing queue of any type.
 func (c *connection) ensureQueue(name string) error {
-	if _, err := c.countConsumers(name); !hasCode(err, amqp.NotFound) {
+	if _, err := c.countConsumers(name); !hasAMQPErrorCode(err, amqp.NotFound) {
 		return err
 	}
 	return c.withTempChannel(func(ch *amqp.Channel) error {
@@ -123,7 +123,7 @@ func (c *connection) countConsumers(queue string) (n int, err error) {
 	return n, err
 }
 
-func hasCode(err error, code int) bool {
+func hasAMQPErrorCode(err error, code int) bool {
 	e, ok := errors.AsType[*amqp.Error](err)
 	return ok && e.Code == code
 }
@@ -140,15 +140,15 @@ func simplifyError(err error) error {
 	return errors.New(e.Reason)
 }
 
-// withHint simplifies an error, and adds advice for the operator if an exchange, a queue or a permission is missing. createEnabled is
+// addOperatorHint simplifies an error, and adds advice for the operator if an exchange, a queue or a permission is missing. createEnabled is
 // the value of the "create" setting.
-func withHint(err error, createEnabled bool) error {
+func addOperatorHint(err error, createEnabled bool) error {
 	switch {
-	case hasCode(err, amqp.NotFound) && !createEnabled:
+	case hasAMQPErrorCode(err, amqp.NotFound) && !createEnabled:
 		return fmt.Errorf("%w: create it in RabbitMQ, or set create to true", simplifyError(err))
-	case hasCode(err, amqp.NotFound):
+	case hasAMQPErrorCode(err, amqp.NotFound):
 		return fmt.Errorf("%w: create it in RabbitMQ", simplifyError(err))
-	case hasCode(err, amqp.AccessRefused):
+	case hasAMQPErrorCode(err, amqp.AccessRefused):
 		return fmt.Errorf("%w: check the user's permissions", simplifyError(err))
 	}
 	return simplifyError(err)

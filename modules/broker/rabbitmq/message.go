@@ -10,13 +10,13 @@ import (
 	"holon/modules/broker/internal/binding"
 )
 
-// encode converts an event to a persistent AMQP message.
-func encode(e broker.Event, mode broker.Mode) amqp.Publishing {
+// encodeEvent converts an event to a persistent AMQP message.
+func encodeEvent(e broker.Event, mode broker.Mode) amqp.Publishing {
 	p := amqp.Publishing{DeliveryMode: amqp.Persistent, MessageId: e.ID(), Type: e.Type(), Headers: make(amqp.Table, len(e.Attributes)+1)}
 	for name, value := range binding.Headers(e.Attributes, binding.AMQPPrefix, mode == broker.Structured) {
 		p.Headers[name] = value
 	}
-	p.ContentType, p.Body = binding.Content(e.Attributes, e.Data, mode == broker.Structured)
+	p.ContentType, p.Body = binding.ContentTypeAndBody(e.Attributes, e.Data, mode == broker.Structured)
 	return p
 }
 
@@ -25,22 +25,22 @@ func headerSize(p amqp.Publishing) int {
 	const frameOverhead, headerOverhead = 32, 6
 	size := frameOverhead + len(p.MessageId) + len(p.Type) + len(p.ContentType)
 	for name, value := range p.Headers {
-		size += headerOverhead + len(name) + len(headerText(value))
+		size += headerOverhead + len(name) + len(headerValueAsText(value))
 	}
 	return size
 }
 
-// decode converts an AMQP delivery to a message.
-func decode(d *amqp.Delivery) broker.Message {
+// decodeDelivery converts an AMQP delivery to a message.
+func decodeDelivery(d *amqp.Delivery) broker.Message {
 	m := broker.Message{ID: d.MessageId, Key: d.RoutingKey, ContentType: d.ContentType, Body: d.Body, Attributes: make(map[string]string, len(d.Headers))}
 	for name, value := range d.Headers {
-		binding.ReadHeader(m.Attributes, name, headerText(value), binding.AMQPPrefix, binding.AMQPColonPrefix)
+		binding.AddAttributeFromHeader(m.Attributes, name, headerValueAsText(value), binding.AMQPPrefix, binding.AMQPColonPrefix)
 	}
 	return m
 }
 
-// headerText returns a header's value as a string. The CloudEvents binding lets senders use AMQP's own types, such as timestamps.
-func headerText(value any) string {
+// headerValueAsText returns a header's value as a string. The CloudEvents binding lets senders use AMQP's own types, such as timestamps.
+func headerValueAsText(value any) string {
 	switch v := value.(type) {
 	case nil:
 		return ""

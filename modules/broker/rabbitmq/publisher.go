@@ -62,9 +62,9 @@ func (p *publisher) publish(batch []broker.Event) []error {
 	sizes := make([]int, len(batch))
 	confirms := make([]*amqp.DeferredConfirmation, len(batch))
 	for i, e := range batch {
-		key, m := pattern.Fill(p.target.RoutingKey, e.Type(), e.Key()), encode(e, p.target.Mode)
+		key, m := pattern.FillPlaceholders(p.target.RoutingKey, e.Type(), e.Key()), encodeEvent(e, p.target.Mode)
 		sizes[i] = len(m.Body)
-		if errs[i] = p.validate(key, m); errs[i] == nil {
+		if errs[i] = p.validateMessage(key, m); errs[i] == nil {
 			confirms[i], errs[i] = p.channel.PublishWithDeferredConfirm(p.target.Exchange, key, true, false, m)
 		}
 	}
@@ -91,8 +91,8 @@ func (p *publisher) publish(batch []broker.Event) []error {
 	return errs
 }
 
-// validate returns a permanent error for a message that AMQP cannot carry. Sending such a message would end the connection.
-func (p *publisher) validate(key string, m amqp.Publishing) error {
+// validateMessage returns a permanent error for a message that AMQP cannot carry. Sending such a message would end the connection.
+func (p *publisher) validateMessage(key string, m amqp.Publishing) error {
 	if len(key) > maxNameBytes {
 		return events.Permanent(fmt.Errorf("the routing key has %d bytes, and AMQP allows %d: change routing_key, then retry the event", len(key), maxNameBytes))
 	}
@@ -104,16 +104,16 @@ func (p *publisher) validate(key string, m amqp.Publishing) error {
 
 var sizeLimitPattern = regexp.MustCompile(`message size \d+ is larger than (?:configured )?max size (\d+)`)
 
-// closedChannelError returns the error for a message that was still unconfirmed when its channel was closed. size is the message's
+// closedChannelError returns the error for a message that was still unconfirmed when its channel was closed. messageSize is the message's
 // size. If RabbitMQ's size limit caused the close, only messages above the limit get a permanent error.
-func (p *publisher) closedChannelError(size int) error {
+func (p *publisher) closedChannelError(messageSize int) error {
 	reason := p.awaitCloseReason()
 	match := sizeLimitPattern.FindStringSubmatch(reason.Error())
 	if match == nil {
-		return withHint(reason, p.target.Create)
+		return addOperatorHint(reason, p.target.Create)
 	}
-	if limit, _ := strconv.Atoi(match[1]); size > limit {
-		return events.Permanent(fmt.Errorf("the message has %d bytes, and RabbitMQ allows %d: raise its max_message_size, then retry the event", size, limit))
+	if limit, _ := strconv.Atoi(match[1]); messageSize > limit {
+		return events.Permanent(fmt.Errorf("the message has %d bytes, and RabbitMQ allows %d: raise its max_message_size, then retry the event", messageSize, limit))
 	}
 	return errors.New("RabbitMQ closed the channel because another message was too large")
 }

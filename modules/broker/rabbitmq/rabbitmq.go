@@ -52,10 +52,10 @@ func (t *targetSettings) server() serverSettings {
 
 func (t *targetSettings) Validate() error {
 	errs := []error{
-		t.server().validate(), validateName("exchange", t.Exchange), pattern.Validate("routing_key", t.RoutingKey, pattern.Topic, pattern.Key),
+		t.server().validate(), validateName("exchange", t.Exchange), pattern.ValidatePlaceholders("routing_key", t.RoutingKey, pattern.Topic, pattern.Key),
 		configs.OneOf("mode", string(t.Mode), string(broker.Binary), string(broker.Structured)),
 	}
-	fixed := pattern.Fill(t.RoutingKey, "", "")
+	fixed := pattern.FillPlaceholders(t.RoutingKey, "", "")
 	if t.Exchange == "" && (fixed != t.RoutingKey || fixed == "") {
 		errs = append(errs, configs.Invalid("exchange", "is missing: name an exchange, or set routing_key to the name of a queue"))
 	}

@@ -81,7 +81,7 @@ func (r receiver) Receive(ctx context.Context, sink broker.Sink) error {
 }
 
 func (r receiver) wrapError(err error) error {
-	return fmt.Errorf("read the queue %s: %w", r.source.Queue, withHint(err, r.source.Create))
+	return fmt.Errorf("read the queue %s: %w", r.source.Queue, addOperatorHint(err, r.source.Create))
 }
 
 // nextBatch waits for one message, and returns it together with those that have already arrived, up to limit. It also returns the
@@ -93,7 +93,7 @@ func nextBatch(ctx context.Context, incoming <-chan *amqp.Delivery, limit int) (
 			if !ok {
 				return batch, lastTag
 			}
-			batch, lastTag = append(batch, decode(d)), d.DeliveryTag
+			batch, lastTag = append(batch, decodeDelivery(d)), d.DeliveryTag
 		case <-ctx.Done():
 			return nil, 0
 		}
@@ -118,7 +118,7 @@ func (r receiver) subscribe(conn *connection) (*consumer, error) {
 		return nil, err
 	}
 	c, err := r.consume(conn, true)
-	if hasCode(err, amqp.AccessRefused) {
+	if hasAMQPErrorCode(err, amqp.AccessRefused) {
 		c, err = r.consume(conn, false)
 	}
 	if err != nil {

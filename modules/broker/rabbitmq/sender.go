@@ -46,7 +46,7 @@ func (s *sender) Send(ctx context.Context, batch []broker.Event) error {
 	if err != nil {
 		return err
 	}
-	unblocked := conn.alarmContext()
+	unblocked := conn.contextUntilBrokerAlarm()
 	result := make(chan error, 1)
 	go func() {
 		defer s.batches.Done()
@@ -75,7 +75,7 @@ func (s *sender) connect(ctx context.Context) (*connection, chan *publisher, err
 	if err := errors.Join(ctx.Err(), s.lifetime.Err()); err != nil {
 		return nil, nil, err
 	}
-	if s.conn != nil && s.conn.isDead() {
+	if s.conn != nil && s.conn.isClosedOrAborted() {
 		s.conn.close()
 		s.conn = nil
 	}
@@ -89,7 +89,7 @@ func (s *sender) connect(ctx context.Context) (*connection, chan *publisher, err
 		}
 		s.conn, s.idlePublishers = conn, make(chan *publisher, maxIdlePublishers)
 	}
-	if err := context.Cause(s.conn.alarmContext()); err != nil {
+	if err := context.Cause(s.conn.contextUntilBrokerAlarm()); err != nil {
 		return nil, nil, err
 	}
 	s.batches.Add(1)
@@ -104,7 +104,7 @@ func (s *sender) publish(conn *connection, idle chan *publisher, batch []broker.
 	case p = <-idle:
 	default:
 		if p, err = newPublisher(conn, s.target); err != nil {
-			return fmt.Errorf("open %s: %w", s.target.destination(), withHint(err, s.target.Create))
+			return fmt.Errorf("open %s: %w", s.target.destination(), addOperatorHint(err, s.target.Create))
 		}
 	}
 	errs := make([]error, 0, len(batch))

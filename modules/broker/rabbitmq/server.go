@@ -40,7 +40,7 @@ func (s serverSettings) validate() error {
 	case err != nil || uriErr != nil || u.Hostname() == "" || u.RawQuery != "" || u.Fragment != "":
 		return configs.Invalid("url", "must have the form %s, or amqp:// for a connection without TLS", form)
 	}
-	return cleartext.Policy{TLSRequested: s.tls != broker.TLS{}, HasCredentials: true, Insecure: s.insecure}.CheckURL("url", u, "amqps")
+	return cleartext.TLSPolicy{TLSRequested: s.tls != broker.TLS{}, HasCredentials: true, Insecure: s.insecure}.CheckURL("url", u, "amqps")
 }
 
 func (s serverSettings) String() string {
@@ -127,9 +127,9 @@ func (d dialer) loginError(err error, auth amqp.Authentication) error {
 		return errors.New("RabbitMQ refused the client certificate: check that it has a user with the certificate's name")
 	case errors.Is(err, amqp.ErrCredentials):
 		return fmt.Errorf("RabbitMQ refused the user %s: check user and the password", d.server.user)
-	case errors.Is(err, amqp.ErrVhost), hasCode(err, amqp.NotAllowed):
+	case errors.Is(err, amqp.ErrVhost), hasAMQPErrorCode(err, amqp.NotAllowed):
 		return fmt.Errorf("%w: check the virtual host in url, and the user's permissions for it", simplifyError(err))
-	case hasCode(err, amqp.FrameError), errors.As(err, new(tls.RecordHeaderError)):
+	case hasAMQPErrorCode(err, amqp.FrameError), errors.As(err, new(tls.RecordHeaderError)):
 		return fmt.Errorf("the handshake failed: check the port, and amqp:// or amqps:// in url (%w)", simplifyError(err))
 	}
 	return simplifyError(err)

@@ -10,13 +10,13 @@ import (
 	"holon/modules/broker/internal/binding"
 )
 
-// encode returns the headers and the body of an event's request, as the CloudEvents binding for HTTP defines them.
-func encode(e broker.Event, mode broker.Mode) (http.Header, []byte) {
+// encodeEvent returns the headers and the body of an event's request, as the CloudEvents binding for HTTP defines them.
+func encodeEvent(e broker.Event, mode broker.Mode) (http.Header, []byte) {
 	header := http.Header{}
 	for name, value := range binding.Headers(e.Attributes, binding.HTTPPrefix, mode == broker.Structured) {
 		header.Set(name, percentEncode(value))
 	}
-	contentType, body := binding.Content(e.Attributes, e.Data, mode == broker.Structured)
+	contentType, body := binding.ContentTypeAndBody(e.Attributes, e.Data, mode == broker.Structured)
 	header.Set("Content-Type", contentType)
 	return header, body
 }
@@ -26,7 +26,7 @@ func readAttributes(header http.Header) map[string]string {
 	attributes := map[string]string{}
 	for name, values := range header {
 		if len(values) > 0 {
-			binding.ReadHeader(attributes, name, percentDecode(values[0]), binding.HTTPPrefix)
+			binding.AddAttributeFromHeader(attributes, name, percentDecode(values[0]), binding.HTTPPrefix)
 		}
 	}
 	return attributes

@@ -14,24 +14,24 @@ import (
 	"holon/transport/status"
 )
 
-// hookSettings holds the settings for receiving webhooks.
-type hookSettings struct {
+// incomingWebhookSettings holds the settings for receiving webhooks.
+type incomingWebhookSettings struct {
 	Secret       string `yaml:"secret" secret:"optional" help:"whsec_ and base64, which the sender signs with; of several, separated by commas, any one will do"`
 	SecretFile   string `yaml:"secret_file" help:"file with the secret, or with one secret on each line"`
 	TrustHeaders bool   `yaml:"trust_headers" help:"take CloudEvents in binary mode, although the signature does not cover their ce- headers"`
 }
 
-func (h *hookSettings) Validate() error { return validateSecret(h.Secret) }
+func (h *incomingWebhookSettings) Validate() error { return validateSecret(h.Secret) }
 
-func (h *hookSettings) String() string { return "Standard Webhooks" }
+func (h *incomingWebhookSettings) String() string { return "Standard Webhooks" }
 
 // Open returns a Verifier that reads the secrets for each request, so that their file can be replaced while the node runs.
-func (h *hookSettings) Open(broker.Env) (broker.Verifier, error) {
-	if _, err := readKeys(h.Secret, h.SecretFile); err != nil {
+func (h *incomingWebhookSettings) Open(broker.Env) (broker.Verifier, error) {
+	if _, err := readSigningKeys(h.Secret, h.SecretFile); err != nil {
 		return nil, err
 	}
 	return func(header http.Header, body []byte) (broker.Message, error) {
-		keys, err := readKeys(h.Secret, h.SecretFile)
+		keys, err := readSigningKeys(h.Secret, h.SecretFile)
 		if err != nil {
 			return broker.Message{}, status.New(status.Unavailable, "", "%v", err)
 		}
@@ -74,7 +74,7 @@ func verifySignature(keys signingKeys, signed http.Header, body []byte) error {
 //
 // The CloudEvents headers (ce-*) are used only if the "trust_headers" setting is on. The signature does not cover these headers, so
 // anyone who has seen the request could send it again with other values.
-func (h *hookSettings) toMessage(id string, header http.Header, body []byte) (broker.Message, error) {
+func (h *incomingWebhookSettings) toMessage(id string, header http.Header, body []byte) (broker.Message, error) {
 	attributes, contentType := readAttributes(header), header.Get("Content-Type")
 	switch {
 	case h.TrustHeaders:

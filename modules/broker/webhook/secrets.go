@@ -23,8 +23,8 @@ const (
 // signingKeys are the keys that sign and verify requests. There are several while a secret is being rotated.
 type signingKeys []*standardwebhooks.Webhook
 
-// readKeys returns the signing keys from the "secret" setting, or from the file that "secret_file" names.
-func readKeys(secret, file string) (signingKeys, error) {
+// readSigningKeys returns the signing keys from the "secret" setting, or from the file that "secret_file" names.
+func readSigningKeys(secret, file string) (signingKeys, error) {
 	text, err := broker.Secret("secret", secret, file)
 	switch {
 	case err != nil:
@@ -32,7 +32,7 @@ func readKeys(secret, file string) (signingKeys, error) {
 	case text == "":
 		return nil, errors.New("neither secret nor secret_file is set: both sides need the same secret, and " + makeSecretHint)
 	}
-	keys, err := parseKeys(text)
+	keys, err := parseSigningKeys(text)
 	switch {
 	case err == nil:
 		return keys, nil
@@ -47,15 +47,15 @@ func validateSecret(secret string) error {
 	if secret == "" {
 		return nil
 	}
-	if _, err := parseKeys(secret); err != nil {
+	if _, err := parseSigningKeys(secret); err != nil {
 		return configs.Invalid("secret", "%v", err)
 	}
 	return nil
 }
 
-// parseKeys parses secrets that are separated by commas or white space. An error's text is an incomplete sentence, so the caller must
+// parseSigningKeys parses secrets that are separated by commas or white space. An error's text is an incomplete sentence, so the caller must
 // put the name of the setting before it.
-func parseKeys(text string) (signingKeys, error) {
+func parseSigningKeys(text string) (signingKeys, error) {
 	var keys signingKeys
 	for secret := range strings.FieldsFuncSeq(text, func(r rune) bool { return r == ',' || unicode.IsSpace(r) }) {
 		encoded, prefixed := strings.CutPrefix(secret, secretPrefix)

@@ -36,7 +36,7 @@ func (s *sender) Send(ctx context.Context, batch []broker.Event) error {
 		return err
 	}
 	errs := make([]error, len(batch))
-	started, reason := s.limiter.Run(ctx, len(batch), func(ctx context.Context, i int) error {
+	started, reason := s.limiter.RunRequests(ctx, len(batch), func(ctx context.Context, i int) error {
 		var affectsAll bool
 		if affectsAll, errs[i] = s.post(ctx, batch[i], c); affectsAll {
 			return errs[i]
@@ -73,7 +73,7 @@ func (s *sender) post(ctx context.Context, e broker.Event, c credentials) (affec
 
 // newRequest returns the request for an event, signed with every key.
 func (s *sender) newRequest(ctx context.Context, e broker.Event, c credentials) (*http.Request, error) {
-	header, body := encode(e, s.target.Mode)
+	header, body := encodeEvent(e, s.target.Mode)
 	id, now := webhookID(e), time.Now()
 	signatures := make([]string, len(c.keys))
 	for i, key := range c.keys {

@@ -27,7 +27,7 @@ func Kind() broker.Kind {
 		Target: func() broker.Target {
 			return &targetSettings{Mode: broker.Structured, Concurrency: 8, Timeout: 15 * time.Second}
 		},
-		Hook: func() broker.Hook { return &hookSettings{} },
+		Hook: func() broker.Hook { return &incomingWebhookSettings{} },
 	}
 }
 
@@ -51,7 +51,7 @@ type targetSettings struct {
 func (t *targetSettings) Validate() error {
 	var urlErr error
 	if t.URL != "" {
-		_, urlErr = endpoint.Parse("url", t.URL, t.TLS, t.Insecure)
+		_, urlErr = endpoint.ParseURL("url", t.URL, t.TLS, t.Insecure)
 	}
 	return errors.Join(urlErr, validateSecret(t.Secret),
 		configs.OneOf("mode", string(t.Mode), string(broker.Structured), string(broker.Binary)),
@@ -97,7 +97,7 @@ func (t *targetSettings) readCredentials() (c credentials, err error) {
 	if c.url, err = t.readURL(); err != nil {
 		return c, err
 	}
-	if c.keys, err = readKeys(t.Secret, t.SecretFile); err != nil {
+	if c.keys, err = readSigningKeys(t.Secret, t.SecretFile); err != nil {
 		return c, err
 	}
 	if c.authorization, err = broker.Secret("authorization", t.Authorization, t.AuthorizationFile); err != nil {
@@ -118,7 +118,7 @@ func (t *targetSettings) readURL() (*url.URL, error) {
 	case text == "":
 		return nil, errors.New("neither url nor url_file is set: give the receiver's address, such as https://partner.example.com/hooks")
 	case t.URLFile != "":
-		return endpoint.Parse("url_file: the content", strings.TrimSpace(text), t.TLS, t.Insecure)
+		return endpoint.ParseURL("url_file: the content", strings.TrimSpace(text), t.TLS, t.Insecure)
 	}
-	return endpoint.Parse("url", text, t.TLS, t.Insecure)
+	return endpoint.ParseURL("url", text, t.TLS, t.Insecure)
 }

@@ -30,17 +30,17 @@ const (
 // StructuredType is the content type of a message whose body holds a whole CloudEvent, with both attributes and data.
 const StructuredType = "application/cloudevents+json"
 
-// Content returns the content type and the body of the message for an event. If structured is true, the body holds the attributes and
+// ContentTypeAndBody returns the content type and the body of the message for an event. If structured is true, the body holds the attributes and
 // the data. Otherwise it holds only the data.
-func Content(attributes map[string]string, data []byte, structured bool) (contentType string, body []byte) {
+func ContentTypeAndBody(attributes map[string]string, data []byte, structured bool) (contentType string, body []byte) {
 	if structured {
-		return StructuredType, Structured(attributes, data)
+		return StructuredType, StructuredBody(attributes, data)
 	}
 	return cmp.Or(attributes[dataContentType], "application/json"), data
 }
 
-// Structured returns the body of a message in structured mode: one JSON object with the attributes and the data.
-func Structured(attributes map[string]string, data []byte) []byte {
+// StructuredBody returns the body of a message in structured mode: one JSON object with the attributes and the data.
+func StructuredBody(attributes map[string]string, data []byte) []byte {
 	out := append(make([]byte, 0, 512+len(data)), '{')
 	for _, name := range slices.Sorted(maps.Keys(attributes)) {
 		out = append(appendJSONString(append(appendJSONString(out, name), ':'), attributes[name]), ',')
@@ -74,9 +74,9 @@ func Headers(attributes map[string]string, prefix string, structured bool) iter.
 	}
 }
 
-// ReadHeader adds a header to attributes if the header carries a CloudEvents attribute. Such a header has one of the prefixes, or is
+// AddAttributeFromHeader adds a header to attributes if the header carries a CloudEvents attribute. Such a header has one of the prefixes, or is
 // named traceparent. Case is ignored. A traceparent header with a prefix always overrides the header without a prefix.
-func ReadHeader(attributes map[string]string, name, value string, prefixes ...string) {
+func AddAttributeFromHeader(attributes map[string]string, name, value string, prefixes ...string) {
 	for _, prefix := range prefixes {
 		if len(name) > len(prefix) && strings.EqualFold(name[:len(prefix)], prefix) {
 			attributes[strings.ToLower(name[len(prefix):])] = value

@@ -26,22 +26,22 @@ const (
 	maxHeaderBytes = 64 << 10
 )
 
-// Parse parses and validates the URL of an HTTP endpoint. key is the name of the URL's setting. Errors are made by configs.Invalid.
+// ParseURL parses and validates the URL of an HTTP endpoint. settingKey is the name of the URL's setting. Errors are made by configs.Invalid.
 // They quote at most the scheme and the host, because the rest of the URL may be secret.
-func Parse(key, text string, tlsSettings broker.TLS, insecure bool) (*url.URL, error) {
+func ParseURL(settingKey, text string, tlsSettings broker.TLS, insecure bool) (*url.URL, error) {
 	u, err := url.Parse(text)
 	switch {
 	case err != nil || u.Scheme != "https" && u.Scheme != "http" || u.Hostname() == "":
-		return nil, configs.Invalid(key, "must be a URL that begins with https:// and a host")
+		return nil, configs.Invalid(settingKey, "must be a URL that begins with https:// and a host")
 	case u.User != nil:
-		return nil, configs.Invalid(key, "must not have a user or a password before its host: credentials have their own settings")
+		return nil, configs.Invalid(settingKey, "must not have a user or a password before its host: credentials have their own settings")
 	}
 	ip, _ := netip.ParseAddr(u.Hostname()) // ip is the zero Addr if the host is a name
 	if kind := describeForbiddenAddr(ip); kind != "" {
-		return nil, configs.Invalid(key, "must not name %s, which is %s", ip, kind)
+		return nil, configs.Invalid(settingKey, "must not name %s, which is %s", ip, kind)
 	}
-	policy := cleartext.Policy{TLSRequested: tlsSettings != broker.TLS{}, HasCredentials: true, Insecure: insecure}
-	if err := policy.CheckURL(key, u, "https"); err != nil {
+	policy := cleartext.TLSPolicy{TLSRequested: tlsSettings != broker.TLS{}, HasCredentials: true, Insecure: insecure}
+	if err := policy.CheckURL(settingKey, u, "https"); err != nil {
 		return nil, err
 	}
 	return u, nil

@@ -19,14 +19,14 @@ func TestWebhookAddressGuards(t *testing.T) {
 		"[fd00:ec2::254]:80": "metadata service",
 	} {
 		require.ErrorContains(t, endpoint.CheckAddress("tcp", address, nil), want)
-		_, err := endpoint.Parse("url", "https://"+strings.ReplaceAll(address, "%", "%25"), broker.TLS{}, true)
+		_, err := endpoint.ParseURL("url", "https://"+strings.ReplaceAll(address, "%", "%25"), broker.TLS{}, true)
 		require.ErrorContains(t, err, want)
 	}
 	for _, address := range []string{"127.0.0.1:80", "[::1]:80", "10.0.0.1:443", "192.0.2.1:443", "[fd00::1]:443"} {
 		require.NoError(t, endpoint.CheckAddress("tcp", address, nil))
 	}
 	for url, insecure := range map[string]bool{"http://localhost/": false, "http://[::1]:1": false, "https://a.invalid": false, "http://a.invalid": true} {
-		_, err := endpoint.Parse("url", url, broker.TLS{}, insecure)
+		_, err := endpoint.ParseURL("url", url, broker.TLS{}, insecure)
 		require.NoError(t, err, url)
 	}
 	require.Nil(t, endpoint.NewTransport(nil, 1, false).Proxy)

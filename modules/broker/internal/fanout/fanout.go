@@ -26,14 +26,14 @@ func New(concurrency int, timeout time.Duration) *Limiter {
 	return &Limiter{slots: make(chan struct{}, concurrency), timeout: timeout}
 }
 
-// Run sends one batch: it calls request concurrently for each i from 0 to count-1, and waits for these calls.
+// RunRequests sends one batch: it calls request concurrently for each i from 0 to count-1, and waits for these calls.
 //
 // request must return an error only for a fault that would affect the other requests too. After such a fault, this batch and all
 // concurrent batches start no further requests.
 //
 // Run returns the number of requests that it has started. If that is less than count, it also returns the reason.
-func (l *Limiter) Run(ctx context.Context, count int, request func(ctx context.Context, i int) (fault error)) (started int, reason error) {
-	healthy, fail := l.faultContext()
+func (l *Limiter) RunRequests(ctx context.Context, count int, request func(ctx context.Context, i int) (fault error)) (started int, reason error) {
+	healthy, fail := l.contextUntilFailure()
 	startWindow, cancel := l.withStartDeadline(ctx)
 	defer cancel()
 	var wg sync.WaitGroup
@@ -54,9 +54,9 @@ func (l *Limiter) Run(ctx context.Context, count int, request func(ctx context.C
 	return count, nil
 }
 
-// faultContext returns the context that signals a failure of the receiving server to all running batches, and its cancel function. If
-// an earlier failure has cancelled the context, faultContext creates a new context.
-func (l *Limiter) faultContext() (context.Context, context.CancelCauseFunc) {
+// contextUntilFailure returns the context that signals a failure of the receiving server to all running batches, and its cancel function. If
+// an earlier failure has cancelled the context, contextUntilFailure creates a new context.
+func (l *Limiter) contextUntilFailure() (context.Context, context.CancelCauseFunc) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.healthy == nil || l.healthy.Err() != nil {

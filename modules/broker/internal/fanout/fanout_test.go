@@ -21,7 +21,7 @@ func TestFanoutStopsAllBatchesAtAFault(t *testing.T) {
 		started, reasons := make([]int, 8), make([]error, 8)
 		for b := range started {
 			wg.Go(func() {
-				started[b], reasons[b] = limiter.Run(t.Context(), 64, func(context.Context, int) error { <-respond; return errUnreachable })
+				started[b], reasons[b] = limiter.RunRequests(t.Context(), 64, func(context.Context, int) error { <-respond; return errUnreachable })
 			})
 			synctest.Wait()
 		}
@@ -31,7 +31,7 @@ func TestFanoutStopsAllBatchesAtAFault(t *testing.T) {
 		for _, reason := range reasons {
 			require.Equal(t, errUnreachable, reason)
 		}
-		n, reason := limiter.Run(t.Context(), 64, func(context.Context, int) error { return nil })
+		n, reason := limiter.RunRequests(t.Context(), 64, func(context.Context, int) error { return nil })
 		require.NoError(t, reason)
 		require.Equal(t, 64, n, "the next batch tries again")
 	})
@@ -42,7 +42,7 @@ func TestFanoutBeginsNoRequestThatItsDeadlineWouldCut(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
 		defer cancel()
-		started, reason := fanout.New(2, 10*time.Second).Run(ctx, 64, func(ctx context.Context, _ int) error {
+		started, reason := fanout.New(2, 10*time.Second).RunRequests(ctx, 64, func(ctx context.Context, _ int) error {
 			<-time.After(7 * time.Second)
 			return ctx.Err()
 		})

@@ -15,15 +15,15 @@ const (
 	Key   = "{key}"
 )
 
-// Fill replaces the placeholders in text. It replaces the key last, because a key may itself contain "{topic}".
-func Fill(text, topic, key string) string {
+// FillPlaceholders replaces the placeholders in text. It replaces the key last, because a key may itself contain "{topic}".
+func FillPlaceholders(text, topic, key string) string {
 	return strings.ReplaceAll(strings.ReplaceAll(text, Topic, topic), Key, key)
 }
 
 var placeholderPattern = regexp.MustCompile(`\{[^{}]*\}?|\}`)
 
-// Validate returns an error if the text of a setting has braces that are not one of the allowed placeholders.
-func Validate(setting, text string, allowed ...string) error {
+// ValidatePlaceholders returns an error if the text of a setting has braces that are not one of the allowed placeholders.
+func ValidatePlaceholders(setting, text string, allowed ...string) error {
 	for _, found := range placeholderPattern.FindAllString(text, -1) {
 		switch {
 		case len(allowed) == 0:
