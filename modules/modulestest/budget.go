@@ -11,15 +11,19 @@ import (
 )
 
 // Budget limits the calls between modules that one HTTP request may cause. Use it with [Node.DoWithin], for example to catch a call in
-// a loop.
+// a loop. The zero Budget allows no calls.
 //
-// The gateway's call to the route's own module counts. So do an authenticator's calls, and a request to a module that is an
-// http.Handler. Events do not count. The zero Budget allows no calls.
+// These count as calls too:
+//   - the gateway's call to the module that owns the route
+//   - the calls that are made to authenticate the request
+//   - a request that is forwarded to a module that is an http.Handler
+//
+// Events do not count.
 type Budget struct {
 	// Calls is the maximum number of calls, including the calls that the called handlers make.
 	Calls int
-	// InARow is the maximum length of a chain of calls that wait for each other. Calls from different goroutines of a handler count as
-	// parallel. 0 means no limit.
+	// InARow limits the number of sequential calls, where each call waits for the previous one. Calls from different goroutines of a
+	// handler count as parallel. 0 means no limit.
 	InARow int
 	// Modules lists the modules that may be called. nil allows all modules.
 	Modules []string

@@ -27,8 +27,8 @@ func Client[S any](n *Node, module string, caller contract.Caller) S {
 	return client.Interface().(S)
 }
 
-// As returns the test's context with a principal that has the given subject and roles. A call with this context is made on behalf of
-// that user, as if the gateway had verified the user's token.
+// As returns a context for making calls on behalf of a user. subject is the user's ID, and roles are the user's roles. The called
+// module treats the user as if the gateway had verified the user's token.
 func As(t *testing.T, subject string, roles ...string) context.Context {
 	t.Helper()
 	return contract.WithPrincipal(t.Context(), contract.Principal{Subject: subject, Roles: roles})

@@ -11,8 +11,8 @@ import (
 // yields the broker.Sink that stores the module's incoming messages.
 type fakeBroker chan broker.Sink
 
-// addFakeBrokers configures a fake message broker for each topic in the modules' Inbound lists, named after the topic. It returns the
-// fake brokers by topic name.
+// addFakeBrokers creates a fake message broker for each topic that the modules receive from external systems. Each broker is named
+// after its topic. addFakeBrokers returns the brokers by topic name.
 func (c *config) addFakeBrokers(placed []modules.Module) map[string]fakeBroker {
 	feeds := make(map[string]fakeBroker)
 	for _, m := range placed {
@@ -34,7 +34,7 @@ func (f fakeBroker) Open(broker.Env) (broker.Receiver, error) { return f, nil }
 // Shared returns true, so that every instance of the module receives messages, and not only one replica.
 func (fakeBroker) Shared() bool { return true }
 
-// Receive makes the sink available to Node.Feed until ctx ends.
+// Receive lets Node.Feed write test messages to sink, until ctx ends.
 func (f fakeBroker) Receive(ctx context.Context, sink broker.Sink) error {
 	for sink.Connected(); ; {
 		select {

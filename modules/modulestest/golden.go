@@ -63,9 +63,11 @@ func Golden(t *testing.T, c contract.Contract) {
 		"the contract of %s has changed: review the difference, then record it with go generate ./... or go test -update", c.Module)
 }
 
-// removedLines returns the lines of the old golden file (before) that the new one (current) lacks. The line of a topic's schema number
-// does not count if the number was raised. It returns nil if the module's name or major version, which the first line holds, has
-// changed.
+// removedLines finds incompatible changes to a contract. It returns the lines of the old golden file (before) that the new file
+// (current) lacks.
+//
+// Raising a topic's schema number is allowed, so that line does not count. If the module's name or major version has changed, any
+// change is allowed, and the result is nil.
 func removedLines(before, current []string) (removed []string) {
 	if len(before) == 0 || before[0] != current[0] {
 		return nil

@@ -28,12 +28,12 @@ const (
 	pollInterval = 10 * time.Millisecond
 )
 
-// Node runs modules in the test's own process. Create it with [Start] or [Each]. In the mode "wire", one Node stands for several
-// connected nodes, one per module.
+// Node runs modules in the test's own process. Create it with [Start] or [Each]. If the [Mode] gives each module a node of its own,
+// one Node stands for all those nodes.
 type Node struct {
 	// API is the handler of the public HTTP API. It is nil if the node does not run the gateway.
 	API *web.API
-	// Metrics is the node's metrics registry. It is nil in the mode "wire", in which each module has a node of its own.
+	// Metrics is the node's metrics registry. It is nil if the [Mode] gives each module a node of its own.
 	Metrics *prometheus.Registry
 	// Dir is the node's data dir. Unless the option [Dir] has set it, it is a temporary folder that is deleted after the test.
 	Dir string
@@ -42,11 +42,10 @@ type Node struct {
 
 	t      *testing.T
 	placed []modules.Module
-	// realNodes holds the real holon nodes behind this Node. Usually one node runs all modules. In the mode "wire", each module has
-	// its own node, and the test makes its calls from one more node at the end.
+	// realNodes holds the holon nodes that this Node consists of. Usually one node runs all modules. If each module has its own node,
+	// the list ends with an extra node from which the test makes its calls.
 	realNodes []*realNode
-	// peers hold the network connections between the nodes in the mode "wire", where each module has its own node. Other modes have no
-	// peers.
+	// peers hold the network connections between the nodes. The list is empty unless each module has a node of its own.
 	peers []*networkedNode
 	// feeds holds the fake message brokers through which Feed sends messages, keyed by topic name.
 	feeds map[string]fakeBroker
@@ -79,9 +78,11 @@ func Start(t *testing.T, mode Mode, placed []modules.Module, options ...Option) 
 	return n
 }
 
-// Each runs test once in each of the [Modes], as parallel subtests. Each subtest gets a new node that runs the given modules.
+// Each runs test once for each way in which modules can call each other, as [Modes] lists them. The subtests run in parallel, and each
+// gets a new node with the given modules.
 //
-// With -short, Each uses only the last mode, because calls that work between nodes nearly always work within one process too.
+// With -short, Each runs only the last mode, in which calls cross the network. Calls that work between nodes nearly always work within
+// one process too.
 func Each(t *testing.T, placed []modules.Module, test func(*testing.T, *Node), options ...Option) {
 	t.Helper()
 	c := newConfig("", options...)
@@ -154,16 +155,16 @@ func (n *Node) Serve(module string) {
 	u.adapter.Serve(module)
 }
 
-// Events returns the administration of the node's events, with which a test can list, retry and replay deliveries. It fails the test
-// in the mode "wire", so pass [Together] to [Each].
+// Events returns the API with which a test can list, retry and replay event deliveries. It fails the test unless all modules share one
+// node. To ensure that, pass the option [Together] to [Each].
 func (n *Node) Events() *events.Admin {
 	n.t.Helper()
 	require.Len(n.t, n.realNodes, 1, "Node.Events needs a mode that runs all modules on one node: pass modulestest.Together() to Each")
 	return n.realNodes[0].host.Events()
 }
 
-// AwaitEvents waits until the subscribers and watchers have handled every published event. It does not wait for parked events. It
-// fails the test after 30 seconds.
+// AwaitEvents waits until every published event has been handled by all its receivers. It does not wait for dead letters. It fails the
+// test after 30 seconds.
 func (n *Node) AwaitEvents(t *testing.T) {
 	t.Helper()
 	require.Eventually(t, func() bool {
@@ -184,11 +185,11 @@ func (n *Node) AwaitEvents(t *testing.T) {
 		"events are still pending after %s: a handler may keep failing, or a module may be stopped. Pass modulestest.Log to see the node's log", waitTimeout)
 }
 
-// Feed sends a message to one of a module's Inbound topics, as an inlet would, and returns when the message is stored. Call
-// [Node.AwaitEvents] to wait until it is handled.
+// Feed simulates a message from an external broker or webhook. topic must be in a module's Inbound list. Feed returns when the message
+// is stored. Call [Node.AwaitEvents] to wait until it is handled.
 //
-// Data of type []byte is sent unchanged, and any other data is encoded as JSON. A message with an id that the topic has already
-// received has no effect. An invalid message is parked.
+// Data of type []byte is sent unchanged, and any other data is encoded as JSON. A second message with the same topic and id has no
+// effect. An invalid message becomes a dead letter.
 func (n *Node) Feed(t *testing.T, topic contract.AnyTopic, id string, data any) {
 	t.Helper()
 	name := topic.Info().Name

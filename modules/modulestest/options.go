@@ -86,12 +86,12 @@ func Delivery(change func(*events.Settings)) Option {
 	return func(c *config) { c.deliveryChanges = append(c.deliveryChanges, change) }
 }
 
-// Together makes [Each] skip the mode "wire", so that all modules always share one node. Use it for tests that need [Node.Metrics] or
-// [Node.Events].
+// Together makes [Each] run all modules on one node, by skipping the mode that gives each module its own node. Use it for tests that
+// need [Node.Metrics] or [Node.Events].
 func Together() Option { return func(c *config) { c.together = true } }
 
-// AlsoOnPostgres makes [Each] run the test once more, in the last mode and on PostgreSQL. With -short, that run is skipped. See
-// [Mode.OnPostgres] for how the server is found.
+// AlsoOnPostgres makes [Each] run the test one more time, with the modules' data in PostgreSQL. That subtest uses the same mode as the
+// last SQLite subtest, and is skipped with -short. [Mode.OnPostgres] explains how the server is found.
 func AlsoOnPostgres() Option { return func(c *config) { c.alsoOnPostgres = true } }
 
 // Elsewhere adds modules that belong to the program but run on no node. Their clients and routes exist, and calls to them fail with
@@ -100,8 +100,8 @@ func Elsewhere(m ...modules.Module) Option {
 	return func(c *config) { c.elsewhere = append(c.elsewhere, m...) }
 }
 
-// Inlets configures brokers or webhooks from which the node's modules receive messages, as the setting "inlets" does. [Node.Feed]
-// works without this option.
+// Inlets configures external brokers or webhooks from which the modules receive messages, like the setting "inlets". A test that only
+// simulates messages with [Node.Feed] does not need this option.
 func Inlets(inlets ...broker.Inlet) Option {
 	return func(c *config) { c.inlets = append(c.inlets, inlets...) }
 }

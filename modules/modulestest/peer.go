@@ -19,8 +19,8 @@ import (
 	"holon/transport/trust"
 )
 
-// networkedNode connects one test node to the other nodes in the mode "wire", where each module has its own node. The nodes use real
-// sockets and TLS, but fixed addresses instead of gossip.
+// networkedNode connects one test node to the others, in tests where each module has its own node. The nodes use real sockets and TLS,
+// but fixed addresses instead of gossip.
 type networkedNode struct {
 	name     string
 	listener net.Listener
@@ -42,10 +42,9 @@ const (
 	maxGatewayConns = 4096
 )
 
-// addNetworkedNodes creates a node with its network connections for each module. It also creates a last node without modules, from
-// which the test makes its calls.
-//
-// Each node is added to n at once, so that Stop closes it even if creating a later node fails the test.
+// addNetworkedNodes creates one node for each module, with network connections to the others. It adds an extra node without modules,
+// from which the test makes its calls. Each node is recorded as soon as it exists, so that Stop closes it even if creating a later
+// node fails.
 func (n *Node) addNetworkedNodes(c *config) {
 	t, placed := n.t, n.placed
 	t.Helper()
@@ -79,7 +78,8 @@ func (n *Node) addNetworkedNodes(c *config) {
 	}
 }
 
-// callerNames returns every caller that a test may pass to Client: the gateway, the modules, and the callers that they permit.
+// callerNames returns the names under which a test may call the modules. They are the gateway, the modules themselves, and any other
+// caller that the modules permit.
 func callerNames(placed []modules.Module) []string {
 	names := []string{string(contract.Gateway)}
 	for _, m := range placed {

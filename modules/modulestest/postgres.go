@@ -14,13 +14,14 @@ import (
 	"holon/modules/storage/postgres"
 )
 
-// These environment variables select the database engine and the PostgreSQL server. See Mode.OnPostgres.
+// These environment variables configure the tests' database. One selects the engine, SQLite or PostgreSQL, and the other names the
+// PostgreSQL server.
 const (
 	engineVariable = "HOLON_TEST_ENGINE"
 	serverVariable = "HOLON_TEST_DATABASE"
 )
 
-// allOnPostgres reports whether HOLON_TEST_ENGINE requests PostgreSQL for every mode.
+// allOnPostgres reports whether the environment variable HOLON_TEST_ENGINE makes all tests use PostgreSQL.
 func allOnPostgres(t *testing.T) bool {
 	t.Helper()
 	engine := os.Getenv(engineVariable)
@@ -88,9 +89,8 @@ func dropDatabase(t *testing.T, admin postgres.Config, name string) {
 	}
 }
 
-// storageServer returns the function through which each module connects to the PostgreSQL database at address, for the field
-// modules.Node.Server. Each call of that function returns a storage.Server with its own connection pool. For an empty address,
-// storageServer returns nil.
+// storageServer returns a function that connects a module to the PostgreSQL database at address. Each call of that function creates a
+// separate connection pool. The function is meant for the field modules.Node.Server. It is nil if address is empty.
 func storageServer(t *testing.T, address string) func(module string) *storage.Server {
 	t.Helper()
 	if address == "" {

@@ -18,8 +18,8 @@ import (
 	"holon/transport/web"
 )
 
-// realNode is one real holon node in a test. A [Node] consists of a single realNode, or of one per module if the modules communicate
-// over sockets.
+// realNode is one holon node in a test. The public type [Node] wraps a single realNode, or one for each module if the modules
+// communicate over sockets.
 type realNode struct {
 	placed     []string
 	api        *web.API

@@ -2,7 +2,7 @@ package order
 
 import "holon/transport/contract"
 
-// The methods that change an order are safe to repeat only with an idempotency key, so they do not have the option idempotent.
+// The methods that change an order are not marked idempotent. A caller may retry them only with an idempotency key.
 //go:generate go run holon/cmd/generate
 
 // Contract lists the methods and topics that the module offers.

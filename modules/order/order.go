@@ -12,8 +12,11 @@ import (
 	"holon/transport/contract"
 )
 
-// Status is the state of an order. An order starts as Created and becomes either Confirmed or Cancelled, which are both final. When an
-// account is deleted, all its created orders are cancelled, including any that were placed before the module received that event.
+// Status is the state of an order. An order starts as Created, and becomes either Confirmed or Cancelled. After that, its status never
+// changes.
+//
+// Deleting an account cancels all its orders that have the status Created. That includes orders placed shortly after the deletion,
+// before this module received the event.
 type Status string
 
 // The states of an order.
@@ -56,9 +59,13 @@ const (
 // Place, Confirm and Cancel take an idempotency key in contract.Once. A repeated request gets the first result, with Replayed set. A
 // different request with the same key fails with Invalid "idempotency_key_reused".
 type Service interface {
-	// Place creates an order for the principal. It calls the user module only for a user whose event has not arrived yet, so other
-	// users can order while that module is down. Errors: Invalid, which names the field, also for a total that overflows; NotFound
-	// "user_not_found" if the principal's account was deleted; StorageFull.
+	// Place creates an order for the calling user.
+	//
+	// Place usually works while the user module is down, because the order module keeps its own list of users. It calls the user
+	// module only for a user who is not on that list yet.
+	//
+	// Errors: Invalid, which names the field, also for a total that overflows; NotFound "user_not_found" if the caller's account was
+	// deleted; StorageFull.
 	Place(ctx context.Context, r PlaceRequest) (Result, error)
 
 	// Get returns an order to its owner or to an admin. Errors: NotFound, also for all other callers, so that they cannot find out
@@ -66,8 +73,8 @@ type Service interface {
 	//holon:idempotent
 	Get(ctx context.Context, r GetRequest) (Order, error)
 
-	// List returns the principal's own orders, newest first. An admin gets the orders of UserID, or of all users. Errors:
-	// PermissionDenied for another user's orders; Invalid for a bad cursor, limit or status.
+	// List returns the calling user's orders, newest first. An admin gets the orders of UserID, or of all users if UserID is empty.
+	// Errors: PermissionDenied for another user's orders; Invalid for a bad cursor, limit or status.
 	//holon:idempotent
 	List(ctx context.Context, r ListRequest) (Page, error)
 
@@ -111,8 +118,8 @@ type ChangeRequest struct {
 	Once contract.Once `json:"once"`
 }
 
-// Result holds the order as it was right after the change. Replayed is true if an earlier request with the same idempotency key made
-// the change, and this is that request's result.
+// Result holds an order as it was right after a change. Replayed is true if the request was a repeat with the same idempotency key.
+// The Result is then the stored result of the first request.
 type Result struct {
 	Order    Order `json:"order"`
 	Replayed bool  `json:"replayed,omitempty"`

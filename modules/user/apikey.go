@@ -20,7 +20,7 @@ type APIKey struct {
 	ExpiresAt time.Time `json:"expires_at,omitzero"`
 }
 
-// Limits of API keys. Lengths are in characters, and MaxScope limits the part of a scope after the colon.
+// These constants limit API keys. Lengths are in characters. MaxScope limits the name in a scope, such as "order" in "module:order".
 const (
 	MaxAPIKeys    = 100 // per user, not counting expired keys
 	MaxAPIKeyName = 64
@@ -36,14 +36,18 @@ func ScopeKinds() []string { return []string{"module", "registry", "route", "ser
 
 // APIKeys manages the API keys with which programs act for users.
 type APIKeys interface {
-	// CreateAPIKey creates a key for the account with this address, for the operator of a node. It is not idempotent: if the reply is lost,
-	// the key exists but its text is gone, so revoke it and create another. Errors: Invalid for the name, scopes or TTL; NotFound
-	// "user_not_found"; Conflict "api_key_name_taken" and "too_many_api_keys"; StorageFull.
+	// CreateAPIKey lets an operator create an API key for the account with the given email address.
+	//
+	// The call is not idempotent. If the reply is lost, the key exists but its secret cannot be recovered. Revoke that key and create
+	// another.
+	//
+	// Errors: Invalid for the name, scopes or TTL; NotFound "user_not_found"; Conflict "api_key_name_taken" and "too_many_api_keys";
+	// StorageFull.
 	//holon:callers=node
 	CreateAPIKey(ctx context.Context, r CreateAPIKeyRequest) (CreateAPIKeyReply, error)
 
-	// ListAPIKeys returns the valid keys of one account or of all, for the operator of a node. They are sorted by account, oldest first,
-	// and then by name. Errors: NotFound "user_not_found"; Invalid for a bad cursor or limit.
+	// ListAPIKeys lets an operator list the valid API keys of one account or of all accounts. The keys of the oldest account come
+	// first, and each account's keys are sorted by name. Errors: NotFound "user_not_found"; Invalid for a bad cursor or limit.
 	//holon:idempotent callers=node
 	ListAPIKeys(ctx context.Context, r ListAPIKeysRequest) (APIKeyPage, error)
 
@@ -91,13 +95,15 @@ type RevokeAPIKeyRequest struct {
 	ID string `json:"id"`
 }
 
-// CheckAPIKeyRequest holds the results of ParseAPIKey. The key's text itself does not leave the gateway that received it.
+// CheckAPIKeyRequest identifies an API key by its ID and its SHA-256 digest, as ParseAPIKey returns them. The secret key itself never
+// leaves the gateway that received it.
 type CheckAPIKeyRequest struct {
 	ID     string `json:"id"`
 	Digest []byte `json:"digest"`
 }
 
-// CheckAPIKeyReply has the fields of contract.Principal for a request with this key. It includes no roles.
+// CheckAPIKeyReply describes the caller that an API key authenticates. The gateway builds a contract.Principal from it. An API key has
+// no roles.
 type CheckAPIKeyReply struct {
 	Subject string   `json:"subject"`
 	Scopes  []string `json:"scopes"`

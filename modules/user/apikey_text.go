@@ -38,8 +38,8 @@ func isLowerAlphanumeric(s string) bool {
 	return !strings.ContainsFunc(s, func(c rune) bool { return (c < 'a' || c > 'z') && (c < '0' || c > '9') })
 }
 
-// APIKeyText is the whole text of a key. Printing or logging it hides the secret, so that it cannot leak by accident. Encoding it, as
-// in the reply to its creator, keeps the secret, and so does string(t).
+// APIKeyText is a complete API key, including its secret. Printing or logging the value hides the secret, to prevent leaks. Encoding
+// the value, for example as JSON, keeps the secret. So does a conversion to string.
 type APIKeyText string
 
 // String returns the text without its secret.
@@ -50,12 +50,12 @@ func (t APIKeyText) String() string {
 	return "***"
 }
 
-// Format prints what String returns, whatever the verb.
+// Format prints the API key with its secret hidden, for every fmt verb.
 func (t APIKeyText) Format(s fmt.State, _ rune) {
 	_, _ = io.WriteString(s, t.String()) // Format cannot return an error
 }
 
-// LogValue logs what String returns.
+// LogValue hides the API key's secret when the key is logged.
 func (t APIKeyText) LogValue() slog.Value { return slog.StringValue(t.String()) }
 
 // LogValue logs the reply without the key's secret. A JSON log would otherwise encode the field Text in full.

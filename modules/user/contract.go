@@ -2,8 +2,8 @@ package user
 
 import "holon/transport/contract"
 
-// The methods that check tokens and API keys have the option nomiddleware, because a rate limiter around them could lock out all
-// users.
+// The methods that check tokens and API keys bypass the program's middleware (the option "nomiddleware"). A rate limiter around them
+// could lock out all users.
 //go:generate go run holon/cmd/generate
 
 // Contract lists the methods and topics that the module offers.

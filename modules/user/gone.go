@@ -5,8 +5,8 @@ import "context"
 // Census reports which API keys and accounts no longer exist. The registry module calls it, to end the registrations that were made
 // with them.
 type Census interface {
-	// Gone returns those of the given API keys and accounts that no longer exist, so that the registry can end what was registered
-	// with them. Errors: Invalid for more than MaxGone IDs.
+	// Gone reports which of the given API keys and accounts no longer exist. The registry module then removes the registrations that
+	// were made with them. Errors: Invalid for more than MaxGone IDs.
 	//holon:idempotent callers=registry nomiddleware
 	Gone(ctx context.Context, r GoneRequest) (GoneReply, error)
 }

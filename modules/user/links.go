@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// Links resets passwords and verifies addresses with links that the module sends by mail. A link works once. It becomes invalid when
-// it expires, when a newer link of its kind is sent, or when the account's password or address changes.
+// Links resets passwords and verifies email addresses, by mailing single-use links to users. A link becomes invalid when it expires,
+// or when a newer link for the same purpose is sent. A change of the account's password or address invalidates it too.
 type Links interface {
 	// RequestReset queues a mail with a reset link. The reply does not show whether the address has an account.
 	// Errors: Invalid, Exhausted "too_many_mails", Unavailable "mail_not_set_up" or "mail_queue_full".
@@ -16,24 +16,23 @@ type Links interface {
 	// Errors: Invalid "invalid_link"; Invalid for a password that breaks a rule, which leaves the link usable.
 	ResetPassword(ctx context.Context, r ResetPasswordRequest) (User, error)
 
-	// RequestVerification queues a mail with a verification link, unless the address is verified already. It replies and
-	// fails as RequestReset does.
+	// RequestVerification queues a mail with a link that verifies an email address. No mail is sent if the address is verified
+	// already. The reply and the errors are the same as for RequestReset.
 	RequestVerification(ctx context.Context, r LinkRequest) (LinkReply, error)
 
 	// VerifyEmail uses up a verification link and marks the address verified. Errors: Invalid "invalid_link".
 	VerifyEmail(ctx context.Context, r VerifyEmailRequest) (User, error)
 }
 
-// MailAdmin has the methods with which the operator of a node manages addresses and mail.
+// MailAdmin lets an operator send password reset links, mark email addresses verified and list undelivered mail.
 type MailAdmin interface {
-	// SendReset queues a mail with a reset link, without the limits of RequestReset. Errors: NotFound, Unavailable
-	// "mail_not_set_up", and Conflict "email_not_confirmed" if the address was set without the password.
-	//
+	// SendReset queues a mail with a password reset link. Unlike RequestReset, it is not rate limited. Errors: NotFound; Unavailable
+	// "mail_not_set_up"; Conflict "email_not_confirmed" if the account's email address was changed without entering the password.
 	//holon:callers=node
 	SendReset(ctx context.Context, r AddressRequest) (User, error)
 
-	// MarkVerified marks an address verified without a link, and allows reset links to it. Errors: NotFound.
-	//
+	// MarkVerified marks an email address verified without mailing a link. Password reset links may then be sent to the address.
+	// Errors: NotFound.
 	//holon:idempotent callers=node
 	MarkVerified(ctx context.Context, r AddressRequest) (User, error)
 
@@ -66,7 +65,7 @@ type VerifyEmailRequest struct {
 	Token string `json:"token"`
 }
 
-// AddressRequest names an account by its address.
+// AddressRequest names an account by its email address.
 type AddressRequest struct {
 	Email string `json:"email"`
 }
@@ -74,7 +73,7 @@ type AddressRequest struct {
 // ListMailRequest is the empty request of ListMail.
 type ListMailRequest struct{}
 
-// MailQueue counts the mails that were not delivered. Items has the newest 200 of them, newest first.
+// MailQueue describes the undelivered mails. It counts all of them, and Items lists the newest 200, newest first.
 type MailQueue struct {
 	Waiting int64        `json:"waiting"`
 	GivenUp int64        `json:"given_up"`
@@ -87,7 +86,7 @@ type QueuedMail struct {
 	To       string    `json:"to"`
 	QueuedAt time.Time `json:"queued_at"`
 	Attempts int64     `json:"attempts"`
-	// NextAt is the time of the next attempt, and zero if the mail was given up.
+	// NextAt is the time of the next attempt to send the mail. It is zero if the mail will not be retried.
 	NextAt time.Time `json:"next_at,omitzero"`
 	// Error is the reason why the last attempt failed.
 	Error string `json:"error,omitempty"`

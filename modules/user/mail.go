@@ -35,12 +35,12 @@ type Mail struct {
 	Subject, Text, HTML string
 }
 
-// Sender delivers mail in place of the built-in SMTP client. See userfx.Options.
+// Sender delivers mail in place of the built-in SMTP client. A program supplies its own Sender in userfx.Options.Sender.
 //
 //holon:skip
 type Sender interface {
-	// Send returns nil when the mail service has accepted the mail, and must return when ctx ends. After an error, the module retries
-	// later with a new link, unless the error wraps ErrUndeliverable.
+	// Send delivers one mail, and returns nil once the mail service has accepted it. Send must return when ctx ends. After an error,
+	// the module sends the mail again later, with a newly generated link. Wrap ErrUndeliverable to prevent that retry.
 	Send(ctx context.Context, m Mail) error
 }
 

@@ -2,10 +2,11 @@ package user
 
 import "context"
 
-// Operators has the methods behind the command holon user. They name an account by its email address, and fail with NotFound if there
-// is no such account.
+// Operators has the methods that the command "holon user" calls. Each method finds an account by its email address, and fails with
+// NotFound if there is no such account.
 type Operators interface {
-	// Find returns an account. Grant it to a module that signs users in by their address, together with IssueSession.
+	// Find returns the account with the given email address. A module that implements its own sign-in by email address needs
+	// permission (Module.Grant) for both Find and IssueSession.
 	//holon:idempotent callers=node
 	Find(ctx context.Context, r FindRequest) (User, error)
 
@@ -28,7 +29,7 @@ type Operators interface {
 
 // Directory lists all accounts for an operator. The command "holon user ls" calls it.
 type Directory interface {
-	// ListAccounts is Service.List for the operator of a node.
+	// ListAccounts returns a page of all accounts to an operator, oldest first.
 	//holon:idempotent callers=node
 	ListAccounts(ctx context.Context, r ListRequest) (Page, error)
 }

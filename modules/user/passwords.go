@@ -4,14 +4,19 @@ import "context"
 
 // Passwords changes the passwords of accounts. A new password ends the account's sessions, but not its API keys.
 type Passwords interface {
-	// ChangePassword replaces the password for the account's owner, ends all sessions of the account and returns a new one. Errors:
-	// PermissionDenied "wrong_password" for a wrong current password, which counts as a wrong attempt as in Login; Exhausted after too
-	// many of those; Invalid; NotFound.
+	// ChangePassword lets the account's owner replace the password. It ends all sessions of the account and returns a new session.
+	//
+	// Errors: PermissionDenied "wrong_password" for a wrong current password; Exhausted after too many wrong passwords, counted
+	// together with failed sign-ins; Invalid; NotFound.
 	ChangePassword(ctx context.Context, r ChangePasswordRequest) (Session, error)
 
-	// SetPassword replaces the password without the current one, for a granted module. That module must make sure that the user may do
-	// this, for example by rejecting API keys. Under Module.Allow, it works only on the signed-in user's own account. Errors:
-	// PermissionDenied, Invalid, NotFound.
+	// SetPassword lets another module replace a password without knowing the current password. The program must permit the call in one
+	// of two ways:
+	//   - With Module.Grant, the calling module can change any account. It must check that the user may do this, for example by
+	//     rejecting API keys.
+	//   - With Module.Allow, the calling module can change only the signed-in user's own account.
+	//
+	// Errors: PermissionDenied, Invalid, NotFound.
 	//holon:callers=none
 	SetPassword(ctx context.Context, r SetPasswordRequest) (User, error)
 }
@@ -30,7 +35,7 @@ type ChangePasswordRequest struct {
 type SetPasswordRequest struct {
 	ID       string `json:"id"`
 	Password string `json:"password"`
-	// Keep is the ID of one session that stays open, while the new password ends all others. It is usually the user's current session,
-	// from SessionID. It may be empty.
+	// Keep is the ID of a session that stays open when the new password ends the account's other sessions. It may be empty. To keep
+	// the user's current session, use the result of SessionID.
 	Keep string `json:"keep,omitempty"`
 }

@@ -5,22 +5,26 @@ import (
 	"time"
 )
 
-// Revocations lets gateways poll for the access tokens that have ended early.
+// Revocations lets gateways poll for the access tokens that were revoked before their expiry.
 type Revocations interface {
 	// ListRevocations returns the revocations that a gateway does not have yet. Each gateway calls it once a second.
 	//holon:idempotent nomiddleware
 	ListRevocations(ctx context.Context, r ListRevocationsRequest) (RevocationPage, error)
 }
 
-// Revocation ends access tokens before they expire, or takes a role from them. It applies to the tokens whose claim "rev" is
-// less than Seq.
+// Revocation invalidates access tokens before they expire, or removes a role from them. It applies only to tokens that were issued
+// earlier. Such a token has a claim "rev" that is less than Seq.
 type Revocation struct {
-	// Seq is the revocation's sequence number, which grows in the order of the commits. It is never less than the time in microseconds
-	// since 1970. A token of an earlier release lacks the claim "rev", so its time of issue, "iat", is compared with Seq instead.
+	// Seq is the revocation's sequence number. A revocation that commits later has a higher number.
+	//
+	// Seq is never less than the revocation's time in microseconds since 1970. That supports the tokens of earlier releases, which
+	// have no sequence number in the claim "rev": their time of issue, "iat", is compared with Seq instead.
 	Seq int64 `json:"seq"`
 	// User is the account's ID, or "" for all accounts.
 	User string `json:"user,omitempty"`
-	// Session, if set, limits the revocation to the tokens of that session. Except, if set, names a session whose tokens stay valid.
+	// Session and Except narrow the revocation. If Session is set, only the tokens of that session are revoked. If Except is set, the
+	// tokens of that session stay valid.
+	//
 	// For a revoked API key, Session is APIKeyPrefix followed by the key's ID.
 	Session string `json:"session,omitempty"`
 	Except  string `json:"except,omitempty"`
@@ -41,7 +45,7 @@ type RevocationPage struct {
 	Items []Revocation `json:"items,omitempty"`
 	// More reports that another page follows.
 	More bool `json:"more,omitempty"`
-	// Reset is true if the module does not have the revocation that the request's After names, for example because its data was
-	// restored from a backup. The page then starts at the beginning of the list.
+	// Reset is true if the page starts at the beginning of the list instead of at the requested position. That happens if the module
+	// no longer has the revocation named by the request's After, for example after a restore from a backup.
 	Reset bool `json:"reset,omitempty"`
 }

@@ -22,8 +22,10 @@ type Sessions interface {
 	//holon:idempotent
 	ListSessions(ctx context.Context, r ListSessionsRequest) (SessionList, error)
 
-	// EndSessions ends one or all sessions of an account, for the same callers as ListSessions. Errors: NotFound "user_not_found" or
-	// "session_not_found", except when users end their current session or all of their own.
+	// EndSessions ends one or all sessions of an account. The caller must be the account's signed-in owner or an admin.
+	//
+	// Errors: NotFound "user_not_found" or "session_not_found". Users who end their own current session, or all their own sessions,
+	// never get these errors.
 	EndSessions(ctx context.Context, r EndSessionsRequest) (EndSessionsReply, error)
 
 	// IssueSession opens a session without a password, for a module that has identified the user in its own way. The program must
@@ -76,16 +78,18 @@ type EndSessionsRequest struct {
 	ID string `json:"id"`
 	// Session is the ID of the session to end. If it is empty, all sessions end.
 	Session string `json:"session,omitempty"`
-	// Current is true if Session is the caller's own session, taken with SessionID from a token that the gateway has accepted. The
-	// session's tokens are then revoked even if the module has lost the session, as after a restore from a backup.
+	// Current is true if the caller is ending the session that it is using. The session's tokens are then revoked even if the session
+	// is missing from the database, for example after a restore from a backup. Set Current only if Session is the SessionID of a token
+	// that the gateway has accepted.
 	Current bool `json:"current,omitempty"`
 }
 
 // EndSessionsReply confirms that the sessions have ended.
 type EndSessionsReply struct{}
 
-// SessionID returns the ID of the session that an access token belongs to. It returns "" for any other text, such as an API key
-// or a token without a session. It does not verify the token: pass one that the gateway has accepted, from web.TokenOf.
+// SessionID returns the ID of the session that an access token belongs to. It returns "" for any other text, such as an API key or a
+// token without a session. SessionID does not verify the token. Pass only a token that the gateway has accepted, such as the result of
+// web.TokenOf.
 func SessionID(accessToken string) string {
 	_, afterHeader, _ := strings.Cut(accessToken, ".")
 	body, _, _ := strings.Cut(afterHeader, ".")

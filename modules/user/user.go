@@ -11,8 +11,9 @@ import (
 	"time"
 )
 
-// User is an account. Its order count and totals are not part of the profile. They are updated from the order module's events, usually
-// moments after an order changes.
+// User is an account. The version and the change events cover the user's profile, such as the name and the email address. They do not
+// cover the order count and totals. Those two fields are updated from the order module's events, usually moments after an order
+// changes.
 type User struct {
 	ID        string    `json:"id"`
 	Name      string    `json:"name"`
@@ -26,7 +27,7 @@ type User struct {
 	// currencies without such orders. A total is capped at math.MaxInt64.
 	OrderCount  int64            `json:"order_count"`
 	OrderTotals map[string]int64 `json:"order_totals"`
-	// EmailVerified is true if a link sent to Email was used, or if an operator has marked the address verified. See Links.
+	// EmailVerified is true if the user has opened a link that was mailed to Email, or if an operator has marked the address verified.
 	EmailVerified bool `json:"email_verified,omitempty"`
 }
 
@@ -45,12 +46,16 @@ type Service interface {
 	// Conflict "email_taken" if an account has the address, ignoring case; StorageFull.
 	Register(ctx context.Context, r RegisterRequest) (User, error)
 
-	// Login opens a session. Errors: Unauthenticated "wrong_credentials" for an unknown address or a wrong password, which take equally
-	// long; PermissionDenied "email_not_verified" after a right password, if user.mail.verify is "require".
+	// Login checks an email address and a password, and opens a session.
+	//
+	// Errors:
+	//   - Unauthenticated "wrong_credentials" for an unknown address or a wrong password. Both cases take equally long.
+	//   - PermissionDenied "email_not_verified" if the password is correct but the address is not verified. This applies only if the
+	//     setting user.mail.verify is "require".
 	//holon:idempotent
 	Login(ctx context.Context, r LoginRequest) (Session, error)
 
-	// Keys returns the public keys that verify tokens: the current, the previous and the next one.
+	// Keys returns the public keys that verify access tokens. They are the key that signs now, its predecessor and its successor.
 	//holon:idempotent nomiddleware
 	Keys(ctx context.Context, r KeysRequest) (KeySet, error)
 
@@ -58,10 +63,14 @@ type Service interface {
 	//holon:idempotent
 	Get(ctx context.Context, r GetRequest) (User, error)
 
-	// Update changes the given fields of a profile, for its owner or an admin. A new address starts out unverified. Errors:
-	// PermissionDenied; NotFound; Invalid; Conflict "email_taken", and Exhausted after too many of those; PreconditionFailed if
-	// IfVersion is given and is not the profile's version; PermissionDenied "wrong_password" and Exhausted for a wrong
-	// CurrentPassword, as in ChangePassword.
+	// Update changes the given fields of a profile. The caller must be the account's owner or an admin. A new email address starts out
+	// unverified.
+	//
+	// Errors:
+	//   - PermissionDenied, NotFound and Invalid.
+	//   - Conflict "email_taken" if another account has the address. After too many such conflicts, the error is Exhausted.
+	//   - PreconditionFailed if IfVersion is given and is not the profile's version.
+	//   - PermissionDenied "wrong_password" for a wrong CurrentPassword. After too many wrong passwords, the error is Exhausted.
 	Update(ctx context.Context, r UpdateRequest) (User, error)
 
 	// Delete removes an account with its sessions, API keys and order totals, for its owner or an admin. Errors: PermissionDenied,
@@ -76,13 +85,14 @@ type Service interface {
 	//holon:idempotent callers=order
 	Exists(ctx context.Context, r ExistsRequest) (ExistsReply, error)
 
-	// Promote gives the admin role to the account with this address, for the operator of a node. It applies from the next sign-in on, and a
-	// repeat has no further effect. Errors: NotFound.
+	// Promote lets an operator give the admin role to the account with the given email address. The role applies from the next sign-in
+	// on. Repeating the call has no further effect. Errors: NotFound.
 	//holon:idempotent callers=node
 	Promote(ctx context.Context, r PromoteRequest) (User, error)
 
-	// RotateKeys makes the next signing key the current one, for the operator of a node. Tokens signed with the former key stay valid
-	// until they expire. Errors: Conflict "next_key_too_young" while gateways may not have fetched the next key yet.
+	// RotateKeys lets an operator replace the key that signs access tokens. The new key is the one that was published in advance, in
+	// the state "next". Tokens signed with the former key stay valid until they expire. Errors: Conflict "next_key_too_young" while
+	// gateways may not have fetched the new key yet.
 	//holon:callers=node
 	RotateKeys(ctx context.Context, r RotateKeysRequest) (KeySet, error)
 
@@ -91,8 +101,8 @@ type Service interface {
 
 // Demoter takes the admin role from accounts.
 type Demoter interface {
-	// Demote takes the admin role from the account with this address, for the operator of a node. It takes effect everywhere within
-	// five seconds, also for tokens that were issued before. A repeat has no further effect. Errors: NotFound.
+	// Demote lets an operator take the admin role from the account with the given email address. Within five seconds, even the
+	// account's existing tokens lose the role. Repeating the call has no further effect. Errors: NotFound.
 	//holon:idempotent callers=node
 	Demote(ctx context.Context, r DemoteRequest) (User, error)
 }
@@ -129,7 +139,8 @@ type Session struct {
 // KeysRequest is the empty request of Service.Keys.
 type KeysRequest struct{}
 
-// Key is a public Ed25519 key. State is "current", "previous" or "next".
+// Key is a public Ed25519 key that verifies access tokens. State is "current" for the key that signs now, "previous" for a retired
+// key, and "next" for the key that will sign after the next rotation.
 type Key struct {
 	ID        string    `json:"id"`
 	State     string    `json:"state"`
@@ -153,8 +164,8 @@ type UpdateRequest struct {
 	Name      *string `json:"name,omitempty"`
 	Email     *string `json:"email,omitempty"`
 	IfVersion int64   `json:"if_version,omitempty"`
-	// CurrentPassword is optional. If Email is changed without the password, the new address gets no password reset link until the
-	// owner has signed in with that address.
+	// CurrentPassword is optional. It proves that the owner, and not a thief with a stolen token, is changing Email. Without that
+	// proof, the new address gets no password reset link until the owner has signed in with it.
 	CurrentPassword string `json:"current_password,omitempty"`
 	// Client is the client's IP address, or "" if it is not known. Wrong passwords are limited for each client.
 	Client string `json:"client,omitempty"`
@@ -191,12 +202,12 @@ type ExistsReply struct {
 	Exists bool `json:"exists"`
 }
 
-// PromoteRequest names an account by its address.
+// PromoteRequest names the account that becomes an admin, by its email address.
 type PromoteRequest struct {
 	Email string `json:"email"`
 }
 
-// DemoteRequest names an account by its address.
+// DemoteRequest names the account that loses the admin role, by its email address.
 type DemoteRequest struct {
 	Email string `json:"email"`
 }

@@ -17,8 +17,8 @@ import (
 	"holon/transport/rpc"
 )
 
-// Constructors holds the two functions that can create a client of a module: the fields Client and BaseClient of its modules.Module.
-// Either may be nil.
+// Constructors holds the functions that create an RPC client for a module. They come from the fields Client and BaseClient of
+// modules.Module. Either may be nil.
 type Constructors struct{ Client, Base any }
 
 var linkType = reflect.TypeFor[rpc.Link]()
@@ -31,7 +31,8 @@ func (c Constructors) ClientType() reflect.Type {
 	return nil
 }
 
-// IsContractInterface reports whether t is an interface that is declared in the same package as ClientType.
+// IsContractInterface reports whether t is an interface of the module's contract. That is the case if t is declared in the same
+// package as the type of the module's client.
 func (c Constructors) IsContractInterface(t reflect.Type) bool {
 	if t == nil || t.Kind() != reflect.Interface || t.PkgPath() == "" {
 		return false
@@ -40,8 +41,8 @@ func (c Constructors) IsContractInterface(t reflect.Type) bool {
 	return clientType != nil && clientType.PkgPath() == t.PkgPath()
 }
 
-// CanProvide reports whether a client of type t can be created. t must be the client's own type, or an interface of the module's
-// contract that the result of either constructor implements.
+// CanProvide reports whether a client of type t can be created for the module. That is true for the client's own type. It is also true
+// for each interface of the module's contract that one of the two constructors' results implements.
 func (c Constructors) CanProvide(t reflect.Type) bool {
 	if clientType := c.ClientType(); clientType == nil || clientType == t {
 		return clientType != nil
@@ -60,8 +61,8 @@ func (c Constructors) NewClient(t reflect.Type, l rpc.Link) reflect.Value {
 	return reflect.Value{}
 }
 
-// Provide returns an option that privately provides the interface t to an fx scope which already has the module's client.
-// CanProvide(t) must be true.
+// Provide returns an fx option that provides the module's client as the interface t. The option is private to the fx module that uses
+// it, which must already have the client. CanProvide(t) must be true.
 func (c Constructors) Provide(t reflect.Type) fx.Option {
 	signature := reflect.FuncOf([]reflect.Type{c.ClientType(), linkType}, []reflect.Type{t}, false)
 	return fx.Provide(fx.Private, reflect.MakeFunc(signature, func(in []reflect.Value) []reflect.Value {
@@ -90,8 +91,8 @@ func callConstructor(constructor any, l rpc.Link) reflect.Value {
 	return reflect.ValueOf(out[0].Interface())
 }
 
-// disconnectedLink returns an rpc.Link, the connection through which a client makes its calls, that reaches no handler and records no
-// metrics on the node. A client made with it is only for inspection.
+// disconnectedLink returns a dummy connection, for creating a client that is only inspected. Calls over it reach no handler and record
+// no metrics on the node.
 func disconnectedLink() rpc.Link {
 	d, err := rpc.New(rpc.Params{Log: slog.New(slog.DiscardHandler), Metrics: prometheus.NewRegistry()})
 	if err != nil {
@@ -100,12 +101,12 @@ func disconnectedLink() rpc.Link {
 	return d.For("")
 }
 
-// UnboundMethods returns the names of the methods of a hand-written client that would call a nil function, because the constructor
-// lacks an rpc.Bind.
+// UnboundMethods finds the methods of a hand-written client that would panic because its constructor forgot an rpc.Bind. It returns
+// their names.
 //
-// A nil field alone does not prove a mistake: a client may bind later, or have an optional hook. So each method with the same type as
-// a nil field is called once, with a cancelled context and a disconnected link. No method is called on a client that has no nil
-// function.
+// A missing rpc.Bind leaves a function field nil. But a nil field may also be intended: the client may bind it later, or it may be an
+// optional hook. So each method with the same type as a nil field is tried once, with a cancelled context and a dummy connection. If
+// the client has no nil function field, no method is called.
 func (c Constructors) UnboundMethods() (methods []string) {
 	client := callConstructor(c.Client, disconnectedLink())
 	nilTypes := nilFunctionTypes(client, maxSearchDepth)

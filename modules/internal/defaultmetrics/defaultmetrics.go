@@ -16,9 +16,10 @@ var (
 	registererMu sync.RWMutex
 )
 
-// Construct calls runConstructors, a function that runs constructors. If a constructor panics because its collector is already
-// registered, Construct wraps prometheus.DefaultRegisterer and calls runConstructors again. From then on, MustRegister replaces an
-// equal collector instead of panicking.
+// Construct lets constructors register the same metrics again in Prometheus's default registry, as happens when a module restarts.
+//
+// It calls runConstructors. If that panics because a collector is already registered, Construct wraps prometheus.DefaultRegisterer and
+// calls runConstructors again. From then on, MustRegister replaces an equal collector instead of panicking.
 //
 // The wrapper is installed only when it is needed, because a program may type-assert the default registerer to *prometheus.Registry.
 // Calls of Construct must not be nested.
@@ -37,8 +38,9 @@ func Construct(runConstructors func() error) error {
 	return runConstructors()
 }
 
-// tryConstruct calls runConstructors, and reports whether it failed with a duplicate registration that the wrapper may prevent. That
-// failure is a panic, or an error if the app uses fx.RecoverFromPanics.
+// tryConstruct calls runConstructors. retry is true if the call failed because a Prometheus collector was registered twice, which
+// replacingRegistry may prevent in a second call. That failure arrives as a panic, or as an error if the app uses
+// fx.RecoverFromPanics.
 func tryConstruct(runConstructors func() error) (retry bool, err error) {
 	registererMu.RLock()
 	defer registererMu.RUnlock()
@@ -62,8 +64,8 @@ func isAlreadyRegistered(panicValue any) bool {
 	return ok
 }
 
-// replacingRegistry is a registry whose MustRegister replaces an equal collector. Register is unchanged, because its callers can
-// handle the error by sharing the existing collector.
+// replacingRegistry is a Prometheus registry whose MustRegister does not panic on a duplicate collector, but replaces the old
+// collector. Register still returns an error for a duplicate, because its callers can reuse the existing collector.
 type replacingRegistry struct {
 	*prometheus.Registry
 

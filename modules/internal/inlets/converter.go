@@ -23,13 +23,13 @@ type topicDecoder interface {
 	Decode(data []byte) (contract.Fact, error)
 }
 
-// converter turns the messages from one broker or webhook into events that are ready to be stored (events.Arrival). It finds each
-// message's topic, key and version. For a bad message, it finds the reason to park it as a dead letter.
+// converter turns the messages from one broker or webhook into events that are ready to be stored. It determines each message's topic,
+// key and version. For an invalid message, it determines the reason to record with the dead letter.
 type converter struct {
 	inlet  broker.Inlet
 	topics map[string]topicDecoder
-	// fallbackTopic is the topic of messages that the settings map to no topic. Such a message is stored as a dead letter, which needs
-	// a topic.
+	// fallbackTopic is used for a message that the settings assign to no topic. Such a message is stored as a dead letter, and every
+	// dead letter needs a topic.
 	fallbackTopic string
 }
 
@@ -44,7 +44,7 @@ func newConverter(in broker.Inlet, inbound []contract.AnyTopic, subscribers []co
 		}
 		c.topics[name], candidates = d, append(candidates, name)
 	}
-	// A dead letter always belongs to a subscriber, so prefer a topic that has a subscriber.
+	// Prefer a topic that has a subscriber, because dead letters are stored per subscriber.
 	c.fallbackTopic = candidates[max(0, slices.IndexFunc(candidates, func(name string) bool {
 		return slices.ContainsFunc(subscribers, func(s contract.Subscriber) bool {
 			return slices.ContainsFunc(s.Topics, func(t contract.AnyTopic) bool { return t.Info().Name == name })
@@ -53,10 +53,11 @@ func newConverter(in broker.Inlet, inbound []contract.AnyTopic, subscribers []co
 	return c, nil
 }
 
-// convert turns a message into an event that is ready to be stored. It returns nil if the settings ignore the message's type. For a
-// bad message it sets Reason, so that the event is parked as a dead letter.
+// convert turns an incoming message into an event that is ready to be stored. It returns nil if the settings ignore the message's
+// type. For an invalid message it sets Reason, which makes the event a dead letter.
 //
-// Every text in the result is safe for the database, whatever the message contains. So no message can block the messages behind it.
+// The database accepts every string in the result, whatever the message contains. A malformed message therefore cannot block the
+// messages behind it.
 func (c *converter) convert(m broker.Message) *events.Arrival {
 	e, parseErr := m.Event()
 	topic, isMapped := c.inlet.Types[e.Type()]
@@ -78,8 +79,8 @@ func (c *converter) convert(m broker.Message) *events.Arrival {
 		_, parseErr = m.Event()
 	}
 	if err := cmp.Or(parseErr, c.validate(e, topic)); err != nil {
-		// No handler can ever process this message. Its ID is recorded under the inlet's name plus "#bad", so that a corrected message
-		// with the same ID does not count as a duplicate.
+		// The message is invalid, so store it as a dead letter. The suffix "#bad" keeps its ID apart from the IDs of valid messages. A
+		// corrected message with the same ID is then not mistaken for a duplicate.
 		a.Inlet, a.Reason, a.Event.Data = a.Inlet+"#bad", err.Error(), badMessageText(err.Error(), e.Data)
 		return a
 	}
@@ -96,7 +97,7 @@ func (c *converter) convert(m broker.Message) *events.Arrival {
 	return a
 }
 
-// validate rejects a message that could be parsed but that no handler can process: it has no topic, no data or too much data.
+// validate checks that a parsed message can be delivered to a handler. It rejects a message with no topic, no data or too much data.
 func (c *converter) validate(e broker.Event, topic string) error {
 	switch {
 	case topic == "" && e.Type() == "":
@@ -111,7 +112,8 @@ func (c *converter) validate(e broker.Event, topic string) error {
 	return nil
 }
 
-// describeOrigin returns the text for Event.Cause, which shows operators which inlet and message an event came from.
+// describeOrigin returns a text for operators that names the broker or webhook, and the message, that an event came from. The text is
+// stored in Event.Cause.
 func describeOrigin(a *events.Arrival) string {
 	switch prefix := "inlet " + a.Inlet; {
 	case a.ID == "":
@@ -123,8 +125,9 @@ func describeOrigin(a *events.Arrival) string {
 	}
 }
 
-// badMessageText returns the payload that is stored for a bad message. The payload is readable text but not JSON, so that no handler
-// can decode it. Its first line holds the reason, which package events reads from there if an operator retries the event.
+// badMessageText returns the payload to store for an invalid incoming message. The payload is deliberately not JSON, so that no
+// handler can decode it. Its first line is the reason for the rejection. Package events reads that line if an operator retries the
+// event.
 func badMessageText(reason string, data []byte) []byte {
 	text := string(data[:min(len(data), events.MaxPayload)])
 	if !utf8.Valid(data) || strings.ContainsFunc(text, func(r rune) bool { return unicode.IsControl(r) && !unicode.IsSpace(r) }) {
@@ -137,7 +140,8 @@ func badMessageText(reason string, data []byte) []byte {
 const (
 	// maxTextBytes limits the length of IDs, sources and keys, because an index entry in PostgreSQL holds at most 2,704 bytes.
 	maxTextBytes = 512
-	// A text that cannot be stored unchanged is replaced by its first digestPrefixBytes bytes, digestSeparator and its SHA-256 digest.
+	// digestSeparator is used to encode a string that cannot be stored unchanged. The stored form is the string's first
+	// digestPrefixBytes bytes, this separator, and the string's SHA-256 digest.
 	digestSeparator   = "~sha256:"
 	digestPrefixBytes = 64
 )

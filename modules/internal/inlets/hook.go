@@ -31,9 +31,10 @@ type headerField struct {
 	Value []byte
 }
 
-// webhookRPCMethod returns the RPC method by which a gateway forwards the requests of one webhook to its module. The method's name
-// includes the webhook's name, so that a gateway chooses only among the nodes that have this webhook. The "#" keeps the name apart
-// from the methods of contracts. The method is idempotent, because a message whose ID is already stored is ignored.
+// webhookRPCMethod returns the RPC method by which a gateway forwards a webhook's requests to the receiving module.
+//
+// The method's name includes the webhook's name, so a gateway calls only nodes on which this webhook is configured. A "#" in the name
+// prevents clashes with the module's own methods. The method is idempotent, because a message whose ID is already stored is ignored.
 func webhookRPCMethod(in broker.Inlet) contract.Method[webhookRequest, struct{}] {
 	return contract.Method[webhookRequest, struct{}]{Name: in.Module + "." + in.Name + "#hook", Idempotent: true, Callers: []contract.Caller{contract.Gateway}}
 }
@@ -44,18 +45,18 @@ type webhookHandler struct {
 	*writer
 
 	verify broker.Verifier
-	// unverifiedLog limits the warnings about unverified requests to one per minute.
+	// unverifiedLog limits the warnings about webhook requests that fail authentication to one per minute.
 	unverifiedLog rate.Sometimes
 
-	// writeLock is a lock that is held while the messages of a group of requests are being stored. Requests that arrive meanwhile join
-	// nextGroup, which mu guards.
+	// writeLock ensures that only one batch of webhook messages is stored at a time. Requests that arrive meanwhile add their messages
+	// to nextBatch, which mu guards.
 	writeLock chan struct{}
 	mu        sync.Mutex
 	nextGroup *webhookBatch
 }
 
-// webhookBatch collects the messages of concurrent webhook requests, so that one transaction stores them all. The request that created
-// the group runs that transaction.
+// webhookBatch collects the messages of concurrent webhook requests, so that one transaction stores them all. The first request in the
+// batch runs that transaction, and the other requests wait for it.
 type webhookBatch struct {
 	arrivals []*events.Arrival
 	// done is closed when the write has ended. After that, err holds the result.
@@ -101,8 +102,8 @@ func errTryAgain(inlet string) error {
 		With(status.DetailRetryAfter, "5")
 }
 
-// writeInSharedBatch stores the messages of one webhook request together with the messages of concurrent requests. It returns the
-// result of the whole group.
+// writeInSharedBatch stores the messages of one webhook request in a batch with the messages of concurrent requests. All requests in
+// the batch get the same result.
 func (h *webhookHandler) writeInSharedBatch(ctx context.Context, arrivals []*events.Arrival) error {
 	h.mu.Lock()
 	isLeader := h.nextGroup == nil
@@ -142,7 +143,8 @@ type webhookInput struct {
 	header  []headerField
 }
 
-// Resolve implements huma.Resolver. It copies all headers except Cookie, because a browser's session must not reach the module.
+// Resolve copies the request's headers into the input. The HTTP library huma calls it before the handler. The Cookie header is left
+// out, because a browser's session must not reach the module.
 func (in *webhookInput) Resolve(ctx huma.Context) []error {
 	ctx.EachHeader(func(name, value string) {
 		if !strings.EqualFold(name, "Cookie") {
@@ -152,8 +154,8 @@ func (in *webhookInput) Resolve(ctx huma.Context) []error {
 	return nil
 }
 
-// HookSurface returns the gateway's route for a webhook, POST /hooks/NAME. The route forwards each request to the module that receives
-// the webhook's messages. It makes that call over link, which must be the gateway's rpc.Link.
+// HookSurface returns the gateway's HTTP route for a webhook, POST /hooks/NAME. The route forwards each request by RPC to the module
+// that receives the webhook's messages. link must be the gateway's own rpc.Link.
 func HookSurface(link rpc.Link, in broker.Inlet) web.Surface {
 	call := rpc.Bind(link, webhookRPCMethod(in))
 	route := web.Route{

@@ -22,8 +22,8 @@ import (
 	"holon/transport/wake"
 )
 
-// Hub holds the state and the counters of all inlets of a node. An inlet is a configured source of messages: a broker or a webhook.
-// The Hub keeps this data when a module restarts.
+// Hub holds the connection states and message counters of a node's inlets. An inlet is a broker or webhook from which a module
+// receives messages. The Hub keeps this data when a module restarts.
 type Hub struct {
 	// inlets are sorted by name.
 	inlets   []*inlet
@@ -58,7 +58,8 @@ func (h *Hub) inletsOfLocalModules() []*inlet {
 	return slices.DeleteFunc(slices.Clone(h.inlets), func(in *inlet) bool { return placed != nil && !slices.Contains(*placed, in.Module) })
 }
 
-// SetDraining pauses or resumes the reading from brokers. Webhooks are still accepted, like all requests to a draining node.
+// SetDraining pauses the reading from brokers while the node drains, and resumes it if draining is false. Webhook requests are still
+// accepted, like all other requests to a draining node.
 func (h *Hub) SetDraining(draining bool) {
 	h.draining.Store(draining)
 	h.drainingChanged.Send()

@@ -9,8 +9,8 @@ import (
 	"holon/modules/broker"
 )
 
-// State describes an inlet, a broker or webhook that feeds a module, on this node. It is converted to modules.InletState, which
-// documents the fields, so both must have the same fields.
+// State is this node's status report for one broker or webhook from which a module receives messages. Its fields must match those of
+// modules.InletState, to which it is converted. That type documents the fields.
 type State struct {
 	Name, Module, Kind, From          string
 	State                             string
@@ -31,10 +31,11 @@ const (
 const reasonNotRunning = "the module is not running"
 
 const (
-	// blockedStateTTL is how long the state "failing" is reported after the last failed attempt to store messages. The state has to
-	// expire, because a webhook makes a new attempt only when a request arrives.
+	// blockedStateTTL is how long a broker or webhook is reported as "failing" after its messages could not be stored. The state must
+	// expire by itself: a webhook that gets no further request has no chance to succeed again.
 	blockedStateTTL = time.Minute
-	// maxReasonBytes limits the length of the reason in an inlet's state, and in the payload of a bad message.
+	// maxReasonBytes limits the length of error texts, both in the status of a broker or webhook and in the dead letter for an invalid
+	// message.
 	maxReasonBytes = 1024
 )
 
@@ -46,8 +47,8 @@ type inlet struct {
 	stored, repeated, parked, ignored, unverified atomic.Int64
 
 	mu sync.Mutex
-	// connection is the state of the connection to the broker. blocked is the state "failing", and is set while messages cannot be
-	// stored. Until blockedUntil, operators see blocked instead of the states "connecting" and "receiving".
+	// connection is the state of the connection to the broker. blocked holds the state "failing" while incoming messages cannot be
+	// stored. Until the time blockedUntil, that failure is reported even if the connection is "connecting" or "receiving".
 	connection, blocked timedState
 	blockedUntil        time.Time
 }

@@ -15,13 +15,13 @@ import (
 const (
 	// stableConnectionAge is how long a connection must last before reconnectBackoff starts again from its minimum.
 	stableConnectionAge = 5 * time.Second
-	// leaderPollInterval applies to a broker that only one replica of a module may read. It is how often each replica checks whether
-	// it is the one that should read.
+	// leaderPollInterval is how often each replica of a module checks whether it should read from a broker. It applies only to brokers
+	// that allow a single reader.
 	leaderPollInterval = 100 * time.Millisecond
 )
 
 var (
-	// reconnectBackoff is the delay after a call of broker.Receiver.Receive has ended.
+	// reconnectBackoff is the delay before reconnecting to a broker after the connection has ended.
 	reconnectBackoff = wake.Backoff{Min: 250 * time.Millisecond, Max: 10 * time.Second}
 	// writeBackoff is the delay after a failed attempt to store a batch.
 	writeBackoff = wake.Backoff{Min: 50 * time.Millisecond, Max: time.Second}
@@ -34,8 +34,8 @@ type brokerReceiver struct {
 	hub    *Hub
 	client broker.Receiver
 
-	// failures counts the connections that have failed since a connection last stayed up for stableConnectionAge. If failures is not
-	// zero, failingSince is the time of the first of these failures.
+	// failures counts the failed connections to the broker. It is reset when a connection stays up for stableConnectionAge.
+	// failingSince is the time of the first counted failure.
 	failures     int
 	failingSince time.Time
 }
@@ -75,7 +75,8 @@ func (r *brokerReceiver) run(ctx context.Context) {
 	}
 }
 
-// idleState returns the state and the reason to report if this node must not receive now. If it may receive, both are empty.
+// idleState returns why this node must not read from the broker now, as a state and a reason for operators. Both are empty if the node
+// may read.
 func (r *brokerReceiver) idleState() (state, reason string) {
 	switch {
 	case r.hub.draining.Load():
@@ -108,8 +109,8 @@ func (r *brokerReceiver) startReceiving(ctx context.Context, receiveLoop *sync.W
 	return cancel
 }
 
-// runConnection calls the client's Receive once and returns its error. Meanwhile it updates the inlet's state, and resets the backoff
-// when the connection has become stable.
+// runConnection receives messages over one connection to the broker, and returns the error that ended the connection. Meanwhile it
+// updates the state that operators see. Once the connection has been stable for a while, it resets the reconnect backoff.
 func (r *brokerReceiver) runConnection(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -137,7 +138,8 @@ func (r *brokerReceiver) runConnection(ctx context.Context) error {
 	}
 }
 
-// callReceive calls the client's Receive. It always returns an error: a panic and a nil result both become one.
+// callReceive runs the broker client's Receive method until it ends. The result is never nil: callReceive converts a panic, and a
+// return without an error, to an error.
 func (r *brokerReceiver) callReceive(ctx context.Context, s *brokerSink) (err error) {
 	defer func() {
 		if p := recover(); p != nil {
@@ -152,11 +154,10 @@ func (r *brokerReceiver) callReceive(ctx context.Context, s *brokerSink) (err er
 	return errors.New("the connection to the broker has ended")
 }
 
-// brokerSink stores the messages that a broker's client receives. Each call of the client's Receive gets a new brokerSink, as its
-// broker.Sink.
+// brokerSink stores the messages that a broker's client receives. Each connection to the broker gets a new brokerSink.
 type brokerSink struct {
 	writer *writer
-	// receiveCtx is the context that was passed to Receive.
+	// receiveCtx is the context with which the broker's client receives messages on this connection.
 	receiveCtx context.Context
 	connected  chan struct{}
 }
@@ -164,8 +165,8 @@ type brokerSink struct {
 // Connected is called by the broker's client when its connection is up. It notifies the goroutine that reports the connection's state.
 func (s *brokerSink) Connected() { wake.Notify(s.connected) }
 
-// Store implements broker.Sink. It retries until the batch is stored. It gives up when ctx ends, and also when the context of Receive
-// ends, because the client may pass an unrelated ctx.
+// Store stores a batch of messages from the broker, and retries until it succeeds. It gives up when ctx ends. It also gives up when
+// the connection's own context ends, because the broker's client may pass an unrelated ctx.
 func (s *brokerSink) Store(ctx context.Context, batch []broker.Message) error {
 	if err := s.receiveCtx.Err(); err != nil {
 		return err

@@ -17,7 +17,7 @@ import (
 // stopTimeout is how long Run.Stop waits for the receivers to close their connections.
 const stopTimeout = 5 * time.Second
 
-// RunParams holds what a Run needs from the module whose incoming messages it stores.
+// RunParams holds what is needed to store one module's incoming messages from brokers and webhooks.
 type RunParams struct {
 	// Topics are the topics that the module fills from brokers and webhooks (its Inbound list). Subscribers are the subscribers of all
 	// modules of the program.
@@ -26,7 +26,8 @@ type RunParams struct {
 	Outbox      *events.Outbox
 	// Store records the IDs of the received messages, so that duplicates are recognised. It is nil if Topics is empty.
 	Store events.ArrivalLog
-	// Env is passed to the brokers' clients. NewRun sets the Name for each inlet.
+	// Env is the environment, such as the logger, for the clients of the brokers and webhooks. Each client gets a copy with its own
+	// Name.
 	Env broker.Env
 }
 
@@ -37,12 +38,13 @@ type Run struct {
 	receivers []*brokerReceiver
 	hooks     []*webhookHandler
 
-	// stop cancels the goroutines that running counts. It is nil before Start and after Stop.
+	// stop cancels the background goroutines, and running waits for them. stop is nil before Start and after Stop.
 	stop    context.CancelFunc
 	running sync.WaitGroup
 }
 
-// NewRun prepares the brokers and webhooks that feed the module that owns p.Outbox. It reads no files and does not use the network.
+// NewRun prepares one module to receive messages from its brokers and webhooks. The module is the owner of p.Outbox. NewRun reads no
+// files and does not use the network.
 func (h *Hub) NewRun(p RunParams) (*Run, error) {
 	r := &Run{params: p}
 	for _, in := range h.inlets {
@@ -110,8 +112,8 @@ func (r *Run) Start() {
 	}
 }
 
-// Stop ends the reading from brokers. It waits at most stopTimeout, and then leaves a slow broker client running. Webhooks stop
-// receiving requests only when the module's methods are unregistered.
+// Stop stops reading from the brokers. It waits at most stopTimeout for their clients to disconnect. It does not stop the webhooks:
+// they receive requests until the module's RPC methods are unregistered.
 func (r *Run) Stop() {
 	if r.stop == nil {
 		return

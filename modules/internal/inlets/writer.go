@@ -13,8 +13,8 @@ import (
 	"holon/transport/wake"
 )
 
-// These constants limit one transaction, because the module's other writes may have to wait for it. A transaction holds at most
-// maxTxMessages messages, and ends with the message that reaches maxTxBytes. It fails after writeTimeout.
+// These constants keep each transaction that stores incoming messages short, because the module's other writes may have to wait for
+// it. They limit the number of messages, their total size and the duration. The last message may exceed the size limit.
 const (
 	maxTxMessages = 512
 	maxTxBytes    = 4 << 20
@@ -22,12 +22,12 @@ const (
 )
 
 const (
-	// These are the fractions of the setting delivery.max_backlog at which incoming messages are no longer stored. The remainder is
-	// left for the module's own events. Reading from a broker stops first, because a broker keeps its messages. A webhook continues
-	// longer, because its sender may give up.
+	// These fractions limit how much of a module's backlog of undelivered events (the setting delivery.max_backlog) incoming messages
+	// may fill. The rest is reserved for the module's own events. Brokers get the lower limit, because they keep unread messages.
+	// Webhooks get the higher limit, because their senders may give up.
 	receiverBacklogShare, hookBacklogShare = 0.5, 0.75
-	// capacityTimeout is how long messages from a broker wait for the module's backlog of undelivered events to shrink. After that,
-	// the state "failing" is reported. Short waits are normal while a module catches up.
+	// capacityTimeout is how long a broker's messages may wait while the module has too many undelivered events. After that, the
+	// broker's state is reported as "failing". Short waits are normal while a module catches up.
 	capacityTimeout = 30 * time.Second
 )
 
@@ -39,9 +39,10 @@ type writer struct {
 	converter *converter
 	outbox    *events.Outbox
 	store     events.ArrivalLog
-	// env is passed to the Open method of the inlet's Source or Hook. The writer logs to env.Log too.
+	// env is the environment, such as the logger, with which the broker's client or the webhook is opened. The writer uses the same
+	// logger.
 	env broker.Env
-	// parkedLog limits the warnings about bad messages, which are parked as dead letters, to one per minute.
+	// parkedLog limits the warnings about invalid messages, which become dead letters, to one per minute.
 	parkedLog rate.Sometimes
 }
 
@@ -111,8 +112,8 @@ func (w *writer) writeTx(ctx context.Context, arrivals []*events.Arrival) error 
 	return err
 }
 
-// countResults counts each written message as stored, as a duplicate, or as parked (a dead letter). It logs a warning about parked
-// messages.
+// countResults updates the counters of stored messages, duplicates and dead letters after a write. It logs a warning about dead
+// letters.
 func (w *writer) countResults(arrivals []*events.Arrival) {
 	for _, a := range arrivals {
 		switch {

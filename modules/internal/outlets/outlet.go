@@ -17,14 +17,13 @@ import (
 	"holon/transport/events"
 )
 
-// outlet sends one module's events to one external broker or webhook from the configuration. Its Topics are limited to the topics of
-// that module.
+// outlet sends one module's events to one external broker or webhook. Its field Topics lists only the topics of that module.
 type outlet struct {
 	broker.Outlet
 
 	env   broker.Env
 	store *eventlog.Log
-	// publicTopics are the module's topics that may leave the program (its Public list). source is the value of the CloudEvents
+	// publicTopics are the topics that the module allows to be sent to external systems. source is the value of the CloudEvents
 	// attribute "source".
 	publicTopics []string
 	source       string
@@ -32,10 +31,10 @@ type outlet struct {
 	session atomic.Pointer[openSender]
 }
 
-// openSender holds the open client of a broker, and the time from which each topic is sent to that broker.
+// openSender holds the open client of a broker. It also holds a start time for each topic: earlier events are not sent to that broker.
 type openSender struct {
 	sender broker.Sender
-	// since maps each topic to the time from which the outlet receives its events.
+	// since maps each topic to its start time. Earlier events are not sent to this broker or webhook.
 	since map[string]time.Time
 }
 
@@ -59,12 +58,12 @@ func (o *outlet) open(ctx context.Context) error {
 	return nil
 }
 
-// maxAbsence is how long a broker may be missing from the configuration without missing events. If it returns within this time, the
-// events of the gap are sent automatically. After a longer absence, an operator has to replay them.
+// maxAbsence is how long a broker can be removed from the configuration without missing events. If the broker is added back within
+// this time, it automatically gets the events that were published meanwhile. After a longer time, an operator has to replay them.
 const maxAbsence = 15 * time.Minute
 
-// subscribe records in the module's event log that the broker receives its topics from now on. An earlier start or another replica may
-// have recorded that already, and the earlier time then stays. subscribe returns the start time of each topic.
+// subscribe registers the broker as a subscriber in the module's event log. It returns, for each topic, the time from which the broker
+// gets events. That time is now, unless the broker was already registered by an earlier start or by another replica.
 func (o *outlet) subscribe(ctx context.Context) (map[string]time.Time, error) {
 	since := make(map[string]time.Time, len(o.Topics))
 	for _, topic := range o.Topics {
@@ -95,8 +94,10 @@ func (o *outlet) currentSession() (*openSender, error) {
 	return nil, fmt.Errorf("outlet %s is not open", o.Name)
 }
 
-// publish sends messages to the broker. It fails each message whose topic this release does not allow to leave the program, so that
-// the message stays queued. Such a message was queued by another release, which lists the topic as Public.
+// publish sends messages to the broker.
+//
+// A message fails, and stays queued, if the module does not allow its topic to be sent to external systems. This happens only if
+// another release of the program, which does allow the topic, has queued the message.
 func (o *outlet) publish(messages []*message.Message) error {
 	batch := make([]broker.Event, 0, len(messages))
 	var errs []error
@@ -140,8 +141,8 @@ func (o *outlet) send(ctx context.Context, batch []broker.Event) ([]error, error
 	return splitResults(ctx, s.sender.Send(ctx, batch), len(batch))
 }
 
-// exportedAttributes lists the metadata that is copied from a relay's message to the CloudEvent. Other metadata, such as the release,
-// does not leave the program.
+// exportedAttributes lists the metadata of an event that is sent to external systems, as CloudEvents attributes. Other metadata, such
+// as the program's release, stays internal.
 var exportedAttributes = [...]string{
 	"id", "type", "subject", "time", "specversion", "datacontenttype", "traceparent", "keyversion", "schemaversion", "cause", "timerid", "replayid",
 }
@@ -182,8 +183,10 @@ func splitResults(ctx context.Context, err error, eventCount int) ([]error, erro
 	}
 }
 
-// sanitizeSendError removes secrets from an error of the broker's client, so that the relay may store and log it. If ctx has ended,
-// only the error's text is kept. The relay then cannot mistake a timeout or a shutdown for a rejection of the event.
+// sanitizeSendError removes secrets from an error of the broker's client, so that the relay may store and log it.
+//
+// If ctx has ended, the result has only the error's text and does not wrap the error. This keeps the relay from mistaking a timeout or
+// a shutdown for a rejection of the event.
 func sanitizeSendError(ctx context.Context, err error) error {
 	if err == nil || ctx.Err() == nil {
 		return redact(err)

@@ -30,18 +30,19 @@ type Params struct {
 	// Outlets are all external brokers and webhooks to which the node sends events. New ignores an entry that has no topic of the
 	// module.
 	Outlets []broker.Outlet
-	// Env is passed to the brokers' clients. New sets the Name for each outlet.
+	// Env is the environment, such as the logger, for the clients of the brokers and webhooks. Each client gets a copy with its own
+	// Name.
 	Env    broker.Env
 	Store  *eventlog.Log
 	Direct *events.Direct
 }
 
-// Publisher delivers the messages of a module's relay, from the module's start to its stop. It sends a message for an outlet, which is
-// an external broker or webhook, to that destination. It passes the messages for all other subscribers to Direct.
+// Publisher routes the events that a module's relay sends. Events for an external broker or webhook go to that destination. Events for
+// all other subscribers go to the embedded events.Direct. Each start of the module creates a new Publisher.
 type Publisher struct {
 	*events.Direct
 
-	// outlets holds the external destinations. The relay treats each destination as a subscriber, whose name is the key.
+	// outlets holds the external brokers and webhooks, keyed by the subscriber name that the relay uses for each.
 	outlets map[string]*outlet
 }
 
@@ -77,8 +78,8 @@ func (p *Publisher) Start(ctx context.Context) error {
 	return nil
 }
 
-// CheckSenders opens and closes each sender, to check that its secrets and certificates can be read. It does not need the module's
-// store.
+// CheckSenders checks that the secrets and certificates of each broker and webhook can be read, by opening and closing its client. It
+// does not need the module's database.
 func (p *Publisher) CheckSenders() error {
 	for _, name := range slices.Sorted(maps.Keys(p.outlets)) {
 		o := p.outlets[name]
@@ -93,7 +94,7 @@ func (p *Publisher) CheckSenders() error {
 	return nil
 }
 
-// Stop closes the senders. Call it after the relay has stopped.
+// Stop closes the clients of the brokers and webhooks. Call it after the relay has stopped.
 func (p *Publisher) Stop() {
 	var closing sync.WaitGroup // close concurrently, because each sender may wait for its broker
 	for _, o := range p.outlets {
@@ -122,9 +123,9 @@ func (p *Publisher) Since(ctx context.Context, subscriber string) (map[string]ti
 	return p.Direct.Since(ctx, subscriber)
 }
 
-// Ask forwards a reconciliation request, which compares what a subscriber has received with the module's event log. For an external
-// broker it returns the empty response, which means that no comparison is possible: a broker does not report which events it has
-// received.
+// Ask queries a subscriber about the events that it has received, so that they can be compared with the module's event log. An
+// external broker or webhook cannot answer that. For those subscribers, Ask returns the empty response, which means that no comparison
+// is possible.
 func (p *Publisher) Ask(ctx context.Context, subscriber string, q events.ReconcileRequest) (events.ReconcileResponse, error) {
 	if p.outlets[subscriber] != nil {
 		return events.ReconcileResponse{}, nil

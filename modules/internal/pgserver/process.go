@@ -45,8 +45,10 @@ func Listen() (net.Listener, error) {
 	return new(net.ListenConfig).Listen(context.Background(), "tcp", "127.0.0.1:0")
 }
 
-// FreePort returns a free port for a server that is about to start. It reserves the port by leaving a connection to it in TIME_WAIT.
-// For about a minute, the system does not assign the port to another test, but a server can still bind it by number.
+// FreePort returns a free TCP port for a server that is about to start.
+//
+// It reserves the port by leaving a closed connection in the state TIME_WAIT. For about a minute, the system then does not assign the
+// port to another test. A server can still bind the port explicitly.
 func FreePort() (int, error) {
 	listener, err := Listen()
 	if err != nil {

@@ -32,7 +32,7 @@ type Server struct {
 	Port   int
 	dir    string
 	BinDir string
-	// settings are passed to the server after the defaults in Run.
+	// settings are extra PostgreSQL settings. They override the defaults with which the server is started.
 	settings []string
 	process  *exec.Cmd
 	output   bytes.Buffer
@@ -43,8 +43,8 @@ var shared struct {
 	mu    sync.Mutex
 	users int
 	*Server
-	// emptyData is a tar archive of a fresh data folder. The shared server is started again for every test that is not parallel, and
-	// unpacking the archive is ten times faster than initdb.
+	// emptyData is a tar archive of a freshly initialised PostgreSQL data folder. Unpacking it is ten times faster than running
+	// initdb. That matters because the server is started anew for every test that is not parallel.
 	emptyData []byte
 }
 
@@ -118,8 +118,8 @@ func (s *Server) Database(t testing.TB) string {
 	return s.URL(name)
 }
 
-// FindBinDir returns the folder that holds PostgreSQL's server programs. If they are not installed, it calls SkipMissingProgram with
-// the advice.
+// FindBinDir returns the folder that holds PostgreSQL's server programs. If they are not installed, it skips the test, or fails it in
+// CI. advice is added to that message.
 func FindBinDir(t testing.TB, advice string) string {
 	t.Helper()
 	if path, err := exec.LookPath("initdb"); err == nil {

@@ -29,17 +29,17 @@ type Node struct {
 	unchecked map[*Run][]prometheus.Collector
 }
 
-// New returns a Node for the registry. The Node registers itself there as a collector, to export the metrics of the modules'
-// collectors that the registry could not unregister.
+// New returns a tracker for the collectors that modules add to registry. The tracker registers itself as a collector too. It exports
+// the metrics of collectors without descriptors, because a registry cannot unregister those.
 func New(registry prometheus.Registerer) (*Node, error) {
 	n := &Node{registry: registry, refCounts: make(map[string]int), unchecked: make(map[*Run][]prometheus.Collector)}
 	return n, registry.Register(n)
 }
 
-// Describe implements prometheus.Collector. It sends nothing, which makes the Node an unchecked collector.
+// Describe deliberately sends no descriptors. The Prometheus registry then accepts any metrics from Collect.
 func (*Node) Describe(chan<- *prometheus.Desc) {}
 
-// Collect sends the metrics of the modules' unchecked collectors, whose Describe sends nothing.
+// Collect sends the metrics of the modules' collectors that have no descriptors, which Prometheus calls unchecked collectors.
 func (n *Node) Collect(ch chan<- prometheus.Metric) {
 	n.mu.Lock()
 	collectors := slices.Concat(slices.Collect(maps.Values(n.unchecked))...)
@@ -49,7 +49,8 @@ func (n *Node) Collect(ch chan<- prometheus.Metric) {
 	}
 }
 
-// Run is the prometheus.Registerer that a module uses from one start to the next stop. Node.mu guards its fields.
+// Run is the prometheus.Registerer of one module, from the module's start to its stop. It remembers the module's collectors, so that
+// End can remove them. Node.mu guards its fields.
 type Run struct {
 	node    *Node
 	checked map[string]prometheus.Collector
@@ -59,7 +60,8 @@ type Run struct {
 // NewRun returns the registerer for a module that is about to start.
 func (n *Node) NewRun() *Run { return &Run{node: n, checked: make(map[string]prometheus.Collector)} }
 
-// Register registers a collector until End is called, when the module stops. After End it ignores the collector and returns nil.
+// Register adds a collector to the node's metrics until the module stops. If the module has already stopped, Register ignores the
+// collector and returns nil.
 func (r *Run) Register(c prometheus.Collector) error {
 	id, n := collectorID(c), r.node
 	n.mu.Lock()
@@ -118,8 +120,8 @@ func (r *Run) End() {
 	delete(n.unchecked, r)
 }
 
-// releaseCollector drops r's reference to a collector, and unregisters the collector if no other module uses it. It returns false if
-// the collector was not registered through r. The caller holds Node.mu.
+// releaseCollector records that this module no longer uses a collector. It unregisters the collector if no other module uses it. It
+// returns false if this module had not registered the collector. The caller holds Node.mu.
 func (r *Run) releaseCollector(id string) bool {
 	c, n := r.checked[id], r.node
 	if c == nil {
@@ -133,7 +135,8 @@ func (r *Run) releaseCollector(id string) bool {
 	return true
 }
 
-// collectorID identifies a collector by its descriptors, as a registry does. The ID of an unchecked collector is empty.
+// collectorID identifies a collector by its descriptors, as a Prometheus registry does. It returns "" for a collector without
+// descriptors.
 func collectorID(c prometheus.Collector) string {
 	descs := make(chan *prometheus.Desc, 16)
 	go func() {

@@ -25,29 +25,32 @@ import (
 	"holon/transport/rpc"
 )
 
-// Declaration lists the topics that a module watches. To watch a topic is to receive its events on every instance, at most once and
-// without storage. A module has separate declarations for its own code (its Offer) and for its HTTP routes on the gateway (its
-// Surface).
+// Declaration lists the topics that a module watches. Watching means that every instance of the module receives each event, at most
+// once and without storage. A module has one Declaration for its own code, and another for its HTTP routes, which run on the gateway.
 type Declaration struct {
-	// Name is the name of the watching module, followed by ".surface" if the watching code belongs to the module's HTTP routes. Host
-	// is the module on whose nodes that code runs: the module itself, or the gateway for HTTP routes.
+	// Name identifies the code that receives the events. It is the module's name, plus ".surface" if the code belongs to the module's
+	// HTTP routes.
+	//
+	// Host is the module whose nodes run that code. It is the gateway for HTTP routes, and otherwise the module itself.
 	Name, Host string
 	Topics     []contract.AnyTopic
 }
 
-// methodName returns the name of the RPC method that receives the batches. The "#" keeps it apart from the methods of contracts.
+// methodName returns the name of the RPC method by which other nodes send events to this module's instances. The "#" prevents clashes
+// with the module's own methods.
 func (d Declaration) methodName() string { return d.Host + "." + d.Name + "#watch" }
 
 func (d Declaration) hasTopic(topic contract.TopicInfo) bool {
 	return slices.ContainsFunc(d.Topics, func(t contract.AnyTopic) bool { return t.Info() == topic })
 }
 
-// Params holds the dependencies of a Hub.
+// Params holds what a Hub needs to broadcast events to the instances of modules.
 type Params struct {
-	// Declarations lists which topics each module of the program watches, including the modules that run on other nodes.
+	// Declarations lists, for each module of the program, the topics that all its instances receive. Modules that run on other nodes
+	// are included.
 	Declarations []Declaration
 	Dispatcher   *rpc.Dispatcher
-	// Remote is nil if the node is not part of a cluster.
+	// Remote connects this node to the other nodes. It is nil if the node is not part of a cluster.
 	Remote  *rpc.Remote
 	Log     *slog.Logger
 	Metrics prometheus.Registerer
@@ -58,7 +61,8 @@ type Params struct {
 type Hub struct {
 	Params
 
-	// watchers is keyed by Declaration.Name, and routes by the name of the publishing module. Neither map changes after NewHub.
+	// watchers holds the modules that receive events, keyed by Declaration.Name. fanouts distribute the events to them, and are keyed
+	// by the name of the publishing module. Neither map changes after NewHub.
 	watchers map[string]*watchingModule
 	routes   map[string][]*eventFanout
 
@@ -67,16 +71,18 @@ type Hub struct {
 	enqueued, finished atomic.Uint64
 }
 
-// watchingModule is this node's state for one module that watches topics: its Declaration, and the queue of its local instance.
+// watchingModule is this node's state for a module that receives events on all its instances. It holds the module's topics, and the
+// event queue of the instance on this node.
 type watchingModule struct {
 	Declaration
 
 	hub *Hub
-	// localQueue is the queue of the Receiver on this node. It is nil while no Receiver is running.
+	// localQueue holds the events for the module's instance on this node. It is nil while no instance runs here.
 	localQueue atomic.Pointer[eventQueue]
 }
 
-// NewHub returns a hub and registers its metrics. The hub sends a module's events to other nodes only after Open.
+// NewHub returns a Hub, which broadcasts events to the instances of modules, and registers its metrics. A module's events are sent to
+// other nodes only after a call of Open.
 func NewHub(p Params) (*Hub, error) {
 	h := &Hub{
 		Params: p, watchers: make(map[string]*watchingModule), routes: make(map[string][]*eventFanout),
@@ -105,8 +111,8 @@ func NewHub(p Params) (*Hub, error) {
 	return h, nil
 }
 
-// CommitHooks returns the functions that an outbox calls after it has committed an event, keyed by topic name. Each function queues
-// the event for the modules that watch the topic. A topic that no module watches has no entry.
+// CommitHooks returns the functions that an outbox must call after it has committed an event, keyed by topic name. Each function
+// queues the event for every instance of the modules that have requested the topic with events.Watch. Other topics have no entry.
 func (h *Hub) CommitHooks(topics []contract.AnyTopic) map[string]func(*events.Event) {
 	hooks := make(map[string]func(*events.Event))
 	for _, t := range topics {
@@ -123,7 +129,7 @@ func (h *Hub) CommitHooks(topics []contract.AnyTopic) map[string]func(*events.Ev
 	return hooks
 }
 
-// Open starts sending a module's events to the watchers on other nodes.
+// Open starts broadcasting a module's events to the interested instances on other nodes.
 func (h *Hub) Open(module string) {
 	for _, r := range h.routes[module] {
 		r.open()
@@ -154,6 +160,6 @@ func (h *Hub) EnqueuedCount() uint64 { return h.enqueued.Load() }
 
 // FinishedCount returns how many queued events have been handled, sent or dropped.
 //
-// To check that no event is in flight, first add up FinishedCount over all nodes, and then EnqueuedCount. Equal sums mean that no
-// event was in flight between the two readings.
+// A caller can use it to check that no event is in flight. First add up FinishedCount over all nodes, then add up EnqueuedCount. If
+// the sums are equal, all queues were idle.
 func (h *Hub) FinishedCount() uint64 { return h.finished.Load() }

@@ -14,31 +14,32 @@ import (
 const (
 	// sendTimeout is how long this node waits for another node to accept a batch of events.
 	sendTimeout = 5 * time.Second
-	// A batch for an unreachable node is retried every retryInterval. After retryWindow, the events for that node are dropped. From
-	// then on the node is tried every probeInterval, so that it is notified of the missed events when it is back.
+	// These durations control the retries when a node is unreachable. A batch is retried every retryInterval, for up to retryWindow.
+	// After that, the node's events are dropped. The node is still contacted every probeInterval, so that it learns of the lost events
+	// when it is back.
 	retryWindow   = 3 * time.Second
 	retryInterval = 100 * time.Millisecond
 	probeInterval = time.Second
 )
 
-// instanceSender sends one module's events to one watching instance on another node. It sends one batch at a time, so that the events
-// keep their order.
+// instanceSender sends one module's events to one instance of a receiving module on another node. It sends one batch at a time, so
+// that the events keep their order.
 type instanceSender struct {
 	module   string
 	instance balance.Instance
 	queue    *eventQueue
-	// closing is closed to stop the sending gracefully: as soon as the queue is empty or a batch fails. cancel stops the sending
-	// immediately.
+	// closing is closed to request a graceful stop. The sender then stops when its queue is empty or a batch fails. cancel stops the
+	// sender immediately.
 	closing chan struct{}
 	cancel  context.CancelFunc
 
-	// failingSince is when the current series of failures began, or zero if the last batch arrived. warned is true once that series
-	// has been logged.
+	// failingSince is when the sending began to fail. It is zero if the last batch arrived. warned is true once the current outage has
+	// been logged.
 	failingSince time.Time
 	warned       bool
 }
 
-// run sends the queued events until the link is stopped, and then drops the events that remain.
+// run sends the queued events to the other node until the sender is stopped. It then drops the remaining events.
 func (l *instanceSender) run(ctx context.Context) {
 	defer l.cancel()
 	for closing := false; ; {
@@ -65,8 +66,8 @@ func (l *instanceSender) run(ctx context.Context) {
 	}
 }
 
-// deliver sends a batch, and drops it if that fails. It retries only if the batch has certainly not arrived, so that no watcher
-// receives an event twice.
+// deliver sends a batch of events to the other node, and drops the batch if that fails. It retries only if the batch has certainly not
+// arrived, so that no event is delivered twice.
 func (l *instanceSender) deliver(ctx context.Context, list []*events.Event, missed bool) (arrived bool) {
 	w := l.queue.watcher
 	for {
@@ -114,15 +115,15 @@ func (l *instanceSender) sleep(ctx context.Context, delay time.Duration) bool {
 	}
 }
 
-// eventBatch is the JSON body in which events travel to a watching instance on another node. Receivers ignore unknown fields, so a
-// later release can add fields.
+// eventBatch is the JSON body in which events are sent to a module's instance on another node. The receiving node ignores unknown
+// fields, so a later release can add fields.
 type eventBatch struct {
 	// Missed is true if the sender has dropped events before this batch.
 	Missed bool         `json:"missed,omitempty"`
 	Events []batchEvent `json:"events,omitempty"`
 }
 
-// batchEvent holds the fields of an events.Event that a watcher needs.
+// batchEvent is one event as it is sent to another node. It has only the fields of events.Event that the receiving code needs.
 type batchEvent struct {
 	Topic  string          `json:"topic"`
 	Schema int             `json:"schema"`

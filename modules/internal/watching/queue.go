@@ -7,8 +7,8 @@ import (
 	"holon/transport/wake"
 )
 
-// These constants limit the events in a queue, the sum of their payloads, and the payloads in one batch. A batch ends with the event
-// that reaches maxBatchBytes.
+// These constants limit the number of events in a queue, their total size, and the size of one batch. The last event of a batch may
+// exceed maxBatchBytes.
 const (
 	maxQueueEvents = 4096
 	maxQueueBytes  = 16 << 20
@@ -22,8 +22,8 @@ const (
 	dropFailed      = "failed"
 )
 
-// eventQueue holds the events that wait for one instance of a watching module. Adding an event never blocks. Only one goroutine takes
-// events.
+// eventQueue holds the events that wait to be delivered to one instance of a module. Adding an event never blocks. Only one goroutine
+// takes events.
 type eventQueue struct {
 	watcher *watchingModule
 	// ready wakes the goroutine that reads the queue, when there may be new events or dropped events to report.
@@ -32,7 +32,8 @@ type eventQueue struct {
 	mu     sync.Mutex
 	events []*events.Event
 	bytes  int
-	// missed is true if events were dropped, and the instance has not been notified yet.
+	// missed is true if events were dropped and the receiving instance has not been notified yet. closed is true once the queue
+	// accepts no more events.
 	missed, closed bool
 }
 
@@ -68,11 +69,11 @@ func (q *eventQueue) take(maxEvents int) (batch []*events.Event, missed bool) {
 	return batch, missed
 }
 
-// markFinished adds count events that have left the queue to the hub's FinishedCount.
+// markFinished records that count events from this queue have been handled, sent or dropped. Hub.FinishedCount reports the total.
 func (q *eventQueue) markFinished(count int) { q.watcher.hub.finished.Add(uint64(count)) }
 
-// drop records that events were lost after they left the queue. It adds them to the metric of dropped events, and makes the next call
-// of take report missed events. Pass a count of 0 if the events were counted elsewhere.
+// drop records that count events were lost, in the metric of dropped events. The next call of take then reports the loss, so that the
+// receiving instance is notified. A count of 0 causes only the notification.
 func (q *eventQueue) drop(count int, reason string) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -97,7 +98,8 @@ func (q *eventQueue) popLocked() *events.Event {
 	return e
 }
 
-// dropLocked is like drop, but does not wake the reader. The caller holds mu.
+// dropLocked records that count events were lost. Unlike drop, it does not wake the goroutine that reads the queue. The caller holds
+// mu.
 func (q *eventQueue) dropLocked(count int, reason string) {
 	q.missed = true
 	if count > 0 {

@@ -16,15 +16,15 @@ import (
 	"holon/transport/wire"
 )
 
-// Receiver passes events to a module's watchers, the functions that receive a topic on every instance. It lives from the module's
-// start to its stop. It uses a single goroutine, so the watchers never run concurrently.
+// Receiver passes events to a module's watchers on this node. A watcher is a function that receives a topic's events on every instance
+// of its module. One goroutine calls all watchers, so they never run concurrently. Each start of the module creates a new Receiver.
 type Receiver struct {
 	watcher *watchingModule
-	// watchersByTopic holds the functions to call for each topic name. The empty name holds the functions made by events.Missed, which
-	// are called after events were lost.
+	// watchersByTopic holds the functions to call for each topic name. The functions under the empty name are called after events were
+	// lost; events.Missed creates them.
 	watchersByTopic map[string][]events.Watcher
 	queue           *eventQueue
-	// failureLog limits the errors about failed watchers to one log line per minute.
+	// failureLog limits the log lines about event handlers that failed to one per minute.
 	failureLog rate.Sometimes
 
 	// stop cancels the goroutine, and is nil before Start and after Stop. stopped is closed when the goroutine has returned.
@@ -32,11 +32,11 @@ type Receiver struct {
 	stopped chan struct{}
 }
 
-// NewReceiver returns a receiver that calls the given watcher functions. name selects the Declaration that lists the module's watched
-// topics. NewReceiver fails unless the functions cover exactly those topics.
+// NewReceiver returns a Receiver that passes events to the handler functions in watchers. name is the Name of the Declaration that
+// lists the module's topics. NewReceiver fails unless the functions handle exactly those topics.
 //
-// title and field are used only in error messages. title describes the module or its HTTP routes, and field says where in
-// modules.Module the topics are declared.
+// The other two arguments appear only in error messages. ownerLabel describes the module or its HTTP routes. topicsField names the
+// field of modules.Module that lists the topics.
 func (h *Hub) NewReceiver(name, title, field string, watchers []events.Watcher) (*Receiver, error) {
 	r := &Receiver{watcher: h.watchers[name], watchersByTopic: make(map[string][]events.Watcher), failureLog: rate.Sometimes{Interval: time.Minute}}
 	if r.watcher == nil {
@@ -58,14 +58,16 @@ func (h *Hub) NewReceiver(name, title, field string, watchers []events.Watcher) 
 	return r, errors.Join(errs...)
 }
 
-// Name returns the name of the watching module, followed by ".surface" if the receiver belongs to the module's HTTP routes.
+// Name returns the name of the module that receives the events. The name ends in ".surface" if the receiving code belongs to the
+// module's HTTP routes.
 func (r *Receiver) Name() string { return r.watcher.Name }
 
-// Host returns the name of the module with which the receiver starts and stops.
+// Host returns the module whose nodes run this Receiver. That is the gateway if the receiving code belongs to HTTP routes, and
+// otherwise the receiving module itself.
 func (r *Receiver) Host() string { return r.watcher.Host }
 
-// Register adds the RPC method that receives batches of events from other nodes. The method is available while this node serves the
-// module that Host returns.
+// Register adds the RPC method that receives batches of events from other nodes. The method is available only while this node serves
+// the module that runs the Receiver.
 func (r *Receiver) Register() error {
 	return r.watcher.hub.Dispatcher.HandleRaw(r.watcher.methodName(), r.receive)
 }
@@ -99,7 +101,7 @@ func (r *Receiver) receive(_ context.Context, req *wire.Request, _ *bytes.Buffer
 	return nil
 }
 
-// Start starts the goroutine that calls the watchers. They receive only events that arrive from now on.
+// Start starts the goroutine that passes events to the module's handler functions. Only events that arrive from now on are delivered.
 func (r *Receiver) Start() {
 	queue, stopped := newQueue(r.watcher), make(chan struct{})
 	ctx, stop := context.WithCancel(context.Background()) // the context of the module's start may carry an operator's principal
@@ -111,7 +113,7 @@ func (r *Receiver) Start() {
 	}()
 }
 
-// Stop discards the queued events and cancels the context of a running watcher. It waits until that watcher returns or ctx ends.
+// Stop discards the queued events. If a handler function is running, Stop cancels its context, and waits until it returns or ctx ends.
 func (r *Receiver) Stop(ctx context.Context) error {
 	if r.stop == nil {
 		return nil
@@ -129,7 +131,8 @@ func (r *Receiver) Stop(ctx context.Context) error {
 	}
 }
 
-// run calls the watchers for each queued event until ctx ends. An event for which a watcher fails counts as missed.
+// run passes each queued event to the module's handler functions, until ctx ends. If a handler fails, the module is notified that it
+// has missed an event.
 func (r *Receiver) run(ctx context.Context, q *eventQueue) {
 	handled := r.watcher.hub.handledEvents.WithLabelValues(r.watcher.Name)
 	for ctx.Err() == nil {
@@ -154,7 +157,8 @@ func (r *Receiver) run(ctx context.Context, q *eventQueue) {
 	}
 }
 
-// callWatchers calls all watchers of a topic. It returns false if a watcher could not decode the event or panicked.
+// callWatchers passes an event to all handler functions of its topic. It returns false if a handler could not decode the event or
+// panicked.
 func (r *Receiver) callWatchers(ctx context.Context, topic string, e *events.Event) (allSucceeded bool) {
 	allSucceeded = true
 	for _, w := range r.watchersByTopic[topic] {
@@ -168,7 +172,7 @@ func (r *Receiver) callWatchers(ctx context.Context, topic string, e *events.Eve
 	return allSucceeded
 }
 
-// callWatcher calls one watcher, and converts a panic to an error.
+// callWatcher passes an event to one handler function, and converts a panic to an error.
 func callWatcher(ctx context.Context, w events.Watcher, e *events.Event) (err error) {
 	defer func() {
 		if p := recover(); p != nil {

@@ -10,20 +10,21 @@ import (
 	"holon/transport/events"
 )
 
-// missedRetention is how long a route keeps the record that an instance has missed events, after the instance has disappeared.
+// missedRetention is how long this node remembers that an instance has missed events, after the instance has disappeared. If the
+// instance returns within this time, it is notified of the loss.
 const missedRetention = time.Hour
 
-// eventFanout distributes the events that one module commits on this node to all instances of one module that watches them.
+// eventFanout broadcasts events from one publishing module on this node to all instances of one receiving module.
 type eventFanout struct {
 	module  string
 	watcher *watchingModule
 
 	mu sync.Mutex
-	// senders holds one sender for each other node that runs the watching module, keyed by node name. It is nil before open and after
+	// senders holds one sender for each other node that runs the receiving module, keyed by node name. It is nil before open and after
 	// close.
 	senders map[string]*instanceSender
-	// instancesChanged is closed when the set of nodes that run the watching module may have changed. The next event then calls
-	// updateSenders.
+	// instancesChanged is closed when the receiving module may have started or stopped on some node. The senders are then updated
+	// before the next event is sent.
 	instancesChanged <-chan struct{}
 	// missedSince records when this node stopped sending to an instance, for example in a network partition. It is keyed by instance
 	// ID. When the sending resumes, the instance is notified that it may have missed events.
@@ -31,8 +32,8 @@ type eventFanout struct {
 	running     sync.WaitGroup
 }
 
-// open starts sending events to the watching instances on other nodes. It does nothing if the sending has already started, or if the
-// node has no cluster.
+// open starts sending events to the receiving module's instances on other nodes. It does nothing if the sending has already started,
+// or if the node is not part of a cluster.
 func (r *eventFanout) open() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -42,8 +43,8 @@ func (r *eventFanout) open() {
 	}
 }
 
-// publish queues an event for every instance. It runs in the database's writer after a commit, so it never waits for a watcher or for
-// the network.
+// publish queues an event for every instance of the receiving module. It never waits for a receiver or for the network, because it
+// runs right after a commit and would delay the database's next write.
 func (r *eventFanout) publish(e *events.Event) {
 	if q := r.watcher.localQueue.Load(); q != nil {
 		q.push(e)
@@ -60,8 +61,8 @@ func (r *eventFanout) publish(e *events.Event) {
 	}
 }
 
-// updateSenders starts sending to each new watching instance on another node, and stops sending to the instances that are gone. The
-// caller holds mu.
+// updateSenders starts a sender for each new instance of the receiving module on another node. It stops the senders of the instances
+// that are gone. The caller holds mu.
 func (r *eventFanout) updateSenders() {
 	var instances []balance.Instance
 	instances, r.instancesChanged = r.watcher.hub.Remote.Instances(r.watcher.Host)

@@ -15,15 +15,16 @@ import (
 type Key struct {
 	Type        reflect.Type
 	Name, Group string
-	// MemberType is the type of a value group's members; Type is nil for a group. In fx, groups with the same name and different
-	// member types are unrelated.
+	// MemberType is the element type of an fx value group. It is set only for a group, whose Type is nil. Fx treats groups with the
+	// same name but different element types as unrelated.
 	MemberType reflect.Type
 }
 
 // KeyOf returns the key of the unnamed value of type T.
 func KeyOf[T any]() Key { return Key{Type: reflect.TypeFor[T]()} }
 
-// String formats the key. For a type it uses the same format as fx's errors, which MissingKeys and InCycle rely on.
+// String formats the key for error messages. A type is formatted as in fx's own errors, because MissingKeys and InCycle search those
+// errors for this text.
 func (k Key) String() string {
 	switch {
 	case k.Group != "":
@@ -35,8 +36,8 @@ func (k Key) String() string {
 	}
 }
 
-// Usage lists the values that the constructors, decorators and invoked functions in some fx options take and provide. The lists are in
-// the order of the options.
+// Usage lists the values that a set of fx options needs and provides. It covers constructors, decorators and invoked functions. The
+// lists are in the order of the options.
 type Usage struct {
 	Takes, Provides []Key
 	// Public lists the provided values that are not marked fx.Private.
@@ -44,8 +45,9 @@ type Usage struct {
 	// nonConstructors holds the type of each argument that was passed as a constructor but provides nothing.
 	nonConstructors []reflect.Type
 
-	// unmetTakes lists the values that the options need, except values that a nested fx.Module provides to itself. visibleProvides
-	// lists the values that the options provide, except values that a nested fx.Module keeps private.
+	// unmetTakes lists the values that the fx options need. It leaves out a value that a nested fx.Module both needs and provides.
+	//
+	// visibleProvides lists the values that the options provide. It leaves out a value that a nested fx.Module keeps private.
 	unmetTakes, visibleProvides []Key
 }
 
@@ -60,11 +62,10 @@ func (u Usage) ExternalKeys() (external []Key) {
 	return external
 }
 
-// Inspect returns the keys that the options take and provide.
+// Inspect returns which values the fx options need and provide, without running any constructor.
 //
-// Fx reveals a function's parameters only by running the function, and it reports no error if an optional value or a group exists only
-// in another app. Inspect therefore reads fx's unexported option types by reflection. TestInspect covers every form of option, so that
-// it fails if fx changes them.
+// Fx has no API for this. It also reports no error if an optional value or a value group exists only in another app. So Inspect reads
+// fx's unexported option types by reflection. TestInspect covers every form of option, and fails if fx changes those types.
 func Inspect(options ...fx.Option) Usage {
 	var u Usage
 	u.addOptions(reflect.ValueOf(options))
@@ -133,8 +134,8 @@ func nonNilElements(list reflect.Value) (elements []reflect.Value) {
 	return elements
 }
 
-// signatureKeys returns the keys of the parameters and the results of a function, an fx.Annotated or a result of fx.Annotate. Any
-// other target has no keys, and fx rejects it.
+// signatureKeys returns which values a constructor needs and provides. target is a function, an fx.Annotated or a result of
+// fx.Annotate. For any other target, which fx would reject, both lists are empty.
 func signatureKeys(target reflect.Value) (params, results []Key) {
 	if !target.IsValid() {
 		return nil, nil
@@ -182,7 +183,7 @@ func readAnnotations(annotated reflect.Value) annotations {
 	return a
 }
 
-// pointeeTypes returns the type T for each new(T) in a list, and nil for each fx.Self().
+// pointeeTypes returns the types that the arguments of an fx annotation stand for: T for new(T), and nil for fx.Self().
 func pointeeTypes(list reflect.Value) (types []reflect.Type) {
 	for _, p := range nonNilElements(list) {
 		if p.Type() == reflect.TypeOf(fx.Self()) {
@@ -194,7 +195,7 @@ func pointeeTypes(list reflect.Value) (types []reflect.Type) {
 	return types
 }
 
-// signatureKeys returns the keys of a function's parameters and results, with the annotations applied.
+// signatureKeys returns which values a function needs and provides, after the fx annotations are applied.
 func (a annotations) signatureKeys(fn reflect.Type) (params, results []Key) {
 	for i := range fn.NumIn() {
 		t, tag := fn.In(i), tagAt(a.paramTags, i)
@@ -215,7 +216,8 @@ func (a annotations) signatureKeys(fn reflect.Type) (params, results []Key) {
 	return append(params, a.hookTakes...), results
 }
 
-// resultTypes returns the types under which the function's result i is provided.
+// resultTypes returns the types under which fx provides one result of a function. fx.As annotations can make them differ from the
+// declared type.
 func (a annotations) resultTypes(i int, declared reflect.Type) (types []reflect.Type) {
 	for _, as := range a.asTypes {
 		if i < len(as) && as[i] != nil {
@@ -238,8 +240,8 @@ func tagAt(tags reflect.Value, i int) reflect.StructTag {
 	return reflect.StructTag(tags.Index(i).String())
 }
 
-// typeKeys returns the key of a parameter or result of type t. For a parameter that embeds fx.In, or a result that embeds fx.Out, it
-// returns the keys of the fields instead.
+// typeKeys returns which fx values a parameter or result of type t stands for. That is usually one value. A parameter that embeds
+// fx.In, or a result that embeds fx.Out, stands for one value per field.
 func typeKeys(t reflect.Type, tag reflect.StructTag, isParam bool) (found []Key) {
 	if hasFields := isParam && dig.IsIn(t) || !isParam && dig.IsOut(t); !hasFields {
 		return []Key{newKey(t, tag.Get("name"), tag.Get("group"), isParam)}
@@ -252,8 +254,10 @@ func typeKeys(t reflect.Type, tag reflect.StructTag, isParam bool) (found []Key)
 	return found
 }
 
-// newKey returns the key of a parameter or result with the given name and group tags. A group is taken as a slice, but provided as a
-// single value or as a flattened slice. All three forms get the same key.
+// newKey returns the Key that identifies a parameter or result in an fx graph. name and group are the values of its fx tags.
+//
+// A value group can appear in three forms: as a slice parameter, a single result or a flattened slice result. All three get the same
+// Key.
 func newKey(t reflect.Type, name, group string, isParam bool) Key {
 	group, flags, _ := strings.Cut(group, ",")
 	if group == "" {
@@ -274,8 +278,8 @@ func RootCause(err error) error {
 	return cause
 }
 
-// MissingKeys returns the dependencies that an error of fx reports as missing, among the values in ExternalKeys. cause must be a
-// result of RootCause.
+// MissingKeys returns which of the options' external dependencies an fx error reports as missing. cause is that error, unwrapped by
+// RootCause.
 func (u Usage) MissingKeys(cause error) []Key {
 	text, ok := strings.CutPrefix(cause.Error(), "missing type")
 	if !ok {
@@ -290,7 +294,8 @@ func (u Usage) MissingKeys(cause error) []Key {
 	return slices.DeleteFunc(u.ExternalKeys(), func(k Key) bool { return !slices.Contains(names, k.String()) })
 }
 
-// DuplicateKeys returns the keys that the options provide more than once. It returns nil if cause is another kind of error.
+// DuplicateKeys explains an fx error about duplicate providers: it returns the values that the options provide more than once. It
+// returns nil if cause is another kind of error.
 func (u Usage) DuplicateKeys(cause error) (duplicates []Key) {
 	if !strings.HasPrefix(cause.Error(), "already provided") {
 		return nil
@@ -303,8 +308,8 @@ func (u Usage) DuplicateKeys(cause error) (duplicates []Key) {
 	return duplicates
 }
 
-// NonConstructorType returns the type of the value that the options pass in place of a constructor. It returns nil if cause is another
-// kind of error.
+// NonConstructorType explains an fx error about a constructor that is not valid: it returns the type of the value that was passed as
+// the constructor. It returns nil if cause is another kind of error.
 func (u Usage) NonConstructorType(cause error) reflect.Type {
 	for _, t := range u.nonConstructors {
 		if text := cause.Error(); strings.HasSuffix(text, "(type "+t.String()+")") || text == t.String()+" must provide at least one non-error type" {

@@ -13,8 +13,10 @@ import (
 	"go.uber.org/fx"
 )
 
-// Lifecycle is the fx.Lifecycle of one module. Fx's own lifecycle is not suitable: it belongs to a whole app, it skips the OnStop
-// hooks if a start is cancelled, and it lets a panic in a hook end the process.
+// Lifecycle runs the start and stop hooks of one module. It replaces fx's own lifecycle, which has three drawbacks:
+//   - It belongs to a whole app, not to one module.
+//   - It skips the OnStop hooks if a start is cancelled.
+//   - It lets a panic in a hook end the process.
 type Lifecycle struct {
 	mu    sync.Mutex
 	hooks []fx.Hook
@@ -22,7 +24,7 @@ type Lifecycle struct {
 	started []fx.Hook
 }
 
-// Append adds a hook for the next Start.
+// Append adds a pair of start and stop hooks. The start hook runs in the next call of Start.
 func (l *Lifecycle) Append(h fx.Hook) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -81,8 +83,8 @@ func RunHook(ctx context.Context, hook func(context.Context) error) error {
 	}
 }
 
-// panicSite returns the file and line of the panic that the calling deferred function has recovered. It omits the stack, because
-// health probes show the error.
+// panicSite returns the file and line at which a panic began. Call it from the deferred function that recovers the panic. The result
+// has no stack trace, because it ends up in the responses to health probes.
 func panicSite() string {
 	calls := make([]uintptr, 16)
 	frames := runtime.CallersFrames(calls[:runtime.Callers(3, calls)])
@@ -93,8 +95,8 @@ func panicSite() string {
 	}
 }
 
-// Shutdowner adapts a function to fx.Shutdowner. Fx's own Shutdowner is not suitable, because waiting for it also takes over the
-// signals of the process.
+// Shutdowner adapts a function to the interface fx.Shutdowner. It replaces fx's own implementation, because waiting for that one to
+// request a shutdown also installs handlers for the process's signals.
 type Shutdowner func(exitCode int)
 
 // Shutdown calls s with the code of the fx.ExitCode option, or with 0 if there is no such option.

@@ -10,7 +10,8 @@ import (
 
 // DebugLogger returns an option that sends an fx app's own events to log, at debug level.
 func DebugLogger(log *slog.Logger) fx.Option {
-	// If the graph has a cycle, fx cannot construct its logger and prints all events to a fallback, which is stderr by default.
+	// Redirect fx's fallback logger too, which writes to stderr by default. Fx uses the fallback if a dependency cycle keeps it from
+	// constructing the normal logger.
 	fallback := fx.Logger(slog.NewLogLogger(log.Handler(), slog.LevelDebug))
 	if !log.Enabled(context.Background(), slog.LevelDebug) {
 		return fx.Options(fallback, fx.NopLogger)

@@ -2,10 +2,11 @@ package wiring
 
 import "slices"
 
-// SortByDependencies sorts names so that each name comes after its dependencies, and otherwise alphabetically. Each function in
-// dependencies returns one kind of dependency of a name.
+// SortByDependencies sorts names topologically, so that each name comes after its dependencies. Unrelated names are sorted
+// alphabetically.
 //
-// In a cycle, the name that is visited first comes last. If two functions require opposite orders, the later function wins.
+// Each function in dependencies returns the names that a given name depends on. If two functions require opposite orders, the later
+// function wins. In a cycle, the name that is visited first comes last.
 func SortByDependencies(names []string, dependencies ...func(name string) []string) []string {
 	sorted := slices.Sorted(slices.Values(names))
 	for _, dependenciesOf := range dependencies {

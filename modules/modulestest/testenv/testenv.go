@@ -32,8 +32,9 @@ func SkipIfRace(t testing.TB) {
 	}
 }
 
-// Proof marks a slow test that has a normal form and a longer, more thorough form. Like SkipIfShort, it skips the test under -short.
-// The exception is "make prove", the long test run, which uses -short but runs this test. Call Proving to choose the form.
+// Proof marks a slow test that should also run in "make prove", the long and thorough test run. Like SkipIfShort, it skips the test
+// under -short. But it does not skip in "make prove", although that target passes -short too. The test can call Proving to decide
+// whether to do more work.
 func Proof(t testing.TB) {
 	t.Helper()
 	if Proving() {
@@ -55,8 +56,8 @@ func LongProof(t testing.TB) {
 // Proving reports whether the tests run under "make prove", the long test run, which sets HOLON_TEST_LONG.
 func Proving() bool { return os.Getenv("HOLON_TEST_LONG") != "" }
 
-// proofTests holds the names of the tests that have called Proof under "make prove". That run uses -short to skip all other slow
-// tests. SkipIfShort must not skip the tests in this set, even if one of their helpers calls it.
+// proofTests holds the names of the tests that have opted in to the long test run, "make prove", by calling Proof. SkipIfShort must
+// not skip these tests, although that run passes -short.
 var proofTests sync.Map
 
 // topLevelName returns the name of the top-level test that t belongs to.

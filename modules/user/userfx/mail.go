@@ -79,8 +79,8 @@ type workerParams struct {
 	Core     *core.Core
 }
 
-// newWorker returns the mail worker, or nil for a node that cannot send mail. Without a sender, a node on loopback writes mails into
-// files.
+// newWorker returns the worker that sends queued mails, or nil if this node cannot send mail. For development, a node that has no mail
+// sender and listens only on loopback writes the mails into files.
 func (p workerParams) newWorker() (*links.Worker, error) {
 	s, sender, ports := p.Settings.Mail.withDefaults(), p.Sender, p.Node.Ports.All()
 	switch local := allOnLoopback(ports); {

@@ -95,7 +95,8 @@ func (s MailSettings) validateServer() error {
 	return nil
 }
 
-// fromAddress returns the sender's address. The default is only for mails that are written into files.
+// fromAddress returns the From address of mails. If none is configured, it returns a default that is meant only for development, where
+// mails are written into files.
 func (s MailSettings) fromAddress() (*mail.Address, error) {
 	if s.From == "" {
 		return &mail.Address{Address: "no-reply@localhost"}, nil

@@ -7,8 +7,8 @@ import (
 	"holon/transport/events"
 )
 
-// CustomersSubscriber receives the user module's events. With them, the module accepts orders without calling the user module, and
-// cancels the orders of deleted users.
+// CustomersSubscriber receives the user module's events, from which the order module keeps its own list of users. The list lets it
+// accept orders without calling the user module. The subscriber also cancels the orders of deleted users.
 var CustomersSubscriber = contract.Subscriber{
 	Name:       "order.customers",
 	Topics:     []contract.AnyTopic{user.WasCreated, user.WasUpdated, user.WasDeleted},
@@ -26,5 +26,6 @@ func Subscriptions(c *core.Core) []events.Subscription {
 	)}
 }
 
-// StateProvider lets subscribers of the module's events read the current state of orders, to correct their data after a restore.
+// StateProvider lets subscribers read the current state of orders. They need it to correct their data after a database was restored
+// from a backup.
 func StateProvider(c *core.Core) events.StateProvider { return c.CurrentState }

@@ -9,8 +9,10 @@ import (
 	"holon/transport/status"
 )
 
-// Customer is the module's local record of a user, which lets the user order while the user module is down. The record comes from the
-// user module's events, or with Version 0 from a call of user.Exists. A deletion is final, so the record of a deleted user stays.
+// Customer is the order module's copy of a user. It lets the user place orders while the user module is down.
+//
+// The copy normally comes from the user module's events. A copy that comes from a call of user.Exists has Version 0. The copy of a
+// deleted user is kept, so that the deletion cannot be undone.
 type Customer struct {
 	UserID  string
 	Version int64
@@ -21,10 +23,10 @@ type Customer struct {
 // that the user exists.
 var errUnknownCustomer = errors.New("the user is not in the table of customers")
 
-// insertOrder inserts an order if the table of customers lists its user as not deleted. If userExists is true, it first adds the user
-// to that table.
+// insertOrder inserts an order if its user is in the table of customers and is not deleted. If userExists is true, it first adds the
+// user to that table.
 //
-// All of this must happen in one transaction, because the user may be deleted at the same time. If the deletion commits first, the
+// The check and the insert share one transaction, because the user may be deleted at the same time. If the deletion commits first, the
 // order is rejected. If the order commits first, the deletion finds and cancels it.
 func insertOrder(ctx context.Context, rows Rows, o order.Order, userExists bool) error {
 	if userExists {
@@ -67,8 +69,8 @@ func (c *Core) UserDeleted(ctx context.Context, e user.Changed) error {
 	return c.store.Join(ctx, mergeCustomerFunc(Customer{UserID: e.ID, Version: e.Version, Deleted: true}))
 }
 
-// ForgetCustomers removes users from the table of customers, even users that are marked as deleted. holon calls it after a restore
-// from a backup, and then delivers the current state of each user again.
+// ForgetCustomers removes this module's copies of the given users, including deleted users. holon calls it after a database was
+// restored from a backup, and then delivers the current state of each user again.
 func (c *Core) ForgetCustomers(ctx context.Context, ids []string) error {
 	return c.store.Update(ctx, func(ctx context.Context, rows Rows) error {
 		for _, id := range ids {
@@ -88,11 +90,10 @@ func mergeCustomerFunc(c Customer) func(context.Context, Rows) error {
 // cancelBatchSize limits how many orders of a deleted user one transaction cancels, so that new orders are not delayed for long.
 const cancelBatchSize = 100
 
-// CancelOrders cancels the created orders of a deleted user, and leaves confirmed orders unchanged. It first records the deletion, so
-// that the user cannot place another order during the search.
+// CancelOrders cancels a deleted user's orders that have the status Created. Confirmed orders stay unchanged.
 //
-// It uses several transactions of its own, and stops between them when ctx ends. It is safe to repeat, and keeps its progress after a
-// failure.
+// It first records the deletion, so that the user cannot place another order meanwhile. It then works in several transactions, and
+// stops between them when ctx ends. After a failure, calling it again cancels the remaining orders.
 func (c *Core) CancelOrders(ctx context.Context, e user.Changed) error {
 	if err := c.store.Update(ctx, mergeCustomerFunc(Customer{UserID: e.ID, Version: e.Version, Deleted: true})); err != nil {
 		return err

@@ -14,8 +14,8 @@ import (
 // ResponseTTL is how long a repeated request gets the stored response of the first one.
 const ResponseTTL = 24 * time.Hour
 
-// ScopedIdempotencyKey identifies an idempotency key. The same Key counts as a different key for another user (Subject) or another
-// operation.
+// ScopedIdempotencyKey is an idempotency key together with the user (Subject) and the operation that it was used for. Other users and
+// other operations can use the same Key without a conflict.
 type ScopedIdempotencyKey struct {
 	Subject, Operation, Key string
 }
@@ -33,7 +33,7 @@ type StoredResponse struct {
 type idempotentRequest struct {
 	contract.Once
 	scope ScopedIdempotencyKey
-	// principal is the caller. A stored response is returned only if this principal may still see its order.
+	// principal is the authenticated caller. A stored response is returned only if this caller may still see the order.
 	principal contract.Principal
 }
 
@@ -47,12 +47,15 @@ func newIdempotentRequest(p contract.Principal, operation string, o contract.Onc
 // runOncePerIdempotencyKey runs change in a transaction, at most once for each idempotency key. If a request with the same key has
 // already succeeded, it returns that request's response instead.
 //
-// The response is stored in the same transaction as the change, so neither exists without the other. A key can have only one response:
-// of two concurrent requests, the second is rolled back and then finds the response of the first.
+// The response is stored in the same transaction as the change, so neither exists without the other. A key can have only one response.
+// Of two concurrent requests, the second is rolled back and then finds the response of the first.
 //
-// Most keys are new, so runOncePerIdempotencyKey searches for a stored response only after the transaction has failed. It does so
-// after any failure except a timeout. A client that repeats a request thus gets the first result, even if the request would be
-// rejected now.
+// Most keys are new, so the search for a stored response happens only after the transaction has failed. A client that repeats a
+// request thus gets the first result, even if the request would be rejected now.
+//
+// There is no search after an error with the code DeadlineExceeded. That code includes "outcome_unknown", which package storage
+// returns if PostgreSQL did not confirm a commit. The change may have been stored in that case, so the client must get this error
+// unchanged.
 func (c *Core) runOncePerIdempotencyKey(ctx context.Context, request idempotentRequest, change func(context.Context, Rows) (order.Order, error)) (order.Result, error) {
 	var result order.Result
 	updateErr := c.store.Update(ctx, func(ctx context.Context, rows Rows) error {
@@ -83,8 +86,8 @@ func (c *Core) runOncePerIdempotencyKey(ctx context.Context, request idempotentR
 	return order.Result{}, statusError(updateErr)
 }
 
-// errDuplicateKey rolls back a change whose idempotency key already has a stored response. Normally the client then gets that
-// response. It gets this error only if the response has disappeared before findResponse reads it.
+// errDuplicateKey rolls back a change whose idempotency key already has a stored response. The client normally gets the stored
+// response instead of this error. The error reaches the client only if the response disappears before it is read.
 var errDuplicateKey = status.New(status.Unavailable, "", "another request with this Idempotency-Key is being rolled back; try again").
 	With(status.DetailRetryAfter, "1")
 

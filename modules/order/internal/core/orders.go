@@ -12,7 +12,7 @@ import (
 	"holon/transport/status"
 )
 
-// Core implements order.Service and handles the user module's events.
+// Core holds the order module's business logic. It places, confirms, cancels and lists orders, and handles the user module's events.
 type Core struct {
 	store     Store
 	users     Users
@@ -54,8 +54,8 @@ func (c *Core) Place(ctx context.Context, req order.PlaceRequest) (order.Result,
 	return c.placeDraft(ctx, request, draft, true)
 }
 
-// placeDraft completes a draft of an order, stores it and publishes its event. userExists is true if the caller has established that
-// the user exists.
+// placeDraft completes a new order, stores it and publishes its event. userExists is true if the caller has already checked that the
+// order's user exists.
 func (c *Core) placeDraft(ctx context.Context, request idempotentRequest, o order.Order, userExists bool) (order.Result, error) {
 	o.ID, o.Status, o.Version = uuid.Must(uuid.NewV7()).String(), order.Created, 1
 	o.CreatedAt = c.timestamp()
@@ -181,8 +181,8 @@ var topicByStatus = map[order.Status]contract.Topic[order.Order]{
 	order.Created: order.WasCreated, order.Confirmed: order.WasConfirmed, order.Cancelled: order.WasCancelled,
 }
 
-// CurrentState returns the latest event of each order, and leaves out IDs that do not exist. Subscribers use it to correct their data
-// after a restore.
+// CurrentState returns the latest event of each of the given orders, and leaves out IDs that do not exist. Subscribers use these
+// events to correct their data after a database was restored from a backup.
 func (c *Core) CurrentState(ctx context.Context, ids []string) (facts []contract.Fact, err error) {
 	err = c.store.View(ctx, func(ctx context.Context, rows Rows) error {
 		facts = nil

@@ -29,16 +29,16 @@ type Store interface {
 	Join(ctx context.Context, fn func(context.Context, Rows) error) error
 }
 
-// Rows are the operations on the module's tables. The type rows of package store implements them with SQL.
+// Rows reads and writes the module's tables. The type rows in package store implements it with SQL.
 //
-// Do not confuse this interface with storage.Rows, the adapter that implements [Store] and passes these Rows to each function.
+// Despite the name, storage.Rows is something else: an adapter that implements [Store].
 type Rows interface {
 	Order(ctx context.Context, id string) (order.Order, error)
-	// OrdersBefore returns up to limit orders whose IDs are less than before, newest first. An empty userID, s or before does not
-	// filter.
+	// OrdersBefore returns up to limit orders, newest first. It filters by user, by status, and by an order ID that is less than
+	// before. An empty argument turns its filter off.
 	OrdersBefore(ctx context.Context, userID string, s order.Status, before string, limit int) ([]order.Order, error)
-	// Insert adds an order only if the table of customers lists the order's user as not deleted. It reports whether it added the
-	// order.
+	// Insert adds an order, but only if the order's user is in the table of customers and is not deleted. It reports whether it added
+	// the order.
 	Insert(ctx context.Context, o order.Order) (bool, error)
 	// SaveStatus stores the order's Status, Version and UpdatedAt.
 	SaveStatus(ctx context.Context, o order.Order) error
@@ -49,8 +49,8 @@ type Rows interface {
 	RemoveCustomer(ctx context.Context, userID string) error
 
 	Response(ctx context.Context, scope ScopedIdempotencyKey) (StoredResponse, error)
-	// PutResponse stores the response for an idempotency key, and reports whether it did. If the key already has a response,
-	// PutResponse replaces it only if it was stored before cutoff.
+	// PutResponse stores the response for an idempotency key, and reports whether it did. An existing response for the key is replaced
+	// only if it is older than cutoff.
 	PutResponse(ctx context.Context, r StoredResponse, cutoff time.Time) (bool, error)
 	// RemoveResponses removes up to limit responses that were stored before a time, and returns their number.
 	RemoveResponses(ctx context.Context, before time.Time, limit int) (int, error)

@@ -49,9 +49,11 @@ func checkedMultiplyAdd(sum, a, b int64) (int64, bool) {
 	return int64(total), high == 0 && overflow == 0 && total <= math.MaxInt64
 }
 
-// currencies are the codes of ISO 4217 (list one, 2026) that have a minor unit, because amounts are counted in minor units. That
-// excludes metals, bond market units, the SDR, and the codes for tests and for no currency. Withdrawn codes are left out too, which
-// does not affect existing orders.
+// currencies lists the accepted currency codes. They are the codes of ISO 4217 (list one, 2026) that have a minor unit such as the
+// cent, because amounts are counted in that unit.
+//
+// That excludes metals, bond market units, the SDR, and the codes for tests and for no currency. Withdrawn codes are left out too,
+// which does not affect existing orders.
 const currencies = " AED AFN ALL AMD AOA ARS AUD AWG AZN BAM BBD BDT BHD BIF BMD BND BOB BOV BRL BSD BTN BWP BYN BZD" +
 	" CAD CDF CHE CHF CHW CLF CLP CNY COP COU CRC CUP CVE CZK DJF DKK DOP DZD EGP ERN ETB EUR FJD FKP GBP GEL GHS GIP" +
 	" GMD GNF GTQ GYD HKD HNL HTG HUF IDR ILS INR IQD IRR ISK JMD JOD JPY KES KGS KHR KMF KPW KRW KWD KYD KZT LAK LBP" +

@@ -17,7 +17,7 @@ import (
 // rows implements core.Rows with the generated queries. Times are stored as microseconds since 1970.
 type rows struct{ q *db.Queries }
 
-// aboveAllIDs sorts after every ID, so a list that is read backwards starts there.
+// aboveAllIDs sorts after every order ID. It is the starting point for the first page of a list in descending order.
 const aboveAllIDs = "~"
 
 func (r rows) Order(ctx context.Context, id string) (order.Order, error) {

@@ -18,20 +18,22 @@ var migrationFiles embed.FS
 // Migrations returns the module's goose migrations.
 func Migrations() (fs.FS, error) { return fs.Sub(migrationFiles, "migrations") }
 
-// New returns the store of a database that is not open yet.
+// New returns the module's store, which keeps its data in d. Call it before the database is opened.
 func New(d *storage.DB) core.Store {
 	return store{storage.As(storage.Bind(d, prepare).MayRepeat(), func(q *db.Queries) core.Rows { return rows{q} }), d.Shared()}
 }
 
-// store runs the functions of package core on the database, as a core.Store. Its methods View, Update and Join come from the embedded
-// storage.Rows, which calls storage.Queries and passes a core.Rows to each function.
+// store implements core.Store, which runs reads and transactions on the module's tables. View, Update and Join come from the embedded
+// storage.Rows, which calls storage.Queries.
 type store struct {
 	*storage.Rows[*db.Queries, core.Rows]
 	isPostgres bool
 }
 
-// ViewDurable runs a read whose result no failover can undo. On PostgreSQL it uses a write transaction, because a plain read may see a
-// commit that has not reached the standby. On SQLite a plain read sees only durable data, and it also works when the disk is full.
+// ViewDurable runs a read that sees only data that will survive a database failover.
+//
+// On PostgreSQL it uses a write transaction, because a plain read may see a commit that has not reached the standby. On SQLite a plain
+// read is enough, and it also works when the disk is full.
 func (s store) ViewDurable(ctx context.Context, fn func(context.Context, core.Rows) error) error {
 	if s.isPostgres {
 		return s.Update(ctx, fn)

@@ -19,8 +19,8 @@ type accessRoutes struct {
 	roles     user.Roles
 }
 
-// register adds the routes to the API. Each route sets Yields, so it is left out if another module serves the same path. A program
-// written for an earlier release may have its own routes there.
+// register adds the routes for sessions, passwords and roles to the API. If another module serves one of the paths, that module's
+// route wins (the option Yields). Programs written for an earlier release may have their own routes at these paths.
 func (r accessRoutes) register(a *web.API) {
 	const aboutCallers = "For the account itself and admins, but not for API keys. "
 	endCodes := []status.Code{status.PermissionDenied, status.NotFound, status.StorageFull}
@@ -62,8 +62,8 @@ func (r accessRoutes) refresh(ctx context.Context, in *refreshSessionIn) (*login
 	return tokenResponse(ctx, s, err)
 }
 
-// refreshCookie refreshes a session from the cookie, and keeps the new tokens out of the response body. Otherwise any script on the
-// page could exchange the HttpOnly cookie for them.
+// refreshCookie refreshes a session with the refresh token from the browser's cookie. The new tokens are not put into the response
+// body. Otherwise any script on the page could obtain the tokens that the HttpOnly cookie is meant to hide.
 func (r accessRoutes) refreshCookie(ctx context.Context) (*loginOut, error) {
 	token := web.RefreshTokenOf(ctx)
 	if token == "" {
@@ -121,8 +121,8 @@ func (r accessRoutes) listSessions(ctx context.Context, in *AccountQuery) (*acco
 
 func (r accessRoutes) signOut(ctx context.Context, _ *struct{}) (*struct{}, error) {
 	_, err := r.sessions.EndSessions(ctx, user.EndSessionsRequest{ID: contract.PrincipalOf(ctx).Subject, Session: user.SessionID(web.TokenOf(ctx)), Current: true})
-	// NotFound means that an earlier release of the user module does not have the session. The cookies are cleared anyway. But the
-	// token may still work, so the client gets the error and not 204.
+	// Clear the cookies on NotFound too, which an earlier release of the user module returns for a missing session. The token may
+	// still work in that case, so the client gets the error and not 204.
 	if err == nil || status.CodeOf(err) == status.NotFound {
 		web.ClearTokens(ctx)
 	}

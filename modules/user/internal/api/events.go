@@ -22,5 +22,6 @@ func Subscriptions(c *core.Core) []events.Subscription {
 	)}
 }
 
-// StateProvider lets subscribers of the module's events read the current state of accounts, to correct their data after a restore.
+// StateProvider lets subscribers read the current state of accounts. They need it to correct their data after a database was restored
+// from a backup.
 func StateProvider(c *core.Core) events.StateProvider { return c.CurrentState }

@@ -18,8 +18,8 @@ var pageSource string
 // pageTemplate can be a text template, without escaping, because all its values are constants of this package.
 var pageTemplate = sync.OnceValue(func() *template.Template { return template.Must(template.New("page").Parse(pageSource)) })
 
-// linkPage is the HTML page behind a link. Only its button sends the token, so a mail scanner that opens the link does not use the
-// link up.
+// linkPage is the HTML page that a password reset or verification link opens. The link's single-use token is sent only when the user
+// presses the page's button. A mail scanner that opens the link therefore does not use the token up.
 type linkPage struct {
 	Title, Button, Done string
 	Password            bool

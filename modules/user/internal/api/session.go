@@ -29,7 +29,8 @@ func (r *accountRoutes) login(ctx context.Context, in *loginIn) (*loginOut, erro
 // refreshCookieTTL is the longest possible lifetime of a session, so that the browser never drops the cookie before the session ends.
 const refreshCookieTTL = 365 * 24 * time.Hour
 
-// tokenResponse returns the response that carries new tokens. It also sets the gateway's cookie, if the program has one.
+// tokenResponse builds the HTTP response for a sign-in or a token refresh. If the gateway is configured to keep tokens in a cookie, it
+// sets that cookie too.
 func tokenResponse(ctx context.Context, s user.Session, err error) (*loginOut, error) {
 	if err != nil {
 		return nil, err

@@ -93,7 +93,8 @@ func (r *accountRoutes) register(ctx context.Context, in *registerIn) (*profileO
 	return &profileOut{ETag: etag(u.Version), Location: "/users/" + u.ID, Body: toProfile(u)}, err
 }
 
-// PathID is the ID in a request's path. It is exported because huma ignores embedded structs that are not.
+// PathID holds the account ID from a request's URL path. The type is exported because the HTTP library huma ignores unexported
+// embedded structs.
 type PathID struct {
 	ID string `path:"id" maxLength:"64"`
 }
@@ -163,8 +164,8 @@ func (r *accountRoutes) list(ctx context.Context, in *listAccountsInput) (*accou
 	return out, nil
 }
 
-// etag returns the ETag for a version of the profile. Order totals change the response without changing the version, so the ETag suits
-// If-Match but not caching.
+// etag returns the ETag for a version of an account. The ETag is suitable for If-Match but not for caching, because the order totals
+// in the response can change while the version stays the same.
 func etag(version int64) string { return strconv.Quote("v" + strconv.FormatInt(version, 10)) }
 
 // Precondition is the If-Match header of a request that changes a profile.

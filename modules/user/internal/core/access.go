@@ -7,8 +7,8 @@ import (
 	"holon/transport/status"
 )
 
-// requireSelfOrAdmin rejects a principal that is neither the account itself nor an admin. It does not check whether the account
-// exists, so the error reveals nothing about that.
+// requireSelfOrAdmin fails unless the caller is the owner of the account with this ID, or an admin. It does not check whether the
+// account exists, so its error cannot reveal which accounts exist.
 func requireSelfOrAdmin(ctx context.Context, id string) error {
 	p := contract.PrincipalOf(ctx)
 	if p.Subject != "" && (p.Subject == id || p.Admin()) {

@@ -23,13 +23,15 @@ type Account struct {
 	UpdatedAt time.Time
 	// Orders holds the count and the total of the account's orders in each currency. Only OrderTotals changes it.
 	Orders CurrencyTotals
-	// EmailVerified is true if a link that was sent to the address was used, or if an operator has marked the address verified.
-	// EmailUnconfirmed is true if the address was set without the password, and the owner has not signed in with it since. See
-	// AddressVerifier.
+	// EmailVerified is true if the user has opened a link that was mailed to the address, or if an operator has marked the address
+	// verified.
+	//
+	// EmailUnconfirmed is true if the address was changed without entering the password. Such an address gets no password reset link.
+	// Signing in with the address clears the flag.
 	EmailVerified, EmailUnconfirmed bool
 }
 
-// Profile returns the account in the form of the contract, without the password hash.
+// Profile converts the account to the public type user.User, which has no password hash.
 func (a Account) Profile() user.User {
 	u := user.User{
 		ID: a.ID, Name: a.Name, Email: a.Email, CreatedAt: a.CreatedAt, UpdatedAt: a.UpdatedAt, Version: a.Version,
@@ -51,8 +53,8 @@ func (a Account) allRoles() []string {
 	return append(roles, a.Roles...)
 }
 
-// checkPasswordUnchanged returns errWrongPassword if the password has changed since a was read. Checking a password is slow, so a
-// change can commit in the meantime.
+// checkPasswordUnchanged returns errWrongPassword if current, a fresh copy of the account, has a different password than the receiver.
+// Verifying a password is slow, so another request can change the password in the meantime.
 func (a Account) checkPasswordUnchanged(current Account) error {
 	if current.PasswordHash != a.PasswordHash {
 		return errWrongPassword
@@ -60,10 +62,10 @@ func (a Account) checkPasswordUnchanged(current Account) error {
 	return nil
 }
 
-// setEmail sets the account's email address. A new address is not verified. It is also unconfirmed, and so gets no reset link, unless
-// the request included the current password.
+// setEmail sets the account's email address, and marks a new address as not verified.
 //
-// authenticated is the account as it was when that password was checked, or nil if the request had no password.
+// authenticated is the account as it was when the request's password was checked, or nil if the request had no password. Without the
+// password, the new address is also marked unconfirmed, which blocks password reset links to it.
 func (a *Account) setEmail(email string, authenticated *Account) {
 	if email != a.Email {
 		a.Email, a.EmailVerified, a.EmailUnconfirmed = email, false, true
@@ -117,7 +119,8 @@ func (a *Accounts) Register(ctx context.Context, req user.RegisterRequest) (user
 	if err := cmp.Or(validateName(req.Name, user.MaxName), ValidateEmail(req.Email), validatePassword(req.Password)); err != nil {
 		return user.User{}, err
 	}
-	// The error "email_taken" reveals that an address has an account, so it counts against the client's limit of wrong attempts.
+	// Rate limit the error "email_taken", because it reveals that an address has an account. The error counts as a wrong password of
+	// this client.
 	attempt, err := a.attempts.begin(ctx, "", req.Client)
 	if err != nil {
 		return user.User{}, err
@@ -127,8 +130,8 @@ func (a *Accounts) Register(ctx context.Context, req user.RegisterRequest) (user
 	if err != nil {
 		return user.User{}, err
 	}
-	// Other requests may have used up the client's limit of wrong attempts while the password was hashed. Check the limit before the
-	// insert, because a rejection afterwards would reveal that the address is taken.
+	// Check the client's rate limit again, because other requests may have used it up during the hashing. This check must come before
+	// the insert: a rejection afterwards would reveal that the address is taken.
 	if _, err := a.attempts.begin(ctx, "", req.Client); err != nil {
 		return user.User{}, err
 	}
@@ -159,7 +162,8 @@ func (a *Accounts) Get(ctx context.Context, req user.GetRequest) (user.User, err
 	return profileOrError(readAccount(ctx, a.store.View, AccountReader.ByID, req.ID))
 }
 
-// Find returns the account with an email address. It checks no principal, because the contract limits who may call it.
+// Find returns the account with the given email address. It does not check the caller's rights, because the contract limits who may
+// call it.
 func (a *Accounts) Find(ctx context.Context, req user.FindRequest) (user.User, error) {
 	return profileOrError(readAccount(ctx, a.store.View, AccountReader.ByEmail, req.Email))
 }
@@ -184,7 +188,8 @@ func (a *Accounts) List(ctx context.Context, req user.ListRequest) (user.Page, e
 // accountListName is put into the pagination cursors of the list of accounts, so that a cursor of another list is rejected.
 const accountListName = "users"
 
-// ListAccounts is List for operators. It checks no principal, because the contract limits who may call it.
+// ListAccounts returns a page of accounts to an operator. It does not check the caller's rights, because the contract limits who may
+// call it.
 func (a *Accounts) ListAccounts(ctx context.Context, req user.ListRequest) (user.Page, error) {
 	limit, after, err := parsePageRequest(accountListName, req.Limit, req.Cursor)
 	if err != nil {
@@ -297,8 +302,8 @@ func (a *Accounts) Delete(ctx context.Context, req user.DeleteRequest) (user.Del
 	return user.DeleteReply{}, StatusError(err)
 }
 
-// CurrentState returns an event with the current version of each account, and leaves out IDs that do not exist. Subscribers use it to
-// correct their data after a restore.
+// CurrentState returns one event for each of the given accounts, with the account's current version. It leaves out IDs that do not
+// exist. Subscribers use these events to correct their data after a database was restored from a backup.
 func (a *Accounts) CurrentState(ctx context.Context, ids []string) (facts []contract.Fact, err error) {
 	err = a.store.View(ctx, func(ctx context.Context, db AccountTables) error {
 		facts = nil
@@ -334,7 +339,8 @@ func profileOrError(a Account, err error) (user.User, error) {
 	return a.Profile(), nil
 }
 
-// viewOrJoinFunc is the type of the methods Store.View and Store.Join, so that a caller can choose whether a read joins a transaction.
+// viewOrJoinFunc runs a function on the account tables. Pass Store.View to run it outside of a transaction, or Store.Join to run it in
+// the transaction of the context.
 type viewOrJoinFunc func(context.Context, func(context.Context, AccountTables) error) error
 
 // readAccount reads one account. With Store.View it reads outside of a transaction, and with Store.Join in the transaction of ctx.

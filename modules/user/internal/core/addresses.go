@@ -8,7 +8,7 @@ import (
 	"holon/transport/contract"
 )
 
-// AddressVerifier verifies the email addresses of accounts and resets passwords, when package links has accepted a link from a mail.
+// AddressVerifier changes an account after its user has opened a mailed link: it verifies the email address or resets the password.
 // Its methods run in the caller's transaction.
 //
 // An address has two separate properties:
@@ -52,7 +52,7 @@ func (a *AddressVerifier) MarkVerified(ctx context.Context, account Account) (us
 	})
 }
 
-// saveVerified marks the address verified, publishes that as a change of the profile, and calls save to store the account.
+// saveVerified marks the account's email address verified and publishes a change event. It stores the account by calling save.
 func (a *AddressVerifier) saveVerified(ctx context.Context, account Account, save func(context.Context, AccountTables, Account) error) (user.User, error) {
 	if !account.EmailVerified {
 		account.EmailVerified, account.Version, account.UpdatedAt = true, account.Version+1, a.now()

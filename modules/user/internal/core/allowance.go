@@ -24,8 +24,8 @@ func (a TokenBucket) Take(fullAt, now time.Time) time.Time {
 	return now.Add(a.timeUntilFull(fullAt, now) + a.Interval)
 }
 
-// timeUntilFull returns the time until the token bucket is full again. It ignores a fullAt that lies so far ahead that only a wrong
-// clock can have set it.
+// timeUntilFull returns how long the token bucket needs to refill completely. fullAt is the stored time at which the bucket is full.
+// An impossibly late fullAt must have come from a wrong clock, and is ignored.
 func (a TokenBucket) timeUntilFull(fullAt, now time.Time) time.Duration {
 	if remaining := fullAt.Sub(now); remaining > 0 && remaining <= time.Duration(a.Burst)*a.Interval+maxClockSkew {
 		return remaining

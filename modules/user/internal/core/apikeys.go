@@ -16,7 +16,8 @@ import (
 	"holon/transport/status"
 )
 
-// keyRevocationTTL is how long gateways reject a revoked API key on their own, in case a restore brings the key back.
+// keyRevocationTTL is how long a revoked API key stays on the gateways' list of revocations. The list keeps the key invalid even if
+// restoring a backup brings the key back into the database.
 const keyRevocationTTL = 30 * 24 * time.Hour
 
 // APIKey is an API key as the module stores it. The key's text is not stored: Digest is its SHA-256.
@@ -35,7 +36,7 @@ func (k APIKey) isExpired(now time.Time) bool {
 	return !k.ExpiresAt.IsZero() && !now.Before(k.ExpiresAt)
 }
 
-// withoutDigest returns the key in the form of the contract, without the digest.
+// withoutDigest converts the API key to the public type user.APIKey, which has no digest.
 func (k APIKey) withoutDigest() user.APIKey {
 	return user.APIKey{
 		ID: k.ID, Owner: k.Owner, OwnerEmail: k.OwnerEmail, Name: k.Name, Scopes: k.Scopes,
@@ -46,7 +47,7 @@ func (k APIKey) withoutDigest() user.APIKey {
 // APIKeyRows are the operations on the table of API keys. ByID and ListAfter leave out keys whose owner has no account.
 type APIKeyRows interface {
 	ByID(ctx context.Context, id string) (APIKey, error)
-	// ListAfter returns up to limit keys that follow the given one, sorted by owner and name.
+	// ListAfter returns up to limit API keys, sorted by owner and name. It starts after the key with the given owner and name.
 	ListAfter(ctx context.Context, owner, name string, limit int) ([]APIKey, error)
 	CountByOwner(ctx context.Context, owner string) (int, error)
 	// Insert returns ErrKeyNameTaken if the owner already has a key with this name.
@@ -115,7 +116,8 @@ func validateTTL(ttl time.Duration) error {
 	return nil
 }
 
-// keyEncoding encodes the text of a key. Base32 has five bits per character, so 10 random bytes fill the ID and 25 the secret exactly.
+// keyEncoding turns random bytes into the characters of an API key. Base32 has five bits per character, so no padding is needed: the
+// ID takes exactly 10 bytes, and the secret 25.
 var keyEncoding = base32.StdEncoding.WithPadding(base32.NoPadding)
 
 func newAPIKeyText() user.APIKeyText {
@@ -177,8 +179,8 @@ func (k *APIKeys) ListAPIKeys(ctx context.Context, req user.ListAPIKeysRequest) 
 	return page, nil
 }
 
-// readValidKeys returns a page of the unexpired keys that follow owner and afterName. With singleOwner, it stops at the end of
-// that owner's keys.
+// readValidKeys returns a page of unexpired API keys, sorted by owner and name. The page starts after the key that owner and afterName
+// identify. If singleOwner is true, the page has only that owner's keys.
 func (k *APIKeys) readValidKeys(ctx context.Context, db APIKeyTables, owner, afterName string, singleOwner bool, limit int) (user.APIKeyPage, error) {
 	page, now, firstOwner := user.APIKeyPage{Items: []user.APIKey{}}, k.now(), owner
 	for scanned := 0; scanned < maxKeysScanned; scanned += limit + 1 {
@@ -309,7 +311,8 @@ func validateScope(scope string) error {
 	return nil
 }
 
-// isScopeName reports whether name may follow the colon of a scope. A final * counts towards the length.
+// isScopeName reports whether name is valid as the second part of an API key's scope, such as "order" in "module:order". A trailing
+// wildcard * counts towards the length limit.
 func isScopeName(name string) bool {
 	if name == "" || len(name) > user.MaxScope {
 		return false
@@ -319,9 +322,10 @@ func isScopeName(name string) bool {
 	})
 }
 
-// suggestScopeKind corrects a misspelt kind of scope, the part before the colon: for "mod" it returns "module". It returns "" if no
-// kind matches. It compares only the first two letters, which differ between all kinds, and which plurals, abbreviations and most
-// typos keep.
+// suggestScopeKind suggests a correction for a misspelt first part of an API key's scope. For example, it returns "module" for "mod".
+// It returns "" if none of the valid kinds matches.
+//
+// Only the first two letters are compared. They are enough to distinguish the kinds, and most misspellings leave them intact.
 func suggestScopeKind(kind string, kinds []string) string {
 	for _, k := range kinds {
 		if len(kind) >= 2 && strings.EqualFold(kind[:2], k[:2]) {

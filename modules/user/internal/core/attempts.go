@@ -15,23 +15,25 @@ import (
 const (
 	// attemptRefillInterval is the time after which an account allows one more wrong password.
 	attemptRefillInterval = time.Minute
-	// clientLimitFactor relates the two limits on wrong passwords. The limit of one client over all accounts is this many times larger
-	// than the limit of one account, and refills this many times faster.
+	// clientLimitFactor derives the limit on wrong passwords per IP address from the limit per account. An IP address is allowed this
+	// many times as many wrong passwords as an account, and its limit refills this many times faster.
 	clientLimitFactor = 20
-	// knownClientTTL is how long the module remembers that an IP address has signed in to an account. Such a known client has its own
-	// limit on wrong passwords. A further sign-in extends the period, at most once per knownClientRenewal.
+	// knownClientTTL is how long the module remembers that an IP address has signed in to an account. During that time, wrong
+	// passwords from other IP addresses cannot lock this one out. Signing in again restarts the period, at most once per
+	// knownClientRenewal.
 	knownClientTTL, knownClientRenewal = 90 * 24 * time.Hour, 24 * time.Hour
-	// attemptWriteTimeout limits the database write that counts an attempt.
+	// attemptWriteTimeout is the timeout for the database write that records the result of a password check.
 	attemptWriteTimeout = 5 * time.Second
 )
 
-// attemptLimiter limits how often wrong passwords may be tried. The limits are the same whether the account exists or not:
-//   - An account allows maxPerAccount wrong passwords from all unknown clients together, and then one per minute.
-//   - A client that has signed in to the account before is known. It has its own limit, so that a stranger cannot lock it out.
-//   - Each client also has a larger limit over all accounts.
+// attemptLimiter rate limits wrong passwords, to prevent guessing. There are three limits, which apply whether or not the account
+// exists:
+//   - Each account allows maxPerAccount wrong passwords from all clients together, and then one per minute.
+//   - A client that has signed in to the account before has a separate limit instead, so that a stranger cannot lock it out.
+//   - Each client also has a larger limit across all accounts.
 //
-// An attempt is counted after its password is hashed and before its result is revealed. So correct passwords never use up a limit,
-// however many arrive at once, and concurrent wrong attempts beyond the limit reveal nothing.
+// An attempt is counted after its password is hashed and before its result is revealed. Correct passwords therefore never use up a
+// limit, however many arrive at once. Concurrent guesses beyond the limit reveal nothing.
 type attemptLimiter struct {
 	now func() time.Time
 	// maxPerAccount is how many wrong passwords an account allows at once. 0 turns all limits off.
@@ -47,8 +49,8 @@ func newAttemptLimiter(store Store[AttemptRows], s Settings, now func() time.Tim
 	return &attemptLimiter{now: now, maxPerAccount: s.MaxWrongAttempts, expiries: expiries}
 }
 
-// begin starts an attempt, and fails with Exhausted if one of its limits is used up. account is an EmailKey, and client an IP address.
-// Either may be "".
+// begin starts a password check. It fails with Exhausted if the account or the client has had too many wrong passwords. account is an
+// email address, normalised by EmailKey, and client is an IP address. Either may be "".
 func (l *attemptLimiter) begin(ctx context.Context, account, client string) (passwordAttempt, error) {
 	a, network := passwordAttempt{attemptLimiter: l}, ClientKey(client)
 	if l.maxPerAccount == 0 || account == "" && network == "" {
@@ -75,8 +77,9 @@ func (l *attemptLimiter) begin(ctx context.Context, account, client string) (pas
 	return a, a.checkLimits(expiries, l.now())
 }
 
-// reset lets an account be tried again after too many wrong passwords. Call it after a new password was set without the old one. If
-// client is not "", reset also gives that IP address a limit of its own, so that a stranger who keeps guessing cannot lock it out
+// reset unlocks an account after too many wrong passwords. Call it after a new password was set without the old password.
+//
+// If client is not "", reset also gives that IP address a separate limit. A stranger who keeps guessing then cannot lock the user out
 // again.
 func (l *attemptLimiter) reset(ctx context.Context, account, client string) {
 	if l.maxPerAccount == 0 {
@@ -112,11 +115,12 @@ type passwordAttempt struct {
 	isKnownClient bool
 }
 
-// addPasswordLimit adds a limit on wrong guesses that is keyed by the account's password hash. The other limits are keyed by the email
-// address, so a thief with a stolen token could get new guesses by changing the address.
+// addPasswordLimit adds a rate limit on wrong guesses of one password, identified by its hash. This limit survives a change of the
+// email address, which the account's other limits are keyed by. Without it, a thief with a stolen token could get new guesses by
+// changing the address.
 //
-// begin cannot add this limit, because it would have to read the account. A rejection would then take longer for an address that has
-// an account.
+// attemptLimiter.begin cannot add this limit, because it would have to read the account. The duration of a rejection would then reveal
+// whether the account exists.
 func (a *passwordAttempt) addPasswordLimit(passwordHash string) {
 	if a.maxPerAccount > 0 && !a.isKnownClient && passwordHash != "" {
 		a.limits = append(a.limits, wrongPasswordLimit{attemptKey("password", passwordHash, ""), TokenBucket{a.maxPerAccount, attemptRefillInterval}})
@@ -165,10 +169,10 @@ func (a passwordAttempt) checkLimits(expiries ExpiryTimes, now time.Time) error 
 	return nil
 }
 
-// attemptKeys returns the keys of three entries in attemptStateStore:
+// attemptKeys returns the storage keys for the wrong-password limits of an account and a client:
 //   - knownKey records that this client has signed in to the account before.
-//   - pairKey limits the wrong passwords of this client at the account, if it has signed in before.
-//   - accountKey limits the wrong passwords of all other clients at the account.
+//   - pairKey holds the separate limit that such a client has at this account.
+//   - accountKey holds the limit that all other clients share at this account.
 func attemptKeys(account, client string) (knownKey, pairKey, accountKey string) {
 	from := cmp.Or(ClientKey(client), client)
 	return attemptKey("known", account, from), attemptKey("pair", account, from), attemptKey("account", account, "")

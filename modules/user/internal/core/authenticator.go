@@ -11,8 +11,8 @@ import (
 	"holon/transport/status"
 )
 
-// errWrongPassword means that a password is not the account's current one. Its code is not Unauthenticated, because a client that
-// is signed in would then discard its valid token. Login replaces it with another error.
+// errWrongPassword means that a password is not the account's current password. The code is not Unauthenticated, because that code
+// would make a signed-in client discard its valid token. Login reports "wrong_credentials" instead of this error.
 var errWrongPassword = status.New(status.PermissionDenied, "wrong_password", "the current password is wrong")
 
 // authenticator checks the password of an account, within the limits on wrong attempts.
@@ -26,8 +26,7 @@ type authenticator struct {
 // call.
 func (a *authenticator) verify(ctx context.Context, req user.LoginRequest) (Account, error) {
 	if utf8.RuneCountInString(req.Password) > user.MaxPassword || len(req.Email) > user.MaxEmail {
-		// The password or the address is longer than any account can have. Clear both, because the cost of a hash grows with the
-		// length.
+		// No account can have a password or an email address this long. Clear both, because hashing a very long password is expensive.
 		req.Password, req.Email = "", ""
 	}
 	if !contract.IsText(req.Email) {

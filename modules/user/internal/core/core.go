@@ -14,8 +14,8 @@ import (
 	"holon/transport/status"
 )
 
-// Core bundles the services of the module, such as Accounts and Sessions, because the generated handlers need one value with all
-// methods. It has no logic of its own, and no service refers back to it.
+// Core bundles the module's services, such as Accounts and Sessions, into one value. The generated RPC handlers need a single value
+// that has all methods. Core has no logic of its own, and no service refers back to it.
 type Core struct {
 	*Accounts
 	*Passwords
@@ -24,7 +24,8 @@ type Core struct {
 	*APIKeys
 	*SigningKeys
 	*Revocations
-	// Addresses verifies email addresses and resets passwords for package links. OrderTotals handles the order module's events.
+	// Addresses verifies email addresses and resets passwords when a user opens a mailed link. OrderTotals updates each user's order
+	// count and totals from the order module's events.
 	Addresses   *AddressVerifier
 	OrderTotals *OrderTotals
 }
@@ -41,13 +42,13 @@ type Settings struct {
 	MaxWrongAttempts int
 	// SessionTTL is how long a session lasts after the sign-in, and SessionIdle how long after the last refresh. 0 means the default.
 	SessionTTL, SessionIdle time.Duration
-	// Roles are the roles that the program declares.
+	// Roles are the custom roles that the program defines, such as "editor".
 	Roles []string
 	// RequireVerified rejects a sign-in while the account's address is not verified.
 	RequireVerified bool
 	// MailQueue queues the mails that changes of an account cause. It must not be nil.
 	MailQueue MailQueue
-	// Log may be nil.
+	// Log is the module's logger. It may be nil.
 	Log *slog.Logger
 	// HasReplicas is true if other instances of the module may use the same database.
 	HasReplicas bool
@@ -60,8 +61,8 @@ type Publisher interface {
 	Publish(ctx context.Context, f contract.Fact) error
 }
 
-// MailQueue is notified of the changes to an account that cause a mail or invalidate a link. Each method joins the transaction of ctx.
-// links.Queue implements it.
+// MailQueue reacts to account changes: it queues mails, and invalidates outdated password reset and verification links. Each method
+// runs in the transaction of ctx. links.Queue implements MailQueue.
 type MailQueue interface {
 	Registered(ctx context.Context, a Account, client string) error
 	EmailChanged(ctx context.Context, a Account, former string) error

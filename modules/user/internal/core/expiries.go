@@ -9,23 +9,25 @@ import (
 	"time"
 )
 
-// ExpiryTimes is the state of the limits on wrong passwords, as one time for each key. For a rate limit, the time is when its token
-// bucket is full again. For a client that has signed in, the time is when the module forgets that client. An entry whose time has
-// passed is the same as no entry.
+// ExpiryTimes holds the state of the rate limits on wrong passwords. It has two kinds of entries:
+//   - For a rate limit, the time is when its token bucket is full again.
+//   - For a client that has signed in to an account, the time is when the module forgets that sign-in.
+//
+// An entry whose time has passed is the same as no entry.
 type ExpiryTimes map[string]time.Time
 
 // AttemptRows are the operations on the table in which replicas share the state of the limits on wrong passwords.
 type AttemptRows interface {
-	// Expiries returns the entries that exist for the keys. It takes at most four keys.
+	// Expiries returns the stored expiry time of each key that has one. It accepts at most four keys.
 	Expiries(ctx context.Context, keys []string) (ExpiryTimes, error)
 	PutExpiry(ctx context.Context, key string, until time.Time) error
-	// RemoveExpired removes a batch of the entries that expired before a time. A batch holds more entries than are added between two
-	// calls, so the cleanup keeps up.
+	// RemoveExpired removes a limited number of the entries that expired before the given time. That number is larger than the number
+	// of entries added between two calls, so the table does not keep growing.
 	RemoveExpired(ctx context.Context, before time.Time) error
 }
 
 const (
-	// maxLocalExpiries limits the entries that are kept in memory.
+	// maxLocalExpiries limits how many entries of the wrong-password rate limiter are kept in memory.
 	maxLocalExpiries = 200_000
 	// updatesPerCleanup is the number of updates between two removals of expired entries from the database.
 	updatesPerCleanup = 100
@@ -43,7 +45,7 @@ type attemptStateStore struct {
 	local ExpiryTimes
 }
 
-// read returns the entries for the keys.
+// read returns the stored expiry times of the given rate limit keys.
 func (s *attemptStateStore) read(ctx context.Context, keys []string) (ExpiryTimes, error) {
 	var stored ExpiryTimes
 	if s.shared != nil {
@@ -60,8 +62,9 @@ func (s *attemptStateStore) read(ctx context.Context, keys []string) (ExpiryTime
 	return s.mergeWithMemory(keys, stored), nil
 }
 
-// update passes the entries for the keys to fn and stores the entries that fn returns, in one atomic step. fn may run several times.
-// If the database fails, update uses memory instead, so it returns only fn's error.
+// update atomically changes the expiry times of the given rate limit keys. fn receives the stored times and returns the times to
+// store. It may run several times. If the database fails, update keeps the times in memory instead, so the only possible error is
+// fn's.
 func (s *attemptStateStore) update(ctx context.Context, keys []string, fn func(ExpiryTimes) (ExpiryTimes, error)) error {
 	var stored ExpiryTimes
 	if s.shared != nil {

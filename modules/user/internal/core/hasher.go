@@ -13,7 +13,8 @@ import (
 	"golang.org/x/crypto/argon2"
 )
 
-// The parameters of a new hash. They are the second of OWASP's equivalent argon2id settings: 19 MiB, 2 passes, 1 thread.
+// These are the argon2id parameters for new password hashes: 19 MiB, 2 passes and 1 thread. They are one of the settings that OWASP
+// recommends.
 const (
 	hashMemory  = 19 << 10 // KiB
 	hashPasses  = 2
@@ -43,8 +44,8 @@ const waitersPerHash = 32
 type hasher struct {
 	semaphore *fairSemaphore
 	memory    uint32 // KiB for each new hash
-	// dummyHash is compared in place of the hash of an account that does not exist, and matches no password. It consists of random
-	// bytes, because computing a real hash would be a third of all the work at startup.
+	// dummyHash makes a sign-in to a missing account take as long as any other: the password is compared with this hash, which never
+	// matches. It consists of random bytes, because computing a real hash would be a third of all the work at startup.
 	dummyHash string
 }
 
@@ -107,8 +108,7 @@ func comparePassword(password, storedHash string) (bool, error) {
 		return false, fmt.Errorf("read a stored password hash: %w", err)
 	}
 	if version != argon2.Version || passes < 1 || threads < 1 || len(want) < hashLength/2 {
-		// A damaged hash must not match. If its digest were empty, it would equal the empty digest that is then computed for any
-		// password.
+		// Reject a damaged hash. In particular, a hash with an empty digest would otherwise match every password.
 		return false, errors.New("a stored password hash has an unsupported version or invalid parameters")
 	}
 	got := argon2.IDKey([]byte(password), salt, passes, memory, threads, uint32(len(want)))

@@ -10,8 +10,8 @@ import (
 	"holon/modules/order"
 )
 
-// Order is the user module's copy of an order. Its Version reveals outdated events. Its amount is kept so that it can be subtracted
-// from the owner's order totals again.
+// Order is the user module's copy of an order. Version is kept to recognise outdated events. The amount is kept so that it can be
+// subtracted from the owner's totals if the order is cancelled.
 type Order struct {
 	UserID, ID string
 	Version    int64
@@ -35,12 +35,14 @@ type OrderRows interface {
 	InsertIfNew(ctx context.Context, o Order) (bool, error)
 	ByID(ctx context.Context, userID, id string) (Order, error)
 	Save(ctx context.Context, o Order) error
-	// ListAfter returns the orders that follow the given one, sorted by account and ID. It fills in only UserID and ID.
+	// ListAfter returns up to limit orders, sorted by user ID and order ID. It starts after the order that userID and id identify.
+	// Only the fields UserID and ID are filled in.
 	ListAfter(ctx context.Context, userID, id string, limit int) ([]Order, error)
 	Remove(ctx context.Context, userID, id string) error
-	// AdjustSums replaces the amount before with the amount after in an account's order totals, but it writes nothing itself. It only
-	// collects the change in memory. At the end of the transaction, applyAdjustments in package store writes the collected changes,
-	// once for each account. If the account does not exist then, applyAdjustments removes the account's orders instead.
+	// AdjustSums updates an account's order totals: it subtracts before and adds after.
+	//
+	// The change is only collected in memory at first. At the end of the transaction, applyAdjustments in package store writes all
+	// changes, once for each account. If the account does not exist by then, its orders are removed instead.
 	AdjustSums(ctx context.Context, userID string, before, after CurrencyTotal) error
 }
 
@@ -77,8 +79,10 @@ const (
 	orderRemovalBatch = 100
 )
 
-// ForgetOrders subtracts orders from their owners' totals, as if the orders' events had never arrived. An order's ID does not reveal
-// its owner, so ForgetOrders scans all orders. The scan runs outside of a transaction, so that it delays no write.
+// ForgetOrders subtracts orders from their owners' totals, as if their events had never arrived.
+//
+// It has to scan all orders, because an order's ID does not reveal its owner. The scan runs outside of a transaction, so that it
+// delays no write.
 func (t *OrderTotals) ForgetOrders(ctx context.Context, ids []string) error {
 	wanted := make(map[string]bool, len(ids))
 	for _, id := range ids {
@@ -128,8 +132,10 @@ func removeOrders(ctx context.Context, rows OrderRows, orders []Order) error {
 	return nil
 }
 
-// CurrencyTotal is the count and the total of some orders in one currency. The total has 128 bits, High times 2^64 plus Low: two
-// orders can already overflow an int64, and subtracting a cancelled order must leave the exact remainder.
+// CurrencyTotal is the number of orders in one currency, and the sum of their amounts.
+//
+// The sum has 128 bits: High times 2^64 plus Low. An int64 could overflow with just two orders, and the sum must stay exact so that a
+// cancelled order can be subtracted again.
 type CurrencyTotal struct {
 	Currency  string
 	Orders    int64

@@ -62,8 +62,8 @@ func (p *Passwords) SetPassword(ctx context.Context, req user.SetPasswordRequest
 	return p.setPassword(ctx, req)
 }
 
-// AssignPassword replaces the password of the account with an email address. It checks no principal, because the contract limits who
-// may call it.
+// AssignPassword lets an operator replace the password of the account with the given email address. It does not check the caller's
+// rights, because the contract limits who may call it.
 func (p *Passwords) AssignPassword(ctx context.Context, req user.AssignPasswordRequest) (user.User, error) {
 	account, err := readAccount(ctx, p.store.View, AccountReader.ByEmail, req.Email)
 	if err != nil {
@@ -99,14 +99,16 @@ func (p *Passwords) HashNewPassword(ctx context.Context, id, password string) (s
 	return p.hasher.hash(ctx, password, requester{names: []string{"id " + id}})
 }
 
-// ResetWrongPasswordLimit lets a client sign in, however many wrong passwords were tried for the address. Call it after the commit of
-// a password that was set without the old one. client may be empty.
+// ResetWrongPasswordLimit unlocks an account that too many wrong passwords have locked. Call it after committing a new password that
+// was set without the old password. client is the user's IP address, and may be empty.
 func (p *Passwords) ResetWrongPasswordLimit(ctx context.Context, email, client string) {
 	p.attempts.reset(ctx, EmailKey(email), normalizeIP(client))
 }
 
-// replacePassword saves an account with a new hash, and ends all its sessions except the one with the ID keepSessionID, which may be
-// empty. The caller has read the account in the same transaction. API keys stay valid, because only an operator can have created them.
+// replacePassword saves an account with a new password hash, and ends the account's sessions. If keepSessionID is not empty, that
+// session stays open. The caller must have read the account in the same transaction.
+//
+// API keys stay valid, because only an operator can have created them.
 func (p *Passwords) replacePassword(ctx context.Context, db AccountTables, account Account, hash, keepSessionID string) error {
 	account.PasswordHash = hash
 	if err := db.Accounts.Save(ctx, account); err != nil {

@@ -16,8 +16,8 @@ import (
 	"holon/transport/status"
 )
 
-// refreshReuseWindow is how long a replaced refresh token can still be exchanged for its successor. Two browser tabs may refresh at
-// once, and a reply may get lost.
+// refreshReuseWindow is how long a refresh token still works after its first use. In that time it yields the same new token again,
+// because two browser tabs may refresh at once, or a reply may get lost.
 const refreshReuseWindow = 30 * time.Second
 
 var (
@@ -27,8 +27,8 @@ var (
 				With(status.DetailHint, "sign in again, and keep only the newest refresh token")
 )
 
-// Refresh replaces a refresh token and issues an access token. A token that was replaced earlier ends the session: it may have been
-// stolen, and the module cannot distinguish the thief from the owner.
+// Refresh exchanges a refresh token for a new refresh token and an access token. Reusing an old refresh token ends the session,
+// because the token may have been stolen. The module cannot distinguish the thief from the owner.
 func (s *Sessions) Refresh(ctx context.Context, req user.RefreshRequest) (user.Session, error) {
 	token, ok := parseRefreshToken(req.RefreshToken)
 	if !ok {
@@ -99,9 +99,11 @@ const (
 	secretSize = sha256.Size / 2
 )
 
-// refreshToken is a session's ID and two secrets. secret changes with each refresh, while family stays the same for the whole session.
-// The family lets the module recognise any earlier token without storing each one. It also means that the session's ID, which is in
-// every access token, is not enough to end the session.
+// refreshToken consists of a session's ID and two random values. secret changes with each refresh. family stays the same for the whole
+// session.
+//
+// By family, the module recognises the session's old tokens without storing them. The session's ID alone would not do: it is in every
+// access token, so anyone who saw one could fake a reused token and end the session.
 type refreshToken struct {
 	session        uuid.UUID
 	family, secret []byte
@@ -126,9 +128,10 @@ func (t refreshToken) encode() string {
 	return refreshPrefix + base64.RawURLEncoding.EncodeToString(slices.Concat(t.session[:], t.family, t.secret))
 }
 
-// next derives the refresh token that replaces t. The result depends only on t and salt, so a repeated request can get the same token
-// again, although the database holds only that token's hash. The database has the salt and the client has the secret, so neither can
-// compute the new token alone.
+// next derives the refresh token that replaces t.
+//
+// The result depends only on t and salt. A repeated request can therefore get the same token again, although the database stores only
+// the token's hash. Computing the token needs both the salt from the database and the secret from the client.
 func (t refreshToken) next(salt []byte) refreshToken {
 	mac := hmac.New(sha256.New, t.secret)
 	mac.Write(salt)

@@ -26,22 +26,22 @@ type RevocationRows interface {
 	LastForSession(ctx context.Context, userID, session string) (user.Revocation, error)
 	ListFrom(ctx context.Context, seq int64, limit int) ([]user.Revocation, error)
 	Insert(ctx context.Context, revocation user.Revocation) error
-	// RemoveExpired removes a batch of the revocations whose Until is before a time.
+	// RemoveExpired removes a limited number of the revocations that expired before the given time.
 	RemoveExpired(ctx context.Context, before time.Time) error
 }
 
-// Revocations keeps the list of access tokens that have ended early. Gateways poll that list.
+// Revocations keeps the list of revoked access tokens, which gateways poll.
 type Revocations struct {
 	store Store[RevocationRows]
 	now   func() time.Time
 }
 
-// revoke appends a revocation to the list that gateways poll, in the caller's transaction. If Until is zero, the revocation is kept
+// revoke adds a revocation to the list that gateways poll, in the caller's transaction. If its Until is zero, the revocation is kept
 // until every token issued so far has expired.
 //
-// Sequence numbers, not wall clocks, decide whether a token is older than a revocation. Each token carries the last Seq that its
-// transaction has read, and each revocation gets a higher Seq than the last one. Transactions are serializable, so Seq grows in the
-// order of the commits on any number of replicas.
+// A revocation applies only to older tokens, and sequence numbers decide which tokens are older. Each token carries the highest
+// sequence number at the time of its issue. Each new revocation gets a higher number. Transactions are serializable, so this order
+// holds across replicas, whatever their clocks show.
 func (r *Revocations) revoke(ctx context.Context, rows RevocationRows, revocation user.Revocation) error {
 	last, err := rows.LastSeq(ctx)
 	if err != nil {
@@ -52,7 +52,8 @@ func (r *Revocations) revoke(ctx context.Context, rows RevocationRows, revocatio
 	if revocation.Until.IsZero() {
 		revocation.Until = now.Add(MaxTokenTTL)
 	}
-	// Only this function removes rows, and it inserts afterwards, so the row with the highest Seq is never removed.
+	// The highest sequence number in the table never decreases: this is the only place that removes rows, and a newer row is inserted
+	// next.
 	if err := rows.RemoveExpired(ctx, now.Add(-expiryMargin)); err != nil {
 		return err
 	}

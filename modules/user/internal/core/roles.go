@@ -25,7 +25,7 @@ var errAdminRole = status.New(status.Invalid, "unknown_role", "the role admin ca
 type Roles struct {
 	store       Store[AccountTables]
 	revocations *Revocations
-	// declared are the roles that the program declares. They do not include the admin role.
+	// declared lists the custom roles that the program defines, such as "editor". The admin role is not among them.
 	declared []string
 }
 
@@ -38,8 +38,8 @@ func (r *Roles) SetRoles(ctx context.Context, req user.SetRolesRequest) (user.Us
 	return r.changeRoles(ctx, AccountReader.ByID, req.ID, func(account *Account) error { return r.setDeclaredRoles(account, req.Roles) })
 }
 
-// AssignRoles adds and removes declared roles. Like Promote and Demote, it checks no principal, because the contract limits who may
-// call it.
+// AssignRoles lets an operator add and remove an account's custom roles. It does not check the caller's rights, because the contract
+// limits who may call it.
 func (r *Roles) AssignRoles(ctx context.Context, req user.AssignRolesRequest) (user.User, error) {
 	named := slices.Concat(req.Add, req.Remove)
 	if slices.Contains(named, contract.RoleAdmin) {
@@ -71,8 +71,8 @@ func (r *Roles) setAdmin(ctx context.Context, email string, admin bool) (user.Us
 	})
 }
 
-// changeRoles applies change to an account, saves it, and revokes each lost role from the account's tokens. Roles are not part of the
-// profile, so the version stays and no event is published.
+// changeRoles applies change to an account's roles and saves the account. Each role that the account loses is also revoked from its
+// existing tokens. A change of roles does not raise the account's version and publishes no event.
 func (r *Roles) changeRoles(ctx context.Context, find accountLookup, key string, change func(*Account) error) (user.User, error) {
 	var account Account
 	err := r.store.Update(ctx, func(ctx context.Context, db AccountTables) (err error) {
@@ -108,7 +108,8 @@ func (r *Roles) setDeclaredRoles(account *Account, roles []string) error {
 	return nil
 }
 
-// validateRoles rejects a role that the program does not declare and the account does not have.
+// validateRoles checks the roles that an account is about to get. Each role must be defined by the program, unless the account has it
+// already.
 func (r *Roles) validateRoles(account Account, roles []string) error {
 	current := account.allRoles()
 	for _, role := range roles {
@@ -126,7 +127,7 @@ func (r *Roles) validateRoles(account Account, roles []string) error {
 	return nil
 }
 
-// validateDeclaredRoles rejects a program's roles if tokens and headers cannot carry them.
+// validateDeclaredRoles checks that the program's custom roles can be carried in access tokens and HTTP headers.
 func validateDeclaredRoles(roles []string) error {
 	if len(roles) > maxRoles {
 		return fmt.Errorf("userfx.Options.Roles has %d roles: declare at most %d", len(roles), maxRoles)

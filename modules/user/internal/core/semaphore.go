@@ -27,8 +27,8 @@ type fairSemaphore struct {
 
 // requester identifies who is waiting for the semaphore, so that the semaphore can serve clients fairly.
 type requester struct {
-	// names identify the requester, for example by its account and by its IP address. The semaphore counts recent requests for each
-	// name. If any of the names has made many requests, the requester gets a low priority.
+	// names identify the requester, for example by its account and by its IP address. The semaphore counts the recent requests under
+	// each name. A high count under any name lowers the requester's priority.
 	names []string
 	// isKnownClient is true if the client has signed in to the account before. Known clients are served first.
 	isKnownClient bool
@@ -48,8 +48,8 @@ type decayingCount struct {
 
 const (
 	useHalfLife = 10 * time.Second
-	// maxTrackedNames limits how many accounts and IP addresses have a count of recent requests. Above the limit, the counts below 1
-	// are dropped, or all counts if that is not enough.
+	// maxTrackedNames limits the number of accounts and IP addresses whose recent requests are counted. The counts decay over time. At
+	// the limit, the counts that have decayed below 1 are dropped. If that frees too little, all counts are dropped.
 	maxTrackedNames = 10_000
 )
 
@@ -100,8 +100,8 @@ func (f *fairSemaphore) acquire(ctx context.Context, requester requester) error 
 	return ctx.Err()
 }
 
-// release ends a request's use of the semaphore. If requests are waiting, the request with the lowest score runs next. Among equal
-// scores, the earliest request wins.
+// release frees the caller's place in the semaphore. The waiting request with the highest priority, which is the lowest
+// recentUseScore, runs next. Among equals, the earliest request wins.
 func (f *fairSemaphore) release() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -121,9 +121,8 @@ func (f *fairSemaphore) release() {
 	w.granted <- true
 }
 
-// evictWaiter makes space in the full queue by rejecting the waiting request with the highest score, which is the lowest priority.
-// Among equal scores, it rejects the latest request. It returns false if no waiting request has a higher score than requester. The
-// caller holds mu.
+// evictWaiter makes space in the full queue for requester, by rejecting the waiting request with the lowest priority. Among equals, it
+// rejects the latest. It returns false if no waiting request has a lower priority than requester. The caller holds mu.
 func (f *fairSemaphore) evictWaiter(requester requester) bool {
 	ownScore := f.recentUseScore(requester)
 	last, highest := -1, ownScore

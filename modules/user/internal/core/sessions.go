@@ -19,11 +19,12 @@ const (
 	DefaultSessionIdle = 14 * 24 * time.Hour
 )
 
-// Session is a sign-in as the module stores it.
+// Session is the stored state of one sign-in, which lasts across token refreshes.
 type Session struct {
 	ID, UserID string
-	// Family and Secret are the SHA-256 hashes of the refresh token's two secrets: Family stays the same for the whole session, and
-	// Secret changes with each refresh. Salt was used to derive the current refresh token from its predecessor.
+	// Family and Secret are SHA-256 hashes of the two random parts of the session's refresh token. Family is the part that never
+	// changes, and Secret is the part that changes with each refresh. Salt is the random input with which the current token was
+	// derived from the previous token.
 	Family, Secret, Salt []byte
 	Client               string
 	CreatedAt, UsedAt    time.Time
@@ -39,10 +40,10 @@ type SessionRows interface {
 	ListByUser(ctx context.Context, userID string, now time.Time) ([]Session, error)
 	Put(ctx context.Context, s Session) error
 	Remove(ctx context.Context, id string) error
-	// RemoveByUser removes the account's sessions except for one, and reports whether it removed any.
+	// RemoveByUser removes all sessions of an account, apart from the session whose ID is except. It reports whether it removed any.
 	RemoveByUser(ctx context.Context, userID, except string) (bool, error)
 	RemoveAll(ctx context.Context) error
-	// RemoveExpired removes a batch of the sessions whose tokens have all expired before a time.
+	// RemoveExpired removes a limited number of the sessions whose tokens all expired before the given time.
 	RemoveExpired(ctx context.Context, before time.Time) error
 }
 
@@ -68,7 +69,8 @@ func (s *Sessions) ListSessions(ctx context.Context, req user.ListSessionsReques
 	return s.listSessions(ctx, AccountReader.ByID, req.ID)
 }
 
-// FindSessions is ListSessions for operators. It checks no principal, because the contract limits who may call it.
+// FindSessions lets an operator list the sessions of an account. It does not check the caller's rights, because the contract limits
+// who may call it.
 func (s *Sessions) FindSessions(ctx context.Context, req user.FindRequest) (user.SessionList, error) {
 	return s.listSessions(ctx, AccountReader.ByEmail, req.Email)
 }
@@ -104,8 +106,8 @@ func (s *Sessions) EndSessions(ctx context.Context, req user.EndSessionsRequest)
 	return user.EndSessionsReply{}, s.endSessions(ctx, req)
 }
 
-// SignOut ends sessions of one account or of all accounts, for operators. It checks no principal, because the contract limits who may
-// call it.
+// SignOut lets an operator end the sessions of one account or of all accounts. It does not check the caller's rights, because the
+// contract limits who may call it.
 func (s *Sessions) SignOut(ctx context.Context, req user.SignOutRequest) (reply user.EndSessionsReply, err error) {
 	if !req.Everybody {
 		account, err := readAccount(ctx, s.store.View, AccountReader.ByEmail, req.Email)
@@ -125,8 +127,10 @@ func (s *Sessions) SignOut(ctx context.Context, req user.SignOutRequest) (reply 
 	})
 }
 
-// endSessions ends one or all sessions of an account. It revokes the caller's own tokens even if a restore has lost their session or
-// account, because gateways still accept those tokens.
+// endSessions ends one or all sessions of an account.
+//
+// Callers can revoke their own tokens even if their session or account is missing from the database. That can happen after a restore
+// from a backup, and gateways would still accept the tokens.
 func (s *Sessions) endSessions(ctx context.Context, req user.EndSessionsRequest) error {
 	userID, hasToken := req.ID, req.Current || contract.PrincipalOf(ctx).Subject == req.ID
 	return StatusError(s.store.Shrink(ctx, func(ctx context.Context, db AccountTables) error {
@@ -136,8 +140,8 @@ func (s *Sessions) endSessions(ctx context.Context, req user.EndSessionsRequest)
 		if req.Session != "" {
 			return s.endRequestedSession(ctx, db, req)
 		}
-		// Gateways accept a token for a moment after it was revoked. Its holder must not be able to flood the list of revocations in
-		// that time.
+		// Do not add the same revocation twice. Gateways accept a revoked token for a moment longer, and its holder could flood the
+		// list of revocations in that time.
 		repeated, err := s.revocations.wasJustRevoked(ctx, db.Revocations, userID)
 		if err != nil {
 			return err
@@ -149,8 +153,8 @@ func (s *Sessions) endSessions(ctx context.Context, req user.EndSessionsRequest)
 	}))
 }
 
-// endRequestedSession ends the session that the request names. If that is the caller's current session, its tokens are revoked
-// even if the store does not have the session.
+// endRequestedSession ends the session that the request names. Callers can end the session that they are using even if it is missing
+// from the database: its tokens are revoked anyway.
 func (s *Sessions) endRequestedSession(ctx context.Context, db AccountTables, req user.EndSessionsRequest) error {
 	switch session, err := readOwnSession(ctx, db.Sessions, req.ID, req.Session); {
 	case err == nil:
@@ -183,13 +187,14 @@ func (s *Sessions) endSession(ctx context.Context, db AccountTables, session Ses
 	if err := db.Sessions.Remove(ctx, session.ID); err != nil {
 		return err
 	}
-	// After a restore, the session may have an access token that expires later than TokenUntil.
+	// The stored expiry of the session's access tokens may be too early if the database was restored from a backup. So the revocation
+	// lasts for at least one full token lifetime.
 	until := later(session.TokenUntil, s.now().Add(s.tokenTTL))
 	return s.revocations.revoke(ctx, db.Revocations, user.Revocation{User: session.UserID, Session: session.ID, Until: until})
 }
 
-// endAllSessions removes the sessions of an account and revokes all its tokens, also those without a session. It spares the session
-// with the ID keepSessionID, if the account has one.
+// endAllSessions removes the sessions of an account and revokes all its access tokens. That includes tokens that belong to no session.
+// Only the session with the ID keepSessionID, if it exists, stays valid.
 func (s *Sessions) endAllSessions(ctx context.Context, db AccountTables, userID, keepSessionID string) error {
 	kept, err := readOwnSession(ctx, db.Sessions, userID, keepSessionID)
 	if err != nil && !errors.Is(err, ErrNotFound) {
@@ -212,8 +217,8 @@ func (s *Sessions) configuredExpiry(session Session) time.Time {
 	return earlier(session.CreatedAt.Add(s.ttl), session.UsedAt.Add(s.idleTTL))
 }
 
-// expiry returns when a session expires. Shortening a lifetime in the settings takes effect at once, but extending one revives no
-// session.
+// expiry returns when a session expires. A shorter session lifetime in the settings applies at once. A longer lifetime does not revive
+// an expired session.
 func (s *Sessions) expiry(session Session) time.Time {
 	return earlier(session.ExpiresAt, s.configuredExpiry(session))
 }

@@ -26,10 +26,12 @@ func (s *Sessions) Login(ctx context.Context, req user.LoginRequest) (session us
 	return session, err
 }
 
-// confirmAndCheckEmail runs after a correct password. It confirms the address, because the user has now entered it together with the
-// password. It then rejects an unverified address if the settings require verification.
+// confirmAndCheckEmail handles the account's email address after a sign-in with the correct password. It records that the owner has
+// entered this address, which allows password reset links to it. It then fails if the settings require a verified address and the
+// address is not verified.
 func (s *Sessions) confirmAndCheckEmail(ctx context.Context, account Account, typedEmail string) error {
-	// Comparing the lengths excludes an address that matches only by Unicode case folding, such as one with the Kelvin sign for k.
+	// The typed address already matches when case is ignored. Comparing the lengths also rules out Unicode lookalikes, such as the
+	// Kelvin sign in place of k.
 	if account.EmailUnconfirmed && len(typedEmail) == len(account.Email) {
 		err := s.store.Update(ctx, func(ctx context.Context, db AccountTables) error {
 			current, err := db.Accounts.ByID(ctx, account.ID)
@@ -86,8 +88,8 @@ func (s *Sessions) signIn(ctx context.Context, userID, client string, checkAccou
 
 // prepareAccessToken reads everything that is needed to sign an access token for the account.
 //
-// It reads the last revocation first and the account second, which matters outside of a transaction. If the account changes between
-// the two reads, that change's revocation is newer than the token, and so applies to it.
+// Outside of a transaction, the order of the reads matters: the last revocation must be read before the account. If the account loses
+// a role between the two reads, the revocation of that role is then newer than the token, and applies to it.
 func (s *Sessions) prepareAccessToken(ctx context.Context, db AccountTables, userID string) (grant unsignedToken, err error) {
 	if grant.key, err = currentSigningKey(ctx, db.SigningKeys); err != nil {
 		return grant, err
@@ -101,7 +103,7 @@ func (s *Sessions) prepareAccessToken(ctx context.Context, db AccountTables, use
 	return grant, err
 }
 
-// openSession stores a new session. It writes the session's ID and refresh token into grant, from which the reply is built.
+// openSession stores a new session. It adds the session's ID and refresh token to pending, the data for the reply to the client.
 func (s *Sessions) openSession(ctx context.Context, db AccountTables, grant *unsignedToken, client string) error {
 	if err := s.pruneSessions(ctx, db, grant.account.ID, grant.issuedAt); err != nil {
 		return err
@@ -135,8 +137,8 @@ func (s *Sessions) pruneSessions(ctx context.Context, db AccountTables, userID s
 	return nil
 }
 
-// saveSession stores a session, and writes its ID and refresh token into grant, from which the reply is built. If the access token
-// would outlive the session, saveSession shortens the token's lifetime.
+// saveSession stores a session. It adds the session's ID and refresh token to pending, the data for the reply to the client. It also
+// shortens the access token's lifetime if the token would outlive the session.
 func (s *Sessions) saveSession(ctx context.Context, db AccountTables, grant *unsignedToken, session Session, token refreshToken) error {
 	grant.sessionID, grant.refreshToken, grant.expiresAt = session.ID, token.encode(), earlier(grant.expiresAt, s.expiry(session))
 	session.TokenUntil = later(session.TokenUntil, grant.expiresAt)

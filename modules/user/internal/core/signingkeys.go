@@ -12,15 +12,16 @@ import (
 	"holon/transport/status"
 )
 
-// The states of a signing key, in the order in which it passes through them. A next key is published before it signs, so that gateways
-// have it in time. A previous key stays published until the last token that it signed has expired.
+// A signing key passes through these states in order. In the state "next", the key is published but does not sign yet, so that
+// gateways can fetch it in time. In the state "previous", the key no longer signs, but stays published until its last token has
+// expired.
 const (
 	KeyNext     = "next"
 	KeyCurrent  = "current"
 	KeyPrevious = "previous"
 )
 
-// retiredKeyMargin is how long a previous key is kept after its last token has expired, in case clocks differ.
+// retiredKeyMargin is how long a retired signing key is kept after its last token has expired, in case clocks differ.
 const retiredKeyMargin = time.Minute
 
 // SigningKey is an Ed25519 key pair. RetiredAt is zero until the key's state becomes KeyPrevious.
@@ -49,7 +50,8 @@ type SigningKeys struct {
 	leadTime, tokenTTL time.Duration
 }
 
-// EnsureKeys creates the current and the next key if they are missing. The module calls it at every start.
+// EnsureKeys creates the key that signs access tokens, and the key that will replace it, if either is missing. The module calls
+// EnsureKeys at every start.
 func (k *SigningKeys) EnsureKeys(ctx context.Context) error {
 	return k.updateKeys(ctx, func(ctx context.Context, rows SigningKeyRows, keys []SigningKey) error {
 		for _, state := range []string{KeyCurrent, KeyNext} {
@@ -121,8 +123,8 @@ func (k *SigningKeys) RotateKeys(ctx context.Context, _ user.RotateKeysRequest) 
 	return k.publicKeys(after), nil
 }
 
-// clampFutureTimes replaces creation and retirement times that lie in the future with the current time. A clock that was ahead can
-// have stored such times, and they would block rotation until then.
+// clampFutureTimes repairs signing keys whose creation or retirement time lies in the future, by setting that time to now. Such a time
+// comes from a clock that was ahead, and would block key rotation.
 func (k *SigningKeys) clampFutureTimes(ctx context.Context) error {
 	return k.updateKeys(ctx, func(ctx context.Context, rows SigningKeyRows, keys []SigningKey) error {
 		now := k.now()
@@ -151,7 +153,8 @@ func (k *SigningKeys) updateKeys(ctx context.Context, change func(context.Contex
 	})
 }
 
-// rotate returns the keys as they are after a rotation. It fails if the next key has not been published for leadTime yet.
+// rotate returns the signing keys with their states after a key rotation. It fails if the key that would sign next was published less
+// than leadTime ago, because gateways may not have fetched that key yet.
 func (k *SigningKeys) rotate(keys []SigningKey, newNext SigningKey) ([]SigningKey, error) {
 	now := k.now()
 	var after []SigningKey

@@ -5,7 +5,7 @@ import (
 	"errors"
 )
 
-// The errors that the row interfaces return in addition to failures of the database.
+// The operations on the module's tables return these errors, in addition to failures of the database.
 var (
 	// ErrNotFound means that the row does not exist.
 	ErrNotFound = errors.New("not found")
@@ -15,12 +15,14 @@ var (
 	ErrKeyNameTaken = errors.New("name of an API key taken")
 )
 
-// Store runs functions on the module's database. Each function gets an R, such as AccountTables or OrderRows, with the operations on
-// the tables that it needs.
+// Store runs functions on the module's database. Each function receives an R, such as AccountTables or OrderRows, with which it reads
+// and writes the tables that it needs.
 //
-// Package store implements Store by embedding storage.Rows. A call of Update therefore goes to storage.Rows.Update, and from there to
-// storage.Queries.Write, which runs the transaction. storage.Rows is only that adapter: the interfaces of this package whose names end
-// in Rows hold the operations on tables, and package store implements them with SQL.
+// Package store implements Store by embedding the adapter storage.Rows. A call of Update goes through storage.Rows.Update to
+// storage.Queries.Write, which runs the transaction.
+//
+// Despite its name, storage.Rows is unrelated to this package's interfaces such as OrderRows. Those interfaces list the operations on
+// a table, and package store implements them with SQL.
 type Store[R any] interface {
 	// View runs a function that only reads. There is no transaction around its queries.
 	View(ctx context.Context, fn func(context.Context, R) error) error
@@ -28,7 +30,8 @@ type Store[R any] interface {
 	Update(ctx context.Context, fn func(context.Context, R) error) error
 	// Join runs fn in the transaction that ctx belongs to. The caller must return any error, so that the transaction rolls back.
 	Join(ctx context.Context, fn func(context.Context, R) error) error
-	// Shrink is Update for a write that adds no more data than it removes. It still works when the disk is nearly full.
+	// Shrink runs fn in a transaction, like Update, but still works when the disk is nearly full. fn must not add more data than it
+	// removes.
 	Shrink(ctx context.Context, fn func(context.Context, R) error) error
 }
 

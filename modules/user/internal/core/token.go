@@ -19,7 +19,7 @@ type accessClaims struct {
 	Revocation int64 `json:"rev"`
 }
 
-// unsignedToken holds the contents of an access token, as a transaction has read them. The token is signed after the commit.
+// unsignedToken holds the data for a new access token. The data is read in a transaction, and the token is signed after the commit.
 type unsignedToken struct {
 	key                 *SigningKey
 	account             Account

@@ -12,7 +12,8 @@ import (
 	"holon/transport/status"
 )
 
-// invalidField returns an Invalid error that names the field, so that a program can word the error in its own way.
+// invalidField returns an error with the code Invalid that names the rejected field. With the field's name, a caller can show its own
+// message.
 func invalidField(field, format string, args ...any) error {
 	problem := fmt.Sprintf(format, args...)
 	return status.New(status.Invalid, "", "%s %s", field, problem).WithField(field, problem)
@@ -50,8 +51,8 @@ func validatePassword(password string) error {
 // EmailKey returns the form in which addresses are compared. Two addresses have the same key exactly if they differ only in case.
 func EmailKey(email string) string { return strings.Map(foldCase, email) }
 
-// foldCase maps all case forms of a letter to the same rune. Lower case would not work: σ and ς are both lower case, and i is the
-// lower case of two different letters.
+// foldCase maps the upper and lower case forms of a letter to the same rune. unicode.ToLower is not suitable: it keeps σ and ς apart,
+// and it maps two different letters to i.
 func foldCase(letter rune) rune {
 	smallest := letter
 	for f := unicode.SimpleFold(letter); f != letter; f = unicode.SimpleFold(f) {

@@ -18,13 +18,14 @@ type mailRateLimit struct {
 	core.TokenBucket
 }
 
-// linkRequestLimit returns the rate limit on requests for a link to one email address. Mails that a change of an account causes do not
-// count against it. If they did, the limit would reveal that the address has an account.
+// linkRequestLimit returns the rate limit on requests to mail a reset or verification link to one address. Automatic mails about
+// account changes have a separate limit. A shared limit would reveal that the address has an account.
 func linkRequestLimit(kind user.MailKind, address string) mailRateLimit {
 	return mailRateLimit{"request " + string(kind) + " " + core.EmailKey(address), core.TokenBucket{Burst: 3, Interval: 20 * time.Minute}}
 }
 
-// accountChangeMailLimit limits the mails that changes of accounts cause. subject is an address or the ID of an account.
+// accountChangeMailLimit returns the rate limit on automatic mails about account changes. The limit is counted per addressOrID, which
+// is an email address or an account's ID.
 func accountChangeMailLimit(kind user.MailKind, subject string) mailRateLimit {
 	return mailRateLimit{"change " + string(kind) + " " + core.EmailKey(subject), core.TokenBucket{Burst: 5, Interval: 20 * time.Minute}}
 }

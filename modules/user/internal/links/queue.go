@@ -19,17 +19,17 @@ import (
 // maxQueueLength limits the queue: while this many mails wait, requests for links are rejected.
 const maxQueueLength = 10_000
 
-// Settings select which mails the module sends on its own when an account changes, and set how long the links in mails are valid.
+// Settings configure the automatic mails about account changes, and how long the links in mails are valid.
 type Settings struct {
-	// Notify sends notices of a changed password or address.
+	// Notify enables the mails that inform a user of a changed password or email address.
 	Notify bool
 	// Verify sends a verification link to each new address.
 	Verify              bool
 	ResetTTL, VerifyTTL time.Duration
 }
 
-// Queue is the table of mails that wait to be sent. It implements core.MailQueue, whose methods join the transaction that changes an
-// account.
+// Queue is the database table of mails that wait to be sent. A mail about an account change is queued in the same transaction as that
+// change. Queue implements core.MailQueue.
 type Queue struct {
 	settings Settings
 	queries  *storage.Queries[*db.Queries]
@@ -41,7 +41,7 @@ type Queue struct {
 	hasWorker atomic.Bool
 }
 
-// NewQueue returns the queue in a database that is not open yet.
+// NewQueue returns a mail queue that is stored in d. Call it before the database is opened.
 func NewQueue(d *storage.DB, s Settings, log *slog.Logger, r prometheus.Registerer, now func() time.Time) (*Queue, error) {
 	m, err := newMetrics(r)
 	queries := storage.Bind(d, func(_ context.Context, c storage.DBTX) (*db.Queries, error) { return db.New(c), nil })
@@ -56,8 +56,8 @@ func (q *Queue) Registered(ctx context.Context, a core.Account, client string) e
 	return q.enqueueOrDropMail(ctx, user.MailVerification, a.ID, a.Email, perClientMailLimits(client)...)
 }
 
-// EmailChanged invalidates the account's links. Depending on the settings, it queues a notice to the former address and a verification
-// link to the new one.
+// EmailChanged is called when an account's email address has changed. It invalidates the account's password reset and verification
+// links. Depending on the settings, it queues a notice to the former address and a verification link to the new address.
 func (q *Queue) EmailChanged(ctx context.Context, a core.Account, former string) error {
 	if err := q.invalidateLinks(ctx, a.ID); err != nil {
 		return err
@@ -68,7 +68,8 @@ func (q *Queue) EmailChanged(ctx context.Context, a core.Account, former string)
 	return q.enqueueOrDropMail(ctx, user.MailVerification, a.ID, a.Email, accountChangeMailLimit(user.MailVerification, a.ID))
 }
 
-// PasswordChanged invalidates the account's links and queues a notice to its owner.
+// PasswordChanged is called when an account's password has changed. It invalidates the account's password reset and verification
+// links, and queues a notice to the owner.
 func (q *Queue) PasswordChanged(ctx context.Context, a core.Account) error {
 	if err := q.invalidateLinks(ctx, a.ID); err != nil {
 		return err
@@ -88,8 +89,8 @@ func (q *Queue) Removed(ctx context.Context, id string) error {
 	return tx.RemoveMailsOf(ctx, id)
 }
 
-// invalidateLinks removes the account's links. It also removes the reset mails that wait for a retry, because each would create a new
-// link.
+// invalidateLinks makes the account's password reset and verification links stop working. It also removes queued reset mails that wait
+// for a retry, because sending them would create new links.
 func (q *Queue) invalidateLinks(ctx context.Context, id string) error {
 	tx, err := q.queries.Within(ctx)
 	if err != nil {

@@ -32,18 +32,18 @@ func NewService(q *Queue, accounts *core.AddressVerifier, passwords *core.Passwo
 	return &Service{queue: q, accounts: accounts, passwords: passwords, noSenderLog: rate.Sometimes{Interval: time.Minute}}
 }
 
-// RequestReset queues a reset link.
+// RequestReset queues a mail with a password reset link.
 func (s *Service) RequestReset(ctx context.Context, r user.LinkRequest) (user.LinkReply, error) {
 	return user.LinkReply{}, s.requestLink(ctx, user.MailReset, r)
 }
 
-// RequestVerification queues a verification link.
+// RequestVerification queues a mail with a link that verifies the email address.
 func (s *Service) RequestVerification(ctx context.Context, r user.LinkRequest) (user.LinkReply, error) {
 	return user.LinkReply{}, s.requestLink(ctx, user.MailVerification, r)
 }
 
-// requestLink queues a link for an address. It must not read an account, because its reply and its duration would reveal whether one
-// exists.
+// requestLink queues a mail with a password reset or verification link. It must not look up the account, because the reply or its
+// timing would then reveal whether the account exists.
 func (s *Service) requestLink(ctx context.Context, kind user.MailKind, r user.LinkRequest) error {
 	if err := core.ValidateEmail(r.Email); err != nil {
 		return err
@@ -87,7 +87,8 @@ const SetupHint = "set user.mail.smtp, user.mail.from and user.mail.url on the n
 
 // ResetPassword sets a new password for a user who has opened the link in a reset mail. The link then stops working.
 func (s *Service) ResetPassword(ctx context.Context, r user.ResetPasswordRequest) (user.User, error) {
-	// Check the link first, so that an invalid one costs no hash. The hash takes too long to run inside the transaction.
+	// Check the link before hashing the password, so that an invalid link wastes no CPU time. Both happen before the transaction,
+	// because hashing is slow.
 	var link db.LinkRow
 	err := s.queue.queries.Read(ctx, func(ctx context.Context, q *db.Queries) (err error) {
 		link, err = s.findLink(ctx, q, user.MailReset, r.Token)
@@ -114,14 +115,16 @@ func (s *Service) VerifyEmail(ctx context.Context, r user.VerifyEmailRequest) (u
 	return s.useLink(ctx, user.MailVerification, r.Token, s.accounts.MarkVerified)
 }
 
-// useLink removes a link and changes its account in one transaction, so that only one of several requests with that link succeeds.
+// useLink consumes a mailed single-use link, and applies change to the link's account. Both happen in one transaction, so only one of
+// several requests with the same link succeeds.
 func (s *Service) useLink(ctx context.Context, kind user.MailKind, token string, change func(context.Context, core.Account) (user.User, error)) (user.User, error) {
 	return s.runAccountTx(ctx, func(ctx context.Context, q *db.Queries) (user.User, error) {
 		link, err := s.findLink(ctx, q, kind, token)
 		if err != nil {
 			return user.User{}, err
 		}
-		// Check the account again, because a node of an earlier release changes and deletes accounts without removing their links.
+		// Check that the link still matches the account. A node of an earlier release may have changed or deleted the account without
+		// removing its links.
 		a, err := s.accounts.ByID(ctx, link.AccountID)
 		if errors.Is(err, core.ErrNotFound) || err == nil && a.Email != link.Address {
 			err = errInvalidLink
@@ -179,7 +182,8 @@ func (s *Service) MarkVerified(ctx context.Context, r user.AddressRequest) (user
 	})
 }
 
-// runAccountTx runs a transaction that returns an account, and converts the store's errors.
+// runAccountTx runs fn in a transaction and returns fn's account. It converts storage errors to the errors that the module's contract
+// lists.
 func (s *Service) runAccountTx(ctx context.Context, fn func(context.Context, *db.Queries) (user.User, error)) (u user.User, err error) {
 	err = s.queue.queries.Write(ctx, func(ctx context.Context, q *db.Queries) (err error) {
 		u, err = fn(ctx, q)

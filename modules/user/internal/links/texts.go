@@ -11,14 +11,14 @@ import (
 
 // MailComposer composes the link, the subject and the text of each mail.
 type MailComposer struct {
-	// ResetPage and VerifyPage are the absolute URLs that links lead to.
+	// ResetPage and VerifyPage are the absolute URLs of the pages for resetting a password and for verifying an email address.
 	ResetPage, VerifyPage string
 	// Rewrite lets the program change each mail. It may be nil.
 	Rewrite func(user.Mail) user.Mail
 }
 
-// compose fills in the link, the subject and the text. It leaves out the account's name, because an attacker who signs up with another
-// person's address could otherwise choose what that person reads.
+// compose fills in a mail's link, subject and text. The text never includes the account's name. An attacker could otherwise sign up
+// with a victim's address, and use the name to send the victim any message.
 func (t MailComposer) compose(m user.Mail, token string) user.Mail {
 	site := t.ResetPage
 	if u, err := url.Parse(site); err == nil {

@@ -18,20 +18,22 @@ import (
 )
 
 const (
-	// sendTimeout limits one attempt to send a mail. claimTTL is longer, so that no other replica takes the mail in the meantime.
+	// sendTimeout limits one attempt to send a mail. The mail stays reserved for longer (claimTTL), so that no other replica sends it
+	// in the meantime.
 	sendTimeout = 30 * time.Second
 	claimTTL    = time.Minute
-	// recordTimeout limits the write of an attempt's result, which stopping the worker does not cancel.
+	// recordTimeout is the timeout for storing the result of an attempt to send a mail. Stopping the worker does not cancel that
+	// write.
 	recordTimeout = 5 * time.Second
-	// A mail that fails when it is older than maxRetryAge is given up. Its row then stays for givenUpRetention.
+	// maxRetryAge is the age after which a failed mail is no longer retried. The mail then stays in the table for givenUpRetention.
 	maxRetryAge      = 24 * time.Hour
 	givenUpRetention = 7 * 24 * time.Hour
-	// pollInterval is how often an idle worker reads the queue, to find mails that another replica has left behind.
+	// pollInterval is how often an idle worker checks the queue for mails that another replica has queued but not sent.
 	pollInterval = 30 * time.Second
-	// cleanupInterval is how often a busy worker removes expired links and limits.
+	// cleanupInterval is how often a busy worker deletes expired links and expired rate limit entries.
 	cleanupInterval = time.Minute
-	// claimBatch is how many due mails one transaction reads from the queue. Mails to addresses without an account are dropped in
-	// batches of this size.
+	// claimBatch is how many mails the worker reads from the queue in one transaction, while it searches for a mail to send. The same
+	// transaction drops those of the mails whose address has no account.
 	claimBatch = 200
 	// maxErrorLength is how many characters of an error are stored and logged.
 	maxErrorLength = 500
@@ -40,7 +42,7 @@ const (
 // retryBackoff is the delay after a failed attempt.
 var retryBackoff = wake.Backoff{Min: 5 * time.Second, Max: 10 * time.Minute}
 
-// Worker sends the mails of a queue, one at a time. Each replica has one.
+// Worker sends the queued mails, one at a time. Each replica of the module runs one Worker.
 type Worker struct {
 	queue       *Queue
 	accounts    *core.AddressVerifier
@@ -102,7 +104,8 @@ func (w *Worker) sendNextMail(ctx context.Context) (wait time.Duration, err erro
 	return 0, w.recordResult(ctx, a, w.send(ctx, a))
 }
 
-// removeExpired removes expired links and limits, at most once per cleanupInterval.
+// removeExpired deletes expired password reset and verification links, and expired rate limit entries. It runs at most once per
+// cleanupInterval.
 func (w *Worker) removeExpired(ctx context.Context) error {
 	now := w.queue.now()
 	if now.Sub(w.lastCleanup) < cleanupInterval {
@@ -174,11 +177,12 @@ func shouldSend(row db.MailQueue, a core.Account) bool {
 	}
 }
 
-// beginAttempt reserves a queued mail for this worker, for claimTTL. If the mail needs a link, beginAttempt creates the link's token
-// and stores the token's digest. That invalidates the account's earlier link of the same kind.
+// beginAttempt reserves a queued mail for this worker, for the duration claimTTL. For a password reset or verification mail, it also
+// creates the link's token and stores the token's digest. The new link replaces the account's earlier link for the same purpose.
 func (w *Worker) beginAttempt(ctx context.Context, q *db.Queries, row db.MailQueue, a core.Account) (*sendAttempt, error) {
 	if row.AccountID == "" {
-		// Use the account's spelling of the address. The request may differ in case, which can be a different mailbox.
+		// Send to the address as the account spells it. The requested address may differ in case, and could then be another person's
+		// mailbox.
 		row.AccountID, row.Address = a.ID, a.Email
 	}
 	row.Attempts++
@@ -198,7 +202,8 @@ func (w *Worker) beginAttempt(ctx context.Context, q *db.Queries, row db.MailQue
 	default:
 		return next, nil
 	}
-	// Remove earlier mails of this kind that wait for a retry, because each would invalidate this link.
+	// Remove the account's earlier mails of this kind from the queue. Retrying them would create a new link and invalidate the link in
+	// this mail.
 	if err := q.RemoveOtherMails(ctx, db.RemoveOtherMailsParams{AccountID: a.ID, Kind: row.Kind, ID: row.ID}); err != nil {
 		return nil, err
 	}
@@ -208,8 +213,8 @@ func (w *Worker) beginAttempt(ctx context.Context, q *db.Queries, row db.MailQue
 	})
 }
 
-// send passes the mail to the sender. The sender and MailComposer.Rewrite may be the program's own code, so a panic counts as a failed
-// attempt.
+// send passes the mail to the configured user.Sender. A panic counts as a failed attempt, because the Sender and the function that
+// customises mails may be the program's own code.
 func (w *Worker) send(ctx context.Context, a *sendAttempt) (err error) {
 	defer func() {
 		if r := recover(); r != nil {
@@ -221,7 +226,8 @@ func (w *Worker) send(ctx context.Context, a *sendAttempt) (err error) {
 	return w.sender.Send(ctx, w.texts.compose(a.mail, a.token))
 }
 
-// recordResult removes the row of a mail that was sent. After a failure, it schedules the next attempt or gives the mail up.
+// recordResult stores the result of an attempt to send a mail. A sent mail is removed from the queue. A failed mail is scheduled for a
+// retry, or marked as failed for good.
 func (w *Worker) recordResult(ctx context.Context, a *sendAttempt, sendErr error) error {
 	stopping := ctx.Err() != nil
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), recordTimeout)

@@ -13,8 +13,8 @@ import (
 	"holon/modules/user"
 )
 
-// buildMessage converts a mail for the library. The library parses the address and encodes the subject, so neither can inject a
-// header.
+// buildMessage converts a user.Mail to a message of the go-mail library. The library parses the address and encodes the subject, which
+// prevents header injection.
 func buildMessage(from *mail.Address, m user.Mail, encoding gomail.Encoding) (*gomail.Msg, error) {
 	msg := gomail.NewMsg(gomail.WithEncoding(encoding), gomail.WithNoDefaultUserAgent())
 	if err := msg.To(m.To); err != nil {

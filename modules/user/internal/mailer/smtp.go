@@ -19,14 +19,15 @@ import (
 // Security selects how the connection to the SMTP server is encrypted.
 type Security string
 
-// With StartTLS and Implicit, no mail and no password is sent unless the server's certificate is valid.
+// These are the encryption modes of an SMTP connection. The TLS modes, StartTLS and Implicit, verify the server's certificate before
+// any mail or password is sent.
 const (
 	StartTLS Security = "starttls"
 	Implicit Security = "implicit"
 	None     Security = "none"
 )
 
-// SMTP sends each mail over a connection of its own.
+// SMTP sends mail through an SMTP server. It opens a new connection for each mail.
 type SMTP struct {
 	// Addr is the server as host:port.
 	Addr     string
@@ -88,7 +89,8 @@ func (s *SMTP) deliver(ctx context.Context, msg *gomail.Msg) error {
 		gomail.WithTLSPolicy(policy), gomail.WithTLSConfig(config), gomail.WithoutNoop(), gomail.WithoutRset(),
 	}
 	if s.Username != "" {
-		// PLAIN is safe over TLS or on loopback, and it works however the server stores passwords.
+		// Authenticate with the PLAIN mechanism, which works however the server stores passwords. PLAIN does not hide the password,
+		// but the connection uses TLS or stays on this machine.
 		options = append(options, gomail.WithUsername(s.Username), gomail.WithPassword(s.Password),
 			gomail.WithOpportunisticSMTPAuth(gomail.SMTPAuthPlain, gomail.SMTPAuthLogin))
 	}

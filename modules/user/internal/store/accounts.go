@@ -9,7 +9,8 @@ import (
 	"holon/modules/user/internal/store/db"
 )
 
-// accountRows implements core.AccountRows. Every method that writes an account must report that to the cache.
+// accountRows reads and writes the table of accounts, with an in-memory cache. Every method that writes an account must notify the
+// cache.
 type accountRows struct {
 	q     *db.Queries
 	cache *storage.Cache[core.Account]

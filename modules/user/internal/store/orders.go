@@ -62,7 +62,8 @@ type pendingAdjustments map[string][]orderTotalChange
 
 type orderTotalChange struct{ before, after core.CurrencyTotal }
 
-// AdjustSums only collects the change. applyAdjustments writes it at the end of the transaction.
+// AdjustSums records a change of an account's order totals in memory. applyAdjustments writes the change at the end of the
+// transaction.
 func (r *orderRows) AdjustSums(ctx context.Context, userID string, before, after core.CurrencyTotal) error {
 	pending, err := r.pending.Within(ctx)
 	if err == nil {
@@ -71,10 +72,10 @@ func (r *orderRows) AdjustSums(ctx context.Context, userID string, before, after
 	return err
 }
 
-// applyAdjustments writes the changes of order totals that AdjustSums has collected. It runs at the end of a transaction, and updates
-// each account once.
+// applyAdjustments writes the changes of order totals that AdjustSums has collected, with one update for each account. The
+// storage.Tally that [New] creates calls it at the end of a transaction, before the commit.
 func (r *orderRows) applyAdjustments(ctx context.Context, pending pendingAdjustments) error {
-	// On PostgreSQL, two transactions would deadlock if they changed accounts in different orders.
+	// Update the accounts in the order of their IDs. Otherwise two transactions could deadlock on PostgreSQL.
 	ids := slices.Sorted(maps.Keys(pending))
 	sums, err := r.readSums(ctx, ids)
 	if err != nil {
@@ -136,9 +137,11 @@ func (r *orderRows) saveSums(ctx context.Context, userID, encoded string, change
 	return r.q.SaveOrderSums(ctx, db.SaveOrderSumsParams{ID: userID, OrderSums: encodeSums(sums)})
 }
 
-// encodeSums returns the stored form of sums. Each currency has one line: its code, which has only letters, the number of orders, and
-// the low and high half of the total. Every read of an account parses this text, and JSON would take a quarter of the time of that
-// read.
+// encodeSums formats an account's order totals for the database. Each currency has one line with four fields: the currency code
+// (letters only), the number of orders, and the low and high 64 bits of the total.
+//
+// The format is not JSON for speed. Every read of an account parses this text, and parsing JSON would take a quarter of the read's
+// time.
 func encodeSums(sums core.CurrencyTotals) string {
 	var b []byte
 	for _, s := range sums {

@@ -29,7 +29,7 @@ func Migrations() (fs.FS, error) { return fs.Sub(migrationFiles, "migrations") }
 // accountCacheSize is how many accounts are cached in memory. Each takes less than a kilobyte.
 const accountCacheSize = 10_000
 
-// New returns the stores of a database that is not open yet.
+// New returns the module's stores, which keep their data in d. Call it before the database is opened.
 func New(d *storage.DB) core.Stores {
 	b := &databaseQueries{isPostgres: d.Shared()}
 	cache := storage.NewCache[core.Account](d, accountCacheSize)
@@ -66,8 +66,8 @@ func New(d *storage.DB) core.Stores {
 	}
 }
 
-// tables gives access to all tables through one database connection or pool. The prepared queries in q are enough for most tables.
-// Accounts and orders also need the cache of accounts, so their types are built in advance.
+// tables gives access to all tables through one database connection or pool. Most tables need only the prepared queries in q. Accounts
+// and orders have fields of their own, because they also use the cache of accounts.
 type tables struct {
 	q        *db.Queries
 	accounts *accountRows
@@ -76,13 +76,14 @@ type tables struct {
 
 // databaseQueries holds the prepared queries of the module's database. Every core.Store of the module uses the same queries.
 type databaseQueries struct {
-	// joining runs the queries of Store.Join, and queries runs the queries of all other methods. On SQLite both are the same value.
+	// queries runs ordinary reads and transactions. joining runs the queries that Store.Join adds to a transaction that is already
+	// open. On SQLite both fields hold the same value.
 	queries, joining *storage.Queries[*tables]
 	isPostgres       bool
 }
 
-// store runs the functions of package core on the database, as a core.Store. Its methods View and Update come from the embedded
-// storage.Rows, which calls storage.Queries.Read and storage.Queries.Write.
+// store implements core.Store, which runs reads and transactions on one group of tables. View and Update come from the embedded
+// storage.Rows. They call storage.Queries.Read and storage.Queries.Write.
 type store[R any] struct {
 	*storage.Rows[*tables, R]
 	joining    *storage.Rows[*tables, R]
@@ -99,8 +100,8 @@ func (s store[R]) Join(ctx context.Context, fn func(context.Context, R) error) e
 	return s.joining.Join(ctx, fn)
 }
 
-// Shrink is like Update, but may use the disk space that SQLite keeps in reserve. On PostgreSQL it is a plain Update, because
-// storage.Freeing would lower the isolation level to READ COMMITTED.
+// Shrink runs a transaction that frees space, so on SQLite it may use the reserve that is kept for a nearly full disk. On PostgreSQL
+// it is the same as Update. Marking the transaction with storage.Freeing there would lower its isolation level to READ COMMITTED.
 func (s store[R]) Shrink(ctx context.Context, fn func(context.Context, R) error) error {
 	if !s.isPostgres {
 		ctx = storage.Freeing(ctx)

@@ -27,7 +27,7 @@ type Config struct {
 	StartTLS, Implicit bool
 	// Password, if set, is required with any user name. The server quotes a wrong password in its error.
 	Password string
-	// Refuse returns the reply to a message, or nil to accept it.
+	// Refuse lets a test reject a message. It returns the SMTP error to send, or nil to accept the message.
 	Refuse func(Message) error
 }
 
@@ -36,11 +36,11 @@ type Message struct {
 	From, To string
 	TLS      bool
 	Header   mail.Header
-	// Subject and Body are decoded, but not the parts of a multipart body.
+	// Subject and Body are the message's decoded subject and body. The parts of a multipart body stay encoded.
 	Subject, Body string
 }
 
-// Server listens until the test ends.
+// Server is an SMTP server for tests. It listens until the test ends.
 type Server struct {
 	Addr string
 	// Roots is a certificate pool with which a client can verify this server's certificate.
