@@ -95,8 +95,8 @@ func newInletHub(p Placement, metrics prometheus.Registerer) (*inlets.Hub, error
 // other modules' databases keep their format.
 func newModuleInlets(
 	m enclosingModule, p Placement, n Node, hub *inlets.Hub, db *storage.DB, store *eventlog.Log, outbox *events.Outbox, log *slog.Logger,
-) (*inlets.Run, error) {
-	params := inlets.RunParams{
+) (*inlets.ModuleInlets, error) {
+	params := inlets.ModuleInletsParams{
 		Topics: m.Inbound, Subscribers: p.subscribers(), Outbox: outbox,
 		Env: broker.Env{Program: n.Program, Node: n.Name, Log: log, Roots: n.Roots},
 	}
@@ -104,7 +104,7 @@ func newModuleInlets(
 		arrivals := eventlog.NewArrivals(db, store)
 		params.Store, params.Env.Positions = arrivals, (*eventlog.Positions)(arrivals)
 	}
-	return hub.NewRun(params)
+	return hub.NewModuleInlets(params)
 }
 
 // brokerInletNames returns the configured names of the broker sources from which a module reads messages. It leaves out webhooks.

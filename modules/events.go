@@ -135,7 +135,7 @@ func newWatchReceiver(owner enclosingModule, hub *watching.Hub, watchers []event
 func provideRouteEventWatchers(m Module) fx.Option {
 	w := topicsWatchedByRoutes(m)
 	switch {
-	case slices.Contains(wiring.Inspect(fx.Provide(m.Surface)).Provides, wiring.KeyOf[[]events.Watcher]()):
+	case slices.Contains(wiring.InspectOptions(fx.Provide(m.Surface)).Provides, wiring.KeyOf[[]events.Watcher]()):
 		return provideToGroup("receivers", w.newReceiver)
 	case len(w.Topics) > 0:
 		return fx.Error(fmt.Errorf("%s has no watchers for the topics in %s: let its constructor return (web.Surface, []events.Watcher)", w.title, w.field))

@@ -38,7 +38,7 @@ type moduleRunFactory struct {
 	layout *wiringLayout
 	// values holds the dependencies that the node's initial modules get from the node.
 	values  wiring.Values
-	metrics *runmetrics.Node
+	metrics *runmetrics.CollectorTracker
 	// placedCacheSize is the size of the SQLite page cache for each module that the node starts with. These modules share
 	// totalPageCache equally.
 	//
@@ -94,7 +94,7 @@ func (f *moduleRunFactory) constructModule(p *modulePart, hidden bool) (run *mod
 		n.NewStores = nil // a later run must find the data of the previous run
 		wiring.Set(values, n)
 	}
-	err = defaultmetrics.Construct(func() error {
+	err = defaultmetrics.RunReplacingDuplicateCollectors(func() error {
 		run, err = f.constructInSeparateFxApp(p, values, fx.RecoverFromPanics())
 		return err
 	})
@@ -108,10 +108,10 @@ func (f *moduleRunFactory) constructModule(p *modulePart, hidden bool) (run *mod
 // constructInSeparateFxApp constructs a module in a separate fx.App. The module gets its own prometheus.Registerer, so that its metrics can
 // be unregistered when it stops.
 func (f *moduleRunFactory) constructInSeparateFxApp(p *modulePart, values wiring.Values, options ...fx.Option) (*moduleRun, error) {
-	run := &moduleRun{nodeServices: f.nodeServices, name: p.owner, part: p, hooks: new(wiring.Lifecycle), metrics: f.metrics.NewRun()}
+	run := &moduleRun{nodeServices: f.nodeServices, name: p.owner, part: p, hooks: new(wiring.Lifecycle), metrics: f.metrics.NewModuleRegisterer()}
 	wiring.Set[prometheus.Registerer](values, run.metrics)
 	if err := f.layout.buildFxApp(p, values, f.log, run.hooks, fx.Options(options...), fx.Invoke(func(parts moduleComponents) { run.moduleComponents = parts })); err != nil {
-		run.metrics.End()
+		run.metrics.UnregisterAll()
 		return nil, err
 	}
 	return run, nil

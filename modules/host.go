@@ -129,7 +129,7 @@ func (h *Host) Stop() {
 func (h *Host) StopTimeout() time.Duration {
 	sum := abandonedHandlersTimeout
 	for _, run := range h.runs.modulesOnNode() {
-		sum += abandonedHandlersTimeout + run.stopTimeout() + h.node.watchHub.CloseTimeout(run.name)
+		sum += abandonedHandlersTimeout + run.stopTimeout() + h.node.watchHub.StopSendingTimeout(run.name)
 	}
 	return sum
 }
@@ -297,7 +297,7 @@ func (h *Host) Check(ctx context.Context) map[string]error { return h.health.che
 
 // Inlets returns the state of each broker or webhook from which this node receives messages, sorted by name.
 func (h *Host) Inlets() (states []InletState) {
-	for _, s := range h.runs.inlets.States() {
+	for _, s := range h.runs.inlets.InletStates() {
 		states = append(states, InletState(s))
 	}
 	return states

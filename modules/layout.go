@@ -87,14 +87,14 @@ func (l *wiringLayout) assignFxApps(node wiring.Usage) {
 // inspectDependencies records which types the constructors in p need and provide. It also chooses a separate fx.App for p, unless p
 // belongs to the gateway.
 func (p *modulePart) inspectDependencies() {
-	p.usage = wiring.Inspect(p.options)
+	p.usage = wiring.InspectOptions(p.options)
 	p.hasOwnApp, p.nodeAppReason = p.owner != gatewayModule, "it is part of the node itself"
 }
 
 // keepValueSharingModulesInNodeApp denies a separate fx.App to each module that shares a value with the node or with another module. It records
 // the values that modules share with each other in l.sharedValues.
 func (l *wiringLayout) keepValueSharingModulesInNodeApp(node wiring.Usage) {
-	for _, typeKey := range node.ExternalKeys() {
+	for _, typeKey := range node.ExternalDependencies() {
 		if typeKey.Group == "" { // groups need no pinning, because the Host collects them from each app
 			for _, provider := range l.partsSupplyingOtherModules(typeKey) {
 				provider.keepInNodeApp(fmt.Sprintf("the node itself uses its %v", typeKey))
@@ -102,7 +102,7 @@ func (l *wiringLayout) keepValueSharingModulesInNodeApp(node wiring.Usage) {
 		}
 	}
 	for _, consumer := range slices.Concat(l.offers, l.surfaces) {
-		for _, typeKey := range consumer.usage.ExternalKeys() {
+		for _, typeKey := range consumer.usage.ExternalDependencies() {
 			if reason, ok := nodeOnlyKeys[typeKey]; ok && slices.Contains(node.Public, typeKey) {
 				consumer.keepInNodeApp(reason)
 			}
@@ -154,12 +154,12 @@ func (l *wiringLayout) nodeAppOptions() fx.Option {
 	var wanted []wiring.Key
 	for _, p := range slices.Concat(l.offers, l.surfaces) {
 		if p.hasOwnApp {
-			wanted = append(wanted, p.usage.ExternalKeys()...)
+			wanted = append(wanted, p.usage.ExternalDependencies()...)
 		} else {
 			options = append(options, l.optionsWithModuleLifecycle(p, l.hooks[p.owner]))
 		}
 	}
-	return fx.Options(append(options, wiring.Collect(wanted))...)
+	return fx.Options(append(options, wiring.CollectValues(wanted))...)
 }
 
 // defaultTracerProvider provides a trace.TracerProvider that records nothing, unless the node or a module provides its own. A
@@ -174,7 +174,7 @@ func (l *wiringLayout) defaultTracerProvider(node wiring.Usage) fx.Option {
 // buildFxApp builds a separate fx.App for one module, which calls the module's constructors. values holds the dependencies that the
 // module gets from the node.
 func (l *wiringLayout) buildFxApp(p *modulePart, values wiring.Values, log *slog.Logger, hooks *wiring.Lifecycle, more ...fx.Option) error {
-	if err := fx.New(wiring.DebugLogger(log), values.Provide(p.usage.ExternalKeys()), l.optionsWithModuleLifecycle(p, hooks), fx.Options(more...)).Err(); err != nil {
+	if err := fx.New(wiring.DebugLogger(log), values.Provide(p.usage.ExternalDependencies()), l.optionsWithModuleLifecycle(p, hooks), fx.Options(more...)).Err(); err != nil {
 		log.Debug("wiring failed", "module", p.owner, "err", err)
 		return l.explainFxError([]*modulePart{p}, wiring.RootCause(err))
 	}

@@ -182,5 +182,5 @@ func (m Module) clientConstructors() clients.Constructors {
 
 // clientSatisfiesType reports whether the module's client can be passed to a constructor that needs the type typeKey.
 func (m Module) clientSatisfiesType(typeKey wiring.Key) bool {
-	return typeKey.Name == "" && typeKey.Type != nil && m.clientConstructors().CanProvide(typeKey.Type)
+	return typeKey.Name == "" && typeKey.Type != nil && m.clientConstructors().CanCreateClient(typeKey.Type)
 }

@@ -163,14 +163,14 @@ func provideToGroup(group string, constructor any) fx.Option {
 type moduleComponents struct {
 	fx.In
 
-	Stores       []*storage.DB        `group:"stores"`
-	Methods      []moduleMethods      `group:"offers"`
-	Runners      []moduleRunner       `group:"runners"`
-	Outboxes     []*events.Outbox     `group:"outboxes"`
-	Consumers    []*events.Consumer   `group:"consumers"`
-	HTTPHandlers []moduleHandler      `group:"handlers"`
-	Receivers    []*watching.Receiver `group:"receivers"`
-	Inlets       []*inlets.Run        `group:"inlets"`
+	Stores       []*storage.DB          `group:"stores"`
+	Methods      []moduleMethods        `group:"offers"`
+	Runners      []moduleRunner         `group:"runners"`
+	Outboxes     []*events.Outbox       `group:"outboxes"`
+	Consumers    []*events.Consumer     `group:"consumers"`
+	HTTPHandlers []moduleHandler        `group:"handlers"`
+	Receivers    []*watching.Receiver   `group:"receivers"`
+	Inlets       []*inlets.ModuleInlets `group:"inlets"`
 }
 
 // byModule groups the components by the name of their module. This is needed for the modules that share the node's fx.App, because fx
@@ -183,8 +183,8 @@ func (c moduleComponents) byModule() map[string]*moduleComponents {
 	splitByModule(all, c.Outboxes, (*events.Outbox).Module, func(p *moduleComponents) *[]*events.Outbox { return &p.Outboxes })
 	splitByModule(all, c.Consumers, (*events.Consumer).Module, func(p *moduleComponents) *[]*events.Consumer { return &p.Consumers })
 	splitByModule(all, c.HTTPHandlers, func(a moduleHandler) string { return a.module }, func(p *moduleComponents) *[]moduleHandler { return &p.HTTPHandlers })
-	splitByModule(all, c.Receivers, (*watching.Receiver).Host, func(p *moduleComponents) *[]*watching.Receiver { return &p.Receivers })
-	splitByModule(all, c.Inlets, (*inlets.Run).Module, func(p *moduleComponents) *[]*inlets.Run { return &p.Inlets })
+	splitByModule(all, c.Receivers, (*watching.Receiver).HostModule, func(p *moduleComponents) *[]*watching.Receiver { return &p.Receivers })
+	splitByModule(all, c.Inlets, (*inlets.ModuleInlets).ModuleName, func(p *moduleComponents) *[]*inlets.ModuleInlets { return &p.Inlets })
 	return all
 }
 

@@ -55,7 +55,7 @@ type Placement struct {
 // If a constructor uses promauto to register a metric that already exists, Wire starts over, once. The second attempt needs a new
 // Registerer, so provide the Registerer with fx.Provide and not with fx.Supply.
 func (p Placement) Wire(log *slog.Logger, node ...fx.Option) error {
-	return defaultmetrics.Construct(func() error { return p.wire(log, node) })
+	return defaultmetrics.RunReplacingDuplicateCollectors(func() error { return p.wire(log, node) })
 }
 
 func (p Placement) wire(log *slog.Logger, node []fx.Option) error {
@@ -64,7 +64,7 @@ func (p Placement) wire(log *slog.Logger, node []fx.Option) error {
 		return err
 	}
 	nodeOptions := fx.Options(p.sharedServiceOptions(l), fx.Supply(log), fx.Options(node...))
-	nodeUsage := wiring.Inspect(nodeOptions)
+	nodeUsage := wiring.InspectOptions(nodeOptions)
 	l.assignFxApps(nodeUsage)
 	var values wiring.Values
 	if err := fx.New(wiring.DebugLogger(log), l.nodeAppOptions(), nodeOptions, l.defaultTracerProvider(nodeUsage), fx.Populate(&values), l.inspectModulesNotOnNode(nodeUsage)).Err(); err != nil {
@@ -202,7 +202,7 @@ func (p Placement) httpRouteParts() (parts []*modulePart) {
 	}
 	for _, in := range p.Inlets {
 		if in.Hook != nil {
-			route := provideHTTPRoutes(func(l rpc.Link) web.Surface { return inlets.HookSurface(l, in) })
+			route := provideHTTPRoutes(func(l rpc.Link) web.Surface { return inlets.WebhookRoutes(l, in) })
 			options := newFxModuleWithClients(in.Module+".hook."+in.Name, contract.Gateway, nil, route)
 			parts = append(parts, &modulePart{title: "the route of inlet " + in.Name, owner: gatewayModule, options: options})
 		}
@@ -237,7 +237,7 @@ func (p Placement) modulesCalledByRoutes(m Module) (needed []Module) {
 	if m.Client != nil {
 		needed = []Module{m}
 	}
-	taken := slices.DeleteFunc(wiring.Inspect(fx.Provide(m.Surface)).Takes, m.clientSatisfiesType)
+	taken := slices.DeleteFunc(wiring.InspectOptions(fx.Provide(m.Surface)).Takes, m.clientSatisfiesType)
 	for _, other := range p.All {
 		if slices.Contains(p.modulesCalledByImplementation(m), other.Name) && slices.ContainsFunc(taken, other.clientSatisfiesType) {
 			needed = append(needed, other)
@@ -310,7 +310,7 @@ type enclosingModule Module
 // only the interfaces that the options in scope need and do not provide themselves.
 func provideContractInterfaces(needed []Module, scope []fx.Option) fx.Option {
 	var options []fx.Option
-	for _, k := range wiring.Inspect(scope...).ExternalKeys() {
+	for _, k := range wiring.InspectOptions(scope...).ExternalDependencies() {
 		if i := slices.IndexFunc(needed, func(m Module) bool { return m.clientSatisfiesType(k) }); i >= 0 {
 			options = append(options, needed[i].clientConstructors().Provide(k.Type))
 		}

@@ -36,7 +36,7 @@ type moduleRun struct {
 	// metrics tracks the metrics that the module has registered. It is nil if the module shares the node's fx.App, because its metrics
 	// then last as long as the node.
 	hooks   *wiring.Lifecycle
-	metrics *runmetrics.Run
+	metrics *runmetrics.ModuleRegisterer
 	probes  []*databaseHealthChecker
 
 	// registered is true while the module's method handlers and HTTP handler are registered with the node. hooksStarted is true once
@@ -60,13 +60,13 @@ func (run *moduleRun) registerHandlers() error {
 		handlers = append(handlers, methods.handlers...)
 	}
 	for _, r := range run.Inlets {
-		methods, hooks := r.HookMethods()
+		methods, hooks := r.WebhookRPCMethods()
 		m.Contract.Methods, handlers = slices.Concat(m.Contract.Methods, methods), append(handlers, hooks...)
 		m.Contract.Module = cmp.Or(m.Contract.Module, m.Name) // a module without methods may leave the field empty
 	}
 	errs := []error{run.dispatcher.Register(m.Contract, handlers...), run.localEvents.Register(run.dispatcher, m.Subscribers), validateEventComponents(m, run.moduleComponents)}
 	for _, r := range run.Receivers {
-		errs = append(errs, r.Register())
+		errs = append(errs, r.RegisterRPCMethod())
 	}
 	for _, handler := range run.HTTPHandlers {
 		errs = append(errs, run.adapter.Register(handler.module, handler.handler, m.HTTP.Health))
@@ -100,7 +100,7 @@ func (run *moduleRun) loadBrokerCredentials() error {
 		errs = append(errs, r.Open())
 	}
 	for _, p := range runnersOfType[*outlets.Publisher](run) {
-		errs = append(errs, p.CheckSenders())
+		errs = append(errs, p.CheckBrokerCredentials())
 	}
 	return errors.Join(errs...)
 }
@@ -116,7 +116,7 @@ func (run *moduleRun) start(ctx context.Context) error {
 			return fmt.Errorf("start module %s: %w", run.name, err)
 		}
 	}
-	run.watchHub.Open(run.name)
+	run.watchHub.StartSending(run.name)
 	if run.hooks != nil {
 		run.hooksStarted = true
 		if err := run.hooks.Start(ctx); err != nil {
@@ -167,7 +167,7 @@ func (run *moduleRun) stopTimeout() time.Duration {
 // takes longer, stop leaves it running and returns an error.
 func (run *moduleRun) stop(ctx context.Context, callsTimeout time.Duration) error {
 	run.unregisterHandlers(ctx, callsTimeout)
-	defer run.watchHub.Close(ctx, run.name) // closed last, because a runner or a hook may still publish
+	defer run.watchHub.StopSending(ctx, run.name) // closed last, because a runner or a hook may still publish
 	ctx, cancel := context.WithTimeout(ctx, run.stopTimeout())
 	defer cancel()
 	var watcherErr error

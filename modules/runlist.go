@@ -67,7 +67,7 @@ func (runs moduleRunList) closeStoresAndMetrics(ctx context.Context) error {
 	err := runs.closeStores(ctx)
 	for _, run := range runs {
 		if run.metrics != nil {
-			run.metrics.End()
+			run.metrics.UnregisterAll()
 		}
 	}
 	return err
@@ -203,8 +203,8 @@ func (runs moduleRunList) outboxes() []*events.Outbox {
 	return collectFromModules(runs, func(run *moduleRun) []*events.Outbox { return run.Outboxes })
 }
 
-func (runs moduleRunList) inlets() []*inlets.Run {
-	return collectFromModules(runs, func(run *moduleRun) []*inlets.Run { return run.Inlets })
+func (runs moduleRunList) inlets() []*inlets.ModuleInlets {
+	return collectFromModules(runs, func(run *moduleRun) []*inlets.ModuleInlets { return run.Inlets })
 }
 
 func (runs moduleRunList) consumers() []*events.Consumer {

@@ -53,7 +53,7 @@ func (t *moduleRunTable) setModulesOnNode(all moduleRunList) {
 	t.placed = t.layout.inStartOrder(all)
 	working := slices.DeleteFunc(slices.Clone(all), t.isStoppedForMove)
 	t.admin = events.NewAdmin(working.outboxes(), t.layout.placement.subscribers())
-	t.inlets.SetPlacedModules(all.moduleNames())
+	t.inlets.SetLocalModules(all.moduleNames())
 }
 
 // isStoppedForMove reports whether the module was stopped in order to move to another node. The caller holds mu.

@@ -53,7 +53,7 @@ func (l *wiringLayout) inspectModulesNotOnNode(node wiring.Usage) fx.Option {
 			unplaced.immovable[p.owner] = p.nodeAppReason
 		}
 	}
-	return wiring.CollectInto(unplaced.typesNeededFromNode(node, wiring.Inspect(l.placement.sharedServiceOptions(l))), unplaced.values)
+	return wiring.CollectValuesInto(unplaced.typesNeededFromNode(node, wiring.InspectOptions(l.placement.sharedServiceOptions(l))), unplaced.values)
 }
 
 // typesNeededFromNode returns the types that the node must keep ready for modules that may be added later. The result holds only types
@@ -63,7 +63,7 @@ func (l *wiringLayout) inspectModulesNotOnNode(node wiring.Usage) fx.Option {
 // type is recorded in u.immovable instead.
 func (u *modulesNotOnNode) typesNeededFromNode(node, kernel wiring.Usage) (keys []wiring.Key) {
 	for _, p := range u.offers {
-		for _, k := range p.usage.ExternalKeys() {
+		for _, k := range p.usage.ExternalDependencies() {
 			switch {
 			case u.immovable[p.owner] != "":
 			case k == wiring.KeyOf[Node](), k == wiring.KeyOf[trace.TracerProvider](), slices.Contains(kernel.Public, k):

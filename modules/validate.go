@@ -76,7 +76,7 @@ func validateHTTPModule(all []Module, m Module) error {
 	}
 	for param := range reflect.TypeOf(m.HTTP.Handler).Ins() {
 		for _, other := range all {
-			if other.clientConstructors().CanProvide(param) && !slices.Contains(m.Needs, other.Name) && !slices.Contains(m.Uses, other.Name) {
+			if other.clientConstructors().CanCreateClient(param) && !slices.Contains(m.Needs, other.Name) && !slices.Contains(m.Uses, other.Name) {
 				return fmt.Errorf("module %q: Handler takes the client of module %s: add that module to Needs", m.Name, other.Name)
 			}
 		}

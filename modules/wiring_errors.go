@@ -44,16 +44,16 @@ var storageKeys = []wiring.Key{wiring.KeyOf[*storage.DB](), wiring.KeyOf[*eventl
 func (l *wiringLayout) explainFxError(parts []*modulePart, cause error) error {
 	var texts []string
 	for _, p := range parts {
-		for _, typeKey := range p.usage.MissingKeys(cause) {
+		for _, typeKey := range p.usage.MissingDependencies(cause) {
 			texts = append(texts, l.explainMissingDependency(p, typeKey))
 		}
-		for _, typeKey := range p.usage.DuplicateKeys(cause) {
+		for _, typeKey := range p.usage.DuplicateProvides(cause) {
 			texts = append(texts, p.explainDuplicateProvider(typeKey))
 		}
 		if t := p.usage.NonConstructorType(cause); t != nil {
 			texts = append(texts, p.explainNonConstructor(t))
 		}
-		if p.usage.InCycle(cause) {
+		if p.usage.HasConstructorInCycle(cause) {
 			texts = append(texts, fmt.Sprintf("%s has a cycle of constructors: remove one of these arguments\n\t%v", p.title, cause))
 		}
 	}
@@ -77,7 +77,7 @@ func (l *wiringLayout) explainFxError(parts []*modulePart, cause error) error {
 func (l *wiringLayout) explainMissingDependency(p *modulePart, typeKey wiring.Key) string {
 	takes := fmt.Sprintf("%s takes %v", p.title, typeKey)
 	for _, m := range l.placement.All {
-		client := wiring.Inspect(fx.Provide(m.Client))
+		client := wiring.InspectOptions(fx.Provide(m.Client))
 		if len(client.Provides) > 0 && slices.Contains(p.usage.Provides, client.Provides[0]) && slices.Contains(client.Takes, typeKey) {
 			return fmt.Sprintf("the Client of module %s takes %v, which its callers do not have: a Client takes only an rpc.Link", m.Name, typeKey)
 		}
@@ -102,7 +102,7 @@ func (l *wiringLayout) explainMissingDependency(p *modulePart, typeKey wiring.Ke
 		switch {
 		case m.Settings != nil && reflect.TypeOf(m.Settings()) == typeKey.Type:
 			return fmt.Sprintf("%s, the settings of module %s: declare settings of its own in Module.Settings", takes, m.Name)
-		case slices.Contains(wiring.Inspect(m.Offer).Provides, typeKey):
+		case slices.Contains(wiring.InspectOptions(m.Offer).Provides, typeKey):
 			owners = append(owners, m.Name)
 		}
 	}
@@ -152,7 +152,7 @@ func (p *modulePart) explainDuplicateProvider(typeKey wiring.Key) string {
 
 // explainNonConstructor returns advice for a module that passes a value of type t where fx expects a constructor.
 func (p *modulePart) explainNonConstructor(t reflect.Type) string {
-	for _, typeKey := range p.usage.ExternalKeys() {
+	for _, typeKey := range p.usage.ExternalDependencies() {
 		// Skip dependencies that have an fx name, which are the lists of middleware. These lists are optional, so a missing list is
 		// not the cause of the error.
 		if option, ok := optionByResultKey[typeKey]; ok && typeKey.Name == "" {
@@ -167,7 +167,7 @@ func (p *modulePart) explainNonConstructor(t reflect.Type) string {
 func explainProviderConflicts(parts []*modulePart, cause error) (texts []string) {
 	for i, p := range parts {
 		for _, other := range parts[:i] {
-			for _, k := range (wiring.Usage{Provides: slices.Concat(other.usage.Public, p.usage.Public)}).DuplicateKeys(cause) {
+			for _, k := range (wiring.Usage{Provides: slices.Concat(other.usage.Public, p.usage.Public)}).DuplicateProvides(cause) {
 				texts = append(texts, fmt.Sprintf("%s and %s both provide %v, and both are wired into the node's graph (%s: %s; %s: %s): add fx.Private",
 					other.title, p.title, k, other.owner, other.nodeAppReason, p.owner, p.nodeAppReason))
 			}

@@ -13,9 +13,9 @@ type fakeBroker chan broker.Sink
 
 // addFakeBrokers creates a fake message broker for each topic that the modules receive from external systems. Each broker is named
 // after its topic. addFakeBrokers returns the brokers by topic name.
-func (c *config) addFakeBrokers(placed []modules.Module) map[string]fakeBroker {
+func (c *config) addFakeBrokers(modulesToRun []modules.Module) map[string]fakeBroker {
 	feeds := make(map[string]fakeBroker)
-	for _, m := range placed {
+	for _, m := range modulesToRun {
 		for _, t := range m.Inbound {
 			name := t.Info().Name
 			feeds[name] = make(fakeBroker)

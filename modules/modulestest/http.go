@@ -135,11 +135,11 @@ func (n *Node) SignIn(t *testing.T, email string) (token string) {
 }
 
 // postToUserModule posts a body to a route of the user module, and returns one string member of the response.
-func (n *Node) postToUserModule(t *testing.T, path string, body any, member string) string {
+func (n *Node) postToUserModule(t *testing.T, path string, body any, responseField string) string {
 	t.Helper()
 	reply := n.Do(t, Request{Method: http.MethodPost, Path: path, Body: body})
 	require.Equal(t, http.StatusCreated, reply.Status, "POST %s: %s\n%s", path, reply.Body, userRoutesHint)
-	value, ok := decodeObject(t, reply.Body)[member].(string)
-	require.True(t, ok, "POST %s: the response has no string %q: %s", path, member, reply.Body)
+	value, ok := decodeObject(t, reply.Body)[responseField].(string)
+	require.True(t, ok, "POST %s: the response has no string %q: %s", path, responseField, reply.Body)
 	return value
 }

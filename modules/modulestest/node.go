@@ -42,9 +42,9 @@ type Node struct {
 
 	t      *testing.T
 	placed []modules.Module
-	// realNodes holds the holon nodes that this Node consists of. Usually one node runs all modules. If each module has its own node,
+	// holonNodes holds the holon nodes that this Node consists of. Usually one node runs all modules. If each module has its own node,
 	// the list ends with an extra node from which the test makes its calls.
-	realNodes []*realNode
+	holonNodes []*holonNode
 	// peers hold the network connections between the nodes. The list is empty unless each module has a node of its own.
 	peers []*networkedNode
 	// feeds holds the fake message brokers through which Feed sends messages, keyed by topic name.
@@ -53,25 +53,25 @@ type Node struct {
 
 // Start starts the given modules, and returns when they are ready. They run until the test ends or [Node.Stop] is called. The mode
 // determines whether they share one node or each gets its own.
-func Start(t *testing.T, mode Mode, placed []modules.Module, options ...Option) *Node {
+func Start(t *testing.T, mode Mode, modulesToRun []modules.Module, options ...Option) *Node {
 	t.Helper()
 	c := newConfig(t.TempDir(), options...)
-	if mode.postgres || allOnPostgres(t) {
+	if mode.postgres || envSelectsPostgres(t) {
 		c.database = databaseForDir(t, c.dir)
 	}
-	n := &Node{t: t, placed: placed, Dir: c.dir, Database: c.database, feeds: c.addFakeBrokers(placed)}
+	n := &Node{t: t, placed: modulesToRun, Dir: c.dir, Database: c.database, feeds: c.addFakeBrokers(modulesToRun)}
 	t.Cleanup(n.Stop)
 	if mode.separateNodes {
 		n.addNetworkedNodes(c)
 	} else {
-		n.realNodes = []*realNode{newRealNode(t, c, placed, modules.Names(placed), mode.strict)}
-		n.Metrics = n.realNodes[0].metrics
+		n.holonNodes = []*holonNode{newHolonNode(t, c, modulesToRun, modules.Names(modulesToRun), mode.strict)}
+		n.Metrics = n.holonNodes[0].metrics
 	}
 	for name := range c.settingsChanges {
-		require.True(t, slices.ContainsFunc(placed, func(m modules.Module) bool { return m.Name == name && m.Settings != nil }),
+		require.True(t, slices.ContainsFunc(modulesToRun, func(m modules.Module) bool { return m.Name == name && m.Settings != nil }),
 			"modulestest.Settings names module %s, which the test does not run or which has no settings", name)
 	}
-	for _, u := range n.realNodes {
+	for _, u := range n.holonNodes {
 		n.API = cmp.Or(u.api, n.API)
 	}
 	n.start()
@@ -83,7 +83,7 @@ func Start(t *testing.T, mode Mode, placed []modules.Module, options ...Option) 
 //
 // With -short, Each runs only the last mode, in which calls cross the network. Calls that work between nodes nearly always work within
 // one process too.
-func Each(t *testing.T, placed []modules.Module, test func(*testing.T, *Node), options ...Option) {
+func Each(t *testing.T, modulesToRun []modules.Module, test func(*testing.T, *Node), options ...Option) {
 	t.Helper()
 	c := newConfig("", options...)
 	modes := Modes()
@@ -100,7 +100,7 @@ func Each(t *testing.T, placed []modules.Module, test func(*testing.T, *Node), o
 				testenv.SkipIfShort(t)
 			}
 			t.Parallel()
-			test(t, Start(t, mode, placed, options...))
+			test(t, Start(t, mode, modulesToRun, options...))
 		})
 	}
 }
@@ -138,7 +138,7 @@ func (n *Node) Stop() {
 // Restart stops a module and starts it again on the same data, as the command holon restart does. The module's constructors run again.
 func (n *Node) Restart(t *testing.T, module string) {
 	t.Helper()
-	host := n.nodeRunning(module).host
+	host := n.nodeForModule(module).host
 	require.NoError(t, host.CanRestart(module))
 	require.NoError(t, host.StopModules(t.Context(), module))
 	require.NoError(t, host.StartModules(t.Context(), module))
@@ -146,11 +146,11 @@ func (n *Node) Restart(t *testing.T, module string) {
 
 // Withdraw makes a module unavailable to calls and requests, as if no node ran it. The module itself keeps running. [Node.Serve] makes
 // it available again.
-func (n *Node) Withdraw(module string) { n.nodeRunning(module).host.Withdraw(module) }
+func (n *Node) Withdraw(module string) { n.nodeForModule(module).host.Withdraw(module) }
 
 // Serve makes a module available again after [Node.Withdraw].
 func (n *Node) Serve(module string) {
-	u := n.nodeRunning(module)
+	u := n.nodeForModule(module)
 	u.dispatcher.Serve(module)
 	u.adapter.Serve(module)
 }
@@ -159,8 +159,8 @@ func (n *Node) Serve(module string) {
 // node. To ensure that, pass the option [Together] to [Each].
 func (n *Node) Events() *events.Admin {
 	n.t.Helper()
-	require.Len(n.t, n.realNodes, 1, "Node.Events needs a mode that runs all modules on one node: pass modulestest.Together() to Each")
-	return n.realNodes[0].host.Events()
+	require.Len(n.t, n.holonNodes, 1, "Node.Events needs a mode that runs all modules on one node: pass modulestest.Together() to Each")
+	return n.holonNodes[0].host.Events()
 }
 
 // AwaitEvents waits until every published event has been handled by all its receivers. It does not wait for dead letters. It fails the
@@ -169,15 +169,15 @@ func (n *Node) AwaitEvents(t *testing.T) {
 	t.Helper()
 	require.Eventually(t, func() bool {
 		var finished, enqueued uint64
-		for _, u := range n.realNodes {
+		for _, u := range n.holonNodes {
 			finished += u.watchHub.FinishedCount()
 		}
-		hasBacklog := slices.ContainsFunc(n.realNodes, func(u *realNode) bool {
+		hasBacklog := slices.ContainsFunc(n.holonNodes, func(u *holonNode) bool {
 			backlog, err := u.host.Events().Backlog(t.Context())
 			require.NoError(t, err)
 			return slices.ContainsFunc(backlog, func(b events.ModuleBacklog) bool { return b.Open > 0 })
 		})
-		for _, u := range n.realNodes {
+		for _, u := range n.holonNodes {
 			enqueued += u.watchHub.EnqueuedCount()
 		}
 		return !hasBacklog && finished == enqueued
@@ -216,25 +216,25 @@ func (n *Node) Feed(t *testing.T, topic contract.AnyTopic, id string, data any) 
 	}
 }
 
-// nodeRunning returns the holon node that runs a module, or the first node if none does.
-func (n *Node) nodeRunning(module string) *realNode {
-	for _, u := range n.realNodes {
+// nodeForModule returns the holon node that runs a module, or the first node if none does.
+func (n *Node) nodeForModule(module string) *holonNode {
+	for _, u := range n.holonNodes {
 		if slices.Contains(u.placed, module) {
 			return u
 		}
 	}
-	return n.realNodes[0]
+	return n.holonNodes[0]
 }
 
 // nodesInStartOrder returns the holon nodes that run modules. Each node comes after the nodes whose modules it calls.
-func (n *Node) nodesInStartOrder() (units []*realNode) {
-	if len(n.realNodes) <= 1 {
-		return n.realNodes
+func (n *Node) nodesInStartOrder() (nodes []*holonNode) {
+	if len(n.holonNodes) <= 1 {
+		return n.holonNodes
 	}
 	for _, name := range wiring.SortByDependencies(modules.Names(n.placed), n.dependencies) {
-		units = append(units, n.nodeRunning(name))
+		nodes = append(nodes, n.nodeForModule(name))
 	}
-	return units
+	return nodes
 }
 
 // dependencies returns the names of the modules that a module may call.

@@ -29,7 +29,7 @@ type networkedNode struct {
 	// auth holds the certificate that names this node's module, and verifies the certificates of other nodes.
 	auth *trust.PeerAuth
 	mesh *mesh.Node
-	unit *realNode
+	unit *holonNode
 }
 
 // instanceWaitTimeout is how long a call waits for an unavailable module. It is short, because tests call such modules on purpose.
@@ -46,7 +46,7 @@ const (
 // from which the test makes its calls. Each node is recorded as soon as it exists, so that Stop closes it even if creating a later
 // node fails.
 func (n *Node) addNetworkedNodes(c *config) {
-	t, placed := n.t, n.placed
+	t, modulesToRun := n.t, n.placed
 	t.Helper()
 	var peers []*networkedNode
 	instances := make(map[string][]string)
@@ -61,28 +61,28 @@ func (n *Node) addNetworkedNodes(c *config) {
 		peers = append(peers, p)
 		return p
 	}
-	names := modules.Names(placed)
+	names := modules.Names(modulesToRun)
 	for _, name := range names {
 		p := add(trust.Subject{Node: name, Modules: []string{name}})
 		instances[name] = []string{balance.Instance{ID: name + "~" + bootID, Addr: p.listener.Addr().String()}.String()}
 	}
-	add(trust.Subject{Node: "outside", Modules: callerNames(placed), Operator: true})
+	add(trust.Subject{Node: "outside", Modules: callerNames(modulesToRun), Operator: true})
 	for i, p := range peers {
 		var unitModules []string
 		if i < len(names) {
 			unitModules = []string{names[i]}
 		}
-		p.unit = newRealNode(t, c, placed, unitModules, false, p.meshOption(c, slices.Concat(placed, c.elsewhere)))
+		p.unit = newHolonNode(t, c, modulesToRun, unitModules, false, p.peerConnectionsOption(c, slices.Concat(modulesToRun, c.elsewhere)))
 		require.NoError(t, p.mesh.Attach(p.unit.dispatcher, p.unit.adapter, maxGatewayConns))
-		n.peers, n.realNodes = append(n.peers, p), append(n.realNodes, p.unit)
+		n.peers, n.holonNodes = append(n.peers, p), append(n.holonNodes, p.unit)
 	}
 }
 
 // callerNames returns the names under which a test may call the modules. They are the gateway, the modules themselves, and any other
 // caller that the modules permit.
-func callerNames(placed []modules.Module) []string {
+func callerNames(modulesToRun []modules.Module) []string {
 	names := []string{string(contract.Gateway)}
-	for _, m := range placed {
+	for _, m := range modulesToRun {
 		names = append(names, m.Name)
 		for _, g := range slices.Concat(m.Grants, m.Allows) {
 			names = append(names, g.To...)
@@ -96,9 +96,9 @@ func callerNames(placed []modules.Module) []string {
 	return names
 }
 
-// meshOption returns the fx option that gives this node its connections to the other nodes. It sets p.mesh when fx constructs
-// the node.
-func (p *networkedNode) meshOption(c *config, all []modules.Module) fx.Option {
+// peerConnectionsOption returns the fx option that gives this node its connections to the other nodes. It sets p.mesh when fx
+// constructs the node.
+func (p *networkedNode) peerConnectionsOption(c *config, all []modules.Module) fx.Option {
 	params := mesh.Params{
 		Name: p.name, Boot: bootID, Contracts: modules.Contracts(all), Trust: p.auth, Wait: instanceWaitTimeout, Log: c.log,
 		Cluster:   func() string { return "test" },

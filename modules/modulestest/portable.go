@@ -23,7 +23,7 @@ func Portable(t *testing.T, module modules.Module, needs ...modules.Module) {
 func portabilityProblems(t *testing.T, module modules.Module, needs []modules.Module) (problems []string) {
 	t.Helper()
 	c := newConfig(t.TempDir(), Elsewhere(needs...))
-	host := newRealNode(t, c, []modules.Module{module}, []string{module.Name}, false).host
+	host := newHolonNode(t, c, []modules.Module{module}, []string{module.Name}, false).host
 	require.NoError(t, host.OpenStores(t.Context()))
 	for _, store := range host.Stores() {
 		for _, p := range store.Problems() {

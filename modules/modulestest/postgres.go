@@ -21,8 +21,8 @@ const (
 	serverVariable = "HOLON_TEST_DATABASE"
 )
 
-// allOnPostgres reports whether the environment variable HOLON_TEST_ENGINE makes all tests use PostgreSQL.
-func allOnPostgres(t *testing.T) bool {
+// envSelectsPostgres reports whether the environment variable HOLON_TEST_ENGINE makes all tests use PostgreSQL.
+func envSelectsPostgres(t *testing.T) bool {
 	t.Helper()
 	engine := os.Getenv(engineVariable)
 	if engine != "" && engine != "sqlite" && engine != "postgres" {
@@ -45,9 +45,9 @@ func databaseForDir(t *testing.T, dir string) string {
 	isExternal := server != ""
 	if !isExternal {
 		bin := pgserver.FindBinDir(t, "install one (apt-get install postgresql), or set "+serverVariable+"=postgres://user@host:5432/postgres")
-		server = pgserver.Shared(t, bin).URL("postgres")
+		server = pgserver.SharedServer(t, bin).URL("postgres")
 	}
-	admin, address := parseAddress(t, server), withDatabase(server, name)
+	admin, address := parseAddress(t, server), addressWithDatabase(server, name)
 	if isExternal { // a server that the tests have started is removed with all its databases
 		t.Cleanup(func() { dropDatabase(t, admin, name) })
 	}
@@ -65,9 +65,9 @@ func parseAddress(t *testing.T, address string) postgres.Config {
 	return c
 }
 
-// withDatabase changes the database in an address, which is a URL or a list of keywords and values. It appends a dbname parameter,
-// because the last occurrence of a parameter takes precedence.
-func withDatabase(address, name string) string {
+// addressWithDatabase changes the database in an address, which is a URL or a list of keywords and values. It appends a dbname
+// parameter, because the last occurrence of a parameter takes precedence.
+func addressWithDatabase(address, name string) string {
 	switch {
 	case !strings.HasPrefix(address, "postgres://") && !strings.HasPrefix(address, "postgresql://"):
 		return address + " dbname=" + name
@@ -89,9 +89,9 @@ func dropDatabase(t *testing.T, admin postgres.Config, name string) {
 	}
 }
 
-// storageServer returns a function that connects a module to the PostgreSQL database at address. Each call of that function creates a
-// separate connection pool. The function is meant for the field modules.Node.Server. It is nil if address is empty.
-func storageServer(t *testing.T, address string) func(module string) *storage.Server {
+// postgresConnector returns a function that connects a module to the PostgreSQL database at address. Each call of that function
+// creates a separate connection pool. The function is meant for the field modules.Node.Server. It is nil if address is empty.
+func postgresConnector(t *testing.T, address string) func(module string) *storage.Server {
 	t.Helper()
 	if address == "" {
 		return nil

@@ -18,9 +18,9 @@ import (
 	"holon/transport/web"
 )
 
-// realNode is one holon node in a test. The public type [Node] wraps a single realNode, or one for each module if the modules
+// holonNode is one holon node in a test. The public type [Node] wraps a single holonNode, or one for each module if the modules
 // communicate over sockets.
-type realNode struct {
+type holonNode struct {
 	placed     []string
 	api        *web.API
 	dispatcher *rpc.Dispatcher
@@ -33,12 +33,12 @@ type realNode struct {
 	stop func() error
 }
 
-// newRealNode constructs a holon node that will run the modules named in placed. The node gets the settings of all modules, because
-// the gateway serves the routes of every module.
-func newRealNode(t *testing.T, c *config, all []modules.Module, placed []string, strict bool, extra ...fx.Option) *realNode {
+// newHolonNode constructs a holon node that will run the modules named in modulesToRun. The node gets the settings of all modules,
+// because the gateway serves the routes of every module.
+func newHolonNode(t *testing.T, c *config, all []modules.Module, modulesToRun []string, strict bool, extra ...fx.Option) *holonNode {
 	t.Helper()
 	p := modules.Placement{
-		All: slices.Concat(all, c.elsewhere), Placed: placed, Settings: make(map[string]any), Strict: strict, Delivery: events.DefaultSettings(),
+		All: slices.Concat(all, c.elsewhere), Placed: modulesToRun, Settings: make(map[string]any), Strict: strict, Delivery: events.DefaultSettings(),
 		Inlets: c.inlets,
 	}
 	p.Delivery.MinFree = 0 // tests must not depend on the free disk space
@@ -55,14 +55,14 @@ func newRealNode(t *testing.T, c *config, all []modules.Module, placed []string,
 		}
 		p.Settings[m.Name] = s
 	}
-	u := &realNode{placed: placed, stop: func() error { return nil }}
+	u := &holonNode{placed: modulesToRun, stop: func() error { return nil }}
 	var out struct {
 		fx.In
 
 		API *web.API `optional:"true"`
 	}
 	require.NoError(t, p.Wire(c.log, fx.Options(extra...), fx.Populate(&out, &u.dispatcher, &u.adapter, &u.host, &u.watchHub),
-		fx.Supply(modules.Node{Name: "test", Version: "test", Boot: "boot", DataDir: c.dir, Dir: c.dir, Server: storageServer(t, c.database)}),
+		fx.Supply(modules.Node{Name: "test", Version: "test", Boot: "boot", DataDir: c.dir, Dir: c.dir, Server: postgresConnector(t, c.database)}),
 		fx.Provide(func() prometheus.Registerer {
 			u.metrics = prometheus.NewRegistry() // Wire may run the constructors twice, and each attempt needs an empty registry
 			return u.metrics
@@ -72,7 +72,7 @@ func newRealNode(t *testing.T, c *config, all []modules.Module, placed []string,
 }
 
 // start starts the node's modules. They run until u.stop is called, or until a module calls fx.Shutdowner.
-func (u *realNode) start(ctx context.Context) error {
+func (u *holonNode) start(ctx context.Context) error {
 	if err := u.host.StartModules(ctx, u.placed...); err != nil {
 		return err
 	}

@@ -25,7 +25,7 @@ var linkType = reflect.TypeFor[rpc.Link]()
 
 // ClientType returns the type that the Client constructor provides, or nil if it provides none.
 func (c Constructors) ClientType() reflect.Type {
-	if provides := wiring.Inspect(fx.Provide(c.Client)).Provides; len(provides) > 0 {
+	if provides := wiring.InspectOptions(fx.Provide(c.Client)).Provides; len(provides) > 0 {
 		return provides[0].Type
 	}
 	return nil
@@ -41,13 +41,13 @@ func (c Constructors) IsContractInterface(t reflect.Type) bool {
 	return clientType != nil && clientType.PkgPath() == t.PkgPath()
 }
 
-// CanProvide reports whether a client of type t can be created for the module. That is true for the client's own type. It is also true
-// for each interface of the module's contract that one of the two constructors' results implements.
-func (c Constructors) CanProvide(t reflect.Type) bool {
+// CanCreateClient reports whether a client of type t can be created for the module. That is true for the client's own type. It is also
+// true for each interface of the module's contract that one of the two constructors' results implements.
+func (c Constructors) CanCreateClient(t reflect.Type) bool {
 	if clientType := c.ClientType(); clientType == nil || clientType == t {
 		return clientType != nil
 	}
-	return c.IsContractInterface(t) && (c.ClientType().Implements(t) || c.NewClient(t, disconnectedLink()).IsValid())
+	return c.IsContractInterface(t) && (c.ClientType().Implements(t) || c.NewClient(t, dummyRPCLink()).IsValid())
 }
 
 // NewClient returns a client of type t that calls over l. It tries the Client constructor first, then Base. If neither result is
@@ -62,7 +62,7 @@ func (c Constructors) NewClient(t reflect.Type, l rpc.Link) reflect.Value {
 }
 
 // Provide returns an fx option that provides the module's client as the interface t. The option is private to the fx module that uses
-// it, which must already have the client. CanProvide(t) must be true.
+// it, which must already have the client. CanCreateClient(t) must be true.
 func (c Constructors) Provide(t reflect.Type) fx.Option {
 	signature := reflect.FuncOf([]reflect.Type{c.ClientType(), linkType}, []reflect.Type{t}, false)
 	return fx.Provide(fx.Private, reflect.MakeFunc(signature, func(in []reflect.Value) []reflect.Value {
@@ -91,9 +91,9 @@ func callConstructor(constructor any, l rpc.Link) reflect.Value {
 	return reflect.ValueOf(out[0].Interface())
 }
 
-// disconnectedLink returns a dummy connection, for creating a client that is only inspected. Calls over it reach no handler and record
+// dummyRPCLink returns a dummy connection, for creating a client that is only inspected. Calls over it reach no handler and record
 // no metrics on the node.
-func disconnectedLink() rpc.Link {
+func dummyRPCLink() rpc.Link {
 	d, err := rpc.New(rpc.Params{Log: slog.New(slog.DiscardHandler), Metrics: prometheus.NewRegistry()})
 	if err != nil {
 		panic(err) // cannot happen: the registry is empty, and the other parameters are constant
@@ -108,13 +108,13 @@ func disconnectedLink() rpc.Link {
 // optional hook. So each method with the same type as a nil field is tried once, with a cancelled context and a dummy connection. If
 // the client has no nil function field, no method is called.
 func (c Constructors) UnboundMethods() (methods []string) {
-	client := callConstructor(c.Client, disconnectedLink())
+	client := callConstructor(c.Client, dummyRPCLink())
 	nilTypes := nilFunctionTypes(client, maxSearchDepth)
 	if nilTypes == nil {
 		return nil
 	}
 	for m, method := range client.Methods() {
-		if slices.ContainsFunc(nilTypes, method.Type().ConvertibleTo) && dereferencesNil(method) {
+		if slices.ContainsFunc(nilTypes, method.Type().ConvertibleTo) && panicsWithNilDereference(method) {
 			methods = append(methods, m.Name)
 		}
 	}
@@ -140,9 +140,9 @@ func nilFunctionTypes(v reflect.Value, depth int) (types []reflect.Type) {
 	return types
 }
 
-// dereferencesNil calls a method with a cancelled context and zero arguments, and reports whether it panics with a nil dereference. It
-// does not call a method that is variadic or whose first parameter is not a context.
-func dereferencesNil(method reflect.Value) (panicked bool) {
+// panicsWithNilDereference calls a method with a cancelled context and zero arguments, and reports whether it panics with a nil
+// dereference. It does not call a method that is variadic or whose first parameter is not a context.
+func panicsWithNilDereference(method reflect.Value) (panicked bool) {
 	t := method.Type()
 	if t.NumIn() == 0 || t.In(0) != reflect.TypeFor[context.Context]() || t.IsVariadic() {
 		return false

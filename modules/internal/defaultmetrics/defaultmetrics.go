@@ -16,21 +16,22 @@ var (
 	registererMu sync.RWMutex
 )
 
-// Construct lets constructors register the same metrics again in Prometheus's default registry, as happens when a module restarts.
+// RunReplacingDuplicateCollectors lets constructors register the same metrics again in Prometheus's default registry, as happens when
+// a module restarts.
 //
-// It calls runConstructors. If that panics because a collector is already registered, Construct wraps prometheus.DefaultRegisterer and
+// It calls runConstructors. If that panics because a collector is already registered, it wraps prometheus.DefaultRegisterer and
 // calls runConstructors again. From then on, MustRegister replaces an equal collector instead of panicking.
 //
 // The wrapper is installed only when it is needed, because a program may type-assert the default registerer to *prometheus.Registry.
-// Calls of Construct must not be nested.
-func Construct(runConstructors func() error) error {
-	retry, err := tryConstruct(runConstructors)
+// Calls of this function must not be nested.
+func RunReplacingDuplicateCollectors(runConstructors func() error) error {
+	retry, err := tryRunConstructors(runConstructors)
 	if !retry {
 		return err
 	}
 	registererMu.Lock()
 	if r, ok := originalRegisterer.(*prometheus.Registry); ok && prometheus.DefaultRegisterer == originalRegisterer {
-		prometheus.DefaultRegisterer = &replacingRegistry{Registry: r}
+		prometheus.DefaultRegisterer = &duplicateReplacingRegistry{Registry: r}
 	}
 	registererMu.Unlock()
 	registererMu.RLock()
@@ -38,10 +39,10 @@ func Construct(runConstructors func() error) error {
 	return runConstructors()
 }
 
-// tryConstruct calls runConstructors. retry is true if the call failed because a Prometheus collector was registered twice, which
-// replacingRegistry may prevent in a second call. That failure arrives as a panic, or as an error if the app uses
+// tryRunConstructors calls runConstructors. retry is true if the call failed because a Prometheus collector was registered twice, which
+// duplicateReplacingRegistry may prevent in a second call. That failure arrives as a panic, or as an error if the app uses
 // fx.RecoverFromPanics.
-func tryConstruct(runConstructors func() error) (retry bool, err error) {
+func tryRunConstructors(runConstructors func() error) (retry bool, err error) {
 	registererMu.RLock()
 	defer registererMu.RUnlock()
 	if prometheus.DefaultRegisterer != originalRegisterer { // already wrapped, or the program has set its own registerer
@@ -64,15 +65,15 @@ func isAlreadyRegistered(panicValue any) bool {
 	return ok
 }
 
-// replacingRegistry is a Prometheus registry whose MustRegister does not panic on a duplicate collector, but replaces the old
+// duplicateReplacingRegistry is a Prometheus registry whose MustRegister does not panic on a duplicate collector, but replaces the old
 // collector. Register still returns an error for a duplicate, because its callers can reuse the existing collector.
-type replacingRegistry struct {
+type duplicateReplacingRegistry struct {
 	*prometheus.Registry
 
 	mu sync.Mutex
 }
 
-func (r *replacingRegistry) MustRegister(collectors ...prometheus.Collector) {
+func (r *duplicateReplacingRegistry) MustRegister(collectors ...prometheus.Collector) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, c := range collectors {

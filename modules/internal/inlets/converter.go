@@ -23,9 +23,9 @@ type topicDecoder interface {
 	Decode(data []byte) (contract.Fact, error)
 }
 
-// converter turns the messages from one broker or webhook into events that are ready to be stored. It determines each message's topic,
-// key and version. For an invalid message, it determines the reason to record with the dead letter.
-type converter struct {
+// messageConverter turns the messages from one broker or webhook into events that are ready to be stored. It determines each message's
+// topic, key and version. For an invalid message, it determines the reason to record with the dead letter.
+type messageConverter struct {
 	inlet  broker.Inlet
 	topics map[string]topicDecoder
 	// fallbackTopic is used for a message that the settings assign to no topic. Such a message is stored as a dead letter, and every
@@ -33,8 +33,8 @@ type converter struct {
 	fallbackTopic string
 }
 
-func newConverter(in broker.Inlet, inbound []contract.AnyTopic, subscribers []contract.Subscriber) (*converter, error) {
-	c := &converter{inlet: in, topics: make(map[string]topicDecoder)}
+func newMessageConverter(in broker.Inlet, inbound []contract.AnyTopic, subscribers []contract.Subscriber) (*messageConverter, error) {
+	c := &messageConverter{inlet: in, topics: make(map[string]topicDecoder)}
 	candidates := slices.DeleteFunc(slices.Sorted(maps.Values(in.Types)), func(topic string) bool { return topic == "" })
 	for _, t := range inbound {
 		name := t.Info().Name
@@ -58,7 +58,7 @@ func newConverter(in broker.Inlet, inbound []contract.AnyTopic, subscribers []co
 //
 // The database accepts every string in the result, whatever the message contains. A malformed message therefore cannot block the
 // messages behind it.
-func (c *converter) convert(m broker.Message) *events.Arrival {
+func (c *messageConverter) convert(m broker.Message) *events.Arrival {
 	e, parseErr := m.Event()
 	topic, isMapped := c.inlet.Types[e.Type()]
 	switch {
@@ -81,7 +81,7 @@ func (c *converter) convert(m broker.Message) *events.Arrival {
 	if err := cmp.Or(parseErr, c.validate(e, topic)); err != nil {
 		// The message is invalid, so store it as a dead letter. The suffix "#bad" keeps its ID apart from the IDs of valid messages. A
 		// corrected message with the same ID is then not mistaken for a duplicate.
-		a.Inlet, a.Reason, a.Event.Data = a.Inlet+"#bad", err.Error(), badMessageText(err.Error(), e.Data)
+		a.Inlet, a.Reason, a.Event.Data = a.Inlet+"#bad", err.Error(), deadLetterPayload(err.Error(), e.Data)
 		return a
 	}
 	a.Event.Data = bytes.Clone(e.Data) // watchers read the data after the broker's client has reused its buffer
@@ -98,7 +98,7 @@ func (c *converter) convert(m broker.Message) *events.Arrival {
 }
 
 // validate checks that a parsed message can be delivered to a handler. It rejects a message with no topic, no data or too much data.
-func (c *converter) validate(e broker.Event, topic string) error {
+func (c *messageConverter) validate(e broker.Event, topic string) error {
 	switch {
 	case topic == "" && e.Type() == "":
 		return fmt.Errorf("the message has no type: send a CloudEvent, or set inlets.%s.topic and send the message again", c.inlet.Name)
@@ -125,10 +125,10 @@ func describeOrigin(a *events.Arrival) string {
 	}
 }
 
-// badMessageText returns the payload to store for an invalid incoming message. The payload is deliberately not JSON, so that no
+// deadLetterPayload returns the payload to store for an invalid incoming message. The payload is deliberately not JSON, so that no
 // handler can decode it. Its first line is the reason for the rejection. Package events reads that line if an operator retries the
 // event.
-func badMessageText(reason string, data []byte) []byte {
+func deadLetterPayload(reason string, data []byte) []byte {
 	text := string(data[:min(len(data), events.MaxPayload)])
 	if !utf8.Valid(data) || strings.ContainsFunc(text, func(r rune) bool { return unicode.IsControl(r) && !unicode.IsSpace(r) }) {
 		text = strconv.Quote(text)

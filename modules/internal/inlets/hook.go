@@ -42,7 +42,7 @@ func webhookRPCMethod(in broker.Inlet) contract.Method[webhookRequest, struct{}]
 // webhookHandler verifies and stores the requests that arrive at one webhook. It runs on the nodes of the module that receives the
 // messages, not on the gateway.
 type webhookHandler struct {
-	*writer
+	*messageWriter
 
 	verify broker.Verifier
 	// unverifiedLog limits the warnings about webhook requests that fail authentication to one per minute.
@@ -52,7 +52,7 @@ type webhookHandler struct {
 	// to nextBatch, which mu guards.
 	writeLock chan struct{}
 	mu        sync.Mutex
-	nextGroup *webhookBatch
+	nextBatch *webhookBatch
 }
 
 // webhookBatch collects the messages of concurrent webhook requests, so that one transaction stores them all. The first request in the
@@ -76,7 +76,7 @@ func (h *webhookHandler) handle(ctx context.Context, req webhookRequest) (none s
 		if h.markStoreFailing("requests cannot be verified: " + err.Error()) {
 			h.env.Log.WarnContext(ctx, "the inlet cannot verify requests, so it rejects all of them", "err", err)
 		}
-		return none, errTryAgain(h.Name)
+		return none, webhookRetryError(h.Name)
 	}
 	if err != nil {
 		total := h.unverified.Add(1)
@@ -91,13 +91,13 @@ func (h *webhookHandler) handle(ctx context.Context, req webhookRequest) (none s
 	}
 	err = h.writeInSharedBatch(ctx, arrivals)
 	if err != nil && status.CodeOf(err) != status.StorageFull && status.CodeOf(err) != status.Unavailable {
-		return none, errTryAgain(h.Name) // the cause is in the log and in the inlet's state
+		return none, webhookRetryError(h.Name) // the cause is in the log and in the inlet's state
 	}
 	return none, err
 }
 
-// errTryAgain returns the error that makes the sender of a webhook retry: status 503 with a Retry-After header.
-func errTryAgain(inlet string) error {
+// webhookRetryError returns the error that makes the sender of a webhook retry: status 503 with a Retry-After header.
+func webhookRetryError(inlet string) error {
 	return status.New(status.Unavailable, "inlet_unavailable", "inlet %s cannot store the message now: send it again", inlet).
 		With(status.DetailRetryAfter, "5")
 }
@@ -106,11 +106,11 @@ func errTryAgain(inlet string) error {
 // the batch get the same result.
 func (h *webhookHandler) writeInSharedBatch(ctx context.Context, arrivals []*events.Arrival) error {
 	h.mu.Lock()
-	isLeader := h.nextGroup == nil
+	isLeader := h.nextBatch == nil
 	if isLeader {
-		h.nextGroup = &webhookBatch{done: make(chan struct{})}
+		h.nextBatch = &webhookBatch{done: make(chan struct{})}
 	}
-	g := h.nextGroup
+	g := h.nextBatch
 	g.arrivals = append(g.arrivals, arrivals...)
 	h.mu.Unlock()
 	if !isLeader {
@@ -125,9 +125,9 @@ func (h *webhookHandler) writeInSharedBatch(ctx context.Context, arrivals []*eve
 	defer func() { <-h.writeLock }()
 	defer close(g.done)
 	h.mu.Lock()
-	h.nextGroup = nil
+	h.nextBatch = nil
 	h.mu.Unlock()
-	g.err = errTryAgain(h.Name) // the group's other requests get this error if the write panics
+	g.err = webhookRetryError(h.Name) // the group's other requests get this error if the write panics
 	_, g.err = h.write(context.WithoutCancel(ctx), g.arrivals)
 	return g.err
 }
@@ -135,7 +135,7 @@ func (h *webhookHandler) writeInSharedBatch(ctx context.Context, arrivals []*eve
 // maxHookBodyBytes limits the body of a webhook request. It is large enough for the largest payload in base64 plus its attributes.
 const maxHookBodyBytes = 512 << 10
 
-func hookPath(inlet string) string { return "/hooks/" + inlet }
+func webhookPath(inlet string) string { return "/hooks/" + inlet }
 
 // webhookInput is the input of a webhook's route. It keeps the body unparsed, because the signature covers the exact bytes.
 type webhookInput struct {
@@ -154,12 +154,12 @@ func (in *webhookInput) Resolve(ctx huma.Context) []error {
 	return nil
 }
 
-// HookSurface returns the gateway's HTTP route for a webhook, POST /hooks/NAME. The route forwards each request by RPC to the module
+// WebhookRoutes returns the gateway's HTTP route for a webhook, POST /hooks/NAME. The route forwards each request by RPC to the module
 // that receives the webhook's messages. link must be the gateway's own rpc.Link.
-func HookSurface(link rpc.Link, in broker.Inlet) web.Surface {
+func WebhookRoutes(link rpc.Link, in broker.Inlet) web.Surface {
 	call := rpc.Bind(link, webhookRPCMethod(in))
 	route := web.Route{
-		Method: http.MethodPost, Path: hookPath(in.Name), ID: "hook-" + in.Name, Access: web.Public, Status: http.StatusAccepted,
+		Method: http.MethodPost, Path: webhookPath(in.Name), ID: "hook-" + in.Name, Access: web.Public, Status: http.StatusAccepted,
 		Summary: "Send a message to the inlet " + in.Name,
 		About: "Takes a CloudEvent or plain JSON. The request must prove its sender (" + in.Hook.String() + "). " +
 			"202 says that the message is stored; one with a known id has no further effect. After 429, 503 or 507, send it again.",
@@ -187,6 +187,6 @@ func errorForWebhookSender(in broker.Inlet, err error) error {
 	case e.Code == status.Unauthenticated, e.Code == status.StorageFull, e.Code == status.Unavailable, e.Code == status.Canceled:
 		return err
 	default:
-		return errTryAgain(in.Name)
+		return webhookRetryError(in.Name)
 	}
 }

@@ -1,11 +1,11 @@
 // Package inlets publishes messages from brokers and webhooks as events of a module. It is part of holon's machinery.
 //
 // A node has one [Hub], which keeps the state and the counters of each inlet across restarts of modules. Each run of a module has a
-// [Run], which starts and stops that module's inlets. A message passes through three steps:
+// [ModuleInlets], which starts and stops that module's inlets. A message passes through three steps:
 //
 //   - A brokerReceiver (receiver.go) reads it from a broker, or a webhookHandler (hook.go) receives it from a gateway.
-//   - The converter (converter.go) turns it into an events.Arrival.
-//   - The writer (writer.go) stores the event together with a receipt, by which a repeated message is recognised.
+//   - The messageConverter (converter.go) turns it into an events.Arrival.
+//   - The messageWriter (writer.go) stores the event together with a receipt, by which a repeated message is recognised.
 //
 // docs/design/events.md explains the design.
 package inlets
@@ -28,9 +28,9 @@ type Hub struct {
 	// inlets are sorted by name.
 	inlets   []*inlet
 	draining atomic.Bool
-	// placedModules lists the modules that this node is meant to run. States and the metrics report only on these modules. If the list
-	// is nil, they report on all modules.
-	placedModules atomic.Pointer[[]string]
+	// localModules lists the modules that this node is meant to run. InletStates and the metrics report only on these modules. If the
+	// list is nil, they report on all modules.
+	localModules atomic.Pointer[[]string]
 	// drainingChanged wakes the goroutines that read from brokers when the node starts or stops draining.
 	drainingChanged wake.Signal
 }
@@ -50,11 +50,11 @@ func NewHub(configured []broker.Inlet, metrics prometheus.Registerer) (*Hub, err
 	return h, nil
 }
 
-// SetPlacedModules sets which modules this node is meant to run. States and the metrics then report only on these modules.
-func (h *Hub) SetPlacedModules(placed []string) { h.placedModules.Store(&placed) }
+// SetLocalModules sets which modules this node is meant to run. InletStates and the metrics then report only on these modules.
+func (h *Hub) SetLocalModules(moduleNames []string) { h.localModules.Store(&moduleNames) }
 
 func (h *Hub) inletsOfLocalModules() []*inlet {
-	placed := h.placedModules.Load()
+	placed := h.localModules.Load()
 	return slices.DeleteFunc(slices.Clone(h.inlets), func(in *inlet) bool { return placed != nil && !slices.Contains(*placed, in.Module) })
 }
 
@@ -65,8 +65,8 @@ func (h *Hub) SetDraining(draining bool) {
 	h.drainingChanged.Send()
 }
 
-// States returns the state of each broker or webhook that feeds a module of this node, sorted by name.
-func (h *Hub) States() (states []State) {
+// InletStates returns the state of each broker or webhook that feeds a module of this node, sorted by name.
+func (h *Hub) InletStates() (states []State) {
 	for _, in := range h.inletsOfLocalModules() {
 		states = append(states, in.state())
 	}

@@ -113,7 +113,7 @@ func (in *inlet) state() State {
 // describeSource returns a text for operators that says where the inlet's messages come from.
 func (in *inlet) describeSource() string {
 	if in.Hook != nil {
-		return "POST " + hookPath(in.Name) + " (" + in.Hook.String() + ")"
+		return "POST " + webhookPath(in.Name) + " (" + in.Hook.String() + ")"
 	}
 	return in.Source.String()
 }

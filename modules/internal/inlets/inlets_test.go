@@ -74,7 +74,7 @@ func TestReceiveIsCalledAgain(t *testing.T) {
 			}
 			return errors.New("refused\nby the broker")
 		}
-		r := &brokerReceiver{writer: &writer{inlet: in, env: broker.Env{Log: slog.New(slog.NewTextHandler(&log, nil))}}, hub: new(Hub), client: client}
+		r := &brokerReceiver{messageWriter: &messageWriter{inlet: in, env: broker.Env{Log: slog.New(slog.NewTextHandler(&log, nil))}}, hub: new(Hub), client: client}
 		var running sync.WaitGroup
 		running.Go(func() { r.run(ctx) })
 		running.Wait()
@@ -133,7 +133,7 @@ func (openHook) Open(broker.Env) (broker.Verifier, error) {
 }
 
 // newRecordedRun returns an open run with one hook.
-func newRecordedRun(t *testing.T) (*Run, *recordingLog) {
+func newRecordedRun(t *testing.T) (*ModuleInlets, *recordingLog) {
 	t.Helper()
 	log, registry, store := slog.New(slog.DiscardHandler), prometheus.NewRegistry(), &recordingLog{release: make(chan error)}
 	metrics, err := events.NewMetrics(registry)
@@ -145,7 +145,7 @@ func newRecordedRun(t *testing.T) (*Run, *recordingLog) {
 	require.NoError(t, err)
 	hub, err := NewHub([]broker.Inlet{{Name: "bank", Module: "pay", Topic: topic.Name, Hook: openHook{}}}, registry)
 	require.NoError(t, err)
-	run, err := hub.NewRun(RunParams{Topics: topics, Outbox: outbox, Store: store, Env: broker.Env{Log: log}})
+	run, err := hub.NewModuleInlets(ModuleInletsParams{Topics: topics, Outbox: outbox, Store: store, Env: broker.Env{Log: log}})
 	require.NoError(t, err)
 	require.NoError(t, run.Open())
 	return run, store
@@ -202,7 +202,7 @@ func TestRequestOfAnEarlierGateway(t *testing.T) {
 	close(store.release)
 	d, err := rpc.New(rpc.Params{Log: slog.New(slog.DiscardHandler), Metrics: prometheus.NewRegistry()})
 	require.NoError(t, err)
-	methods, handlers := run.HookMethods()
+	methods, handlers := run.WebhookRPCMethods()
 	require.NoError(t, d.Register(contract.Contract{Module: "pay", Methods: methods}, handlers...))
 	d.Serve("pay")
 	request := &wire.Request{Method: "pay.bank#hook", Caller: "gateway", Body: formatstest.LoadMessagesOfRelease(t, "ef92411")["hook"]}
@@ -213,7 +213,7 @@ func TestRequestOfAnEarlierGateway(t *testing.T) {
 }
 
 func FuzzRead(f *testing.F) {
-	c, err := newConverter(broker.Inlet{Name: "in", Types: map[string]string{"": topic.Name, "t": topic.Name}}, []contract.AnyTopic{topic}, nil)
+	c, err := newMessageConverter(broker.Inlet{Name: "in", Types: map[string]string{"": topic.Name, "t": topic.Name}}, []contract.AnyTopic{topic}, nil)
 	require.NoError(f, err)
 	f.Add("1", "k", []byte(`{"Name":"a\u0000"}`))
 	f.Add("", "\xff", []byte("\xff\x00"))

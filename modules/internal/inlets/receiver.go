@@ -29,7 +29,7 @@ var (
 
 // brokerReceiver keeps a broker's client connected for as long as this node should read messages from that broker.
 type brokerReceiver struct {
-	*writer
+	*messageWriter
 
 	hub    *Hub
 	client broker.Receiver
@@ -52,7 +52,7 @@ func (r *brokerReceiver) run(ctx context.Context) {
 	defer receiveLoop.Wait()
 	for {
 		changed := r.hub.drainingChanged.Next()
-		switch state, reason := r.idleState(); {
+		switch state, reason := r.reasonNotToReceive(); {
 		case state == "" && stopReceiving == nil:
 			r.setState(stateConnecting, "")
 			stopReceiving = r.startReceiving(ctx, &receiveLoop)
@@ -75,9 +75,9 @@ func (r *brokerReceiver) run(ctx context.Context) {
 	}
 }
 
-// idleState returns why this node must not read from the broker now, as a state and a reason for operators. Both are empty if the node
-// may read.
-func (r *brokerReceiver) idleState() (state, reason string) {
+// reasonNotToReceive returns why this node must not read from the broker now, as a state and a reason for operators. Both are empty if
+// the node may read.
+func (r *brokerReceiver) reasonNotToReceive() (state, reason string) {
 	switch {
 	case r.hub.draining.Load():
 		return statePaused, "this node is draining (holon undrain)"
@@ -114,7 +114,7 @@ func (r *brokerReceiver) startReceiving(ctx context.Context, receiveLoop *sync.W
 func (r *brokerReceiver) runConnection(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	s := &brokerSink{writer: r.writer, receiveCtx: ctx, connected: make(chan struct{}, 1)}
+	s := &brokerSink{writer: r.messageWriter, receiveCtx: ctx, connected: make(chan struct{}, 1)}
 	ended := make(chan error, 1)
 	go func() { ended <- r.callReceive(ctx, s) }()
 	var stable <-chan time.Time
@@ -156,7 +156,7 @@ func (r *brokerReceiver) callReceive(ctx context.Context, s *brokerSink) (err er
 
 // brokerSink stores the messages that a broker's client receives. Each connection to the broker gets a new brokerSink.
 type brokerSink struct {
-	writer *writer
+	writer *messageWriter
 	// receiveCtx is the context with which the broker's client receives messages on this connection.
 	receiveCtx context.Context
 	connected  chan struct{}

@@ -14,11 +14,11 @@ import (
 	"holon/transport/rpc"
 )
 
-// stopTimeout is how long Run.Stop waits for the receivers to close their connections.
+// stopTimeout is how long ModuleInlets.Stop waits for the receivers to close their connections.
 const stopTimeout = 5 * time.Second
 
-// RunParams holds what is needed to store one module's incoming messages from brokers and webhooks.
-type RunParams struct {
+// ModuleInletsParams holds what is needed to store one module's incoming messages from brokers and webhooks.
+type ModuleInletsParams struct {
 	// Topics are the topics that the module fills from brokers and webhooks (its Inbound list). Subscribers are the subscribers of all
 	// modules of the program.
 	Topics      []contract.AnyTopic
@@ -31,10 +31,10 @@ type RunParams struct {
 	Env broker.Env
 }
 
-// Run receives a module's messages from brokers and webhooks, from one start of the module to its stop. Call Open, Start and Stop in
-// this order.
-type Run struct {
-	params    RunParams
+// ModuleInlets receives a module's messages from brokers and webhooks, from one start of the module to its stop. Call Open, Start and
+// Stop in this order.
+type ModuleInlets struct {
+	params    ModuleInletsParams
 	receivers []*brokerReceiver
 	hooks     []*webhookHandler
 
@@ -43,36 +43,36 @@ type Run struct {
 	running sync.WaitGroup
 }
 
-// NewRun prepares one module to receive messages from its brokers and webhooks. The module is the owner of p.Outbox. NewRun reads no
-// files and does not use the network.
-func (h *Hub) NewRun(p RunParams) (*Run, error) {
-	r := &Run{params: p}
+// NewModuleInlets prepares one module to receive messages from its brokers and webhooks. The module is the owner of p.Outbox.
+// NewModuleInlets reads no files and does not use the network.
+func (h *Hub) NewModuleInlets(p ModuleInletsParams) (*ModuleInlets, error) {
+	r := &ModuleInlets{params: p}
 	for _, in := range h.inlets {
-		if in.Module != r.Module() {
+		if in.Module != r.ModuleName() {
 			continue
 		}
-		conv, err := newConverter(in.Inlet, p.Topics, p.Subscribers)
+		conv, err := newMessageConverter(in.Inlet, p.Topics, p.Subscribers)
 		if err != nil {
 			return nil, err
 		}
 		env := p.Env
 		env.Name, env.Log = in.Name, env.Log.With("inlet", in.Name)
-		w := &writer{inlet: in, converter: conv, outbox: p.Outbox, store: p.Store, env: env, parkedLog: rate.Sometimes{Interval: time.Minute}}
+		w := &messageWriter{inlet: in, converter: conv, outbox: p.Outbox, store: p.Store, env: env, parkedLog: rate.Sometimes{Interval: time.Minute}}
 		if in.Hook != nil {
-			r.hooks = append(r.hooks, &webhookHandler{writer: w, unverifiedLog: rate.Sometimes{Interval: time.Minute}, writeLock: make(chan struct{}, 1)})
+			r.hooks = append(r.hooks, &webhookHandler{messageWriter: w, unverifiedLog: rate.Sometimes{Interval: time.Minute}, writeLock: make(chan struct{}, 1)})
 		} else {
-			r.receivers = append(r.receivers, &brokerReceiver{writer: w, hub: h})
+			r.receivers = append(r.receivers, &brokerReceiver{messageWriter: w, hub: h})
 		}
 	}
 	return r, nil
 }
 
-// Module returns the name of the module that receives the messages.
-func (r *Run) Module() string { return r.params.Outbox.Module() }
+// ModuleName returns the name of the module that receives the messages.
+func (r *ModuleInlets) ModuleName() string { return r.params.Outbox.Module() }
 
-// HookMethods returns the RPC methods by which gateways forward webhook requests, and their handlers. The handlers must not be called
-// before Open.
-func (r *Run) HookMethods() (methods []contract.Described, handlers []rpc.Handler) {
+// WebhookRPCMethods returns the RPC methods by which gateways forward webhook requests, and their handlers. The handlers must not be
+// called before Open.
+func (r *ModuleInlets) WebhookRPCMethods() (methods []contract.Described, handlers []rpc.Handler) {
 	for _, h := range r.hooks {
 		m := webhookRPCMethod(h.Inlet)
 		methods, handlers = append(methods, m), append(handlers, rpc.Handle(m, h.handle))
@@ -81,7 +81,7 @@ func (r *Run) HookMethods() (methods []contract.Described, handlers []rpc.Handle
 }
 
 // Open reads the secrets and certificates that the module's brokers and webhooks need.
-func (r *Run) Open() (err error) {
+func (r *ModuleInlets) Open() (err error) {
 	for _, rec := range r.receivers {
 		if rec.client, err = rec.Source.Open(rec.env); err != nil {
 			return fmt.Errorf("inlet %s: %s: %w", rec.Name, rec.Kind, err)
@@ -97,7 +97,7 @@ func (r *Run) Open() (err error) {
 
 // Start begins to read from the brokers. It also starts the cleanup of the old message IDs that are kept to recognise duplicates. The
 // outbox must have been started.
-func (r *Run) Start() {
+func (r *ModuleInlets) Start() {
 	if r.params.Store == nil {
 		return
 	}
@@ -114,7 +114,7 @@ func (r *Run) Start() {
 
 // Stop stops reading from the brokers. It waits at most stopTimeout for their clients to disconnect. It does not stop the webhooks:
 // they receive requests until the module's RPC methods are unregistered.
-func (r *Run) Stop() {
+func (r *ModuleInlets) Stop() {
 	if r.stop == nil {
 		return
 	}

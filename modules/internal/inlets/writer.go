@@ -31,12 +31,12 @@ const (
 	capacityTimeout = 30 * time.Second
 )
 
-// writer stores the messages from one broker or webhook in a module's outbox. Each start of the module creates a new writer. It is
-// safe for concurrent use.
-type writer struct {
+// messageWriter stores the messages from one broker or webhook in a module's outbox. Each start of the module creates a new writer. It
+// is safe for concurrent use.
+type messageWriter struct {
 	*inlet
 
-	converter *converter
+	converter *messageConverter
 	outbox    *events.Outbox
 	store     events.ArrivalLog
 	// env is the environment, such as the logger, with which the broker's client or the webhook is opened. The writer uses the same
@@ -48,7 +48,7 @@ type writer struct {
 
 // convertBatch turns messages into events that are ready to be stored. It counts and omits the messages whose type the settings
 // ignore.
-func (w *writer) convertBatch(batch []broker.Message) []*events.Arrival {
+func (w *messageWriter) convertBatch(batch []broker.Message) []*events.Arrival {
 	arrivals := make([]*events.Arrival, 0, len(batch))
 	for _, m := range batch {
 		if a := w.converter.convert(m); a != nil {
@@ -61,7 +61,7 @@ func (w *writer) convertBatch(batch []broker.Message) []*events.Arrival {
 
 // write stores incoming messages in order, in as many transactions as the limits on size and backlog require. On an error it returns
 // the messages that it has not stored.
-func (w *writer) write(ctx context.Context, arrivals []*events.Arrival) (remaining []*events.Arrival, err error) {
+func (w *messageWriter) write(ctx context.Context, arrivals []*events.Arrival) (remaining []*events.Arrival, err error) {
 	for len(arrivals) > 0 {
 		capacity, err := w.awaitBacklogCapacity(ctx)
 		n := 0
@@ -88,7 +88,7 @@ func (w *writer) write(ctx context.Context, arrivals []*events.Arrival) (remaini
 
 // awaitBacklogCapacity returns how many more messages fit into the module's backlog of undelivered events. If the backlog is full, it
 // waits up to capacityTimeout for a broker's messages. For a webhook it fails at once, and the sender has to retry.
-func (w *writer) awaitBacklogCapacity(ctx context.Context) (int, error) {
+func (w *messageWriter) awaitBacklogCapacity(ctx context.Context) (int, error) {
 	ctx, cancel := context.WithTimeout(ctx, capacityTimeout)
 	defer cancel()
 	if w.Hook != nil {
@@ -102,7 +102,7 @@ func (w *writer) awaitBacklogCapacity(ctx context.Context) (int, error) {
 }
 
 // writeTx stores incoming messages in one transaction.
-func (w *writer) writeTx(ctx context.Context, arrivals []*events.Arrival) error {
+func (w *messageWriter) writeTx(ctx context.Context, arrivals []*events.Arrival) error {
 	ctx, cancel := context.WithTimeout(ctx, writeTimeout)
 	defer cancel()
 	err := w.outbox.Receive(ctx, w.store, arrivals)
@@ -114,7 +114,7 @@ func (w *writer) writeTx(ctx context.Context, arrivals []*events.Arrival) error 
 
 // countResults updates the counters of stored messages, duplicates and dead letters after a write. It logs a warning about dead
 // letters.
-func (w *writer) countResults(arrivals []*events.Arrival) {
+func (w *messageWriter) countResults(arrivals []*events.Arrival) {
 	for _, a := range arrivals {
 		switch {
 		case !a.New:

@@ -28,11 +28,12 @@ type outlet struct {
 	publicTopics []string
 	source       string
 	// session holds the open client of the broker. It is nil before open and after close.
-	session atomic.Pointer[openSender]
+	session atomic.Pointer[brokerSession]
 }
 
-// openSender holds the open client of a broker. It also holds a start time for each topic: earlier events are not sent to that broker.
-type openSender struct {
+// brokerSession holds the open client of a broker. It also holds a start time for each topic: earlier events are not sent to that
+// broker.
+type brokerSession struct {
 	sender broker.Sender
 	// since maps each topic to its start time. Earlier events are not sent to this broker or webhook.
 	since map[string]time.Time
@@ -48,13 +49,13 @@ func newOutlet(o broker.Outlet, public []string, p Params) *outlet {
 func (o *outlet) open(ctx context.Context) error {
 	sender, err := o.Target.Open(o.env)
 	if err != nil {
-		return redact(err)
+		return redactSecrets(err)
 	}
 	since, err := o.subscribe(ctx)
 	if err != nil {
-		return errors.Join(err, redact(sender.Close()))
+		return errors.Join(err, redactSecrets(sender.Close()))
 	}
-	o.session.Store(&openSender{sender: sender, since: since})
+	o.session.Store(&brokerSession{sender: sender, since: since})
 	return nil
 }
 
@@ -82,12 +83,12 @@ func (o *outlet) subscribe(ctx context.Context) (map[string]time.Time, error) {
 func (o *outlet) close() {
 	if s := o.session.Swap(nil); s != nil {
 		if err := s.sender.Close(); err != nil {
-			o.env.Log.Warn("an outlet did not close cleanly", "err", redact(err))
+			o.env.Log.Warn("an outlet did not close cleanly", "err", redactSecrets(err))
 		}
 	}
 }
 
-func (o *outlet) currentSession() (*openSender, error) {
+func (o *outlet) currentSession() (*brokerSession, error) {
 	if s := o.session.Load(); s != nil {
 		return s, nil
 	}
@@ -138,7 +139,7 @@ func (o *outlet) send(ctx context.Context, batch []broker.Event) ([]error, error
 	if err != nil {
 		return nil, err
 	}
-	return splitResults(ctx, s.sender.Send(ctx, batch), len(batch))
+	return errorsPerEvent(ctx, s.sender.Send(ctx, batch), len(batch))
 }
 
 // exportedAttributes lists the metadata of an event that is sent to external systems, as CloudEvents attributes. Other metadata, such
@@ -159,9 +160,9 @@ func toCloudEvent(m *message.Message, source string) broker.Event {
 	return broker.Event{Attributes: attributes, Data: m.Payload}
 }
 
-// splitResults converts the error from sending a batch to one result per event. If the broker failed as a whole, splitResults returns
-// that failure as its second result instead.
-func splitResults(ctx context.Context, err error, eventCount int) ([]error, error) {
+// errorsPerEvent converts the error from sending a batch to one result per event. If the broker failed as a whole, errorsPerEvent
+// returns that failure as its second result instead.
+func errorsPerEvent(ctx context.Context, err error, eventCount int) ([]error, error) {
 	if err == nil {
 		return nil, nil
 	}
@@ -189,7 +190,7 @@ func splitResults(ctx context.Context, err error, eventCount int) ([]error, erro
 // a shutdown for a rejection of the event.
 func sanitizeSendError(ctx context.Context, err error) error {
 	if err == nil || ctx.Err() == nil {
-		return redact(err)
+		return redactSecrets(err)
 	}
 	return errors.New("the broker has not confirmed in time: " + configs.HideSecrets(err.Error()))
 }
@@ -201,8 +202,8 @@ func (e redactedError) Error() string { return configs.HideSecrets(e.error.Error
 
 func (e redactedError) Unwrap() error { return e.error }
 
-// redact wraps err in a redactedError. It returns nil for nil.
-func redact(err error) error {
+// redactSecrets wraps err in a redactedError. It returns nil for nil.
+func redactSecrets(err error) error {
 	if err == nil {
 		return nil
 	}

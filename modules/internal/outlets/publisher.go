@@ -78,9 +78,9 @@ func (p *Publisher) Start(ctx context.Context) error {
 	return nil
 }
 
-// CheckSenders checks that the secrets and certificates of each broker and webhook can be read, by opening and closing its client. It
-// does not need the module's database.
-func (p *Publisher) CheckSenders() error {
+// CheckBrokerCredentials checks that the secrets and certificates of each broker and webhook can be read, by opening and closing its
+// client. It does not need the module's database.
+func (p *Publisher) CheckBrokerCredentials() error {
 	for _, name := range slices.Sorted(maps.Keys(p.outlets)) {
 		o := p.outlets[name]
 		sender, err := o.Target.Open(o.env)
@@ -88,7 +88,7 @@ func (p *Publisher) CheckSenders() error {
 			err = sender.Close()
 		}
 		if err != nil {
-			return fmt.Errorf("outlet %s: %w", o.Name, redact(err))
+			return fmt.Errorf("outlet %s: %w", o.Name, redactSecrets(err))
 		}
 	}
 	return nil

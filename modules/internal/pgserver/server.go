@@ -48,14 +48,15 @@ var shared struct {
 	emptyData []byte
 }
 
-// initSharedData creates the data folder of the PostgreSQL server that all tests of this process use. The caller holds shared.mu.
-func initSharedData(s *Server) error {
+// initSharedServerDataDir creates the data folder of the PostgreSQL server that all tests of this process use. The caller holds
+// shared.mu.
+func initSharedServerDataDir(s *Server) error {
 	if shared.emptyData != nil {
 		unpack := Command(s.dir, "tar", "-x", "-f", "-")
 		unpack.Stdin = bytes.NewReader(shared.emptyData)
 		return runCommand(unpack)
 	}
-	if err := s.initData(initdbCommand); err != nil {
+	if err := s.initDataDir(initdbCommand); err != nil {
 		return err
 	}
 	archive, err := Command(s.dir, "tar", "-c", "-f", "-", "data").Output()
@@ -65,8 +66,8 @@ func initSharedData(s *Server) error {
 	return err
 }
 
-// initData creates the server's data folder by running a PostgreSQL program. args holds the program's name and its arguments.
-func (s *Server) initData(args []string) error {
+// initDataDir creates the server's data folder by running a PostgreSQL program. args holds the program's name and its arguments.
+func (s *Server) initDataDir(args []string) error {
 	return runCommand(s.command(args[0], slices.Concat(args[1:], []string{"-D", filepath.Join(s.dir, "data"), "--no-sync"})...))
 }
 
@@ -78,13 +79,13 @@ func runCommand(c *exec.Cmd) error {
 	return nil
 }
 
-// Shared returns the server that the tests of this process share. It runs at least until the test ends.
-func Shared(t testing.TB, binDir string) *Server {
+// SharedServer returns the server that the tests of this process share. It runs at least until the test ends.
+func SharedServer(t testing.TB, binDir string) *Server {
 	t.Helper()
 	shared.mu.Lock()
 	defer shared.mu.Unlock()
 	if shared.users == 0 {
-		shared.Server = start(t, binDir, initSharedData)
+		shared.Server = start(t, binDir, initSharedServerDataDir)
 	}
 	shared.users++
 	s := shared.Server
@@ -105,13 +106,13 @@ func Start(t testing.TB, binDir string, initCommand []string, settings ...string
 	if initCommand == nil {
 		initCommand = initdbCommand
 	}
-	s := start(t, binDir, func(s *Server) error { return s.initData(initCommand) }, settings...)
+	s := start(t, binDir, func(s *Server) error { return s.initDataDir(initCommand) }, settings...)
 	t.Cleanup(func() { require.NoError(t, s.Close()) })
 	return s
 }
 
-// Database creates an empty database on the server, and returns its URL.
-func (s *Server) Database(t testing.TB) string {
+// CreateDatabase creates an empty database on the server, and returns its URL.
+func (s *Server) CreateDatabase(t testing.TB) string {
 	t.Helper()
 	name := NewDatabaseName()
 	require.NoError(t, s.Exec("CREATE DATABASE "+name))
@@ -150,7 +151,7 @@ func SkipMissingProgram(t testing.TB, program, advice string) {
 // initdbCommand creates the data folder of a new server.
 var initdbCommand = []string{"initdb", "-U", "holon", "-A", "trust", "-E", "UTF8", "--locale=C"}
 
-// start creates a temporary folder, calls initData to create the data in it, and starts a server on a free port.
+// start creates a temporary folder, calls initDataDir to create the data in it, and starts a server on a free port.
 func start(t testing.TB, binDir string, initData func(*Server) error, settings ...string) *Server {
 	t.Helper()
 	s := &Server{BinDir: binDir, settings: settings, dir: TempDir(t)}
@@ -159,7 +160,7 @@ func start(t testing.TB, binDir string, initData func(*Server) error, settings .
 		s.Port, err = FreePort()
 	}
 	if err == nil {
-		err = s.Run()
+		err = s.StartProcess()
 	}
 	if err != nil {
 		t.Fatal(errors.Join(err, os.RemoveAll(s.dir)))
@@ -171,8 +172,8 @@ func (s *Server) command(name string, args ...string) *exec.Cmd {
 	return Command(s.dir, filepath.Join(s.BinDir, name), args...)
 }
 
-// Run starts the server process, and returns when it accepts connections. It may be called again after Kill.
-func (s *Server) Run() error {
+// StartProcess starts the server process, and returns when it accepts connections. It may be called again after Kill.
+func (s *Server) StartProcess() error {
 	args := []string{"-D", filepath.Join(s.dir, "data"), "-p", strconv.Itoa(s.Port)}
 	for _, setting := range append([]string{"listen_addresses=127.0.0.1", "unix_socket_directories=", "max_connections=300", "fsync=off",
 		"shared_buffers=64MB", "logging_collector=off"}, s.settings...) {

@@ -1,7 +1,7 @@
 // Package runmetrics removes a module's metrics from the node's registry when the module's run ends, so that the next run can register
 // them again. It is part of holon's machinery.
 //
-// A node has one [Node], and each run of a module registers its collectors through a [Run].
+// A node has one [CollectorTracker], and each run of a module registers its collectors through a [ModuleRegisterer].
 package runmetrics
 
 import (
@@ -15,9 +15,9 @@ import (
 	dto "github.com/prometheus/client_model/go"
 )
 
-// Node tracks which module has registered which Prometheus collectors in the node's registry, so that they can be removed when the
-// module stops.
-type Node struct {
+// CollectorTracker tracks which module has registered which Prometheus collectors in the node's registry, so that they can be removed
+// when the module stops.
+type CollectorTracker struct {
 	registry prometheus.Registerer
 
 	mu sync.Mutex
@@ -25,22 +25,22 @@ type Node struct {
 	// handling prometheus.AlreadyRegisteredError.
 	refCounts map[string]int
 	// unchecked holds each running module's unchecked collectors, which is Prometheus's term for collectors whose Describe sends
-	// nothing. A registry cannot unregister such collectors, so the Node collects their metrics itself.
-	unchecked map[*Run][]prometheus.Collector
+	// nothing. A registry cannot unregister such collectors, so the CollectorTracker collects their metrics itself.
+	unchecked map[*ModuleRegisterer][]prometheus.Collector
 }
 
 // New returns a tracker for the collectors that modules add to registry. The tracker registers itself as a collector too. It exports
 // the metrics of collectors without descriptors, because a registry cannot unregister those.
-func New(registry prometheus.Registerer) (*Node, error) {
-	n := &Node{registry: registry, refCounts: make(map[string]int), unchecked: make(map[*Run][]prometheus.Collector)}
+func New(registry prometheus.Registerer) (*CollectorTracker, error) {
+	n := &CollectorTracker{registry: registry, refCounts: make(map[string]int), unchecked: make(map[*ModuleRegisterer][]prometheus.Collector)}
 	return n, registry.Register(n)
 }
 
 // Describe deliberately sends no descriptors. The Prometheus registry then accepts any metrics from Collect.
-func (*Node) Describe(chan<- *prometheus.Desc) {}
+func (*CollectorTracker) Describe(chan<- *prometheus.Desc) {}
 
 // Collect sends the metrics of the modules' collectors that have no descriptors, which Prometheus calls unchecked collectors.
-func (n *Node) Collect(ch chan<- prometheus.Metric) {
+func (n *CollectorTracker) Collect(ch chan<- prometheus.Metric) {
 	n.mu.Lock()
 	collectors := slices.Concat(slices.Collect(maps.Values(n.unchecked))...)
 	n.mu.Unlock()
@@ -49,20 +49,22 @@ func (n *Node) Collect(ch chan<- prometheus.Metric) {
 	}
 }
 
-// Run is the prometheus.Registerer of one module, from the module's start to its stop. It remembers the module's collectors, so that
-// End can remove them. Node.mu guards its fields.
-type Run struct {
-	node    *Node
+// ModuleRegisterer is the prometheus.Registerer of one module, from the module's start to its stop. It remembers the module's
+// collectors, so that UnregisterAll can remove them. CollectorTracker.mu guards its fields.
+type ModuleRegisterer struct {
+	node    *CollectorTracker
 	checked map[string]prometheus.Collector
 	ended   bool
 }
 
-// NewRun returns the registerer for a module that is about to start.
-func (n *Node) NewRun() *Run { return &Run{node: n, checked: make(map[string]prometheus.Collector)} }
+// NewModuleRegisterer returns the registerer for a module that is about to start.
+func (n *CollectorTracker) NewModuleRegisterer() *ModuleRegisterer {
+	return &ModuleRegisterer{node: n, checked: make(map[string]prometheus.Collector)}
+}
 
 // Register adds a collector to the node's metrics until the module stops. If the module has already stopped, Register ignores the
 // collector and returns nil.
-func (r *Run) Register(c prometheus.Collector) error {
+func (r *ModuleRegisterer) Register(c prometheus.Collector) error {
 	id, n := collectorID(c), r.node
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -83,7 +85,7 @@ func (r *Run) Register(c prometheus.Collector) error {
 }
 
 // MustRegister is like Register, but panics on an error.
-func (r *Run) MustRegister(collectors ...prometheus.Collector) {
+func (r *ModuleRegisterer) MustRegister(collectors ...prometheus.Collector) {
 	for _, c := range collectors {
 		if err := r.Register(c); err != nil {
 			panic(err)
@@ -93,7 +95,7 @@ func (r *Run) MustRegister(collectors ...prometheus.Collector) {
 
 // Unregister removes a collector, and reports whether it was registered through r. It cannot remove an unchecked collector, whose
 // Describe sends nothing.
-func (r *Run) Unregister(c prometheus.Collector) bool {
+func (r *ModuleRegisterer) Unregister(c prometheus.Collector) bool {
 	id := collectorID(c)
 	r.node.mu.Lock()
 	defer r.node.mu.Unlock()
@@ -101,15 +103,15 @@ func (r *Run) Unregister(c prometheus.Collector) bool {
 }
 
 // Gather gathers the node's whole registry. It exists for modules that type-assert their Registerer to prometheus.Gatherer.
-func (r *Run) Gather() ([]*dto.MetricFamily, error) {
+func (r *ModuleRegisterer) Gather() ([]*dto.MetricFamily, error) {
 	if g, ok := r.node.registry.(prometheus.Gatherer); ok {
 		return g.Gather()
 	}
 	return nil, errors.New("the node's prometheus.Registerer is not a Gatherer")
 }
 
-// End removes all collectors that were registered through r. Call it when the module stops. A second call does nothing.
-func (r *Run) End() {
+// UnregisterAll removes all collectors that were registered through r. Call it when the module stops. A second call does nothing.
+func (r *ModuleRegisterer) UnregisterAll() {
 	n := r.node
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -121,8 +123,8 @@ func (r *Run) End() {
 }
 
 // releaseCollector records that this module no longer uses a collector. It unregisters the collector if no other module uses it. It
-// returns false if this module had not registered the collector. The caller holds Node.mu.
-func (r *Run) releaseCollector(id string) bool {
+// returns false if this module had not registered the collector. The caller holds CollectorTracker.mu.
+func (r *ModuleRegisterer) releaseCollector(id string) bool {
 	c, n := r.checked[id], r.node
 	if c == nil {
 		return false

@@ -36,9 +36,9 @@ type Declaration struct {
 	Topics     []contract.AnyTopic
 }
 
-// methodName returns the name of the RPC method by which other nodes send events to this module's instances. The "#" prevents clashes
-// with the module's own methods.
-func (d Declaration) methodName() string { return d.Host + "." + d.Name + "#watch" }
+// rpcMethodName returns the name of the RPC method by which other nodes send events to this module's instances. The "#" prevents
+// clashes with the module's own methods.
+func (d Declaration) rpcMethodName() string { return d.Host + "." + d.Name + "#watch" }
 
 func (d Declaration) hasTopic(topic contract.TopicInfo) bool {
 	return slices.ContainsFunc(d.Topics, func(t contract.AnyTopic) bool { return t.Info() == topic })
@@ -64,7 +64,7 @@ type Hub struct {
 	// watchers holds the modules that receive events, keyed by Declaration.Name. fanouts distribute the events to them, and are keyed
 	// by the name of the publishing module. Neither map changes after NewHub.
 	watchers map[string]*watchingModule
-	routes   map[string][]*eventFanout
+	fanouts  map[string][]*eventFanout
 
 	handledEvents, droppedEvents *prometheus.CounterVec
 	// enqueued and finished count the events of all queues. An event is finished when it has been handled, sent or dropped.
@@ -82,10 +82,10 @@ type watchingModule struct {
 }
 
 // NewHub returns a Hub, which broadcasts events to the instances of modules, and registers its metrics. A module's events are sent to
-// other nodes only after a call of Open.
+// other nodes only after a call of StartSending.
 func NewHub(p Params) (*Hub, error) {
 	h := &Hub{
-		Params: p, watchers: make(map[string]*watchingModule), routes: make(map[string][]*eventFanout),
+		Params: p, watchers: make(map[string]*watchingModule), fanouts: make(map[string][]*eventFanout),
 		handledEvents: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "holon_watch_events_total", Help: "Events that the watchers on this node have handled, by watcher.",
 		}, []string{"watcher"}),
@@ -103,8 +103,8 @@ func NewHub(p Params) (*Hub, error) {
 		h.watchers[d.Name] = w
 		for _, t := range d.Topics {
 			module := t.Info().Module()
-			if !slices.ContainsFunc(h.routes[module], func(r *eventFanout) bool { return r.watcher == w }) {
-				h.routes[module] = append(h.routes[module], &eventFanout{module: module, watcher: w, missedSince: make(map[string]time.Time)})
+			if !slices.ContainsFunc(h.fanouts[module], func(r *eventFanout) bool { return r.watcher == w }) {
+				h.fanouts[module] = append(h.fanouts[module], &eventFanout{module: module, watcher: w, missedSince: make(map[string]time.Time)})
 			}
 		}
 	}
@@ -117,7 +117,7 @@ func (h *Hub) CommitHooks(topics []contract.AnyTopic) map[string]func(*events.Ev
 	hooks := make(map[string]func(*events.Event))
 	for _, t := range topics {
 		info := t.Info()
-		routes := slices.DeleteFunc(slices.Clone(h.routes[info.Module()]), func(r *eventFanout) bool { return !r.watcher.hasTopic(info) })
+		routes := slices.DeleteFunc(slices.Clone(h.fanouts[info.Module()]), func(r *eventFanout) bool { return !r.watcher.hasTopic(info) })
 		if len(routes) > 0 {
 			hooks[info.Name] = func(e *events.Event) {
 				for _, r := range routes {
@@ -129,27 +129,27 @@ func (h *Hub) CommitHooks(topics []contract.AnyTopic) map[string]func(*events.Ev
 	return hooks
 }
 
-// Open starts broadcasting a module's events to the interested instances on other nodes.
-func (h *Hub) Open(module string) {
-	for _, r := range h.routes[module] {
+// StartSending starts broadcasting a module's events to the interested instances on other nodes.
+func (h *Hub) StartSending(module string) {
+	for _, r := range h.fanouts[module] {
 		r.open()
 	}
 }
 
-// Close stops sending a module's events to other nodes. It first sends the queued events, for at most CloseTimeout.
-func (h *Hub) Close(ctx context.Context, module string) {
-	ctx, cancel := context.WithTimeout(ctx, h.CloseTimeout(module))
+// StopSending stops sending a module's events to other nodes. It first sends the queued events, for at most StopSendingTimeout.
+func (h *Hub) StopSending(ctx context.Context, module string) {
+	ctx, cancel := context.WithTimeout(ctx, h.StopSendingTimeout(module))
 	defer cancel()
 	var wg sync.WaitGroup
-	for _, r := range h.routes[module] {
+	for _, r := range h.fanouts[module] {
 		wg.Go(func() { r.close(ctx) })
 	}
 	wg.Wait()
 }
 
-// CloseTimeout returns how long Close may take for a module.
-func (h *Hub) CloseTimeout(module string) time.Duration {
-	if len(h.routes[module]) == 0 {
+// StopSendingTimeout returns how long StopSending may take for a module.
+func (h *Hub) StopSendingTimeout(module string) time.Duration {
+	if len(h.fanouts[module]) == 0 {
 		return 0
 	}
 	return time.Second

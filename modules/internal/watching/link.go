@@ -43,7 +43,7 @@ type instanceSender struct {
 func (l *instanceSender) run(ctx context.Context) {
 	defer l.cancel()
 	for closing := false; ; {
-		list, missed := l.queue.take(maxQueueEvents)
+		list, missed := l.queue.takeBatch(maxQueueEvents)
 		if len(list) > 0 || missed {
 			if !l.deliver(ctx, list, missed) && !l.sleep(ctx, probeInterval) {
 				break
@@ -62,7 +62,7 @@ func (l *instanceSender) run(ctx context.Context) {
 		}
 	}
 	if n, _ := l.queue.close(); n > 0 {
-		l.queue.drop(n, dropUnreachable)
+		l.queue.recordDropped(n, dropUnreachable)
 	}
 }
 
@@ -88,7 +88,7 @@ func (l *instanceSender) deliver(ctx context.Context, list []*events.Event, miss
 			l.warned = true
 			w.hub.Log.Warn("cannot send events to a watcher on another node, so they are dropped", "watcher", w.Name, "node", l.instance.Node(), "of", l.module, "err", err)
 		}
-		l.queue.drop(len(list), dropUnreachable)
+		l.queue.recordDropped(len(list), dropUnreachable)
 		return false
 	}
 }
@@ -100,7 +100,7 @@ func (l *instanceSender) send(ctx context.Context, list []*events.Event, missed 
 	}
 	ctx, cancel := context.WithTimeout(ctx, sendTimeout)
 	defer cancel()
-	return l.queue.watcher.hub.Dispatcher.SendRawAt(ctx, l.instance.Node(), contract.Caller(l.module), l.queue.watcher.methodName(), body)
+	return l.queue.watcher.hub.Dispatcher.SendRawAt(ctx, l.instance.Node(), contract.Caller(l.module), l.queue.watcher.rpcMethodName(), body)
 }
 
 // sleep waits for the delay. It returns false if the sending is stopped first.

@@ -52,14 +52,14 @@ func (q *eventQueue) push(e *events.Event) {
 	q.events, q.bytes = append(q.events, e), q.bytes+len(e.Data)
 	for len(q.events) > maxQueueEvents || q.bytes > maxQueueBytes {
 		q.popLocked()
-		q.dropLocked(1, dropFull)
+		q.recordDroppedLocked(1, dropFull)
 	}
 	wake.Notify(q.ready)
 }
 
-// take removes and returns up to maxEvents events. It also reports whether events were dropped since the last call. The caller must
-// account for the returned events with markFinished or drop.
-func (q *eventQueue) take(maxEvents int) (batch []*events.Event, missed bool) {
+// takeBatch removes and returns up to maxEvents events. It also reports whether events were dropped since the last call. The caller
+// must account for the returned events with markFinished or recordDropped.
+func (q *eventQueue) takeBatch(maxEvents int) (batch []*events.Event, missed bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	for before := q.bytes; len(q.events) > 0 && len(batch) < maxEvents && before-q.bytes < maxBatchBytes; {
@@ -72,12 +72,12 @@ func (q *eventQueue) take(maxEvents int) (batch []*events.Event, missed bool) {
 // markFinished records that count events from this queue have been handled, sent or dropped. Hub.FinishedCount reports the total.
 func (q *eventQueue) markFinished(count int) { q.watcher.hub.finished.Add(uint64(count)) }
 
-// drop records that count events were lost, in the metric of dropped events. The next call of take then reports the loss, so that the
-// receiving instance is notified. A count of 0 causes only the notification.
-func (q *eventQueue) drop(count int, reason string) {
+// recordDropped records that count events were lost, in the metric of dropped events. The next call of takeBatch then reports the
+// loss, so that the receiving instance is notified. A count of 0 causes only the notification.
+func (q *eventQueue) recordDropped(count int, reason string) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	q.dropLocked(count, reason)
+	q.recordDroppedLocked(count, reason)
 	wake.Notify(q.ready)
 }
 
@@ -98,9 +98,9 @@ func (q *eventQueue) popLocked() *events.Event {
 	return e
 }
 
-// dropLocked records that count events were lost. Unlike drop, it does not wake the goroutine that reads the queue. The caller holds
-// mu.
-func (q *eventQueue) dropLocked(count int, reason string) {
+// recordDroppedLocked records that count events were lost. Unlike recordDropped, it does not wake the goroutine that reads the queue.
+// The caller holds mu.
+func (q *eventQueue) recordDroppedLocked(count int, reason string) {
 	q.missed = true
 	if count > 0 {
 		q.watcher.hub.droppedEvents.WithLabelValues(q.watcher.Name, reason).Add(float64(count))

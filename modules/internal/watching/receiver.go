@@ -37,22 +37,22 @@ type Receiver struct {
 //
 // The other two arguments appear only in error messages. ownerLabel describes the module or its HTTP routes. topicsField names the
 // field of modules.Module that lists the topics.
-func (h *Hub) NewReceiver(name, title, field string, watchers []events.Watcher) (*Receiver, error) {
+func (h *Hub) NewReceiver(name, ownerLabel, topicsField string, watchers []events.Watcher) (*Receiver, error) {
 	r := &Receiver{watcher: h.watchers[name], watchersByTopic: make(map[string][]events.Watcher), failureLog: rate.Sometimes{Interval: time.Minute}}
 	if r.watcher == nil {
-		return nil, fmt.Errorf("%s has watchers and declares no topics for them: list the topics in %s", title, field)
+		return nil, fmt.Errorf("%s has watchers and declares no topics for them: list the topics in %s", ownerLabel, topicsField)
 	}
 	var errs []error
 	for _, w := range watchers {
 		topic := w.Topic()
 		if topic.Name != "" && !r.watcher.hasTopic(topic) {
-			errs = append(errs, fmt.Errorf("%s watches %s without declaring it: add the topic to %s", title, topic.Name, field))
+			errs = append(errs, fmt.Errorf("%s watches %s without declaring it: add the topic to %s", ownerLabel, topic.Name, topicsField))
 		}
 		r.watchersByTopic[topic.Name] = append(r.watchersByTopic[topic.Name], w)
 	}
 	for _, t := range r.watcher.Topics {
 		if name := t.Info().Name; r.watchersByTopic[name] == nil {
-			errs = append(errs, fmt.Errorf("%s has no watcher for %s: add an events.Watch, or remove the topic from %s", title, name, field))
+			errs = append(errs, fmt.Errorf("%s has no watcher for %s: add an events.Watch, or remove the topic from %s", ownerLabel, name, topicsField))
 		}
 	}
 	return r, errors.Join(errs...)
@@ -62,14 +62,14 @@ func (h *Hub) NewReceiver(name, title, field string, watchers []events.Watcher) 
 // module's HTTP routes.
 func (r *Receiver) Name() string { return r.watcher.Name }
 
-// Host returns the module whose nodes run this Receiver. That is the gateway if the receiving code belongs to HTTP routes, and
+// HostModule returns the module whose nodes run this Receiver. That is the gateway if the receiving code belongs to HTTP routes, and
 // otherwise the receiving module itself.
-func (r *Receiver) Host() string { return r.watcher.Host }
+func (r *Receiver) HostModule() string { return r.watcher.Host }
 
-// Register adds the RPC method that receives batches of events from other nodes. The method is available only while this node serves
-// the module that runs the Receiver.
-func (r *Receiver) Register() error {
-	return r.watcher.hub.Dispatcher.HandleRaw(r.watcher.methodName(), r.receive)
+// RegisterRPCMethod adds the RPC method that receives batches of events from other nodes. The method is available only while this node
+// serves the module that runs the Receiver.
+func (r *Receiver) RegisterRPCMethod() error {
+	return r.watcher.hub.Dispatcher.HandleRaw(r.watcher.rpcMethodName(), r.receive)
 }
 
 // receive queues the events of a batch from another node. It rejects the batch unless the sender's certificate names the module that
@@ -90,8 +90,8 @@ func (r *Receiver) receive(_ context.Context, req *wire.Request, _ *bytes.Buffer
 			"a node may send watcher %s only the events of a module that its certificate names", r.watcher.Name)
 	case queue == nil:
 		return wire.NotBegun(status.New(status.Unavailable, "module_unavailable", "watcher %s is not running", r.watcher.Name))
-	case missed && slices.ContainsFunc(r.watcher.hub.routes[req.Caller], func(rt *eventFanout) bool { return rt.watcher == r.watcher }):
-		queue.drop(0, dropUnreachable)
+	case missed && slices.ContainsFunc(r.watcher.hub.fanouts[req.Caller], func(rt *eventFanout) bool { return rt.watcher == r.watcher }):
+		queue.recordDropped(0, dropUnreachable)
 	}
 	for _, e := range list {
 		if e.Topic != "" && r.watchersByTopic[e.Topic] != nil { // the sender's release may declare more topics
@@ -136,7 +136,7 @@ func (r *Receiver) Stop(ctx context.Context) error {
 func (r *Receiver) run(ctx context.Context, q *eventQueue) {
 	handled := r.watcher.hub.handledEvents.WithLabelValues(r.watcher.Name)
 	for ctx.Err() == nil {
-		list, missed := q.take(1)
+		list, missed := q.takeBatch(1)
 		if missed {
 			r.callWatchers(ctx, "", nil)
 		}

@@ -102,9 +102,9 @@ func (c *cluster) startNode(name, module string) *node {
 	require.NoError(t, m.Attach(d, nil, 0))
 	m.Listen(ln, func(error) {})
 	m.Remote().Start()
-	n.hub.Open("sky")
+	n.hub.StartSending("sky")
 	t.Cleanup(func() {
-		n.hub.Close(context.Background(), "sky")
+		n.hub.StopSending(context.Background(), "sky")
 		m.Remote().Stop()
 		require.NoError(t, m.Close())
 	})
@@ -121,7 +121,7 @@ func (n *node) watch(t *testing.T) *node {
 	}
 	r, err := n.hub.NewReceiver("eye", "", "", []events.Watcher{events.Watch(counted, record), events.Missed(func(ctx context.Context) { record(ctx, missedMarker) })})
 	require.NoError(t, err)
-	require.NoError(t, r.Register())
+	require.NoError(t, r.RegisterRPCMethod())
 	r.Start()
 	n.hub.Dispatcher.Serve("eye")
 	t.Cleanup(func() { require.NoError(t, r.Stop(context.Background())) })
@@ -185,7 +185,7 @@ func TestEveryInstanceReceivesEvents(t *testing.T) {
 	one.requireReceived(t, 4)
 	two.requireReceived(t, 4)
 	require.Eventually(t, func() bool { return sky2.hub.FinishedCount() >= 3 }, time.Minute, time.Millisecond)
-	sky2.hub.Close(t.Context(), "sky")
+	sky2.hub.StopSending(t.Context(), "sky")
 	require.Equal(t, map[string]int{"unreachable": 1}, sky2.droppedByReason(t), "the old node misses nothing that it watches")
 	require.Zero(t, other.hub.EnqueuedCount())
 }
@@ -275,9 +275,9 @@ func TestUnreachableInstanceIsNotifiedOfMissedEvents(t *testing.T) {
 	// The instance rejects events while the publishing module restarts.
 	eye.hub.Dispatcher.Withdraw("eye")
 	sky.commit(4)
-	sky.hub.Close(t.Context(), "sky")
+	sky.hub.StopSending(t.Context(), "sky")
 	eye.hub.Dispatcher.Serve("eye")
-	sky.hub.Open("sky")
+	sky.hub.StartSending("sky")
 	eye.requireReceived(t, missedMarker)
 
 	// The instance rejects events for a moment.

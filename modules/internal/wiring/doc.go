@@ -1,7 +1,7 @@
 // Package wiring adds to fx the features that the kernel needs and that fx's API lacks. It is part of holon's machinery, and does not
 // depend on package modules.
 //
-//   - [Inspect] finds out which values fx options take and provide, without running a constructor. The resulting [Usage] also helps to
+//   - [InspectOptions] finds out which values fx options take and provide, without running a constructor. The resulting [Usage] also helps to
 //     explain fx's errors.
 //   - [Values] passes values from one fx.App to another.
 //   - [Lifecycle] and [Shutdowner] replace fx's own, so that one module can start and stop without the others.

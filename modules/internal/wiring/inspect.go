@@ -23,8 +23,8 @@ type Key struct {
 // KeyOf returns the key of the unnamed value of type T.
 func KeyOf[T any]() Key { return Key{Type: reflect.TypeFor[T]()} }
 
-// String formats the key for error messages. A type is formatted as in fx's own errors, because MissingKeys and InCycle search those
-// errors for this text.
+// String formats the key for error messages. A type is formatted as in fx's own errors, because MissingDependencies and
+// HasConstructorInCycle search those errors for this text.
 func (k Key) String() string {
 	switch {
 	case k.Group != "":
@@ -51,9 +51,9 @@ type Usage struct {
 	unmetTakes, visibleProvides []Key
 }
 
-// ExternalKeys returns the values that the fx options need but do not provide themselves. A value group that they need is always
-// included, because other options may add members to it.
-func (u Usage) ExternalKeys() (external []Key) {
+// ExternalDependencies returns the values that the fx options need but do not provide themselves. A value group that they need is
+// always included, because other options may add members to it.
+func (u Usage) ExternalDependencies() (external []Key) {
 	for _, k := range u.unmetTakes {
 		if (k.Group != "" || !slices.Contains(u.visibleProvides, k)) && !slices.Contains(external, k) {
 			external = append(external, k)
@@ -62,11 +62,11 @@ func (u Usage) ExternalKeys() (external []Key) {
 	return external
 }
 
-// Inspect returns which values the fx options need and provide, without running any constructor.
+// InspectOptions returns which values the fx options need and provide, without running any constructor.
 //
-// Fx has no API for this. It also reports no error if an optional value or a value group exists only in another app. So Inspect reads
-// fx's unexported option types by reflection. TestInspect covers every form of option, and fails if fx changes those types.
-func Inspect(options ...fx.Option) Usage {
+// Fx has no API for this. It also reports no error if an optional value or a value group exists only in another app. So InspectOptions
+// reads fx's unexported option types by reflection. TestInspect covers every form of option, and fails if fx changes those types.
+func InspectOptions(options ...fx.Option) Usage {
 	var u Usage
 	u.addOptions(reflect.ValueOf(options))
 	return u
@@ -100,7 +100,7 @@ func (u *Usage) addModule(options reflect.Value) {
 	var inner Usage
 	inner.addOptions(options)
 	u.Takes, u.Provides, u.Public = append(u.Takes, inner.Takes...), append(u.Provides, inner.Provides...), append(u.Public, inner.Public...)
-	u.unmetTakes, u.visibleProvides, u.nonConstructors = append(u.unmetTakes, inner.ExternalKeys()...), append(u.visibleProvides, inner.Public...), append(u.nonConstructors, inner.nonConstructors...)
+	u.unmetTakes, u.visibleProvides, u.nonConstructors = append(u.unmetTakes, inner.ExternalDependencies()...), append(u.visibleProvides, inner.Public...), append(u.nonConstructors, inner.nonConstructors...)
 }
 
 // addFunction records which values a function needs as parameters, and returns the keys of its results.
@@ -142,7 +142,7 @@ func signatureKeys(target reflect.Value) (params, results []Key) {
 	}
 	switch t := target.Type(); {
 	case t.Kind() == reflect.Func:
-		return annotations{}.signatureKeys(t)
+		return fxAnnotations{}.signatureKeys(t)
 	case t == reflect.TypeFor[fx.Annotated]():
 		params, results = signatureKeys(target.FieldByName("Target").Elem())
 		for i, k := range results {
@@ -156,8 +156,8 @@ func signatureKeys(target reflect.Value) (params, results []Key) {
 	}
 }
 
-// annotations holds the changes that fx.Annotate makes to a function's signature.
-type annotations struct {
+// fxAnnotations holds the changes that fx.Annotate makes to a function's signature.
+type fxAnnotations struct {
 	paramTags, resultTags reflect.Value
 	fromTypes             []reflect.Type
 	// asTypes holds the types of each fx.As annotation. A nil type stands for fx.Self.
@@ -167,8 +167,8 @@ type annotations struct {
 }
 
 // readAnnotations extracts the annotations from a result of fx.Annotate.
-func readAnnotations(annotated reflect.Value) annotations {
-	a := annotations{paramTags: annotated.FieldByName("ParamTags"), resultTags: annotated.FieldByName("ResultTags")}
+func readAnnotations(annotated reflect.Value) fxAnnotations {
+	a := fxAnnotations{paramTags: annotated.FieldByName("ParamTags"), resultTags: annotated.FieldByName("ResultTags")}
 	for _, annotation := range nonNilElements(annotated.FieldByName("Annotations")) {
 		switch annotation = reflect.Indirect(annotation); annotation.Type().Name() {
 		case "fromAnnotation":
@@ -196,20 +196,20 @@ func pointeeTypes(list reflect.Value) (types []reflect.Type) {
 }
 
 // signatureKeys returns which values a function needs and provides, after the fx annotations are applied.
-func (a annotations) signatureKeys(fn reflect.Type) (params, results []Key) {
+func (a fxAnnotations) signatureKeys(fn reflect.Type) (params, results []Key) {
 	for i := range fn.NumIn() {
 		t, tag := fn.In(i), tagAt(a.paramTags, i)
 		if i < len(a.fromTypes) {
 			t = a.fromTypes[i]
 		}
 		if variadic := fn.IsVariadic() && i == fn.NumIn()-1; !variadic || tag != "" {
-			params = append(params, typeKeys(t, tag, true)...)
+			params = append(params, dependencyKeysOfType(t, tag, true)...)
 		}
 	}
 	for i := range fn.NumOut() {
 		if fn.Out(i) != reflect.TypeFor[error]() {
 			for _, t := range a.resultTypes(i, fn.Out(i)) {
-				results = append(results, typeKeys(t, tagAt(a.resultTags, i), false)...)
+				results = append(results, dependencyKeysOfType(t, tagAt(a.resultTags, i), false)...)
 			}
 		}
 	}
@@ -218,7 +218,7 @@ func (a annotations) signatureKeys(fn reflect.Type) (params, results []Key) {
 
 // resultTypes returns the types under which fx provides one result of a function. fx.As annotations can make them differ from the
 // declared type.
-func (a annotations) resultTypes(i int, declared reflect.Type) (types []reflect.Type) {
+func (a fxAnnotations) resultTypes(i int, declared reflect.Type) (types []reflect.Type) {
 	for _, as := range a.asTypes {
 		if i < len(as) && as[i] != nil {
 			types = append(types, as[i])
@@ -240,15 +240,15 @@ func tagAt(tags reflect.Value, i int) reflect.StructTag {
 	return reflect.StructTag(tags.Index(i).String())
 }
 
-// typeKeys returns which fx values a parameter or result of type t stands for. That is usually one value. A parameter that embeds
-// fx.In, or a result that embeds fx.Out, stands for one value per field.
-func typeKeys(t reflect.Type, tag reflect.StructTag, isParam bool) (found []Key) {
+// dependencyKeysOfType returns which fx values a parameter or result of type t stands for. That is usually one value. A parameter that
+// embeds fx.In, or a result that embeds fx.Out, stands for one value per field.
+func dependencyKeysOfType(t reflect.Type, tag reflect.StructTag, isParam bool) (found []Key) {
 	if hasFields := isParam && dig.IsIn(t) || !isParam && dig.IsOut(t); !hasFields {
 		return []Key{newKey(t, tag.Get("name"), tag.Get("group"), isParam)}
 	}
 	for f := range t.Fields() {
 		if f.IsExported() {
-			found = append(found, typeKeys(f.Type, f.Tag, isParam)...)
+			found = append(found, dependencyKeysOfType(f.Type, f.Tag, isParam)...)
 		}
 	}
 	return found
@@ -278,9 +278,9 @@ func RootCause(err error) error {
 	return cause
 }
 
-// MissingKeys returns which of the options' external dependencies an fx error reports as missing. cause is that error, unwrapped by
-// RootCause.
-func (u Usage) MissingKeys(cause error) []Key {
+// MissingDependencies returns which of the options' external dependencies an fx error reports as missing. cause is that error,
+// unwrapped by RootCause.
+func (u Usage) MissingDependencies(cause error) []Key {
 	text, ok := strings.CutPrefix(cause.Error(), "missing type")
 	if !ok {
 		return nil
@@ -291,12 +291,12 @@ func (u Usage) MissingKeys(cause error) []Key {
 		name, _, _ := strings.Cut(entry, " (did you mean")
 		names = append(names, name)
 	}
-	return slices.DeleteFunc(u.ExternalKeys(), func(k Key) bool { return !slices.Contains(names, k.String()) })
+	return slices.DeleteFunc(u.ExternalDependencies(), func(k Key) bool { return !slices.Contains(names, k.String()) })
 }
 
-// DuplicateKeys explains an fx error about duplicate providers: it returns the values that the options provide more than once. It
+// DuplicateProvides explains an fx error about duplicate providers: it returns the values that the options provide more than once. It
 // returns nil if cause is another kind of error.
-func (u Usage) DuplicateKeys(cause error) (duplicates []Key) {
+func (u Usage) DuplicateProvides(cause error) (duplicates []Key) {
 	if !strings.HasPrefix(cause.Error(), "already provided") {
 		return nil
 	}
@@ -319,8 +319,8 @@ func (u Usage) NonConstructorType(cause error) reflect.Type {
 	return nil
 }
 
-// InCycle reports whether cause is a dependency cycle that includes one of the options' constructors.
-func (u Usage) InCycle(cause error) bool {
+// HasConstructorInCycle reports whether cause is a dependency cycle that includes one of the options' constructors.
+func (u Usage) HasConstructorInCycle(cause error) bool {
 	return strings.Contains(cause.Error(), "\n\tdepends on ") &&
 		slices.ContainsFunc(u.Provides, func(k Key) bool { return strings.Contains(cause.Error(), " "+k.String()+" provided by ") })
 }

@@ -64,21 +64,21 @@ func TestInspect(t *testing.T) {
 		},
 		"what fx refuses": {fx.Options(nil, fx.Provide(nil, 1, fx.Annotate(nil), fx.Annotated{}), fx.Error(io.EOF)), "[]", "[]", "[]"},
 	} {
-		u := wiring.Inspect(row.option)
+		u := wiring.InspectOptions(row.option)
 		require.Equal(t, []string{row.takes, row.provides, row.public}, []string{fmt.Sprint(u.Takes), fmt.Sprint(u.Provides), fmt.Sprint(u.Public)}, name)
 	}
 }
 
 func TestBothSidesOfAGroupHaveOneKey(t *testing.T) {
 	t.Parallel()
-	isParam := wiring.Inspect(fx.Invoke(fx.Annotate(func([][]byte) {}, fx.ParamTags(`group:"g,soft"`)))).ExternalKeys()
+	isParam := wiring.InspectOptions(fx.Invoke(fx.Annotate(func([][]byte) {}, fx.ParamTags(`group:"g,soft"`)))).ExternalDependencies()
 	for _, provide := range []any{
 		fx.Annotated{Group: "g", Target: func() []byte { return nil }},
 		fx.Annotated{Group: "g,flatten", Target: func() [][]byte { return nil }},
 		fx.Annotate(func() []byte { return nil }, fx.ResultTags(`group:"g"`)),
 		fx.Annotate(func() [][]byte { return nil }, fx.ResultTags(`group:"g,flatten"`)),
 	} {
-		require.Equal(t, isParam, wiring.Inspect(fx.Provide(provide)).Public)
+		require.Equal(t, isParam, wiring.InspectOptions(fx.Provide(provide)).Public)
 	}
 }
 

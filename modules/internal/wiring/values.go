@@ -15,28 +15,28 @@ type Values map[Key]reflect.Value
 // builtInKeys are the values that fx provides to every app. They must not be passed from one app to another.
 var builtInKeys = []Key{KeyOf[fx.Lifecycle](), KeyOf[fx.Shutdowner](), KeyOf[fx.DotGraph]()}
 
-// Collect returns an fx option that gathers the wanted values of an app into one map, and provides that map as a Values. It skips
+// CollectValues returns an fx option that gathers the wanted values of an app into one map, and provides that map as a Values. It skips
 // missing values, named values, value groups and zero values.
-func Collect(wanted []Key) fx.Option {
-	params, read := optionalParams(wanted)
+func CollectValues(wanted []Key) fx.Option {
+	params, read := optionalParamsForKeys(wanted)
 	return fx.Provide(reflect.MakeFunc(reflect.FuncOf(params, []reflect.Type{reflect.TypeFor[Values]()}, false), func(in []reflect.Value) []reflect.Value {
 		return []reflect.Value{reflect.ValueOf(read(in[0]))}
 	}).Interface())
 }
 
-// CollectInto returns an fx option that copies the wanted values of an app to the map into. Unlike Collect, it uses fx.Invoke, so it
-// runs even if no constructor depends on the result.
-func CollectInto(wanted []Key, into Values) fx.Option {
-	params, read := optionalParams(wanted)
+// CollectValuesInto returns an fx option that copies the wanted values of an app to the map into. Unlike CollectValues, it uses
+// fx.Invoke, so it runs even if no constructor depends on the result.
+func CollectValuesInto(wanted []Key, into Values) fx.Option {
+	params, read := optionalParamsForKeys(wanted)
 	return fx.Invoke(reflect.MakeFunc(reflect.FuncOf(params, nil, false), func(in []reflect.Value) []reflect.Value {
 		maps.Copy(into, read(in[0]))
 		return nil
 	}).Interface())
 }
 
-// optionalParams builds the parameter list for a function to which fx passes the wanted values. The only parameter is an fx.In struct
-// with an optional field for each value. The returned function read copies that struct's fields into a Values map.
-func optionalParams(wanted []Key) (params []reflect.Type, read func(reflect.Value) Values) {
+// optionalParamsForKeys builds the parameter list for a function to which fx passes the wanted values. The only parameter is an fx.In
+// struct with an optional field for each value. The returned function read copies that struct's fields into a Values map.
+func optionalParamsForKeys(wanted []Key) (params []reflect.Type, read func(reflect.Value) Values) {
 	var requested []Key
 	fields := []reflect.StructField{{Name: "In", Type: reflect.TypeFor[fx.In](), Anonymous: true}}
 	for _, k := range wanted {

@@ -15,19 +15,19 @@ import (
 // cleanupInterval is how often expired responses are removed.
 const cleanupInterval = time.Hour
 
-// responseCleaner removes the expired responses of idempotent requests, at the module's start and then every cleanupInterval.
-type responseCleaner struct {
+// expiredResponseCleaner removes the expired responses of idempotent requests, at the module's start and then every cleanupInterval.
+type expiredResponseCleaner struct {
 	core    *core.Core
 	log     *slog.Logger
 	cancel  context.CancelFunc
 	running sync.WaitGroup
 }
 
-func newResponseCleaner(c *core.Core, log *slog.Logger) modules.Runner {
-	return &responseCleaner{core: c, log: log}
+func newExpiredResponseCleaner(c *core.Core, log *slog.Logger) modules.Runner {
+	return &expiredResponseCleaner{core: c, log: log}
 }
 
-func (c *responseCleaner) Start(ctx context.Context) error {
+func (c *expiredResponseCleaner) Start(ctx context.Context) error {
 	ctx, c.cancel = context.WithCancel(context.WithoutCancel(ctx))
 	c.running.Go(func() {
 		c.removeExpired(ctx)
@@ -36,12 +36,12 @@ func (c *responseCleaner) Start(ctx context.Context) error {
 	return nil
 }
 
-func (c *responseCleaner) Stop() {
+func (c *expiredResponseCleaner) Stop() {
 	c.cancel()
 	c.running.Wait()
 }
 
-func (c *responseCleaner) removeExpired(ctx context.Context) {
+func (c *expiredResponseCleaner) removeExpired(ctx context.Context) {
 	if err := c.core.RemoveExpiredResponses(storage.Freeing(ctx)); err != nil && ctx.Err() == nil {
 		c.log.Error("cannot remove expired idempotent responses", "err", err)
 	}

@@ -1,6 +1,6 @@
 package orderfx
 
 // NewResponseCleaner and CleanupInterval are exported to the tests.
-var NewResponseCleaner = newResponseCleaner
+var NewResponseCleaner = newExpiredResponseCleaner
 
 const CleanupInterval = cleanupInterval

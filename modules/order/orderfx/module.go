@@ -33,7 +33,7 @@ func Module() modules.Module {
 			modules.Methods(api.Methods[*core.Core]),
 			modules.Subscriptions(api.Subscriptions),
 			modules.ProvideState(api.StateProvider),
-			modules.Run(newResponseCleaner),
+			modules.Run(newExpiredResponseCleaner),
 			fx.Provide(fx.Private,
 				store.New,
 				func(s core.Store, users user.Service, o *events.Outbox) *core.Core {

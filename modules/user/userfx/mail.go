@@ -30,7 +30,7 @@ func mailProviders(o Options) fx.Option {
 		sender = fx.Annotate(o.Sender, fx.As(new(user.Sender)))
 	}
 	return fx.Options(
-		fx.Provide(fx.Private, sender, newQueue, newLinks),
+		fx.Provide(fx.Private, sender, newMailQueue, newLinkService),
 		fx.Invoke(func(life fx.Lifecycle, d workerParams) {
 			stop := func() {}
 			life.Append(fx.StartStopHook(func(context.Context) error {
@@ -51,17 +51,17 @@ func newSMTP(settings *Settings, n modules.Node) (user.Sender, error) {
 	if err != nil || s.SMTP == "" {
 		return nil, err
 	}
-	return &mailer.SMTP{Addr: s.SMTP, Security: s.security(), Roots: n.Roots, Username: s.Username, Password: s.Password, From: from}, nil
+	return &mailer.SMTP{Addr: s.SMTP, Security: s.tlsMode(), Roots: n.Roots, Username: s.Username, Password: s.Password, From: from}, nil
 }
 
-func newQueue(db *storage.DB, settings *Settings, sender user.Sender, log *slog.Logger, r prometheus.Registerer) (*links.Queue, error) {
+func newMailQueue(db *storage.DB, settings *Settings, sender user.Sender, log *slog.Logger, r prometheus.Registerer) (*links.Queue, error) {
 	s := settings.Mail.withDefaults()
 	return links.NewQueue(db, links.Settings{
 		Notify: sender != nil, Verify: s.Verify != verifyOptional, ResetTTL: s.ResetTTL, VerifyTTL: s.VerifyTTL,
 	}, log, r, time.Now)
 }
 
-func newLinks(q *links.Queue, c *core.Core) *links.Service {
+func newLinkService(q *links.Queue, c *core.Core) *links.Service {
 	return links.NewService(q, c.Addresses, c.Passwords)
 }
 
@@ -94,7 +94,7 @@ func (p workerParams) newWorker() (*links.Worker, error) {
 		if err != nil {
 			return nil, err
 		}
-		sender = &mailer.Folder{Dir: filepath.Join(p.Node.DataDir, "mail"), From: from, Log: p.Log}
+		sender = &mailer.FolderSender{Dir: filepath.Join(p.Node.DataDir, "mail"), From: from, Log: p.Log}
 	case s.Verify != verifyOptional:
 		return nil, fmt.Errorf("user.mail.verify is %q, but this node cannot send mail: %s", s.Verify, links.SetupHint)
 	default:

@@ -89,7 +89,7 @@ func (s MailSettings) validateServer() error {
 		return configs.Invalid("mail.smtp", "needs an address for links: set user.mail.url, such as https://shop.example.com")
 	case (s.Username == "") != (s.Password == ""):
 		return configs.Invalid("mail.smtp", "needs both user.mail.username and user.mail.password, or neither")
-	case s.Password != "" && s.security() == mailer.None && !isLoopback(host):
+	case s.Password != "" && s.tlsMode() == mailer.None && !isLoopback(host):
 		return configs.Invalid("mail.tls", "must not be none with a password, which would cross the network unencrypted: use starttls or implicit")
 	}
 	return nil
@@ -109,10 +109,10 @@ func (s MailSettings) hasLinkURLs() bool {
 	return s.URL != "" || s.ResetPage != "" && s.VerifyPage != ""
 }
 
-func (s MailSettings) security() mailer.Security {
+func (s MailSettings) tlsMode() mailer.TLSMode {
 	switch host, port, _ := net.SplitHostPort(s.SMTP); {
 	case s.TLS != autoTLS:
-		return mailer.Security(s.TLS)
+		return mailer.TLSMode(s.TLS)
 	case port == "465":
 		return mailer.Implicit
 	case isLoopback(host):

@@ -39,11 +39,11 @@ func TestMailSettings(t *testing.T) {
 		require.ErrorContains(t, s.validate(), want)
 		require.NotContains(t, s.validate().Error(), "sesame")
 	}
-	for server, want := range map[string]mailer.Security{
+	for server, want := range map[string]mailer.TLSMode{
 		"smtp.example.com:25": mailer.StartTLS, "10.0.0.1:587": mailer.StartTLS, "smtp.example.com:465": mailer.Implicit,
 		"localhost:1025": mailer.None, "[::1]:25": mailer.None,
 	} {
-		require.Equal(t, want, MailSettings{SMTP: server}.withDefaults().security(), server)
+		require.Equal(t, want, MailSettings{SMTP: server}.withDefaults().tlsMode(), server)
 	}
 }
 
@@ -68,9 +68,9 @@ func TestWhoSendsMail(t *testing.T) {
 	require.Nil(t, c, "only a node on loopback writes files")
 	_, err = on("0.0.0.0:8080", MailSettings{Verify: verifyRequire}, nil)
 	require.ErrorContains(t, err, "set user.mail.smtp")
-	_, err = on("0.0.0.0:8080", MailSettings{}, new(mailer.Folder))
+	_, err = on("0.0.0.0:8080", MailSettings{}, new(mailer.FolderSender))
 	require.ErrorContains(t, err, "set user.mail.url")
-	_, err = on("127.0.0.1:8080", MailSettings{SMTP: "localhost:25"}, new(mailer.Folder))
+	_, err = on("127.0.0.1:8080", MailSettings{SMTP: "localhost:25"}, new(mailer.FolderSender))
 	require.ErrorContains(t, err, "its own sender")
 
 	// Without a worker, the error of a request names the settings to set.
@@ -79,7 +79,7 @@ func TestWhoSendsMail(t *testing.T) {
 	log := slog.New(slog.DiscardHandler)
 	db, err := storage.New(storage.Params{Module: "user", Dir: t.TempDir(), Migrations: migrations, Log: log})
 	require.NoError(t, err)
-	queue, err := newQueue(db, defaultSettings(), nil, log, prometheus.NewRegistry())
+	queue, err := newMailQueue(db, defaultSettings(), nil, log, prometheus.NewRegistry())
 	require.NoError(t, err)
 	_, err = links.NewService(queue, nil, nil).RequestReset(t.Context(), user.LinkRequest{Email: "ada@example.com"})
 	require.ErrorContains(t, err, "not set up to send mail")

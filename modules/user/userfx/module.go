@@ -39,13 +39,13 @@ func With(o Options) modules.Module {
 		BaseClient:  api.NewClient,
 		Offer: fx.Options(
 			modules.Storage(store.Migrations),
-			modules.Methods(api.Methods[contractMethods]),
+			modules.Methods(api.Methods[contractImplementation]),
 			modules.Subscriptions(api.Subscriptions),
 			modules.ProvideState(api.StateProvider),
-			modules.Run(newKeyInitializer),
+			modules.Run(newSigningKeyInitializer),
 			mailProviders(o),
 			fx.Provide(fx.Private,
-				func(c *core.Core, l *links.Service) contractMethods { return contractMethods{c, l} },
+				func(c *core.Core, l *links.Service) contractImplementation { return contractImplementation{c, l} },
 				func() Options { return o },
 				store.New,
 				newCore),
@@ -57,9 +57,9 @@ func With(o Options) modules.Module {
 	return m
 }
 
-// contractMethods implements all methods of the module's contract, by embedding core.Core and the service that handles the links in
-// mails.
-type contractMethods struct {
+// contractImplementation implements all methods of the module's contract, by embedding core.Core and the service that handles the
+// links in mails.
+type contractImplementation struct {
 	*core.Core
 	*links.Service
 }

@@ -53,15 +53,17 @@ func (s *Settings) coreSettings() core.Settings {
 // startTimeout limits the module's start, which reads the signing keys and may create two.
 const startTimeout = 5 * time.Second
 
-// keyInitializer creates missing signing keys when the module starts. It leaves nothing running.
-type keyInitializer struct{ keys *core.SigningKeys }
+// signingKeyInitializer creates missing signing keys when the module starts. It leaves nothing running.
+type signingKeyInitializer struct{ keys *core.SigningKeys }
 
-func newKeyInitializer(c *core.Core) modules.Runner { return keyInitializer{c.SigningKeys} }
+func newSigningKeyInitializer(c *core.Core) modules.Runner {
+	return signingKeyInitializer{c.SigningKeys}
+}
 
-func (k keyInitializer) Start(ctx context.Context) error {
+func (k signingKeyInitializer) Start(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
 	return k.keys.EnsureKeys(ctx)
 }
 
-func (keyInitializer) Stop() {}
+func (signingKeyInitializer) Stop() {}

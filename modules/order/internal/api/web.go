@@ -77,7 +77,7 @@ type changedOrderOutput struct {
 	Body     document
 }
 
-func changeResponse(res order.Result, err error) (*changedOrderOutput, error) {
+func toChangedOrderOutput(res order.Result, err error) (*changedOrderOutput, error) {
 	out := &changedOrderOutput{Body: toDocument(res.Order)}
 	if res.Replayed {
 		out.Replayed = "true"
@@ -90,7 +90,7 @@ func (r *routes) place(ctx context.Context, in *placeOrderInput) (*changedOrderO
 	for i, entry := range in.Body.Items {
 		items[i] = order.Item(entry)
 	}
-	out, err := changeResponse(r.service.Place(ctx, order.PlaceRequest{Currency: in.Body.Currency, Items: items, Once: web.OnceOf(ctx)}))
+	out, err := toChangedOrderOutput(r.service.Place(ctx, order.PlaceRequest{Currency: in.Body.Currency, Items: items, Once: web.OnceOf(ctx)}))
 	out.Location = "/orders/" + out.Body.ID
 	return out, err
 }
@@ -107,11 +107,11 @@ func (r *routes) get(ctx context.Context, in *orderIDInput) (*orderOutput, error
 type orderOutput struct{ Body document }
 
 func (r *routes) confirm(ctx context.Context, in *orderIDInput) (*changedOrderOutput, error) {
-	return changeResponse(r.service.Confirm(ctx, order.ChangeRequest{ID: in.ID, Once: web.OnceOf(ctx)}))
+	return toChangedOrderOutput(r.service.Confirm(ctx, order.ChangeRequest{ID: in.ID, Once: web.OnceOf(ctx)}))
 }
 
 func (r *routes) cancel(ctx context.Context, in *orderIDInput) (*changedOrderOutput, error) {
-	return changeResponse(r.service.Cancel(ctx, order.ChangeRequest{ID: in.ID, Once: web.OnceOf(ctx)}))
+	return toChangedOrderOutput(r.service.Cancel(ctx, order.ChangeRequest{ID: in.ID, Once: web.OnceOf(ctx)}))
 }
 
 type listOrdersInput struct {

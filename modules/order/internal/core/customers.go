@@ -61,12 +61,12 @@ var errUserDeleted = status.New(status.NotFound, "user_not_found", "the account 
 
 // UserChanged records that a user exists, in the transaction of ctx. An outdated event changes nothing.
 func (c *Core) UserChanged(ctx context.Context, e user.Changed) error {
-	return c.store.Join(ctx, mergeCustomerFunc(Customer{UserID: e.ID, Version: e.Version}))
+	return c.store.Join(ctx, saveCustomerTxFunc(Customer{UserID: e.ID, Version: e.Version}))
 }
 
 // UserDeleted records that a user was deleted, in the transaction of ctx.
 func (c *Core) UserDeleted(ctx context.Context, e user.Changed) error {
-	return c.store.Join(ctx, mergeCustomerFunc(Customer{UserID: e.ID, Version: e.Version, Deleted: true}))
+	return c.store.Join(ctx, saveCustomerTxFunc(Customer{UserID: e.ID, Version: e.Version, Deleted: true}))
 }
 
 // ForgetCustomers removes this module's copies of the given users, including deleted users. holon calls it after a database was
@@ -82,8 +82,8 @@ func (c *Core) ForgetCustomers(ctx context.Context, ids []string) error {
 	})
 }
 
-// mergeCustomerFunc returns a function that saves c in the table of customers. Pass the function to Store.Join or Store.Update.
-func mergeCustomerFunc(c Customer) func(context.Context, Rows) error {
+// saveCustomerTxFunc returns a function that saves c in the table of customers. Pass the function to Store.Join or Store.Update.
+func saveCustomerTxFunc(c Customer) func(context.Context, Rows) error {
 	return func(ctx context.Context, rows Rows) error { return rows.MergeCustomer(ctx, c) }
 }
 
@@ -95,7 +95,7 @@ const cancelBatchSize = 100
 // It first records the deletion, so that the user cannot place another order meanwhile. It then works in several transactions, and
 // stops between them when ctx ends. After a failure, calling it again cancels the remaining orders.
 func (c *Core) CancelOrders(ctx context.Context, e user.Changed) error {
-	if err := c.store.Update(ctx, mergeCustomerFunc(Customer{UserID: e.ID, Version: e.Version, Deleted: true})); err != nil {
+	if err := c.store.Update(ctx, saveCustomerTxFunc(Customer{UserID: e.ID, Version: e.Version, Deleted: true})); err != nil {
 		return err
 	}
 	for before := ""; ; {

@@ -80,10 +80,10 @@ func (c *Core) runOncePerIdempotencyKey(ctx context.Context, request idempotentR
 	if status.CodeOf(updateErr) == status.DeadlineExceeded {
 		return order.Result{}, updateErr // the change may have committed, and an error of the lookup would wrongly deny that
 	}
-	if earlier, err := c.findResponse(ctx, request); err != nil || earlier.Replayed {
+	if earlier, err := c.findStoredResponse(ctx, request); err != nil || earlier.Replayed {
 		return earlier, err
 	}
-	return order.Result{}, statusError(updateErr)
+	return order.Result{}, toStatusError(updateErr)
 }
 
 // errDuplicateKey rolls back a change whose idempotency key already has a stored response. The client normally gets the stored
@@ -91,9 +91,9 @@ func (c *Core) runOncePerIdempotencyKey(ctx context.Context, request idempotentR
 var errDuplicateKey = status.New(status.Unavailable, "", "another request with this Idempotency-Key is being rolled back; try again").
 	With(status.DetailRetryAfter, "1")
 
-// findResponse returns the stored response for the request's key, with Replayed set, or the zero Result if there is none. It fails if
-// the key was used for a different request.
-func (c *Core) findResponse(ctx context.Context, request idempotentRequest) (order.Result, error) {
+// findStoredResponse returns the stored response for the request's key, with Replayed set, or the zero Result if there is none. It
+// fails if the key was used for a different request.
+func (c *Core) findStoredResponse(ctx context.Context, request idempotentRequest) (order.Result, error) {
 	if request.Key == "" {
 		return order.Result{}, nil
 	}

@@ -15,13 +15,13 @@ import (
 // Core holds the order module's business logic. It places, confirms, cancels and lists orders, and handles the user module's events.
 type Core struct {
 	store     Store
-	users     Users
+	users     UserServiceClient
 	publisher Publisher
 	now       func() time.Time
 }
 
 // New returns a Core. now is time.Now, except in tests.
-func New(store Store, users Users, publisher Publisher, now func() time.Time) *Core {
+func New(store Store, users UserServiceClient, publisher Publisher, now func() time.Time) *Core {
 	return &Core{store: store, users: users, publisher: publisher, now: now}
 }
 
@@ -44,19 +44,19 @@ func (c *Core) Place(ctx context.Context, req order.PlaceRequest) (order.Result,
 	}
 	draft := order.Order{UserID: p.Subject, Currency: req.Currency, Items: req.Items, Total: total}
 	// A user whose token comes from an external identity provider has no account to check, so the valid token is enough.
-	result, err := c.placeDraft(ctx, request, draft, p.External())
+	result, err := c.completeAndStoreOrder(ctx, request, draft, p.External())
 	if !errors.Is(err, errUnknownCustomer) {
 		return result, err
 	}
 	if err := c.requireUserExists(ctx, p.Subject); err != nil {
 		return order.Result{}, err
 	}
-	return c.placeDraft(ctx, request, draft, true)
+	return c.completeAndStoreOrder(ctx, request, draft, true)
 }
 
-// placeDraft completes a new order, stores it and publishes its event. userExists is true if the caller has already checked that the
-// order's user exists.
-func (c *Core) placeDraft(ctx context.Context, request idempotentRequest, o order.Order, userExists bool) (order.Result, error) {
+// completeAndStoreOrder completes a new order, stores it and publishes its event. userExists is true if the caller has already checked
+// that the order's user exists.
+func (c *Core) completeAndStoreOrder(ctx context.Context, request idempotentRequest, o order.Order, userExists bool) (order.Result, error) {
 	o.ID, o.Status, o.Version = uuid.Must(uuid.NewV7()).String(), order.Created, 1
 	o.CreatedAt = c.timestamp()
 	o.UpdatedAt = o.CreatedAt
@@ -82,7 +82,7 @@ func (c *Core) Get(ctx context.Context, req order.GetRequest) (order.Order, erro
 		err = requireOwnerOrAdmin(contract.PrincipalOf(ctx), o)
 	}
 	if err != nil {
-		return order.Order{}, statusError(err)
+		return order.Order{}, toStatusError(err)
 	}
 	return o, nil
 }
@@ -212,8 +212,8 @@ func requireOwnerOrAdmin(p contract.Principal, o order.Order) error {
 
 var errOrderNotFound = status.New(status.NotFound, "order_not_found", "no such order")
 
-// statusError turns the store's ErrNotFound into the NotFound error that callers of the module get.
-func statusError(err error) error {
+// toStatusError turns the store's ErrNotFound into the NotFound error that callers of the module get.
+func toStatusError(err error) error {
 	if errors.Is(err, ErrNotFound) {
 		return errOrderNotFound
 	}

@@ -56,8 +56,8 @@ type Rows interface {
 	RemoveResponses(ctx context.Context, before time.Time, limit int) (int, error)
 }
 
-// Users is the part of user.Service that this module calls.
-type Users interface {
+// UserServiceClient is the part of user.Service that this module calls.
+type UserServiceClient interface {
 	Exists(ctx context.Context, req user.ExistsRequest) (user.ExistsReply, error)
 }
 

@@ -14,33 +14,33 @@ import (
 	"holon/modules/order/internal/store/db"
 )
 
-// rows implements core.Rows with the generated queries. Times are stored as microseconds since 1970.
-type rows struct{ q *db.Queries }
+// sqlRows implements core.Rows with the generated queries. Times are stored as microseconds since 1970.
+type sqlRows struct{ q *db.Queries }
 
 // aboveAllIDs sorts after every order ID. It is the starting point for the first page of a list in descending order.
 const aboveAllIDs = "~"
 
-func (r rows) Order(ctx context.Context, id string) (order.Order, error) {
+func (r sqlRows) Order(ctx context.Context, id string) (order.Order, error) {
 	row, err := r.q.Order(ctx, id)
 	if err != nil {
-		return order.Order{}, mapNotFound(err)
+		return order.Order{}, translateNoRowsError(err)
 	}
 	return orderFromRow(row)
 }
 
-func (r rows) OrdersBefore(ctx context.Context, userID string, s order.Status, before string, limit int) ([]order.Order, error) {
+func (r sqlRows) OrdersBefore(ctx context.Context, userID string, wantStatus order.Status, before string, limit int) ([]order.Order, error) {
 	before = cmp.Or(before, aboveAllIDs)
 	var list []db.Order
 	var err error
 	n := int32(limit)
 	switch {
-	case userID != "" && s != "":
+	case userID != "" && wantStatus != "":
 		list, err = r.q.OrdersOfUserInStatusBefore(ctx, db.OrdersOfUserInStatusBeforeParams{
-			UserID: userID, Status: string(s), ID: before, Limit: n})
+			UserID: userID, Status: string(wantStatus), ID: before, Limit: n})
 	case userID != "":
 		list, err = r.q.OrdersOfUserBefore(ctx, db.OrdersOfUserBeforeParams{UserID: userID, ID: before, Limit: n})
-	case s != "":
-		list, err = r.q.OrdersInStatusBefore(ctx, db.OrdersInStatusBeforeParams{Status: string(s), ID: before, Limit: n})
+	case wantStatus != "":
+		list, err = r.q.OrdersInStatusBefore(ctx, db.OrdersInStatusBeforeParams{Status: string(wantStatus), ID: before, Limit: n})
 	default:
 		list, err = r.q.OrdersBefore(ctx, db.OrdersBeforeParams{ID: before, Limit: n})
 	}
@@ -56,7 +56,7 @@ func (r rows) OrdersBefore(ctx context.Context, userID string, s order.Status, b
 	return out, nil
 }
 
-func (r rows) Insert(ctx context.Context, o order.Order) (bool, error) {
+func (r sqlRows) Insert(ctx context.Context, o order.Order) (bool, error) {
 	items, err := json.Marshal(o.Items)
 	if err != nil {
 		return false, fmt.Errorf("encode the items of order %s: %w", o.ID, err)
@@ -68,7 +68,7 @@ func (r rows) Insert(ctx context.Context, o order.Order) (bool, error) {
 	return n > 0, err
 }
 
-func (r rows) SaveStatus(ctx context.Context, o order.Order) error {
+func (r sqlRows) SaveStatus(ctx context.Context, o order.Order) error {
 	return r.q.SaveOrder(ctx, db.SaveOrderParams{
 		ID: o.ID, Status: string(o.Status), Version: o.Version, UpdatedAt: o.UpdatedAt.UnixMicro(),
 	})
@@ -85,23 +85,23 @@ func orderFromRow(row db.Order) (order.Order, error) {
 	return o, nil
 }
 
-func (r rows) Customer(ctx context.Context, userID string) (core.Customer, error) {
+func (r sqlRows) Customer(ctx context.Context, userID string) (core.Customer, error) {
 	row, err := r.q.Customer(ctx, userID)
-	return core.Customer(row), mapNotFound(err)
+	return core.Customer(row), translateNoRowsError(err)
 }
 
-func (r rows) MergeCustomer(ctx context.Context, c core.Customer) error {
+func (r sqlRows) MergeCustomer(ctx context.Context, c core.Customer) error {
 	return r.q.MergeCustomer(ctx, db.MergeCustomerParams(c))
 }
 
-func (r rows) RemoveCustomer(ctx context.Context, userID string) error {
+func (r sqlRows) RemoveCustomer(ctx context.Context, userID string) error {
 	return r.q.RemoveCustomer(ctx, userID)
 }
 
-func (r rows) Response(ctx context.Context, s core.ScopedIdempotencyKey) (core.StoredResponse, error) {
+func (r sqlRows) Response(ctx context.Context, s core.ScopedIdempotencyKey) (core.StoredResponse, error) {
 	row, err := r.q.Response(ctx, db.ResponseParams{Subject: s.Subject, Operation: s.Operation, Key: s.Key})
 	if err != nil {
-		return core.StoredResponse{}, mapNotFound(err)
+		return core.StoredResponse{}, translateNoRowsError(err)
 	}
 	response := core.StoredResponse{ScopedIdempotencyKey: s, Fingerprint: row.Fingerprint, StoredAt: time.UnixMicro(row.CreatedAt).UTC()}
 	if err := json.Unmarshal([]byte(row.Answer), &response.Order); err != nil {
@@ -110,7 +110,7 @@ func (r rows) Response(ctx context.Context, s core.ScopedIdempotencyKey) (core.S
 	return response, nil
 }
 
-func (r rows) PutResponse(ctx context.Context, response core.StoredResponse, cutoff time.Time) (bool, error) {
+func (r sqlRows) PutResponse(ctx context.Context, response core.StoredResponse, cutoff time.Time) (bool, error) {
 	encoded, err := json.Marshal(response.Order)
 	if err != nil {
 		return false, fmt.Errorf("encode the stored response for key %q: %w", response.Key, err)
@@ -123,13 +123,13 @@ func (r rows) PutResponse(ctx context.Context, response core.StoredResponse, cut
 	return n > 0, err
 }
 
-func (r rows) RemoveResponses(ctx context.Context, before time.Time, limit int) (int, error) {
+func (r sqlRows) RemoveResponses(ctx context.Context, before time.Time, limit int) (int, error) {
 	n, err := r.q.RemoveResponsesBefore(ctx, db.RemoveResponsesBeforeParams{CreatedAt: before.UnixMicro(), Limit: int32(limit)})
 	return int(n), err
 }
 
-// mapNotFound turns sql.ErrNoRows into core.ErrNotFound.
-func mapNotFound(err error) error {
+// translateNoRowsError turns sql.ErrNoRows into core.ErrNotFound.
+func translateNoRowsError(err error) error {
 	if errors.Is(err, sql.ErrNoRows) {
 		return core.ErrNotFound
 	}

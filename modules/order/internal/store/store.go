@@ -20,12 +20,12 @@ func Migrations() (fs.FS, error) { return fs.Sub(migrationFiles, "migrations") }
 
 // New returns the module's store, which keeps its data in d. Call it before the database is opened.
 func New(d *storage.DB) core.Store {
-	return store{storage.As(storage.Bind(d, prepare).MayRepeat(), func(q *db.Queries) core.Rows { return rows{q} }), d.Shared()}
+	return sqlStore{storage.As(storage.Bind(d, prepareQueries).MayRepeat(), func(q *db.Queries) core.Rows { return sqlRows{q} }), d.Shared()}
 }
 
-// store implements core.Store, which runs reads and transactions on the module's tables. View, Update and Join come from the embedded
-// storage.Rows, which calls storage.Queries.
-type store struct {
+// sqlStore implements core.Store, which runs reads and transactions on the module's tables. View, Update and Join come from the
+// embedded storage.Rows, which calls storage.Queries.
+type sqlStore struct {
 	*storage.Rows[*db.Queries, core.Rows]
 	isPostgres bool
 }
@@ -34,11 +34,13 @@ type store struct {
 //
 // On PostgreSQL it uses a write transaction, because a plain read may see a commit that has not reached the standby. On SQLite a plain
 // read is enough, and it also works when the disk is full.
-func (s store) ViewDurable(ctx context.Context, fn func(context.Context, core.Rows) error) error {
+func (s sqlStore) ViewDurable(ctx context.Context, fn func(context.Context, core.Rows) error) error {
 	if s.isPostgres {
 		return s.Update(ctx, fn)
 	}
 	return s.View(ctx, fn)
 }
 
-func prepare(ctx context.Context, c storage.DBTX) (*db.Queries, error) { return db.Prepare(ctx, c) }
+func prepareQueries(ctx context.Context, c storage.DBTX) (*db.Queries, error) {
+	return db.Prepare(ctx, c)
+}

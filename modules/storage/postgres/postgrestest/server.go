@@ -30,7 +30,7 @@ func Database(t testing.TB) string {
 // databaseWithoutPooler creates a database on the PostgreSQL server that all tests use. The returned address bypasses PgBouncer.
 func databaseWithoutPooler(t testing.TB) string {
 	t.Helper()
-	return pgserver.Shared(t, findBinaries(t)).Database(t)
+	return pgserver.SharedServer(t, findBinaries(t)).CreateDatabase(t)
 }
 
 // Start starts a server for this test alone, so that the test can stop and restart it. settings are lines of postgresql.conf. Unless
@@ -48,11 +48,11 @@ func findBinaries(t testing.TB) string {
 // Database returns the address of a new, empty database on the server.
 func (s *Server) Database(t testing.TB) string {
 	t.Helper()
-	return s.process.Database(t)
+	return s.process.CreateDatabase(t)
 }
 
 // Run starts the server again after Kill, and returns when the server accepts connections.
-func (s *Server) Run() error { return s.process.Run() }
+func (s *Server) Run() error { return s.process.StartProcess() }
 
 // Kill ends the server at once, as a crash would.
 func (s *Server) Kill() error { return s.process.Kill() }

@@ -56,15 +56,15 @@ type refreshSessionIn struct {
 
 func (r accessRoutes) refresh(ctx context.Context, in *refreshSessionIn) (*loginOut, error) {
 	if in.Body == nil {
-		return r.refreshCookie(ctx)
+		return r.refreshSessionFromCookie(ctx)
 	}
 	s, err := r.sessions.Refresh(ctx, user.RefreshRequest{RefreshToken: in.Body.RefreshToken, Client: clientIP(ctx)})
 	return tokenResponse(ctx, s, err)
 }
 
-// refreshCookie refreshes a session with the refresh token from the browser's cookie. The new tokens are not put into the response
-// body. Otherwise any script on the page could obtain the tokens that the HttpOnly cookie is meant to hide.
-func (r accessRoutes) refreshCookie(ctx context.Context) (*loginOut, error) {
+// refreshSessionFromCookie refreshes a session with the refresh token from the browser's cookie. The new tokens are not put into the
+// response body. Otherwise any script on the page could obtain the tokens that the HttpOnly cookie is meant to hide.
+func (r accessRoutes) refreshSessionFromCookie(ctx context.Context) (*loginOut, error) {
 	token := web.RefreshTokenOf(ctx)
 	if token == "" {
 		return nil, status.New(status.Unauthenticated, "", "the request has no refresh token").
@@ -81,13 +81,13 @@ func (r accessRoutes) refreshCookie(ctx context.Context) (*loginOut, error) {
 	return out, err
 }
 
-// AccountQuery selects the account whose sessions a request is about. The default is the caller's own account. The type is exported
-// because huma ignores embedded structs that are not.
-type AccountQuery struct {
+// AccountIDQueryParam selects the account whose sessions a request is about. The default is the caller's own account. The type is
+// exported because huma ignores embedded structs that are not.
+type AccountIDQueryParam struct {
 	UserID string `query:"user_id" maxLength:"64" doc:"For admins: another account than their own."`
 }
 
-func (q AccountQuery) accountID(ctx context.Context) string {
+func (q AccountIDQueryParam) accountID(ctx context.Context) string {
 	return cmp.Or(q.UserID, contract.PrincipalOf(ctx).Subject)
 }
 
@@ -106,7 +106,7 @@ type accountSessionsOut struct {
 	}
 }
 
-func (r accessRoutes) listSessions(ctx context.Context, in *AccountQuery) (*accountSessionsOut, error) {
+func (r accessRoutes) listSessions(ctx context.Context, in *AccountIDQueryParam) (*accountSessionsOut, error) {
 	list, err := r.sessions.ListSessions(ctx, user.ListSessionsRequest{ID: in.accountID(ctx)})
 	current := user.SessionID(web.TokenOf(ctx))
 	out := &accountSessionsOut{}
@@ -130,8 +130,8 @@ func (r accessRoutes) signOut(ctx context.Context, _ *struct{}) (*struct{}, erro
 }
 
 type endSessionIn struct {
-	PathID
-	AccountQuery
+	AccountIDPathParam
+	AccountIDQueryParam
 }
 
 func (r accessRoutes) endSession(ctx context.Context, in *endSessionIn) (*struct{}, error) {
@@ -139,7 +139,7 @@ func (r accessRoutes) endSession(ctx context.Context, in *endSessionIn) (*struct
 	return nil, err
 }
 
-func (r accessRoutes) endAllSessions(ctx context.Context, in *AccountQuery) (*struct{}, error) {
+func (r accessRoutes) endAllSessions(ctx context.Context, in *AccountIDQueryParam) (*struct{}, error) {
 	_, err := r.sessions.EndSessions(ctx, user.EndSessionsRequest{ID: in.accountID(ctx)})
 	if err == nil && in.accountID(ctx) == contract.PrincipalOf(ctx).Subject {
 		web.ClearTokens(ctx)
@@ -148,7 +148,7 @@ func (r accessRoutes) endAllSessions(ctx context.Context, in *AccountQuery) (*st
 }
 
 type changeAccountPasswordIn struct {
-	PathID
+	AccountIDPathParam
 	Body struct {
 		Current  string `json:"current_password" minLength:"1" maxLength:"128" example:"correct horse"`
 		Password string `json:"password" minLength:"8" maxLength:"128" example:"battery staple"`
@@ -162,7 +162,7 @@ func (r accessRoutes) changePassword(ctx context.Context, in *changeAccountPassw
 }
 
 type setAccountRolesIn struct {
-	PathID
+	AccountIDPathParam
 	Body struct {
 		Roles []string `json:"roles" nullable:"false" maxItems:"128"`
 	}

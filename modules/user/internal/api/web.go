@@ -93,20 +93,20 @@ func (r *accountRoutes) register(ctx context.Context, in *registerIn) (*profileO
 	return &profileOut{ETag: etag(u.Version), Location: "/users/" + u.ID, Body: toProfile(u)}, err
 }
 
-// PathID holds the account ID from a request's URL path. The type is exported because the HTTP library huma ignores unexported
-// embedded structs.
-type PathID struct {
+// AccountIDPathParam holds the account ID from a request's URL path. The type is exported because the HTTP library huma ignores
+// unexported embedded structs.
+type AccountIDPathParam struct {
 	ID string `path:"id" maxLength:"64"`
 }
 
-func (r *accountRoutes) get(ctx context.Context, in *PathID) (*profileOut, error) {
+func (r *accountRoutes) get(ctx context.Context, in *AccountIDPathParam) (*profileOut, error) {
 	u, err := r.service.Get(ctx, user.GetRequest{ID: in.ID})
 	return &profileOut{ETag: etag(u.Version), Body: toProfile(u)}, err
 }
 
 type updateIn struct {
-	PathID
-	Precondition
+	AccountIDPathParam
+	IfMatchHeader
 	Body struct {
 		Name    *string `json:"name,omitempty" minLength:"1" maxLength:"200"`
 		Email   *string `json:"email,omitempty" format:"email" maxLength:"254"`
@@ -125,8 +125,8 @@ func (r *accountRoutes) update(ctx context.Context, in *updateIn) (*profileOut, 
 }
 
 type deleteIn struct {
-	PathID
-	Precondition
+	AccountIDPathParam
+	IfMatchHeader
 }
 
 func (r *accountRoutes) delete(ctx context.Context, in *deleteIn) (*struct{}, error) {
@@ -168,14 +168,14 @@ func (r *accountRoutes) list(ctx context.Context, in *listAccountsInput) (*accou
 // in the response can change while the version stays the same.
 func etag(version int64) string { return strconv.Quote("v" + strconv.FormatInt(version, 10)) }
 
-// Precondition is the If-Match header of a request that changes a profile.
-type Precondition struct {
+// IfMatchHeader is the If-Match header of a request that changes a profile.
+type IfMatchHeader struct {
 	IfMatch string `header:"If-Match" doc:"An ETag of GET or PATCH: change nothing if it is no longer that."`
 }
 
 // version returns the version that If-Match requires, or 0 if the header is absent or "*". For an ETag that this module did not issue
 // it returns -1, which matches no profile.
-func (p Precondition) version() (int64, error) {
+func (p IfMatchHeader) version() (int64, error) {
 	switch {
 	case p.IfMatch == "" || p.IfMatch == "*":
 		return 0, nil

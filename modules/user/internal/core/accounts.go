@@ -75,8 +75,8 @@ func (a *Account) setEmail(email string, authenticated *Account) {
 	}
 }
 
-// changeEvent returns the event that reports the account's current version.
-func (a Account) changeEvent() user.Changed {
+// toChangedEvent returns the event that reports the account's current version.
+func (a Account) toChangedEvent() user.Changed {
 	return user.Changed{ID: a.ID, Version: a.Version, At: a.UpdatedAt}
 }
 
@@ -105,9 +105,9 @@ type AccountRows interface {
 // Accounts creates, reads, changes and deletes accounts, and publishes an event for each change of a profile.
 type Accounts struct {
 	store     Store[AccountTables]
-	auth      *authenticator
-	hasher    *hasher
-	attempts  *attemptLimiter
+	auth      *passwordAuthenticator
+	hasher    *passwordHasher
+	attempts  *wrongPasswordLimiter
 	sessions  *Sessions
 	mails     MailQueue
 	publisher Publisher
@@ -121,18 +121,18 @@ func (a *Accounts) Register(ctx context.Context, req user.RegisterRequest) (user
 	}
 	// Rate limit the error "email_taken", because it reveals that an address has an account. The error counts as a wrong password of
 	// this client.
-	attempt, err := a.attempts.begin(ctx, "", req.Client)
+	attempt, err := a.attempts.beginAttempt(ctx, "", req.Client)
 	if err != nil {
 		return user.User{}, err
 	}
 	// Hashing takes longer than all other steps together, so it happens before the transaction.
-	hash, err := a.hasher.hash(ctx, req.Password, requester{names: []string{"client " + ClientKey(req.Client)}})
+	hash, err := a.hasher.hash(ctx, req.Password, semaphoreRequester{names: []string{"client " + ClientNetwork(req.Client)}})
 	if err != nil {
 		return user.User{}, err
 	}
 	// Check the client's rate limit again, because other requests may have used it up during the hashing. This check must come before
 	// the insert: a rejection afterwards would reveal that the address is taken.
-	if _, err := a.attempts.begin(ctx, "", req.Client); err != nil {
+	if _, err := a.attempts.beginAttempt(ctx, "", req.Client); err != nil {
 		return user.User{}, err
 	}
 	now := a.now()
@@ -143,13 +143,13 @@ func (a *Accounts) Register(ctx context.Context, req user.RegisterRequest) (user
 		if err := db.Accounts.Insert(ctx, account); err != nil {
 			return err
 		}
-		if err := a.mails.Registered(ctx, account, req.Client); err != nil {
+		if err := a.mails.AccountRegistered(ctx, account, req.Client); err != nil {
 			return err
 		}
-		return a.publisher.Publish(ctx, user.WasCreated.Fact(account.changeEvent()))
+		return a.publisher.Publish(ctx, user.WasCreated.Fact(account.toChangedEvent()))
 	})
 	if errors.Is(err, ErrEmailTaken) {
-		err = cmp.Or(attempt.finish(ctx, false), err)
+		err = cmp.Or(attempt.recordResult(ctx, false), err)
 	}
 	return profileOrError(account, err)
 }
@@ -227,7 +227,7 @@ func (a *Accounts) Update(ctx context.Context, req user.UpdateRequest) (user.Use
 	if req.Email != nil {
 		err := ValidateEmail(*req.Email)
 		if err == nil {
-			attempt, err = a.attempts.begin(ctx, "", req.Client) // as in Register, the reply may reveal that the address is taken
+			attempt, err = a.attempts.beginAttempt(ctx, "", req.Client) // as in Register, the reply may reveal that the address is taken
 		}
 		if err != nil {
 			return user.User{}, err
@@ -237,13 +237,13 @@ func (a *Accounts) Update(ctx context.Context, req user.UpdateRequest) (user.Use
 	if req.CurrentPassword != "" {
 		account, err := a.auth.verifyByID(ctx, req.ID, req.CurrentPassword, req.Client)
 		if err != nil {
-			return user.User{}, StatusError(err)
+			return user.User{}, ToStatusError(err)
 		}
 		authenticated = &account
 	}
 	var after Account
 	err := a.store.Update(ctx, func(ctx context.Context, db AccountTables) error {
-		before, err := readAtVersion(ctx, db.Accounts, req.ID, req.IfVersion)
+		before, err := readAccountAtVersion(ctx, db.Accounts, req.ID, req.IfVersion)
 		if err != nil {
 			return err
 		}
@@ -270,10 +270,10 @@ func (a *Accounts) Update(ctx context.Context, req user.UpdateRequest) (user.Use
 				return err
 			}
 		}
-		return a.publisher.Publish(ctx, user.WasUpdated.Fact(after.changeEvent()))
+		return a.publisher.Publish(ctx, user.WasUpdated.Fact(after.toChangedEvent()))
 	})
 	if errors.Is(err, ErrEmailTaken) {
-		err = cmp.Or(attempt.finish(ctx, false), err)
+		err = cmp.Or(attempt.recordResult(ctx, false), err)
 	}
 	return profileOrError(after, err)
 }
@@ -284,7 +284,7 @@ func (a *Accounts) Delete(ctx context.Context, req user.DeleteRequest) (user.Del
 		return user.DeleteReply{}, err
 	}
 	err := a.store.Update(ctx, func(ctx context.Context, db AccountTables) error {
-		last, err := readAtVersion(ctx, db.Accounts, req.ID, req.IfVersion)
+		last, err := readAccountAtVersion(ctx, db.Accounts, req.ID, req.IfVersion)
 		if err != nil {
 			return err
 		}
@@ -294,12 +294,12 @@ func (a *Accounts) Delete(ctx context.Context, req user.DeleteRequest) (user.Del
 		if err := a.sessions.endAllSessions(ctx, db, req.ID, ""); err != nil {
 			return err
 		}
-		if err := a.mails.Removed(ctx, req.ID); err != nil {
+		if err := a.mails.AccountRemoved(ctx, req.ID); err != nil {
 			return err
 		}
 		return a.publisher.Publish(ctx, user.WasDeleted.Fact(user.Changed{ID: req.ID, Version: last.Version + 1, At: a.now()}))
 	})
-	return user.DeleteReply{}, StatusError(err)
+	return user.DeleteReply{}, ToStatusError(err)
 }
 
 // CurrentState returns one event for each of the given accounts, with the account's current version. It leaves out IDs that do not
@@ -310,7 +310,7 @@ func (a *Accounts) CurrentState(ctx context.Context, ids []string) (facts []cont
 		for _, id := range ids {
 			switch account, err := db.Accounts.ByID(ctx, id); {
 			case err == nil:
-				facts = append(facts, user.WasUpdated.Fact(account.changeEvent()))
+				facts = append(facts, user.WasUpdated.Fact(account.toChangedEvent()))
 			case !errors.Is(err, ErrNotFound):
 				return err
 			}
@@ -320,8 +320,8 @@ func (a *Accounts) CurrentState(ctx context.Context, ids []string) (facts []cont
 	return facts, err
 }
 
-// readAtVersion reads an account, and fails with PreconditionFailed if its version is not ifVersion. 0 accepts any version.
-func readAtVersion(ctx context.Context, accounts AccountReader, id string, ifVersion int64) (Account, error) {
+// readAccountAtVersion reads an account, and fails with PreconditionFailed if its version is not ifVersion. 0 accepts any version.
+func readAccountAtVersion(ctx context.Context, accounts AccountReader, id string, ifVersion int64) (Account, error) {
 	a, err := accounts.ByID(ctx, id)
 	if err == nil && ifVersion != 0 && ifVersion != a.Version {
 		err = status.New(status.PreconditionFailed, "", "the profile was changed meanwhile").
@@ -331,20 +331,20 @@ func readAtVersion(ctx context.Context, accounts AccountReader, id string, ifVer
 }
 
 // profileOrError builds the result of a method that returns an account. It returns the account's profile, or err converted by
-// StatusError.
+// ToStatusError.
 func profileOrError(a Account, err error) (user.User, error) {
 	if err != nil {
-		return user.User{}, StatusError(err)
+		return user.User{}, ToStatusError(err)
 	}
 	return a.Profile(), nil
 }
 
-// viewOrJoinFunc runs a function on the account tables. Pass Store.View to run it outside of a transaction, or Store.Join to run it in
-// the transaction of the context.
-type viewOrJoinFunc func(context.Context, func(context.Context, AccountTables) error) error
+// accountTablesRunner runs a function on the account tables. Pass Store.View to run it outside of a transaction, or Store.Join to run
+// it in the transaction of the context.
+type accountTablesRunner func(context.Context, func(context.Context, AccountTables) error) error
 
 // readAccount reads one account. With Store.View it reads outside of a transaction, and with Store.Join in the transaction of ctx.
-func readAccount(ctx context.Context, run viewOrJoinFunc, find accountLookup, key string) (a Account, err error) {
+func readAccount(ctx context.Context, run accountTablesRunner, find accountLookup, key string) (a Account, err error) {
 	err = run(ctx, func(ctx context.Context, db AccountTables) (err error) {
 		a, err = find(db.Accounts, ctx, key)
 		return err

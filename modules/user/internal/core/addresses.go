@@ -40,23 +40,23 @@ func (a *AddressVerifier) ByEmail(ctx context.Context, email string) (Account, e
 // ResetPassword stores a new password hash and ends all sessions, in the transaction of ctx. It also marks the address verified,
 // because the user has opened a link that was sent there.
 func (a *AddressVerifier) ResetPassword(ctx context.Context, account Account, hash string) (user.User, error) {
-	return a.saveVerified(ctx, account, func(ctx context.Context, db AccountTables, account Account) error {
+	return a.saveWithVerifiedEmail(ctx, account, func(ctx context.Context, db AccountTables, account Account) error {
 		return a.passwords.replacePassword(ctx, db, account, hash, "")
 	})
 }
 
 // MarkVerified saves the account with its address marked verified, in the transaction of ctx.
 func (a *AddressVerifier) MarkVerified(ctx context.Context, account Account) (user.User, error) {
-	return a.saveVerified(ctx, account, func(ctx context.Context, db AccountTables, account Account) error {
+	return a.saveWithVerifiedEmail(ctx, account, func(ctx context.Context, db AccountTables, account Account) error {
 		return db.Accounts.Save(ctx, account)
 	})
 }
 
-// saveVerified marks the account's email address verified and publishes a change event. It stores the account by calling save.
-func (a *AddressVerifier) saveVerified(ctx context.Context, account Account, save func(context.Context, AccountTables, Account) error) (user.User, error) {
+// saveWithVerifiedEmail marks the account's email address verified and publishes a change event. It stores the account by calling save.
+func (a *AddressVerifier) saveWithVerifiedEmail(ctx context.Context, account Account, save func(context.Context, AccountTables, Account) error) (user.User, error) {
 	if !account.EmailVerified {
 		account.EmailVerified, account.Version, account.UpdatedAt = true, account.Version+1, a.now()
-		if err := a.publisher.Publish(ctx, user.WasUpdated.Fact(account.changeEvent())); err != nil {
+		if err := a.publisher.Publish(ctx, user.WasUpdated.Fact(account.toChangedEvent())); err != nil {
 			return user.User{}, err
 		}
 	}

@@ -36,8 +36,8 @@ func (k APIKey) isExpired(now time.Time) bool {
 	return !k.ExpiresAt.IsZero() && !now.Before(k.ExpiresAt)
 }
 
-// withoutDigest converts the API key to the public type user.APIKey, which has no digest.
-func (k APIKey) withoutDigest() user.APIKey {
+// toPublicAPIKey converts the API key to the public type user.APIKey, which has no digest.
+func (k APIKey) toPublicAPIKey() user.APIKey {
 	return user.APIKey{
 		ID: k.ID, Owner: k.Owner, OwnerEmail: k.OwnerEmail, Name: k.Name, Scopes: k.Scopes,
 		CreatedAt: k.CreatedAt, ExpiresAt: k.ExpiresAt,
@@ -87,9 +87,9 @@ func (k *APIKeys) CreateAPIKey(ctx context.Context, req user.CreateAPIKeyRequest
 		return user.CreateAPIKeyReply{}, status.New(status.Conflict, "api_key_name_taken", "the user has an API key of this name").
 			With(status.DetailHint, "use another name, or revoke that one first: holon apikey ls --owner EMAIL")
 	case err != nil:
-		return user.CreateAPIKeyReply{}, StatusError(err)
+		return user.CreateAPIKeyReply{}, ToStatusError(err)
 	}
-	return user.CreateAPIKeyReply{APIKey: key.withoutDigest(), Text: text}, nil
+	return user.CreateAPIKeyReply{APIKey: key.toPublicAPIKey(), Text: text}, nil
 }
 
 // addAPIKey inserts a key unless its owner has too many. It first removes the owner's expired keys, so that they do not count.
@@ -174,7 +174,7 @@ func (k *APIKeys) ListAPIKeys(ctx context.Context, req user.ListAPIKeysRequest) 
 		return err
 	})
 	if err != nil {
-		return user.APIKeyPage{}, StatusError(err)
+		return user.APIKeyPage{}, ToStatusError(err)
 	}
 	return page, nil
 }
@@ -197,7 +197,7 @@ func (k *APIKeys) readValidKeys(ctx context.Context, db APIKeyTables, owner, aft
 				page.NextCursor = contract.EncodeCursor(apiKeyListName, owner+"/"+afterName)
 				return page, nil
 			default:
-				page.Items = append(page.Items, key.withoutDigest())
+				page.Items = append(page.Items, key.toPublicAPIKey())
 			}
 			owner, afterName = key.Owner, key.Name
 		}
@@ -227,7 +227,7 @@ func (k *APIKeys) RevokeAPIKey(ctx context.Context, req user.RevokeAPIKeyRequest
 	if err != nil {
 		return user.APIKey{}, err
 	}
-	return key.withoutDigest(), nil
+	return key.toPublicAPIKey(), nil
 }
 
 // Gone returns which of the requested API keys and accounts no longer exist. An expired key counts as gone.

@@ -26,7 +26,7 @@ const (
 	attemptWriteTimeout = 5 * time.Second
 )
 
-// attemptLimiter rate limits wrong passwords, to prevent guessing. There are three limits, which apply whether or not the account
+// wrongPasswordLimiter rate limits wrong passwords, to prevent guessing. There are three limits, which apply whether or not the account
 // exists:
 //   - Each account allows maxPerAccount wrong passwords from all clients together, and then one per minute.
 //   - A client that has signed in to the account before has a separate limit instead, so that a stranger cannot lock it out.
@@ -34,31 +34,31 @@ const (
 //
 // An attempt is counted after its password is hashed and before its result is revealed. Correct passwords therefore never use up a
 // limit, however many arrive at once. Concurrent guesses beyond the limit reveal nothing.
-type attemptLimiter struct {
+type wrongPasswordLimiter struct {
 	now func() time.Time
 	// maxPerAccount is how many wrong passwords an account allows at once. 0 turns all limits off.
 	maxPerAccount int
-	expiries      *attemptStateStore
+	expiries      *wrongPasswordStateStore
 }
 
-func newAttemptLimiter(store Store[AttemptRows], s Settings, now func() time.Time) *attemptLimiter {
-	expiries := &attemptStateStore{now: now, local: ExpiryTimes{}}
+func newWrongPasswordLimiter(store Store[AttemptRows], s Settings, now func() time.Time) *wrongPasswordLimiter {
+	expiries := &wrongPasswordStateStore{now: now, local: ExpiryTimes{}}
 	if s.HasReplicas {
 		expiries.shared = store
 	}
-	return &attemptLimiter{now: now, maxPerAccount: s.MaxWrongAttempts, expiries: expiries}
+	return &wrongPasswordLimiter{now: now, maxPerAccount: s.MaxWrongAttempts, expiries: expiries}
 }
 
-// begin starts a password check. It fails with Exhausted if the account or the client has had too many wrong passwords. account is an
-// email address, normalised by EmailKey, and client is an IP address. Either may be "".
-func (l *attemptLimiter) begin(ctx context.Context, account, client string) (passwordAttempt, error) {
-	a, network := passwordAttempt{attemptLimiter: l}, ClientKey(client)
+// beginAttempt starts a password check. It fails with Exhausted if the account or the client has had too many wrong passwords. account
+// is an email address, normalised by CaseFoldEmail, and client is an IP address. Either may be "".
+func (l *wrongPasswordLimiter) beginAttempt(ctx context.Context, account, client string) (passwordAttempt, error) {
+	a, network := passwordAttempt{wrongPasswordLimiter: l}, ClientNetwork(client)
 	if l.maxPerAccount == 0 || account == "" && network == "" {
 		return a, nil
 	}
-	knownKey, pairKey, accountKey := attemptKeys(account, client)
-	clientKey := attemptKey("client", "", network)
-	expiries, err := l.expiries.read(ctx, []string{knownKey, pairKey, accountKey, clientKey})
+	knownKey, pairKey, accountKey := wrongPasswordLimitKeys(account, client)
+	clientKey := hashedLimitKey("client", "", network)
+	expiries, err := l.expiries.readExpiries(ctx, []string{knownKey, pairKey, accountKey, clientKey})
 	if err != nil {
 		return a, err
 	}
@@ -77,18 +77,18 @@ func (l *attemptLimiter) begin(ctx context.Context, account, client string) (pas
 	return a, a.checkLimits(expiries, l.now())
 }
 
-// reset unlocks an account after too many wrong passwords. Call it after a new password was set without the old password.
+// unlockAccount unlocks an account after too many wrong passwords. Call it after a new password was set without the old password.
 //
-// If client is not "", reset also gives that IP address a separate limit. A stranger who keeps guessing then cannot lock the user out
-// again.
-func (l *attemptLimiter) reset(ctx context.Context, account, client string) {
+// If client is not "", unlockAccount also gives that IP address a separate limit. A stranger who keeps guessing then cannot lock the
+// user out again.
+func (l *wrongPasswordLimiter) unlockAccount(ctx context.Context, account, client string) {
 	if l.maxPerAccount == 0 {
 		return
 	}
-	knownKey, pairKey, accountKey := attemptKeys(account, client)
+	knownKey, pairKey, accountKey := wrongPasswordLimitKeys(account, client)
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), attemptWriteTimeout)
 	defer cancel()
-	_ = l.expiries.update(ctx, nil, func(ExpiryTimes) (ExpiryTimes, error) { // update returns only this function's error
+	_ = l.expiries.updateExpiries(ctx, nil, func(ExpiryTimes) (ExpiryTimes, error) { // update returns only this function's error
 		updates := ExpiryTimes{accountKey: l.now()}
 		if client != "" {
 			updates[pairKey], updates[knownKey] = l.now(), l.now().Add(knownClientTTL)
@@ -97,42 +97,42 @@ func (l *attemptLimiter) reset(ctx context.Context, account, client string) {
 	})
 }
 
-// wrongPasswordLimit is one rate limit on wrong passwords. attemptStateStore keeps the limit's state under key.
+// wrongPasswordLimit is one rate limit on wrong passwords. wrongPasswordStateStore keeps the limit's state under key.
 type wrongPasswordLimit struct {
 	key string
 	TokenBucket
 }
 
-// passwordAttempt is one check of a password, with the rate limits that apply to it. attemptLimiter.begin creates it, and finish
-// records its result.
+// passwordAttempt is one check of a password, with the rate limits that apply to it. wrongPasswordLimiter.beginAttempt creates it, and
+// recordResult records its result.
 type passwordAttempt struct {
-	*attemptLimiter
+	*wrongPasswordLimiter
 	limits []wrongPasswordLimit
-	// knownKey is the key under which attemptStateStore remembers that this client has signed in to this account. It is "" if the
+	// knownKey is the key under which wrongPasswordStateStore remembers that this client has signed in to this account. It is "" if the
 	// attempt lacks an account or a client.
 	knownKey string
 	// isKnownClient is true if the client has signed in to the account before.
 	isKnownClient bool
 }
 
-// addPasswordLimit adds a rate limit on wrong guesses of one password, identified by its hash. This limit survives a change of the
-// email address, which the account's other limits are keyed by. Without it, a thief with a stolen token could get new guesses by
+// addLimitForPasswordHash adds a rate limit on wrong guesses of one password, identified by its hash. This limit survives a change of
+// the email address, which the account's other limits are keyed by. Without it, a thief with a stolen token could get new guesses by
 // changing the address.
 //
-// attemptLimiter.begin cannot add this limit, because it would have to read the account. The duration of a rejection would then reveal
-// whether the account exists.
-func (a *passwordAttempt) addPasswordLimit(passwordHash string) {
+// wrongPasswordLimiter.beginAttempt cannot add this limit, because it would have to read the account. The duration of a rejection
+// would then reveal whether the account exists.
+func (a *passwordAttempt) addLimitForPasswordHash(passwordHash string) {
 	if a.maxPerAccount > 0 && !a.isKnownClient && passwordHash != "" {
-		a.limits = append(a.limits, wrongPasswordLimit{attemptKey("password", passwordHash, ""), TokenBucket{a.maxPerAccount, attemptRefillInterval}})
+		a.limits = append(a.limits, wrongPasswordLimit{hashedLimitKey("password", passwordHash, ""), TokenBucket{a.maxPerAccount, attemptRefillInterval}})
 	}
 }
 
-// finish records the result of a password check. A wrong password counts against the limits. After a correct password, the client is
-// remembered as having signed in to the account.
+// recordResult records the result of a password check. A wrong password counts against the limits. After a correct password, the
+// client is remembered as having signed in to the account.
 //
-// finish fails with Exhausted if other attempts have used up a limit since begin. The caller must then not reveal whether the password
-// was correct.
-func (a passwordAttempt) finish(ctx context.Context, succeeded bool) error {
+// recordResult fails with Exhausted if other attempts have used up a limit since beginAttempt. The caller must then not reveal whether
+// the password was correct.
+func (a passwordAttempt) recordResult(ctx context.Context, succeeded bool) error {
 	if len(a.limits) == 0 {
 		return nil
 	}
@@ -142,7 +142,7 @@ func (a passwordAttempt) finish(ctx context.Context, succeeded bool) error {
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), attemptWriteTimeout) // count a client that disconnects too
 	defer cancel()
-	return a.expiries.update(ctx, keys, func(expiries ExpiryTimes) (ExpiryTimes, error) {
+	return a.expiries.updateExpiries(ctx, keys, func(expiries ExpiryTimes) (ExpiryTimes, error) {
 		now, updates := a.now(), ExpiryTimes{}
 		if err := a.checkLimits(expiries, now); err != nil {
 			return nil, err
@@ -169,25 +169,25 @@ func (a passwordAttempt) checkLimits(expiries ExpiryTimes, now time.Time) error 
 	return nil
 }
 
-// attemptKeys returns the storage keys for the wrong-password limits of an account and a client:
+// wrongPasswordLimitKeys returns the storage keys for the wrong-password limits of an account and a client:
 //   - knownKey records that this client has signed in to the account before.
 //   - pairKey holds the separate limit that such a client has at this account.
 //   - accountKey holds the limit that all other clients share at this account.
-func attemptKeys(account, client string) (knownKey, pairKey, accountKey string) {
-	from := cmp.Or(ClientKey(client), client)
-	return attemptKey("known", account, from), attemptKey("pair", account, from), attemptKey("account", account, "")
+func wrongPasswordLimitKeys(account, client string) (knownKey, pairKey, accountKey string) {
+	from := cmp.Or(ClientNetwork(client), client)
+	return hashedLimitKey("known", account, from), hashedLimitKey("pair", account, from), hashedLimitKey("account", account, "")
 }
 
-// attemptKey returns the key under which the state of a limit is stored. The key is a hash, because a user may have typed a password
-// in place of the email address.
-func attemptKey(kind, account, client string) string {
+// hashedLimitKey returns the key under which the state of a limit is stored. The key is a hash, because a user may have typed a
+// password in place of the email address.
+func hashedLimitKey(kind, account, client string) string {
 	sum := sha256.Sum256([]byte(kind + " " + client + " " + account))
 	return base64.RawURLEncoding.EncodeToString(sum[:18])
 }
 
-// ClientKey returns the part of an IP address that identifies one client: an IPv4 address, or the /64 prefix of an IPv6 address. It
+// ClientNetwork returns the part of an IP address that identifies one client: an IPv4 address, or the /64 prefix of an IPv6 address. It
 // returns "" for loopback and private addresses, which often belong to a proxy with many clients, and for invalid ones.
-func ClientKey(client string) string {
+func ClientNetwork(client string) string {
 	a, err := netip.ParseAddr(client)
 	if a = a.Unmap(); err != nil || a.IsLoopback() || a.IsPrivate() {
 		return ""

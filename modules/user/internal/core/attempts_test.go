@@ -100,7 +100,7 @@ func TestKnownClientsAreHashedFirst(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		h := newHasher(t, 1)
+		h := newPasswordHasher(t, 1)
 		work := func() { <-time.After(25 * time.Millisecond) }
 		ctx, stop := context.WithCancel(t.Context())
 		var busy sync.WaitGroup
@@ -129,7 +129,7 @@ func TestHasherIsFair(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		h := newHasher(t, 1)
+		h := newPasswordHasher(t, 1)
 		work := func() { <-time.After(25 * time.Millisecond) }
 		ctx, stop := context.WithCancel(t.Context())
 		var busy sync.WaitGroup

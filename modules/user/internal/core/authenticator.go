@@ -15,16 +15,16 @@ import (
 // would make a signed-in client discard its valid token. Login reports "wrong_credentials" instead of this error.
 var errWrongPassword = status.New(status.PermissionDenied, "wrong_password", "the current password is wrong")
 
-// authenticator checks the password of an account, within the limits on wrong attempts.
-type authenticator struct {
+// passwordAuthenticator checks the password of an account, within the limits on wrong attempts.
+type passwordAuthenticator struct {
 	store    Store[AccountTables]
-	hasher   *hasher
-	attempts *attemptLimiter
+	hasher   *passwordHasher
+	attempts *wrongPasswordLimiter
 }
 
-// verify returns the account that has this email address and password, or errWrongPassword. The limits on wrong passwords apply to the
-// call.
-func (a *authenticator) verify(ctx context.Context, req user.LoginRequest) (Account, error) {
+// verifyByEmail returns the account that has this email address and password, or errWrongPassword. The limits on wrong passwords apply
+// to the call.
+func (a *passwordAuthenticator) verifyByEmail(ctx context.Context, req user.LoginRequest) (Account, error) {
 	if utf8.RuneCountInString(req.Password) > user.MaxPassword || len(req.Email) > user.MaxEmail {
 		// No account can have a password or an email address this long. Clear both, because hashing a very long password is expensive.
 		req.Password, req.Email = "", ""
@@ -32,8 +32,8 @@ func (a *authenticator) verify(ctx context.Context, req user.LoginRequest) (Acco
 	if !contract.IsText(req.Email) {
 		req.Email = "" // no account has such an address, and PostgreSQL would fail the query
 	}
-	emailKey := EmailKey(req.Email)
-	attempt, err := a.attempts.begin(ctx, emailKey, normalizeIP(req.Client))
+	emailKey := CaseFoldEmail(req.Email)
+	attempt, err := a.attempts.beginAttempt(ctx, emailKey, normalizeIP(req.Client))
 	if err != nil {
 		return Account{}, err
 	}
@@ -41,13 +41,13 @@ func (a *authenticator) verify(ctx context.Context, req user.LoginRequest) (Acco
 	if err != nil && !errors.Is(err, ErrNotFound) {
 		return Account{}, err
 	}
-	attempt.addPasswordLimit(cmp.Or(account.PasswordHash, emailKey)) // do the same work if there is no account
-	ok, err := a.hasher.matches(ctx, req.Password, account.PasswordHash,
-		requester{names: []string{"account " + emailKey, "client " + ClientKey(req.Client)}, isKnownClient: attempt.isKnownClient})
+	attempt.addLimitForPasswordHash(cmp.Or(account.PasswordHash, emailKey)) // do the same work if there is no account
+	ok, err := a.hasher.passwordMatches(ctx, req.Password, account.PasswordHash,
+		semaphoreRequester{names: []string{"account " + emailKey, "client " + ClientNetwork(req.Client)}, isKnownClient: attempt.isKnownClient})
 	if err != nil {
 		return Account{}, err
 	}
-	if err := attempt.finish(ctx, ok); err != nil {
+	if err := attempt.recordResult(ctx, ok); err != nil {
 		return Account{}, err
 	}
 	if !ok {
@@ -56,11 +56,11 @@ func (a *authenticator) verify(ctx context.Context, req user.LoginRequest) (Acco
 	return account, nil
 }
 
-// verifyByID checks the current password of a user who is already signed in. It is like verify, but finds the account by its ID.
-func (a *authenticator) verifyByID(ctx context.Context, id, password, client string) (Account, error) {
+// verifyByID checks the current password of a user who is already signed in. It is like verifyByEmail, but finds the account by its ID.
+func (a *passwordAuthenticator) verifyByID(ctx context.Context, id, password, client string) (Account, error) {
 	account, err := readAccount(ctx, a.store.View, AccountReader.ByID, id)
 	if err != nil {
 		return Account{}, err
 	}
-	return a.verify(ctx, user.LoginRequest{Email: account.Email, Password: password, Client: client})
+	return a.verifyByEmail(ctx, user.LoginRequest{Email: account.Email, Password: password, Client: client})
 }

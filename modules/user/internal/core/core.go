@@ -64,25 +64,25 @@ type Publisher interface {
 // MailQueue reacts to account changes: it queues mails, and invalidates outdated password reset and verification links. Each method
 // runs in the transaction of ctx. links.Queue implements MailQueue.
 type MailQueue interface {
-	Registered(ctx context.Context, a Account, client string) error
+	AccountRegistered(ctx context.Context, a Account, client string) error
 	EmailChanged(ctx context.Context, a Account, former string) error
 	PasswordChanged(ctx context.Context, a Account) error
-	Removed(ctx context.Context, id string) error
+	AccountRemoved(ctx context.Context, id string) error
 }
 
 // New builds the parts of the module and connects them. clock is time.Now, except in tests.
 func New(stores Stores, publisher Publisher, s Settings, clock func() time.Time) (*Core, error) {
-	if err := validateDeclaredRoles(s.Roles); err != nil {
+	if err := validateCustomRoleNames(s.Roles); err != nil {
 		return nil, err
 	}
-	hasher, err := newHasher(s.MaxConcurrentHashes, newHashMemory(), clock)
+	hasher, err := newPasswordHasher(s.MaxConcurrentHashes, hashMemoryKiB(), clock)
 	if err != nil {
 		return nil, err
 	}
 	// Times are stored and sent in UTC, with microseconds.
 	now := func() time.Time { return clock().UTC().Truncate(time.Microsecond) }
-	attempts := newAttemptLimiter(stores.Attempts, s, clock)
-	auth := &authenticator{store: stores.Accounts, hasher: hasher, attempts: attempts}
+	attempts := newWrongPasswordLimiter(stores.Attempts, s, clock)
+	auth := &passwordAuthenticator{store: stores.Accounts, hasher: hasher, attempts: attempts}
 	revocations := &Revocations{store: stores.Revocations, now: now}
 	sessions := &Sessions{
 		store: stores.Accounts, auth: auth, revocations: revocations, now: now, log: cmp.Or(s.Log, slog.New(slog.DiscardHandler)),
@@ -103,8 +103,8 @@ func New(stores Stores, publisher Publisher, s Settings, clock func() time.Time)
 	}, nil
 }
 
-// StatusError turns ErrNotFound and ErrEmailTaken into the errors that the contract names. It returns other errors unchanged.
-func StatusError(err error) error {
+// ToStatusError turns ErrNotFound and ErrEmailTaken into the errors that the contract names. It returns other errors unchanged.
+func ToStatusError(err error) error {
 	switch {
 	case errors.Is(err, ErrNotFound):
 		return status.New(status.NotFound, "user_not_found", "there is no such user")

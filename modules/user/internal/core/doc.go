@@ -16,6 +16,6 @@
 // Each part reaches the database through a [Store] for its group of tables (store.go). When one transaction spans several parts, the
 // part that begins it passes the tables on to the others.
 //
-// The authenticator checks passwords. It uses the attemptLimiter (attempts.go, expiries.go) against brute force, and the hasher
+// The authenticator checks passwords. It uses the wrongPasswordLimiter (attempts.go, expiries.go) against brute force, and the hasher
 // (hasher.go, semaphore.go), which limits the memory and CPU time that hashes take.
 package core

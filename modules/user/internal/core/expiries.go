@@ -33,9 +33,10 @@ const (
 	updatesPerCleanup = 100
 )
 
-// attemptStateStore holds the state of the limits on wrong passwords. Replicas share that state in the database. On SQLite the module
-// has only one instance, which keeps the state in memory. A replica also falls back to memory while writes to its database fail.
-type attemptStateStore struct {
+// wrongPasswordStateStore holds the state of the limits on wrong passwords. Replicas share that state in the database. On SQLite the
+// module has only one instance, which keeps the state in memory. A replica also falls back to memory while writes to its database
+// fail.
+type wrongPasswordStateStore struct {
 	now func() time.Time
 	// shared is the database table that all replicas use. It is nil on SQLite, where the state stays in memory.
 	shared      Store[AttemptRows]
@@ -45,8 +46,8 @@ type attemptStateStore struct {
 	local ExpiryTimes
 }
 
-// read returns the stored expiry times of the given rate limit keys.
-func (s *attemptStateStore) read(ctx context.Context, keys []string) (ExpiryTimes, error) {
+// readExpiries returns the stored expiry times of the given rate limit keys.
+func (s *wrongPasswordStateStore) readExpiries(ctx context.Context, keys []string) (ExpiryTimes, error) {
 	var stored ExpiryTimes
 	if s.shared != nil {
 		err := s.shared.View(ctx, func(ctx context.Context, rows AttemptRows) (err error) {
@@ -62,10 +63,10 @@ func (s *attemptStateStore) read(ctx context.Context, keys []string) (ExpiryTime
 	return s.mergeWithMemory(keys, stored), nil
 }
 
-// update atomically changes the expiry times of the given rate limit keys. fn receives the stored times and returns the times to
-// store. It may run several times. If the database fails, update keeps the times in memory instead, so the only possible error is
-// fn's.
-func (s *attemptStateStore) update(ctx context.Context, keys []string, fn func(ExpiryTimes) (ExpiryTimes, error)) error {
+// updateExpiries atomically changes the expiry times of the given rate limit keys. fn receives the stored times and returns the times
+// to store. It may run several times. If the database fails, updateExpiries keeps the times in memory instead, so the only possible
+// error is fn's.
+func (s *wrongPasswordStateStore) updateExpiries(ctx context.Context, keys []string, fn func(ExpiryTimes) (ExpiryTimes, error)) error {
 	var stored ExpiryTimes
 	if s.shared != nil {
 		var fnErr error
@@ -101,17 +102,17 @@ func (s *attemptStateStore) update(ctx context.Context, keys []string, fn func(E
 }
 
 // mergeWithMemory returns for each key the later of its time in the database and its time in memory. The caller holds mu.
-func (s *attemptStateStore) mergeWithMemory(keys []string, stored ExpiryTimes) ExpiryTimes {
+func (s *wrongPasswordStateStore) mergeWithMemory(keys []string, stored ExpiryTimes) ExpiryTimes {
 	expiries := make(ExpiryTimes, len(keys))
 	for _, key := range keys {
-		expiries[key] = later(s.local[key], stored[key])
+		expiries[key] = laterTime(s.local[key], stored[key])
 	}
 	return expiries
 }
 
 // removeExpired removes expired entries from the database. It does so only once in updatesPerCleanup calls. It ignores errors, because
 // the next cleanup removes what is left.
-func (s *attemptStateStore) removeExpired(ctx context.Context) {
+func (s *wrongPasswordStateStore) removeExpired(ctx context.Context) {
 	if s.updateCount.Add(1)%updatesPerCleanup == 1 {
 		_ = s.shared.Update(ctx, func(ctx context.Context, rows AttemptRows) error { return rows.RemoveExpired(ctx, s.now()) })
 	}
@@ -119,7 +120,7 @@ func (s *attemptStateStore) removeExpired(ctx context.Context) {
 
 // evictFromMemory removes the expired entries from memory, and then arbitrary ones until a tenth of the capacity is free. The caller
 // holds mu.
-func (s *attemptStateStore) evictFromMemory() {
+func (s *wrongPasswordStateStore) evictFromMemory() {
 	now := s.now()
 	maps.DeleteFunc(s.local, func(_ string, until time.Time) bool { return !until.After(now) })
 	maps.DeleteFunc(s.local, func(string, time.Time) bool { return len(s.local) > maxLocalExpiries*9/10 })

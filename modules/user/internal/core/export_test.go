@@ -6,34 +6,36 @@ import (
 )
 
 // Hasher exports the hasher to the tests.
-type Hasher = hasher
+type Hasher = passwordHasher
 
 // NewHasher returns a hasher with the cost of a released binary.
-func NewHasher(concurrency int) (*Hasher, error) { return newHasher(concurrency, hashMemory, time.Now) }
+func NewHasher(concurrency int) (*Hasher, error) {
+	return newPasswordHasher(concurrency, hashMemory, time.Now)
+}
 
 // ComparePassword exports comparePassword to the tests.
 var ComparePassword = comparePassword
 
 // Hash, Matches and RunLimited export the hasher's methods.
-func (h *hasher) Hash(ctx context.Context, password string) (string, error) {
-	return h.hash(ctx, password, requester{})
+func (h *passwordHasher) Hash(ctx context.Context, password string) (string, error) {
+	return h.hash(ctx, password, semaphoreRequester{})
 }
 
-func (h *hasher) Matches(ctx context.Context, password, phc string) (bool, error) {
-	return h.matches(ctx, password, phc, requester{})
+func (h *passwordHasher) Matches(ctx context.Context, password, phc string) (bool, error) {
+	return h.passwordMatches(ctx, password, phc, semaphoreRequester{})
 }
 
-func (h *hasher) RunLimited(ctx context.Context, work func(), about ...string) error {
-	return h.runWithConcurrencyLimit(ctx, work, requester{names: about})
+func (h *passwordHasher) RunLimited(ctx context.Context, work func(), about ...string) error {
+	return h.runWithConcurrencyLimit(ctx, work, semaphoreRequester{names: about})
 }
 
 // RunLimitedAsKnownClient is RunLimited for a client that has signed in before.
-func (h *hasher) RunLimitedAsKnownClient(ctx context.Context, work func(), about ...string) error {
-	return h.runWithConcurrencyLimit(ctx, work, requester{names: about, isKnownClient: true})
+func (h *passwordHasher) RunLimitedAsKnownClient(ctx context.Context, work func(), about ...string) error {
+	return h.runWithConcurrencyLimit(ctx, work, semaphoreRequester{names: about, isKnownClient: true})
 }
 
 // DummyHash returns the hash that is compared for unknown accounts.
-func (h *hasher) DummyHash() string { return h.dummyHash }
+func (h *passwordHasher) DummyHash() string { return h.dummyHash }
 
 // QueueLimit is how many requests may run or wait in a hasher with a concurrency of 1.
 const QueueLimit = 1 + waitersPerHash

@@ -27,8 +27,8 @@ const (
 // variable can weaken hashes. The Makefile sets it with the linker's -X, and only for test binaries.
 var cheapHashes string
 
-// newHashMemory returns the memory, in KiB, that a new hash takes.
-func newHashMemory() uint32 {
+// hashMemoryKiB returns the memory, in KiB, that a new hash takes.
+func hashMemoryKiB() uint32 {
 	if cheapHashes != "" {
 		return 8 // the minimum that argon2 allows
 	}
@@ -39,9 +39,9 @@ func newHashMemory() uint32 {
 // pass before they are served.
 const waitersPerHash = 32
 
-// hasher hashes and compares passwords, and limits how many hashes run at once. Each hash takes memory and a CPU core, and sign-ins
-// must not starve all other work.
-type hasher struct {
+// passwordHasher hashes and compares passwords, and limits how many hashes run at once. Each hash takes memory and a CPU core, and
+// sign-ins must not starve all other work.
+type passwordHasher struct {
 	semaphore *fairSemaphore
 	memory    uint32 // KiB for each new hash
 	// dummyHash makes a sign-in to a missing account take as long as any other: the password is compared with this hash, which never
@@ -49,33 +49,33 @@ type hasher struct {
 	dummyHash string
 }
 
-func newHasher(concurrency int, memory uint32, now func() time.Time) (*hasher, error) {
+func newPasswordHasher(concurrency int, memory uint32, now func() time.Time) (*passwordHasher, error) {
 	if concurrency < 1 {
 		return nil, fmt.Errorf("the number of concurrent password hashes must be 1 or more, not %d", concurrency)
 	}
-	h := &hasher{semaphore: newFairSemaphore(concurrency, concurrency*waitersPerHash, now), memory: memory}
-	h.dummyHash = h.encode(randomBytes(saltLength), randomBytes(hashLength))
+	h := &passwordHasher{semaphore: newFairSemaphore(concurrency, concurrency*waitersPerHash, now), memory: memory}
+	h.dummyHash = h.encodePHCString(randomBytes(saltLength), randomBytes(hashLength))
 	return h, nil
 }
 
 // hash returns the password's hash in the PHC string format. It waits while too many hashes run.
-func (h *hasher) hash(ctx context.Context, password string, requester requester) (encodedHash string, err error) {
+func (h *passwordHasher) hash(ctx context.Context, password string, requester semaphoreRequester) (encodedHash string, err error) {
 	err = h.runWithConcurrencyLimit(ctx, func() {
 		salt := randomBytes(saltLength)
-		encodedHash = h.encode(salt, argon2.IDKey([]byte(password), salt, hashPasses, h.memory, hashThreads, hashLength))
+		encodedHash = h.encodePHCString(salt, argon2.IDKey([]byte(password), salt, hashPasses, h.memory, hashThreads, hashLength))
 	}, requester)
 	return encodedHash, err
 }
 
-// matches reports whether the password has the hash storedHash. For an account that does not exist, storedHash is empty: the call then
-// takes as long as any other, and returns false.
-func (h *hasher) matches(ctx context.Context, password, storedHash string, requester requester) (isMatch bool, err error) {
+// passwordMatches reports whether the password has the hash storedHash. For an account that does not exist, storedHash is empty: the
+// call then takes as long as any other, and returns false.
+func (h *passwordHasher) passwordMatches(ctx context.Context, password, storedHash string, requester semaphoreRequester) (isMatch bool, err error) {
 	waitErr := h.runWithConcurrencyLimit(ctx, func() { isMatch, err = comparePassword(password, cmp.Or(storedHash, h.dummyHash)) }, requester)
 	return isMatch && storedHash != "", errors.Join(waitErr, err)
 }
 
 // runWithConcurrencyLimit runs work, but first waits while the maximum number of hashes is running.
-func (h *hasher) runWithConcurrencyLimit(ctx context.Context, work func(), requester requester) error {
+func (h *passwordHasher) runWithConcurrencyLimit(ctx context.Context, work func(), requester semaphoreRequester) error {
 	if err := h.semaphore.acquire(ctx, requester); err != nil {
 		return err
 	}
@@ -84,9 +84,9 @@ func (h *hasher) runWithConcurrencyLimit(ctx context.Context, work func(), reque
 	return nil
 }
 
-// encode formats a salt and an argon2id digest as a PHC string, the standard text form of a password hash. The string includes the
-// hasher's parameters.
-func (h *hasher) encode(salt, digest []byte) string {
+// encodePHCString formats a salt and an argon2id digest as a PHC string, the standard text form of a password hash. The string
+// includes the hasher's parameters.
+func (h *passwordHasher) encodePHCString(salt, digest []byte) string {
 	return fmt.Sprintf("$argon2id$v=%d$m=%d,t=%d,p=%d$%s$%s", argon2.Version, h.memory, hashPasses, hashThreads,
 		base64.RawStdEncoding.EncodeToString(salt), base64.RawStdEncoding.EncodeToString(digest))
 }

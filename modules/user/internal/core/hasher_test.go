@@ -13,7 +13,7 @@ import (
 	"holon/transport/status"
 )
 
-func newHasher(t *testing.T, concurrency int) *core.Hasher {
+func newPasswordHasher(t *testing.T, concurrency int) *core.Hasher {
 	t.Helper()
 	h, err := core.NewHasher(concurrency)
 	require.NoError(t, err)
@@ -31,7 +31,7 @@ func TestHasherNeedsPositiveConcurrency(t *testing.T) {
 func TestHasherLimitsConcurrency(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		h := newHasher(t, 3)
+		h := newPasswordHasher(t, 3)
 		var running, most atomic.Int32
 		release := make(chan struct{})
 		for range 10 {
@@ -59,7 +59,7 @@ func TestHasherLimitsConcurrency(t *testing.T) {
 func TestHasherLimitsWaiters(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		h := newHasher(t, 1)
+		h := newPasswordHasher(t, 1)
 		var did atomic.Int32
 		release := make(chan struct{})
 		for range core.QueueLimit {
@@ -84,7 +84,7 @@ func TestHasherLimitsWaiters(t *testing.T) {
 func TestHasherDropsCancelledWaiters(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		h := newHasher(t, 1)
+		h := newPasswordHasher(t, 1)
 		release := make(chan struct{})
 		go func() { _ = h.RunLimited(t.Context(), func() { <-release }) }()
 		synctest.Wait()
@@ -108,7 +108,7 @@ func TestHasherDropsCancelledWaiters(t *testing.T) {
 
 func TestHasherSurvivesAPanic(t *testing.T) {
 	t.Parallel()
-	h := newHasher(t, 1)
+	h := newPasswordHasher(t, 1)
 	for range core.QueueLimit + 1 {
 		require.Panics(t, func() { _ = h.RunLimited(t.Context(), func() { panic("argon2: too few passes") }) })
 	}

@@ -39,11 +39,11 @@ type OrderRows interface {
 	// Only the fields UserID and ID are filled in.
 	ListAfter(ctx context.Context, userID, id string, limit int) ([]Order, error)
 	Remove(ctx context.Context, userID, id string) error
-	// AdjustSums updates an account's order totals: it subtracts before and adds after.
+	// AdjustOrderTotals updates an account's order totals: it subtracts before and adds after.
 	//
 	// The change is only collected in memory at first. At the end of the transaction, applyAdjustments in package store writes all
 	// changes, once for each account. If the account does not exist by then, its orders are removed instead.
-	AdjustSums(ctx context.Context, userID string, before, after CurrencyTotal) error
+	AdjustOrderTotals(ctx context.Context, userID string, before, after CurrencyTotal) error
 }
 
 // OrderTotals maintains the order count and the totals of each account from the order module's events.
@@ -60,7 +60,7 @@ func (t *OrderTotals) OrderChanged(ctx context.Context, o order.Order) error {
 		case err != nil:
 			return err
 		case isNew:
-			return rows.AdjustSums(ctx, o.UserID, CurrencyTotal{}, after.contributionToTotals())
+			return rows.AdjustOrderTotals(ctx, o.UserID, CurrencyTotal{}, after.contributionToTotals())
 		}
 		before, err := rows.ByID(ctx, o.UserID, o.ID)
 		if err != nil || o.Version <= before.Version {
@@ -69,7 +69,7 @@ func (t *OrderTotals) OrderChanged(ctx context.Context, o order.Order) error {
 		if err := rows.Save(ctx, after); err != nil {
 			return err
 		}
-		return rows.AdjustSums(ctx, o.UserID, before.contributionToTotals(), after.contributionToTotals())
+		return rows.AdjustOrderTotals(ctx, o.UserID, before.contributionToTotals(), after.contributionToTotals())
 	})
 }
 
@@ -125,7 +125,7 @@ func removeOrders(ctx context.Context, rows OrderRows, orders []Order) error {
 		if err := rows.Remove(ctx, o.UserID, o.ID); err != nil {
 			return err
 		}
-		if err := rows.AdjustSums(ctx, o.UserID, before.contributionToTotals(), CurrencyTotal{}); err != nil {
+		if err := rows.AdjustOrderTotals(ctx, o.UserID, before.contributionToTotals(), CurrencyTotal{}); err != nil {
 			return err
 		}
 	}

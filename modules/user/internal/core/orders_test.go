@@ -175,7 +175,7 @@ func TestDamagedSumsAreAnError(t *testing.T) {
 	s, u := newCountingCore(t)
 	insertAccounts(t, s, "ada")
 	require.NoError(t, s.Orders.Update(t.Context(), func(ctx context.Context, rows core.OrderRows) error {
-		return rows.AdjustSums(ctx, "ada", core.CurrencyTotal{}, core.CurrencyTotal{Currency: "E U R", Orders: 1})
+		return rows.AdjustOrderTotals(ctx, "ada", core.CurrencyTotal{}, core.CurrencyTotal{Currency: "E U R", Orders: 1})
 	}))
 	_, err := u.Get(asUser(t, "ada"), user.GetRequest{ID: "ada"})
 	require.ErrorContains(t, err, "the order totals of an account")

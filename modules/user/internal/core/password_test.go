@@ -20,7 +20,7 @@ func hashParameters(phc string) string {
 
 func TestHash(t *testing.T) {
 	t.Parallel()
-	h := newHasher(t, 1)
+	h := newPasswordHasher(t, 1)
 	one, err := h.Hash(t.Context(), "correct horse")
 	require.NoError(t, err)
 	two, err := h.Hash(t.Context(), "correct horse")
@@ -38,7 +38,7 @@ func TestHash(t *testing.T) {
 // An unknown account must cost as much as a known one. Timing is unreliable in a test, so the test measures the memory of argon2id,
 // which must be allocated once in both cases. It is not parallel, because other tests would allocate too.
 func TestUnknownAccountCostsAsMuch(t *testing.T) {
-	h := newHasher(t, 1)
+	h := newPasswordHasher(t, 1)
 	known, err := h.Hash(t.Context(), "correct horse")
 	require.NoError(t, err)
 	require.Equal(t, hashParameters(known), hashParameters(h.DummyHash()))

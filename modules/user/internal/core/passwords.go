@@ -10,9 +10,9 @@ import (
 // Passwords replaces the passwords of accounts. A new password ends the account's sessions.
 type Passwords struct {
 	store    Store[AccountTables]
-	auth     *authenticator
-	hasher   *hasher
-	attempts *attemptLimiter
+	auth     *passwordAuthenticator
+	hasher   *passwordHasher
+	attempts *wrongPasswordLimiter
 	sessions *Sessions
 	mails    MailQueue
 }
@@ -24,13 +24,13 @@ func (p *Passwords) ChangePassword(ctx context.Context, req user.ChangePasswordR
 	}
 	verified, err := p.auth.verifyByID(ctx, req.ID, req.Current, req.Client)
 	if err != nil {
-		return user.Session{}, StatusError(err)
+		return user.Session{}, ToStatusError(err)
 	}
-	hash, err := p.hasher.hash(ctx, req.Password, requester{names: []string{"account " + EmailKey(verified.Email)}})
+	hash, err := p.hasher.hash(ctx, req.Password, semaphoreRequester{names: []string{"account " + CaseFoldEmail(verified.Email)}})
 	if err != nil {
 		return user.Session{}, err
 	}
-	var grant unsignedToken
+	var pending unsignedToken
 	err = p.store.Update(ctx, func(ctx context.Context, db AccountTables) error {
 		account, err := db.Accounts.ByID(ctx, req.ID)
 		if err != nil {
@@ -42,15 +42,15 @@ func (p *Passwords) ChangePassword(ctx context.Context, req user.ChangePasswordR
 		if err := p.replacePassword(ctx, db, account, hash, ""); err != nil {
 			return err
 		}
-		if grant, err = p.sessions.prepareAccessToken(ctx, db, account.ID); err != nil {
+		if pending, err = p.sessions.prepareAccessToken(ctx, db, account.ID); err != nil {
 			return err
 		}
-		return p.sessions.openSession(ctx, db, &grant, req.Client)
+		return p.sessions.openSession(ctx, db, &pending, req.Client)
 	})
 	if err != nil {
-		return user.Session{}, StatusError(err)
+		return user.Session{}, ToStatusError(err)
 	}
-	return grant.sign()
+	return pending.sign()
 }
 
 // SetPassword replaces the password without checking the current one. The caller must be the account's signed-in owner, or a module
@@ -67,7 +67,7 @@ func (p *Passwords) SetPassword(ctx context.Context, req user.SetPasswordRequest
 func (p *Passwords) AssignPassword(ctx context.Context, req user.AssignPasswordRequest) (user.User, error) {
 	account, err := readAccount(ctx, p.store.View, AccountReader.ByEmail, req.Email)
 	if err != nil {
-		return user.User{}, StatusError(err)
+		return user.User{}, ToStatusError(err)
 	}
 	return p.setPassword(ctx, user.SetPasswordRequest{ID: account.ID, Password: req.Password})
 }
@@ -85,7 +85,7 @@ func (p *Passwords) setPassword(ctx context.Context, req user.SetPasswordRequest
 		return p.replacePassword(ctx, db, account, hash, req.Keep)
 	})
 	if err != nil {
-		return user.User{}, StatusError(err)
+		return user.User{}, ToStatusError(err)
 	}
 	p.ResetWrongPasswordLimit(ctx, account.Email, "")
 	return account.Profile(), nil
@@ -96,13 +96,13 @@ func (p *Passwords) HashNewPassword(ctx context.Context, id, password string) (s
 	if err := validatePassword(password); err != nil {
 		return "", err
 	}
-	return p.hasher.hash(ctx, password, requester{names: []string{"id " + id}})
+	return p.hasher.hash(ctx, password, semaphoreRequester{names: []string{"id " + id}})
 }
 
 // ResetWrongPasswordLimit unlocks an account that too many wrong passwords have locked. Call it after committing a new password that
 // was set without the old password. client is the user's IP address, and may be empty.
 func (p *Passwords) ResetWrongPasswordLimit(ctx context.Context, email, client string) {
-	p.attempts.reset(ctx, EmailKey(email), normalizeIP(client))
+	p.attempts.unlockAccount(ctx, CaseFoldEmail(email), normalizeIP(client))
 }
 
 // replacePassword saves an account with a new password hash, and ends the account's sessions. If keepSessionID is not empty, that

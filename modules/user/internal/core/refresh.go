@@ -35,7 +35,7 @@ func (s *Sessions) Refresh(ctx context.Context, req user.RefreshRequest) (user.S
 		return user.Session{}, errInvalidRefreshToken
 	}
 	var (
-		grant   unsignedToken
+		pending unsignedToken
 		session Session
 		reused  bool
 	)
@@ -43,25 +43,25 @@ func (s *Sessions) Refresh(ctx context.Context, req user.RefreshRequest) (user.S
 		if session, err = db.Sessions.ByID(ctx, token.session.String()); err != nil {
 			return err
 		}
-		if !hmac.Equal(session.Family, hashSecret(token.family)) || !s.now().Before(s.expiry(session)) {
+		if !hmac.Equal(session.Family, hashSecret(token.family)) || !s.now().Before(s.effectiveExpiry(session)) {
 			return ErrNotFound
 		}
 		return nil
 	}
 	err := s.store.View(ctx, loadSession) // check by a read first, so that forged tokens cannot keep the writer busy
 	if err == nil {
-		err = s.store.Shrink(ctx, func(ctx context.Context, db AccountTables) (err error) {
+		err = s.store.UpdateToFreeSpace(ctx, func(ctx context.Context, db AccountTables) (err error) {
 			if err := loadSession(ctx, db); err != nil {
 				return err
 			}
-			if grant, err = s.prepareAccessToken(ctx, db, session.UserID); err != nil {
+			if pending, err = s.prepareAccessToken(ctx, db, session.UserID); err != nil {
 				return err
 			}
-			next, ok := s.rotateRefreshToken(&session, token, grant.issuedAt, req.Client)
+			next, ok := s.rotateRefreshToken(&session, token, pending.issuedAt, req.Client)
 			if reused = !ok; reused {
 				return s.endSession(ctx, db, session)
 			}
-			return s.saveSession(ctx, db, &grant, session, next)
+			return s.saveSession(ctx, db, &pending, session, next)
 		})
 	}
 	switch {
@@ -73,7 +73,7 @@ func (s *Sessions) Refresh(ctx context.Context, req user.RefreshRequest) (user.S
 		s.log.WarnContext(ctx, "session ended: its refresh token was used twice", "audit", "refusal", "user", session.UserID, "session", session.ID)
 		return user.Session{}, errRefreshReused
 	}
-	return grant.sign()
+	return pending.sign()
 }
 
 // rotateRefreshToken returns the refresh token that replaces token.
@@ -83,12 +83,12 @@ func (s *Sessions) Refresh(ctx context.Context, req user.RefreshRequest) (user.S
 func (s *Sessions) rotateRefreshToken(session *Session, token refreshToken, now time.Time, client string) (refreshToken, bool) {
 	if hmac.Equal(session.Secret, hashSecret(token.secret)) {
 		session.Salt = randomBytes(secretSize)
-		next := token.next(session.Salt)
+		next := token.deriveSuccessor(session.Salt)
 		session.Secret = hashSecret(next.secret)
 		s.markSessionUsed(session, now, client)
 		return next, true
 	}
-	next := token.next(session.Salt)
+	next := token.deriveSuccessor(session.Salt)
 	return next, hmac.Equal(session.Secret, hashSecret(next.secret)) && now.Sub(session.UsedAt) < refreshReuseWindow
 }
 
@@ -128,11 +128,11 @@ func (t refreshToken) encode() string {
 	return refreshPrefix + base64.RawURLEncoding.EncodeToString(slices.Concat(t.session[:], t.family, t.secret))
 }
 
-// next derives the refresh token that replaces t.
+// deriveSuccessor derives the refresh token that replaces t.
 //
 // The result depends only on t and salt. A repeated request can therefore get the same token again, although the database stores only
 // the token's hash. Computing the token needs both the salt from the database and the secret from the client.
-func (t refreshToken) next(salt []byte) refreshToken {
+func (t refreshToken) deriveSuccessor(salt []byte) refreshToken {
 	mac := hmac.New(sha256.New, t.secret)
 	mac.Write(salt)
 	t.secret = mac.Sum(nil)[:secretSize]

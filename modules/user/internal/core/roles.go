@@ -35,7 +35,7 @@ func (r *Roles) SetRoles(ctx context.Context, req user.SetRolesRequest) (user.Us
 	if err := cmp.Or(requireAdmin(ctx), requireSignedInSelfOrAdmin(ctx, req.ID)); err != nil {
 		return user.User{}, err
 	}
-	return r.changeRoles(ctx, AccountReader.ByID, req.ID, func(account *Account) error { return r.setDeclaredRoles(account, req.Roles) })
+	return r.changeRoles(ctx, AccountReader.ByID, req.ID, func(account *Account) error { return r.setCustomRoles(account, req.Roles) })
 }
 
 // AssignRoles lets an operator add and remove an account's custom roles. It does not check the caller's rights, because the contract
@@ -50,7 +50,7 @@ func (r *Roles) AssignRoles(ctx context.Context, req user.AssignRolesRequest) (u
 			return err
 		}
 		roles := slices.DeleteFunc(slices.Concat(account.Roles, req.Add), func(role string) bool { return slices.Contains(req.Remove, role) })
-		return r.setDeclaredRoles(account, roles)
+		return r.setCustomRoles(account, roles)
 	})
 }
 
@@ -98,9 +98,9 @@ func (r *Roles) changeRoles(ctx context.Context, find accountLookup, key string,
 	return profileOrError(account, err)
 }
 
-// setDeclaredRoles replaces the roles of an account, apart from the admin role. The account may keep a role that the program no longer
+// setCustomRoles replaces the roles of an account, apart from the admin role. The account may keep a role that the program no longer
 // declares.
-func (r *Roles) setDeclaredRoles(account *Account, roles []string) error {
+func (r *Roles) setCustomRoles(account *Account, roles []string) error {
 	if err := r.validateRoles(*account, roles); err != nil {
 		return err
 	}
@@ -127,8 +127,8 @@ func (r *Roles) validateRoles(account Account, roles []string) error {
 	return nil
 }
 
-// validateDeclaredRoles checks that the program's custom roles can be carried in access tokens and HTTP headers.
-func validateDeclaredRoles(roles []string) error {
+// validateCustomRoleNames checks that the program's custom roles can be carried in access tokens and HTTP headers.
+func validateCustomRoleNames(roles []string) error {
 	if len(roles) > maxRoles {
 		return fmt.Errorf("userfx.Options.Roles has %d roles: declare at most %d", len(roles), maxRoles)
 	}

@@ -21,12 +21,12 @@ type fairSemaphore struct {
 	capacity   int
 	freeSlots  int
 	maxWaiters int
-	waiters    []*waiter
+	waiters    []*semaphoreWaiter
 	recentUse  map[string]decayingCount
 }
 
-// requester identifies who is waiting for the semaphore, so that the semaphore can serve clients fairly.
-type requester struct {
+// semaphoreRequester identifies who is waiting for the semaphore, so that the semaphore can serve clients fairly.
+type semaphoreRequester struct {
 	// names identify the requester, for example by its account and by its IP address. The semaphore counts the recent requests under
 	// each name. A high count under any name lowers the requester's priority.
 	names []string
@@ -34,9 +34,10 @@ type requester struct {
 	isKnownClient bool
 }
 
-// waiter is a request in the queue. granted receives true when the request gets a slot, and false when it is evicted from the queue.
-type waiter struct {
-	requester
+// semaphoreWaiter is a request in the queue. granted receives true when the request gets a slot, and false when it is evicted from the
+// queue.
+type semaphoreWaiter struct {
+	semaphoreRequester
 	granted chan bool
 }
 
@@ -65,7 +66,7 @@ func (f *fairSemaphore) usage() (used, limit int) {
 }
 
 // acquire waits for a slot, which the caller must release. It fails if the queue is full or ctx ends.
-func (f *fairSemaphore) acquire(ctx context.Context, requester requester) error {
+func (f *fairSemaphore) acquire(ctx context.Context, requester semaphoreRequester) error {
 	f.mu.Lock()
 	if f.freeSlots > 0 {
 		f.freeSlots--
@@ -77,7 +78,7 @@ func (f *fairSemaphore) acquire(ctx context.Context, requester requester) error 
 		f.mu.Unlock()
 		return errTooManySignIns
 	}
-	self := &waiter{requester: requester, granted: make(chan bool, 1)}
+	self := &semaphoreWaiter{semaphoreRequester: requester, granted: make(chan bool, 1)}
 	f.waiters = append(f.waiters, self)
 	f.mu.Unlock()
 	select {
@@ -111,7 +112,7 @@ func (f *fairSemaphore) release() {
 	}
 	next, lowest := 0, math.Inf(1)
 	for i, w := range f.waiters {
-		if score := f.recentUseScore(w.requester); score < lowest {
+		if score := f.recentUseScore(w.semaphoreRequester); score < lowest {
 			next, lowest = i, score
 		}
 	}
@@ -123,11 +124,11 @@ func (f *fairSemaphore) release() {
 
 // evictWaiter makes space in the full queue for requester, by rejecting the waiting request with the lowest priority. Among equals, it
 // rejects the latest. It returns false if no waiting request has a lower priority than requester. The caller holds mu.
-func (f *fairSemaphore) evictWaiter(requester requester) bool {
+func (f *fairSemaphore) evictWaiter(requester semaphoreRequester) bool {
 	ownScore := f.recentUseScore(requester)
 	last, highest := -1, ownScore
 	for i, w := range f.waiters {
-		if score := f.recentUseScore(w.requester); score > ownScore && score >= highest {
+		if score := f.recentUseScore(w.semaphoreRequester); score > ownScore && score >= highest {
 			last, highest = i, score
 		}
 	}
@@ -141,7 +142,7 @@ func (f *fairSemaphore) evictWaiter(requester requester) bool {
 
 // recentUseScore ranks a requester by the number of its recent requests: the lower the score, the sooner it is served. A client that
 // has signed in to the account before scores below all others. The caller holds mu.
-func (f *fairSemaphore) recentUseScore(requester requester) (sum float64) {
+func (f *fairSemaphore) recentUseScore(requester semaphoreRequester) (sum float64) {
 	now := f.now()
 	for _, name := range requester.names {
 		sum += f.recentUse[name].valueAt(now)

@@ -51,7 +51,7 @@ type SessionRows interface {
 // those for the refresh in refresh.go.
 type Sessions struct {
 	store       Store[AccountTables]
-	auth        *authenticator
+	auth        *passwordAuthenticator
 	revocations *Revocations
 	log         *slog.Logger
 	now         func() time.Time
@@ -86,11 +86,11 @@ func (s *Sessions) listSessions(ctx context.Context, find accountLookup, key str
 		return err
 	})
 	if err != nil {
-		return user.SessionList{}, StatusError(err)
+		return user.SessionList{}, ToStatusError(err)
 	}
 	list := user.SessionList{Items: []user.SessionInfo{}}
 	for _, session := range open {
-		if end := s.expiry(session); now.Before(end) {
+		if end := s.effectiveExpiry(session); now.Before(end) {
 			list.Items = append(list.Items, user.SessionInfo{ID: session.ID, CreatedAt: session.CreatedAt, UsedAt: session.UsedAt,
 				Client: session.Client, ExpiresAt: end})
 		}
@@ -112,14 +112,14 @@ func (s *Sessions) SignOut(ctx context.Context, req user.SignOutRequest) (reply 
 	if !req.Everybody {
 		account, err := readAccount(ctx, s.store.View, AccountReader.ByEmail, req.Email)
 		if err != nil {
-			return reply, StatusError(err)
+			return reply, ToStatusError(err)
 		}
 		return reply, s.endSessions(ctx, user.EndSessionsRequest{ID: account.ID, Session: req.Session})
 	}
 	if req.Email != "" || req.Session != "" {
 		return reply, status.New(status.Invalid, "", "sign out either everybody or one account, not both")
 	}
-	return reply, s.store.Shrink(ctx, func(ctx context.Context, db AccountTables) error {
+	return reply, s.store.UpdateToFreeSpace(ctx, func(ctx context.Context, db AccountTables) error {
 		if err := db.Sessions.RemoveAll(ctx); err != nil {
 			return err
 		}
@@ -133,7 +133,7 @@ func (s *Sessions) SignOut(ctx context.Context, req user.SignOutRequest) (reply 
 // from a backup, and gateways would still accept the tokens.
 func (s *Sessions) endSessions(ctx context.Context, req user.EndSessionsRequest) error {
 	userID, hasToken := req.ID, req.Current || contract.PrincipalOf(ctx).Subject == req.ID
-	return StatusError(s.store.Shrink(ctx, func(ctx context.Context, db AccountTables) error {
+	return ToStatusError(s.store.UpdateToFreeSpace(ctx, func(ctx context.Context, db AccountTables) error {
 		if _, err := db.Accounts.ByID(ctx, userID); err != nil && (!hasToken || !errors.Is(err, ErrNotFound)) {
 			return err
 		}
@@ -189,7 +189,7 @@ func (s *Sessions) endSession(ctx context.Context, db AccountTables, session Ses
 	}
 	// The stored expiry of the session's access tokens may be too early if the database was restored from a backup. So the revocation
 	// lasts for at least one full token lifetime.
-	until := later(session.TokenUntil, s.now().Add(s.tokenTTL))
+	until := laterTime(session.TokenUntil, s.now().Add(s.tokenTTL))
 	return s.revocations.revoke(ctx, db.Revocations, user.Revocation{User: session.UserID, Session: session.ID, Until: until})
 }
 
@@ -214,13 +214,13 @@ func (s *Sessions) markSessionUsed(session *Session, now time.Time, client strin
 
 // configuredExpiry returns when a session expires according to the current settings.
 func (s *Sessions) configuredExpiry(session Session) time.Time {
-	return earlier(session.CreatedAt.Add(s.ttl), session.UsedAt.Add(s.idleTTL))
+	return earlierTime(session.CreatedAt.Add(s.ttl), session.UsedAt.Add(s.idleTTL))
 }
 
-// expiry returns when a session expires. A shorter session lifetime in the settings applies at once. A longer lifetime does not revive
-// an expired session.
-func (s *Sessions) expiry(session Session) time.Time {
-	return earlier(session.ExpiresAt, s.configuredExpiry(session))
+// effectiveExpiry returns when a session expires. A shorter session lifetime in the settings applies at once. A longer lifetime does
+// not revive an expired session.
+func (s *Sessions) effectiveExpiry(session Session) time.Time {
+	return earlierTime(session.ExpiresAt, s.configuredExpiry(session))
 }
 
 // normalizeIP returns an IP address in its standard form, without a zone. It returns "" for other text, such as that of a zero
@@ -233,6 +233,8 @@ func normalizeIP(client string) string {
 	return a.WithZone("").String()
 }
 
-func earlier(a, b time.Time) time.Time { return slices.MinFunc([]time.Time{a, b}, time.Time.Compare) }
+func earlierTime(a, b time.Time) time.Time {
+	return slices.MinFunc([]time.Time{a, b}, time.Time.Compare)
+}
 
-func later(a, b time.Time) time.Time { return slices.MaxFunc([]time.Time{a, b}, time.Time.Compare) }
+func laterTime(a, b time.Time) time.Time { return slices.MaxFunc([]time.Time{a, b}, time.Time.Compare) }

@@ -13,9 +13,9 @@ import (
 // Login opens a session for an email address and its password. An unknown address and a wrong password give the same error after the
 // same time, so that a caller cannot find out which addresses have an account. After too many wrong attempts, the caller has to wait.
 func (s *Sessions) Login(ctx context.Context, req user.LoginRequest) (session user.Session, err error) {
-	account, err := s.auth.verify(ctx, req)
+	account, err := s.auth.verifyByEmail(ctx, req)
 	if err == nil {
-		err = s.confirmAndCheckEmail(ctx, account, req.Email)
+		err = s.checkEmailAtSignIn(ctx, account, req.Email)
 	}
 	if err == nil {
 		session, err = s.signIn(ctx, account.ID, req.Client, account.checkPasswordUnchanged)
@@ -26,10 +26,10 @@ func (s *Sessions) Login(ctx context.Context, req user.LoginRequest) (session us
 	return session, err
 }
 
-// confirmAndCheckEmail handles the account's email address after a sign-in with the correct password. It records that the owner has
+// checkEmailAtSignIn handles the account's email address after a sign-in with the correct password. It records that the owner has
 // entered this address, which allows password reset links to it. It then fails if the settings require a verified address and the
 // address is not verified.
-func (s *Sessions) confirmAndCheckEmail(ctx context.Context, account Account, typedEmail string) error {
+func (s *Sessions) checkEmailAtSignIn(ctx context.Context, account Account, typedEmail string) error {
 	// The typed address already matches when case is ignored. Comparing the lengths also rules out Unicode lookalikes, such as the
 	// Kelvin sign in place of k.
 	if account.EmailUnconfirmed && len(typedEmail) == len(account.Email) {
@@ -58,24 +58,24 @@ func (s *Sessions) IssueSession(ctx context.Context, req user.IssueSessionReques
 		return user.Session{}, status.New(status.PermissionDenied, "", "only a module that was granted user.IssueSession may issue a session")
 	}
 	session, err := s.signIn(ctx, req.ID, req.Client, func(Account) error { return nil })
-	return session, StatusError(err)
+	return session, ToStatusError(err)
 }
 
 // signIn opens a session if checkAccount accepts the account. On a full disk, the user gets an access token without a session, so that
 // users can still read and admins can still free space.
 func (s *Sessions) signIn(ctx context.Context, userID, client string, checkAccount func(Account) error) (user.Session, error) {
-	var grant unsignedToken
+	var pending unsignedToken
 	read := func(ctx context.Context, db AccountTables) (err error) {
-		if grant, err = s.prepareAccessToken(ctx, db, userID); err != nil {
+		if pending, err = s.prepareAccessToken(ctx, db, userID); err != nil {
 			return err
 		}
-		return checkAccount(grant.account)
+		return checkAccount(pending.account)
 	}
 	err := s.store.Update(ctx, func(ctx context.Context, db AccountTables) error {
 		if err := read(ctx, db); err != nil {
 			return err
 		}
-		return s.openSession(ctx, db, &grant, client)
+		return s.openSession(ctx, db, &pending, client)
 	})
 	if status.CodeOf(err) == status.StorageFull {
 		err = s.store.View(ctx, read)
@@ -83,39 +83,39 @@ func (s *Sessions) signIn(ctx context.Context, userID, client string, checkAccou
 	if err != nil {
 		return user.Session{}, err
 	}
-	return grant.sign()
+	return pending.sign()
 }
 
 // prepareAccessToken reads everything that is needed to sign an access token for the account.
 //
 // Outside of a transaction, the order of the reads matters: the last revocation must be read before the account. If the account loses
 // a role between the two reads, the revocation of that role is then newer than the token, and applies to it.
-func (s *Sessions) prepareAccessToken(ctx context.Context, db AccountTables, userID string) (grant unsignedToken, err error) {
-	if grant.key, err = currentSigningKey(ctx, db.SigningKeys); err != nil {
-		return grant, err
+func (s *Sessions) prepareAccessToken(ctx context.Context, db AccountTables, userID string) (pending unsignedToken, err error) {
+	if pending.key, err = currentSigningKey(ctx, db.SigningKeys); err != nil {
+		return pending, err
 	}
-	if grant.revocationSeq, err = db.Revocations.LastSeq(ctx); err != nil {
-		return grant, err
+	if pending.revocationSeq, err = db.Revocations.LastSeq(ctx); err != nil {
+		return pending, err
 	}
-	grant.issuedAt = s.now()
-	grant.expiresAt = grant.issuedAt.Add(s.tokenTTL)
-	grant.account, err = db.Accounts.ByID(ctx, userID)
-	return grant, err
+	pending.issuedAt = s.now()
+	pending.expiresAt = pending.issuedAt.Add(s.tokenTTL)
+	pending.account, err = db.Accounts.ByID(ctx, userID)
+	return pending, err
 }
 
 // openSession stores a new session. It adds the session's ID and refresh token to pending, the data for the reply to the client.
-func (s *Sessions) openSession(ctx context.Context, db AccountTables, grant *unsignedToken, client string) error {
-	if err := s.pruneSessions(ctx, db, grant.account.ID, grant.issuedAt); err != nil {
+func (s *Sessions) openSession(ctx context.Context, db AccountTables, pending *unsignedToken, client string) error {
+	if err := s.pruneSessions(ctx, db, pending.account.ID, pending.issuedAt); err != nil {
 		return err
 	}
 	id := newID()
 	token := newRefreshToken(id)
 	session := Session{
-		ID: id.String(), CreatedAt: grant.issuedAt, UserID: grant.account.ID,
+		ID: id.String(), CreatedAt: pending.issuedAt, UserID: pending.account.ID,
 		Family: hashSecret(token.family), Secret: hashSecret(token.secret), Salt: randomBytes(secretSize),
 	}
-	s.markSessionUsed(&session, grant.issuedAt, client)
-	return s.saveSession(ctx, db, grant, session, token)
+	s.markSessionUsed(&session, pending.issuedAt, client)
+	return s.saveSession(ctx, db, pending, session, token)
 }
 
 // pruneSessions removes expired sessions. If the account has reached user.MaxSessions, it also expires the least recently used ones.
@@ -139,8 +139,8 @@ func (s *Sessions) pruneSessions(ctx context.Context, db AccountTables, userID s
 
 // saveSession stores a session. It adds the session's ID and refresh token to pending, the data for the reply to the client. It also
 // shortens the access token's lifetime if the token would outlive the session.
-func (s *Sessions) saveSession(ctx context.Context, db AccountTables, grant *unsignedToken, session Session, token refreshToken) error {
-	grant.sessionID, grant.refreshToken, grant.expiresAt = session.ID, token.encode(), earlier(grant.expiresAt, s.expiry(session))
-	session.TokenUntil = later(session.TokenUntil, grant.expiresAt)
+func (s *Sessions) saveSession(ctx context.Context, db AccountTables, pending *unsignedToken, session Session, token refreshToken) error {
+	pending.sessionID, pending.refreshToken, pending.expiresAt = session.ID, token.encode(), earlierTime(pending.expiresAt, s.effectiveExpiry(session))
+	session.TokenUntil = laterTime(session.TokenUntil, pending.expiresAt)
 	return db.Sessions.Put(ctx, session)
 }

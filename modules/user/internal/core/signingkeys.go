@@ -55,7 +55,7 @@ type SigningKeys struct {
 func (k *SigningKeys) EnsureKeys(ctx context.Context) error {
 	return k.updateKeys(ctx, func(ctx context.Context, rows SigningKeyRows, keys []SigningKey) error {
 		for _, state := range []string{KeyCurrent, KeyNext} {
-			if findKey(keys, state) != nil {
+			if findSigningKeyByState(keys, state) != nil {
 				continue
 			}
 			if err := rows.Put(ctx, k.newKey(state)); err != nil {
@@ -72,7 +72,7 @@ func currentSigningKey(ctx context.Context, rows SigningKeyRows) (*SigningKey, e
 	if err != nil {
 		return nil, err
 	}
-	k := findKey(keys, KeyCurrent)
+	k := findSigningKeyByState(keys, KeyCurrent)
 	if k == nil {
 		return nil, status.New(status.Unavailable, "", "the module has not started")
 	}
@@ -100,7 +100,7 @@ func (k *SigningKeys) RotateKeys(ctx context.Context, _ user.RotateKeysRequest) 
 	}
 	var after []SigningKey
 	err := k.updateKeys(ctx, func(ctx context.Context, rows SigningKeyRows, keys []SigningKey) (err error) {
-		if after, err = k.rotate(keys, newNext); err != nil {
+		if after, err = k.keysAfterRotation(keys, newNext); err != nil {
 			return err
 		}
 		for _, key := range after {
@@ -132,7 +132,7 @@ func (k *SigningKeys) clampFutureTimes(ctx context.Context) error {
 			if !key.CreatedAt.After(now) && !key.RetiredAt.After(now) {
 				continue
 			}
-			key.CreatedAt, key.RetiredAt = earlier(key.CreatedAt, now), earlier(key.RetiredAt, now)
+			key.CreatedAt, key.RetiredAt = earlierTime(key.CreatedAt, now), earlierTime(key.RetiredAt, now)
 			// Put does not change CreatedAt of an existing key, so remove the key first.
 			if err := errors.Join(rows.Remove(ctx, key.ID), rows.Put(ctx, key)); err != nil {
 				return err
@@ -153,9 +153,9 @@ func (k *SigningKeys) updateKeys(ctx context.Context, change func(context.Contex
 	})
 }
 
-// rotate returns the signing keys with their states after a key rotation. It fails if the key that would sign next was published less
-// than leadTime ago, because gateways may not have fetched that key yet.
-func (k *SigningKeys) rotate(keys []SigningKey, newNext SigningKey) ([]SigningKey, error) {
+// keysAfterRotation returns the signing keys with their states after a key rotation. It fails if the key that would sign next was
+// published less than leadTime ago, because gateways may not have fetched that key yet.
+func (k *SigningKeys) keysAfterRotation(keys []SigningKey, newNext SigningKey) ([]SigningKey, error) {
 	now := k.now()
 	var after []SigningKey
 	for _, key := range keys {
@@ -203,8 +203,8 @@ func (k *SigningKeys) publicKeys(keys []SigningKey) user.KeySet {
 	return set
 }
 
-// findKey returns the first key that has the state, or nil.
-func findKey(keys []SigningKey, state string) *SigningKey {
+// findSigningKeyByState returns the first key that has the state, or nil.
+func findSigningKeyByState(keys []SigningKey, state string) *SigningKey {
 	if i := slices.IndexFunc(keys, func(k SigningKey) bool { return k.State == state }); i >= 0 {
 		return &keys[i]
 	}

@@ -30,9 +30,9 @@ type Store[R any] interface {
 	Update(ctx context.Context, fn func(context.Context, R) error) error
 	// Join runs fn in the transaction that ctx belongs to. The caller must return any error, so that the transaction rolls back.
 	Join(ctx context.Context, fn func(context.Context, R) error) error
-	// Shrink runs fn in a transaction, like Update, but still works when the disk is nearly full. fn must not add more data than it
-	// removes.
-	Shrink(ctx context.Context, fn func(context.Context, R) error) error
+	// UpdateToFreeSpace runs fn in a transaction, like Update, but still works when the disk is nearly full. fn must not add more data
+	// than it removes.
+	UpdateToFreeSpace(ctx context.Context, fn func(context.Context, R) error) error
 }
 
 // Stores has one Store for each group of tables that is used together. All of them work on the same database.

@@ -25,7 +25,7 @@ func TestEmailKey(t *testing.T) {
 			{"k@example.com", "K@example.com", "\u212a@example.com"},
 		} {
 			for _, other := range row[1:] {
-				require.Equal(t, core.EmailKey(row[0]), core.EmailKey(other))
+				require.Equal(t, core.CaseFoldEmail(row[0]), core.CaseFoldEmail(other))
 			}
 		}
 	})
@@ -36,7 +36,7 @@ func TestEmailKey(t *testing.T) {
 		texts := rapid.StringOfN(rapid.SampledFrom([]rune("aAkK\u212asSſσςΣiIıİ@ßẞǅǆ1")), 0, 3, -1)
 		rapid.Check(t, func(t *rapid.T) {
 			a, b := texts.Draw(t, "a"), texts.Draw(t, "b")
-			require.Equal(t, strings.EqualFold(a, b), core.EmailKey(a) == core.EmailKey(b))
+			require.Equal(t, strings.EqualFold(a, b), core.CaseFoldEmail(a) == core.CaseFoldEmail(b))
 		})
 	})
 }

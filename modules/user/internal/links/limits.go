@@ -21,26 +21,26 @@ type mailRateLimit struct {
 // linkRequestLimit returns the rate limit on requests to mail a reset or verification link to one address. Automatic mails about
 // account changes have a separate limit. A shared limit would reveal that the address has an account.
 func linkRequestLimit(kind user.MailKind, address string) mailRateLimit {
-	return mailRateLimit{"request " + string(kind) + " " + core.EmailKey(address), core.TokenBucket{Burst: 3, Interval: 20 * time.Minute}}
+	return mailRateLimit{"request " + string(kind) + " " + core.CaseFoldEmail(address), core.TokenBucket{Burst: 3, Interval: 20 * time.Minute}}
 }
 
 // accountChangeMailLimit returns the rate limit on automatic mails about account changes. The limit is counted per addressOrID, which
 // is an email address or an account's ID.
-func accountChangeMailLimit(kind user.MailKind, subject string) mailRateLimit {
-	return mailRateLimit{"change " + string(kind) + " " + core.EmailKey(subject), core.TokenBucket{Burst: 5, Interval: 20 * time.Minute}}
+func accountChangeMailLimit(kind user.MailKind, addressOrID string) mailRateLimit {
+	return mailRateLimit{"change " + string(kind) + " " + core.CaseFoldEmail(addressOrID), core.TokenBucket{Burst: 5, Interval: 20 * time.Minute}}
 }
 
 // perClientMailLimits returns the rate limit on the mails that one IP address may cause, whoever receives them. It returns no limit
 // for an IP address that may belong to a proxy.
 func perClientMailLimits(client string) []mailRateLimit {
-	if client = core.ClientKey(client); client == "" {
+	if client = core.ClientNetwork(client); client == "" {
 		return nil
 	}
 	return []mailRateLimit{{"client " + client, core.TokenBucket{Burst: 30, Interval: 2 * time.Minute}}}
 }
 
-// consumeLimits counts one mail against all limits. If any limit is used up, it counts nothing and returns how long to wait.
-func consumeLimits(ctx context.Context, q *db.Queries, now time.Time, limits []mailRateLimit) (wait time.Duration, err error) {
+// countMailAgainstLimits counts one mail against all limits. If any limit is used up, it counts nothing and returns how long to wait.
+func countMailAgainstLimits(ctx context.Context, q *db.Queries, now time.Time, limits []mailRateLimit) (wait time.Duration, err error) {
 	rows := make([]db.PutFullAtParams, len(limits))
 	for i, l := range limits {
 		key := sha256Digest(l.name)

@@ -18,15 +18,15 @@ const (
 	outcomeLimited = "limited"
 )
 
-type metrics struct {
+type mailMetrics struct {
 	mails *prometheus.CounterVec
 	// waiting and givenUp count the mails in the queue that wait to be sent, and the mails that have failed for good. They hold the
 	// values that this node read last.
 	waiting, givenUp atomic.Int64
 }
 
-func newMetrics(r prometheus.Registerer) (*metrics, error) {
-	m := &metrics{mails: prometheus.NewCounterVec(prometheus.CounterOpts{
+func newMetrics(r prometheus.Registerer) (*mailMetrics, error) {
+	m := &mailMetrics{mails: prometheus.NewCounterVec(prometheus.CounterOpts{
 		Name: "holon_user_mails_total", Help: "Mails that were sent, failed and will be retried, were given up, or were refused by a limit.",
 	}, []string{"kind", "outcome"})}
 	return m, errors.Join(
@@ -38,6 +38,6 @@ func newMetrics(r prometheus.Registerer) (*metrics, error) {
 	)
 }
 
-func (m *metrics) count(kind user.MailKind, outcome string) {
+func (m *mailMetrics) countMail(kind user.MailKind, outcome string) {
 	m.mails.WithLabelValues(string(kind), outcome).Inc()
 }

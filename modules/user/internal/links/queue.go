@@ -34,7 +34,7 @@ type Queue struct {
 	settings Settings
 	queries  *storage.Queries[*db.Queries]
 	log      *slog.Logger
-	metrics  *metrics
+	metrics  *mailMetrics
 	now      func() time.Time
 	added    wake.Signal
 	// hasWorker is true once a Worker has started on this node.
@@ -48,8 +48,8 @@ func NewQueue(d *storage.DB, s Settings, log *slog.Logger, r prometheus.Register
 	return &Queue{settings: s, queries: queries, log: log, metrics: m, now: now}, err
 }
 
-// Registered is called for a new account. It queues a mail with a verification link, if Settings.Verify is set.
-func (q *Queue) Registered(ctx context.Context, a core.Account, client string) error {
+// AccountRegistered is called for a new account. It queues a mail with a verification link, if Settings.Verify is set.
+func (q *Queue) AccountRegistered(ctx context.Context, a core.Account, client string) error {
 	if !q.settings.Verify {
 		return nil
 	}
@@ -77,8 +77,8 @@ func (q *Queue) PasswordChanged(ctx context.Context, a core.Account) error {
 	return q.enqueueNotice(ctx, user.MailPasswordChanged, a.ID, a.Email)
 }
 
-// Removed is called for a deleted account. It removes the account's reset and verification links, and its queued mails.
-func (q *Queue) Removed(ctx context.Context, id string) error {
+// AccountRemoved is called for a deleted account. It removes the account's reset and verification links, and its queued mails.
+func (q *Queue) AccountRemoved(ctx context.Context, id string) error {
 	tx, err := q.queries.Within(ctx)
 	if err != nil {
 		return err
@@ -116,7 +116,7 @@ func (q *Queue) enqueueOrDropMail(ctx context.Context, kind user.MailKind, id, a
 	if err != nil || wait == 0 {
 		return err
 	}
-	return storage.AfterCommit(ctx, func() { q.metrics.count(kind, outcomeLimited) })
+	return storage.AfterCommit(ctx, func() { q.metrics.countMail(kind, outcomeLimited) })
 }
 
 // enqueueMail queues a mail in the transaction of ctx. If a limit is used up, it queues nothing and returns how long to wait.
@@ -126,7 +126,7 @@ func (q *Queue) enqueueMail(ctx context.Context, kind user.MailKind, id, address
 		return 0, err
 	}
 	now := q.now()
-	if wait, err := consumeLimits(ctx, tx, now, limits); err != nil || wait > 0 {
+	if wait, err := countMailAgainstLimits(ctx, tx, now, limits); err != nil || wait > 0 {
 		return wait, err
 	}
 	err = tx.AddMail(ctx, db.AddMailParams{

@@ -34,21 +34,21 @@ func NewService(q *Queue, accounts *core.AddressVerifier, passwords *core.Passwo
 
 // RequestReset queues a mail with a password reset link.
 func (s *Service) RequestReset(ctx context.Context, r user.LinkRequest) (user.LinkReply, error) {
-	return user.LinkReply{}, s.requestLink(ctx, user.MailReset, r)
+	return user.LinkReply{}, s.enqueueLinkMail(ctx, user.MailReset, r)
 }
 
 // RequestVerification queues a mail with a link that verifies the email address.
 func (s *Service) RequestVerification(ctx context.Context, r user.LinkRequest) (user.LinkReply, error) {
-	return user.LinkReply{}, s.requestLink(ctx, user.MailVerification, r)
+	return user.LinkReply{}, s.enqueueLinkMail(ctx, user.MailVerification, r)
 }
 
-// requestLink queues a mail with a password reset or verification link. It must not look up the account, because the reply or its
+// enqueueLinkMail queues a mail with a password reset or verification link. It must not look up the account, because the reply or its
 // timing would then reveal whether the account exists.
-func (s *Service) requestLink(ctx context.Context, kind user.MailKind, r user.LinkRequest) error {
+func (s *Service) enqueueLinkMail(ctx context.Context, kind user.MailKind, r user.LinkRequest) error {
 	if err := core.ValidateEmail(r.Email); err != nil {
 		return err
 	}
-	if err := s.requireWorker(ctx); err != nil {
+	if err := s.requireMailWorker(ctx); err != nil {
 		return err
 	}
 	switch state, err := s.queue.readQueueCounts(ctx); {
@@ -65,14 +65,14 @@ func (s *Service) requestLink(ctx context.Context, kind user.MailKind, r user.Li
 	if err != nil || wait == 0 {
 		return err
 	}
-	s.queue.metrics.count(kind, outcomeLimited)
+	s.queue.metrics.countMail(kind, outcomeLimited)
 	return status.New(status.Exhausted, "too_many_mails", "too many mails were requested for this address or by this client").
 		With(status.DetailRetryAfter, strconv.Itoa(int((wait+time.Second-1)/time.Second))).
 		With(status.DetailHint, "use the link in the latest mail, or ask again later")
 }
 
-// requireWorker fails if this node cannot send mail.
-func (s *Service) requireWorker(ctx context.Context) error {
+// requireMailWorker fails if this node cannot send mail.
+func (s *Service) requireMailWorker(ctx context.Context) error {
 	if s.queue.hasWorker.Load() {
 		return nil
 	}
@@ -101,7 +101,7 @@ func (s *Service) ResetPassword(ctx context.Context, r user.ResetPasswordRequest
 	if err != nil {
 		return user.User{}, err
 	}
-	u, err := s.useLink(ctx, user.MailReset, r.Token, func(ctx context.Context, a core.Account) (user.User, error) {
+	u, err := s.redeemLink(ctx, user.MailReset, r.Token, func(ctx context.Context, a core.Account) (user.User, error) {
 		return s.accounts.ResetPassword(ctx, a, hash)
 	})
 	if err == nil {
@@ -112,12 +112,12 @@ func (s *Service) ResetPassword(ctx context.Context, r user.ResetPasswordRequest
 
 // VerifyEmail marks an email address verified for a user who has opened the link in a verification mail. The link then stops working.
 func (s *Service) VerifyEmail(ctx context.Context, r user.VerifyEmailRequest) (user.User, error) {
-	return s.useLink(ctx, user.MailVerification, r.Token, s.accounts.MarkVerified)
+	return s.redeemLink(ctx, user.MailVerification, r.Token, s.accounts.MarkVerified)
 }
 
-// useLink consumes a mailed single-use link, and applies change to the link's account. Both happen in one transaction, so only one of
-// several requests with the same link succeeds.
-func (s *Service) useLink(ctx context.Context, kind user.MailKind, token string, change func(context.Context, core.Account) (user.User, error)) (user.User, error) {
+// redeemLink consumes a mailed single-use link, and applies change to the link's account. Both happen in one transaction, so only one
+// of several requests with the same link succeeds.
+func (s *Service) redeemLink(ctx context.Context, kind user.MailKind, token string, change func(context.Context, core.Account) (user.User, error)) (user.User, error) {
 	return s.runAccountTx(ctx, func(ctx context.Context, q *db.Queries) (user.User, error) {
 		link, err := s.findLink(ctx, q, kind, token)
 		if err != nil {
@@ -152,7 +152,7 @@ var errInvalidLink = status.New(status.Invalid, "invalid_link", "the link is unk
 
 // SendReset queues a mail with a reset link at an operator's request. Unlike RequestReset, it reports why no link can be sent.
 func (s *Service) SendReset(ctx context.Context, r user.AddressRequest) (user.User, error) {
-	if err := s.requireWorker(ctx); err != nil {
+	if err := s.requireMailWorker(ctx); err != nil {
 		return user.User{}, err
 	}
 	return s.runAccountTx(ctx, func(ctx context.Context, _ *db.Queries) (user.User, error) {
@@ -190,7 +190,7 @@ func (s *Service) runAccountTx(ctx context.Context, fn func(context.Context, *db
 		return err
 	})
 	if err != nil {
-		return user.User{}, core.StatusError(err)
+		return user.User{}, core.ToStatusError(err)
 	}
 	return u, nil
 }

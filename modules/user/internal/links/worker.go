@@ -142,8 +142,8 @@ func (w *Worker) claimNextMail(ctx context.Context) (claimed *sendAttempt, err e
 			if err != nil && !errors.Is(err, core.ErrNotFound) {
 				return err
 			}
-			if err == nil && shouldSend(row, a) {
-				claimed, err = w.beginAttempt(ctx, q, row, a)
+			if err == nil && mailStillApplies(row, a) {
+				claimed, err = w.beginSendAttempt(ctx, q, row, a)
 				return err
 			}
 			if err := q.RemoveMail(ctx, row.ID); err != nil {
@@ -162,8 +162,8 @@ func (w *Worker) findRecipient(ctx context.Context, row db.MailQueue) (core.Acco
 	return w.accounts.ByID(ctx, row.AccountID)
 }
 
-// shouldSend reports whether the mail still applies to the account in its current state.
-func shouldSend(row db.MailQueue, a core.Account) bool {
+// mailStillApplies reports whether the mail still applies to the account in its current state.
+func mailStillApplies(row db.MailQueue, a core.Account) bool {
 	isCurrentAddress := row.AccountID == "" || row.Address == a.Email
 	switch kind := user.MailKind(row.Kind); {
 	case row.GivenUp:
@@ -177,9 +177,9 @@ func shouldSend(row db.MailQueue, a core.Account) bool {
 	}
 }
 
-// beginAttempt reserves a queued mail for this worker, for the duration claimTTL. For a password reset or verification mail, it also
-// creates the link's token and stores the token's digest. The new link replaces the account's earlier link for the same purpose.
-func (w *Worker) beginAttempt(ctx context.Context, q *db.Queries, row db.MailQueue, a core.Account) (*sendAttempt, error) {
+// beginSendAttempt reserves a queued mail for this worker, for the duration claimTTL. For a password reset or verification mail, it
+// also creates the link's token and stores the token's digest. The new link replaces the account's earlier link for the same purpose.
+func (w *Worker) beginSendAttempt(ctx context.Context, q *db.Queries, row db.MailQueue, a core.Account) (*sendAttempt, error) {
 	if row.AccountID == "" {
 		// Send to the address as the account spells it. The requested address may differ in case, and could then be another person's
 		// mailbox.
@@ -234,7 +234,7 @@ func (w *Worker) recordResult(ctx context.Context, a *sendAttempt, sendErr error
 	defer cancel()
 	kind, now := a.mail.Kind, w.queue.now()
 	if sendErr == nil {
-		w.queue.metrics.count(kind, outcomeSent)
+		w.queue.metrics.countMail(kind, outcomeSent)
 		return w.queue.queries.Write(ctx, func(ctx context.Context, q *db.Queries) error { return q.RemoveMail(ctx, a.row.ID) })
 	}
 	row := db.FailMailParams{ID: a.row.ID, Attempts: a.row.Attempts, Failure: a.redactError(sendErr)}
@@ -244,12 +244,12 @@ func (w *Worker) recordResult(ctx context.Context, a *sendAttempt, sendErr error
 		row.DueAt = now.UnixMicro()
 	case errors.Is(sendErr, user.ErrUndeliverable) || now.Sub(time.UnixMicro(a.row.QueuedAt)) >= maxRetryAge:
 		row.DueAt, row.GivenUp = now.Add(givenUpRetention).UnixMicro(), true
-		w.queue.metrics.count(kind, outcomeGivenUp)
+		w.queue.metrics.countMail(kind, outcomeGivenUp)
 		log.ErrorContext(ctx, "mail given up", "hint", "holon user mail lists it")
 	default:
 		wait := retryBackoff.Delay(int(row.Attempts - 1))
 		row.DueAt = now.Add(wait).UnixMicro()
-		w.queue.metrics.count(kind, outcomeFailed)
+		w.queue.metrics.countMail(kind, outcomeFailed)
 		log.WarnContext(ctx, "mail not sent", "retry_in", wait.String())
 	}
 	return w.queue.queries.Write(ctx, func(ctx context.Context, q *db.Queries) error { return q.FailMail(ctx, row) })

@@ -18,18 +18,18 @@ import (
 	"holon/modules/user"
 )
 
-// maxFiles is how many mails a Folder keeps.
+// maxFiles is how many mails a FolderSender keeps.
 const maxFiles = 100
 
-// Folder is a sender for development. It writes each mail into a file that only the file's owner can read.
-type Folder struct {
+// FolderSender is a sender for development. It writes each mail into a file that only the file's owner can read.
+type FolderSender struct {
 	Dir  string
 	From *mail.Address
 	Log  *slog.Logger
 }
 
 // Send writes the file, logs its path, and removes the oldest files.
-func (f *Folder) Send(ctx context.Context, m user.Mail) error {
+func (f *FolderSender) Send(ctx context.Context, m user.Mail) error {
 	// Quoted-printable would break the link for someone who reads the file in a terminal.
 	msg, err := buildMessage(f.From, m, gomail.NoEncoding)
 	if err != nil {
@@ -51,13 +51,13 @@ func (f *Folder) Send(ctx context.Context, m user.Mail) error {
 		return err
 	}
 	f.Log.InfoContext(ctx, "mail written to a file and not sent, because user.mail.smtp is not set", "kind", m.Kind, "file", path)
-	if err := f.prune(); err != nil {
+	if err := f.removeOldestFiles(); err != nil {
 		f.Log.WarnContext(ctx, "old mail files not removed", "err", err)
 	}
 	return nil
 }
 
-func (f *Folder) prune() error {
+func (f *FolderSender) removeOldestFiles() error {
 	files, err := os.ReadDir(f.Dir)
 	files = slices.DeleteFunc(files, func(e fs.DirEntry) bool { return !strings.HasSuffix(e.Name(), ".eml") })
 	for _, old := range files[:max(len(files)-maxFiles, 0)] {

@@ -40,7 +40,7 @@ func TestSMTP(t *testing.T) {
 	}
 	for name, c := range map[string]struct {
 		server        smtptest.Config
-		security      mailer.Security
+		security      mailer.TLSMode
 		password, to  string
 		untrusted     bool
 		fails         string
@@ -126,7 +126,7 @@ func TestSilentServerEndsWithTheContext(t *testing.T) {
 func TestFolder(t *testing.T) {
 	t.Parallel()
 	var log bytes.Buffer
-	f := &mailer.Folder{Dir: filepath.Join(t.TempDir(), "mail"), From: from, Log: slog.New(slog.NewTextHandler(&log, nil))}
+	f := &mailer.FolderSender{Dir: filepath.Join(t.TempDir(), "mail"), From: from, Log: slog.New(slog.NewTextHandler(&log, nil))}
 	for i := range 102 {
 		m := letter
 		m.Subject = fmt.Sprint("number ", i)

@@ -1,5 +1,5 @@
-// Package mailer has the user module's built-in implementations of user.Sender: [SMTP] delivers to a mail server, and [Folder] writes
-// files. It is internal to the module.
+// Package mailer has the user module's built-in implementations of user.Sender: [SMTP] delivers to a mail server, and [FolderSender]
+// writes files. It is internal to the module.
 package mailer
 
 import (

@@ -16,22 +16,22 @@ import (
 	"holon/modules/user"
 )
 
-// Security selects how the connection to the SMTP server is encrypted.
-type Security string
+// TLSMode selects how the connection to the SMTP server is encrypted.
+type TLSMode string
 
 // These are the encryption modes of an SMTP connection. The TLS modes, StartTLS and Implicit, verify the server's certificate before
 // any mail or password is sent.
 const (
-	StartTLS Security = "starttls"
-	Implicit Security = "implicit"
-	None     Security = "none"
+	StartTLS TLSMode = "starttls"
+	Implicit TLSMode = "implicit"
+	None     TLSMode = "none"
 )
 
 // SMTP sends mail through an SMTP server. It opens a new connection for each mail.
 type SMTP struct {
 	// Addr is the server as host:port.
 	Addr     string
-	Security Security
+	Security TLSMode
 	// Roots are the trusted authorities; nil means those of the system.
 	Roots *x509.CertPool
 	// Username is empty for a server that needs no authentication.

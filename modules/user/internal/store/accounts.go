@@ -26,15 +26,15 @@ func (r *accountRows) readAccount(ctx context.Context, id string) (core.Account,
 	}
 	row, err := r.q.Account(ctx, id)
 	if err != nil {
-		return core.Account{}, mapNotFound(err)
+		return core.Account{}, translateNoRowsError(err)
 	}
 	return accountFromRow(row)
 }
 
 func (r *accountRows) ByEmail(ctx context.Context, email string) (core.Account, error) {
-	row, err := r.q.AccountByEmail(ctx, core.EmailKey(email))
+	row, err := r.q.AccountByEmail(ctx, core.CaseFoldEmail(email))
 	if err != nil {
-		return core.Account{}, mapNotFound(err)
+		return core.Account{}, translateNoRowsError(err)
 	}
 	return accountFromRow(row)
 }
@@ -46,8 +46,8 @@ func (r *accountRows) ListAfter(ctx context.Context, id string, limit int) ([]co
 
 func (r *accountRows) Insert(ctx context.Context, a core.Account) error {
 	r.cache.Changed(a.ID)
-	return mapEmailTaken(r.q.InsertAccount(ctx, db.InsertAccountParams{
-		ID: a.ID, Name: a.Name, Email: a.Email, EmailKey: core.EmailKey(a.Email), PasswordHash: a.PasswordHash,
+	return translateDuplicateEmailError(r.q.InsertAccount(ctx, db.InsertAccountParams{
+		ID: a.ID, Name: a.Name, Email: a.Email, EmailKey: core.CaseFoldEmail(a.Email), PasswordHash: a.PasswordHash,
 		Admin: a.Admin, Version: a.Version, CreatedAt: toMicros(a.CreatedAt), UpdatedAt: toMicros(a.UpdatedAt),
 	}))
 }
@@ -58,8 +58,8 @@ func (r *accountRows) Save(ctx context.Context, a core.Account) error {
 	if a.EmailVerified {
 		verified = a.Email
 	}
-	return mapEmailTaken(r.q.SaveAccount(ctx, db.SaveAccountParams{
-		ID: a.ID, Name: a.Name, Email: a.Email, EmailKey: core.EmailKey(a.Email), PasswordHash: a.PasswordHash,
+	return translateDuplicateEmailError(r.q.SaveAccount(ctx, db.SaveAccountParams{
+		ID: a.ID, Name: a.Name, Email: a.Email, EmailKey: core.CaseFoldEmail(a.Email), PasswordHash: a.PasswordHash,
 		Admin: a.Admin, Version: a.Version, UpdatedAt: toMicros(a.UpdatedAt), Roles: strings.Join(a.Roles, " "),
 		VerifiedEmail: verified, EmailUnconfirmed: a.EmailUnconfirmed,
 	}))
@@ -76,8 +76,9 @@ func (r *accountRows) Remove(ctx context.Context, id string) error {
 	return r.q.RemoveAccount(ctx, id)
 }
 
-// mapEmailTaken turns the violation of a unique index into core.ErrEmailTaken. IDs are random, so only the address can collide.
-func mapEmailTaken(err error) error {
+// translateDuplicateEmailError turns the violation of a unique index into core.ErrEmailTaken. IDs are random, so only the address can
+// collide.
+func translateDuplicateEmailError(err error) error {
 	if storage.IsUnique(err) {
 		return core.ErrEmailTaken
 	}
@@ -85,7 +86,7 @@ func mapEmailTaken(err error) error {
 }
 
 func accountFromRow(row db.Account) (core.Account, error) {
-	orders, err := decodeSums(row.OrderSums)
+	orders, err := decodeOrderTotals(row.OrderSums)
 	return core.Account{
 		ID: row.ID, Name: row.Name, Email: row.Email, PasswordHash: row.PasswordHash, Admin: row.Admin, Roles: strings.Fields(row.Roles),
 		Version: row.Version, CreatedAt: fromMicros(row.CreatedAt), UpdatedAt: fromMicros(row.UpdatedAt), Orders: orders,

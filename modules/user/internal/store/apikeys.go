@@ -20,7 +20,7 @@ func (r apiKeyRows) ByID(ctx context.Context, id string) (core.APIKey, error) {
 	}
 	row, err := r.q.APIKey(ctx, id)
 	if err != nil {
-		return core.APIKey{}, mapNotFound(err)
+		return core.APIKey{}, translateNoRowsError(err)
 	}
 	return apiKeyFromRow(row)
 }

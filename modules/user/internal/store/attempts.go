@@ -8,10 +8,10 @@ import (
 	"holon/modules/user/internal/store/db"
 )
 
-// attemptRows reads and writes the table that counts wrong passwords, as a core.AttemptRows.
-type attemptRows struct{ q *db.Queries }
+// wrongPasswordRows reads and writes the table that counts wrong passwords, as a core.AttemptRows.
+type wrongPasswordRows struct{ q *db.Queries }
 
-func (r attemptRows) Expiries(ctx context.Context, names []string) (core.ExpiryTimes, error) {
+func (r wrongPasswordRows) Expiries(ctx context.Context, names []string) (core.ExpiryTimes, error) {
 	var n [4]string
 	copy(n[:], names)
 	list, err := r.q.AttemptExpiries(ctx, db.AttemptExpiriesParams{Name: n[0], Name_2: n[1], Name_3: n[2], Name_4: n[3]})
@@ -22,10 +22,10 @@ func (r attemptRows) Expiries(ctx context.Context, names []string) (core.ExpiryT
 	return out, err
 }
 
-func (r attemptRows) PutExpiry(ctx context.Context, name string, until time.Time) error {
+func (r wrongPasswordRows) PutExpiry(ctx context.Context, name string, until time.Time) error {
 	return r.q.PutAttemptExpiry(ctx, db.PutAttemptExpiryParams{Name: name, EndsAt: toMicros(until)})
 }
 
-func (r attemptRows) RemoveExpired(ctx context.Context, before time.Time) error {
+func (r wrongPasswordRows) RemoveExpired(ctx context.Context, before time.Time) error {
 	return r.q.RemoveExpiredAttempts(ctx, toMicros(before))
 }

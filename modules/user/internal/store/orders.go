@@ -21,7 +21,7 @@ type orderRows struct {
 	// accountCache holds recently read accounts. An account includes its order totals, so the cache must be notified when those totals
 	// change.
 	accountCache *storage.Cache[core.Account]
-	pending      *storage.Tally[pendingAdjustments]
+	pending      *storage.Tally[pendingTotalChanges]
 	// postgres runs the statements that only PostgreSQL understands. It is nil on SQLite.
 	postgres storage.DBTX
 }
@@ -37,7 +37,7 @@ func (r *orderRows) ByID(ctx context.Context, userID, id string) (core.Order, er
 	row, err := r.q.UserOrder(ctx, db.UserOrderParams{UserID: userID, OrderID: id})
 	return core.Order{
 		UserID: userID, ID: id, Version: row.Version, Status: order.Status(row.Status), Currency: row.Currency, Total: row.Total,
-	}, mapNotFound(err)
+	}, translateNoRowsError(err)
 }
 
 func (r *orderRows) Save(ctx context.Context, o core.Order) error {
@@ -57,14 +57,14 @@ func (r *orderRows) Remove(ctx context.Context, userID, id string) error {
 	return r.q.RemoveUserOrder(ctx, db.RemoveUserOrderParams{UserID: userID, OrderID: id})
 }
 
-// pendingAdjustments holds the changes of order totals that a transaction has collected but not written yet, by account ID.
-type pendingAdjustments map[string][]orderTotalChange
+// pendingTotalChanges holds the changes of order totals that a transaction has collected but not written yet, by account ID.
+type pendingTotalChanges map[string][]orderTotalChange
 
 type orderTotalChange struct{ before, after core.CurrencyTotal }
 
-// AdjustSums records a change of an account's order totals in memory. applyAdjustments writes the change at the end of the
+// AdjustOrderTotals records a change of an account's order totals in memory. applyAdjustments writes the change at the end of the
 // transaction.
-func (r *orderRows) AdjustSums(ctx context.Context, userID string, before, after core.CurrencyTotal) error {
+func (r *orderRows) AdjustOrderTotals(ctx context.Context, userID string, before, after core.CurrencyTotal) error {
 	pending, err := r.pending.Within(ctx)
 	if err == nil {
 		pending[userID] = append(pending[userID], orderTotalChange{before, after})
@@ -72,18 +72,18 @@ func (r *orderRows) AdjustSums(ctx context.Context, userID string, before, after
 	return err
 }
 
-// applyAdjustments writes the changes of order totals that AdjustSums has collected, with one update for each account. The
+// applyAdjustments writes the changes of order totals that AdjustOrderTotals has collected, with one update for each account. The
 // storage.Tally that [New] creates calls it at the end of a transaction, before the commit.
-func (r *orderRows) applyAdjustments(ctx context.Context, pending pendingAdjustments) error {
+func (r *orderRows) applyAdjustments(ctx context.Context, pending pendingTotalChanges) error {
 	// Update the accounts in the order of their IDs. Otherwise two transactions could deadlock on PostgreSQL.
 	ids := slices.Sorted(maps.Keys(pending))
-	sums, err := r.readSums(ctx, ids)
+	sums, err := r.readOrderTotals(ctx, ids)
 	if err != nil {
 		return err
 	}
 	for _, id := range ids {
 		if text, exists := sums[id]; exists {
-			err = r.saveSums(ctx, id, text, pending[id])
+			err = r.saveOrderTotals(ctx, id, text, pending[id])
 		} else {
 			err = r.q.RemoveUserOrders(ctx, id)
 		}
@@ -94,23 +94,23 @@ func (r *orderRows) applyAdjustments(ctx context.Context, pending pendingAdjustm
 	return nil
 }
 
-// selectSums reads the order totals of many accounts at once. It is for PostgreSQL, where each query costs a round trip.
-const selectSums = `SELECT id, order_sums FROM accounts WHERE id = ANY($1)`
+// selectOrderTotals reads the order totals of many accounts at once. It is for PostgreSQL, where each query costs a round trip.
+const selectOrderTotals = `SELECT id, order_sums FROM accounts WHERE id = ANY($1)`
 
-// readSums returns the encoded order totals of the given accounts, by account ID. It leaves out accounts that do not exist.
-func (r *orderRows) readSums(ctx context.Context, ids []string) (map[string]string, error) {
+// readOrderTotals returns the encoded order totals of the given accounts, by account ID. It leaves out accounts that do not exist.
+func (r *orderRows) readOrderTotals(ctx context.Context, ids []string) (map[string]string, error) {
 	sums := make(map[string]string, len(ids))
 	if r.postgres == nil {
 		for _, id := range ids {
 			if text, err := r.q.OrderSums(ctx, id); err == nil {
 				sums[id] = text
-			} else if !errors.Is(mapNotFound(err), core.ErrNotFound) {
+			} else if !errors.Is(translateNoRowsError(err), core.ErrNotFound) {
 				return nil, err
 			}
 		}
 		return sums, nil
 	}
-	list, err := r.postgres.QueryContext(ctx, selectSums, ids)
+	list, err := r.postgres.QueryContext(ctx, selectOrderTotals, ids)
 	if err != nil {
 		return nil, err
 	}
@@ -125,8 +125,8 @@ func (r *orderRows) readSums(ctx context.Context, ids []string) (map[string]stri
 	return sums, list.Err()
 }
 
-func (r *orderRows) saveSums(ctx context.Context, userID, encoded string, changes []orderTotalChange) error {
-	sums, err := decodeSums(encoded)
+func (r *orderRows) saveOrderTotals(ctx context.Context, userID, encoded string, changes []orderTotalChange) error {
+	sums, err := decodeOrderTotals(encoded)
 	if err != nil {
 		return err
 	}
@@ -134,15 +134,15 @@ func (r *orderRows) saveSums(ctx context.Context, userID, encoded string, change
 		sums.Replace(c.before, c.after)
 	}
 	r.accountCache.Changed(userID)
-	return r.q.SaveOrderSums(ctx, db.SaveOrderSumsParams{ID: userID, OrderSums: encodeSums(sums)})
+	return r.q.SaveOrderSums(ctx, db.SaveOrderSumsParams{ID: userID, OrderSums: encodeOrderTotals(sums)})
 }
 
-// encodeSums formats an account's order totals for the database. Each currency has one line with four fields: the currency code
+// encodeOrderTotals formats an account's order totals for the database. Each currency has one line with four fields: the currency code
 // (letters only), the number of orders, and the low and high 64 bits of the total.
 //
 // The format is not JSON for speed. Every read of an account parses this text, and parsing JSON would take a quarter of the read's
 // time.
-func encodeSums(sums core.CurrencyTotals) string {
+func encodeOrderTotals(sums core.CurrencyTotals) string {
 	var b []byte
 	for _, s := range sums {
 		b = append(append(b, s.Currency...), ' ')
@@ -153,7 +153,7 @@ func encodeSums(sums core.CurrencyTotals) string {
 	return string(b)
 }
 
-func decodeSums(text string) (core.CurrencyTotals, error) {
+func decodeOrderTotals(text string) (core.CurrencyTotals, error) {
 	if text == "" {
 		return nil, nil
 	}

@@ -23,7 +23,7 @@ func (r revocationRows) LastSeq(ctx context.Context) (int64, error) {
 
 func (r revocationRows) LastForSession(ctx context.Context, userID, session string) (user.Revocation, error) {
 	row, err := r.q.LastRevocationOf(ctx, db.LastRevocationOfParams{UserID: userID, SessionID: session})
-	return revocationFromRow(row), mapNotFound(err)
+	return revocationFromRow(row), translateNoRowsError(err)
 }
 
 func (r revocationRows) ListFrom(ctx context.Context, seq int64, limit int) ([]user.Revocation, error) {

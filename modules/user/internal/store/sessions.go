@@ -13,7 +13,7 @@ type sessionRows struct{ q *db.Queries }
 
 func (r sessionRows) ByID(ctx context.Context, id string) (core.Session, error) {
 	row, err := r.q.Session(ctx, id)
-	return sessionFromRow(row), mapNotFound(err)
+	return sessionFromRow(row), translateNoRowsError(err)
 }
 
 func (r sessionRows) ListByUser(ctx context.Context, userID string, now time.Time) ([]core.Session, error) {

@@ -33,7 +33,7 @@ const accountCacheSize = 10_000
 func New(d *storage.DB) core.Stores {
 	b := &databaseQueries{isPostgres: d.Shared()}
 	cache := storage.NewCache[core.Account](d, accountCacheSize)
-	tally := storage.NewTally(func() pendingAdjustments { return make(pendingAdjustments) }, func(ctx context.Context, pending pendingAdjustments) error {
+	tally := storage.NewTally(func() pendingTotalChanges { return make(pendingTotalChanges) }, func(ctx context.Context, pending pendingTotalChanges) error {
 		t, err := b.joining.Within(ctx)
 		if err != nil {
 			return err
@@ -62,7 +62,7 @@ func New(d *storage.DB) core.Stores {
 		SigningKeys: newStore(b, func(t *tables) core.SigningKeyRows { return signingKeyRows{t.q} }),
 		Revocations: newStore(b, func(t *tables) core.RevocationRows { return revocationRows{t.q} }),
 		Orders:      newStore(b, func(t *tables) core.OrderRows { return t.orders }),
-		Attempts:    newStore(b, func(t *tables) core.AttemptRows { return attemptRows{t.q} }),
+		Attempts:    newStore(b, func(t *tables) core.AttemptRows { return wrongPasswordRows{t.q} }),
 	}
 }
 
@@ -82,9 +82,9 @@ type databaseQueries struct {
 	isPostgres       bool
 }
 
-// store implements core.Store, which runs reads and transactions on one group of tables. View and Update come from the embedded
+// tableStore implements core.Store, which runs reads and transactions on one group of tables. View and Update come from the embedded
 // storage.Rows. They call storage.Queries.Read and storage.Queries.Write.
-type store[R any] struct {
+type tableStore[R any] struct {
 	*storage.Rows[*tables, R]
 	joining    *storage.Rows[*tables, R]
 	isPostgres bool
@@ -92,17 +92,18 @@ type store[R any] struct {
 
 // newStore returns a core.Store for one group of tables. selectTables selects that group from all tables.
 func newStore[R any](b *databaseQueries, selectTables func(*tables) R) core.Store[R] {
-	return store[R]{storage.As(b.queries, selectTables), storage.As(b.joining, selectTables), b.isPostgres}
+	return tableStore[R]{storage.As(b.queries, selectTables), storage.As(b.joining, selectTables), b.isPostgres}
 }
 
 // Join runs fn in the transaction of ctx. The database may run fn more than once, so fn must have no effects outside of the database.
-func (s store[R]) Join(ctx context.Context, fn func(context.Context, R) error) error {
+func (s tableStore[R]) Join(ctx context.Context, fn func(context.Context, R) error) error {
 	return s.joining.Join(ctx, fn)
 }
 
-// Shrink runs a transaction that frees space, so on SQLite it may use the reserve that is kept for a nearly full disk. On PostgreSQL
-// it is the same as Update. Marking the transaction with storage.Freeing there would lower its isolation level to READ COMMITTED.
-func (s store[R]) Shrink(ctx context.Context, fn func(context.Context, R) error) error {
+// UpdateToFreeSpace runs a transaction that frees space, so on SQLite it may use the reserve that is kept for a nearly full disk. On
+// PostgreSQL it is the same as Update. Marking the transaction with storage.Freeing there would lower its isolation level to READ
+// COMMITTED.
+func (s tableStore[R]) UpdateToFreeSpace(ctx context.Context, fn func(context.Context, R) error) error {
 	if !s.isPostgres {
 		ctx = storage.Freeing(ctx)
 	}
@@ -118,8 +119,8 @@ func convertAll[Row, T any](rows []Row, err error, convert func(Row) (T, error))
 	return out, err
 }
 
-// mapNotFound turns sql.ErrNoRows into core.ErrNotFound.
-func mapNotFound(err error) error {
+// translateNoRowsError turns sql.ErrNoRows into core.ErrNotFound.
+func translateNoRowsError(err error) error {
 	if errors.Is(err, sql.ErrNoRows) {
 		return core.ErrNotFound
 	}
@@ -137,9 +138,9 @@ func toMicros(t time.Time) int64 {
 	return t.UnixMicro()
 }
 
-func fromMicros(us int64) time.Time {
-	if us == 0 {
+func fromMicros(unixMicros int64) time.Time {
+	if unixMicros == 0 {
 		return time.Time{}
 	}
-	return time.UnixMicro(us).UTC()
+	return time.UnixMicro(unixMicros).UTC()
 }
