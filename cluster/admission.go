@@ -22,7 +22,7 @@ type clusterAdmission struct {
 	announcer *announcer
 }
 
-// loadID reads the cluster id from the data folder. If there is none, a node without seeds creates one.
+// loadID reads the cluster id from the data folder. If no id is saved and the node has no seed addresses to join, it creates an id.
 func (a *clusterAdmission) loadID() error {
 	id, err := a.params.ID.Get()
 	if err == nil && id == "" && !a.params.hasSeeds() {
@@ -39,10 +39,10 @@ func (a *clusterAdmission) loadID() error {
 }
 
 // admit returns an error unless a node with the given cluster id may become a member. A node without an id is admitted, because it is
-// about to adopt one.
+// about to adopt this cluster's id.
 //
-// While this node has no id and has not joined a peer, it refuses all nodes that have an id. Otherwise it would permanently adopt the
-// id of the first stranger whose gossip reaches it.
+// While this node has no id and has not joined a peer, it refuses all nodes that have an id. Otherwise any stray gossip from another
+// cluster could make it adopt that cluster's id permanently.
 func (a *clusterAdmission) admit(id string) error {
 	ownID := a.roster.copySelf().clusterID
 	switch {
@@ -57,8 +57,9 @@ func (a *clusterAdmission) admit(id string) error {
 	}
 }
 
-// admitAll returns an error unless all live nodes on the other side of a join belong to this node's cluster. If this node has no id
-// yet, it adopts theirs. Both sides of a join run this check, so a refusal is mutual. admitAll also returns those nodes, decoded.
+// admitAll checks the member list that a peer has sent during a join, and returns its live nodes. It fails unless all of these nodes
+// belong to this node's cluster. If this node has no cluster id yet, it adopts theirs. Both sides of a join run this check, so a
+// refusal is mutual.
 func (a *clusterAdmission) admitAll(nodes []*memberlist.Node) (live []member, err error) {
 	ownID := a.roster.copySelf().clusterID
 	peerID := ""
@@ -87,8 +88,8 @@ func (a *clusterAdmission) admitAll(nodes []*memberlist.Node) (live []member, er
 	return live, nil
 }
 
-// adoptID makes id this node's cluster id, unless the node already has one. It returns an error if that one belongs to another
-// cluster. stateFiles saves the id in the background.
+// adoptID makes id this node's cluster id, unless the node already has an id. It returns an error if the two ids belong to different
+// clusters. The id is saved to disk in the background.
 func (a *clusterAdmission) adoptID(id string) error {
 	var got string
 	a.roster.editSelf(func(r *nodeRecord) {
@@ -106,8 +107,8 @@ func (a *clusterAdmission) adoptID(id string) error {
 	return nil
 }
 
-// createIDIfNeeded creates the id of a cluster whose nodes all started with seeds and without an id. Only the node with the lowest
-// boot id creates it, and the others adopt it.
+// createIDIfNeeded creates a cluster id if nodes have joined each other and none of them has an id. Only the node whose process
+// started first (the lowest boot id) creates the id. The other nodes adopt it.
 func (a *clusterAdmission) createIDIfNeeded() {
 	own := a.roster.copySelf()
 	if !a.contact.hasBeenJoinedFor(createIDAfter) || own.clusterID != "" {
@@ -124,8 +125,8 @@ func (a *clusterAdmission) createIDIfNeeded() {
 	}
 }
 
-// newID returns the cluster id in this node's certificate, so that nodes of the data dir that issued the certificate can join. Without
-// such an id it returns 16 random letters and digits (80 bits).
+// newID returns the id for a new cluster. It prefers the cluster id in this node's certificate, so that the nodes which issued the
+// certificate can join. Otherwise it returns 16 random letters and digits (80 bits).
 func (a *clusterAdmission) newID() string {
 	if a.params.Trust != nil {
 		if id := a.params.Trust.Cluster(); id != "" && len(id) <= maxIDLen {

@@ -11,8 +11,10 @@ import (
 )
 
 // updateTimeout is how long the announcer waits for memberlist to confirm that a change was sent. That takes 0.2 to 0.8 s with up to
-// 100 nodes, but seconds when 100 nodes start at once, and sometimes the confirmation gets lost. After a timeout the change is still
-// queued and counts as sent, because each retry would be one more message to every node.
+// 100 nodes, but seconds when 100 nodes start at once. The confirmation can also get lost.
+//
+// After a timeout the change stays queued and counts as sent. It is not retried, because each retry would be one more message to every
+// node.
 const updateTimeout = 2 * time.Second
 
 // pushTimeout is how long PushState and Release wait for responses. The exchange with a slower node continues in the background.
@@ -22,25 +24,25 @@ const pushTimeout = 100 * time.Millisecond
 type announcer struct {
 	*nodeEnv
 	gossip *gossip
-	// group tracks the announcer's goroutine. It is separate from lifecycle.group, because the goroutine can block in memberlist until
-	// this node has left.
+	// group tracks the announcer's goroutine. The shutdown waits for it separately from the other goroutines, because it can block in
+	// memberlist until this node has left the cluster.
 	group sync.WaitGroup
 
-	// changes counts the changes of this node's description, and sentChanges is how many of them were gossiped. progress fires when
-	// either grows.
+	// changes counts how often this node's gossiped metadata has changed. sentChanges is how many of those changes were sent. progress
+	// fires when either counter grows.
 	changes, sentChanges atomic.Uint64
 	progress             wake.Signal
 }
 
-// announce schedules gossip about this node's changed description, and a new View. Changes that follow within a short time are sent
-// together.
+// announce schedules gossip about a change of this node's state or modules, and a rebuild of the View. Changes that follow within a
+// short time are sent together.
 func (a *announcer) announce() {
 	a.changes.Add(1)
 	a.progress.Send()
 	a.viewOutdated.Send()
 }
 
-// run gossips this node's description after each change, until ctx ends. It can block in memberlist until this node has left.
+// run gossips this node's metadata after each change, until ctx ends. It can block in memberlist until this node has left the cluster.
 func (a *announcer) run(ctx context.Context) {
 	for {
 		if changed := a.progress.Next(); a.changes.Load() == a.sentChanges.Load() {
@@ -49,8 +51,8 @@ func (a *announcer) run(ctx context.Context) {
 			}
 			continue
 		}
-		// Wait for further changes. A joining node adopts an id and claims its name almost at once, and each saved message matters
-		// when many nodes join together.
+		// Wait briefly, so that further changes go into the same message. A joining node changes its metadata twice in quick
+		// succession, and every message counts when many nodes join together.
 		if a.life.wait(ctx, nil, coalesceDelay) != nil {
 			return
 		}
@@ -87,8 +89,8 @@ func (a *announcer) flush(ctx context.Context) error {
 	}
 }
 
-// awaitAllSent waits until no change is left to send, or until ctx ends. Unlike flush it works during the shutdown. It returns no
-// error, because the node leaves in either case.
+// awaitAllSent waits until all changes of this node's metadata have been gossiped, or until ctx ends. Unlike flush it works during the
+// shutdown. It returns no error, because the node leaves in either case.
 func (a *announcer) awaitAllSent(ctx context.Context) {
 	for {
 		sent := a.progress.Next()
@@ -98,7 +100,7 @@ func (a *announcer) awaitAllSent(ctx context.Context) {
 	}
 }
 
-// pushState exchanges the full state, including this node's current record, with the nodes at the given gossip addresses.
+// pushState sends this node's current metadata directly to the given gossip addresses, by exchanging the full cluster state with each.
 func (a *announcer) pushState(ctx context.Context, addrs []string) {
 	a.updateMemberlistMetadata()
 	a.gossip.exchangeStateWithin(ctx, pushTimeout, addrs)
@@ -110,15 +112,15 @@ func (a *announcer) updateMemberlistMetadata() {
 		return
 	}
 	defer a.life.group.Done()
-	// An update can race with memberlist's refutation of a suspicion, and lose. If three attempts fail, the run loop applies the
-	// record later.
+	// memberlist may overwrite the update while it is refuting a rumor that this node is dead, so check and retry. If three attempts
+	// fail, the announcer's background loop repeats the update later.
 	for try := 0; try < 3 && !a.roster.isMetadataApplied(); try++ {
 		_ = a.gossip.list.UpdateNode(time.Nanosecond) // always times out, but applies the metadata first
 	}
 }
 
-// updateKeys announces this node's gossip keys if they have changed, so that peers seal their packets with a key that the node
-// accepts.
+// updateKeys announces the ids of this node's gossip encryption keys if they have changed. Peers then encrypt their packets with a key
+// that this node accepts.
 func (a *announcer) updateKeys() {
 	if a.params.Trust == nil {
 		return

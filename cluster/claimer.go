@@ -7,15 +7,15 @@ import (
 )
 
 const (
-	// claimTimeout limits two waits of a node that wants to become a module's home: the wait for a peer's response, and the wait for
-	// the module's current node to stop.
+	// claimTimeout limits how long a node waits before it can serve a module from its own disk. It applies separately to two waits:
+	// for a peer to respond, and for the module's current node to stop.
 	claimTimeout = 15 * time.Second
-	// claimDelay is how long a node gossips its request to become a module's home. The request succeeds if no request that takes
-	// precedence arrives in that time.
+	// claimDelay is how long a node waits for competitors after it has gossiped its request to serve a module. The request succeeds if
+	// no request with higher precedence arrives in that time.
 	claimDelay = time.Second
 )
 
-// claimer runs the protocol by which this node becomes a module's home: the only node that serves the module, from its own disk.
+// claimer obtains the cluster's agreement that this node, and no other, serves a module from its own disk.
 type claimer struct {
 	*nodeEnv
 	gossip     *gossip
@@ -27,8 +27,8 @@ type claimer struct {
 	files      *stateFiles
 }
 
-// claimHome makes this node the one that serves a module from its own disk. It waits for the peers, competes with other nodes for the
-// module, and then announces the result. Cluster.ClaimHome documents the waits and errors.
+// claimHome makes this node the only node that serves a module from its own disk. It waits for the peers, competes with other nodes
+// for the module, and then announces the result. Cluster.ClaimHome documents the waits and errors.
 func (c *claimer) claimHome(ctx context.Context, claim Claim) (Home, error) {
 	held, isHeld := c.ownHomes.get(claim.Module)
 	if isHeld && !claim.NewStore && held.StoreID == claim.StoreID && slices.Contains(claim.Marks, held.Mark) {
@@ -71,9 +71,11 @@ func (c *claimer) claimHome(ctx context.Context, claim Claim) (Home, error) {
 	return home, err
 }
 
-// awaitPeers waits until the peers have reported which nodes have the modules' data, and until this process has verified that no other
-// process uses its node name. A node with seeds waits for a peer to respond. A node without seeds waits only until it has tried the
-// peers that it knew before its restart. Cluster.ClaimHome lists the cases in which a node proceeds without any response.
+// awaitPeers waits until this node has enough information to request a module. The peers must have reported which nodes have the
+// modules' data. This process must also have verified that no other process uses its node name.
+//
+// A node with seed addresses waits for a peer to respond. A node without them only tries the peers that it knew before its restart.
+// Cluster.ClaimHome lists the cases in which a node proceeds without any response.
 func (c *claimer) awaitPeers(ctx context.Context, claim Claim) error {
 	known, hasKnown, _, _ := c.homes.lookup(claim.Module)
 	mayClaimAlone := !claim.Settled.IsZero() || claim.NewStore || hasKnown && known.StoreID == claim.StoreID
@@ -95,22 +97,22 @@ func (c *claimer) awaitPeers(ctx context.Context, claim Claim) error {
 	})
 }
 
-// pendingClaim is this node's undecided request to become the home of a module. Other nodes may be serving or requesting the same
+// pendingClaim is this node's undecided request to serve a module from its own disk. Other nodes may be serving or requesting the same
 // module.
 type pendingClaim struct {
 	claimer *claimer
 	claim   Claim
 	home    Home
-	// leadingSince is when this node's request for the module took precedence over all competing requests. It is zero while another
+	// leadingSince is when this node became the first in line among the nodes that want to serve the module. It is zero while another
 	// node is ahead.
 	leadingSince time.Time
-	// peersChecked is true once this node has checked with its peers whether the module's previous node is back. It is reset together
-	// with leadingSince.
+	// peersChecked is true once this node has checked with its peers whether the node that last served the module is back. It is reset
+	// when another node gets ahead in the competition for the module.
 	peersChecked bool
 }
 
-// run gossips this node's request for the module until the request succeeds or fails. It decides again whenever gossip brings new
-// information, and returns the Home that names this node.
+// run gossips this node's request to serve the module, and waits until the request succeeds or fails. On success it returns the record
+// which says that this node has the module's data.
 func (p *pendingClaim) run(ctx context.Context) (Home, error) {
 	deadline := time.Now().Add(claimTimeout)
 	for {
@@ -157,21 +159,21 @@ func (p *pendingClaim) run(ctx context.Context) (Home, error) {
 	}
 }
 
-// previousNodeMayResume reports whether the node that last served the module may only be suspended. When that node resumes, its peers
-// inform it of this node's request, and it waits for the result. This node must therefore check with the peers once more before it
-// takes the module.
+// previousNodeMayResume reports whether the node that last served the module might be suspended rather than dead. If so, this node
+// must check with its peers once more before it takes the module. A node that resumes learns of the takeover attempt from its peers,
+// and waits for the result.
 func (p *pendingClaim) previousNodeMayResume(known Home, hasKnown bool) bool {
 	return hasKnown && known.Node != p.home.Node && !known.isStoreClosed()
 }
 
-// inheritsReleasedStore reports whether this node has exactly the store that the module's previous node has handed over. That node has
-// ensured that only one node gets the store, so there is no need to wait for competitors.
+// inheritsReleasedStore reports whether this node has exactly the database that the module's previous node has handed over. Only one
+// node receives that database, so this node need not wait for competitors.
 func (p *pendingClaim) inheritsReleasedStore(known Home) bool {
 	return known.isStoreReleased() && !p.claim.NewStore && known.StoreID == p.claim.StoreID && known.isUpToDateCopy(p.claim.Marks)
 }
 
-// isLiveCompetitor reports whether h names another live node that competes for the module. A node that has handed the store over does
-// not compete.
+// isLiveCompetitor reports whether h names another live node that serves the module or wants to. A node that has handed the module's
+// database over does not count.
 func (p *pendingClaim) isLiveCompetitor(h Home) bool {
 	return h.Node != p.home.Node && !h.isStoreReleased() && p.claimer.roster.isAlive(h.Node, h.Boot)
 }
@@ -194,15 +196,17 @@ func (p *pendingClaim) checkStore(known Home, hasKnown bool) error {
 	}
 }
 
-// hasOutdatedStore reports whether this node's store is an outdated copy. Such a copy lacks the latest Home.Mark, a unique string that
-// nodes write to the store and gossip.
+// hasOutdatedStore reports whether this node has an outdated copy of the module's database. Nodes write unique version IDs into the
+// database and gossip the latest. A copy without that ID is outdated.
 func (p *pendingClaim) hasOutdatedStore(known Home) bool {
 	return len(p.claim.Marks) > 0 && (known.Boot != p.home.Boot || known.isStoreReleased()) && !known.isUpToDateCopy(p.claim.Marks)
 }
 
-// updateHome recomputes the Epoch, Turn and Settled that this node will announce. They depend on known, the cluster's current record
-// for the module, which can change while this node waits. A store that replaces another gets the current time as its Epoch, so that it
-// also wins against stores that only unreachable nodes remember.
+// updateHome updates the record that this node will announce for the module, so that it outranks known, the cluster's current record.
+// known can change while this node waits.
+//
+// A database that replaces another gets the current time as its priority (Epoch). It then also wins against databases that only
+// unreachable nodes remember.
 func (p *pendingClaim) updateHome(known Home, hasKnown bool) {
 	switch {
 	case hasKnown && known.StoreID == p.claim.StoreID:
@@ -215,8 +219,8 @@ func (p *pendingClaim) updateHome(known Home, hasKnown bool) {
 	}
 }
 
-// requiredDelay returns how long this node must wait for competing nodes before it takes the module. No node can compete if this node
-// has no peers or was itself the last to serve this store, so the delay is then zero.
+// requiredDelay returns how long this node must wait for competing nodes before it begins to serve the module. The delay is zero if
+// this node has no peers, or was itself the last to serve this database.
 func (p *pendingClaim) requiredDelay(known Home, hasKnown bool) time.Duration {
 	if p.claimer.roster.peerCount() == 0 || hasKnown && known.StoreID == p.claim.StoreID && known.Node == p.home.Node {
 		return 0

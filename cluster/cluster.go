@@ -19,7 +19,7 @@ import (
 type Cluster struct {
 	*nodeEnv
 
-	// These parts keep track of the members.
+	// These components keep track of the cluster's members.
 	gossip    *gossip
 	delegate  *delegate
 	contact   *peerContact
@@ -62,7 +62,7 @@ func New(p Params) (*Cluster, error) {
 	return assembleCluster(env, seeds), nil
 }
 
-// assembleCluster creates the parts of a Cluster. Each part depends only on parts that are created before it.
+// assembleCluster creates the components of a Cluster. Each component depends only on components that are created before it.
 func assembleCluster(env *nodeEnv, seeds []seed) *Cluster {
 	c := &Cluster{nodeEnv: env, contact: &peerContact{stateChanged: &env.stateChanged}, lost: newLostPeers(), homes: newHomeTable(&env.stateChanged)}
 	feed := newViewFeed(env.roster.view())
@@ -89,7 +89,7 @@ func assembleCluster(env *nodeEnv, seeds []seed) *Cluster {
 	return c
 }
 
-// SetAddr sets the host:port at which other nodes call this node. Call it after the node port is open, and before Start.
+// SetAddr sets the host:port at which other nodes call this node. Call it once that port is open, and before Start.
 func (c *Cluster) SetAddr(addr string) error {
 	if err := validateAddr(addr); err != nil {
 		return fmt.Errorf("node address: %w", err)
@@ -150,24 +150,29 @@ func (c *Cluster) Start(ctx context.Context) (err error) {
 // Addr returns the address to which other nodes send gossip. It is set once Start has returned.
 func (c *Cluster) Addr() string { return c.gossip.addr }
 
-// Fault returns a channel of errors after which the process should exit: *DuplicateNodeError, *SupersededError,
-// *ClusterIDConflictError, and *TakenError if another node has taken over one of this node's modules.
+// Fault returns a channel of errors after which the process should exit:
+//   - *DuplicateNodeError or *SupersededError if another process has this node's name,
+//   - *ClusterIDConflictError if the data folder belongs to another cluster,
+//   - *TakenError if another node has taken over one of this node's modules.
 func (c *Cluster) Fault() <-chan error { return c.life.faults }
 
-// View returns the current view.
+// View returns the current snapshot of the cluster's nodes and modules.
 func (c *Cluster) View() *View { return c.views.feed.view() }
 
 // Watch returns a channel that delivers the current view and each later one, and a function that ends the watch. A slow reader skips
 // views and gets the newest. The channel is closed when the watch ends or the cluster stops.
 func (c *Cluster) Watch() (<-chan *View, func()) { return c.views.feed.watch() }
 
-// Instancer returns a go-kit instancer for a module. Its instances are strings of the form node~boot@addr;state. A module that
-// restarts inside a running node stays listed as draining, so that callers notice its return without waiting for gossip.
+// Instancer returns a go-kit instancer that lists the nodes at which a module can be called. Each entry has the form
+// node~boot@addr;state. A module that restarts inside a running node stays listed as draining, so that callers notice its return
+// without waiting for gossip.
 func (c *Cluster) Instancer(module string) sd.Instancer { return c.views.instancer(module) }
 
-// AwaitMembers waits until the View lists the cluster's other nodes, so that callers can find the modules that run on several nodes
-// ([Module.Shared]). With seeds, it waits for the response of a peer, and then for a View that includes the nodes in that response. It
-// does not wait if the seeds lead to no other node, and gives up after 15 s if no seed responds.
+// AwaitMembers waits until the View lists the cluster's other nodes. Callers can then find the modules that run on several nodes
+// ([Module.Shared]).
+//
+// A node with seed addresses waits for the response of a peer, and then for a View that includes the nodes in that response. It does
+// not wait if the seeds lead to no other node, and gives up after 15 s if no seed responds.
 func (c *Cluster) AwaitMembers(ctx context.Context) error {
 	start := time.Now()
 	err := c.waitUntil(ctx, func() bool {
@@ -188,15 +193,16 @@ func (c *Cluster) Joined() bool { return c.contact.joined() }
 // JoinError returns why the last attempt to join failed. It returns nil once this node has joined.
 func (c *Cluster) JoinError() error { return c.contact.joinError() }
 
-// JoinAttempted reports whether this node has tried all seeds and remembered peers at least once.
+// JoinAttempted reports whether this node has tried at least once to join its seed addresses and the peers that it knew before its
+// restart.
 func (c *Cluster) JoinAttempted() bool { return c.joiner.hasTriedSeeds() }
 
 // HasSeeds reports whether the node has configured addresses to join. A node without them searches only for the peers that it knew
 // before its restart.
 func (c *Cluster) HasSeeds() bool { return c.params.hasSeeds() }
 
-// Alone reports whether no peer has responded and none is expected: there are no seeds, they lead only to this node, or their names do
-// not resolve. It is false until JoinAttempted is true.
+// Alone reports whether no peer has responded and none is expected. That is the case if the seed addresses are absent, lead only to
+// this node, or do not resolve. Alone is false until the first attempt to join has finished.
 func (c *Cluster) Alone() bool { return !c.Joined() && c.joiner.lastSeedOutcome() >= seedsUnresolved }
 
 // LostPeerAddrs returns, in random order, the gossip addresses of the nodes that vanished in the last hour. This includes peers from
@@ -217,7 +223,7 @@ func (c *Cluster) SetState(s State) {
 	c.announcer.announce()
 }
 
-// SetModule changes the state of one module of this node. It returns an error if the module is not placed here.
+// SetModule changes the state of one module of this node. It returns an error if this node does not have the module.
 func (c *Cluster) SetModule(name string, s State) error {
 	found := false
 	c.roster.editSelf(func(r *nodeRecord) {
@@ -232,7 +238,8 @@ func (c *Cluster) SetModule(name string, s State) error {
 	return nil
 }
 
-// Place adds a module to this running node, in the state Starting. A module that is already placed keeps its state.
+// Place adds a module to the modules that this running node announces, in the state Starting. If the node already has the module, its
+// state stays unchanged.
 func (c *Cluster) Place(m Module) error {
 	r, err := m.record()
 	if err == nil {
@@ -246,7 +253,7 @@ func (c *Cluster) Place(m Module) error {
 	return nil
 }
 
-// Unplace removes a module from this running node. It does nothing for a module that is not placed.
+// Unplace removes a module from the modules that this running node announces. It does nothing if the node does not have the module.
 func (c *Cluster) Unplace(name string) {
 	c.roster.editSelf(func(r *nodeRecord) {
 		if m := r.module(name); m != nil {
@@ -256,7 +263,7 @@ func (c *Cluster) Unplace(name string) {
 	c.announcer.announce()
 }
 
-// Announce waits until all earlier changes of the state of this node and its modules were sent to the other nodes.
+// Announce waits until all earlier state changes of this node and its modules have been gossiped.
 func (c *Cluster) Announce(ctx context.Context) error { return c.announcer.flush(ctx) }
 
 // PushState sends this node's cluster state, including its modules and their states, directly to all members. That is faster than
@@ -316,8 +323,8 @@ func (c *Cluster) leaveGossip(ctx context.Context) error {
 	return nil
 }
 
-// stopLoops ends this package's background goroutines, except for the announcer's. memberlist keeps responding to peers. A second call
-// does nothing.
+// stopLoops ends this package's background goroutines, except for the goroutine that gossips this node's metadata. memberlist keeps
+// responding to peers. A second call does nothing.
 func (c *Cluster) stopLoops() {
 	select {
 	case <-c.life.stopping:
@@ -331,8 +338,8 @@ func (c *Cluster) stopLoops() {
 	c.views.waitForInstancers()
 }
 
-// shutdown closes the gossip port and stops memberlist. The announcer may still be blocked in memberlist, waiting for an update to be
-// sent. A leave message replaces that update and so unblocks the announcer.
+// shutdown closes the gossip port and stops memberlist. The announcer's goroutine may still be blocked until memberlist has sent a
+// metadata update. A leave message replaces that update, and so unblocks the goroutine.
 func (c *Cluster) shutdown() {
 	defer close(c.life.stopped)
 	c.stopLoops()

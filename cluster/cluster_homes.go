@@ -5,46 +5,48 @@ import (
 	"time"
 )
 
-// Claim is a request to make this node the home of a module: the only node that serves the module, from a store on its own disk.
+// Claim is a request to make this node the only node that serves a module, from a database on its own disk.
 type Claim struct {
 	Module string
 	// StoreID identifies the module's database on this node. The id is saved in the database, so every copy has the same id.
 	StoreID string
-	// Settled is when any node first served the module from this store, as saved in the store. It is zero for a store that was never
-	// served.
+	// Settled is when any node first served the module from this database, as saved in the database. It is zero for a database that
+	// was never used.
 	Settled time.Time
-	// Marks are the unique strings (Home.Mark) that nodes have written to this store so far. They show whether the store is an
-	// outdated copy. If there are none, that check is skipped.
+	// Marks are the unique version IDs that nodes have written into this database so far. The database is an outdated copy if it lacks
+	// the latest ID that the cluster remembers. If Marks is empty, that check is skipped.
 	Marks []string
-	// NewStore makes this store replace the one that the cluster remembers. The data of the old store is no longer served.
+	// NewStore makes this node's database replace the database that the cluster last used for the module. The old data is no longer
+	// served.
 	NewStore bool
-	// Replaces selects which existing stores NewStore may replace. If it returns false for the cluster's current Home, NewStore is
-	// ignored. If Replaces is nil, any store may be replaced.
+	// Replaces limits which database this node's new database may replace. It receives the cluster's record of the module's current
+	// database. If it returns false, NewStore is ignored. A nil function allows any replacement.
 	//
-	// If Replaces is set and no peer has responded, the replacement is provisional: this node later yields to a node that was already
-	// serving another store.
+	// If Replaces is set and no peer has responded, the replacement is provisional. This node then yields if it later finds a node
+	// that was already serving another database.
 	Replaces func(Home) bool
-	// Keep writes Home.Settled and Home.Mark to the module's store, so that earlier copies of the store can be recognized as outdated.
-	// It is called before any peer learns that this node has taken the module. If Keep fails, ClaimHome returns its error. Keep may be
-	// nil.
+	// Keep must write the new version ID (Home.Mark) and the time of first use (Home.Settled) into the module's database. They let the
+	// cluster recognize outdated copies later. Keep is called before any peer learns that this node serves the module. If Keep fails,
+	// ClaimHome returns its error. Keep may be nil.
 	Keep func(context.Context, Home) error
 }
 
-// ClaimHome makes this node the home of a module, and returns that home.
+// ClaimHome makes this node the only node that serves a module, from a database on its own disk. It returns the record that announces
+// this to the cluster.
 //
-// A node with seeds first waits for the response of a peer, until ctx ends. If the store has been a home before or replaces another,
-// the node waits for 15 s at most, and not at all if the seeds lead only to itself. With Params.StartAlone it waits only until it has
-// tried each seed once. If another node is the home, ClaimHome waits up to 15 s for that node to stop.
+// A node with seeds first waits for the response of a peer, until ctx ends. If the database has been served before or replaces
+// another, the node waits for 15 s at most, and not at all if the seeds lead only to itself. With Params.StartAlone it waits only
+// until it has tried each seed once. If another node serves the module, ClaimHome waits up to 15 s for that node to stop.
 //
 // ClaimHome returns
-//   - *TakenError if another live node is the home,
-//   - *OtherStoreError if the cluster remembers a different store for the module,
-//   - *OldStoreError if the store is an old copy of the one that the cluster remembers.
+//   - *TakenError if another live node serves the module,
+//   - *OtherStoreError if the cluster remembers a different database for the module,
+//   - *OldStoreError if this node has an outdated copy of the database.
 //
-// A failed claim may be repeated. If the home is lost later, Fault reports that.
+// A failed call may be repeated. If another node takes the module over later, Fault reports that.
 //
-// A node remains the home while it closes and reopens a store, so a second claim for that store returns at once. So does a claim for a
-// store that its previous home has released (see Release).
+// A node keeps the module while it closes and reopens the database, so a second call for that database returns at once. So does a call
+// for a database that its previous node has handed over (see Release).
 func (c *Cluster) ClaimHome(ctx context.Context, claim Claim) (Home, error) {
 	return c.claimer.claimHome(ctx, claim)
 }
@@ -70,21 +72,21 @@ func (c *Cluster) Homes() []Home { return c.homes.list() }
 // LostHomes returns one error for each module that another node has taken over from this node, sorted by module.
 func (c *Cluster) LostHomes() []*TakenError { return c.ownHomes.takeoverErrors() }
 
-// PrepareHandOver prepares a module's store for a hand-over to another node. It calls saveInStore to write a new unique string
-// (Home.Mark) to the store. Release later gossips that string, so that earlier copies of the store are refused.
+// PrepareHandOver prepares a module's database for a move to another node. It calls saveInStore to write a new, unique version ID into
+// the database. Release later gossips the ID, so that the cluster refuses earlier copies, which lack it.
 //
-// PrepareHandOver notifies no peer, and is harmless if the module stays. Each call creates a new string. It does nothing if this node
-// is not the module's home.
+// PrepareHandOver notifies no peer, and is harmless if the module stays. Each call creates a new ID. It does nothing if this node does
+// not serve the module from its own disk.
 func (c *Cluster) PrepareHandOver(ctx context.Context, module string, saveInStore func(context.Context, Home) error) error {
 	return c.ownHomes.prepareHandOver(ctx, module, saveInStore)
 }
 
-// Release gives up a module so that another node can take over its store, while this node keeps running. The store must be closed.
-// Release directly notifies the node named nextNode, and waits up to 100 ms for its response.
+// Release gives up a module so that another node can take over its database, while this node keeps running. The database must be
+// closed. Release directly notifies the node named nextNode, and waits up to 100 ms for its response.
 //
-// A node that then claims the store as PrepareHandOver left it becomes the module's home at once. If PrepareHandOver was not called,
-// for example because the store could not be opened, any copy made since this node took the store is accepted. Release does nothing if
-// this node is not the module's home.
+// A node that has the database as PrepareHandOver left it can then serve the module at once. PrepareHandOver may not have been called,
+// for example because the database could not be opened. In that case the cluster accepts any copy made since this node began to serve
+// the module. Release does nothing if this node does not serve the module from its own disk.
 func (c *Cluster) Release(ctx context.Context, module, nextNode string) {
 	if !c.ownHomes.release(module) {
 		return
@@ -98,9 +100,11 @@ func (c *Cluster) Release(ctx context.Context, module, nextNode string) {
 	c.announcer.pushState(ctx, addrs)
 }
 
-// Close gives up all modules that this node serves from its own disk. Call it after the last write, while the stores are still open.
-// It calls saveInStore to write a final Home.Mark to each store, so that copies made while the node ran count as outdated. If
-// saveInStore fails for a store, the previous value stays valid, and the returned error names the module.
+// Close gives up all modules that this node serves from its own disk. Call it after the last write, while their databases are still
+// open.
+//
+// Close calls saveInStore to write a new version ID into each database. Copies made while the node ran lack that ID, and so count as
+// outdated. If saveInStore fails, the database's previous ID stays valid, and the returned error names the module.
 func (c *Cluster) Close(ctx context.Context, saveInStore func(context.Context, Home) error) error {
 	return c.ownHomes.closeAll(ctx, saveInStore)
 }

@@ -7,7 +7,7 @@ import (
 	"holon/transport/wake"
 )
 
-// peerContact records whether a peer has responded since the start, and why joining has failed until then.
+// peerContact records whether any peer has responded since this node started. Until then it also holds the last join error.
 type peerContact struct {
 	stateChanged *wake.Signal
 
@@ -17,8 +17,8 @@ type peerContact struct {
 	joinErr  error
 }
 
-// recordResponse records that a peer has responded. withHomes is true if the peer has a cluster id, and so can report which nodes have
-// the modules' data.
+// recordResponse records that a peer has responded. withHomes is true if the response says which nodes have the modules' data. Only a
+// peer with a cluster id can report that.
 func (p *peerContact) recordResponse(withHomes bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -42,7 +42,7 @@ func (p *peerContact) hasBeenJoinedFor(minDuration time.Duration) bool {
 	return !p.joinedAt.IsZero() && time.Since(p.joinedAt) >= minDuration
 }
 
-// hasReceivedHomes reports whether a peer of this cluster has reported which nodes have the modules' data.
+// hasReceivedHomes reports whether this node has learned from a peer of its cluster on which nodes the modules' databases are.
 func (p *peerContact) hasReceivedHomes() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -37,15 +37,16 @@ func (d *delegate) NotifyAlive(n *memberlist.Node) error {
 		return errUnconfirmed
 	}
 	if err != nil {
-		// The node may have been admitted while it had no cluster id, and have adopted a different id since.
+		// Remove the node from the member list, if it is there. It may have been admitted before it had a cluster id, and may since
+		// have adopted another cluster's id.
 		d.NotifyLeave(n)
 		d.reportRefusal(err, n.Address())
 	}
 	return err
 }
 
-// NotifyMerge checks all nodes on the other side of a join before memberlist merges them. It runs without memberlist's node lock, so
-// it may wait for the probes of loopback addresses.
+// NotifyMerge checks the member list that a peer has sent during a join, before memberlist merges the list. It runs without
+// memberlist's node lock, so it may block while it probes peers that announce a loopback address.
 func (d *delegate) NotifyMerge(nodes []*memberlist.Node) error {
 	live, err := d.admission.admitAll(nodes)
 	if err != nil {
@@ -89,15 +90,15 @@ func (d *delegate) GetBroadcasts(overhead, limit int) [][]byte {
 	return d.gossip.broadcasts.GetBroadcasts(overhead, limit)
 }
 
-// LocalState encodes this node's side of memberlist's exchange of the full state. It contains which nodes serve or request each
-// module, and the module lists that do not fit into node metadata.
+// LocalState encodes the state that memberlist sends to a peer in a push/pull exchange. The state says which nodes serve which
+// modules, or want to. It also lists the modules that do not fit into node metadata.
 func (d *delegate) LocalState(bool) []byte {
 	m := homeMessage{clusterID: d.roster.copySelf().clusterID, from: d.gossipName, homes: d.homes.homesAndClaims(), pages: d.roster.allModuleListPages()}
 	return m.encode()
 }
 
-// MergeRemoteState merges the full state that a peer has sent, and records that a peer has responded. It does not broadcast the new
-// Home records, because such exchanges reach all nodes eventually.
+// MergeRemoteState merges the state that a peer has sent in a push/pull exchange, and records that a peer has responded. It does not
+// broadcast the news, because these exchanges eventually reach all nodes.
 func (d *delegate) MergeRemoteState(b []byte, _ bool) {
 	m, ok := d.acceptMessage(b)
 	if !ok || m.from == d.gossipName {
@@ -108,8 +109,8 @@ func (d *delegate) MergeRemoteState(b []byte, _ bool) {
 	d.contact.recordResponse(m.clusterID != "")
 }
 
-// acceptMessage decodes a peer's message and removes the Home records that this node must not trust. It returns false if the whole
-// message is to be ignored, for example because it comes from another cluster.
+// acceptMessage decodes a peer's message about which nodes serve which modules, and removes the entries that this node must not trust.
+// It returns false if the whole message is to be ignored, for example because it comes from another cluster.
 func (d *delegate) acceptMessage(b []byte) (homeMessage, bool) {
 	m, err := decodeHomeMessage(b)
 	if err != nil {
@@ -120,8 +121,8 @@ func (d *delegate) acceptMessage(b []byte) (homeMessage, bool) {
 	case m.clusterID == "":
 		m.homes = nil // a sender without a cluster id cannot know this cluster's homes
 	case own == "":
-		// This node has no cluster id yet. It adopts the id from the sender's metadata, which may arrive later. It then joins again,
-		// and so receives this message's content again.
+		// Ignore the message, because this node has no cluster id yet. Nothing is lost: once the node has adopted an id, it joins
+		// again and receives the same information.
 		return m, false
 	case !trust.SameCluster(m.clusterID, own):
 		d.reportRefusal(d.admission.foreignClusterError(m.clusterID), m.from)

@@ -10,7 +10,7 @@ import (
 )
 
 // nodeEnv holds what all components of a Cluster share: the parameters, the log, the lifecycle, the wake-up signals and the member
-// list. It refers to no other component. A component that needs another has its own field for it.
+// list. A component that depends on another component refers to it directly, never through nodeEnv.
 type nodeEnv struct {
 	params     Params
 	gossipName string // node~boot
@@ -18,14 +18,15 @@ type nodeEnv struct {
 	life       *lifecycle
 	log        *gossiplog.Logger
 
-	// viewOutdated triggers a new View after the members have changed, or the node that serves a module.
+	// viewOutdated signals that the View must be rebuilt, because the members have changed or a module is on another node.
 	viewOutdated wake.Signal
 	// stateChanged wakes all goroutines that wait for a change in the cluster: a new View, an update about a module's node, or
 	// progress in joining.
 	stateChanged wake.Signal
-	// homeMoved triggers a new View without the usual delay when a module has a new node, because calls may be waiting for that node.
+	// homeMoved signals that a module has moved to another node. The View is then rebuilt without the usual delay, because calls may
+	// be waiting for the module.
 	homeMoved wake.Signal
-	// rejoinNow makes this node dial its seeds and some vanished peers at once.
+	// rejoinNow makes this node dial its seed addresses and some vanished peers at once.
 	rejoinNow wake.Signal
 }
 
@@ -43,12 +44,12 @@ func (env *nodeEnv) waitUntil(ctx context.Context, done func() bool) error {
 	}
 }
 
-// refusalError explains why a node or its message was refused. reason is the label value for the metric of refusals.
+// refusalError explains why a node or its message was refused. reason is the label under which the metrics count the refusal.
 type refusalError struct{ reason, text string }
 
 func (r refusalError) Error() string { return r.text }
 
-// The reasons for a refusal, as they appear in the metric.
+// The reasons for which this node refuses another node or its message. They are values of a metric's label.
 const (
 	reasonOtherCluster = "other_cluster"
 	reasonUnreadable   = "unreadable"
@@ -58,8 +59,8 @@ const (
 	reasonLoopback     = "loopback"
 )
 
-// reportRefusal counts a refusal in the metrics and writes a throttled warning. An error other than a refusalError counts as
-// reasonUnreadable.
+// reportRefusal counts and logs that this node has refused another node or its message. The warnings are throttled. An error other
+// than a refusalError counts as unreadable input.
 func (env *nodeEnv) reportRefusal(err error, from string) {
 	reason := reasonUnreadable
 	if r, ok := err.(refusalError); ok { //nolint:errorlint // never wrapped
@@ -85,8 +86,8 @@ const (
 	probeAlive
 )
 
-// probe checks whether a member's process responds at its address. A process with this node's own address is gone, because this
-// process now has the port.
+// probe checks whether a member's process responds at its address. If that is this node's own address, the member counts as gone,
+// because this process now has the port.
 func (env *nodeEnv) probe(ctx context.Context, e member) (result probeResult) {
 	if env.params.Probe == nil || e.addr == env.params.Addr {
 		return probeGone

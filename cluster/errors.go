@@ -27,7 +27,7 @@ func (e *BindError) Unwrap() error { return e.Err }
 // DuplicateNodeError means that an older process with this node's name is still alive. This node must exit.
 type DuplicateNodeError struct {
 	Node, Boot string
-	// Addr is the node address of the older process.
+	// Addr is the host:port at which the older process accepts calls.
 	Addr string
 }
 
@@ -39,7 +39,7 @@ func (e *DuplicateNodeError) Error() string {
 // This node must exit.
 type SupersededError struct {
 	Node, Boot string
-	// Addr is the node address of the newer process.
+	// Addr is the host:port at which the newer process accepts calls.
 	Addr string
 }
 
@@ -50,9 +50,10 @@ func (e *SupersededError) Error() string {
 // TakenError means that another live node serves the module from its own disk, so this node must not serve it.
 type TakenError struct {
 	Module string
-	// Winner names the other node and its store.
+	// Winner describes the other node, which serves the module, and its database.
 	Winner Home
-	// Lost is the record under which this node served the module until now. It is zero if this node never served the module.
+	// Lost describes this node and its database as of the time when it served the module. It is zero if this node never served the
+	// module.
 	Lost Home
 }
 
@@ -80,7 +81,7 @@ type OldStoreError struct {
 	Module string
 	// Known describes the up-to-date copy of the module's database, and the node that last had it.
 	Known Home
-	// StoreID is the id that both copies of the store have.
+	// StoreID is the id of the module's database, which is the same in both copies.
 	StoreID string
 }
 

@@ -154,8 +154,8 @@ func (g *gossip) awaitDNS(ctx context.Context, host string) ([]string, error) {
 	}
 }
 
-// join exchanges the full state with the node at addr. memberlist also reports success when a node joins itself, so join returns
-// ErrOnlySelf unless the delegate has recorded the response of a peer.
+// join exchanges the full cluster state with the node at addr. It returns ErrOnlySelf if no peer has responded. That check is needed
+// because memberlist reports success when a node joins itself.
 func (g *gossip) join(addr string) error {
 	err := g.checkJoinable(addr)
 	if err == nil {
@@ -174,7 +174,8 @@ func (g *gossip) join(addr string) error {
 
 var errPeerOnOtherMachine = errors.New("on another machine, which cannot reach this node on loopback: start this node with --listen auto")
 
-// checkJoinable returns an error if this node announces a loopback address and addr is on another machine, which could not reach it.
+// checkJoinable returns an error if the node at addr could not reach this node. That is the case if addr is on another machine and
+// this node announces a loopback address.
 func (g *gossip) checkJoinable(addr string) error {
 	if g.params.Transport != nil || !isLoopback(g.addr) && !isLoopback(g.params.Addr) || isOnThisMachine(addr) {
 		return nil
@@ -245,7 +246,7 @@ func (g *gossip) sendToAll(msg []byte) {
 	}()
 }
 
-// broadcastModuleLists queues one broadcast for each packet-sized part of a node's module list.
+// broadcastModuleLists gossips the lists of modules that do not fit into a node's metadata, with one broadcast per list.
 func (g *gossip) broadcastModuleLists(pages []moduleListPage) {
 	for _, p := range pages {
 		m := homeMessage{clusterID: g.roster.copySelf().clusterID, from: g.gossipName, pages: []moduleListPage{p}}
@@ -253,7 +254,7 @@ func (g *gossip) broadcastModuleLists(pages []moduleListPage) {
 	}
 }
 
-// receiveModuleLists stores received parts of the peers' module lists, and forwards the parts that were new.
+// receiveModuleLists stores received lists of the modules that do not fit into a peer's metadata. It forwards the lists that were new.
 func (g *gossip) receiveModuleLists(pages []moduleListPage) {
 	if newPages := g.roster.mergeModuleListPages(pages); len(newPages) > 0 {
 		g.viewOutdated.Send()
@@ -283,7 +284,8 @@ func (b *broadcast) Message() []byte { return b.msg }
 
 func (b *broadcast) Finished() {}
 
-// firstError unwraps memberlist's list of errors, whose text has several lines. The list of a join with one address has one error.
+// firstError returns the first error of a multi-error from memberlist, whose own text would span several lines. A join with a single
+// address yields only one error.
 func firstError(err error) error {
 	if list, ok := err.(interface{ WrappedErrors() []error }); ok {
 		if errs := list.WrappedErrors(); len(errs) > 0 {

@@ -10,36 +10,38 @@ import (
 	"holon/transport/trust"
 )
 
-// Home records which node has a module's store, the database on that node's own disk. That node is called the home of the module.
+// Home records which node has a module's database on its own disk. That node is called the module's home, and the database its store.
 type Home struct {
 	Module string `json:"module"`
 	// StoreID identifies the module's database. The id is saved in the database, so every copy has the same id.
 	StoreID string `json:"store"`
-	// Settled is when a node first began to serve the module from this store, in whole microseconds. If two stores have the same
-	// Epoch, the cluster uses the store that was served first.
+	// Settled is when a node first began to serve the module from this database, in whole microseconds. It breaks ties: of two
+	// databases with the same priority (Epoch), the cluster uses the older.
 	Settled time.Time `json:"settled"`
-	// Node, Boot and Addr are the name, boot id and address of the process that has the module's store, or that had it last.
+	// Node, Boot and Addr identify the process that has the module's database, or had it last. Boot is a UUID that is new for each
+	// start of a process.
 	Node string `json:"node"`
 	Boot string `json:"boot"`
 	Addr string `json:"addr"`
-	// Epoch decides between different stores of one module: the store with the higher value wins. It is 0 for the module's first
-	// store. A store that deliberately replaces another normally gets the Unix time of the replacement, in seconds.
+	// Epoch is the priority of this database. If nodes have different databases for one module, the highest value wins. A module's
+	// first database has 0. A database that deliberately replaces another normally gets the Unix time of the replacement, in seconds.
 	Epoch uint32 `json:"epoch"`
-	// Mark is a unique string that was last written to the store. A copy that lacks it is outdated. The string begins with the boot id
-	// of the process that wrote it. It changes whenever a node becomes the module's home, closes the store or hands it over.
+	// Mark is a unique version ID that serves to detect outdated copies of the database. A node writes a new ID into the database when
+	// it begins to serve it, closes it or hands it over. A copy without the latest ID is outdated. Each ID begins with the boot id of
+	// the process that wrote it.
 	Mark string `json:"mark"`
-	// Turn is a counter that orders the Home values of one store: the higher value is newer. It grows each time a node takes, closes
-	// or hands over the store.
+	// Turn is the sequence number of this record among the records about the same database. It grows each time a node begins to serve
+	// the database, closes it or hands it over.
 	Turn uint32 `json:"turn"`
-	// Proof is the signature with which the named node has signed this Home. It lets a node verify a Home that other nodes have
-	// forwarded. It is empty in clusters that use no such signatures.
+	// Proof is the signature of this record, made by the node that the record names. It prevents forgery by the nodes that forward the
+	// record. It is empty in clusters that do not sign these records.
 	Proof trust.Proof `json:"proof,omitempty"`
-	// Chain holds the intermediate authorities above the certificate in Proof, if there are any.
+	// Chain holds the intermediate CA certificates, if any, that are needed to verify this record's signature.
 	Chain trust.Proof `json:"chain,omitempty"`
 }
 
 // compare decides between two conflicting records of where one module's data is. The result is negative if h wins against o. The order
-// is total, so all nodes converge on the same winner, however often and in whatever order they merge the records.
+// is total, so all nodes choose the same winner, in whatever order they receive the records.
 func (h Home) compare(o Home) int {
 	return cmp.Or(
 		h.compareStores(o),
@@ -64,14 +66,14 @@ func (h Home) compareStores(o Home) int {
 // isSameProcess reports whether h and o name the same process: the same node with the same boot id.
 func (h Home) isSameProcess(o Home) bool { return h.Node == o.Node && h.Boot == o.Boot }
 
-// resolvesClaim reports whether h shows that the claim, a node's request to become the module's home, has succeeded. The claim is then
-// obsolete. A process may hand a module over and claim it again, so the record of a hand-over does not resolve a later claim.
+// resolvesClaim reports whether the record h shows that claim, a node's request to serve the module, has succeeded. A process may hand
+// a module over and then request it again. The record of that hand-over does not resolve the later request.
 func (h Home) resolvesClaim(claim Home) bool {
 	return h.isSameProcess(claim) && (!h.isStoreReleased() || h.compare(claim) < 0)
 }
 
-// continueFrom makes h the next record of the store that previous describes. h gets the same Epoch, the next Turn, and the earlier of
-// the two Settled times.
+// continueFrom makes h the successor of previous, an earlier record about the same database. h inherits the database's priority
+// (Epoch) and gets the next sequence number (Turn). It keeps the earlier of the two times of first use (Settled).
 func (h *Home) continueFrom(previous Home) {
 	h.Epoch, h.Turn = previous.Epoch, previous.Turn+1
 	if h.Settled.IsZero() || previous.Settled.Before(h.Settled) {
@@ -85,33 +87,33 @@ func (h Home) asMember() member {
 }
 
 const (
-	// closedSuffix ends a Home.Mark if the node has closed the module's store cleanly.
+	// closedSuffix is appended to the version ID in a module's database when the node closes the database cleanly.
 	closedSuffix = ".closed"
-	// releasedSuffix ends a Home.Mark if the node has closed the module's store to hand it over to another node. It ends in
-	// closedSuffix, so that holon versions that cannot move modules treat the store as closed.
+	// releasedSuffix is appended to the version ID in a module's database when the node hands the database over to another node. It
+	// ends in closedSuffix, so that holon versions that cannot move modules treat the database as closed.
 	releasedSuffix = ".given" + closedSuffix
-	// provisionalTag in a Home.Mark means that a node began to serve a restored backup before any peer could object. holon 0.3 ignores
-	// the tag.
+	// provisionalTag is added to the version ID in a restored database if the node began to serve it before any peer had responded.
+	// Another node may still have newer data. holon 0.3 ignores the tag.
 	provisionalTag = ".provisional"
 )
 
 func (h Home) isProvisionalRestore() bool { return strings.Contains(h.Mark, provisionalTag) }
 
-// isStoreReleased reports whether the process that served the module has given up the store, so that another node can take it. That
-// process may still be alive.
+// isStoreReleased reports whether the process that served the module has handed its database over to another node. The process may
+// still be alive.
 func (h Home) isStoreReleased() bool { return strings.HasSuffix(h.Mark, releasedSuffix) }
 
-// isUpToDateCopy reports whether a copy of the store is up to date, given the Home.Mark values that the copy contains. The copy must
-// contain h.Mark. If the node handed the store over without writing a final value, the value from when that node took the store is
-// enough.
+// isUpToDateCopy reports whether a copy of the module's database is up to date. Nodes write unique version IDs into the database, and
+// marks lists the IDs in the copy. The copy must have the latest ID, h.Mark. If a node handed the database over without writing a new
+// ID, that node's previous ID is enough.
 func (h Home) isUpToDateCopy(marks []string) bool {
 	return slices.Contains(marks, h.Mark) || slices.Contains(marks, strings.TrimSuffix(h.Mark, releasedSuffix))
 }
 
-// isStoreClosed reports whether the process that served the module has closed the module's store.
+// isStoreClosed reports whether the process that served the module has closed the module's database.
 func (h Home) isStoreClosed() bool { return strings.HasSuffix(h.Mark, closedSuffix) }
 
-// validate returns an error if a name or the address of the home is malformed.
+// validate returns an error if one of the record's names, its ids or its address is malformed.
 func (h Home) validate() error {
 	for _, s := range [...]string{h.Module, h.StoreID, h.Mark, h.Node, h.Boot} {
 		if err := validateName(s); err != nil {

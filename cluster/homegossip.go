@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// maxBroadcastSize is the size of the largest message that certainly fits into an encrypted gossip packet. A Home record is larger if
-// it is signed with an RSA key or has a long certificate chain.
+// maxBroadcastSize is the size of the largest message that certainly fits into an encrypted gossip packet. A message can be larger if
+// it has an RSA signature or a long certificate chain.
 const maxBroadcastSize = 1300
 
 // homeGossip spreads the records of which node has each module's data. It signs and broadcasts this node's records, and verifies and
@@ -18,8 +18,9 @@ type homeGossip struct {
 	homes  *homeTable
 }
 
-// signAndBroadcast stores and broadcasts that this node serves or requests a module. It adds a signature which proves that the node
-// may run the module. With a cluster secret it adds none, because no peer would verify it.
+// signAndBroadcast announces that this node serves a module or wants to, and records that locally. It adds a signature which proves
+// that the node may run the module. In a cluster that authenticates with a shared secret it adds no signature, because no peer would
+// verify it.
 func (g *homeGossip) signAndBroadcast(h homeUpdate) {
 	h.Proof, h.Chain = "", ""
 	if g.params.Trust != nil && !g.params.Trust.HasSecret() && !g.homes.contains(h) {
@@ -32,15 +33,16 @@ func (g *homeGossip) signAndBroadcast(h homeUpdate) {
 	g.mergeAndForward(h)
 }
 
-// mergeAndForward applies updates to the homeTable, and broadcasts the updates that were new. Gossip spreads because every node
-// forwards new information.
+// mergeAndForward records updates about which node serves a module, and forwards the new updates to the peers. Gossip spreads because
+// every node forwards new information.
 func (g *homeGossip) mergeAndForward(homes ...homeUpdate) {
 	for _, h := range g.merge(homes...) {
 		g.broadcast(h)
 	}
 }
 
-// merge applies updates to the homeTable, and returns the updates that changed it. After a change it schedules a new View.
+// merge records updates about which node serves a module, and returns the updates that were new. After a change it schedules a new
+// View.
 func (g *homeGossip) merge(homes ...homeUpdate) []homeUpdate {
 	changed := g.homes.merge(time.Now(), homes...)
 	if len(changed) > 0 {
@@ -52,8 +54,8 @@ func (g *homeGossip) merge(homes ...homeUpdate) []homeUpdate {
 	return changed
 }
 
-// broadcast gossips that a node serves or requests a module. If the message is too large for a packet, the node that it names sends it
-// to each member directly.
+// broadcast gossips that a node serves a module or wants to. A message that is too large for a packet is not gossiped. Instead, the
+// node that it describes sends it directly to each member.
 func (g *homeGossip) broadcast(h homeUpdate) {
 	kind := "home "
 	if h.isClaim {
@@ -69,12 +71,12 @@ func (g *homeGossip) broadcast(h homeUpdate) {
 	}
 }
 
-// dropUnverified removes the updates that lack a valid signature from a node that may run the module. Updates that are already in the
-// table pass unchecked.
+// dropUnverified filters received updates about which node serves a module. An update needs a valid signature from a node that may run
+// the module. Updates that are already known pass unchecked.
 //
 // A node with a loopback address verifies nothing: all its peers are on the same machine, and earlier releases cannot sign. A node
-// with a cluster secret verifies nothing either. Every member could sign for any node, and a record outlives the secret under which it
-// was signed.
+// that authenticates with a shared cluster secret verifies nothing either. Every member could sign for any node, and a record outlives
+// the secret under which it was signed.
 func (g *homeGossip) dropUnverified(homes []homeUpdate, from string) []homeUpdate {
 	if g.params.Trust == nil || g.params.Trust.HasSecret() || g.params.Trust.AllowsPlaintext(g.roster.copySelf().addr) {
 		return homes
@@ -84,8 +86,8 @@ func (g *homeGossip) dropUnverified(homes []homeUpdate, from string) []homeUpdat
 			return false
 		}
 		if h.Proof == "" {
-			// Peers may remember an unsigned record from before the cluster had certificates. Accept it only if there is no other
-			// record for the module. It then overrides nothing, but keeps an empty store from replacing the module's data.
+			// An unsigned record of a module's location may date from before the cluster had certificates. Accept it only if the
+			// module has no other record. It then overrides nothing, but keeps an empty database from replacing the module's data.
 			_, has, _, _ := g.homes.lookup(h.Module)
 			return h.isClaim || has
 		}

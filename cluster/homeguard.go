@@ -10,30 +10,30 @@ import (
 	"holon/transport/wake"
 )
 
-// reassertInterval limits how often this node gossips again that it serves a module, while the cluster's record names another process.
+// reassertInterval limits how often this node repeats that it serves a module, when gossip wrongly says that another process does.
 const reassertInterval = time.Second
 
-// guardInterval is the longest time between two checks of whether another node has taken over one of this node's modules. The same
-// loop announces changed gossip keys, so it also limits that delay.
+// guardInterval is the longest time between two checks of whether another node has taken over one of this node's modules. Each check
+// also announces changed encryption keys.
 const guardInterval = time.Second
 
 const (
-	// stallThreshold is the longest stall (the process suspended or starved, or its machine paused) after which a node can still be
-	// sure that it was not replaced. Other nodes need longer than this to replace a node, because they first detect its absence and
-	// probe it twice.
+	// stallThreshold is the longest pause of this process during which no other node can have replaced it. Other nodes need longer
+	// than this, because they first detect its absence and probe it twice. A process pauses when it is suspended or starved of CPU, or
+	// when its machine is paused.
 	stallThreshold    = 3 * time.Second / 2
 	heartbeatInterval = stallThreshold / 3
-	// exchangeTimeout is how long gossip.exchangeState waits for peers. A stalled node that gets no response keeps serving, because it may
-	// be the last node.
+	// exchangeTimeout is how long this node waits for its peers when it exchanges the full cluster state with them. If none responds
+	// after this process was suspended, the node keeps serving, because it may be the last node.
 	exchangeTimeout = time.Second
-	// rivalTimeout is how long a node that was suspended waits for another node that is taking over its name or modules. The other
-	// node either finishes or notices that this node is back. The time covers claimDelay or two probes that time out, plus the time
-	// for the result to arrive.
+	// rivalTimeout is how long this node, after being suspended, waits for the outcome of another node's attempt to replace it. The
+	// other node either finishes the takeover or notices that this node is back. The time covers claimDelay or two probes that time
+	// out, plus the time for the result to arrive.
 	rivalTimeout = 3 * time.Second
 )
 
-// homeGuard detects when another node has taken over a module that this node serves from its own disk. If this node has the better
-// right to the module, homeGuard gossips that again, so that the other node yields.
+// homeGuard detects when another node has taken over a module that this node serves from its own disk. If this node has precedence,
+// homeGuard announces again that this node serves the module, so that the other node yields.
 type homeGuard struct {
 	*nodeEnv
 	gossip    *gossip
@@ -45,8 +45,8 @@ type homeGuard struct {
 	catchUpMu sync.Mutex
 }
 
-// run checks after each change in the cluster whether this node still has the right to serve its modules, until ctx ends. It also
-// removes other nodes' obsolete requests for modules, and announces changed gossip keys.
+// run watches for other nodes that take over this node's modules, until ctx ends. It checks after each change in the cluster. It also
+// discards obsolete requests to serve a module, and announces changed encryption keys.
 func (g *homeGuard) run(ctx context.Context) {
 	reassertedAt := make(map[string]time.Time)
 	for {
@@ -62,8 +62,8 @@ func (g *homeGuard) run(ctx context.Context) {
 	}
 }
 
-// resolveHomeConflict resolves a conflict over a module that this node serves. If the cluster's record names another process, this
-// node either gives up the module or gossips its own record again. reassertedAt holds, by module, when it last did the latter.
+// resolveHomeConflict acts if gossip says that another process has a module that this node serves. This node then either gives up the
+// module, or announces again that it serves the module. reassertedAt holds the time of the last such announcement for each module.
 func (g *homeGuard) resolveHomeConflict(mine Home, reassertedAt map[string]time.Time) {
 	known, hasKnown, _, _ := g.homes.lookup(mine.Module)
 	if hasKnown && known.isSameProcess(mine) {
@@ -85,39 +85,40 @@ func (g *homeGuard) resolveHomeConflict(mine Home, reassertedAt map[string]time.
 	}
 }
 
-// replacedBy reports whether this node must give up a module to another process. winner is the cluster's record that names that
-// process.
+// replacedBy reports whether this node must give up a module to another process. If so, winner describes that process and its
+// database.
 func (g *homeGuard) replacedBy(mine Home) (winner Home, lost bool) {
 	known, hasKnown, _, _ := g.homes.lookup(mine.Module)
 	switch {
 	case !hasKnown || known.isSameProcess(mine):
 		return Home{}, false
 	case known.Node == mine.Node && known.Boot > mine.Boot:
-		// A newer process with this node's name serves a copy of the data, so it has already taken over the name. That information may
-		// arrive before the process is listed as a member. In that case, probe whether it is alive.
+		// A newer process with this node's name serves a copy of the data. This process must yield if the newer process is alive.
+		// Gossip may not list it as a member yet, so probe it in that case.
 		return known, g.roster.hasPeer(known.Node, known.Boot) || g.probe(context.Background(), known.asMember()) == probeAlive
 	case known.StoreID != mine.StoreID:
-		// The nodes serve different stores. Do not require that the other node is alive, which is unknown right after a partition has
-		// healed. If it is dead, the next attempt to take the module finds that out.
+		// The two nodes serve different databases, and the database with precedence wins. Right after a network partition it is
+		// unknown whether the other node is alive, so that is not checked. If it is dead, the next attempt to serve the module finds
+		// that out.
 		return known, known.compareStores(mine) < 0 && !g.winsAgainstRestoredBackup(mine, known)
 	default:
-		// The two processes serve copies of the same store. The older process wins, unless it has handed the store over.
+		// The two processes serve copies of the same database. The older process wins, unless it has handed the database over.
 		return known, !known.isStoreReleased() && known.Boot < mine.Boot && g.roster.isAlive(known.Node, known.Boot)
 	}
 }
 
-// winsAgainstRestoredBackup reports whether this node keeps a module although another node has replaced its store. That happens when
-// the other node has restored a backup without knowing of this node. This node was already serving, and so has the newer data.
+// winsAgainstRestoredBackup reports whether this node keeps a module although another node has begun to serve it from a restored
+// backup. This node wins if it was already serving the module, unknown to the other node, because it then has the newer data.
 //
-// Both nodes may have restored a backup, so Home.Settled decides and not Home.Epoch. The winner raises its Epoch, and the two nodes
-// would otherwise outbid each other forever.
+// Both nodes may have restored a backup. The time of first use (Home.Settled) therefore decides, and not the priority (Home.Epoch).
+// The winner raises its priority, so the two nodes would otherwise outbid each other forever.
 func (g *homeGuard) winsAgainstRestoredBackup(mine, other Home) bool {
 	servedBefore := g.gossip.startedAt.Before(other.Settled) && mine.Settled.Before(other.Settled)
 	return other.isProvisionalRestore() && other.Node != mine.Node && servedBefore && !g.stalls.hasStalled(time.Now())
 }
 
-// syncAfterStall fetches the cluster's state from the peers after this process was suspended or starved. It gives up the modules that
-// other nodes have taken over in the meantime. It works for all concurrent callers, so it takes no caller's context.
+// syncAfterStall fetches the cluster's state from the peers after this process was suspended or starved of CPU. It gives up the
+// modules that other nodes have taken over in the meantime. Concurrent callers share one run, so it takes no caller's context.
 func (g *homeGuard) syncAfterStall() {
 	g.catchUpMu.Lock()
 	defer g.catchUpMu.Unlock()
@@ -143,7 +144,7 @@ func (g *homeGuard) syncAfterStall() {
 }
 
 // awaitPendingTakeovers waits while other processes are trying to take over this node's name or modules, for rivalTimeout at most. By
-// then each of them has either succeeded or noticed that this node is back. The result is true if there was any such process.
+// then each such process has either succeeded or noticed that this node is back. The result is true if there was any such process.
 func (g *homeGuard) awaitPendingTakeovers() (foundRivals bool) {
 	deadline := time.Now().Add(rivalTimeout)
 	for {
@@ -174,7 +175,7 @@ func (g *homeGuard) isTakeoverPending() bool {
 	})
 }
 
-// findNewerNameOwner returns an error that names the newer process which has taken over this node's name, or nil if there is none.
+// findNewerNameOwner returns a *SupersededError if a newer process has taken over this node's name, and otherwise nil.
 func (g *homeGuard) findNewerNameOwner() *SupersededError {
 	for _, e := range g.roster.newerProcessesWithOwnName() {
 		if e.nameClaimed && g.probe(context.Background(), e) == probeAlive {
@@ -186,8 +187,8 @@ func (g *homeGuard) findNewerNameOwner() *SupersededError {
 
 // stallDetector notices when this process has not run for a while, for example because it was suspended.
 type stallDetector struct {
-	// lastHeartbeat is when the process was last seen running. stalled is set when a heartbeat comes late, and cleared by
-	// homeGuard.syncAfterStall.
+	// lastHeartbeat is when this process last recorded that it is running. stalled is set if that happens late, and is cleared once
+	// the node has caught up with its peers.
 	lastHeartbeat atomic.Pointer[time.Time]
 	stalled       atomic.Bool
 }

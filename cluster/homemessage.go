@@ -9,11 +9,11 @@ import (
 	"holon/transport/trust"
 )
 
-// maxHomes limits for how many modules a node remembers where their data is. The same limit applies separately to pending requests for
-// modules. A message may carry that many of each.
+// maxHomes limits the number of modules whose location a node remembers. Pending requests to serve a module have a separate limit of
+// the same size. Both limits also apply to one message.
 const maxHomes = 256
 
-// flagPending means, in the wire format, that a node has only requested a module and does not serve it yet.
+// flagPending is the wire flag which says that a node wants to serve a module, but does not serve it yet.
 const flagPending = 1
 
 // homeUpdate is the gossiped statement that a node has a module's data. isClaim is true if the node has only requested the module and
@@ -23,8 +23,8 @@ type homeUpdate struct {
 	isClaim bool
 }
 
-// homeMessage is the gossip message that says which nodes serve or request which modules. It also carries the module lists that do not
-// fit into a node's metadata. doc.go describes the format.
+// homeMessage is the gossip message that says which nodes serve which modules from their disks, or want to. It also lists the modules
+// that do not fit into a node's size-limited metadata. doc.go describes the format.
 type homeMessage struct {
 	clusterID, from string
 	homes           []homeUpdate
@@ -104,8 +104,8 @@ func decodeHomeMessage(b []byte) (homeMessage, error) {
 	return m, err
 }
 
-// signedBytes returns the encoding of the update that its node signs. The encoding is unambiguous, because no field can contain a line
-// break.
+// signedBytes returns the bytes that a node signs to authenticate this update. The encoding is unambiguous, because no field can
+// contain a line break.
 func (h homeUpdate) signedBytes() []byte {
 	return fmt.Appendf(nil, "holon home 1\n%t\n%s\n%s\n%d\n%d\n%d\n%s\n%s\n%s\n%s",
 		h.isClaim, h.Module, h.StoreID, h.Settled.UnixMicro(), h.Epoch, h.Turn, h.Node, h.Boot, h.Addr, h.Mark)

@@ -10,13 +10,14 @@ import (
 	"holon/transport/wake"
 )
 
-// claimRetention is the minimum time for which a node's request to serve a module is kept. The request may arrive before gossip lists
-// its node as a member.
+// claimRetention is the minimum time for which a node's request to serve a module is kept. Such a request may arrive before gossip
+// lists its sender as a member, and must not be discarded for that reason.
 const claimRetention = 10 * time.Second
 
-// homeTable records which node has each module's data on its disk (the module's home). For each module it also keeps the leading
-// claim, which is a node's pending request to become the home. A home is replaced but never deleted. memberlist's callbacks take the
-// mutex, so code that holds it must not call memberlist.
+// homeTable records which node has each module's data on its disk. These records are replaced but never deleted. For each module the
+// table also keeps one pending request to serve it: the request with the highest precedence.
+//
+// memberlist's callbacks take the mutex, so code that holds the mutex must not call memberlist.
 type homeTable struct {
 	stateChanged *wake.Signal
 
@@ -25,7 +26,7 @@ type homeTable struct {
 	claims map[string]receivedClaim
 }
 
-// receivedClaim is a node's pending request to become a module's home, with the time at which the request entered the table.
+// receivedClaim is a node's pending request to serve a module from its own disk, with the time at which the request arrived.
 type receivedClaim struct {
 	Home
 	receivedAt time.Time
@@ -79,8 +80,8 @@ func (t *homeTable) mergeClaim(h Home, now time.Time) bool {
 	return true
 }
 
-// lookup returns which node has a module's data (home), and which node leads among those that request the module (claim). Both are
-// read under one lock.
+// lookup returns which node has a module's data (home), and which node is first in line to take the module over (claim). Both are read
+// under one lock.
 func (t *homeTable) lookup(module string) (home Home, hasHome bool, claim Home, hasClaim bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -89,8 +90,8 @@ func (t *homeTable) lookup(module string) (home Home, hasHome bool, claim Home, 
 	return home, hasHome, p.Home, hasClaim
 }
 
-// contains reports whether the table already has this update. A request for a module also counts as known if the table shows that it
-// has succeeded.
+// contains reports whether the table already has this update. A node's request to serve a module also counts if the table shows that
+// the request has succeeded.
 func (t *homeTable) contains(h homeUpdate) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -111,7 +112,7 @@ func (t *homeTable) withdrawClaim(h Home) {
 }
 
 // expireClaims removes obsolete requests to serve a module, so that other nodes need not wait for them. A request is obsolete if its
-// node is gone, or if the table has a newer record of the same store.
+// node is gone, or if the table has newer information about the same database.
 func (t *homeTable) expireClaims(now time.Time, alive func(node, boot string) bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -123,7 +124,7 @@ func (t *homeTable) expireClaims(now time.Time, alive func(node, boot string) bo
 	}
 }
 
-// list returns the Home record of each module, sorted by module.
+// list returns, for each module, the record of which node has its data. The list is sorted by module.
 func (t *homeTable) list() []Home {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -7,8 +7,8 @@ import (
 	"github.com/go-kit/kit/sd"
 )
 
-// instancer provides the instances of one module to go-kit. Each registered channel has its own goroutine, which offers only the
-// newest event. A subscriber that does not read therefore blocks no other.
+// instancer implements go-kit's sd.Instancer for one module. Each registered channel has its own goroutine, which offers only the
+// newest event. A subscriber that does not read therefore blocks no other subscriber.
 type instancer struct {
 	module string
 	feed   *viewFeed
@@ -53,7 +53,7 @@ func (i *instancer) Deregister(ch chan<- sd.Event) {
 	}
 }
 
-// wait returns when the goroutines of all subscribers have ended. The feed must be closed.
+// wait returns when the goroutines of all subscribers have ended. The caller must first close the viewFeed from which they read.
 func (i *instancer) wait() {
 	i.mu.Lock()
 	defer i.mu.Unlock()
@@ -87,7 +87,8 @@ func (i *instancer) serve(views <-chan *View, ch chan<- sd.Event, stop <-chan st
 	}
 }
 
-// instanceStrings returns the module's instances in a view, in go-kit's form. The result is never nil.
+// instanceStrings lists the nodes in v at which the module can be called, each in the form node~boot@addr;state. The result is never
+// nil.
 func (i *instancer) instanceStrings(v *View) []string {
 	found := v.instances(i.module, true)
 	out := make([]string, len(found))

@@ -14,28 +14,28 @@ import (
 )
 
 const (
-	// rejoinInterval is the time between rounds of joins, with 20 % jitter. The rounds never stop, because they are what heals
-	// partitions.
+	// rejoinInterval is how often the node repeats its attempts to join other nodes, with 20 % jitter. The attempts never stop,
+	// because they heal network partitions.
 	rejoinInterval = 10 * time.Second
-	// searchInterval is how often a node with seeds checks for new addresses during the first searchDuration of its run. Replicas that
+	// For the first searchDuration after its start, a node checks its seed names for new addresses every searchInterval. Replicas that
 	// start together appear in DNS one by one.
 	searchInterval, searchDuration = time.Second, time.Minute
 )
 
-// firstRetryDelays are the delays after the first rounds, as long as the node has not joined.
+// firstRetryDelays are the pauses between a node's first attempts to join the cluster, while no peer has responded.
 var firstRetryDelays = [...]time.Duration{200 * time.Millisecond, 500 * time.Millisecond, time.Second, 2 * time.Second, 5 * time.Second}
 
 const (
-	// These limit how many vanished peers one round of join attempts dials. The first round dials all of them. Later rounds dial three
-	// until a peer has responded, and one after that.
+	// These constants limit how many vanished peers the node dials each time it searches for peers. The first search dials all of
+	// them. Later searches dial three until a peer has responded, and one after that.
 	lostInFirstRound, lostBeforeJoin, lostAfterJoin = maxLostPeers, 3, 1
-	// maxNewAddrsPerSeed limits how many addresses of one seed are dialed in one round of join attempts, not counting members.
-	// maxMembersPerRound limits how many existing members that round joins again.
+	// maxNewAddrsPerSeed limits how many non-member addresses of one seed name the node dials each time it searches for peers.
+	// maxMembersPerRound limits how many existing members it dials again.
 	maxNewAddrsPerSeed, maxMembersPerRound = 32, 2
 )
 
-// seedOutcome says whether the seed addresses lead to other nodes, according to the latest join attempts. If the seeds differ, the
-// lowest value applies.
+// seedOutcome says whether the configured seed addresses lead to other nodes, according to the latest join attempts. If the seeds have
+// different outcomes, the lowest value applies.
 type seedOutcome int
 
 const (
@@ -45,7 +45,7 @@ const (
 	seedsOnlySelf               // all addresses are this node's own, or there are no seeds
 )
 
-// joiner searches for peers for as long as the node runs. It joins the seeds and the nodes that were lost.
+// joiner searches for peers for as long as the node runs. It dials the configured seed addresses, and the peers that have vanished.
 type joiner struct {
 	*nodeEnv
 	gossip    *gossip
@@ -56,13 +56,13 @@ type joiner struct {
 
 	mu          sync.Mutex
 	lastOutcome seedOutcome
-	// inProgress holds the addresses that are being joined. joined holds the addresses that have responded; it is cleared about once
-	// per rejoinInterval, so that they are joined again.
+	// inProgress holds the addresses that are being joined, and joined holds the addresses that have responded. joined is cleared
+	// about once per rejoinInterval, so that its addresses are dialed again.
 	inProgress, joined map[string]bool
 }
 
-// run starts rounds of joins until ctx ends. Rounds may overlap, so a round that waits for DNS or for a dead address does not delay
-// the next.
+// run periodically starts a search for peers, until ctx ends. Searches may overlap, so a search that waits for DNS or for a dead
+// address does not delay the next.
 func (j *joiner) run(ctx context.Context) {
 	var nextFull time.Time
 	for n := 0; ; n++ {
@@ -148,20 +148,21 @@ func (j *joiner) lastSeedOutcome() seedOutcome {
 	return j.lastOutcome
 }
 
-// hasTriedSeeds reports whether the first round of joins has finished.
+// hasTriedSeeds reports whether the node's first attempt to join its seed addresses has finished.
 func (j *joiner) hasTriedSeeds() bool { return j.lastSeedOutcome() != seedsUntried }
 
-// waitedLongEnough reports whether a node that has been waiting for a peer since start may proceed without one.
+// waitedLongEnough reports whether this node may stop waiting for a peer's response and continue alone. start is when it began to
+// wait.
 func (j *joiner) waitedLongEnough(start time.Time) bool {
 	return j.hasTriedSeeds() && (!j.params.hasSeeds() || j.params.StartAlone || time.Since(start) >= claimTimeout)
 }
 
-// joinRound is one round of joins. It resolves all seeds and dials their addresses in parallel, so that a silent address delays no
-// other.
+// joinRound is one search for peers. It resolves all seed names and dials their addresses in parallel, so that an unresponsive address
+// delays no other.
 type joinRound struct {
 	joiner *joiner
-	// isFirst is true for the first round of join attempts. isFull is true if the round also dials some existing members and vanished
-	// peers, and not only new addresses.
+	// isFirst is true for the node's first search for peers. isFull is true if this search dials not only new addresses, but also some
+	// existing members and vanished peers.
 	isFirst, isFull bool
 	group           sync.WaitGroup
 
@@ -248,8 +249,8 @@ func (r *joinRound) joinSeed(ctx context.Context, s seed) {
 	}
 }
 
-// mayJoinMember reports whether to join a seed address again although it already belongs to a member. Each call counts towards
-// maxMembersPerRound.
+// mayJoinMember reports whether this search for peers may dial one more node that is already a member. Each call counts towards the
+// limit maxMembersPerRound.
 func (r *joinRound) mayJoinMember() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -257,8 +258,8 @@ func (r *joinRound) mayJoinMember() bool {
 	return r.isFull && r.membersSeen <= maxMembersPerRound
 }
 
-// recordOutcome records the result of joining one seed address. Of all results it keeps the lowest seedOutcome and its error, because
-// that is the most informative.
+// recordOutcome records the result of joining one seed address. It keeps only the most informative result (the lowest value) and its
+// error.
 func (r *joinRound) recordOutcome(o seedOutcome, err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -52,8 +52,8 @@ func (l *lifecycle) undoStart() {
 	}
 }
 
-// stopOnce reports whether the caller is the one to shut down a running cluster. A cluster that was never started has nothing to shut
-// down, so stopOnce marks it as stopped itself and calls closeFeed.
+// stopOnce reports whether the caller should shut the cluster down, which is true for one caller only. If the cluster was never
+// started, stopOnce marks it as stopped, calls closeFeed and returns false.
 func (l *lifecycle) stopOnce(closeFeed func()) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -73,8 +73,8 @@ func (l *lifecycle) isRunning() bool {
 	return l.stage == stageRunning
 }
 
-// beginTasks adds count tasks to group, each of which must call group.Done. It adds none and returns false unless the cluster is
-// running, because the shutdown would not wait for them.
+// beginTasks registers count background tasks for which the shutdown must wait. Each task must call group.Done. If the cluster is not
+// running, beginTasks registers nothing and returns false.
 func (l *lifecycle) beginTasks(count int) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -106,5 +106,5 @@ func (l *lifecycle) reportFault(err error) {
 	}
 }
 
-// noTimeout is the timeout for a wait that should end only by a signal. The callers loop, so it does no harm if it passes.
+// noTimeout stands for an unlimited wait. Reaching it does no harm, because the callers wait in a loop.
 const noTimeout = 24 * time.Hour

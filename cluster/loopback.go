@@ -14,31 +14,34 @@ import (
 	"holon/transport/wake"
 )
 
-// maxLoopbackPeers limits the number of confirmed peers, and separately the number of peers that wait for a probe.
+// maxLoopbackPeers limits how many peers with a loopback address this node tracks. It applies separately to the peers that have
+// responded to a probe, and to the peers that wait for a probe.
 const maxLoopbackPeers = 256
 
-// loopbackPeers checks peers that announce a loopback address, on a node that is itself reachable from other machines. Gossip does not
-// reveal which machine such a peer is on. The peer therefore becomes a member only after it has responded to a probe at that address.
+// loopbackPeers verifies that peers which announce a loopback address are on this machine. Gossip does not reveal that, so such a peer
+// becomes a member only after it has responded to a probe. The check applies only if this node is reachable from other machines.
 type loopbackPeers struct {
 	*nodeEnv
 	gossip *gossip
 	wake   wake.Signal
 
 	mu sync.Mutex
-	// confirmed holds the peers that have responded to a probe, and unconfirmed those that wait for one. The keys are gossip names.
+	// confirmed holds the peers that have responded to a probe. unconfirmed holds the peers that have yet to be probed. The keys have
+	// the form node~boot.
 	confirmed   map[string]bool
 	unconfirmed map[string]member
 }
 
 var errUnconfirmed = errors.New("the node announces a loopback address and has not responded there yet")
 
-// needsConfirmation reports whether a node is not a member yet, and its address could be the loopback address of another machine.
+// needsConfirmation reports whether a node must be probed before it becomes a member. That applies to a new node with a loopback
+// address, which could be on another machine.
 func (l *loopbackPeers) needsConfirmation(e member) bool {
 	return l.params.Probe != nil && isLoopback(e.addr) && !isLoopback(l.params.Addr) && !l.roster.hasPeer(e.node, e.boot)
 }
 
 // isReachableOrQueueProbe reports whether a peer is known to be reachable at the address that it announces. If not, it queues the peer
-// for a probe in the background. It cannot probe itself, because it runs under memberlist's node lock.
+// for a probe in the background. It must not block, because it runs under memberlist's node lock.
 func (l *loopbackPeers) isReachableOrQueueProbe(e member) bool {
 	if !l.needsConfirmation(e) {
 		return true
@@ -98,8 +101,8 @@ func (l *loopbackPeers) run(ctx context.Context) {
 	}
 }
 
-// dropUnreachable removes the sender's updates about itself if they name a loopback address and the sender is not a member yet. That
-// address may be on another machine.
+// dropUnreachable removes the updates in which a non-member says that it serves a module at a loopback address. The sender may be on
+// another machine, where this node cannot call it.
 func (l *loopbackPeers) dropUnreachable(homes []homeUpdate, from string) []homeUpdate {
 	return slices.DeleteFunc(homes, func(h homeUpdate) bool {
 		return from == gossipName(h.Node, h.Boot) && l.needsConfirmation(h.asMember())

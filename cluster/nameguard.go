@@ -25,7 +25,7 @@ type nameGuard struct {
 	ownHomes  *ownHomes
 }
 
-// run watches for other processes with this node's name, and reports a fault if this process has to exit.
+// run watches for other processes with this node's name, and reports a fatal error if this process has to exit.
 //
 // After joining, this process takes the name if no older process responds, and otherwise exits. It also exits if a newer process has
 // taken the name. That happens if this process was suspended or cut off while the newer process probed it. Of two processes, at most
@@ -74,9 +74,8 @@ func (g *nameGuard) claimName(ctx context.Context) error {
 	older := g.olderProcessesWithOwnName()
 	result, duplicateErr := g.probeAll(ctx, older)
 	if result == probeTimedOut {
-		// The older process may be suspended, and will consult its peers when it resumes. So make this process known to the peers
-		// before the last probe. The older process then either responds to the probe, or learns of its successor before it serves any
-		// request.
+		// The older process may only be suspended, so announce this process to the peers before the last probe. If the older process
+		// resumes too late for the probe, the peers inform it that it was replaced before it serves any request.
 		g.gossip.exchangeState(g.roster.peerAddrs())
 		result, duplicateErr = g.probeAll(ctx, older)
 	}
@@ -92,7 +91,7 @@ func (g *nameGuard) claimName(ctx context.Context) error {
 }
 
 // olderProcessesWithOwnName returns the older processes with this node's name that may still be alive. A process counts if gossip
-// lists it as a member, or if it served a module and has not closed the store.
+// lists it as a member, or if it served a module and has not closed the module's database.
 func (g *nameGuard) olderProcessesWithOwnName() []member {
 	own := g.roster.copySelf()
 	runs := make(map[string]member)
@@ -109,8 +108,8 @@ func (g *nameGuard) olderProcessesWithOwnName() []member {
 	return slices.Collect(maps.Values(runs))
 }
 
-// probeAll probes other processes with this node's name in parallel, and returns the strongest sign of life. If a process is alive, it
-// also returns a *DuplicateNodeError for that process.
+// probeAll probes other processes with this node's name in parallel. best is the highest result: alive ranks above timed out, and
+// timed out above gone. If a process is alive, duplicateErr is a *DuplicateNodeError for it.
 func (g *nameGuard) probeAll(ctx context.Context, processes []member) (best probeResult, duplicateErr error) {
 	results := make([]probeResult, len(processes))
 	var group sync.WaitGroup

@@ -12,23 +12,23 @@ import (
 	"sync/atomic"
 )
 
-// ownHomes tracks the modules that this node serves from its own disk, and the modules that it has lost to other nodes. It gossips
-// when this node begins or ceases to be a module's home.
+// ownHomes tracks the modules that this node serves from its own disk, and the modules that it has lost to other nodes. It notifies
+// the cluster when this node starts or stops serving such a module.
 type ownHomes struct {
 	life       *lifecycle
 	homeGossip *homeGossip
 	homes      *homeTable
 	markGen    storeMarkGenerator
 
-	// declareMu keeps this node's announcements about its modules' stores in order. add, release and announceAgain hold it. Take it before
-	// mu.
+	// declareMu keeps this node's announcements about which modules it serves in order. The methods add, release and announceAgain
+	// hold it. Lock it before mu.
 	declareMu sync.Mutex
 
 	mu        sync.Mutex
 	held      map[string]Home        // by module
 	lostHomes map[string]*TakenError // by module
-	// anyLost is true once this node has lost a module to another node. While it is false, takeoverError needs no lock, which matters
-	// because it runs before each response.
+	// anyLost is true once another node has taken over one of this node's modules. It lets takeoverError, which runs before each
+	// response, skip the lock in the normal case.
 	anyLost atomic.Bool
 }
 
@@ -42,7 +42,7 @@ func (o *ownHomes) add(home Home) {
 	o.homeGossip.signAndBroadcast(homeUpdate{Home: home})
 }
 
-// get returns the Home record of a module, and whether this node currently serves that module from its own disk.
+// get returns this node's record for a module. The second result is false if this node does not serve the module from its own disk.
 func (o *ownHomes) get(module string) (Home, bool) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -50,15 +50,14 @@ func (o *ownHomes) get(module string) (Home, bool) {
 	return h, ok
 }
 
-// list returns the Home record of each module that this node serves from its own disk.
+// list returns a record for each module that this node serves from its own disk.
 func (o *ownHomes) list() []Home {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return slices.Collect(maps.Values(o.held))
 }
 
-// announceAgain gossips again that this node serves a module. It does nothing if the node has given up the module since the caller read
-// mine.
+// announceAgain gossips again that this node serves a module. It does nothing if the node has given up the module in the meantime.
 func (o *ownHomes) announceAgain(mine Home) {
 	o.declareMu.Lock()
 	defer o.declareMu.Unlock()
@@ -67,8 +66,8 @@ func (o *ownHomes) announceAgain(mine Home) {
 	}
 }
 
-// prepareHandOver prepares a module's store for a hand-over. It calls saveInStore to write a new Home.Mark to the store, so that all
-// earlier copies count as outdated. release gossips that value later.
+// prepareHandOver prepares a module's database for a move to another node. It calls saveInStore to write a new version ID into the
+// database, so that all earlier copies count as outdated. The method release gossips the ID later.
 func (o *ownHomes) prepareHandOver(ctx context.Context, module string, saveInStore func(context.Context, Home) error) error {
 	h, held := o.get(module)
 	if !held {
@@ -82,8 +81,8 @@ func (o *ownHomes) prepareHandOver(ctx context.Context, module string, saveInSto
 	return nil
 }
 
-// release records that this node no longer serves a module, so that another node can take its store. It reports whether it has
-// gossiped that.
+// release records that this node no longer serves a module, so that another node can take over the module's database. It returns true
+// if it has announced the change to the cluster.
 func (o *ownHomes) release(module string) bool {
 	o.declareMu.Lock()
 	defer o.declareMu.Unlock()
@@ -104,8 +103,8 @@ func (o *ownHomes) release(module string) bool {
 	return true
 }
 
-// closeAll gives up all modules that this node serves from its own disk. For each module it calls saveInStore to write a final
-// Home.Mark to the store, and then gossips that the store is closed.
+// closeAll gives up all modules that this node serves from its own disk. It calls saveInStore to write a new version ID into each
+// module's database, so that earlier copies count as outdated. It then gossips that the database is closed.
 func (o *ownHomes) closeAll(ctx context.Context, saveInStore func(context.Context, Home) error) error {
 	o.mu.Lock()
 	own := slices.Collect(maps.Values(o.held))
@@ -127,8 +126,8 @@ func (o *ownHomes) closeAll(ctx context.Context, saveInStore func(context.Contex
 	return errors.Join(errs...)
 }
 
-// markLost records that another node has taken a module from this node, and reports a fault. Cluster.CheckHome fails from now on, even
-// before the node stops.
+// markLost records that another node has taken over a module from this node, and reports that as a fatal error. Cluster.CheckHome
+// fails for the module from now on, even before the node stops.
 func (o *ownHomes) markLost(mine, winner Home) {
 	err := &TakenError{Module: mine.Module, Winner: winner, Lost: mine}
 	o.mu.Lock()
@@ -170,18 +169,21 @@ func (o *ownHomes) takeoverErrors() []*TakenError {
 	return slices.SortedFunc(maps.Values(o.lostHomes), func(a, b *TakenError) int { return strings.Compare(a.Module, b.Module) })
 }
 
-// storeMarkGenerator creates the values of Home.Mark, the unique strings that are written to a store to distinguish it from older
-// copies. At first the value is just the boot id. A store that was handed over may return to the same process, so after the first
-// attempt at a hand-over each value also gets a number.
+// storeMarkGenerator creates the unique version IDs that this node writes into the modules' databases to detect outdated copies (see
+// Home.Mark).
+//
+// At first the ID is just the boot id of the process. A database that was handed over may return to the same process. After the first
+// attempt at a hand-over, each ID therefore also contains a counter.
 type storeMarkGenerator struct {
 	mu    sync.Mutex
 	count int
-	// releaseMarks holds, by module, the Home.Mark that was last written to the store in preparation for a hand-over.
+	// releaseMarks holds, by module, the version ID that this node wrote into the module's database before handing it over to another
+	// node.
 	releaseMarks map[string]string
 }
 
-// forClaim returns the Home.Mark to write when this node takes a module. It forgets any value that was prepared for a hand-over of the
-// module, because the node may now have another store that lacks that value.
+// forClaim returns the version ID to write into a module's database when this node begins to serve the module. It discards any ID that
+// was prepared for a hand-over of the module, because the node may now have a different database.
 func (m *storeMarkGenerator) forClaim(module, boot string) string {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -192,28 +194,29 @@ func (m *storeMarkGenerator) forClaim(module, boot string) string {
 	return m.next(boot)
 }
 
-// newReleaseMark returns a new Home.Mark for one attempt to hand a store over to another node.
+// newReleaseMark returns a new version ID to write into a database before the database is handed over to another node.
 func (m *storeMarkGenerator) newReleaseMark(boot string) string {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.next(boot) + releasedSuffix
 }
 
-// next returns a unique Home.Mark: the boot id followed by a counter. The caller holds mu.
+// next returns a new version ID for a database: the boot id of the process, followed by a counter. The caller holds mu.
 func (m *storeMarkGenerator) next(boot string) string {
 	m.count++
 	return boot + "." + strconv.Itoa(m.count)
 }
 
-// recordReleaseMark remembers the Home.Mark that was written to the module's store for a hand-over.
+// recordReleaseMark remembers the version ID that was written into a module's database before a hand-over to another node.
 func (m *storeMarkGenerator) recordReleaseMark(module, mark string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.releaseMarks[module] = mark
 }
 
-// takeReleaseMark returns the Home.Mark to gossip when a store is handed over, and forgets it. If none was written to the store for
-// the hand-over, the result is h.Mark with releasedSuffix.
+// takeReleaseMark returns the version ID to gossip when a module's database is handed over to another node. That is the ID that
+// recordReleaseMark has saved, which is then forgotten. If no ID was saved, the result is the database's current ID plus
+// releasedSuffix.
 func (m *storeMarkGenerator) takeReleaseMark(h Home) string {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -6,12 +6,13 @@ import (
 	"fmt"
 )
 
-// moduleListPage is a packet-sized part of a node's module list, for the modules that do not fit into memberlist's node metadata. Such
-// pages are sent at the end of a homeMessage. Older releases ignore them, and see only the modules in the metadata.
+// moduleListPage lists some of the modules that do not fit into a node's size-limited memberlist metadata. Each list fits into one
+// packet, and is sent at the end of a homeMessage. Older releases ignore these lists, and see only the modules in the metadata.
 type moduleListPage struct {
 	gossipName string // of the run that has the modules
 	number     uint8
-	// revision grows whenever the node changes its description of itself. Of two versions of a moduleListPage, the higher revision wins.
+	// revision is the version of this list of modules, and the higher version wins. It grows whenever the node changes its gossiped
+	// metadata.
 	revision uint32
 	modules  []moduleRecord
 }
@@ -33,15 +34,15 @@ func (m *moduleRecord) sizeInMetadata() int {
 	return 6 + 2 + len(m.version)
 }
 
-// metadata encodes the record with only those modules that fit into the metadata.
+// metadata encodes the node's description for memberlist. It leaves out the modules that exceed memberlist's size limit.
 func (r *nodeRecord) metadata() []byte {
 	short := *r
 	short.modules = withoutRemovedModules(r.modules[:r.modulesInMetadata()])
 	return short.encode()
 }
 
-// modulesInMetadata returns how many modules fit into the metadata. It reserves space for the longest cluster id, so that the number
-// does not change when the node adopts an id.
+// modulesInMetadata returns how many of the node's modules fit into memberlist's size-limited metadata. It reserves space for the
+// longest cluster id, so that the number does not change when the node gets an id.
 func (r *nodeRecord) modulesInMetadata() int {
 	bare := *r
 	bare.modules, bare.keys = nil, nil // a change of keys must not move modules to other pages
@@ -55,7 +56,7 @@ func (r *nodeRecord) modulesInMetadata() int {
 }
 
 // moduleListPages splits the modules that do not fit into memberlist's node metadata into packet-sized lists. A module stays in the
-// same list while the node runs. A list whose modules were all removed remains, empty.
+// same list while the node runs. A list is kept even if all its modules were removed.
 func (r *nodeRecord) moduleListPages(name string, revision uint32) (all []moduleListPage) {
 	free := 0
 	for _, m := range r.modules[r.modulesInMetadata():] {

@@ -16,7 +16,7 @@ import (
 	"holon/transport/trust"
 )
 
-// Module is a module placed on this node.
+// Module describes a module that this node runs.
 type Module struct {
 	Name string
 	// Major is the major version of the module's contract, from 0 to 255.
@@ -30,23 +30,23 @@ type Module struct {
 
 // IDStore saves the cluster id in the data folder, which several nodes of one machine may share.
 type IDStore interface {
-	// Get returns the saved id, or an empty string if there is none.
+	// Get returns the saved cluster id, or an empty string if there is none.
 	Get() (string, error)
-	// Adopt saves id unless an id is already saved, and returns the saved id.
+	// Adopt saves the cluster id unless an id is already saved, and returns the saved id.
 	Adopt(id string) (string, error)
 }
 
-// Probe dials a node's address and reports whether the process with exactly this node name and boot id responds. Its context ends
-// after one second.
+// Probe dials a node's address and reports whether a particular process responds there. boot is the UUID that the process got at its
+// start. The context ends after one second.
 type Probe func(ctx context.Context, addr, node, boot string) (alive bool)
 
 // Params are the parameters of New.
 type Params struct {
-	// Node is this node's name. Boot is the UUIDv7 of this run of the process; the run with the greater Boot is the newer one.
+	// Node is this node's name. Boot is a UUIDv7 that is new for each start of the process, so a newer process has a greater value.
 	Node, Boot string
 	// Version is the release that this node shows to its peers. It is truncated to 32 bytes.
 	Version string
-	// Addr is the host:port of the node port, at which other nodes call this node. If it is empty, call SetAddr before Start.
+	// Addr is the host:port at which other nodes call this node. If it is empty, call SetAddr before Start.
 	Addr string
 	// Bind is the ip:port on which the node listens for gossip. Port 0 selects a free port. The default is 127.0.0.1:7946.
 	Bind string
@@ -55,28 +55,28 @@ type Params struct {
 	Advertise string
 	// Seeds are the hosts or host:port addresses to join. The default port is 7946. Names are resolved again for each join.
 	Seeds []string
-	// Nearby are further gossip addresses (ip:port) to join. Unlike seeds, they are tried for only an hour, and failures cause no
-	// warning.
+	// Nearby lists further gossip addresses (ip:port) to join. Unlike the addresses in Seeds, they are tried for only an hour, and
+	// failures cause no warning.
 	Nearby []string
 	// StartAlone lets this node serve a module from a new, empty database even if no seed responds. Otherwise the node waits, because
 	// the cluster may already have data for the module.
 	StartAlone bool
-	// Modules are the modules placed on this node. Known lists the names of all modules in this binary.
+	// Modules are the modules that this node runs. Known lists the names of all modules in this binary.
 	Modules []Module
 	Known   []string
 	// Folder is the directory in which the node saves its peers and the locations of the modules' data. If it is empty, they are not
 	// saved.
 	Folder string
-	// Others are the Folder values of other nodes that have used the same data directory. Their saved state is loaded too, because the
-	// modules' data may have belonged to those nodes, and may be a copy.
+	// Others lists the state folders of other nodes that have used the same data directory. This node loads their saved state too,
+	// because its databases may come from those nodes, possibly as copies.
 	Others []string
-	// ID saves the cluster id.
+	// ID is the storage for the cluster id.
 	ID IDStore
 	// Probe checks whether a process is alive. It is used for other processes with this node's name, and for peers that announce a
-	// loopback address. If Probe is nil, the former count as gone, and the latter are not checked.
+	// loopback address. If Probe is nil, processes with this node's name count as gone, and loopback addresses are not checked.
 	Probe Probe
-	// MaxStale is how long the view keeps offering peers after all of them were lost at once (see View.Stale). The default is five
-	// minutes.
+	// MaxStale is how long this node keeps calling its last known peers after it has lost gossip contact with all of them at once. The
+	// default is five minutes.
 	MaxStale time.Duration
 	// Large selects slower gossip timings, for more than 100 nodes. All nodes should use the same value.
 	Large bool
@@ -155,7 +155,7 @@ func (p *Params) moduleNamesByHash() (map[uint32]string, error) {
 	return names, nil
 }
 
-// initialRecord returns the description of itself that this node gossips at its start.
+// initialRecord returns the metadata that this node gossips about itself when it starts.
 func (p *Params) initialRecord() (nodeRecord, error) {
 	r := nodeRecord{addr: p.Addr, version: p.Version}
 	if p.Trust != nil {

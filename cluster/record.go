@@ -12,9 +12,10 @@ import (
 
 const (
 	formatVersion = 1
-	// maxMetadataSize limits a node's metadata in bytes, not counting the gossip keys after the first. memberlist panics above 512 bytes.
+	// maxMetadataSize limits a node's memberlist metadata, in bytes. The ids of additional encryption keys do not count. memberlist
+	// panics above 512 bytes.
 	maxMetadataSize = 400
-	// maxIDLen, maxNameLen and maxVersionLen limit the strings of a record, in bytes.
+	// maxIDLen, maxNameLen and maxVersionLen limit the cluster id, names and versions that a node gossips, in bytes.
 	maxIDLen, maxNameLen, maxVersionLen = 40, 128, 32
 	stateMask, flagNameClaimed          = 0x03, 0x80
 )
@@ -40,13 +41,14 @@ type moduleRecord struct {
 	shared bool
 	// version is empty unless the module has its own version.
 	version string
-	// removed is true if the module has left this node. Its entry stays, so that the other modules keep their positions in the
+	// removed is true if the node no longer runs the module. The entry stays, so that the other modules keep their positions in the
 	// gossiped lists.
 	removed bool
 }
 
-// flagShared is set in the state byte of a module whose data is in PostgreSQL. A release that does not know the flag treats the module
-// as starting, and never calls it. All nodes must therefore be upgraded before the first module uses PostgreSQL.
+// flagShared is the wire flag for a module whose data is in PostgreSQL. It is part of the module's state byte. A release that does not
+// know the flag treats the module as starting, and never calls it. All nodes must therefore be upgraded before the first module uses
+// PostgreSQL.
 const flagShared = 0x10
 
 func (m *moduleRecord) flags() byte {
@@ -154,7 +156,8 @@ func unknownFormatError(what string, format uint8, writer string) error {
 		what, format, writer, formatVersion)
 }
 
-// validate returns an error if a field of the record is unsafe to display, or to use in the string of an Instance.
+// validate returns an error if a text that the node gossips is malformed. These texts are displayed to operators, and are embedded in
+// strings of the form node~boot@addr;state.
 func (r *nodeRecord) validate() error {
 	if len(r.clusterID) > maxIDLen || !isVisibleASCII(r.clusterID) {
 		return errors.New("cluster id is too long or has characters other than visible ASCII")
@@ -186,10 +189,11 @@ func isVisibleASCII(s string) bool {
 	return !strings.ContainsFunc(s, func(r rune) bool { return r <= ' ' || r > '~' })
 }
 
-// gossipName returns a process's name in memberlist. The boot id distinguishes the processes that use one node name over time.
+// gossipName returns a process's name in memberlist, node~boot. boot is a UUID that is new for each start, so a restarted node is a
+// new member.
 func gossipName(node, boot string) string { return node + "~" + boot }
 
-// splitGossipName is the inverse of gossipName. It also validates both parts.
+// splitGossipName splits a memberlist name of the form node~boot, and validates both parts.
 func splitGossipName(name string) (node, boot string, err error) {
 	node, boot, ok := strings.Cut(name, "~")
 	if !ok || validateName(node) != nil || validateName(boot) != nil {
@@ -205,7 +209,7 @@ func validateName(s string) error {
 	return nil
 }
 
-// module returns the record of a module, or nil if the module is not placed on the node.
+// module returns the entry of the named module, or nil if the node does not run that module.
 func (r *nodeRecord) module(name string) *moduleRecord {
 	hash := hashModuleName(name)
 	for i := range r.modules {

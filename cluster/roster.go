@@ -9,7 +9,7 @@ import (
 	"sync"
 )
 
-// member is one run of a node, as gossip describes it. A run is one process, from its start to its exit, and has its own boot id.
+// member is one process of the cluster, as gossip describes it. A node that restarts is a new member with a new boot id.
 type member struct {
 	nodeRecord
 	node, boot, gossipAddr string
@@ -23,8 +23,8 @@ type roster struct {
 	self            member
 	appliedMetadata []byte // this node's metadata as memberlist currently has it
 	peers           map[string]member
-	// pages holds the peers' modules that did not fit into their metadata, by gossip name and page number. revision versions this
-	// node's own such pages.
+	// pages lists the peers' modules that did not fit into their memberlist metadata. The keys are the peer's memberlist name and the
+	// number of the list. revision is the version of this node's own lists.
 	pages    map[string]map[uint8]moduleListPage
 	revision uint32
 }
@@ -163,8 +163,8 @@ func (r *roster) isAlive(node, boot string) bool {
 	return true
 }
 
-// supersedes decides between two processes with the same node name, and reports whether e wins. A process that has announced that it
-// owns the name wins. Otherwise the newer process wins.
+// supersedes decides between two processes with the same node name, and reports whether e wins. If only one process has announced that
+// it owns the name, that process wins. Otherwise the newer process wins.
 func (e *member) supersedes(o *member) bool {
 	if e.nameClaimed != o.nameClaimed {
 		return e.nameClaimed
@@ -172,8 +172,8 @@ func (e *member) supersedes(o *member) bool {
 	return e.boot > o.boot
 }
 
-// view returns a snapshot of the members, sorted by name. If several processes use one name, only the winner is listed, but this
-// process always stands for its own name. The result does not depend on the order in which the members were added.
+// view returns a snapshot of the members, sorted by name. Each name is listed once: this process for its own name, and otherwise the
+// process that has precedence (see member.supersedes). The result does not depend on the order in which the members were added.
 func (r *roster) view() *View {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -247,8 +247,8 @@ func (r *roster) placeModule(name string, m moduleRecord) error {
 	return nil
 }
 
-// mergeModuleListPages stores received parts of the members' module lists, and returns the parts that were new. It drops a part whose
-// node is not a member yet, because a later exchange of the full state delivers it again.
+// mergeModuleListPages stores received lists of the modules that do not fit into a peer's metadata, and returns the lists that were
+// new. It drops a list whose node is not a member yet. A later push/pull exchange delivers that list again.
 func (r *roster) mergeModuleListPages(pages []moduleListPage) (newPages []moduleListPage) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

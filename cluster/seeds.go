@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// lookupTimeout is how long a seed's name may take to resolve.
+// lookupTimeout limits the DNS lookup of a configured address to join.
 const lookupTimeout = 2 * time.Second
 
 // seed is a configured address at which to search for the cluster. Its host is resolved for each join, because the DNS records may

@@ -15,7 +15,7 @@ const (
 	Failing State = 3
 )
 
-// String returns the name of the state, as used in instance strings and tables.
+// String returns the name of the state, such as "ready".
 func (s State) String() string {
 	switch s {
 	case Ready:
@@ -29,7 +29,8 @@ func (s State) String() string {
 	}
 }
 
-// stateOrStarting maps a state that this release does not know to Starting. That is the safe choice, because it gets no calls.
+// stateOrStarting returns s, or Starting if this release does not know the value. A node or module in an unknown state therefore
+// receives no calls.
 func stateOrStarting(s State) State {
 	if s > Failing {
 		return Starting

@@ -54,7 +54,8 @@ type stateFiles struct {
 	lost       *lostPeers
 	feed       *viewFeed
 
-	// savedID and savedPeers are the values that were written last. Only the goroutine that saves them uses these fields.
+	// savedID and savedPeers are the cluster id and the peer addresses that were last written to disk. Only the goroutine that writes
+	// them uses these fields.
 	savedID    string
 	savedPeers []string
 	// mu guards savedHomes and is held while homes.json is written, because Cluster.ClaimHome writes that file too.
@@ -62,8 +63,8 @@ type stateFiles struct {
 	savedHomes homesOnDisk
 }
 
-// load reads the state that earlier runs have saved. An unreadable peers.json causes only a warning, because it merely slows down the
-// join. An unreadable homes.json of this node is an error, because without it an empty store could replace the real one.
+// load reads the state that this node saved before its restart. An unreadable peers.json causes only a warning, because it merely
+// slows down the join. This node's homes.json must be readable: without it, an empty database could replace a module's real data.
 func (f *stateFiles) load() error {
 	if err := f.admission.loadID(); err != nil {
 		return err
@@ -103,8 +104,7 @@ func (f *stateFiles) loadHomes(folder string) error {
 	return nil
 }
 
-// loadPeers reads the addresses in a folder's peers.json, and adds them to the vanished peers that this node tries to join for an
-// hour.
+// loadPeers reads the peer addresses in a folder's peers.json. This node then tries to join them for an hour.
 func (f *stateFiles) loadPeers(folder string) {
 	peers, err := LastPeers(folder)
 	if err != nil {
@@ -161,8 +161,8 @@ func (f *stateFiles) save() {
 	}
 }
 
-// savePeers writes the current peers to peers.json. If there are none, it leaves the file alone, because the last peers are the most
-// likely ones to return.
+// savePeers writes the addresses of the current peers to peers.json. If there are no peers, it keeps the old file, because the peers
+// listed there are the most likely to return.
 func (f *stateFiles) savePeers() {
 	v := f.feed.view()
 	var peers []string
@@ -196,7 +196,7 @@ func (f *stateFiles) saveHomes() error {
 	return err
 }
 
-// fileHeader returns the format number and release with which both files begin.
+// fileHeader returns the format number and the holon release that are written at the top of homes.json and peers.json.
 func (f *stateFiles) fileHeader() formats.Mark {
 	return formats.Mark{Format: diskFormat, Release: f.params.Version}
 }

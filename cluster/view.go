@@ -16,8 +16,8 @@ type View struct {
 	Self Node
 	// Nodes lists all nodes, including this one, sorted by name. Each name occurs once.
 	Nodes []Node
-	// Stale lists the last known peers after all of them were lost at once. The fault is then most likely in this node's gossip, so
-	// calls to them may still succeed.
+	// Stale lists the last known peers if this node has lost gossip contact with all of them at once. This node's own gossip has then
+	// probably failed, so calls to those peers may still succeed.
 	Stale []Node
 	// homeNodes maps a module to the node that has the module's data on its disk. Another node that runs the same module has different
 	// data.
@@ -32,7 +32,7 @@ type Node struct {
 	Addr, Gossip string
 	Version      string
 	State        State
-	// Modules lists the modules placed on the node, sorted by name.
+	// Modules lists the modules that the node runs, sorted by name.
 	Modules []ModuleState
 }
 
@@ -57,8 +57,8 @@ type Instance struct {
 	State State
 }
 
-// String returns node~boot@addr;state, the form in which instancers provide an instance. The state is either ready or draining,
-// because callers treat all other states alike and choose them last.
+// String formats the instance for go-kit, as node~boot@addr;state. The state is "ready" or "draining". Callers choose all instances
+// that are not ready last, so the other states need no names of their own.
 func (i Instance) String() string {
 	s := i.State
 	if s != Ready {
@@ -67,7 +67,7 @@ func (i Instance) String() string {
 	return i.Node + "~" + i.Boot + "@" + i.Addr + ";" + s.String()
 }
 
-// Node returns the node with the given name. It does not search Stale.
+// Node returns the current member with the given name. It ignores the vanished peers in View.Stale.
 func (v *View) Node(name string) (Node, bool) {
 	i, ok := slices.BinarySearchFunc(v.Nodes, name, func(n Node, name string) int { return strings.Compare(n.Name, name) })
 	if !ok {
@@ -79,13 +79,13 @@ func (v *View) Node(name string) (Node, bool) {
 // Peers returns the number of nodes other than this one.
 func (v *View) Peers() int { return max(len(v.Nodes)-1, 0) }
 
-// Instances returns the instances at which a module can be called, in the order of Nodes and then Stale. It omits instances that are
-// still starting. If the module's data is on one node's disk, only that node is listed. If it is in PostgreSQL, every node that runs
-// the module is listed.
+// Instances returns the instances at which a module can be called, except those that are still starting. If the module's data is on
+// one node's disk, only that node is listed. If the data is in PostgreSQL, every node that runs the module is listed. Current members
+// come first, followed by the vanished peers in Stale.
 func (v *View) Instances(module string) []Instance { return v.instances(module, false) }
 
-// instances returns the instances at which a module can be called. With includeRestarting it also returns a module that is Starting on
-// a node that has finished starting.
+// instances returns the instances at which a module can be called. If includeRestarting is true, it also includes a module that is
+// restarting inside a running node.
 func (v *View) instances(module string, includeRestarting bool) []Instance {
 	var found []Instance
 	home, has := v.homeNodes[module]

@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// coalesceDelay is how long changes are collected, so that they result in one view or one message.
+// coalesceDelay is how long changes in the cluster are collected, so that they result in a single View or gossip message.
 const coalesceDelay = 50 * time.Millisecond
 
 // viewPublisher builds a new View whenever the cluster changes, and delivers it to the watchers.
@@ -24,7 +24,7 @@ type viewPublisher struct {
 	instancers map[string]*instancer
 }
 
-// run publishes a View after each change of the members or of a module's node, and when View.Stale expires.
+// run publishes a new View whenever the members change, a module moves to another node, or the list of vanished peers expires.
 func (p *viewPublisher) run(ctx context.Context) {
 	for {
 		outdated, homeMoved := p.viewOutdated.Next(), p.homeMoved.Next()
@@ -35,7 +35,8 @@ func (p *viewPublisher) run(ctx context.Context) {
 	}
 }
 
-// publish builds and publishes a view. It returns the time after which the view expires even without a change.
+// publish builds a snapshot of the cluster and sends it to the watchers. It returns how soon the snapshot must be rebuilt even if
+// nothing changes.
 func (p *viewPublisher) publish(now time.Time) time.Duration {
 	before, v := p.feed.view(), p.roster.view()
 	expires := p.stale.addToView(before, v, now, p.params.MaxStale)
@@ -44,8 +45,8 @@ func (p *viewPublisher) publish(now time.Time) time.Duration {
 	if p.feed.publish(v) {
 		p.params.Metrics.recordView(v)
 	}
-	// Signal even if the View is unchanged. Some waiters also watch processes that have lost their node name to another process, and a
-	// View omits such processes.
+	// Wake the waiting goroutines even if the View is unchanged. A View lists only one process per node name, and some goroutines wait
+	// for news about the other processes with that name.
 	p.stateChanged.Send()
 	return expires
 }
@@ -62,7 +63,8 @@ func (p *viewPublisher) instancer(module string) *instancer {
 	return i
 }
 
-// waitForInstancers returns when the goroutines of all instancers have ended. The feed must be closed.
+// waitForInstancers returns when the goroutines of all go-kit instancers have ended. The caller must first close the viewFeed from
+// which they read.
 func (p *viewPublisher) waitForInstancers() {
 	p.mu.Lock()
 	instancers := slices.Collect(maps.Values(p.instancers))
@@ -142,12 +144,12 @@ func (f *viewFeed) close() {
 	}
 }
 
-// lostTogetherWindow defines a loss of all peers at once. When the last peer vanishes, the peers that vanished within this time before
-// it count as lost with it.
+// lostTogetherWindow is how close together peers must vanish to count as lost at once. It is measured backwards from the loss of the
+// last peer.
 const lostTogetherWindow = 30 * time.Second
 
-// staleNodes remembers the peers that vanished without leaving. If all peers vanish, the fault is most likely in this node's gossip,
-// and calls should still try their last known addresses.
+// staleNodes remembers the peers that vanished without announcing their departure. If all peers vanish, this node's own gossip has
+// probably failed, and calls should still try their last known addresses.
 type staleNodes struct {
 	gone map[string]goneNode // by node name
 	// aloneSince is when the last peer was lost. It is zero while the node has a peer.
@@ -159,8 +161,8 @@ type goneNode struct {
 	lostAt time.Time
 }
 
-// addToView fills v.Stale with the last known peers if all peers have vanished. before is the previous View. The result is the time
-// until those peers expire.
+// addToView adds the last known peers to v.Stale if all peers have vanished. before is the previous View. The result is how much
+// longer those peers stay listed.
 func (s *staleNodes) addToView(before, v *View, now time.Time, maxStale time.Duration) time.Duration {
 	for _, n := range before.Nodes {
 		// A node that was draining has left on purpose.

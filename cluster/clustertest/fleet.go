@@ -16,7 +16,7 @@ import (
 	"holon/cluster"
 )
 
-// Fleet is a set of nodes on one Network. The nodes are stopped when the test ends.
+// Fleet is a set of test nodes on one in-memory network. The nodes are stopped when the test ends.
 type Fleet struct {
 	t       testing.TB
 	Net     *Network
@@ -24,7 +24,7 @@ type Fleet struct {
 	created int
 }
 
-// Node is one node of a fleet.
+// Node is one cluster node in a test.
 type Node struct {
 	*cluster.Cluster
 	// Name, Boot, Addr and Gossip are the values that the node announces.
@@ -39,16 +39,16 @@ const shutdownGrace = 15 * time.Second
 func Run(t *testing.T, test func(t *testing.T, f *Fleet)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
-		// Time stops in a bubble once its test has returned, so let memberlist's timeouts pass first.
+		// The fake clock of synctest stops once the test has returned, so let memberlist's timeouts pass first.
 		t.Cleanup(func() { <-time.After(shutdownGrace) })
 		test(t, NewFleet(t))
 	})
 }
 
-// NewFleet returns an empty fleet. Unlike Run, it creates no synctest bubble.
+// NewFleet returns an empty set of test nodes. Unlike Run, it does not set up synctest's fake clock.
 func NewFleet(t testing.TB) *Fleet { return &Fleet{t: t, Net: NewNetwork()} }
 
-// Start adds nodeCount nodes, each with a module "work". The first node of a fleet has no seeds, and is the seed of all others.
+// Start starts nodeCount test nodes, each with a module "work". All nodes join the cluster through the fleet's first node.
 func (f *Fleet) Start(nodeCount int) []*Node {
 	f.t.Helper()
 	from := len(f.Nodes)
@@ -96,7 +96,7 @@ func (f *Fleet) New(edit func(*cluster.Params)) (*Node, error) {
 	return &Node{Cluster: c, Name: p.Node, Boot: p.Boot, Addr: p.Addr, Gossip: gossip, fleet: f}, err
 }
 
-// At returns an edit function that gives a node the specified gossip address in place of a generated one.
+// At returns an option for Fleet.Add that sets the node's gossip address in place of a generated address.
 func At(addr string) func(*cluster.Params) {
 	return func(p *cluster.Params) { p.Transport = transportPlaceholder{addr: addr} }
 }
@@ -129,7 +129,8 @@ func (f *Fleet) Await(timeout time.Duration, description string, condition func(
 	return Await(f.t, timeout, description, condition)
 }
 
-// AwaitAll is like Await, but waits until condition returns true for the views of all given nodes.
+// AwaitAll polls until condition is true for the cluster views of all given nodes, and returns how long that took. After the timeout
+// it fails the test with the description.
 func (f *Fleet) AwaitAll(nodes []*Node, timeout time.Duration, description string, condition func(*cluster.View) bool) time.Duration {
 	f.t.Helper()
 	return Await(f.t, timeout, description, func() bool {
@@ -157,10 +158,10 @@ func Await(t testing.TB, timeout time.Duration, description string, condition fu
 	return time.Since(start)
 }
 
-// Boot returns a new boot id, which is greater than all earlier ones.
+// Boot returns a new boot id, the UUIDv7 that identifies one start of a process. It is greater than all earlier ids.
 func Boot() string { return uuid.Must(uuid.NewV7()).String() }
 
-// ID is a cluster.IDStore in memory.
+// ID stores a cluster id in memory, for tests. It implements cluster.IDStore.
 type ID struct {
 	mu sync.Mutex
 	id string
@@ -169,14 +170,14 @@ type ID struct {
 // NewID returns a store that contains id. An empty id means that none is saved yet.
 func NewID(id string) *ID { return &ID{id: id} }
 
-// Get returns the saved id.
+// Get returns the saved cluster id.
 func (s *ID) Get() (string, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.id, nil
 }
 
-// Adopt saves id unless an id is already saved, and returns the saved id.
+// Adopt saves the cluster id unless an id is already saved, and returns the saved id.
 func (s *ID) Adopt(id string) (string, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

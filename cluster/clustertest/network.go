@@ -34,7 +34,7 @@ func NewNetwork() *Network {
 	return &Network{hosts: make(map[string]*Transport), partitions: make(map[string]int), responders: make(map[string]string)}
 }
 
-// Transport opens an address. It panics if the address is already open, which is a mistake in the test.
+// Transport returns a new transport that listens at addr. It panics if the address is already in use, which is a mistake in the test.
 func (n *Network) Transport(addr string) *Transport {
 	n.mu.Lock()
 	defer n.mu.Unlock()

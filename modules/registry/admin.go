@@ -14,8 +14,8 @@ type Admin interface {
 type State struct {
 	Leases  int `json:"leases"`
 	Overdue int `json:"overdue"`
-	// Guard is true while the registry keeps expired leases because most heartbeats stopped at once, which suggests a network fault.
-	// Since is when that began.
+	// Guard is true while the registry has suspended the expiry of leases. It does so when most heartbeats stop at once, which
+	// suggests a network fault. Since is when the suspension began.
 	Guard    bool        `json:"guard_holds"`
 	Since    string      `json:"guard_since,omitempty"`
 	Seq      uint64      `json:"seq"`
@@ -26,12 +26,12 @@ type State struct {
 // PeerState is the status of replication to another registry node.
 type PeerState struct {
 	Node string `json:"node"`
-	// Behind is true while the peer waits for this node's whole table, because the peer is new or has missed changes.
+	// Behind is true while this node still has to send all its leases to the peer, because the peer is new or has missed changes.
 	Behind bool `json:"behind"`
 }
 
-// Released is the result of [Admin.Release]. Ended is how many expired leases each registry node removed. Unasked has the error for
-// each node that could not be reached.
+// Released is the result of [Admin.Release], which removes expired leases that were kept during a suspected outage. Ended is how many
+// leases each registry node removed. Unasked has the error for each node that could not be reached.
 type Released struct {
 	Ended   map[string]int    `json:"ended"`
 	Unasked map[string]string `json:"unasked,omitempty"`

@@ -2,7 +2,7 @@ package registry
 
 // ChangesRequest requests the changes that followed an earlier reply. The zero value requests a snapshot of all instances.
 type ChangesRequest struct {
-	// Boot and Seq are copied from the previous reply. Together they are the caller's position in the registry node's changes.
+	// Boot and Seq are the caller's position in a registry node's change log. Copy both from the previous reply.
 	Boot string `json:"boot,omitempty"`
 	Seq  uint64 `json:"seq,omitempty"`
 	// Wait is for how many milliseconds the registry may delay its reply while there is no change. It is capped at MaxWait.
@@ -12,8 +12,8 @@ type ChangesRequest struct {
 	Recall *Recall `json:"recall,omitempty"`
 }
 
-// Recall holds leases that a client has cached from before the registry restarted. The registry lists each lease until the instance
-// registers again or the lease expires. The records have no version stamp, owner or health check.
+// Recall holds the leases that a client sends back from its cache after the registry has restarted and lost them. The registry lists
+// each lease until the instance registers again or the lease expires. The leases carry no version, owner or health check.
 type Recall struct {
 	Records []Record `json:"records"`
 }
@@ -39,14 +39,14 @@ type ChangesReply struct {
 	// instances.
 	Snapshot bool     `json:"snapshot,omitempty"`
 	Changes  []Change `json:"changes,omitempty"`
-	// Recalled has the remaining time of each lease in Changes that the registry restored from a client's cache. Clients keep that
-	// time, so that another restart of the registry does not extend the lease.
+	// Recalled has the remaining time of each lease in this reply that the registry restored from a client's cache after a restart.
+	// Clients remember these times, so that another restart of the registry does not extend the leases.
 	Recalled []Pulse `json:"recalled,omitempty"`
 	// Learning is true if the node started recently and may not have all leases yet. An instance that is missing from its replies may
 	// still exist.
 	Learning bool `json:"learning,omitempty"`
-	// Hears is for how many seconds the node has been receiving leases, or 0 if it has all of them. A lease with a longer TTL may
-	// exist even though the node does not list it.
+	// Hears says how complete the list of a recently started registry node is. The node has all leases that were renewed in the last
+	// Hears seconds, and may lack leases with a longer TTL. 0 means that it has all leases.
 	Hears int `json:"hears_seconds,omitempty"`
 	// More is true if there are further changes, which the caller should request at once.
 	More bool `json:"more,omitempty"`

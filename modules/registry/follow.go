@@ -13,8 +13,8 @@ import (
 type Follower struct {
 	// Service is the registry to poll.
 	Service Service
-	// Told is called with each batch of changes, in order. A batch has each instance at most once, and leaves out instances that did
-	// not change. In the first call, first is true and the batch lists all instances.
+	// Told is the callback that receives each batch of changes, in order. A batch has each changed instance once. In the first call,
+	// first is true and the batch lists all instances.
 	Told func(changes []Change, first bool)
 	// Failed is called with the error of each failed poll. It may be nil.
 	Failed func(error)
@@ -25,8 +25,8 @@ type Follower struct {
 	cursor      ChangesRequest
 	node        string
 	firstUpdate bool
-	// maybeIncomplete is true if the last snapshot came from a registry node that had just started and might lack leases. The follower
-	// then keeps instances that may no longer exist. It requests a new snapshot once that node has caught up.
+	// maybeIncomplete is true if the last snapshot came from a registry node that had just started, and so might lack leases.
+	// Instances that are missing from such a snapshot are kept. A new snapshot is requested once that node has caught up.
 	maybeIncomplete bool
 	// retained has the leases from before the registry restarted whose instances have not registered again.
 	retained map[instanceKey]retainedLease
@@ -34,8 +34,8 @@ type Follower struct {
 	pendingRecall []instanceKey
 }
 
-// retainedLease describes a lease that the follower keeps although a restarted registry has lost it. It expires unless its instance
-// registers again.
+// retainedLease describes a lease that this client keeps in its cache, although the registry has lost it in a restart. It expires
+// unless its instance registers again.
 type retainedLease struct {
 	until time.Time
 	// restored is true if the registry has the lease again, and will therefore report its expiry.
@@ -107,8 +107,8 @@ func (f *Follower) poll(ctx context.Context) error {
 	return nil
 }
 
-// buildLeaseRestoreRequest builds the message that sends cached leases back to a restarted registry. It skips the leases that the
-// registry has again, and returns nil if keys is empty.
+// buildLeaseRestoreRequest builds the message that sends cached leases back to a restarted registry. It skips leases that the registry
+// has already restored, and returns nil if keys is empty.
 func (f *Follower) buildLeaseRestoreRequest(keys []instanceKey) *Recall {
 	if len(keys) == 0 {
 		return nil
@@ -126,8 +126,8 @@ func (f *Follower) buildLeaseRestoreRequest(keys []instanceKey) *Recall {
 	return r
 }
 
-// expireRetainedLeases expires the leases that the follower has kept across a restart of the registry, and returns a removal for each.
-// It skips the leases that the registry has again, because the registry reports their expiry itself.
+// expireRetainedLeases removes the expired leases that this client has kept across a restart of the registry, and returns a change for
+// each removal. It skips leases that the registry has restored, because the registry reports their expiry itself.
 func (f *Follower) expireRetainedLeases() (gone []Change) {
 	for n, s := range f.retained {
 		switch {
@@ -141,7 +141,8 @@ func (f *Follower) expireRetainedLeases() (gone []Change) {
 	return gone
 }
 
-// errSnapshotInterrupted means that the pages of a snapshot came from different nodes, or from different runs of one node.
+// errSnapshotInterrupted means that another registry node took over, or that the node restarted, while a snapshot was being fetched
+// page by page.
 var errSnapshotInterrupted = errors.New("another registry node answered in the middle of a snapshot")
 
 // requestChanges calls the node that sent the last reply, or any node if there is none.
@@ -166,11 +167,11 @@ func (f *Follower) requestChanges(ctx context.Context, r ChangesRequest) (reply 
 	return reply, err
 }
 
-// diffSnapshot turns a snapshot into changes to the follower's copy. An instance that is missing from the snapshot is removed. There
-// are two exceptions for a registry node that has started recently:
-//   - A lease whose TTL exceeds both the default and ChangesReply.Hears may just not have been renewed yet. The follower keeps it for
-//     the rest of its TTL, and sends it back to the registry.
-//   - Any other instance stays while ChangesReply.Learning is true.
+// diffSnapshot compares a full list of instances from the registry with the cached copy, and returns the changes to apply. An instance
+// that is missing from the list is removed. There are two exceptions if the registry node has started recently:
+//   - A lease may not have been renewed yet, if its TTL exceeds both the default and the time for which the node has been receiving
+//     leases. The follower keeps such a lease for the rest of its TTL, and sends it back to the registry.
+//   - Any other instance stays for as long as the node reports that its list may be incomplete (ChangesReply.Learning).
 func (f *Follower) diffSnapshot(snapshot []Change, last ChangesReply) (changes []Change) {
 	inSnapshot := make(map[instanceKey]bool, len(snapshot))
 	for _, c := range snapshot {
@@ -194,9 +195,8 @@ func (f *Follower) diffSnapshot(snapshot []Change, last ChangesReply) (changes [
 	return append(changes, snapshot...)
 }
 
-// applyChanges updates the follower's copy, and passes the changes to the callback Told. If an instance occurs twice, the later change
-// wins. Unchanged instances are left out, because a snapshot from another node mostly repeats the copy, and would otherwise be sent to
-// every watcher.
+// applyChanges updates the cached copy of the catalog, and passes the changes to the callback Told. If an instance occurs twice, the
+// later change wins. Unchanged instances are left out, so that a new snapshot does not send the whole catalog to every watcher.
 func (f *Follower) applyChanges(changes []Change) {
 	last := make(map[instanceKey]int, len(changes))
 	for i, c := range changes {

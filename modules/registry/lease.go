@@ -20,8 +20,8 @@ type Check struct {
 	// of the two.
 	HTTP string `json:"http,omitempty"`
 	TCP  bool   `json:"tcp,omitempty"`
-	// GRPC selects a grpc.health.v1 check of GRPCService, or of the whole server if GRPCService is empty. Set TCP as well while
-	// registries of earlier releases run, because they perform a TCP check instead.
+	// GRPC selects a grpc.health.v1 check of GRPCService, or of the whole server if GRPCService is empty. Registries of earlier
+	// releases ignore this field. While any of them runs, set TCP as well, so that they perform a TCP check.
 	GRPC        bool   `json:"grpc,omitempty"`
 	GRPCService string `json:"grpc_service,omitempty"`
 	// Every is the interval between checks in seconds, from 2 to 300. Zero means 10.

@@ -31,13 +31,15 @@ type GetRequest struct {
 	Version string `json:"version,omitempty"`
 	Healthy bool   `json:"healthy,omitempty"`
 	Tag     string `json:"tag,omitempty"`
-	// Public is true if the client has no permission to read the registry. The request then requires registry.anonymous_read.
+	// Public is true if the request is made for a client without permission to read the registry. Such a request succeeds only if the
+	// setting registry.anonymous_read is true.
 	Public bool `json:"public,omitempty"`
 }
 
 // NodesRequest requests the nodes of the cluster.
 type NodesRequest struct {
-	// Public is true if the client has no permission to read the registry. The request then requires registry.anonymous_read.
+	// Public is true if the request is made for a client without permission to read the registry. Such a request succeeds only if the
+	// setting registry.anonymous_read is true.
 	Public bool `json:"public,omitempty"`
 }
 
@@ -58,7 +60,8 @@ type NodesReply struct {
 
 // GraphRequest requests the graph of dependencies between services.
 type GraphRequest struct {
-	// Public is true if the client has no permission to read the registry. The request then requires registry.anonymous_read.
+	// Public is true if the request is made for a client without permission to read the registry. Such a request succeeds only if the
+	// setting registry.anonymous_read is true.
 	Public bool `json:"public,omitempty"`
 }
 

@@ -16,11 +16,12 @@ import (
 
 // Instance is one running copy of a service.
 type Instance struct {
-	// ID is unique within the service. A module's ID is "<node>~<boot>", so a node that restarts has new instances.
+	// ID is unique within the service. For a module it consists of the node's name and an id of the node's process ("<node>~<boot>"),
+	// so it changes when the node restarts.
 	ID string `json:"id"`
 	// Kind is KindModule or KindLease.
 	Kind string `json:"kind"`
-	// Node is the node on which a module runs. It is empty for a lease.
+	// Node is the node on which a module runs. It is empty for an instance of an external service.
 	Node    string `json:"node"`
 	Version string `json:"version"`
 	// Address is the host:port at which the instance accepts requests. For a module it is the address at which its node accepts calls.
@@ -36,8 +37,8 @@ type Instance struct {
 	Tags         []string          `json:"tags,omitempty"`
 	// TTL is the TTL of a lease in seconds. It is 0 for a module.
 	TTL int `json:"ttl_seconds,omitempty"`
-	// Since is when a lease was registered. For a module of the replying node, it is when the module entered its state. For a module
-	// of another node, it is when that node's process started.
+	// Since is when the instance of an external service registered. For a module of the replying node, it is when the module entered
+	// its state. For a module of another node, it is when that node's process started.
 	Since time.Time `json:"since"`
 }
 
@@ -107,10 +108,11 @@ type Service interface {
 	// Drop removes a lease. Dropping a lease that does not exist is not an error.
 	Drop(ctx context.Context, r DropRequest) (Dropped, error)
 
-	// Changes returns the changes on any one registry node. If there are none, it waits for one as long as the request allows.
+	// Changes returns the instances that were added, changed or removed, from whichever registry node replies. If there are no
+	// changes, it waits for as long as the request allows.
 	Changes(ctx context.Context, r ChangesRequest) (ChangesReply, error)
 
-	// ChangesAt returns the changes on the named registry node. Use it after the first reply from Changes, because a reply's position
-	// (Boot and Seq) is valid only on the node that sent it.
+	// ChangesAt is like Changes, but calls the named registry node. Use it after the first reply from Changes, because a position in
+	// the change log is valid only on the node that returned it.
 	ChangesAt(ctx context.Context, node string, r ChangesRequest) (ChangesReply, error)
 }

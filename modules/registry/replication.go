@@ -2,8 +2,8 @@ package registry
 
 import "time"
 
-// Stamp orders the writes to one lease without using clocks. Stamps are compared by Count, which is the number of writes known to the
-// writer, and then by the writer's name.
+// Stamp is the version of a lease, which orders the writes to the lease without using clocks. Each write increments Count. Ties are
+// broken by the name of the writing node.
 type Stamp struct {
 	Count uint64 `json:"n"`
 	Node  string `json:"by"`
@@ -25,13 +25,12 @@ type Record struct {
 	Registration Registration `json:"registration,omitzero"`
 	// Since is when the instance registered, by the clock of the node that accepted it. It is never used for ordering.
 	Since time.Time `json:"since,omitzero"`
-	// Health is the latest result of the health check. Checked is the version of that result: the node that records a new result
-	// increments its count.
+	// Health is the latest result of the health check. Checked is the version of that result, and grows with each new result.
 	Health  Health `json:"health,omitzero"`
 	Checked Stamp  `json:"checked,omitzero"`
 }
 
-// Pulse replicates a heartbeat. It has only those fields of a Record that identify the lease and give its remaining time.
+// Pulse passes an instance's heartbeat on to another registry node. It carries only the lease's identity, version and remaining time.
 type Pulse struct {
 	Service string        `json:"service"`
 	ID      string        `json:"id"`
@@ -43,10 +42,11 @@ type Pulse struct {
 type SyncRequest struct {
 	Records []Record `json:"records,omitempty"`
 	Pulses  []Pulse  `json:"pulses,omitempty"`
-	// Drop names a lease to remove. A node sets it when it gets a DropRequest for a lease that it does not have.
+	// Drop names a lease that the receiver should remove. The sender sets it when a client wants to remove a lease that the sender
+	// does not have.
 	Drop *LeaseName `json:"drop,omitempty"`
-	// For is the user on whose behalf the lease named in Drop is to be removed, or empty for an admin. Nodes of earlier releases do
-	// not check owners, and leave it empty.
+	// For is the user who wants the lease removed, or empty for an admin. The receiver checks that this user owns the lease. Nodes of
+	// earlier releases leave the field empty.
 	For string `json:"for,omitempty"`
 	// Release makes the receiver remove the expired leases that it has kept because most heartbeats stopped at once.
 	Release bool `json:"release,omitempty"`
@@ -58,32 +58,32 @@ type LeaseName struct {
 	ID      string `json:"id"`
 }
 
-// SyncReply is the reply to a SyncRequest. Wanted lists the heartbeats for which the receiver lacks the current lease, so that the
-// sender sends those leases in full.
+// SyncReply is a registry node's reply to replicated changes. Wanted lists the leases for which the node got a heartbeat but lacks the
+// current data. The other node then sends those leases in full.
 type SyncReply struct {
 	Wanted []Pulse `json:"wanted,omitempty"`
 	// Dropped is true if the receiver removed the lease named in Drop.
 	Dropped bool `json:"dropped,omitempty"`
-	// Anothers is true if the lease named in Drop exists but belongs to another user.
+	// Anothers is true if the lease was not removed because it belongs to another user.
 	Anothers bool `json:"anothers,omitempty"`
 	// Released is how many expired leases the receiver removed because SyncRequest.Release was set.
 	Released int `json:"released,omitempty"`
 }
 
-// FetchRequest requests a page of all records of another registry node. Records are sorted by service and id, and the page begins
-// after the given ones.
+// FetchRequest requests a page of another registry node's leases and tombstones. They are sorted by service and id, and the page
+// begins after the given service and id.
 type FetchRequest struct {
 	AfterService string `json:"after_service,omitempty"`
 	AfterID      string `json:"after_id,omitempty"`
 }
 
-// FetchReply is one page of records.
+// FetchReply is one page of a registry node's leases and tombstones.
 type FetchReply struct {
 	Records []Record `json:"records"`
 	More    bool     `json:"more,omitempty"`
 	// Learning is true if the node started recently and may not have all leases yet.
 	Learning bool `json:"learning,omitempty"`
-	// Hears is for how many seconds the node has been receiving leases, or 0 if it has all of them. The node may lack leases with a
-	// longer TTL.
+	// Hears says how complete the list of a recently started registry node is. The node has all leases that were renewed in the last
+	// Hears seconds, and may lack leases with a longer TTL. 0 means that it has all leases.
 	Hears int `json:"hears_seconds,omitempty"`
 }

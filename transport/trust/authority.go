@@ -25,8 +25,8 @@ const (
 	certBackdate = time.Hour
 )
 
-// An authority's certificate is always valid, whatever the clock showed at its creation. An authority ends only by an operator's
-// decision, and never unexpectedly. RFC 5280 reserves this end date for certificates that do not expire.
+// A CA certificate is valid for all time, so that neither a wrong clock at its creation nor an unnoticed expiry can break the cluster.
+// Only an operator's decision ends a CA. RFC 5280 reserves this end date for certificates that do not expire.
 var (
 	authorityNotBefore = time.Unix(0, 0)
 	authorityNotAfter  = time.Date(9999, time.December, 31, 23, 59, 59, 0, time.UTC)
@@ -36,16 +36,17 @@ var (
 type Authority struct {
 	cert *x509.Certificate
 	key  *ecdsa.PrivateKey
-	// bridges are cross-certificates: the keys of this and of earlier authorities, each signed by its predecessor. With them, a node
-	// that has only an earlier authority can verify new certificates.
+	// bridges are cross-signed CA certificates: each has the key of a CA, signed by that CA's predecessor. They let a node that has
+	// only an earlier CA verify new certificates.
 	bridges []certificate
-	// previous lists the authorities before this one, newest first. previousSecrets lists their gossip secrets.
+	// previous lists the certificates of the CAs that this CA has replaced, newest first. previousSecrets lists the secrets from which
+	// their gossip encryption keys are derived.
 	previous        []certificate
 	previousSecrets []gossipSecret
 	removals        []nodeRemoval
 }
 
-// NewAuthority creates the first authority of the cluster with the given id.
+// NewAuthority creates the first certificate authority of the cluster with the given id.
 func NewAuthority(cluster string) (*Authority, error) {
 	if err := CheckCluster(cluster); err != nil {
 		return nil, err
@@ -68,7 +69,7 @@ func authorityTemplate(cluster, name string) *x509.Certificate {
 	}
 }
 
-// ErrNoKey means that the text has an authority's certificate but not its private key, which is stored elsewhere.
+// ErrNoKey means that a PEM text has the CA's certificate but not its private key, which is stored elsewhere.
 var ErrNoKey = errors.New("the key of the authority is kept elsewhere")
 
 // ParseAuthority parses the output of [Authority.Encode]. If the text has only the certificate, the error is ErrNoKey.
@@ -103,7 +104,7 @@ func ParseAuthority(text []byte) (*Authority, error) {
 	return a, nil
 }
 
-// ClusterOf returns the cluster id in an authority's PEM text, which need not contain the key. It returns "" if the text names no
+// ClusterOf returns the cluster id in the PEM text of a CA, which need not contain the private key. It returns "" if the text names no
 // cluster.
 func ClusterOf(text []byte) string {
 	b, err := parseBlocks(text)
@@ -169,13 +170,14 @@ func nodeTemplate(cluster string, s Subject, from, until time.Time, extraNames .
 	}
 }
 
-// verifyOnlyBundle returns a Bundle that contains only the CA certificates. It can verify the certificates of nodes, but cannot
-// identify a node.
+// verifyOnlyBundle returns a Bundle with the CA certificates only. It serves to verify other nodes' certificates, and has no node
+// certificate of its own.
 func (a *Authority) verifyOnlyBundle() *Bundle {
 	return &Bundle{Cluster: a.Cluster(), blocks: pemBlocks{certs: a.certs()}}
 }
 
-// gossipSecret derives the gossip secret that all nodes of the cluster share. The secret reveals nothing about the authority's key.
+// gossipSecret derives the secret with which all nodes of the cluster encrypt their gossip. The secret reveals nothing about the CA's
+// private key.
 func (a *Authority) gossipSecret() ([]byte, error) {
 	key, err := a.key.Bytes()
 	if err != nil {
@@ -208,11 +210,11 @@ func (a *Authority) NewToken() Token {
 // issued.
 const previousRetention = renewalGrace
 
-// Next creates the authority that replaces this one. Nodes trust this authority and all earlier ones no longer than until, so every
+// Next rotates the CA: it creates and returns the successor of a. Nodes trust a and all earlier CAs no longer than until, so every
 // node must have renewed its certificate by then.
 //
-// This authority also signs the new one, so a node can verify new certificates before it has received the new authority. The removed
-// nodes cannot renew their certificates, and need a token to join again.
+// The old CA signs the new CA, so a node can verify new certificates before it has received the new CA. The nodes named in removed
+// cannot renew their certificates, and need a token to join again.
 func (a *Authority) Next(now, until time.Time, removed ...string) (*Authority, error) {
 	key, err := NewKey()
 	if err != nil {
@@ -261,8 +263,8 @@ func (a *Authority) Next(now, until time.Time, removed ...string) (*Authority, e
 	return next, nil
 }
 
-// limitExpiriesToSuccessors ensures that no replaced CA or gossip secret stays valid longer than its successor. Both lists have the
-// newest first. Without the cap, a node that was removed from the cluster could go on using an older certificate.
+// limitExpiriesToSuccessors shortens the validity of replaced CAs and gossip secrets, so that none outlives its successor. Otherwise a
+// node that was removed from the cluster could go on using an older certificate. Both lists have the newest entry first.
 func limitExpiriesToSuccessors(certs []certificate, secrets []gossipSecret) {
 	var limit time.Time
 	shorten := func(until *time.Time) {
@@ -282,8 +284,8 @@ func limitExpiriesToSuccessors(certs []certificate, secrets []gossipSecret) {
 	}
 }
 
-// findNodeRemoval returns the record of the node's removal from the cluster, if that forbids renewing the certificate c. It returns
-// nil if the node was not removed, or got c by joining again later.
+// findNodeRemoval checks whether a node was removed from the cluster after it got the certificate c, which forbids renewing c. It
+// returns the record of that removal, or nil.
 func (a *Authority) findNodeRemoval(node string, c *x509.Certificate) *nodeRemoval {
 	for _, r := range slices.Backward(a.removals) {
 		if r.node == node && !a.isIssuedAfterRemoval(r, c) {
@@ -293,8 +295,8 @@ func (a *Authority) findNodeRemoval(node string, c *x509.Certificate) *nodeRemov
 	return nil
 }
 
-// isIssuedAfterRemoval reports whether a certificate was issued after a node's removal from the cluster. It decides by which CA signed
-// the certificate. Earlier releases did not record the CA of a removal, and then it compares the times.
+// isIssuedAfterRemoval reports whether a certificate was issued after a node's removal from the cluster. A removal replaces the CA, so
+// the certificate's issuer decides. If an earlier release recorded the removal without its CA, the times are compared instead.
 func (a *Authority) isIssuedAfterRemoval(r nodeRemoval, c *x509.Certificate) bool {
 	if r.lastAuthority == "" {
 		return c.NotBefore.Add(certBackdate).After(r.at)
@@ -312,10 +314,10 @@ func (a *Authority) previousAuthorityIndex(key string) int {
 	return slices.IndexFunc(a.previous, func(c certificate) bool { return fingerprint(c.Certificate) == key })
 }
 
-// fingerprint identifies an authority by the hash of its public key.
+// fingerprint identifies a CA by the hash of its public key, in hex.
 func fingerprint(c *x509.Certificate) string { return hex.EncodeToString(publicKeyHash(c)) }
 
-// hasFingerprint reports whether the fingerprint belongs to this authority or to a previous one.
+// hasFingerprint reports whether the hash of a public key belongs to this CA or to one of its predecessors.
 func (a *Authority) hasFingerprint(key string) bool {
 	return key == fingerprint(a.cert) || a.previousAuthorityIndex(key) >= 0
 }

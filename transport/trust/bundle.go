@@ -22,15 +22,15 @@ type Bundle struct {
 	From, Until time.Time
 
 	tlsCert tls.Certificate
-	// chain has the first maxForwardedCerts certificates of tlsCert, as concatenated DER. When this node signs a caller's identity, it
-	// sends chain along so that other nodes can verify the signature.
+	// chain is the start of this node's certificate chain (at most maxForwardedCerts certificates), as concatenated DER. The node
+	// sends it with each signature of a caller's identity, so that other nodes can verify the signature.
 	chain string
 	// compactChain is a smaller replacement for chain, whose certificate names only the gateway module. It is empty if chain is small
 	// enough.
 	compactChain string
 	gossipKeys   []*gossipKey
 	blocks       pemBlocks
-	// fromSecret is true if the bundle was derived from cluster secrets.
+	// fromSecret is true if these credentials were derived from a secret that all nodes of the cluster share.
 	fromSecret bool
 }
 
@@ -90,8 +90,8 @@ func newBundle(b pemBlocks) (*Bundle, error) {
 	return out, nil
 }
 
-// selfSigned reports whether a certificate is a root. It checks the signature as well as the names, because earlier releases gave the
-// same name to two authorities that were created within one second.
+// selfSigned reports whether a certificate is a root certificate. Matching names are not enough, so it also checks the signature:
+// earlier releases could give two CAs the same name.
 func selfSigned(c *x509.Certificate) bool {
 	return bytes.Equal(c.RawSubject, c.RawIssuer) && c.CheckSignature(c.SignatureAlgorithm, c.RawTBSCertificate, c.Signature) == nil
 }
@@ -104,7 +104,8 @@ func (b *Bundle) NeedsRenewal(now time.Time) bool {
 	return now.After(b.From.Add(b.Until.Sub(b.From) / 2))
 }
 
-// HasGossipKey reports whether the node can encrypt its gossip. Gossip between machines requires that, except in insecure mode.
+// HasGossipKey reports whether the node has a key to encrypt its gossip. Gossip between machines must be encrypted, except in insecure
+// mode.
 func (b *Bundle) HasGossipKey() bool { return len(b.blocks.secrets) > 0 }
 
 // Authorities returns the certificates of the authorities that the node trusts, as PEM text.
@@ -122,9 +123,9 @@ func (b *Bundle) verify(chain []*x509.Certificate, now time.Time) (Subject, erro
 	return b.verifyAt(chain, now, now)
 }
 
-// verifySecretDerivedChain verifies a chain if either side uses cluster secrets. Such a node presents one certificate for each of its
-// secrets, and one valid certificate is enough. TLS proves possession of only the first certificate's key, so the others count only if
-// they have the same key.
+// verifySecretDerivedChain verifies a peer's certificates when this node or the peer derives its CA from a shared cluster secret. Such
+// a node presents one certificate per secret, and one valid certificate is enough. All certificates that count must have the key of
+// the first, because TLS proves possession of only that key.
 func (b *Bundle) verifySecretDerivedChain(chain []*x509.Certificate, now time.Time) (Subject, error) {
 	for _, c := range chain[:min(len(chain), maxSecrets)] {
 		if bytes.Equal(c.RawSubjectPublicKeyInfo, chain[0].RawSubjectPublicKeyInfo) {
@@ -172,8 +173,8 @@ func (b *Bundle) verifyAt(chain []*x509.Certificate, at, trustedAt time.Time) (S
 	return s, err
 }
 
-// trustedUntil returns when this node stops trusting a CA certificate, or the zero time for never. A cross-signed certificate ends
-// together with the CA that has the same key.
+// trustedUntil returns when this node stops trusting a CA certificate, or the zero time for never. For a cross-signed certificate, the
+// time is that of the CA with the same key.
 func (b *Bundle) trustedUntil(c certificate) time.Time {
 	for _, own := range b.blocks.certs {
 		if !own.until.IsZero() && bytes.Equal(own.RawSubjectPublicKeyInfo, c.RawSubjectPublicKeyInfo) {
@@ -206,8 +207,8 @@ func explainVerifyError(err error, c *x509.Certificate, now time.Time) error {
 // errOtherCluster is wrapped by the error for a certificate from an unknown authority.
 var errOtherCluster = errors.New("not of this cluster")
 
-// errSecretMismatch marks a certificate error that is caused by a differing cluster secret. A join token would not help in that case.
-// The error wraps errOtherCluster too.
+// errSecretMismatch marks a certificate error that arises because two nodes have different cluster secrets. A join token would not
+// help in that case. Errors that wrap errSecretMismatch also wrap errOtherCluster.
 var errSecretMismatch = errors.New("cluster_secret")
 
 // sign signs the text with the node's private key. Ed25519 signs the text itself, and other keys sign its SHA-256 hash.

@@ -11,8 +11,8 @@ import (
 type tlsConn struct {
 	*tls.Conn
 	remote *Peer
-	// passedRechecks is the value of the counter credentials.rechecks when this connection's peer was last verified. If the counter
-	// has moved on, the peer must be verified again.
+	// passedRechecks detects when this connection's peer must be verified again. It holds the value that the counter
+	// credentials.rechecks had at the last verification.
 	passedRechecks atomic.Uint64
 }
 
@@ -70,8 +70,8 @@ func (p *Peeked) CloseWrite() error {
 
 var errSecretDropped = errors.New("the other node has only a cluster_secret that this node has dropped")
 
-// checkStillTrusted closes the connection if its peer is no longer trusted. It verifies the peer only if a cluster secret was removed
-// since the last verification.
+// checkStillTrusted closes the connection if its peer is no longer trusted. The check is cheap: the peer is verified again only after
+// an operator has removed one of the cluster's shared secrets.
 func (c *tlsConn) checkStillTrusted() error {
 	creds := c.remote.creds
 	if creds == nil {

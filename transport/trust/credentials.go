@@ -14,7 +14,7 @@ import (
 const retiredKeyGrace = 10 * time.Second
 
 // credentials holds the node's current certificate and keys, and handles their replacement. It accepts replaced gossip keys for a
-// grace period. After a cluster secret was removed, it makes all connections verify their peers again.
+// grace period. When an operator removes one of the cluster's shared secrets, it makes all connections verify their peers again.
 type credentials struct {
 	source Source
 	// signed caches this node's signatures of caller identities, and verified caches successful verifications. Every call between
@@ -26,16 +26,17 @@ type credentials struct {
 	current *Bundle
 	// keys has the node's current gossip encryption keys, followed by recently replaced keys that it still accepts.
 	keys []*gossipKey
-	// recheckPending is true after a cluster secret was removed, until the peers have been verified again. confirmed has the public
-	// keys of the peers that presented a valid certificate in that time.
+	// recheckPending is true while the peers must be verified again, because an operator has removed one of the cluster's shared
+	// secrets. confirmed has the public keys of the peers that have passed this verification.
 	recheckPending bool
 	confirmed      map[string]bool
-	// rechecks counts how often the peers were verified again after the removal of a cluster secret. When it changes, every open
-	// connection checks whether its peer is still trusted.
+	// rechecks counts how often all peers were verified again because one of the cluster's shared secrets was removed. When the count
+	// changes, every open connection checks whether its peer is still trusted.
 	rechecks atomic.Uint64
 }
 
-// bundle returns the node's current certificate and keys. All code must get them here, so that a replacement is detected.
+// bundle returns the node's current certificate and keys. All code must call bundle instead of reading the Source, because bundle also
+// detects and handles their replacement.
 func (c *credentials) bundle() (*Bundle, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -94,7 +95,8 @@ func (c *credentials) trusts(peer *Peer) bool {
 	if err != nil {
 		return true
 	}
-	// A gateway may have thousands of connections, so the result for a chain is cached for one second. A new bundle clears the cache.
+	// A gateway may have thousands of connections, so the result for a certificate chain is cached for one second. The cache is
+	// cleared when this node's credentials change.
 	now := time.Now()
 	err = c.verified.verifyOnce(fmt.Appendf(nil, "holon peer\n%d\n%s", now.Unix(), peer.chain), now, func() error {
 		_, err := b.verify(peer.certs, now)
@@ -103,8 +105,8 @@ func (c *credentials) trusts(peer *Peer) bool {
 	return err == nil || c.isPeerReverified(peer.certs[0])
 }
 
-// reverifyPeers verifies the peers again if a cluster secret was removed. It calls reconnect so that they present their current
-// certificates, and then makes all open connections check their peers.
+// reverifyPeers verifies all peers again if one of the cluster's shared secrets was removed. It first calls reconnect, so that the
+// peers present their current certificates. It then makes each open connection check its peer.
 func (c *credentials) reverifyPeers(reconnect func()) {
 	before, err := c.bundle()
 	if err != nil || !c.isRecheckPending() {
@@ -119,8 +121,8 @@ func (c *credentials) reverifyPeers(reconnect func()) {
 	}
 }
 
-// recordVerifiedPeer records that a peer still has a valid certificate after a cluster secret was removed. The peer's older
-// connections may then stay open.
+// recordVerifiedPeer records that a peer still has a valid certificate after one of the cluster's shared secrets was removed. The
+// peer's older connections may then stay open.
 func (c *credentials) recordVerifiedPeer(verifiedWith *Bundle, cert *x509.Certificate) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

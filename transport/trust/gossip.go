@@ -25,8 +25,8 @@ const (
 // keySwitchLead is how long before a gossip key expires a node stops advertising it, so that senders switch to the next key in time.
 const keySwitchLead = 15 * time.Second
 
-// Key returns the id of the key with which other nodes should encrypt gossip for this node, or 0 if the node has none. After a CA
-// rotation it stays the old CA's key while that CA is trusted, because all nodes have that key.
+// Key returns the id of the key with which other nodes should encrypt gossip for this node, or 0 if there is none. After a CA
+// rotation, Key returns the old key for as long as the old CA is trusted, because all nodes have that key.
 func (a *PeerAuth) Key() uint32 {
 	if keys := a.Keys(); len(keys) > 0 {
 		return keys[0]
@@ -34,8 +34,8 @@ func (a *PeerAuth) Key() uint32 {
 	return 0
 }
 
-// Keys returns the ids of up to four gossip keys that this node will continue to accept, with the preferred key first. A sender uses
-// the first of these keys that it has.
+// Keys returns the ids of up to four gossip encryption keys that this node accepts and is not about to drop. The preferred key comes
+// first. A sender uses the first listed key that it has too.
 func (a *PeerAuth) Keys() (ids []uint32) {
 	soon := time.Now().Add(keySwitchLead)
 	for _, s := range slices.Backward(a.creds.gossipKeys()) {

@@ -20,7 +20,7 @@ type Invitation struct {
 	// Modules lists the modules that a joining node may run. The node's certificate names all of them, except that it names the
 	// gateway only if the node runs it.
 	Modules []string `json:"modules"`
-	// Operator gives the joining nodes an operator's permissions.
+	// Operator lets the nodes that join with the token make administrative calls, such as draining a node.
 	Operator bool      `json:"operator,omitempty"`
 	Until    time.Time `json:"until"`
 	// Uses is how many nodes may join with the token.
@@ -28,18 +28,19 @@ type Invitation struct {
 }
 
 // invitationRecord is the content of the file that stores a join token's permissions. Earlier releases read only the embedded
-// Invitation, and go by its Until to decide whether the token is valid.
+// Invitation, so for them its expiry time alone decides whether the token is valid.
 type invitationRecord struct {
 	Invitation
 	Created time.Time `json:"created,omitzero"`
 	// Authority is the fingerprint of the CA that created the join token.
 	Authority string `json:"authority,omitempty"`
-	// Ended is TokenRevoked or TokenRemoval if a command has ended the token, and otherwise empty.
+	// Ended says why the join token was invalidated: it was revoked (TokenRevoked), or a node was removed from the cluster
+	// (TokenRemoval). It is empty if neither has happened.
 	Ended string `json:"ended,omitempty"`
 }
 
-// Invitations stores the join tokens that were created in a data dir. Each token has a folder, with its invitation and one file for
-// each node that has used it. Any process that uses the data dir may write there at any time.
+// Invitations stores join tokens on disk. Each token has a folder, with a file for its permissions and one file for each node that has
+// used it. Several processes may write to these folders at once.
 type Invitations struct{ dir string }
 
 // InvitationsIn returns the store of join tokens in the given folder, which need not exist yet.
@@ -84,8 +85,8 @@ func (s Invitations) deleteLongExpired(now time.Time) error {
 	return err
 }
 
-// InvalidateAll invalidates all unexpired join tokens when a node is removed from the cluster. They get the state TokenRemoval. It
-// skips unreadable tokens, because no node can join with them anyway.
+// InvalidateAll invalidates all unexpired join tokens. It is called when a node is removed from the cluster, because that node may
+// have copies. It skips unreadable tokens, with which no node can join anyway.
 func (s Invitations) InvalidateAll(now time.Time) error {
 	entries, err := os.ReadDir(s.dir)
 	if errors.Is(err, os.ErrNotExist) {
@@ -99,7 +100,7 @@ func (s Invitations) InvalidateAll(now time.Time) error {
 	return err
 }
 
-// Revoke ends the token with the given id. For an unknown id the error is fs.ErrNotExist.
+// Revoke invalidates the join token with the given id. For an unknown id the error is fs.ErrNotExist.
 func (s Invitations) Revoke(id string, now time.Time) error {
 	if _, err := hex.DecodeString(id); err != nil {
 		return fs.ErrNotExist
@@ -111,8 +112,8 @@ func (s Invitations) Revoke(id string, now time.Time) error {
 	return s.invalidateToken(id, r, TokenRevoked, now)
 }
 
-// invalidateToken marks a token as ended. It overwrites the file in place, so that the file keeps its owner. An interrupted write
-// leaves the token unreadable, which ends it too.
+// invalidateToken marks a join token as invalid. It overwrites the token's file in place, so that the file keeps its owner. An
+// interrupted write leaves the file unreadable, which also invalidates the token.
 func (s Invitations) invalidateToken(id string, r invitationRecord, state string, now time.Time) error {
 	if r.Ended = state; r.Until.After(now) {
 		r.Until = now.UTC().Truncate(time.Second)
@@ -124,7 +125,8 @@ func (s Invitations) invalidateToken(id string, r invitationRecord, state string
 	return writeFile(filepath.Join(s.dir, id, invitationFile), os.O_TRUNC, text)
 }
 
-// read reads a token's invitation. Earlier releases did not store Created, so the file's modification time stands in for it.
+// read reads the stored permissions of a join token. Earlier releases did not store the creation time, so the file's modification time
+// is used for their tokens.
 func (s Invitations) read(id string) (r invitationRecord, err error) {
 	path := filepath.Join(s.dir, id, invitationFile)
 	r, err = readJSON[invitationRecord](path)
@@ -137,7 +139,8 @@ func (s Invitations) read(id string) (r invitationRecord, err error) {
 	return r, err
 }
 
-// tokenUse records that a node has joined with a token. The key identifies a node that repeats its request after a lost reply.
+// tokenUse records that a node has joined with a token. It includes the node's public key, so that a repeated request does not count
+// as a second use.
 type tokenUse struct {
 	Node string    `json:"node"`
 	Key  []byte    `json:"key"` // SHA-256 of the public key
@@ -224,9 +227,11 @@ func writeFile(path string, flags int, text []byte) error {
 	return errors.Join(err, f.Sync(), f.Close())
 }
 
-// grantedModules returns the modules to name in a joining node's certificate. runs lists the modules that the node runs now. The node
-// gets all modules that its token allows, because any of them may move there later. The gateway is granted only if the node runs it:
-// it never moves, and it lets a node sign for any user.
+// grantedModules returns the modules that a joining node's certificate permits it to run. runs lists the modules that the node runs
+// now.
+//
+// The node gets all modules that its join token allows, because any of them may move there later. The exception is the gateway, which
+// never moves and may sign calls for any user. It is granted only if the node runs it.
 func (i Invitation) grantedModules(runs []string) []string {
 	return slices.DeleteFunc(slices.Clone(i.Modules), func(m string) bool { return m == gatewayModule && !slices.Contains(runs, gatewayModule) })
 }
@@ -242,20 +247,20 @@ func (i Invitation) checkModules(subject Subject) error {
 	return nil
 }
 
-// The states of a token.
+// The states of a join token.
 const (
 	TokenValid   = "valid"
 	TokenUsedUp  = "used up"
 	TokenExpired = "expired"
 	TokenRevoked = "revoked"
-	// TokenRemoval is the state of a token that was valid when a node was removed. It is ended because the removed node may have a
-	// copy.
+	// TokenRemoval is the state of a join token that was invalidated because a node was removed from the cluster. The removed node may
+	// have a copy of the token.
 	TokenRemoval = "ended by removal"
-	// TokenOrphaned is the state of a token whose authority the cluster no longer has.
+	// TokenOrphaned is the state of a join token that was created by a CA which the cluster no longer has.
 	TokenOrphaned = "authority gone"
 )
 
-// TokenInfo describes a stored token. It contains nothing with which a node could join.
+// TokenInfo describes a stored join token. It does not contain the token's secret.
 type TokenInfo struct {
 	ID string `json:"id"`
 	Invitation
@@ -265,8 +270,8 @@ type TokenInfo struct {
 	Used int `json:"used"`
 }
 
-// List returns the stored tokens, oldest first, with their states under the given authority. It skips unreadable tokens, with which no
-// node can join.
+// List returns the stored join tokens and their states, oldest first. a is the cluster's current CA. List skips unreadable tokens,
+// with which no node can join.
 func (s Invitations) List(a *Authority, now time.Time) ([]TokenInfo, error) {
 	entries, err := os.ReadDir(s.dir)
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
@@ -292,8 +297,8 @@ func (s Invitations) List(a *Authority, now time.Time) ([]TokenInfo, error) {
 func (s Invitations) tokenInfo(id string, a *Authority, now time.Time) (TokenInfo, error) {
 	r, err := s.read(id)
 	t := TokenInfo{ID: id, Invitation: r.Invitation, Created: r.Created, State: TokenValid}
-	// Earlier releases did not invalidate join tokens when a node was removed, but relied on the CA being replaced. So check whether a
-	// removal happened during the token's lifetime.
+	// Removing a node from the cluster invalidates all join tokens, but earlier releases did not record that in the token's file. For
+	// their tokens, check whether a node was removed during the token's lifetime.
 	removal := slices.IndexFunc(a.removals, func(x nodeRemoval) bool { return r.Authority == "" && r.Created.Before(x.at) && x.at.Before(r.Until) })
 	switch {
 	case r.Ended != "":
@@ -308,8 +313,8 @@ func (s Invitations) tokenInfo(id string, a *Authority, now time.Time) (TokenInf
 	return t, err
 }
 
-// tokenErrorPrefix begins every refusal whose cause is the token itself. RefusedError.Final matches it, also in replies from other
-// releases.
+// tokenErrorPrefix begins the message of every join refusal that is caused by an invalid token. RefusedError.Final recognizes such
+// refusals by this text, so it must be the same in all releases.
 const tokenErrorPrefix = "the token "
 
 // stateError explains why a token that is not valid can no longer be used.
@@ -326,7 +331,7 @@ func (t TokenInfo) stateError() error {
 	return errors.New(tokenErrorPrefix + "is of an authority that the cluster does not have any more")
 }
 
-// tokenUsedUpError returns the error for a token whose uses were all taken by the given nodes.
+// tokenUsedUpError returns the error for a join token that has reached its limit of uses. users names the nodes that have used it.
 func tokenUsedUpError(users []string) error {
 	const maxNames = 3
 	if len(users) > maxNames {

@@ -14,8 +14,8 @@ const (
 	// protocolJoin is the ALPN name of the protocol in which a node requests a certificate. The other protocols on the port use no
 	// ALPN name.
 	protocolJoin = "holon-join/1"
-	// maxJoinRequestBytes limits a request, and maxJoinReplyBytes its reply. A reply grows by 1.5 KB with each authority of the last
-	// year.
+	// maxJoinRequestBytes limits the size of a request for a certificate, and maxJoinReplyBytes the size of the reply. The reply grows
+	// by 1.5 KB with each CA rotation in the last year.
 	maxJoinRequestBytes = 64 << 10
 	maxJoinReplyBytes   = 1 << 20
 	// renewalGrace is for how long an expired certificate can still be renewed, because its node may have been switched off.
@@ -24,13 +24,14 @@ const (
 	maxClockSkew = 5 * time.Minute
 )
 
-// joinRequest requests a certificate. A joining node sends the Secret of its token. A renewing node sends none, and presents its old
-// certificate in the handshake.
+// joinRequest is a node's request for a certificate. A new node authenticates with the Secret of its join token. A node that renews
+// its certificate presents the old certificate in the TLS handshake instead.
 type joinRequest struct {
 	Secret  []byte   `json:"secret,omitempty"`
 	Node    string   `json:"node"`
 	Modules []string `json:"modules"`
-	// Signs is true if the requesting node's holon version signs the identities of callers, and forwards such signatures.
+	// Signs is true if the requesting node's holon version supports signed caller identities: it can create such signatures and
+	// forward them.
 	Signs bool `json:"signs,omitempty"`
 	// Request is a PKCS #10 certificate request. Only its public key is used.
 	Request []byte    `json:"request"`
@@ -53,7 +54,8 @@ type CertIssuer struct {
 	onAdmit     func(Subject)
 }
 
-// NewCertIssuer returns an issuer that calls current for each request, so that it follows rotations of the authority.
+// NewCertIssuer returns an issuer of node certificates. The issuer calls current to get the CA for each request, so that it follows CA
+// rotations.
 func NewCertIssuer(current func() (*Authority, error), i Invitations, log *slog.Logger) *CertIssuer {
 	return &CertIssuer{authority: current, invitations: i, log: log, clock: time.Now, onAdmit: func(Subject) {}}
 }
@@ -111,8 +113,8 @@ func (c *CertIssuer) admit(req *joinRequest, chain []*x509.Certificate, now time
 		return blocks, subject, err
 	}
 	var extraNames []string
-	// A renewed certificate keeps the DNS name which says that its node signs caller identities. Otherwise a thief could exchange a
-	// stolen certificate for a certificate that needs no such signatures.
+	// Keep the flag which says that the node's calls must carry signed caller identities, even if the request omits it. Otherwise a
+	// thief could renew a stolen certificate to get rid of that requirement.
 	if req.Signs || len(chain) > 0 && declaresPrincipalSigning(chain[0]) {
 		extraNames = []string{signingMarker}
 	}
@@ -120,7 +122,7 @@ func (c *CertIssuer) admit(req *joinRequest, chain []*x509.Certificate, now time
 	return blocks, subject, err
 }
 
-// redeemToken uses the request's token, and returns the subject that the token grants.
+// redeemToken validates the request's join token and records its use. It returns the identity and permissions for the new certificate.
 func (c *CertIssuer) redeemToken(a *Authority, req *joinRequest, csr *x509.CertificateRequest, now time.Time) (Subject, error) {
 	subject := Subject{Node: req.Node, Modules: req.Modules}
 	if err := subject.validateNode(); err != nil {
@@ -132,8 +134,8 @@ func (c *CertIssuer) redeemToken(a *Authority, req *joinRequest, csr *x509.Certi
 	return subject, err
 }
 
-// verifyRenewal returns the subject of a node's old certificate, which may have expired within renewalGrace. It fails if the node was
-// removed.
+// verifyRenewal checks that a node may renew its certificate, and returns the identity and permissions in that certificate. The
+// certificate may have expired up to renewalGrace ago. A node that was removed from the cluster is refused.
 func (c *CertIssuer) verifyRenewal(a *Authority, chain []*x509.Certificate, now time.Time) (Subject, error) {
 	if len(chain) == 0 {
 		return Subject{}, errors.New("a node needs a token to join: holon token create")

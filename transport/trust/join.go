@@ -46,12 +46,12 @@ func (b *Bundle) Renew(ctx context.Context, dial DialFunc, addr string) (*Bundle
 	return requestCertificate(ctx, dial, addr, b.tlsCert, verifyServer, joinRequest{Node: b.Node, Modules: b.Modules, Signs: true}, key)
 }
 
-// RefusedError means that a node was reached, but no certificate can be obtained from it.
+// RefusedError means that the contacted node responded, but did not issue a certificate.
 type RefusedError struct{ Why string }
 
 func (e *RefusedError) Error() string { return e.Why }
 
-// Final reports whether the cause is the token itself, so that no other node of the cluster would accept it either.
+// Final reports whether the join token itself was rejected, so that trying another node of the cluster is pointless.
 func (e *RefusedError) Final() bool { return strings.HasPrefix(e.Why, tokenErrorPrefix) }
 
 // requestCertificate sends one join request on a new connection. It sends nothing until verifyServer has accepted the other node's

@@ -17,8 +17,8 @@ type Peer struct {
 	// that may do nothing.
 	fullyTrusted bool
 	rejection    error
-	// certs are the certificates that the peer presented. chain has the first maxForwardedCerts of them as concatenated DER, to
-	// forward with a caller's signed identity. localBundle holds the credentials that this node presented.
+	// certs are the certificates that the peer presented. chain is the start of that list as concatenated DER, which this node
+	// forwards with caller identities that the peer has signed. localBundle holds the credentials that this node presented.
 	certs       []*x509.Certificate
 	chain       string
 	localBundle *Bundle
@@ -39,14 +39,14 @@ func (p *Peer) Rejection() error {
 // Is reports whether the peer may act as the named node.
 func (p *Peer) Is(node string) bool { return p == nil || p.fullyTrusted || p.Covers(node) }
 
-// Runs reports whether the peer may run a module, and so may receive its calls. Calls to the node itself use the name "node", which
-// every peer may receive.
+// Runs reports whether the peer is permitted to run a module, and so to receive its calls. The special name "node" addresses the node
+// itself, and is always permitted.
 func (p *Peer) Runs(module string) bool {
 	return p == nil || p.fullyTrusted || module == operatorCaller || slices.Contains(p.Modules, module)
 }
 
-// MayCallAs reports whether the peer may make calls as the named module. The special name "node" stands for the node itself, and
-// requires an operator's permissions.
+// MayCallAs reports whether the peer may make calls as the named module. The special name "node" is for administrative calls, and
+// requires the operator permission in the peer's certificate.
 func (p *Peer) MayCallAs(caller string) bool {
 	switch {
 	case p == nil || p.fullyTrusted:

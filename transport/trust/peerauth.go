@@ -30,18 +30,19 @@ const (
 type PeerAuth struct {
 	creds      *credentials
 	principals *principalSigner
-	// links injects network faults for the command holon chaos. It is nil otherwise.
+	// links injects network faults when the node runs under the test command "holon chaos". It is nil otherwise.
 	links networkFaultInjector
 	// insecure makes the node trust every peer that has no certificate.
 	insecure bool
 	// fromSecret is true if the node's certificates are derived from cluster secrets.
 	fromSecret bool
-	// checkDialer and the following functions return nil if a local peer runs as the same OS user as this process. They identify the
-	// peer's process by its connection, by its listening address, or by the source address of its packets.
+	// checkDialer and the following functions return nil if a process on this machine runs as the same OS user as this process. Each
+	// finds that process in a different way: by its connection, its listening address, or the source address of its packets.
 	checkDialer                func(net.Conn) error
 	checkListener, checkSender func(net.Addr) error
 	issuer                     *CertIssuer
-	// outdated is set when a peer presents an authority that this node does not have.
+	// outdated is set when a peer presents the certificate of a CA that this node does not have. This node has then probably missed a
+	// CA rotation.
 	outdated atomic.Bool
 }
 
@@ -66,10 +67,11 @@ func NewPeerAuth(s Source, insecure bool) (*PeerAuth, error) {
 // node.
 func (a *PeerAuth) SetCertIssuer(p *CertIssuer) { a.issuer = p }
 
-// HasSecret reports whether the node has a cluster secret. Every node that it trusts can then create any certificate.
+// HasSecret reports whether the node authenticates with a secret that all nodes of the cluster share. Each of these nodes can then
+// create any certificate.
 func (a *PeerAuth) HasSecret() bool { return a.fromSecret }
 
-// Cluster returns the cluster id in this node's certificate, or "" while the bundle cannot be read.
+// Cluster returns the cluster id in this node's certificate, or "" if the certificate cannot be read.
 func (a *PeerAuth) Cluster() string {
 	b, err := a.creds.bundle()
 	if err != nil {
@@ -78,20 +80,24 @@ func (a *PeerAuth) Cluster() string {
 	return b.Cluster
 }
 
-// SawUnknownAuthority reports whether, since the last call, a peer has presented an authority that this node does not have. The node
-// should then renew its certificate.
+// SawUnknownAuthority reports whether a peer has presented an unknown CA since the last call. This node has then probably missed a CA
+// rotation, and should renew its certificate.
 func (a *PeerAuth) SawUnknownAuthority() bool { return a.outdated.Swap(false) }
 
-// AllowsPlaintext reports whether this node may communicate with an address without certificates. That is allowed for any address in
-// insecure mode, and otherwise for loopback addresses, unless the node has a cluster secret.
+// AllowsPlaintext reports whether this node may communicate with an address without certificates. Insecure mode allows that for any
+// address. Otherwise only loopback addresses qualify, and only if the node uses no shared cluster secret.
 func (a *PeerAuth) AllowsPlaintext(to string) bool {
 	host, _, err := net.SplitHostPort(to)
 	return a.insecure || !a.fromSecret && err == nil && net.ParseIP(host).IsLoopback()
 }
 
 // Accept authenticates an incoming connection, on which the caller must have set a deadline. After an error the connection is
-// unusable. A connection from an untrusted peer is returned without an error, so that the caller can send it the reason: always check
-// [Peer.Rejection]. Accept serves a request for a certificate itself, and then returns an error.
+// unusable.
+//
+// Always check [Peer.Rejection] on the result. Accept returns the connection of an untrusted peer without an error, so that the caller
+// can send the reason to that peer.
+//
+// If the peer only requests a certificate, Accept handles the request itself and then returns an error.
 func (a *PeerAuth) Accept(c net.Conn) (net.Conn, error) {
 	first := make([]byte, 1)
 	if _, err := c.Read(first); err != nil {
@@ -114,7 +120,7 @@ func (a *PeerAuth) Accept(c net.Conn) (net.Conn, error) {
 }
 
 // serverConfig returns the TLS configuration for an incoming connection. A peer with an invalid certificate completes the handshake,
-// but is marked as rejected. That lets the caller send a useful reason, where a TLS alert could say only "bad certificate".
+// but is marked as rejected. This node can then send the peer a useful reason, whereas a TLS alert could say only "bad certificate".
 func (a *PeerAuth) serverConfig(peer *Peer) *tls.Config {
 	c := a.tlsConfig(peer)
 	verify := c.VerifyConnection
@@ -152,8 +158,8 @@ func (a *PeerAuth) plainPeer(c net.Conn) *Peer {
 	return &Peer{rejection: fmt.Errorf("%w (%s)", err, hint)}
 }
 
-// joinConfig returns the TLS configuration for a node that requests a certificate. The client needs no certificate. The server also
-// sends its authorities' certificates, which the client checks against its token.
+// joinConfig returns the server's TLS configuration for a connection on which another node requests a certificate. The client needs no
+// certificate yet. The server also sends its CA certificates, which the client checks against its join token.
 func (a *PeerAuth) joinConfig() (*tls.Config, error) {
 	b, err := a.creds.bundle()
 	if err != nil {
@@ -188,9 +194,8 @@ func (a *PeerAuth) serveJoin(c *tls.Conn) error {
 // DialFunc opens a connection, like net.Dialer.DialContext.
 type DialFunc func(ctx context.Context, network, addr string) (net.Conn, error)
 
-// Dial wraps a DialFunc so that it authenticates the other node. Some nodes cannot present a certificate of this cluster, because they
-// run an earlier release or use another data dir. They are dialed again without TLS, and trusted under the same conditions as in
-// Accept.
+// Dial wraps a DialFunc so that it authenticates the other node by TLS. A node that runs an earlier release or uses another data dir
+// has no certificate of this cluster. Such a node is dialed again without TLS, and is trusted under the same conditions as in Accept.
 func (a *PeerAuth) Dial(dial DialFunc) DialFunc {
 	return func(ctx context.Context, network, addr string) (net.Conn, error) {
 		c, err := a.connect(ctx, dial, network, addr)
@@ -262,7 +267,8 @@ func (a *PeerAuth) mayFallBackToPlain(c net.Conn, handshakeErr error) bool {
 	if !a.AllowsPlaintext(c.RemoteAddr().String()) {
 		return false
 	}
-	// A node with a secret would refuse a plain connection, and this error explains why.
+	// The other node uses a different cluster secret, and would refuse a connection without TLS too. Keep the handshake error, which
+	// explains the cause.
 	if errors.Is(handshakeErr, errSecretMismatch) && !a.insecure {
 		return false
 	}
@@ -270,9 +276,9 @@ func (a *PeerAuth) mayFallBackToPlain(c net.Conn, handshakeErr error) bool {
 	return !badCert || errors.Is(handshakeErr, errOtherCluster)
 }
 
-// networkFaultInjector injects network faults. Only the Source of a node in holon chaos implements it. All connections and packets
-// between nodes pass through PeerAuth, so this is the one place to delay and drop them. The faults apply below TLS, and do not affect
-// who is trusted.
+// networkFaultInjector delays and drops traffic between nodes, for the test command "holon chaos". It hooks into PeerAuth because all
+// connections and packets between nodes pass through there. The node's Source implements it only under that command. The faults apply
+// below TLS, and do not affect who is trusted.
 type networkFaultInjector interface {
 	Connect(ctx context.Context, addr string, dial func() (net.Conn, error)) (net.Conn, error)
 	Drops(from net.Addr) bool
@@ -289,23 +295,24 @@ func (a *PeerAuth) connect(ctx context.Context, dial DialFunc, network, addr str
 // Trusts reports whether the peer of an open connection would still be accepted with the node's current credentials.
 func (a *PeerAuth) Trusts(c net.Conn) bool { return a.creds.trusts(PeerOf(c)) }
 
-// Recheck ends the connections that depend on a cluster secret which this node has dropped. It does nothing if no secret was dropped.
-// Call it regularly, and from one goroutine.
+// Recheck closes the connections that were authenticated with a shared cluster secret which an operator has since removed. It does
+// nothing if no secret was removed. Call it regularly, and from one goroutine.
 //
 // An open connection has only the certificates that its peer had during the handshake. Recheck therefore first calls reconnect, which
 // must open a new connection to every member. Peers that now present a valid certificate keep their old connections, with the calls
 // and streams on them. Every other connection that depends on the secret is closed before it carries another byte.
 func (a *PeerAuth) Recheck(reconnect func()) { a.creds.reverifyPeers(reconnect) }
 
-// Vouch signs a principal with the key of this node, which must be a gateway. The signature stays valid until the deadline, but for 24
-// hours at most, which is also its lifetime for a zero deadline. It is empty if the node's bundle cannot be read, and a receiver that
-// requires a signature then reports the error.
+// Vouch signs the identity of an authenticated caller, so that other nodes can verify it. This node must run the gateway.
+//
+// The signature stays valid until the deadline, but for 24 hours at most. A zero deadline means 24 hours. If the node's credentials
+// cannot be read, the signature is empty, and a receiver that requires a signature reports the error.
 func (a *PeerAuth) Vouch(principal contract.Principal, deadline time.Time) contract.Signature {
 	return a.principals.sign(principal, deadline)
 }
 
-// tlsConfig returns the TLS configuration for both clients and servers. Each side presents its certificate, and verifies the other's
-// against its current bundle. The handshake fills in peer.
+// tlsConfig returns the TLS configuration for both clients and servers. Each side presents its certificate, and verifies the other
+// side's certificate against the CAs that it currently trusts. The handshake fills in peer.
 func (a *PeerAuth) tlsConfig(peer *Peer) *tls.Config {
 	pair := func() (*tls.Certificate, error) {
 		b, err := a.creds.bundle()
@@ -348,8 +355,8 @@ func (a *PeerAuth) tlsConfig(peer *Peer) *tls.Config {
 	}
 }
 
-// joinHint returns advice for the error message to a peer that has no certificate of this cluster. Join tokens need a node with the
-// CA's key. A cluster whose replicas share certificates may have no such node, so the advice differs there.
+// joinHint returns advice on how to get a certificate, for the error that is sent to a peer without one. The usual advice is a join
+// token. It differs if replicas share a certificate, because such a cluster may have no node that can issue tokens.
 func (a *PeerAuth) joinHint() string {
 	if a.hasGroupCertificate() {
 		return "it needs a bundle from the authority of this node"
@@ -362,8 +369,8 @@ func (a *PeerAuth) hasGroupCertificate() bool {
 	return err == nil && b.Group() != ""
 }
 
-// wrapRemoteAlert marks a TLS alert from the peer as net.ErrClosed. The peer has rejected this node's certificate and reports that
-// itself, so the caller can treat it as a normal close.
+// wrapRemoteAlert makes a TLS alert from the peer match net.ErrClosed, so that the caller treats it as a normal close. The alert means
+// that the peer has rejected this node's certificate, which the peer reports itself.
 func wrapRemoteAlert(err error) error {
 	if op, ok := errors.AsType[*net.OpError](err); ok && op.Op == "remote error" {
 		return fmt.Errorf("%w: %w", net.ErrClosed, err)

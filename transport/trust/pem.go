@@ -15,17 +15,18 @@ const (
 	blockKey         = "PRIVATE KEY"
 	blockSecret      = "HOLON GOSSIP SECRET"
 	blockRemoved     = "HOLON REMOVED NODE"
-	// minGossipSecretBytes is the minimum length of a gossip secret. With an empty or short secret, anybody could seal packets.
+	// minGossipSecretBytes is the minimum length of the secret that encrypts gossip. With a shorter secret, an attacker could forge
+	// packets.
 	minGossipSecretBytes = 16
-	// headerTrustedUntil is the PEM header that says when a replaced CA certificate or gossip secret expires. In the PEM block that
-	// records a node's removal from the cluster, it holds the time of the removal.
+	// headerTrustedUntil is the PEM header that says when a replaced CA certificate or gossip secret expires. The PEM block that
+	// records a node's removal from the cluster reuses this header for the time of the removal.
 	headerTrustedUntil = "Trusted-Until"
 	// headerLastAuthority is a header of the PEM block that records a node's removal from the cluster. A removal replaces the CA, and
 	// the header holds the fingerprint of the replaced CA.
 	headerLastAuthority = "Last-Authority"
 )
 
-// pemBlocks is the parsed content of the PEM text of a bundle or an authority.
+// pemBlocks is the parsed content of a PEM file with the credentials of a node or a CA.
 type pemBlocks struct {
 	certs []certificate
 	key   crypto.Signer
@@ -43,8 +44,8 @@ type nodeRemoval struct {
 	lastAuthority string
 }
 
-// certificate is an X.509 certificate that this node may stop trusting before it expires, at the time until. A zero until sets no such
-// limit.
+// certificate is an X.509 certificate with an optional earlier expiry, until, after which this node no longer trusts it. A zero until
+// sets no such limit.
 type certificate struct {
 	*x509.Certificate
 	until time.Time

@@ -15,40 +15,44 @@ import (
 	"holon/transport/contract"
 )
 
-// The gateway authenticates each request. When a call leaves the gateway's node, that node signs the principal. A node without a
-// gateway forwards the signature with the calls that it makes for the principal. Such a node cannot create a signature, change the
-// principal, or use a signature after it has expired.
+// The gateway authenticates each request, which yields the caller's identity (the principal). When a call leaves the gateway's node,
+// that node signs the identity. Other nodes forward the signature with the calls that they make for that caller. They cannot create a
+// signature, change the identity, or use an expired signature.
 
 const (
-	// gatewayModule is the module that authenticates requests. Only a node whose certificate names it may sign principals.
+	// gatewayModule is the name of the module that authenticates requests. Only a node whose certificate permits this module may sign
+	// the identities of callers.
 	gatewayModule = "gateway"
-	// cacheTTL is for how long a signature of a caller's identity is reused, and a successful verification is remembered. A signature
-	// is valid for a time between minSignatureLifetime and maxSignatureLifetime. Streams and calls without a deadline get the maximum.
+	// cacheTTL is how long a node caches the signatures of caller identities that it has created or verified.
+	//
+	// The signatures themselves are valid for between minSignatureLifetime and maxSignatureLifetime. Streams and calls without a
+	// deadline get the maximum.
 	cacheTTL             = 30 * time.Second
 	minSignatureLifetime = time.Minute
 	maxSignatureLifetime = 24 * time.Hour
 	// maxCacheEntries limits the size of each signatureCache.
 	maxCacheEntries = 8192
-	// maxForwardedCerts is how many of a gateway's certificates accompany a signature. The chain grows with each rotation, and the
-	// header of a call has limited space. A receiver needs only the certificates of authorities that it does not have yet.
+	// maxForwardedCerts limits how many of a gateway's certificates are sent with a signed caller identity. The chain grows with each
+	// CA rotation, and the header of a call has limited space. A receiver needs only the certificates of the CAs that it does not have
+	// yet.
 	maxForwardedCerts = 8
-	// maxForwardedModules limits the size of the gateway's certificate, which accompanies forwarded calls. If a self-issued
-	// certificate names more modules than this, the node sends a second certificate that names only the gateway.
+	// maxForwardedModules limits the size of the gateway's certificate, which is sent with forwarded calls. If a node's own
+	// certificate would list more modules than this, the node issues itself a smaller certificate for that purpose.
 	maxForwardedModules = 32
 )
 
 // These values, returned by [Peer.Admit], say how a caller's identity was verified when it came from a node without a gateway.
 const (
-	// Signed means that the principal has a valid signature of a gateway.
+	// Signed means that a gateway has signed the caller's identity, and that the signature is valid.
 	Signed = "signed"
 	// Unsigned means that the caller's identity was accepted without a signature. That happens if the gateway or the calling node runs
 	// a release that cannot sign, or if the calling process could read this node's keys anyway.
 	Unsigned = "unsigned"
 )
 
-// Vouch returns the signature to send to the peer with a call for the principal. deadline is the call's deadline, or zero if it has
-// none. If this node's certificate names the gateway, the node signs the principal. Otherwise it forwards the signature with which the
-// principal arrived.
+// Vouch returns the signature that proves the caller's identity (the principal) to the peer. A node whose certificate permits the
+// gateway module creates the signature. Any other node forwards the signature that it has received. deadline is the call's deadline,
+// or zero if it has none.
 func (p *Peer) Vouch(principal contract.Principal, deadline time.Time) contract.Signature {
 	if p == nil || p.localBundle == nil || principal.Anonymous() || !slices.Contains(p.localBundle.Modules, gatewayModule) {
 		return principal.Signature()
@@ -60,14 +64,14 @@ func (p *Peer) Vouch(principal contract.Principal, deadline time.Time) contract.
 	return sig
 }
 
-// principalSigner signs principals on a gateway's node, and verifies forwarded signatures on any node.
+// principalSigner signs the identities of authenticated callers on a gateway's node, and verifies such signatures on any node.
 type principalSigner struct {
 	creds *credentials
 	now   func() time.Time
 }
 
-// sign signs a caller's identity with this node's key, valid at least until the deadline or for maxSignatureLifetime. The lifetime is
-// rounded up by doubling, so that calls with similar deadlines share one cached signature.
+// sign signs a caller's identity with this node's key. The signature is valid at least until the deadline, but no longer than
+// maxSignatureLifetime. Its lifetime is rounded up, so that calls with similar deadlines share one cached signature.
 func (s *principalSigner) sign(principal contract.Principal, deadline time.Time) contract.Signature {
 	now, lifetime := s.now(), minSignatureLifetime
 	for lifetime < maxSignatureLifetime && (deadline.IsZero() || lifetime < deadline.Sub(now)+cacheTTL) {
@@ -92,8 +96,9 @@ func (s *principalSigner) sign(principal contract.Principal, deadline time.Time)
 	return signed
 }
 
-// Admit checks that the peer may call on behalf of the principal, the authenticated user or API key. It returns the principal with its
-// signature attached, for forwarding. If the peer runs no gateway, proof says how the principal was verified: Signed or Unsigned.
+// Admit checks that the peer may call on behalf of the principal, which is an authenticated user or API key. It returns the principal
+// with its signature attached, for forwarding. For a peer without a gateway, the result proof is Signed if the principal had a valid
+// signature, and Unsigned if it needed none.
 func (p *Peer) Admit(principal contract.Principal, sig contract.Signature) (_ contract.Principal, proof string, err error) {
 	switch {
 	case p == nil || len(p.certs) == 0 || principal.Anonymous():
@@ -136,7 +141,7 @@ func (s *principalSigner) verify(principal contract.Principal, sig contract.Sign
 	})
 }
 
-// isLegacyGateway reports whether the chain belongs to a valid gateway of a release that does not sign principals.
+// isLegacyGateway reports whether the certificate chain belongs to a valid gateway whose release is too old to sign caller identities.
 func (s *principalSigner) isLegacyGateway(chain string) bool {
 	return chain != "" && s.creds.verified.verifyOnce([]byte("holon gateway\n"+chain), s.now(), func() error {
 		signer, _, err := s.verifyGateway(chain)
@@ -147,7 +152,8 @@ func (s *principalSigner) isLegacyGateway(chain string) bool {
 	}) == nil
 }
 
-// verifyGateway checks that a chain is valid and names the gateway module. It returns the gateway's certificate and subject.
+// verifyGateway checks that a certificate chain is valid and permits the gateway module. It returns the gateway's certificate, and the
+// identity in that certificate.
 func (s *principalSigner) verifyGateway(chain string) (*x509.Certificate, Subject, error) {
 	certs, err := x509.ParseCertificates([]byte(chain))
 	if err != nil || len(certs) == 0 {
@@ -178,8 +184,8 @@ func (c *signatureCache) verifyOnce(input []byte, now time.Time, verify func() e
 	return err
 }
 
-// appendPrincipal appends the bytes that a gateway signs for a principal. Each string is prefixed with its length, so that two
-// different principals never have the same encoding. Other nodes verify these bytes, so the format must not change.
+// appendPrincipal appends the encoding of a caller's identity that a gateway signs. Each string is prefixed with its length, so that
+// two identities never have the same encoding. Other nodes verify these bytes, so the format must not change.
 func appendPrincipal(b []byte, principal contract.Principal, until int64) []byte {
 	b = append(b, "holon principal 1\n"...)
 	b = binary.BigEndian.AppendUint64(b, uint64(until))

@@ -19,7 +19,7 @@ var (
 	udpTables = []string{"/proc/net/udp", "/proc/net/udp6"}
 )
 
-// The codes of socket states in those tables.
+// The codes for socket states in the kernel's socket tables under /proc/net.
 const (
 	stateEstablished = "01"
 	stateListening   = "0A"
@@ -47,8 +47,8 @@ func checkSenderUser(a net.Addr) error {
 	return checkSocketUser(udpTables, at, func(f []string) bool { return boundAddrCovers(parseAddr(f[1]), at) })
 }
 
-// boundAddrCovers reports whether a socket that is bound to the address bound also owns the address at. A wildcard covers its port on
-// all addresses, except that 0.0.0.0 covers no IPv6 address: another user may have the same port there.
+// boundAddrCovers reports whether a socket with the local address bound receives the traffic for the address at. A wildcard address
+// covers its port on all addresses. The exception is 0.0.0.0, which covers no IPv6 address: another user may have the same port there.
 func boundAddrCovers(bound, at netip.AddrPort) bool {
 	everywhere := bound.Addr().IsUnspecified() && (bound.Addr().Is6() || at.Addr().Is4())
 	return bound == at || bound.Port() == at.Port() && everywhere
@@ -69,8 +69,8 @@ func checkSocketUser(tables []string, at netip.AddrPort, matches func(fields []s
 	if !at.Addr().IsLoopback() {
 		return errRemotePeer
 	}
-	// The kernel shows a socket that is being closed as owned by root. Such a socket is not found a second time, so two equal results
-	// are reliable.
+	// Read the owner twice, because the kernel briefly shows a closing socket as owned by root. Such a socket is gone at the second
+	// read, so two equal results are reliable.
 	for range 2 {
 		uid, err := socketOwner(tables, at.Port(), matches)
 		if err != nil {

@@ -17,13 +17,14 @@ import (
 	"unicode"
 )
 
-// Each node derives an authority and a gossip secret from the cluster secret. All releases must derive the same values, so the method
-// and the labels must not change: HKDF-SHA256 of the secret's text, without salt, yields 32 bytes for each of the two labels. The
-// bytes for labelAuthority are the seed of the authority's Ed25519 key.
+// Each node derives the CA key and the gossip secret from the cluster's shared secret. HKDF-SHA256 of the secret's text, without salt,
+// yields 32 bytes for each of these two labels. The bytes for labelAuthority are the seed of the CA's Ed25519 key.
+//
+// All releases must derive the same values, so the method and the labels must not change.
 const (
 	labelAuthority = "holon cluster secret 1 authority"
 	labelGossip    = "holon cluster secret 1 gossip"
-	// secretAuthorityName is the common name of every authority that is derived from a secret.
+	// secretAuthorityName is the common name of every CA that is derived from a cluster's shared secret.
 	secretAuthorityName = "holon cluster secret"
 	// secretPrefix begins every secret from NewSecret, so that tools can find and redact such secrets.
 	secretPrefix = "hlns1."
@@ -31,12 +32,12 @@ const (
 	maxSecrets = 4
 )
 
-// SecretCluster is the id of every cluster that uses a cluster secret. Such clusters are kept apart by their certificates. An id
-// derived from the secret would change with each rotation.
+// SecretCluster is the cluster id of every cluster whose nodes authenticate with a shared secret. The id can be constant, because
+// certificates keep such clusters apart. An id derived from the secret would change whenever the secret is rotated.
 const SecretCluster = "secret"
 
-// SameCluster reports whether nodes with these cluster ids may belong to one cluster. SecretCluster matches every id, so that a
-// running cluster can adopt or abandon a secret node by node.
+// SameCluster reports whether nodes with these cluster ids may belong to one cluster. The id of nodes that use a shared secret
+// (SecretCluster) matches every id. A running cluster can thus switch to or from a shared secret, one node at a time.
 func SameCluster(a, b string) bool { return a == b || a == SecretCluster || b == SecretCluster }
 
 var base32Lower = base32.NewEncoding("abcdefghijklmnopqrstuvwxyz234567").WithPadding(base32.NoPadding)
@@ -89,11 +90,11 @@ func splitSecrets(list string) ([]string, error) {
 // hasBase64LineWidth reports whether a line has the width at which openssl rand -base64 or base64 wraps its output.
 func hasBase64LineWidth(line string) bool { return len(line) == 64 || len(line) == 76 }
 
-// FromSecrets returns the Source for a node that uses cluster secrets. Any two nodes that share a secret trust each other. The node's
-// key and everything that is derived stay in memory.
+// FromSecrets returns a Source that derives the node's credentials from secrets which the cluster's nodes share. Any two nodes with a
+// common secret trust each other. The credentials are never written to disk.
 //
-// read must return the current list of secrets, and is called each time the bundle is used. If a new list is invalid, the source logs
-// a warning and keeps the old one.
+// read must return the current list of secrets, and is called each time the credentials are used. If a new list is invalid, the source
+// logs a warning and keeps the old list.
 func FromSecrets(read func() (string, error), subject Subject, log *slog.Logger) (Source, error) {
 	key, err := NewKey()
 	if err != nil {
@@ -106,8 +107,8 @@ func FromSecrets(read func() (string, error), subject Subject, log *slog.Logger)
 	return s, nil
 }
 
-// secretSource derives the node's bundle from cluster secrets. It keeps one private key for the life of the process. After a rotation,
-// other nodes use that key to recognize the node's older connections.
+// secretSource derives the node's credentials from the cluster's shared secrets. It keeps one private key for the life of the process.
+// After the secrets are rotated, other nodes recognize the node's older connections by that key.
 type secretSource struct {
 	subject Subject
 	key     crypto.Signer
@@ -168,7 +169,7 @@ func deriveBundle(secrets []string, subject Subject, key crypto.Signer) (*Bundle
 	return b, nil
 }
 
-// deriveKeys derives the authority's key and the gossip secret from a cluster secret.
+// deriveKeys derives the CA's private key and the secret for gossip encryption from the cluster's shared secret.
 func deriveKeys(text string) (ed25519.PrivateKey, []byte, error) {
 	seed, err := hkdf.Key(sha256.New, []byte(text), nil, labelAuthority, ed25519.SeedSize)
 	if err != nil {
@@ -187,7 +188,7 @@ func namesSecretDerivedIssuer(c *x509.Certificate) bool {
 // secretList is a list of secrets that an operator may replace at any time. It has no lock, so the source that contains it must guard
 // it.
 type secretList struct {
-	// setting is the name of the list's setting, for log messages.
+	// setting is the name of the configuration setting that holds the secrets, for log messages.
 	setting string
 	read    func() (string, error)
 	log     *slog.Logger

@@ -15,8 +15,8 @@ import (
 // Source provides a node's current certificate and keys. Implementations must be safe for concurrent use.
 type Source interface{ Bundle() (*Bundle, error) }
 
-// authoritySource issues the node's certificate itself, with the authority's key. It issues a new one when half of the validity period
-// has passed, or when the authority has changed.
+// authoritySource provides the credentials of a node that has the CA's key, and so issues its own certificate. It renews the
+// certificate when half of the validity period has passed, or when the CA has changed.
 type authoritySource struct {
 	authority func() (*Authority, error)
 	subject   Subject
@@ -69,7 +69,8 @@ func (i *authoritySource) Bundle() (*Bundle, error) {
 // secrets use these names.
 var bundleDirFiles = []string{"tls.crt", "tls.key", "ca.crt"}
 
-// gossipKeyFile is an optional file in a bundle's folder. It holds the gossip secret, which must be the same on all nodes.
+// gossipKeyFile is an optional file next to the node's certificate files. It holds the secret that encrypts gossip, which must be the
+// same on all nodes.
 const gossipKeyFile = "gossip.key"
 
 // fileSource reads a node's certificate and keys from files that another program renews. It reloads them when they change.
@@ -126,8 +127,8 @@ func (f *fileSource) Bundle() (*Bundle, error) {
 	return b, nil
 }
 
-// stat returns the paths of the bundle's files, and a stamp that changes when a file is rewritten or a symbolic link gets another
-// target.
+// stat returns the paths of the certificate and key files, and a string that detects changes. The string changes when a file is
+// rewritten or a symbolic link gets another target.
 func (f *fileSource) stat() (paths []string, stamp string, err error) {
 	paths = []string{f.path}
 	if info, err := os.Stat(f.path); err == nil && info.IsDir() {
@@ -164,8 +165,8 @@ func readBundleFiles(paths []string) (text []byte, err error) {
 	return text, nil
 }
 
-// WithGossipKeys returns a Source that adds gossip keys to the bundles of s. Any two nodes that share a key can read each other's
-// packets. read works as in [FromSecrets].
+// WithGossipKeys returns a Source that adds gossip encryption keys to the credentials from s. Any two nodes that share a key can read
+// each other's packets. read must return the current list of keys, as in [FromSecrets].
 func WithGossipKeys(s Source, read func() (string, error), log *slog.Logger) (Source, error) {
 	k := &gossipKeySource{source: s, list: secretList{setting: "gossip.key_file", read: read, log: log}}
 	if err := k.list.load(); err != nil {

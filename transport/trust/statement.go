@@ -16,7 +16,7 @@ import (
 // It consists of the certificate's length in 2 bytes, the certificate, and the signature.
 type Proof string
 
-// MarshalText encodes the proof as base64.
+// MarshalText encodes the signature and its certificate as base64.
 func (p Proof) MarshalText() ([]byte, error) {
 	return base64.StdEncoding.AppendEncode(nil, []byte(p)), nil
 }
@@ -58,9 +58,8 @@ func checkSignature(c *x509.Certificate, text, signature []byte) error {
 // maxIntermediates is how many intermediate CA certificates may accompany a node's signature.
 const maxIntermediates = 3
 
-// Chain returns the certificates of the intermediate authorities above this node's certificate, as concatenated DER. A node that has
-// only the root needs them to verify a proof. They are separate from the proof, because earlier releases could not parse a proof that
-// contained them.
+// Chain returns the intermediate CA certificates of this node, as concatenated DER. A node that has only the root CA needs them to
+// verify a signature from Sign. They are not part of that signature, because earlier releases could then not parse it.
 func (a *PeerAuth) Chain() Proof {
 	b, err := a.creds.bundle()
 	if err != nil || b.fromSecret {
@@ -71,7 +70,7 @@ func (a *PeerAuth) Chain() Proof {
 }
 
 // VerifyStatement verifies that p is a valid signature of the text, and returns the node that signed it. A signature stays valid after
-// the signer's certificate has expired, because the statements of a node that has left remain true.
+// the signer's certificate has expired, so that records signed by a node that has left remain usable.
 func (a *PeerAuth) VerifyStatement(text []byte, p Proof) (Subject, error) {
 	return a.VerifyStatementWithChain(text, p, "")
 }

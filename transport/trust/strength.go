@@ -8,12 +8,12 @@ import (
 	"strings"
 )
 
-// Anybody who connects to a node receives its certificate, and can then test guesses of the cluster secret against it offline. A
-// secret must therefore be random. No test can prove randomness, so the checks in this file detect what people type instead. They
-// reject fewer than one random secret in a million.
+// A cluster secret must be random. Anybody who connects to a node receives its certificate, and can test guesses of the secret against
+// the certificate offline. No test can prove randomness, so the checks in this file detect typical human-made secrets. They reject
+// fewer than one random secret in a million.
 
 const (
-	// minSecretLength is the length of 128 bits in hex.
+	// minSecretLength is the minimum number of characters in a cluster secret. It corresponds to 128 bits in hex.
 	minSecretLength = 32
 	maxSecretLength = 512
 )
@@ -69,12 +69,13 @@ func decodePrintable(s string) (string, bool) {
 	return text, err == nil && !strings.ContainsFunc(text, func(r rune) bool { return r < ' ' || r > '~' })
 }
 
-// keyboardSequences are the sequences that people type when they need many characters. They match backwards too.
+// keyboardSequences are runs of adjacent keys or letters, which people type to make up a long secret. They are also detected
+// backwards.
 const keyboardSequences = "abcdefghijklmnopqrstuvwxyz 01234567890 89abcdef01 qwertyuiopasdfghjklzxcvbnm qwertzuiop azertyuiopqsdfghjklmwxcvbn " +
 	"1qaz2wsx3edc4rfv5tgb6yhn7ujm8ik9ol0p 1q2w3e4r5t6y7u8i9o0p"
 
-// hasPredictablePattern reports whether at least two in five characters are predictable from the preceding ones. A character is
-// predictable if it repeats an earlier run, continues a keyboard sequence, or counts up in pairs, as in a1b2c3.
+// hasPredictablePattern reports whether at least 40 % of a secret's characters are predictable from the preceding characters. A
+// character is predictable if it repeats an earlier substring, continues a keyboard sequence, or counts up in pairs, as in a1b2c3.
 func hasPredictablePattern(s string) bool {
 	counted := func(i int) bool { return s[i] == s[i-2] || s[i] == s[i-2]+1 }
 	predictable := 0
@@ -120,20 +121,21 @@ func charKind(r rune) int {
 // letterFrequency is roughly how often each letter from a to z occurs in a thousand letters of English.
 var letterFrequency = [26]float64{80, 16, 32, 40, 120, 22, 20, 48, 72, 2, 8, 42, 26, 68, 75, 22, 2, 64, 66, 88, 30, 11, 19, 4, 20, 3}
 
-// kindTransitions models secrets that consist of words. It has the probability that one class of character, such as a digit or an
-// upper-case letter, follows another. There is one table each for lower case, camel case and upper case.
+// kindTransitions helps to detect secrets that consist of words. It has the probability that one class of character, such as a digit
+// or an upper-case letter, follows another in such a secret. There is one table each for lower case, camel case and upper case.
 var kindTransitions = [...][kindInvalid][kindInvalid]float64{
 	{{.84, .01, .03, .12}, {.85, .05, .05, .05}, {.25, .05, .6, .1}, {.75, .1, .13, .02}},
 	{{.76, .19, .03, .02}, {.9, .06, .02, .02}, {.2, .2, .55, .05}, {.1, .75, .13, .02}},
 	{{.05, .85, .05, .05}, {.01, .84, .03, .12}, {.05, .25, .6, .1}, {.1, .75, .13, .02}},
 }
 
-// maxLanguageOddsBits is the threshold of resemblesWords: a text is rejected if it is over 2^maxLanguageOddsBits times more likely
-// as words than as random characters. For each table, at most one in that many random texts exceeds the threshold.
+// maxLanguageOddsBits is the threshold for rejecting a secret that resembles words. The secret is rejected if it is over 2^20 times
+// more likely to be words than random characters. For each letter case that is tested, at most one in 2^20 random secrets is rejected
+// by mistake.
 const maxLanguageOddsBits = 20
 
-// resemblesWords reports whether a text contains a placeholder, or is far more likely to be words than random characters of its
-// alphabet.
+// resemblesWords reports whether a secret seems to be made of words rather than random characters. That is the case if it contains a
+// typical placeholder, or if its letter statistics match English.
 func resemblesWords(s string) bool {
 	s = strings.TrimRight(s, "=")
 	lower := strings.ToLower(s)

@@ -16,15 +16,15 @@ const (
 	groupPath    = "/group/"
 	moduleSuffix = ".module.holon"
 	operatorName = "operator.holon"
-	// signingMarker is a DNS name in a node's certificate that serves as a flag. It says that the node's holon version signs the
-	// identities of callers, and forwards such signatures.
+	// signingMarker is a DNS name in a node's certificate that serves as a flag. It says that the node's holon version supports signed
+	// caller identities, so the node's calls for a user must carry a signature.
 	signingMarker = "signs.holon"
 	// maxNodeNameBytes limits the length of a node's name.
 	maxNodeNameBytes = 128
 )
 
-// Any number of replicas can share a group's certificate. Each replica has a name of the form GROUP+OWN. The separator is not allowed
-// in the names of other nodes or of groups, so a replica cannot take the name of a node outside its group.
+// Several replicas can share one certificate. Their node names then have the form GROUP+SUFFIX, such as "order+1". Other node names
+// and group names must not contain the separator, so a replica cannot impersonate a node outside its group.
 const (
 	groupSeparator = "+"
 	// groupWildcard ends the node name in a certificate that a group of replicas shares, as in "order+*". The star stands for each
@@ -42,7 +42,7 @@ type Subject struct {
 	Operator bool
 }
 
-// AnyOf returns the pattern for all nodes of a group, such as "order+*". It is the Subject.Node of the group's certificate.
+// AnyOf returns the node name pattern for a certificate that a group of replicas shares. For the group "order" it is "order+*".
 func AnyOf(group string) string { return group + groupWildcard }
 
 // Group returns the name of the group of replicas that share the certificate, or "" for the certificate of a single node.
@@ -53,8 +53,8 @@ func (s Subject) Group() string {
 	return ""
 }
 
-// NamePrefix returns how the node names of the replicas that share this certificate begin, such as "order+". It returns "" for the
-// certificate of a single node.
+// NamePrefix returns the common prefix of the node names for which a shared certificate is valid, such as "order+". It returns "" for
+// the certificate of a single node.
 func (s Subject) NamePrefix() string {
 	if s.Group() == "" {
 		return ""
@@ -62,7 +62,8 @@ func (s Subject) NamePrefix() string {
 	return s.Group() + groupSeparator
 }
 
-// Covers reports whether the certificate is valid for the named node, either directly or through its group.
+// Covers reports whether the certificate is valid for the named node. The certificate may name that node, or a group of replicas to
+// which the node belongs.
 func (s Subject) Covers(node string) bool {
 	if prefix := s.NamePrefix(); prefix != "" {
 		return len(node) > len(prefix) && strings.HasPrefix(node, prefix)
@@ -70,7 +71,8 @@ func (s Subject) Covers(node string) bool {
 	return s.Node == node
 }
 
-// dnsNames returns the DNS names that encode the subject's modules and its operator permission.
+// dnsNames returns the DNS names that encode the node's permissions in its certificate: which modules it may run, and whether it may
+// make administrative calls.
 func (s Subject) dnsNames() (out []string) {
 	for _, m := range s.Modules {
 		out = append(out, m+moduleSuffix)
@@ -90,7 +92,8 @@ func (s Subject) validateNode() error {
 	return s.validateModules()
 }
 
-// validate validates the subject of a node or of a group.
+// validate checks the name and the permissions that are to go into a certificate. The name may be that of a node, or of a group of
+// replicas.
 func (s Subject) validate() error {
 	if group, ok := strings.CutSuffix(s.Node, groupWildcard); ok {
 		return cmp.Or(validateGroup(group), s.validateModules())
@@ -107,9 +110,9 @@ func (s Subject) validateModules() error {
 	return nil
 }
 
-// gatewayOnlySubject returns a copy of the Subject that names only the gateway module, and reports whether the node needs a second
-// certificate for it. A gateway's certificate accompanies every forwarded call. A self-issued certificate names all modules of the
-// program, and can be too large for that.
+// gatewayOnlySubject returns a copy of s that permits only the gateway module, for a second, smaller certificate. It also reports
+// whether the node needs that certificate. A gateway's certificate is sent with every forwarded call, and can be too large if it lists
+// all modules of the program.
 func (s Subject) gatewayOnlySubject() (Subject, bool) {
 	return Subject{Node: s.Node, Modules: []string{gatewayModule}}, len(s.Modules) > maxForwardedModules && slices.Contains(s.Modules, gatewayModule)
 }
@@ -141,7 +144,7 @@ func certCluster(c *x509.Certificate) string {
 	return c.URIs[0].Host
 }
 
-// parseSubject extracts the cluster id and the subject from a node's certificate.
+// parseSubject extracts the cluster id, and the node's name and permissions, from a certificate.
 func parseSubject(c *x509.Certificate) (cluster string, s Subject, err error) {
 	cluster = certCluster(c)
 	if cluster == "" {

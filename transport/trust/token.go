@@ -13,7 +13,7 @@ import (
 // Token lets a node join a cluster. It also lets the node verify that it has reached the right cluster.
 type Token struct {
 	secret []byte
-	// pin is the SHA-256 of the public key of the cluster's authority.
+	// pin is the SHA-256 hash of the public key of the cluster's CA. The joining node uses it to verify the cluster.
 	pin []byte
 }
 
@@ -43,7 +43,7 @@ func (t Token) String() string {
 	return tokenVersion + "." + base32Lower.EncodeToString(t.secret) + "." + base32Lower.EncodeToString(t.pin)
 }
 
-// ID returns a public identifier of the token, with which no node can join.
+// ID returns an identifier of the join token that does not reveal the token's secret.
 func (t Token) ID() string { return tokenID(t.secret) }
 
 func tokenID(secret []byte) string {
@@ -59,8 +59,8 @@ func publicKeyHash(authority *x509.Certificate) []byte {
 // IsIssuedBy reports whether the token was created by the given authority or by one of its predecessors.
 func (t Token) IsIssuedBy(a *Authority) bool { return a.hasFingerprint(hex.EncodeToString(t.pin)) }
 
-// findTrustedIssuer returns the CA certificate that signed chain[0], if that CA created the token or succeeded the CA that did.
-// Otherwise it returns nil. In each rotation the old CA signs its successor, so the search follows those signatures.
+// findTrustedIssuer returns the CA certificate that signed chain[0], or nil if the join token gives no reason to trust that CA. The
+// token's own CA is trusted, and so are its successors. Each CA signs its successor, so the search follows those signatures.
 func (t Token) findTrustedIssuer(chain []*x509.Certificate) *x509.Certificate {
 	pinned := slices.IndexFunc(chain[1:], t.matchesPin)
 	if pinned < 0 {

@@ -19,13 +19,13 @@ const (
 	queueSize = 64
 	// maxKinds limits the memory for throttling: at most this many kinds of log messages have their own rate limit.
 	maxKinds = 64
-	// After an entry is written, its kind is suppressed for minInterval. The interval doubles up to maxInterval while such entries
-	// keep coming.
+	// Repeated log messages are throttled. After a message is written, messages of the same kind are dropped for minInterval. The
+	// interval doubles up to maxInterval while they keep coming.
 	minInterval, maxInterval = time.Second, 10 * time.Minute
 )
 
-// Logger writes log entries from a background goroutine, so that callers never wait for the log. It throttles the entries by their
-// kind, a key that the caller chooses, because a peer can trigger the same entry without end.
+// Logger writes log entries from a background goroutine, so that callers never wait for the log. It throttles repeated entries,
+// because a peer can trigger the same entry without end. Entries count as repeats if the caller passes the same kind.
 type Logger struct {
 	log       *slog.Logger
 	onGarbage func()
@@ -120,7 +120,7 @@ func (l *Logger) Write(b []byte) (int, error) {
 	if level >= slog.LevelWarn && garbagePattern.MatchString(text) {
 		l.onGarbage()
 	}
-	// Package cluster logs refused nodes itself, and more briefly.
+	// Skip memberlist's message about a refused node. Package cluster logs a shorter message for that.
 	if !strings.HasPrefix(text, "ignoring alive message") {
 		kind := strings.Join(strings.Fields(variablePattern.ReplaceAllString(text, "")), " ")
 		l.add("gossip "+kind[:min(len(kind), 40)], entry{level, "gossip", []any{"detail", text}})

@@ -42,7 +42,7 @@ const (
 	MaxHandshakes = 128
 )
 
-// Peers provides the gossip keys of the members.
+// Peers reports which encryption keys the cluster's members accept for gossip.
 type Peers interface {
 	// KeysOf returns the keys that a node accepts. known is false for a node that is not a member.
 	KeysOf(gossipName string) (keys []uint32, known bool)
@@ -207,8 +207,8 @@ func (t *AuthTransport) WriteToAddress(b []byte, a memberlist.Address) (time.Tim
 	case !sent.IsZero():
 		return sent, nil
 	case !plaintextAllowed:
-		// Return a network error. memberlist then counts the probe as failed, whereas it blames other errors on this node and keeps
-		// the peer alive.
+		// Return a network error, so that memberlist counts its probe of the peer as failed. For any other error, memberlist would
+		// assume a local problem and keep the peer listed as alive.
 		return time.Time{}, &net.OpError{Op: "write", Net: "udp", Err: errNoTrustedKey}
 	}
 	return t.Transport.WriteToAddress(b, a)

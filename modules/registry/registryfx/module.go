@@ -25,9 +25,9 @@ import (
 
 // Module returns the registry module.
 //
-// The module provides an *Admin to the node, but a node that depends on it directly cannot restart or move the registry. Such a node
-// should supply an *atomic.Pointer[Admin] instead. The pointer holds the Admin of the current run, and nil while the registry does not
-// run. An *atomic.Pointer[registry.Admin] works in the same way, for a node that must not import this package.
+// The module provides an *Admin, but a node that depends on that value directly cannot restart or move the registry. Such a node
+// should supply an *atomic.Pointer[Admin] instead. The module sets the pointer when it starts, and clears it when it stops. A node
+// that must not import this package can supply an *atomic.Pointer[registry.Admin].
 func Module() modules.Module {
 	return modules.Module{
 		Name:     "registry",
@@ -58,8 +58,8 @@ func newSurface(s registry.Service, n modules.Node, own optionalSettings) web.Su
 	return api.NewSurface(s, n, cmp.Or(own.Settings, defaultSettings()).readPolicy())
 }
 
-// errOwnPort is the health reason of an instance whose host name resolves to a port of the checking node. Such a port is not checked,
-// because the result would reveal whether it responds.
+// errOwnPort is the health check error for an instance whose host name resolves to a port of the registry's own node. The check is
+// skipped, so that it cannot be used to scan the node's ports.
 var errOwnPort = errors.New("its address is a port of a registry node itself, so it is not checked")
 
 // dialControl returns the filter for the addresses of health checks. It rejects what registry.Reachable rejects, and this node's own

@@ -29,8 +29,8 @@ func (r *runIDs) next(n modules.Node) (runID, error) {
 	return runID(id.String()), err
 }
 
-// adminPointers are optional pointers that the module sets to its Admin while it runs. Through them a node keeps access when the
-// module restarts.
+// adminPointers are optional pointers through which the node reaches the registry's Admin. The module sets them at each start, so they
+// stay usable when the module restarts.
 type adminPointers struct {
 	fx.In
 

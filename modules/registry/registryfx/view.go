@@ -152,9 +152,9 @@ func (v *view) Peers() (out []replication.Peer) {
 	return out
 }
 
-// concurrentStartWait is how long a starting registry waits for another starting registry in a younger process. The wait is short,
-// because the two may be waiting for each other. A registry in an older process may be ready before gossip reports it, so that wait
-// lasts until loading times out.
+// concurrentStartWait is how long a starting registry waits to load leases from another registry that is also starting. It is short,
+// because the two may be waiting for each other. It applies only if the other process is younger. An older process may be ready
+// already, so the registry waits for it until loading times out.
 const concurrentStartWait = 500 * time.Millisecond
 
 // ExpectsPeers reports whether another registry node, from which this node could load leases, may still appear.

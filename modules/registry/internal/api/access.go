@@ -13,8 +13,8 @@ import (
 	"holon/transport/web"
 )
 
-// ReadPolicy decides who may read the registry over HTTP. The gateway's node and the registry's node each have their own setting, and
-// the registry is closed if either of them closes it.
+// ReadPolicy decides who may read the registry over HTTP. The gateway's node and the registry's node each have their own setting.
+// Anonymous reading works only if both allow it.
 type ReadPolicy struct {
 	// Closed limits reading to admins and to API keys for the registry. Being signed in is not enough, because anybody can create an
 	// account.
@@ -25,8 +25,8 @@ type ReadPolicy struct {
 // off.
 var readRouteIDs = []string{"list-services", "get-service", "list-nodes", "get-graph", "list-targets", "watch-services"}
 
-// hasReadPermission reports whether a caller may read the registry when anonymous reading is off. Admins may, and so may API keys whose
-// scopes name the registry. The scope * is not enough, because it grants only what the key's owner may do.
+// hasReadPermission reports whether a caller may read the registry when anonymous reading is off. Admins may, and so may API keys
+// whose scopes name the registry. The wildcard scope * is not enough, because it grants only the permissions of the key's owner.
 func hasReadPermission(principal contract.Principal) bool {
 	if principal.Key == "" {
 		return principal.Admin()
@@ -51,9 +51,9 @@ func (policy ReadPolicy) withAccess(r web.Route) web.Route {
 	return r
 }
 
-// checkReadAccessAtGateway wraps an HTTP handler with the read permission check of the gateway's node. The handler's argument public
-// is true if the client has no read permission. The handler must forward that flag, because the registry's node may forbid anonymous
-// reading too.
+// checkReadAccessAtGateway wraps an HTTP handler with the gateway's check of who may read the registry. The handler's argument public
+// is true if the client has no read permission. The handler must pass that flag on to the registry's node, which may forbid anonymous
+// reading even if the gateway allows it.
 func checkReadAccessAtGateway[In, Out any](policy ReadPolicy, read func(ctx context.Context, in In, public bool) (Out, error)) func(context.Context, In) (Out, error) {
 	return func(ctx context.Context, in In) (out Out, err error) {
 		public := !hasReadPermission(contract.PrincipalOf(ctx))
@@ -76,8 +76,10 @@ func checkReadAccessAtRegistry[Q, R any](policy ReadPolicy, isPublic func(Q) boo
 }
 
 // rejectOwnPort refuses a registration whose address is a port of this node. Clients of such a service would reach the admin API, or
-// the gateway would call itself in a loop. A caller that may not register the service passes here and is rejected by the core, so that
-// the error reveals nothing about the node's ports.
+// the gateway would call itself in a loop.
+//
+// The check is skipped for a caller that may not register the service. That caller is rejected later, with an error that reveals
+// nothing about the node's ports.
 func rejectOwnPort(ctx context.Context, ports *modules.Ports, r registry.PutRequest) error {
 	if !core.MayRegister(contract.PrincipalOf(ctx), r.Service) {
 		return nil

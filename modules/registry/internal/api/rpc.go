@@ -13,7 +13,7 @@ import (
 	"holon/transport/rpc"
 )
 
-// Methods returns the handlers that serve the contract's methods from a node's core.
+// Methods returns the RPC handlers for the registry's methods on one node.
 func Methods(c *core.Core, n modules.Node, policy ReadPolicy) []rpc.Handler {
 	put := func(ctx context.Context, r registry.PutRequest) (registry.Lease, error) {
 		if err := rejectOwnPort(ctx, n.Ports, r); err != nil {
@@ -54,47 +54,47 @@ func NewClient(l rpc.Link) registry.Service {
 	}
 }
 
-// List calls registry.list.
+// List returns a page of services, by a call to the registry module.
 func (c *Client) List(ctx context.Context, r registry.ListRequest) (registry.ListReply, error) {
 	return c.list(ctx, r)
 }
 
-// Get calls registry.get.
+// Get returns the instances of one service, by a call to the registry module.
 func (c *Client) Get(ctx context.Context, r registry.GetRequest) (registry.Listing, error) {
 	return c.get(ctx, r)
 }
 
-// Nodes calls registry.nodes.
+// Nodes returns the cluster's nodes, by a call to the registry module.
 func (c *Client) Nodes(ctx context.Context, r registry.NodesRequest) (registry.NodesReply, error) {
 	return c.nodes(ctx, r)
 }
 
-// Graph calls registry.graph.
+// Graph returns the dependencies between services, by a call to the registry module.
 func (c *Client) Graph(ctx context.Context, r registry.GraphRequest) (registry.GraphReply, error) {
 	return c.graph(ctx, r)
 }
 
-// Put calls registry.put.
+// Put creates or renews an instance's lease, by a call to the registry module.
 func (c *Client) Put(ctx context.Context, r registry.PutRequest) (registry.Lease, error) {
 	return c.put(ctx, r)
 }
 
-// Beat calls registry.beat.
+// Beat sends a heartbeat to the registry module, to renew an instance's lease.
 func (c *Client) Beat(ctx context.Context, r registry.BeatRequest) (registry.Lease, error) {
 	return c.beat(ctx, r)
 }
 
-// Drop calls registry.drop.
+// Drop removes an instance's lease, by a call to the registry module.
 func (c *Client) Drop(ctx context.Context, r registry.DropRequest) (registry.Dropped, error) {
 	return c.drop(ctx, r)
 }
 
-// Changes calls registry.changes.
+// Changes polls any registry node for instances that were added, changed or removed.
 func (c *Client) Changes(ctx context.Context, r registry.ChangesRequest) (registry.ChangesReply, error) {
 	return c.changes(ctx, r)
 }
 
-// ChangesAt calls registry.changes on a node.
+// ChangesAt polls the named registry node for instances that were added, changed or removed.
 func (c *Client) ChangesAt(ctx context.Context, node string, r registry.ChangesRequest) (registry.ChangesReply, error) {
 	return c.changesAt(ctx, node, r)
 }

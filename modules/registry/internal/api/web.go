@@ -66,7 +66,7 @@ type listIn struct {
 	IfNoneMatch string `header:"If-None-Match" maxLength:"200" doc:"The ETag of an answer before."`
 }
 
-// Page is a page of services.
+// Page is the HTTP response that lists services, one page at a time.
 type Page struct {
 	Services []registry.Listing `json:"services"`
 	// NextCursor is empty on the last page.

@@ -10,7 +10,8 @@ import (
 	"holon/transport/wake"
 )
 
-// maxTombstones is how many removals the catalog remembers. A follower whose position is older than the pruned ones gets a snapshot.
+// maxTombstones is how many removed instances the catalog remembers. A polling client that has missed an older removal gets a full
+// snapshot.
 const maxTombstones = 8192
 
 // Catalog holds the current state of all instances, and the order in which they changed. It is safe for concurrent use.
@@ -24,9 +25,9 @@ type Catalog struct {
 	tombstones map[key]*entry
 	// changeLog lists every entry once, in the order of their last changes.
 	changeLog *list.List
-	// prunedSeq is the number of the newest tombstone that was pruned.
+	// prunedSeq is the sequence number of the newest removal that the catalog no longer remembers.
 	prunedSeq uint64
-	// changed wakes the followers that wait for a change.
+	// changed wakes the long polls that wait for a change.
 	changed wake.Signal
 }
 
@@ -47,9 +48,10 @@ func New() *Catalog {
 	}
 }
 
-// Set records the current state of an instance, or its removal if instance is nil. A removal is recorded even for an unknown instance,
-// because followers may have it from elsewhere. A call that changes nothing gets no sequence number. The caller must not modify the
-// instance afterwards.
+// Set records the current state of an instance, or its removal if instance is nil. The caller must not modify the instance afterwards.
+//
+// A removal is recorded even for an unknown instance, because polling clients may have it in their caches. A call that changes nothing
+// gets no sequence number.
 func (c *Catalog) Set(service, id string, instance *registry.Instance) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -127,7 +129,8 @@ type Changes struct {
 	// Seq is the sequence number from which to request the next page.
 	Seq  uint64
 	List []registry.Change
-	// Snapshot is true if the list starts from the beginning. An instance that is in none of its pages does not exist.
+	// Snapshot is true if these changes begin a full list of the instances. An instance that appears on no page of that list does not
+	// exist.
 	Snapshot bool
 	// More is true if there are further changes after Seq.
 	More bool
@@ -140,8 +143,8 @@ func (c *Catalog) Seq() uint64 {
 	return c.seq
 }
 
-// Since returns at most limit changes after seq. If seq is 0, unknown, or older than a pruned tombstone, it starts a snapshot of all
-// instances and the remaining tombstones. The returned channel is closed at the next change.
+// Since returns at most limit changes after the sequence number seq. If seq is 0, unknown or too old, it returns the first page of a
+// full snapshot, which includes the remembered removals. The returned channel is closed at the next change.
 func (c *Catalog) Since(seq uint64, limit int) (changes Changes, changed <-chan struct{}) {
 	c.mu.RLock()
 	defer c.mu.RUnlock()

@@ -18,7 +18,8 @@ type indexItem struct {
 	count   int
 }
 
-// index sorts services by filter and then by name, so that the cost of a page depends only on the size of the page.
+// index lists the services that match each filter (tag and health), sorted by name. Fetching one page of a filtered list therefore
+// needs no scan of all services.
 type index struct{ tree *btree.BTreeG[indexItem] }
 
 func newIndex() index {
@@ -41,7 +42,8 @@ func (x index) update(service string, i *registry.Instance, delta int) {
 	}
 }
 
-// updateTag updates the counts for one tag: that of all instances, and that of the healthy ones.
+// updateTag adds delta to a service's count of instances with one tag. For a healthy instance it also updates the count of healthy
+// instances.
 func (x index) updateTag(item indexItem, i *registry.Instance, delta int) {
 	x.addCount(item, delta)
 	if item.healthy = true; i.Healthy() {

@@ -42,7 +42,8 @@ func (c *Catalog) List(r registry.ListRequest) registry.ListReply {
 	return reply
 }
 
-// maxPageBytes is the approximate size limit of a page, chosen because a reply holds 4 MiB. A page always includes its first service.
+// maxPageBytes is the approximate size limit for one page of services. It stays well below the 4 MiB limit of a reply. A page always
+// includes at least one service.
 const maxPageBytes = 2 << 20
 
 // estimateSize returns the approximate encoded size of the instances in a reply.

@@ -13,7 +13,7 @@ import (
 const (
 	// changesPageSize is how many changes go into one reply. An instance has at most 10 KB, and a reply holds 4 MiB.
 	changesPageSize = 250
-	// batchDelay is how long a waiting call collects further changes after the first one, before it replies.
+	// batchDelay is how long a long poll waits for further changes after the first change, before it replies.
 	batchDelay = 50 * time.Millisecond
 )
 
@@ -53,9 +53,11 @@ func (c *Core) Changes(ctx context.Context, r registry.ChangesRequest) (registry
 	}
 }
 
-// restoreCachedLeases restores leases that a gateway has cached from before this node started, so that all readers see the instances
-// to which the gateway still routes. It does so only shortly after the start, while this node may still lack leases. A gateway that
-// calls later was disconnected for a while, and may have leases that were deleted in that time.
+// restoreCachedLeases restores leases that the registry lost in a restart, from a gateway's cache. All readers then see the instances
+// to which the gateway still routes.
+//
+// It accepts the leases only shortly after this node's start. A gateway that calls later was disconnected for a while, and may have
+// leases that were deleted in that time.
 func (c *Core) restoreCachedLeases(records []registry.Record) {
 	if !c.coverage.mayLackLeases() {
 		return

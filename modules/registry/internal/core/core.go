@@ -51,7 +51,7 @@ type View interface {
 
 // Params holds the dependencies and settings of a Core.
 type Params struct {
-	// Node is the name of this node, and Boot is the id of this run of the registry.
+	// Node is the name of this node. Boot is an id that is new for each start of the registry module.
 	Node, Boot string
 	View       View
 	Sync       func(ctx context.Context, node string, r registry.SyncRequest) (registry.SyncReply, error)
@@ -63,8 +63,8 @@ type Params struct {
 	// MaxLeases limits the number of leases. GuardMin is how many leases must miss their heartbeats before the registry suspects a
 	// network fault and keeps expired leases.
 	MaxLeases, GuardMin int
-	// Control may refuse the address of a health check, and nil allows all addresses. Roots verifies the certificates of checked
-	// instances, and nil selects the system's roots.
+	// Control is the dialer's hook that can refuse the address of a health check. If it is nil, all addresses are allowed. Roots are
+	// the CAs for health checks over TLS. If it is nil, the system's CAs are used.
 	Control check.Control
 	Roots   *x509.CertPool
 	Log     *slog.Logger
@@ -128,8 +128,8 @@ func (c *Core) Stop() {
 	c.replicator.Stop()
 }
 
-// loadFromPeers loads all leases from another registry node. If none responds in time, this node has only the leases that are renewed
-// from now on, and its replies say that they may be incomplete.
+// loadFromPeers loads all leases from another registry node. If no node responds in time, this node learns of each lease at its next
+// renewal. Until then its replies say that they may be incomplete.
 func (c *Core) loadFromPeers(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, learnTimeout)
 	defer cancel()

@@ -7,15 +7,15 @@ import (
 	"holon/modules/registry"
 )
 
-// leaseCoverage tracks for how long this node has been receiving leases. Every live lease is renewed within its TTL, so the node has
-// all leases whose TTL is shorter than that time. It is safe for concurrent use.
+// leaseCoverage tracks how complete this node's list of leases is after a start. Every live lease is renewed within its TTL. After 30
+// s of receiving renewals, for example, the node has all leases with a TTL below 30 s. It is safe for concurrent use.
 type leaseCoverage struct {
 	// since is when the node began to receive leases, in Unix nanoseconds. It is 0 once the node has all leases.
 	since atomic.Int64
 }
 
-// adoptFromPeer is called after this node has loaded the leases of another node. seconds is for how long that node had been receiving
-// leases, or 0 if it had all of them.
+// adoptFromPeer records that this node's leases are as complete as those of the node from which it has loaded them. That node had all
+// leases renewed in the given number of seconds. 0 means that it had all leases.
 func (c *leaseCoverage) adoptFromPeer(seconds int) {
 	if seconds == 0 {
 		c.since.Store(0)
@@ -29,8 +29,8 @@ func (c *leaseCoverage) set(seconds int) {
 	c.since.Store(time.Now().Add(-time.Duration(seconds) * time.Second).UnixNano())
 }
 
-// seconds returns for how many seconds this node has been receiving leases, or 0 if it has all of them. That is the case after
-// registry.MaxTTL at the latest.
+// seconds returns for how many seconds this node has been receiving lease renewals. It returns 0 once the node is known to have all
+// leases, which is after registry.MaxTTL at the latest.
 func (c *leaseCoverage) seconds() int {
 	since := c.since.Load()
 	if since == 0 {

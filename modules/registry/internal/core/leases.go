@@ -17,8 +17,8 @@ import (
 // Scope is the kind of API key scope that allows registering instances, as in registry:NAME.
 const Scope = "registry"
 
-// MayRegister reports whether a principal may register instances of a service. Admins may, and so may API keys that were issued for
-// that service. A key with the scope * may not, because a registered instance receives the service's traffic.
+// MayRegister reports whether a caller may register instances of a service. Admins may, and so may API keys that were issued for that
+// service. The wildcard scope * is not enough, because registering an instance diverts the service's traffic to it.
 func MayRegister(who contract.Principal, service string) bool {
 	return who.HasScopeKind(Scope) && who.Covers(Scope, service) || who.Key == "" && who.Admin()
 }
@@ -108,8 +108,9 @@ func (c *Core) Sync(_ context.Context, r registry.SyncRequest) (registry.SyncRep
 	return reply, nil
 }
 
-// Fetch returns a page of this node's leases and tombstones to another registry node. The reply says whether this node has just
-// started and may lack leases. Otherwise the receiver would take the list for complete, and its clients would drop all other leases.
+// Fetch returns a page of this node's leases and tombstones to another registry node. The reply also says whether this node has just
+// started and may lack leases. Without that warning, the receiver's clients would discard the instances that are missing from the
+// list.
 func (c *Core) Fetch(_ context.Context, r registry.FetchRequest) (registry.FetchReply, error) {
 	reply := replication.ServeFetch(c.table, r)
 	reply.Learning, reply.Hears = c.coverage.mayLackLeases(), c.coverage.seconds()

@@ -12,7 +12,8 @@ import (
 	"holon/transport/rendezvous"
 )
 
-// moduleInstanceMirror copies the modules' instances from the View into the catalog, and keeps the list of registry nodes.
+// moduleInstanceMirror copies the instances of holon modules from the cluster's state into the service catalog. It also keeps the list
+// of registry nodes.
 type moduleInstanceMirror struct {
 	node    string
 	view    View
@@ -32,7 +33,7 @@ func (m *moduleInstanceMirror) isHealthCheckedHere(k lease.Key) bool {
 	return rendezvous.Owner(k.Service, k.ID, *m.registryNodes.Load()) == m.node
 }
 
-// run refreshes the mirror whenever the view changes, until ctx ends.
+// run copies the modules' instances into the catalog whenever the cluster changes, until ctx ends.
 func (m *moduleInstanceMirror) run(ctx context.Context) {
 	changed, stop := m.view.Watch()
 	defer stop()

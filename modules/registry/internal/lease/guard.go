@@ -14,24 +14,22 @@ type ExpiryGuardState struct {
 	Owners []string
 }
 
-// expiryGuard suspends the expiry of one owner's leases when most of their heartbeats stop at once, which suggests a network fault
-// rather than dead instances. While expiry is suspended, the guard is said to hold. Each owner has a separate guard, so that one
-// owner's thousand dead instances do not keep the dead instances of others listed.
+// expiryGuard suspends the expiry of one owner's leases when most of their heartbeats stop at once. That suggests a network fault
+// rather than dead instances. Each owner has a separate guard, so that one owner's many dead instances do not keep the dead instances
+// of others listed.
 //
-// A lease is due when its deadline has passed, and silent when it has not been renewed for half of its TTL. Leases that expired within
-// guardWindow count as silent too, and as part of the total. Otherwise heartbeats that fail gradually, over several TTLs, would never
-// reach a majority.
+// A lease counts as silent when it has not been renewed for half of its TTL. Expiry is suspended when a lease passes its deadline
+// while more than half of the owner's leases are silent. At least Params.GuardMin leases must be silent, unless the outage affects
+// several owners (see expiryGuards.isGeneralOutage). Leases that expired within guardWindow count as silent too, and as part of the
+// total. Otherwise heartbeats that fail gradually, over several TTLs, would never reach a majority.
 //
-// The guard begins to hold when a lease is due and more than half of the owner's leases are silent. Their number must reach
-// Params.GuardMin, unless there is a general outage (see expiryGuards.isGeneralOutage).
-//
-// The guard ends when the silence has been over for guardWindow, or on Table.RemoveOverdue. An overdue lease then gets half of its
+// Expiry resumes when the heartbeats have been back for guardWindow, or on Table.RemoveOverdue. An overdue lease then gets half of its
 // TTL, counted from the start of the recovery, for its next heartbeat. Without that grace, the instances that are not back yet would
 // expire as soon as half are back.
 //
-// Counting due leases instead of silent leases would react too late. Heartbeats are spread out, so after they all stop, the leases
-// fall due one by one over a third of the TTL or more. But all leases are silent a sixth of the TTL before the first is due, so the
-// guard holds before any is lost.
+// Counting only the leases that are past their deadline would react too late. Heartbeats are spread out, so after they all stop, the
+// deadlines pass one by one over a third of the TTL or more. But all leases are silent a sixth of the TTL before the first deadline,
+// so no lease is lost.
 //
 // Healthy instances do not trigger the guard. An instance that sends a heartbeat every third of its TTL, as instructed, is never
 // silent, so a dead minority expires on time. An instance that renews less often, at any interval up to its TTL, is silent for less
@@ -73,7 +71,7 @@ type expiryGuards struct {
 	owners    *ownerIndex
 	minSilent int
 	wallClock func() time.Time
-	// holding counts the owners whose leases currently do not expire. since is when that count last rose above zero.
+	// holding counts the owners for whom the expiry of leases is suspended. since is when the suspension began.
 	holding int
 	since   time.Time
 }
@@ -101,9 +99,9 @@ func (gs *expiryGuards) update(now time.Duration) (changed bool) {
 	return changed
 }
 
-// isGeneralOutage reports whether most heartbeats are missing across owners, and not only for one large owner. It leaves out each
-// owner in turn. More than half of the other leases must then have missed their heartbeats, and those must be at least minSilent or
-// all of the other leases.
+// isGeneralOutage reports whether most heartbeats are missing across owners, and not only for one large owner. To exclude the latter,
+// it repeats the test without each owner in turn. Each time, more than half of the remaining leases must have missed a heartbeat.
+// Their number must also reach minSilent, unless all remaining leases have missed a heartbeat.
 func (gs *expiryGuards) isGeneralOutage() bool {
 	var all leaseCounts
 	for _, o := range gs.owners.byName {
@@ -131,8 +129,11 @@ func (gs *expiryGuards) resumeAllExpiry() (wasHolding bool) {
 	return wasHolding
 }
 
-// leaseCounts counts leases by how late their heartbeats are. Of the total, silent have missed a heartbeat, and of those, due are past
-// their deadline. expired counts the leases that were removed within guardWindow, which are not in total.
+// leaseCounts counts leases by how late their heartbeats are:
+//   - total: all current leases
+//   - silent: the current leases that have missed a heartbeat
+//   - due: the silent leases that are also past their deadline
+//   - expired: the leases that were removed recently (within guardWindow), which are not part of total
 type leaseCounts struct{ total, silent, due, expired int }
 
 func (a leaseCounts) silentOrExpired() int { return a.silent + a.expired }

@@ -50,11 +50,11 @@ type Caller struct {
 	Admin bool
 }
 
-// leaseHolder is the owner of a lease, and the API key that last renewed it. Nodes of earlier releases send no owner, and any caller
-// may change a lease without one.
+// leaseHolder is the user who owns a lease, and the API key that last renewed it. Leases from nodes of earlier releases have no owner,
+// and any caller may change them.
 type leaseHolder struct{ owner, apiKey string }
 
-// compare orders holders so that a known owner is greater than an empty one.
+// compare defines an order for resolving conflicts over who owns a lease. A named owner ranks above an empty owner.
 func (h leaseHolder) compare(other leaseHolder) int {
 	return cmp.Or(strings.Compare(h.owner, other.owner), strings.Compare(h.apiKey, other.apiKey))
 }
@@ -63,13 +63,13 @@ func (h leaseHolder) compare(other leaseHolder) int {
 var ErrOtherOwner = status.New(status.PermissionDenied, "anothers_instance", "this instance was registered by another owner").
 	With(status.DetailHint, "register yours under another id, or use an API key of the same owner; an admin can end the other's lease")
 
-// entry is the table's record of one key: either a lease, or the tombstone of a dropped lease. Its durations are points in time,
-// measured from the table's start.
+// entry is a lease in the table, or the tombstone of a removed lease. Its time.Duration fields are points in time, measured from the
+// table's creation.
 type entry struct {
 	key    Key
 	stamp  registry.Stamp
 	holder leaseHolder
-	// owner points to the counters of holder.owner. It is set when the entry is added to the store.
+	// owner points to the quota counters of the user who owns the lease. It is set when the entry is added to the store.
 	owner *owner
 	// registration is nil in a tombstone. revision is the hash of the registration.
 	registration *registry.Registration
@@ -86,7 +86,8 @@ type entry struct {
 	pending        pendingUpdate
 }
 
-// pendingUpdate is what must still be sent to other nodes about an entry. A greater value includes the lesser ones.
+// pendingUpdate says what must still be replicated about a lease: nothing, a heartbeat, or the whole lease. A greater value includes
+// the lesser values.
 type pendingUpdate uint8
 
 const (
@@ -148,8 +149,8 @@ func (e *entry) record(now time.Duration) registry.Record {
 	return r
 }
 
-// timeLeft returns the lease's remaining time, as it is sent to other nodes. If the deadline itself came from another node,
-// transitAllowance is subtracted.
+// timeLeft returns the lease's remaining time, for sending to other nodes. If the deadline came from another node, a small allowance
+// for network delay is subtracted.
 func (e *entry) timeLeft(now time.Duration) time.Duration {
 	left := e.deadline - now
 	if !e.renewedLocally {
@@ -158,9 +159,9 @@ func (e *entry) timeLeft(now time.Duration) time.Duration {
 	return max(left, 0)
 }
 
-// computeRevision hashes a registration that Validate has returned. The JSON is the same on every node, because fields keep the
-// contract's order, map keys are sorted, and empty fields are omitted. The fields of a gRPC check are excluded: earlier releases drop
-// them, and a heartbeat must match the revision on their nodes too.
+// computeRevision returns the hash of a validated registration, which is the same on every node. It hashes the JSON encoding, which
+// has a fixed order of fields and sorted map keys, and omits empty fields. The fields of a gRPC check are excluded, because nodes of
+// earlier releases drop them and must compute the same hash.
 func computeRevision(r *registry.Registration) uint64 {
 	common := *r
 	common.Check.GRPC, common.Check.GRPCService = false, ""

@@ -6,7 +6,7 @@ type owner struct {
 	// live counts the owner's leases. leasesByAPIKey counts them by the API key that last renewed them.
 	live           int
 	leasesByAPIKey map[string]int
-	// entries counts the owner's leases and tombstones, and expired counts its items in the expiryHistory.
+	// entries counts the owner's leases and tombstones. expired counts the owner's expired leases that the table still remembers.
 	entries, expired int
 	guard            expiryGuard
 	// counts says how many of the owner's leases were late or expired when the table was last scanned.
@@ -20,8 +20,8 @@ type ownerIndex struct {
 	live int
 }
 
-// quotaFactor limits an owner to this multiple of the table's free capacity. An owner that takes all it can leaves a sixteenth free,
-// the next owner leaves a sixteenth of that, and so a new owner still finds capacity.
+// quotaFactor keeps one user from filling the lease table. A user may have at most quotaFactor times as many leases as there are free
+// slots. The first user can thus take 15/16 of the table, and the next user 15/16 of the rest.
 const quotaFactor = 15
 
 // withinQuota reports whether an owner may add one more entry to a collection of limited capacity. own is how many entries the owner
@@ -58,7 +58,7 @@ func (x *ownerIndex) remove(e *entry) {
 	x.deleteIfEmpty(o)
 }
 
-// deleteIfEmpty deletes an owner that has no entries and no items in the expiryHistory.
+// deleteIfEmpty forgets an owner that has no leases, no tombstones and no remembered expired leases.
 func (x *ownerIndex) deleteIfEmpty(o *owner) {
 	if o.entries+o.expired == 0 {
 		delete(x.byName, o.name)

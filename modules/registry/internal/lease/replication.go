@@ -9,13 +9,12 @@ import (
 	"holon/modules/registry"
 )
 
-// TakeChanges returns the local changes since its last call, for sending to other nodes. Each key occurs once. A lease that was
-// created, replaced or dropped, or whose health changed, is returned in full in records. A lease that was only renewed is returned as
-// a heartbeat in pulses.
+// TakeChanges returns the local changes since its last call, for sending to other nodes. records has the leases that were created,
+// replaced or dropped, or whose health changed. pulses has the heartbeats of leases that were only renewed. Each lease occurs once.
 //
 // Each change is returned only once, so the caller must keep it until it is delivered. The next heartbeat repairs a lost registration,
-// but not a lost tombstone or health result. Call TakeChanges even if there are no other nodes, because the changes accumulate until
-// then.
+// but not a lost tombstone or health result. Call TakeChanges even if there are no other nodes, because the changes would otherwise
+// accumulate.
 func (t *Table) TakeChanges() (records []registry.Record, pulses []registry.Pulse) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -35,7 +34,7 @@ func (t *Table) TakeChanges() (records []registry.Record, pulses []registry.Puls
 	return records, pulses
 }
 
-// Records returns the records that another node has requested. Unknown keys are skipped.
+// Records returns the full leases or tombstones that another node has requested. Unknown leases are skipped.
 func (t *Table) Records(wanted []registry.Pulse) []registry.Record {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -70,8 +69,8 @@ func (t *Table) Fetch(afterService, afterID string, limit int) (records []regist
 	return records, more
 }
 
-// Merge applies records from another node. For each key it keeps the winning record (see compareContent), the latest heartbeat and the
-// winning health result. Invalid records are skipped, because they may come from another release.
+// Merge applies leases and tombstones from another node. For each lease it keeps the newest version, the latest heartbeat and the
+// newest health result. Invalid records are skipped, because they may come from another release.
 func (t *Table) Merge(records []registry.Record) {
 	for i := range records {
 		if e := entryFromRecord(&records[i]); e != nil {
@@ -80,11 +79,11 @@ func (t *Table) Merge(records []registry.Record) {
 	}
 }
 
-// MergeHeartbeats applies heartbeats that another node has received. It returns the heartbeats whose lease this node needs in full,
-// because it lacks the lease or has an older version.
+// MergeHeartbeats applies heartbeats that another node has passed on. It returns the heartbeats for leases that this node lacks or has
+// in an older version. The other node must send those leases in full.
 //
-// A heartbeat for an older version still shows that the instance is alive. It also shows that the sender has missed a write, so the
-// newer lease or tombstone is queued for sending.
+// If this node has the newer version, the heartbeat still shows that the instance is alive. The other node has then missed a write, so
+// the newer lease or tombstone is queued for sending.
 func (t *Table) MergeHeartbeats(pulses []registry.Pulse) (wanted []registry.Pulse) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -116,12 +115,11 @@ func (t *Table) MergeHeartbeats(pulses []registry.Pulse) (wanted []registry.Puls
 	return wanted
 }
 
-// RestoreFromCache restores leases that a client has cached from before this node started. coverage is for how long this node has been
-// receiving leases. A lease that the node lacks was not renewed in that time, which limits its remaining time.
+// RestoreFromCache restores leases that the registry lost in a restart, from a client's cache. coverage is for how long this node has
+// been receiving renewals. A missing lease was not renewed in that time, so at most its TTL minus coverage remains.
 //
-// A restored lease has the lowest version (a zero Stamp), so any write replaces it, and nodes of earlier releases ignore it. Its owner
-// and its health check are unknown. The instance therefore has to register again instead of renewing, and the lease expires even
-// during an outage.
+// A restored lease has the lowest version, so any write replaces it, and nodes of earlier releases ignore it. Its owner and its health
+// check are unknown. The instance therefore has to register again instead of renewing, and the lease expires even during an outage.
 func (t *Table) RestoreFromCache(records []registry.Record, coverage time.Duration) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -152,8 +150,8 @@ func (t *Table) RestoredLeaseTimes(changes []registry.Change) (recalled []regist
 	return recalled
 }
 
-// entryFromRecord converts a record to an entry whose times are relative to the present moment. It returns nil if the record is
-// invalid.
+// entryFromRecord converts a lease or tombstone from another node to a table entry. The entry's times are relative to now, and the
+// caller must add the table's clock. It returns nil if the record is invalid.
 func entryFromRecord(r *registry.Record) *entry {
 	e := &entry{key: Key{r.Service, r.ID}, stamp: r.Stamp, holder: leaseHolder{owner: r.Owner}, deadline: min(max(r.Left, 0), maxLifetime), lastRenewal: -maxLifetime}
 	if !e.key.valid() || !validStamp(r.Stamp) || r.Stamp.Count == 0 && (r.Gone || r.Stamp.Node != "") {
@@ -195,8 +193,9 @@ func (t *Table) mergeEntry(e *entry) {
 	e.deadline, e.lastRenewal = e.deadline+now, e.lastRenewal+now
 	old := t.store.entries[e.key]
 	if old == nil {
-		// Other nodes may accept more leases than this node would, so the limit here is higher. An expired lease is accepted only if
-		// it has not already expired here. A new node needs such leases, because it may have to keep them during an outage.
+		// The lease is new to this node. The size limit is higher than for local writes, because other nodes accept leases too. An
+		// expired lease is accepted unless it has already expired here, because a new node may have to keep such leases during an
+		// outage.
 		expiredCount := t.expired.lastStampCount(e.key)
 		if len(t.store.entries) < 4*t.params.MaxLeases && (!isExpired || e.stamp.Count > expiredCount) && (!e.isRestoredFromCache() || expiredCount == 0) {
 			t.store.set(nil, e, now)
@@ -217,10 +216,9 @@ func (t *Table) mergeEntry(e *entry) {
 	}
 }
 
-// inheritDeadline keeps a heartbeat from being lost when two versions of a lease conflict. It extends the winner e by the latest
-// heartbeat of the loser, and reports whether the deadline moved. Otherwise the winner could expire right after the merge, although
-// the instance has been sending heartbeats to the loser's node. A winning tombstone is kept long enough to reach the nodes that lack
-// it.
+// inheritDeadline extends the deadline of e after e has won a conflict between two versions of a lease. The instance may have sent its
+// heartbeats to the node with the losing version, and they must count for e too. If e is a tombstone, it is kept long enough to reach
+// the nodes that lack it. The result is true if the deadline moved.
 func (s *store) inheritDeadline(e, other *entry, now time.Duration) (longer bool) {
 	if !other.isRestoredFromCache() { // A recalled lease is no evidence of a heartbeat.
 		e.lastRenewal = max(e.lastRenewal, other.lastRenewal)
@@ -236,8 +234,8 @@ func (s *store) inheritDeadline(e, other *entry, now time.Duration) (longer bool
 	return true
 }
 
-// mergeSameVersion merges another copy of the same version of a lease into e. It keeps the later deadline and the winning health
-// result. It also takes the owner and the gRPC check from other if e lacks them, because earlier releases drop both.
+// mergeSameVersion merges other into e, where both are copies of the same write to a lease. It keeps the later deadline and the newer
+// health result. If e lacks the owner or the gRPC check, which earlier releases drop, it takes them from other.
 func (s *store) mergeSameVersion(e, other *entry, now time.Duration) {
 	if other.deadline > e.deadline {
 		s.setDeadline(e, other.deadline, false, now)
@@ -270,20 +268,21 @@ func (s *store) extendIfLater(e *entry, until, now time.Duration) {
 	}
 }
 
-// compareStamps orders the writes to one key: by count, and then by the writer's name.
+// compareStamps orders two versions of a lease: by their write counters, and then by the names of the writing nodes.
 func compareStamps(a, b registry.Stamp) int {
 	return cmp.Or(cmp.Compare(a.Count, b.Count), strings.Compare(a.Node, b.Node))
 }
 
-// compareContent decides between two versions of one lease, ignoring deadline and health. The greater entry wins. It compares the
-// write counters (Stamp) first. If they are equal, a tombstone wins (see DropRevoked), and then the greater hash of the registration,
-// although only a fault produces that case. Different contents never compare equal, so all nodes choose the same winner.
+// compareContent decides which of two versions of a lease wins. The result is positive if a wins. Deadline and health are ignored.
+//
+// The higher version wins. With equal versions a tombstone wins (see DropRevoked), and then the greater hash of the registration,
+// which only a fault can make necessary. Different contents never compare equal, so all nodes choose the same winner.
 func compareContent(a, b *entry) int {
 	return cmp.Or(compareStamps(a.stamp, b.stamp), cmp.Compare(tombstoneRank(a), tombstoneRank(b)), cmp.Compare(a.revision, b.revision))
 }
 
-// grpcCheckKey returns a lease's gRPC health check as a comparable string, or "" if it has none. It must be compared separately,
-// because the registration's hash does not cover it, and registries of earlier releases drop it.
+// grpcCheckKey returns a lease's gRPC health check as a comparable string, or "" if it has none. The registration's hash does not
+// cover this check, because registries of earlier releases drop it.
 func grpcCheckKey(e *entry) string {
 	if e.isTombstone() || !e.registration.Check.GRPC {
 		return ""

@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// store holds a table's entries. With each change it updates the owners' counters, calls onChange, and remembers what must be
-// replicated. Table.mu guards it.
+// store holds the leases and tombstones of a Table. With each change it updates the per-user counters, calls onChange, and remembers
+// what must be replicated. Table.mu guards it.
 type store struct {
 	owners   *ownerIndex
 	onChange func(Key, *State)
@@ -18,7 +18,7 @@ type store struct {
 	overdue int
 	// nextSweep is the earliest time at which Sweep may have something to remove.
 	nextSweep time.Duration
-	// sortedCache has all entries sorted by key. It is nil after a change, until sorted rebuilds it.
+	// sortedCache has all entries sorted by key. It is nil after a change, until sortedEntries rebuilds it.
 	sortedCache []*entry
 	// dirty lists the entries that were marked for replication since the last TakeChanges.
 	dirty []*entry
@@ -70,7 +70,7 @@ func (s *store) setDeadline(e *entry, until time.Duration, renewedLocally bool, 
 	}
 }
 
-// setOverdue sets whether a lease is overdue, and reports whether that was a change.
+// setOverdue sets whether a lease is being kept past its deadline, and reports whether that was a change.
 func (s *store) setOverdue(e *entry, overdue bool) (changed bool) {
 	if e.overdue == overdue {
 		return false

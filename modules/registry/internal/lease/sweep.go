@@ -6,9 +6,11 @@ import (
 	"time"
 )
 
-// Sweep removes expired leases and old tombstones. It keeps an owner's expired leases while most of that owner's heartbeats are
-// missing. Call it about once a second. It returns at once while nothing can have expired. Otherwise it scans all entries, because it
-// must count the missed heartbeats too.
+// Sweep removes expired leases and old tombstones. Call it about once a second. If most heartbeats of one owner are missing, it
+// suspects an outage and keeps that owner's expired leases.
+//
+// Sweep returns at once if nothing can have expired yet. Otherwise it scans all entries, because it must also count the missed
+// heartbeats.
 func (t *Table) Sweep() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -78,25 +80,24 @@ func (t *Table) expire(e *entry, at, now time.Duration) {
 	t.store.remove(e)
 }
 
-// expiryHistory remembers leases that expired, which leave no tombstone. Recent expiries help to detect an outage. The history also
-// gives an instance that registers again a higher version than its expired lease, so that it wins on nodes that still have that lease.
-// Table.mu protects the history.
+// expiryHistory remembers recently expired leases, which leave no tombstone. It has two uses. Many recent expiries indicate an outage.
+// And an instance that registers again must get a higher version than its expired lease, which other nodes may still have. Table.mu
+// protects the history.
 type expiryHistory struct {
 	owners   *ownerIndex
 	capacity int
 	byKey    map[Key]expiredLease
 }
 
-// expiredLease records one expired lease. count is the lease's last version number (Stamp.Count).
+// expiredLease records one expired lease. count is the lease's last version number.
 type expiredLease struct {
 	count               uint64
 	expiredAt, forgetAt time.Duration
 	owner               *owner
 }
 
-// scan deletes old items from the history, and returns when the next item is to be deleted. It also counts, for each owner, the leases
-// that expired within guardWindow and have not returned. Each lease counts once, even if another node has sent it again and it has
-// expired a second time.
+// scan forgets leases that expired long ago, and returns when it should run again. It also counts each owner's leases that expired
+// within guardWindow and have not been registered again. A lease that has expired twice counts once.
 func (h *expiryHistory) scan(now time.Duration, find func(Key) *entry) (next time.Duration) {
 	next = math.MaxInt64
 	for k, p := range h.byKey {
@@ -114,8 +115,8 @@ func (h *expiryHistory) scan(now time.Duration, find func(Key) *entry) (next tim
 	return next
 }
 
-// add remembers an expired lease for its TTL plus tombstoneGrace. It adds no new key if the lease was restored from a client's cache,
-// or if its owner has used up its quota of the history.
+// add remembers an expired lease for its TTL plus tombstoneGrace. A lease that is not in the history yet is skipped in two cases: it
+// was restored from a client's cache, or its owner already has too many leases there.
 func (h *expiryHistory) add(e *entry, at, now time.Duration) {
 	before, known := h.byKey[e.key]
 	if known || !e.isRestoredFromCache() && withinQuota(e.owner.expired, len(h.byKey), h.capacity) {
@@ -128,5 +129,5 @@ func (h *expiryHistory) add(e *entry, at, now time.Duration) {
 	}
 }
 
-// lastStampCount returns the version number (Stamp.Count) that a lease had when it expired, or 0 if the key is not in the history.
+// lastStampCount returns the version number that a lease had when it expired, or 0 if the lease is not in the history.
 func (h *expiryHistory) lastStampCount(k Key) uint64 { return h.byKey[k].count }

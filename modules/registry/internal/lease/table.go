@@ -11,8 +11,8 @@ import (
 
 // Params configures a Table. Zero fields get the defaults that are named below.
 type Params struct {
-	// Node names this table as the writer in the version (Stamp) of each lease that it writes. It should identify the process and not
-	// only the machine. Otherwise a restarted process would reuse versions that it has written before.
+	// Node is the name that this table puts into the version of each lease that it writes, to break ties between nodes. It should be
+	// new for each start of the process. Otherwise a restarted process would reuse versions that it has written before.
 	Node string
 	// Now is the clock, by default time.Now. Expiry depends only on the time between two readings.
 	Now func() time.Time
@@ -21,9 +21,11 @@ type Params struct {
 	// GuardMin is how many leases must miss their heartbeats before the table suspects an outage and keeps expired leases. A few dead
 	// instances should not cause that. The default is 10.
 	GuardMin int
-	// OnChange is called when a lease is created, gets another registration, owner or health, becomes overdue or recovers, or is
-	// removed (the state is then nil). A heartbeat alone is not a change. OnChange runs under the table's lock, so the last call for a
-	// key has its current state. It must not block or call the table. It may be nil.
+	// OnChange is called when a lease changes in any way other than by a heartbeat: it is created or removed, gets another
+	// registration, owner or health, becomes overdue or recovers. The state is nil for a removed lease.
+	//
+	// OnChange runs under the table's lock, so the last call for a key has its current state. It must not block or call the table. It
+	// may be nil.
 	OnChange func(key Key, now *State)
 	// OnGuardChange is called when expiry is suspended for an owner because of a suspected outage, and when it has resumed for all
 	// owners. It runs under the table's lock, and must not block or call the table. It may be nil.
@@ -52,13 +54,14 @@ func (p Params) withDefaults() Params {
 
 const (
 	defaultMaxLeases = 65_536
-	// guardWindow is for how long an expired lease still counts as a sign of an outage. It is also how long heartbeats must be back
-	// before expiry resumes.
+	// guardWindow is the time window for detecting an outage: leases that expired within it count as missed heartbeats. After an
+	// outage, heartbeats must be back for the same time before leases expire again.
 	guardWindow     = 10 * time.Second
 	defaultGuardMin = 10
 	// tombstoneGrace is how much longer than its lease a tombstone is kept, to cover copies that are still in transit.
 	tombstoneGrace = time.Minute
-	// transitAllowance is subtracted from a lease's remaining time when a node forwards a deadline that it received from another node.
+	// transitAllowance compensates for network delay. A node subtracts it from a lease's remaining time when it forwards a deadline
+	// that came from another node.
 	transitAllowance = time.Second
 	// maxLifetime is the longest remaining time that any lease or tombstone can have.
 	maxLifetime = registry.MaxTTL*time.Second + tombstoneGrace
@@ -152,9 +155,11 @@ func (t *Table) Heartbeat(caller Caller, service, id, revision string) (registry
 	return e.reply(), nil
 }
 
-// Drop replaces a lease with a tombstone, and reports whether the lease existed. If only other nodes have the lease, they must drop
-// it. OnChange is called even then, because followers may have the lease from before this node started. For another owner's lease the
-// error is ErrOtherOwner.
+// Drop replaces a lease with a tombstone, and reports whether this node had the lease. For another owner's lease the error is
+// ErrOtherOwner.
+//
+// If this node lacks the lease, the caller must drop it on the other nodes. OnChange is called in that case too, because clients may
+// have cached the lease before this node started.
 func (t *Table) Drop(caller Caller, service, id string) (existed bool, err error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -183,9 +188,10 @@ func (t *Table) Holders() (all []Caller) {
 	return all
 }
 
-// DropRevoked removes the leases of revoked API keys and accounts, and returns the keys of those leases. Each tombstone gets the same
-// version as its lease, and wins the tie. So every node may write the same tombstone. A lease that another API key has meanwhile
-// renewed on another node has a higher version, and survives.
+// DropRevoked removes the leases of revoked API keys and accounts, and returns the keys of those leases.
+//
+// Each tombstone keeps the version of the lease that it replaces, so all nodes write the same tombstone. If another API key has
+// meanwhile renewed the lease on another node, that lease has a higher version and survives.
 func (t *Table) DropRevoked(revoked map[Caller]bool) (ended []Key) {
 	if len(revoked) == 0 {
 		return nil
@@ -203,8 +209,10 @@ func (t *Table) DropRevoked(revoked map[Caller]bool) (ended []Key) {
 }
 
 // SetHealth records the result of a local health check, and reports whether the health changed. stamp is the version of the lease that
-// was checked. The result is ignored if that version was replaced or removed, or has no check. It is also ignored if status and reason
-// are unchanged, so that Health.Since stays the same.
+// was checked.
+//
+// The result is ignored if the lease has since been replaced or removed, or has no health check. An unchanged result is ignored too,
+// so that Health.Since stays the same.
 func (t *Table) SetHealth(k Key, stamp registry.Stamp, h registry.Health) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -222,7 +230,7 @@ func (t *Table) SetHealth(k Key, stamp registry.Stamp, h registry.Health) bool {
 	return true
 }
 
-// All returns every lease, sorted by service and id. Only tests call it, because the core follows the table through OnChange.
+// All returns every lease, sorted by service and id. Only tests call it. Other code receives the leases through Params.OnChange.
 func (t *Table) All() []State {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -248,8 +256,10 @@ func (t *Table) nextStamp(k Key) registry.Stamp {
 	return registry.Stamp{Count: count + 1, Node: t.params.Node}
 }
 
-// renew applies a heartbeat. If the lease's owner or API key changes, the lease gets a new version and is replicated. Revoking the old
-// API key then does not remove the lease on any node. The caller holds mu.
+// renew applies a heartbeat. The caller holds mu.
+//
+// If the heartbeat comes with another owner or API key, the lease gets a new version and is replicated. It then survives on all nodes
+// when the old API key is revoked.
 func (t *Table) renew(e *entry, caller Caller, now time.Duration) {
 	if held := e.holderAfterWriteBy(caller); held != e.holder {
 		next := *e

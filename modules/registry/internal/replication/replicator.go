@@ -22,7 +22,7 @@ const (
 	callTimeout = 3 * time.Second
 	// retryDelay is the pause after a failed call, before the next attempt for that node.
 	retryDelay = time.Second
-	// The limits of one call. A record has at most 10 KB, and a call holds 4 MiB.
+	// These constants limit how much one replication call carries. A lease has at most 10 KB, and a call may have 4 MiB.
 	maxRecordsPerCall = 250
 	maxPulsesPerCall  = 5000
 )
@@ -35,7 +35,7 @@ type Table interface {
 	Fetch(afterService, afterID string, limit int) ([]registry.Record, bool)
 }
 
-// Peer identifies one run of another registry node. A node that restarts is a new Peer.
+// Peer identifies another registry node. Boot is new for each start, so a node that restarts is a new Peer.
 type Peer struct{ Node, Boot string }
 
 // Params holds the dependencies of a Replicator.
@@ -138,12 +138,13 @@ func (rep *Replicator) Broadcast(ctx context.Context, r registry.SyncRequest) []
 	return out
 }
 
-// ErrLearning means that the node from which leases were loaded may not have all of them itself.
+// ErrLearning means that the registry node from which leases were loaded has just started, and may itself lack some leases.
 var ErrLearning = status.New(status.Unavailable, "still_learning", "this node was started a short while ago and may not know all leases yet")
 
-// Load fetches all leases from the other nodes, trying one after another until a node has sent a complete table. In that case loaded
-// is true, and coverageSeconds is for how long that node has been receiving leases (FetchReply.Hears). Otherwise retry reports whether
-// another attempt may succeed. It is false if all other nodes have only just started themselves.
+// Load fetches all leases from another registry node. It tries the nodes in turn, until one has sent a complete table.
+//
+// On success loaded is true, and coverageSeconds is for how long that node has been receiving leases (0 if it has all leases). On
+// failure retry reports whether another attempt may succeed. retry is false if all other nodes have only just started themselves.
 func (rep *Replicator) Load(ctx context.Context) (coverageSeconds int, loaded, retry bool) {
 	peers := rep.params.Peers()
 	retry = len(peers) == 0
@@ -180,7 +181,7 @@ func (rep *Replicator) loadFrom(ctx context.Context, node string) (coverageSecon
 	}
 }
 
-// ServeFetch returns one page of the table, for another node's Load.
+// ServeFetch returns one page of the leases and tombstones in t, for a starting registry node that is loading them.
 func ServeFetch(t Table, r registry.FetchRequest) registry.FetchReply {
 	records, more := t.Fetch(r.AfterService, r.AfterID, maxRecordsPerCall)
 	return registry.FetchReply{Records: records, More: more}

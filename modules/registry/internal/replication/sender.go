@@ -13,7 +13,7 @@ import (
 type peerSender struct {
 	Peer
 	params *Params
-	// group is the Replicator's WaitGroup, which includes the sends to peers that have left.
+	// group tracks the sends to all peers, so that the Replicator can also wait for sends to peers that have left.
 	group *sync.WaitGroup
 
 	mu sync.Mutex
@@ -39,8 +39,8 @@ type queuedUpdate[T any] struct {
 	expiresAt time.Time
 }
 
-// enqueue adds changes to the queue. Nothing is queued for a peer that waits for the whole table, so the queue does not grow while a
-// node is unreachable.
+// enqueue queues changed leases and heartbeats for the peer. It queues nothing if the peer is going to receive all leases anyway. The
+// queue therefore does not grow while the peer is unreachable.
 func (p *peerSender) enqueue(records []registry.Record, pulses []registry.Pulse) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -72,8 +72,8 @@ func (p *peerSender) enqueue(records []registry.Record, pulses []registry.Pulse)
 // maxQueued limits the queue of one peer. Beyond it the queue is dropped, and the whole table is sent.
 const maxQueued = 50_000
 
-// startSend sends the queue in the background, unless it is empty, a send is in flight, or retryAt has not passed. The final send
-// before a stop ignores retryAt.
+// startSend sends the queued changes to the peer in the background. It does nothing if the queue is empty or a send is in flight.
+// After a failure it also does nothing until retryAt, except for the final send at shutdown.
 func (p *peerSender) startSend(ctx context.Context, final bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -142,8 +142,8 @@ func (p *peerSender) sendAll(ctx context.Context) error {
 	return nil
 }
 
-// sync sends one request, and then the leases that the peer has requested in its reply. That may take several calls, because the peer
-// may request the full lease for every heartbeat.
+// sync sends one batch of changes to the peer. The peer replies with the leases that it lacks, and sync then sends those leases in
+// full, in as many calls as needed.
 func (p *peerSender) sync(ctx context.Context, r registry.SyncRequest) error {
 	reply, err := p.call(ctx, r)
 	if err != nil {

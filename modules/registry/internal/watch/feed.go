@@ -13,7 +13,7 @@ import (
 )
 
 // feed holds the current instances and the most recent events, for streaming to clients. Each event is encoded once for all clients,
-// without the texts that explain failed health checks. It is encoded again for the few clients that may see those texts.
+// without the error texts of failed health checks. Only for clients that may see those texts is it encoded again.
 type feed struct {
 	id string
 
@@ -42,7 +42,7 @@ type Snapshot struct {
 	Services []registry.Listing `json:"services"`
 }
 
-// Delta is an event with changes. Sequence numbers have no gaps.
+// Delta is a streamed event that lists changed instances. The events are numbered without gaps.
 type Delta struct {
 	Seq     uint64            `json:"seq"`
 	Changes []registry.Change `json:"changes"`
@@ -80,9 +80,10 @@ func (f *feed) encode(event string, seq uint64, data any) []byte {
 	return fmt.Appendf(nil, "event: %s\nid: %s-%d\ndata: %s\n\n", event, f.id, seq, text)
 }
 
-// next returns the event that follows the number after. If after is 0 or no longer in the buffer, that event is a snapshot. If there
-// is no event yet, next returns nil and a channel to wait on. seesReasons selects the services whose health reasons are included, and
-// nil selects none.
+// next returns the event that follows the event with the number after. It returns a snapshot instead if after is 0 or too old. If
+// there is no new event yet, next returns nil and a channel to wait on.
+//
+// seesReasons selects the services for which the event says why a health check has failed. If it is nil, no reasons are included.
 func (f *feed) next(after uint64, seesReasons func(service string) bool) (event []byte, seq uint64, changed <-chan struct{}) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -106,8 +107,8 @@ func (f *feed) next(after uint64, seesReasons func(service string) bool) (event 
 // hideAllHealthReasons is the filter for a client that may not see why any service's health checks fail.
 func hideAllHealthReasons(string) bool { return false }
 
-// redactHealthReasons returns a copy of the changes without the explanations of failed health checks that the client may not see. It
-// does not modify the instances, which belong to the registry.Follower.
+// redactHealthReasons returns a copy of the changes in which the error texts of failed health checks are removed. Services that
+// seesReasons selects keep their texts. The original instances are not modified, because the registry.Follower shares them.
 func redactHealthReasons(changes []registry.Change, seesReasons func(service string) bool) []registry.Change {
 	out := slices.Clone(changes)
 	for n, c := range out {

@@ -11,7 +11,7 @@ import (
 // keepAliveInterval is how often a comment is sent on an idle stream, because proxies close silent connections.
 const keepAliveInterval = 15 * time.Second
 
-// Watcher is one client's position in the feed. It must be used by one goroutine only.
+// Watcher streams the registry's changes to one client, and tracks the client's position. It must be used by one goroutine only.
 type Watcher struct {
 	hub  *Hub
 	feed *feed
@@ -21,8 +21,8 @@ type Watcher struct {
 	leaveOnce   sync.Once
 }
 
-// Resume continues after the event with the given id. If the id is from another feed or is too old, the watcher starts with a
-// snapshot.
+// Resume continues the stream after the event with the given id. If the id is too old or was issued by another gateway or an earlier
+// stream of events, the client gets a snapshot first.
 func (w *Watcher) Resume(id string) {
 	number, sameFeed := strings.CutPrefix(id, w.feed.id+"-")
 	seq, err := strconv.ParseUint(number, 10, 64)
@@ -71,5 +71,5 @@ func (w *Watcher) Serve(s Stream) error {
 	}
 }
 
-// Leave removes the watcher from its hub. Further calls do nothing.
+// Leave unregisters the watching client. Further calls do nothing.
 func (w *Watcher) Leave() { w.leaveOnce.Do(w.hub.leave) }
