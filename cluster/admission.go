@@ -19,7 +19,7 @@ const createIDAfter = 5 * time.Second
 type clusterAdmission struct {
 	*nodeEnv
 	contact   *peerContact
-	announcer *announcer
+	announcer *metadataAnnouncer
 }
 
 // loadID reads the cluster id from the data folder. If no id is saved and the node has no seed addresses to join, it creates an id.
@@ -34,7 +34,7 @@ func (a *clusterAdmission) loadID() error {
 	if len(id) > maxIDLen || !isVisibleASCII(id) {
 		return fmt.Errorf("cluster id %q must have at most %d visible ASCII characters", id, maxIDLen)
 	}
-	a.roster.editSelf(func(r *nodeRecord) { r.clusterID = id })
+	a.roster.editOwnRecord(func(r *nodeRecord) { r.clusterID = id })
 	return nil
 }
 
@@ -44,7 +44,7 @@ func (a *clusterAdmission) loadID() error {
 // While this node has no id and has not joined a peer, it refuses all nodes that have an id. Otherwise any stray gossip from another
 // cluster could make it adopt that cluster's id permanently.
 func (a *clusterAdmission) admit(id string) error {
-	ownID := a.roster.copySelf().clusterID
+	ownID := a.roster.ownMember().clusterID
 	switch {
 	case id == "" || ownID != "" && trust.SameCluster(id, ownID):
 		return nil
@@ -61,7 +61,7 @@ func (a *clusterAdmission) admit(id string) error {
 // belong to this node's cluster. If this node has no cluster id yet, it adopts theirs. Both sides of a join run this check, so a
 // refusal is mutual.
 func (a *clusterAdmission) admitAll(nodes []*memberlist.Node) (live []member, err error) {
-	ownID := a.roster.copySelf().clusterID
+	ownID := a.roster.ownMember().clusterID
 	peerID := ""
 	for _, n := range nodes {
 		if n.Name == a.gossipName || n.State == memberlist.StateDead || n.State == memberlist.StateLeft {
@@ -92,7 +92,7 @@ func (a *clusterAdmission) admitAll(nodes []*memberlist.Node) (live []member, er
 // clusters. The id is saved to disk in the background.
 func (a *clusterAdmission) adoptID(id string) error {
 	var got string
-	a.roster.editSelf(func(r *nodeRecord) {
+	a.roster.editOwnRecord(func(r *nodeRecord) {
 		if r.clusterID == "" {
 			r.clusterID = id
 		}
@@ -110,7 +110,7 @@ func (a *clusterAdmission) adoptID(id string) error {
 // createIDIfNeeded creates a cluster id if nodes have joined each other and none of them has an id. Only the node whose process
 // started first (the lowest boot id) creates the id. The other nodes adopt it.
 func (a *clusterAdmission) createIDIfNeeded() {
-	own := a.roster.copySelf()
+	own := a.roster.ownMember()
 	if !a.contact.hasBeenJoinedFor(createIDAfter) || own.clusterID != "" {
 		return
 	}
@@ -121,7 +121,7 @@ func (a *clusterAdmission) createIDIfNeeded() {
 	}
 	if err := a.adoptID(a.newID()); err == nil {
 		a.contact.recordResponse(true) // a new cluster has no homes to wait for
-		a.params.Log.Info("created a cluster id", "cluster", a.roster.copySelf().clusterID)
+		a.params.Log.Info("created a cluster id", "cluster", a.roster.ownMember().clusterID)
 	}
 }
 
@@ -139,5 +139,5 @@ func (a *clusterAdmission) newID() string {
 // foreignClusterError returns the refusal for a node that has the id of another cluster.
 func (a *clusterAdmission) foreignClusterError(id string) refusalError {
 	return refusalError{reasonOtherCluster, fmt.Sprintf("it belongs to cluster %s, and this node's data dir to cluster %s: use another data dir, or another seed",
-		id, a.roster.copySelf().clusterID)}
+		id, a.roster.ownMember().clusterID)}
 }

@@ -20,8 +20,8 @@ const updateTimeout = 2 * time.Second
 // pushTimeout is how long PushState and Release wait for responses. The exchange with a slower node continues in the background.
 const pushTimeout = 100 * time.Millisecond
 
-// announcer gossips this node's description of itself, such as its modules and their states, whenever that changes.
-type announcer struct {
+// metadataAnnouncer gossips this node's description of itself, such as its modules and their states, whenever that changes.
+type metadataAnnouncer struct {
 	*nodeEnv
 	gossip *gossip
 	// group tracks the announcer's goroutine. The shutdown waits for it separately from the other goroutines, because it can block in
@@ -36,14 +36,14 @@ type announcer struct {
 
 // announce schedules gossip about a change of this node's state or modules, and a rebuild of the View. Changes that follow within a
 // short time are sent together.
-func (a *announcer) announce() {
+func (a *metadataAnnouncer) announce() {
 	a.changes.Add(1)
 	a.progress.Send()
 	a.viewOutdated.Send()
 }
 
 // run gossips this node's metadata after each change, until ctx ends. It can block in memberlist until this node has left the cluster.
-func (a *announcer) run(ctx context.Context) {
+func (a *metadataAnnouncer) run(ctx context.Context) {
 	for {
 		if changed := a.progress.Next(); a.changes.Load() == a.sentChanges.Load() {
 			if a.life.wait(ctx, changed, noTimeout) != nil {
@@ -62,7 +62,7 @@ func (a *announcer) run(ctx context.Context) {
 		if ctx.Err() != nil {
 			return
 		}
-		if !a.roster.isMetadataApplied() {
+		if !a.roster.memberlistHasCurrentMetadata() {
 			continue // the update raced with memberlist's refutation of a suspicion, and lost
 		}
 		if err != nil {
@@ -74,7 +74,7 @@ func (a *announcer) run(ctx context.Context) {
 }
 
 // flush waits until all changes that were made before the call have been sent.
-func (a *announcer) flush(ctx context.Context) error {
+func (a *metadataAnnouncer) flush(ctx context.Context) error {
 	for want := a.changes.Load(); ; {
 		sent, running := a.progress.Next(), a.life.isRunning()
 		if a.sentChanges.Load() >= want {
@@ -91,7 +91,7 @@ func (a *announcer) flush(ctx context.Context) error {
 
 // awaitAllSent waits until all changes of this node's metadata have been gossiped, or until ctx ends. Unlike flush it works during the
 // shutdown. It returns no error, because the node leaves in either case.
-func (a *announcer) awaitAllSent(ctx context.Context) {
+func (a *metadataAnnouncer) awaitAllSent(ctx context.Context) {
 	for {
 		sent := a.progress.Next()
 		if a.sentChanges.Load() == a.changes.Load() || a.life.wait(ctx, sent, noTimeout) != nil {
@@ -101,32 +101,32 @@ func (a *announcer) awaitAllSent(ctx context.Context) {
 }
 
 // pushState sends this node's current metadata directly to the given gossip addresses, by exchanging the full cluster state with each.
-func (a *announcer) pushState(ctx context.Context, addrs []string) {
+func (a *metadataAnnouncer) pushState(ctx context.Context, addrs []string) {
 	a.updateMemberlistMetadata()
 	a.gossip.exchangeStateWithin(ctx, pushTimeout, addrs)
 }
 
 // updateMemberlistMetadata passes this node's current metadata to memberlist, without waiting until memberlist has sent it.
-func (a *announcer) updateMemberlistMetadata() {
-	if a.roster.copySelf().gossipAddr == "" || !a.life.beginTasks(1) { // the task keeps memberlist from leaving during the update
+func (a *metadataAnnouncer) updateMemberlistMetadata() {
+	if a.roster.ownMember().gossipAddr == "" || !a.life.tryRegisterTasks(1) { // the task keeps memberlist from leaving during the update
 		return
 	}
 	defer a.life.group.Done()
 	// memberlist may overwrite the update while it is refuting a rumor that this node is dead, so check and retry. If three attempts
 	// fail, the announcer's background loop repeats the update later.
-	for try := 0; try < 3 && !a.roster.isMetadataApplied(); try++ {
+	for try := 0; try < 3 && !a.roster.memberlistHasCurrentMetadata(); try++ {
 		_ = a.gossip.list.UpdateNode(time.Nanosecond) // always times out, but applies the metadata first
 	}
 }
 
-// updateKeys announces the ids of this node's gossip encryption keys if they have changed. Peers then encrypt their packets with a key
+// announceChangedKeys announces the ids of this node's gossip encryption keys if they have changed. Peers then encrypt their packets with a key
 // that this node accepts.
-func (a *announcer) updateKeys() {
+func (a *metadataAnnouncer) announceChangedKeys() {
 	if a.params.Trust == nil {
 		return
 	}
-	if keys := a.params.Trust.Keys(); !slices.Equal(keys, a.roster.copySelf().keys) {
-		a.roster.editSelf(func(r *nodeRecord) { r.keys = keys })
+	if keys := a.params.Trust.Keys(); !slices.Equal(keys, a.roster.ownMember().keys) {
+		a.roster.editOwnRecord(func(r *nodeRecord) { r.keys = keys })
 		a.announce()
 	}
 }

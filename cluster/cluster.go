@@ -20,21 +20,21 @@ type Cluster struct {
 	*nodeEnv
 
 	// These components keep track of the cluster's members.
-	gossip    *gossip
-	delegate  *delegate
-	contact   *peerContact
-	announcer *announcer
-	joiner    *joiner
-	lost      *lostPeers
-	loopback  *loopbackPeers
-	nameGuard *nameGuard
-	views     *viewPublisher
+	gossip     *gossip
+	delegate   *delegate
+	contact    *peerContact
+	announcer  *metadataAnnouncer
+	joiner     *joiner
+	lost       *lostPeers
+	loopback   *loopbackPeers
+	duplicates *duplicateNodeDetector
+	views      *viewPublisher
 
 	// These components track which node has each module's data on its disk.
-	homes     *homeTable
-	ownHomes  *ownHomes
-	claimer   *claimer
-	homeGuard *homeGuard
+	homes     *moduleLocationTable
+	served    *servedModules
+	claimer   *moduleClaimer
+	takeovers *takeoverDetector
 
 	files *stateFiles
 }
@@ -64,28 +64,28 @@ func New(p Params) (*Cluster, error) {
 
 // assembleCluster creates the components of a Cluster. Each component depends only on components that are created before it.
 func assembleCluster(env *nodeEnv, seeds []seed) *Cluster {
-	c := &Cluster{nodeEnv: env, contact: &peerContact{stateChanged: &env.stateChanged}, lost: newLostPeers(), homes: newHomeTable(&env.stateChanged)}
+	c := &Cluster{nodeEnv: env, contact: &peerContact{stateChanged: &env.stateChanged}, lost: newLostPeers(), homes: newModuleLocationTable(&env.stateChanged)}
 	feed := newViewFeed(env.roster.view())
 	c.gossip = &gossip{nodeEnv: env, contact: c.contact, lost: c.lost, lookupHost: net.DefaultResolver.LookupHost,
 		broadcasts: memberlist.TransmitLimitedQueue{NumNodes: func() int { return env.roster.peerCount() + 1 }, RetransmitMult: 4}}
-	c.announcer = &announcer{nodeEnv: env, gossip: c.gossip}
+	c.announcer = &metadataAnnouncer{nodeEnv: env, gossip: c.gossip}
 	admission := &clusterAdmission{nodeEnv: env, contact: c.contact, announcer: c.announcer}
 	c.joiner = &joiner{nodeEnv: env, gossip: c.gossip, contact: c.contact, admission: admission, lost: c.lost, seeds: seeds,
 		inProgress: make(map[string]bool), joined: make(map[string]bool)}
 	c.loopback = &loopbackPeers{nodeEnv: env, gossip: c.gossip, confirmed: make(map[string]bool), unconfirmed: make(map[string]member)}
 	c.views = &viewPublisher{nodeEnv: env, homes: c.homes, lost: c.lost, feed: feed,
-		stale: staleNodes{gone: make(map[string]goneNode)}, instancers: make(map[string]*instancer)}
+		stale: vanishedPeers{gone: make(map[string]goneNode)}, instancers: make(map[string]*instancer)}
 
-	homeGossip := &homeGossip{nodeEnv: env, gossip: c.gossip, homes: c.homes}
-	c.files = &stateFiles{nodeEnv: env, admission: admission, homeGossip: homeGossip, homes: c.homes, lost: c.lost, feed: feed}
-	c.ownHomes = &ownHomes{life: env.life, homeGossip: homeGossip, homes: c.homes,
-		markGen: storeMarkGenerator{releaseMarks: make(map[string]string)}, held: make(map[string]Home), lostHomes: make(map[string]*TakenError)}
-	c.claimer = &claimer{nodeEnv: env, gossip: c.gossip, contact: c.contact, joiner: c.joiner,
-		homeGossip: homeGossip, homes: c.homes, ownHomes: c.ownHomes, files: c.files}
-	c.homeGuard = &homeGuard{nodeEnv: env, gossip: c.gossip, announcer: c.announcer, homes: c.homes, ownHomes: c.ownHomes}
-	c.nameGuard = &nameGuard{nodeEnv: env, gossip: c.gossip, contact: c.contact, announcer: c.announcer, homes: c.homes, ownHomes: c.ownHomes}
+	locationGossip := &moduleLocationGossip{nodeEnv: env, gossip: c.gossip, homes: c.homes}
+	c.files = &stateFiles{nodeEnv: env, admission: admission, locationGossip: locationGossip, homes: c.homes, lost: c.lost, feed: feed}
+	c.served = &servedModules{life: env.life, locationGossip: locationGossip, homes: c.homes,
+		versionIDs: versionIDGenerator{handOverIDs: make(map[string]string)}, held: make(map[string]Home), lostHomes: make(map[string]*TakenError)}
+	c.claimer = &moduleClaimer{nodeEnv: env, gossip: c.gossip, contact: c.contact, joiner: c.joiner,
+		locationGossip: locationGossip, homes: c.homes, served: c.served, files: c.files}
+	c.takeovers = &takeoverDetector{nodeEnv: env, gossip: c.gossip, announcer: c.announcer, homes: c.homes, served: c.served}
+	c.duplicates = &duplicateNodeDetector{nodeEnv: env, gossip: c.gossip, contact: c.contact, announcer: c.announcer, homes: c.homes, served: c.served}
 
-	c.delegate = &delegate{nodeEnv: env, gossip: c.gossip, contact: c.contact, admission: admission, loopback: c.loopback, homeGossip: homeGossip, homes: c.homes}
+	c.delegate = &delegate{nodeEnv: env, gossip: c.gossip, contact: c.contact, admission: admission, loopback: c.loopback, locationGossip: locationGossip, homes: c.homes}
 	return c
 }
 
@@ -95,7 +95,7 @@ func (c *Cluster) SetAddr(addr string) error {
 		return fmt.Errorf("node address: %w", err)
 	}
 	c.params.Addr = addr
-	c.roster.editSelf(func(r *nodeRecord) { r.addr = addr })
+	c.roster.editOwnRecord(func(r *nodeRecord) { r.addr = addr })
 	return nil
 }
 
@@ -114,7 +114,7 @@ func (c *Cluster) Start(ctx context.Context) (err error) {
 	if c.params.Addr == "" {
 		return errors.New("start: no node address is set")
 	}
-	if !c.life.startOnce() {
+	if !c.life.tryBeginStart() {
 		return fmt.Errorf("start: %w", ErrStopped)
 	}
 	runCtx, cancel := context.WithCancel(context.WithoutCancel(ctx))
@@ -137,8 +137,8 @@ func (c *Cluster) Start(ctx context.Context) (err error) {
 	}
 	c.views.publish(time.Now())
 	for _, loop := range [...]func(context.Context){
-		c.views.run, c.joiner.run, c.nameGuard.run, c.homeGuard.run,
-		c.files.run, c.homeGuard.stalls.run, c.loopback.run,
+		c.views.run, c.joiner.run, c.duplicates.run, c.takeovers.run,
+		c.files.run, c.takeovers.stalls.run, c.loopback.run,
 	} {
 		c.life.group.Go(func() { loop(runCtx) })
 	}
@@ -177,9 +177,9 @@ func (c *Cluster) AwaitMembers(ctx context.Context) error {
 	start := time.Now()
 	err := c.waitUntil(ctx, func() bool {
 		if c.Joined() {
-			return c.roster.copySelf().nameClaimed && (c.contact.hasReceivedHomes() || c.joiner.hasTriedSeeds())
+			return c.roster.ownMember().nameClaimed && (c.contact.hasReceivedModuleLocations() || c.joiner.hasTriedSeeds())
 		}
-		return c.Alone() || c.joiner.waitedLongEnough(start)
+		return c.Alone() || c.joiner.mayProceedWithoutPeers(start)
 	})
 	if err != nil {
 		return err
@@ -214,21 +214,21 @@ func (c *Cluster) UncertifiedNodes() []string {
 	if c.params.Trust == nil {
 		return nil
 	}
-	return c.roster.peersWithoutKey(c.params.Trust.HasGossipKey)
+	return c.roster.peersWithoutSharedKey(c.params.Trust.HasGossipKey)
 }
 
 // SetState changes the state of this node and gossips it in the background. Call Announce to wait until the change was sent.
 func (c *Cluster) SetState(s State) {
-	c.roster.editSelf(func(r *nodeRecord) { r.state = stateOrStarting(s) })
+	c.roster.editOwnRecord(func(r *nodeRecord) { r.state = knownStateOrStarting(s) })
 	c.announcer.announce()
 }
 
 // SetModule changes the state of one module of this node. It returns an error if this node does not have the module.
 func (c *Cluster) SetModule(name string, s State) error {
 	found := false
-	c.roster.editSelf(func(r *nodeRecord) {
+	c.roster.editOwnRecord(func(r *nodeRecord) {
 		if m := r.module(name); m != nil {
-			m.state, found = stateOrStarting(s), true
+			m.state, found = knownStateOrStarting(s), true
 		}
 	})
 	if !found {
@@ -243,7 +243,7 @@ func (c *Cluster) SetModule(name string, s State) error {
 func (c *Cluster) Place(m Module) error {
 	r, err := m.record()
 	if err == nil {
-		err = c.roster.placeModule(m.Name, r)
+		err = c.roster.addOwnModule(m.Name, r)
 	}
 	if err != nil {
 		return err
@@ -255,7 +255,7 @@ func (c *Cluster) Place(m Module) error {
 
 // Unplace removes a module from the modules that this running node announces. It does nothing if the node does not have the module.
 func (c *Cluster) Unplace(name string) {
-	c.roster.editSelf(func(r *nodeRecord) {
+	c.roster.editOwnRecord(func(r *nodeRecord) {
 		if m := r.module(name); m != nil {
 			m.removed = true
 		}
@@ -282,7 +282,7 @@ const (
 // Leave notifies the other nodes that this node leaves, responds to them a little longer, and closes the gossip port. It returns when
 // all goroutines have ended. If ctx ends, Leave skips the remaining waits for peers. The Cluster cannot be started again.
 func (c *Cluster) Leave(ctx context.Context) (err error) {
-	if c.life.stopOnce(c.views.feed.close) {
+	if c.life.tryBeginStop(c.views.feed.close) {
 		err = c.leaveGossip(ctx)
 		c.shutdown()
 	}
@@ -292,7 +292,7 @@ func (c *Cluster) Leave(ctx context.Context) (err error) {
 
 // Stop closes the gossip port without notifying the other nodes, which see a crash. It returns when all goroutines have ended.
 func (c *Cluster) Stop() {
-	if c.life.stopOnce(c.views.feed.close) {
+	if c.life.tryBeginStop(c.views.feed.close) {
 		c.shutdown()
 	}
 	<-c.life.stopped
@@ -301,7 +301,7 @@ func (c *Cluster) Stop() {
 // leaveGossip first announces the state Draining, so that peers know that this node leaves on purpose. It then sends memberlist's
 // leave message.
 func (c *Cluster) leaveGossip(ctx context.Context) error {
-	if c.roster.copySelf().state != Draining {
+	if c.roster.ownMember().state != Draining {
 		c.SetState(Draining)
 	}
 	sendCtx, cancel := context.WithTimeout(ctx, finalAnnounceTimeout)

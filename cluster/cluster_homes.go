@@ -55,14 +55,14 @@ func (c *Cluster) ClaimHome(ctx context.Context, claim Claim) (Home, error) {
 // Call it before each response that depends on the module's data. It normally only reads the clock. If the process was suspended or
 // starved, CheckHome first exchanges state with the peers.
 func (c *Cluster) CheckHome(module string) error {
-	if err := c.ownHomes.takeoverError(module); err != nil {
+	if err := c.served.takeoverError(module); err != nil {
 		return err
 	}
-	if !c.homeGuard.stalls.hasStalled(time.Now()) {
+	if !c.takeovers.stalls.hasStalled(time.Now()) {
 		return nil
 	}
-	c.homeGuard.syncAfterStall()
-	return c.ownHomes.takeoverError(module)
+	c.takeovers.syncAfterStall()
+	return c.served.takeoverError(module)
 }
 
 // Homes returns, for each module with data on a node's disk, which node has that data. The list is sorted by module, and includes
@@ -70,7 +70,7 @@ func (c *Cluster) CheckHome(module string) error {
 func (c *Cluster) Homes() []Home { return c.homes.list() }
 
 // LostHomes returns one error for each module that another node has taken over from this node, sorted by module.
-func (c *Cluster) LostHomes() []*TakenError { return c.ownHomes.takeoverErrors() }
+func (c *Cluster) LostHomes() []*TakenError { return c.served.takeoverErrors() }
 
 // PrepareHandOver prepares a module's database for a move to another node. It calls saveInStore to write a new, unique version ID into
 // the database. Release later gossips the ID, so that the cluster refuses earlier copies, which lack it.
@@ -78,7 +78,7 @@ func (c *Cluster) LostHomes() []*TakenError { return c.ownHomes.takeoverErrors()
 // PrepareHandOver notifies no peer, and is harmless if the module stays. Each call creates a new ID. It does nothing if this node does
 // not serve the module from its own disk.
 func (c *Cluster) PrepareHandOver(ctx context.Context, module string, saveInStore func(context.Context, Home) error) error {
-	return c.ownHomes.prepareHandOver(ctx, module, saveInStore)
+	return c.served.prepareHandOver(ctx, module, saveInStore)
 }
 
 // Release gives up a module so that another node can take over its database, while this node keeps running. The database must be
@@ -88,7 +88,7 @@ func (c *Cluster) PrepareHandOver(ctx context.Context, module string, saveInStor
 // for example because the database could not be opened. In that case the cluster accepts any copy made since this node began to serve
 // the module. Release does nothing if this node does not serve the module from its own disk.
 func (c *Cluster) Release(ctx context.Context, module, nextNode string) {
-	if !c.ownHomes.release(module) {
+	if !c.served.releaseModule(module) {
 		return
 	}
 	var addrs []string
@@ -106,5 +106,5 @@ func (c *Cluster) Release(ctx context.Context, module, nextNode string) {
 // Close calls saveInStore to write a new version ID into each database. Copies made while the node ran lack that ID, and so count as
 // outdated. If saveInStore fails, the database's previous ID stays valid, and the returned error names the module.
 func (c *Cluster) Close(ctx context.Context, saveInStore func(context.Context, Home) error) error {
-	return c.ownHomes.closeAll(ctx, saveInStore)
+	return c.served.closeAllModules(ctx, saveInStore)
 }

@@ -17,16 +17,16 @@ type peerContact struct {
 	joinErr  error
 }
 
-// recordResponse records that a peer has responded. withHomes is true if the response says which nodes have the modules' data. Only a
+// recordResponse records that a peer has responded. hasModuleLocations is true if the response says which nodes have the modules' data. Only a
 // peer with a cluster id can report that.
-func (p *peerContact) recordResponse(withHomes bool) {
+func (p *peerContact) recordResponse(hasModuleLocations bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.joinedAt.IsZero() {
 		p.joinedAt = time.Now()
 		p.stateChanged.Send()
 	}
-	if withHomes && !p.hasHomes {
+	if hasModuleLocations && !p.hasHomes {
 		p.hasHomes = true
 		p.stateChanged.Send()
 	}
@@ -42,8 +42,8 @@ func (p *peerContact) hasBeenJoinedFor(minDuration time.Duration) bool {
 	return !p.joinedAt.IsZero() && time.Since(p.joinedAt) >= minDuration
 }
 
-// hasReceivedHomes reports whether this node has learned from a peer of its cluster on which nodes the modules' databases are.
-func (p *peerContact) hasReceivedHomes() bool {
+// hasReceivedModuleLocations reports whether this node has learned from a peer of its cluster on which nodes the modules' databases are.
+func (p *peerContact) hasReceivedModuleLocations() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.hasHomes

@@ -12,12 +12,12 @@ import (
 // node lock. They must not block or call memberlist, so they only copy data and send signals.
 type delegate struct {
 	*nodeEnv
-	gossip     *gossip
-	contact    *peerContact
-	admission  *clusterAdmission
-	loopback   *loopbackPeers
-	homeGossip *homeGossip
-	homes      *homeTable
+	gossip         *gossip
+	contact        *peerContact
+	admission      *clusterAdmission
+	loopback       *loopbackPeers
+	locationGossip *moduleLocationGossip
+	homes          *moduleLocationTable
 }
 
 // NodeMeta returns this node's metadata. It always fits memberlist's limit, because the modules that do not fit are gossiped
@@ -61,7 +61,7 @@ func (d *delegate) NotifyJoin(n *memberlist.Node) { d.NotifyUpdate(n) }
 
 func (d *delegate) NotifyUpdate(n *memberlist.Node) {
 	if n.Name == d.gossipName {
-		d.roster.setAppliedMetadata(n.Meta)
+		d.roster.setMetadataInMemberlist(n.Meta)
 		return
 	}
 	e, err := decodeNode(n)
@@ -81,7 +81,7 @@ func (d *delegate) NotifyLeave(n *memberlist.Node) {
 // packets.
 func (d *delegate) NotifyMsg(b []byte) {
 	if m, ok := d.acceptMessage(b); ok {
-		d.homeGossip.mergeAndForward(m.homes...)
+		d.locationGossip.mergeAndForward(m.homes...)
 		d.gossip.receiveModuleLists(m.pages)
 	}
 }
@@ -93,7 +93,7 @@ func (d *delegate) GetBroadcasts(overhead, limit int) [][]byte {
 // LocalState encodes the state that memberlist sends to a peer in a push/pull exchange. The state says which nodes serve which
 // modules, or want to. It also lists the modules that do not fit into node metadata.
 func (d *delegate) LocalState(bool) []byte {
-	m := homeMessage{clusterID: d.roster.copySelf().clusterID, from: d.gossipName, homes: d.homes.homesAndClaims(), pages: d.roster.allModuleListPages()}
+	m := moduleLocationMessage{clusterID: d.roster.ownMember().clusterID, from: d.gossipName, homes: d.homes.allUpdates(), pages: d.roster.allModuleListPages()}
 	return m.encode()
 }
 
@@ -104,20 +104,20 @@ func (d *delegate) MergeRemoteState(b []byte, _ bool) {
 	if !ok || m.from == d.gossipName {
 		return
 	}
-	d.homeGossip.merge(m.homes...)
+	d.locationGossip.merge(m.homes...)
 	d.gossip.receiveModuleLists(m.pages)
 	d.contact.recordResponse(m.clusterID != "")
 }
 
 // acceptMessage decodes a peer's message about which nodes serve which modules, and removes the entries that this node must not trust.
 // It returns false if the whole message is to be ignored, for example because it comes from another cluster.
-func (d *delegate) acceptMessage(b []byte) (homeMessage, bool) {
-	m, err := decodeHomeMessage(b)
+func (d *delegate) acceptMessage(b []byte) (moduleLocationMessage, bool) {
+	m, err := decodeModuleLocationMessage(b)
 	if err != nil {
 		d.reportRefusal(err, "")
 		return m, false
 	}
-	switch own := d.roster.copySelf().clusterID; {
+	switch own := d.roster.ownMember().clusterID; {
 	case m.clusterID == "":
 		m.homes = nil // a sender without a cluster id cannot know this cluster's homes
 	case own == "":
@@ -128,7 +128,7 @@ func (d *delegate) acceptMessage(b []byte) (homeMessage, bool) {
 		d.reportRefusal(d.admission.foreignClusterError(m.clusterID), m.from)
 		return m, false
 	}
-	m.homes = d.homeGossip.dropUnverified(d.loopback.dropUnreachable(m.homes, m.from), m.from)
+	m.homes = d.locationGossip.dropUnverified(d.loopback.dropUnreachable(m.homes, m.from), m.from)
 	return m, true
 }
 

@@ -7,7 +7,7 @@
 //
 // # Parts
 //
-// [Cluster] creates the parts below, starts their goroutines and forwards to them. Each part is in the file of its name. They share a
+// [Cluster] creates the parts below, starts their goroutines and forwards to them. Each part is in a file named after it. They share a
 // nodeEnv (env.go), which holds the parameters, the log, the lifecycle, the signals that wake the goroutines, and the roster.
 //
 // Membership:
@@ -17,16 +17,17 @@
 //   - joiner joins the seeds and lost peers, and peerContact (contact.go) records whether a peer has responded.
 //   - clusterAdmission (admission.go) refuses nodes of other clusters.
 //   - loopbackPeers (loopback.go) refuses nodes that cannot be reached.
-//   - announcer gossips this node's record when it changes.
-//   - nameGuard ensures that only one live process uses this node's name.
+//   - metadataAnnouncer (announcer.go) gossips this node's record when it changes.
+//   - duplicateNodeDetector ensures that only one live process uses this node's name.
 //   - viewPublisher turns the roster into a [View] for watchers and instancers.
 //
 // Homes:
 //
-//   - homeTable holds the known homes and pending claims, and homeGossip signs, verifies and broadcasts them.
-//   - claimer makes this node the home of a module.
-//   - ownHomes tracks the homes that this node holds, until it releases, closes or loses them.
-//   - homeGuard detects that another node has replaced one of those homes, especially after this process has stalled.
+//   - moduleLocationTable (locationtable.go) holds the known homes, and the pending requests to become a home (claims).
+//   - moduleLocationGossip (locationgossip.go) signs, verifies and broadcasts both.
+//   - moduleClaimer (claimer.go) makes this node the home of a module.
+//   - servedModules tracks the homes that this node holds, until it releases, closes or loses them.
+//   - takeoverDetector detects that another node has replaced one of those homes, especially after this process has stalled.
 //
 // stateFiles saves the cluster id, the peers and the homes for the next start.
 //
@@ -35,9 +36,10 @@
 // Each part guards its own fields with its own mutex. memberlist holds its locks while it calls the delegate, which therefore only
 // copies data and sends signals. No code calls memberlist while it holds a mutex that the delegate takes.
 //
-// Locks are taken in this order: homeGuard.catchUpMu, ownHomes.declareMu or stateFiles.mu, homeTable.mu, roster.mu. Apart from that,
-// lifecycle.mu and instancer.mu are taken before viewFeed.mu, and the holder of catchUpMu or declareMu may take any mutex that is not
-// named here, as well as lifecycle.mu. Code that holds any other mutex takes no lock of another part, except to send a signal.
+// Locks are taken in this order: takeoverDetector.catchUpMu, servedModules.declareMu or stateFiles.mu, moduleLocationTable.mu,
+// roster.mu. Apart from that, lifecycle.mu and instancer.mu are taken before viewFeed.mu. The holder of catchUpMu or declareMu may take
+// any mutex that is not named here, as well as lifecycle.mu. Code that holds any other mutex takes no lock of another part, except to
+// send a signal.
 //
 // # Wire format
 //
@@ -58,10 +60,11 @@
 //	4  number of the key with which to seal packets for the node, 0 if the node cannot open sealed packets
 //	1  number of further keys that the node accepts, and 4 for each; omitted if there are none, and not counted in the 400 bytes
 //
-// Modules that do not fit into the metadata are sent on pages, in the message below. Releases without support for pages see only
-// the modules in the metadata.
+// Modules that do not fit into the metadata are sent in packet-sized lists (pages), in the message below. Older releases ignore
+// these lists, and see only the modules in the metadata.
 //
-// Homes are sent in push/pulls (memberlist's exchanges of the full state), and in broadcasts when they change:
+// The records of which node has each module's data (homes) are sent in memberlist's exchanges of the full state, and in broadcasts
+// when they change:
 //
 //	1  format (1)
 //	s  cluster id

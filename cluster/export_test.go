@@ -21,13 +21,13 @@ type (
 	Record       = nodeRecord
 	ModuleRecord = moduleRecord
 	Member       = member
-	HomeMessage  = homeMessage
-	HomeUpdate   = homeUpdate
+	HomeMessage  = moduleLocationMessage
+	HomeUpdate   = moduleLocationUpdate
 )
 
 var (
 	DecodeRecord = decodeRecord
-	DecodeHomes  = decodeHomeMessage
+	DecodeHomes  = decodeModuleLocationMessage
 	HashName     = hashModuleName
 	GossipName   = gossipName
 )
@@ -53,16 +53,16 @@ func VersionedModule(m ModuleRecord, version string) ModuleRecord {
 
 // NewHomeMessage returns a message with the given homes. Every second one is a pending claim.
 func NewHomeMessage(cluster, from string, homes ...Home) HomeMessage {
-	m := homeMessage{clusterID: cluster, from: from}
+	m := moduleLocationMessage{clusterID: cluster, from: from}
 	for i, h := range homes {
-		m.homes = append(m.homes, homeUpdate{Home: h, isClaim: i%2 == 1})
+		m.homes = append(m.homes, moduleLocationUpdate{Home: h, isClaim: i%2 == 1})
 	}
 	return m
 }
 
 // SignHome returns h with the signature of a node.
 func SignHome(by *trust.PeerAuth, h Home) Home {
-	h.Proof, _ = by.Sign(homeUpdate{Home: h}.signedBytes())
+	h.Proof, _ = by.Sign(moduleLocationUpdate{Home: h}.signedBytes())
 	h.Chain = by.Chain()
 	return h
 }
@@ -125,9 +125,9 @@ func (m *Metrics) Refused(reason string) float64 {
 	return 0
 }
 
-// StaleTracker returns the addToView method of a new staleNodes.
+// StaleTracker returns the addToView method of a new vanishedPeers.
 func StaleTracker(maxStale time.Duration) func(before, v *View, now time.Time) time.Duration {
-	s := staleNodes{gone: make(map[string]goneNode)}
+	s := vanishedPeers{gone: make(map[string]goneNode)}
 	return func(before, v *View, now time.Time) time.Duration { return s.addToView(before, v, now, maxStale) }
 }
 
@@ -135,12 +135,12 @@ func StaleTracker(maxStale time.Duration) func(before, v *View, now time.Time) t
 func (c *Cluster) Receive(m HomeMessage) { c.delegate.NotifyMsg(m.encode()) }
 
 // SimulateStall makes the node behave as if its process had stalled until now.
-func (c *Cluster) SimulateStall() { c.homeGuard.stalls.stalled.Store(true) }
+func (c *Cluster) SimulateStall() { c.takeovers.stalls.stalled.Store(true) }
 
 // SplitRecord returns the metadata of a record, and one message for each page of the modules that do not fit into it.
 func SplitRecord(r *Record, name string) (meta []byte, messages [][]byte) {
 	for _, p := range r.moduleListPages(name, 1) {
-		m := homeMessage{from: name, pages: []moduleListPage{p}}
+		m := moduleLocationMessage{from: name, pages: []moduleListPage{p}}
 		messages = append(messages, m.encode())
 	}
 	return r.metadata(), messages
@@ -170,10 +170,10 @@ func WithKeys(r Record, keys ...uint32) Record {
 
 // MergeHomes adds settled homes to a table with the contents of into, and returns the homes that changed the table.
 func MergeHomes(into map[string]Home, from ...Home) (changed []HomeUpdate) {
-	table := newHomeTable(new(wake.Signal))
+	table := newModuleLocationTable(new(wake.Signal))
 	table.homes = into
 	for _, h := range from {
-		changed = append(changed, table.merge(time.Now(), homeUpdate{Home: h})...)
+		changed = append(changed, table.merge(time.Now(), moduleLocationUpdate{Home: h})...)
 	}
 	return changed
 }

@@ -195,7 +195,7 @@ func (g *gossip) exchangeStateWithin(ctx context.Context, timeout time.Duration,
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	results := make(chan string, len(addrs))
-	if !g.life.beginTasks(len(addrs)) {
+	if !g.life.tryRegisterTasks(len(addrs)) {
 		return nil
 	}
 	for _, addr := range addrs {
@@ -228,7 +228,7 @@ func (g *gossip) currentAndLostPeerAddrs() []string {
 // sendToAll sends a message to each member over a separate connection, in the background. A member that misses the message gets its
 // content with the next push/pull.
 func (g *gossip) sendToAll(msg []byte) {
-	if !g.life.beginTasks(1) {
+	if !g.life.tryRegisterTasks(1) {
 		return
 	}
 	go func() {
@@ -249,7 +249,7 @@ func (g *gossip) sendToAll(msg []byte) {
 // broadcastModuleLists gossips the lists of modules that do not fit into a node's metadata, with one broadcast per list.
 func (g *gossip) broadcastModuleLists(pages []moduleListPage) {
 	for _, p := range pages {
-		m := homeMessage{clusterID: g.roster.copySelf().clusterID, from: g.gossipName, pages: []moduleListPage{p}}
+		m := moduleLocationMessage{clusterID: g.roster.ownMember().clusterID, from: g.gossipName, pages: []moduleListPage{p}}
 		g.broadcasts.QueueBroadcast(&broadcast{name: "modules " + strconv.Itoa(int(p.number)) + " " + p.gossipName, msg: m.encode()})
 	}
 }

@@ -40,11 +40,11 @@ type Home struct {
 	Chain trust.Proof `json:"chain,omitempty"`
 }
 
-// compare decides between two conflicting records of where one module's data is. The result is negative if h wins against o. The order
+// comparePrecedence decides between two conflicting records of where one module's data is. The result is negative if h wins against o. The order
 // is total, so all nodes choose the same winner, in whatever order they receive the records.
-func (h Home) compare(o Home) int {
+func (h Home) comparePrecedence(o Home) int {
 	return cmp.Or(
-		h.compareStores(o),
+		h.compareDatabasePrecedence(o),
 		cmp.Compare(o.Turn, h.Turn),
 		strings.Compare(h.Boot, o.Boot),
 		strings.Compare(h.Mark, o.Mark),
@@ -53,9 +53,9 @@ func (h Home) compare(o Home) int {
 	)
 }
 
-// compareStores decides between two different databases of one module, regardless of which nodes have them. The result is negative if
+// compareDatabasePrecedence decides between two different databases of one module, regardless of which nodes have them. The result is negative if
 // the database of h wins.
-func (h Home) compareStores(o Home) int {
+func (h Home) compareDatabasePrecedence(o Home) int {
 	return cmp.Or(
 		cmp.Compare(o.Epoch, h.Epoch),
 		h.Settled.Compare(o.Settled),
@@ -66,15 +66,15 @@ func (h Home) compareStores(o Home) int {
 // isSameProcess reports whether h and o name the same process: the same node with the same boot id.
 func (h Home) isSameProcess(o Home) bool { return h.Node == o.Node && h.Boot == o.Boot }
 
-// resolvesClaim reports whether the record h shows that claim, a node's request to serve the module, has succeeded. A process may hand
+// showsClaimSucceeded reports whether the record h shows that claim, a node's request to serve the module, has succeeded. A process may hand
 // a module over and then request it again. The record of that hand-over does not resolve the later request.
-func (h Home) resolvesClaim(claim Home) bool {
-	return h.isSameProcess(claim) && (!h.isStoreReleased() || h.compare(claim) < 0)
+func (h Home) showsClaimSucceeded(claim Home) bool {
+	return h.isSameProcess(claim) && (!h.isDatabaseHandedOver() || h.comparePrecedence(claim) < 0)
 }
 
-// continueFrom makes h the successor of previous, an earlier record about the same database. h inherits the database's priority
+// makeSuccessorOf makes h the successor of previous, an earlier record about the same database. h inherits the database's priority
 // (Epoch) and gets the next sequence number (Turn). It keeps the earlier of the two times of first use (Settled).
-func (h *Home) continueFrom(previous Home) {
+func (h *Home) makeSuccessorOf(previous Home) {
 	h.Epoch, h.Turn = previous.Epoch, previous.Turn+1
 	if h.Settled.IsZero() || previous.Settled.Before(h.Settled) {
 		h.Settled = previous.Settled
@@ -97,21 +97,21 @@ const (
 	provisionalTag = ".provisional"
 )
 
-func (h Home) isProvisionalRestore() bool { return strings.Contains(h.Mark, provisionalTag) }
+func (h Home) isUnconfirmedBackupRestore() bool { return strings.Contains(h.Mark, provisionalTag) }
 
-// isStoreReleased reports whether the process that served the module has handed its database over to another node. The process may
+// isDatabaseHandedOver reports whether the process that served the module has handed its database over to another node. The process may
 // still be alive.
-func (h Home) isStoreReleased() bool { return strings.HasSuffix(h.Mark, releasedSuffix) }
+func (h Home) isDatabaseHandedOver() bool { return strings.HasSuffix(h.Mark, releasedSuffix) }
 
 // isUpToDateCopy reports whether a copy of the module's database is up to date. Nodes write unique version IDs into the database, and
 // marks lists the IDs in the copy. The copy must have the latest ID, h.Mark. If a node handed the database over without writing a new
 // ID, that node's previous ID is enough.
-func (h Home) isUpToDateCopy(marks []string) bool {
-	return slices.Contains(marks, h.Mark) || slices.Contains(marks, strings.TrimSuffix(h.Mark, releasedSuffix))
+func (h Home) isUpToDateCopy(versionIDsInCopy []string) bool {
+	return slices.Contains(versionIDsInCopy, h.Mark) || slices.Contains(versionIDsInCopy, strings.TrimSuffix(h.Mark, releasedSuffix))
 }
 
-// isStoreClosed reports whether the process that served the module has closed the module's database.
-func (h Home) isStoreClosed() bool { return strings.HasSuffix(h.Mark, closedSuffix) }
+// isDatabaseClosed reports whether the process that served the module has closed the module's database.
+func (h Home) isDatabaseClosed() bool { return strings.HasSuffix(h.Mark, closedSuffix) }
 
 // validate returns an error if one of the record's names, its ids or its address is malformed.
 func (h Home) validate() error {

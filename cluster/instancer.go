@@ -75,7 +75,7 @@ func (i *instancer) serve(views <-chan *View, ch chan<- sd.Event, stop <-chan st
 			if !ok {
 				return
 			}
-			offer, out = i.instanceStrings(v), ch
+			offer, out = i.formatInstances(v), ch
 			if sent != nil && slices.Equal(offer, sent) {
 				out = nil
 			}
@@ -87,9 +87,9 @@ func (i *instancer) serve(views <-chan *View, ch chan<- sd.Event, stop <-chan st
 	}
 }
 
-// instanceStrings lists the nodes in v at which the module can be called, each in the form node~boot@addr;state. The result is never
+// formatInstances lists the nodes in v at which the module can be called, each in the form node~boot@addr;state. The result is never
 // nil.
-func (i *instancer) instanceStrings(v *View) []string {
+func (i *instancer) formatInstances(v *View) []string {
 	found := v.instances(i.module, true)
 	out := make([]string, len(found))
 	for n, instance := range found {

@@ -34,15 +34,15 @@ const (
 	maxNewAddrsPerSeed, maxMembersPerRound = 32, 2
 )
 
-// seedOutcome says whether the configured seed addresses lead to other nodes, according to the latest join attempts. If the seeds have
+// seedJoinOutcome says whether the configured seed addresses lead to other nodes, according to the latest join attempts. If the seeds have
 // different outcomes, the lowest value applies.
-type seedOutcome int
+type seedJoinOutcome int
 
 const (
-	seedsUntried    seedOutcome = iota
-	seedsHavePeers              // a seed has an address that is not this node's
-	seedsUnresolved             // a seed's name did not resolve
-	seedsOnlySelf               // all addresses are this node's own, or there are no seeds
+	seedsUntried    seedJoinOutcome = iota
+	seedsHavePeers                  // a seed has an address that is not this node's
+	seedsUnresolved                 // a seed's name did not resolve
+	seedsOnlySelf                   // all addresses are this node's own, or there are no seeds
 )
 
 // joiner searches for peers for as long as the node runs. It dials the configured seed addresses, and the peers that have vanished.
@@ -55,7 +55,7 @@ type joiner struct {
 	seeds     []seed
 
 	mu          sync.Mutex
-	lastOutcome seedOutcome
+	lastOutcome seedJoinOutcome
 	// inProgress holds the addresses that are being joined, and joined holds the addresses that have responded. joined is cleared
 	// about once per rejoinInterval, so that its addresses are dialed again.
 	inProgress, joined map[string]bool
@@ -67,7 +67,7 @@ func (j *joiner) run(ctx context.Context) {
 	var nextFull time.Time
 	for n := 0; ; n++ {
 		rejoin := j.rejoinNow.Next()
-		r := &joinRound{joiner: j, isFirst: n == 0, isFull: !time.Now().Before(nextFull) || !j.contact.joined() || j.roster.copySelf().clusterID == "", outcome: seedsOnlySelf}
+		r := &joinRound{joiner: j, isFirst: n == 0, isFull: !time.Now().Before(nextFull) || !j.contact.joined() || j.roster.ownMember().clusterID == "", outcome: seedsOnlySelf}
 		if r.isFull {
 			nextFull = time.Now().Add(rejoinInterval * 8 / 10)
 		}
@@ -87,7 +87,7 @@ func (j *joiner) run(ctx context.Context) {
 func (j *joiner) delayAfterRound(round int) time.Duration {
 	delay := rejoinInterval
 	switch {
-	case j.contact.joined() && j.roster.copySelf().clusterID == "":
+	case j.contact.joined() && j.roster.ownMember().clusterID == "":
 		delay = createIDAfter / 4 // no node has a cluster id yet
 	case round < len(firstRetryDelays) && !j.contact.joined():
 		delay = firstRetryDelays[round]
@@ -100,8 +100,8 @@ func (j *joiner) delayAfterRound(round int) time.Duration {
 
 var errJoinInProgress = errors.New("a join of this address is already in progress")
 
-// joinOnce joins the node at an address, unless a join of that address is in progress or has recently succeeded.
-func (j *joiner) joinOnce(addr string) error {
+// joinUnlessRecentlyJoined joins the node at an address, unless a join of that address is in progress or has recently succeeded.
+func (j *joiner) joinUnlessRecentlyJoined(addr string) error {
 	j.mu.Lock()
 	busy, done := j.inProgress[addr], j.joined[addr]
 	if !busy && !done {
@@ -142,7 +142,7 @@ func (j *joiner) resolveSeed(ctx context.Context, s seed) ([]string, error) {
 	return addrs, nil
 }
 
-func (j *joiner) lastSeedOutcome() seedOutcome {
+func (j *joiner) lastSeedOutcome() seedJoinOutcome {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	return j.lastOutcome
@@ -151,9 +151,9 @@ func (j *joiner) lastSeedOutcome() seedOutcome {
 // hasTriedSeeds reports whether the node's first attempt to join its seed addresses has finished.
 func (j *joiner) hasTriedSeeds() bool { return j.lastSeedOutcome() != seedsUntried }
 
-// waitedLongEnough reports whether this node may stop waiting for a peer's response and continue alone. start is when it began to
+// mayProceedWithoutPeers reports whether this node may stop waiting for a peer's response and continue alone. start is when it began to
 // wait.
-func (j *joiner) waitedLongEnough(start time.Time) bool {
+func (j *joiner) mayProceedWithoutPeers(start time.Time) bool {
 	return j.hasTriedSeeds() && (!j.params.hasSeeds() || j.params.StartAlone || time.Since(start) >= claimTimeout)
 }
 
@@ -168,7 +168,7 @@ type joinRound struct {
 
 	mu          sync.Mutex
 	membersSeen int
-	outcome     seedOutcome
+	outcome     seedJoinOutcome
 	// seedErr is why joining a seed failed, and lostErr is why joining a lost peer failed.
 	seedErr, lostErr error
 }
@@ -207,7 +207,7 @@ func (r *joinRound) joinLostPeers() {
 	}
 	for _, addr := range r.joiner.lost.pickRandom(count, time.Now()) {
 		r.group.Go(func() {
-			if err := r.joiner.joinOnce(addr); err != nil && !errors.Is(err, errJoinInProgress) {
+			if err := r.joiner.joinUnlessRecentlyJoined(addr); err != nil && !errors.Is(err, errJoinInProgress) {
 				r.mu.Lock()
 				defer r.mu.Unlock()
 				r.lostErr = err
@@ -230,7 +230,7 @@ func (r *joinRound) joinSeed(ctx context.Context, s seed) {
 			r.recordOutcome(seedsOnlySelf, ErrOnlySelf)
 			continue
 		case slices.Contains(members, addr) && r.joiner.contact.joined():
-			if r.recordOutcome(seedsHavePeers, nil); !r.mayJoinMember() {
+			if r.recordOutcome(seedsHavePeers, nil); !r.mayRedialMember() {
 				continue
 			}
 		default:
@@ -239,7 +239,7 @@ func (r *joinRound) joinSeed(ctx context.Context, s seed) {
 			}
 		}
 		r.group.Go(func() {
-			err := r.joiner.joinOnce(addr)
+			err := r.joiner.joinUnlessRecentlyJoined(addr)
 			if errors.Is(err, ErrOnlySelf) || err != nil && slices.Contains(addrs, r.joiner.gossip.addr) && r.joiner.gossip.isOwnAddrInOtherIPVersion(addr) {
 				r.recordOutcome(seedsOnlySelf, ErrOnlySelf)
 				return
@@ -249,9 +249,9 @@ func (r *joinRound) joinSeed(ctx context.Context, s seed) {
 	}
 }
 
-// mayJoinMember reports whether this search for peers may dial one more node that is already a member. Each call counts towards the
+// mayRedialMember reports whether this search for peers may dial one more node that is already a member. Each call counts towards the
 // limit maxMembersPerRound.
-func (r *joinRound) mayJoinMember() bool {
+func (r *joinRound) mayRedialMember() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.membersSeen++
@@ -260,7 +260,7 @@ func (r *joinRound) mayJoinMember() bool {
 
 // recordOutcome records the result of joining one seed address. It keeps only the most informative result (the lowest value) and its
 // error.
-func (r *joinRound) recordOutcome(o seedOutcome, err error) {
+func (r *joinRound) recordOutcome(o seedJoinOutcome, err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if errors.Is(err, errJoinInProgress) {

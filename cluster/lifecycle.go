@@ -31,9 +31,9 @@ func newLifecycle() *lifecycle {
 	return &lifecycle{cancel: func() {}, stopping: make(chan struct{}), stopped: make(chan struct{}), faults: make(chan error, 8)}
 }
 
-// startOnce marks the cluster as started, and reports whether the caller should start it. It changes nothing and returns false if the
+// tryBeginStart marks the cluster as started, and reports whether the caller should start it. It changes nothing and returns false if the
 // cluster already runs or has stopped.
-func (l *lifecycle) startOnce() bool {
+func (l *lifecycle) tryBeginStart() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.stage != stageNew {
@@ -52,9 +52,9 @@ func (l *lifecycle) undoStart() {
 	}
 }
 
-// stopOnce reports whether the caller should shut the cluster down, which is true for one caller only. If the cluster was never
-// started, stopOnce marks it as stopped, calls closeFeed and returns false.
-func (l *lifecycle) stopOnce(closeFeed func()) bool {
+// tryBeginStop reports whether the caller should shut the cluster down, which is true for one caller only. If the cluster was never
+// started, tryBeginStop marks it as stopped, calls closeFeed and returns false.
+func (l *lifecycle) tryBeginStop(closeFeed func()) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	previous := l.stage
@@ -73,9 +73,9 @@ func (l *lifecycle) isRunning() bool {
 	return l.stage == stageRunning
 }
 
-// beginTasks registers count background tasks for which the shutdown must wait. Each task must call group.Done. If the cluster is not
-// running, beginTasks registers nothing and returns false.
-func (l *lifecycle) beginTasks(count int) bool {
+// tryRegisterTasks registers count background tasks for which the shutdown must wait. Each task must call group.Done. If the cluster is not
+// running, tryRegisterTasks registers nothing and returns false.
+func (l *lifecycle) tryRegisterTasks(count int) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.stage == stageRunning {

@@ -34,16 +34,16 @@ type loopbackPeers struct {
 
 var errUnconfirmed = errors.New("the node announces a loopback address and has not responded there yet")
 
-// needsConfirmation reports whether a node must be probed before it becomes a member. That applies to a new node with a loopback
+// needsReachabilityProbe reports whether a node must be probed before it becomes a member. That applies to a new node with a loopback
 // address, which could be on another machine.
-func (l *loopbackPeers) needsConfirmation(e member) bool {
+func (l *loopbackPeers) needsReachabilityProbe(e member) bool {
 	return l.params.Probe != nil && isLoopback(e.addr) && !isLoopback(l.params.Addr) && !l.roster.hasPeer(e.node, e.boot)
 }
 
 // isReachableOrQueueProbe reports whether a peer is known to be reachable at the address that it announces. If not, it queues the peer
 // for a probe in the background. It must not block, because it runs under memberlist's node lock.
 func (l *loopbackPeers) isReachableOrQueueProbe(e member) bool {
-	if !l.needsConfirmation(e) {
+	if !l.needsReachabilityProbe(e) {
 		return true
 	}
 	name := gossipName(e.node, e.boot)
@@ -64,7 +64,7 @@ func (l *loopbackPeers) isReachableOrQueueProbe(e member) bool {
 func (l *loopbackPeers) probeUnconfirmed(ctx context.Context, nodes []member) (responded []string) {
 	var group sync.WaitGroup
 	for _, e := range nodes {
-		if !l.needsConfirmation(e) {
+		if !l.needsReachabilityProbe(e) {
 			continue
 		}
 		group.Go(func() {
@@ -103,9 +103,9 @@ func (l *loopbackPeers) run(ctx context.Context) {
 
 // dropUnreachable removes the updates in which a non-member says that it serves a module at a loopback address. The sender may be on
 // another machine, where this node cannot call it.
-func (l *loopbackPeers) dropUnreachable(homes []homeUpdate, from string) []homeUpdate {
-	return slices.DeleteFunc(homes, func(h homeUpdate) bool {
-		return from == gossipName(h.Node, h.Boot) && l.needsConfirmation(h.asMember())
+func (l *loopbackPeers) dropUnreachable(homes []moduleLocationUpdate, from string) []moduleLocationUpdate {
+	return slices.DeleteFunc(homes, func(h moduleLocationUpdate) bool {
+		return from == gossipName(h.Node, h.Boot) && l.needsReachabilityProbe(h.asMember())
 	})
 }
 

@@ -7,7 +7,7 @@ import (
 )
 
 // moduleListPage lists some of the modules that do not fit into a node's size-limited memberlist metadata. Each list fits into one
-// packet, and is sent at the end of a homeMessage. Older releases ignore these lists, and see only the modules in the metadata.
+// packet, and is sent at the end of a moduleLocationMessage. Older releases ignore these lists, and see only the modules in the metadata.
 type moduleListPage struct {
 	gossipName string // of the run that has the modules
 	number     uint8
@@ -37,13 +37,13 @@ func (m *moduleRecord) sizeInMetadata() int {
 // metadata encodes the node's description for memberlist. It leaves out the modules that exceed memberlist's size limit.
 func (r *nodeRecord) metadata() []byte {
 	short := *r
-	short.modules = withoutRemovedModules(r.modules[:r.modulesInMetadata()])
+	short.modules = withoutRemovedModules(r.modules[:r.countModulesFittingMetadata()])
 	return short.encode()
 }
 
-// modulesInMetadata returns how many of the node's modules fit into memberlist's size-limited metadata. It reserves space for the
+// countModulesFittingMetadata returns how many of the node's modules fit into memberlist's size-limited metadata. It reserves space for the
 // longest cluster id, so that the number does not change when the node gets an id.
-func (r *nodeRecord) modulesInMetadata() int {
+func (r *nodeRecord) countModulesFittingMetadata() int {
 	bare := *r
 	bare.modules, bare.keys = nil, nil // a change of keys must not move modules to other pages
 	free := maxMetadataSize - 1 - len(bare.encode()) + len(r.clusterID) - maxIDLen
@@ -59,7 +59,7 @@ func (r *nodeRecord) modulesInMetadata() int {
 // same list while the node runs. A list is kept even if all its modules were removed.
 func (r *nodeRecord) moduleListPages(name string, revision uint32) (all []moduleListPage) {
 	free := 0
-	for _, m := range r.modules[r.modulesInMetadata():] {
+	for _, m := range r.modules[r.countModulesFittingMetadata():] {
 		if free -= m.sizeInModuleList(); free < 0 {
 			all = append(all, moduleListPage{gossipName: name, number: uint8(len(all)), revision: revision})
 			free = maxPageSize - m.sizeInModuleList()
@@ -89,7 +89,7 @@ func appendModuleListPages(b []byte, pages []moduleListPage) []byte {
 	return b
 }
 
-// readModuleListPages decodes the optional module lists at the end of a homeMessage.
+// readModuleListPages decodes the optional module lists at the end of a moduleLocationMessage.
 func readModuleListPages(in *fieldReader) (all []moduleListPage, err error) {
 	if len(in.unread) == 0 {
 		return nil, nil

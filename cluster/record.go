@@ -59,7 +59,7 @@ func (m *moduleRecord) flags() byte {
 }
 
 func (m *moduleRecord) setFlags(b byte) {
-	m.state, m.shared = stateOrStarting(State(b&^flagShared)), b&flagShared != 0
+	m.state, m.shared = knownStateOrStarting(State(b&^flagShared)), b&flagShared != 0
 }
 
 func hashModuleName(module string) uint32 {

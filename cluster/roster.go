@@ -46,15 +46,15 @@ func (r *roster) remove(name string) {
 	delete(r.pages, name)
 }
 
-// editSelf calls f to change the description that this node gossips about itself. f runs under mu.
-func (r *roster) editSelf(f func(*nodeRecord)) {
+// editOwnRecord calls f to change the description that this node gossips about itself. f runs under mu.
+func (r *roster) editOwnRecord(f func(*nodeRecord)) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	f(&r.self.nodeRecord)
 	r.revision++
 }
 
-func (r *roster) copySelf() member {
+func (r *roster) ownMember() member {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	e := r.self
@@ -69,15 +69,15 @@ func (r *roster) metadata() []byte {
 	return r.self.metadata()
 }
 
-// setAppliedMetadata records the metadata that memberlist currently gossips for this node.
-func (r *roster) setAppliedMetadata(meta []byte) {
+// setMetadataInMemberlist records the metadata that memberlist currently gossips for this node.
+func (r *roster) setMetadataInMemberlist(meta []byte) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.appliedMetadata = bytes.Clone(meta)
 }
 
-// isMetadataApplied reports whether memberlist has this node's current metadata.
-func (r *roster) isMetadataApplied() bool {
+// memberlistHasCurrentMetadata reports whether memberlist has this node's current metadata.
+func (r *roster) memberlistHasCurrentMetadata() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return bytes.Equal(r.appliedMetadata, r.self.metadata())
@@ -92,7 +92,7 @@ func (r *roster) listPeers() []member {
 
 // newerProcessesWithOwnName returns the processes that use this node's name and started later than this process.
 func (r *roster) newerProcessesWithOwnName() []member {
-	own := r.copySelf()
+	own := r.ownMember()
 	return slices.DeleteFunc(r.listPeers(), func(e member) bool { return e.node != own.node || e.boot <= own.boot })
 }
 
@@ -130,9 +130,9 @@ func (r *roster) SharesKey(addr string, keys []uint32) bool {
 	return false
 }
 
-// peersWithoutKey returns the sorted names of the peers that share no gossip encryption key with this node. has reports whether this
+// peersWithoutSharedKey returns the sorted names of the peers that share no gossip encryption key with this node. has reports whether this
 // node has a key.
-func (r *roster) peersWithoutKey(has func(key uint32) bool) (names []string) {
+func (r *roster) peersWithoutSharedKey(has func(key uint32) bool) (names []string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, e := range r.peers {
@@ -225,9 +225,9 @@ func (r *roster) peerAddrs() (addrs []string) {
 	return addrs
 }
 
-// placeModule adds a module to the list that this node gossips. A module that was listed before in the same version gets its old
+// addOwnModule adds a module to the list that this node gossips. A module that was listed before in the same version gets its old
 // position back.
-func (r *roster) placeModule(name string, m moduleRecord) error {
+func (r *roster) addOwnModule(name string, m moduleRecord) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if other, ok := r.moduleNames[m.hash]; ok && other != name {

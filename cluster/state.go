@@ -29,9 +29,9 @@ func (s State) String() string {
 	}
 }
 
-// stateOrStarting returns s, or Starting if this release does not know the value. A node or module in an unknown state therefore
+// knownStateOrStarting returns s, or Starting if this release does not know the value. A node or module in an unknown state therefore
 // receives no calls.
-func stateOrStarting(s State) State {
+func knownStateOrStarting(s State) State {
 	if s > Failing {
 		return Starting
 	}

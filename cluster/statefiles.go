@@ -30,16 +30,16 @@ const (
 // diskFormat is the format number written to homes.json and peers.json. Files with a higher number are rejected.
 const diskFormat = 1
 
-// homesOnDisk is the content of homes.json, which records which node has each module's data. The file is ignored if Cluster is the id
+// moduleLocationsFile is the content of homes.json, which records which node has each module's data. The file is ignored if Cluster is the id
 // of another cluster.
-type homesOnDisk struct {
+type moduleLocationsFile struct {
 	formats.Mark
 	Cluster string `json:"cluster"`
 	Homes   []Home `json:"homes"`
 }
 
-// peersOnDisk is the content of peers.json.
-type peersOnDisk struct {
+// peerAddrsFile is the content of peers.json.
+type peerAddrsFile struct {
 	formats.Mark
 	// Peers are gossip addresses.
 	Peers []string `json:"peers"`
@@ -48,11 +48,11 @@ type peersOnDisk struct {
 // stateFiles keeps the cluster's state across restarts: the cluster id, the peers' addresses, and which node has each module's data.
 type stateFiles struct {
 	*nodeEnv
-	admission  *clusterAdmission
-	homeGossip *homeGossip
-	homes      *homeTable
-	lost       *lostPeers
-	feed       *viewFeed
+	admission      *clusterAdmission
+	locationGossip *moduleLocationGossip
+	homes          *moduleLocationTable
+	lost           *lostPeers
+	feed           *viewFeed
 
 	// savedID and savedPeers are the cluster id and the peer addresses that were last written to disk. Only the goroutine that writes
 	// them uses these fields.
@@ -60,7 +60,7 @@ type stateFiles struct {
 	savedPeers []string
 	// mu guards savedHomes and is held while homes.json is written, because Cluster.ClaimHome writes that file too.
 	mu         sync.Mutex
-	savedHomes homesOnDisk
+	savedHomes moduleLocationsFile
 }
 
 // load reads the state that this node saved before its restart. An unreadable peers.json causes only a warning, because it merely
@@ -73,12 +73,12 @@ func (f *stateFiles) load() error {
 	if f.params.Folder == "" {
 		return nil
 	}
-	if err := f.loadHomes(f.params.Folder); err != nil {
+	if err := f.loadModuleLocations(f.params.Folder); err != nil {
 		return err
 	}
 	f.loadPeers(f.params.Folder)
 	for _, folder := range f.params.Others {
-		if err := f.loadHomes(folder); err != nil {
+		if err := f.loadModuleLocations(folder); err != nil {
 			f.params.Log.Warn("cannot read the homes that another node of this data dir has saved, continuing without them", "err", err)
 		}
 		f.loadPeers(folder)
@@ -86,20 +86,20 @@ func (f *stateFiles) load() error {
 	return nil
 }
 
-// loadHomes reads from a folder's homes.json which node has each module's data. It ignores the file of another cluster.
-func (f *stateFiles) loadHomes(folder string) error {
-	var saved homesOnDisk
+// loadModuleLocations reads from a folder's homes.json which node has each module's data. It ignores the file of another cluster.
+func (f *stateFiles) loadModuleLocations(folder string) error {
+	var saved moduleLocationsFile
 	if err := readJSON(filepath.Join(folder, homesFile), &saved); err != nil {
 		return fmt.Errorf("remembered homes: %w", err)
 	}
-	if own := f.roster.copySelf().clusterID; own == "" && saved.Cluster != "" || !trust.SameCluster(saved.Cluster, own) {
+	if own := f.roster.ownMember().clusterID; own == "" && saved.Cluster != "" || !trust.SameCluster(saved.Cluster, own) {
 		return nil
 	}
 	for _, h := range saved.Homes {
 		if err := h.validate(); err != nil {
 			return fmt.Errorf("remembered homes: %s: %w", filepath.Join(folder, homesFile), err)
 		}
-		f.homeGossip.merge(homeUpdate{Home: h})
+		f.locationGossip.merge(moduleLocationUpdate{Home: h})
 	}
 	return nil
 }
@@ -116,7 +116,7 @@ func (f *stateFiles) loadPeers(folder string) {
 
 // LastPeers reads from a node's folder the gossip addresses of the last peers that the node has seen.
 func LastPeers(folder string) ([]string, error) {
-	var saved peersOnDisk
+	var saved peerAddrsFile
 	if err := readJSON(filepath.Join(folder, peersFile), &saved); err != nil {
 		return nil, err
 	}
@@ -140,7 +140,7 @@ func (f *stateFiles) run(ctx context.Context) {
 }
 
 func (f *stateFiles) save() {
-	id := f.roster.copySelf().clusterID
+	id := f.roster.ownMember().clusterID
 	if id != "" && id != f.savedID {
 		switch got, err := f.params.ID.Adopt(id); {
 		case err != nil:
@@ -156,7 +156,7 @@ func (f *stateFiles) save() {
 		return
 	}
 	f.savePeers()
-	if err := f.saveHomes(); err != nil {
+	if err := f.saveModuleLocations(); err != nil {
 		f.log.Warn("write homes", "could not save the homes", "err", err.Error())
 	}
 }
@@ -174,18 +174,18 @@ func (f *stateFiles) savePeers() {
 	if len(peers) == 0 || slices.Equal(peers, f.savedPeers) {
 		return
 	}
-	if err := writeJSON(filepath.Join(f.params.Folder, peersFile), peersOnDisk{Mark: f.fileHeader(), Peers: peers}); err != nil {
+	if err := writeJSON(filepath.Join(f.params.Folder, peersFile), peerAddrsFile{Mark: f.fileHeader(), Peers: peers}); err != nil {
 		f.log.Warn("write peers", "could not save the peers", "err", err.Error())
 		return
 	}
 	f.savedPeers = peers
 }
 
-// saveHomes writes to homes.json which node has each module's data, if that has changed.
-func (f *stateFiles) saveHomes() error {
+// saveModuleLocations writes to homes.json which node has each module's data, if that has changed.
+func (f *stateFiles) saveModuleLocations() error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	homes := homesOnDisk{Mark: f.fileHeader(), Cluster: f.roster.copySelf().clusterID, Homes: f.homes.list()}
+	homes := moduleLocationsFile{Mark: f.fileHeader(), Cluster: f.roster.ownMember().clusterID, Homes: f.homes.list()}
 	if f.params.Folder == "" || len(homes.Homes) == 0 || reflect.DeepEqual(homes, f.savedHomes) {
 		return nil
 	}

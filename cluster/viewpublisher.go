@@ -15,10 +15,10 @@ const coalesceDelay = 50 * time.Millisecond
 // viewPublisher builds a new View whenever the cluster changes, and delivers it to the watchers.
 type viewPublisher struct {
 	*nodeEnv
-	homes *homeTable
+	homes *moduleLocationTable
 	lost  *lostPeers
 	feed  *viewFeed
-	stale staleNodes
+	stale vanishedPeers
 
 	mu         sync.Mutex
 	instancers map[string]*instancer
@@ -148,9 +148,9 @@ func (f *viewFeed) close() {
 // last peer.
 const lostTogetherWindow = 30 * time.Second
 
-// staleNodes remembers the peers that vanished without announcing their departure. If all peers vanish, this node's own gossip has
+// vanishedPeers remembers the peers that vanished without announcing their departure. If all peers vanish, this node's own gossip has
 // probably failed, and calls should still try their last known addresses.
-type staleNodes struct {
+type vanishedPeers struct {
 	gone map[string]goneNode // by node name
 	// aloneSince is when the last peer was lost. It is zero while the node has a peer.
 	aloneSince time.Time
@@ -163,7 +163,7 @@ type goneNode struct {
 
 // addToView adds the last known peers to v.Stale if all peers have vanished. before is the previous View. The result is how much
 // longer those peers stay listed.
-func (s *staleNodes) addToView(before, v *View, now time.Time, maxStale time.Duration) time.Duration {
+func (s *vanishedPeers) addToView(before, v *View, now time.Time, maxStale time.Duration) time.Duration {
 	for _, n := range before.Nodes {
 		// A node that was draining has left on purpose.
 		if _, here := v.Node(n.Name); !here && n.State != Draining && n.Name != v.Self.Name {

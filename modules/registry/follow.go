@@ -29,14 +29,14 @@ type Follower struct {
 	// Instances that are missing from such a snapshot are kept. A new snapshot is requested once that node has caught up.
 	maybeIncomplete bool
 	// retained has the leases from before the registry restarted whose instances have not registered again.
-	retained map[instanceKey]retainedLease
+	retained map[instanceKey]cachedLease
 	// pendingRecall lists the cached leases that a restarted registry has lost, and that still have to be sent back to it.
 	pendingRecall []instanceKey
 }
 
-// retainedLease describes a lease that this client keeps in its cache, although the registry has lost it in a restart. It expires
+// cachedLease describes a lease that this client keeps in its cache, although the registry has lost it in a restart. It expires
 // unless its instance registers again.
-type retainedLease struct {
+type cachedLease struct {
 	until time.Time
 	// restored is true if the registry has the lease again, and will therefore report its expiry.
 	restored bool
@@ -55,7 +55,7 @@ const (
 
 // Run polls the registry until ctx ends. It retries failed polls with a backoff.
 func (f *Follower) Run(ctx context.Context) {
-	f.known, f.retained, f.firstUpdate = make(map[instanceKey]*Instance), make(map[instanceKey]retainedLease), true
+	f.known, f.retained, f.firstUpdate = make(map[instanceKey]*Instance), make(map[instanceKey]cachedLease), true
 	retryDelay := minRetryDelay
 	for ctx.Err() == nil {
 		if err := f.poll(ctx); err == nil {
@@ -100,9 +100,9 @@ func (f *Follower) poll(ctx context.Context) error {
 	} else if f.maybeIncomplete && !reply.Learning {
 		f.cursor = ChangesRequest{}
 	}
-	f.applyChanges(append(f.expireRetainedLeases(), changes...)) // Removals come first, so that an instance which has registered again stays.
+	f.applyChanges(append(f.expireCachedLeases(), changes...)) // Removals come first, so that an instance which has registered again stays.
 	for _, p := range recalled {
-		f.retained[instanceKey{p.Service, p.ID}] = retainedLease{until: time.Now().Add(p.Left), restored: true}
+		f.retained[instanceKey{p.Service, p.ID}] = cachedLease{until: time.Now().Add(p.Left), restored: true}
 	}
 	return nil
 }
@@ -126,9 +126,9 @@ func (f *Follower) buildLeaseRestoreRequest(keys []instanceKey) *Recall {
 	return r
 }
 
-// expireRetainedLeases removes the expired leases that this client has kept across a restart of the registry, and returns a change for
+// expireCachedLeases removes the expired leases that this client has kept across a restart of the registry, and returns a change for
 // each removal. It skips leases that the registry has restored, because the registry reports their expiry itself.
-func (f *Follower) expireRetainedLeases() (gone []Change) {
+func (f *Follower) expireCachedLeases() (gone []Change) {
 	for n, s := range f.retained {
 		switch {
 		case time.Now().Before(s.until):
@@ -186,7 +186,7 @@ func (f *Follower) diffSnapshot(snapshot []Change, last ChangesReply) (changes [
 			if before, ok := f.retained[n]; ok && before.until.Before(until) { // Another restart must not extend the lease.
 				until = before.until
 			}
-			f.retained[n], f.pendingRecall = retainedLease{until: until}, append(f.pendingRecall, n)
+			f.retained[n], f.pendingRecall = cachedLease{until: until}, append(f.pendingRecall, n)
 		case last.Learning:
 		default:
 			changes = append(changes, Change{Service: n.service, ID: n.id})

@@ -111,21 +111,21 @@ func ClusterOf(text []byte) string {
 	if err != nil {
 		return ""
 	}
-	return certCluster(b.certs[0].Certificate)
+	return clusterIDOfCert(b.certs[0].Certificate)
 }
 
 // Encode returns the authority as PEM text, including its private key.
 func (a *Authority) Encode() ([]byte, error) {
-	return pemBlocks{certs: a.certs(), key: a.key, secrets: a.previousSecrets, removals: a.removals}.encode()
+	return pemBlocks{certs: a.caCerts(), key: a.key, secrets: a.previousSecrets, removals: a.removals}.encode()
 }
 
-// certs returns the CA certificates that every node receives with its own certificate.
-func (a *Authority) certs() []certificate {
+// caCerts returns the CA certificates that every node receives with its own certificate.
+func (a *Authority) caCerts() []certificate {
 	return slices.Concat([]certificate{{Certificate: a.cert}}, a.bridges, a.previous)
 }
 
 // Cluster returns the id of the cluster.
-func (a *Authority) Cluster() string { return certCluster(a.cert) }
+func (a *Authority) Cluster() string { return clusterIDOfCert(a.cert) }
 
 // Issue creates a private key and a certificate for a node.
 func (a *Authority) Issue(s Subject, now time.Time, lifetime time.Duration) (*Bundle, error) {
@@ -137,7 +137,7 @@ func (a *Authority) Issue(s Subject, now time.Time, lifetime time.Duration) (*Bu
 }
 
 func (a *Authority) issue(s Subject, key crypto.Signer, now time.Time, lifetime time.Duration) (*Bundle, error) {
-	blocks, err := a.certify(s, key.Public(), now, lifetime, signingMarker)
+	blocks, err := a.signNodeCertificate(s, key.Public(), now, lifetime, signingMarker)
 	if err != nil {
 		return nil, err
 	}
@@ -148,9 +148,9 @@ func (a *Authority) issue(s Subject, key crypto.Signer, now time.Time, lifetime 
 // NewKey generates a private key for a node.
 func NewKey() (crypto.Signer, error) { return ecdsa.GenerateKey(elliptic.P256(), rand.Reader) }
 
-// certify issues a certificate for a node's public key. It returns that certificate together with the CA certificates and the gossip
+// signNodeCertificate issues a certificate for a node's public key. It returns that certificate together with the CA certificates and the gossip
 // secrets. extraNames are added to the certificate's DNS names.
-func (a *Authority) certify(s Subject, public crypto.PublicKey, now time.Time, lifetime time.Duration, extraNames ...string) (blocks pemBlocks, err error) {
+func (a *Authority) signNodeCertificate(s Subject, public crypto.PublicKey, now time.Time, lifetime time.Duration, extraNames ...string) (blocks pemBlocks, err error) {
 	if err := s.validate(); err != nil {
 		return blocks, err
 	}
@@ -159,7 +159,7 @@ func (a *Authority) certify(s Subject, public crypto.PublicKey, now time.Time, l
 		return blocks, err
 	}
 	own, err := a.gossipSecret()
-	return pemBlocks{certs: append([]certificate{{Certificate: cert}}, a.certs()...), secrets: append([]gossipSecret{{value: own}}, a.previousSecrets...)}, err
+	return pemBlocks{certs: append([]certificate{{Certificate: cert}}, a.caCerts()...), secrets: append([]gossipSecret{{value: own}}, a.previousSecrets...)}, err
 }
 
 func nodeTemplate(cluster string, s Subject, from, until time.Time, extraNames ...string) *x509.Certificate {
@@ -170,10 +170,10 @@ func nodeTemplate(cluster string, s Subject, from, until time.Time, extraNames .
 	}
 }
 
-// verifyOnlyBundle returns a Bundle with the CA certificates only. It serves to verify other nodes' certificates, and has no node
+// bundleWithOnlyCACerts returns a Bundle with the CA certificates only. It serves to verify other nodes' certificates, and has no node
 // certificate of its own.
-func (a *Authority) verifyOnlyBundle() *Bundle {
-	return &Bundle{Cluster: a.Cluster(), blocks: pemBlocks{certs: a.certs()}}
+func (a *Authority) bundleWithOnlyCACerts() *Bundle {
+	return &Bundle{Cluster: a.Cluster(), blocks: pemBlocks{certs: a.caCerts()}}
 }
 
 // gossipSecret derives the secret with which all nodes of the cluster encrypt their gossip. The secret reveals nothing about the CA's
@@ -255,21 +255,21 @@ func (a *Authority) Next(now, until time.Time, removed ...string) (*Authority, e
 	}
 	next.previousSecrets = []gossipSecret{{own, until}}
 	for _, s := range a.previousSecrets {
-		if validAt(s.until, now) {
+		if isUnexpired(s.until, now) {
 			next.previousSecrets = append(next.previousSecrets, s)
 		}
 	}
-	limitExpiriesToSuccessors(next.previous, next.previousSecrets)
+	capExpiriesOfReplacedCredentials(next.previous, next.previousSecrets)
 	return next, nil
 }
 
-// limitExpiriesToSuccessors shortens the validity of replaced CAs and gossip secrets, so that none outlives its successor. Otherwise a
+// capExpiriesOfReplacedCredentials shortens the validity of replaced CAs and gossip secrets, so that none outlives its successor. Otherwise a
 // node that was removed from the cluster could go on using an older certificate. Both lists have the newest entry first.
-func limitExpiriesToSuccessors(certs []certificate, secrets []gossipSecret) {
+func capExpiriesOfReplacedCredentials(certs []certificate, secrets []gossipSecret) {
 	var limit time.Time
 	shorten := func(until *time.Time) {
 		if !until.IsZero() {
-			if validAt(limit, *until) {
+			if isUnexpired(limit, *until) {
 				limit = *until
 			}
 			*until = limit

@@ -115,12 +115,12 @@ func (b *Bundle) authorities() []certificate {
 	return slices.DeleteFunc(slices.Clone(b.blocks.certs), func(c certificate) bool { return !c.IsCA })
 }
 
-// verify checks a peer's certificate chain against the trusted authorities, and returns the peer's identity.
-func (b *Bundle) verify(chain []*x509.Certificate, now time.Time) (Subject, error) {
-	if len(chain) > 0 && (b.fromSecret || namesSecretDerivedIssuer(chain[0])) {
+// verifyChain checks a peer's certificate chain against the trusted authorities, and returns the peer's identity.
+func (b *Bundle) verifyChain(chain []*x509.Certificate, now time.Time) (Subject, error) {
+	if len(chain) > 0 && (b.fromSecret || hasSecretDerivedIssuerName(chain[0])) {
 		return b.verifySecretDerivedChain(chain, now)
 	}
-	return b.verifyAt(chain, now, now)
+	return b.verifyChainAt(chain, now, now)
 }
 
 // verifySecretDerivedChain verifies a peer's certificates when this node or the peer derives its CA from a shared cluster secret. Such
@@ -129,7 +129,7 @@ func (b *Bundle) verify(chain []*x509.Certificate, now time.Time) (Subject, erro
 func (b *Bundle) verifySecretDerivedChain(chain []*x509.Certificate, now time.Time) (Subject, error) {
 	for _, c := range chain[:min(len(chain), maxSecrets)] {
 		if bytes.Equal(c.RawSubjectPublicKeyInfo, chain[0].RawSubjectPublicKeyInfo) {
-			if subject, err := b.verifyAt([]*x509.Certificate{c}, now, now); err == nil {
+			if subject, err := b.verifyChainAt([]*x509.Certificate{c}, now, now); err == nil {
 				return subject, nil
 			}
 		}
@@ -137,21 +137,21 @@ func (b *Bundle) verifySecretDerivedChain(chain []*x509.Certificate, now time.Ti
 	switch {
 	case !b.fromSecret:
 		return Subject{}, fmt.Errorf("%w: it has a %w, and this node has none", errOtherCluster, errSecretMismatch)
-	case !namesSecretDerivedIssuer(chain[0]):
+	case !hasSecretDerivedIssuerName(chain[0]):
 		return Subject{}, fmt.Errorf("%w: this node has a %w, and that one has none", errOtherCluster, errSecretMismatch)
 	}
 	return Subject{}, fmt.Errorf("%w: it has another %w than this node (all nodes need one in common)", errOtherCluster, errSecretMismatch)
 }
 
-// verifyAt verifies a certificate chain as of the time at. It accepts the CAs that are still trusted at trustedAt. A zero trustedAt
+// verifyChainAt verifies a certificate chain as of the time at. It accepts the CAs that are still trusted at trustedAt. A zero trustedAt
 // accepts every CA in the bundle, including replaced CAs.
-func (b *Bundle) verifyAt(chain []*x509.Certificate, at, trustedAt time.Time) (Subject, error) {
+func (b *Bundle) verifyChainAt(chain []*x509.Certificate, at, trustedAt time.Time) (Subject, error) {
 	if len(chain) == 0 {
 		return Subject{}, errors.New("it shows no certificate")
 	}
 	roots, intermediates := x509.NewCertPool(), x509.NewCertPool()
 	for _, c := range b.authorities() {
-		if validAt(b.trustedUntil(c), trustedAt) {
+		if isUnexpired(b.trustedUntil(c), trustedAt) {
 			roots.AddCert(c.Certificate)
 		}
 	}

@@ -46,12 +46,12 @@ func (c *credentials) bundle() (*Bundle, error) {
 	}
 	keys, now := slices.Clone(b.gossipKeys), time.Now()
 	for _, old := range c.keys {
-		if !validAt(old.until, now) || slices.ContainsFunc(b.gossipKeys, func(s *gossipKey) bool { return s.id == old.id }) {
+		if !isUnexpired(old.until, now) || slices.ContainsFunc(b.gossipKeys, func(s *gossipKey) bool { return s.id == old.id }) {
 			continue
 		}
 		retired := *old
 		retired.retired = true
-		if end := now.Add(retiredKeyGrace); validAt(old.until, end) {
+		if end := now.Add(retiredKeyGrace); isUnexpired(old.until, end) {
 			retired.until = end
 		}
 		keys = append(keys, &retired)
@@ -79,7 +79,7 @@ func (c *credentials) gossipKeys() []*gossipKey {
 // findGossipKey returns the gossip key with the given id, or nil if it is unknown or has expired.
 func (c *credentials) findGossipKey(id uint32) *gossipKey {
 	for _, s := range c.gossipKeys() {
-		if s.id == id && validAt(s.until, time.Now()) {
+		if s.id == id && isUnexpired(s.until, time.Now()) {
 			return s
 		}
 	}
@@ -99,7 +99,7 @@ func (c *credentials) trusts(peer *Peer) bool {
 	// cleared when this node's credentials change.
 	now := time.Now()
 	err = c.verified.verifyOnce(fmt.Appendf(nil, "holon peer\n%d\n%s", now.Unix(), peer.chain), now, func() error {
-		_, err := b.verify(peer.certs, now)
+		_, err := b.verifyChain(peer.certs, now)
 		return err
 	})
 	return err == nil || c.isPeerReverified(peer.certs[0])

@@ -30,7 +30,7 @@ func IssueFor(a *Authority, s Subject, pkcs8 []byte) (*Bundle, error) {
 	if err != nil {
 		return nil, err
 	}
-	given, err := a.certify(s, key.Public(), time.Now(), time.Hour)
+	given, err := a.signNodeCertificate(s, key.Public(), time.Now(), time.Hour)
 	if err != nil {
 		return nil, err
 	}
@@ -50,7 +50,7 @@ func IssueLegacy(a *Authority, s Subject) (*Bundle, error) {
 	if err != nil {
 		return nil, err
 	}
-	given, err := a.certify(s, key.Public(), time.Now(), time.Hour)
+	given, err := a.signNodeCertificate(s, key.Public(), time.Now(), time.Hour)
 	if err != nil {
 		return nil, err
 	}
@@ -99,7 +99,7 @@ func (a *PeerAuth) Verify(of *Bundle) (Subject, error) {
 	if err != nil {
 		return Subject{}, err
 	}
-	return b.verify([]*x509.Certificate{of.tlsCert.Leaf}, time.Now())
+	return b.verifyChain([]*x509.Certificate{of.tlsCert.Leaf}, time.Now())
 }
 
 // WithCertsOf returns the bundle with the certificates of another behind its own.

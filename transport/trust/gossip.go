@@ -39,7 +39,7 @@ func (a *PeerAuth) Key() uint32 {
 func (a *PeerAuth) Keys() (ids []uint32) {
 	soon := time.Now().Add(keySwitchLead)
 	for _, s := range slices.Backward(a.creds.gossipKeys()) {
-		if validAt(s.until, soon) && len(ids) < maxSecrets {
+		if isUnexpired(s.until, soon) && len(ids) < maxSecrets {
 			ids = append(ids, s.id)
 		}
 	}

@@ -232,8 +232,8 @@ func writeFile(path string, flags int, text []byte) error {
 //
 // The node gets all modules that its join token allows, because any of them may move there later. The exception is the gateway, which
 // never moves and may sign calls for any user. It is granted only if the node runs it.
-func (i Invitation) grantedModules(runs []string) []string {
-	return slices.DeleteFunc(slices.Clone(i.Modules), func(m string) bool { return m == gatewayModule && !slices.Contains(runs, gatewayModule) })
+func (i Invitation) grantedModules(runningModules []string) []string {
+	return slices.DeleteFunc(slices.Clone(i.Modules), func(m string) bool { return m == gatewayModule && !slices.Contains(runningModules, gatewayModule) })
 }
 
 // checkModules returns an error if the node runs a module that the invitation does not allow.

@@ -67,7 +67,7 @@ func (c *CertIssuer) OnAdmit(f func(Subject)) { c.onAdmit = f }
 // handle processes one request for a certificate, and logs it if it is granted. A refusal is returned both in the reply and as the
 // error.
 func (c *CertIssuer) handle(req *joinRequest, chain []*x509.Certificate, from net.Addr) (joinReply, error) {
-	blocks, subject, err := c.admit(req, chain, c.clock())
+	blocks, subject, err := c.validateAndIssue(req, chain, c.clock())
 	if err != nil {
 		return joinReply{Refused: err.Error()}, fmt.Errorf("node %.64q gets no certificate: %w", req.Node, err)
 	}
@@ -84,8 +84,8 @@ func (c *CertIssuer) handle(req *joinRequest, chain []*x509.Certificate, from ne
 	return joinReply{Bundle: string(text)}, nil
 }
 
-// admit validates a request for a certificate, and issues the certificate. blocks also has the CA certificates and the gossip secrets.
-func (c *CertIssuer) admit(req *joinRequest, chain []*x509.Certificate, now time.Time) (blocks pemBlocks, subject Subject, err error) {
+// validateAndIssue validates a request for a certificate, and issues the certificate. blocks also has the CA certificates and the gossip secrets.
+func (c *CertIssuer) validateAndIssue(req *joinRequest, chain []*x509.Certificate, now time.Time) (blocks pemBlocks, subject Subject, err error) {
 	csr, err := x509.ParseCertificateRequest(req.Request)
 	if err == nil {
 		err = csr.CheckSignature()
@@ -115,10 +115,10 @@ func (c *CertIssuer) admit(req *joinRequest, chain []*x509.Certificate, now time
 	var extraNames []string
 	// Keep the flag which says that the node's calls must carry signed caller identities, even if the request omits it. Otherwise a
 	// thief could renew a stolen certificate to get rid of that requirement.
-	if req.Signs || len(chain) > 0 && declaresPrincipalSigning(chain[0]) {
+	if req.Signs || len(chain) > 0 && hasPrincipalSigningFlag(chain[0]) {
 		extraNames = []string{signingMarker}
 	}
-	blocks, err = a.certify(subject, csr.PublicKey, now, Lifetime, extraNames...)
+	blocks, err = a.signNodeCertificate(subject, csr.PublicKey, now, Lifetime, extraNames...)
 	return blocks, subject, err
 }
 
@@ -144,7 +144,7 @@ func (c *CertIssuer) verifyRenewal(a *Authority, chain []*x509.Certificate, now 
 	if now.After(own.NotAfter) && now.Sub(own.NotAfter) < renewalGrace {
 		now = own.NotAfter
 	}
-	subject, err := a.verifyOnlyBundle().verifyAt(chain, now, time.Time{})
+	subject, err := a.bundleWithOnlyCACerts().verifyChainAt(chain, now, time.Time{})
 	if err != nil {
 		return subject, err
 	}

@@ -18,13 +18,13 @@ import (
 func (t Token) Join(ctx context.Context, dial DialFunc, addr, cluster string, subject Subject, key crypto.Signer) (*Bundle, error) {
 	verifyServer := func(chain []*x509.Certificate) error {
 		c := t.findTrustedIssuer(chain)
-		if c == nil && namesSecretDerivedIssuer(chain[0]) {
+		if c == nil && hasSecretDerivedIssuerName(chain[0]) {
 			return &RefusedError{"it uses a cluster_secret, and takes no tokens: give this node the same secret"}
 		}
 		if c == nil {
 			return &RefusedError{"it is of another cluster than the token"}
 		}
-		if is := certCluster(c); cluster != "" && is != cluster {
+		if is := clusterIDOfCert(c); cluster != "" && is != cluster {
 			return &RefusedError{fmt.Sprintf(tokenErrorPrefix+"is for cluster %s, and this data dir belongs to %s: use another data dir", is, cluster)}
 		}
 		return nil
@@ -36,7 +36,7 @@ func (t Token) Join(ctx context.Context, dial DialFunc, addr, cluster string, su
 // expired.
 func (b *Bundle) Renew(ctx context.Context, dial DialFunc, addr string) (*Bundle, error) {
 	verifyServer := func(chain []*x509.Certificate) error {
-		_, err := b.verify(chain, time.Now())
+		_, err := b.verifyChain(chain, time.Now())
 		return err
 	}
 	key, err := NewKey()

@@ -105,7 +105,7 @@ func (a *PeerAuth) Accept(c net.Conn) (net.Conn, error) {
 	}
 	opened := &plainConn{Peeked: Peeked{Conn: c, First: first}, remote: &Peer{}}
 	if first[0] != tlsHandshakeRecord {
-		opened.remote = a.plainPeer(c)
+		opened.remote = a.identifyPlaintextPeer(c)
 		return opened, nil
 	}
 	secured := tls.Server(opened, a.serverConfig(opened.remote))
@@ -139,8 +139,8 @@ func (a *PeerAuth) serverConfig(peer *Peer) *tls.Config {
 	return c
 }
 
-// plainPeer decides whether to trust a process that has connected without TLS.
-func (a *PeerAuth) plainPeer(c net.Conn) *Peer {
+// identifyPlaintextPeer decides whether to trust a process that has connected without TLS.
+func (a *PeerAuth) identifyPlaintextPeer(c net.Conn) *Peer {
 	if a.insecure {
 		return &Peer{fullyTrusted: true}
 	}
@@ -158,9 +158,9 @@ func (a *PeerAuth) plainPeer(c net.Conn) *Peer {
 	return &Peer{rejection: fmt.Errorf("%w (%s)", err, hint)}
 }
 
-// joinConfig returns the server's TLS configuration for a connection on which another node requests a certificate. The client needs no
+// joinServerTLSConfig returns the server's TLS configuration for a connection on which another node requests a certificate. The client needs no
 // certificate yet. The server also sends its CA certificates, which the client checks against its join token.
-func (a *PeerAuth) joinConfig() (*tls.Config, error) {
+func (a *PeerAuth) joinServerTLSConfig() (*tls.Config, error) {
 	b, err := a.creds.bundle()
 	if err != nil {
 		return nil, err
@@ -329,7 +329,7 @@ func (a *PeerAuth) tlsConfig(peer *Peer) *tls.Config {
 		ClientAuth:           tls.RequireAnyClientCert,
 		GetConfigForClient: func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 			if slices.Contains(hello.SupportedProtos, protocolJoin) {
-				return a.joinConfig()
+				return a.joinServerTLSConfig()
 			}
 			return nil, nil //nolint:nilnil // nil selects this configuration
 		},
@@ -339,7 +339,7 @@ func (a *PeerAuth) tlsConfig(peer *Peer) *tls.Config {
 			if err != nil {
 				return err
 			}
-			if peer.Subject, err = b.verify(s.PeerCertificates, time.Now()); err != nil {
+			if peer.Subject, err = b.verifyChain(s.PeerCertificates, time.Now()); err != nil {
 				return &peerCertError{err}
 			}
 			peer.certs = s.PeerCertificates

@@ -57,8 +57,8 @@ type gossipSecret struct {
 	until time.Time
 }
 
-// validAt reports whether now is before the expiry until. A zero until never expires.
-func validAt(until, now time.Time) bool { return until.IsZero() || now.Before(until) }
+// isUnexpired reports whether now is before the expiry until. A zero until never expires.
+func isUnexpired(until, now time.Time) bool { return until.IsZero() || now.Before(until) }
 
 func parseBlocks(text []byte) (b pemBlocks, err error) {
 	for {
@@ -98,7 +98,7 @@ func parseBlocks(text []byte) (b pemBlocks, err error) {
 	if len(b.certs) == 0 {
 		return b, errors.New("there is no certificate in PEM form (-----BEGIN CERTIFICATE-----)")
 	}
-	limitExpiriesToSuccessors(b.certs, b.secrets) // Earlier releases wrote the expiries without this cap.
+	capExpiriesOfReplacedCredentials(b.certs, b.secrets) // Earlier releases wrote the expiries without this cap.
 	return b, nil
 }
 

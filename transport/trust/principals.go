@@ -108,7 +108,7 @@ func (p *Peer) Admit(principal contract.Principal, sig contract.Signature) (_ co
 		}
 	case sig.Text != "":
 		proof, err = Signed, p.principals.verify(principal, sig)
-	case !declaresPrincipalSigning(p.certs[0]) || p.principals.isLegacyGateway(sig.By) || p.trustedWithoutCert():
+	case !hasPrincipalSigningFlag(p.certs[0]) || p.principals.isLegacyGateway(sig.By) || p.trustedWithoutCert():
 		proof = Unsigned
 	default:
 		err = errors.New("the principal has no signature of a gateway (a node that was rolled back to an earlier release needs a new token)")
@@ -145,7 +145,7 @@ func (s *principalSigner) verify(principal contract.Principal, sig contract.Sign
 func (s *principalSigner) isLegacyGateway(chain string) bool {
 	return chain != "" && s.creds.verified.verifyOnce([]byte("holon gateway\n"+chain), s.now(), func() error {
 		signer, _, err := s.verifyGateway(chain)
-		if err == nil && declaresPrincipalSigning(signer) {
+		if err == nil && hasPrincipalSigningFlag(signer) {
 			err = errors.New("the gateway is of a release that signs principals")
 		}
 		return err
@@ -163,7 +163,7 @@ func (s *principalSigner) verifyGateway(chain string) (*x509.Certificate, Subjec
 	if err != nil {
 		return nil, Subject{}, err
 	}
-	gateway, err := b.verify(certs, s.now())
+	gateway, err := b.verifyChain(certs, s.now())
 	if err == nil && !slices.Contains(gateway.Modules, gatewayModule) {
 		err = fmt.Errorf("the principal was signed by node %s, whose certificate does not name the module %s", gateway.Node, gatewayModule)
 	}
@@ -207,10 +207,10 @@ func appendText(b []byte, text string) []byte {
 // read lock, and does not allocate.
 type signatureCache struct {
 	mu      sync.RWMutex
-	entries map[[sha256.Size]byte]cacheEntry
+	entries map[[sha256.Size]byte]signatureCacheEntry
 }
 
-type cacheEntry struct {
+type signatureCacheEntry struct {
 	contract.Signature
 	until time.Time
 }
@@ -233,10 +233,10 @@ func (c *signatureCache) put(key [sha256.Size]byte, p contract.Signature, now ti
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if len(c.entries) >= maxCacheEntries {
-		maps.DeleteFunc(c.entries, func(_ [sha256.Size]byte, entry cacheEntry) bool { return !now.Before(entry.until) })
+		maps.DeleteFunc(c.entries, func(_ [sha256.Size]byte, entry signatureCacheEntry) bool { return !now.Before(entry.until) })
 	}
 	if c.entries == nil || len(c.entries) >= maxCacheEntries {
-		c.entries = make(map[[sha256.Size]byte]cacheEntry)
+		c.entries = make(map[[sha256.Size]byte]signatureCacheEntry)
 	}
-	c.entries[key] = cacheEntry{p, now.Add(cacheTTL)}
+	c.entries[key] = signatureCacheEntry{p, now.Add(cacheTTL)}
 }

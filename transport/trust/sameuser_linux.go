@@ -31,27 +31,29 @@ var errRemotePeer = errors.New("a process on another machine needs a certificate
 func checkDialerUser(c net.Conn) error {
 	from, to := toAddrPort(c.RemoteAddr()), toAddrPort(c.LocalAddr())
 	return checkSocketUser(tcpTables, from, func(f []string) bool {
-		return f[3] == stateEstablished && parseAddr(f[1]) == from && parseAddr(f[2]) == to
+		return f[3] == stateEstablished && parseSocketTableAddr(f[1]) == from && parseSocketTableAddr(f[2]) == to
 	})
 }
 
 // checkListenerUser returns nil if the process that listens at the address runs as the same user as this process.
 func checkListenerUser(a net.Addr) error {
 	at := toAddrPort(a)
-	return checkSocketUser(tcpTables, at, func(f []string) bool { return f[3] == stateListening && boundAddrCovers(parseAddr(f[1]), at) })
+	return checkSocketUser(tcpTables, at, func(f []string) bool {
+		return f[3] == stateListening && socketReceivesTrafficFor(parseSocketTableAddr(f[1]), at)
+	})
 }
 
 // checkSenderUser returns nil if the process that sends packets from the address runs as the same user as this process.
 func checkSenderUser(a net.Addr) error {
 	at := toAddrPort(a)
-	return checkSocketUser(udpTables, at, func(f []string) bool { return boundAddrCovers(parseAddr(f[1]), at) })
+	return checkSocketUser(udpTables, at, func(f []string) bool { return socketReceivesTrafficFor(parseSocketTableAddr(f[1]), at) })
 }
 
-// boundAddrCovers reports whether a socket with the local address bound receives the traffic for the address at. A wildcard address
+// socketReceivesTrafficFor reports whether a socket with the local address bound receives the traffic for the address at. A wildcard address
 // covers its port on all addresses. The exception is 0.0.0.0, which covers no IPv6 address: another user may have the same port there.
-func boundAddrCovers(bound, at netip.AddrPort) bool {
-	everywhere := bound.Addr().IsUnspecified() && (bound.Addr().Is6() || at.Addr().Is4())
-	return bound == at || bound.Port() == at.Port() && everywhere
+func socketReceivesTrafficFor(bound, target netip.AddrPort) bool {
+	everywhere := bound.Addr().IsUnspecified() && (bound.Addr().Is6() || target.Addr().Is4())
+	return bound == target || bound.Port() == target.Port() && everywhere
 }
 
 func toAddrPort(a net.Addr) (at netip.AddrPort) {
@@ -114,9 +116,9 @@ func findSocket(table string, port uint16, matches func(fields []string) bool) [
 	return nil
 }
 
-// parseAddr parses an address from a socket table: 32-bit groups of hex digits in the machine's byte order, a colon, and the port in
+// parseSocketTableAddr parses an address from a socket table: 32-bit groups of hex digits in the machine's byte order, a colon, and the port in
 // hex.
-func parseAddr(text string) netip.AddrPort {
+func parseSocketTableAddr(text string) netip.AddrPort {
 	hexAddr, port, _ := strings.Cut(text, ":")
 	number, err := strconv.ParseUint(port, 16, 16)
 	if err != nil || len(hexAddr)%8 != 0 {

@@ -58,7 +58,7 @@ func CheckSecrets(list string) error {
 // splitSecrets parses and validates a list of secrets, and removes duplicates.
 func splitSecrets(list string) ([]string, error) {
 	// Check the characters first. A generated password may contain commas, and its pieces would otherwise be reported as too short.
-	if strings.ContainsFunc(list, func(r rune) bool { return charKind(r) == kindInvalid && r != ',' && !unicode.IsSpace(r) }) {
+	if strings.ContainsFunc(list, func(r rune) bool { return classifySecretChar(r) == kindInvalid && r != ',' && !unicode.IsSpace(r) }) {
 		return nil, errors.New("a secret has only letters, digits and +/=-_. : generate it without punctuation, and give it without quotes")
 	}
 	var all []string
@@ -74,7 +74,7 @@ func splitSecrets(list string) ([]string, error) {
 		return nil, errors.New("there is no secret")
 	}
 	for i, one := range all {
-		switch why := secretWeakness(one); {
+		switch why := describeSecretWeakness(one); {
 		case why == "":
 		case len(all) == 1:
 			return nil, errors.New("the secret " + why)
@@ -159,7 +159,7 @@ func deriveBundle(secrets []string, subject Subject, key crypto.Signer) (*Bundle
 	}
 	slices.Reverse(chain) // newBundle has chosen the last certificate as the leaf, which must come first.
 	b.fromSecret, b.tlsCert.Certificate, b.chain = true, chain, string(slices.Concat(chain...))
-	if short, needed := subject.gatewayOnlySubject(); needed {
+	if short, needed := subject.withOnlyGatewayModule(); needed {
 		second, err := deriveBundle(secrets, short, key)
 		if err != nil {
 			return nil, err
@@ -179,9 +179,9 @@ func deriveKeys(text string) (ed25519.PrivateKey, []byte, error) {
 	return ed25519.NewKeyFromSeed(seed), gossip, err
 }
 
-// namesSecretDerivedIssuer reports whether a certificate's issuer name is that of a CA derived from a cluster secret. The name is not
+// hasSecretDerivedIssuerName reports whether a certificate's issuer name is that of a CA derived from a cluster secret. The name is not
 // verified, so the result must not grant trust.
-func namesSecretDerivedIssuer(c *x509.Certificate) bool {
+func hasSecretDerivedIssuerName(c *x509.Certificate) bool {
 	return c.Issuer.CommonName == secretAuthorityName
 }
 

@@ -54,7 +54,7 @@ func (i *authoritySource) Bundle() (*Bundle, error) {
 	if err != nil {
 		return nil, err
 	}
-	if short, needed := i.subject.gatewayOnlySubject(); needed {
+	if short, needed := i.subject.withOnlyGatewayModule(); needed {
 		second, err := a.issue(short, b.blocks.key, now, Lifetime)
 		if err != nil {
 			return nil, err
@@ -129,7 +129,7 @@ func (f *fileSource) Bundle() (*Bundle, error) {
 
 // stat returns the paths of the certificate and key files, and a string that detects changes. The string changes when a file is
 // rewritten or a symbolic link gets another target.
-func (f *fileSource) stat() (paths []string, stamp string, err error) {
+func (f *fileSource) stat() (paths []string, changeFingerprint string, err error) {
 	paths = []string{f.path}
 	if info, err := os.Stat(f.path); err == nil && info.IsDir() {
 		paths = nil
@@ -145,9 +145,9 @@ func (f *fileSource) stat() (paths []string, stamp string, err error) {
 		if err != nil {
 			return nil, "", err
 		}
-		stamp += fmt.Sprintf("%d %d\n", info.ModTime().UnixNano(), info.Size())
+		changeFingerprint += fmt.Sprintf("%d %d\n", info.ModTime().UnixNano(), info.Size())
 	}
-	return paths, stamp, nil
+	return paths, changeFingerprint, nil
 }
 
 // readBundleFiles concatenates the files to one PEM text. It wraps the content of gossipKeyFile in a PEM block.

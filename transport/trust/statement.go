@@ -102,7 +102,7 @@ func (a *PeerAuth) VerifyStatementWithChain(text []byte, p, chain Proof) (Subjec
 	if at.After(c.NotAfter) {
 		at = c.NotAfter
 	}
-	signer, err := b.verifyAt(append([]*x509.Certificate{c}, intermediates...), at, time.Time{})
+	signer, err := b.verifyChainAt(append([]*x509.Certificate{c}, intermediates...), at, time.Time{})
 	if err != nil {
 		return Subject{}, err
 	}

@@ -23,9 +23,9 @@ var (
 	removePunctuation = strings.NewReplacer("-", "", "_", "", ".", "")
 )
 
-// secretWeakness returns why a secret must not be used, as the rest of a sentence that begins with "the secret". It returns "" for an
+// describeSecretWeakness returns why a secret must not be used, as the rest of a sentence that begins with "the secret". It returns "" for an
 // acceptable secret.
-func secretWeakness(s string) string {
+func describeSecretWeakness(s string) string {
 	if strings.ContainsAny(s, " \t") {
 		return "has blanks: it must be random text, not a phrase (commas or lines separate several secrets)"
 	}
@@ -41,7 +41,7 @@ func secretWeakness(s string) string {
 	switch {
 	case strings.HasPrefix(s, "hln1."):
 		return "is a join token"
-	case strings.ContainsFunc(s, func(r rune) bool { return charKind(r) == kindInvalid }):
+	case strings.ContainsFunc(s, func(r rune) bool { return classifySecretChar(r) == kindInvalid }):
 		return "has characters that are neither hex nor base64"
 	case len(s) < minSecretLength:
 		return fmt.Sprintf("is too short: it has %d characters, and needs %d or more", len(s), minSecretLength)
@@ -52,7 +52,7 @@ func secretWeakness(s string) string {
 	case resemblesWords(s):
 		return "looks like words or a placeholder, not like random text"
 	}
-	if inner, ok := decodePrintable(s); ok && secretWeakness(inner) != "" {
+	if inner, ok := decodePrintable(s); ok && describeSecretWeakness(inner) != "" {
 		return "is only the hex or base64 form of a text that can be guessed"
 	}
 	return ""
@@ -104,7 +104,7 @@ const (
 	kindInvalid
 )
 
-func charKind(r rune) int {
+func classifySecretChar(r rune) int {
 	switch {
 	case r >= 'a' && r <= 'z':
 		return kindLower
@@ -155,7 +155,7 @@ func resemblesWords(s string) bool {
 	for _, after := range kindTransitions {
 		odds, before := 0.0, kindPunctuation
 		for i, r := range s {
-			kind := charKind(r)
+			kind := classifySecretChar(r)
 			share := [...]float64{kindDigit: .1, kindPunctuation: .3}[kind]
 			if kind == kindLower || kind == kindUpper {
 				share = letterFrequency[lower[i]-'a'] / 1000

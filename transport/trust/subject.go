@@ -110,10 +110,10 @@ func (s Subject) validateModules() error {
 	return nil
 }
 
-// gatewayOnlySubject returns a copy of s that permits only the gateway module, for a second, smaller certificate. It also reports
+// withOnlyGatewayModule returns a copy of s that permits only the gateway module, for a second, smaller certificate. It also reports
 // whether the node needs that certificate. A gateway's certificate is sent with every forwarded call, and can be too large if it lists
 // all modules of the program.
-func (s Subject) gatewayOnlySubject() (Subject, bool) {
+func (s Subject) withOnlyGatewayModule() (Subject, bool) {
 	return Subject{Node: s.Node, Modules: []string{gatewayModule}}, len(s.Modules) > maxForwardedModules && slices.Contains(s.Modules, gatewayModule)
 }
 
@@ -124,7 +124,7 @@ func nodeURI(cluster, node string) *url.URL {
 	return &url.URL{Scheme: uriScheme, Host: cluster, Path: nodePath + node}
 }
 
-func declaresPrincipalSigning(c *x509.Certificate) bool {
+func hasPrincipalSigningFlag(c *x509.Certificate) bool {
 	return slices.Contains(c.DNSNames, signingMarker)
 }
 
@@ -136,8 +136,8 @@ func CheckCluster(id string) error {
 	return nil
 }
 
-// certCluster returns the cluster id in a certificate's SPIFFE URI, or "" if the certificate does not have exactly one such URI.
-func certCluster(c *x509.Certificate) string {
+// clusterIDOfCert returns the cluster id in a certificate's SPIFFE URI, or "" if the certificate does not have exactly one such URI.
+func clusterIDOfCert(c *x509.Certificate) string {
 	if len(c.URIs) != 1 || c.URIs[0].Scheme != uriScheme {
 		return ""
 	}
@@ -146,7 +146,7 @@ func certCluster(c *x509.Certificate) string {
 
 // parseSubject extracts the cluster id, and the node's name and permissions, from a certificate.
 func parseSubject(c *x509.Certificate) (cluster string, s Subject, err error) {
-	cluster = certCluster(c)
+	cluster = clusterIDOfCert(c)
 	if cluster == "" {
 		return "", s, errors.New("the certificate has no name of the form " + nodeURI("CLUSTER", "NAME").String() + " or " +
 			nodeURI("CLUSTER", AnyOf("NAME")).String())

@@ -62,7 +62,7 @@ func (t Token) IsIssuedBy(a *Authority) bool { return a.hasFingerprint(hex.Encod
 // findTrustedIssuer returns the CA certificate that signed chain[0], or nil if the join token gives no reason to trust that CA. The
 // token's own CA is trusted, and so are its successors. Each CA signs its successor, so the search follows those signatures.
 func (t Token) findTrustedIssuer(chain []*x509.Certificate) *x509.Certificate {
-	pinned := slices.IndexFunc(chain[1:], t.matchesPin)
+	pinned := slices.IndexFunc(chain[1:], t.matchesPinnedCA)
 	if pinned < 0 {
 		return nil
 	}
@@ -81,7 +81,7 @@ func (t Token) findTrustedIssuer(chain []*x509.Certificate) *x509.Certificate {
 	return nil
 }
 
-// matchesPin reports whether the certificate belongs to the authority that created the token.
-func (t Token) matchesPin(c *x509.Certificate) bool {
+// matchesPinnedCA reports whether the certificate belongs to the authority that created the token.
+func (t Token) matchesPinnedCA(c *x509.Certificate) bool {
 	return c.IsCA && bytes.Equal(t.pin, publicKeyHash(c))
 }

@@ -40,7 +40,7 @@ func Module() modules.Module {
 		Offer: fx.Options(
 			modules.Methods(api.Methods),
 			modules.Run(func(c *core.Core) modules.Runner { return c }),
-			fx.Provide(fx.Private, newCore, newView, (*Settings).readPolicy, new(runIDs).next),
+			fx.Provide(fx.Private, newCore, newView, (*Settings).readPolicy, new(moduleStartIDGenerator).next),
 			fx.Provide(newAdmin),
 			fx.Invoke(exposeAdmin),
 		),
@@ -76,14 +76,14 @@ func dialControl(ports *modules.Ports) check.Control {
 	}
 }
 
-// optionalUsers injects the user module if the program has it. Without that module, revoking an API key or an account does not remove
+// optionalUserModule injects the user module if the program has it. Without that module, revoking an API key or an account does not remove
 // leases.
-type optionalUsers struct {
+type optionalUserModule struct {
 	fx.In
 	user.Service `optional:"true"`
 }
 
-func newCore(v core.View, n modules.Node, run runID, s *Settings, l rpc.Link, u optionalUsers, log *slog.Logger) *core.Core {
+func newCore(v core.View, n modules.Node, run moduleStartID, s *Settings, l rpc.Link, u optionalUserModule, log *slog.Logger) *core.Core {
 	p := core.Params{
 		Node: n.Name, Boot: string(run), View: v, Sync: rpc.BindAt(l, registry.Sync), Fetch: rpc.BindAt(l, registry.Fetch),
 		Control: dialControl(n.Ports), Roots: n.Roots, MaxLeases: s.MaxLeases, GuardMin: s.GuardMin, Log: log,

@@ -11,22 +11,22 @@ import (
 	"holon/modules/registry"
 )
 
-// runID identifies one start of the registry module. The module numbers its changes anew after each start, so polling clients must be
+// moduleStartID identifies one start of the registry module. The module numbers its changes anew after each start, so polling clients must be
 // able to detect a restart.
-type runID string
+type moduleStartID string
 
-// runIDs assigns an id to each start of the registry module. It remembers the boot ids of the nodes on which the module has already
+// moduleStartIDGenerator assigns an id to each start of the registry module. It remembers the boot ids of the nodes on which the module has already
 // started.
-type runIDs struct{ seenBoots sync.Map }
+type moduleStartIDGenerator struct{ seenBoots sync.Map }
 
 // next returns the id for a start of the registry module. The first start on a node uses the node's boot id, and each restart gets a
 // new id.
-func (r *runIDs) next(n modules.Node) (runID, error) {
+func (r *moduleStartIDGenerator) next(n modules.Node) (moduleStartID, error) {
 	if _, again := r.seenBoots.LoadOrStore(n.Boot, true); !again {
-		return runID(n.Boot), nil
+		return moduleStartID(n.Boot), nil
 	}
 	id, err := uuid.NewV7()
-	return runID(id.String()), err
+	return moduleStartID(id.String()), err
 }
 
 // adminPointers are optional pointers through which the node reaches the registry's Admin. The module sets them at each start, so they

@@ -88,7 +88,7 @@ func (v *view) Services() map[string][]registry.Instance {
 		}
 		for _, m := range n.Modules {
 			if v.IsModule(m.Name) { // Other names are not services, or are modules of another release that this node cannot call.
-				out[m.Name] = append(out[m.Name], v.instance(m.Name, n.Name, n.Boot, cmp.Or(m.Version, n.Version), n.Addr, moduleState(n, m).String(), bootTime(n.Boot)))
+				out[m.Name] = append(out[m.Name], v.instance(m.Name, n.Name, n.Boot, cmp.Or(m.Version, n.Version), n.Addr, moduleState(n, m).String(), startTimeFromBootID(n.Boot)))
 			}
 		}
 	}
@@ -170,7 +170,7 @@ func (v *view) ExpectsPeers() bool {
 		v.joinedAt = time.Now()
 	}
 	starting := slices.ContainsFunc(gossip.Nodes, func(n cluster.Node) bool {
-		awaited := time.Since(v.joinedAt) < concurrentStartWait || bootTime(n.Boot).Before(bootTime(gossip.Self.Boot))
+		awaited := time.Since(v.joinedAt) < concurrentStartWait || startTimeFromBootID(n.Boot).Before(startTimeFromBootID(gossip.Self.Boot))
 		m, ok := n.Module(registry.Contract.Module)
 		return ok && awaited && n.Name != gossip.Self.Name && moduleState(n, m) == cluster.Starting
 	})
@@ -207,9 +207,9 @@ func moduleState(n cluster.Node, m cluster.ModuleState) cluster.State {
 	return m.State
 }
 
-// bootTime returns when a process started, to the millisecond. A boot id is a version 7 UUID, which contains its creation time. Any
+// startTimeFromBootID returns when a process started, to the millisecond. A boot id is a version 7 UUID, which contains its creation time. Any
 // other id gives the zero time.
-func bootTime(boot string) time.Time {
+func startTimeFromBootID(boot string) time.Time {
 	id, err := uuid.Parse(boot)
 	if err != nil || id.Version() != 7 {
 		return time.Time{}

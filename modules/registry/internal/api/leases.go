@@ -19,10 +19,10 @@ func (r *routes) addLeaseRoutes(a *web.API) {
 		Codes:   []status.Code{status.PermissionDenied, status.Conflict}}, r.put)
 	web.Add(a, web.Route{Method: http.MethodPost, Path: instancePath + "/heartbeat", ID: "renew-lease", Scope: core.Scope,
 		Summary: "Renew a lease", About: "404 means: register again.",
-		Codes: []status.Code{status.PermissionDenied, status.NotFound}}, r.beat)
+		Codes: []status.Code{status.PermissionDenied, status.NotFound}}, r.heartbeat)
 	web.Add(a, web.Route{Method: http.MethodDelete, Path: instancePath, ID: "end-lease", Scope: core.Scope, Status: http.StatusNoContent,
 		Summary: "Say goodbye to an instance", About: "It is no error where there was none.",
-		Codes: []status.Code{status.PermissionDenied}}, r.drop)
+		Codes: []status.Code{status.PermissionDenied}}, r.deregister)
 }
 
 // InstanceIn holds the path parameters that identify an instance. It is exported because huma ignores unexported embedded types.
@@ -76,12 +76,12 @@ type beatIn struct {
 	Revision string `query:"revision" maxLength:"32" doc:"What the registration was answered; one of another revision is 404."`
 }
 
-func (r *routes) beat(ctx context.Context, in *beatIn) (*leaseOut, error) {
+func (r *routes) heartbeat(ctx context.Context, in *beatIn) (*leaseOut, error) {
 	l, err := r.service.Beat(ctx, registry.BeatRequest{Service: in.Name, ID: in.ID, Revision: in.Revision})
 	return &leaseOut{l}, err
 }
 
-func (r *routes) drop(ctx context.Context, in *InstanceIn) (*struct{}, error) {
+func (r *routes) deregister(ctx context.Context, in *InstanceIn) (*struct{}, error) {
 	_, err := r.service.Drop(ctx, registry.DropRequest{Service: in.Name, ID: in.ID})
 	return nil, err
 }

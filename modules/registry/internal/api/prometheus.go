@@ -29,9 +29,9 @@ type targetsOut struct{ Body []Target }
 var errLearning = status.New(status.Unavailable, "still_learning", "the registry was started a short while ago and may not know all leases yet").
 	With(status.DetailRetryAfter, "5")
 
-// prometheus lists the instances of external services as targets. It includes unhealthy ones, because Prometheus should detect their
+// listPrometheusTargets lists the instances of external services as targets. It includes unhealthy ones, because Prometheus should detect their
 // failure itself.
-func (r *routes) prometheus(ctx context.Context, in *targetsIn, public bool) (*targetsOut, error) {
+func (r *routes) listPrometheusTargets(ctx context.Context, in *targetsIn, public bool) (*targetsOut, error) {
 	out, req := &targetsOut{Body: []Target{}}, registry.ListRequest{Service: in.Service, Tag: in.Tag, Limit: targetsPageSize, Public: public}
 	for more := true; more; {
 		reply, err := r.service.List(ctx, req)
@@ -72,20 +72,20 @@ func targetLabels(service string, i registry.Instance) map[string]string {
 			l["__metrics_path__"] = path
 			params, _ := url.ParseQuery(query) // On an error, ParseQuery still returns the valid pairs.
 			for _, param := range slices.Sorted(maps.Keys(params)) {
-				if param == labelName(param) { // Prometheus 2 rejects the whole list if one label name is invalid.
+				if param == sanitizeLabelName(param) { // Prometheus 2 rejects the whole list if one label name is invalid.
 					l["__param_"+param] = params.Get(param)
 				}
 			}
 		case "scheme":
 			l["__scheme__"] = value
 		}
-		l["__meta_holon_metadata_"+labelName(name)] = value
+		l["__meta_holon_metadata_"+sanitizeLabelName(name)] = value
 	}
 	return l
 }
 
-// labelName replaces each character that is invalid in a label name with an underscore.
-func labelName(name string) string {
+// sanitizeLabelName replaces each character that is invalid in a label name with an underscore.
+func sanitizeLabelName(name string) string {
 	return strings.Map(func(c rune) rune {
 		if c >= '0' && c <= '9' || c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z' {
 			return c

@@ -44,7 +44,7 @@ func (r *routes) addReadRoutes(a *web.API) {
 	web.Add(a, r.policy.withAccess(web.Route{Method: http.MethodGet, Path: "/registry/graph", ID: "get-graph",
 		Summary: "Read who depends on whom"}), checkReadAccessAtGateway(r.policy, r.graph))
 	web.Add(a, r.policy.withAccess(web.Route{Method: http.MethodGet, Path: "/registry/prometheus", ID: "list-targets",
-		Summary: "List instances for Prometheus (http_sd)"}), checkReadAccessAtGateway(r.policy, r.prometheus))
+		Summary: "List instances for Prometheus (http_sd)"}), checkReadAccessAtGateway(r.policy, r.listPrometheusTargets))
 }
 
 // reasonsDoc is part of several route descriptions in the OpenAPI document.

@@ -22,7 +22,7 @@ func (c *Catalog) List(r registry.ListRequest) registry.ListReply {
 	defer c.mu.RUnlock()
 	reply, bytes := registry.ListReply{Services: []registry.Listing{}}, 0
 	if r.Service != "" {
-		if instances := filter(c.instances(r.Service), r.Healthy, r.Tag); len(instances) > 0 {
+		if instances := filterInstances(c.instances(r.Service), r.Healthy, r.Tag); len(instances) > 0 {
 			reply.Services = append(reply.Services, registry.Listing{Name: r.Service, Instances: instances})
 		}
 		return reply
@@ -31,7 +31,7 @@ func (c *Catalog) List(r registry.ListRequest) registry.ListReply {
 		if reply.More = r.Limit > 0 && len(reply.Services) == r.Limit; reply.More {
 			return false
 		}
-		instances := filter(c.instances(name), r.Healthy, r.Tag)
+		instances := filterInstances(c.instances(name), r.Healthy, r.Tag)
 		if bytes += estimateSize(instances); len(reply.Services) > 0 && bytes > maxPageBytes {
 			reply.More = true
 			return false
@@ -66,7 +66,7 @@ func estimateSize(all []registry.Instance) (bytes int) {
 // Get returns the instances of one service that match the request. It fails with NotFound if there are none, and with Invalid for a
 // malformed version.
 func (c *Catalog) Get(r registry.GetRequest) (registry.Listing, error) {
-	choice, err := parseChoice(r.Version)
+	choice, err := parseVersionConstraint(r.Version)
 	if err != nil {
 		return registry.Listing{}, err
 	}
@@ -77,7 +77,7 @@ func (c *Catalog) Get(r registry.GetRequest) (registry.Listing, error) {
 		return registry.Listing{}, status.New(status.NotFound, "service_not_found", "unknown service %.80q", r.Name).
 			With(status.DetailHint, "GET /registry/services lists all services")
 	}
-	filtered := filter(slices.Clone(all), r.Healthy, r.Tag)
+	filtered := filterInstances(slices.Clone(all), r.Healthy, r.Tag)
 	chosen := filterByVersion(choice, filtered)
 	if len(chosen) > 0 {
 		return registry.Listing{Name: r.Name, Instances: chosen}, nil
@@ -105,8 +105,8 @@ func (c *Catalog) instances(service string) []registry.Instance {
 	return all
 }
 
-// filter removes, in place, the instances that do not match the filters.
-func filter(all []registry.Instance, healthy bool, tag string) []registry.Instance {
+// filterInstances removes, in place, the instances that do not match the filters.
+func filterInstances(all []registry.Instance, healthy bool, tag string) []registry.Instance {
 	return slices.DeleteFunc(all, func(i registry.Instance) bool {
 		return healthy && !i.Healthy() || tag != "" && !slices.Contains(i.Tags, tag)
 	})
@@ -152,7 +152,7 @@ func (c *Catalog) Graph() registry.GraphReply {
 // maxVersionBytes limits the length of a version query.
 const maxVersionBytes = 128
 
-func parseChoice(text string) (versions.Choice, error) {
+func parseVersionConstraint(text string) (versions.Choice, error) {
 	choice, err := versions.Parse(text)
 	switch {
 	case err == nil && len(text) > maxVersionBytes:

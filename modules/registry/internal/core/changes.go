@@ -65,12 +65,12 @@ func (c *Core) restoreCachedLeases(records []registry.Record) {
 	records = slices.DeleteFunc(slices.Clone(records), func(r registry.Record) bool {
 		return c.catalog.IsDeleted(r.Service, r.ID) || c.params.View.IsModule(r.Service)
 	})
-	c.table.RestoreFromCache(records, time.Duration(c.coverage.seconds())*time.Second)
+	c.table.RestoreFromCache(records, time.Duration(c.coverage.coveredSeconds())*time.Second)
 }
 
 func (c *Core) changesReply(changes catalog.Changes) registry.ChangesReply {
 	return registry.ChangesReply{
 		Node: c.params.Node, Boot: c.params.Boot, Seq: changes.Seq, Snapshot: changes.Snapshot, More: changes.More, Changes: changes.List,
-		Recalled: c.table.RestoredLeaseTimes(changes.List), Learning: c.coverage.mayLackLeases(), Hears: c.coverage.seconds(),
+		Recalled: c.table.RestoredLeaseTimes(changes.List), Learning: c.coverage.mayLackLeases(), Hears: c.coverage.coveredSeconds(),
 	}
 }

@@ -78,7 +78,7 @@ type Core struct {
 	checker    *check.Checker[lease.Key, registry.Stamp]
 	replicator *replication.Replicator
 	mirror     *moduleInstanceMirror
-	coverage   leaseCoverage
+	coverage   leaseSyncProgress
 
 	group  sync.WaitGroup
 	cancel context.CancelFunc
@@ -91,7 +91,7 @@ func New(p Params) *Core {
 	c := &Core{params: p, catalog: catalog.New(), stopping: make(chan struct{})}
 	c.mirror = &moduleInstanceMirror{node: p.Node, view: p.View, catalog: c.catalog}
 	c.table = lease.New(lease.Params{
-		Node: p.Node + "~" + p.Boot, MaxLeases: p.MaxLeases, GuardMin: p.GuardMin, OnChange: c.onLeaseChange, OnGuardChange: c.logGuardChange, OnExpire: c.logExpired,
+		Node: p.Node + "~" + p.Boot, MaxLeases: p.MaxLeases, GuardMin: p.GuardMin, OnChange: c.onLeaseChange, OnGuardChange: c.logExpirySuspension, OnExpire: c.logExpired,
 	})
 	c.checker = check.New(check.Params[lease.Key, registry.Stamp]{
 		Mine: c.mirror.isHealthCheckedHere, Control: p.Control, Roots: p.Roots, Found: func(k lease.Key, stamp registry.Stamp, h check.Health) {
@@ -106,7 +106,7 @@ func New(p Params) *Core {
 // Start loads the leases of other registry nodes, if there are any. It then starts the background work: following gossip, health
 // checks, replication, and the removal of expired and revoked leases.
 func (c *Core) Start(ctx context.Context) error {
-	c.coverage.set(0)
+	c.coverage.setCoveredSeconds(0)
 	c.loadFromPeers(ctx)
 	ctx, c.cancel = context.WithCancel(context.WithoutCancel(ctx))
 	c.checker.Start(ctx)
@@ -136,7 +136,7 @@ func (c *Core) loadFromPeers(ctx context.Context) {
 	for ctx.Err() == nil && (c.params.View.ExpectsPeers() || len(c.params.View.Peers()) > 0) {
 		coverageSeconds, loaded, retry := c.replicator.Load(ctx)
 		if loaded {
-			c.coverage.adoptFromPeer(coverageSeconds)
+			c.coverage.copyFromPeer(coverageSeconds)
 		}
 		if !retry {
 			return

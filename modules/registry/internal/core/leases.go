@@ -113,7 +113,7 @@ func (c *Core) Sync(_ context.Context, r registry.SyncRequest) (registry.SyncRep
 // list.
 func (c *Core) Fetch(_ context.Context, r registry.FetchRequest) (registry.FetchReply, error) {
 	reply := replication.ServeFetch(c.table, r)
-	reply.Learning, reply.Hears = c.coverage.mayLackLeases(), c.coverage.seconds()
+	reply.Learning, reply.Hears = c.coverage.mayLackLeases(), c.coverage.coveredSeconds()
 	return reply, nil
 }
 
@@ -152,9 +152,9 @@ func healthCheckTarget(r registry.Registration) check.Target {
 	}
 }
 
-// logGuardChange logs that the registry has begun to keep expired leases because most heartbeats stopped, or that it has ceased to
+// logExpirySuspension logs that the registry has begun to keep expired leases because most heartbeats stopped, or that it has ceased to
 // keep them.
-func (c *Core) logGuardChange(g lease.ExpiryGuardState) {
+func (c *Core) logExpirySuspension(g lease.ExpiryGuardState) {
 	if g.Holding {
 		c.params.Log.Error("REGISTRY GUARD HOLDS: most instances of these owners have stopped sending heartbeats. The registry keeps them until the heartbeats are back; "+
 			"to remove those that are really gone: holon registry release", "owners", g.Owners[:min(len(g.Owners), maxLoggedNames)], "overdue", g.Overdue, "leases", g.Total)
@@ -165,11 +165,11 @@ func (c *Core) logGuardChange(g lease.ExpiryGuardState) {
 
 // logExpired logs the leases that expired because they were not renewed.
 func (c *Core) logExpired(keys []lease.Key) {
-	c.params.Log.Warn("removed instances whose leases were not renewed", "instances", loggedNames(keys), "all", len(keys))
+	c.params.Log.Warn("removed instances whose leases were not renewed", "instances", instanceNamesForLog(keys), "all", len(keys))
 }
 
-// loggedNames returns the names of at most maxLoggedNames instances, for a log message.
-func loggedNames(keys []lease.Key) (names []string) {
+// instanceNamesForLog returns the names of at most maxLoggedNames instances, for a log message.
+func instanceNamesForLog(keys []lease.Key) (names []string) {
 	for _, k := range keys[:min(len(keys), maxLoggedNames)] {
 		names = append(names, k.Service+"/"+k.ID)
 	}
@@ -230,7 +230,7 @@ func (c *Core) removeRevokedLeases(ctx context.Context) {
 			}
 		}
 		if ended := c.table.DropRevoked(revoked); len(ended) > 0 {
-			c.params.Log.Warn("removed instances, because their API key or its owner no longer exists", "instances", loggedNames(ended), "all", len(ended))
+			c.params.Log.Warn("removed instances, because their API key or its owner no longer exists", "instances", instanceNamesForLog(ended), "all", len(ended))
 		}
 	}
 }

@@ -6,7 +6,7 @@
 // MergeHeartbeats.
 //
 // Table has the only lock and all exported operations: for clients in table.go, for other nodes in replication.go, and for expiry in
-// sweep.go. Its state is in four parts. The store holds the entries, the ownerIndex counts them for each owner, the expiryGuards decide
+// sweep.go. Its state is in four parts. The store holds the entries, the ownerIndex counts them for each owner, the ownerExpirySuspenders decide
 // when expiry is suspended, and the expiryHistory remembers leases that expired.
 //
 // # Replication

@@ -14,13 +14,13 @@ type ExpiryGuardState struct {
 	Owners []string
 }
 
-// expiryGuard suspends the expiry of one owner's leases when most of their heartbeats stop at once. That suggests a network fault
+// expirySuspender suspends the expiry of one owner's leases when most of their heartbeats stop at once. That suggests a network fault
 // rather than dead instances. Each owner has a separate guard, so that one owner's many dead instances do not keep the dead instances
 // of others listed.
 //
 // A lease counts as silent when it has not been renewed for half of its TTL. Expiry is suspended when a lease passes its deadline
 // while more than half of the owner's leases are silent. At least Params.GuardMin leases must be silent, unless the outage affects
-// several owners (see expiryGuards.isGeneralOutage). Leases that expired within guardWindow count as silent too, and as part of the
+// several owners (see ownerExpirySuspenders.isGeneralOutage). Leases that expired within guardWindow count as silent too, and as part of the
 // total. Otherwise heartbeats that fail gradually, over several TTLs, would never reach a majority.
 //
 // Expiry resumes when the heartbeats have been back for guardWindow, or on Table.RemoveOverdue. An overdue lease then gets half of its
@@ -37,7 +37,7 @@ type ExpiryGuardState struct {
 //
 // The guard has two costs. If most instances really are dead, they stay until an operator releases them. And a lease of one hour
 // becomes silent only after half an hour, so where such leases are the majority, leases of ten seconds are not protected.
-type expiryGuard struct {
+type expirySuspender struct {
 	holding bool
 	// recovering is true while the heartbeats are back after an outage, but expiry is still suspended. recoveredAt is when the
 	// heartbeats last came back.
@@ -45,13 +45,13 @@ type expiryGuard struct {
 	recoveredAt time.Duration
 }
 
-// update suspends or resumes the expiry of the owner's leases. mostAreSilent is true if too many leases have missed their heartbeats,
+// update suspends or resumes the expiry of the owner's leases. mostMissedHeartbeat is true if too many leases have missed their heartbeats,
 // and anyPastDeadline is true if any lease is past its deadline.
-func (g *expiryGuard) update(mostAreSilent, anyPastDeadline bool, now time.Duration) {
+func (g *expirySuspender) update(mostMissedHeartbeat, anyPastDeadline bool, now time.Duration) {
 	switch {
 	case !g.holding:
-		g.holding, g.recovering = mostAreSilent && anyPastDeadline, false
-	case mostAreSilent:
+		g.holding, g.recovering = mostMissedHeartbeat && anyPastDeadline, false
+	case mostMissedHeartbeat:
 		g.recovering = false
 	case !g.recovering:
 		g.recovering, g.recoveredAt = true, now
@@ -61,13 +61,13 @@ func (g *expiryGuard) update(mostAreSilent, anyPastDeadline bool, now time.Durat
 }
 
 // allowsExpiry reports whether a lease that is past its deadline may be removed now.
-func (g *expiryGuard) allowsExpiry(e *entry, now time.Duration) bool {
+func (g *expirySuspender) allowsExpiry(e *entry, now time.Duration) bool {
 	return !g.holding && now >= g.recoveredAt+e.ttl()/2
 }
 
-// expiryGuards decides for each owner whether to suspend the expiry of leases, and detects outages that affect several owners. Table.mu
+// ownerExpirySuspenders decides for each owner whether to suspend the expiry of leases, and detects outages that affect several owners. Table.mu
 // protects it.
-type expiryGuards struct {
+type ownerExpirySuspenders struct {
 	owners    *ownerIndex
 	minSilent int
 	wallClock func() time.Time
@@ -78,12 +78,12 @@ type expiryGuards struct {
 
 // update suspends or resumes the expiry of each owner's leases, based on the missed heartbeats. It reports whether expiry was newly
 // suspended for any owner, or has resumed for all.
-func (gs *expiryGuards) update(now time.Duration) (changed bool) {
+func (gs *ownerExpirySuspenders) update(now time.Duration) (changed bool) {
 	before, outage := gs.holding, gs.isGeneralOutage()
 	gs.holding = 0
 	for _, o := range gs.owners.byName {
 		wasHolding := o.guard.holding
-		o.guard.update(o.counts.mostAreSilentOrExpired() && (o.counts.silentOrExpired() >= gs.minSilent || outage), o.counts.due > 0, now)
+		o.guard.update(o.counts.mostMissedHeartbeatOrExpired() && (o.counts.missedHeartbeatOrExpired() >= gs.minSilent || outage), o.counts.due > 0, now)
 		if o.guard.holding {
 			gs.holding++
 			changed = changed || !wasHolding
@@ -102,17 +102,17 @@ func (gs *expiryGuards) update(now time.Duration) (changed bool) {
 // isGeneralOutage reports whether most heartbeats are missing across owners, and not only for one large owner. To exclude the latter,
 // it repeats the test without each owner in turn. Each time, more than half of the remaining leases must have missed a heartbeat.
 // Their number must also reach minSilent, unless all remaining leases have missed a heartbeat.
-func (gs *expiryGuards) isGeneralOutage() bool {
+func (gs *ownerExpirySuspenders) isGeneralOutage() bool {
 	var all leaseCounts
 	for _, o := range gs.owners.byName {
 		all = all.add(o.counts)
 	}
-	if !all.mostAreSilentOrExpired() || all.silentOrExpired() < gs.minSilent {
+	if !all.mostMissedHeartbeatOrExpired() || all.missedHeartbeatOrExpired() < gs.minSilent {
 		return false
 	}
 	for _, o := range gs.owners.byName {
 		others := all.subtract(o.counts)
-		if !others.mostAreSilentOrExpired() || others.silentOrExpired() < gs.minSilent && others.silent < others.total {
+		if !others.mostMissedHeartbeatOrExpired() || others.missedHeartbeatOrExpired() < gs.minSilent && others.silent < others.total {
 			return false
 		}
 	}
@@ -120,13 +120,13 @@ func (gs *expiryGuards) isGeneralOutage() bool {
 }
 
 // resumeAllExpiry resumes the expiry of leases for all owners, and reports whether it was suspended for any.
-func (gs *expiryGuards) resumeAllExpiry() (wasHolding bool) {
-	wasHolding = gs.holding > 0
+func (gs *ownerExpirySuspenders) resumeAllExpiry() (wasSuspended bool) {
+	wasSuspended = gs.holding > 0
 	for _, o := range gs.owners.byName {
 		o.guard.holding = false
 	}
 	gs.holding, gs.since = 0, time.Time{}
-	return wasHolding
+	return wasSuspended
 }
 
 // leaseCounts counts leases by how late their heartbeats are:
@@ -136,10 +136,12 @@ func (gs *expiryGuards) resumeAllExpiry() (wasHolding bool) {
 //   - expired: the leases that were removed recently (within guardWindow), which are not part of total
 type leaseCounts struct{ total, silent, due, expired int }
 
-func (a leaseCounts) silentOrExpired() int { return a.silent + a.expired }
+func (a leaseCounts) missedHeartbeatOrExpired() int { return a.silent + a.expired }
 
-// mostAreSilentOrExpired reports whether more than half of the leases have missed a heartbeat or have expired recently.
-func (a leaseCounts) mostAreSilentOrExpired() bool { return 2*a.silentOrExpired() > a.total+a.expired }
+// mostMissedHeartbeatOrExpired reports whether more than half of the leases have missed a heartbeat or have expired recently.
+func (a leaseCounts) mostMissedHeartbeatOrExpired() bool {
+	return 2*a.missedHeartbeatOrExpired() > a.total+a.expired
+}
 
 func (a leaseCounts) add(b leaseCounts) leaseCounts {
 	return leaseCounts{a.total + b.total, a.silent + b.silent, a.due + b.due, a.expired + b.expired}

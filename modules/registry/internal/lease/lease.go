@@ -70,7 +70,7 @@ type entry struct {
 	stamp  registry.Stamp
 	holder leaseHolder
 	// owner points to the quota counters of the user who owns the lease. It is set when the entry is added to the store.
-	owner *owner
+	owner *ownerState
 	// registration is nil in a tombstone. revision is the hash of the registration.
 	registration *registry.Registration
 	revision     uint64
@@ -83,15 +83,15 @@ type entry struct {
 	// renewedLocally is true if the deadline was set on this node, and false if it was received from another node.
 	renewedLocally bool
 	overdue        bool
-	pending        pendingUpdate
+	pending        pendingReplicationKind
 }
 
-// pendingUpdate says what must still be replicated about a lease: nothing, a heartbeat, or the whole lease. A greater value includes
+// pendingReplicationKind says what must still be replicated about a lease: nothing, a heartbeat, or the whole lease. A greater value includes
 // the lesser values.
-type pendingUpdate uint8
+type pendingReplicationKind uint8
 
 const (
-	noUpdate pendingUpdate = iota
+	noUpdate pendingReplicationKind = iota
 	pulseUpdate
 	recordUpdate
 )
@@ -128,19 +128,19 @@ func (e *entry) checkOwner(caller Caller) error {
 	return ErrOtherOwner
 }
 
-func (e *entry) reply() registry.Lease {
+func (e *entry) toLeaseReply() registry.Lease {
 	ttl := e.registration.TTL
 	return registry.Lease{Revision: fmt.Sprintf("%016x", e.revision), TTL: ttl, Beat: max(ttl/3, 1)}
 }
 
-func (e *entry) state(now time.Duration) *State {
+func (e *entry) toState(now time.Duration) *State {
 	return &State{
 		Key: e.key, Registration: *e.registration, Owner: e.holder.owner, Stamp: e.stamp, Since: e.since, Health: e.health, Overdue: e.overdue,
 		Left: max(e.deadline-now, 0),
 	}
 }
 
-func (e *entry) record(now time.Duration) registry.Record {
+func (e *entry) toRecord(now time.Duration) registry.Record {
 	r := registry.Record{Service: e.key.Service, ID: e.key.ID, Stamp: e.stamp, Left: e.timeLeft(now), Owner: e.holder.owner, Gone: e.isTombstone()}
 	if !e.isTombstone() {
 		r.APIKey = e.holder.apiKey

@@ -1,21 +1,21 @@
 package lease
 
-// owner holds the state of one user who owns leases: the counters for quotas, and whether expiry is suspended for that user.
-type owner struct {
+// ownerState holds the state of one user who owns leases: the counters for quotas, and whether expiry is suspended for that user.
+type ownerState struct {
 	name string
 	// live counts the owner's leases. leasesByAPIKey counts them by the API key that last renewed them.
 	live           int
 	leasesByAPIKey map[string]int
 	// entries counts the owner's leases and tombstones. expired counts the owner's expired leases that the table still remembers.
 	entries, expired int
-	guard            expiryGuard
+	guard            expirySuspender
 	// counts says how many of the owner's leases were late or expired when the table was last scanned.
 	counts leaseCounts
 }
 
 // ownerIndex counts the leases and tombstones of each owner, to enforce quotas and detect outages. Table.mu protects it.
 type ownerIndex struct {
-	byName map[string]*owner
+	byName map[string]*ownerState
 	// live counts the leases of all owners, without tombstones.
 	live int
 }
@@ -26,13 +26,15 @@ const quotaFactor = 15
 
 // withinQuota reports whether an owner may add one more entry to a collection of limited capacity. own is how many entries the owner
 // has, and taken how many all owners have.
-func withinQuota(own, taken, capacity int) bool { return own < quotaFactor*(capacity-taken) }
+func withinQuota(usedByOwner, usedByAll, capacity int) bool {
+	return usedByOwner < quotaFactor*(capacity-usedByAll)
+}
 
 // add counts an entry for its owner, and creates the owner if necessary.
 func (x *ownerIndex) add(e *entry) {
 	o := x.byName[e.holder.owner]
 	if o == nil {
-		o = &owner{name: e.holder.owner, leasesByAPIKey: make(map[string]int), guard: expiryGuard{recoveredAt: -maxLifetime}}
+		o = &ownerState{name: e.holder.owner, leasesByAPIKey: make(map[string]int), guard: expirySuspender{recoveredAt: -maxLifetime}}
 		x.byName[o.name] = o
 	}
 	e.owner, e.holder.owner = o, o.name // All entries of an owner share one copy of the name.
@@ -59,7 +61,7 @@ func (x *ownerIndex) remove(e *entry) {
 }
 
 // deleteIfEmpty forgets an owner that has no leases, no tombstones and no remembered expired leases.
-func (x *ownerIndex) deleteIfEmpty(o *owner) {
+func (x *ownerIndex) deleteIfEmpty(o *ownerState) {
 	if o.entries+o.expired == 0 {
 		delete(x.byName, o.name)
 	}

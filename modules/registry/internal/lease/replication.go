@@ -15,23 +15,23 @@ import (
 // Each change is returned only once, so the caller must keep it until it is delivered. The next heartbeat repairs a lost registration,
 // but not a lost tombstone or health result. Call TakeChanges even if there are no other nodes, because the changes would otherwise
 // accumulate.
-func (t *Table) TakeChanges() (records []registry.Record, pulses []registry.Pulse) {
+func (t *Table) TakeChanges() (records []registry.Record, heartbeats []registry.Pulse) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	now := t.now()
 	for _, e := range t.store.dirty {
 		switch e.pending {
 		case recordUpdate:
-			records = append(records, e.record(now))
+			records = append(records, e.toRecord(now))
 		case pulseUpdate:
-			pulses = append(pulses, registry.Pulse{Service: e.key.Service, ID: e.key.ID, Stamp: e.stamp, Left: e.timeLeft(now)})
+			heartbeats = append(heartbeats, registry.Pulse{Service: e.key.Service, ID: e.key.ID, Stamp: e.stamp, Left: e.timeLeft(now)})
 		case noUpdate:
 		}
 		e.pending = noUpdate
 	}
 	clear(t.store.dirty)
 	t.store.dirty = t.store.dirty[:0]
-	return records, pulses
+	return records, heartbeats
 }
 
 // Records returns the full leases or tombstones that another node has requested. Unknown leases are skipped.
@@ -42,7 +42,7 @@ func (t *Table) Records(wanted []registry.Pulse) []registry.Record {
 	records := make([]registry.Record, 0, len(wanted))
 	for _, p := range wanted {
 		if e := t.store.entries[Key{p.Service, p.ID}]; e != nil {
-			records = append(records, e.record(now))
+			records = append(records, e.toRecord(now))
 		}
 	}
 	return records
@@ -64,7 +64,7 @@ func (t *Table) Fetch(afterService, afterID string, limit int) (records []regist
 	}
 	records = make([]registry.Record, len(all))
 	for i, e := range all {
-		records[i] = e.record(now)
+		records[i] = e.toRecord(now)
 	}
 	return records, more
 }
@@ -84,13 +84,13 @@ func (t *Table) Merge(records []registry.Record) {
 //
 // If this node has the newer version, the heartbeat still shows that the instance is alive. The other node has then missed a write, so
 // the newer lease or tombstone is queued for sending.
-func (t *Table) MergeHeartbeats(pulses []registry.Pulse) (wanted []registry.Pulse) {
+func (t *Table) MergeHeartbeats(heartbeats []registry.Pulse) (wanted []registry.Pulse) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	now := t.now()
-	for _, p := range pulses {
+	for _, p := range heartbeats {
 		k := Key{p.Service, p.ID}
-		if p.Left <= 0 || p.Stamp.Count == 0 || !validStamp(p.Stamp) {
+		if p.Left <= 0 || p.Stamp.Count == 0 || !validLeaseVersion(p.Stamp) {
 			continue
 		}
 		e := t.store.entries[k]
@@ -99,12 +99,12 @@ func (t *Table) MergeHeartbeats(pulses []registry.Pulse) (wanted []registry.Puls
 			if k.valid() {
 				wanted = append(wanted, p)
 			}
-		case compareStamps(p.Stamp, e.stamp) > 0:
+		case compareLeaseVersions(p.Stamp, e.stamp) > 0:
 			wanted = append(wanted, p)
 		case p.Stamp == e.stamp && !e.isTombstone():
 			t.store.extendIfLater(e, now+min(p.Left, e.ttl()), now)
 		default: // The pulse is for an older version, or for a lease that DropRevoked has removed.
-			until := now + tombstoneGrace // As in inheritDeadline.
+			until := now + tombstoneGrace // As in extendDeadlineFromLoser.
 			if !e.isTombstone() {
 				until = now + min(p.Left, e.ttl())
 			}
@@ -128,7 +128,7 @@ func (t *Table) RestoreFromCache(records []registry.Record, coverage time.Durati
 		r.Stamp, r.Checked, r.Owner, r.APIKey, r.Registration.Check = registry.Stamp{}, registry.Stamp{}, "", "", registry.Check{}
 		r.Left = min(r.Left, time.Duration(r.Registration.TTL)*time.Second-coverage)
 		e := entryFromRecord(&r)
-		if e == nil || e.deadline == 0 || t.store.entries[e.key] != nil || t.expired.lastStampCount(e.key) > 0 || t.owners.live >= t.params.MaxLeases {
+		if e == nil || e.deadline == 0 || t.store.entries[e.key] != nil || t.expired.versionAtExpiry(e.key) > 0 || t.owners.live >= t.params.MaxLeases {
 			continue
 		}
 		e.deadline, e.lastRenewal, e.renewedLocally = e.deadline+now, e.lastRenewal+now, true
@@ -138,30 +138,30 @@ func (t *Table) RestoreFromCache(records []registry.Record, coverage time.Durati
 }
 
 // RestoredLeaseTimes returns the remaining time of each changed lease that was restored from a client's cache after a restart.
-func (t *Table) RestoredLeaseTimes(changes []registry.Change) (recalled []registry.Pulse) {
+func (t *Table) RestoredLeaseTimes(changes []registry.Change) (remainingTimes []registry.Pulse) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	now := t.now()
 	for _, c := range changes {
 		if e := t.store.findLease(Key{c.Service, c.ID}); e != nil && e.isRestoredFromCache() && c.Instance != nil {
-			recalled = append(recalled, registry.Pulse{Service: c.Service, ID: c.ID, Left: e.deadline - now})
+			remainingTimes = append(remainingTimes, registry.Pulse{Service: c.Service, ID: c.ID, Left: e.deadline - now})
 		}
 	}
-	return recalled
+	return remainingTimes
 }
 
 // entryFromRecord converts a lease or tombstone from another node to a table entry. The entry's times are relative to now, and the
 // caller must add the table's clock. It returns nil if the record is invalid.
 func entryFromRecord(r *registry.Record) *entry {
 	e := &entry{key: Key{r.Service, r.ID}, stamp: r.Stamp, holder: leaseHolder{owner: r.Owner}, deadline: min(max(r.Left, 0), maxLifetime), lastRenewal: -maxLifetime}
-	if !e.key.valid() || !validStamp(r.Stamp) || r.Stamp.Count == 0 && (r.Gone || r.Stamp.Node != "") {
+	if !e.key.valid() || !validLeaseVersion(r.Stamp) || r.Stamp.Count == 0 && (r.Gone || r.Stamp.Node != "") {
 		return nil
 	}
 	if r.Gone {
 		return e
 	}
 	content, err := Validate(r.Service, r.ID, r.Registration)
-	if err != nil || !validStamp(r.Checked) {
+	if err != nil || !validLeaseVersion(r.Checked) {
 		return nil
 	}
 	e.holder.apiKey = r.APIKey
@@ -180,7 +180,7 @@ func entryFromRecord(r *registry.Record) *entry {
 // maxNodeBytes limits the length of the writer's name in a replicated lease.
 const maxNodeBytes = 256
 
-func validStamp(s registry.Stamp) bool {
+func validLeaseVersion(s registry.Stamp) bool {
 	return s.Count <= maxStampCount && len(s.Node) <= maxNodeBytes
 }
 
@@ -196,41 +196,41 @@ func (t *Table) mergeEntry(e *entry) {
 		// The lease is new to this node. The size limit is higher than for local writes, because other nodes accept leases too. An
 		// expired lease is accepted unless it has already expired here, because a new node may have to keep such leases during an
 		// outage.
-		expiredCount := t.expired.lastStampCount(e.key)
+		expiredCount := t.expired.versionAtExpiry(e.key)
 		if len(t.store.entries) < 4*t.params.MaxLeases && (!isExpired || e.stamp.Count > expiredCount) && (!e.isRestoredFromCache() || expiredCount == 0) {
 			t.store.set(nil, e, now)
 		}
 		return
 	}
-	switch c := compareContent(e, old); {
+	switch c := compareLeasePrecedence(e, old); {
 	case c == 0:
 		t.store.mergeSameVersion(old, e, now)
 	case c > 0:
 		t.store.set(old, e, now)
-		if t.store.inheritDeadline(e, old, now) {
+		if t.store.extendDeadlineFromLoser(e, old, now) {
 			t.store.markDirty(e, recordUpdate)
 		}
 	default: // The sender has missed a newer write.
-		t.store.inheritDeadline(old, e, now)
+		t.store.extendDeadlineFromLoser(old, e, now)
 		t.store.markDirty(old, recordUpdate)
 	}
 }
 
-// inheritDeadline extends the deadline of e after e has won a conflict between two versions of a lease. The instance may have sent its
+// extendDeadlineFromLoser extends the deadline of e after e has won a conflict between two versions of a lease. The instance may have sent its
 // heartbeats to the node with the losing version, and they must count for e too. If e is a tombstone, it is kept long enough to reach
 // the nodes that lack it. The result is true if the deadline moved.
-func (s *store) inheritDeadline(e, other *entry, now time.Duration) (longer bool) {
-	if !other.isRestoredFromCache() { // A recalled lease is no evidence of a heartbeat.
-		e.lastRenewal = max(e.lastRenewal, other.lastRenewal)
+func (s *store) extendDeadlineFromLoser(winner, loser *entry, now time.Duration) (extended bool) {
+	if !loser.isRestoredFromCache() { // A recalled lease is no evidence of a heartbeat.
+		winner.lastRenewal = max(winner.lastRenewal, loser.lastRenewal)
 	}
 	until := now + tombstoneGrace
-	if !e.isTombstone() {
-		until = e.lastRenewal + e.ttl()
+	if !winner.isTombstone() {
+		until = winner.lastRenewal + winner.ttl()
 	}
-	if until <= e.deadline {
+	if until <= winner.deadline {
 		return false
 	}
-	s.setDeadline(e, until, other.renewedLocally, now)
+	s.setDeadline(winner, until, loser.renewedLocally, now)
 	return true
 }
 
@@ -240,7 +240,7 @@ func (s *store) mergeSameVersion(e, other *entry, now time.Duration) {
 	if other.deadline > e.deadline {
 		s.setDeadline(e, other.deadline, false, now)
 	}
-	if grpcCheckKey(other) > grpcCheckKey(e) {
+	if grpcCheckSortKey(other) > grpcCheckSortKey(e) {
 		e.registration = other.registration
 		s.notifyChange(e, now)
 	}
@@ -268,29 +268,29 @@ func (s *store) extendIfLater(e *entry, until, now time.Duration) {
 	}
 }
 
-// compareStamps orders two versions of a lease: by their write counters, and then by the names of the writing nodes.
-func compareStamps(a, b registry.Stamp) int {
+// compareLeaseVersions orders two versions of a lease: by their write counters, and then by the names of the writing nodes.
+func compareLeaseVersions(a, b registry.Stamp) int {
 	return cmp.Or(cmp.Compare(a.Count, b.Count), strings.Compare(a.Node, b.Node))
 }
 
-// compareContent decides which of two versions of a lease wins. The result is positive if a wins. Deadline and health are ignored.
+// compareLeasePrecedence decides which of two versions of a lease wins. The result is positive if a wins. Deadline and health are ignored.
 //
 // The higher version wins. With equal versions a tombstone wins (see DropRevoked), and then the greater hash of the registration,
 // which only a fault can make necessary. Different contents never compare equal, so all nodes choose the same winner.
-func compareContent(a, b *entry) int {
-	return cmp.Or(compareStamps(a.stamp, b.stamp), cmp.Compare(tombstoneRank(a), tombstoneRank(b)), cmp.Compare(a.revision, b.revision))
+func compareLeasePrecedence(a, b *entry) int {
+	return cmp.Or(compareLeaseVersions(a.stamp, b.stamp), cmp.Compare(oneIfTombstone(a), oneIfTombstone(b)), cmp.Compare(a.revision, b.revision))
 }
 
-// grpcCheckKey returns a lease's gRPC health check as a comparable string, or "" if it has none. The registration's hash does not
+// grpcCheckSortKey returns a lease's gRPC health check as a comparable string, or "" if it has none. The registration's hash does not
 // cover this check, because registries of earlier releases drop it.
-func grpcCheckKey(e *entry) string {
+func grpcCheckSortKey(e *entry) string {
 	if e.isTombstone() || !e.registration.Check.GRPC {
 		return ""
 	}
 	return "/" + e.registration.Check.GRPCService
 }
 
-func tombstoneRank(e *entry) int {
+func oneIfTombstone(e *entry) int {
 	if e.isTombstone() {
 		return 1
 	}
@@ -300,7 +300,7 @@ func tombstoneRank(e *entry) int {
 // compareHealth orders two health results for the same registration. The greater one wins.
 func compareHealth(a, b *entry) int {
 	return cmp.Or(
-		compareStamps(a.healthStamp, b.healthStamp),
+		compareLeaseVersions(a.healthStamp, b.healthStamp),
 		strings.Compare(a.health.Status, b.health.Status),
 		strings.Compare(a.health.Reason, b.health.Reason),
 		a.health.Since.Compare(b.health.Since),

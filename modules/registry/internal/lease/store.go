@@ -90,11 +90,11 @@ func (s *store) notifyChange(e *entry, now time.Duration) {
 		s.onChange(e.key, nil)
 		return
 	}
-	s.onChange(e.key, e.state(now))
+	s.onChange(e.key, e.toState(now))
 }
 
 // markDirty records that an update of the entry must be sent to other nodes.
-func (s *store) markDirty(e *entry, update pendingUpdate) {
+func (s *store) markDirty(e *entry, update pendingReplicationKind) {
 	if e.pending == noUpdate {
 		s.dirty = append(s.dirty, e)
 	}

@@ -93,7 +93,7 @@ type expiryHistory struct {
 type expiredLease struct {
 	count               uint64
 	expiredAt, forgetAt time.Duration
-	owner               *owner
+	owner               *ownerState
 }
 
 // scan forgets leases that expired long ago, and returns when it should run again. It also counts each owner's leases that expired
@@ -129,5 +129,5 @@ func (h *expiryHistory) add(e *entry, at, now time.Duration) {
 	}
 }
 
-// lastStampCount returns the version number that a lease had when it expired, or 0 if the lease is not in the history.
-func (h *expiryHistory) lastStampCount(k Key) uint64 { return h.byKey[k].count }
+// versionAtExpiry returns the version number that a lease had when it expired, or 0 if the lease is not in the history.
+func (h *expiryHistory) versionAtExpiry(k Key) uint64 { return h.byKey[k].count }

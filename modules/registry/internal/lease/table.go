@@ -80,18 +80,18 @@ type Table struct {
 	store   *store
 	owners  *ownerIndex
 	expired *expiryHistory
-	guards  expiryGuards
+	guards  ownerExpirySuspenders
 }
 
 // New returns an empty table.
 func New(p Params) *Table {
 	p = p.withDefaults()
-	owners := &ownerIndex{byName: make(map[string]*owner)}
+	owners := &ownerIndex{byName: make(map[string]*ownerState)}
 	return &Table{
 		params: p, start: p.Now(), owners: owners,
 		store:   &store{owners: owners, onChange: p.OnChange, entries: make(map[Key]*entry)},
 		expired: &expiryHistory{owners: owners, capacity: 2 * p.MaxLeases, byKey: make(map[Key]expiredLease)},
-		guards:  expiryGuards{owners: owners, minSilent: p.GuardMin, wallClock: p.Now},
+		guards:  ownerExpirySuspenders{owners: owners, minSilent: p.GuardMin, wallClock: p.Now},
 	}
 }
 
@@ -116,7 +116,7 @@ func (t *Table) Put(caller Caller, service, id string, r registry.Registration) 
 		}
 		if old.revision == revision && old.registration.Check == r.Check {
 			t.renew(old, caller, now)
-			return old.reply(), nil
+			return old.toLeaseReply(), nil
 		}
 		held = old.holderAfterWriteBy(caller)
 	}
@@ -126,13 +126,13 @@ func (t *Table) Put(caller Caller, service, id string, r registry.Registration) 
 		}
 	}
 	e := &entry{
-		key: k, stamp: t.nextStamp(k), holder: held, registration: &r, revision: revision, since: t.params.Now().UTC().Round(0),
+		key: k, stamp: t.nextLeaseVersion(k), holder: held, registration: &r, revision: revision, since: t.params.Now().UTC().Round(0),
 		deadline: now + time.Duration(r.TTL)*time.Second, lastRenewal: now, renewedLocally: true,
 	}
 	e.health = initialHealth(&r, e.since)
 	t.store.set(old, e, now)
 	t.store.markDirty(e, recordUpdate)
-	reply := e.reply()
+	reply := e.toLeaseReply()
 	reply.Created = created
 	return reply, nil
 }
@@ -152,7 +152,7 @@ func (t *Table) Heartbeat(caller Caller, service, id, revision string) (registry
 		return registry.Lease{}, err
 	}
 	t.renew(e, caller, t.now())
-	return e.reply(), nil
+	return e.toLeaseReply(), nil
 }
 
 // Drop replaces a lease with a tombstone, and reports whether this node had the lease. For another owner's lease the error is
@@ -172,7 +172,7 @@ func (t *Table) Drop(caller Caller, service, id string) (existed bool, err error
 	if err := e.checkOwner(caller); err != nil {
 		return false, err
 	}
-	t.writeTombstone(e, t.nextStamp(e.key), t.now())
+	t.writeTombstone(e, t.nextLeaseVersion(e.key), t.now())
 	return true, nil
 }
 
@@ -213,11 +213,11 @@ func (t *Table) DropRevoked(revoked map[Caller]bool) (ended []Key) {
 //
 // The result is ignored if the lease has since been replaced or removed, or has no health check. An unchanged result is ignored too,
 // so that Health.Since stays the same.
-func (t *Table) SetHealth(k Key, stamp registry.Stamp, h registry.Health) bool {
+func (t *Table) SetHealth(k Key, checkedVersion registry.Stamp, h registry.Health) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	e := t.store.findLease(k)
-	if e == nil || e.stamp != stamp || e.registration.Check == (registry.Check{}) || !validStatus(h) {
+	if e == nil || e.stamp != checkedVersion || e.registration.Check == (registry.Check{}) || !validStatus(h) {
 		return false
 	}
 	h = normalizeHealth(h)
@@ -238,7 +238,7 @@ func (t *Table) All() []State {
 	all := make([]State, 0, t.owners.live)
 	for _, e := range t.store.sortedEntries() {
 		if !e.isTombstone() {
-			all = append(all, *e.state(now))
+			all = append(all, *e.toState(now))
 		}
 	}
 	return all
@@ -247,9 +247,9 @@ func (t *Table) All() []State {
 // now returns the time since the table's start, in which all deadlines are measured.
 func (t *Table) now() time.Duration { return t.params.Now().Sub(t.start) }
 
-// nextStamp returns the version for the next write to a lease, which is greater than all of its known versions. The caller holds mu.
-func (t *Table) nextStamp(k Key) registry.Stamp {
-	count := t.expired.lastStampCount(k)
+// nextLeaseVersion returns the version for the next write to a lease, which is greater than all of its known versions. The caller holds mu.
+func (t *Table) nextLeaseVersion(k Key) registry.Stamp {
+	count := t.expired.versionAtExpiry(k)
 	if e := t.store.entries[k]; e != nil {
 		count = max(count, e.stamp.Count)
 	}
@@ -263,7 +263,7 @@ func (t *Table) nextStamp(k Key) registry.Stamp {
 func (t *Table) renew(e *entry, caller Caller, now time.Duration) {
 	if held := e.holderAfterWriteBy(caller); held != e.holder {
 		next := *e
-		next.stamp, next.holder, next.overdue, next.pending = t.nextStamp(e.key), held, false, noUpdate
+		next.stamp, next.holder, next.overdue, next.pending = t.nextLeaseVersion(e.key), held, false, noUpdate
 		t.store.set(e, &next, now)
 		t.store.markDirty(&next, recordUpdate)
 		e = &next
@@ -274,15 +274,15 @@ func (t *Table) renew(e *entry, caller Caller, now time.Duration) {
 
 // writeTombstone replaces a lease with a tombstone, which stays for as long as another node could have a copy of the lease. The caller
 // holds mu.
-func (t *Table) writeTombstone(e *entry, stamp registry.Stamp, now time.Duration) {
-	tombstone := &entry{key: e.key, stamp: stamp, holder: leaseHolder{owner: e.holder.owner}, deadline: now + e.ttl() + tombstoneGrace, lastRenewal: e.lastRenewal, renewedLocally: true}
+func (t *Table) writeTombstone(e *entry, version registry.Stamp, now time.Duration) {
+	tombstone := &entry{key: e.key, stamp: version, holder: leaseHolder{owner: e.holder.owner}, deadline: now + e.ttl() + tombstoneGrace, lastRenewal: e.lastRenewal, renewedLocally: true}
 	t.store.set(e, tombstone, now)
 	t.store.markDirty(tombstone, recordUpdate)
 }
 
 // checkQuota returns an error if the named owner may not add another lease. The caller holds mu.
 func (t *Table) checkQuota(name string, replacesTombstone bool) error {
-	o := cmp.Or(t.owners.byName[name], &owner{})
+	o := cmp.Or(t.owners.byName[name], &ownerState{})
 	// Tombstones count too. Otherwise a client could fill the memory by registering and dropping instances in a loop.
 	if withinQuota(o.live, t.owners.live, t.params.MaxLeases) && (replacesTombstone || withinQuota(o.entries, len(t.store.entries), 2*t.params.MaxLeases)) {
 		return nil

@@ -80,12 +80,12 @@ func (p *validationErrors) err() error {
 }
 
 // checkList validates a list of at most upper values, and returns a sorted copy without duplicates.
-func (p *validationErrors) checkList(field string, values []string, upper int, what string, valid func(string) bool) []string {
+func (p *validationErrors) checkList(field string, values []string, maxCount int, what string, valid func(string) bool) []string {
 	if len(values) == 0 {
 		return nil
 	}
-	if n := len(values); n > upper {
-		p.add("%s must be %d at most, not %d", field, upper, n)
+	if n := len(values); n > maxCount {
+		p.add("%s must be %d at most, not %d", field, maxCount, n)
 		return nil
 	}
 	for i, v := range values {
@@ -114,11 +114,11 @@ func (p *validationErrors) checkMetadata(m map[string]string) map[string]string 
 }
 
 // checkNumber replaces a zero with the default, and checks that the number is within its bounds.
-func (p *validationErrors) checkNumber(field string, n *int, def, lower, upper int) {
-	if *n == 0 {
-		*n = def
+func (p *validationErrors) checkNumber(field string, value *int, defaultValue, lower, upper int) {
+	if *value == 0 {
+		*value = defaultValue
 	}
-	p.require(*n >= lower && *n <= upper, "%s must be %d to %d, not %d", field, lower, upper, *n)
+	p.require(*value >= lower && *value <= upper, "%s must be %d to %d, not %d", field, lower, upper, *value)
 }
 
 // The defaults and limits of a health check. See registry.Check.

@@ -41,7 +41,7 @@ type queuedUpdate[T any] struct {
 
 // enqueue queues changed leases and heartbeats for the peer. It queues nothing if the peer is going to receive all leases anyway. The
 // queue therefore does not grow while the peer is unreachable.
-func (p *peerSender) enqueue(records []registry.Record, pulses []registry.Pulse) {
+func (p *peerSender) enqueue(records []registry.Record, heartbeats []registry.Pulse) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.needsFullSync && !p.sending {
@@ -55,7 +55,7 @@ func (p *peerSender) enqueue(records []registry.Record, pulses []registry.Pulse)
 		p.records[key{r.Service, r.ID}] = queuedUpdate[registry.Record]{r, now.Add(r.Left)}
 		delete(p.pulses, key{r.Service, r.ID})
 	}
-	for _, pulse := range pulses {
+	for _, pulse := range heartbeats {
 		k := key{pulse.Service, pulse.ID}
 		if r, ok := p.records[k]; ok { // The record is still queued, and can carry the new deadline.
 			r.expiresAt = now.Add(pulse.Left)
@@ -100,8 +100,8 @@ func (p *peerSender) startSend(ctx context.Context, final bool) {
 }
 
 // send sends the whole table to the peer if all is true. Otherwise it sends the given leases (records) and heartbeats (pulses).
-func (p *peerSender) send(ctx context.Context, all bool, records map[key]queuedUpdate[registry.Record], pulses map[key]queuedUpdate[registry.Pulse]) error {
-	if all {
+func (p *peerSender) send(ctx context.Context, sendWholeTable bool, records map[key]queuedUpdate[registry.Record], heartbeats map[key]queuedUpdate[registry.Pulse]) error {
+	if sendWholeTable {
 		return p.sendAll(ctx)
 	}
 	var recordList []registry.Record
@@ -115,7 +115,7 @@ func (p *peerSender) send(ctx context.Context, all bool, records map[key]queuedU
 		}
 	}
 	var pulseList []registry.Pulse
-	for _, pulse := range pulses {
+	for _, pulse := range heartbeats {
 		pulse.value.Left = time.Until(pulse.expiresAt)
 		pulseList = append(pulseList, pulse.value)
 	}

@@ -10,18 +10,18 @@ import (
 // it has an RSA signature or a long certificate chain.
 const maxBroadcastSize = 1300
 
-// homeGossip spreads the records of which node has each module's data. It signs and broadcasts this node's records, and verifies and
+// moduleLocationGossip spreads the records of which node has each module's data. It signs and broadcasts this node's records, and verifies and
 // forwards the records of peers.
-type homeGossip struct {
+type moduleLocationGossip struct {
 	*nodeEnv
 	gossip *gossip
-	homes  *homeTable
+	homes  *moduleLocationTable
 }
 
 // signAndBroadcast announces that this node serves a module or wants to, and records that locally. It adds a signature which proves
 // that the node may run the module. In a cluster that authenticates with a shared secret it adds no signature, because no peer would
 // verify it.
-func (g *homeGossip) signAndBroadcast(h homeUpdate) {
+func (g *moduleLocationGossip) signAndBroadcast(h moduleLocationUpdate) {
 	h.Proof, h.Chain = "", ""
 	if g.params.Trust != nil && !g.params.Trust.HasSecret() && !g.homes.contains(h) {
 		proof, err := g.params.Trust.Sign(h.signedBytes())
@@ -35,7 +35,7 @@ func (g *homeGossip) signAndBroadcast(h homeUpdate) {
 
 // mergeAndForward records updates about which node serves a module, and forwards the new updates to the peers. Gossip spreads because
 // every node forwards new information.
-func (g *homeGossip) mergeAndForward(homes ...homeUpdate) {
+func (g *moduleLocationGossip) mergeAndForward(homes ...moduleLocationUpdate) {
 	for _, h := range g.merge(homes...) {
 		g.broadcast(h)
 	}
@@ -43,12 +43,12 @@ func (g *homeGossip) mergeAndForward(homes ...homeUpdate) {
 
 // merge records updates about which node serves a module, and returns the updates that were new. After a change it schedules a new
 // View.
-func (g *homeGossip) merge(homes ...homeUpdate) []homeUpdate {
+func (g *moduleLocationGossip) merge(homes ...moduleLocationUpdate) []moduleLocationUpdate {
 	changed := g.homes.merge(time.Now(), homes...)
 	if len(changed) > 0 {
 		g.viewOutdated.Send()
 	}
-	if slices.ContainsFunc(changed, func(h homeUpdate) bool { return !h.isClaim && !h.isStoreClosed() }) {
+	if slices.ContainsFunc(changed, func(h moduleLocationUpdate) bool { return !h.isClaim && !h.isDatabaseClosed() }) {
 		g.homeMoved.Send()
 	}
 	return changed
@@ -56,13 +56,13 @@ func (g *homeGossip) merge(homes ...homeUpdate) []homeUpdate {
 
 // broadcast gossips that a node serves a module or wants to. A message that is too large for a packet is not gossiped. Instead, the
 // node that it describes sends it directly to each member.
-func (g *homeGossip) broadcast(h homeUpdate) {
+func (g *moduleLocationGossip) broadcast(h moduleLocationUpdate) {
 	kind := "home "
 	if h.isClaim {
 		kind = "claim "
 	}
-	own := g.roster.copySelf()
-	m := homeMessage{clusterID: own.clusterID, from: g.gossipName, homes: []homeUpdate{h}}
+	own := g.roster.ownMember()
+	m := moduleLocationMessage{clusterID: own.clusterID, from: g.gossipName, homes: []moduleLocationUpdate{h}}
 	switch msg := m.encode(); {
 	case len(msg) <= maxBroadcastSize:
 		g.gossip.broadcasts.QueueBroadcast(&broadcast{name: kind + h.Module, msg: msg})
@@ -77,11 +77,11 @@ func (g *homeGossip) broadcast(h homeUpdate) {
 // A node with a loopback address verifies nothing: all its peers are on the same machine, and earlier releases cannot sign. A node
 // that authenticates with a shared cluster secret verifies nothing either. Every member could sign for any node, and a record outlives
 // the secret under which it was signed.
-func (g *homeGossip) dropUnverified(homes []homeUpdate, from string) []homeUpdate {
-	if g.params.Trust == nil || g.params.Trust.HasSecret() || g.params.Trust.AllowsPlaintext(g.roster.copySelf().addr) {
+func (g *moduleLocationGossip) dropUnverified(homes []moduleLocationUpdate, from string) []moduleLocationUpdate {
+	if g.params.Trust == nil || g.params.Trust.HasSecret() || g.params.Trust.AllowsPlaintext(g.roster.ownMember().addr) {
 		return homes
 	}
-	return slices.DeleteFunc(homes, func(h homeUpdate) bool {
+	return slices.DeleteFunc(homes, func(h moduleLocationUpdate) bool {
 		if g.homes.contains(h) {
 			return false
 		}

@@ -15,14 +15,14 @@ const (
 	probeInterval = 5 * time.Second
 )
 
-// nameGuard ensures that only one live process uses this node's name.
-type nameGuard struct {
+// duplicateNodeDetector ensures that only one live process uses this node's name.
+type duplicateNodeDetector struct {
 	*nodeEnv
 	gossip    *gossip
 	contact   *peerContact
-	announcer *announcer
-	homes     *homeTable
-	ownHomes  *ownHomes
+	announcer *metadataAnnouncer
+	homes     *moduleLocationTable
+	served    *servedModules
 }
 
 // run watches for other processes with this node's name, and reports a fatal error if this process has to exit.
@@ -30,14 +30,14 @@ type nameGuard struct {
 // After joining, this process takes the name if no older process responds, and otherwise exits. It also exits if a newer process has
 // taken the name. That happens if this process was suspended or cut off while the newer process probed it. Of two processes, at most
 // one exits.
-func (g *nameGuard) run(ctx context.Context) {
+func (g *duplicateNodeDetector) run(ctx context.Context) {
 	probedAt := make(map[string]time.Time) // by boot id, for newer runs that did not respond
 	for {
 		changed := g.stateChanged.Next()
 		if g.contact.joined() {
-			if fault := g.checkName(ctx, probedAt); fault != nil {
+			if fault := g.checkNodeNameConflict(ctx, probedAt); fault != nil {
 				if newer, ok := fault.(*SupersededError); ok { //nolint:errorlint // never wrapped
-					g.ownHomes.yieldToNewerProcess(newer)
+					g.served.yieldToNewerProcess(newer)
 				}
 				g.life.reportFault(fault)
 				return
@@ -49,10 +49,10 @@ func (g *nameGuard) run(ctx context.Context) {
 	}
 }
 
-// checkName returns an error if another live process has the right to this node's name. Otherwise it takes the name for this process,
+// checkNodeNameConflict returns an error if another live process has the right to this node's name. Otherwise it takes the name for this process,
 // if that has not happened yet.
-func (g *nameGuard) checkName(ctx context.Context, probedAt map[string]time.Time) error {
-	own := g.roster.copySelf()
+func (g *duplicateNodeDetector) checkNodeNameConflict(ctx context.Context, probedAt map[string]time.Time) error {
+	own := g.roster.ownMember()
 	for _, e := range g.roster.newerProcessesWithOwnName() {
 		if !e.nameClaimed || time.Since(probedAt[e.boot]) < probeInterval {
 			continue
@@ -65,25 +65,25 @@ func (g *nameGuard) checkName(ctx context.Context, probedAt map[string]time.Time
 	if own.nameClaimed {
 		return nil
 	}
-	return g.claimName(ctx)
+	return g.claimNodeName(ctx)
 }
 
-// claimName announces that this process owns its node name. It returns a *DuplicateNodeError instead if an older process with that name
+// claimNodeName announces that this process owns its node name. It returns a *DuplicateNodeError instead if an older process with that name
 // responds.
-func (g *nameGuard) claimName(ctx context.Context) error {
+func (g *duplicateNodeDetector) claimNodeName(ctx context.Context) error {
 	older := g.olderProcessesWithOwnName()
-	result, duplicateErr := g.probeAll(ctx, older)
+	result, duplicateErr := g.probeProcesses(ctx, older)
 	if result == probeTimedOut {
 		// The older process may only be suspended, so announce this process to the peers before the last probe. If the older process
 		// resumes too late for the probe, the peers inform it that it was replaced before it serves any request.
 		g.gossip.exchangeState(g.roster.peerAddrs())
-		result, duplicateErr = g.probeAll(ctx, older)
+		result, duplicateErr = g.probeProcesses(ctx, older)
 	}
 	if result == probeAlive {
 		return duplicateErr
 	}
 	if ctx.Err() == nil {
-		g.roster.editSelf(func(r *nodeRecord) { r.nameClaimed = true })
+		g.roster.editOwnRecord(func(r *nodeRecord) { r.nameClaimed = true })
 		g.announcer.announce()
 		g.stateChanged.Send()
 	}
@@ -92,11 +92,11 @@ func (g *nameGuard) claimName(ctx context.Context) error {
 
 // olderProcessesWithOwnName returns the older processes with this node's name that may still be alive. A process counts if gossip
 // lists it as a member, or if it served a module and has not closed the module's database.
-func (g *nameGuard) olderProcessesWithOwnName() []member {
-	own := g.roster.copySelf()
+func (g *duplicateNodeDetector) olderProcessesWithOwnName() []member {
+	own := g.roster.ownMember()
 	runs := make(map[string]member)
 	for _, h := range g.homes.list() {
-		if h.Node == own.node && h.Boot < own.boot && !h.isStoreClosed() {
+		if h.Node == own.node && h.Boot < own.boot && !h.isDatabaseClosed() {
 			runs[h.Boot] = h.asMember()
 		}
 	}
@@ -108,9 +108,9 @@ func (g *nameGuard) olderProcessesWithOwnName() []member {
 	return slices.Collect(maps.Values(runs))
 }
 
-// probeAll probes other processes with this node's name in parallel. best is the highest result: alive ranks above timed out, and
+// probeProcesses probes other processes with this node's name in parallel. best is the highest result: alive ranks above timed out, and
 // timed out above gone. If a process is alive, duplicateErr is a *DuplicateNodeError for it.
-func (g *nameGuard) probeAll(ctx context.Context, processes []member) (best probeResult, duplicateErr error) {
+func (g *duplicateNodeDetector) probeProcesses(ctx context.Context, processes []member) (best probeResult, duplicateErr error) {
 	results := make([]probeResult, len(processes))
 	var group sync.WaitGroup
 	for i, e := range processes {

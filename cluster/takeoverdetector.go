@@ -13,9 +13,9 @@ import (
 // reassertInterval limits how often this node repeats that it serves a module, when gossip wrongly says that another process does.
 const reassertInterval = time.Second
 
-// guardInterval is the longest time between two checks of whether another node has taken over one of this node's modules. Each check
+// takeoverCheckInterval is the longest time between two checks of whether another node has taken over one of this node's modules. Each check
 // also announces changed encryption keys.
-const guardInterval = time.Second
+const takeoverCheckInterval = time.Second
 
 const (
 	// stallThreshold is the longest pause of this process during which no other node can have replaced it. Other nodes need longer
@@ -32,14 +32,14 @@ const (
 	rivalTimeout = 3 * time.Second
 )
 
-// homeGuard detects when another node has taken over a module that this node serves from its own disk. If this node has precedence,
-// homeGuard announces again that this node serves the module, so that the other node yields.
-type homeGuard struct {
+// takeoverDetector detects when another node has taken over a module that this node serves from its own disk. If this node has precedence,
+// takeoverDetector announces again that this node serves the module, so that the other node yields.
+type takeoverDetector struct {
 	*nodeEnv
 	gossip    *gossip
-	announcer *announcer
-	homes     *homeTable
-	ownHomes  *ownHomes
+	announcer *metadataAnnouncer
+	homes     *moduleLocationTable
+	served    *servedModules
 	stalls    stallDetector
 	// catchUpMu lets one caller of syncAfterStall do the work while concurrent callers wait for it.
 	catchUpMu sync.Mutex
@@ -47,47 +47,47 @@ type homeGuard struct {
 
 // run watches for other nodes that take over this node's modules, until ctx ends. It checks after each change in the cluster. It also
 // discards obsolete requests to serve a module, and announces changed encryption keys.
-func (g *homeGuard) run(ctx context.Context) {
+func (g *takeoverDetector) run(ctx context.Context) {
 	reassertedAt := make(map[string]time.Time)
 	for {
 		changed := g.stateChanged.Next()
 		g.homes.expireClaims(time.Now(), g.roster.isAlive)
-		g.announcer.updateKeys()
-		for _, mine := range g.ownHomes.list() {
-			g.resolveHomeConflict(mine, reassertedAt)
+		g.announcer.announceChangedKeys()
+		for _, mine := range g.served.list() {
+			g.resolveModuleConflict(mine, reassertedAt)
 		}
-		if g.life.wait(ctx, changed, guardInterval) != nil {
+		if g.life.wait(ctx, changed, takeoverCheckInterval) != nil {
 			return
 		}
 	}
 }
 
-// resolveHomeConflict acts if gossip says that another process has a module that this node serves. This node then either gives up the
+// resolveModuleConflict acts if gossip says that another process has a module that this node serves. This node then either gives up the
 // module, or announces again that it serves the module. reassertedAt holds the time of the last such announcement for each module.
-func (g *homeGuard) resolveHomeConflict(mine Home, reassertedAt map[string]time.Time) {
+func (g *takeoverDetector) resolveModuleConflict(mine Home, reassertedAt map[string]time.Time) {
 	known, hasKnown, _, _ := g.homes.lookup(mine.Module)
 	if hasKnown && known.isSameProcess(mine) {
 		return
 	}
-	winner, lost := g.replacedBy(mine)
+	winner, lost := g.checkModuleTakenOver(mine)
 	switch {
 	case lost:
-		g.ownHomes.markLost(mine, winner)
+		g.served.recordModuleTakenOver(mine, winner)
 	case time.Since(reassertedAt[mine.Module]) >= reassertInterval:
 		// The other process is gone, or it must give up the module and has not found that out yet.
 		reassertedAt[mine.Module] = time.Now()
 		if hasKnown && known.StoreID == mine.StoreID {
-			mine.continueFrom(known)
-		} else if g.winsAgainstRestoredBackup(mine, known) {
+			mine.makeSuccessorOf(known)
+		} else if g.hasNewerDataThanRestoredBackup(mine, known) {
 			mine.Epoch = max(mine.Epoch, known.Epoch+1)
 		}
-		g.ownHomes.announceAgain(mine)
+		g.served.announceAgain(mine)
 	}
 }
 
-// replacedBy reports whether this node must give up a module to another process. If so, winner describes that process and its
+// checkModuleTakenOver reports whether this node must give up a module to another process. If so, winner describes that process and its
 // database.
-func (g *homeGuard) replacedBy(mine Home) (winner Home, lost bool) {
+func (g *takeoverDetector) checkModuleTakenOver(mine Home) (winner Home, lost bool) {
 	known, hasKnown, _, _ := g.homes.lookup(mine.Module)
 	switch {
 	case !hasKnown || known.isSameProcess(mine):
@@ -100,26 +100,26 @@ func (g *homeGuard) replacedBy(mine Home) (winner Home, lost bool) {
 		// The two nodes serve different databases, and the database with precedence wins. Right after a network partition it is
 		// unknown whether the other node is alive, so that is not checked. If it is dead, the next attempt to serve the module finds
 		// that out.
-		return known, known.compareStores(mine) < 0 && !g.winsAgainstRestoredBackup(mine, known)
+		return known, known.compareDatabasePrecedence(mine) < 0 && !g.hasNewerDataThanRestoredBackup(mine, known)
 	default:
 		// The two processes serve copies of the same database. The older process wins, unless it has handed the database over.
-		return known, !known.isStoreReleased() && known.Boot < mine.Boot && g.roster.isAlive(known.Node, known.Boot)
+		return known, !known.isDatabaseHandedOver() && known.Boot < mine.Boot && g.roster.isAlive(known.Node, known.Boot)
 	}
 }
 
-// winsAgainstRestoredBackup reports whether this node keeps a module although another node has begun to serve it from a restored
+// hasNewerDataThanRestoredBackup reports whether this node keeps a module although another node has begun to serve it from a restored
 // backup. This node wins if it was already serving the module, unknown to the other node, because it then has the newer data.
 //
 // Both nodes may have restored a backup. The time of first use (Home.Settled) therefore decides, and not the priority (Home.Epoch).
 // The winner raises its priority, so the two nodes would otherwise outbid each other forever.
-func (g *homeGuard) winsAgainstRestoredBackup(mine, other Home) bool {
+func (g *takeoverDetector) hasNewerDataThanRestoredBackup(mine, other Home) bool {
 	servedBefore := g.gossip.startedAt.Before(other.Settled) && mine.Settled.Before(other.Settled)
-	return other.isProvisionalRestore() && other.Node != mine.Node && servedBefore && !g.stalls.hasStalled(time.Now())
+	return other.isUnconfirmedBackupRestore() && other.Node != mine.Node && servedBefore && !g.stalls.hasStalled(time.Now())
 }
 
 // syncAfterStall fetches the cluster's state from the peers after this process was suspended or starved of CPU. It gives up the
 // modules that other nodes have taken over in the meantime. Concurrent callers share one run, so it takes no caller's context.
-func (g *homeGuard) syncAfterStall() {
+func (g *takeoverDetector) syncAfterStall() {
 	g.catchUpMu.Lock()
 	defer g.catchUpMu.Unlock()
 	if !g.stalls.hasStalled(time.Now()) {
@@ -130,12 +130,12 @@ func (g *homeGuard) syncAfterStall() {
 	if g.awaitPendingTakeovers() {
 		g.gossip.exchangeState(peers)
 	}
-	if newer := g.findNewerNameOwner(); newer != nil { // peers may know the newer run before they know its homes
-		g.ownHomes.yieldToNewerProcess(newer)
+	if newer := g.checkNodeNameTakenOver(); newer != nil { // peers may know the newer run before they know its homes
+		g.served.yieldToNewerProcess(newer)
 	}
-	for _, mine := range g.ownHomes.list() {
-		if winner, lost := g.replacedBy(mine); lost {
-			g.ownHomes.markLost(mine, winner)
+	for _, mine := range g.served.list() {
+		if winner, lost := g.checkModuleTakenOver(mine); lost {
+			g.served.recordModuleTakenOver(mine, winner)
 		}
 	}
 	now := time.Now()
@@ -145,7 +145,7 @@ func (g *homeGuard) syncAfterStall() {
 
 // awaitPendingTakeovers waits while other processes are trying to take over this node's name or modules, for rivalTimeout at most. By
 // then each such process has either succeeded or noticed that this node is back. The result is true if there was any such process.
-func (g *homeGuard) awaitPendingTakeovers() (foundRivals bool) {
+func (g *takeoverDetector) awaitPendingTakeovers() (foundRivals bool) {
 	deadline := time.Now().Add(rivalTimeout)
 	for {
 		changed := g.stateChanged.Next()
@@ -163,20 +163,20 @@ func (g *homeGuard) awaitPendingTakeovers() (foundRivals bool) {
 
 // isTakeoverPending reports whether another process is trying to take over this node's name, or a module that this node serves from
 // its own disk.
-func (g *homeGuard) isTakeoverPending() bool {
+func (g *takeoverDetector) isTakeoverPending() bool {
 	for _, e := range g.roster.newerProcessesWithOwnName() {
 		if !e.nameClaimed && g.probe(context.Background(), e) == probeAlive {
 			return true
 		}
 	}
-	return slices.ContainsFunc(g.ownHomes.list(), func(mine Home) bool {
+	return slices.ContainsFunc(g.served.list(), func(mine Home) bool {
 		_, _, claim, hasClaim := g.homes.lookup(mine.Module)
 		return hasClaim && claim.Node != mine.Node && g.roster.isAlive(claim.Node, claim.Boot)
 	})
 }
 
-// findNewerNameOwner returns a *SupersededError if a newer process has taken over this node's name, and otherwise nil.
-func (g *homeGuard) findNewerNameOwner() *SupersededError {
+// checkNodeNameTakenOver returns a *SupersededError if a newer process has taken over this node's name, and otherwise nil.
+func (g *takeoverDetector) checkNodeNameTakenOver() *SupersededError {
 	for _, e := range g.roster.newerProcessesWithOwnName() {
 		if e.nameClaimed && g.probe(context.Background(), e) == probeAlive {
 			return &SupersededError{Node: e.node, Boot: e.boot, Addr: e.addr}
@@ -201,7 +201,7 @@ func (s *stallDetector) run(ctx context.Context) {
 
 func (s *stallDetector) heartbeat(context.Context) {
 	now := time.Now()
-	if last := s.lastHeartbeat.Load(); last != nil && elapsed(*last, now) > stallThreshold {
+	if last := s.lastHeartbeat.Load(); last != nil && elapsedIncludingSuspend(*last, now) > stallThreshold {
 		s.stalled.Store(true)
 	}
 	s.lastHeartbeat.Store(&now)
@@ -211,11 +211,11 @@ func (s *stallDetector) heartbeat(context.Context) {
 // since.
 func (s *stallDetector) hasStalled(now time.Time) bool {
 	last := s.lastHeartbeat.Load()
-	return last != nil && (s.stalled.Load() || elapsed(*last, now) > stallThreshold)
+	return last != nil && (s.stalled.Load() || elapsedIncludingSuspend(*last, now) > stallThreshold)
 }
 
-// elapsed returns the time between two moments by the monotonic clock or the wall clock, whichever is longer. The monotonic clock may
+// elapsedIncludingSuspend returns the time between two moments by the monotonic clock or the wall clock, whichever is longer. The monotonic clock may
 // stop while a machine is paused.
-func elapsed(last, now time.Time) time.Duration {
+func elapsedIncludingSuspend(last, now time.Time) time.Duration {
 	return max(now.Sub(last), now.Round(0).Sub(last.Round(0)))
 }

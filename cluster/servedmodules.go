@@ -12,13 +12,13 @@ import (
 	"sync/atomic"
 )
 
-// ownHomes tracks the modules that this node serves from its own disk, and the modules that it has lost to other nodes. It notifies
+// servedModules tracks the modules that this node serves from its own disk, and the modules that it has lost to other nodes. It notifies
 // the cluster when this node starts or stops serving such a module.
-type ownHomes struct {
-	life       *lifecycle
-	homeGossip *homeGossip
-	homes      *homeTable
-	markGen    storeMarkGenerator
+type servedModules struct {
+	life           *lifecycle
+	locationGossip *moduleLocationGossip
+	homes          *moduleLocationTable
+	versionIDs     versionIDGenerator
 
 	// declareMu keeps this node's announcements about which modules it serves in order. The methods add, release and announceAgain
 	// hold it. Lock it before mu.
@@ -33,17 +33,17 @@ type ownHomes struct {
 }
 
 // add records that this node now serves a module from its own disk, and gossips that to the cluster.
-func (o *ownHomes) add(home Home) {
+func (o *servedModules) add(home Home) {
 	o.declareMu.Lock()
 	defer o.declareMu.Unlock()
 	o.mu.Lock()
 	o.held[home.Module] = home
 	o.mu.Unlock()
-	o.homeGossip.signAndBroadcast(homeUpdate{Home: home})
+	o.locationGossip.signAndBroadcast(moduleLocationUpdate{Home: home})
 }
 
 // get returns this node's record for a module. The second result is false if this node does not serve the module from its own disk.
-func (o *ownHomes) get(module string) (Home, bool) {
+func (o *servedModules) get(module string) (Home, bool) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	h, ok := o.held[module]
@@ -51,39 +51,39 @@ func (o *ownHomes) get(module string) (Home, bool) {
 }
 
 // list returns a record for each module that this node serves from its own disk.
-func (o *ownHomes) list() []Home {
+func (o *servedModules) list() []Home {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return slices.Collect(maps.Values(o.held))
 }
 
 // announceAgain gossips again that this node serves a module. It does nothing if the node has given up the module in the meantime.
-func (o *ownHomes) announceAgain(mine Home) {
+func (o *servedModules) announceAgain(mine Home) {
 	o.declareMu.Lock()
 	defer o.declareMu.Unlock()
 	if current, held := o.get(mine.Module); held && current.Mark == mine.Mark {
-		o.homeGossip.signAndBroadcast(homeUpdate{Home: mine})
+		o.locationGossip.signAndBroadcast(moduleLocationUpdate{Home: mine})
 	}
 }
 
 // prepareHandOver prepares a module's database for a move to another node. It calls saveInStore to write a new version ID into the
 // database, so that all earlier copies count as outdated. The method release gossips the ID later.
-func (o *ownHomes) prepareHandOver(ctx context.Context, module string, saveInStore func(context.Context, Home) error) error {
+func (o *servedModules) prepareHandOver(ctx context.Context, module string, saveInStore func(context.Context, Home) error) error {
 	h, held := o.get(module)
 	if !held {
 		return nil
 	}
-	h.Mark = o.markGen.newReleaseMark(h.Boot)
+	h.Mark = o.versionIDs.newHandOverID(h.Boot)
 	if err := saveInStore(ctx, h); err != nil {
 		return fmt.Errorf("mark the store of %s as released: %w", module, err)
 	}
-	o.markGen.recordReleaseMark(module, h.Mark)
+	o.versionIDs.saveHandOverID(module, h.Mark)
 	return nil
 }
 
-// release records that this node no longer serves a module, so that another node can take over the module's database. It returns true
+// releaseModule records that this node no longer serves a module, so that another node can take over the module's database. It returns true
 // if it has announced the change to the cluster.
-func (o *ownHomes) release(module string) bool {
+func (o *servedModules) releaseModule(module string) bool {
 	o.declareMu.Lock()
 	defer o.declareMu.Unlock()
 	o.mu.Lock()
@@ -93,19 +93,19 @@ func (o *ownHomes) release(module string) bool {
 	if !held {
 		return false
 	}
-	mark := o.markGen.takeReleaseMark(h)
+	versionID := o.versionIDs.takeHandOverID(h)
 	known, hasKnown, _, _ := o.homes.lookup(module)
 	if !hasKnown || !known.isSameProcess(h) {
 		return false // another home has already replaced this one
 	}
-	known.Turn, known.Mark = known.Turn+1, mark
-	o.homeGossip.signAndBroadcast(homeUpdate{Home: known})
+	known.Turn, known.Mark = known.Turn+1, versionID
+	o.locationGossip.signAndBroadcast(moduleLocationUpdate{Home: known})
 	return true
 }
 
-// closeAll gives up all modules that this node serves from its own disk. It calls saveInStore to write a new version ID into each
+// closeAllModules gives up all modules that this node serves from its own disk. It calls saveInStore to write a new version ID into each
 // module's database, so that earlier copies count as outdated. It then gossips that the database is closed.
-func (o *ownHomes) closeAll(ctx context.Context, saveInStore func(context.Context, Home) error) error {
+func (o *servedModules) closeAllModules(ctx context.Context, saveInStore func(context.Context, Home) error) error {
 	o.mu.Lock()
 	own := slices.Collect(maps.Values(o.held))
 	clear(o.held)
@@ -121,14 +121,14 @@ func (o *ownHomes) closeAll(ctx context.Context, saveInStore func(context.Contex
 			errs = append(errs, fmt.Errorf("mark the store of %s as closed: %w", h.Module, err))
 			continue
 		}
-		o.homeGossip.signAndBroadcast(homeUpdate{Home: known})
+		o.locationGossip.signAndBroadcast(moduleLocationUpdate{Home: known})
 	}
 	return errors.Join(errs...)
 }
 
-// markLost records that another node has taken over a module from this node, and reports that as a fatal error. Cluster.CheckHome
+// recordModuleTakenOver records that another node has taken over a module from this node, and reports that as a fatal error. Cluster.CheckHome
 // fails for the module from now on, even before the node stops.
-func (o *ownHomes) markLost(mine, winner Home) {
+func (o *servedModules) recordModuleTakenOver(mine, winner Home) {
 	err := &TakenError{Module: mine.Module, Winner: winner, Lost: mine}
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -142,16 +142,16 @@ func (o *ownHomes) markLost(mine, winner Home) {
 
 // yieldToNewerProcess gives up all modules on this node's disk, because a newer process with the same node name has taken over with a
 // copy of the data.
-func (o *ownHomes) yieldToNewerProcess(to *SupersededError) {
+func (o *servedModules) yieldToNewerProcess(to *SupersededError) {
 	for _, mine := range o.list() {
 		winner := mine
 		winner.Boot, winner.Addr = to.Boot, to.Addr
-		o.markLost(mine, winner)
+		o.recordModuleTakenOver(mine, winner)
 	}
 }
 
 // takeoverError returns a *TakenError if another node has taken the module from this node, and otherwise nil.
-func (o *ownHomes) takeoverError(module string) error {
+func (o *servedModules) takeoverError(module string) error {
 	if !o.anyLost.Load() {
 		return nil
 	}
@@ -163,67 +163,67 @@ func (o *ownHomes) takeoverError(module string) error {
 	return nil
 }
 
-func (o *ownHomes) takeoverErrors() []*TakenError {
+func (o *servedModules) takeoverErrors() []*TakenError {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return slices.SortedFunc(maps.Values(o.lostHomes), func(a, b *TakenError) int { return strings.Compare(a.Module, b.Module) })
 }
 
-// storeMarkGenerator creates the unique version IDs that this node writes into the modules' databases to detect outdated copies (see
+// versionIDGenerator creates the unique version IDs that this node writes into the modules' databases to detect outdated copies (see
 // Home.Mark).
 //
 // At first the ID is just the boot id of the process. A database that was handed over may return to the same process. After the first
 // attempt at a hand-over, each ID therefore also contains a counter.
-type storeMarkGenerator struct {
+type versionIDGenerator struct {
 	mu    sync.Mutex
 	count int
-	// releaseMarks holds, by module, the version ID that this node wrote into the module's database before handing it over to another
+	// handOverIDs holds, by module, the version ID that this node wrote into the module's database before handing it over to another
 	// node.
-	releaseMarks map[string]string
+	handOverIDs map[string]string
 }
 
-// forClaim returns the version ID to write into a module's database when this node begins to serve the module. It discards any ID that
+// newIDForTakeover returns the version ID to write into a module's database when this node begins to serve the module. It discards any ID that
 // was prepared for a hand-over of the module, because the node may now have a different database.
-func (m *storeMarkGenerator) forClaim(module, boot string) string {
+func (m *versionIDGenerator) newIDForTakeover(module, bootID string) string {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	delete(m.releaseMarks, module)
+	delete(m.handOverIDs, module)
 	if m.count == 0 {
-		return boot
+		return bootID
 	}
-	return m.next(boot)
+	return m.nextID(bootID)
 }
 
-// newReleaseMark returns a new version ID to write into a database before the database is handed over to another node.
-func (m *storeMarkGenerator) newReleaseMark(boot string) string {
+// newHandOverID returns a new version ID to write into a database before the database is handed over to another node.
+func (m *versionIDGenerator) newHandOverID(bootID string) string {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.next(boot) + releasedSuffix
+	return m.nextID(bootID) + releasedSuffix
 }
 
-// next returns a new version ID for a database: the boot id of the process, followed by a counter. The caller holds mu.
-func (m *storeMarkGenerator) next(boot string) string {
+// nextID returns a new version ID for a database: the boot id of the process, followed by a counter. The caller holds mu.
+func (m *versionIDGenerator) nextID(bootID string) string {
 	m.count++
-	return boot + "." + strconv.Itoa(m.count)
+	return bootID + "." + strconv.Itoa(m.count)
 }
 
-// recordReleaseMark remembers the version ID that was written into a module's database before a hand-over to another node.
-func (m *storeMarkGenerator) recordReleaseMark(module, mark string) {
+// saveHandOverID remembers the version ID that was written into a module's database before a hand-over to another node.
+func (m *versionIDGenerator) saveHandOverID(module, versionID string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.releaseMarks[module] = mark
+	m.handOverIDs[module] = versionID
 }
 
-// takeReleaseMark returns the version ID to gossip when a module's database is handed over to another node. That is the ID that
-// recordReleaseMark has saved, which is then forgotten. If no ID was saved, the result is the database's current ID plus
+// takeHandOverID returns the version ID to gossip when a module's database is handed over to another node. That is the ID that
+// saveHandOverID has saved, which is then forgotten. If no ID was saved, the result is the database's current ID plus
 // releasedSuffix.
-func (m *storeMarkGenerator) takeReleaseMark(h Home) string {
+func (m *versionIDGenerator) takeHandOverID(h Home) string {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.count++
-	mark, ok := m.releaseMarks[h.Module]
-	if delete(m.releaseMarks, h.Module); !ok {
+	versionID, ok := m.handOverIDs[h.Module]
+	if delete(m.handOverIDs, h.Module); !ok {
 		return h.Mark + releasedSuffix
 	}
-	return mark
+	return versionID
 }

@@ -16,22 +16,22 @@ const maxHomes = 256
 // flagPending is the wire flag which says that a node wants to serve a module, but does not serve it yet.
 const flagPending = 1
 
-// homeUpdate is the gossiped statement that a node has a module's data. isClaim is true if the node has only requested the module and
+// moduleLocationUpdate is the gossiped statement that a node has a module's data. isClaim is true if the node has only requested the module and
 // does not serve it yet.
-type homeUpdate struct {
+type moduleLocationUpdate struct {
 	Home
 	isClaim bool
 }
 
-// homeMessage is the gossip message that says which nodes serve which modules from their disks, or want to. It also lists the modules
+// moduleLocationMessage is the gossip message that says which nodes serve which modules from their disks, or want to. It also lists the modules
 // that do not fit into a node's size-limited metadata. doc.go describes the format.
-type homeMessage struct {
+type moduleLocationMessage struct {
 	clusterID, from string
-	homes           []homeUpdate
+	homes           []moduleLocationUpdate
 	pages           []moduleListPage
 }
 
-func (m *homeMessage) encode() []byte {
+func (m *moduleLocationMessage) encode() []byte {
 	b := []byte{formatVersion}
 	b = appendString(b, m.clusterID)
 	b = appendString(b, m.from)
@@ -62,42 +62,42 @@ func (m *homeMessage) encode() []byte {
 	return appendModuleListPages(b, m.pages)
 }
 
-func decodeHomeMessage(b []byte) (homeMessage, error) {
+func decodeModuleLocationMessage(b []byte) (moduleLocationMessage, error) {
 	in := fieldReader{unread: b}
 	format := in.uint8()
-	m := homeMessage{clusterID: in.string(), from: in.string()}
+	m := moduleLocationMessage{clusterID: in.string(), from: in.string()}
 	if in.err == nil && format != formatVersion {
-		return homeMessage{}, unknownFormatError("its message about homes", format, "node "+m.from)
+		return moduleLocationMessage{}, unknownFormatError("its message about homes", format, "node "+m.from)
 	}
 	n := int(in.uint16())
 	if n > 2*maxHomes {
-		return homeMessage{}, errors.New("too many homes")
+		return moduleLocationMessage{}, errors.New("too many homes")
 	}
 	for range n {
-		var h homeUpdate
+		var h moduleLocationUpdate
 		h.isClaim = in.uint8()&flagPending != 0
 		h.Module, h.StoreID = in.string(), in.string()
 		h.Settled = time.UnixMicro(int64(in.uint64())).UTC()
 		h.Epoch, h.Turn = in.uint32(), in.uint32()
 		h.Node, h.Boot, h.Addr = in.string(), in.string(), in.string()
-		extension := fieldReader{unread: in.take(int(in.uint16()))}
+		extension := fieldReader{unread: in.readBytes(int(in.uint16()))}
 		h.Mark = extension.string()
 		if len(extension.unread) > 0 {
-			h.Proof = trust.Proof(extension.take(int(extension.uint16())))
+			h.Proof = trust.Proof(extension.readBytes(int(extension.uint16())))
 		}
 		if h.Proof != "" && len(extension.unread) > 0 {
-			h.Chain = trust.Proof(extension.take(int(extension.uint16())))
+			h.Chain = trust.Proof(extension.readBytes(int(extension.uint16())))
 		}
 		if in.err != nil {
-			return homeMessage{}, fmt.Errorf("homes: %w", in.err)
+			return moduleLocationMessage{}, fmt.Errorf("homes: %w", in.err)
 		}
 		if err := h.validate(); err != nil {
-			return homeMessage{}, err
+			return moduleLocationMessage{}, err
 		}
 		m.homes = append(m.homes, h)
 	}
 	if in.err != nil {
-		return homeMessage{}, fmt.Errorf("homes: %w", in.err)
+		return moduleLocationMessage{}, fmt.Errorf("homes: %w", in.err)
 	}
 	var err error
 	m.pages, err = readModuleListPages(&in)
@@ -106,7 +106,7 @@ func decodeHomeMessage(b []byte) (homeMessage, error) {
 
 // signedBytes returns the bytes that a node signs to authenticate this update. The encoding is unambiguous, because no field can
 // contain a line break.
-func (h homeUpdate) signedBytes() []byte {
+func (h moduleLocationUpdate) signedBytes() []byte {
 	return fmt.Appendf(nil, "holon home 1\n%t\n%s\n%s\n%d\n%d\n%d\n%s\n%s\n%s\n%s",
 		h.isClaim, h.Module, h.StoreID, h.Settled.UnixMicro(), h.Epoch, h.Turn, h.Node, h.Boot, h.Addr, h.Mark)
 }

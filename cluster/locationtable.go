@@ -14,33 +14,33 @@ import (
 // lists its sender as a member, and must not be discarded for that reason.
 const claimRetention = 10 * time.Second
 
-// homeTable records which node has each module's data on its disk. These records are replaced but never deleted. For each module the
+// moduleLocationTable records which node has each module's data on its disk. These records are replaced but never deleted. For each module the
 // table also keeps one pending request to serve it: the request with the highest precedence.
 //
 // memberlist's callbacks take the mutex, so code that holds the mutex must not call memberlist.
-type homeTable struct {
+type moduleLocationTable struct {
 	stateChanged *wake.Signal
 
 	mu     sync.Mutex
 	homes  map[string]Home
-	claims map[string]receivedClaim
+	claims map[string]receivedModuleClaim
 }
 
-// receivedClaim is a node's pending request to serve a module from its own disk, with the time at which the request arrived.
-type receivedClaim struct {
+// receivedModuleClaim is a node's pending request to serve a module from its own disk, with the time at which the request arrived.
+type receivedModuleClaim struct {
 	Home
 	receivedAt time.Time
 }
 
-func newHomeTable(changed *wake.Signal) *homeTable {
-	return &homeTable{stateChanged: changed, homes: make(map[string]Home), claims: make(map[string]receivedClaim)}
+func newModuleLocationTable(changed *wake.Signal) *moduleLocationTable {
+	return &moduleLocationTable{stateChanged: changed, homes: make(map[string]Home), claims: make(map[string]receivedModuleClaim)}
 }
 
 // merge applies updates about which node serves or requests a module. It returns the updates that changed the table.
-func (t *homeTable) merge(now time.Time, from ...homeUpdate) []homeUpdate {
+func (t *moduleLocationTable) merge(now time.Time, from ...moduleLocationUpdate) []moduleLocationUpdate {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	var changed []homeUpdate
+	var changed []moduleLocationUpdate
 	for _, h := range from {
 		if h.isClaim {
 			if t.mergeClaim(h.Home, now) {
@@ -52,11 +52,11 @@ func (t *homeTable) merge(now time.Time, from ...homeUpdate) []homeUpdate {
 		if !ok && len(t.homes) >= maxHomes {
 			continue
 		}
-		if !ok || h.compare(old) < 0 {
+		if !ok || h.comparePrecedence(old) < 0 {
 			t.homes[h.Module] = h.Home
 			changed = append(changed, h)
 		}
-		if p, ok := t.claims[h.Module]; ok && h.resolvesClaim(p.Home) {
+		if p, ok := t.claims[h.Module]; ok && h.showsClaimSucceeded(p.Home) {
 			delete(t.claims, h.Module)
 		}
 	}
@@ -68,21 +68,21 @@ func (t *homeTable) merge(now time.Time, from ...homeUpdate) []homeUpdate {
 
 // mergeClaim stores a node's request to serve a module, if it takes precedence over the stored request. It reports whether the table
 // changed. The caller holds mu.
-func (t *homeTable) mergeClaim(h Home, now time.Time) bool {
-	if s, ok := t.homes[h.Module]; ok && s.resolvesClaim(h) {
+func (t *moduleLocationTable) mergeClaim(h Home, now time.Time) bool {
+	if s, ok := t.homes[h.Module]; ok && s.showsClaimSucceeded(h) {
 		return false // the claim has already succeeded
 	}
 	old, ok := t.claims[h.Module]
-	if ok && h.compare(old.Home) >= 0 || !ok && len(t.claims) >= maxHomes {
+	if ok && h.comparePrecedence(old.Home) >= 0 || !ok && len(t.claims) >= maxHomes {
 		return false
 	}
-	t.claims[h.Module] = receivedClaim{Home: h, receivedAt: now}
+	t.claims[h.Module] = receivedModuleClaim{Home: h, receivedAt: now}
 	return true
 }
 
 // lookup returns which node has a module's data (home), and which node is first in line to take the module over (claim). Both are read
 // under one lock.
-func (t *homeTable) lookup(module string) (home Home, hasHome bool, claim Home, hasClaim bool) {
+func (t *moduleLocationTable) lookup(module string) (home Home, hasHome bool, claim Home, hasClaim bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	home, hasHome = t.homes[module]
@@ -92,18 +92,18 @@ func (t *homeTable) lookup(module string) (home Home, hasHome bool, claim Home, 
 
 // contains reports whether the table already has this update. A node's request to serve a module also counts if the table shows that
 // the request has succeeded.
-func (t *homeTable) contains(h homeUpdate) bool {
+func (t *moduleLocationTable) contains(h moduleLocationUpdate) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if s, ok := t.homes[h.Module]; ok && (s.compare(h.Home) == 0 || h.isClaim && s.resolvesClaim(h.Home)) {
+	if s, ok := t.homes[h.Module]; ok && (s.comparePrecedence(h.Home) == 0 || h.isClaim && s.showsClaimSucceeded(h.Home)) {
 		return true
 	}
 	p, ok := t.claims[h.Module]
-	return ok && h.isClaim && p.compare(h.Home) == 0
+	return ok && h.isClaim && p.comparePrecedence(h.Home) == 0
 }
 
 // withdrawClaim removes this node's request to serve a module, after the request has failed.
-func (t *homeTable) withdrawClaim(h Home) {
+func (t *moduleLocationTable) withdrawClaim(h Home) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if p, ok := t.claims[h.Module]; ok && p.isSameProcess(h) {
@@ -113,7 +113,7 @@ func (t *homeTable) withdrawClaim(h Home) {
 
 // expireClaims removes obsolete requests to serve a module, so that other nodes need not wait for them. A request is obsolete if its
 // node is gone, or if the table has newer information about the same database.
-func (t *homeTable) expireClaims(now time.Time, alive func(node, boot string) bool) {
+func (t *moduleLocationTable) expireClaims(now time.Time, alive func(node, boot string) bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for module, p := range t.claims {
@@ -125,7 +125,7 @@ func (t *homeTable) expireClaims(now time.Time, alive func(node, boot string) bo
 }
 
 // list returns, for each module, the record of which node has its data. The list is sorted by module.
-func (t *homeTable) list() []Home {
+func (t *moduleLocationTable) list() []Home {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return slices.SortedFunc(maps.Values(t.homes), func(a, b Home) int { return strings.Compare(a.Module, b.Module) })
@@ -133,7 +133,7 @@ func (t *homeTable) list() []Home {
 
 // nodesByModule maps each module to the name of the node that has its data. It omits a module if the process that has the data is not
 // in the view.
-func (t *homeTable) nodesByModule(v *View) map[string]string {
+func (t *moduleLocationTable) nodesByModule(v *View) map[string]string {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	byModule := make(map[string]string, len(t.homes))
@@ -147,16 +147,16 @@ func (t *homeTable) nodesByModule(v *View) map[string]string {
 	return byModule
 }
 
-// homesAndClaims returns the whole table as updates, for memberlist's exchange of the full state with a peer.
-func (t *homeTable) homesAndClaims() []homeUpdate {
+// allUpdates returns the whole table as updates, for memberlist's exchange of the full state with a peer.
+func (t *moduleLocationTable) allUpdates() []moduleLocationUpdate {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	out := make([]homeUpdate, 0, len(t.homes)+len(t.claims))
+	out := make([]moduleLocationUpdate, 0, len(t.homes)+len(t.claims))
 	for _, h := range t.homes {
-		out = append(out, homeUpdate{Home: h})
+		out = append(out, moduleLocationUpdate{Home: h})
 	}
 	for _, p := range t.claims {
-		out = append(out, homeUpdate{Home: p.Home, isClaim: true})
+		out = append(out, moduleLocationUpdate{Home: p.Home, isClaim: true})
 	}
 	return out
 }
