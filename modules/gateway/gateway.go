@@ -34,7 +34,8 @@ type CertificatesReply struct {
 	Account []byte `json:"account,omitempty"`
 	// Certificates has the certificates that are newer than the caller's, by host. Each is a private key and a chain, as PEM.
 	Certificates map[string][]byte `json:"certificates,omitempty"`
-	// Proofs has the tls-alpn-01 challenge certificate for each host with a running order, in the same format as Certificates. Any
-	// gateway that the issuer connects to must present it. The value is empty until the issuer has sent the challenge.
+	// Proofs maps each host whose certificate is being ordered to its ACME tls-alpn-01 challenge certificate, in the format of
+	// Certificates. The certificate authority may connect to any gateway, so every gateway must be able to present the challenge. A
+	// value is empty until the authority has sent the challenge.
 	Proofs map[string][]byte `json:"proofs,omitempty"`
 }

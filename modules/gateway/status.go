@@ -8,8 +8,8 @@ type RouteState struct {
 	Hosts   []string `json:"hosts,omitempty"`
 	Methods []string `json:"methods,omitempty"`
 	Path    string   `json:"path"`
-	// Module is set if the route leads to routes that a module declares in code. Service is set if it leads to a service in the
-	// registry, or to a module that is an http.Handler. Handler is true in the last case.
+	// Module and Service name the route's destination. Module is set for HTTP routes that a module declares in code. Service is set
+	// for a service in the registry, or for a module that is an http.Handler. Handler is true for such a module.
 	Module  string `json:"module,omitempty"`
 	Service string `json:"service,omitempty"`
 	Handler bool   `json:"handler,omitempty"`
@@ -21,14 +21,15 @@ type RouteState struct {
 	Auth string `json:"auth"`
 	// Scope is the scope that an API key needs for the route.
 	Scope string `json:"scope,omitempty"`
-	// RateLimit names the rate limits that apply to the route. Priority, Roles and Scopes are the route's settings.
+	// RateLimit names the rate limits that apply to the route. Priority is the route's configured priority under overload. Roles and
+	// Scopes are the permissions that the route requires.
 	RateLimit string   `json:"rate_limit,omitempty"`
 	Priority  string   `json:"priority"`
 	Roles     []string `json:"roles,omitempty"`
 	Scopes    []string `json:"scopes,omitempty"`
-	// Retried counts retried requests, and Ejected counts how often a failing instance was taken out of rotation. Both restart when
-	// the route's upstreams change. Limited and Shed count the requests rejected by a rate limit and because of overload, since the
-	// gateway started.
+	// These fields count events on the route. Retried counts retried requests. Ejected counts how often a failing instance was taken
+	// out of rotation. Both reset when the route's upstreams change. Limited counts rejections by a rate limit since the gateway
+	// started, and Shed counts rejections because of overload.
 	Retried   uint64     `json:"retried"`
 	Ejected   uint64     `json:"ejected"`
 	Limited   uint64     `json:"limited"`
@@ -89,7 +90,7 @@ type IssuerState struct {
 	// Keys is the number of valid keys, and Skipped the number of unusable keys in the issuer's last response.
 	Keys    int `json:"keys"`
 	Skipped int `json:"keys_of_no_use,omitempty"`
-	// Asked is when the current keys were fetched. It is zero if there are none.
+	// Asked is when the gateway downloaded the token issuer's current public keys. It is zero if the gateway has no keys.
 	Asked time.Time `json:"asked,omitzero"`
 }
 
@@ -100,7 +101,8 @@ type Certificate struct {
 	File string `json:"file,omitempty"`
 	// Until is when the certificate expires. It is zero while there is no certificate.
 	Until time.Time `json:"until,omitzero"`
-	// Fault is the error of the last order, if it failed. NextOrder is then the time of the next attempt.
+	// Fault is the error of the last attempt to obtain the certificate by ACME, if that attempt failed. NextOrder is then the time of
+	// the next attempt.
 	Fault     string    `json:"fault,omitempty"`
 	NextOrder time.Time `json:"next_order,omitzero"`
 }

@@ -27,7 +27,8 @@ type ACME struct {
 	EABHMACKeyFile string `yaml:"eab_hmac_key_file" help:"file with that HMAC key; it is read at the start"`
 }
 
-// binding returns the external account binding, or nil if none is configured.
+// binding returns the credentials that link the ACME account to the operator's account at the certificate authority. It returns nil if
+// no such external account binding is configured.
 func (a *ACME) binding() (_ *acme.ExternalAccountBinding, err error) {
 	if len(a.Hosts) == 0 || a.EABKeyID == "" {
 		return nil, nil
@@ -71,7 +72,7 @@ func (a *ACME) validateBinding() error {
 
 var hostNamePattern = regexp.MustCompile(`^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?(\.[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?)*$`)
 
-// validate rejects settings that no issuer would accept.
+// validate rejects ACME settings that no certificate authority would accept.
 func (a *ACME) validate() error {
 	if len(a.Hosts) == 0 {
 		return nil

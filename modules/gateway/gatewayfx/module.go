@@ -153,7 +153,7 @@ type edgeParams struct {
 	Settings     *Settings
 	Placement    modules.Placement
 	Handlers     *adapter.Adapter
-	// These are nil if the program or the node does not provide them.
+	// The following dependencies are optional. Each is nil if the program or the node does not provide it.
 	Tracer   trace.TracerProvider `optional:"true"`
 	Registry registry.Service     `optional:"true"`
 	Cluster  *cluster.Cluster     `optional:"true"`

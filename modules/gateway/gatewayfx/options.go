@@ -16,7 +16,8 @@ import (
 type Options struct {
 	// Title names the API in the OpenAPI document, on /docs and on the front page. The default is the program's name.
 	Title string
-	// Description opens the OpenAPI document, in Markdown. The default lists the errors that any route may return.
+	// Description is the introductory text of the OpenAPI document, in Markdown. The default lists the errors that any route may
+	// return.
 	Description string
 	// License is the SPDX identifier of the API's license. By default the document names none.
 	License string
@@ -30,16 +31,18 @@ type Options struct {
 	Authenticator any
 	// Needs names the modules that the custom Authenticator calls. They may run on other nodes.
 	Needs []string
-	// Errors is the body of error responses, made by web.ErrorsAs. The default is an RFC 9457 problem.
+	// Errors sets the format of error response bodies. Create a format with web.ErrorsAs. The default is RFC 9457 problem details.
 	Errors web.ErrorFormat
 	// Lenient makes the routes that modules declare ignore unknown query parameters and unknown members of JSON bodies. By default
 	// such requests are rejected.
 	Lenient bool
-	// Middleware wraps the whole gateway, the first outermost. It runs before routing, CORS, authentication and rate limits.
+	// Middleware lists HTTP middleware that wraps the whole gateway. The first entry is the outermost. All entries run before routing,
+	// CORS, authentication and rate limits.
 	Middleware []func(http.Handler) http.Handler
 }
 
-// authentication provides the edge.Authenticator: the program's own if it has one, or else the built-in one.
+// authentication returns the fx option that provides the gateway's edge.Authenticator. It uses Options.Authenticator if that is set,
+// and otherwise the built-in authenticator.
 func (o Options) authentication() fx.Option {
 	if o.Authenticator == nil {
 		return fx.Provide(func(g *auth.Authenticator) edge.Authenticator { return g }, fx.Private)

@@ -27,8 +27,8 @@ func (r *Routes) Reload(s *Settings) (Diff, error) {
 	return diff, err
 }
 
-// HasCertificate reports whether the public port has a certificate for a host, or requests one. The host is in lower case, without a
-// port.
+// HasCertificate reports whether the gateway has a TLS certificate for a host, or is configured to obtain a certificate for it. The
+// host must be in lower case, without a port.
 func (r *Routes) HasCertificate(host string) bool { return r.certificates.ServesHost(host) }
 
 // These types describe the status of a gateway to operators.
@@ -42,5 +42,5 @@ type (
 	Diff        = edge.Diff
 )
 
-// Closed is the state of an instance's breaker when requests go through.
+// Closed is the normal state of an instance's circuit breaker, in which the instance receives requests.
 const Closed = gateway.Closed

@@ -11,25 +11,25 @@ const (
 	// The delay after a failed order starts at minOrderDelay and doubles up to maxOrderDelay. Let's Encrypt allows five failures per
 	// hour.
 	minOrderDelay, maxOrderDelay = 2 * time.Minute, 6 * time.Hour
-	// maxRetryAfter caps the Retry-After with which a certificate authority can delay the next order. The longest rate limit of Let's
-	// Encrypt lasts a week.
+	// maxRetryAfter caps how long a certificate authority's Retry-After header can delay the next certificate order. The longest rate
+	// limit of Let's Encrypt lasts a week.
 	maxRetryAfter = 7 * 24 * time.Hour
 
 	backoffFormat = 1
 )
 
-// backoff delays the next order for a host. It is saved to disk, so that a node in a crash loop does not exhaust the issuer's rate
-// limits. The zero value allows an order at once.
+// backoff delays the next ACME certificate order for a host. It is saved to disk, so that a node in a crash loop does not exhaust the
+// certificate authority's rate limits. The zero value allows an order at once.
 type backoff struct {
 	formats.Mark
 	// Replaces is the serial number of the host's current certificate, or empty if it has none. The saved backoff is ignored once the
 	// host has another certificate.
 	Replaces string `json:"replaces,omitempty"`
 	Failures int    `json:"failures"`
-	// LastError is the reason why the last order failed.
+	// LastError is the reason why the last ACME certificate order failed.
 	LastError string `json:"fault,omitempty"`
-	// Next is the earliest time for the next order. RetryAfter is the earliest time that the issuer allows, which an operator cannot
-	// override.
+	// Next is the earliest time for the next certificate order. RetryAfter is the earliest time that the certificate authority allows.
+	// An operator can force an order before Next, but not before RetryAfter.
 	Next       time.Time `json:"next,omitzero"`
 	RetryAfter time.Time `json:"retry_after,omitzero"`
 }
@@ -60,8 +60,9 @@ func (b backoff) afterFailure(now time.Time, err error) backoff {
 	return b
 }
 
-// backoffAfterSuccess returns the minimum delay before the next order, after a certificate was obtained that expires at until. Without
-// this delay, a wrong clock or wrong renewal advice from the certificate authority could cause endless orders.
+// backoffAfterSuccess returns the minimum delay between obtaining a certificate and ordering the next. expiresAt is the new
+// certificate's expiry. Without this delay, a wrong clock or wrong renewal advice from the certificate authority could cause endless
+// orders.
 func backoffAfterSuccess(now, expiresAt time.Time) backoff {
 	wait := maxOrderDelay
 	if left := expiresAt.Sub(now); left > 0 {

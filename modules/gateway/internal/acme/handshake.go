@@ -72,8 +72,8 @@ func (m *Manager) getCertificate(hello *tls.ClientHelloInfo) (*tls.Certificate, 
 	return &p.Certificate, nil
 }
 
-// currentCertificate returns the certificate of a host, or nil. The second result is true if the host's backoff ends within
-// HandshakeWait, so that a TLS handshake can usefully wait for a new certificate.
+// currentCertificate returns the certificate of a host, or nil. orderAllowedSoon is true if a certificate may be ordered within
+// HandshakeWait. Only then is it useful for a TLS handshake to wait for a new certificate.
 func (m *Manager) currentCertificate(h *hostState) (p *keyPair, orderAllowedSoon bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

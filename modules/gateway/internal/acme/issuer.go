@@ -28,8 +28,8 @@ const userAgent = "holon"
 
 // Issuer is a certificate authority from which the gateway orders its TLS certificates.
 type Issuer interface {
-	// Order obtains a certificate for a host. Before the issuer validates the host, Order passes the challenge certificate to
-	// presentChallenge.
+	// Order obtains a certificate for a host. Before the certificate authority validates the host, Order calls presentChallenge with
+	// the temporary certificate that proves control of the host.
 	Order(ctx context.Context, account crypto.Signer, host string, presentChallenge func(tls.Certificate) error) (tls.Certificate, error)
 	// RenewalWindow returns the period in which the certificate authority recommends renewing a certificate. After an error, all
 	// fields of the result except RetryAfter are zero.
@@ -62,8 +62,8 @@ func NewDirectory(address, email string, binding *ExternalAccountBinding, roots 
 	}}
 }
 
-// requestRetryDelay returns the delay before a failed request to the issuer is retried, or 0 to give up. If the issuer is
-// rate-limiting, or demands more than a short wait, the order fails and the backoff applies.
+// requestRetryDelay returns how long to wait before retrying a failed request to the certificate authority, or 0 to give up. It gives
+// up if the authority is rate-limiting or demands a long wait. The whole certificate order is then retried later.
 func requestRetryDelay(attempt int, _ *http.Request, response *http.Response) time.Duration {
 	wait := retryAfter(response.Header)
 	if attempt > 4 || response.StatusCode == http.StatusTooManyRequests || wait > 10*time.Second {
@@ -134,8 +134,8 @@ func (d *Directory) register(ctx context.Context, c *acme.Client) error {
 		contact = []string{"mailto:" + d.email}
 	}
 	if d.binding != nil || issuer.ExternalAccountRequired {
-		// Look for an existing account first. It needs no external account binding, and some certificate authorities accept each
-		// binding only once.
+		// Look for an existing ACME account before registering. Registration may need the operator's external account binding, and
+		// some certificate authorities accept each binding only once.
 		switch existing, err := c.GetReg(ctx, ""); {
 		case err == nil:
 			c.KID = acme.KeyID(existing.URI)
@@ -170,7 +170,8 @@ func updateContact(ctx context.Context, c *acme.Client, contact []string) (err e
 	return err
 }
 
-// discardClient makes the next order register the account again, in case the issuer has lost it.
+// discardClient drops the cached ACME client. The next certificate order then registers the account again, in case the certificate
+// authority has lost the account.
 func (d *Directory) discardClient(c *acme.Client) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -218,7 +219,8 @@ func (d *Directory) Order(ctx context.Context, account crypto.Signer, host strin
 	return tls.Certificate{Certificate: chain, PrivateKey: key}, nil
 }
 
-// completeChallenge completes the tls-alpn-01 challenge of an authorization, unless the authorization is still valid.
+// completeChallenge proves to the certificate authority that the gateway controls host, with the tls-alpn-01 challenge. It skips the
+// challenge if the authority still accepts an earlier validation.
 func completeChallenge(ctx context.Context, c *acme.Client, address, host string, presentChallenge func(tls.Certificate) error) error {
 	authz, err := c.GetAuthorization(ctx, address)
 	if err != nil || authz.Status == acme.StatusValid {

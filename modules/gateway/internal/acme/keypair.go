@@ -48,9 +48,9 @@ func (p *keyPair) serial() string {
 	return p.Leaf.SerialNumber.Text(16)
 }
 
-// newerThan reports whether p is newer than another certificate, which is valid from since to until. It compares the start of
-// validity, because a newer certificate may have a shorter lifetime and so expire first. If either certificate has expired, it
-// compares the expiry instead.
+// newerThan reports whether p is newer than another certificate, which is valid from otherNotBefore to otherNotAfter. It compares the
+// start of validity, because a newer certificate may have a shorter lifetime and so expire first. If either certificate has expired,
+// it compares the expiry instead.
 func (p *keyPair) newerThan(otherNotBefore, otherNotAfter time.Time) bool {
 	if now := time.Now(); now.After(otherNotAfter) || now.After(p.notAfter()) {
 		return p.notAfter().After(otherNotAfter)

@@ -19,13 +19,14 @@ import (
 )
 
 const (
-	// The manager reconciles every busyInterval while a certificate is missing or due, and otherwise every idleInterval.
+	// These intervals set how often the manager checks and updates its certificates. busyInterval applies while a certificate is
+	// missing or due for renewal, and idleInterval at all other times.
 	busyInterval, idleInterval = time.Second, 10 * time.Second
-	// orderTimeout limits the duration of one order.
+	// orderTimeout limits how long it may take to obtain one certificate from the certificate authority.
 	orderTimeout = 2 * time.Minute
-	// maxConcurrentOrders limits how many hosts are processed at once.
+	// maxConcurrentOrders limits the number of hosts for which the manager contacts the certificate authority at the same time.
 	maxConcurrentOrders = 4
-	// retryHint explains to the operator how to end a backoff.
+	// retryHint is advice for the operator on how to retry a failed certificate order without waiting.
 	retryHint = "when you have fixed the cause, holon routes reload or SIGHUP tries again at once"
 )
 
@@ -65,9 +66,9 @@ type Manager struct {
 
 	group  sync.WaitGroup
 	cancel context.CancelFunc
-	// stopped is closed by Stop, and releases the waiting handshakes.
+	// stopped is closed by Stop. Closing it wakes the TLS handshakes that wait for a certificate.
 	stopped chan struct{}
-	// retryNow wakes the loop when an operator wants failed orders to be retried.
+	// retryNow wakes the manager's background goroutine when an operator wants failed certificate orders to be retried.
 	retryNow chan struct{}
 
 	peers peerState
@@ -77,24 +78,25 @@ type Manager struct {
 	hosts   map[string]*hostState
 }
 
-// hostState holds the certificate of one host, which is nil until the first one arrives, and the state of its orders.
+// hostState holds the TLS certificate of one host, and the state of the ACME orders for that host. The certificate is nil until the
+// first order succeeds or a copy is loaded.
 type hostState struct {
 	host string
 	cert *keyPair
 	// firstCertReady is closed when the host gets its first certificate.
 	firstCertReady chan struct{}
-	// ordering is true while this gateway runs an order. challenge is the certificate to present to the issuer, and is nil until the
-	// order reaches that step.
+	// ordering is true while this gateway is ordering a certificate for the host. challenge is the temporary certificate that proves
+	// control of the host to the certificate authority. It is nil until the authority has sent its challenge.
 	ordering  bool
 	challenge *keyPair
 	renewal   renewalPlan
-	// backoff delays the next order for this host. It is also saved to disk; backoffUnsaved is true if that failed.
+	// backoff delays the next certificate order for this host. backoffUnsaved is true if the backoff could not be saved to disk.
 	backoff        backoff
 	backoffUnsaved bool
 }
 
-// setCertificate installs a certificate, and resets the renewal plan and the backoff. The caller holds Manager.mu, or runs during
-// Start.
+// setCertificate installs a new certificate for the host. It clears the previous certificate's renewal schedule and the delay before
+// the next order. The caller holds Manager.mu, or runs during Start.
 func (h *hostState) setCertificate(p *keyPair) {
 	if h.cert == nil {
 		close(h.firstCertReady)
@@ -146,7 +148,7 @@ func (m *Manager) Start(ctx context.Context) error {
 	return nil
 }
 
-// Stop cancels running orders and waits until the loop has ended.
+// Stop cancels the running certificate orders, and waits until the background goroutine has ended.
 func (m *Manager) Stop() {
 	m.cancel()
 	close(m.stopped)
@@ -183,7 +185,7 @@ func (m *Manager) States() (all []gateway.Certificate) {
 	return all
 }
 
-// run reconciles periodically until ctx ends.
+// run periodically obtains missing certificates and renews expiring certificates, until ctx ends.
 func (m *Manager) run(ctx context.Context) {
 	for {
 		wait := idleInterval
@@ -227,7 +229,8 @@ func (m *Manager) reconcile(ctx context.Context) (workLeft bool) {
 	return len(m.selectHosts(polled, (*hostState).orderDue)) > 0
 }
 
-// selectHosts returns the hosts that this gateway is responsible for and for which due returns true, in the order of the settings.
+// selectHosts returns the hosts for which due returns true, in their configured order. It leaves out a host if another gateway is
+// responsible for ordering its certificate.
 func (m *Manager) selectHosts(polled peerPollResult, due func(*hostState, time.Time) bool) (hosts []string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -263,7 +266,7 @@ func forEachHost(ctx context.Context, hosts []string, do func(context.Context, s
 	}
 }
 
-// orderCertificate orders a certificate for a host, and records the result and the backoff.
+// orderCertificate orders a certificate for a host. It records the certificate or the error, and the earliest time for the next order.
 func (m *Manager) orderCertificate(ctx context.Context, host string) {
 	callCtx, done := context.WithTimeout(ctx, orderTimeout)
 	defer done()
@@ -405,7 +408,7 @@ func (m *Manager) importLegacyStore(old diskStore) {
 	}
 }
 
-// reloadSharedStore loads the files that other gateways with the same data dir have saved. It ignores unreadable files.
+// reloadSharedStore loads the ACME files that other gateways have saved in the same data directory. It ignores unreadable files.
 func (m *Manager) reloadSharedStore() {
 	a, _ := m.store.readAccount()
 	m.mu.Lock()
@@ -426,7 +429,7 @@ func (m *Manager) reloadSharedStore() {
 	}
 }
 
-// setBackoff sets and saves the backoff of a host. The caller holds mu.
+// setBackoff sets the delay before the next certificate order for a host, and saves the delay to disk. The caller holds mu.
 func (m *Manager) setBackoff(h *hostState, b backoff) {
 	err := m.store.writeBackoff(h.host, h.cert, b)
 	if h.backoff, h.backoffUnsaved = b, err != nil; h.backoffUnsaved {

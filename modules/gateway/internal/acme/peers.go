@@ -14,21 +14,21 @@ const (
 	peerCallTimeout = 3 * time.Second
 	// minPeerPollInterval limits how often TLS handshakes can make this gateway ask its peers for an ACME challenge certificate.
 	minPeerPollInterval = 100 * time.Millisecond
-	// unreachablePeerTimeout is how long an order waits for gateways that do not respond. They may already have the certificate, but
-	// they may also run a release without ACME.
+	// unreachablePeerTimeout is how long this gateway postpones ordering a certificate while another gateway does not respond. The
+	// other gateway may already have the certificate. The wait is limited, because it may also run a release without ACME.
 	unreachablePeerTimeout = 15 * time.Second
 )
 
 // peerState holds the results of polling the other gateways. Only one poll runs at a time.
 type peerState struct {
-	// pollLock holds a token during a poll. It is a channel, because testing/synctest cannot advance its clock while a goroutine waits
-	// for a mutex.
+	// pollLock is a mutex that is held while this gateway polls the other gateways. It is a channel, because testing/synctest cannot
+	// advance its clock while a goroutine waits for a sync.Mutex.
 	pollLock chan struct{}
 
 	mu sync.Mutex
 	// lastPollAt is when the last poll began. unreachableSince is when a peer began to fail, and is zero while all peers respond.
 	lastPollAt, unreachableSince time.Time
-	// challenges has the challenge certificates of the peers' orders, by host.
+	// challenges maps a host to the ACME challenge certificate of another gateway that is ordering a certificate for the host.
 	challenges map[string]*keyPair
 }
 
@@ -59,8 +59,8 @@ type peerPollResult struct {
 	mayOrder bool
 }
 
-// peerIsResponsibleFor reports whether another gateway is responsible for ordering the host's certificate. That is the case if another
-// gateway is ordering it now, or serves the host and has a node name that sorts first.
+// peerIsResponsibleFor reports whether another gateway should order the host's certificate. A gateway that is already ordering it
+// stays responsible. Otherwise, among the gateways that serve the host, the gateway whose node name sorts first is responsible.
 func (p peerPollResult) peerIsResponsibleFor(host string) bool {
 	for node, r := range p.replies {
 		if _, ordering := r.Proofs[host]; ordering || node < p.self && slices.Contains(r.Hosts, host) {
@@ -187,8 +187,9 @@ func (m *Manager) HandlePeerRequest(_ context.Context, r gateway.CertificatesReq
 	return out, nil
 }
 
-// challengeCertificate returns the certificate to present to the issuer for a host, or nil if no gateway is ordering one. It polls the
-// peers if this gateway has no challenge of its own.
+// challengeCertificate returns the temporary certificate that proves control of a host to the certificate authority (ACME
+// tls-alpn-01). If this gateway has none, it polls the other gateways. It returns nil if no gateway is ordering a certificate for the
+// host.
 func (m *Manager) challengeCertificate(ctx context.Context, host string) *keyPair {
 	arrivedAt, h := time.Now(), m.hosts[host]
 	if h == nil {

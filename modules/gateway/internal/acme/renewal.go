@@ -17,13 +17,14 @@ import (
 )
 
 const (
-	// Without a renewal window, a certificate is renewed after two thirds of its lifetime, or after half if its lifetime is below
-	// shortLifetime.
+	// shortLifetime matters if the certificate authority recommends no renewal time. A certificate with a lifetime below shortLifetime
+	// is then renewed halfway through. Other certificates are renewed after two thirds of their lifetime.
 	shortLifetime = 10 * 24 * time.Hour
-	// The renewal window is requested again after the issuer's Retry-After, clamped to this range. Without that header, the default
-	// applies.
+	// These intervals set how often the gateway polls the certificate authority for a certificate's recommended renewal time. The
+	// authority's Retry-After header is clamped to the minimum and the maximum. Without that header, the default applies.
 	minWindowPollInterval, defaultWindowPollInterval, maxWindowPollInterval = time.Minute, 6 * time.Hour, 12 * time.Hour
-	// windowTimeout limits the request for a renewal window, and maxResponseSize limits the size of a response.
+	// windowTimeout limits a request to the certificate authority for a certificate's recommended renewal time. maxResponseSize limits
+	// the size of a response.
 	windowTimeout   = 10 * time.Second
 	maxResponseSize = 64 << 10
 )
@@ -32,9 +33,10 @@ const (
 // certificate, and is zero if the issuer provides none.
 type RenewalWindow struct {
 	Start, End time.Time
-	// Explanation is the URL of a page that explains the window. It may be empty.
+	// Explanation is the URL of a page on which the certificate authority explains its recommended renewal time. It may be empty.
 	Explanation string
-	// RetryAfter is the delay before the window should be requested again, or 0 if the issuer gives none.
+	// RetryAfter is how long to wait before requesting the recommended renewal time again. It is 0 if the certificate authority gives
+	// no delay.
 	RetryAfter time.Duration
 }
 
@@ -73,8 +75,8 @@ func (r *renewalPlan) update(now time.Time, w RenewalWindow) {
 	}
 }
 
-// RenewalWindow requests a certificate's renewal window from an issuer. golang.org/x/crypto/acme does not support RFC 9773, and does
-// not expose the directory's renewalInfo field.
+// RenewalWindow fetches the period in which the certificate authority recommends renewing a certificate (RFC 9773). It makes its own
+// HTTP requests, because golang.org/x/crypto/acme neither supports that RFC nor exposes the directory's renewalInfo field.
 func (d *Directory) RenewalWindow(ctx context.Context, leaf *x509.Certificate) (w RenewalWindow, err error) {
 	var endpoints struct {
 		RenewalInfo string `json:"renewalInfo"`

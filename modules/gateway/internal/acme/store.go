@@ -26,7 +26,8 @@ import (
 // data dir share it.
 type diskStore string
 
-// accountFile holds the account key, and lockFile is locked during orders. The underscore keeps these names distinct from host names.
+// accountFile names the file with the ACME account key. lockFile names the file that a gateway locks while it orders certificates. The
+// underscore keeps both names distinct from the certificate files, which are named after hosts.
 const accountFile, lockFile = "_account", "_lock"
 
 // newDiskStore returns the directory below dir for the certificates of one ACME server. Each server has its own, so a switch from a
@@ -61,8 +62,9 @@ func (s diskStore) legacyStores(dataDir, self string) (all []diskStore) {
 	return all
 }
 
-// lock prevents other gateways with the same data dir from ordering. It returns false if one of them holds the lock. If the lock file
-// cannot be created, as on a full disk, it returns true, because a duplicate certificate is better than none.
+// lock takes a file lock, so that only one of the gateways that share a data directory orders certificates at a time. It returns false
+// if another gateway holds the lock. If the lock file cannot be created, as on a full disk, it returns true, because a duplicate
+// certificate is better than none.
 func (s diskStore) lock() (unlock func(), acquired bool) {
 	_ = os.MkdirAll(string(s), 0o700) // if this fails, OpenFile fails too
 	f, err := os.OpenFile(filepath.Join(string(s), lockFile), os.O_CREATE|os.O_RDWR, 0o600)

@@ -51,8 +51,8 @@ type healthOut struct {
 // healthTimeout limits how long the modules' stores may take to report their health.
 const healthTimeout = 2 * time.Second
 
-// get returns the state of each module. The route is public, so it omits the reasons for failures; the operator finds them with holon
-// describe.
+// get serves /health with the state of each module. The route is public, so the response omits the reasons for failures. Operators can
+// see the reasons with the command `holon describe`.
 func (h *healthHandler) get(ctx context.Context, in *healthIn) (*healthOut, error) {
 	ctx, cancel := context.WithTimeout(ctx, healthTimeout)
 	defer cancel()

@@ -47,8 +47,8 @@ func NewAdminChecker(a AccountGetter, now func() time.Time) *AdminChecker {
 }
 
 // dropStaleAdminRole removes the admin role from a principal whose account was demoted or deleted. While the user module is
-// unreachable, it uses the last result for the account, or trusts the token if there is none. That is safe, because no admin can be
-// demoted during the outage either.
+// unreachable, it uses the last result for the account. Without such a result, it trusts the token. An outage cannot hide a new
+// demotion, because demoting needs the user module too.
 func (a *AdminChecker) dropStaleAdminRole(ctx context.Context, p contract.Principal) contract.Principal {
 	if a == nil || !p.Admin() || p.External() {
 		return p

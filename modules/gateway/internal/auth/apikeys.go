@@ -37,8 +37,8 @@ type APIKeysParams struct {
 	Users APIKeyChecker
 	// CacheSize is the number of valid keys to cache. The cache may hold up to twice as many.
 	CacheSize int
-	// MaxChecks limits the concurrent calls to the user module, and is raised to at least 2. A quarter of the calls, and at least one,
-	// are reserved for keys that were valid before.
+	// MaxChecks limits the concurrent calls that verify API keys with the user module. A value below 2 counts as 2. A quarter of the
+	// calls (at least one) are reserved for rechecking keys that were valid before.
 	MaxChecks int
 	Log       *slog.Logger
 	Now       func() time.Time
@@ -76,7 +76,8 @@ type validAPIKey struct {
 	principal contract.Principal
 	expiresAt time.Time // zero if the key never expires
 	checkedAt time.Time
-	// renewAtAge is a time.Duration. Once the cache entry is that old, the next request has the key checked again in the background.
+	// renewAtAge is the age, as a time.Duration, at which this cache entry is due for a refresh. The next request after that age
+	// starts a background check of the API key.
 	renewAtAge atomic.Int64
 }
 
@@ -96,7 +97,7 @@ func NewAPIKeys(p APIKeysParams) *APIKeys {
 	}
 }
 
-// Start starts the workers. Until then, checks wait.
+// Start starts the goroutines that verify API keys with the user module. Requests that need a verification wait until then.
 func (a *APIKeys) Start(ctx context.Context) error {
 	ctx, a.cancel = context.WithCancel(context.WithoutCancel(ctx))
 	var workers sync.WaitGroup
@@ -114,7 +115,7 @@ func (a *APIKeys) Start(ctx context.Context) error {
 	return nil
 }
 
-// Stop cancels the running checks and waits until they have ended.
+// Stop cancels the running verifications of API keys, and waits until they have ended.
 func (a *APIKeys) Stop() {
 	a.cancel()
 	<-a.stopped
@@ -155,7 +156,7 @@ func (k *validAPIKey) principalAt(now time.Time) (contract.Principal, error) {
 	return k.principal, nil
 }
 
-// These errors match those that the user module returns for such keys.
+// These errors reject an invalid or expired API key. They match the errors that the user module returns.
 var (
 	errInvalidAPIKey = status.New(status.Unauthenticated, "invalid_api_key", "the API key is not valid").
 				With(status.DetailHint, "it was revoked or is incomplete; the operator can create another: holon apikey create")
@@ -174,12 +175,13 @@ func apiKeysUnavailable(cause error) error {
 type apiKeyCheck struct {
 	id     string
 	digest digest
-	// done is closed when the fields below are final. If key and err are both nil, the check was abandoned before a worker took it.
+	// done is closed when the verification of the API key has ended. The fields below do not change afterwards. If key and err are
+	// both nil, the verification was abandoned before it started.
 	done chan struct{}
 	key  *validAPIKey
 	err  error
-	// calls holds the timing of the call to the user module. Each waiting request copies it to its own record of the calls that it
-	// made.
+	// calls holds the timing of the call to the user module. Several HTTP requests may wait for that one call, and each copies the
+	// timing into its own metrics.
 	calls contract.Tree
 }
 
@@ -196,7 +198,8 @@ func (a *APIKeys) recheckInBackground(id string, keyDigest digest) {
 	}
 }
 
-// awaitCheck joins the pending check of a key, or starts one, and waits for the result until ctx ends.
+// awaitCheck waits until the user module has verified an API key, or until ctx ends. It starts the verification, unless another
+// request has already started it.
 func (a *APIKeys) awaitCheck(ctx context.Context, id string, keyDigest digest, wasValid bool) (*validAPIKey, error) {
 	began, queue := time.Now(), a.newKeys
 	if wasValid {
@@ -246,7 +249,8 @@ func (a *APIKeys) endCheck(c *apiKeyCheck) {
 	close(c.done)
 }
 
-// runWorker runs checks until ctx ends. The calls use ctx instead of a request's context, because many requests may share one call.
+// runWorker verifies queued API keys with the user module until ctx ends. The calls use ctx instead of a request's context, because
+// many requests may share one call.
 func (a *APIKeys) runWorker(ctx context.Context, newKeys <-chan *apiKeyCheck) {
 	for {
 		var c *apiKeyCheck
@@ -268,8 +272,8 @@ func (a *APIKeys) runWorker(ctx context.Context, newKeys <-chan *apiKeyCheck) {
 	}
 }
 
-// recordCallForRequest adds the shared call to one request's journal, which records the calls that the request made. The request's
-// metrics then show that it needed the user module. began is when the request started to wait.
+// recordCallForRequest adds the verification of an API key to the metrics of one HTTP request that waited for it. The metrics then
+// show that the request needed the user module. began is when the request started to wait.
 func (c *apiKeyCheck) recordCallForRequest(ctx context.Context, began time.Time) {
 	now := time.Now()
 	for _, call := range c.calls.Calls {

@@ -35,7 +35,7 @@ type Params struct {
 	Issuers *Issuers
 	// APIKeys checks API keys. If it is nil, API keys are rejected.
 	APIKeys *APIKeys
-	// Admins checks the admin role against the user module. If it is nil, the token's roles are trusted.
+	// Admins confirms with the user module that a token's admin role is still valid. If it is nil, the token's roles are trusted.
 	Admins *AdminChecker
 	// Revocations rejects revoked tokens of the user module. It may be nil.
 	Revocations *Revocations

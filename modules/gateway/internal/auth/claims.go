@@ -175,10 +175,10 @@ var registeredClaims = map[string]bool{
 	"iss": true, "sub": true, "aud": true, "exp": true, "nbf": true, "iat": true, "jti": true,
 }
 
-// unverifiedIssuer returns the iss claim of a token without checking the signature, so the caller must not trust it.
+// unverifiedIssuer returns the iss claim of a token. It does not check the signature, so the caller must not trust the result.
 //
-// It also rejects tokens that the JWT library accepts but other programs may read differently. These have line breaks in their base64,
-// or a header or payload that is not a JSON object with distinct member names.
+// It rejects ambiguous tokens that the JWT library accepts but other programs may read differently. A token must have no line breaks
+// in its base64. Its header and payload must be JSON objects without duplicate member names.
 func unverifiedIssuer(token string) (iss string, err error) {
 	if strings.ContainsAny(token, "\r\n") {
 		return "", errors.New("it contains line breaks")

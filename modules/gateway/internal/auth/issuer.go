@@ -22,7 +22,8 @@ const (
 
 // Issuer configures an external identity provider whose tokens the gateway accepts.
 type Issuer struct {
-	// Name is the prefix of the issuer's subjects: "acme|ada" is the subject ada of the issuer acme.
+	// Name is the gateway's name for the issuer, and prefixes the IDs of the issuer's users. For example, the user ada of the issuer
+	// acme becomes "acme|ada".
 	Name     string `yaml:"name" help:"its name, which stands before its subjects (NAME|subject); unique and not holon"`
 	Issuer   string `yaml:"issuer" help:"what its tokens say in iss, exactly"`
 	Audience string `yaml:"audience" help:"what its tokens say in aud when they are for this service"`

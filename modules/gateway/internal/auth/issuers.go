@@ -187,8 +187,8 @@ func (e *externalIssuer) tokenLifetime(c *claims, now time.Time) time.Duration {
 	return c.ExpiresAt.Sub(now) - clockLeeway
 }
 
-// isValidSubject reports whether sub is safe to use in logs and headers. It may contain |, as Auth0's subjects do. That is
-// unambiguous, because the issuer's name, which comes first, has no |.
+// isValidSubject reports whether a token's sub claim can be put into logs and headers as it is. The claim may contain |, as Auth0's
+// subjects do. The gateway's form "issuer|subject" stays unambiguous, because an issuer's name has no |.
 func isValidSubject(sub string) bool {
 	return sub != "" && len(sub) <= maxSubjectLength && isPrintableASCII(sub) && sub == strings.TrimSpace(sub)
 }

@@ -22,23 +22,23 @@ const unknownKeyFetchInterval = 30 * time.Second
 // errStopped is returned to requests that wait for a background goroutine which has been stopped.
 var errStopped = errors.New("the gateway is stopping")
 
-// maxSavedTimeLag is how old the saved fetch time may get before unchanged keys are written to disk again. It matters only for keys
-// that expire.
+// maxSavedTimeLag limits how stale the download time in the key file may get. Unchanged keys are saved again once the saved time lags
+// by this much. The time matters only for keys that expire.
 const maxSavedTimeLag = time.Minute
 
 // keySet is the result of one fetch of an issuer's keys.
 type keySet struct {
 	keys map[string]*publicKey
-	// fetchedAt is when the fetch began. The set may contain keys that the issuer has withdrawn since.
+	// fetchedAt is when the download of these public keys began. The issuer may have withdrawn some of the keys since then.
 	fetchedAt time.Time
 	// skipped counts the unusable keys in the response.
 	skipped int
-	// raw is the response of an external issuer, which issuerKeyFile saves.
+	// raw is the key set (JWKS) exactly as an external token issuer sent it. The gateway saves these bytes to disk.
 	raw []byte
 }
 
-// withUnchangedKeysFrom returns a copy of s that uses the *publicKey values of old for all unchanged keys. same is true if no key has
-// changed. A cached token refers to its key by pointer, so it stays valid after the keys are fetched again.
+// withUnchangedKeysFrom returns a copy of s that reuses the pointers in old for all keys that have not changed. Cached tokens refer to
+// their signing key by pointer, so reusing the pointers keeps those tokens valid. same is true if no key has changed.
 func (s keySet) withUnchangedKeysFrom(old *keySet) (next *keySet, same bool) {
 	if old == nil {
 		return &s, false
@@ -78,7 +78,7 @@ type fetchPolicy struct {
 	alwaysFetchWhenEmpty bool
 	// maxAge is how long keys stay valid without a successful fetch. Zero means forever.
 	maxAge time.Duration
-	// verbose logs outages as warnings, and logs changes of the keys.
+	// verbose turns on log messages about changed keys, and makes an outage of the token issuer a warning.
 	verbose bool
 	// errNoKeys is returned for a token while the cache has no keys.
 	errNoKeys *status.Error
@@ -99,7 +99,7 @@ type keyCache struct {
 	set atomic.Pointer[keySet]
 	// fetchedOnce is closed after the first successful fetch since the start.
 	fetchedOnce chan struct{}
-	// fetchNow wakes the goroutine when a request waits for a fetch.
+	// fetchNow wakes the background goroutine that downloads the keys. A request signals it when it needs a key that is not cached.
 	fetchNow chan struct{}
 	// saved is true if the current keys are on disk, and savedAt is the fetch time that was saved with them. Only the fetching
 	// goroutine uses these fields.
@@ -270,7 +270,8 @@ func (c *keyCache) run(ctx context.Context) {
 	}
 }
 
-// beginFetch marks a fetch as running. It also drains fetchNow, because this fetch serves the requests that signaled it.
+// beginFetch records that a download of the keys has started. It also clears any pending signal in fetchNow, so that the waiting
+// requests do not cause a second download.
 func (c *keyCache) beginFetch() {
 	c.mu.Lock()
 	defer c.mu.Unlock()

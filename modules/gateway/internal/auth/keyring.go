@@ -73,7 +73,7 @@ func (k *Keyring) HasKeys() bool { return len(k.currentKeys()) > 0 }
 // IDs to base64.
 type userKeyFile string
 
-// read returns an empty set if the file does not exist.
+// read loads the user module's saved public keys. It returns an empty set if the file does not exist.
 func (f userKeyFile) read() (keySet, error) {
 	var saved map[string]ed25519.PublicKey
 	if err := readJSONFile(string(f), &saved); err != nil {

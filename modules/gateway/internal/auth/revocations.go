@@ -19,21 +19,23 @@ const (
 	// module hangs and a second one must be called.
 	pollInterval = time.Second
 	pollTimeout  = 2 * time.Second
-	// maxInitialPolls is how often a starting gateway tries to get the list, before it checks tokens with the saved list alone.
+	// maxInitialPolls is how many times a starting gateway tries to fetch the token revocations. If all tries fail, it checks tokens
+	// against the list that it saved on disk.
 	maxInitialPolls = 3
-	// startGrace is how long a starting gateway waits for the user module, before it relies on the saved list.
+	// startGrace is how long a starting gateway waits for the user module. After that, it checks tokens against the list of
+	// revocations that it saved on disk.
 	startGrace = 2 * time.Second
-	// minCompactionInterval is how many revocations must be added before expired entries are removed and the file is rewritten. That
-	// happens earlier if the list is nearly full.
+	// minCompactionInterval is how many token revocations are appended to the file before it is rewritten without its expired entries.
+	// The file is rewritten earlier if the list is nearly full.
 	minCompactionInterval = 1024
 )
 
 // RevocationsParams configures NewRevocations.
 type RevocationsParams struct {
-	// List calls the user module. It is nil in a program without one.
+	// List fetches a page of token revocations from the user module. It is nil in a program without that module.
 	List func(context.Context, user.ListRevocationsRequest) (user.RevocationPage, error)
-	// Keys is used to find out whether the user module is reachable: it is, once its keys have been fetched. Calling List would not
-	// work for that, because earlier releases and fakes do not implement it.
+	// Keys holds the user module's public keys. Polling for revocations starts once the keys have been fetched, which shows that the
+	// module is reachable. A call to List cannot show that, because earlier releases and fakes do not implement List.
 	Keys *Keyring
 	// Path is the file that saves the list between starts.
 	Path string
@@ -111,16 +113,16 @@ func (r *Revocations) checkToken(ctx context.Context, p contract.Principal, o *t
 	return r.set.checkToken(p, o)
 }
 
-// isAPIKeyRevoked reports whether the principal's API key is on the list. After a restore from a backup, the user module may accept
-// such a key again.
+// isAPIKeyRevoked reports whether the principal's API key is on the gateway's list of revocations. The check is needed because the
+// user module may accept a revoked key again after a restore from a backup.
 func (r *Revocations) isAPIKeyRevoked(p contract.Principal) bool {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
 	return r.set.byTarget[revocationTarget{user: p.Subject, session: user.APIKeyPrefix + p.Key}].Seq != 0
 }
 
-// awaitFirstPoll waits for the first poll, because tokens may have been revoked while this gateway was down. If the user module is
-// unreachable, it waits only until startGrace has passed.
+// awaitFirstPoll waits until the gateway has fetched the token revocations once, because tokens may have been revoked while it was
+// down. If the user module is unreachable, it waits only until startGrace has passed.
 func (r *Revocations) awaitFirstPoll(ctx context.Context) error {
 	for late := r.graceOver; ; late = nil {
 		select {

@@ -24,8 +24,8 @@ import (
 // maxRevocations is the default limit for stored revocations, which take about 300 bytes each.
 const maxRevocations = 100_000
 
-// lostRevocationTTL is how long a gateway keeps a revocation that is missing from the user module after a restore from a backup. The
-// restore also revives the revoked session. The value is therefore the default lifetime of a session.
+// lostRevocationTTL is how long a gateway keeps a token revocation that the user module has lost in a restore from a backup. Such a
+// restore makes the revoked session valid again, so the gateway must block it for a session's default lifetime.
 const lostRevocationTTL = 30 * 24 * time.Hour
 
 var errRevoked = status.New(status.Unauthenticated, "token_revoked", "the token was revoked").
@@ -41,9 +41,9 @@ type tokenIssueInfo struct {
 	issuedAt, sessionOpenedAt int64
 }
 
-// issueInfoFromClaims reads from a verified token when it was issued, for comparing it with revocations. Normally the rev claim gives
-// that as a sequence number. Tokens of earlier releases lack the claim, so their iat is used. iat is rounded down, so a revocation in
-// the same second applies to the token.
+// issueInfoFromClaims reads when a verified token was issued, so that the token can be compared with revocations. The rev claim holds
+// the sequence number of the latest revocation at that time. Tokens of earlier releases have no rev claim, so their iat claim is used.
+// iat is rounded down, so a revocation in the same second applies to the token.
 func issueInfoFromClaims(c *claims) *tokenIssueInfo {
 	o := &tokenIssueInfo{}
 	if json.Unmarshal(c.raw["rev"], &o.seq) != nil {
@@ -53,7 +53,8 @@ func issueInfoFromClaims(c *claims) *tokenIssueInfo {
 	o.issuedAt = max(o.seq, c.IssuedAt.UnixMicro())
 	o.sessionOpenedAt = o.issuedAt
 	if id, err := uuid.Parse(o.session); err == nil {
-		// A UUIDv7 has a precision of milliseconds. Round up, because a password change opens a new session just after its revocation.
+		// The session ID is a UUIDv7, whose timestamp has millisecond precision. Round the timestamp up. A password change revokes the
+		// old sessions and opens a new session at once, and the new session must not appear older than the revocation.
 		o.sessionOpenedAt = time.Unix(id.Time().UnixTime()).Add(time.Millisecond).UnixMicro()
 	}
 	return o
@@ -72,9 +73,9 @@ type revocation struct {
 	Merged bool `json:"merged,omitempty"`
 }
 
-// happenedAfterIssue reports whether the revocation happened after a token was issued. Normally it compares sequence numbers. Those are
-// unreliable if the user module lost the revocation in a restore from a backup. It then compares times, in such a way that refreshing
-// the session does not escape the revocation.
+// happenedAfterIssue reports whether the revocation happened after a token was issued. Normally it compares sequence numbers. If the
+// user module lost the revocation in a restore from a backup, it compares times instead. It then uses the start of the token's
+// session, so that a refreshed token stays revoked. An entry that merges old revocations uses the token's own issue time.
 func (v revocation) happenedAfterIssue(o *tokenIssueInfo) bool {
 	switch {
 	case !v.Lost:
@@ -110,16 +111,16 @@ func (r *revocationSet) add(list []revocation) {
 	}
 }
 
-// keepEntriesLostInRestore preserves the revocations that the user module has lost in a restore from a backup. It copies each
-// unexpired entry that earlier has and r lacks, and sets its Lost flag.
+// keepEntriesLostInRestore preserves the revocations that the user module has lost in a restore from a backup. It copies the unexpired
+// entries that are missing in r from the previous set, earlier. Each copy gets the Lost flag.
 func (r *revocationSet) keepEntriesLostInRestore(earlier *revocationSet, now time.Time) {
 	for t, v := range earlier.byTarget {
 		if v.Seq <= r.byTarget[t].Seq || now.After(v.Until.Add(clockLeeway)) {
 			continue
 		}
 		if !v.Lost {
-			// Seq is a timestamp, so cap it at the current time. A timestamp from a clock that was ahead would also revoke sessions
-			// that are opened later.
+			// The revocation's sequence number, Seq, is a timestamp. Cap it at the current time. If it came from a clock that was
+			// ahead, it would otherwise revoke future sessions too.
 			v.Lost, v.Seq, v.Until = true, min(v.Seq, now.UnixMicro()), now.Add(lostRevocationTTL)
 		}
 		r.add([]revocation{v})
@@ -165,7 +166,8 @@ func (r *revocationSet) prune(now time.Time, maxEntries int) (list []revocation,
 // revocationFile is the path of the file that saves revocations between starts, in order, with one JSON object per line.
 type revocationFile string
 
-// read returns nothing if the file does not exist. For a damaged file it returns the entries before the damage, and an error.
+// read loads the saved token revocations. A missing file gives an empty list. For a damaged file, read returns the entries before the
+// damage, and an error.
 func (f revocationFile) read() (list []revocation, err error) {
 	raw, err := os.ReadFile(string(f))
 	if errors.Is(err, fs.ErrNotExist) {

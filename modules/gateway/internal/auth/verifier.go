@@ -22,7 +22,7 @@ const clockLeeway = 30 * time.Second
 type verifier struct {
 	// name is the issuer's name in the settings and in logs.
 	name string
-	// audience and algorithms are required of every token.
+	// audience is the audience that every token must name. algorithms lists the signature algorithms that a token may use.
 	audience   string
 	algorithms []string
 	keys       *keyCache

@@ -26,8 +26,8 @@ func NoAccounts() (Accounts, error) {
 	return emptyUserModule(public), nil
 }
 
-// emptyUserModule stands in for the user module in a program without it, so that only tokens of external issuers are accepted. It
-// publishes one public key whose private key was discarded, so no token can match it.
+// emptyUserModule replaces the user module in a program that does not include that module. The gateway then accepts only tokens of
+// external issuers. The stand-in publishes one public key whose private key was discarded, so no token can match the key.
 type emptyUserModule ed25519.PublicKey
 
 func (n emptyUserModule) Keys(context.Context, user.KeysRequest) (user.KeySet, error) {

@@ -52,7 +52,7 @@ func PeerGateways(c *cluster.Cluster) func() ([]string, bool) {
 
 // remoteHandlerWatcher watches which other nodes run the modules that are an http.Handler, and passes each change to the router.
 type remoteHandlerWatcher struct {
-	// mesh is nil on a node without a cluster.
+	// mesh is this node's connection to the other nodes. It is nil on a node without a cluster.
 	mesh      *mesh.Node
 	router    *proxy.Router
 	unfollows []func()

@@ -56,7 +56,7 @@ type Params struct {
 	Cluster  *cluster.Cluster
 	Mesh     *mesh.Node
 	Handlers *adapter.Adapter
-	// PeerAuth authenticates other nodes. It is nil on a node without a cluster.
+	// PeerAuth authenticates the connections between this node and other nodes. It is nil on a node without a cluster.
 	PeerAuth *trust.PeerAuth
 	// Guards holds this node's canary guards, which take traffic away from a version that fails clearly more often than another. It
 	// may be nil.
@@ -116,12 +116,12 @@ func New(p Params) (*web.API, *Routes, error) {
 	return public, r, err
 }
 
-// defaultDescription opens the OpenAPI document of a program that has no Description.
+// defaultDescription is the introductory text of the OpenAPI document, if the program sets no Description.
 const defaultDescription = "Any route may answer 414 or 431 to a request whose URL or headers are too large, 429 to a client that is over its " +
 	"rate limit, and 500 to a failure of the server."
 
-// The values of the setting gateway.shed, which selects what is protected from overload. ShedServices protects proxied services.
-// ShedNode also protects this process's CPU, and ShedAll also each module.
+// These are the values of the setting gateway.shed, which selects where the gateway rejects requests under overload. ShedServices
+// protects only proxied services. ShedNode protects those services and this process's CPU. ShedAll protects the modules as well.
 const (
 	ShedServices = "services"
 	ShedNode     = "node"
@@ -148,7 +148,7 @@ func newGuard(p Params) (*guard.Guard, *schedulerBacklogProbe, error) {
 	return g, probe, err
 }
 
-// Runners starts its elements in order, and stops them in reverse order.
+// Runners is a group of background components. It starts them in order, and stops them in reverse order.
 type Runners []modules.Runner
 
 // Start starts all runners. If one fails, Start stops those that have already started.

@@ -26,7 +26,7 @@ type Routes struct {
 	api    *web.API
 	router *proxy.Router
 	guard  *guard.Guard
-	// issuers holds the keys of external token issuers. Routes only reports their status.
+	// issuers holds the public keys of external token issuers. It is used here only for status reports.
 	issuers      *auth.Issuers
 	certificates *acme.Manager
 	// ports has this node's ports. It is empty until the node starts.
@@ -131,7 +131,8 @@ func (r *Routes) Find(method, host, path string) *gateway.RouteState {
 	return &r.List()[c.Index]
 }
 
-// Start starts the proxy's background work, and follows the registry and the cluster. The node's ports must be open by now.
+// Start starts the proxy's background work, including the watches for instance changes in the service registry and the cluster. The
+// node must already listen on its ports.
 func (r *Routes) Start(ctx context.Context) error {
 	if err := r.CheckPorts(ctx, r.ports); err != nil {
 		return err

@@ -16,9 +16,10 @@ import (
 // It is safe for concurrent use. Start and Stop do nothing on a nil probe.
 type schedulerBacklogProbe struct {
 	onResult func(runnable int, now time.Time)
-	// pipe is the write end of the pipe. It is nil before Start and after Stop.
+	// pipe is the write end of the pipe through which the probe sends itself a byte, to measure the scheduler's backlog. It is nil
+	// before Start and after Stop.
 	pipe atomic.Pointer[os.File]
-	// pending is true while a byte is in the pipe.
+	// pending is true while a measurement is running: the probe has written a byte to its pipe and has not read it back yet.
 	pending atomic.Bool
 	done    chan struct{}
 }
@@ -29,7 +30,8 @@ func newSchedulerBacklogProbe(onResult func(runnable int, now time.Time)) *sched
 	return &schedulerBacklogProbe{onResult: onResult, done: make(chan struct{})}
 }
 
-// Start opens the pipe and starts the goroutine that reads it.
+// Start prepares the probe for measuring the scheduler's backlog. It opens the pipe through which the probe signals itself, and starts
+// the goroutine that reads the pipe.
 func (p *schedulerBacklogProbe) Start() error {
 	if p == nil {
 		return nil
@@ -58,7 +60,7 @@ func (p *schedulerBacklogProbe) readLoop(in *os.File) {
 	}
 }
 
-// startMeasurement starts a measurement, unless one is running.
+// startMeasurement begins to measure the Go scheduler's backlog. It does nothing if a measurement is already running.
 func (p *schedulerBacklogProbe) startMeasurement() {
 	out := p.pipe.Load()
 	if out == nil || p.pending.Load() || p.pending.Swap(true) {
@@ -67,7 +69,7 @@ func (p *schedulerBacklogProbe) startMeasurement() {
 	_, _ = out.Write([]byte{0}) // it fails only after Stop
 }
 
-// Stop closes the pipe and waits for the goroutine, if the probe was started.
+// Stop shuts the probe down and waits until its goroutine has ended. It does nothing if the probe was never started.
 func (p *schedulerBacklogProbe) Stop() {
 	if p == nil {
 		return

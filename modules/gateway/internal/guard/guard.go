@@ -26,7 +26,7 @@ import (
 
 // Params configures New.
 type Params struct {
-	// MaxClients is the number of clients that the rate limits can track. See limit.NewRates.
+	// MaxClients is the number of clients that the rate limits can track. A client that falls under two rate limits counts twice.
 	MaxClients int
 	// Gateways returns the number of gateways that share the rate limits. Nil means one.
 	Gateways func() int
@@ -44,7 +44,7 @@ type Params struct {
 	Metrics prometheus.Registerer
 }
 
-// Guard decides whether to admit each request. It is safe for concurrent use.
+// Guard applies the gateway's rate limits and overload protection to each request. It is safe for concurrent use.
 type Guard struct {
 	params Params
 	rates  *limit.Rates
@@ -84,8 +84,8 @@ func New(p Params) (*Guard, error) {
 // SetRules replaces all rate limits.
 func (g *Guard) SetRules(rules []Rule) { g.rules.Store(newRateLimitRules(rules)) }
 
-// Busy reports whether a new request has to wait for CPU capacity, by calling Come. If Busy returns false, it has admitted the
-// request. It implements web.Admission.
+// Busy reports whether a new request has to wait for CPU capacity. If so, the caller must call Come, which waits. If not, the request
+// is already admitted. Busy is part of web.Admission.
 func (g *Guard) Busy() bool { return !g.params.Node.TryEnter() }
 
 // Come waits until the CPU has capacity for a request, and returns false if the request is rejected instead. It runs before
@@ -98,7 +98,8 @@ func (g *Guard) Come(hints web.AdmissionHints, shutdown <-chan struct{}) (at int
 // start.
 func (g *Guard) Leave(int64) {}
 
-// Admit checks the scopes of an API key and the rate limit, for a module's route.
+// Admit checks a request to a route that a module declares. It rejects an API key that lacks the route's scope, and a client that is
+// over its rate limit.
 func (g *Guard) Admit(h http.Header, r *http.Request, route *web.RouteInfo, principal contract.Principal) error {
 	via := routes.ForwardingRoute(r.Context())
 	if !principal.Covers("module", route.Module) && !principal.Covers("route", route.ID) && (via == "" || !principal.Covers("service", via)) &&
@@ -121,12 +122,13 @@ func (g *Guard) Enter(ctx context.Context, r *http.Request, route *web.RouteInfo
 	return g.acquireConcurrencySlot(ctx, "module:"+route.Module, requestClass(r, principal))
 }
 
-// AdmitProxied checks the rate limit for a route to an upstream or to a handler module.
+// AdmitProxied checks the rate limit for a proxied request, which goes to an upstream service or to a module that is an http.Handler.
 func (g *Guard) AdmitProxied(h http.Header, r *http.Request, c *routes.Compiled, principal contract.Principal) error {
 	return g.checkRateLimit(h, r, proxyDestination(c, proxyRequestClass(r, c, principal)), principal)
 }
 
-// EnterProxied applies the concurrency limit to a route to an upstream or to a handler module.
+// EnterProxied applies the concurrency limit to a proxied request, which goes to an upstream service or to a module that is an
+// http.Handler.
 func (g *Guard) EnterProxied(ctx context.Context, r *http.Request, c *routes.Compiled, principal contract.Principal) (func(int), error) {
 	if c.ToHandler && !g.params.LimitModules {
 		return func(int) {}, nil
@@ -188,7 +190,8 @@ func (g *Guard) limiterFor(target string) *limit.Concurrency {
 	return c.(*limit.Concurrency)
 }
 
-// outcomeFromStatus classifies a response for the concurrency limit.
+// outcomeFromStatus converts an HTTP status to a signal for the concurrency limiter: the backend served the request, was overloaded,
+// or neither.
 func outcomeFromStatus(ctx context.Context, code int) limit.Outcome {
 	switch {
 	case code == 0, code == 499, code == http.StatusBadGateway, ctx.Err() != nil && code != http.StatusGatewayTimeout:

@@ -14,14 +14,14 @@ import (
 // Rule is a rate limit and the requests that it applies to.
 type Rule struct {
 	Policy limit.Policy
-	// For selects the requests: module:NAME, route:ID or service:NAME, where the name may end in *, or one of the classes write, read
-	// and anonymous. An empty list selects all requests.
+	// For selects the requests that the rate limit applies to. An entry is module:NAME, route:ID or service:NAME, where the name may
+	// end in *. An entry may also be "write", "read" or "anonymous". An empty list selects all requests.
 	For []string
 	// ByAddress counts requests by the client's address, even if the client is authenticated.
 	ByAddress bool
 }
 
-// requestDestination describes where a request goes, for matching it against rules.
+// requestDestination describes where a request goes. The gateway uses it to find the rate limit that applies to the request.
 type requestDestination struct {
 	// module and route are the module's name and the route's ID, for a request that a module serves. service is the route's name, for
 	// a request that is proxied.
@@ -51,7 +51,7 @@ func (p *requestDestination) matches(selector string) bool {
 	return name != "" && (name == pattern || wildcard && strings.HasPrefix(name, prefix))
 }
 
-// rateLimitRules is an immutable list of rules, with the RateLimit-Policy header of each.
+// rateLimitRules is an immutable list of rate limits. It also holds each limit's precomputed RateLimit-Policy header.
 type rateLimitRules struct {
 	rules   []Rule
 	headers []string

@@ -21,7 +21,7 @@ func (g *Guard) rejectionsFor(name string) *rejectionCounts {
 	return r.(*rejectionCounts)
 }
 
-// RateLimitedCount returns how many requests to a route a rate limit has rejected.
+// RateLimitedCount returns the number of rate-limited requests for the named route.
 func (g *Guard) RateLimitedCount(name string) uint64 { return g.rejectionsFor(name).limited.Load() }
 
 // ShedCount returns how many requests were rejected because a backend was overloaded. target is "module:NAME" or "service:NAME".

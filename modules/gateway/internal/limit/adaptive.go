@@ -6,18 +6,19 @@ import (
 )
 
 const (
-	// Under load, the latency may rise to latencyTolerance times the unloaded latency. It may always rise by latencySlack, because the
-	// scheduler alone can add two milliseconds.
+	// latencyTolerance and latencySlack set how slow a backend may get before it counts as overloaded. Its latency may rise to
+	// latencyTolerance times its latency without load. A rise of latencySlack is always accepted, because the scheduler alone can add
+	// two milliseconds.
 	latencyTolerance = 1.5
 	latencySlack     = float64(2 * time.Millisecond)
-	// fastGrowthThreshold is a fraction of the highest acceptable latency. Below it, no requests are queueing in the backend, so the
-	// concurrency limit grows by half.
+	// fastGrowthThreshold decides when the concurrency limit may grow quickly. While the latency is below this fraction of the highest
+	// acceptable latency, no requests queue in the backend, and the limit grows by half.
 	fastGrowthThreshold = 0.8
-	// suddenSlowdownRatio is a multiple of the highest acceptable latency. Above it, the backend itself has probably become slower,
-	// because a few requests too many would not add that much.
+	// suddenSlowdownRatio distinguishes a backend that has become slower from a backend that gets too many requests. A few excess
+	// requests would not raise the latency above this multiple of the highest acceptable latency.
 	suddenSlowdownRatio = 1.5
-	// The estimate of the latency without load is a moving average. These are the weights of a new sample, which counts more if it is
-	// faster than the estimate.
+	// These are the weights of a new sample in the moving average that estimates a backend's latency without load. A sample that is
+	// faster than the average counts more than a slower sample.
 	slowerSampleWeight = 0.1
 	fasterSampleWeight = 0.5
 )
@@ -51,8 +52,8 @@ func (a *adaptiveLimit) startWindow(inFlight int, now time.Time) {
 	a.window = latencyWindow{number: a.window.number + 1, start: now, peakInFlight: inFlight}
 }
 
-// recordStart records the start of a request while inFlight other requests are running. It returns the number of the current sampling
-// window, and whether that window measures the request's latency.
+// recordStart records the start of a request. inFlight is the number of other running requests. The limiter samples latencies in
+// numbered periods, called windows. The results are the current window's number, and whether this request is sampled.
 func (a *adaptiveLimit) recordStart(inFlight int, now time.Time) (windowNumber uint64, sampled bool) {
 	return a.window.number, a.window.recordStart(inFlight, a.intLimit(), now)
 }
@@ -119,8 +120,8 @@ func (a *adaptiveLimit) toleratedLatency() float64 {
 	return max(a.unloadedLatency*latencyTolerance, a.unloadedLatency+latencySlack)
 }
 
-// adjustLimitUnderLoad raises or lowers the concurrency limit of a busy backend, depending on its latency. Differences within the
-// standard error are noise. They neither count as overload nor lower the estimate of the latency without load.
+// adjustLimitUnderLoad raises or lowers the concurrency limit of a busy backend, depending on its latency. It treats a change in
+// latency as noise if the change is within the standard error of the measurement.
 func (a *adaptiveLimit) adjustLimitUnderLoad(newPeriod, probeDue bool) {
 	a.unloadedLatency = min(a.unloadedLatency, a.latency+a.stdErr)
 	ratio := (a.latency - a.stdErr) / a.toleratedLatency()
@@ -128,8 +129,8 @@ func (a *adaptiveLimit) adjustLimitUnderLoad(newPeriod, probeDue bool) {
 	case ratio > fastGrowthThreshold && probeDue, ratio > suddenSlowdownRatio && newPeriod:
 		a.startLatencyProbe()
 	case ratio > suddenSlowdownRatio:
-		// Keep the limit until the next latency probe shows whether load is the cause. Lowering it now would starve a backend that has
-		// only become slower.
+		// The latency has jumped, but load may not be the cause. Keep the concurrency limit until the latency without load has been
+		// measured again. Lowering the limit now would starve a backend that has only become slower.
 	case ratio > 1:
 		a.limit = a.limit/ratio + a.limitGrowthStep()
 	case ratio > fastGrowthThreshold:
@@ -173,9 +174,9 @@ func (a *adaptiveLimit) halveLimit() {
 	a.limit = max(a.limit/2, a.min)
 }
 
-// continueLatencyProbe halves the concurrency limit again if the last halving shortened the latency. Otherwise it ends the experiment,
-// and sets the limit to what the backend can serve with an acceptable latency. By Little's law, that is the throughput (old limit /
-// old latency) times the acceptable latency.
+// continueLatencyProbe runs the next step in measuring a backend's latency without load. If the last halving of the concurrency limit
+// shortened the latency, it halves the limit again. Otherwise it ends the measurement and sets a new limit. By Little's law, the new
+// limit is the earlier throughput (limit / latency) times the acceptable latency.
 func (a *adaptiveLimit) continueLatencyProbe() {
 	p := &a.probe
 	switch {
@@ -190,8 +191,8 @@ func (a *adaptiveLimit) continueLatencyProbe() {
 	}
 }
 
-// probeImprovementRatio decides when to stop halving the limit during a latency measurement. The halving goes on while each step
-// brings the latency below this fraction of its previous value.
+// probeImprovementRatio is used when the limiter measures a backend's latency without load, by halving the concurrency limit
+// repeatedly. The halving stops when the latency no longer falls below this fraction of its previous value.
 const probeImprovementRatio = 0.8
 
 // latencyProbe measures the unloaded latency of a backend that is under load. It halves the limit, which shortens the latency if
@@ -199,8 +200,8 @@ const probeImprovementRatio = 0.8
 // time. This finds the knee of the curve by experiment (Kleinrock, Power and Deterministic Rules of Thumb, 1979).
 type latencyProbe struct {
 	running bool
-	// warmedUp is false during the first sampling window of the measurement. That window is ignored, because other gateways may not
-	// have lowered their load yet.
+	// warmedUp is false until the first batch of latency samples under the lowered concurrency limit is complete. Those samples are
+	// ignored, because other gateways may not have lowered their load yet.
 	warmedUp bool
 	// limitBefore and latencyBefore are the concurrency limit and the latency before the measurement began. previousLatency is the
 	// latency before the limit was last halved.
@@ -210,9 +211,9 @@ type latencyProbe struct {
 // overloadThreshold remembers how many requests were in flight when the backend last showed overload (503 or timeouts). The concurrency
 // limit recovers quickly to just below that number, and then grows by one at a time. TCP's ssthresh works the same way (RFC 5681).
 type overloadThreshold struct {
-	// inFlight is how many requests were running when overload last lowered the limit, or 0 if that was not recent. consecutiveCuts
-	// counts such reductions since the backend was last healthy. Only requests that began in the sampling window sinceWindow or later
-	// can cause another reduction.
+	// These fields describe the last time that overload lowered the concurrency limit. inFlight is how many requests were running
+	// then, or 0 if it was not recent. consecutiveCuts counts the reductions since the backend was last healthy. sinceWindow is the
+	// number of the sampling period that began then. Requests from earlier periods cannot cause another reduction.
 	inFlight        float64
 	consecutiveCuts int
 	sinceWindow     uint64
@@ -234,12 +235,12 @@ func (c *overloadThreshold) allowedGrowth(limit, step float64) float64 {
 }
 
 const (
-	// tickSeconds is the minimum time between two measurements of a backend's latency without load. They start at multiples of it on
-	// the wall clock.
+	// tickSeconds is the minimum time between two measurements of a backend's latency without load. A measurement starts only when the
+	// Unix time passes a multiple of tickSeconds.
 	tickSeconds = 5
-	// minLatenciesBetweenProbes is the minimum time between two regular latency measurements, as a multiple of the backend's latency.
-	// A measurement lowers the throughput for about six latencies. With this spacing, a slow backend loses no more capacity than a
-	// fast backend.
+	// minLatenciesBetweenProbes spaces out the regular measurements of a backend's latency without load. The time between two
+	// measurements is at least this many response times. Each measurement lowers the throughput for about six response times, so slow
+	// and fast backends lose at most the same share of their capacity.
 	minLatenciesBetweenProbes = 40
 )
 
@@ -248,8 +249,9 @@ const (
 // about the same for all gateways. Their clocks must agree within some tens of milliseconds.
 type latencyProbeSchedule struct{ ticks int64 }
 
-// checkDue moves the schedule to now. The first result is true if a new period of tickSeconds has begun since the last call. The second
-// is true if a regular latency measurement is due. That happens once in 1, 2, 4 or more periods, less often for a slower backend.
+// checkDue reports whether it is time to measure the backend's latency without load. newPeriod is true if a new period of tickSeconds
+// has begun since the last call. probeDue is true if a regular measurement is due. Regular measurements are 1, 2, 4 or more periods
+// apart, and further apart for a slower backend.
 func (c *latencyProbeSchedule) checkDue(latency float64, now time.Time) (newPeriod, probeDue bool) {
 	last := c.ticks
 	c.ticks = now.Unix() / tickSeconds

@@ -5,7 +5,7 @@ import "strconv"
 // Class is the priority of a request under overload.
 type Class uint8
 
-// The classes, most important first.
+// The priorities of requests under overload, most important first.
 const (
 	// Critical is for requests that keep the system running and observable, such as health checks and administration.
 	Critical Class = iota

@@ -30,11 +30,10 @@ func NewConcurrency(p Params) *Concurrency {
 	return c
 }
 
-// Acquire admits a request and returns its ticket. The caller must call Done on the ticket. If the limit for the class is reached,
-// Acquire waits for up to Params.Wait.
+// Acquire admits a request under the concurrency limit. The caller must call Done on the returned ticket.
 //
-// The error is a *RejectedError, or wraps the error of ctx if ctx ends during the wait. A request that need not wait ignores ctx. An
-// unknown class counts as Anonymous.
+// If the limit for the request's priority class is reached, Acquire waits for up to Params.Wait. ctx matters only during that wait.
+// The error is a *RejectedError, or wraps the error of ctx. An unknown class counts as Anonymous.
 func (c *Concurrency) Acquire(ctx context.Context, class Class) (Ticket, error) {
 	class = class.validOrLowest()
 	now := time.Now()
@@ -169,12 +168,12 @@ func (r *RejectedError) Error() string {
 	return fmt.Sprintf("%s request refused at a limit of %d at once", r.Class, r.Limit)
 }
 
-// Snapshot is the state of a Concurrency or a Node, for status reports and metrics.
+// Snapshot is the current state of a concurrency limiter or of the CPU limiter, for status reports and metrics.
 type Snapshot struct {
 	// Limit is the current limit, InFlight counts the running requests, and Queued the waiting ones.
 	Limit, InFlight, Queued int
-	// Shed counts the requests that were rejected because the CPU was overloaded. Only Node.Snapshot sets it; the users of a
-	// Concurrency count its rejections themselves.
+	// Shed counts the requests that were rejected because the CPU was overloaded. Only the CPU limiter sets it. For a concurrency
+	// limiter, the caller counts the rejections.
 	Shed uint64
 }
 
@@ -185,8 +184,8 @@ func (c *Concurrency) Snapshot() Snapshot {
 	return Snapshot{Limit: c.adaptive.intLimit(), InFlight: c.inFlight, Queued: len(c.queue)}
 }
 
-// queuedRequest is a queued request. The lock of its Concurrency guards its fields until done is closed, and they do not change
-// afterwards.
+// queuedRequest is a request that waits because the concurrency limit is reached. The limiter's mutex guards the fields until done is
+// closed. They do not change afterwards.
 type queuedRequest struct {
 	class  Class
 	done   chan struct{}
@@ -198,8 +197,8 @@ type queuedRequest struct {
 // Fail at Scale, ACM Queue 2015).
 type waitQueue []*queuedRequest
 
-// add inserts a request. If the queue already has size entries, add evicts and returns the oldest request of the least important
-// class, which may be w itself.
+// add inserts a request. If the queue already has maxSize entries, add evicts and returns the oldest request of the lowest priority.
+// The evicted request may be w itself.
 func (q *waitQueue) add(w *queuedRequest, maxSize int) (evicted *queuedRequest) {
 	at, _ := slices.BinarySearchFunc(*q, w.class, func(other *queuedRequest, class Class) int {
 		if other.class >= class {

@@ -31,8 +31,8 @@ func ClientNetwork(a netip.Addr) netip.Prefix {
 	return p
 }
 
-// hash identifies a key and a policy in the table, and is never 0. It has 64 bits, so the chance of any collision among 100,000 keys
-// is 1 in 4 billion. The seed is secret, so a client cannot search for a collision.
+// hash returns the rate limiter's table key for this client under one rate limit. The result is never 0. It has 64 bits, so the chance
+// of any collision among 100,000 keys is 1 in 4 billion. The seed is secret, so a client cannot search for a collision.
 func (k Key) hash(seed maphash.Seed, policy string) uint64 {
 	var h maphash.Hash
 	h.SetSeed(seed)

@@ -8,24 +8,25 @@ import (
 )
 
 const (
-	// Requests are admitted in batches, called rounds. A round has as many requests as the cores can start within roundDuration. Its
-	// size per core stays between minRoundPerCore and maxRoundPerCore.
+	// The CPU limiter admits requests in batches, called rounds. A batch has as many requests as the cores can start within
+	// roundDuration. minRoundPerCore and maxRoundPerCore bound the batch size per core.
 	minRoundPerCore = 4
 	maxRoundPerCore = 64
 	roundDuration   = 8 * time.Millisecond
-	// maxRequestCost caps the estimate of one request's CPU time, which is the gap between the starts of two requests. A longer gap
-	// may be due to password hashing or another program. Admitting fewer requests would then only give them a smaller share of the
-	// CPU.
+	// maxRequestCost caps the estimated CPU time of one request. The estimate is the gap between the starts of two requests, and
+	// password hashing or another program can inflate it. Without the cap, the limiter would admit fewer requests, and leave even more
+	// of the CPU to that other work.
 	maxRequestCost = time.Millisecond
-	// Every oldestTurnInterval-th admission from the queue goes to the request that has waited longest, whatever its priority.
+	// oldestTurnInterval keeps low-priority requests from starving. Once in this many admissions from the queue, the limiter picks the
+	// request that has waited longest, whatever its priority.
 	oldestTurnInterval = 8
-	// maxNodeWait is how long a request may wait before it is rejected.
+	// maxNodeWait is how long a request may wait for CPU capacity before it is rejected.
 	maxNodeWait = 2 * time.Second
 )
 
-// Node protects this process from CPU overload by admitting requests in rounds. A round ends when the process has run all goroutines
-// that were ready, which takes microseconds while a core is free. A request therefore waits only while the CPU is busy, and a request
-// that waits for I/O uses no slot. Node is safe for concurrent use.
+// Node protects this process from CPU overload by admitting requests in batches, called rounds. The next batch starts when the process
+// has run all its ready goroutines. While a core is free, that takes microseconds, so requests wait only while the CPU is busy. A
+// request that waits for I/O does not hold up other requests. The limiter is safe for concurrent use.
 type Node struct {
 	requestNextRound func()
 	cores            int
@@ -36,12 +37,14 @@ type Node struct {
 	mu sync.Mutex
 	// roundSize is the total number of requests that the current batch (round) admits.
 	roundSize int
-	// These fields estimate the CPU time of a request. started counts the queued requests that have begun to run in the current batch.
-	// startCost sums the gaps between their starts, and lastStartAt is the time of the latest start.
+	// These fields estimate the CPU time of a request, which determines how many requests the limiter admits in the next batch.
+	// started counts the queued requests that have begun to run in the current batch. startCost sums the gaps between their starts.
+	// lastStartAt is the time of the latest start.
 	started     int
 	startCost   time.Duration
 	lastStartAt time.Time
-	// queues holds the waiting requests by class, oldest first. waiting is their total number.
+	// queues holds the requests that wait for CPU capacity, with one queue per priority, oldest first. waiting is the total number of
+	// these requests.
 	queues  [Classes][]cpuWaiter
 	waiting int
 	turns   int
@@ -163,9 +166,10 @@ func (n *Node) rejectExpired(now time.Time) {
 	}
 }
 
-// admitNext admits one waiting request, from the queue with the highest priority. Normally the oldest request goes first. If more than
-// twice roundSize requests wait, the newest goes first, so that the served requests stay fast. To keep rejections rare, admitNext
-// sometimes takes the oldest request of any priority. The caller holds mu.
+// admitNext admits one waiting request, normally the oldest request of the highest priority. The caller holds mu.
+//
+// There are two exceptions. If more than twice roundSize requests wait, the newest goes first, so that the served requests stay fast.
+// And to keep rejections rare, admitNext sometimes takes the oldest request of any priority.
 func (n *Node) admitNext() {
 	n.turns++
 	mostImportant := slices.IndexFunc(n.queues[:], func(q []cpuWaiter) bool { return len(q) > 0 })

@@ -5,8 +5,8 @@ import "time"
 // Params configures an adaptive concurrency limiter. The values are not validated, because they come from code and never from an
 // operator.
 type Params struct {
-	// Min, Start and Max are the lowest, the initial and the highest limit: 1 <= Min <= Start <= Max. Below Min, there would be too
-	// few responses to adapt the limit.
+	// Min, Start and Max are the lowest, the initial and the highest concurrency limit: 1 <= Min <= Start <= Max. Min ensures that
+	// enough responses arrive to keep adapting the limit.
 	Min, Start, Max int
 	// Queue is how many requests may wait when the limit is reached, and Wait is how long each may wait. Zero disables waiting.
 	Queue int

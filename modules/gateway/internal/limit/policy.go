@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// The limits for a Policy. They keep the interval between two requests at a microsecond or more, so rounding to nanoseconds changes a
-// rate by at most 0.1 %. They also keep all times well within an int64.
+// The following constants bound the values of a rate limit. They keep the interval between two requests at a microsecond or more, so
+// rounding to nanoseconds changes a rate by at most 0.1 %. They also keep all times well within an int64.
 const (
 	// MaxRequests is the highest value of Policy.Requests and Policy.Burst.
 	MaxRequests = 1_000_000
@@ -22,10 +22,11 @@ const (
 	maxPolicyNameLength = 40
 )
 
-// Policy is a rate limit. Each key may make Requests requests per Per on average, and up to Burst at once after a pause.
+// Policy is a rate limit. On average, each client may make Requests requests in each period of length Per. After a pause, it may make
+// up to Burst requests at once.
 type Policy struct {
-	// Name identifies the policy, also to clients. It has 1 to 40 characters from a-z, 0-9 and "-". A policy keeps its buckets when
-	// its numbers change but its name does not.
+	// Name identifies the rate limit, and appears in response headers. It has 1 to 40 characters from a-z, 0-9 and "-". If the rate
+	// changes but the name stays, clients keep their token buckets.
 	Name string
 	// The sustained rate is Requests requests in each period of length Per. Requests is between 1 and MaxRequests.
 	Requests int
@@ -87,7 +88,7 @@ func (p Policy) bucketParams(gateways int) bucketParams {
 type Decision struct {
 	// Allowed is true if the request may proceed.
 	Allowed bool
-	// Limit is this gateway's burst, and Remaining is how many more requests are allowed right now.
+	// Limit is the most requests that the client may send to this gateway at once. Remaining is how many more it may send right now.
 	Limit, Remaining int
 	// Reset is the time until the client has its full allowance again. Next is the time until it is allowed one more request than now.
 	// Both assume that it sends no further requests.
@@ -104,9 +105,9 @@ func (p Policy) Header() string {
 	return fmt.Sprintf(`"%s";q=%d;w=%d`, p.Name, p.Requests, ceilSeconds(p.Per))
 }
 
-// Header formats the decision for the RateLimit header, for example `"default";r=42;t=17`. r is the number of remaining requests, and
-// t is the seconds until the allowance is full again. If r is 0, t is instead the time until the next request is allowed, because
-// clients wait for t.
+// Header formats the decision for the RateLimit header, for example `"default";r=42;t=17`. r is the number of remaining requests. t is
+// the seconds until the allowance is full again. A client with no requests left waits t seconds, so if r is 0, t is the time until the
+// next request is allowed.
 func (v Decision) Header(policy string) string {
 	b := make([]byte, 0, 80)
 	b = append(b, '"')

@@ -14,21 +14,22 @@ const (
 	MinKeys = shardCount * slotsPerSet
 )
 
-// Rates limits the request rate of each key, under any number of policies. It is a table of fixed size with 32 bytes per key, which
-// golang.org/x/time/rate does not offer. It is safe for concurrent use and starts no goroutine.
+// Rates limits the request rate of each client, under any number of rate limits. It keeps token buckets in a hash table of fixed size,
+// with 32 bytes per client, which golang.org/x/time/rate does not offer. It is safe for concurrent use and starts no goroutine.
 //
-// When a set of the table is full, a new key evicts the key that has used the smallest part of its burst. A flood of new keys
-// therefore evicts its own keys, each of which has used only one request. To evict a key that is over its limit, an attacker must
-// exhaust fifteen other keys in the same set, which means nearly the whole table, and gains only one more burst. The drawback is that
-// during a flood, a key with little traffic may be evicted between its requests, and is limited less strictly.
+// Each client hashes to a group of sixteen slots. If the group is full, a new client evicts the client that has used the smallest part
+// of its burst. In a flood of new clients, each has made only one request, so they evict each other. To evict a client that is over
+// its limit, an attacker must exhaust the other fifteen buckets of the group. That means filling nearly the whole table, and gains
+// only one more burst. The drawback is that a flood may evict a quiet client between its requests, so that this client is limited less
+// strictly.
 type Rates struct {
 	seed   maphash.Seed
 	start  time.Time
 	shards [shardCount]bucketShard
 }
 
-// NewRates allocates a table for the given number of keys. The number is rounded down to a multiple of MinKeys, and is at least
-// MinKeys. A key that is used with two policies counts twice.
+// NewRates returns a rate limiter that can track maxClients clients. The number is rounded down to a multiple of MinKeys, and is at
+// least MinKeys. A client that falls under two rate limits counts twice.
 func NewRates(maxClients int) *Rates {
 	r := &Rates{seed: maphash.MakeSeed(), start: time.Now()}
 	slotsPerShard := max(maxClients, MinKeys) / MinKeys * slotsPerSet
@@ -63,13 +64,14 @@ const (
 	slotsPerSet = 16
 )
 
-// bucketShard is a part of the table with its own lock. It is set-associative like a CPU cache: a key hashes to one set, and may use
-// any slot in it. The slots are allocated once, never move and have no pointers for the garbage collector to scan. An eviction
-// compares only sixteen neighbours.
+// bucketShard is a part of the rate limiter's hash table of token buckets, with its own lock. A client hashes to a group of sixteen
+// slots and may use any slot in the group, so an eviction compares only sixteen buckets. The slots are allocated once, never move and
+// have no pointers for the garbage collector to scan.
 type bucketShard struct {
 	mu    sync.Mutex
 	slots []tokenBucket
-	// earlyEvictions counts the keys that were evicted before their bucket had refilled. Tests use it to check the choice of victims.
+	// earlyEvictions counts the token buckets that were evicted before they had refilled. Tests use it to check which buckets get
+	// evicted.
 	earlyEvictions uint64
 	_              [64]byte // keeps the lock of the next shard in another cache line
 }
@@ -122,20 +124,20 @@ func (s *bucketShard) bucketToEvict(set []tokenBucket, now int64) *tokenBucket {
 // only a time, and so never needs refilling. The standard stores the theoretical arrival time; this code stores the time at which the
 // bucket was empty, which is one fill time earlier.
 type tokenBucket struct {
-	// hash identifies the key. It is 0 in a free slot.
+	// hash identifies the client and the rate limit that this token bucket belongs to. It is 0 if the bucket is unused.
 	hash uint64
 	// emptyAt is when the token bucket would have been empty, in nanoseconds since the table was created. interval (nanoseconds per
 	// token) and burst (capacity) are the values that applied to the last request.
 	emptyAt, interval, burst int64
 }
 
-// newTokenBucket returns a bucket that is full under any policy.
+// newTokenBucket returns a token bucket that starts full, whichever rate and capacity are later applied to it.
 func newTokenBucket(hash uint64, now int64) tokenBucket {
 	return tokenBucket{hash: hash, emptyAt: now - int64(MaxRefill), interval: 1, burst: 1}
 }
 
-// tokensAsDuration returns the tokens in the bucket, expressed as a duration: each t.interval stands for one token. After a change of
-// the rate limit, the bucket keeps its tokens, up to the new capacity. If the clock went back, the bucket is at worst empty.
+// tokensAsDuration returns the bucket's tokens as nanoseconds of refill time: one token equals params.interval. After a change of the
+// rate limit, the bucket keeps its tokens, up to the new capacity. If the clock went back, the bucket is at worst empty.
 func (b *tokenBucket) tokensAsDuration(now int64, params bucketParams) int64 {
 	h := max(now-b.emptyAt, 0)
 	if b.interval != params.interval {

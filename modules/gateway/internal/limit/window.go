@@ -6,12 +6,13 @@ import (
 )
 
 const (
-	// A window samples requests for at least minWindowDuration, and at least minWindowSamples of them. Together these give a
+	// The limiter averages the latency over at least minWindowDuration and at least minWindowSamples requests. The two minimums give a
 	// meaningful average both at ten and at ten thousand requests per second.
 	minWindowDuration = 100 * time.Millisecond
 	minWindowSamples  = 20
-	// A sampling window need not wait for all its requests. It ends when at most stragglerRatio of them are unfinished, or
-	// maxWindowWait after the last of them began. Otherwise a request that hangs would stop the limit from adapting.
+	// These constants keep a hanging request from blocking updates of the concurrency limit. The limiter stops waiting for the
+	// requests whose latency it samples once at most stragglerRatio of them are unfinished. It also stops maxWindowWait after the last
+	// sampled request began.
 	stragglerRatio = 0.05
 	maxWindowWait  = 5 * time.Second
 )
@@ -27,25 +28,27 @@ const (
 	maxCutRatio   = 0.5
 )
 
-// latencyWindow measures the latency of consecutive requests that began under the same limit. It waits for their responses, including
-// the slow ones. Sampling the responses that arrive in a fixed interval would favour fast requests.
+// latencyWindow measures the average latency of a batch of consecutive requests, all started under the same concurrency limit. It
+// waits for slow responses too. Averaging only the responses that arrive in a fixed interval would favour fast requests.
 type latencyWindow struct {
 	number uint64
 	start  time.Time
-	// sampled counts the sampled requests, and pending those without a response. lastSampleAt is when the last one began.
+	// sampled counts the requests whose latency is measured. pending counts the sampled requests that have no response yet.
+	// lastSampleAt is when the latest sampled request began.
 	sampled, pending int
 	lastSampleAt     time.Time
 	// latencySum and latencySquareSum add up the latencies of the finished requests, and their squares. pendingOffsetSum adds up the
 	// start times of the unfinished requests, relative to start.
 	latencySum, pendingOffsetSum time.Duration
 	latencySquareSum             float64
-	// peakInFlight is the highest number of concurrent requests. served and drops count the outcomes of all requests, sampled or not.
+	// peakInFlight is the highest number of concurrent requests in this sampling period. served counts the requests that the backend
+	// processed. drops counts 503 responses and timeouts. Both include requests whose latency is not measured.
 	peakInFlight, served, drops int
 }
 
-// wantsSamples reports whether the latency of further requests should be measured in this window. The window needs at least as many
-// samples as there are concurrent requests. With fewer, the first requests after the limit was raised would dominate, and they meet
-// less load than later requests.
+// wantsSamples reports whether the current sampling period needs the latency of more requests. It needs at least one sample per
+// concurrent request. A smaller sample would be too optimistic, because the first requests after a rise of the limit meet less load
+// than later requests.
 func (w *latencyWindow) wantsSamples(limit int, now time.Time) bool {
 	return w.sampled < max(minWindowSamples, min(w.peakInFlight, limit)) || now.Sub(w.start) < minWindowDuration
 }
@@ -64,8 +67,7 @@ func (w *latencyWindow) recordStart(inFlight, limit int, now time.Time) bool {
 	return true
 }
 
-// recordEnd records the end of a request whose latency was being measured. The latency enters the average only if the last argument is
-// true.
+// recordEnd records the end of a request whose latency was being measured. The latency enters the average only if keepSample is true.
 func (w *latencyWindow) recordEnd(began, now time.Time, keepSample bool) {
 	w.pending--
 	w.pendingOffsetSum -= began.Sub(w.start)
@@ -78,7 +80,7 @@ func (w *latencyWindow) recordEnd(began, now time.Time, keepSample bool) {
 	}
 }
 
-// hasEnoughSamples reports whether the window has enough finished samples to update the limit.
+// hasEnoughSamples reports whether enough latencies have been measured in this sampling period to update the concurrency limit.
 func (w *latencyWindow) hasEnoughSamples(limit int, now time.Time) bool {
 	if w.sampled == 0 || w.wantsSamples(limit, now) {
 		return false

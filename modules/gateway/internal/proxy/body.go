@@ -26,11 +26,11 @@ type requestBody struct {
 	source   io.ReadCloser
 	buffer   []byte
 	buffered bool
-	// unread is true if no byte of the body was read for buffering. The client may then still be waiting for 100 Continue before it
-	// sends the body.
+	// unread is true if the gateway has not started to read the request body into memory. The client may then still be waiting for 100
+	// Continue before it sends the body.
 	unread bool
-	// reader identifies the attempt that has begun to read the streamed body; no other attempt may read it afterwards. readErr is the
-	// error that ended the client's body early.
+	// reader identifies the one attempt to send the request upstream that has begun to read the streamed body. Retries must not read
+	// the body after that. readErr is the error that ended the client's body early.
 	reader  atomic.Pointer[streamingBody]
 	readErr atomic.Pointer[clientError]
 	// idleTimer is the upstream's timeout. It is paused while the gateway waits for the client's bytes.
@@ -87,7 +87,7 @@ func (b *requestBody) releaseBufferQuota() {
 	}
 }
 
-// isConsumed reports whether an attempt has read from a streamed body, which then cannot be sent again.
+// isConsumed reports whether a streamed request body has already been partly read. The request then cannot be retried.
 func (b *requestBody) isConsumed() bool { return b != nil && !b.buffered && b.reader.Load() != nil }
 
 // clientErr returns the error with which reading the client's body failed, or nil. b may be nil.
@@ -121,10 +121,12 @@ func (b *requestBody) attachTo(req *http.Request) {
 	req.Body, _ = req.GetBody() // this GetBody cannot fail
 }
 
-// errBodyConsumed fails an attempt that would otherwise send the remainder of a body as if it were the whole body.
+// errBodyConsumed fails a retry whose request body has already been partly read. The retry would otherwise send the remainder as if it
+// were the whole body.
 var errBodyConsumed = errors.New("an earlier attempt has sent a part of the request body")
 
-// streamingBody passes an unbuffered request body to one attempt. The first attempt that reads becomes the body's only reader.
+// streamingBody passes an unbuffered request body to one attempt to send the request upstream. Once an attempt has read from the body,
+// no other attempt can read it.
 type streamingBody struct{ *requestBody }
 
 func (p *streamingBody) Read(b []byte) (int, error) {
@@ -154,8 +156,8 @@ type responseBody struct {
 	idleTimer *idleTimer
 	// requestBody is the client's upload. If the upload failed, Close does not blame the instance for a broken response.
 	requestBody *requestBody
-	// paused is true after the first Read. From then on the upstream's idle timer is paused between reads, while the gateway writes to
-	// the client.
+	// paused is true after the first Read of the upstream's response. From then on, the upstream's timeout is paused between reads, so
+	// that a slow client does not cause an upstream timeout.
 	paused     bool
 	readFailed bool
 	closed     bool
@@ -211,11 +213,11 @@ type idleTimer struct {
 	timeout time.Duration
 	cancel  context.CancelCauseFunc
 	created time.Time
-	// lastActivity is the time of the last restart, in nanoseconds since created. cancelIfExpired compares it with the timeout, so
-	// that a chunk costs one atomic store and no timer reset.
+	// lastActivity is when the timeout was last restarted, in nanoseconds since the timer was created. Storing this time for each
+	// chunk of data is cheaper than resetting a timer. cancelIfExpired checks it when the timer fires.
 	lastActivity atomic.Int64
-	// pauses counts the reads from the client and writes to it that are in progress. The timer cannot expire while it is above 0. It
-	// is a counter because the upload and the response may flow at the same time.
+	// pauses counts the reads and writes on the client's connection that are in progress. The upstream's timeout cannot expire during
+	// any of them. A boolean would not do, because the upload and the response may flow at the same time.
 	pauses atomic.Int32
 
 	mu      sync.Mutex

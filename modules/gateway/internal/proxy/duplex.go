@@ -48,8 +48,8 @@ func (c *duplexConn) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// Write writes to the connection, but delays any error. It returns the error when the transport has finished reading, or after
-// responseGrace. An upstream may reject an upload and close the connection, and its response must still be read.
+// Write writes to the upstream's connection, but holds back a write error. An upstream may reject an upload and close the connection,
+// and net/http must still read that response. Write returns the error once net/http has finished reading, or after responseGrace.
 func (c *duplexConn) Write(p []byte) (int, error) {
 	n, err := c.Conn.Write(p)
 	if err != nil {
@@ -99,8 +99,8 @@ func (c *duplexConn) allowClose(grace time.Duration) {
 	c.held = false
 }
 
-// roundTripDuplex sends a request whose upload may continue after the response has begun. An upstream that responds with 2xx and keeps
-// the connection open intends to read the whole body (RFC 9110, section 10.1.1). In that case the response does not end for the client
+// roundTripDuplex sends a request whose upload may continue after the response has begun. If the upstream responds with 2xx and keeps
+// the connection open, it intends to read the whole upload (RFC 9110, section 10.1.1). The gateway then delays the end of the response
 // until the upload is complete.
 func roundTripDuplex(transport http.RoundTripper, out *http.Request, body *requestBody) (*http.Response, error) {
 	ctx := out.Context()

@@ -125,8 +125,8 @@ func (fr *failureReporter) tooLargeError() error {
 	return status.New(status.TooLarge, "", "the request body is over %s", fr.route.MaxBody).With(status.DetailHint, "the limit is "+setting)
 }
 
-// reportTruncated runs when a response must be aborted halfway. If a timeout was the cause, it records that. It also flushes what has
-// been written so far. Otherwise the client would see a connection that closed before any response, and would send the request again.
+// reportTruncated handles a response that must be aborted halfway. It records a timeout if that was the cause, and flushes the partial
+// response. Without the flush, the client would see a closed connection with no response, and would send the request again.
 func (fr *failureReporter) reportTruncated(w *statusWriter, r *http.Request) {
 	if errors.Is(context.Cause(r.Context()), errUpstreamTimeout) {
 		web.SetAbortReason(w, "upstream_timeout", fmt.Sprintf("service %s was silent for %s in the middle of its answer (%s)", fr.route.Name, fr.route.Timeout, fr.timeoutSetting()))

@@ -48,7 +48,8 @@ func (f *forwarder) newReverseProxy(log *slog.Logger) *httputil.ReverseProxy {
 	return p
 }
 
-// contextTransport is the transport of httputil.ReverseProxy. It delegates to the upstreamRequest in the request's context.
+// contextTransport is the http.RoundTripper that the gateway gives to httputil.ReverseProxy. It passes each request to a per-request
+// RoundTripper in the request's context, which picks an instance and handles retries.
 type contextTransport struct{}
 
 func (contextTransport) RoundTrip(r *http.Request) (*http.Response, error) {
@@ -113,9 +114,11 @@ func isRepeatable(c *routes.Compiled, r *http.Request) bool {
 	}
 }
 
-// withCancellation returns the context for the upstream request, and starts the idle timer. The context ends when the upstream is
-// silent for the route's timeout, or when the caller is no longer authorized. For a stream, the timeout applies only until the
-// response begins, and the context also ends when the gateway drains.
+// withCancellation returns the context for the upstream request, and starts the route's timeout. The context ends when the upstream is
+// silent for that long, or when the caller loses its authorization.
+//
+// Streams differ in two ways. The timeout applies only until the response begins, and the context also ends when the gateway shuts
+// down.
 func (f *forwarder) withCancellation(r *http.Request, st *requestState) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancelCause(r.Context())
 	st.idleTimer = newIdleTimer(f.route.Timeout, cancel)
@@ -237,7 +240,8 @@ var errUnrequestedUpgrade = errors.New("the upstream switched protocols although
 // errInvalidStatus means that the upstream responded with a status code below 100.
 var errInvalidStatus = errors.New("the response has an invalid status code")
 
-// checkResponse validates an upstream's response and calls beginResponse. After an error, the response must not reach the client.
+// checkResponse validates an upstream's response, and prepares it for the client with beginResponse. If it returns an error, the
+// response must not reach the client.
 func (f *forwarder) checkResponse(resp *http.Response) error {
 	if resp.StatusCode < 100 {
 		return errInvalidStatus // WriteHeader would panic
@@ -263,8 +267,8 @@ func (f *forwarder) beginResponse(st *requestState, code int, header http.Header
 	f.rewriter.dropGatewayHeaders(header)
 }
 
-// maxLocalRefusals limits how often a request is offered to a module's http.Handler in this process that keeps refusing it. A handler
-// that was restarting accepts the next try, but an overloaded handler refuses every time.
+// maxLocalRefusals limits the retries when a module's http.Handler in this process refuses a request. A handler that was restarting
+// accepts the next try, but an overloaded handler would refuse forever.
 const maxLocalRefusals = 5
 
 // handleError writes the error response for a request that could not be forwarded. The exception is errServeLocally, for which it
@@ -351,9 +355,9 @@ func (st *requestState) Interim(interim *http.Response) {
 	maps.Copy(h, gatewayHeader)
 }
 
-// statusWriter wraps the client's ResponseWriter. It records the response status, and restores the gateway's headers after a 1xx
-// response. Package web's writer also records a status, but may receive it too late: a writer in between can hold the response back to
-// convert its error format.
+// statusWriter wraps the client's ResponseWriter to record the response status. It also restores the gateway's headers after a 1xx
+// response. The status that package web records may come too late for the proxy, because the conversion of error formats can delay a
+// response.
 type statusWriter struct {
 	http.ResponseWriter
 	status int

@@ -110,8 +110,8 @@ type grpcCall struct {
 	ctx       context.Context
 	// deadline comes from the client's grpc-timeout. It is zero if the client set none.
 	deadline time.Time
-	// slack is a margin before the deadline. A cancellation within it counts as an expired deadline, because the client's timer
-	// started earlier than the gateway's.
+	// slack is a short margin before the gRPC call's deadline. If the client cancels within this margin, the gateway counts a timeout,
+	// because the client's timer started earlier than the gateway's.
 	slack time.Duration
 	// unary is true if earlier calls have shown that the method takes one request message and returns one response message.
 	unary bool
@@ -152,9 +152,9 @@ func (c *grpcCall) forward(w http.ResponseWriter, r *http.Request) {
 // maxGRPCRefusals limits how often a call is sent to an instance that keeps refusing it without processing it.
 const maxGRPCRefusals = 3
 
-// send sends the call to the instance in out.URL. It tries again if the instance refuses the stream or is closing the connection. sent
-// is false only if the call can safely go to another instance. If the instance is slow to respond, send starts a background check of
-// whether its process hangs.
+// send sends a gRPC call to the instance in out.URL. It retries if the instance refuses the stream or is closing the connection. sent
+// is false only if the instance has certainly not processed the call. If the instance responds slowly, send starts a background check
+// for a hung process.
 func (c *grpcCall) send(out *http.Request) (resp *http.Response, sent bool, err error) {
 	out = out.WithContext(httptrace.WithClientTrace(c.ctx, &httptrace.ClientTrace{WroteHeaders: func() { c.headersSent.Store(true) }}))
 	target := c.upstream.target
@@ -313,9 +313,9 @@ func (c *grpcCall) deadlineExpired() bool {
 	return !c.deadline.IsZero() && time.Until(c.deadline) <= c.slack
 }
 
-// minBlamedWait decides whether a missed gRPC deadline counts as a failure of the upstream's version. It counts only if the gateway
-// waited at least this long for the first message. Clients may choose very short deadlines, and many streams run until their deadline
-// by design.
+// minBlamedWait keeps short gRPC deadlines from making a version of a service look faulty. A missed deadline counts as a failure only
+// if the gateway waited at least this long for the first response message. Clients may choose very short deadlines, and many streams
+// run until their deadline by design.
 const minBlamedWait = 100 * time.Millisecond
 
 // outcome classifies the end of a call for the balancer. The call ended with err or, if err is nil, with the upstream's code.

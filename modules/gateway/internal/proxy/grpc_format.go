@@ -40,7 +40,7 @@ func parseGRPCTimeout(text string) (time.Duration, bool) {
 	return min(time.Duration(n), math.MaxInt64/timeoutUnits[unit]) * timeoutUnits[unit], true
 }
 
-// formatGRPCTimeout formats d as a grpc-timeout value, rounding down.
+// formatGRPCTimeout formats a timeout for the grpc-timeout header, rounding down.
 func formatGRPCTimeout(timeout time.Duration) string {
 	timeout = max(timeout, time.Nanosecond)
 	unit := 0
@@ -77,8 +77,8 @@ type messageCounter struct {
 // atBoundary reports whether the bytes so far end between two messages.
 func (m *messageCounter) atBoundary() bool { return m.prefixRead == 0 }
 
-// consumeBytes consumes the next bytes of the body and returns how many it consumed. If finish is true, it stops at the end of the
-// current message.
+// consumeBytes tracks the gRPC message boundaries in p, the next bytes of the body. It returns how many bytes it consumed. If
+// stopAtBoundary is true, it stops at the end of the current message.
 func (m *messageCounter) consumeBytes(p []byte, stopAtBoundary bool) (n int) {
 	for n < len(p) && (!stopAtBoundary || !m.atBoundary()) {
 		if m.prefixRead < len(m.prefix) {

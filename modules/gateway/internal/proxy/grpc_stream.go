@@ -30,14 +30,14 @@ type grpcCallWatcher struct {
 	ended bool
 	// release frees the call's slot in the concurrency limit. It is nil once it has been called.
 	release func(httpStatus int)
-	// attempt identifies the instance that is responding. It is cleared once a long stream has shown the instance to be healthy, so
-	// that this is reported only once.
+	// attempt is the handle for reporting the responding instance's health to the load balancer. It is cleared after a long-running
+	// stream has been reported as a success, so that the success counts only once.
 	attempt   balance.Attempt
 	responses messageCounter
 	// wasStream is true if the call appeared to be a stream at the previous periodic check.
 	wasStream bool
-	// drainStarted is when the gateway began to shut down gracefully, or zero. stopOnDrain unregisters the callback that sets
-	// drainStarted. It is nil until the call's first periodic check.
+	// drainStarted is when the gateway began to shut down gracefully, or zero. A callback sets it, and stopOnDrain unregisters that
+	// callback. stopOnDrain is nil until checkLongRunningCall first runs.
 	drainStarted time.Time
 	stopOnDrain  func() bool
 	// stopCause, if not nil, ends the call after the current message.
@@ -79,8 +79,8 @@ func (w *grpcCallWatcher) checkLongRunningCall() {
 		w.attempt.MarkHealthy() // the stream may not end for hours
 		w.attempt = balance.Attempt{}
 	}
-	// On shutdown, streams end at once, but a unary call gets the route's timeout to finish. A unary call looks like a stream just
-	// before its trailers, so only a call that looked like a stream twice in a row counts as a stream.
+	// On shutdown, a stream ends at once, but a unary call gets the route's timeout to finish. Just before its trailers, a unary call
+	// can be mistaken for a stream. So two consecutive checks must agree that the call is a stream.
 	if !w.drainStarted.IsZero() && (w.wasStream && streams || time.Since(w.drainStarted) >= w.timeout) {
 		w.cancelAtMessageBoundaryLocked(errGatewayStopping)
 	}
@@ -141,7 +141,8 @@ func (w *grpcCallWatcher) cancelAtMessageBoundaryLocked(cause error) {
 	}
 }
 
-// releaseSlot frees the call's slot in the concurrency limit. Status 0 leaves the limit unchanged.
+// releaseSlot stops counting the gRPC call toward the concurrency limit, and reports httpStatus to the limiter. The limiter does not
+// adapt its limit to a status of 0.
 func (w *grpcCallWatcher) releaseSlot(httpStatus int) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -181,12 +182,14 @@ type replayBody struct {
 
 	mu      sync.Mutex
 	changed sync.Cond
-	// buffer[sent:] holds the bytes that the current attempt has not read yet. Only readFromClient moves or overwrites bytes.
+	// buffer holds the gRPC request's bytes from the client. buffer[sent:] has not been sent to the current upstream instance yet.
+	// Only readFromClient moves or overwrites bytes.
 	buffer []byte
 	sent   int
 	// replayable is true while the body can be sent again: the buffer still has the first byte, and no response has been accepted.
 	replayable bool
-	// err ends the body, and is io.EOF at its regular end. endedAt is when io.EOF arrived.
+	// err is the error that ended the reading of the client's body. It is io.EOF if the body ended normally, and endedAt is then the
+	// time of that end.
 	err      error
 	endedAt  time.Time
 	messages messageCounter
@@ -289,7 +292,8 @@ func (b *replayBody) close(w http.ResponseWriter) {
 	b.changed.Broadcast()
 	b.mu.Unlock()
 	if open {
-		// Either call interrupts a blocked Read. Both are made, because a middleware may have disabled one of them.
+		// Interrupt a blocked Read of the client's body, both by closing the body and by setting a read deadline. Either is enough,
+		// but a middleware may have disabled one of the two.
 		_ = b.source.Close()
 		_ = http.NewResponseController(w).SetReadDeadline(time.Now())
 	}

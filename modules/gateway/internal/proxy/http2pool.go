@@ -50,7 +50,7 @@ type http2Pool struct {
 	dials map[origin]*pendingDial
 }
 
-// origin is the key under which calls share connections.
+// origin identifies an upstream server by scheme and host. gRPC calls to the same origin share HTTP/2 connections.
 type origin struct{ scheme, host string }
 
 // pendingDial is a connection that is being opened. Read err only after done is closed.
@@ -106,9 +106,9 @@ func (p *http2Pool) reserveStream(ctx context.Context, target *url.URL) (*http.C
 // calls can use up a new connection's streams, or the upstream can close it at once.
 const maxDialsPerCall = 64
 
-// dial starts to open a connection in the background, or returns the dial that is in progress. full lists the connections on which the
-// caller found no free stream. If the pool's connections have changed since, dial returns nil, and the caller should look again.
-// Canceling ctx does not stop the dial, because other calls wait for it too.
+// dial opens a new HTTP/2 connection in the background, or joins a dial that is in progress. fullConns lists the connections on which
+// the caller found no free stream. If the pool's connections no longer match that list, dial returns nil, and the caller should search
+// the pool again. Canceling ctx does not stop the dial, because other calls wait for it too.
 func (p *http2Pool) dial(ctx context.Context, key origin, address string, fullConns []*http.ClientConn) *pendingDial {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -37,7 +37,8 @@ func (f *forwarder) serveLocally(w *statusWriter, r *http.Request, st *requestSt
 	type handlerResult struct {
 		served   bool
 		panicked any
-		// late is not nil if the request's context ended before the handler returned. It holds the context's cause.
+		// late is the cause of the request's cancellation, if the request was canceled or timed out before the handler returned.
+		// Otherwise it is nil.
 		late error
 	}
 	ended := make(chan handlerResult, 1)
@@ -85,7 +86,7 @@ type localWriter struct {
 	forwarder *forwarder
 	request   *requestState
 	client    http.ResponseWriter
-	// header is the handler's own map. It is copied when the response starts.
+	// header is the header map that the module's handler writes to. The gateway copies it when the response starts.
 	header http.Header
 
 	mu     sync.Mutex
@@ -138,7 +139,7 @@ func (w *localWriter) writeInterim(code int) {
 	w.client.WriteHeader(code)
 }
 
-// startResponse fixes the status and the headers of the response. The caller holds mu.
+// startResponse records the response's status and headers, which the handler cannot change afterwards. The caller holds mu.
 func (w *localWriter) startResponse(code int) {
 	w.status, w.pendingHeader = code, w.header.Clone()
 	if w.request.upstream.isStream || code < 200 || code > 599 {
@@ -288,9 +289,8 @@ func (w *localWriter) disconnectFromClient() (sentStatus int) {
 // after the request has ended.
 type localRequestBody struct {
 	source io.Reader
-	// readErr receives the first error from reading the client's body, which the gateway then reports to the client. detachWriter
-	// discards the handler's further output. Read calls it on such an error, so that a response to a truncated body never reaches the
-	// client.
+	// These fields handle a failure to read the client's body. readErr receives the first such error, which the gateway reports to the
+	// client. Read then calls detachWriter to discard the handler's further output, because the handler saw only a truncated body.
 	readErr      chan error
 	detachWriter func()
 	closed       atomic.Bool

@@ -20,8 +20,8 @@ const (
 	slowDialThreshold = 250 * time.Millisecond
 	// maxConcurrentProbes limits how many addresses are probed at once. Further probes wait.
 	maxConcurrentProbes = 256
-	// minFreezeCheckInterval is the minimum time between two checks of whether an upstream's process hangs, if the first check found
-	// it responsive.
+	// minFreezeCheckInterval limits how often the gateway checks whether an upstream's process hangs. After a check has found the
+	// upstream responsive, the next check waits at least this long.
 	minFreezeCheckInterval = 5 * time.Second
 )
 
@@ -39,16 +39,18 @@ type addrMonitor struct {
 
 	mu    sync.Mutex
 	addrs map[string]*upstreamAddr
-	// ctx is nil before start, and is canceled by close.
+	// ctx bounds the monitor's background dials. It is nil before start, and is canceled by close.
 	ctx    context.Context
 	cancel context.CancelFunc
 	group  sync.WaitGroup
 }
 
-// upstreamAddr is the state of one upstream address. All services of a connPool that use the address share it.
+// upstreamAddr records whether one upstream address is reachable. Services that use the same address and connection pool share one
+// upstreamAddr.
 type upstreamAddr struct {
 	address string
-	// unreachable is true if the last dial failed or was slow, or if the first probe has not finished.
+	// unreachable is true if the last dial to the address failed or was slow. It is also true for a new address, until the first test
+	// dial has succeeded.
 	unreachable atomic.Bool
 	// frozen is true if the upstream accepts connections but sends nothing on them.
 	frozen atomic.Bool
@@ -63,7 +65,8 @@ type upstreamAddr struct {
 	// refs is the reference count: how many instance lists contain the address. addrMonitor.mu guards this field and the following
 	// fields.
 	refs int
-	// probeTimer is not nil while a probe is scheduled or running. failedProbes counts the probes that have failed in a row.
+	// probeTimer is set while a background test dial to the address is scheduled or running. failedProbes counts the test dials that
+	// have failed in a row.
 	probeTimer   *time.Timer
 	failedProbes int
 	// checkingFrozen is true while the monitor tests whether the upstream's process hangs. frozenCheckedAt is when the last such test
@@ -76,7 +79,8 @@ func newAddrMonitor(d *net.Dialer, log *slog.Logger) *addrMonitor {
 	return &addrMonitor{dialer: d, log: log, probeSlots: make(chan struct{}, maxConcurrentProbes), addrs: make(map[string]*upstreamAddr)}
 }
 
-// start begins probing. Nothing is probed earlier, because the dialer's Control may not yet have the list of forbidden addresses.
+// start begins the background dials that test whether upstream addresses are reachable. They must not run earlier, because the dialer
+// may not yet have the list of forbidden addresses.
 func (m *addrMonitor) start() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -86,8 +90,8 @@ func (m *addrMonitor) start() {
 	}
 }
 
-// scheduleFirstProbe schedules the first probe of an address, and treats the address as unreachable until the probe succeeds. The
-// caller holds mu.
+// scheduleFirstProbe schedules a background dial to test a new address. The address counts as unreachable until that dial succeeds.
+// The caller holds mu.
 func (m *addrMonitor) scheduleFirstProbe(addr *upstreamAddr) {
 	if m.isRunning() {
 		addr.unreachable.Store(true)
@@ -142,7 +146,8 @@ func (m *addrMonitor) scheduleProbe(addr *upstreamAddr, delay time.Duration) {
 	}
 }
 
-// startProbeTimer schedules a probe unconditionally. The caller holds mu.
+// startProbeTimer schedules a background test dial to an address, without checking whether such a dial is already scheduled. The
+// caller holds mu.
 func (m *addrMonitor) startProbeTimer(addr *upstreamAddr, delay time.Duration) {
 	addr.probeTimer = time.AfterFunc(delay, func() { m.probe(addr) })
 }
@@ -181,9 +186,9 @@ func (m *addrMonitor) probe(addr *upstreamAddr) {
 	}
 }
 
-// checkUnresponsive checks in the background whether the process of a slow upstream hangs. A dial cannot show that, because the kernel
-// still accepts connections for it. The handshake function therefore waits for the upstream to send something on a new connection. As
-// long as that times out, the check is repeated and the load balancer picks the address last.
+// checkUnresponsive checks in the background whether the process of a slow upstream hangs. The kernel still accepts connections for a
+// hung process, so a dial is not enough. handshake must open a connection and wait for the upstream to send something. While handshake
+// times out, the check is repeated and the load balancer picks the address last.
 func (m *addrMonitor) checkUnresponsive(addr *upstreamAddr, handshake func(context.Context) error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -113,15 +113,16 @@ func (rr redirectRewriter) hasPublicPrefix(path string) bool {
 		if prefix == "" || !hasPathPrefix(path, prefix) || hasPathPrefix(path, inner) && len(inner) >= len(prefix) {
 			continue
 		}
-		// If the upstream's own paths start with the same prefix, the public prefix is present only when it appears twice.
+		// The upstream's own paths may start with the same text as the gateway's route prefix. For the prefix /app, the upstream has
+		// then added the route prefix only if the path starts with /app/app.
 		return !hasPathPrefix(rr.upstreamPath(), prefix) || hasPathPrefix(path[len(prefix):], prefix)
 	}
 	return false
 }
 
-// isGatewayPath reports whether a redirect's path is already a path of the gateway, and so must not be rewritten. For example, an API
-// may redirect the browser to a page of another route. The result is false if the path is below the requested path, or if the route
-// adds a prefix on the upstream's side.
+// isGatewayPath reports whether an upstream's redirect already uses a public path of the gateway, which must not be rewritten. For
+// example, an API may redirect the browser to a page of another route. A path below the requested path never counts as public. Neither
+// does any path on a route that adds a prefix for the upstream.
 func (rr redirectRewriter) isGatewayPath(path string) bool {
 	if _, inner := rr.pathPrefixes(); inner != "" || strings.HasPrefix(path, rr.upstreamPath()+"/") {
 		return false

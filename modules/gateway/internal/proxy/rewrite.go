@@ -76,8 +76,8 @@ func (rw *rewriter) rewrite(p *httputil.ProxyRequest) {
 }
 
 // propagateTrace sets the trace headers, so that the upstream joins the request's trace. If tracing is off in this process, an
-// external service gets only the trace headers that the client sent. IDs from the gateway would mark the trace as not sampled, and the
-// service would drop its spans.
+// external service gets only the client's trace headers. Headers from the gateway would say "not sampled", and the service would then
+// drop its spans.
 func (rw *rewriter) propagateTrace(ctx context.Context, out http.Header) {
 	if !rw.traced && !rw.route.ToHandler && len(out["Traceparent"]) == 1 && trace.SpanContextFromContext(ctx).IsRemote() {
 		return

@@ -57,8 +57,8 @@ type Router struct {
 	staticPool, leasedPool *connPool
 	leases                 registeredInstances
 	healthChecks           healthChecks
-	// For each module that is an http.Handler, moduleInstances lists the other nodes that run it, and nodePools holds the connections
-	// to those nodes.
+	// Both maps are keyed by the name of a module that is an http.Handler. nodePools holds the connections to the other nodes that run
+	// the module. moduleInstances lists those nodes.
 	nodePools       map[string]*connPool
 	moduleInstances map[string][]routes.Target
 	bufferedBytes   atomic.Int64
@@ -108,8 +108,8 @@ func (rt *Router) Find(r *http.Request) *web.ProxyRoute {
 	return nil
 }
 
-// Start begins the reachability probes and health checks, which run until Close. Call it only when Params.Control has the list of
-// forbidden ports.
+// Start begins to check in the background whether upstreams are reachable and healthy, until Close. The checks dial through
+// Params.Control, so call Start only after that function can recognize this node's own ports.
 func (rt *Router) Start() {
 	rt.healthChecks.checker.Start(context.Background())
 	rt.staticPool.monitor.start()
@@ -197,8 +197,8 @@ func (rt *Router) newService(c *routes.Compiled) *Service {
 	return s
 }
 
-// newProxyRoute builds the handler of a route. s holds the route's instances, and is nil if the route leads to a module's own HTTP
-// routes.
+// newProxyRoute builds the HTTP handler of a route. s holds the route's upstream instances. s is nil if the route only forwards to
+// HTTP routes that a module declares in code.
 func (rt *Router) newProxyRoute(c *routes.Compiled, s *Service) *web.ProxyRoute {
 	p := &web.ProxyRoute{Name: c.Name, Timeout: c.Timeout, Streams: c.Streams, Upgrades: c.Upgrade, MaxBody: int64(c.MaxBody), Vital: c.Priority == routes.PriorityCritical, CORS: corsPolicy(c),
 		Token: s == nil || c.Auth != routes.AuthNone || c.ForwardToken, Module: c.ToHandler, Owner: c.Service, GRPC: c.GRPC}
@@ -255,7 +255,7 @@ func (rt *Router) ApplyRegistryChanges(changes []registry.Change) {
 	rt.refreshInstances(func(c *routes.Compiled) bool { return c.UsesRegistry() && services[c.Service] })
 }
 
-// HasRegistryRoutes reports whether any route gets its instances from leases in the registry.
+// HasRegistryRoutes reports whether any route forwards to instances that register themselves in the service registry.
 func (rt *Router) HasRegistryRoutes() bool {
 	return slices.ContainsFunc(rt.Table().Routes(), (*routes.Compiled).UsesRegistry)
 }
@@ -302,7 +302,8 @@ type ServiceState struct {
 	Why string `json:"why,omitempty"`
 }
 
-// Services returns the state of each route that has a service, which excludes routes to a module's public routes.
+// Services returns the state of the upstream service of each route. It omits routes that only forward to HTTP routes that a module
+// declares in code.
 func (rt *Router) Services() []ServiceState {
 	out := []ServiceState{}
 	for _, s := range rt.state.Load().services {

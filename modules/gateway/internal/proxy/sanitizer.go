@@ -72,9 +72,9 @@ func (s *sanitizer) sanitize(r *http.Request) error {
 	return nil
 }
 
-// classifyHeader returns the kind of a request header, which decides whether it is forwarded. It adds one rule to
-// routes.ClassifyHeader. If a trusted proxy sends Remote-Groups, a look-alike such as Remote_Groups may be a client's forgery. The
-// look-alike then counts as a ProxyHeader.
+// classifyHeader returns the kind of a request header, which decides whether the header is forwarded. It extends routes.ClassifyHeader
+// to catch forged variants of a trusted proxy's headers. For example, if the proxy sends Remote-Groups, a client may have added
+// Remote_Groups. That variant is classified as a ProxyHeader.
 func (s *sanitizer) classifyHeader(r *http.Request, name string) routes.HeaderKind {
 	kind := routes.ClassifyHeader(name)
 	if kind == routes.OrdinaryHeader && len(s.trusted) > 0 && r.Header[routes.LookAlikeHeaderName(name)] != nil && s.trusted.contains(parseRemoteAddr(r.RemoteAddr)) {
@@ -83,8 +83,9 @@ func (s *sanitizer) classifyHeader(r *http.Request, name string) routes.HeaderKi
 	return kind
 }
 
-// filterHeader passes, removes or rejects a header that the upstream might trust. A header that the client set on purpose is rejected,
-// so that it is not lost unnoticed. A header that proxies add is removed, so that requests through those proxies still work.
+// filterHeader forwards, removes or rejects a request header that could mislead the upstream. If clients set such a header on purpose,
+// the request is rejected, so that the header is not lost unnoticed. If proxies add the header, it is only removed, so that requests
+// through those proxies still work.
 func (s *sanitizer) filterHeader(r *http.Request, name string, kind routes.HeaderKind) error {
 	switch c := s.route; {
 	case kind == routes.ReservedHeader, c.ToModule: // a module's typed routes ignore these headers
@@ -165,9 +166,9 @@ func (s *sanitizer) logRemovedHeader(ctx context.Context, name string) {
 	}
 }
 
-// sanitizeUpgrade checks a request to switch protocols. It removes a request for a protocol that is not allowed, which RFC 9110,
-// section 7.8 permits: some clients offer HTTP/2 with each first request, and accept a response in HTTP/1.1. A WebSocket client cannot
-// fall back, so it gets an error on a route without upgrades.
+// sanitizeUpgrade checks a request's Upgrade header. If the route does not allow the protocol, the header is removed and the request
+// continues (RFC 9110, section 7.8). That suits clients that offer HTTP/2 but accept HTTP/1.1. A WebSocket client cannot fall back, so
+// it gets an error on a route without upgrades.
 func sanitizeUpgrade(r *http.Request, c *routes.Compiled) error {
 	protocols := r.Header.Get("Upgrade")
 	requestsUpgrade := httpguts.HeaderValuesContainsToken(r.Header["Connection"], "upgrade")

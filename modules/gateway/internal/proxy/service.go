@@ -42,8 +42,8 @@ type Service struct {
 	mu    sync.Mutex // serializes updates, and guards nextAddrs and guard
 	// nextAddrs holds the addresses of the new instance list while updateInstances builds that list.
 	nextAddrs map[string]*upstreamAddr
-	// guard takes traffic away from a version that fails clearly more often than another. It takes effect at the next update, and may
-	// be nil.
+	// guard takes traffic away from a version of the service that fails clearly more often than another version. It may be nil. A new
+	// value takes effect at the next call of updateInstances.
 	guard    *balance.Guard
 	snapshot atomic.Pointer[instanceSnapshot]
 }
@@ -63,7 +63,7 @@ type handlerModule struct {
 // localInstanceID is the target ID that stands for the handler in this process.
 const localInstanceID = "here"
 
-// newService returns the service of a route without instances.
+// newService returns a Service for a route. The Service has no instances yet.
 func newService(name string, p *connPool, log *slog.Logger) *Service {
 	s := &Service{name: name, keepAlive: newKeepAlivePolicy(p), log: log}
 	s.snapshot.Store(&instanceSnapshot{replaced: make(chan struct{})})
@@ -169,8 +169,8 @@ func (s *Service) unreachableFlag(in balance.Instance) *atomic.Bool {
 // and opens its own connections.
 func nopEndpointFactory(string) (endpoint.Endpoint, io.Closer, error) { return nil, nil, nil }
 
-// setCanaryGuard sets the canary guard, which takes traffic away from a failing version. The change takes effect with the next update.
-// g may be nil.
+// setCanaryGuard sets the component that takes traffic away from a failing version of the service. g may be nil. The change takes
+// effect at the next call of updateInstances.
 func (s *Service) setCanaryGuard(g *balance.Guard) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -213,8 +213,8 @@ func (s *Service) releaseAddrs(m *instanceSnapshot) {
 	}
 }
 
-// close releases a service that no route uses any more. It stops the monitoring of its addresses and the comparison of its versions.
-// Requests in flight continue.
+// close releases a service that no route uses any more. The gateway stops checking whether its instances are reachable, and stops
+// comparing the failure rates of its versions. Requests in flight continue.
 func (s *Service) close() {
 	s.setCanaryGuard(nil)
 	s.mu.Lock()
@@ -222,7 +222,8 @@ func (s *Service) close() {
 	s.releaseAddrs(s.snapshot.Load())
 }
 
-// scheduleProbe has the address monitor probe a host after a delay. Call it when a request to the host has failed.
+// scheduleProbe schedules a background dial, which tests whether a host accepts connections. Call it when a request to the host has
+// failed.
 func (s *Service) scheduleProbe(host string, after time.Duration) {
 	if addr := s.snapshot.Load().addrs[host]; addr != nil {
 		s.keepAlive.pool.monitor.scheduleProbe(addr, after)
@@ -258,7 +259,8 @@ func (s *Service) servesLocally() bool {
 	return live
 }
 
-// hasHealthyRemote reports whether an instance on another node is neither draining nor ejected.
+// hasHealthyRemote reports whether another node has a healthy instance. A healthy instance is not shutting down, and was not taken out
+// of rotation for failing.
 func (s *Service) hasHealthyRemote() bool {
 	return s.snapshot.Load().anyServingInstance(func(st balance.State) bool { return !st.Instance.Draining && st.Until.IsZero() })
 }
@@ -315,8 +317,8 @@ type instanceSnapshot struct {
 	addrs map[string]*upstreamAddr
 	// allPlaintext is true if the instances belong to an outside service and none of them uses TLS.
 	allPlaintext bool
-	// emptyReason is the message for a route whose version settings exclude all instances, or whose module runs nowhere. It is ""
-	// otherwise, also for an external service without any instances.
+	// emptyReason explains to clients why the route has no instance: its version settings exclude all instances, or its module runs
+	// nowhere. In all other cases it is "", even if an external service has no instances.
 	emptyReason string
 }
 

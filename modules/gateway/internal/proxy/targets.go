@@ -12,7 +12,8 @@ import (
 	"holon/transport/check"
 )
 
-// registeredInstances holds the instances that have a lease in the registry, by service and then by instance ID. Router.mu guards it.
+// registeredInstances holds the instances that are currently in the service registry, by service name and then by instance ID.
+// Router.mu guards it.
 type registeredInstances map[string]map[string]routes.Target
 
 // apply stores changes from the registry, and returns the services that they affect.

@@ -164,7 +164,7 @@ func (p *connPool) transport(idleTimeout time.Duration) *http.Transport {
 	return p.transports[idleTimeout]
 }
 
-// close stops the probes, and closes the idle HTTP/1.1 connections and all HTTP/2 connections.
+// close stops testing whether upstream addresses are reachable. It closes the idle HTTP/1.1 connections and all HTTP/2 connections.
 func (p *connPool) close() {
 	if p.monitor != nil {
 		p.http2.close()
@@ -177,9 +177,9 @@ func (p *connPool) close() {
 	}
 }
 
-// keepAlivePolicy chooses the idle timeout for a service's connections, and the transport that has this timeout. The gateway must
-// close an idle connection before the upstream does. A request that is sent on a connection as it closes is lost, and may not be safe
-// to repeat.
+// keepAlivePolicy chooses how long connections to a service may stay idle, and selects the http.Transport with that timeout. The
+// gateway must close an idle connection before the upstream does. Otherwise a request could be lost on a closing connection, and not
+// every request can be retried.
 type keepAlivePolicy struct {
 	pool *connPool
 	// transport has the effective idle timeout, which is the lower of routeTimeout and upstreamTimeout.
@@ -235,8 +235,8 @@ func (k *keepAlivePolicy) lowerTimeout(idleTimeout time.Duration) {
 	k.transport.Store(k.pool.transport(min(idleTimeout, k.routeTimeout)))
 }
 
-// safeIdleTimeout returns the idle timeout to use for an upstream that closes connections after timeout: at most half of it. The
-// result is 500 ms times a power of two, because each distinct value needs its own transport.
+// safeIdleTimeout returns how long the gateway may keep an idle connection, given the upstream's own idle timeout. The result is at
+// most half of that timeout. It is rounded to 500 ms times a power of two, because each distinct value needs its own http.Transport.
 func safeIdleTimeout(timeout time.Duration) time.Duration {
 	if timeout <= 0 {
 		return 0

@@ -28,13 +28,14 @@ import (
 // and reports the outcome of failed attempts to the balancer.
 type upstreamRequest struct {
 	service *Service
-	// repeatable is true if the request may be sent again although an instance may have processed it.
+	// repeatable is true if the request may be retried even after an upstream instance has possibly processed it.
 	repeatable bool
 	// body is nil for a request without a body, and for a gRPC call.
 	body *requestBody
 	// clientCtx ends when the client disconnects.
 	clientCtx context.Context
-	// grpcCall is nil unless the request is a gRPC call, which has its own transport, body and outcome.
+	// grpcCall is set only for a gRPC call. The call then supplies the transport and the request body, and decides whether a response
+	// counts as a failure.
 	grpcCall *grpcCall
 	// fastPath is true if the request is simple enough for the lightweight client in package http1.
 	fastPath bool
@@ -53,8 +54,8 @@ type upstreamRequest struct {
 	hasUntried atomic.Bool
 	// target is the URL of the instance of the latest attempt.
 	target *url.URL
-	// tried lists the instances of the attempts so far. maybeProcessedErr is the error of an attempt that an instance may have
-	// processed, or nil if there was no such attempt.
+	// tried lists the instances that this request has been sent to. maybeProcessedErr is the error from an instance that failed but
+	// may have processed the request. It is nil if there was no such failure.
 	tried             []*balance.Entry
 	maybeProcessedErr error
 }
@@ -90,8 +91,8 @@ func (u *upstreamRequest) RoundTrip(req *http.Request) (*http.Response, error) {
 			u.tried = u.tried[:0]
 			continue
 		}
-		// Stop trying unreachable instances after maxUnreachableSearch. Only external services are ever marked unreachable, and for
-		// them waitDeadline is the start of the request.
+		// Give up on instances that are known to be unreachable after maxUnreachableSearch. This applies only to external services.
+		// Their requests never wait for an instance, so waitDeadline equals the start of the request.
 		if attempt.Unreachable() && lastErr != nil && time.Since(waitDeadline) > maxUnreachableSearch {
 			attempt.Done(balance.Unknown)
 			return nil, &noInstanceError{lastErr}
@@ -159,8 +160,8 @@ func (u *upstreamRequest) waitForInstance(ctx context.Context, changed <-chan st
 	return ctx.Err() == nil && balance.Wait(ctx, deadline, retryAfter, changed, nil) == nil
 }
 
-// setNodeHeaders adds the headers that direct a request to a handler module on another node. A streamed body waits for 100 Continue, so
-// that it is still unread if the node refuses the request.
+// setNodeHeaders adds the headers for a request to a module's http.Handler on another node. A streamed body is held back until the
+// node sends 100 Continue. If the node refuses the request, the unread body can then go to another node.
 func (u *upstreamRequest) setNodeHeaders(out *http.Request, e *balance.Entry) {
 	out.Header = out.Header.Clone()
 	adapter.SetTarget(out.Header, u.service.handlerModule.name, e.Instance().ID, u.remoteAddr, out.Host)
@@ -215,8 +216,8 @@ func (u *upstreamRequest) instanceName(e *balance.Entry) (name, version string) 
 	return id, ""
 }
 
-// send makes one attempt to send the request, with the gRPC client, package http1 or net/http. After an error, sent is true if the
-// instance may have received the request. That can be so even for a dial error, because the client may have dialed again to resend.
+// send makes one attempt to send the request to an instance. After an error, sent is true if the instance may have received the
+// request. Even a dial error can come with sent set, because the HTTP client may have been dialing again to resend the request.
 func (u *upstreamRequest) send(transport http.RoundTripper, out *http.Request) (resp *http.Response, sent bool, err error) {
 	if u.grpcCall != nil {
 		return u.grpcCall.send(out)
@@ -237,9 +238,9 @@ var errWouldResend = errors.New("the connection broke after the request was sent
 // maxAtomicBody is the largest body, in bytes, that goes out in one write with its headers. If that write fails, nothing has arrived.
 const maxAtomicBody = 4 << 10
 
-// sendWithoutUnsafeResend sends the request with net/http's transport, and prevents an unsafe automatic retry. The transport resends a
-// request that it considers idempotent when a reused connection turns out to be closed. sendWithoutUnsafeResend aborts that unless
-// u.repeatable is true. sent reports whether such a request was written, and is false for all other requests.
+// sendWithoutUnsafeResend sends the request with net/http, but blocks net/http's automatic retry unless u.repeatable is true. net/http
+// retries a request that it considers idempotent when a reused connection turns out to be closed. sent is true if a request with a
+// blocked retry was written. For all other requests, sent is false.
 func (u *upstreamRequest) sendWithoutUnsafeResend(transport http.RoundTripper, out *http.Request) (resp *http.Response, sent bool, err error) {
 	if !transportMayResend(out) {
 		resp, err = u.sendWithNetHTTP(transport, out)
@@ -317,7 +318,7 @@ func isServerFailure(code int) bool {
 	return code >= 500 && code != http.StatusNotImplemented && code != http.StatusHTTPVersionNotSupported
 }
 
-// outcome classifies, for the balancer, an attempt that ended without a response.
+// outcome decides what to report to the load balancer about an instance that returned an error instead of a response.
 func (u *upstreamRequest) outcome(ctx context.Context, err error, elapsed time.Duration) balance.Outcome {
 	if u.grpcCall != nil {
 		return u.grpcCall.outcome(codes.Unknown, err)
@@ -337,7 +338,8 @@ func (u *upstreamRequest) outcome(ctx context.Context, err error, elapsed time.D
 	}
 }
 
-// consumeRetryBudget reports whether the request may be retried. If so, it counts the retry and charges it to the service's budget.
+// consumeRetryBudget reports whether the request may be retried. If so, it counts the retry against the service's retry budget, which
+// limits the retries of all its requests together.
 func (u *upstreamRequest) consumeRetryBudget(ctx context.Context) bool {
 	if !u.repeatable || u.repeated || ctx.Err() != nil || u.body.isConsumed() || !u.hasUntriedInstance() || !u.service.budget.Take() {
 		return false

@@ -56,7 +56,7 @@ func (c *Compiled) RewrittenPrefixes(u *url.URL) (outer, inner string) {
 	return outer, strings.TrimSuffix(c.pattern.rewritePath(path, "", before+"/"), "/")
 }
 
-// explainPatternError turns an error from tree.add into a message for the operator.
+// explainPatternError turns an error about an invalid or conflicting path pattern into a message for the operator.
 func (c *Compiled) explainPatternError(err error) error {
 	hit, collides := errors.AsType[collisionError](err)
 	switch {
@@ -71,7 +71,7 @@ func (c *Compiled) explainPatternError(err error) error {
 	return fmt.Errorf("%s takes requests of %s %s of module %s: give it hosts or another path", quote(c.Path), b.Method, b.Path, b.Module)
 }
 
-// Target is an instance that may serve a route.
+// Target is an upstream instance to which a route may forward requests.
 type Target struct {
 	// ID identifies the target among the targets of its route.
 	ID      string

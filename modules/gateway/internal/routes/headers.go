@@ -18,7 +18,8 @@ type HeaderKind uint8
 const (
 	// An OrdinaryHeader is forwarded.
 	OrdinaryHeader HeaderKind = iota
-	// A ReservedHeader is never forwarded. Either the gateway sets it, or it resembles a header that frames the request.
+	// A ReservedHeader is a request header that is never forwarded. Either the gateway sets the header itself, or its name resembles a
+	// framing header, as Content_Length does.
 	ReservedHeader
 	// A ProxyHeader, such as X-Real-IP, is normally set by a proxy to describe the client or the original URL.
 	ProxyHeader
@@ -50,8 +51,8 @@ var lookAlikeKinds = map[string]HeaderKind{
 	"Content-Length": ReservedHeader, "Transfer-Encoding": ReservedHeader, "Keep-Alive": ReservedHeader, "Proxy-Connection": ReservedHeader,
 	"Proxy-Authorization": ReservedHeader, "Http2-Settings": ReservedHeader,
 	"Content-Type": ProxyHeader, "Idempotency-Key": ProxyHeader, "X-Request-Id": ProxyHeader,
-	// Spelled with _, these are variables that servers accept from their proxy. For example, gunicorn strips SCRIPT_NAME from the
-	// path.
+	// Some servers read these headers as CGI variables from their proxy, if the names are spelled with underscores. For example,
+	// gunicorn strips the value of SCRIPT_NAME from the path.
 	"Script-Name": ProxyHeader, "Path-Info": ProxyHeader, "Remote-Addr": ProxyHeader, "Auth-User": ProxyHeader, "Sm-User": ProxyHeader,
 }
 

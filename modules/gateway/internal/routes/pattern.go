@@ -108,8 +108,8 @@ func (p pattern) validateRewrite(strip, rewrite string) error {
 	return nil
 }
 
-// rewritePath returns the path to send upstream. It removes the prefix strip from the escaped path, or fills the template rewrite with
-// the values of the path's wildcards.
+// rewritePath returns the path to send upstream for an escaped request path. strip is a prefix to remove. Alternatively, rewrite is a
+// template whose wildcards are filled from the request path.
 func (p pattern) rewritePath(path, strip, rewrite string) string {
 	switch {
 	case strip != "":

@@ -85,8 +85,8 @@ type Weight struct {
 	Weight  int    `yaml:"weight" help:"share, beside the sum of all; 0 gets no requests"`
 }
 
-// Retry configures which requests the gateway may send to a second upstream after the first has failed, although the first may have
-// received them. A request that reached no upstream is always sent again.
+// Retry configures which failed requests the gateway may resend to another upstream, at the risk that they are processed twice. A
+// request that reached no upstream is always sent again.
 type Retry struct {
 	Methods []string `yaml:"methods" help:"methods that may be repeated"`
 	Keys    bool     `yaml:"keys" help:"whether the service handles a request with an Idempotency-Key only once, so that it may be repeated"`
@@ -159,8 +159,8 @@ func (r *Route) grpcWarning() string {
 	return fmt.Sprintf("route %s: no gRPC call has the path %s, which lacks the method: write /%s/{method}", r.Name, r.Path, service)
 }
 
-// canaryGuardWarning returns a warning if the route enables guard, which compares the failure rates of versions, but fewer than two
-// versions get traffic. That is normal at the end of a rollout.
+// canaryGuardWarning returns a warning if the route's `guard` setting has no effect. The setting compares the failure rates of a
+// service's versions, so at least two versions must get traffic. A single version is normal at the end of a rollout.
 func (r *Route) canaryGuardWarning() string {
 	if !r.Guard {
 		return ""

@@ -15,22 +15,22 @@ import (
 // version.
 type ModuleRoute struct {
 	Method, Path, Module, Version string
-	// Yields is true if a configured route for the same path may replace this module route. A catch-all route, such as /{rest...},
-	// does not replace it.
+	// Yields is true if a route in the configuration may override this module's route, by matching the same path. A catch-all route,
+	// such as /{rest...}, never overrides a module's route.
 	Yields bool
 }
 
 // Table is an immutable set of validated routes.
 type Table struct {
 	routes []*Compiled
-	// hosts maps each host pattern to its tree of paths. The key "" has the routes for any host. It also has the modules' routes, so
-	// that the more specific of two patterns wins.
+	// hosts maps each host pattern to its tree of path patterns. The key "" holds the routes for any host, together with the routes
+	// that modules declare. Both kinds share one tree, so that the more specific pattern wins.
 	hosts map[string]*patternTree
 }
 
 // ProgramRoutes describes the routes that the program's modules define.
 type ProgramRoutes struct {
-	// ModuleRoutes lists the typed routes of all modules.
+	// ModuleRoutes lists the HTTP routes that modules declare in code.
 	ModuleRoutes []ModuleRoute
 	// Handlers has one route for each module that is an http.Handler. Its Service is the module's name.
 	Handlers []Route
@@ -149,8 +149,8 @@ func wildcardIfEmpty(list []string) []string {
 // configured routes in their order.
 func (t *Table) Routes() []*Compiled { return t.routes }
 
-// Find returns the route for a request. It returns nil if no route matches, if a module's route wins, or if the path needs a redirect
-// to its clean form.
+// Find returns the proxy route for a request, or nil if none matches. It also returns nil if a route that a module declares takes
+// precedence, or if the path needs a redirect to its clean form.
 func (t *Table) Find(r *http.Request) *Compiled {
 	if len(t.routes) == 0 {
 		return nil
@@ -200,8 +200,8 @@ func normalizeHost(host string) string {
 	return strings.ToLower(strings.TrimSuffix(host, "."))
 }
 
-// CanaryGuardedRouteNames returns the names of the routes with the setting guard, which takes traffic away from a version that fails
-// clearly more often than another.
+// CanaryGuardedRouteNames returns the names of the routes that enable the `guard` setting. Such a route takes traffic away from a
+// version of its service that fails clearly more often than another version.
 func (t *Table) CanaryGuardedRouteNames() (names []string) {
 	for _, c := range t.Routes() {
 		if c.Guard {

@@ -16,13 +16,13 @@ type patternTree struct {
 	literal map[string]*patternTree
 	// wildcard is the subtree for a {name} segment.
 	wildcard *patternTree
-	// These lists hold the patterns whose segments lead to this node. For the node /a, end has the pattern /a, slash has /a/{$}, and
-	// rest has /a/ and /a/{rest...}.
+	// These lists hold the path patterns that end at this node of the tree. For example, at the node for /a, the list end holds /a.
+	// The list slash holds /a/{$}. The list rest holds /a/ and /a/{rest...}.
 	end, slash, rest []*patternEntry
 }
 
-// patternEntry is one method and path pattern in the routing tree. It belongs to the configured route in route or, if that is nil, to
-// moduleRoute.
+// patternEntry is one method and path pattern in the routing tree. The field route is set for a route from the configuration.
+// Otherwise moduleRoute is the route that a module declares.
 type patternEntry struct {
 	method, path string
 	route        *Compiled
@@ -128,8 +128,8 @@ func (t *patternTree) appendAllPatterns(found []*patternEntry) []*patternEntry {
 	return t.appendOverlapping([]string{""}, t.appendOverlapping(nil, found))
 }
 
-// find returns the route that matches an escaped path. It returns nil if a module's pattern wins, or if ServeMux would redirect to the
-// path with a trailing slash.
+// find returns the proxy route that matches an escaped path. It returns nil if a route that a module declares is the better match. It
+// also returns nil if http.ServeMux would redirect the request to add a trailing slash.
 func (t *patternTree) find(method, path string) *Compiled {
 	l, exact := t.match(method, path)
 	if !exact && !strings.HasSuffix(path, "/") {

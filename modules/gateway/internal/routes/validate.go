@@ -30,7 +30,8 @@ var (
 	validHeader = regexp.MustCompile("^[A-Za-z0-9!#$%&'*+.^`|~-]+$")
 )
 
-// validate checks a route on its own. Each error has the key of its setting, below prefix.
+// validate checks one route, without comparing it with other routes. Each error names the invalid setting by a key that starts with
+// prefix.
 func (r *Route) validate(prefix string, policies []string) error {
 	invalid := func(key, format string, args ...any) error { return configs.Invalid(prefix+"."+key, format, args...) }
 	var errs []error
@@ -146,7 +147,7 @@ func (r *Route) validateGRPC(invalid func(key, format string, args ...any) error
 // enabled reports whether a health check is configured.
 func (c Check) enabled() bool { return c.HTTP != "" || c.TCP || c.GRPC }
 
-// validate checks the settings of a health check. Each error has the key of its setting, below prefix.
+// validate checks the settings of a health check. Each error names the invalid setting by a key that starts with prefix.
 func (c Check) validate(prefix string) error {
 	switch {
 	case c == defaultCheck, c == Check{}:
@@ -201,8 +202,8 @@ func (r *Route) validateModuleService(prefix string, program *ProgramRoutes) err
 	return nil
 }
 
-// VersionMatches reports whether version satisfies the constraint in text, such as "^1.2". The constraint "latest" is compared with no
-// other versions, so it matches too.
+// VersionMatches reports whether version satisfies a constraint such as "^1.2". Every version satisfies "latest", because this
+// function sees no other versions to compare it with.
 func VersionMatches(constraint, version string) bool {
 	choice, err := versions.Parse(constraint)
 	return err == nil && len(choice.Select([]string{version})) == 1

@@ -13,7 +13,8 @@ const maxSweepInterval = 5 * time.Second
 type idlePool struct {
 	mu    sync.Mutex
 	conns []*conn // the most recently used one is last
-	// sweepTimer runs sweep. It is nil after a sweep has left the pool empty.
+	// sweepTimer schedules the next check for idle connections that have expired or were closed. It is nil after a check has left the
+	// pool empty.
 	sweepTimer *time.Timer
 	closed     bool
 }

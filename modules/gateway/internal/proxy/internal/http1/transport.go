@@ -21,8 +21,8 @@ import (
 )
 
 const (
-	// MaxBodySize is the largest request body, in bytes. The transport does not read while it writes, so a body must be small enough
-	// for any connection to accept at once, whether or not the server reads it.
+	// MaxBodySize is the largest request body, in bytes, that this transport can send. The transport writes the whole request before
+	// it reads the response. The body must therefore fit into the socket's buffers, in case the server does not read it.
 	MaxBodySize = 16 << 10
 	// bufferSize is the size, in bytes, of a connection's buffers. A request that fits is sent in one write, so that the server
 	// needs only one read.
@@ -38,7 +38,7 @@ type SentError struct{ error }
 // Unwrap returns the cause.
 func (e SentError) Unwrap() error { return e.error }
 
-// Options are the settings that differ between the requests of one Transport.
+// Options supplies the per-request settings and callbacks of a Transport.
 type Options interface {
 	// IdleTimeout returns how long the connection may be idle, or 0 if it must not be reused. It is called before the request and again
 	// after the response, which may have lowered it.
