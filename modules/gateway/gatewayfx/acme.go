@@ -27,9 +27,9 @@ type ACME struct {
 	EABHMACKeyFile string `yaml:"eab_hmac_key_file" help:"file with that HMAC key; it is read at the start"`
 }
 
-// binding returns the credentials that link the ACME account to the operator's account at the certificate authority. It returns nil if
-// no such external account binding is configured.
-func (a *ACME) binding() (_ *acme.ExternalAccountBinding, err error) {
+// externalAccountBinding returns the credentials that link the ACME account to the operator's account at the certificate authority. It
+// returns nil if no such external account binding is configured.
+func (a *ACME) externalAccountBinding() (_ *acme.ExternalAccountBinding, err error) {
 	if len(a.Hosts) == 0 || a.EABKeyID == "" {
 		return nil, nil
 	}
@@ -55,9 +55,9 @@ func decodeHMACKey(text string) ([]byte, bool) {
 	return key, err == nil && len(key) > 0
 }
 
-// validateBinding checks the settings for external account binding. It does not read the key file, because a node without the gateway
-// may share these settings.
-func (a *ACME) validateBinding() error {
+// validateExternalAccountBinding checks the settings for external account binding. It does not read the key file, because a node
+// without the gateway may share these settings.
+func (a *ACME) validateExternalAccountBinding() error {
 	_, valid := decodeHMACKey(a.EABHMACKey)
 	switch {
 	case a.EABHMACKey != "" && a.EABHMACKeyFile != "":
@@ -95,5 +95,5 @@ func (a *ACME) validate() error {
 	if u, err := url.Parse(a.Directory); err != nil || u.Scheme != "https" || u.Host == "" {
 		errs = append(errs, configs.Invalid("acme.directory", "must be an address with https, not %q", a.Directory))
 	}
-	return errors.Join(append(errs, a.validateBinding())...)
+	return errors.Join(append(errs, a.validateExternalAccountBinding())...)
 }

@@ -47,23 +47,23 @@ func With(o Options) modules.Module {
 		Needs:    slices.Compact(slices.Sorted(slices.Values(append([]string{"user"}, o.Needs...)))),
 		Uses:     []string{"registry", "user"},
 		Settings: func() any { return defaults() },
-		Surface:  api.NewSurface,
+		Surface:  api.NewHealthRoutes,
 		Offer: fx.Options(
 			modules.Run(func(k *auth.Keyring, v *auth.Revocations, i *auth.Issuers, p *auth.APIKeys, r *Routes, c *acme.Manager) modules.Runner {
-				return edge.Runners{k, v, i, p, r, c}
+				return edge.RunnerGroup{k, v, i, p, r, c}
 			}),
 			modules.Methods(func(c *acme.Manager) []rpc.Handler {
 				return []rpc.Handler{rpc.Handle(gateway.Certificates, c.HandlePeerRequest)}
 			}),
-			fx.Provide(fx.Private, newAccounts, newKeyring, newRevocations, newIssuers, newAPIKeys, newAuthenticator, newCertificateManager),
+			fx.Provide(fx.Private, newUserModuleClient, newKeyring, newRevocations, newIssuers, newAPIKeys, newAuthenticator, newCertificateManager),
 			o.authentication(),
 			fx.Provide(o.newEdge, newRecorder, (*Settings).limits, (*acme.Manager).TLSConfig),
 		),
 	}
 }
 
-// newAccounts returns the client of the user module, or a stand-in if the program has no such module.
-func newAccounts(in struct {
+// newUserModuleClient returns the client of the user module, or a stand-in if the program has no such module.
+func newUserModuleClient(in struct {
 	fx.In
 
 	Users user.Service `optional:"true"`
@@ -72,7 +72,7 @@ func newAccounts(in struct {
 	if in.Users != nil {
 		return in.Users, nil
 	}
-	return edge.NoAccounts()
+	return edge.NewEmptyUserModule()
 }
 
 func newKeyring(s edge.Accounts, n modules.Node, settings *Settings, log *slog.Logger) *auth.Keyring {
@@ -89,7 +89,7 @@ func newRevocations(s edge.Accounts, k *auth.Keyring, link rpc.Link, n modules.N
 
 func newIssuers(n modules.Node, settings *Settings, log *slog.Logger) (*auth.Issuers, error) {
 	return auth.NewIssuers(auth.IssuersParams{
-		List: settings.Issuers, Fetch: api.NewFetcher(n.Roots), Dir: n.Dir, RefreshInterval: settings.IssuerRefresh, Log: log, Now: time.Now,
+		List: settings.Issuers, Fetch: api.NewJWKSFetcher(n.Roots), Dir: n.Dir, RefreshInterval: settings.IssuerRefresh, Log: log, Now: time.Now,
 	})
 }
 
@@ -123,15 +123,15 @@ func newCertificateManager(p certificateManagerParams) (_ *acme.Manager, err err
 		}
 	}
 	s := p.Settings.ACME
-	binding, err := s.binding()
+	binding, err := s.externalAccountBinding()
 	if err != nil {
 		return nil, err
 	}
 	return acme.New(acme.Params{
-		Hosts: s.Hosts, Directory: s.Directory, Issuer: acme.NewDirectory(s.Directory, s.Email, binding, p.Node.Roots),
+		Hosts: s.Hosts, Directory: s.Directory, Issuer: acme.NewClient(s.Directory, s.Email, binding, p.Node.Roots),
 		File: file, FilePath: p.Settings.TLS.CertFile, DataDir: p.Node.DataDir,
 		HandshakeWait: p.Settings.ReadHeaderTimeout * 4 / 5, // a handshake must finish within ReadHeaderTimeout
-		Self:          p.Node.Name, Peers: edge.PeerGateways(p.Cluster), CallPeer: rpc.BindAt(p.Link, gateway.Certificates),
+		Self:          p.Node.Name, Peers: edge.NewPeerGatewayLister(p.Cluster), CallPeer: rpc.BindAt(p.Link, gateway.Certificates),
 		PublicAddr: func() string { return p.Node.Ports.All()["http"] }, Log: p.Log,
 	}), nil
 }

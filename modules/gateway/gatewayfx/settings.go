@@ -94,19 +94,19 @@ func (s *Settings) Validate() error {
 		configs.Between("max_clients", s.MaxClients, limit.MinKeys, 100_000_000),
 		s.CORS.Validate(),
 		validateRateLimits(s.RateLimits),
-		s.validateExternal(),
+		s.validateIssuersProxiesTLSAndRoutes(),
 	)
 }
 
-// validateExternal checks the settings for issuers, trusted proxies, certificates and routes.
-func (s *Settings) validateExternal() error {
+// validateIssuersProxiesTLSAndRoutes checks the settings for issuers, trusted proxies, certificates and routes.
+func (s *Settings) validateIssuersProxiesTLSAndRoutes() error {
 	var errs []error
 	for i := range s.Issuers {
 		if err := s.Issuers[i].Validate(); err != nil {
 			errs = append(errs, configs.Invalid(configs.Item("issuers", i)+".name", "belongs to an invalid issuer: %v", err))
 		}
 	}
-	if err := auth.ValidateDistinct(s.Issuers); err != nil {
+	if err := auth.ValidateIssuersAreDistinct(s.Issuers); err != nil {
 		errs = append(errs, configs.Invalid("issuers", "cannot be told apart: %v", err))
 	}
 	for _, text := range s.TrustedProxies {
@@ -195,7 +195,7 @@ func validateRateLimits(all []RateLimit) error {
 		seen[r.Name] = true
 		errs = append(errs, configs.OneOf(at+".by", r.By, byClient, byAddress))
 		for _, selector := range r.For {
-			if !guard.ValidSelector(selector) {
+			if !guard.IsValidRateLimitSelector(selector) {
 				errs = append(errs, configs.Invalid(at+".for", "must be module:NAME, route:ID, service:NAME, write, read, anonymous or *, not %q", selector))
 			}
 		}

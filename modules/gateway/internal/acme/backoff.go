@@ -18,9 +18,9 @@ const (
 	backoffFormat = 1
 )
 
-// backoff delays the next ACME certificate order for a host. It is saved to disk, so that a node in a crash loop does not exhaust the
-// certificate authority's rate limits. The zero value allows an order at once.
-type backoff struct {
+// orderBackoff delays the next ACME certificate order for a host. It is saved to disk, so that a node in a crash loop does not exhaust
+// the certificate authority's rate limits. The zero value allows an order at once.
+type orderBackoff struct {
 	formats.Mark
 	// Replaces is the serial number of the host's current certificate, or empty if it has none. The saved backoff is ignored once the
 	// host has another certificate.
@@ -43,17 +43,17 @@ func delayAfterFailures(failures int) time.Duration {
 
 // withOrderStarted returns the backoff to save just before a certificate order. It counts the order as failed in advance, in case the
 // node stops during the order. The first interrupted order causes no delay, because it may be an ordinary restart.
-func (b backoff) withOrderStarted(now time.Time) backoff {
+func (b orderBackoff) withOrderStarted(now time.Time) orderBackoff {
 	if b.Failures > 0 && b.LastError == "" {
 		b.LastError = "the node stopped during the order"
 	}
-	return backoff{Failures: b.Failures + 1, LastError: b.LastError, Next: now.Add(delayAfterFailures(b.Failures))}
+	return orderBackoff{Failures: b.Failures + 1, LastError: b.LastError, Next: now.Add(delayAfterFailures(b.Failures))}
 }
 
 // afterFailure returns the backoff after one more failed order.
-func (b backoff) afterFailure(now time.Time, err error) backoff {
+func (b orderBackoff) afterFailure(now time.Time, err error) orderBackoff {
 	wait := min(retryAfterFromError(err), maxRetryAfter)
-	b = backoff{Failures: b.Failures + 1, LastError: err.Error(), Next: now.Add(max(delayAfterFailures(b.Failures+1), wait))}
+	b = orderBackoff{Failures: b.Failures + 1, LastError: err.Error(), Next: now.Add(max(delayAfterFailures(b.Failures+1), wait))}
 	if wait > 0 {
 		b.RetryAfter = now.Add(wait)
 	}
@@ -63,16 +63,16 @@ func (b backoff) afterFailure(now time.Time, err error) backoff {
 // backoffAfterSuccess returns the minimum delay between obtaining a certificate and ordering the next. expiresAt is the new
 // certificate's expiry. Without this delay, a wrong clock or wrong renewal advice from the certificate authority could cause endless
 // orders.
-func backoffAfterSuccess(now, expiresAt time.Time) backoff {
+func backoffAfterSuccess(now, expiresAt time.Time) orderBackoff {
 	wait := maxOrderDelay
 	if left := expiresAt.Sub(now); left > 0 {
 		wait = min(left/4, maxOrderDelay)
 	}
-	return backoff{Next: now.Add(wait)}
+	return orderBackoff{Next: now.Add(wait)}
 }
 
 // withoutDelay returns b with its delay removed. Only a Retry-After from the certificate authority still delays the next order.
-func (b backoff) withoutDelay(now time.Time) backoff {
+func (b orderBackoff) withoutDelay(now time.Time) orderBackoff {
 	if b.Next = now; b.RetryAfter.After(now) {
 		b.Next = b.RetryAfter
 	}

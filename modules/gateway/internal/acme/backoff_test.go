@@ -38,10 +38,10 @@ func TestCrashLoop(t *testing.T) {
 
 			s.issuer.orderDuration, s.issuer.fault = 0, nil
 			k := s.start("mended", dir, nil)
-			require.NotEmpty(t, k.States()[0].Fault, "the operator is told why there is no certificate")
+			require.NotEmpty(t, k.CertificateStates()[0].Fault, "the operator is told why there is no certificate")
 			k.RetryFailedOrders()
 			synctest.Wait()
-			require.Equal(t, []gateway.Certificate{{Hosts: []string{host}, Until: servedCertificate(t, k).NotAfter}}, k.States())
+			require.Equal(t, []gateway.Certificate{{Hosts: []string{host}, Until: servedCertificate(t, k).NotAfter}}, k.CertificateStates())
 		})
 	}
 }

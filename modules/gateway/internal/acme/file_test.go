@@ -24,7 +24,7 @@ func TestFile(t *testing.T) {
 			require.NoError(t, err)
 			require.Equal(t, []string{named}, shown.DNSNames, asked)
 		}
-		require.Len(t, k.States(), 2, "the file, and the host that it does not cover")
+		require.Len(t, k.CertificateStates(), 2, "the file, and the host that it does not cover")
 
 		k = s.start("b", t.TempDir(), func(p *acme.Params) { p.File, p.Hosts = file, nil })
 		shown, err := handshakeFor(k, host)

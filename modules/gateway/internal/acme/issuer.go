@@ -39,9 +39,9 @@ type Issuer interface {
 // ExternalAccountBinding links a new ACME account to the operator's existing account at the issuer (RFC 8555, section 7.3.4).
 type ExternalAccountBinding = acme.ExternalAccountBinding
 
-// Directory is the client for an ACME server, such as Let's Encrypt. It uses the tls-alpn-01 challenge, which needs no port besides
+// Client is the client for an ACME server, such as Let's Encrypt. It uses the tls-alpn-01 challenge, which needs no port besides
 // the public HTTPS port.
-type Directory struct {
+type Client struct {
 	address, email string
 	binding        *ExternalAccountBinding
 	http           *http.Client
@@ -51,11 +51,11 @@ type Directory struct {
 	client *acme.Client
 }
 
-// NewDirectory returns the Issuer for an ACME directory at an https URL. The operator must have accepted its terms of service. binding
+// NewClient returns the Issuer for an ACME directory at an https URL. The operator must have accepted its terms of service. binding
 // may be nil, and roots is used as in tls.Config.RootCAs.
-func NewDirectory(address, email string, binding *ExternalAccountBinding, roots *x509.CertPool) *Directory {
+func NewClient(address, email string, binding *ExternalAccountBinding, roots *x509.CertPool) *Client {
 	dialer := net.Dialer{Timeout: 10 * time.Second}
-	return &Directory{address: address, email: email, binding: binding, http: &http.Client{
+	return &Client{address: address, email: email, binding: binding, http: &http.Client{
 		Transport: &http.Transport{DialContext: dialer.DialContext, TLSHandshakeTimeout: 10 * time.Second, DisableKeepAlives: true,
 			TLSClientConfig: &tls.Config{RootCAs: roots, MinVersion: tls.VersionTLS12}, Proxy: http.ProxyFromEnvironment},
 		Timeout: 30 * time.Second,
@@ -110,7 +110,7 @@ func failureHint(err error, port string) string {
 }
 
 // registeredClient returns a client for an account, and registers the account if necessary.
-func (d *Directory) registeredClient(ctx context.Context, account crypto.Signer) (*acme.Client, error) {
+func (d *Client) registeredClient(ctx context.Context, account crypto.Signer) (*acme.Client, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.client != nil && d.client.Key == account {
@@ -124,7 +124,7 @@ func (d *Directory) registeredClient(ctx context.Context, account crypto.Signer)
 	return c, nil
 }
 
-func (d *Directory) register(ctx context.Context, c *acme.Client) error {
+func (d *Client) register(ctx context.Context, c *acme.Client) error {
 	issuer, err := c.Discover(ctx)
 	if err != nil {
 		return err
@@ -170,9 +170,9 @@ func updateContact(ctx context.Context, c *acme.Client, contact []string) (err e
 	return err
 }
 
-// discardClient drops the cached ACME client. The next certificate order then registers the account again, in case the certificate
+// discardCachedClient drops the cached ACME client. The next certificate order then registers the account again, in case the certificate
 // authority has lost the account.
-func (d *Directory) discardClient(c *acme.Client) {
+func (d *Client) discardCachedClient(c *acme.Client) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.client == c {
@@ -182,14 +182,14 @@ func (d *Directory) discardClient(c *acme.Client) {
 
 // Order obtains a certificate for host from the ACME server. It passes the tls-alpn-01 challenge certificate to presentChallenge
 // before the server validates the host.
-func (d *Directory) Order(ctx context.Context, account crypto.Signer, host string, presentChallenge func(tls.Certificate) error) (none tls.Certificate, err error) {
+func (d *Client) Order(ctx context.Context, account crypto.Signer, host string, presentChallenge func(tls.Certificate) error) (none tls.Certificate, err error) {
 	c, err := d.registeredClient(ctx, account)
 	if err != nil {
 		return none, err
 	}
 	defer func() {
 		if err != nil {
-			d.discardClient(c)
+			d.discardCachedClient(c)
 		}
 	}()
 	o, err := c.AuthorizeOrder(ctx, acme.DomainIDs(host))

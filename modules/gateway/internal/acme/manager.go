@@ -91,7 +91,7 @@ type hostState struct {
 	challenge *keyPair
 	renewal   renewalPlan
 	// backoff delays the next certificate order for this host. backoffUnsaved is true if the backoff could not be saved to disk.
-	backoff        backoff
+	backoff        orderBackoff
 	backoffUnsaved bool
 }
 
@@ -101,17 +101,17 @@ func (h *hostState) setCertificate(p *keyPair) {
 	if h.cert == nil {
 		close(h.firstCertReady)
 	}
-	h.cert, h.renewal, h.backoff, h.backoffUnsaved = p, renewalPlan{}, backoff{}, false
+	h.cert, h.renewal, h.backoff, h.backoffUnsaved = p, renewalPlan{}, orderBackoff{}, false
 }
 
-// orderDue reports whether the host needs a new certificate and the backoff allows an order.
-func (h *hostState) orderDue(now time.Time) bool {
+// isCertificateOrderDue reports whether the host needs a new certificate and the backoff allows an order.
+func (h *hostState) isCertificateOrderDue(now time.Time) bool {
 	return !now.Before(h.backoff.Next) && (h.cert == nil || !now.Before(h.renewal.renewAt(h.cert.Leaf)))
 }
 
-// renewalWindowPollDue reports whether it is time to ask the certificate authority again when to renew the certificate. ACME clients
+// isRenewalWindowPollDue reports whether it is time to ask the certificate authority again when to renew the certificate. ACME clients
 // must not ask that for an expired certificate.
-func (h *hostState) renewalWindowPollDue(now time.Time) bool {
+func (h *hostState) isRenewalWindowPollDue(now time.Time) bool {
 	return h.cert != nil && now.Before(h.cert.notAfter()) && !now.Before(h.renewal.nextPollAt)
 }
 
@@ -139,7 +139,7 @@ func (m *Manager) Start(ctx context.Context) error {
 		m.params.Log.Warn("the certificates are in temporary storage: when it is lost and no other gateway runs, new ones are ordered", "data_dir", m.params.DataDir,
 			"storage", kind, "hint", "put the data dir on a volume that lasts; Let's Encrypt issues only five certificates a week for one name")
 	}
-	for _, s := range m.States() {
+	for _, s := range m.CertificateStates() {
 		if s.Fault != "" && time.Until(s.NextOrder) > 0 {
 			m.params.Log.Warn("the next order of a certificate waits, because the last one failed", "host", s.Hosts[0], "err", s.Fault, "next_try", s.NextOrder, "retry", retryHint)
 		}
@@ -159,9 +159,9 @@ func (m *Manager) Stop() {
 // certificate authority still applies.
 func (m *Manager) RetryFailedOrders() { wake.Notify(m.retryNow) }
 
-// States returns the status of each certificate. The operator's certificate file comes first, if there is one. The hosts that the file
-// does not cover follow in the order of the settings.
-func (m *Manager) States() (all []gateway.Certificate) {
+// CertificateStates returns the status of each certificate. The operator's certificate file comes first, if there is one. The hosts
+// that the file does not cover follow in the order of the settings.
+func (m *Manager) CertificateStates() (all []gateway.Certificate) {
 	if m.params.File != nil {
 		leaf := m.params.File.Leaf()
 		all = append(all, gateway.Certificate{Hosts: leaf.DNSNames, File: m.params.FilePath, Until: leaf.NotAfter})
@@ -189,7 +189,7 @@ func (m *Manager) States() (all []gateway.Certificate) {
 func (m *Manager) run(ctx context.Context) {
 	for {
 		wait := idleInterval
-		if soon := m.reconcile(ctx); soon || m.anyCertificateMissing() {
+		if soon := m.updateCertificates(ctx); soon || m.anyCertificateMissing() {
 			wait = busyInterval
 		}
 		select {
@@ -202,9 +202,9 @@ func (m *Manager) run(ctx context.Context) {
 	}
 }
 
-// reconcile brings the certificates up to date. It first copies newer certificates from the other gateways. It then orders the
+// updateCertificates brings the certificates up to date. It first copies newer certificates from the other gateways. It then orders the
 // certificates that are still due, unless another gateway is responsible for them. It reports whether work is left.
-func (m *Manager) reconcile(ctx context.Context) (workLeft bool) {
+func (m *Manager) updateCertificates(ctx context.Context) (workLeft bool) {
 	others, serving := m.params.Peers()
 	if !serving {
 		return true // the issuer could not reach this gateway yet, and the list of peers may be incomplete
@@ -212,26 +212,26 @@ func (m *Manager) reconcile(ctx context.Context) (workLeft bool) {
 	if m.anyCertificateMissing() {
 		m.reloadSharedStore()
 	}
-	endTurn := m.peers.lockPoll()
+	endTurn := m.peers.acquirePollLock()
 	polled := m.pollPeers(ctx, others)
 	endTurn()
 	if !polled.mayOrder {
 		return false
 	}
-	if len(m.selectHosts(polled, (*hostState).orderDue)) > 0 {
+	if len(m.selectDueHosts(polled, (*hostState).isCertificateOrderDue)) > 0 {
 		if unlock, ok := m.store.lock(); ok {
 			m.reloadSharedStore() // the previous holder of the lock may have ordered these certificates
-			forEachHost(ctx, m.selectHosts(polled, (*hostState).orderDue), m.orderCertificate)
+			forEachHost(ctx, m.selectDueHosts(polled, (*hostState).isCertificateOrderDue), m.orderCertificate)
 			unlock()
 		}
 	}
-	forEachHost(ctx, m.selectHosts(polled, (*hostState).renewalWindowPollDue), m.pollRenewalWindow)
-	return len(m.selectHosts(polled, (*hostState).orderDue)) > 0
+	forEachHost(ctx, m.selectDueHosts(polled, (*hostState).isRenewalWindowPollDue), m.pollRenewalWindow)
+	return len(m.selectDueHosts(polled, (*hostState).isCertificateOrderDue)) > 0
 }
 
-// selectHosts returns the hosts for which due returns true, in their configured order. It leaves out a host if another gateway is
+// selectDueHosts returns the hosts for which due returns true, in their configured order. It leaves out a host if another gateway is
 // responsible for ordering its certificate.
-func (m *Manager) selectHosts(polled peerPollResult, due func(*hostState, time.Time) bool) (hosts []string) {
+func (m *Manager) selectDueHosts(polled peerPollResult, due func(*hostState, time.Time) bool) (hosts []string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, host := range m.params.Hosts {
@@ -244,7 +244,7 @@ func (m *Manager) selectHosts(polled peerPollResult, due func(*hostState, time.T
 
 // anyCertificateMissing reports whether a host has no certificate at all.
 func (m *Manager) anyCertificateMissing() bool {
-	return len(m.selectHosts(peerPollResult{}, func(h *hostState, _ time.Time) bool { return h.cert == nil })) > 0
+	return len(m.selectDueHosts(peerPollResult{}, func(h *hostState, _ time.Time) bool { return h.cert == nil })) > 0
 }
 
 // coveredByCertificateFile reports whether the certificate file is valid for a host.
@@ -283,7 +283,7 @@ func (m *Manager) orderCertificate(ctx context.Context, host string) {
 	switch {
 	case err == nil:
 		h.setCertificate(p)
-		m.save(host, p.pem)
+		m.saveToDisk(host, p.pem)
 		m.setBackoff(h, backoffAfterSuccess(time.Now(), p.notAfter()))
 		m.params.Log.Info("new certificate in use", "audit", "certificate", "host", host, "issuer", m.params.Directory, "until", p.notAfter())
 	case ctx.Err() == nil:
@@ -335,7 +335,7 @@ func (m *Manager) accountKey() (crypto.Signer, error) {
 			return nil, err
 		}
 		m.account = a
-		m.save(accountFile, a.pem)
+		m.saveToDisk(accountFile, a.pem)
 	}
 	return m.account.key, nil
 }
@@ -353,7 +353,7 @@ func (m *Manager) pollRenewalWindow(ctx context.Context, host string) {
 		return
 	}
 	before := h.renewal.renewAt(p.Leaf)
-	h.renewal.update(time.Now(), w)
+	h.renewal.setRenewalWindow(time.Now(), w)
 	switch due := h.renewal.renewAt(p.Leaf); {
 	case err != nil:
 		m.params.Log.Warn("the issuer did not say when to renew a certificate", "host", host, "err", err, "renewal", due, "next_try", h.renewal.nextPollAt)
@@ -381,12 +381,12 @@ func (m *Manager) loadFromDisk() error {
 			h.setCertificate(p)
 		}
 	}
-	for _, old := range m.store.legacyStores(m.params.DataDir, m.params.Self) {
+	for _, old := range m.store.legacyNodeStores(m.params.DataDir, m.params.Self) {
 		m.importLegacyStore(old)
 	}
 	for host, h := range m.hosts {
 		if h.cert != nil {
-			m.saveLegacyCopy(host, h.cert.pem)
+			m.saveCopyForOlderRelease(host, h.cert.pem)
 		}
 	}
 	m.reloadSharedStore()
@@ -398,12 +398,12 @@ func (m *Manager) loadFromDisk() error {
 func (m *Manager) importLegacyStore(old diskStore) {
 	if a, _ := old.readAccount(); a != nil && m.account == nil {
 		m.account = a
-		m.save(accountFile, a.pem)
+		m.saveToDisk(accountFile, a.pem)
 	}
 	for host, h := range m.hosts {
 		if p, _ := old.readKeyPair(host); p != nil && p.shouldReplace(h.cert) {
 			h.setCertificate(p)
-			m.save(host, p.pem)
+			m.saveToDisk(host, p.pem)
 		}
 	}
 }
@@ -419,7 +419,7 @@ func (m *Manager) reloadSharedStore() {
 		m.mu.Lock()
 		if p != nil && p.shouldReplace(h.cert) {
 			h.setCertificate(p)
-			m.saveLegacyCopy(host, p.pem)
+			m.saveCopyForOlderRelease(host, p.pem)
 			m.params.Log.Info("new certificate in use", "audit", "certificate", "host", host, "file", m.store.path(host), "until", p.notAfter())
 		}
 		if !h.backoffUnsaved {
@@ -430,7 +430,7 @@ func (m *Manager) reloadSharedStore() {
 }
 
 // setBackoff sets the delay before the next certificate order for a host, and saves the delay to disk. The caller holds mu.
-func (m *Manager) setBackoff(h *hostState, b backoff) {
+func (m *Manager) setBackoff(h *hostState, b orderBackoff) {
 	err := m.store.writeBackoff(h.host, h.cert, b)
 	if h.backoff, h.backoffUnsaved = b, err != nil; h.backoffUnsaved {
 		m.params.Log.Warn("could not save the time of the next order: the next start orders at once", "file", m.store.backoffPath(h.host), "err", err)
@@ -454,19 +454,19 @@ func (m *Manager) clearBackoffs() {
 	}
 }
 
-// save writes the account or a certificate to disk. A failure is only logged, because the value stays in memory until the next
+// saveToDisk writes the account or a certificate to disk. A failure is only logged, because the value stays in memory until the next
 // restart.
-func (m *Manager) save(name string, text []byte) {
+func (m *Manager) saveToDisk(name string, text []byte) {
 	if err := m.store.write(name, text); err != nil {
 		m.params.Log.Warn("could not save a certificate: the next start requests a new one", "file", m.store.path(name), "err", err)
 	}
-	m.saveLegacyCopy(name, text)
+	m.saveCopyForOlderRelease(name, text)
 }
 
-// saveLegacyCopy also writes a file to the per-node directory that earlier releases read, if that directory exists. The node can then
-// be rolled back without ordering new certificates.
-func (m *Manager) saveLegacyCopy(name string, text []byte) {
-	old := m.store.legacyStore(m.params.DataDir, m.params.Self)
+// saveCopyForOlderRelease also writes a file to the per-node directory that earlier releases read, if that directory exists. The node
+// can then be rolled back without ordering new certificates.
+func (m *Manager) saveCopyForOlderRelease(name string, text []byte) {
+	old := m.store.legacyNodeStore(m.params.DataDir, m.params.Self)
 	if err := old.updateIfExists(name, text); err != nil {
 		m.params.Log.Warn("could not save the copy of a certificate that earlier releases read", "file", old.path(name), "err", err)
 	}

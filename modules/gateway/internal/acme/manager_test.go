@@ -85,7 +85,7 @@ func TestRenewal(t *testing.T) {
 		shown, err := handshakeFor(k, host)
 		require.NoError(t, err)
 		require.Equal(t, first, shown)
-		state := k.States()[0]
+		state := k.CertificateStates()[0]
 		require.Equal(t, "out of ink", state.Fault)
 		require.Equal(t, first.NotAfter, state.Until)
 		require.Positive(t, time.Until(state.NextOrder))
@@ -95,7 +95,7 @@ func TestRenewal(t *testing.T) {
 		shown, err = handshakeFor(k, host)
 		require.NoError(t, err)
 		require.True(t, shown.NotAfter.After(first.NotAfter))
-		require.Equal(t, []gateway.Certificate{{Hosts: []string{host}, Until: shown.NotAfter}}, k.States())
+		require.Equal(t, []gateway.Certificate{{Hosts: []string{host}, Until: shown.NotAfter}}, k.CertificateStates())
 	})
 }
 

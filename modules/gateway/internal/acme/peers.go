@@ -32,8 +32,8 @@ type peerState struct {
 	challenges map[string]*keyPair
 }
 
-// lockPoll waits until no other poll runs, and returns the function that releases the lock.
-func (s *peerState) lockPoll() (done func()) {
+// acquirePollLock waits until no other poll runs, and returns the function that releases the lock.
+func (s *peerState) acquirePollLock() (done func()) {
 	s.pollLock <- struct{}{}
 	return func() { <-s.pollLock }
 }
@@ -44,7 +44,7 @@ func (s *peerState) polledSince(t time.Time) bool {
 	return s.lastPollAt.After(t)
 }
 
-func (s *peerState) challenge(host string) *keyPair {
+func (s *peerState) challengeCertificate(host string) *keyPair {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.challenges[host]
@@ -70,7 +70,7 @@ func (p peerPollResult) peerIsResponsibleFor(host string) bool {
 	return false
 }
 
-// pollPeers calls all other gateways, and imports their certificates and challenges. The caller holds the lock from lockPoll.
+// pollPeers calls all other gateways, and imports their certificates and challenges. The caller holds the lock from acquirePollLock.
 func (m *Manager) pollPeers(ctx context.Context, others []string) peerPollResult {
 	began, replies := time.Now(), make([]gateway.CertificatesReply, len(others))
 	errs := make([]error, len(others))
@@ -143,7 +143,7 @@ func (m *Manager) importFromPeer(node string, r gateway.CertificatesReply) {
 	if len(r.Account) > 0 && (m.account == nil || node < m.params.Self && string(r.Account) != string(m.account.pem)) {
 		if a, err := parseAccount(r.Account); err == nil {
 			m.account = a
-			m.save(accountFile, a.pem)
+			m.saveToDisk(accountFile, a.pem)
 		}
 	}
 	for host, text := range r.Certificates {
@@ -153,7 +153,7 @@ func (m *Manager) importFromPeer(node string, r gateway.CertificatesReply) {
 			continue
 		}
 		h.setCertificate(p)
-		m.save(host, text)
+		m.saveToDisk(host, text)
 		m.params.Log.Info("new certificate in use", "audit", "certificate", "host", host, "from", node, "until", p.notAfter())
 	}
 }
@@ -201,9 +201,9 @@ func (m *Manager) challengeCertificate(ctx context.Context, host string) *keyPai
 	if own != nil {
 		return own
 	}
-	defer m.peers.lockPoll()()
+	defer m.peers.acquirePollLock()()
 	if m.peers.polledSince(arrivedAt) { // a poll for another handshake has begun in the meantime
-		return m.peers.challenge(host)
+		return m.peers.challengeCertificate(host)
 	}
 	if m.peers.polledSince(time.Now().Add(-minPeerPollInterval)) {
 		select {
@@ -216,5 +216,5 @@ func (m *Manager) challengeCertificate(ctx context.Context, host string) *keyPai
 	}
 	others, _ := m.params.Peers()
 	m.pollPeers(ctx, others)
-	return m.peers.challenge(host)
+	return m.peers.challengeCertificate(host)
 }

@@ -66,9 +66,9 @@ func (r renewalPlan) renewAt(leaf *x509.Certificate) time.Time {
 	return at
 }
 
-// update stores the renewal period that the certificate authority recommends, and schedules the next request for it. If w has no
-// period, the previous period stays.
-func (r *renewalPlan) update(now time.Time, w RenewalWindow) {
+// setRenewalWindow stores the renewal period that the certificate authority recommends, and schedules the next request for it. If w
+// has no period, the previous period stays.
+func (r *renewalPlan) setRenewalWindow(now time.Time, w RenewalWindow) {
 	r.nextPollAt = now.Add(min(max(cmp.Or(w.RetryAfter, defaultWindowPollInterval), minWindowPollInterval), maxWindowPollInterval))
 	if !w.End.IsZero() {
 		r.window = w
@@ -77,7 +77,7 @@ func (r *renewalPlan) update(now time.Time, w RenewalWindow) {
 
 // RenewalWindow fetches the period in which the certificate authority recommends renewing a certificate (RFC 9773). It makes its own
 // HTTP requests, because golang.org/x/crypto/acme neither supports that RFC nor exposes the directory's renewalInfo field.
-func (d *Directory) RenewalWindow(ctx context.Context, leaf *x509.Certificate) (w RenewalWindow, err error) {
+func (d *Client) RenewalWindow(ctx context.Context, leaf *x509.Certificate) (w RenewalWindow, err error) {
 	var endpoints struct {
 		RenewalInfo string `json:"renewalInfo"`
 	}

@@ -71,7 +71,7 @@ func TestWindow(t *testing.T) {
 	defer server.Close()
 	roots := x509.NewCertPool()
 	roots.AddCert(server.Certificate())
-	issuer := acme.NewDirectory(server.URL+"/directory", "", nil, roots)
+	issuer := acme.NewClient(server.URL+"/directory", "", nil, roots)
 	leaf := &x509.Certificate{SerialNumber: big.NewInt(0x87654321),
 		AuthorityKeyId: []byte("\x69\x88\x5b\x6b\x87\x46\x40\x41\xe1\xb3\x7b\x84\x7b\xa0\xae\x2c\xde\x01\xc8\xd4")}
 

@@ -42,17 +42,17 @@ func newDiskStore(dir, directory string) diskStore {
 	}, strings.Trim(address, "/"))))
 }
 
-// legacyStore returns the directory in which earlier releases keep one node's certificates from the same ACME server.
-func (s diskStore) legacyStore(dataDir, node string) diskStore {
+// legacyNodeStore returns the directory in which earlier releases keep one node's certificates from the same ACME server.
+func (s diskStore) legacyNodeStore(dataDir, node string) diskStore {
 	return diskStore(filepath.Join(dataDir, "nodes", node, "acme", filepath.Base(string(s))))
 }
 
-// legacyStores returns the per-node certificate directories that earlier releases use. The directory of the node named self comes
+// legacyNodeStores returns the per-node certificate directories that earlier releases use. The directory of the node named self comes
 // first.
-func (s diskStore) legacyStores(dataDir, self string) (all []diskStore) {
+func (s diskStore) legacyNodeStores(dataDir, self string) (all []diskStore) {
 	nodes, _ := os.ReadDir(filepath.Join(dataDir, "nodes")) // an unreadable directory counts as empty
 	for _, node := range nodes {
-		old := s.legacyStore(dataDir, node.Name())
+		old := s.legacyNodeStore(dataDir, node.Name())
 		if node.Name() == self {
 			all = slices.Insert(all, 0, old)
 		} else {
@@ -93,15 +93,15 @@ func (s diskStore) backoffPath(host string) string {
 
 // readBackoff returns the saved delay before the next order for a host. It returns the zero value if the file is missing or
 // unreadable, or was written for a certificate other than current. current may be nil.
-func (s diskStore) readBackoff(host string, current *keyPair) (b backoff) {
+func (s diskStore) readBackoff(host string, current *keyPair) (b orderBackoff) {
 	text, err := os.ReadFile(s.backoffPath(host))
 	if err != nil || formats.Decode(s.backoffPath(host), text, backoffFormat, &b) != nil || b.Replaces != current.serial() {
-		return backoff{}
+		return orderBackoff{}
 	}
 	return b
 }
 
-func (s diskStore) writeBackoff(host string, current *keyPair, b backoff) error {
+func (s diskStore) writeBackoff(host string, current *keyPair, b orderBackoff) error {
 	b.Format, b.Replaces = backoffFormat, current.serial()
 	text, err := json.Marshal(b)
 	if err != nil {

@@ -133,7 +133,7 @@ func TestFormat1(t *testing.T) {
 		k.RetryFailedOrders()
 		advanceTime(time.Minute)
 		require.Empty(t, s.issuer.receivedOrders())
-		require.Contains(t, k.States()[1].Fault, "rateLimited")
+		require.Contains(t, k.CertificateStates()[1].Fault, "rateLimited")
 	})
 }
 

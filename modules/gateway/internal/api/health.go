@@ -12,8 +12,8 @@ import (
 	"holon/transport/web"
 )
 
-// NewSurface returns the gateway's own /health route, in the form in which modules declare their HTTP routes.
-func NewSurface(n modules.Node, b *modules.StatusTable) web.Surface {
+// NewHealthRoutes returns the gateway's own /health route, in the form in which modules declare their HTTP routes.
+func NewHealthRoutes(n modules.Node, b *modules.StatusTable) web.Surface {
 	h := &healthHandler{node: n, statuses: b}
 	return web.Surface{Module: "gateway", Routes: func(a *web.API) {
 		web.Add(a, web.Route{Method: http.MethodGet, Path: "/health", ID: "get-health", Summary: "How the node is",

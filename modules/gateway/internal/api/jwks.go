@@ -15,9 +15,9 @@ import (
 // oversized key set.
 const maxKeySetSize = 64<<10 + 1
 
-// NewFetcher returns a function that downloads the key set of an external issuer. It follows no redirects, because the operator
+// NewJWKSFetcher returns a function that downloads the key set of an external issuer. It follows no redirects, because the operator
 // trusts only the configured URL. Roots are the trusted certificate authorities; nil means those of the system.
-func NewFetcher(roots *x509.CertPool) func(ctx context.Context, url string) ([]byte, error) {
+func NewJWKSFetcher(roots *x509.CertPool) func(ctx context.Context, url string) ([]byte, error) {
 	dialer := net.Dialer{Timeout: 3 * time.Second}
 	client := &http.Client{
 		Transport: &http.Transport{DialContext: dialer.DialContext, TLSHandshakeTimeout: 3 * time.Second, DisableKeepAlives: true,

@@ -59,12 +59,12 @@ type APIKeys struct {
 
 	// knownKeys and newKeys pass API keys to the workers that check them, without buffering. knownKeys is for keys that were valid
 	// before. Some workers serve only knownKeys, so a flood of invented keys cannot delay real clients.
-	knownKeys, newKeys chan *apiKeyCheck
+	knownKeys, newKeys chan *apiKeyVerification
 	workers            int
 
 	// mu guards pending, which has the checks that run or wait for a worker.
 	mu      sync.Mutex
-	pending map[digest]*apiKeyCheck
+	pending map[digest]*apiKeyVerification
 
 	cancel context.CancelFunc
 	// stopped is closed when all workers have ended.
@@ -92,8 +92,8 @@ func NewAPIKeys(p APIKeysParams) *APIKeys {
 	return &APIKeys{
 		users: p.Users, log: p.Log, now: p.Now,
 		validKeys: newCache[*validAPIKey](p.CacheSize), rejectedKeys: newCache[rejectedAPIKey](rejectedKeyCacheSize),
-		knownKeys: make(chan *apiKeyCheck), newKeys: make(chan *apiKeyCheck), workers: max(p.MaxChecks, 2),
-		pending: make(map[digest]*apiKeyCheck), stopped: make(chan struct{}),
+		knownKeys: make(chan *apiKeyVerification), newKeys: make(chan *apiKeyVerification), workers: max(p.MaxChecks, 2),
+		pending: make(map[digest]*apiKeyVerification), stopped: make(chan struct{}),
 	}
 }
 
@@ -140,7 +140,7 @@ func (a *APIKeys) Authenticate(ctx context.Context, apiKey string) (contract.Pri
 	if !ok {
 		return contract.Principal{}, errInvalidAPIKey
 	}
-	k, err := a.awaitCheck(ctx, id, digest(sum), wasValid)
+	k, err := a.awaitKeyVerification(ctx, id, digest(sum), wasValid)
 	if err != nil {
 		return contract.Principal{}, err
 	}
@@ -164,15 +164,15 @@ var (
 				With(status.DetailHint, "the operator can create another: holon apikey create")
 )
 
-// apiKeysUnavailable returns the error for a key that could not be checked. It is not Unauthenticated, because clients would then
+// apiKeysUnavailableError returns the error for a key that could not be checked. It is not Unauthenticated, because clients would then
 // discard valid keys.
-func apiKeysUnavailable(cause error) error {
+func apiKeysUnavailableError(cause error) error {
 	return status.New(status.Unavailable, "api_keys_unchecked", "API keys cannot be checked: module user does not answer").
 		With(status.DetailRetryAfter, "1").WithCause(cause)
 }
 
-// apiKeyCheck is one call to the user module to verify an API key. All concurrent requests with that key wait for the same call.
-type apiKeyCheck struct {
+// apiKeyVerification is one call to the user module to verify an API key. All concurrent requests with that key wait for the same call.
+type apiKeyVerification struct {
 	id     string
 	digest digest
 	// done is closed when the verification of the API key has ended. The fields below do not change afterwards. If key and err are
@@ -189,60 +189,60 @@ type apiKeyCheck struct {
 // does nothing if all workers are busy, because a queued renewal would delay real requests. The next request with the key then tries
 // again.
 func (a *APIKeys) recheckInBackground(id string, keyDigest digest) {
-	if c, isNew := a.getOrCreateCheck(id, keyDigest); isNew {
+	if c, isNew := a.getOrCreateKeyVerification(id, keyDigest); isNew {
 		select {
 		case a.knownKeys <- c:
 		default:
-			a.endCheck(c)
+			a.finishKeyVerification(c)
 		}
 	}
 }
 
-// awaitCheck waits until the user module has verified an API key, or until ctx ends. It starts the verification, unless another
+// awaitKeyVerification waits until the user module has verified an API key, or until ctx ends. It starts the verification, unless another
 // request has already started it.
-func (a *APIKeys) awaitCheck(ctx context.Context, id string, keyDigest digest, wasValid bool) (*validAPIKey, error) {
+func (a *APIKeys) awaitKeyVerification(ctx context.Context, id string, keyDigest digest, wasValid bool) (*validAPIKey, error) {
 	began, queue := time.Now(), a.newKeys
 	if wasValid {
 		queue = a.knownKeys
 	}
 	for {
-		c, isNew := a.getOrCreateCheck(id, keyDigest)
+		c, isNew := a.getOrCreateKeyVerification(id, keyDigest)
 		if isNew {
 			select {
 			case queue <- c:
 			case <-a.stopped:
-				a.endCheck(c)
+				a.finishKeyVerification(c)
 			case <-ctx.Done():
-				a.endCheck(c)
+				a.finishKeyVerification(c)
 			}
 		}
 		select {
 		case <-a.stopped:
-			return nil, apiKeysUnavailable(errStopped)
+			return nil, apiKeysUnavailableError(errStopped)
 		case <-ctx.Done():
-			return nil, apiKeysUnavailable(ctx.Err())
+			return nil, apiKeysUnavailableError(ctx.Err())
 		case <-c.done:
 			if c.key != nil || c.err != nil { // otherwise the check was abandoned, and the loop starts a new one
-				c.recordCallForRequest(ctx, began)
+				c.addToRequestMetrics(ctx, began)
 				return c.key, c.err
 			}
 		}
 	}
 }
 
-// getOrCreateCheck returns the verification that is in progress for an API key, or creates it. If isNew is true, the caller must send
-// it to a worker or call endCheck.
-func (a *APIKeys) getOrCreateCheck(id string, keyDigest digest) (c *apiKeyCheck, isNew bool) {
+// getOrCreateKeyVerification returns the verification that is in progress for an API key, or creates it. If isNew is true, the caller
+// must send it to a worker or call finishKeyVerification.
+func (a *APIKeys) getOrCreateKeyVerification(id string, keyDigest digest) (c *apiKeyVerification, isNew bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if isNew = a.pending[keyDigest] == nil; isNew {
-		a.pending[keyDigest] = &apiKeyCheck{id: id, digest: keyDigest, done: make(chan struct{})}
+		a.pending[keyDigest] = &apiKeyVerification{id: id, digest: keyDigest, done: make(chan struct{})}
 	}
 	return a.pending[keyDigest], isNew
 }
 
-// endCheck marks the verification of an API key as finished, and wakes the requests that wait for it.
-func (a *APIKeys) endCheck(c *apiKeyCheck) {
+// finishKeyVerification marks the verification of an API key as finished, and wakes the requests that wait for it.
+func (a *APIKeys) finishKeyVerification(c *apiKeyVerification) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	delete(a.pending, c.digest)
@@ -251,9 +251,9 @@ func (a *APIKeys) endCheck(c *apiKeyCheck) {
 
 // runWorker verifies queued API keys with the user module until ctx ends. The calls use ctx instead of a request's context, because
 // many requests may share one call.
-func (a *APIKeys) runWorker(ctx context.Context, newKeys <-chan *apiKeyCheck) {
+func (a *APIKeys) runWorker(ctx context.Context, newKeys <-chan *apiKeyVerification) {
 	for {
-		var c *apiKeyCheck
+		var c *apiKeyVerification
 		select {
 		case <-ctx.Done():
 			return
@@ -268,13 +268,13 @@ func (a *APIKeys) runWorker(ctx context.Context, newKeys <-chan *apiKeyCheck) {
 		})
 		c.calls = journal.End()
 		c.key, c.err = a.cacheReply(c.id, c.digest, checkedAt, reply, err)
-		a.endCheck(c)
+		a.finishKeyVerification(c)
 	}
 }
 
-// recordCallForRequest adds the verification of an API key to the metrics of one HTTP request that waited for it. The metrics then
+// addToRequestMetrics adds the verification of an API key to the metrics of one HTTP request that waited for it. The metrics then
 // show that the request needed the user module. began is when the request started to wait.
-func (c *apiKeyCheck) recordCallForRequest(ctx context.Context, began time.Time) {
+func (c *apiKeyVerification) addToRequestMetrics(ctx context.Context, began time.Time) {
 	now := time.Now()
 	for _, call := range c.calls.Calls {
 		call.Took = min(call.Took, now.Sub(began)) // the request may have joined a call that was already running
@@ -298,7 +298,7 @@ func (a *APIKeys) cacheReply(id string, keyDigest digest, checkedAt time.Time, r
 		if k, ok := a.validKeys.get(keyDigest); ok {
 			k.renewAtAge.Store(int64(a.now().Sub(k.checkedAt) + renewRetryDelay))
 		}
-		return nil, apiKeysUnavailable(err)
+		return nil, apiKeysUnavailableError(err)
 	}
 	k := &validAPIKey{
 		principal: contract.Principal{Subject: reply.Subject, Scopes: slices.Clone(reply.Scopes), Key: reply.Key},

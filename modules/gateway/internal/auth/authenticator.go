@@ -62,7 +62,7 @@ func New(p Params) *Authenticator {
 // gateway cannot check the credential.
 func (a *Authenticator) Authenticate(ctx context.Context, token string) (contract.Principal, error) {
 	if len(token) > maxTokenSize {
-		return contract.Principal{}, invalidToken("the token is over %d bytes", maxTokenSize)
+		return contract.Principal{}, invalidTokenError("the token is over %d bytes", maxTokenSize)
 	}
 	if strings.HasPrefix(token, user.APIKeyPrefix) && a.apiKeys != nil {
 		p, err := a.apiKeys.Authenticate(ctx, token)
@@ -96,7 +96,7 @@ func (a *Authenticator) verify(ctx context.Context, token string) (verifiedToken
 	}
 	v, ok := a.verifiers[iss]
 	if !ok {
-		return verifiedToken{}, invalidToken("the token is from an unknown issuer").
+		return verifiedToken{}, invalidTokenError("the token is from an unknown issuer").
 			WithCause(fmt.Errorf("no issuer of gateway.issuers is %.200q", iss))
 	}
 	return v.verify(ctx, token)

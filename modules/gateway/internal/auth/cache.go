@@ -58,14 +58,14 @@ func (c *cache[V]) get(d digest) (V, bool) {
 	v, inPrevious := c.previous[d]
 	c.mu.RUnlock()
 	if inPrevious {
-		return c.copyToCurrentGeneration(d)
+		return c.promoteEntry(d)
 	}
 	return v, false
 }
 
-// copyToCurrentGeneration copies an entry from the cache's older map to its current map, so that the entry survives when the older map
+// promoteEntry copies an entry from the cache's older map to its current map, so that the entry survives when the older map
 // is discarded. It reads the entry again under the write lock, because another goroutine may have removed or replaced it.
-func (c *cache[V]) copyToCurrentGeneration(d digest) (V, bool) {
+func (c *cache[V]) promoteEntry(d digest) (V, bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if v, inCurrent := c.current[d]; inCurrent {

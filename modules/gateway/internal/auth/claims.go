@@ -118,7 +118,7 @@ func (c *claims) roles(name string) (roles []string, err error) {
 			roles = append(roles, item)
 		case map[string]any:
 			for role, grant := range item {
-				if grantsRole(grant) {
+				if claimValueGrantsRole(grant) {
 					roles = append(roles, role)
 				}
 			}
@@ -129,9 +129,9 @@ func (c *claims) roles(name string) (roles []string, err error) {
 	return roles, err
 }
 
-// grantsRole interprets a role claim of the form {"admin": value}. The user has the role if value is true, or is a non-empty
+// claimValueGrantsRole interprets a role claim of the form {"admin": value}. The user has the role if value is true, or is a non-empty
 // collection of the organisations that granted the role.
-func grantsRole(value any) bool {
+func claimValueGrantsRole(value any) bool {
 	switch v := value.(type) {
 	case bool:
 		return v
@@ -190,7 +190,7 @@ func unverifiedIssuer(token string) (iss string, err error) {
 		if raw, err = base64.RawURLEncoding.DecodeString(segment); err != nil {
 			return "", err
 		}
-		if err := checkMemberNames(raw); err != nil {
+		if err := validateJSONMemberNames(raw); err != nil {
 			return "", err
 		}
 	}
@@ -201,9 +201,9 @@ func unverifiedIssuer(token string) (iss string, err error) {
 	return c.Issuer, err
 }
 
-// checkMemberNames rejects a JSON object with a duplicate name, or with a registered claim in the wrong case. The rest of the syntax
-// is checked when the token is decoded.
-func checkMemberNames(raw []byte) error {
+// validateJSONMemberNames rejects a JSON object with a duplicate name, or with a registered claim in the wrong case. The rest of the
+// syntax is checked when the token is decoded.
+func validateJSONMemberNames(raw []byte) error {
 	d := json.NewDecoder(bytes.NewReader(raw))
 	if first, err := d.Token(); err != nil || first != json.Delim('{') {
 		return errors.New("a segment is not a JSON object")

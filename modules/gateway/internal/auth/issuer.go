@@ -66,11 +66,11 @@ func (i *Issuer) Validate() error {
 		bad("jwks %w, not %q", err, i.JWKS)
 	}
 	if len(i.Algorithms) == 0 {
-		bad("algorithms must name at least one of %s", strings.Join(Algorithms(), ", "))
+		bad("algorithms must name at least one of %s", strings.Join(SupportedAlgorithms(), ", "))
 	}
 	for _, alg := range i.Algorithms {
 		if keyKinds[alg] == "" {
-			bad("algorithms must be of %s, not %q", strings.Join(Algorithms(), ", "), alg)
+			bad("algorithms must be of %s, not %q", strings.Join(SupportedAlgorithms(), ", "), alg)
 		}
 	}
 	if i.RolesClaim == "" || i.ScopesClaim == "" {
@@ -85,8 +85,8 @@ func (i *Issuer) Validate() error {
 	return errors.Join(errs...)
 }
 
-// ValidateDistinct returns an error if two issuers have the same name or the same iss value.
-func ValidateDistinct(list []Issuer) error {
+// ValidateIssuersAreDistinct returns an error if two issuers have the same name or the same iss value.
+func ValidateIssuersAreDistinct(list []Issuer) error {
 	names, issuers := make(map[string]bool), make(map[string]bool)
 	for _, i := range list {
 		switch {

@@ -71,11 +71,11 @@ func TestIssuerValidate(t *testing.T) {
 func TestIssuersAreDistinct(t *testing.T) {
 	t.Parallel()
 	a, b := acme(), acme()
-	require.ErrorContains(t, auth.ValidateDistinct([]auth.Issuer{a, b}), `the name "acme"`)
+	require.ErrorContains(t, auth.ValidateIssuersAreDistinct([]auth.Issuer{a, b}), `the name "acme"`)
 	b.Name = "beta"
-	require.ErrorContains(t, auth.ValidateDistinct([]auth.Issuer{a, b}), acmeIss)
+	require.ErrorContains(t, auth.ValidateIssuersAreDistinct([]auth.Issuer{a, b}), acmeIss)
 	_, err := auth.NewIssuers(auth.IssuersParams{List: []auth.Issuer{a, b}, Log: discard})
 	require.ErrorContains(t, err, acmeIss)
 	b.Issuer = "beta"
-	require.NoError(t, auth.ValidateDistinct([]auth.Issuer{a, b}))
+	require.NoError(t, auth.ValidateIssuersAreDistinct([]auth.Issuer{a, b}))
 }

@@ -112,7 +112,7 @@ func TestInvalidSavedKeysAreIgnored(t *testing.T) {
 				}
 				is := startForTest(t, newIssuers(t, down, dir, time.Now, i))
 				synctest.Wait()
-				require.Zero(t, is.States()[0].Keys)
+				require.Zero(t, is.IssuerStates()[0].Keys)
 			})
 		})
 	}

@@ -59,7 +59,7 @@ type externalIssuer struct {
 
 // NewIssuers validates the issuers. They have no keys until Start is called.
 func NewIssuers(p IssuersParams) (*Issuers, error) {
-	errs := []error{ValidateDistinct(p.List)}
+	errs := []error{ValidateIssuersAreDistinct(p.List)}
 	is := &Issuers{}
 	for _, i := range p.List {
 		if err := i.Validate(); err != nil {
@@ -107,8 +107,8 @@ func (is *Issuers) Stop() {
 	}
 }
 
-// States returns the status of each issuer, in the order of the settings.
-func (is *Issuers) States() []gateway.IssuerState {
+// IssuerStates returns the status of each issuer, in the order of the settings.
+func (is *Issuers) IssuerStates() []gateway.IssuerState {
 	states := make([]gateway.IssuerState, 0, len(is.all))
 	for _, i := range is.all {
 		state := gateway.IssuerState{Name: i.Name, Keys: len(i.keys.currentKeys())}
@@ -149,27 +149,27 @@ func (e *externalIssuer) hasCustomAudienceClaim() bool {
 // this issuer.
 func (e *externalIssuer) principalFromClaims(c *claims, now time.Time) (contract.Principal, error) {
 	if !isValidSubject(c.Subject) {
-		return contract.Principal{}, invalidToken("the token has no valid subject: it must be 1 to %d printable ASCII characters", maxSubjectLength)
+		return contract.Principal{}, invalidTokenError("the token has no valid subject: it must be 1 to %d printable ASCII characters", maxSubjectLength)
 	}
 	if e.hasCustomAudienceClaim() {
 		if audiences, err := c.stringList(e.AudienceClaim); err != nil || !slices.Contains(audiences, e.Audience) {
-			return contract.Principal{}, errWrongAudience.WithCause(audienceMismatch(e.AudienceClaim, audiences, e.Audience))
+			return contract.Principal{}, errWrongAudience.WithCause(audienceMismatchError(e.AudienceClaim, audiences, e.Audience))
 		}
 	}
 	if e.tokenLifetime(c, now) > e.MaxLifetime {
-		return contract.Principal{}, invalidToken("the token's lifetime is longer than %s", e.MaxLifetime)
+		return contract.Principal{}, invalidTokenError("the token's lifetime is longer than %s", e.MaxLifetime)
 	}
 	p := contract.Principal{Subject: e.Name + "|" + c.Subject}
 	var err error
 	if p.Scopes, err = c.scopes(e.ScopesClaim); err != nil {
-		return contract.Principal{}, invalidToken("the token's claim %s is not a list of scopes", e.ScopesClaim)
+		return contract.Principal{}, invalidTokenError("the token's claim %s is not a list of scopes", e.ScopesClaim)
 	}
 	if len(e.Roles) == 0 {
 		return p, nil
 	}
 	roles, err := c.roles(e.RolesClaim)
 	if err != nil {
-		return contract.Principal{}, invalidToken("the token's claim %s is not a list of roles", e.RolesClaim)
+		return contract.Principal{}, invalidTokenError("the token's claim %s is not a list of roles", e.RolesClaim)
 	}
 	for _, role := range e.Roles {
 		if slices.Contains(roles, role) {

@@ -248,7 +248,7 @@ func TestBadSetsLeaveTheGoodOne(t *testing.T) {
 				server.respondWith(returnBody([]byte(raw)))
 				advanceTime(23 * time.Hour)
 				require.NoError(t, authenticate(t, g, edKey))
-				require.Equal(t, 1, is.States()[0].Keys)
+				require.Equal(t, 1, is.IssuerStates()[0].Keys)
 				advanceTime(2 * time.Hour)
 				modulestest.Refused(t, authenticate(t, g, edKey), status.Unavailable, "no_keys")
 			})
@@ -334,14 +334,14 @@ func TestIssuerStates(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		server := newIDP(delayedFetch(2*time.Second, returnBody(jwks(edKey.jwk(), object{"kty": "oct", "k": "AAAA"}, object{}))))
 		is := newIssuers(t, server.fetch, t.TempDir(), time.Now, acme())
-		require.Equal(t, []gateway.IssuerState{{Name: "acme"}}, is.States())
+		require.Equal(t, []gateway.IssuerState{{Name: "acme"}}, is.IssuerStates())
 		startForTest(t, is)
 		began := time.Now()
 		advanceTime(3 * time.Second)
-		require.Equal(t, []gateway.IssuerState{{Name: "acme", Keys: 1, Skipped: 2, Asked: began}}, is.States())
+		require.Equal(t, []gateway.IssuerState{{Name: "acme", Keys: 1, Skipped: 2, Asked: began}}, is.IssuerStates())
 		server.respondWith(down)
 		advanceTime(25 * time.Hour)
-		require.Zero(t, is.States()[0].Keys)
+		require.Zero(t, is.IssuerStates()[0].Keys)
 	})
 }
 

@@ -32,7 +32,7 @@ const (
 func acme() auth.Issuer {
 	i := auth.Issuer{Name: "acme", Issuer: acmeIss, Audience: acmeAud, JWKS: "https://id.acme.example/jwks.json", Roles: []string{"admin", "clerk"}}
 	i.Defaults()
-	i.Algorithms = auth.Algorithms()
+	i.Algorithms = auth.SupportedAlgorithms()
 	return i
 }
 

@@ -16,7 +16,7 @@ import (
 
 func TestJWKS(t *testing.T) {
 	t.Parallel()
-	keys, skipped, err := auth.ParseJWKS(published(allKeys()...), auth.Algorithms())
+	keys, skipped, err := auth.ParseJWKS(published(allKeys()...), auth.SupportedAlgorithms())
 	require.NoError(t, err)
 	require.Zero(t, skipped)
 	require.Len(t, keys, 4)
@@ -124,7 +124,7 @@ func TestUselessKeysAreSkipped(t *testing.T) {
 		t.Run(what, func(t *testing.T) {
 			t.Parallel()
 			raw := must(json.Marshal(object{"keys": []any{edKey.jwk(), json.RawMessage(one)}}))
-			keys, skipped, err := auth.ParseJWKS(raw, auth.Algorithms())
+			keys, skipped, err := auth.ParseJWKS(raw, auth.SupportedAlgorithms())
 			require.NoError(t, err)
 			require.Equal(t, 1, skipped)
 			require.Len(t, keys, 1)
@@ -173,7 +173,7 @@ func TestRefusedSets(t *testing.T) {
 	for what, raw := range refusedSets() {
 		t.Run(what, func(t *testing.T) {
 			t.Parallel()
-			keys, _, err := auth.ParseJWKS([]byte(raw), auth.Algorithms())
+			keys, _, err := auth.ParseJWKS([]byte(raw), auth.SupportedAlgorithms())
 			require.Error(t, err)
 			require.Empty(t, keys)
 		})
@@ -192,7 +192,7 @@ func FuzzJWKS(f *testing.F) {
 		}
 	}
 	f.Fuzz(func(t *testing.T, raw []byte) {
-		keys, skipped, err := auth.ParseJWKS(raw, auth.Algorithms())
+		keys, skipped, err := auth.ParseJWKS(raw, auth.SupportedAlgorithms())
 		if err != nil {
 			require.Empty(t, keys)
 			return
@@ -210,7 +210,7 @@ func FuzzJWKS(f *testing.F) {
 		// The set must survive saving and loading.
 		var saved struct{ Set json.RawMessage }
 		require.NoError(t, json.Unmarshal(must(json.Marshal(object{"set": json.RawMessage(raw)})), &saved))
-		again, _, err := auth.ParseJWKS(saved.Set, auth.Algorithms())
+		again, _, err := auth.ParseJWKS(saved.Set, auth.SupportedAlgorithms())
 		require.NoError(t, err)
 		require.Equal(t, keys, again)
 	})

@@ -11,8 +11,10 @@ const (
 	algPS256 = "PS256"
 )
 
-// Algorithms returns the values that Issuer.Algorithms may contain.
-func Algorithms() []string { return []string{algEdDSA, algES256, algES384, algRS256, algPS256} }
+// SupportedAlgorithms returns the values that Issuer.Algorithms may contain.
+func SupportedAlgorithms() []string {
+	return []string{algEdDSA, algES256, algES384, algRS256, algPS256}
+}
 
 // keyKind is the type of a key: the name of its curve, or RSA.
 type keyKind string

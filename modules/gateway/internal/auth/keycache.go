@@ -37,9 +37,9 @@ type keySet struct {
 	raw []byte
 }
 
-// withUnchangedKeysFrom returns a copy of s that reuses the pointers in old for all keys that have not changed. Cached tokens refer to
+// reuseUnchangedKeys returns a copy of s that reuses the pointers in old for all keys that have not changed. Cached tokens refer to
 // their signing key by pointer, so reusing the pointers keeps those tokens valid. same is true if no key has changed.
-func (s keySet) withUnchangedKeysFrom(old *keySet) (next *keySet, same bool) {
+func (s keySet) reuseUnchangedKeys(old *keySet) (next *keySet, same bool) {
 	if old == nil {
 		return &s, false
 	}
@@ -181,7 +181,7 @@ func (c *keyCache) soleKeyID(ctx context.Context, alg string) (string, error) {
 	case len(c.currentKeys()) == 0:
 		return "", c.errNoKeys.WithCause(err)
 	default:
-		return "", invalidToken("the token names no key, and its issuer has %d that it may be signed by", len(ids))
+		return "", invalidTokenError("the token names no key, and its issuer has %d that it may be signed by", len(ids))
 	}
 }
 
@@ -297,7 +297,7 @@ func (c *keyCache) refresh(ctx context.Context) error {
 // installAndSaveKeys puts fetched keys into use and then saves them. If saving fails, the keys stay in use, and the next fetch saves
 // them again.
 func (c *keyCache) installAndSaveKeys(s keySet) {
-	next, same := s.withUnchangedKeysFrom(c.set.Load())
+	next, same := s.reuseUnchangedKeys(c.set.Load())
 	if !same {
 		c.saved = false
 		if c.verbose {

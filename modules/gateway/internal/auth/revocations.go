@@ -96,10 +96,10 @@ func (r *Revocations) Stop() {
 	<-r.done
 }
 
-// checkToken rejects a revoked token, and removes revoked roles from the principal of a valid one. o is nil for tokens of external
-// issuers, which pass unchanged.
-func (r *Revocations) checkToken(ctx context.Context, p contract.Principal, o *tokenIssueInfo) (contract.Principal, error) {
-	if r == nil || o == nil {
+// checkToken rejects a revoked token, and removes revoked roles from the principal of a valid one. issueInfo is nil for tokens of
+// external issuers, which pass unchanged.
+func (r *Revocations) checkToken(ctx context.Context, p contract.Principal, issueInfo *tokenIssueInfo) (contract.Principal, error) {
+	if r == nil || issueInfo == nil {
 		return p, nil
 	}
 	if !r.ready.Load() {
@@ -110,7 +110,7 @@ func (r *Revocations) checkToken(ctx context.Context, p contract.Principal, o *t
 	}
 	r.mu.RLock()
 	defer r.mu.RUnlock()
-	return r.set.checkToken(p, o)
+	return r.set.checkToken(p, issueInfo)
 }
 
 // isAPIKeyRevoked reports whether the principal's API key is on the gateway's list of revocations. The check is needed because the

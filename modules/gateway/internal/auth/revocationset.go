@@ -73,17 +73,17 @@ type revocation struct {
 	Merged bool `json:"merged,omitempty"`
 }
 
-// happenedAfterIssue reports whether the revocation happened after a token was issued. Normally it compares sequence numbers. If the
-// user module lost the revocation in a restore from a backup, it compares times instead. It then uses the start of the token's
+// happenedAfterTokenIssued reports whether the revocation happened after a token was issued. Normally it compares sequence numbers. If
+// the user module lost the revocation in a restore from a backup, it compares times instead. It then uses the start of the token's
 // session, so that a refreshed token stays revoked. An entry that merges old revocations uses the token's own issue time.
-func (v revocation) happenedAfterIssue(o *tokenIssueInfo) bool {
+func (v revocation) happenedAfterTokenIssued(issueInfo *tokenIssueInfo) bool {
 	switch {
 	case !v.Lost:
-		return o.seq < v.Seq
+		return issueInfo.seq < v.Seq
 	case v.Merged:
-		return o.issuedAt < v.Seq
+		return issueInfo.issuedAt < v.Seq
 	}
-	return v.Session != "" || o.sessionOpenedAt < v.Seq
+	return v.Session != "" || issueInfo.sessionOpenedAt < v.Seq
 }
 
 // revocationSet holds the latest revocation for each user, session or role, and for all tokens together.
@@ -112,9 +112,9 @@ func (r *revocationSet) add(list []revocation) {
 }
 
 // keepEntriesLostInRestore preserves the revocations that the user module has lost in a restore from a backup. It copies the unexpired
-// entries that are missing in r from the previous set, earlier. Each copy gets the Lost flag.
-func (r *revocationSet) keepEntriesLostInRestore(earlier *revocationSet, now time.Time) {
-	for t, v := range earlier.byTarget {
+// entries that are missing in r from the previous set. Each copy gets the Lost flag.
+func (r *revocationSet) keepEntriesLostInRestore(previous *revocationSet, now time.Time) {
+	for t, v := range previous.byTarget {
 		if v.Seq <= r.byTarget[t].Seq || now.After(v.Until.Add(clockLeeway)) {
 			continue
 		}
@@ -128,16 +128,16 @@ func (r *revocationSet) keepEntriesLostInRestore(earlier *revocationSet, now tim
 }
 
 // checkToken rejects a revoked token, and removes revoked roles from the principal of a valid one.
-func (r *revocationSet) checkToken(p contract.Principal, o *tokenIssueInfo) (contract.Principal, error) {
-	if o.seq >= r.lastSeq && !r.hasLost {
+func (r *revocationSet) checkToken(p contract.Principal, issueInfo *tokenIssueInfo) (contract.Principal, error) {
+	if issueInfo.seq >= r.lastSeq && !r.hasLost {
 		return p, nil
 	}
 	revokes := func(t revocationTarget) bool {
 		v, ok := r.byTarget[t]
-		return ok && v.happenedAfterIssue(o) && (v.Except == "" || v.Except != o.session)
+		return ok && v.happenedAfterTokenIssued(issueInfo) && (v.Except == "" || v.Except != issueInfo.session)
 	}
-	if revokes(revocationTarget{}) || revokes(revocationTarget{user: p.Subject}) || revokes(revocationTarget{user: p.Subject, session: o.session}) {
-		return contract.Principal{}, errRevoked.WithCause(fmt.Errorf("user %s, session %q", p.Subject, o.session))
+	if revokes(revocationTarget{}) || revokes(revocationTarget{user: p.Subject}) || revokes(revocationTarget{user: p.Subject, session: issueInfo.session}) {
+		return contract.Principal{}, errRevoked.WithCause(fmt.Errorf("user %s, session %q", p.Subject, issueInfo.session))
 	}
 	roleRevoked := func(role string) bool { return revokes(revocationTarget{user: p.Subject, role: role}) }
 	if slices.ContainsFunc(p.Roles, roleRevoked) {

@@ -63,7 +63,7 @@ func (v *verifier) verify(ctx context.Context, token string) (verifiedToken, err
 		switch e.keyID, _ = id.(string); {
 		case e.keyID != "":
 		case hasKeyID || !v.allowMissingKeyID:
-			return nil, invalidToken("the token names no key")
+			return nil, invalidTokenError("the token names no key")
 		default:
 			keyIDInferred = true
 			if e.keyID, err = v.keys.soleKeyID(ctx, t.Method.Alg()); err != nil {
@@ -74,7 +74,7 @@ func (v *verifier) verify(ctx context.Context, token string) (verifiedToken, err
 			return nil, err
 		}
 		if !e.key.allowsAlgorithm(t.Method.Alg()) {
-			return nil, invalidToken("the token's key is not for its algorithm").WithCause(fmt.Errorf("key %.40q is not for %s", e.keyID, t.Method.Alg()))
+			return nil, invalidTokenError("the token's key is not for its algorithm").WithCause(fmt.Errorf("key %.40q is not for %s", e.keyID, t.Method.Alg()))
 		}
 		return e.key.public, nil
 	})
@@ -98,11 +98,11 @@ func (v *verifier) verify(ctx context.Context, token string) (verifiedToken, err
 // configured URL and never from a token.
 func (v *verifier) checkHeader(header map[string]any) error {
 	if _, ok := header["crit"]; ok {
-		return invalidToken("the token's header has a crit parameter, which is not supported")
+		return invalidTokenError("the token's header has a crit parameter, which is not supported")
 	}
 	if typ, ok := header["typ"]; ok && v.allowedTypes != nil {
 		if text, _ := typ.(string); !slices.Contains(v.allowedTypes, strings.ToLower(text)) {
-			return invalidToken("the token's type is not that of an access token")
+			return invalidTokenError("the token's type is not that of an access token")
 		}
 	}
 	return nil
@@ -124,13 +124,13 @@ func principalFromUserClaims(c *claims, _ time.Time) (contract.Principal, error)
 	roles, err := c.stringList("roles")
 	switch {
 	case c.Subject == "":
-		return contract.Principal{}, invalidToken("the token has no subject")
+		return contract.Principal{}, invalidTokenError("the token has no subject")
 	case c.IssuedAt == nil:
-		return contract.Principal{}, invalidToken("the token does not say when it was issued")
+		return contract.Principal{}, invalidTokenError("the token does not say when it was issued")
 	case c.ExpiresAt.Sub(c.IssuedAt.Time) > maxUserTokenLifetime:
-		return contract.Principal{}, invalidToken("the token's lifetime is longer than %s", maxUserTokenLifetime)
+		return contract.Principal{}, invalidTokenError("the token's lifetime is longer than %s", maxUserTokenLifetime)
 	case err != nil || len(roles) > 0 && c.raw["roles"][0] != '[':
-		return contract.Principal{}, invalidToken("the token's roles are not a list of strings")
+		return contract.Principal{}, invalidTokenError("the token's roles are not a list of strings")
 	}
 	return contract.Principal{Subject: c.Subject, Roles: roles}, nil
 }
@@ -138,11 +138,11 @@ func principalFromUserClaims(c *claims, _ time.Time) (contract.Principal, error)
 // These errors tell the client only what kind of problem its token has. Details such as audiences and key IDs go into the error's
 // cause, which only the operator sees.
 var (
-	errMalformed     = invalidToken("the token is malformed, was changed, or has a wrong signature")
-	errWrongAudience = invalidToken("the token is not for this service")
+	errMalformed     = invalidTokenError("the token is malformed, was changed, or has a wrong signature")
+	errWrongAudience = invalidTokenError("the token is not for this service")
 )
 
-func invalidToken(format string, args ...any) *status.Error {
+func invalidTokenError(format string, args ...any) *status.Error {
 	return status.New(status.Unauthenticated, "invalid_token", format, args...)
 }
 
@@ -173,12 +173,12 @@ func (v *verifier) translateError(err error, t *jwt.Token, c *claims) error {
 		if begins == nil || c.NotBefore != nil && c.NotBefore.After(begins.Time) {
 			claim, begins = "nbf", c.NotBefore
 		}
-		return invalidToken("the token begins in %s: a clock is wrong, here or where it was issued", v.timeUntil(begins)).
+		return invalidTokenError("the token begins in %s: a clock is wrong, here or where it was issued", v.timeUntil(begins)).
 			WithCause(fmt.Errorf("its %s is %s", claim, formatTime(begins)))
 	case errors.Is(err, jwt.ErrTokenRequiredClaimMissing) && c.ExpiresAt == nil:
-		return invalidToken("the token does not say when it expires")
+		return invalidTokenError("the token does not say when it expires")
 	case errors.Is(err, jwt.ErrTokenInvalidAudience), errors.Is(err, jwt.ErrTokenRequiredClaimMissing):
-		return errWrongAudience.WithCause(audienceMismatch(defaultAudienceClaim, c.Audience, v.audience))
+		return errWrongAudience.WithCause(audienceMismatchError(defaultAudienceClaim, c.Audience, v.audience))
 	case t != nil && t.Method != nil && !slices.Contains(v.algorithms, t.Method.Alg()):
 		err = fmt.Errorf("it is signed with %s, but only %s is accepted", t.Method.Alg(), strings.Join(v.algorithms, ", "))
 	}
@@ -191,8 +191,8 @@ func (v *verifier) timeUntil(t *jwt.NumericDate) time.Duration {
 	return t.Sub(v.now()).Round(time.Second)
 }
 
-// audienceMismatch describes a wrong or missing audience for the operator.
-func audienceMismatch(claim string, found []string, wanted string) error {
+// audienceMismatchError describes a wrong or missing audience for the operator.
+func audienceMismatchError(claim string, found []string, wanted string) error {
 	if len(found) == 0 {
 		return fmt.Errorf("it has no %s, which should be %q; if another claim has it, set the issuer's audience_claim", claim, wanted)
 	}

@@ -17,8 +17,8 @@ type Accounts interface {
 	auth.AccountGetter
 }
 
-// NoAccounts returns a stand-in for the user module, for programs that do not include it.
-func NoAccounts() (Accounts, error) {
+// NewEmptyUserModule returns a stand-in for the user module, for programs that do not include it.
+func NewEmptyUserModule() (Accounts, error) {
 	public, _, err := ed25519.GenerateKey(nil)
 	if err != nil {
 		return nil, fmt.Errorf("make a key: %w", err)

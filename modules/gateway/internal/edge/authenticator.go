@@ -25,11 +25,11 @@ func WrapCustomAuthenticator(custom CustomAuthenticator, log *slog.Logger) (Auth
 	if custom == nil {
 		return nil, errors.New("the constructor in gatewayfx.Options.Authenticator returned nil")
 	}
-	return safeAuthenticator{custom, log}, nil
+	return validatingAuthenticator{custom, log}, nil
 }
 
-// safeAuthenticator validates the principals and errors that a program's authenticator returns.
-type safeAuthenticator struct {
+// validatingAuthenticator validates the principals and errors that a program's authenticator returns.
+type validatingAuthenticator struct {
 	custom web.Authenticator
 	log    *slog.Logger
 }
@@ -38,7 +38,7 @@ var errInvalidToken = status.New(status.Unauthenticated, "invalid_token", "the t
 
 // Authenticate calls the program's authenticator. It recovers from a panic, because streams also call it from a timer, where a panic
 // would end the process.
-func (c safeAuthenticator) Authenticate(ctx context.Context, token string) (principal contract.Principal, err error) {
+func (c validatingAuthenticator) Authenticate(ctx context.Context, token string) (principal contract.Principal, err error) {
 	defer func() {
 		if p := recover(); p != nil {
 			principal, err = contract.Principal{}, c.internalError(ctx, fmt.Errorf("panic: %v\n%s", p, debug.Stack()))
@@ -58,7 +58,7 @@ func (c safeAuthenticator) Authenticate(ctx context.Context, token string) (prin
 
 // translateError turns an error of the authenticator into one for the client. For example, NotFound becomes an invalid token, because
 // a 404 would suggest that the route does not exist.
-func (c safeAuthenticator) translateError(ctx context.Context, err error) error {
+func (c validatingAuthenticator) translateError(ctx context.Context, err error) error {
 	e := status.From(err)
 	if raised, ok := errors.AsType[huma.StatusError](err); ok && e.Code == status.Internal {
 		e = status.New(status.FromHTTP(raised.GetStatus()), "", "%s", raised.Error())
@@ -73,7 +73,7 @@ func (c safeAuthenticator) translateError(ctx context.Context, err error) error 
 	}
 }
 
-func (c safeAuthenticator) internalError(ctx context.Context, err error) error {
+func (c validatingAuthenticator) internalError(ctx context.Context, err error) error {
 	c.log.ErrorContext(ctx, "the program's authenticator failed", "err", err, "hint", "for a bad token, return a status.Unauthenticated error")
 	return status.New(status.Internal, "", "internal error")
 }

@@ -11,9 +11,9 @@ import (
 	"holon/transport/mesh"
 )
 
-// gatewayCounter returns a function that counts the live gateways, and caches the count for each view of the cluster. It returns nil
+// newGatewayCounter returns a function that counts the live gateways, and caches the count for each view of the cluster. It returns nil
 // without a cluster.
-func gatewayCounter(c *cluster.Cluster) func() int {
+func newGatewayCounter(c *cluster.Cluster) func() int {
 	if c == nil {
 		return nil
 	}
@@ -33,8 +33,8 @@ func gatewayCounter(c *cluster.Cluster) func() int {
 	}
 }
 
-// PeerGateways returns a function that lists the other running gateways, and reports whether clients can reach this one.
-func PeerGateways(c *cluster.Cluster) func() ([]string, bool) {
+// NewPeerGatewayLister returns a function that lists the other running gateways, and reports whether clients can reach this one.
+func NewPeerGatewayLister(c *cluster.Cluster) func() ([]string, bool) {
 	return func() (names []string, serving bool) {
 		if c == nil {
 			return nil, true

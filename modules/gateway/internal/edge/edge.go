@@ -109,7 +109,7 @@ func New(p Params) (*web.API, *Routes, error) {
 	if err := checkPrefixCollisions(r.handlerRoutes, r.moduleRoutes()); err != nil {
 		return nil, nil, err
 	}
-	if err := errors.Join(a.Metrics.Register(metricsCollector{router, p.Certificates}), a.Metrics.Register(capacity.Collector(g.Usage))); err != nil {
+	if err := errors.Join(a.Metrics.Register(metricsCollector{router, p.Certificates}), a.Metrics.Register(capacity.Collector(g.CapacityUsage))); err != nil {
 		return nil, nil, fmt.Errorf("register metrics of the gateway: %w", err)
 	}
 	_, err = r.Reload(p.Routing)
@@ -132,7 +132,7 @@ const (
 // newGuard builds the admission control, which applies rate limits and rejects requests under overload. It also returns the probe that
 // measures this process's CPU backlog. The probe is nil unless Shed is ShedNode or ShedAll.
 func newGuard(p Params) (*guard.Guard, *schedulerBacklogProbe, error) {
-	params := guard.Params{MaxClients: p.MaxClients, Gateways: gatewayCounter(p.Cluster), ClientAddr: p.TrustedProxies.ClientAddr, Metrics: p.API.Metrics}
+	params := guard.Params{MaxClients: p.MaxClients, Gateways: newGatewayCounter(p.Cluster), ClientAddr: p.TrustedProxies.ClientAddr, Metrics: p.API.Metrics}
 	var probe *schedulerBacklogProbe
 	if p.Shed != ShedNone {
 		params.Concurrency, params.LimitModules = new(limit.DefaultParams()), p.Shed == ShedAll
@@ -141,18 +141,18 @@ func newGuard(p Params) (*guard.Guard, *schedulerBacklogProbe, error) {
 		params.Concurrency.Start = 256
 	}
 	if p.Shed == ShedNode || p.Shed == ShedAll {
-		params.Node = limit.NewNode(runtime.GOMAXPROCS(0), func() { probe.startMeasurement() })
-		probe = newSchedulerBacklogProbe(params.Node.NextRound)
+		params.Node = limit.NewCPULimiter(runtime.GOMAXPROCS(0), func() { probe.startMeasurement() })
+		probe = newSchedulerBacklogProbe(params.Node.AdmitNextBatch)
 	}
 	g, err := guard.New(params)
 	return g, probe, err
 }
 
-// Runners is a group of background components. It starts them in order, and stops them in reverse order.
-type Runners []modules.Runner
+// RunnerGroup is a group of background components. It starts them in order, and stops them in reverse order.
+type RunnerGroup []modules.Runner
 
 // Start starts all runners. If one fails, Start stops those that have already started.
-func (r Runners) Start(ctx context.Context) error {
+func (r RunnerGroup) Start(ctx context.Context) error {
 	for i, runner := range r {
 		if err := runner.Start(ctx); err != nil {
 			r[:i].Stop()
@@ -163,7 +163,7 @@ func (r Runners) Start(ctx context.Context) error {
 }
 
 // Stop stops all runners and waits for them.
-func (r Runners) Stop() {
+func (r RunnerGroup) Stop() {
 	for _, runner := range slices.Backward(r) {
 		runner.Stop()
 	}

@@ -47,7 +47,7 @@ func (c metricsCollector) Collect(to chan<- prometheus.Metric) {
 		}
 	}
 	ends := make(map[string]float64)
-	for _, c := range c.certificates.States() {
+	for _, c := range c.certificates.CertificateStates() {
 		for _, host := range c.Hosts {
 			ends[host] = 0
 			if !c.Until.IsZero() {

@@ -56,7 +56,7 @@ func (r Routing) Validate() error {
 
 // buildTable validates the configured routes and builds their routing table. It also checks them against the modules' routes in
 // program, unless that is nil.
-func (r Routing) buildTable(program *routes.ProgramRoutes) (*routes.Table, error) {
+func (r Routing) buildTable(program *routes.ModuleDefinedRoutes) (*routes.Table, error) {
 	var policies []string
 	for _, l := range r.Limits {
 		policies = append(policies, l.Policy.Name)
@@ -70,14 +70,14 @@ type Diff = routes.Diff
 // Reload replaces the routes and rate limits. If it returns an error, nothing has changed. Requests in flight finish with the old
 // settings.
 func (r *Routes) Reload(to Routing) (Diff, error) {
-	table, err := to.buildTable(&routes.ProgramRoutes{ModuleRoutes: r.moduleRoutes(), Handlers: r.handlerRoutes, CORS: to.CORS})
+	table, err := to.buildTable(&routes.ModuleDefinedRoutes{ModuleRoutes: r.moduleRoutes(), Handlers: r.handlerRoutes, CORS: to.CORS})
 	if err != nil {
 		return Diff{}, err
 	}
 	if err := errors.Join(r.validateRateLimitSelectors(to.Limits, table), checkPorts(context.Background(), r.ports, table)); err != nil {
 		return Diff{}, err
 	}
-	r.guard.SetRules(to.Limits)
+	r.guard.SetRateLimitRules(to.Limits)
 	r.api.SetCORS(to.CORS.Web())
 	defer r.registryWatcher.startIfNeeded()
 	return r.router.Load(table), nil

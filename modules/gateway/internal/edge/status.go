@@ -23,7 +23,7 @@ type Status struct {
 
 // Status returns the current state of the gateway.
 func (r *Routes) Status() Status {
-	return Status{Traffic: r.api.Traffic(), Routes: r.List(), Crowds: r.Crowds(), Issuers: r.issuers.States(), Certificates: r.certificates.States()}
+	return Status{Traffic: r.api.Traffic(), Routes: r.List(), Crowds: r.Crowds(), Issuers: r.issuers.IssuerStates(), Certificates: r.certificates.CertificateStates()}
 }
 
 // List returns the status of all routes, in the order of the table.
@@ -42,7 +42,7 @@ func (r *Routes) List() []gateway.RouteState {
 		out = append(out, gateway.RouteState{Name: c.Name, Hosts: c.Hosts, Methods: c.Methods, Path: c.Path, Module: module, Service: service,
 			Handler: c.ToHandler, GRPC: c.GRPC, Own: c.Implicit, Auth: access, Scope: c.APIKeyScope(),
 			RateLimit: r.guard.RateLimitNames(c), Priority: c.Priority, Roles: c.Roles, Scopes: c.Scopes,
-			Retried: s.Retried, Ejected: s.Ejected, Limited: r.guard.RateLimitedCount(c.Name), Shed: r.guard.ShedCount(c.APIKeyScope()), Instances: s.Instances, Why: s.Why})
+			Retried: s.Retried, Ejected: s.Ejected, Limited: r.guard.RateLimitedCount(c.Name), Shed: r.guard.OverloadRejectionCount(c.APIKeyScope()), Instances: s.Instances, Why: s.Why})
 	}
 	return out
 }

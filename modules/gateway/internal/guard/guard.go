@@ -38,7 +38,7 @@ type Params struct {
 	LimitModules bool
 	// Node limits requests while this process's CPU is overloaded. It may be nil, but then Guard.Busy and Guard.Come must not be
 	// called.
-	Node *limit.Node
+	Node *limit.CPULimiter
 	// Now returns the current time. Nil means time.Now.
 	Now     func() time.Time
 	Metrics prometheus.Registerer
@@ -47,9 +47,9 @@ type Params struct {
 // Guard applies the gateway's rate limits and overload protection to each request. It is safe for concurrent use.
 type Guard struct {
 	params Params
-	rates  *limit.Rates
+	rates  *limit.RateLimiter
 	rules  atomic.Pointer[rateLimitRules]
-	// limiters maps a target, "module:NAME" or "service:NAME", to its *limit.Concurrency.
+	// limiters maps a target, "module:NAME" or "service:NAME", to its *limit.ConcurrencyLimiter.
 	limiters sync.Map
 	// rejections holds a *rejectionCounts for each route name, and for each overloaded backend ("module:NAME" or "service:NAME").
 	rejections sync.Map
@@ -66,7 +66,7 @@ func New(p Params) (*Guard, error) {
 		p.Now = time.Now
 	}
 	g := &Guard{
-		params: p, rates: limit.NewRates(p.MaxClients),
+		params: p, rates: limit.NewRateLimiter(p.MaxClients),
 		rateLimited: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "holon_gateway_limited_total", Help: "Requests that came too often (429), by route and rate limit.",
 		}, []string{"route", "limit"}),
@@ -74,24 +74,24 @@ func New(p Params) (*Guard, error) {
 			Name: "holon_gateway_shed_total", Help: "Requests that were not let in because their target was crowded (503), by target and class.",
 		}, []string{"target", "class"}),
 	}
-	g.SetRules(nil)
+	g.SetRateLimitRules(nil)
 	if err := errors.Join(p.Metrics.Register(g.rateLimited), p.Metrics.Register(g.shed)); err != nil {
 		return nil, fmt.Errorf("register metrics of the gateway: %w", err)
 	}
 	return g, nil
 }
 
-// SetRules replaces all rate limits.
-func (g *Guard) SetRules(rules []Rule) { g.rules.Store(newRateLimitRules(rules)) }
+// SetRateLimitRules replaces all rate limits.
+func (g *Guard) SetRateLimitRules(rules []Rule) { g.rules.Store(newRateLimitRules(rules)) }
 
 // Busy reports whether a new request has to wait for CPU capacity. If so, the caller must call Come, which waits. If not, the request
 // is already admitted. Busy is part of web.Admission.
-func (g *Guard) Busy() bool { return !g.params.Node.TryEnter() }
+func (g *Guard) Busy() bool { return !g.params.Node.TryAdmit() }
 
 // Come waits until the CPU has capacity for a request, and returns false if the request is rejected instead. It runs before
 // authentication, and implements web.Admission.
 func (g *Guard) Come(hints web.AdmissionHints, shutdown <-chan struct{}) (at int64, admitted bool) {
-	return 0, g.params.Node.Enter(classFromUnverifiedHeaders(hints), time.Now(), shutdown)
+	return 0, g.params.Node.WaitForAdmission(priorityFromUnverifiedHeaders(hints), time.Now(), shutdown)
 }
 
 // Leave is called when a request ends, as web.Admission requires. It does nothing, because the CPU limiter only controls when requests
@@ -101,7 +101,7 @@ func (g *Guard) Leave(int64) {}
 // Admit checks a request to a route that a module declares. It rejects an API key that lacks the route's scope, and a client that is
 // over its rate limit.
 func (g *Guard) Admit(h http.Header, r *http.Request, route *web.RouteInfo, principal contract.Principal) error {
-	via := routes.ForwardingRoute(r.Context())
+	via := routes.ForwardingRouteName(r.Context())
 	if !principal.Covers("module", route.Module) && !principal.Covers("route", route.ID) && (via == "" || !principal.Covers("service", via)) &&
 		(route.Scope == "" || !principal.HasScopeKind(route.Scope)) {
 		hint := "it lacks the scope module:" + route.Module + " or route:" + route.ID
@@ -111,7 +111,7 @@ func (g *Guard) Admit(h http.Header, r *http.Request, route *web.RouteInfo, prin
 		return status.New(status.PermissionDenied, "out_of_scope", "the API key is not for this route").
 			With(status.DetailHint, hint).With(status.DetailTokenFault, web.FaultScope)
 	}
-	return g.checkRateLimit(h, r, &requestDestination{module: route.Module, route: route.ID, class: requestClass(r, principal)}, principal)
+	return g.checkRateLimit(h, r, &requestDestination{module: route.Module, route: route.ID, class: requestPriority(r, principal)}, principal)
 }
 
 // Enter applies the concurrency limit to a module's route. Routes that call no module are exempt.
@@ -119,21 +119,21 @@ func (g *Guard) Enter(ctx context.Context, r *http.Request, route *web.RouteInfo
 	if route.Alone || !g.params.LimitModules {
 		return func(int) {}, nil
 	}
-	return g.acquireConcurrencySlot(ctx, "module:"+route.Module, requestClass(r, principal))
+	return g.acquireConcurrencySlot(ctx, "module:"+route.Module, requestPriority(r, principal))
 }
 
 // AdmitProxied checks the rate limit for a proxied request, which goes to an upstream service or to a module that is an http.Handler.
-func (g *Guard) AdmitProxied(h http.Header, r *http.Request, c *routes.Compiled, principal contract.Principal) error {
-	return g.checkRateLimit(h, r, proxyDestination(c, proxyRequestClass(r, c, principal)), principal)
+func (g *Guard) AdmitProxied(h http.Header, r *http.Request, c *routes.CompiledRoute, principal contract.Principal) error {
+	return g.checkRateLimit(h, r, proxiedRequestDestination(c, proxiedRequestPriority(r, c, principal)), principal)
 }
 
 // EnterProxied applies the concurrency limit to a proxied request, which goes to an upstream service or to a module that is an
 // http.Handler.
-func (g *Guard) EnterProxied(ctx context.Context, r *http.Request, c *routes.Compiled, principal contract.Principal) (func(int), error) {
+func (g *Guard) EnterProxied(ctx context.Context, r *http.Request, c *routes.CompiledRoute, principal contract.Principal) (func(int), error) {
 	if c.ToHandler && !g.params.LimitModules {
 		return func(int) {}, nil
 	}
-	return g.acquireConcurrencySlot(ctx, c.APIKeyScope(), proxyRequestClass(r, c, principal))
+	return g.acquireConcurrencySlot(ctx, c.APIKeyScope(), proxiedRequestPriority(r, c, principal))
 }
 
 // checkRateLimit counts a request against its client's limit, and sets the RateLimit headers of the response.
@@ -145,7 +145,7 @@ func (g *Guard) checkRateLimit(h http.Header, r *http.Request, dest *requestDest
 	}
 	rule := &rules.rules[i]
 	gateways := max(g.params.Gateways(), 1)
-	v := g.rates.Take(rule.Policy, g.clientKey(rule.ByAddress, principal, r), gateways, g.params.Now())
+	v := g.rates.TakeToken(rule.Policy, g.clientKey(rule.ByAddress, principal, r), gateways, g.params.Now())
 	h["Ratelimit-Policy"] = []string{rules.headers[i]}
 	h["Ratelimit"] = []string{v.Header(rule.Policy.Name)}
 	if v.Allowed {
@@ -164,7 +164,7 @@ func (g *Guard) checkRateLimit(h http.Header, r *http.Request, dest *requestDest
 
 // acquireConcurrencySlot admits a request under the concurrency limit of a module or service. The caller must call the returned
 // function with the response's HTTP status, which frees the request's slot.
-func (g *Guard) acquireConcurrencySlot(ctx context.Context, target string, class limit.Class) (func(int), error) {
+func (g *Guard) acquireConcurrencySlot(ctx context.Context, target string, class limit.PriorityClass) (func(int), error) {
 	if g.params.Concurrency == nil {
 		return func(int) {}, nil
 	}
@@ -182,17 +182,17 @@ func (g *Guard) acquireConcurrencySlot(ctx context.Context, target string, class
 }
 
 // limiterFor returns the concurrency limiter for "module:NAME" or "service:NAME", and creates it on first use.
-func (g *Guard) limiterFor(target string) *limit.Concurrency {
+func (g *Guard) limiterFor(target string) *limit.ConcurrencyLimiter {
 	c, ok := g.limiters.Load(target)
 	if !ok {
-		c, _ = g.limiters.LoadOrStore(target, limit.NewConcurrency(*g.params.Concurrency))
+		c, _ = g.limiters.LoadOrStore(target, limit.NewConcurrencyLimiter(*g.params.Concurrency))
 	}
-	return c.(*limit.Concurrency)
+	return c.(*limit.ConcurrencyLimiter)
 }
 
 // outcomeFromStatus converts an HTTP status to a signal for the concurrency limiter: the backend served the request, was overloaded,
 // or neither.
-func outcomeFromStatus(ctx context.Context, code int) limit.Outcome {
+func outcomeFromStatus(ctx context.Context, code int) limit.RequestOutcome {
 	switch {
 	case code == 0, code == 499, code == http.StatusBadGateway, ctx.Err() != nil && code != http.StatusGatewayTimeout:
 		return limit.Ignored
@@ -211,11 +211,11 @@ var (
 
 // RateLimitNames returns the names of the rate limits that apply to a route, separated by commas. There may be several, because
 // writes, reads and anonymous requests can each have their own limit.
-func (g *Guard) RateLimitNames(c *routes.Compiled) (names string) {
+func (g *Guard) RateLimitNames(c *routes.CompiledRoute) (names string) {
 	rules := g.rules.Load()
 	var seen []string
-	for _, class := range []limit.Class{limit.Write, limit.Read, limit.Anonymous} {
-		if i := rules.matchingRuleIndex(proxyDestination(c, class)); i >= 0 && !slices.Contains(seen, rules.rules[i].Policy.Name) {
+	for _, class := range []limit.PriorityClass{limit.Write, limit.Read, limit.Anonymous} {
+		if i := rules.matchingRuleIndex(proxiedRequestDestination(c, class)); i >= 0 && !slices.Contains(seen, rules.rules[i].Policy.Name) {
 			seen = append(seen, rules.rules[i].Policy.Name)
 		}
 	}
@@ -223,13 +223,13 @@ func (g *Guard) RateLimitNames(c *routes.Compiled) (names string) {
 }
 
 // clientKey identifies the client for a rate limit: by API key, else by user, else by address.
-func (g *Guard) clientKey(byAddress bool, principal contract.Principal, r *http.Request) limit.Key {
+func (g *Guard) clientKey(byAddress bool, principal contract.Principal, r *http.Request) limit.ClientKey {
 	switch {
 	case byAddress:
 	case principal.Key != "":
-		return limit.NamedKey("key", principal.Key)
+		return limit.ClientKeyFromID("key", principal.Key)
 	case principal.Subject != "":
-		return limit.NamedKey("user", principal.Subject)
+		return limit.ClientKeyFromID("user", principal.Subject)
 	}
-	return limit.NetworkKey(g.params.ClientAddr(r))
+	return limit.ClientKeyFromAddr(g.params.ClientAddr(r))
 }

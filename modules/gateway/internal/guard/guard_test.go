@@ -41,7 +41,7 @@ func newGuard(t *testing.T, crowd *limit.Params, rules ...guard.Rule) *fixture {
 		Now:        func() time.Time { return b.now },
 		ClientAddr: func(r *http.Request) netip.Addr { return netip.MustParseAddrPort(r.RemoteAddr).Addr() }})
 	require.NoError(t, err)
-	b.SetRules(rules)
+	b.SetRateLimitRules(rules)
 	return b
 }
 
@@ -89,7 +89,7 @@ func TestKeyForARouteToAModule(t *testing.T) {
 	b := newGuard(t, nil)
 	principal := contract.Principal{Subject: "ada", Key: "k", Scopes: []string{"service:people-v1"}}
 	for via, want := range map[string]string{"people-v1": "", "people-v2": "out_of_scope", "": "out_of_scope"} {
-		got, _ := b.request(orders, principal, func(r *http.Request) { *r = *r.WithContext(routes.WithForwardingRoute(r.Context(), via)) })
+		got, _ := b.request(orders, principal, func(r *http.Request) { *r = *r.WithContext(routes.WithForwardingRouteName(r.Context(), via)) })
 		require.Equal(t, want, got, via)
 	}
 }
@@ -121,7 +121,7 @@ func TestRates(t *testing.T) {
 	b.now = b.now.Add(30 * time.Second)
 	got, _ = b.request(login, contract.Principal{}, from("192.0.2.1"))
 	require.Empty(t, got, "half a minute is worth one of two")
-	b.SetRules(nil)
+	b.SetRateLimitRules(nil)
 	got, h = b.request(login, contract.Principal{}, from("192.0.2.1"))
 	require.Empty(t, got)
 	require.Empty(t, h)
@@ -146,7 +146,7 @@ func TestProxyRoutes(t *testing.T) {
 	b := newGuard(t, nil, rule("shop", 1, "service:shop"), rule("slow", 2, "service:other"))
 	enter := func(c routes.Route) string {
 		h := make(http.Header)
-		if err := b.AdmitProxied(h, httptest.NewRequest(http.MethodGet, "http://h/", nil), &routes.Compiled{Route: c}, ada); err != nil {
+		if err := b.AdmitProxied(h, httptest.NewRequest(http.MethodGet, "http://h/", nil), &routes.CompiledRoute{Route: c}, ada); err != nil {
 			return status.From(err).Name()
 		}
 		return ""
@@ -212,7 +212,7 @@ func TestSelectors(t *testing.T) {
 	t.Parallel()
 	for selector, want := range map[string]bool{"*": true, "write": true, "module:order": true, "route:x-*": true, "service:shop": true,
 		"writes": false, "module:": false, "key:x": false, "": false} {
-		require.Equal(t, want, guard.ValidSelector(selector), selector)
+		require.Equal(t, want, guard.IsValidRateLimitSelector(selector), selector)
 	}
 }
 
@@ -220,7 +220,7 @@ func BenchmarkGuards(b *testing.B) {
 	crowd := limit.DefaultParams()
 	g, err := guard.New(guard.Params{MaxClients: 100_000, Metrics: prometheus.NewRegistry(), ClientAddr: func(*http.Request) netip.Addr { return netip.Addr{} }, Concurrency: &crowd, LimitModules: true})
 	require.NoError(b, err)
-	g.SetRules([]guard.Rule{{Policy: limit.Policy{Name: "default", Requests: 1_000_000, Per: time.Second}}})
+	g.SetRateLimitRules([]guard.Rule{{Policy: limit.Policy{Name: "default", Requests: 1_000_000, Per: time.Second}}})
 	r := httptest.NewRequest(http.MethodGet, "http://h/", nil)
 	b.ReportAllocs()
 	for b.Loop() {

@@ -29,7 +29,7 @@ type requestDestination struct {
 	// policy is the name of the rate limit that the route's settings choose. If it is empty, the first rate limit that matches the
 	// request applies.
 	policy string
-	class  limit.Class
+	class  limit.PriorityClass
 }
 
 // matches reports whether a rate limit's selector, such as "module:shop" or "write", covers the request.
@@ -85,8 +85,8 @@ func (r *rateLimitRules) matchingRuleIndex(dest *requestDestination) int {
 // writeMethods lists the HTTP methods that change data.
 var writeMethods = []string{http.MethodPost, http.MethodPut, http.MethodPatch, http.MethodDelete}
 
-// requestClass derives the priority of a request from its principal, its method and its idempotency key.
-func requestClass(r *http.Request, principal contract.Principal) limit.Class {
+// requestPriority derives the priority of a request from its principal, its method and its idempotency key.
+func requestPriority(r *http.Request, principal contract.Principal) limit.PriorityClass {
 	switch {
 	case principal.Subject == "":
 		return limit.Anonymous // regardless of the headers, so that a client cannot choose its class
@@ -97,9 +97,9 @@ func requestClass(r *http.Request, principal contract.Principal) limit.Class {
 	}
 }
 
-// classFromUnverifiedHeaders derives the priority of a request from its unverified headers. Verifying the token would cost more than
+// priorityFromUnverifiedHeaders derives the priority of a request from its unverified headers. Verifying the token would cost more than
 // rejecting the request, and a request with a false token gets no further than authentication.
-func classFromUnverifiedHeaders(hints web.AdmissionHints) limit.Class {
+func priorityFromUnverifiedHeaders(hints web.AdmissionHints) limit.PriorityClass {
 	switch {
 	case !hints.Known:
 		return limit.Anonymous
@@ -110,9 +110,9 @@ func classFromUnverifiedHeaders(hints web.AdmissionHints) limit.Class {
 	}
 }
 
-// ValidSelector reports whether selector is well-formed for choosing the requests of a rate limit. Examples are "module:shop",
+// IsValidRateLimitSelector reports whether selector is well-formed for choosing the requests of a rate limit. Examples are "module:shop",
 // "route:ID", "service:api*" and "write".
-func ValidSelector(selector string) bool {
+func IsValidRateLimitSelector(selector string) bool {
 	kind, name, named := strings.Cut(selector, ":")
 	if !named {
 		return slices.Contains([]string{"*", limit.Write.String(), limit.Read.String(), limit.Anonymous.String(), limit.Critical.String()}, selector)
@@ -120,8 +120,8 @@ func ValidSelector(selector string) bool {
 	return slices.Contains([]string{"module", "route", "service"}, kind) && name != ""
 }
 
-// proxyDestination describes a request to a proxied route, in the form that rate limits are matched against.
-func proxyDestination(c *routes.Compiled, class limit.Class) *requestDestination {
+// proxiedRequestDestination describes a request to a proxied route, in the form that rate limits are matched against.
+func proxiedRequestDestination(c *routes.CompiledRoute, class limit.PriorityClass) *requestDestination {
 	p := &requestDestination{service: c.Name, policy: c.RateLimit, class: class}
 	if c.ToHandler {
 		p.module = c.Service
@@ -131,14 +131,14 @@ func proxyDestination(c *routes.Compiled, class limit.Class) *requestDestination
 
 // classByPriority maps the values of a route's priority setting to the limiter's priority classes. "auto" is missing, because its
 // class depends on the request.
-var classByPriority = map[string]limit.Class{
+var classByPriority = map[string]limit.PriorityClass{
 	routes.PriorityCritical: limit.Critical, routes.PriorityWrite: limit.Write, routes.PriorityRead: limit.Read, routes.PriorityAnonymous: limit.Anonymous,
 }
 
-// proxyRequestClass returns the priority that a proxied route configures, or else derives one from the request.
-func proxyRequestClass(r *http.Request, c *routes.Compiled, principal contract.Principal) limit.Class {
+// proxiedRequestPriority returns the priority that a proxied route configures, or else derives one from the request.
+func proxiedRequestPriority(r *http.Request, c *routes.CompiledRoute, principal contract.Principal) limit.PriorityClass {
 	if class, ok := classByPriority[c.Priority]; ok {
 		return class
 	}
-	return requestClass(r, principal)
+	return requestPriority(r, principal)
 }

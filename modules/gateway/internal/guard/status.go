@@ -24,8 +24,11 @@ func (g *Guard) rejectionsFor(name string) *rejectionCounts {
 // RateLimitedCount returns the number of rate-limited requests for the named route.
 func (g *Guard) RateLimitedCount(name string) uint64 { return g.rejectionsFor(name).limited.Load() }
 
-// ShedCount returns how many requests were rejected because a backend was overloaded. target is "module:NAME" or "service:NAME".
-func (g *Guard) ShedCount(target string) uint64 { return g.rejectionsFor(target).shed.Load() }
+// OverloadRejectionCount returns how many requests were rejected because a backend was overloaded. target is "module:NAME" or
+// "service:NAME".
+func (g *Guard) OverloadRejectionCount(target string) uint64 {
+	return g.rejectionsFor(target).shed.Load()
+}
 
 // RemoveService deletes the limiter and the counters of a proxied route that no longer exists.
 func (g *Guard) RemoveService(service string) {
@@ -39,28 +42,28 @@ func (g *Guard) RemoveService(service string) {
 func (g *Guard) ConcurrencyStates() []gateway.Crowd {
 	out := []gateway.Crowd{}
 	if n := g.params.Node; n != nil {
-		if s := n.Snapshot(); s.Limit > 0 || s.Shed > 0 {
+		if s := n.State(); s.Limit > 0 || s.Shed > 0 {
 			out = append(out, gateway.Crowd{Target: "node", Limit: s.Limit, InFlight: s.InFlight, Queued: s.Queued, Shed: s.Shed})
 		}
 	}
 	g.limiters.Range(func(name, c any) bool {
-		s := c.(*limit.Concurrency).Snapshot()
-		out = append(out, gateway.Crowd{Target: name.(string), Limit: s.Limit, InFlight: s.InFlight, Queued: s.Queued, Shed: g.ShedCount(name.(string))})
+		s := c.(*limit.ConcurrencyLimiter).State()
+		out = append(out, gateway.Crowd{Target: name.(string), Limit: s.Limit, InFlight: s.InFlight, Queued: s.Queued, Shed: g.OverloadRejectionCount(name.(string))})
 		return true
 	})
 	slices.SortFunc(out, func(a, b gateway.Crowd) int { return strings.Compare(a.Target, b.Target) })
 	return out
 }
 
-// Usage returns how much of each concurrency limit is in use, for the capacity metrics. It covers this node, and each module or
+// CapacityUsage returns how much of each concurrency limit is in use, for the capacity metrics. It covers this node, and each module or
 // service that has had a request.
-func (g *Guard) Usage() (all []capacity.Use) {
+func (g *Guard) CapacityUsage() (all []capacity.Use) {
 	if n := g.params.Node; n != nil {
-		waiting, round := n.Usage()
+		waiting, round := n.QueueLengthAndBatchSize()
 		all = append(all, capacity.Use{Resource: "requests", Name: "node", Used: waiting, Limit: round})
 	}
 	g.limiters.Range(func(name, c any) bool {
-		s := c.(*limit.Concurrency).Snapshot()
+		s := c.(*limit.ConcurrencyLimiter).State()
 		all = append(all, capacity.Use{Resource: "requests", Name: name.(string), Used: s.InFlight + s.Queued, Limit: s.Limit})
 		return true
 	})

@@ -24,7 +24,7 @@ const (
 )
 
 // adaptiveLimit computes how many concurrent requests a module or service can take. Its inputs are response times and overload
-// responses (503 or a timeout). All latencies are averages in nanoseconds. Concurrency.mu guards the fields.
+// responses (503 or a timeout). All latencies are averages in nanoseconds. ConcurrencyLimiter.mu guards the fields.
 type adaptiveLimit struct {
 	min, max, limit float64
 	// latency is the average response time in the last sampling window, and stdErr is its standard error. unloadedLatency estimates
@@ -39,33 +39,33 @@ type adaptiveLimit struct {
 
 func newAdaptiveLimit(p Params, now time.Time) adaptiveLimit {
 	a := adaptiveLimit{min: float64(p.Min), max: float64(p.Max), limit: float64(p.Start)}
-	a.schedule.checkDue(0, now)
+	a.schedule.checkProbeDue(0, now)
 	a.startWindow(0, now)
 	return a
 }
 
-// intLimit returns the limit as a whole number of requests.
-func (a *adaptiveLimit) intLimit() int { return int(a.limit) }
+// limitAsInt returns the limit as a whole number of requests.
+func (a *adaptiveLimit) limitAsInt() int { return int(a.limit) }
 
 // startWindow begins a new period of latency sampling. inFlight is the number of requests that are already running.
 func (a *adaptiveLimit) startWindow(inFlight int, now time.Time) {
 	a.window = latencyWindow{number: a.window.number + 1, start: now, peakInFlight: inFlight}
 }
 
-// recordStart records the start of a request. inFlight is the number of other running requests. The limiter samples latencies in
+// recordRequestStart records the start of a request. inFlight is the number of other running requests. The limiter samples latencies in
 // numbered periods, called windows. The results are the current window's number, and whether this request is sampled.
-func (a *adaptiveLimit) recordStart(inFlight int, now time.Time) (windowNumber uint64, sampled bool) {
-	return a.window.number, a.window.recordStart(inFlight, a.intLimit(), now)
+func (a *adaptiveLimit) recordRequestStart(inFlight int, now time.Time) (windowNumber uint64, sampled bool) {
+	return a.window.number, a.window.recordRequestStart(inFlight, a.limitAsInt(), now)
 }
 
 // recordOutcome records how a request ended, and reports whether the concurrency limit may have changed. inFlight is the number of
 // running requests, including this request.
-func (a *adaptiveLimit) recordOutcome(t *Ticket, o Outcome, inFlight int, now time.Time) bool {
+func (a *adaptiveLimit) recordOutcome(t *AdmissionTicket, o RequestOutcome, inFlight int, now time.Time) bool {
 	w := &a.window
 	if t.sampled && t.window == w.number {
 		// A request that timed out counts with the time that it waited. A request that was rejected at once gives no latency sample.
 		late := o == Dropped && float64(now.Sub(t.began)) > a.unloadedLatency
-		w.recordEnd(t.began, now, o == Served || late)
+		w.recordRequestEnd(t.began, now, o == Served || late)
 	}
 	switch o {
 	case Dropped:
@@ -76,7 +76,7 @@ func (a *adaptiveLimit) recordOutcome(t *Ticket, o Outcome, inFlight int, now ti
 		w.served++
 	case Ignored:
 	}
-	if !w.hasEnoughSamples(a.intLimit(), now) {
+	if !w.hasEnoughSamples(a.limitAsInt(), now) {
 		return false
 	}
 	a.updateLimit(now)
@@ -93,7 +93,7 @@ func (a *adaptiveLimit) updateLimit(now time.Time) {
 	if !a.window.isBackendOverloaded() {
 		a.ceiling.consecutiveCuts = 0
 	}
-	newPeriod, probeDue := a.schedule.checkDue(a.latency, now)
+	newPeriod, probeDue := a.schedule.checkProbeDue(a.latency, now)
 	switch {
 	case a.probe.running:
 		a.continueLatencyProbe()
@@ -249,10 +249,10 @@ const (
 // about the same for all gateways. Their clocks must agree within some tens of milliseconds.
 type latencyProbeSchedule struct{ ticks int64 }
 
-// checkDue reports whether it is time to measure the backend's latency without load. newPeriod is true if a new period of tickSeconds
-// has begun since the last call. probeDue is true if a regular measurement is due. Regular measurements are 1, 2, 4 or more periods
-// apart, and further apart for a slower backend.
-func (c *latencyProbeSchedule) checkDue(latency float64, now time.Time) (newPeriod, probeDue bool) {
+// checkProbeDue reports whether it is time to measure the backend's latency without load. newPeriod is true if a new period of
+// tickSeconds has begun since the last call. probeDue is true if a regular measurement is due. Regular measurements are 1, 2, 4 or
+// more periods apart, and further apart for a slower backend.
+func (c *latencyProbeSchedule) checkProbeDue(latency float64, now time.Time) (newPeriod, probeDue bool) {
 	last := c.ticks
 	c.ticks = now.Unix() / tickSeconds
 	ticksPerProbe := int64(1)

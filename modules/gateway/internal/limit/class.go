@@ -2,13 +2,13 @@ package limit
 
 import "strconv"
 
-// Class is the priority of a request under overload.
-type Class uint8
+// PriorityClass is the priority of a request under overload.
+type PriorityClass uint8
 
 // The priorities of requests under overload, most important first.
 const (
 	// Critical is for requests that keep the system running and observable, such as health checks and administration.
-	Critical Class = iota
+	Critical PriorityClass = iota
 	// Write is the priority of authenticated requests that change data and have an idempotency key.
 	Write
 	// Read is the priority of authenticated requests that only read, or that have no idempotency key.
@@ -21,7 +21,7 @@ const (
 )
 
 // String returns the name of the class in metrics: "critical", "write", "read" or "anonymous".
-func (c Class) String() string {
+func (c PriorityClass) String() string {
 	if c >= Classes {
 		return "class " + strconv.Itoa(int(c))
 	}
@@ -29,4 +29,4 @@ func (c Class) String() string {
 }
 
 // validOrLowest returns c, or the lowest priority, Anonymous, if c is out of range.
-func (c Class) validOrLowest() Class { return min(c, Anonymous) }
+func (c PriorityClass) validOrLowest() PriorityClass { return min(c, Anonymous) }

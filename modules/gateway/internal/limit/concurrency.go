@@ -9,9 +9,9 @@ import (
 	"time"
 )
 
-// Concurrency limits the requests in flight to one backend, which is a module or a service. The limit adapts to the backend's capacity,
-// as the package comment explains. It is safe for concurrent use and starts no goroutine.
-type Concurrency struct {
+// ConcurrencyLimiter limits the requests in flight to one backend, which is a module or a service. The limit adapts to the backend's
+// capacity, as the package comment explains. It is safe for concurrent use and starts no goroutine.
+type ConcurrencyLimiter struct {
 	params Params
 
 	mu       sync.Mutex
@@ -23,9 +23,9 @@ type Concurrency struct {
 	queue       waitQueue
 }
 
-// NewConcurrency returns a limiter with no requests in flight.
-func NewConcurrency(p Params) *Concurrency {
-	c := &Concurrency{params: p, adaptive: newAdaptiveLimit(p, time.Now())}
+// NewConcurrencyLimiter returns a limiter with no requests in flight.
+func NewConcurrencyLimiter(p Params) *ConcurrencyLimiter {
+	c := &ConcurrencyLimiter{params: p, adaptive: newAdaptiveLimit(p, time.Now())}
 	c.updateClassLimits()
 	return c
 }
@@ -34,7 +34,7 @@ func NewConcurrency(p Params) *Concurrency {
 //
 // If the limit for the request's priority class is reached, Acquire waits for up to Params.Wait. ctx matters only during that wait.
 // The error is a *RejectedError, or wraps the error of ctx. An unknown class counts as Anonymous.
-func (c *Concurrency) Acquire(ctx context.Context, class Class) (Ticket, error) {
+func (c *ConcurrencyLimiter) Acquire(ctx context.Context, class PriorityClass) (AdmissionTicket, error) {
 	class = class.validOrLowest()
 	now := time.Now()
 	c.mu.Lock()
@@ -45,7 +45,7 @@ func (c *Concurrency) Acquire(ctx context.Context, class Class) (Ticket, error) 
 	}
 	if c.params.Queue == 0 || c.params.Wait == 0 {
 		defer c.mu.Unlock()
-		return Ticket{}, c.rejectionError(class)
+		return AdmissionTicket{}, c.rejectionError(class)
 	}
 	w := &queuedRequest{class: class, done: make(chan struct{})}
 	if evicted := c.queue.add(w, c.params.Queue); evicted != nil {
@@ -56,7 +56,7 @@ func (c *Concurrency) Acquire(ctx context.Context, class Class) (Ticket, error) 
 }
 
 // waitInQueue blocks until a queued request is admitted, is evicted, or gives up.
-func (c *Concurrency) waitInQueue(ctx context.Context, w *queuedRequest) (Ticket, error) {
+func (c *ConcurrencyLimiter) waitInQueue(ctx context.Context, w *queuedRequest) (AdmissionTicket, error) {
 	timer := time.NewTimer(c.params.Wait)
 	defer timer.Stop()
 	var err error
@@ -73,34 +73,34 @@ func (c *Concurrency) waitInQueue(ctx context.Context, w *queuedRequest) (Ticket
 		return w.ticket, nil // the request may have been admitted just as its wait ended
 	}
 	if err != nil {
-		return Ticket{}, err
+		return AdmissionTicket{}, err
 	}
-	return Ticket{}, c.rejectionError(w.class)
+	return AdmissionTicket{}, c.rejectionError(w.class)
 }
 
 // rejectionError returns the error for a rejected request. The caller holds mu.
-func (c *Concurrency) rejectionError(class Class) error {
+func (c *ConcurrencyLimiter) rejectionError(class PriorityClass) error {
 	spread := time.Duration(class+1) * time.Second
-	return &RejectedError{Class: class, Limit: c.adaptive.intLimit(), RetryAfter: time.Second + rand.N(spread)}
+	return &RejectedError{Class: class, Limit: c.adaptive.limitAsInt(), RetryAfter: time.Second + rand.N(spread)}
 }
 
 // admit counts a new request in flight and returns its ticket. The caller holds mu.
-func (c *Concurrency) admit(class Class, now time.Time) Ticket {
-	t := Ticket{limiter: c, began: now}
-	t.window, t.sampled = c.adaptive.recordStart(c.inFlight, now)
+func (c *ConcurrencyLimiter) admit(class PriorityClass, now time.Time) AdmissionTicket {
+	t := AdmissionTicket{limiter: c, began: now}
+	t.window, t.sampled = c.adaptive.recordRequestStart(c.inFlight, now)
 	c.inFlight++
 	return t
 }
 
 // updateClassLimits recomputes classLimits after the limit has changed. The caller holds mu.
-func (c *Concurrency) updateClassLimits() {
+func (c *ConcurrencyLimiter) updateClassLimits() {
 	for class, share := range c.params.Shares {
 		c.classLimits[class] = max(int(c.adaptive.limit*share), 1)
 	}
 }
 
 // admitWaiters admits queued requests while the limit allows it. The caller holds mu.
-func (c *Concurrency) admitWaiters(now time.Time) {
+func (c *ConcurrencyLimiter) admitWaiters(now time.Time) {
 	for w := c.queue.next(); w != nil && c.inFlight < c.classLimits[w.class]; w = c.queue.next() {
 		c.queue.remove(w)
 		w.ticket = c.admit(w.class, now)
@@ -108,13 +108,13 @@ func (c *Concurrency) admitWaiters(now time.Time) {
 	}
 }
 
-// Outcome tells the limiter how a request ended: the backend served it, the backend was overloaded, or the result shows neither.
-type Outcome uint8
+// RequestOutcome tells the limiter how a request ended: the backend served it, the backend was overloaded, or the result shows neither.
+type RequestOutcome uint8
 
-// The values of Outcome. An error response also counts as Served, if the backend processed the request.
+// The values of RequestOutcome. An error response also counts as Served, if the backend processed the request.
 const (
 	// Served means that the backend processed the request and responded, with success or with an error.
-	Served Outcome = iota
+	Served RequestOutcome = iota
 	// Dropped is a sign of overload: the backend responded with 503, or timed out.
 	Dropped
 	// Ignored means that the request shows nothing about the backend's load: the client disconnected, or the request could not be
@@ -122,20 +122,20 @@ const (
 	Ignored
 )
 
-// Ticket represents an admitted request. Call Done when the backend has finished the request. For a stream, call Done at the first
-// byte, because the length of a stream does not show the backend's load.
+// AdmissionTicket represents an admitted request. Call Done when the backend has finished the request. For a stream, call Done at the
+// first byte, because the length of a stream does not show the backend's load.
 //
-// A Ticket is not safe for concurrent use. If it was copied, call Done on one copy only. Done has no effect on the zero Ticket, or
+// A ticket is not safe for concurrent use. If it was copied, call Done on one copy only. Done has no effect on the zero value, or
 // when it is called again.
-type Ticket struct {
-	limiter *Concurrency
+type AdmissionTicket struct {
+	limiter *ConcurrencyLimiter
 	began   time.Time
 	window  uint64
 	sampled bool
 }
 
 // Done records the outcome of the request and frees its slot.
-func (t *Ticket) Done(o Outcome) {
+func (t *AdmissionTicket) Done(o RequestOutcome) {
 	c := t.limiter
 	if c == nil {
 		return
@@ -156,7 +156,7 @@ func (t *Ticket) Done(o Outcome) {
 // retry.
 type RejectedError struct {
 	// Class is the priority of the rejected request. Limit is the concurrency limit at the time of the rejection.
-	Class Class
+	Class PriorityClass
 	Limit int
 	// RetryAfter suggests when to retry. It is at least a second, and longer for less important classes. It is random, so that
 	// rejected clients do not all return together.
@@ -168,8 +168,8 @@ func (r *RejectedError) Error() string {
 	return fmt.Sprintf("%s request refused at a limit of %d at once", r.Class, r.Limit)
 }
 
-// Snapshot is the current state of a concurrency limiter or of the CPU limiter, for status reports and metrics.
-type Snapshot struct {
+// LimiterState is the current state of a concurrency limiter or of the CPU limiter, for status reports and metrics.
+type LimiterState struct {
 	// Limit is the current limit, InFlight counts the running requests, and Queued the waiting ones.
 	Limit, InFlight, Queued int
 	// Shed counts the requests that were rejected because the CPU was overloaded. Only the CPU limiter sets it. For a concurrency
@@ -177,19 +177,19 @@ type Snapshot struct {
 	Shed uint64
 }
 
-// Snapshot returns the current state.
-func (c *Concurrency) Snapshot() Snapshot {
+// State returns the current state.
+func (c *ConcurrencyLimiter) State() LimiterState {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return Snapshot{Limit: c.adaptive.intLimit(), InFlight: c.inFlight, Queued: len(c.queue)}
+	return LimiterState{Limit: c.adaptive.limitAsInt(), InFlight: c.inFlight, Queued: len(c.queue)}
 }
 
 // queuedRequest is a request that waits because the concurrency limit is reached. The limiter's mutex guards the fields until done is
 // closed. They do not change afterwards.
 type queuedRequest struct {
-	class  Class
+	class  PriorityClass
 	done   chan struct{}
-	ticket Ticket // zero unless the request was admitted
+	ticket AdmissionTicket // zero unless the request was admitted
 }
 
 // waitQueue holds the waiting requests, sorted so that the last one is admitted next. More important classes go first, and within a
@@ -200,7 +200,7 @@ type waitQueue []*queuedRequest
 // add inserts a request. If the queue already has maxSize entries, add evicts and returns the oldest request of the lowest priority.
 // The evicted request may be w itself.
 func (q *waitQueue) add(w *queuedRequest, maxSize int) (evicted *queuedRequest) {
-	at, _ := slices.BinarySearchFunc(*q, w.class, func(other *queuedRequest, class Class) int {
+	at, _ := slices.BinarySearchFunc(*q, w.class, func(other *queuedRequest, class PriorityClass) int {
 		if other.class >= class {
 			return -1
 		}

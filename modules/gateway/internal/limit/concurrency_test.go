@@ -13,22 +13,22 @@ import (
 )
 
 // newLimit returns a limit of a hundred that has not moved yet.
-func newLimit(t *testing.T, change func(*limit.Params)) *limit.Concurrency {
+func newLimit(t *testing.T, change func(*limit.Params)) *limit.ConcurrencyLimiter {
 	t.Helper()
 	p := limit.DefaultParams()
 	p.Start = 100
 	if change != nil {
 		change(&p)
 	}
-	return limit.NewConcurrency(p)
+	return limit.NewConcurrencyLimiter(p)
 }
 
 func noQueue(p *limit.Params) { p.Queue = 0 }
 
 // fill acquires for a class until it is refused, and returns the tickets.
-func fill(t *testing.T, c *limit.Concurrency, class limit.Class) []limit.Ticket {
+func fill(t *testing.T, c *limit.ConcurrencyLimiter, class limit.PriorityClass) []limit.AdmissionTicket {
 	t.Helper()
-	var tickets []limit.Ticket
+	var tickets []limit.AdmissionTicket
 	for {
 		ticket, err := c.Acquire(t.Context(), class)
 		if err != nil {
@@ -44,10 +44,10 @@ func TestShareOfEachClass(t *testing.T) {
 	c := newLimit(t, noQueue)
 	require.Len(t, fill(t, c, limit.Anonymous), 70)
 	require.Len(t, fill(t, c, limit.Read), 15)
-	require.Empty(t, fill(t, c, limit.Class(77)), "a class that there is none of")
+	require.Empty(t, fill(t, c, limit.PriorityClass(77)), "a class that there is none of")
 	require.Len(t, fill(t, c, limit.Write), 10)
 	require.Len(t, fill(t, c, limit.Critical), 5)
-	s := c.Snapshot()
+	s := c.State()
 	require.Equal(t, 100, s.Limit)
 	require.Equal(t, 100, s.InFlight)
 }
@@ -56,7 +56,7 @@ func TestRefused(t *testing.T) {
 	t.Parallel()
 	c := newLimit(t, noQueue)
 	fill(t, c, limit.Critical)
-	for class := range limit.Class(limit.Classes) {
+	for class := range limit.PriorityClass(limit.Classes) {
 		_, err := c.Acquire(t.Context(), class)
 		var refused *limit.RejectedError
 		require.ErrorAs(t, err, &refused)
@@ -67,30 +67,30 @@ func TestRefused(t *testing.T) {
 	}
 	_, err := c.Acquire(t.Context(), limit.Anonymous)
 	require.EqualError(t, err, "anonymous request refused at a limit of 100 at once")
-	require.Equal(t, "class 9", limit.Class(9).String())
+	require.Equal(t, "class 9", limit.PriorityClass(9).String())
 }
 
 func TestDoneOnce(t *testing.T) {
 	t.Parallel()
 	c := newLimit(t, nil)
-	var none limit.Ticket
+	var none limit.AdmissionTicket
 	none.Done(limit.Served)
-	tickets := make([]limit.Ticket, 3)
-	for i, o := range []limit.Outcome{limit.Served, limit.Dropped, limit.Ignored} {
+	tickets := make([]limit.AdmissionTicket, 3)
+	for i, o := range []limit.RequestOutcome{limit.Served, limit.Dropped, limit.Ignored} {
 		var err error
 		tickets[i], err = c.Acquire(t.Context(), limit.Read)
 		require.NoError(t, err)
 		tickets[i].Done(o)
 		tickets[i].Done(o)
 	}
-	s := c.Snapshot()
+	s := c.State()
 	require.Zero(t, s.InFlight)
 }
 
 // waiting starts queued requests, and records the order in which they are admitted or rejected.
 type waiting struct {
 	t       *testing.T
-	limit   *limit.Concurrency
+	limit   *limit.ConcurrencyLimiter
 	running sync.WaitGroup
 	mu      sync.Mutex
 	began   []string
@@ -98,7 +98,7 @@ type waiting struct {
 }
 
 // enqueue starts a request that has to wait.
-func (w *waiting) enqueue(ctx context.Context, name string, class limit.Class) {
+func (w *waiting) enqueue(ctx context.Context, name string, class limit.PriorityClass) {
 	w.running.Go(func() {
 		_, err := w.limit.Acquire(ctx, class)
 		w.mu.Lock()
@@ -113,7 +113,7 @@ func (w *waiting) enqueue(ctx context.Context, name string, class limit.Class) {
 }
 
 // free ends a request, so that another may begin.
-func (w *waiting) free(tickets *[]limit.Ticket, n int) {
+func (w *waiting) free(tickets *[]limit.AdmissionTicket, n int) {
 	for range n {
 		(*tickets)[0].Done(limit.Ignored)
 		*tickets = (*tickets)[1:]
@@ -125,7 +125,7 @@ func TestQueueOrder(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		w := &waiting{t: t, limit: newLimit(t, func(p *limit.Params) { p.Shares = [limit.Classes]float64{1, 1, 1, 1}; p.Queue = 5 })}
-		tickets := make([]limit.Ticket, 100)
+		tickets := make([]limit.AdmissionTicket, 100)
 		for i := range tickets {
 			tickets[i], _ = w.limit.Acquire(t.Context(), limit.Critical)
 		}
@@ -134,7 +134,7 @@ func TestQueueOrder(t *testing.T) {
 		w.enqueue(t.Context(), "read 2", limit.Read)
 		w.enqueue(t.Context(), "anonymous 1", limit.Anonymous)
 		w.enqueue(t.Context(), "write 1", limit.Write)
-		require.Equal(t, 5, w.limit.Snapshot().Queued)
+		require.Equal(t, 5, w.limit.State().Queued)
 		require.Empty(t, w.refused)
 		w.enqueue(t.Context(), "anonymous 2", limit.Anonymous)
 		require.Equal(t, []string{"anonymous 1"}, w.refused, "the oldest of the least important makes room")
@@ -155,7 +155,7 @@ func TestTheQueueKeepsShares(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		w := &waiting{t: t, limit: newLimit(t, nil)}
-		tickets := make([]limit.Ticket, 100)
+		tickets := make([]limit.AdmissionTicket, 100)
 		for i := range tickets {
 			tickets[i], _ = w.limit.Acquire(t.Context(), limit.Critical)
 		}
@@ -192,7 +192,7 @@ func TestWaitingEnds(t *testing.T) {
 		_, err = c.Acquire(ctx, limit.Critical)
 		require.ErrorIs(t, err, context.DeadlineExceeded)
 		require.Equal(t, 20*time.Millisecond, time.Since(start))
-		s := c.Snapshot()
+		s := c.State()
 		require.Zero(t, s.Queued)
 	})
 }
@@ -209,19 +209,19 @@ func TestConcurrencyTogether(t *testing.T) {
 				if n%7 == 0 {
 					cancel()
 				}
-				ticket, err := c.Acquire(ctx, limit.Class(i%limit.Classes))
-				if s := c.Snapshot(); s.InFlight > 4 || s.Queued > 2 {
+				ticket, err := c.Acquire(ctx, limit.PriorityClass(i%limit.Classes))
+				if s := c.State(); s.InFlight > 4 || s.Queued > 2 {
 					t.Errorf("%d in flight, %d queued", s.InFlight, s.Queued)
 				}
 				if err == nil {
-					ticket.Done(limit.Outcome(n % 3))
+					ticket.Done(limit.RequestOutcome(n % 3))
 				}
 				cancel()
 			}
 		})
 	}
 	running.Wait()
-	s := c.Snapshot()
+	s := c.State()
 	require.Zero(t, s.InFlight)
 	require.Zero(t, s.Queued)
 }

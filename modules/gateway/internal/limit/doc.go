@@ -1,16 +1,16 @@
 // Package limit has the algorithms that protect a gateway and its backends from overload. It is holon's machinery and has no HTTP
 // code; package guard applies it to requests.
 //
-//   - [Rates] limits the request rate of each client.
-//   - [Concurrency] limits the requests in flight to one module or service.
-//   - [Node] limits the requests that this process starts while its CPU is busy.
+//   - [RateLimiter] limits the request rate of each client.
+//   - [ConcurrencyLimiter] limits the requests in flight to one module or service.
+//   - [CPULimiter] limits the requests that this process starts while its CPU is busy.
 //
-// # Rates
+// # RateLimiter
 //
 // Each pair of policy and client has a token bucket in a table of fixed size (rates.go). Gateways do not coordinate: each allows its
 // share of the rate.
 //
-// # Concurrency
+// # ConcurrencyLimiter
 //
 // A backend is the module or service that serves a request.
 //
@@ -61,10 +61,10 @@
 // or less often if responses take over 0.1 s. Gateways whose clocks differ by more than the latency disturb each other's probes, and
 // share the backend unevenly. A backend that other clients overload looks slow by nature, so it has to respond with 503.
 //
-// # Node
+// # CPULimiter
 //
 // Work for this process queues in sockets and in Go's run queue. The number of requests in flight does not show that, because most
-// of them may be waiting for a disk or a service. Node therefore limits the run queue, by admitting requests in rounds. It has no
+// of them may be waiting for a disk or a service. CPULimiter therefore limits the run queue, by admitting requests in rounds. It has no
 // overload mode to enter or leave, because a round takes only microseconds while a core is free. Requests that do not fit into a
 // round wait, and under heavy load the newest usually go next.
 package limit

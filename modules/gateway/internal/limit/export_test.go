@@ -1,13 +1,13 @@
 package limit
 
-// Counts describes the table of a Rates: its used and total slots, and the keys that were evicted before their bucket had refilled.
+// Counts describes the table of a RateLimiter: its used and total slots, and the keys that were evicted before their bucket had refilled.
 type Counts struct {
 	Keys, Capacity int
 	Forgotten      uint64
 }
 
 // Counts adds up the shards.
-func (r *Rates) Counts() (all Counts) {
+func (r *RateLimiter) Counts() (all Counts) {
 	for i := range r.shards {
 		s := &r.shards[i]
 		s.mu.Lock()

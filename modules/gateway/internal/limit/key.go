@@ -5,18 +5,20 @@ import (
 	"net/netip"
 )
 
-// Key identifies a client for rate limiting: all requests with the same Key share one allowance. Creating a Key does not allocate. The
-// zero Key is valid.
-type Key struct {
+// ClientKey identifies a client for rate limiting: all requests with the same key share one allowance. Creating a key does not
+// allocate. The zero key is valid.
+type ClientKey struct {
 	kind, id string
 	network  netip.Prefix
 }
 
-// NamedKey returns the key of a client with an identifier, for example NamedKey("user", id).
-func NamedKey(kind, id string) Key { return Key{kind: kind, id: id} }
+// ClientKeyFromID returns the key of a client with an identifier, for example ClientKeyFromID("user", id).
+func ClientKeyFromID(kind, id string) ClientKey { return ClientKey{kind: kind, id: id} }
 
-// NetworkKey returns the rate-limit key for a client's IP address. All IPv6 addresses in one /64 get the same key.
-func NetworkKey(a netip.Addr) Key { return Key{kind: "addr", network: ClientNetwork(a)} }
+// ClientKeyFromAddr returns the rate-limit key for a client's IP address. All IPv6 addresses in one /64 get the same key.
+func ClientKeyFromAddr(a netip.Addr) ClientKey {
+	return ClientKey{kind: "addr", network: ClientNetwork(a)}
+}
 
 // ClientNetwork returns the network that counts as one client. For IPv4, including IPv4-mapped addresses, that is the single address.
 // For IPv6 it is the /64, because a host can pick new addresses in it at will (RFC 8981). Zones are ignored, and the zero Addr gives
@@ -33,7 +35,7 @@ func ClientNetwork(a netip.Addr) netip.Prefix {
 
 // hash returns the rate limiter's table key for this client under one rate limit. The result is never 0. It has 64 bits, so the chance
 // of any collision among 100,000 keys is 1 in 4 billion. The seed is secret, so a client cannot search for a collision.
-func (k Key) hash(seed maphash.Seed, policy string) uint64 {
+func (k ClientKey) hash(seed maphash.Seed, policy string) uint64 {
 	var h maphash.Hash
 	h.SetSeed(seed)
 	// Writes to a maphash.Hash never fail. The zero bytes separate ("a", "bc") from ("ab", "c").

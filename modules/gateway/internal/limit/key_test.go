@@ -29,25 +29,25 @@ func TestAddress(t *testing.T) {
 func TestKeysAreDifferent(t *testing.T) {
 	t.Parallel()
 	one := limit.Policy{Name: "one", Requests: 1, Per: time.Hour}
-	r := limit.NewRates(limit.DefaultKeys)
+	r := limit.NewRateLimiter(limit.DefaultKeys)
 	now := time.Now()
-	keys := []limit.Key{
+	keys := []limit.ClientKey{
 		{},
-		limit.NamedKey("a", "bc"), limit.NamedKey("ab", "c"), limit.NamedKey("", "abc"), limit.NamedKey("abc", ""),
-		limit.NamedKey("addr", "192.0.2.1/32"),
-		limit.NetworkKey(netip.MustParseAddr("192.0.2.1")), limit.NetworkKey(netip.MustParseAddr("192.0.2.2")),
-		limit.NetworkKey(netip.MustParseAddr("2001:db8::1")), limit.NetworkKey(netip.MustParseAddr("2001:db8:0:1::1")),
+		limit.ClientKeyFromID("a", "bc"), limit.ClientKeyFromID("ab", "c"), limit.ClientKeyFromID("", "abc"), limit.ClientKeyFromID("abc", ""),
+		limit.ClientKeyFromID("addr", "192.0.2.1/32"),
+		limit.ClientKeyFromAddr(netip.MustParseAddr("192.0.2.1")), limit.ClientKeyFromAddr(netip.MustParseAddr("192.0.2.2")),
+		limit.ClientKeyFromAddr(netip.MustParseAddr("2001:db8::1")), limit.ClientKeyFromAddr(netip.MustParseAddr("2001:db8:0:1::1")),
 	}
 	for _, k := range keys {
-		require.True(t, r.Take(one, k, 1, now).Allowed, "%v", k)
+		require.True(t, r.TakeToken(one, k, 1, now).Allowed, "%v", k)
 	}
 	for _, k := range keys {
-		require.False(t, r.Take(one, k, 1, now).Allowed, "%v", k)
+		require.False(t, r.TakeToken(one, k, 1, now).Allowed, "%v", k)
 	}
-	require.False(t, r.Take(one, limit.NetworkKey(netip.MustParseAddr("::ffff:192.0.2.1")), 1, now).Allowed, "the same address")
-	require.False(t, r.Take(one, limit.NetworkKey(netip.MustParseAddr("2001:db8::2")), 1, now).Allowed, "the same network")
+	require.False(t, r.TakeToken(one, limit.ClientKeyFromAddr(netip.MustParseAddr("::ffff:192.0.2.1")), 1, now).Allowed, "the same address")
+	require.False(t, r.TakeToken(one, limit.ClientKeyFromAddr(netip.MustParseAddr("2001:db8::2")), 1, now).Allowed, "the same network")
 	two := one
 	two.Name = "two"
-	require.True(t, r.Take(two, keys[1], 1, now).Allowed, "another policy")
+	require.True(t, r.TakeToken(two, keys[1], 1, now).Allowed, "another policy")
 	require.Equal(t, len(keys)+1, r.Counts().Keys)
 }

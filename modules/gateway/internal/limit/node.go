@@ -24,11 +24,11 @@ const (
 	maxNodeWait = 2 * time.Second
 )
 
-// Node protects this process from CPU overload by admitting requests in batches, called rounds. The next batch starts when the process
-// has run all its ready goroutines. While a core is free, that takes microseconds, so requests wait only while the CPU is busy. A
+// CPULimiter protects this process from CPU overload by admitting requests in batches, called rounds. The next batch starts when the
+// process has run all its ready goroutines. While a core is free, that takes microseconds, so requests wait only while the CPU is busy. A
 // request that waits for I/O does not hold up other requests. The limiter is safe for concurrent use.
-type Node struct {
-	requestNextRound func()
+type CPULimiter struct {
+	requestNextBatch func()
 	cores            int
 	// freeSlots is how many more requests the current batch (round) admits. It may be negative, and is never positive while requests
 	// wait.
@@ -45,51 +45,51 @@ type Node struct {
 	lastStartAt time.Time
 	// queues holds the requests that wait for CPU capacity, with one queue per priority, oldest first. waiting is the total number of
 	// these requests.
-	queues  [Classes][]cpuWaiter
+	queues  [Classes][]requestWaitingForCPU
 	waiting int
 	turns   int
 	shed    uint64
 }
 
-// cpuWaiter is a request that waits because the CPU is busy. Its channel receives true if the request is admitted, and false if it is
-// rejected.
-type cpuWaiter struct {
+// requestWaitingForCPU is a request that waits because the CPU is busy. Its channel receives true if the request is admitted, and
+// false if it is rejected.
+type requestWaitingForCPU struct {
 	admitted  chan bool
 	arrivedAt time.Time
 }
 
-// NewNode returns the CPU overload limiter for a process with the given number of cores. The limiter admits requests in batches,
-// called rounds, and calls requestNextRound when it needs a new batch. That function must not block. It must arrange for NextRound to
-// be called once the process has run its ready goroutines.
-func NewNode(cores int, requestNextRound func()) *Node {
-	n := &Node{requestNextRound: requestNextRound, cores: max(cores, 1)}
-	n.NextRound(0, time.Time{})
+// NewCPULimiter returns the CPU overload limiter for a process with the given number of cores. The limiter admits requests in batches,
+// called rounds, and calls requestNextBatch when it needs a new batch. That function must not block. It must arrange for
+// AdmitNextBatch to be called once the process has run its ready goroutines.
+func NewCPULimiter(cores int, requestNextBatch func()) *CPULimiter {
+	n := &CPULimiter{requestNextBatch: requestNextBatch, cores: max(cores, 1)}
+	n.AdmitNextBatch(0, time.Time{})
 	return n
 }
 
-// TryEnter admits a request without waiting. It returns false if the current batch of admitted requests is full.
-func (n *Node) TryEnter() bool {
+// TryAdmit admits a request without waiting. It returns false if the current batch of admitted requests is full.
+func (n *CPULimiter) TryAdmit() bool {
 	left := n.freeSlots.Add(-1)
 	if left < int64(maxRoundPerCore*n.cores/2) {
-		n.requestNextRound() // early, so that under normal load the next round begins before this one is full
+		n.requestNextBatch() // early, so that under normal load the next round begins before this one is full
 	}
 	return left >= 0
 }
 
-// Enter waits until a request is admitted or rejected, and reports whether it was admitted. Closing shutdown admits all waiting
-// requests.
-func (n *Node) Enter(class Class, now time.Time, shutdown <-chan struct{}) bool {
+// WaitForAdmission waits until a request is admitted or rejected, and reports whether it was admitted. Closing shutdown admits all
+// waiting requests.
+func (n *CPULimiter) WaitForAdmission(class PriorityClass, now time.Time, shutdown <-chan struct{}) bool {
 	turn := n.enqueue(class.validOrLowest(), now)
 	if turn == nil {
 		return true
 	}
-	n.requestNextRound()
+	n.requestNextBatch()
 	select {
 	case admitted := <-turn:
 		if admitted {
-			n.recordStart(time.Now())
+			n.recordRequestStart(time.Now())
 		}
-		n.requestNextRound() // the next round begins after the requests of this round have run
+		n.requestNextBatch() // the next round begins after the requests of this round have run
 		return admitted
 	case <-shutdown:
 		return true // the queue entry stays, and its turn goes unused
@@ -97,21 +97,21 @@ func (n *Node) Enter(class Class, now time.Time, shutdown <-chan struct{}) bool 
 }
 
 // enqueue adds a request to its queue and returns the channel for the decision. It returns nil if the request was admitted at once.
-func (n *Node) enqueue(class Class, now time.Time) <-chan bool {
+func (n *CPULimiter) enqueue(class PriorityClass, now time.Time) <-chan bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.TryEnter() {
+	if n.TryAdmit() {
 		return nil
 	}
-	w := cpuWaiter{make(chan bool, 1), now}
+	w := requestWaitingForCPU{make(chan bool, 1), now}
 	n.queues[class] = append(n.queues[class], w)
 	n.waiting++
 	return w.admitted
 }
 
-// recordStart records that an admitted request has begun to run. The gap between two starts estimates the CPU time that a request uses
-// before it first blocks.
-func (n *Node) recordStart(now time.Time) {
+// recordRequestStart records that an admitted request has begun to run. The gap between two starts estimates the CPU time that a
+// request uses before it first blocks.
+func (n *CPULimiter) recordRequestStart(now time.Time) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.started++
@@ -119,9 +119,9 @@ func (n *Node) recordStart(now time.Time) {
 	n.lastStartAt = now
 }
 
-// NextRound admits the next batch of requests, starting with those in the queue. The batch is reduced by runnable, the number of
+// AdmitNextBatch admits the next batch of requests, starting with those in the queue. The batch is reduced by runnable, the number of
 // goroutines that still wait for a core.
-func (n *Node) NextRound(runnable int, now time.Time) {
+func (n *CPULimiter) AdmitNextBatch(runnable int, now time.Time) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	size := maxRoundPerCore * n.cores
@@ -137,26 +137,26 @@ func (n *Node) NextRound(runnable int, now time.Time) {
 	n.freeSlots.Store(int64(free))
 }
 
-// Snapshot returns the limiter's current state. Its Limit is how many requests are admitted per batch, or 0 while no request waits.
-func (n *Node) Snapshot() Snapshot {
+// State returns the limiter's current state. Its Limit is how many requests are admitted per batch, or 0 while no request waits.
+func (n *CPULimiter) State() LimiterState {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	s := Snapshot{Queued: n.waiting, Shed: n.shed}
+	s := LimiterState{Queued: n.waiting, Shed: n.shed}
 	if n.waiting > 0 {
 		s.Limit, s.InFlight = n.roundSize, n.started
 	}
 	return s
 }
 
-// Usage returns how many requests are waiting, and how many are admitted per batch.
-func (n *Node) Usage() (waiting, round int) {
+// QueueLengthAndBatchSize returns how many requests are waiting, and how many are admitted per batch.
+func (n *CPULimiter) QueueLengthAndBatchSize() (waiting, batchSize int) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.waiting, n.roundSize
 }
 
 // rejectExpired rejects the requests that have waited longer than maxNodeWait. The caller holds mu.
-func (n *Node) rejectExpired(now time.Time) {
+func (n *CPULimiter) rejectExpired(now time.Time) {
 	for class := range n.queues {
 		for q := &n.queues[class]; len(*q) > 0 && now.Sub((*q)[0].arrivedAt) > maxNodeWait; *q = (*q)[1:] {
 			(*q)[0].admitted <- false
@@ -170,9 +170,9 @@ func (n *Node) rejectExpired(now time.Time) {
 //
 // There are two exceptions. If more than twice roundSize requests wait, the newest goes first, so that the served requests stay fast.
 // And to keep rejections rare, admitNext sometimes takes the oldest request of any priority.
-func (n *Node) admitNext() {
+func (n *CPULimiter) admitNext() {
 	n.turns++
-	mostImportant := slices.IndexFunc(n.queues[:], func(q []cpuWaiter) bool { return len(q) > 0 })
+	mostImportant := slices.IndexFunc(n.queues[:], func(q []requestWaitingForCPU) bool { return len(q) > 0 })
 	q, overloaded := &n.queues[mostImportant], n.waiting > 2*n.roundSize
 	if n.turns%oldestTurnInterval == 0 {
 		q, overloaded = &n.queues[n.classWithLongestWait()], false
@@ -188,7 +188,7 @@ func (n *Node) admitNext() {
 }
 
 // classWithLongestWait returns the priority class of the request that has waited longest. At least one request must be waiting.
-func (n *Node) classWithLongestWait() (class int) {
+func (n *CPULimiter) classWithLongestWait() (class int) {
 	class = -1
 	for c, q := range n.queues {
 		if len(q) > 0 && (class < 0 || q[0].arrivedAt.Before(n.queues[class][0].arrivedAt)) {

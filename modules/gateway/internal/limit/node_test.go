@@ -11,9 +11,9 @@ import (
 	"holon/modules/gateway/internal/limit"
 )
 
-// node is a limit.Node for one core whose rounds the test starts. It runs in a synctest bubble.
+// node is a limit.CPULimiter for one core whose rounds the test starts. It runs in a synctest bubble.
 type node struct {
-	*limit.Node
+	*limit.CPULimiter
 	asked atomic.Int64
 	// in has the names of the admitted requests, and out counts the rejected ones.
 	in  chan string
@@ -27,22 +27,22 @@ func withNode(t *testing.T, test func(*testing.T, *node)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		n := &node{in: make(chan string, 10_000), leaving: make(chan struct{})}
-		n.Node = limit.NewNode(1, func() { n.asked.Add(1) })
+		n.CPULimiter = limit.NewCPULimiter(1, func() { n.asked.Add(1) })
 		defer close(n.leaving)
 		for range 64 {
-			require.True(t, n.TryEnter())
+			require.True(t, n.TryAdmit())
 		}
-		require.False(t, n.TryEnter())
+		require.False(t, n.TryAdmit())
 		test(t, n)
 	})
 }
 
 // enter queues count more requests.
-func (n *node) enter(name string, class limit.Class, count int) {
+func (n *node) enter(name string, class limit.PriorityClass, count int) {
 	<-time.After(time.Millisecond)
 	for range count {
 		go func() {
-			if n.Enter(class, time.Now(), n.leaving) {
+			if n.WaitForAdmission(class, time.Now(), n.leaving) {
 				n.in <- name
 			} else {
 				n.out.Add(1)
@@ -54,7 +54,7 @@ func (n *node) enter(name string, class limit.Class, count int) {
 
 // round starts a round and counts the admitted requests by name. The first of them starts after the delay.
 func (n *node) round(runnable int, delay time.Duration) map[string]int {
-	n.NextRound(runnable, time.Now().Add(-delay))
+	n.AdmitNextBatch(runnable, time.Now().Add(-delay))
 	synctest.Wait()
 	count := map[string]int{}
 	for len(n.in) > 0 {
@@ -67,16 +67,16 @@ func (n *node) round(runnable int, delay time.Duration) map[string]int {
 func TestNodeWithAFreeCore(t *testing.T) {
 	t.Parallel()
 	var due bool
-	n, rounds := limit.NewNode(1, func() { due = true }), 0
+	n, rounds := limit.NewCPULimiter(1, func() { due = true }), 0
 	for range 10_000 {
-		require.True(t, n.TryEnter())
+		require.True(t, n.TryAdmit())
 		if due {
-			n.NextRound(0, time.Now())
+			n.AdmitNextBatch(0, time.Now())
 			due, rounds = false, rounds+1
 		}
 	}
 	require.Less(t, rounds, 10_000/32)
-	require.Zero(t, n.Snapshot())
+	require.Zero(t, n.State())
 }
 
 func TestOverloadedNode(t *testing.T) {
@@ -87,13 +87,13 @@ func TestOverloadedNode(t *testing.T) {
 		asked := n.asked.Load()
 		require.Equal(t, 64, n.round(0, 0)[""])
 		require.Greater(t, n.asked.Load(), asked, "nobody else may come to ask for the next round")
-		require.False(t, n.TryEnter(), "nobody passes those who wait")
-		require.Equal(t, limit.Snapshot{Limit: 64, InFlight: 64, Queued: 136}, n.Snapshot())
+		require.False(t, n.TryAdmit(), "nobody passes those who wait")
+		require.Equal(t, limit.LimiterState{Limit: 64, InFlight: 64, Queued: 136}, n.State())
 		require.Equal(t, 24, n.round(40, 0)[""], "what still waits for a core counts")
 		require.Equal(t, 4, n.round(1000, 0)[""], "but never stops all requests")
 		require.Equal(t, 64, n.round(0, 0)[""])
 		require.Equal(t, 44, n.round(0, 0)[""])
-		require.True(t, n.TryEnter(), "the overload is over")
+		require.True(t, n.TryAdmit(), "the overload is over")
 		require.Zero(t, n.out.Load())
 	})
 }
@@ -145,7 +145,7 @@ func TestExpiredWaitersAreRejected(t *testing.T) {
 		<-time.After(time.Second)
 		require.Equal(t, map[string]int{"in time": 10}, n.round(0, 0))
 		require.Equal(t, int64(400), n.out.Load())
-		require.Equal(t, uint64(400), n.Snapshot().Shed)
+		require.Equal(t, uint64(400), n.State().Shed)
 	})
 }
 
@@ -155,15 +155,15 @@ func TestWaitersAreAdmittedAtShutdown(t *testing.T) {
 	withNode(t, func(t *testing.T, n *node) {
 		leaving := make(chan struct{})
 		time.AfterFunc(time.Minute, func() { close(leaving) })
-		require.True(t, n.Enter(limit.Read, time.Now(), leaving))
+		require.True(t, n.WaitForAdmission(limit.Read, time.Now(), leaving))
 	})
 }
 
 func BenchmarkNode(b *testing.B) {
-	var n *limit.Node
-	n = limit.NewNode(1, func() { n.NextRound(0, time.Time{}) })
+	var n *limit.CPULimiter
+	n = limit.NewCPULimiter(1, func() { n.AdmitNextBatch(0, time.Time{}) })
 	b.ReportAllocs()
 	for b.Loop() {
-		n.TryEnter()
+		n.TryAdmit()
 	}
 }

@@ -64,7 +64,7 @@ func TestOverloadByClasses(t *testing.T) {
 func TestOverloadByOneClass(t *testing.T) {
 	testenv.SkipIfShort(t)
 	simulate(t, slots, always(service), func(s *simulation) {
-		s.class = func() limit.Class { return limit.Anonymous }
+		s.class = func() limit.PriorityClass { return limit.Anonymous }
 		s.offer(3*capacity, seconds(10))
 		s.end()
 		require.Greater(t, s.between(0, 10).good, capacity*10*95/100)
@@ -203,7 +203,7 @@ func TestLoadNearCapacity(t *testing.T) {
 func TestSuddenLoad(t *testing.T) {
 	testenv.SkipIfShort(t)
 	simulate(t, slots, always(service), func(s *simulation) {
-		s.class = func() limit.Class { return limit.Read }
+		s.class = func() limit.PriorityClass { return limit.Read }
 		s.clients(60, 100*time.Millisecond, seconds(30))
 		s.end()
 		require.Less(t, s.between(0, 1).refused, 60)
@@ -230,7 +230,7 @@ func TestSlowIsNoOverload(t *testing.T) {
 				s.clients(100, 100*time.Millisecond, seconds(20))
 				s.end()
 				require.Zero(t, s.between(7, 20).refused)
-				require.GreaterOrEqual(t, s.limit.Snapshot().Limit, 100)
+				require.GreaterOrEqual(t, s.limit.State().Limit, 100)
 				require.Greater(t, float64(s.between(8, 18).good), 10*100/row.mean.Seconds()*0.94)
 			})
 		})

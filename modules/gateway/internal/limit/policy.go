@@ -84,8 +84,8 @@ func (p Policy) bucketParams(gateways int) bucketParams {
 	return t
 }
 
-// Decision is the result of checking one request against a rate limit.
-type Decision struct {
+// RateDecision is the result of checking one request against a rate limit.
+type RateDecision struct {
 	// Allowed is true if the request may proceed.
 	Allowed bool
 	// Limit is the most requests that the client may send to this gateway at once. Remaining is how many more it may send right now.
@@ -108,7 +108,7 @@ func (p Policy) Header() string {
 // Header formats the decision for the RateLimit header, for example `"default";r=42;t=17`. r is the number of remaining requests. t is
 // the seconds until the allowance is full again. A client with no requests left waits t seconds, so if r is 0, t is the time until the
 // next request is allowed.
-func (v Decision) Header(policy string) string {
+func (v RateDecision) Header(policy string) string {
 	b := make([]byte, 0, 80)
 	b = append(b, '"')
 	b = append(b, policy...)

@@ -59,15 +59,15 @@ func TestShares(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			r := limit.NewRates(0)
+			r := limit.NewRateLimiter(0)
 			for left := row.burst - 1; left >= 0; left-- {
-				v := r.Take(row.policy, limit.NamedKey("user", "u"), row.share, now)
+				v := r.TakeToken(row.policy, limit.ClientKeyFromID("user", "u"), row.share, now)
 				require.True(t, v.Allowed)
 				require.Equal(t, row.burst, v.Limit)
 				require.Equal(t, left, v.Remaining)
 				require.Equal(t, time.Duration(row.burst-left)*row.each, v.Reset)
 			}
-			v := r.Take(row.policy, limit.NamedKey("user", "u"), row.share, now)
+			v := r.TakeToken(row.policy, limit.ClientKeyFromID("user", "u"), row.share, now)
 			require.False(t, v.Allowed)
 			require.Equal(t, row.each, v.RetryAfter)
 		})

@@ -14,24 +14,24 @@ const (
 	MinKeys = shardCount * slotsPerSet
 )
 
-// Rates limits the request rate of each client, under any number of rate limits. It keeps token buckets in a hash table of fixed size,
-// with 32 bytes per client, which golang.org/x/time/rate does not offer. It is safe for concurrent use and starts no goroutine.
+// RateLimiter limits the request rate of each client, under any number of rate limits. It keeps token buckets in a hash table of fixed
+// size, with 32 bytes per client, which golang.org/x/time/rate does not offer. It is safe for concurrent use and starts no goroutine.
 //
 // Each client hashes to a group of sixteen slots. If the group is full, a new client evicts the client that has used the smallest part
 // of its burst. In a flood of new clients, each has made only one request, so they evict each other. To evict a client that is over
 // its limit, an attacker must exhaust the other fifteen buckets of the group. That means filling nearly the whole table, and gains
 // only one more burst. The drawback is that a flood may evict a quiet client between its requests, so that this client is limited less
 // strictly.
-type Rates struct {
+type RateLimiter struct {
 	seed   maphash.Seed
 	start  time.Time
 	shards [shardCount]bucketShard
 }
 
-// NewRates returns a rate limiter that can track maxClients clients. The number is rounded down to a multiple of MinKeys, and is at
+// NewRateLimiter returns a rate limiter that can track maxClients clients. The number is rounded down to a multiple of MinKeys, and is at
 // least MinKeys. A client that falls under two rate limits counts twice.
-func NewRates(maxClients int) *Rates {
-	r := &Rates{seed: maphash.MakeSeed(), start: time.Now()}
+func NewRateLimiter(maxClients int) *RateLimiter {
+	r := &RateLimiter{seed: maphash.MakeSeed(), start: time.Now()}
 	slotsPerShard := max(maxClients, MinKeys) / MinKeys * slotsPerSet
 	slots := make([]tokenBucket, shardCount*slotsPerShard) // one allocation, because each separate one would be rounded up
 	for i := range r.shards {
@@ -40,14 +40,14 @@ func NewRates(maxClients int) *Rates {
 	return r
 }
 
-// Take checks whether client k is within the rate limit p, and counts the request if it is allowed.
+// TakeToken checks whether client k is within the rate limit p, and counts the request if it is allowed.
 //
 // gateways is the number of live gateways. Each allows an equal share of Requests and Burst, and at least one request. Gateways do not
 // coordinate, so a client that reaches only one of them gets only that share. A change of p or gateways takes effect at once.
 //
 // To apply several policies, apply the strictest first. A request stays counted under the first policy even if a later policy rejects
 // it.
-func (r *Rates) Take(p Policy, k Key, gateways int, now time.Time) Decision {
+func (r *RateLimiter) TakeToken(p Policy, k ClientKey, gateways int, now time.Time) RateDecision {
 	t := p.bucketParams(gateways)
 	hash := k.hash(r.seed, p.Name)
 	at := int64(now.Sub(r.start))
@@ -136,9 +136,9 @@ func newTokenBucket(hash uint64, now int64) tokenBucket {
 	return tokenBucket{hash: hash, emptyAt: now - int64(MaxRefill), interval: 1, burst: 1}
 }
 
-// tokensAsDuration returns the bucket's tokens as nanoseconds of refill time: one token equals params.interval. After a change of the
+// tokensAsRefillNanos returns the bucket's tokens as nanoseconds of refill time: one token equals params.interval. After a change of the
 // rate limit, the bucket keeps its tokens, up to the new capacity. If the clock went back, the bucket is at worst empty.
-func (b *tokenBucket) tokensAsDuration(now int64, params bucketParams) int64 {
+func (b *tokenBucket) tokensAsRefillNanos(now int64, params bucketParams) int64 {
 	h := max(now-b.emptyAt, 0)
 	if b.interval != params.interval {
 		if h/b.interval >= params.burst {
@@ -152,9 +152,9 @@ func (b *tokenBucket) tokensAsDuration(now int64, params bucketParams) int64 {
 }
 
 // takeToken spends one token for a request. If the bucket has no token, the returned decision rejects the request.
-func (b *tokenBucket) takeToken(now int64, params bucketParams) Decision {
-	h := b.tokensAsDuration(now, params)
-	v := Decision{Allowed: h >= params.interval, Limit: int(params.burst)}
+func (b *tokenBucket) takeToken(now int64, params bucketParams) RateDecision {
+	h := b.tokensAsRefillNanos(now, params)
+	v := RateDecision{Allowed: h >= params.interval, Limit: int(params.burst)}
 	if v.Allowed {
 		h -= params.interval
 	} else {

@@ -69,11 +69,11 @@ func TestRatesAsTheModel(t *testing.T) {
 		b, perNano := burst(p, share), rate(p, share)
 		speed, _ := perNano.Float64()
 		wait := waits(p)
-		r, k, now := limit.NewRates(0), limit.NamedKey("user", "u"), time.Now()
+		r, k, now := limit.NewRateLimiter(0), limit.ClientKeyFromID("user", "u"), time.Now()
 		tokens := float64(b)
 		var allowed []time.Time
-		take := func() limit.Decision {
-			v := r.Take(p, k, share, now)
+		take := func() limit.RateDecision {
+			v := r.TakeToken(p, k, share, now)
 			if v.Allowed {
 				allowed = append(allowed, now)
 				tokens--
@@ -106,7 +106,7 @@ func TestRatesAsTheModel(t *testing.T) {
 				t.Fatalf("refused when it said to retry: %+v", again)
 			}
 		}
-		left := r.Take(p, k, share, now)
+		left := r.TakeToken(p, k, share, now)
 		if got := spend(r, p, k, share, now); left.Allowed && got != left.Remaining {
 			t.Fatalf("%d remaining were %d", left.Remaining, got)
 		}
@@ -119,7 +119,7 @@ func TestChangesAsTheModel(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {
-		r, k, now := limit.NewRates(0), limit.NamedKey("user", "u"), time.Now()
+		r, k, now := limit.NewRateLimiter(0), limit.ClientKeyFromID("user", "u"), time.Now()
 		var allowed []time.Time
 		most, fastest := 0, new(big.Rat)
 		for range rapid.IntRange(1, 8).Draw(t, "changes") {
@@ -131,7 +131,7 @@ func TestChangesAsTheModel(t *testing.T) {
 			wait := waits(p)
 			for range rapid.IntRange(0, 20).Draw(t, "steps") {
 				now = now.Add(wait.Draw(t, "wait"))
-				if r.Take(p, k, share, now).Allowed {
+				if r.TakeToken(p, k, share, now).Allowed {
 					allowed = append(allowed, now)
 				}
 			}

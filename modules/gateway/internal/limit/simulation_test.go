@@ -30,9 +30,9 @@ func (s second) mean() time.Duration { return s.latency / time.Duration(max(s.go
 // simulation is a load on an upstream behind a limit, in virtual time.
 type simulation struct {
 	t        *testing.T
-	limit    *limit.Concurrency
+	limit    *limit.ConcurrencyLimiter
 	upstream *upstream
-	class    func() limit.Class
+	class    func() limit.PriorityClass
 	running  sync.WaitGroup
 
 	mu      sync.Mutex
@@ -63,10 +63,10 @@ func setUpSimulation(t *testing.T) {
 
 func newSimulation(t *testing.T, u *upstream) *simulation {
 	t.Helper()
-	c := limit.NewConcurrency(limit.DefaultParams())
+	c := limit.NewConcurrencyLimiter(limit.DefaultParams())
 	return &simulation{
 		t: t, limit: c, upstream: u, random: rand.New(rand.NewPCG(1, 2)),
-		class: func() limit.Class { return limit.Critical },
+		class: func() limit.PriorityClass { return limit.Critical },
 	}
 }
 
@@ -103,7 +103,7 @@ func from(begin, end, then, otherwise time.Duration) func(*simulation, time.Dura
 }
 
 // mixed returns a random class.
-func (s *simulation) mixed() limit.Class {
+func (s *simulation) mixed() limit.PriorityClass {
 	switch n := s.intN(100); {
 	case n < 5:
 		return limit.Critical
@@ -161,7 +161,7 @@ func (s *simulation) clients(n int, pause, lasts time.Duration) {
 }
 
 // request makes a request, and reports whether it was not refused.
-func (s *simulation) request(class limit.Class) bool {
+func (s *simulation) request(class limit.PriorityClass) bool {
 	came := time.Now()
 	ticket, err := s.limit.Acquire(s.t.Context(), class)
 	if err != nil {
@@ -203,7 +203,7 @@ func (s *simulation) record(came time.Time, what func(*second)) {
 	}
 	n := &s.seconds[at]
 	n.offered++
-	n.limit = s.limit.Snapshot().Limit
+	n.limit = s.limit.State().Limit
 	what(n)
 }
 
@@ -211,7 +211,7 @@ func (s *simulation) record(came time.Time, what func(*second)) {
 func (s *simulation) end() {
 	s.t.Helper()
 	s.running.Wait()
-	snap := s.limit.Snapshot()
+	snap := s.limit.State()
 	require.Zero(s.t, snap.InFlight)
 	require.Zero(s.t, snap.Queued)
 	for i, n := range s.seconds {

@@ -13,9 +13,9 @@ func TestHeaders(t *testing.T) {
 	t.Parallel()
 	p := limit.Policy{Name: "default", Requests: 100, Per: time.Minute, Burst: 7}
 	require.Equal(t, `"default";q=100;w=60`, p.Header())
-	require.Equal(t, `"default";r=42;t=17`, limit.Decision{Remaining: 42, Reset: 16*time.Second + 1}.Header("default"))
-	require.Equal(t, `"default";r=0;t=9`, limit.Decision{Reset: time.Minute, Next: 9 * time.Second, RetryAfter: 9 * time.Second}.Header("default"))
-	require.Equal(t, `"default";r=0;t=0`, limit.Decision{}.Header("default"))
+	require.Equal(t, `"default";r=42;t=17`, limit.RateDecision{Remaining: 42, Reset: 16*time.Second + 1}.Header("default"))
+	require.Equal(t, `"default";r=0;t=9`, limit.RateDecision{Reset: time.Minute, Next: 9 * time.Second, RetryAfter: 9 * time.Second}.Header("default"))
+	require.Equal(t, `"default";r=0;t=0`, limit.RateDecision{}.Header("default"))
 	for wait, says := range map[time.Duration]string{
 		0: "1", 1: "1", time.Second: "1", time.Second + 1: "2", 90 * time.Second: "90", -time.Second: "1",
 	} {

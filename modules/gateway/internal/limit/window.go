@@ -46,18 +46,18 @@ type latencyWindow struct {
 	peakInFlight, served, drops int
 }
 
-// wantsSamples reports whether the current sampling period needs the latency of more requests. It needs at least one sample per
+// needsMoreSamples reports whether the current sampling period needs the latency of more requests. It needs at least one sample per
 // concurrent request. A smaller sample would be too optimistic, because the first requests after a rise of the limit meet less load
 // than later requests.
-func (w *latencyWindow) wantsSamples(limit int, now time.Time) bool {
+func (w *latencyWindow) needsMoreSamples(limit int, now time.Time) bool {
 	return w.sampled < max(minWindowSamples, min(w.peakInFlight, limit)) || now.Sub(w.start) < minWindowDuration
 }
 
-// recordStart records the start of a request while inFlight other requests are running. It reports whether the request's latency will
-// be measured.
-func (w *latencyWindow) recordStart(inFlight, limit int, now time.Time) bool {
+// recordRequestStart records the start of a request while inFlight other requests are running. It reports whether the request's
+// latency will be measured.
+func (w *latencyWindow) recordRequestStart(inFlight, limit int, now time.Time) bool {
 	w.peakInFlight = max(w.peakInFlight, inFlight+1)
-	if !w.wantsSamples(limit, now) {
+	if !w.needsMoreSamples(limit, now) {
 		return false
 	}
 	w.sampled++
@@ -67,8 +67,9 @@ func (w *latencyWindow) recordStart(inFlight, limit int, now time.Time) bool {
 	return true
 }
 
-// recordEnd records the end of a request whose latency was being measured. The latency enters the average only if keepSample is true.
-func (w *latencyWindow) recordEnd(began, now time.Time, keepSample bool) {
+// recordRequestEnd records the end of a request whose latency was being measured. The latency enters the average only if keepSample is
+// true.
+func (w *latencyWindow) recordRequestEnd(began, now time.Time, keepSample bool) {
 	w.pending--
 	w.pendingOffsetSum -= began.Sub(w.start)
 	if keepSample {
@@ -82,7 +83,7 @@ func (w *latencyWindow) recordEnd(began, now time.Time, keepSample bool) {
 
 // hasEnoughSamples reports whether enough latencies have been measured in this sampling period to update the concurrency limit.
 func (w *latencyWindow) hasEnoughSamples(limit int, now time.Time) bool {
-	if w.sampled == 0 || w.wantsSamples(limit, now) {
+	if w.sampled == 0 || w.needsMoreSamples(limit, now) {
 		return false
 	}
 	return float64(w.pending) <= stragglerRatio*float64(w.sampled) || now.Sub(w.lastSampleAt) > maxWindowWait

@@ -41,7 +41,7 @@ func newSimulated(t *testing.T, percent int, fails failing) (_ *balance.Guard, s
 	s.keepAlive.setRouteTimeout(0)
 	guard := balance.NewGuards(slog.New(slog.DiscardHandler)).Routes([]string{"shop"})["shop"]
 	s.setCanaryGuard(guard)
-	c := &routes.Compiled{Route: routes.Route{
+	c := &routes.CompiledRoute{Route: routes.Route{
 		Upstreams: []routes.Upstream{{URL: "http://127.0.0.1:1", Version: "1.0.0"}, {URL: "http://127.0.0.1:2", Version: "1.0.0"}, {URL: "http://127.0.0.1:3", Version: "2.0.0"}},
 		Weights:   []routes.Weight{{Version: "1.0.0", Weight: 100 - percent}, {Version: "2.0.0", Weight: percent}},
 	}}

@@ -195,7 +195,7 @@ func TestCanaryThatCannotWork(t *testing.T) {
 		"has none: give it one":       with(two(), func(r *routes.Route) { r.Weights, r.Upstreams[0].Version = nil, "" }),
 		"add shop to guarded_modules": with(canaryRoute(), func(r *routes.Route) { r.Weights, r.Service = nil, "shop" }),
 	} {
-		_, err := routes.New([]routes.Route{r}, nil, &routes.ProgramRoutes{Handlers: []routes.Route{shopRoute()}})
+		_, err := routes.New([]routes.Route{r}, nil, &routes.ModuleDefinedRoutes{Handlers: []routes.Route{shopRoute()}})
 		require.ErrorContains(t, err, want)
 	}
 }

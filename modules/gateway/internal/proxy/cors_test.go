@@ -66,7 +66,7 @@ type countingAdmission struct {
 	full bool
 }
 
-func (c *countingAdmission) AdmitProxied(_ http.Header, _ *http.Request, _ *routes.Compiled, principal contract.Principal) error {
+func (c *countingAdmission) AdmitProxied(_ http.Header, _ *http.Request, _ *routes.CompiledRoute, principal contract.Principal) error {
 	c.who = append(c.who, principal)
 	if c.full {
 		return status.New(status.Exhausted, "rate_limited", "too often")

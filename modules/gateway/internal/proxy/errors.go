@@ -66,7 +66,7 @@ var errUpstreamFailed = errors.New("the upstream responded with a server error")
 // failureReporter turns the failures of a route's requests into error responses, which never contain an upstream's address or its
 // response. It only chooses the error. Package web encodes and sends it, as it does for the routes of modules.
 type failureReporter struct {
-	route   *routes.Compiled
+	route   *routes.CompiledRoute
 	service *Service
 	log     *slog.Logger
 }
@@ -83,12 +83,12 @@ func (fr *failureReporter) write(w http.ResponseWriter, r *http.Request, err err
 		web.WriteBodyTimeout(w, r)
 	case errors.Is(cause, errUpstreamTimeout), errors.Is(cause, context.DeadlineExceeded):
 		web.WriteProblem(w, r, status.New(status.DeadlineExceeded, "upstream_timeout", "service %s did not answer within %s (%s): the request may have taken effect",
-			fr.route.Name, fr.route.Timeout, fr.timeoutSetting()))
+			fr.route.Name, fr.route.Timeout, fr.timeoutSettingName()))
 	case cause != nil: // the context decides: err may be the cancellation of an earlier request on the same connection
 		web.WriteProblem(w, r, status.New(status.Canceled, "", "the client went away"))
 	case wrapsErrorType[*clientError](err):
 		web.WriteProblem(w, r, status.New(status.Malformed, "", "the request body could not be read"))
-	case isNoInstance && (noInstance.lastErr == nil || provesRequestNotDelivered(noInstance.lastErr)):
+	case isNoInstance && (noInstance.lastErr == nil || isRequestNotDeliveredError(noInstance.lastErr)):
 		web.WriteProblem(w, r, fr.unavailableError(noInstance.lastErr))
 	case errors.Is(err, errUnrequestedUpgrade):
 		web.WriteRefusal(w, r, http.StatusBadGateway, "bad_gateway", "service "+fr.route.Name+" changed to another protocol without a request for it")
@@ -125,19 +125,19 @@ func (fr *failureReporter) tooLargeError() error {
 	return status.New(status.TooLarge, "", "the request body is over %s", fr.route.MaxBody).With(status.DetailHint, "the limit is "+setting)
 }
 
-// reportTruncated handles a response that must be aborted halfway. It records a timeout if that was the cause, and flushes the partial
-// response. Without the flush, the client would see a closed connection with no response, and would send the request again.
-func (fr *failureReporter) reportTruncated(w *statusWriter, r *http.Request) {
+// reportTruncatedResponse handles a response that must be aborted halfway. It records a timeout if that was the cause, and flushes the
+// partial response. Without the flush, the client would see a closed connection with no response, and would send the request again.
+func (fr *failureReporter) reportTruncatedResponse(w *statusWriter, r *http.Request) {
 	if errors.Is(context.Cause(r.Context()), errUpstreamTimeout) {
-		web.SetAbortReason(w, "upstream_timeout", fmt.Sprintf("service %s was silent for %s in the middle of its answer (%s)", fr.route.Name, fr.route.Timeout, fr.timeoutSetting()))
+		web.SetAbortReason(w, "upstream_timeout", fmt.Sprintf("service %s was silent for %s in the middle of its answer (%s)", fr.route.Name, fr.route.Timeout, fr.timeoutSettingName()))
 	}
 	if w.status >= http.StatusOK && r.ProtoAtLeast(1, 1) { // an HTTP/1.0 client could mistake the end of the connection for the end of the response
 		_ = http.NewResponseController(w).Flush() // the client may have disconnected
 	}
 }
 
-// timeoutSetting names the setting that holds the route's timeout.
-func (fr *failureReporter) timeoutSetting() string {
+// timeoutSettingName names the setting that holds the route's timeout.
+func (fr *failureReporter) timeoutSettingName() string {
 	if fr.route.Implicit {
 		return "gateway.request_timeout, or the module's own Timeout"
 	}
@@ -181,9 +181,9 @@ func (fr *failureReporter) describeBadResponse(err error) string {
 	return "closed the connection before it answered"
 }
 
-// provesRequestNotDelivered reports whether err proves that the upstream did not process the request: the dial or the TLS handshake
+// isRequestNotDeliveredError reports whether err proves that the upstream did not process the request: the dial or the TLS handshake
 // failed, or the instance refused the request.
-func provesRequestNotDelivered(err error) bool {
+func isRequestNotDeliveredError(err error) bool {
 	op, ok := errors.AsType[*net.OpError](err)
 	return wrapsErrorType[refusedError](err) || ok && op.Op == "dial" || check.TLSFailureReason(err) != ""
 }

@@ -27,11 +27,11 @@ import (
 
 // forwarder sends the admitted HTTP requests of a route to its service, and copies the responses to the clients.
 type forwarder struct {
-	route      *routes.Compiled
+	route      *routes.CompiledRoute
 	service    *Service
 	table      func() *routes.Table
 	authorizer *authorizer
-	rewriter   *rewriter
+	rewriter   *requestRewriter
 	errors     *failureReporter
 	// proxy forwards the requests that the lightweight client in package http1 cannot send, such as streams and large uploads.
 	proxy *httputil.ReverseProxy
@@ -39,7 +39,7 @@ type forwarder struct {
 
 func (f *forwarder) newReverseProxy(log *slog.Logger) *httputil.ReverseProxy {
 	p := &httputil.ReverseProxy{
-		Rewrite: f.rewriter.rewrite, Transport: contextTransport{}, BufferPool: buffers, ErrorHandler: f.handleError, ModifyResponse: f.checkResponse,
+		Rewrite: f.rewriter.rewrite, Transport: perRequestTransport{}, BufferPool: buffers, ErrorHandler: f.handleError, ModifyResponse: f.checkResponse,
 		ErrorLog: slog.NewLogLogger(log.Handler(), slog.LevelDebug),
 	}
 	if f.route.Streams || f.route.ToHandler {
@@ -48,11 +48,11 @@ func (f *forwarder) newReverseProxy(log *slog.Logger) *httputil.ReverseProxy {
 	return p
 }
 
-// contextTransport is the http.RoundTripper that the gateway gives to httputil.ReverseProxy. It passes each request to a per-request
+// perRequestTransport is the http.RoundTripper that the gateway gives to httputil.ReverseProxy. It passes each request to a per-request
 // RoundTripper in the request's context, which picks an instance and handles retries.
-type contextTransport struct{}
+type perRequestTransport struct{}
 
-func (contextTransport) RoundTrip(r *http.Request) (*http.Response, error) {
+func (perRequestTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	return requestStateFrom(r.Context()).upstream.RoundTrip(r)
 }
 
@@ -60,7 +60,7 @@ func (contextTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 // Other requests go to a module's http.Handler in this process, or through httputil.ReverseProxy.
 func (f *forwarder) serve(w *statusWriter, r *http.Request, st *requestState, body *requestBody) {
 	st.requestID = w.Header().Get(web.RequestIDHeader)
-	st.upstream = &upstreamRequest{service: f.service, repeatable: isRepeatable(f.route, r), body: body, clientCtx: r.Context(), isStream: isStream(f.route, r), remoteAddr: r.RemoteAddr}
+	st.upstream = &upstreamRequest{service: f.service, repeatable: isSafeToRetry(f.route, r), body: body, clientCtx: r.Context(), isStream: isStream(f.route, r), remoteAddr: r.RemoteAddr}
 	if f.route.ToHandler {
 		st.upstream.maxWait = min(balance.MaxWait, f.route.Timeout/2)
 		st.endCallRecord = adapter.RecordCall(r, f.route.Service)
@@ -72,16 +72,16 @@ func (f *forwarder) serve(w *statusWriter, r *http.Request, st *requestState, bo
 	st.in, st.writer, w.idleTimer = r, w, st.idleTimer
 	completed := false
 	defer func() {
-		st.recordCall(w.status, nil)
+		st.recordCallMetrics(w.status, nil)
 		if !completed {
-			f.errors.reportTruncated(w, r)
+			f.errors.reportTruncatedResponse(w, r)
 		}
 	}()
 	switch {
-	case f.canUseFastPath(r, body) && principalIsHeaderSafe(st.principal):
+	case f.canUseHTTP1Client(r, body) && principalIsHeaderSafe(st.principal):
 		st.upstream.fastPath = true
-		f.forwardFast(w, r, st)
-	case !f.service.prefersLocal() || !f.serveLocally(w, r, st):
+		f.forwardWithHTTP1Client(w, r, st)
+	case !f.service.prefersLocalHandler() || !f.serveLocally(w, r, st):
 		w.gatewayHeader = w.Header().Clone()
 		f.proxy.ServeHTTP(w, r)
 	}
@@ -96,14 +96,14 @@ func (f *forwarder) serve(w *statusWriter, r *http.Request, st *requestState, bo
 }
 
 // isStream reports whether the response to r may last for hours.
-func isStream(c *routes.Compiled, r *http.Request) bool {
+func isStream(c *routes.CompiledRoute, r *http.Request) bool {
 	return (c.Streams || c.Upgrade && r.Header.Get("Upgrade") != "") && !web.IsPreflight(r)
 }
 
-// isRepeatable reports whether r is safe to retry after an instance may have processed it. The route's settings list the safe methods.
+// isSafeToRetry reports whether r is safe to retry after an instance may have processed it. The route's settings list the safe methods.
 // They may also allow requests with an Idempotency-Key. That is not the default, because the instances might not share the keys that
 // they have seen.
-func isRepeatable(c *routes.Compiled, r *http.Request) bool {
+func isSafeToRetry(c *routes.CompiledRoute, r *http.Request) bool {
 	switch retry := c.Retry; {
 	case retry.Off, r.Header.Get("Upgrade") != "":
 		return false
@@ -138,9 +138,9 @@ func (f *forwarder) withCancellation(r *http.Request, st *requestState) (context
 	}
 }
 
-// canUseFastPath reports whether the lightweight client in package http1 can send the request, which is true for most. Any body must
+// canUseHTTP1Client reports whether the lightweight client in package http1 can send the request, which is true for most. Any body must
 // be small and buffered. Streams, protocol upgrades and services with a TLS instance are excluded.
-func (f *forwarder) canUseFastPath(r *http.Request, body *requestBody) bool {
+func (f *forwarder) canUseHTTP1Client(r *http.Request, body *requestBody) bool {
 	return http1.Supported && f.service.snapshot.Load().allPlaintext && !f.route.Streams && r.Header["Upgrade"] == nil &&
 		(body == nil || body.buffered && r.ContentLength > 0 && r.ContentLength <= http1.MaxBodySize)
 }
@@ -154,9 +154,9 @@ func principalIsHeaderSafe(principal contract.Principal) bool {
 
 func isInvalidHeaderValue(text string) bool { return !httpguts.ValidHeaderFieldValue(text) }
 
-// forwardFast forwards a request with the lightweight client in package http1, and copies the response back. It behaves like
+// forwardWithHTTP1Client forwards a request with the lightweight client in package http1, and copies the response back. It behaves like
 // httputil.ReverseProxy, but starts no goroutine.
-func (f *forwarder) forwardFast(w *statusWriter, r *http.Request, st *requestState) {
+func (f *forwarder) forwardWithHTTP1Client(w *statusWriter, r *http.Request, st *requestState) {
 	out := f.rewriter.outgoingRequest(r, r.Header) // no copy: the original headers are not needed again
 	resp, err := st.upstream.RoundTrip(out)
 	if err == nil {
@@ -259,7 +259,7 @@ func (f *forwarder) checkResponse(resp *http.Response) error {
 func (f *forwarder) beginResponse(st *requestState, code int, header http.Header) {
 	st.stopStreamTimeout()
 	st.releaseSlot(code)
-	st.recordCall(code, header)
+	st.recordCallMetrics(code, header)
 	redirectRewriter{route: f.route, service: f.service, table: f.table, in: st.in, upstream: st.upstream.target, forwardedPrefix: st.forwardedPrefix}.rewriteHeaders(header)
 	if _, present := header["X-Accel-Buffering"]; !present && strings.HasPrefix(header.Get("Content-Type"), "text/event-stream") {
 		header.Set("X-Accel-Buffering", "no") // otherwise nginx would buffer the events
@@ -318,11 +318,11 @@ func requestStateFrom(ctx context.Context) *requestState {
 	return ctx.Value(requestStateKey{}).(*requestState)
 }
 
-// recordCall records the result of a call to a module's http.Handler, for the request's metrics. response is nil if the handler did
-// not respond.
-func (st *requestState) recordCall(httpStatus int, response http.Header) {
+// recordCallMetrics records the result of a call to a module's http.Handler, for the request's metrics. response is nil if the handler
+// did not respond.
+func (st *requestState) recordCallMetrics(httpStatus int, response http.Header) {
 	if st.endCallRecord != nil {
-		st.endCallRecord(st.upstream.target != nil || !st.upstream.service.prefersLocal(), httpStatus, response)
+		st.endCallRecord(st.upstream.target != nil || !st.upstream.service.prefersLocalHandler(), httpStatus, response)
 	}
 }
 

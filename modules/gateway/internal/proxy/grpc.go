@@ -25,11 +25,11 @@ import (
 
 // grpcForwarder forwards the admitted calls of a gRPC route.
 type grpcForwarder struct {
-	route        *routes.Compiled
+	route        *routes.CompiledRoute
 	service      *Service
 	admission    Admission
 	authorizer   *authorizer
-	rewriter     *rewriter
+	rewriter     *requestRewriter
 	errors       *failureReporter
 	unaryMethods unaryMethodSet
 }
@@ -56,15 +56,15 @@ func (g *grpcForwarder) serve(w http.ResponseWriter, r *http.Request, principal 
 		web.WriteProblem(w, r, err)
 		return
 	}
-	c.ctx, c.body = ctx, newReplayBody(r.Body)
+	c.ctx, c.body = ctx, newReplayableBody(r.Body)
 	defer c.body.close(w)
 	c.watcher.start(r.Context(), c.body, g.route.Timeout, cancel, done)
 	defer c.watcher.close()
 	if !c.unary {
-		c.watcher.releaseSlot(0)
+		c.watcher.releaseConcurrencySlot(0)
 	}
 	defer g.authorizer.reauthorize(r, c.watcher.cancelAtMessageBoundary)()
-	c.upstream = upstreamRequest{service: g.service, repeatable: isRepeatable(g.route, r), clientCtx: r.Context(), grpcCall: c}
+	c.upstream = upstreamRequest{service: g.service, repeatable: isSafeToRetry(g.route, r), clientCtx: r.Context(), grpcCall: c}
 	c.state = requestState{principal: principal, requestID: w.Header().Get(web.RequestIDHeader), upstream: &c.upstream}
 	g.service.budget.Earn()
 	c.forward(w, r.WithContext(ctx))
@@ -115,7 +115,7 @@ type grpcCall struct {
 	slack time.Duration
 	// unary is true if earlier calls have shown that the method takes one request message and returns one response message.
 	unary bool
-	body  *replayBody
+	body  *replayableBody
 	// headersSent is true once the headers of the current attempt have been written.
 	headersSent atomic.Bool
 	// attempt identifies the instance whose response goes to the client, so that the result can be reported to the load balancer.
@@ -136,13 +136,13 @@ func (c *grpcCall) forward(w http.ResponseWriter, r *http.Request) {
 		defer reset()
 		defer context.AfterFunc(c.ctx, reset)() // net/http does not watch the context while it sends the request body
 		code, err = c.copyResponse(w, resp)
-		outcome = c.outcome(code, err)
+		outcome = c.classifyResult(code, err)
 	}
 	if err != nil {
-		c.watcher.releaseSlot(c.statusForLimiter(c.writeError(w, r, err), err))
+		c.watcher.releaseConcurrencySlot(c.statusForLimiter(c.writeError(w, r, err), err))
 		return
 	}
-	c.watcher.releaseSlot(c.statusForLimiter(web.SetGRPCStatus(w, uint32(code)), nil))
+	c.watcher.releaseConcurrencySlot(c.statusForLimiter(web.SetGRPCStatus(w, uint32(code)), nil))
 	requests, _ := c.body.progress()
 	if unary := requests == 1 && c.watcher.responseCount() == 1; code == codes.OK && unary != c.unary {
 		c.forwarder.unaryMethods.set(r.URL.Path, unary)
@@ -181,7 +181,7 @@ func (c *grpcCall) send(out *http.Request) (resp *http.Response, sent bool, err 
 			c.upstream.repeatable = false
 			return nil, true, unsendable
 		}
-		if err == nil || c.ctx.Err() != nil || c.headersSent.Load() && !provesCallNotProcessed(err) {
+		if err == nil || c.ctx.Err() != nil || c.headersSent.Load() && !isCallNotProcessedError(err) {
 			c.upstream.repeatable = c.upstream.repeatable && !c.body.isConsumed()
 			return resp, true, err
 		}
@@ -225,7 +225,7 @@ func (c *grpcCall) handleResponse(attempt balance.Attempt, resp *http.Response) 
 	c.attempt = attempt
 	attempt.MarkResponding()
 	c.body.disableReplay()
-	c.watcher.setAttempt(attempt)
+	c.watcher.setUpstreamAttempt(attempt)
 	return false
 }
 
@@ -238,8 +238,8 @@ type gatewayError struct {
 
 func (e *gatewayError) Error() string { return e.detail }
 
-// notGRPCError returns the error for an upstream response that is not valid gRPC.
-func (c *grpcCall) notGRPCError(httpStatus int, format string, args ...any) error {
+// nonGRPCResponseError returns the error for an upstream response that is not valid gRPC.
+func (c *grpcCall) nonGRPCResponseError(httpStatus int, format string, args ...any) error {
 	return &gatewayError{httpStatus, "bad_gateway", "service " + c.forwarder.route.Name + " " + fmt.Sprintf(format, args...)}
 }
 
@@ -250,9 +250,9 @@ func (c *grpcCall) copyResponse(w http.ResponseWriter, resp *http.Response) (cod
 	switch mediaType := resp.Header.Get("Content-Type"); {
 	case trailersOnly:
 	case resp.StatusCode >= http.StatusBadRequest:
-		return code, c.notGRPCError(resp.StatusCode, "answered with HTTP status %d and no grpc-status", resp.StatusCode)
+		return code, c.nonGRPCResponseError(resp.StatusCode, "answered with HTTP status %d and no grpc-status", resp.StatusCode)
 	case resp.StatusCode != http.StatusOK || !strings.HasPrefix(mediaType, "application/grpc"):
-		return code, c.notGRPCError(http.StatusBadGateway, "does not speak gRPC: it answered with HTTP status %d and Content-Type %.64q", resp.StatusCode, mediaType)
+		return code, c.nonGRPCResponseError(http.StatusBadGateway, "does not speak gRPC: it answered with HTTP status %d and Content-Type %.64q", resp.StatusCode, mediaType)
 	}
 	header := w.Header()
 	delete(header, "X-Content-Type-Options")
@@ -270,7 +270,7 @@ func (c *grpcCall) copyResponse(w http.ResponseWriter, resp *http.Response) (cod
 	}
 	code, found := parseGRPCStatus(resp.Trailer)
 	if !found {
-		return code, c.notGRPCError(http.StatusInternalServerError, "ended its response without a grpc-status")
+		return code, c.nonGRPCResponseError(http.StatusInternalServerError, "ended its response without a grpc-status")
 	}
 	c.forwarder.rewriter.dropGatewayHeaders(resp.Trailer)
 	for name, values := range resp.Trailer {
@@ -318,14 +318,14 @@ func (c *grpcCall) deadlineExpired() bool {
 // run until their deadline by design.
 const minBlamedWait = 100 * time.Millisecond
 
-// outcome classifies the end of a call for the balancer. The call ended with err or, if err is nil, with the upstream's code.
-func (c *grpcCall) outcome(code codes.Code, err error) balance.Outcome {
+// classifyResult classifies the end of a call for the balancer. The call ended with err or, if err is nil, with the upstream's code.
+func (c *grpcCall) classifyResult(code codes.Code, err error) balance.Outcome {
 	gatewayErr, isGatewayErr := errors.AsType[*gatewayError](err)
 	switch {
-	case err != nil && c.ctx.Err() == nil && provesRequestNotDelivered(err):
+	case err != nil && c.ctx.Err() == nil && isRequestNotDeliveredError(err):
 		return balance.Unreached
 	case err == nil && code == codes.DeadlineExceeded && !c.deadline.IsZero(), (err != nil || code == codes.Canceled) && c.deadlineExpired():
-		switch waited := c.watcher.firstResponseWait(c.deadline); {
+		switch waited := c.watcher.timeWaitedForFirstResponse(c.deadline); {
 		case waited >= c.forwarder.route.Timeout:
 			return balance.Failed
 		case waited >= minBlamedWait, time.Until(c.deadline) >= minBlamedWait: // in the second case, the upstream hit a timeout of its own
@@ -352,7 +352,7 @@ func (c *grpcCall) outcome(code codes.Code, err error) balance.Outcome {
 // statusForLimiter returns the HTTP status to report to the concurrency limiter, which lowers its limit after 503 and 504. It returns
 // 0, which the limiter ignores, if the real cause was a short client deadline or the gateway's shutdown.
 func (c *grpcCall) statusForLimiter(httpStatus int, err error) int {
-	if httpStatus == http.StatusGatewayTimeout && !c.deadline.IsZero() && c.watcher.firstResponseWait(c.deadline) < c.forwarder.route.Timeout || errors.Is(err, errGatewayStopping) {
+	if httpStatus == http.StatusGatewayTimeout && !c.deadline.IsZero() && c.watcher.timeWaitedForFirstResponse(c.deadline) < c.forwarder.route.Timeout || errors.Is(err, errGatewayStopping) {
 		return 0
 	}
 	return httpStatus

@@ -20,7 +20,7 @@ const callCheckInterval = time.Second
 // clients would report an internal error in place of the real status.
 type grpcCallWatcher struct {
 	clientCtx context.Context
-	body      *replayBody
+	body      *replayableBody
 	// timeout is the route's timeout.
 	timeout time.Duration
 	cancel  context.CancelCauseFunc
@@ -44,7 +44,7 @@ type grpcCallWatcher struct {
 	stopCause error
 }
 
-func (w *grpcCallWatcher) start(client context.Context, body *replayBody, timeout time.Duration, cancel context.CancelCauseFunc, releaseSlot func(int)) {
+func (w *grpcCallWatcher) start(client context.Context, body *replayableBody, timeout time.Duration, cancel context.CancelCauseFunc, releaseSlot func(int)) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.clientCtx, w.body, w.timeout, w.cancel, w.release = client, body, timeout, cancel, releaseSlot
@@ -73,7 +73,7 @@ func (w *grpcCallWatcher) checkLongRunningCall() {
 	_, ended := w.body.progress()
 	streams := ended.IsZero() || w.responses.complete > 0
 	if streams || time.Since(ended) > w.timeout+callCheckInterval {
-		w.releaseSlotLocked(0)
+		w.releaseConcurrencySlotLocked(0)
 	}
 	if w.wasStream && streams && w.attempt.Entry != nil {
 		w.attempt.MarkHealthy() // the stream may not end for hours
@@ -88,8 +88,8 @@ func (w *grpcCallWatcher) checkLongRunningCall() {
 	w.timer.Reset(callCheckInterval)
 }
 
-// setAttempt records which instance has begun to respond to the call.
-func (w *grpcCallWatcher) setAttempt(attempt balance.Attempt) {
+// setUpstreamAttempt records which instance has begun to respond to the call.
+func (w *grpcCallWatcher) setUpstreamAttempt(attempt balance.Attempt) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.attempt = attempt
@@ -115,9 +115,9 @@ func (w *grpcCallWatcher) responseCount() int {
 	return w.responses.complete
 }
 
-// firstResponseWait returns how long the upstream has kept the client waiting for its first message. The time counts from the end of
-// the client's request, up to deadline at most. It is 0 if the client is still sending, or if a message has arrived.
-func (w *grpcCallWatcher) firstResponseWait(deadline time.Time) time.Duration {
+// timeWaitedForFirstResponse returns how long the upstream has kept the client waiting for its first message. The time counts from the
+// end of the client's request, up to deadline at most. It is 0 if the client is still sending, or if a message has arrived.
+func (w *grpcCallWatcher) timeWaitedForFirstResponse(deadline time.Time) time.Duration {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	_, ended := w.body.progress()
@@ -141,15 +141,15 @@ func (w *grpcCallWatcher) cancelAtMessageBoundaryLocked(cause error) {
 	}
 }
 
-// releaseSlot stops counting the gRPC call toward the concurrency limit, and reports httpStatus to the limiter. The limiter does not
-// adapt its limit to a status of 0.
-func (w *grpcCallWatcher) releaseSlot(httpStatus int) {
+// releaseConcurrencySlot stops counting the gRPC call toward the concurrency limit, and reports httpStatus to the limiter. The limiter
+// does not adapt its limit to a status of 0.
+func (w *grpcCallWatcher) releaseConcurrencySlot(httpStatus int) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.releaseSlotLocked(httpStatus)
+	w.releaseConcurrencySlotLocked(httpStatus)
 }
 
-func (w *grpcCallWatcher) releaseSlotLocked(httpStatus int) {
+func (w *grpcCallWatcher) releaseConcurrencySlotLocked(httpStatus int) {
 	if w.release != nil {
 		w.release(httpStatus)
 		w.release = nil
@@ -162,21 +162,21 @@ func (w *grpcCallWatcher) close() {
 	defer w.mu.Unlock()
 	w.ended = true
 	w.timer.Stop()
-	w.releaseSlotLocked(0)
+	w.releaseConcurrencySlotLocked(0)
 	if w.stopOnDrain != nil {
 		w.stopOnDrain()
 	}
 }
 
-// initialReplayBuffer is the initial size, in bytes, of a replayBody's buffer. Most calls send less.
+// initialReplayBuffer is the initial size, in bytes, of a replayableBody's buffer. Most calls send less.
 const initialReplayBuffer = 512
 
-// replayBody is the request body of a gRPC call. It passes each chunk on as it arrives, and keeps up to maxBufferedBody bytes for a
+// replayableBody is the request body of a gRPC call. It passes each chunk on as it arrives, and keeps up to maxBufferedBody bytes for a
 // retry.
 //
 // A separate goroutine reads from the client, so that a Read by net/http can be interrupted. net/http cannot end a failed attempt
 // while its Read is blocked, and a client may be idle for hours.
-type replayBody struct {
+type replayableBody struct {
 	source  io.ReadCloser
 	filling sync.WaitGroup
 
@@ -193,18 +193,18 @@ type replayBody struct {
 	err      error
 	endedAt  time.Time
 	messages messageCounter
-	current  *replayReader
+	current  *replayableBodyReader
 }
 
-func newReplayBody(from io.ReadCloser) *replayBody {
-	b := &replayBody{source: from, replayable: true}
+func newReplayableBody(from io.ReadCloser) *replayableBody {
+	b := &replayableBody{source: from, replayable: true}
 	b.changed.L = &b.mu
 	b.filling.Go(b.readFromClient)
 	return b
 }
 
 // readFromClient reads the client's body into the buffer until the body ends or is closed.
-func (b *replayBody) readFromClient() {
+func (b *replayableBody) readFromClient() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for b.err == nil {
@@ -232,7 +232,7 @@ func (b *replayBody) readFromClient() {
 
 // ensureSpace grows or reuses the buffer if it is full. It returns false if the buffer has its maximum size and the current attempt
 // has not read all of it. The caller holds mu.
-func (b *replayBody) ensureSpace() bool {
+func (b *replayableBody) ensureSpace() bool {
 	switch size := cap(b.buffer); {
 	case len(b.buffer) < size:
 	case b.sent == size && size > 0 && (!b.replayable || size >= maxBufferedBody):
@@ -250,40 +250,40 @@ func (b *replayBody) ensureSpace() bool {
 
 // readerFromStart returns a reader that starts again at the body's first byte, and closes the previous reader. It returns nil if the
 // body can no longer be sent again.
-func (b *replayBody) readerFromStart() io.ReadCloser {
+func (b *replayableBody) readerFromStart() io.ReadCloser {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if !b.replayable {
 		return nil
 	}
-	b.current, b.sent = &replayReader{b}, 0
+	b.current, b.sent = &replayableBodyReader{b}, 0
 	b.changed.Broadcast()
 	return b.current
 }
 
 // disableReplay declares that the call will not be retried, so that bytes which have been sent can be overwritten in the buffer.
-func (b *replayBody) disableReplay() {
+func (b *replayableBody) disableReplay() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.replayable = false
 }
 
 // isConsumed reports whether the body can no longer be replayed.
-func (b *replayBody) isConsumed() bool {
+func (b *replayableBody) isConsumed() bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return !b.replayable
 }
 
 // progress returns the number of messages that the client has sent, and the time when it ended its request, or zero.
-func (b *replayBody) progress() (messages int, endedAt time.Time) {
+func (b *replayableBody) progress() (messages int, endedAt time.Time) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.messages.complete, b.endedAt
 }
 
 // close stops reading from the client, and waits for the reading goroutine.
-func (b *replayBody) close(w http.ResponseWriter) {
+func (b *replayableBody) close(w http.ResponseWriter) {
 	b.mu.Lock()
 	open := b.err == nil
 	if open {
@@ -300,12 +300,12 @@ func (b *replayBody) close(w http.ResponseWriter) {
 	b.filling.Wait()
 }
 
-// replayReader reads the buffered request body of a gRPC call, for one attempt to send the call upstream.
-type replayReader struct{ *replayBody }
+// replayableBodyReader reads the buffered request body of a gRPC call, for one attempt to send the call upstream.
+type replayableBodyReader struct{ *replayableBody }
 
 // Read returns the next bytes of the request. It returns io.EOF together with the last bytes if it can, which saves an empty HTTP/2
 // frame.
-func (r *replayReader) Read(p []byte) (int, error) {
+func (r *replayableBodyReader) Read(p []byte) (int, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for r.current == r && r.sent == len(r.buffer) && r.err == nil {
@@ -323,7 +323,7 @@ func (r *replayReader) Read(p []byte) (int, error) {
 }
 
 // Close interrupts a blocked Read. It leaves the client's body open.
-func (r *replayReader) Close() error {
+func (r *replayableBodyReader) Close() error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.current == r {

@@ -239,14 +239,14 @@ func TestGRPCByTLS(t *testing.T) {
 // refusingAdmission rejects the calls of two routes, and reports the status with which other calls release their slots.
 type refusingAdmission struct{ left chan int }
 
-func (refusingAdmission) AdmitProxied(_ http.Header, _ *http.Request, c *routes.Compiled, _ contract.Principal) error {
+func (refusingAdmission) AdmitProxied(_ http.Header, _ *http.Request, c *routes.CompiledRoute, _ contract.Principal) error {
 	if c.Name == "limited" {
 		return status.New(status.Exhausted, "rate_limited", "too many")
 	}
 	return nil
 }
 
-func (g refusingAdmission) EnterProxied(_ context.Context, _ *http.Request, c *routes.Compiled, _ contract.Principal) (func(int), error) {
+func (g refusingAdmission) EnterProxied(_ context.Context, _ *http.Request, c *routes.CompiledRoute, _ contract.Principal) (func(int), error) {
 	if c.Name == "crowded" {
 		return nil, status.New(status.Unavailable, "crowded", "overloaded")
 	}

@@ -20,19 +20,19 @@ import (
 type Admission interface {
 	// AdmitProxied applies the rate limits. The handler calls it after authentication and before it reads the body. It returns a status
 	// error to reject the request, and may set response headers in h.
-	AdmitProxied(h http.Header, r *http.Request, c *routes.Compiled, principal contract.Principal) error
+	AdmitProxied(h http.Header, r *http.Request, c *routes.CompiledRoute, principal contract.Principal) error
 	// EnterProxied takes a slot in the concurrency limit. The handler calls it after it has buffered the body, if it buffers one. The
 	// caller must call done with the status of the response.
-	EnterProxied(ctx context.Context, r *http.Request, c *routes.Compiled, principal contract.Principal) (done func(httpStatus int), err error)
+	EnterProxied(ctx context.Context, r *http.Request, c *routes.CompiledRoute, principal contract.Principal) (done func(httpStatus int), err error)
 }
 
 // handler admits the requests of one route, and passes them to the route's forwarder.
 type handler struct {
-	route      *routes.Compiled
+	route      *routes.CompiledRoute
 	admission  Admission
 	authorizer *authorizer
-	sanitizer  *sanitizer
-	rewriter   *rewriter
+	sanitizer  *requestSanitizer
+	rewriter   *requestRewriter
 	errors     *failureReporter
 	// bufferedBytes counts the bytes of the request bodies that all routes hold in memory.
 	bufferedBytes *atomic.Int64
@@ -82,7 +82,7 @@ func (h *handler) admit(w http.ResponseWriter, r *http.Request, preflight bool) 
 	return web.Admit(w, func() (contract.Principal, error) {
 		principal, err := h.authorizer.authorize(r.Context(), r.Header["Authorization"])
 		if err == nil {
-			err = h.sanitizer.checkRouteBypass(r, principal)
+			err = h.sanitizer.rejectAuthBypassByPath(r, principal)
 		}
 		return principal, err
 	}, applyLimits)
@@ -121,7 +121,7 @@ func (h *handler) receiveAndForward(w http.ResponseWriter, r *http.Request, prin
 
 // authorizer authenticates the callers of a route, and checks that they have the roles and scopes that the route requires.
 type authorizer struct {
-	route *routes.Compiled
+	route *routes.CompiledRoute
 	auth  web.Authenticator
 }
 
@@ -146,7 +146,7 @@ func (a *authorizer) authorize(ctx context.Context, authorization []string) (con
 }
 
 // checkPermissions returns an error that names the role or scope which the principal lacks for the route, or nil.
-func checkPermissions(c *routes.Compiled, principal contract.Principal) error {
+func checkPermissions(c *routes.CompiledRoute, principal contract.Principal) error {
 	if !principal.Covers("service", c.Name) && (!c.ToHandler || !principal.Covers("module", c.Service)) {
 		return status.New(status.PermissionDenied, "out_of_scope", "the API key is not for service %s", c.Name).
 			With(status.DetailHint, "it lacks the scope "+c.APIKeyScope()).With(status.DetailTokenFault, web.FaultScope)
@@ -199,19 +199,19 @@ func (w preflightWriter) Write(p []byte) (int, error) { return len(p), nil }
 // Unwrap lets http.ResponseController find the connection.
 func (w preflightWriter) Unwrap() http.ResponseWriter { return w.ResponseWriter }
 
-// moduleAliasHandler serves a route that exposes a module's public routes under another path. Those routes do their own authentication.
-type moduleAliasHandler struct {
-	route     *routes.Compiled
-	sanitizer *sanitizer
+// moduleRouteForwarder serves a route that exposes a module's public routes under another path. Those routes do their own authentication.
+type moduleRouteForwarder struct {
+	route     *routes.CompiledRoute
+	sanitizer *requestSanitizer
 	serve     func(w http.ResponseWriter, r *http.Request, module string)
 }
 
-func (h *moduleAliasHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+func (h *moduleRouteForwarder) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if err := h.sanitizer.sanitize(r); err != nil {
 		web.WriteProblem(w, r, err)
 		return
 	}
-	out := r.Clone(routes.WithForwardingRoute(r.Context(), h.route.Name))
+	out := r.Clone(routes.WithForwardingRouteName(r.Context(), h.route.Name))
 	routes.SetPath(out.URL, h.route.UpstreamPath(r.URL))
 	out.URL.Opaque = "" // Opaque matters only for a request that is sent over the network
 	h.serve(w, out, h.route.Service)

@@ -345,7 +345,7 @@ func TestHandlerModuleVersions(t *testing.T) {
 		require.Equal(t, want, [2]int{own.count("/shop/empty") - before, other.count("/shop/empty") - beside}, version)
 	}
 	_, err := routes.New([]routes.Route{with(on(""), func(r *routes.Route) { r.Weights = []routes.Weight{{Version: "1.0.0", Weight: 1}} })}, nil,
-		&routes.ProgramRoutes{Handlers: f.handlers})
+		&routes.ModuleDefinedRoutes{Handlers: f.handlers})
 	require.ErrorContains(t, err, "are not for a module")
 }
 

@@ -76,10 +76,10 @@ func (k tokens) Authenticate(_ context.Context, token string) (contract.Principa
 
 type admitAll struct{}
 
-func (admitAll) AdmitProxied(http.Header, *http.Request, *routes.Compiled, contract.Principal) error {
+func (admitAll) AdmitProxied(http.Header, *http.Request, *routes.CompiledRoute, contract.Principal) error {
 	return nil
 }
-func (admitAll) EnterProxied(context.Context, *http.Request, *routes.Compiled, contract.Principal) (func(int), error) {
+func (admitAll) EnterProxied(context.Context, *http.Request, *routes.CompiledRoute, contract.Principal) (func(int), error) {
 	return func(int) {}, nil
 }
 
@@ -180,7 +180,7 @@ func (f *front) awaitProbes() {
 
 func (f *front) table(all ...routes.Route) *routes.Table {
 	f.t.Helper()
-	table, err := routes.New(all, nil, &routes.ProgramRoutes{ModuleRoutes: []routes.ModuleRoute{{Method: "GET", Path: "/users/{id}", Module: "user", Version: "1.0.0"}}, Handlers: f.handlers})
+	table, err := routes.New(all, nil, &routes.ModuleDefinedRoutes{ModuleRoutes: []routes.ModuleRoute{{Method: "GET", Path: "/users/{id}", Module: "user", Version: "1.0.0"}}, Handlers: f.handlers})
 	require.NoError(f.t, err)
 	return table
 }

@@ -252,9 +252,9 @@ func (c *http2HandshakeConn) reportHandshakeResult(err error) {
 	c.result <- err
 }
 
-// provesCallNotProcessed reports whether the upstream has guaranteed that it did not process a call, by REFUSED_STREAM or by a GOAWAY
+// isCallNotProcessedError reports whether the upstream has guaranteed that it did not process a call, by REFUSED_STREAM or by a GOAWAY
 // that excludes the stream. net/http does not export the error for the second case.
-func provesCallNotProcessed(err error) bool {
+func isCallNotProcessedError(err error) bool {
 	return http2ResetCode(err) == http2.ErrCodeRefusedStream ||
 		err.Error() == "http2: Transport received Server's graceful shutdown GOAWAY"
 }

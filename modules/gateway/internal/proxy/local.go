@@ -26,7 +26,7 @@ func (f *forwarder) serveLocally(w *statusWriter, r *http.Request, st *requestSt
 	if agent := out.Header["User-Agent"]; len(agent) == 1 && agent[0] == "" {
 		out.Header.Del("User-Agent")
 	}
-	writer := &localWriter{forwarder: f, request: st, client: w.ResponseWriter, header: make(http.Header)}
+	writer := &localResponseWriter{forwarder: f, request: st, client: w.ResponseWriter, header: make(http.Header)}
 	localBody := &localRequestBody{readErr: make(chan error, 1), detachWriter: func() { writer.disconnectFromClient() }}
 	defer localBody.closed.Store(true)
 	if body := st.upstream.body; body != nil {
@@ -71,7 +71,7 @@ func (f *forwarder) serveLocally(w *statusWriter, r *http.Request, st *requestSt
 		err = context.Cause(r.Context())
 	}
 	if accessRevokedCause(r.Context()) != nil {
-		writer.closeHijacked()
+		writer.closeHijackedConn()
 	}
 	if w.status = writer.disconnectFromClient(); w.status != 0 {
 		panic(http.ErrAbortHandler) // a truncated response must not appear complete
@@ -80,9 +80,9 @@ func (f *forwarder) serveLocally(w *statusWriter, r *http.Request, st *requestSt
 	return true
 }
 
-// localWriter is the ResponseWriter of a handler in this process. It writes to the client until the request is abandoned, and rejects
-// writes after that. It buffers the start of a response, so that the gateway can still replace the response with an error.
-type localWriter struct {
+// localResponseWriter is the ResponseWriter of a handler in this process. It writes to the client until the request is abandoned, and
+// rejects writes after that. It buffers the start of a response, so that the gateway can still replace the response with an error.
+type localResponseWriter struct {
 	forwarder *forwarder
 	request   *requestState
 	client    http.ResponseWriter
@@ -105,26 +105,28 @@ const maxPendingBody = 2 << 10
 
 // isAbandoned reports whether the response is no longer wanted. It checks the context too, because a handler may see its context end
 // before serveLocally has called disconnectFromClient. The caller holds mu.
-func (w *localWriter) isAbandoned() bool { return w.detached || w.request.in.Context().Err() != nil }
+func (w *localResponseWriter) isAbandoned() bool {
+	return w.detached || w.request.in.Context().Err() != nil
+}
 
-func (w *localWriter) Header() http.Header { return w.header }
+func (w *localResponseWriter) Header() http.Header { return w.header }
 
 // WriteHeader sends a 1xx response at once, and buffers a final one.
-func (w *localWriter) WriteHeader(code int) {
+func (w *localResponseWriter) WriteHeader(code int) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.isAbandoned() || w.status != 0 {
 		return
 	}
 	if code < 200 && code != http.StatusSwitchingProtocols {
-		w.writeInterim(code)
+		w.write1xxResponse(code)
 		return
 	}
 	w.startResponse(code)
 }
 
-// writeInterim sends a 1xx response, and then restores the gateway's own headers. The caller holds mu.
-func (w *localWriter) writeInterim(code int) {
+// write1xxResponse sends a 1xx response, and then restores the gateway's own headers. The caller holds mu.
+func (w *localResponseWriter) write1xxResponse(code int) {
 	w.request.idleTimer.restart()
 	if code == http.StatusContinue {
 		return // the gateway sends its own 100 Continue
@@ -140,15 +142,15 @@ func (w *localWriter) writeInterim(code int) {
 }
 
 // startResponse records the response's status and headers, which the handler cannot change afterwards. The caller holds mu.
-func (w *localWriter) startResponse(code int) {
+func (w *localResponseWriter) startResponse(code int) {
 	w.status, w.pendingHeader = code, w.header.Clone()
 	if w.request.upstream.isStream || code < 200 || code > 599 {
-		w.sendPending() // this stops a stream's timeout, and lets net/http handle an unusual status at once
+		w.sendBufferedResponse() // this stops a stream's timeout, and lets net/http handle an unusual status at once
 	}
 }
 
-// sendPending sends the buffered part of the response to the client. The caller holds mu.
-func (w *localWriter) sendPending() {
+// sendBufferedResponse sends the buffered part of the response to the client. The caller holds mu.
+func (w *localResponseWriter) sendBufferedResponse() {
 	if w.status == 0 {
 		w.startResponse(http.StatusOK)
 	}
@@ -167,13 +169,13 @@ func (w *localWriter) sendPending() {
 
 // canBuffer reports whether a write of the given size can be buffered instead of sent to the client. A write that net/http might
 // reject is never buffered, because the handler must receive that error.
-func (w *localWriter) canBuffer(size int) bool {
+func (w *localResponseWriter) canBuffer(size int) bool {
 	return w.pendingHeader != nil && len(w.pendingBody)+size <= maxPendingBody && w.pendingHeader["Content-Length"] == nil &&
 		w.status != http.StatusNoContent && w.status != http.StatusNotModified
 }
 
 // mergeHeader adds the handler's headers to those that the gateway has set.
-func (w *localWriter) mergeHeader(header http.Header) {
+func (w *localResponseWriter) mergeHeader(header http.Header) {
 	h := w.client.Header()
 	for name, values := range header {
 		switch {
@@ -186,7 +188,7 @@ func (w *localWriter) mergeHeader(header http.Header) {
 }
 
 // Write starts the response with status 200 if it has not started yet.
-func (w *localWriter) Write(p []byte) (int, error) {
+func (w *localResponseWriter) Write(p []byte) (int, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.isAbandoned() {
@@ -201,34 +203,34 @@ func (w *localWriter) Write(p []byte) (int, error) {
 		w.pendingBody = append(w.pendingBody, p...)
 		return len(p), nil
 	}
-	w.sendPending()
+	w.sendBufferedResponse()
 	return w.client.Write(p)
 }
 
 // FlushError sends the buffered response and flushes the client's connection.
-func (w *localWriter) FlushError() error {
+func (w *localResponseWriter) FlushError() error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.isAbandoned() {
 		return http.ErrHandlerTimeout
 	}
-	w.sendPending()
+	w.sendBufferedResponse()
 	w.request.idleTimer.pause()
 	defer w.request.idleTimer.resume()
 	return http.NewResponseController(w.client).Flush()
 }
 
 // Hijack gives the client's connection to the handler.
-func (w *localWriter) Hijack() (net.Conn, *bufio.ReadWriter, error) {
+func (w *localResponseWriter) Hijack() (net.Conn, *bufio.ReadWriter, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.isAbandoned() {
 		return nil, nil, http.ErrHandlerTimeout
 	}
 	if w.status != 0 {
-		w.sendPending()
+		w.sendBufferedResponse()
 	}
-	w.request.recordCall(http.StatusSwitchingProtocols, nil)
+	w.request.recordCallMetrics(http.StatusSwitchingProtocols, nil)
 	c, rw, err := http.NewResponseController(w.client).Hijack()
 	if err == nil {
 		w.hijacked = c
@@ -240,10 +242,10 @@ func (w *localWriter) Hijack() (net.Conn, *bufio.ReadWriter, error) {
 }
 
 // finish completes the response after the handler has returned. It sends 200 if the handler wrote nothing, and copies the trailers.
-func (w *localWriter) finish() {
+func (w *localResponseWriter) finish() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.sendPending()
+	w.sendBufferedResponse()
 	if w.status == http.StatusSwitchingProtocols {
 		return
 	}
@@ -264,8 +266,8 @@ func (w *localWriter) finish() {
 	w.detached = true
 }
 
-// closeHijacked closes the connection if the handler has hijacked it. Such a handler may ignore its context.
-func (w *localWriter) closeHijacked() {
+// closeHijackedConn closes the connection if the handler has hijacked it. Such a handler may ignore its context.
+func (w *localResponseWriter) closeHijackedConn() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.hijacked != nil {
@@ -275,7 +277,7 @@ func (w *localWriter) closeHijacked() {
 
 // disconnectFromClient keeps further output of the handler from reaching the client. It returns the status that the client has
 // received, or 0 if none was sent.
-func (w *localWriter) disconnectFromClient() (sentStatus int) {
+func (w *localResponseWriter) disconnectFromClient() (sentStatus int) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.detached = true

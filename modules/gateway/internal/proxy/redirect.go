@@ -15,7 +15,7 @@ var refreshURLPattern = regexp.MustCompile(`(?i)^[\d.\s]*[;,]\s*(?:url\s*=\s*)?[
 
 // redirectRewriter translates the URLs in the headers of one response from the upstream's view to the client's.
 type redirectRewriter struct {
-	route   *routes.Compiled
+	route   *routes.CompiledRoute
 	service *Service
 	table   func() *routes.Table
 	// in is the client's request.
@@ -136,10 +136,10 @@ func (rr redirectRewriter) upstreamPath() string {
 	return basePath(rr.upstream) + rr.route.UpstreamPath(rr.in.URL)
 }
 
-// pathPrefixes returns the route's path prefix as the client sees it (outer) and as the upstream sees it (inner).
-func (rr redirectRewriter) pathPrefixes() (outer, inner string) {
-	outer, inner = rr.route.RewrittenPrefixes(rr.in.URL)
-	return outer, basePath(rr.upstream) + inner
+// pathPrefixes returns the route's path prefix as the client sees it (publicPrefix) and as the upstream sees it (upstreamPrefix).
+func (rr redirectRewriter) pathPrefixes() (publicPrefix, upstreamPrefix string) {
+	publicPrefix, upstreamPrefix = rr.route.RewrittenPrefixes(rr.in.URL)
+	return publicPrefix, basePath(rr.upstream) + upstreamPrefix
 }
 
 // hasPathPrefix reports whether path starts with prefix and the match ends at a segment boundary.

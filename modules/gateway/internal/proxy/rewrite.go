@@ -19,9 +19,10 @@ import (
 	"holon/transport/web"
 )
 
-// rewriter builds the request that a route sends upstream, and removes from the response the headers that only the gateway may set.
-type rewriter struct {
-	route   *routes.Compiled
+// requestRewriter builds the request that a route sends upstream, and removes from the response the headers that only the gateway may
+// set.
+type requestRewriter struct {
+	route   *routes.CompiledRoute
 	trusted TrustedProxies
 	via     viaEntry
 	// traced is true if this process records spans of requests.
@@ -30,7 +31,7 @@ type rewriter struct {
 
 // outgoingRequest returns the request that httputil.ReverseProxy would send for r, without a body. header is r.Header or a copy of it,
 // and is modified in place.
-func (rw *rewriter) outgoingRequest(r *http.Request, header http.Header) *http.Request {
+func (rw *requestRewriter) outgoingRequest(r *http.Request, header http.Header) *http.Request {
 	out := *r
 	target := *r.URL
 	out.URL, out.Header, out.Body = &target, header, nil
@@ -40,7 +41,7 @@ func (rw *rewriter) outgoingRequest(r *http.Request, header http.Header) *http.R
 }
 
 // rewrite sets the path, the host and the gateway's headers on the outgoing request.
-func (rw *rewriter) rewrite(p *httputil.ProxyRequest) {
+func (rw *requestRewriter) rewrite(p *httputil.ProxyRequest) {
 	c, out := rw.route, p.Out
 	st := requestStateFrom(p.In.Context())
 	routes.SetPath(out.URL, c.UpstreamPath(p.In.URL))
@@ -78,7 +79,7 @@ func (rw *rewriter) rewrite(p *httputil.ProxyRequest) {
 // propagateTrace sets the trace headers, so that the upstream joins the request's trace. If tracing is off in this process, an
 // external service gets only the client's trace headers. Headers from the gateway would say "not sampled", and the service would then
 // drop its spans.
-func (rw *rewriter) propagateTrace(ctx context.Context, out http.Header) {
+func (rw *requestRewriter) propagateTrace(ctx context.Context, out http.Header) {
 	if !rw.traced && !rw.route.ToHandler && len(out["Traceparent"]) == 1 && trace.SpanContextFromContext(ctx).IsRemote() {
 		return
 	}
@@ -90,7 +91,7 @@ func (rw *rewriter) propagateTrace(ctx context.Context, out http.Header) {
 }
 
 // dropGatewayHeaders removes from an upstream's response the headers that only the gateway may set.
-func (rw *rewriter) dropGatewayHeaders(header http.Header) {
+func (rw *requestRewriter) dropGatewayHeaders(header http.Header) {
 	header.Del(web.RequestIDHeader)
 	for name := range header {
 		// If the route has a CORS policy, that policy replaces the upstream's.
@@ -101,7 +102,7 @@ func (rw *rewriter) dropGatewayHeaders(header http.Header) {
 }
 
 // isLoop reports whether the Via header shows that r has already passed through this route of this gateway.
-func (rw *rewriter) isLoop(r *http.Request) bool {
+func (rw *requestRewriter) isLoop(r *http.Request) bool {
 	return slices.ContainsFunc(r.Header["Via"], func(line string) bool { return strings.Contains(line, rw.via.receivedBy) })
 }
 
@@ -109,8 +110,8 @@ func (rw *rewriter) isLoop(r *http.Request) bool {
 // with the client's protocol version before it.
 type viaEntry struct{ receivedBy, http1, http2 string }
 
-// newPseudonym returns a random name for this gateway in the Via header, which must not reveal its address.
-func newPseudonym() string { return fmt.Sprintf("%s%08x", adapter.ViaMarker, rand.Uint32()) }
+// newViaPseudonym returns a random name for this gateway in the Via header, which must not reveal its address.
+func newViaPseudonym() string { return fmt.Sprintf("%s%08x", adapter.ViaMarker, rand.Uint32()) }
 
 // newViaEntry returns the entry that a route adds to Via (RFC 9110, section 7.6.3). The entry includes the route's name, because a
 // service may call another route of this gateway with the headers that it received. Only a return to the same route is a loop.

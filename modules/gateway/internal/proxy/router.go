@@ -88,7 +88,7 @@ func New(p Params) *Router {
 		p.Guards = balance.NewGuards(p.Log)
 	}
 	rt := &Router{
-		params: p, pseudonym: newPseudonym(), staticPool: newUpstreamPool(p.Control.checkConfiguredAddress, p.Roots, p.Log), leasedPool: newUpstreamPool(p.Control.checkRegisteredAddress, p.Roots, p.Log),
+		params: p, pseudonym: newViaPseudonym(), staticPool: newUpstreamConnPool(p.Control.checkConfiguredAddress, p.Roots, p.Log), leasedPool: newUpstreamConnPool(p.Control.checkRegisteredAddress, p.Roots, p.Log),
 		leases: make(registeredInstances), nodePools: make(map[string]*connPool), moduleInstances: make(map[string][]routes.Target),
 	}
 	rt.healthChecks = newHealthChecks(p.Control, p.Roots, rt.onHealthChange)
@@ -171,17 +171,17 @@ func (rt *Router) Load(table *routes.Table) routes.Diff {
 			rt.params.OnRouteRemoved(p)
 		}
 	}
-	return routes.Compare(before.table, table)
+	return routes.DiffTables(before.table, table)
 }
 
 // sameUpstreams reports whether two routes lead to the same instances.
-func sameUpstreams(a, b *routes.Compiled) bool {
+func sameUpstreams(a, b *routes.CompiledRoute) bool {
 	return a.ToModule == b.ToModule && a.ToHandler == b.ToHandler && reflect.DeepEqual([]any{a.Service, a.Upstreams}, []any{b.Service, b.Upstreams})
 }
 
 // newService creates the Service for a route, without instances. It selects the connection pool for the route's kind of upstream:
 // configured, registered, or a module on other nodes. The caller holds mu.
-func (rt *Router) newService(c *routes.Compiled) *Service {
+func (rt *Router) newService(c *routes.CompiledRoute) *Service {
 	switch {
 	case c.UsesRegistry():
 		return newService(c.Name, rt.leasedPool, rt.params.Log)
@@ -189,26 +189,26 @@ func (rt *Router) newService(c *routes.Compiled) *Service {
 		return newService(c.Name, rt.staticPool, rt.params.Log)
 	}
 	if rt.nodePools[c.Service] == nil {
-		rt.nodePools[c.Service] = newNodePool(rt.params.PeerAuth, c.Service)
+		rt.nodePools[c.Service] = newPeerNodeConnPool(rt.params.PeerAuth, c.Service)
 	}
 	s := newService(c.Name, rt.nodePools[c.Service], rt.params.Log)
-	s.handlerModule = &handlerModule{name: c.Service, version: rt.params.Versions[c.Service], handlers: rt.params.Handlers, peerAuth: rt.params.PeerAuth,
+	s.handlerModule = &httpHandlerModule{name: c.Service, version: rt.params.Versions[c.Service], handlers: rt.params.Handlers, peerAuth: rt.params.PeerAuth,
 		drainingTransport: rt.nodePools[c.Service].transport(0)}
 	return s
 }
 
 // newProxyRoute builds the HTTP handler of a route. s holds the route's upstream instances. s is nil if the route only forwards to
 // HTTP routes that a module declares in code.
-func (rt *Router) newProxyRoute(c *routes.Compiled, s *Service) *web.ProxyRoute {
+func (rt *Router) newProxyRoute(c *routes.CompiledRoute, s *Service) *web.ProxyRoute {
 	p := &web.ProxyRoute{Name: c.Name, Timeout: c.Timeout, Streams: c.Streams, Upgrades: c.Upgrade, MaxBody: int64(c.MaxBody), Vital: c.Priority == routes.PriorityCritical, CORS: corsPolicy(c),
 		Token: s == nil || c.Auth != routes.AuthNone || c.ForwardToken, Module: c.ToHandler, Owner: c.Service, GRPC: c.GRPC}
-	sanitize := &sanitizer{route: c, table: rt.Table, trusted: rt.params.TrustedProxies, log: rt.params.Log}
+	sanitize := &requestSanitizer{route: c, table: rt.Table, trusted: rt.params.TrustedProxies, log: rt.params.Log}
 	if s == nil {
-		p.Handler = &moduleAliasHandler{route: c, sanitizer: sanitize, serve: rt.params.ServeModule}
+		p.Handler = &moduleRouteForwarder{route: c, sanitizer: sanitize, serve: rt.params.ServeModule}
 		return p
 	}
 	auth := &authorizer{route: c, auth: rt.params.Auth}
-	rw := &rewriter{route: c, trusted: rt.params.TrustedProxies, via: newViaEntry(c.Name, rt.pseudonym), traced: rt.params.Traced}
+	rw := &requestRewriter{route: c, trusted: rt.params.TrustedProxies, via: newViaEntry(c.Name, rt.pseudonym), traced: rt.params.Traced}
 	errs := &failureReporter{route: c, service: s, log: rt.params.Log}
 	f := &forwarder{route: c, service: s, table: rt.Table, authorizer: auth, rewriter: rw, errors: errs}
 	f.proxy = f.newReverseProxy(rt.params.Log)
@@ -218,7 +218,7 @@ func (rt *Router) newProxyRoute(c *routes.Compiled, s *Service) *web.ProxyRoute 
 }
 
 // corsPolicy returns the route's CORS policy, or nil if the route leaves CORS to its upstream.
-func corsPolicy(c *routes.Compiled) *web.CORS {
+func corsPolicy(c *routes.CompiledRoute) *web.CORS {
 	policy := c.CORS.Web()
 	if policy != nil && len(policy.Methods) == 0 {
 		policy.Methods = c.Methods
@@ -227,7 +227,7 @@ func corsPolicy(c *routes.Compiled) *web.CORS {
 }
 
 // targets returns the instances that may serve a route. The caller holds mu.
-func (rt *Router) targets(c *routes.Compiled) []routes.Target {
+func (rt *Router) targets(c *routes.CompiledRoute) []routes.Target {
 	switch {
 	case c.UsesRegistry():
 		return rt.leases.targets(c.Service)
@@ -238,7 +238,7 @@ func (rt *Router) targets(c *routes.Compiled) []routes.Target {
 }
 
 // refreshInstances updates the list of instances of each route for which affected returns true. The caller holds mu.
-func (rt *Router) refreshInstances(affected func(*routes.Compiled) bool) {
+func (rt *Router) refreshInstances(affected func(*routes.CompiledRoute) bool) {
 	current := rt.state.Load()
 	for i, c := range current.table.Routes() {
 		if affected(c) {
@@ -252,12 +252,12 @@ func (rt *Router) ApplyRegistryChanges(changes []registry.Change) {
 	rt.mu.Lock()
 	defer rt.mu.Unlock()
 	services := rt.leases.apply(changes)
-	rt.refreshInstances(func(c *routes.Compiled) bool { return c.UsesRegistry() && services[c.Service] })
+	rt.refreshInstances(func(c *routes.CompiledRoute) bool { return c.UsesRegistry() && services[c.Service] })
 }
 
 // HasRegistryRoutes reports whether any route forwards to instances that register themselves in the service registry.
 func (rt *Router) HasRegistryRoutes() bool {
-	return slices.ContainsFunc(rt.Table().Routes(), (*routes.Compiled).UsesRegistry)
+	return slices.ContainsFunc(rt.Table().Routes(), (*routes.CompiledRoute).UsesRegistry)
 }
 
 // SetModuleInstances sets the other nodes that can serve requests for a module that is an http.Handler.
@@ -266,7 +266,7 @@ func (rt *Router) SetModuleInstances(module string, targets []routes.Target) {
 	defer rt.mu.Unlock()
 	if !reflect.DeepEqual(rt.moduleInstances[module], targets) {
 		rt.moduleInstances[module] = targets
-		rt.refreshInstances(func(c *routes.Compiled) bool { return c.ToHandler && c.Service == module })
+		rt.refreshInstances(func(c *routes.CompiledRoute) bool { return c.ToHandler && c.Service == module })
 	}
 }
 
@@ -288,7 +288,7 @@ func (rt *Router) onHealthChange(key healthCheckKey, _ struct{}, h check.Health)
 	default:
 		rt.params.Log.Info("upstream passes its health check again", "addr", key.host)
 	}
-	rt.refreshInstances(func(c *routes.Compiled) bool { return slices.Contains(rt.healthChecks.routes[key], c) })
+	rt.refreshInstances(func(c *routes.CompiledRoute) bool { return slices.Contains(rt.healthChecks.routes[key], c) })
 }
 
 // ServiceState describes a route's service for status output and metrics.

@@ -26,9 +26,9 @@ var endToEndHeaders = map[string]bool{
 	"X-Request-Id": true, "Forwarded": true, "Traceparent": true, "Tracestate": true, "Origin": true,
 }
 
-// sanitizer checks the requests of one route. It rejects or removes whatever could mislead the upstream.
-type sanitizer struct {
-	route   *routes.Compiled
+// requestSanitizer checks the requests of one route. It rejects or removes whatever could mislead the upstream.
+type requestSanitizer struct {
+	route   *routes.CompiledRoute
 	table   func() *routes.Table
 	trusted TrustedProxies
 	log     *slog.Logger
@@ -42,7 +42,7 @@ const maxLoggedHeaders = 16
 
 // sanitize rejects a request that the upstream could interpret differently from the gateway, and removes the headers that only a
 // gateway may set.
-func (s *sanitizer) sanitize(r *http.Request) error {
+func (s *requestSanitizer) sanitize(r *http.Request) error {
 	if r.Method == http.MethodConnect || r.Method == http.MethodTrace {
 		return status.New(status.Malformed, "", "%s is not passed on", r.Method)
 	}
@@ -75,9 +75,9 @@ func (s *sanitizer) sanitize(r *http.Request) error {
 // classifyHeader returns the kind of a request header, which decides whether the header is forwarded. It extends routes.ClassifyHeader
 // to catch forged variants of a trusted proxy's headers. For example, if the proxy sends Remote-Groups, a client may have added
 // Remote_Groups. That variant is classified as a ProxyHeader.
-func (s *sanitizer) classifyHeader(r *http.Request, name string) routes.HeaderKind {
+func (s *requestSanitizer) classifyHeader(r *http.Request, name string) routes.HeaderKind {
 	kind := routes.ClassifyHeader(name)
-	if kind == routes.OrdinaryHeader && len(s.trusted) > 0 && r.Header[routes.LookAlikeHeaderName(name)] != nil && s.trusted.contains(parseRemoteAddr(r.RemoteAddr)) {
+	if kind == routes.OrdinaryHeader && len(s.trusted) > 0 && r.Header[routes.NormalizedHeaderName(name)] != nil && s.trusted.contains(parseRemoteAddr(r.RemoteAddr)) {
 		return routes.ProxyHeader
 	}
 	return kind
@@ -86,7 +86,7 @@ func (s *sanitizer) classifyHeader(r *http.Request, name string) routes.HeaderKi
 // filterHeader forwards, removes or rejects a request header that could mislead the upstream. If clients set such a header on purpose,
 // the request is rejected, so that the header is not lost unnoticed. If proxies add the header, it is only removed, so that requests
 // through those proxies still work.
-func (s *sanitizer) filterHeader(r *http.Request, name string, kind routes.HeaderKind) error {
+func (s *requestSanitizer) filterHeader(r *http.Request, name string, kind routes.HeaderKind) error {
 	switch c := s.route; {
 	case kind == routes.ReservedHeader, c.ToModule: // a module's typed routes ignore these headers
 		delete(r.Header, name)
@@ -104,7 +104,7 @@ func (s *sanitizer) filterHeader(r *http.Request, name string, kind routes.Heade
 
 // checkMethodOverride validates a header such as X-HTTP-Method-Override. The route must list the header in pass_headers, and the
 // request must be a POST. The route must also accept the new method when a client sends it directly.
-func (s *sanitizer) checkMethodOverride(r *http.Request, name string) error {
+func (s *requestSanitizer) checkMethodOverride(r *http.Request, name string) error {
 	several := len(effectiveMethods(r)) > 2
 	for _, value := range r.Header[name] {
 		method := strings.ToUpper(value)
@@ -141,13 +141,13 @@ func effectiveMethods(r *http.Request) []string {
 	return methods
 }
 
-func (s *sanitizer) refusedHeaderError(name, why string) error {
+func (s *requestSanitizer) refusedHeaderError(name, why string) error {
 	return status.New(status.Malformed, "header_refused", "the header %s is not passed on: %s", name, why).
-		With(status.DetailHint, "leave the header out, or "+s.passHeaderHint(name))
+		With(status.DetailHint, "leave the header out, or "+s.headerForwardingHint(name))
 }
 
-// passHeaderHint returns advice on which setting lets the header through.
-func (s *sanitizer) passHeaderHint(name string) string {
+// headerForwardingHint returns advice on which setting lets the header through.
+func (s *requestSanitizer) headerForwardingHint(name string) string {
 	if s.route.Implicit {
 		return "add " + name + " to PassHeaders of module " + s.route.Service
 	}
@@ -155,21 +155,21 @@ func (s *sanitizer) passHeaderHint(name string) string {
 }
 
 // logRemovedHeader logs the first removal of each header name.
-func (s *sanitizer) logRemovedHeader(ctx context.Context, name string) {
+func (s *requestSanitizer) logRemovedHeader(ctx context.Context, name string) {
 	if _, logged := s.loggedHeaders.Load(name); logged || s.loggedCount.Load() >= maxLoggedHeaders {
 		return
 	}
 	if _, logged := s.loggedHeaders.LoadOrStore(name, true); !logged {
 		s.loggedCount.Add(1)
 		s.log.InfoContext(ctx, "a header that clients could forge is removed from requests", "route", s.route.Name, "header", name,
-			"hint", "if the service needs it, "+s.passHeaderHint(name))
+			"hint", "if the service needs it, "+s.headerForwardingHint(name))
 	}
 }
 
 // sanitizeUpgrade checks a request's Upgrade header. If the route does not allow the protocol, the header is removed and the request
 // continues (RFC 9110, section 7.8). That suits clients that offer HTTP/2 but accept HTTP/1.1. A WebSocket client cannot fall back, so
 // it gets an error on a route without upgrades.
-func sanitizeUpgrade(r *http.Request, c *routes.Compiled) error {
+func sanitizeUpgrade(r *http.Request, c *routes.CompiledRoute) error {
 	protocols := r.Header.Get("Upgrade")
 	requestsUpgrade := httpguts.HeaderValuesContainsToken(r.Header["Connection"], "upgrade")
 	if protocols == "" && !requestsUpgrade {
@@ -228,7 +228,7 @@ func isUnambiguousPath(path string) bool {
 
 // checkAmbiguousPath rejects a path that a server might split into other segments than the gateway does, unless the route allows such
 // paths. A path that could escape from the route's prefix is always rejected.
-func checkAmbiguousPath(path string, c *routes.Compiled) error {
+func checkAmbiguousPath(path string, c *routes.CompiledRoute) error {
 	if isUnambiguousPath(path) {
 		return nil
 	}
@@ -258,7 +258,7 @@ func checkAmbiguousPath(path string, c *routes.Compiled) error {
 	return nil
 }
 
-func ambiguousPathError(part, setting string, c *routes.Compiled) error {
+func ambiguousPathError(part, setting string, c *routes.CompiledRoute) error {
 	err := status.New(status.Malformed, "unclear_path", "the path contains %s, which servers read in different ways", part)
 	switch {
 	case c.ToModule:
@@ -269,10 +269,10 @@ func ambiguousPathError(part, setting string, c *routes.Compiled) error {
 	return err.With(status.DetailHint, "if the service expects it, set "+setting+": true for route "+c.Name)
 }
 
-// checkRouteBypass stops a client from reaching a protected route through an ambiguous path. For example, an upstream may read
+// rejectAuthBypassByPath stops a client from reaching a protected route through an ambiguous path. For example, an upstream may read
 // /api/admin%2Fusers as /api/admin/users. The request is rejected if such a reading matches another route that would not admit the
 // caller.
-func (s *sanitizer) checkRouteBypass(r *http.Request, principal contract.Principal) error {
+func (s *requestSanitizer) rejectAuthBypassByPath(r *http.Request, principal contract.Principal) error {
 	path, c := routes.RequestPath(r.URL), s.route
 	if isUnambiguousPath(path) {
 		return nil
@@ -294,7 +294,7 @@ func (s *sanitizer) checkRouteBypass(r *http.Request, principal contract.Princip
 }
 
 // sameService reports whether two routes name the same service or share an upstream host.
-func sameService(a, b *routes.Compiled) bool {
+func sameService(a, b *routes.CompiledRoute) bool {
 	return a.Service != "" && a.Service == b.Service || slices.ContainsFunc(a.StaticTargets(), func(x routes.Target) bool {
 		return slices.ContainsFunc(b.StaticTargets(), func(y routes.Target) bool { return x.URL.Host == y.URL.Host })
 	})

@@ -32,7 +32,7 @@ type Service struct {
 	budget    balance.Budget
 
 	// handlerModule is set if the route leads to a module that is an http.Handler, and is nil otherwise.
-	handlerModule *handlerModule
+	handlerModule *httpHandlerModule
 
 	retries, ejections atomic.Uint64
 
@@ -48,8 +48,8 @@ type Service struct {
 	snapshot atomic.Pointer[instanceSnapshot]
 }
 
-// handlerModule describes a module that was made from an http.Handler. It may run in this process, on other nodes, or both.
-type handlerModule struct {
+// httpHandlerModule describes a module that was made from an http.Handler. It may run in this process, on other nodes, or both.
+type httpHandlerModule struct {
 	// version is the version of the module in this process.
 	name, version string
 	handlers      *adapter.Adapter
@@ -70,13 +70,13 @@ func newService(name string, p *connPool, log *slog.Logger) *Service {
 	return s
 }
 
-// pick chooses an instance that is not in tried. It draws a version by weight, and then takes the less busy of two instances of that
-// version. If the version has none left, it tries the other versions. Instances with an open circuit breaker come last. The URL is nil
-// if there is no instance.
-func (s *Service) pick(repeatable bool, tried []*balance.Entry) (balance.Attempt, *url.URL) {
+// pickInstance chooses an instance that is not in tried. It draws a version by weight, and then takes the less busy of two instances
+// of that version. If the version has none left, it tries the other versions. Instances with an open circuit breaker come last. The
+// URL is nil if there is no instance.
+func (s *Service) pickInstance(repeatable bool, tried []*balance.Entry) (balance.Attempt, *url.URL) {
 	m := s.snapshot.Load()
 	if m.guard == nil {
-		e, target := m.pick(repeatable, tried)
+		e, target := m.pickInstance(repeatable, tried)
 		return balance.Attempt{Entry: e}, target
 	}
 	for {
@@ -94,7 +94,7 @@ func (s *Service) pick(repeatable bool, tried []*balance.Entry) (balance.Attempt
 
 // updateInstances replaces the service's instances. Of the given candidates, it uses those whose version the route allows. An instance
 // that stays keeps its load and health state.
-func (s *Service) updateInstances(r *routes.Compiled, candidates []routes.Target) {
+func (s *Service) updateInstances(r *routes.CompiledRoute, candidates []routes.Target) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	before, next := s.snapshot.Load(), &instanceSnapshot{urls: make(map[string]*url.URL), guard: s.guard, replaced: make(chan struct{})}
@@ -114,7 +114,7 @@ func (s *Service) updateInstances(r *routes.Compiled, candidates []routes.Target
 	case len(candidates) > 0:
 		next.emptyReason = "none of its instances is of version " + r.Version
 	}
-	next.addrs = s.acquireAddrs(chosen)
+	next.addrs = s.startMonitoringAddrs(chosen)
 	next.allPlaintext = next.addrs != nil && !slices.ContainsFunc(chosen, func(t routes.Target) bool { return t.URL.Scheme != "http" })
 	instancesByVersion := make(map[string][]string)
 	for _, t := range chosen {
@@ -142,7 +142,7 @@ func (s *Service) updateInstances(r *routes.Compiled, candidates []routes.Target
 		}
 	}
 	s.snapshot.Store(next)
-	s.releaseAddrs(before)
+	s.stopMonitoringAddrs(before)
 	close(before.replaced)
 }
 
@@ -182,9 +182,9 @@ func (s *Service) setCanaryGuard(g *balance.Guard) {
 	}
 }
 
-// acquireAddrs starts to monitor whether the instances accept connections, and returns the monitored addresses by host. It returns nil
-// for a module on other nodes, because the cluster monitors those.
-func (s *Service) acquireAddrs(targets []routes.Target) map[string]*upstreamAddr {
+// startMonitoringAddrs starts to monitor whether the instances accept connections, and returns the monitored addresses by host. It
+// returns nil for a module on other nodes, because the cluster monitors those.
+func (s *Service) startMonitoringAddrs(targets []routes.Target) map[string]*upstreamAddr {
 	monitor := s.keepAlive.pool.monitor
 	if monitor == nil {
 		return nil
@@ -206,8 +206,8 @@ func dialAddress(target *url.URL) string {
 	return target.Host
 }
 
-// releaseAddrs tells the address monitor that an old list of instances no longer needs its addresses.
-func (s *Service) releaseAddrs(m *instanceSnapshot) {
+// stopMonitoringAddrs tells the address monitor that an old list of instances no longer needs its addresses.
+func (s *Service) stopMonitoringAddrs(m *instanceSnapshot) {
 	for _, addr := range m.addrs {
 		s.keepAlive.pool.monitor.release(addr)
 	}
@@ -219,7 +219,7 @@ func (s *Service) close() {
 	s.setCanaryGuard(nil)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.releaseAddrs(s.snapshot.Load())
+	s.stopMonitoringAddrs(s.snapshot.Load())
 }
 
 // scheduleProbe schedules a background dial, which tests whether a host accepts connections. Call it when a request to the host has
@@ -238,11 +238,11 @@ func (s *Service) checkUnresponsive(target *url.URL) {
 	}
 }
 
-// prefersLocal reports whether a request should go to the module's http.Handler in this process. A running, healthy local handler is
-// always preferred. An unhealthy local handler is used only if no remote instance is healthy.
-func (s *Service) prefersLocal() bool {
+// prefersLocalHandler reports whether a request should go to the module's http.Handler in this process. A running, healthy local
+// handler is always preferred. An unhealthy local handler is used only if no remote instance is healthy.
+func (s *Service) prefersLocalHandler() bool {
 	live, healthy := s.localHandlerState()
-	return live && (healthy || !s.hasHealthyRemote())
+	return live && (healthy || !s.hasHealthyRemoteInstance())
 }
 
 // localHandlerState reports whether the handler in this process serves the route, and whether it is healthy.
@@ -259,9 +259,9 @@ func (s *Service) servesLocally() bool {
 	return live
 }
 
-// hasHealthyRemote reports whether another node has a healthy instance. A healthy instance is not shutting down, and was not taken out
-// of rotation for failing.
-func (s *Service) hasHealthyRemote() bool {
+// hasHealthyRemoteInstance reports whether another node has a healthy instance. A healthy instance is not shutting down, and was not
+// taken out of rotation for failing.
+func (s *Service) hasHealthyRemoteInstance() bool {
 	return s.snapshot.Load().anyServingInstance(func(st balance.State) bool { return !st.Instance.Draining && st.Until.IsZero() })
 }
 
@@ -322,9 +322,9 @@ type instanceSnapshot struct {
 	emptyReason string
 }
 
-// pick chooses an instance that is not in tried, by the configured weights of the versions. It prefers healthy instances, and returns
-// nil if none is left.
-func (m *instanceSnapshot) pick(repeatable bool, tried []*balance.Entry) (*balance.Entry, *url.URL) {
+// pickInstance chooses an instance that is not in tried, by the configured weights of the versions. It prefers healthy instances, and
+// returns nil if none is left.
+func (m *instanceSnapshot) pickInstance(repeatable bool, tried []*balance.Entry) (*balance.Entry, *url.URL) {
 	var sum int
 	for _, v := range m.versions {
 		sum += v.Weight

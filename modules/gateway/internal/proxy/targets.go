@@ -73,7 +73,7 @@ type healthChecks struct {
 	checker *check.Checker[healthCheckKey, struct{}]
 	health  map[healthCheckKey]check.Health
 	// routes lists, for each check, the routes of the current table that use it.
-	routes map[healthCheckKey][]*routes.Compiled
+	routes map[healthCheckKey][]*routes.CompiledRoute
 }
 
 func newHealthChecks(control DialControl, roots *x509.CertPool, onChange func(healthCheckKey, struct{}, check.Health)) healthChecks {
@@ -85,7 +85,7 @@ func newHealthChecks(control DialControl, roots *x509.CertPool, onChange func(he
 
 // syncWithRoutes starts the checks that a table needs, and stops all others.
 func (c *healthChecks) syncWithRoutes(table *routes.Table) {
-	c.routes = make(map[healthCheckKey][]*routes.Compiled)
+	c.routes = make(map[healthCheckKey][]*routes.CompiledRoute)
 	for _, r := range table.Routes() {
 		for _, t := range r.StaticTargets() {
 			key := newHealthCheckKey(t)
@@ -111,7 +111,7 @@ func (c *healthChecks) syncWithRoutes(table *routes.Table) {
 
 // staticTargets returns the configured upstreams of a route. An upstream that fails its check is kept as a last resort, because it may
 // still be better than none.
-func (c *healthChecks) staticTargets(r *routes.Compiled) []routes.Target {
+func (c *healthChecks) staticTargets(r *routes.CompiledRoute) []routes.Target {
 	all := r.StaticTargets()
 	for i, t := range all {
 		all[i].LastResort = c.health[newHealthCheckKey(t)].Status == check.Failing

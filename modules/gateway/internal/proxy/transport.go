@@ -63,13 +63,13 @@ func (c DialControl) checkRegisteredAddress(network, address string, raw syscall
 	return c.checkConfiguredAddress(network, address, raw)
 }
 
-// newUpstreamPool returns a pool for outside services, which dials only the addresses that control allows. control may be nil. The
+// newUpstreamConnPool returns a pool for outside services, which dials only the addresses that control allows. control may be nil. The
 // pool ignores the proxy variables of the environment, and does not decompress responses.
-func newUpstreamPool(control DialControl, roots *x509.CertPool, log *slog.Logger) *connPool {
+func newUpstreamConnPool(control DialControl, roots *x509.CertPool, log *slog.Logger) *connPool {
 	monitor := newAddrMonitor(&net.Dialer{Timeout: dialTimeout, KeepAlive: 15 * time.Second, Control: control}, log)
 	p := newConnPool(monitor, func(idle time.Duration) *http.Transport {
 		t := newTransport(monitor.dial, idle)
-		t.DialTLSContext = withDuplex(withTLS(monitor.dial, roots))
+		t.DialTLSContext = dialDuplexConns(withTLS(monitor.dial, roots))
 		return t
 	})
 	p.http2 = newHTTP2Pool(monitor.dial, roots)
@@ -102,8 +102,8 @@ func withTLS(dial dialFunc, roots *x509.CertPool, protocols ...string) dialFunc 
 	}
 }
 
-// withDuplex wraps each connection from dial in a duplexConn.
-func withDuplex(dial dialFunc) dialFunc {
+// dialDuplexConns wraps each connection from dial in a duplexConn.
+func dialDuplexConns(dial dialFunc) dialFunc {
 	return func(ctx context.Context, network, address string) (net.Conn, error) {
 		c, err := dial(ctx, network, address)
 		if err != nil {
@@ -113,9 +113,9 @@ func withDuplex(dial dialFunc) dialFunc {
 	}
 }
 
-// newNodePool returns the connection pool for the other nodes that run a module's http.Handler. If peerAuth is not nil, each node must
-// prove that it may run the module.
-func newNodePool(peerAuth *trust.PeerAuth, module string) *connPool {
+// newPeerNodeConnPool returns the connection pool for the other nodes that run a module's http.Handler. If peerAuth is not nil, each
+// node must prove that it may run the module.
+func newPeerNodeConnPool(peerAuth *trust.PeerAuth, module string) *connPool {
 	connect := (&net.Dialer{Timeout: nodeDialTimeout, KeepAlive: 15 * time.Second}).DialContext
 	if peerAuth != nil {
 		connect = peerAuth.DialModule(connect, module)
@@ -131,7 +131,7 @@ func newNodePool(peerAuth *trust.PeerAuth, module string) *connPool {
 // newTransport returns a transport with this idle timeout. With 0 it keeps no idle connections.
 func newTransport(dial dialFunc, idleTimeout time.Duration) *http.Transport {
 	return &http.Transport{
-		DialContext: withDuplex(dial), MaxIdleConns: 0, MaxIdleConnsPerHost: maxIdleConnsPerHost, IdleConnTimeout: idleTimeout, DisableKeepAlives: idleTimeout <= 0,
+		DialContext: dialDuplexConns(dial), MaxIdleConns: 0, MaxIdleConnsPerHost: maxIdleConnsPerHost, IdleConnTimeout: idleTimeout, DisableKeepAlives: idleTimeout <= 0,
 		DisableCompression: true, MaxResponseHeaderBytes: maxResponseHeaderBytes, ExpectContinueTimeout: time.Second,
 		WriteBufferSize: 8 << 10, ReadBufferSize: 8 << 10,
 	}
@@ -219,7 +219,7 @@ func (k *keepAlivePolicy) applyKeepAliveHeader(keepAlive []string) {
 			name, value, _ := strings.Cut(strings.TrimSpace(param), "=")
 			seconds, err := strconv.ParseUint(value, 10, 31)
 			if err == nil && strings.EqualFold(name, "timeout") {
-				k.lowerTimeout(safeIdleTimeout(time.Duration(seconds) * time.Second))
+				k.lowerTimeout(idleTimeoutBelowUpstreams(time.Duration(seconds) * time.Second))
 			}
 		}
 	}
@@ -235,9 +235,10 @@ func (k *keepAlivePolicy) lowerTimeout(idleTimeout time.Duration) {
 	k.transport.Store(k.pool.transport(min(idleTimeout, k.routeTimeout)))
 }
 
-// safeIdleTimeout returns how long the gateway may keep an idle connection, given the upstream's own idle timeout. The result is at
-// most half of that timeout. It is rounded to 500 ms times a power of two, because each distinct value needs its own http.Transport.
-func safeIdleTimeout(timeout time.Duration) time.Duration {
+// idleTimeoutBelowUpstreams returns how long the gateway may keep an idle connection, given the upstream's own idle timeout. The
+// result is at most half of that timeout. It is rounded to 500 ms times a power of two, because each distinct value needs its own
+// http.Transport.
+func idleTimeoutBelowUpstreams(timeout time.Duration) time.Duration {
 	if timeout <= 0 {
 		return 0
 	}

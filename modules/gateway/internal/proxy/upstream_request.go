@@ -78,7 +78,7 @@ func (u *upstreamRequest) RoundTrip(req *http.Request) (*http.Response, error) {
 	waitDeadline := time.Now().Add(u.maxWait)
 	for {
 		changed := s.snapshot.Load().replaced // before the pick, so that no change is missed
-		attempt, target := s.pick(u.repeatable, u.tried)
+		attempt, target := s.pickInstance(u.repeatable, u.tried)
 		if target == nil {
 			switch {
 			case u.maybeProcessedErr != nil:
@@ -103,7 +103,7 @@ func (u *upstreamRequest) RoundTrip(req *http.Request) (*http.Response, error) {
 		out := withUpstreamURL(req, target)
 		transport := s.keepAlive.transport.Load()
 		if s.handlerModule != nil {
-			u.setNodeHeaders(out, attempt.Entry)
+			u.setPeerNodeHeaders(out, attempt.Entry)
 			if attempt.Instance().Draining {
 				transport = s.handlerModule.drainingTransport
 			}
@@ -134,13 +134,13 @@ func (u *upstreamRequest) RoundTrip(req *http.Request) (*http.Response, error) {
 			}
 			return resp, nil
 		}
-		attempt.Done(u.outcome(req.Context(), err, time.Since(began)))
+		attempt.Done(u.classifyFailure(req.Context(), err, time.Since(began)))
 		if u.clientCtx.Err() != nil || u.grpcCall != nil && req.Context().Err() != nil {
 			return nil, err
 		}
 		s.scheduleProbe(target.Host, 0)
 		lastErr = err
-		if !sent && provesRequestNotDelivered(err) && !u.body.isConsumed() { // the instance has received nothing
+		if !sent && isRequestNotDeliveredError(err) && !u.body.isConsumed() { // the instance has received nothing
 			continue
 		}
 		u.maybeProcessedErr = err
@@ -160,9 +160,9 @@ func (u *upstreamRequest) waitForInstance(ctx context.Context, changed <-chan st
 	return ctx.Err() == nil && balance.Wait(ctx, deadline, retryAfter, changed, nil) == nil
 }
 
-// setNodeHeaders adds the headers for a request to a module's http.Handler on another node. A streamed body is held back until the
+// setPeerNodeHeaders adds the headers for a request to a module's http.Handler on another node. A streamed body is held back until the
 // node sends 100 Continue. If the node refuses the request, the unread body can then go to another node.
-func (u *upstreamRequest) setNodeHeaders(out *http.Request, e *balance.Entry) {
+func (u *upstreamRequest) setPeerNodeHeaders(out *http.Request, e *balance.Entry) {
 	out.Header = out.Header.Clone()
 	adapter.SetTarget(out.Header, u.service.handlerModule.name, e.Instance().ID, u.remoteAddr, out.Host)
 	adapter.SignPrincipal(out.Header, u.service.handlerModule.peerAuth)
@@ -226,10 +226,10 @@ func (u *upstreamRequest) send(transport http.RoundTripper, out *http.Request) (
 		if addr := u.service.snapshot.Load().addrs[out.URL.Host]; addr != nil { // nil if the instance has just been removed
 			out.Close = u.service.keepAlive.idleTimeout() <= 0
 			resp, err = addr.fastTransport.RoundTrip(out)
-			return resp, wrapsErrorType[http1.SentError](err), err
+			return resp, wrapsErrorType[http1.RequestSentError](err), err
 		}
 	}
-	return u.sendWithoutUnsafeResend(transport, out)
+	return u.sendWithoutAutoRetry(transport, out)
 }
 
 // errWouldResend aborts an attempt in which net/http's transport is about to resend a request that is not repeatable.
@@ -238,10 +238,10 @@ var errWouldResend = errors.New("the connection broke after the request was sent
 // maxAtomicBody is the largest body, in bytes, that goes out in one write with its headers. If that write fails, nothing has arrived.
 const maxAtomicBody = 4 << 10
 
-// sendWithoutUnsafeResend sends the request with net/http, but blocks net/http's automatic retry unless u.repeatable is true. net/http
+// sendWithoutAutoRetry sends the request with net/http, but blocks net/http's automatic retry unless u.repeatable is true. net/http
 // retries a request that it considers idempotent when a reused connection turns out to be closed. sent is true if a request with a
 // blocked retry was written. For all other requests, sent is false.
-func (u *upstreamRequest) sendWithoutUnsafeResend(transport http.RoundTripper, out *http.Request) (resp *http.Response, sent bool, err error) {
+func (u *upstreamRequest) sendWithoutAutoRetry(transport http.RoundTripper, out *http.Request) (resp *http.Response, sent bool, err error) {
 	if !transportMayResend(out) {
 		resp, err = u.sendWithNetHTTP(transport, out)
 		return resp, false, err
@@ -318,18 +318,18 @@ func isServerFailure(code int) bool {
 	return code >= 500 && code != http.StatusNotImplemented && code != http.StatusHTTPVersionNotSupported
 }
 
-// outcome decides what to report to the load balancer about an instance that returned an error instead of a response.
-func (u *upstreamRequest) outcome(ctx context.Context, err error, elapsed time.Duration) balance.Outcome {
+// classifyFailure decides what to report to the load balancer about an instance that returned an error instead of a response.
+func (u *upstreamRequest) classifyFailure(ctx context.Context, err error, elapsed time.Duration) balance.Outcome {
 	if u.grpcCall != nil {
-		return u.grpcCall.outcome(codes.Unknown, err)
+		return u.grpcCall.classifyResult(codes.Unknown, err)
 	}
 	switch {
-	case elapsed < balance.HangThreshold && !provesRequestNotDelivered(err) && errors.Is(context.Cause(ctx), errUpstreamTimeout):
+	case elapsed < balance.HangThreshold && !isRequestNotDeliveredError(err) && errors.Is(context.Cause(ctx), errUpstreamTimeout):
 		return balance.Late
 	case u.clientCtx.Err() != nil, ctx.Err() != nil && (elapsed < balance.HangThreshold || accessRevokedCause(ctx) != nil),
 		wrapsErrorType[*http.MaxBytesError](err), wrapsErrorType[*clientError](err):
 		return balance.Unknown
-	case provesRequestNotDelivered(err):
+	case isRequestNotDeliveredError(err):
 		return balance.Unreached
 	case ctx.Err() != nil:
 		return balance.Failed

@@ -12,8 +12,8 @@ import (
 	"holon/transport/versions"
 )
 
-// Compiled is a validated route. Index is its position in the table.
-type Compiled struct {
+// CompiledRoute is a validated route. Index is its position in the table.
+type CompiledRoute struct {
 	Route
 	Index int
 	// ToModule is true if Service names a module that declares its routes in code. ToHandler is true if it names a module that is an
@@ -26,11 +26,11 @@ type Compiled struct {
 }
 
 // UsesRegistry reports whether the route leads to a service whose instances register themselves in the service registry.
-func (c *Compiled) UsesRegistry() bool { return c.Service != "" && !c.ToModule && !c.ToHandler }
+func (c *CompiledRoute) UsesRegistry() bool { return c.Service != "" && !c.ToModule && !c.ToHandler }
 
 // APIKeyScope returns the scope that an API key needs for the route: "module:NAME" or "service:NAME". The same string identifies the
 // route's concurrency limit.
-func (c *Compiled) APIKeyScope() string {
+func (c *CompiledRoute) APIKeyScope() string {
 	if c.ToHandler {
 		return "module:" + c.Service
 	}
@@ -38,26 +38,26 @@ func (c *Compiled) APIKeyScope() string {
 }
 
 // UpstreamPath returns the escaped path that the upstream receives for a matching request.
-func (c *Compiled) UpstreamPath(u *url.URL) string {
+func (c *CompiledRoute) UpstreamPath(u *url.URL) string {
 	return c.pattern.rewritePath(RequestPath(u), c.Strip, c.Rewrite)
 }
 
-// RewrittenPrefixes returns the path prefix that the route removes from a request (outer), and the prefix that it adds instead
-// (inner). For example, a rewrite of /shop/{rest...} to /v1/{rest...} gives /shop and /v1. Both are empty if the rewrite does not end
-// with the rest of the path, because it then cannot be reversed.
-func (c *Compiled) RewrittenPrefixes(u *url.URL) (outer, inner string) {
+// RewrittenPrefixes returns the path prefix that the route removes from a request (publicPrefix), and the prefix that it adds instead
+// (upstreamPrefix). For example, a rewrite of /shop/{rest...} to /v1/{rest...} gives /shop and /v1. Both are empty if the rewrite does
+// not end with the rest of the path, because it then cannot be reversed.
+func (c *CompiledRoute) RewrittenPrefixes(u *url.URL) (publicPrefix, upstreamPrefix string) {
 	last := len(c.pattern.segments) - 1
 	before, same := strings.CutSuffix(c.Rewrite, "/"+c.pattern.segments[last])
 	if !same || !strings.HasSuffix(c.Rewrite, "...}") {
-		return escape(c.Strip, ""), ""
+		return percentEncode(c.Strip, ""), ""
 	}
 	path := RequestPath(u)
-	outer = strings.Join(strings.Split(path, "/")[:last+1], "/")
-	return outer, strings.TrimSuffix(c.pattern.rewritePath(path, "", before+"/"), "/")
+	publicPrefix = strings.Join(strings.Split(path, "/")[:last+1], "/")
+	return publicPrefix, strings.TrimSuffix(c.pattern.rewritePath(path, "", before+"/"), "/")
 }
 
 // explainPatternError turns an error about an invalid or conflicting path pattern into a message for the operator.
-func (c *Compiled) explainPatternError(err error) error {
+func (c *CompiledRoute) explainPatternError(err error) error {
 	hit, collides := errors.AsType[collisionError](err)
 	switch {
 	case !collides:
@@ -84,7 +84,7 @@ type Target struct {
 }
 
 // StaticTargets returns the instances that the route's configuration lists under upstreams.
-func (c *Compiled) StaticTargets() (targets []Target) {
+func (c *CompiledRoute) StaticTargets() (targets []Target) {
 	for i, u := range c.Upstreams {
 		if at, err := u.parseURL(); err == nil {
 			version := canonicalVersion(u.Version)
@@ -100,7 +100,7 @@ func (c *Compiled) StaticTargets() (targets []Target) {
 
 // ChooseTargets returns the instances whose version the route allows, and each version's share of the traffic. If the route configures
 // no weights, a version's weight is its number of instances. Instances marked LastResort count only if there are no others.
-func (c *Compiled) ChooseTargets(all []Target) (chosen []Target, shares []Weight) {
+func (c *CompiledRoute) ChooseTargets(all []Target) (chosen []Target, shares []Weight) {
 	choice, err := versions.Parse(c.Version)
 	if err != nil {
 		return nil, nil // New has already rejected such a route
@@ -115,14 +115,14 @@ func (c *Compiled) ChooseTargets(all []Target) (chosen []Target, shares []Weight
 	return chosen, c.versionWeights(chosen)
 }
 
-func (c *Compiled) versionWeights(chosen []Target) (shares []Weight) {
+func (c *CompiledRoute) versionWeights(targets []Target) (shares []Weight) {
 	configured := make(map[string]int)
 	for _, w := range c.Weights {
 		configured[canonicalVersion(w.Version)] += w.Weight
 	}
 	count := make(map[string]int)
 	ready := false
-	for _, t := range chosen {
+	for _, t := range targets {
 		if !slices.ContainsFunc(shares, func(w Weight) bool { return w.Version == t.Version }) {
 			shares = append(shares, Weight{Version: t.Version, Weight: configured[t.Version]})
 		}
@@ -150,14 +150,14 @@ func canonicalVersion(version string) string {
 
 type forwardingRouteKey struct{}
 
-// WithForwardingRoute returns a context that carries the name of the configured route which forwarded the request to a module.
-func WithForwardingRoute(ctx context.Context, route string) context.Context {
+// WithForwardingRouteName returns a context that carries the name of the configured route which forwarded the request to a module.
+func WithForwardingRouteName(ctx context.Context, route string) context.Context {
 	return context.WithValue(ctx, forwardingRouteKey{}, route)
 }
 
-// ForwardingRoute returns the name of the configured route that forwarded the request to a module. It is empty if the client called
+// ForwardingRouteName returns the name of the configured route that forwarded the request to a module. It is empty if the client called
 // the module's own route directly.
-func ForwardingRoute(ctx context.Context) string {
+func ForwardingRouteName(ctx context.Context) string {
 	route, _ := ctx.Value(forwardingRouteKey{}).(string)
 	return route
 }

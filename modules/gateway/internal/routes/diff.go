@@ -16,8 +16,8 @@ type Diff struct {
 	Warnings []string `json:"warnings,omitempty"`
 }
 
-// Compare returns the routes that were added, removed and changed between two tables.
-func Compare(before, after *Table) Diff {
+// DiffTables returns the routes that were added, removed and changed between two tables.
+func DiffTables(before, after *Table) Diff {
 	d := Diff{Added: []string{}, Removed: []string{}, Changed: []string{}}
 	previous := make(map[string]Route)
 	for _, r := range before.Routes() {

@@ -63,7 +63,7 @@ var proxyVariablePrefixes = []string{"Ssl-", "Oidc-"}
 // ClassifyHeader returns the kind of a header, given its canonical name. CGI-style servers read X_User and X.User as X-User, so such a
 // look-alike gets the kind of the name that it resembles.
 func ClassifyHeader(name string) HeaderKind {
-	if like := LookAlikeHeaderName(name); like != "" {
+	if like := NormalizedHeaderName(name); like != "" {
 		name = like
 		if kind, ok := lookAlikeKinds[name]; ok {
 			return kind
@@ -81,9 +81,9 @@ func ClassifyHeader(name string) HeaderKind {
 	return headerKinds[name]
 }
 
-// LookAlikeHeaderName returns the header that some servers would take name for, such as X-User for X_User. It returns "" if name has
+// NormalizedHeaderName returns the header that some servers would take name for, such as X-User for X_User. It returns "" if name has
 // only letters, digits and dashes.
-func LookAlikeHeaderName(name string) string {
+func NormalizedHeaderName(name string) string {
 	if !strings.ContainsFunc(name, isSpecialChar) {
 		return ""
 	}
@@ -101,8 +101,8 @@ func specialCharToDash(c rune) rune {
 	return c
 }
 
-// validatePassHeader returns an error for a name that pass_headers must not contain.
-func validatePassHeader(name string) error {
+// validatePassHeadersEntry returns an error for a name that pass_headers must not contain.
+func validatePassHeadersEntry(name string) error {
 	switch canonical := http.CanonicalHeaderKey(name); {
 	case !httpguts.ValidHeaderFieldName(name) || strings.Contains(name, "*"):
 		return fmt.Errorf("must be whole names of headers, such as X-Real-IP, not %s", quote(name))

@@ -15,19 +15,19 @@ func RequestPath(u *url.URL) string {
 	if u.RawPath == "" || unescapeOrKeep(u.RawPath) != u.Path { // a middleware may have changed Path without RawPath
 		return u.EscapedPath()
 	}
-	return escape(u.RawPath, " #")
+	return percentEncode(u.RawPath, " #")
 }
 
 // SetPath sets an escaped path on u, in such a way that net/http sends it unchanged.
 func SetPath(u *url.URL, path string) {
-	u.Path, u.RawPath, u.Opaque = unescapeOrKeep(path), escape(path, "\"<>\\^`{|}"), ""
+	u.Path, u.RawPath, u.Opaque = unescapeOrKeep(path), percentEncode(path, "\"<>\\^`{|}"), ""
 	if u.RawPath != path && !strings.HasPrefix(path, "//") { // net/http would send an Opaque that starts with // as a host
 		u.Opaque = path
 	}
 }
 
-// escape percent-encodes the characters in chars, and all bytes that are not printable ASCII.
-func escape(path, chars string) string {
+// percentEncode percent-encodes the characters in chars, and all bytes that are not printable ASCII.
+func percentEncode(path, chars string) string {
 	var out []byte
 	for i := range len(path) {
 		switch c := path[i]; {
@@ -64,7 +64,7 @@ var serverNormalizations = []func(string) string{
 	func(p string) string { return strings.ReplaceAll(p, "%2f", "/") },
 	func(p string) string { return strings.ReplaceAll(p, `\`, "/") },
 	func(p string) string { before, _, _ := strings.Cut(p, "\x00"); return before },
-	stripPathParams, mergeSlashes, percentDecodeAgain,
+	stripPathParams, mergeSlashes, decodePathSecondTime,
 }
 
 // stripPathParams removes the ;parameters from each segment.
@@ -85,8 +85,8 @@ func mergeSlashes(path string) string {
 	return path
 }
 
-// percentDecodeAgain decodes a path a second time, but leaves % and / escaped.
-func percentDecodeAgain(path string) string {
+// decodePathSecondTime decodes a path a second time, but leaves % and / escaped.
+func decodePathSecondTime(path string) string {
 	out := make([]byte, 0, len(path))
 	for i := 0; i < len(path); i++ {
 		var c [1]byte

@@ -127,7 +127,7 @@ func (p pattern) rewritePath(path, strip, rewrite string) string {
 			}
 			out += "/" + s
 		}
-		path = escape(out, "") // a rewrite may contain non-ASCII letters
+		path = percentEncode(out, "") // a rewrite may contain non-ASCII letters
 	}
 	return path
 }

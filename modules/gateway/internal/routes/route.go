@@ -165,7 +165,7 @@ func (r *Route) canaryGuardWarning() string {
 	if !r.Guard {
 		return ""
 	}
-	c := &Compiled{Route: *r}
+	c := &CompiledRoute{Route: *r}
 	targets := c.StaticTargets()
 	if r.Service != "" { // instances of any version may register later
 		if _, exact := versions.Canonical(r.Version); len(r.Weights) == 0 && !exact && r.Version != "latest" {

@@ -35,7 +35,7 @@ var moduleRoutes = []routes.ModuleRoute{
 
 func table(t *testing.T, all ...routes.Route) *routes.Table {
 	t.Helper()
-	made, err := routes.New(all, []string{"slow"}, &routes.ProgramRoutes{ModuleRoutes: moduleRoutes})
+	made, err := routes.New(all, []string{"slow"}, &routes.ModuleDefinedRoutes{ModuleRoutes: moduleRoutes})
 	require.NoError(t, err)
 	return made
 }
@@ -165,7 +165,7 @@ func TestRefusals(t *testing.T) {
 		{`routes[0].version is "^2", and module user is version 1.0.0`, edit(func(r *routes.Route) { r.Service, r.Upstreams, r.Version = "user", nil, "^2" })},
 		{"is a module", edit(func(r *routes.Route) { r.Service, r.Upstreams, r.Upgrade = "user", nil, true })},
 	} {
-		_, err := routes.New(row.all, []string{"slow"}, &routes.ProgramRoutes{ModuleRoutes: moduleRoutes})
+		_, err := routes.New(row.all, []string{"slow"}, &routes.ModuleDefinedRoutes{ModuleRoutes: moduleRoutes})
 		require.ErrorContains(t, err, row.want)
 	}
 	_, err := routes.New([]routes.Route{route("", "/a"), route("b", "b")}, nil, nil)
@@ -224,7 +224,7 @@ func TestCompare(t *testing.T) {
 	t.Parallel()
 	before := table(t, route("a", "/a"), route("b", "/b"), route("c", "/c"))
 	after := table(t, route("c", "/c"), route("d", "/d"), route("b", "/b/{id}"))
-	require.Equal(t, routes.Diff{Added: []string{"d"}, Removed: []string{"a"}, Changed: []string{"b"}, Same: 1}, routes.Compare(before, after))
+	require.Equal(t, routes.Diff{Added: []string{"d"}, Removed: []string{"a"}, Changed: []string{"b"}, Same: 1}, routes.DiffTables(before, after))
 }
 
 func TestVersions(t *testing.T) {
@@ -243,7 +243,7 @@ func TestVersions(t *testing.T) {
 // A yielding module route does not break an older configuration, but takes precedence over a catch-all route.
 func TestYieldingModuleRoutes(t *testing.T) {
 	t.Parallel()
-	program := &routes.ProgramRoutes{ModuleRoutes: []routes.ModuleRoute{{Method: "POST", Path: "/sessions/refresh", Module: "user", Yields: true}}}
+	program := &routes.ModuleDefinedRoutes{ModuleRoutes: []routes.ModuleRoute{{Method: "POST", Path: "/sessions/refresh", Module: "user", Yields: true}}}
 	for path, takes := range map[string]bool{"/sessions/refresh": true, "/sessions/{rest...}": true, "/{rest...}": false, "/": false} {
 		own := route("own", path)
 		own.Methods = []string{"POST"}

@@ -22,14 +22,14 @@ type ModuleRoute struct {
 
 // Table is an immutable set of validated routes.
 type Table struct {
-	routes []*Compiled
+	routes []*CompiledRoute
 	// hosts maps each host pattern to its tree of path patterns. The key "" holds the routes for any host, together with the routes
 	// that modules declare. Both kinds share one tree, so that the more specific pattern wins.
 	hosts map[string]*patternTree
 }
 
-// ProgramRoutes describes the routes that the program's modules define.
-type ProgramRoutes struct {
+// ModuleDefinedRoutes describes the routes that the program's modules define.
+type ModuleDefinedRoutes struct {
 	// ModuleRoutes lists the HTTP routes that modules declare in code.
 	ModuleRoutes []ModuleRoute
 	// Handlers has one route for each module that is an http.Handler. Its Service is the module's name.
@@ -38,21 +38,21 @@ type ProgramRoutes struct {
 	CORS CORS
 }
 
-func (p *ProgramRoutes) indexOfModule(name string) int {
+func (p *ModuleDefinedRoutes) indexOfModule(name string) int {
 	return slices.IndexFunc(p.ModuleRoutes, func(route ModuleRoute) bool { return route.Module == name })
 }
 
-func (p *ProgramRoutes) isHandler(name string) bool {
+func (p *ModuleDefinedRoutes) isHandler(name string) bool {
 	return slices.ContainsFunc(p.Handlers, func(route Route) bool { return route.Service == name })
 }
 
 // New validates the configured routes and builds the routing table. It checks them against each other, and against the modules' routes
 // in program, which may be nil. policies lists the rate limits that a route may name. The error joins one configs.Invalid for each
 // problem, with keys below "routes".
-func New(all []Route, policies []string, program *ProgramRoutes) (*Table, error) {
+func New(all []Route, policies []string, program *ModuleDefinedRoutes) (*Table, error) {
 	t := &Table{hosts: map[string]*patternTree{"": new(patternTree)}}
 	if program == nil {
-		program = new(ProgramRoutes)
+		program = new(ModuleDefinedRoutes)
 	}
 	for _, b := range program.ModuleRoutes {
 		if !b.Yields {
@@ -81,7 +81,7 @@ func New(all []Route, policies []string, program *ProgramRoutes) (*Table, error)
 		}
 		names[r.Name] = i
 		p, _ := parsePattern(r.Path) // validate has accepted the path
-		c := &Compiled{Route: r, Index: len(t.routes), pattern: p, Implicit: implicit}
+		c := &CompiledRoute{Route: r, Index: len(t.routes), pattern: p, Implicit: implicit}
 		c.ToHandler = r.Service != "" && program.isHandler(r.Service)
 		c.ToModule = r.Service != "" && !c.ToHandler && program.indexOfModule(r.Service) >= 0
 		if (c.ToHandler || c.ToModule) && len(c.CORS.Origins) == 0 {
@@ -119,7 +119,7 @@ func (t *Table) addModuleRoute(b ModuleRoute) {
 }
 
 // add inserts a route's patterns into the tree of each of its hosts.
-func (t *Table) add(c *Compiled) error {
+func (t *Table) add(c *CompiledRoute) error {
 	paths := []string{c.Path}
 	if parent := c.pattern.parentPattern(); parent != "" {
 		paths = append(paths, parent)
@@ -147,11 +147,11 @@ func wildcardIfEmpty(list []string) []string {
 
 // Routes returns all routes of the table. The generated routes for modules that are an http.Handler come first, and then the
 // configured routes in their order.
-func (t *Table) Routes() []*Compiled { return t.routes }
+func (t *Table) Routes() []*CompiledRoute { return t.routes }
 
 // Find returns the proxy route for a request, or nil if none matches. It also returns nil if a route that a module declares takes
 // precedence, or if the path needs a redirect to its clean form.
-func (t *Table) Find(r *http.Request) *Compiled {
+func (t *Table) Find(r *http.Request) *CompiledRoute {
 	if len(t.routes) == 0 {
 		return nil
 	}
@@ -167,7 +167,7 @@ func (t *Table) Find(r *http.Request) *Compiled {
 
 // Match returns the route that matches an escaped path, or nil. It tries the routes for the exact host first, then those for wildcard
 // hosts from the longest to the shortest, and then those for any host.
-func (t *Table) Match(method, host, path string) *Compiled {
+func (t *Table) Match(method, host, path string) *CompiledRoute {
 	if len(t.hosts) > 1 {
 		host = normalizeHost(host)
 		host = host[max(0, len(host)-maxHostLength):]

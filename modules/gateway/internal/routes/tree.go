@@ -25,7 +25,7 @@ type patternTree struct {
 // Otherwise moduleRoute is the route that a module declares.
 type patternEntry struct {
 	method, path string
-	route        *Compiled
+	route        *CompiledRoute
 	moduleRoute  ModuleRoute
 }
 
@@ -36,12 +36,12 @@ func (c collisionError) Error() string { return "it collides with " + c.other.pa
 
 // add inserts a pattern. It returns an error if ServeMux would reject the pattern.
 func (t *patternTree) add(l *patternEntry) error {
-	if err := checkWithServeMux(l); err != nil {
+	if err := validatePatternsWithServeMux(l); err != nil {
 		return err
 	}
 	segments := strings.Split(l.path[1:], "/")
 	for _, other := range t.appendOverlapping(segments, nil) {
-		if checkWithServeMux(other, l) != nil {
+		if validatePatternsWithServeMux(other, l) != nil {
 			return collisionError{other}
 		}
 	}
@@ -60,8 +60,8 @@ func (t *patternTree) add(l *patternEntry) error {
 	return nil
 }
 
-// checkWithServeMux registers the patterns with a new ServeMux, and returns its panic as an error.
-func checkWithServeMux(all ...*patternEntry) (err error) {
+// validatePatternsWithServeMux registers the patterns with a new ServeMux, and returns its panic as an error.
+func validatePatternsWithServeMux(all ...*patternEntry) (err error) {
 	defer func() {
 		if p := recover(); p != nil {
 			first, _, _ := strings.Cut(fmt.Sprint(p), "\n")
@@ -130,7 +130,7 @@ func (t *patternTree) appendAllPatterns(found []*patternEntry) []*patternEntry {
 
 // find returns the proxy route that matches an escaped path. It returns nil if a route that a module declares is the better match. It
 // also returns nil if http.ServeMux would redirect the request to add a trailing slash.
-func (t *patternTree) find(method, path string) *Compiled {
+func (t *patternTree) find(method, path string) *CompiledRoute {
 	l, exact := t.match(method, path)
 	if !exact && !strings.HasSuffix(path, "/") {
 		if _, redirected := t.match(method, path+"/"); redirected {

@@ -61,7 +61,7 @@ func (r *Route) validate(prefix string, policies []string) error {
 		add(invalid(key, "%v", err))
 	}
 	for _, name := range r.PassHeaders {
-		if err := validatePassHeader(name); err != nil {
+		if err := validatePassHeadersEntry(name); err != nil {
 			add(invalid("pass_headers", "%v", err))
 		}
 	}
@@ -181,7 +181,7 @@ func (r *Route) upstreamVersions() (all []string) {
 
 // validateModuleService checks a route whose service is a module. Any other service name is accepted, because the service may register
 // later.
-func (r *Route) validateModuleService(prefix string, program *ProgramRoutes) error {
+func (r *Route) validateModuleService(prefix string, program *ModuleDefinedRoutes) error {
 	i := program.indexOfModule(r.Service)
 	switch {
 	case r.GRPC && r.Service != "" && (i >= 0 || program.isHandler(r.Service)):

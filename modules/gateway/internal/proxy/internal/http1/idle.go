@@ -30,7 +30,7 @@ func (p *idlePool) put(c *conn, timeout time.Duration, maxConns int) bool {
 	c.expiresAt = c.idleSince.Add(timeout)
 	p.conns = append(p.conns, c)
 	if p.sweepTimer == nil {
-		p.sweepTimer = time.AfterFunc(min(timeout, maxSweepInterval), p.sweep)
+		p.sweepTimer = time.AfterFunc(min(timeout, maxSweepInterval), p.closeStaleConns)
 	}
 	return true
 }
@@ -55,8 +55,8 @@ func (p *idlePool) take(timeout time.Duration) *conn {
 	}
 }
 
-// sweep closes the connections that have expired or that the server has closed.
-func (p *idlePool) sweep() {
+// closeStaleConns closes the connections that have expired or that the server has closed.
+func (p *idlePool) closeStaleConns() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	now := time.Now()

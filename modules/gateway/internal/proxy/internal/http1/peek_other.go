@@ -10,4 +10,4 @@ import (
 // Supported is false on systems that cannot check an idle connection without blocking. Use net/http's transport there.
 const Supported = false
 
-func newIdleCheck(net.Conn) (func() bool, error) { return nil, errors.ErrUnsupported }
+func newIdleConnCheck(net.Conn) (func() bool, error) { return nil, errors.ErrUnsupported }

@@ -13,9 +13,9 @@ import (
 // Supported is true on systems that can check an idle connection without blocking. On others, use net/http's transport.
 const Supported = true
 
-// newIdleCheck returns a function that reports whether an idle connection is open and has received nothing. Bytes that arrive on an
+// newIdleConnCheck returns a function that reports whether an idle connection is open and has received nothing. Bytes that arrive on an
 // idle connection make it unusable, because they are not the response to the next request. The function does not allocate.
-func newIdleCheck(socket net.Conn) (func() bool, error) {
+func newIdleConnCheck(socket net.Conn) (func() bool, error) {
 	c, ok := socket.(syscall.Conn)
 	if !ok {
 		return nil, errors.ErrUnsupported

@@ -32,11 +32,11 @@ const (
 // ErrHeaderTooLarge means that the headers of a response exceed Transport.MaxResponseHeaderBytes.
 var ErrHeaderTooLarge = errors.New("the response headers are too large")
 
-// SentError wraps the error of a request that was written at least in part, so that the server may have processed it.
-type SentError struct{ error }
+// RequestSentError wraps the error of a request that was written at least in part, so that the server may have processed it.
+type RequestSentError struct{ error }
 
 // Unwrap returns the cause.
-func (e SentError) Unwrap() error { return e.error }
+func (e RequestSentError) Unwrap() error { return e.error }
 
 // Options supplies the per-request settings and callbacks of a Transport.
 type Options interface {
@@ -106,7 +106,7 @@ func (t *Transport) Close() { t.idle.close() }
 
 func wrapIfSent(err error, sent bool) error {
 	if sent {
-		return SentError{err}
+		return RequestSentError{err}
 	}
 	return err
 }
@@ -134,7 +134,7 @@ func dialConn(ctx context.Context, dial func(context.Context) (net.Conn, error))
 		return nil, err
 	}
 	c := &conn{socket: socket}
-	if c.isUsable, err = newIdleCheck(socket); err != nil {
+	if c.isUsable, err = newIdleConnCheck(socket); err != nil {
 		return nil, errors.Join(err, socket.Close())
 	}
 	c.reader, c.writer = bufio.NewReaderSize(c, bufferSize), bufio.NewWriterSize(c, bufferSize)
