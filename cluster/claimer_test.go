@@ -13,19 +13,19 @@ import (
 	"holon/cluster/clustertest"
 )
 
-type seedJoinOutcome struct {
+type claimResult struct {
 	home cluster.Home
 	err  error
 	took time.Duration
 }
 
 // claimAsync runs ClaimHome in the background.
-func claimAsync(ctx context.Context, n *clustertest.Node, claim cluster.Claim) <-chan seedJoinOutcome {
-	done := make(chan seedJoinOutcome, 1)
+func claimAsync(ctx context.Context, n *clustertest.Node, claim cluster.Claim) <-chan claimResult {
+	done := make(chan claimResult, 1)
 	go func() {
 		start := time.Now()
 		h, err := n.ClaimHome(ctx, claim)
-		done <- seedJoinOutcome{h, err, time.Since(start)}
+		done <- claimResult{h, err, time.Since(start)}
 	}()
 	return done
 }
@@ -53,7 +53,7 @@ func TestClaimAgainAfterAModuleRestarts(t *testing.T) {
 		require.NotZero(t, first.took, "its seed does not answer")
 
 		claim.Marks = []string{first.home.Mark}
-		require.Equal(t, seedJoinOutcome{home: first.home}, <-claimAsync(t.Context(), n, claim))
+		require.Equal(t, claimResult{home: first.home}, <-claimAsync(t.Context(), n, claim))
 		claim.StoreID = "s2"
 		require.ErrorAs(t, (<-claimAsync(t.Context(), n, claim)).err, new(*cluster.OtherStoreError))
 	})
@@ -139,7 +139,7 @@ func TestTwoClaimAtOnce(t *testing.T) {
 	clustertest.Run(t, func(t *testing.T, f *clustertest.Fleet) {
 		f.Start(10)
 		f.AwaitAll(f.Nodes, 5*time.Second, "full view", hasNodes(10))
-		ways := []<-chan seedJoinOutcome{claimAsync(t.Context(), f.Nodes[7], orderClaim("s7")), claimAsync(t.Context(), f.Nodes[3], orderClaim("s3")), claimAsync(t.Context(), f.Nodes[5], orderClaim("s5"))}
+		ways := []<-chan claimResult{claimAsync(t.Context(), f.Nodes[7], orderClaim("s7")), claimAsync(t.Context(), f.Nodes[3], orderClaim("s3")), claimAsync(t.Context(), f.Nodes[5], orderClaim("s5"))}
 		var won []cluster.Home
 		for _, w := range ways {
 			if got := <-w; got.err == nil {
