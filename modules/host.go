@@ -86,8 +86,8 @@ func (h *Host) ClaimStores(ctx context.Context) error { return h.runs.modulesOnN
 // OpenStores locks, opens and migrates the modules' databases.
 func (h *Host) OpenStores(ctx context.Context) error { return h.runs.modulesOnNode().openStores(ctx) }
 
-// ClaimHomes records in each module's database that only this node may run the module. A module on SQLite needs exactly one such node,
-// called its home.
+// ClaimHomes records in each module's SQLite database that only this node may run the module. A module on SQLite needs exactly one
+// such node, called its home. A module on PostgreSQL has no home, because any node can run it.
 //
 // ClaimHomes calls claimHome for all databases concurrently, to get the agreement of the other nodes. If claimHome is nil, the other
 // nodes are not consulted.
@@ -99,7 +99,7 @@ func (h *Host) ClaimHomes(ctx context.Context, claimHome func(context.Context, *
 // CloseStores waits for the writes in flight, and closes the databases.
 func (h *Host) CloseStores(ctx context.Context) error { return h.runs.modulesOnNode().closeStores(ctx) }
 
-// Start starts the modules, each after its dependencies. For each module it runs the OnStart hooks, starts the background worker, and
+// Start starts the modules, each after its dependencies. For each module it runs the OnStart hooks, starts the background workers, and
 // then begins to serve calls.
 func (h *Host) Start(ctx context.Context) error { return h.runs.modulesOnNode().startModules(ctx) }
 

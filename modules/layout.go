@@ -20,7 +20,8 @@ type wiringLayout struct {
 	placement Placement
 	// offers holds the implementation (Module.Offer) of each module that this node starts with.
 	//
-	// surfaces holds the HTTP routes (Module.Surface) of all modules. It is empty unless this node runs the gateway.
+	// surfaces holds the HTTP routes (Module.Surface) of all modules, and the routes that receive webhooks. It is empty unless this
+	// node runs the gateway.
 	offers, surfaces []*modulePart
 	// unplaced describes the modules that the node did not start with.
 	unplaced *modulesNotOnNode
@@ -95,7 +96,7 @@ func (p *modulePart) inspectDependencies() {
 // the values that modules share with each other in l.sharedValues.
 func (l *wiringLayout) keepValueSharingModulesInNodeApp(node wiring.Usage) {
 	for _, typeKey := range node.ExternalDependencies() {
-		if typeKey.Group == "" { // groups need no pinning, because the Host collects them from each app
+		if typeKey.Group == "" { // a value group keeps no module in the node's app, because the Host collects groups from each app
 			for _, provider := range l.partsSupplyingOtherModules(typeKey) {
 				provider.keepInNodeApp(fmt.Sprintf("the node itself uses its %v", typeKey))
 			}

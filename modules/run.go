@@ -167,7 +167,7 @@ func (run *moduleRun) stopTimeout() time.Duration {
 // takes longer, stop leaves it running and returns an error.
 func (run *moduleRun) stop(ctx context.Context, callsTimeout time.Duration) error {
 	run.unregisterHandlers(ctx, callsTimeout)
-	defer run.watchHub.StopSending(ctx, run.name) // closed last, because a runner or a hook may still publish
+	defer run.watchHub.StopSending(ctx, run.name) // stopped last, because a runner or a hook may still publish
 	ctx, cancel := context.WithTimeout(ctx, run.stopTimeout())
 	defer cancel()
 	var watcherErr error

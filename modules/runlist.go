@@ -93,8 +93,8 @@ func (runs moduleRunList) applyToAllStores(ctx context.Context, steps ...func(*s
 	return nil
 }
 
-// claimDatabaseOwnership records in each database that only this node may run the database's module. claimHome gets the other nodes' agreement to
-// that, and may be nil.
+// claimDatabaseOwnership records in each SQLite database that only this node may run the database's module. claimHome gets the other
+// nodes' agreement to that, and may be nil.
 func (runs moduleRunList) claimDatabaseOwnership(ctx context.Context, claimHome claimDatabaseOwnershipFunc) error {
 	if claimHome == nil {
 		claimHome = func(ctx context.Context, d *storage.DB) error {

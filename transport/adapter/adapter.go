@@ -38,7 +38,7 @@ type Adapter struct {
 	mu       sync.Mutex
 	handlers map[string]*moduleHandler
 	inFlight int
-	// idle is signalled when a handler has finished its last request in flight, not counting streams. The signal wakes
+	// idle is signalled whenever a request ends and its handler runs no other requests, not counting streams. The signal wakes
 	// awaitNoRequests.
 	idle wake.Signal
 	// checksEnabled is true between StartChecks and StopChecks.
@@ -107,10 +107,10 @@ func (a *Adapter) Register(module string, h http.Handler, healthPath string) err
 }
 
 // Unregister removes a module's handler, if there is one, so that the module can be registered again. It stops the health checks, and
-// ends streams and upgraded connections at once.
+// cancels streams and upgraded connections at once.
 //
-// Unregister waits for ordinary requests to finish. If ctx ends first, it cancels these requests and returns an error with their
-// number.
+// Unregister then waits until the handler has returned from all requests, including the cancelled streams. If ctx ends first, it
+// cancels the remaining requests and returns an error with their number.
 func (a *Adapter) Unregister(ctx context.Context, module string) error {
 	a.mu.Lock()
 	h := a.handlers[module]

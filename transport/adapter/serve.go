@@ -22,8 +22,8 @@ import (
 )
 
 // ServeLocal passes a request from a gateway in this process to a module's handler. The request's headers must identify the user; see
-// [SetPrincipal]. If the module does not accept requests on this node, ServeLocal does nothing and returns false. Like any handler, it
-// panics with http.ErrAbortHandler to abort a response.
+// [SetPrincipal]. If the module does not accept requests on this node, or already runs the maximum number, ServeLocal does nothing and
+// returns false. Like any handler, it panics with http.ErrAbortHandler to abort a response.
 func (a *Adapter) ServeLocal(w http.ResponseWriter, r *http.Request, module string) bool {
 	streaming := r.Header.Get(headerStreaming) != ""
 	h := a.beginRequest(module, streaming)

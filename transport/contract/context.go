@@ -51,8 +51,8 @@ func CallState(ctx context.Context) (inTransaction, caused bool, journal *Journa
 	return s.tx != nil, s.cause != "", s.journal
 }
 
-// WithPrincipal returns a context in which work is done on behalf of the user p. p must be the unchanged result of [PrincipalOf] for
-// an incoming request, because other nodes accept a user only with a gateway's signature.
+// WithPrincipal returns a context in which work is done on behalf of the user p. Modules on other nodes accept p only if it is the
+// unchanged result of [PrincipalOf] for an incoming request, because they require a gateway's signature.
 func WithPrincipal(ctx context.Context, p Principal) context.Context {
 	s := &requestValuesContext{Context: ctx, requestValues: *requestValuesOf(ctx)}
 	s.principal = p

@@ -86,8 +86,8 @@ func (t Tree) countStoredCalls() int {
 	return n
 }
 
-// appendAllCalls appends all calls of the tree to calls, with nested calls before their parent. offset is the time from the start of the
-// request to the start of the tree. To place nested calls in time, flatten assumes that the network delay is equal in both directions.
+// appendAllCalls appends all calls of the tree to calls, with nested calls before their parent. offset is the time from the start of
+// the request to the start of the tree. To place nested calls in time, it assumes that the network delay is equal in both directions.
 func (t Tree) appendAllCalls(calls []Call, offset time.Duration) []Call {
 	for _, b := range t.Calls {
 		b.Start += offset

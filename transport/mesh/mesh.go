@@ -36,8 +36,7 @@ type Params struct {
 	// Version returns which version of the module an instance runs.
 	Instancer func(module string) sd.Instancer
 	Version   func(module string, in balance.Instance) string
-	// Guards splits the calls to each module between the module's versions, and stops using a version that fails too often. It may be
-	// nil.
+	// Guards stops the calls to a version of a module that fails too often. It may be nil.
 	Guards *balance.Guards
 	// Trust authenticates the connections to and from other nodes.
 	Trust *trust.PeerAuth
@@ -85,9 +84,9 @@ func New(p Params) (*Node, error) {
 // Remote returns the client for calls to other nodes. The caller passes it to rpc.New, and has to start and stop it.
 func (n *Node) Remote() *rpc.Remote { return n.remote }
 
-// Attach sets the handlers for traffic from other nodes: dispatcher serves method calls, and httpAdapter serves forwarded requests.
-// maxGatewayConns limits the total number of connections from these gateways. If the limit is 0, the node accepts no forwarded
-// requests.
+// Attach sets the handlers for traffic from other nodes: dispatcher serves method calls, and httpAdapter serves the HTTP requests that
+// their gateways forward. maxGatewayConns limits the total number of connections from these gateways. If the limit is 0, the node
+// accepts no forwarded requests.
 func (n *Node) Attach(dispatcher *rpc.Dispatcher, httpAdapter *adapter.Adapter, maxGatewayConns int) (err error) {
 	n.dispatcher = dispatcher
 	p := wire.ServerParams{

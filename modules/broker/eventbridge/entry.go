@@ -14,8 +14,8 @@ const (
 	// maxEntriesPerCall and maxCallBytes are the API's limits for one call of PutEvents. A call must be smaller than maxCallBytes.
 	maxEntriesPerCall = 10
 	maxCallBytes      = 1 << 20
-	// maxMultiEntryBytes limits the size of a PutEvents request with several entries. AWS has raised this limit, but emulators still
-	// enforce it. A larger entry is sent alone.
+	// maxMultiEntryBytes limits the size of a PutEvents request with several entries. It is the API's earlier limit, which emulators
+	// still enforce. A larger entry is sent alone.
 	maxMultiEntryBytes = 256_000
 	// timeFieldBytes is the size that EventBridge counts for an entry's Time field.
 	timeFieldBytes = 14

@@ -58,7 +58,7 @@ func (s *sourceSettings) Open(env broker.Env) (broker.Receiver, error) {
 		kgo.FetchMaxBytes(maxFetchBytes),
 		kgo.FetchMaxWait(500*time.Millisecond), // a newly assigned partition has to wait for the fetch in flight
 		kgo.ConsumeStartOffset(start),
-		kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()), // skips no new record; receipts and the oldRecordFilter drop old ones
+		kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()), // skips no new record; deduplication and the oldRecordFilter drop old ones
 	)}, nil
 }
 

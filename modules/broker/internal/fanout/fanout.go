@@ -31,7 +31,7 @@ func New(concurrency int, timeout time.Duration) *Limiter {
 // request must return an error only for a fault that would affect the other requests too. After such a fault, this batch and all
 // concurrent batches start no further requests.
 //
-// Run returns the number of requests that it has started. If that is less than count, it also returns the reason.
+// RunRequests returns the number of requests that it has started. If that is less than count, it also returns the reason.
 func (l *Limiter) RunRequests(ctx context.Context, count int, request func(ctx context.Context, i int) (fault error)) (started int, reason error) {
 	healthy, fail := l.contextUntilFailure()
 	startWindow, cancel := l.withStartDeadline(ctx)
