@@ -21,7 +21,7 @@ import (
 func Client[S any](n *Node, module string, caller contract.Caller) S {
 	n.t.Helper()
 	m := n.runningModule(module)
-	link := n.holonNodes[len(n.holonNodes)-1].dispatcher.For(caller) // if there are several units, the last is the test's own
+	link := n.holonNodes[len(n.holonNodes)-1].dispatcher.For(caller) // if there are several nodes, the last is the test's own
 	client := clients.Constructors{Client: m.Client, Base: m.BaseClient}.NewClient(reflect.TypeFor[S](), link)
 	require.True(n.t, client.IsValid(), "module %s has no client of type %v: use an interface of its contract", module, reflect.TypeFor[S]())
 	return client.Interface().(S)

@@ -81,8 +81,8 @@ func Start(t *testing.T, mode Mode, modulesToRun []modules.Module, options ...Op
 // Each runs test once for each way in which modules can call each other, as [Modes] lists them. The subtests run in parallel, and each
 // gets a new node with the given modules.
 //
-// With -short, Each runs only the last mode, in which calls cross the network. Calls that work between nodes nearly always work within
-// one process too.
+// With -short, Each runs only the last mode: "wire", or "strict" with [Together]. Calls that work between nodes nearly always work
+// within one process too.
 func Each(t *testing.T, modulesToRun []modules.Module, test func(*testing.T, *Node), options ...Option) {
 	t.Helper()
 	c := newConfig("", options...)

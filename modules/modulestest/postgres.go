@@ -89,8 +89,8 @@ func dropDatabase(t *testing.T, admin postgres.Config, name string) {
 	}
 }
 
-// postgresConnector returns a function that connects a module to the PostgreSQL database at address. Each call of that function
-// creates a separate connection pool. The function is meant for the field modules.Node.Server. It is nil if address is empty.
+// postgresConnector returns the value for the field modules.Node.Server: a function that gives each module a storage.Server of its own
+// for the PostgreSQL database at address. It returns nil if address is empty.
 func postgresConnector(t *testing.T, address string) func(module string) *storage.Server {
 	t.Helper()
 	if address == "" {

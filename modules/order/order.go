@@ -98,7 +98,8 @@ type GetRequest struct {
 	ID string `json:"id"`
 }
 
-// ListRequest selects a page of orders. An empty UserID or Status does not filter. A Limit of 0 means contract.DefaultPageLimit.
+// ListRequest selects a page of orders. An empty UserID means all users for an admin, and the calling user for everyone else. An empty
+// Status does not filter. A Limit of 0 means contract.DefaultPageLimit.
 type ListRequest struct {
 	UserID string `json:"user_id,omitempty"`
 	Status Status `json:"status,omitempty"`

@@ -127,7 +127,7 @@ func (h *webhookHandler) writeInSharedBatch(ctx context.Context, arrivals []*eve
 	h.mu.Lock()
 	h.nextBatch = nil
 	h.mu.Unlock()
-	g.err = webhookRetryError(h.Name) // the group's other requests get this error if the write panics
+	g.err = webhookRetryError(h.Name) // the batch's other requests get this error if the write panics
 	_, g.err = h.write(context.WithoutCancel(ctx), g.arrivals)
 	return g.err
 }

@@ -75,8 +75,8 @@ func (in *inlet) setState(state, reason string) {
 	in.connection.set(state, reason)
 }
 
-// markStoreFailing records that messages cannot be stored. It returns true for the first failure in a row, so that the caller logs
-// only once.
+// markStoreFailing records that messages cannot be stored, or that a webhook cannot verify any request. It returns true for the first
+// failure in a row, so that the caller logs only once.
 func (in *inlet) markStoreFailing(reason string) (isNew bool) {
 	in.mu.Lock()
 	defer in.mu.Unlock()

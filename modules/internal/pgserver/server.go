@@ -151,7 +151,7 @@ func SkipMissingProgram(t testing.TB, program, advice string) {
 // initdbCommand creates the data folder of a new server.
 var initdbCommand = []string{"initdb", "-U", "holon", "-A", "trust", "-E", "UTF8", "--locale=C"}
 
-// start creates a temporary folder, calls initDataDir to create the data in it, and starts a server on a free port.
+// start creates a temporary folder, calls initData to create the data in it, and starts a server on a free port.
 func start(t testing.TB, binDir string, initData func(*Server) error, settings ...string) *Server {
 	t.Helper()
 	s := &Server{BinDir: binDir, settings: settings, dir: TempDir(t)}

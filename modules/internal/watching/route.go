@@ -70,7 +70,7 @@ func (r *eventFanout) updateSenders() {
 	r.senders = make(map[string]*instanceSender, len(instances))
 	for _, instance := range instances {
 		switch node := instance.Node(); {
-		case r.senders[node] != nil: // a restarted node can be listed twice; one link is enough, as batches go to the node's name
+		case r.senders[node] != nil: // a restarted node can be listed twice; one sender is enough, as batches go to the node's name
 		case old[node] != nil && old[node].instance.ID == instance.ID:
 			r.senders[node] = old[node]
 			delete(old, node)

@@ -70,7 +70,7 @@ func (c *Core) UserDeleted(ctx context.Context, e user.Changed) error {
 }
 
 // ForgetCustomers removes this module's copies of the given users, including deleted users. holon calls it after a database was
-// restored from a backup, and then delivers the current state of each user again.
+// restored from a backup, and then delivers the current state of each of these users who still exists.
 func (c *Core) ForgetCustomers(ctx context.Context, ids []string) error {
 	return c.store.Update(ctx, func(ctx context.Context, rows Rows) error {
 		for _, id := range ids {

@@ -29,9 +29,9 @@ type Store interface {
 	Join(ctx context.Context, fn func(context.Context, Rows) error) error
 }
 
-// Rows reads and writes the module's tables. The type rows in package store implements it with SQL.
+// Rows reads and writes the module's tables. The type sqlRows in package store implements it with SQL.
 //
-// Despite the name, storage.Rows is something else: an adapter that implements [Store].
+// Despite the name, storage.Rows is something else: an adapter that implements most of [Store].
 type Rows interface {
 	Order(ctx context.Context, id string) (order.Order, error)
 	// OrdersBefore returns up to limit orders, newest first. It filters by user, by status, and by an order ID that is less than

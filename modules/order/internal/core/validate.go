@@ -49,8 +49,8 @@ func checkedMultiplyAdd(sum, a, b int64) (int64, bool) {
 	return int64(total), high == 0 && overflow == 0 && total <= math.MaxInt64
 }
 
-// currencies lists the accepted currency codes. They are the codes of ISO 4217 (list one, 2026) that have a minor unit such as the
-// cent, because amounts are counted in that unit.
+// currencies lists the accepted currency codes. They are the codes for which ISO 4217 (list one, 2026) defines a minor unit, because
+// amounts are counted in that unit. The minor unit of the euro is the cent, and that of the yen is the yen itself.
 //
 // That excludes metals, bond market units, the SDR, and the codes for tests and for no currency. Withdrawn codes are left out too,
 // which does not affect existing orders.

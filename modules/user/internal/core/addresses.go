@@ -52,7 +52,8 @@ func (a *AddressVerifier) MarkVerified(ctx context.Context, account Account) (us
 	})
 }
 
-// saveWithVerifiedEmail marks the account's email address verified and publishes a change event. It stores the account by calling save.
+// saveWithVerifiedEmail marks the account's email address verified, and stores the account by calling save. It publishes a change
+// event only if the address was not verified before.
 func (a *AddressVerifier) saveWithVerifiedEmail(ctx context.Context, account Account, save func(context.Context, AccountTables, Account) error) (user.User, error) {
 	if !account.EmailVerified {
 		account.EmailVerified, account.Version, account.UpdatedAt = true, account.Version+1, a.now()

@@ -88,7 +88,7 @@ func (l *wrongPasswordLimiter) unlockAccount(ctx context.Context, account, clien
 	knownKey, pairKey, accountKey := wrongPasswordLimitKeys(account, client)
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), attemptWriteTimeout)
 	defer cancel()
-	_ = l.expiries.updateExpiries(ctx, nil, func(ExpiryTimes) (ExpiryTimes, error) { // update returns only this function's error
+	_ = l.expiries.updateExpiries(ctx, nil, func(ExpiryTimes) (ExpiryTimes, error) { // updateExpiries returns only this function's error
 		updates := ExpiryTimes{accountKey: l.now()}
 		if client != "" {
 			updates[pairKey], updates[knownKey] = l.now(), l.now().Add(knownClientTTL)
@@ -117,7 +117,7 @@ type passwordAttempt struct {
 
 // addLimitForPasswordHash adds a rate limit on wrong guesses of one password, identified by its hash. This limit survives a change of
 // the email address, which the account's other limits are keyed by. Without it, a thief with a stolen token could get new guesses by
-// changing the address.
+// changing the address. A client that has signed in to the account before is exempt.
 //
 // wrongPasswordLimiter.beginAttempt cannot add this limit, because it would have to read the account. The duration of a rejection
 // would then reveal whether the account exists.

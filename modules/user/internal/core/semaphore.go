@@ -28,7 +28,7 @@ type fairSemaphore struct {
 // semaphoreRequester identifies who is waiting for the semaphore, so that the semaphore can serve clients fairly.
 type semaphoreRequester struct {
 	// names identify the requester, for example by its account and by its IP address. The semaphore counts the recent requests under
-	// each name. A high count under any name lowers the requester's priority.
+	// each name. The higher the sum of these counts, the lower the requester's priority.
 	names []string
 	// isKnownClient is true if the client has signed in to the account before. Known clients are served first.
 	isKnownClient bool

@@ -48,7 +48,8 @@ func validatePassword(password string) error {
 	return nil
 }
 
-// CaseFoldEmail returns the form in which addresses are compared. Two addresses have the same key exactly if they differ only in case.
+// CaseFoldEmail returns the form in which addresses are compared. Two addresses give the same result exactly if they differ only in
+// case.
 func CaseFoldEmail(email string) string { return strings.Map(foldCase, email) }
 
 // foldCase maps the upper and lower case forms of a letter to the same rune. unicode.ToLower is not suitable: it keeps σ and ς apart,

@@ -30,8 +30,8 @@ func accountChangeMailLimit(kind user.MailKind, addressOrID string) mailRateLimi
 	return mailRateLimit{"change " + string(kind) + " " + core.CaseFoldEmail(addressOrID), core.TokenBucket{Burst: 5, Interval: 20 * time.Minute}}
 }
 
-// perClientMailLimits returns the rate limit on the mails that one IP address may cause, whoever receives them. It returns no limit
-// for an IP address that may belong to a proxy.
+// perClientMailLimits returns the rate limit on the mails that one IP address may cause, whoever receives them. It returns no limit if
+// the IP address is not known or may belong to a proxy.
 func perClientMailLimits(client string) []mailRateLimit {
 	if client = core.ClientNetwork(client); client == "" {
 		return nil

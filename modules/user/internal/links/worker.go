@@ -33,7 +33,7 @@ const (
 	// cleanupInterval is how often a busy worker deletes expired links and expired rate limit entries.
 	cleanupInterval = time.Minute
 	// claimBatch is how many mails the worker reads from the queue in one transaction, while it searches for a mail to send. The same
-	// transaction drops those of the mails whose address has no account.
+	// transaction drops the mails that it passes over, such as those whose address has no account.
 	claimBatch = 200
 	// maxErrorLength is how many characters of an error are stored and logged.
 	maxErrorLength = 500
