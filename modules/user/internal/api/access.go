@@ -130,7 +130,7 @@ func (r accessRoutes) signOut(ctx context.Context, _ *struct{}) (*struct{}, erro
 }
 
 type endSessionIn struct {
-	AccountIDPathParam
+	IDPathParam
 	AccountIDQueryParam
 }
 
@@ -148,7 +148,7 @@ func (r accessRoutes) endAllSessions(ctx context.Context, in *AccountIDQueryPara
 }
 
 type changeAccountPasswordIn struct {
-	AccountIDPathParam
+	IDPathParam
 	Body struct {
 		Current  string `json:"current_password" minLength:"1" maxLength:"128" example:"correct horse"`
 		Password string `json:"password" minLength:"8" maxLength:"128" example:"battery staple"`
@@ -162,7 +162,7 @@ func (r accessRoutes) changePassword(ctx context.Context, in *changeAccountPassw
 }
 
 type setAccountRolesIn struct {
-	AccountIDPathParam
+	IDPathParam
 	Body struct {
 		Roles []string `json:"roles" nullable:"false" maxItems:"128"`
 	}

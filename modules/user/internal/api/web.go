@@ -93,19 +93,19 @@ func (r *accountRoutes) register(ctx context.Context, in *registerIn) (*profileO
 	return &profileOut{ETag: etag(u.Version), Location: "/users/" + u.ID, Body: toProfile(u)}, err
 }
 
-// AccountIDPathParam holds the account ID from a request's URL path. The type is exported because the HTTP library huma ignores
+// IDPathParam holds the account ID from a request's URL path. The type is exported because the HTTP library huma ignores
 // unexported embedded structs.
-type AccountIDPathParam struct {
+type IDPathParam struct {
 	ID string `path:"id" maxLength:"64"`
 }
 
-func (r *accountRoutes) get(ctx context.Context, in *AccountIDPathParam) (*profileOut, error) {
+func (r *accountRoutes) get(ctx context.Context, in *IDPathParam) (*profileOut, error) {
 	u, err := r.service.Get(ctx, user.GetRequest{ID: in.ID})
 	return &profileOut{ETag: etag(u.Version), Body: toProfile(u)}, err
 }
 
 type updateIn struct {
-	AccountIDPathParam
+	IDPathParam
 	IfMatchHeader
 	Body struct {
 		Name    *string `json:"name,omitempty" minLength:"1" maxLength:"200"`
@@ -125,7 +125,7 @@ func (r *accountRoutes) update(ctx context.Context, in *updateIn) (*profileOut, 
 }
 
 type deleteIn struct {
-	AccountIDPathParam
+	IDPathParam
 	IfMatchHeader
 }
 
