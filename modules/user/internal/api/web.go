@@ -93,8 +93,8 @@ func (r *accountRoutes) register(ctx context.Context, in *registerIn) (*profileO
 	return &profileOut{ETag: etag(u.Version), Location: "/users/" + u.ID, Body: toProfile(u)}, err
 }
 
-// IDPathParam holds the account ID from a request's URL path. The type is exported because the HTTP library huma ignores
-// unexported embedded structs.
+// IDPathParam holds the ID of an account or a session from a request's URL path. The type is exported because the HTTP library huma
+// ignores unexported embedded structs.
 type IDPathParam struct {
 	ID string `path:"id" maxLength:"64"`
 }
