@@ -172,7 +172,8 @@ func (c *Cluster) Instancer(module string) sd.Instancer { return c.views.instanc
 // ([Module.Shared]).
 //
 // A node with seed addresses waits for the response of a peer, and then for a View that includes the nodes in that response. It does
-// not wait if the seeds lead to no other node, and gives up after 15 s if no seed responds.
+// not wait if the seeds lead to no other node. If no seed responds, AwaitMembers returns nil after 15 s, or with Params.StartAlone
+// after the first attempt to join.
 func (c *Cluster) AwaitMembers(ctx context.Context) error {
 	start := time.Now()
 	err := c.waitUntil(ctx, func() bool {
@@ -209,7 +210,8 @@ func (c *Cluster) Alone() bool { return !c.Joined() && c.joiner.lastSeedOutcome(
 // before this node's restart that have not responded since.
 func (c *Cluster) LostPeerAddrs() []string { return c.lost.pickRandom(maxLostPeers, time.Now()) }
 
-// UncertifiedNodes returns the sorted names of the members that have no certificate of this node's cluster.
+// UncertifiedNodes returns the sorted names of the members that have no certificate of this node's cluster. It recognizes such a
+// member by the lack of a gossip key in common with this node.
 func (c *Cluster) UncertifiedNodes() []string {
 	if c.params.Trust == nil {
 		return nil

@@ -11,7 +11,7 @@ type fieldReader struct {
 	err    error
 }
 
-// readBytes consumes and returns the next n bytes.
+// readBytes consumes and returns the next count bytes.
 func (r *fieldReader) readBytes(count int) []byte {
 	if r.err != nil || len(r.unread) < count {
 		r.err = errTruncated

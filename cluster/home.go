@@ -103,9 +103,9 @@ func (h Home) isUnconfirmedBackupRestore() bool { return strings.Contains(h.Mark
 // still be alive.
 func (h Home) isDatabaseHandedOver() bool { return strings.HasSuffix(h.Mark, releasedSuffix) }
 
-// isUpToDateCopy reports whether a copy of the module's database is up to date. Nodes write unique version IDs into the database, and
-// marks lists the IDs in the copy. The copy must have the latest ID, h.Mark. If a node handed the database over without writing a new
-// ID, that node's previous ID is enough.
+// isUpToDateCopy reports whether a copy of the module's database is up to date, given the version IDs that nodes have written into the
+// copy. The copy must have the latest ID, h.Mark. If a node handed the database over without writing a new ID, that node's previous ID
+// is enough.
 func (h Home) isUpToDateCopy(versionIDsInCopy []string) bool {
 	return slices.Contains(versionIDsInCopy, h.Mark) || slices.Contains(versionIDsInCopy, strings.TrimSuffix(h.Mark, releasedSuffix))
 }

@@ -10,7 +10,7 @@ import (
 )
 
 // maxHomes limits the number of modules whose location a node remembers. Pending requests to serve a module have a separate limit of
-// the same size. Both limits also apply to one message.
+// the same size. One message may therefore have twice as many entries.
 const maxHomes = 256
 
 // flagPending is the wire flag which says that a node wants to serve a module, but does not serve it yet.

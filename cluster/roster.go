@@ -130,8 +130,8 @@ func (r *roster) SharesKey(addr string, keys []uint32) bool {
 	return false
 }
 
-// peersWithoutSharedKey returns the sorted names of the peers that share no gossip encryption key with this node. has reports whether this
-// node has a key.
+// peersWithoutSharedKey returns the sorted names of the peers that share no gossip encryption key with this node. The function has
+// reports whether this node has the key with the given id.
 func (r *roster) peersWithoutSharedKey(has func(key uint32) bool) (names []string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -20,8 +20,8 @@ type servedModules struct {
 	homes          *moduleLocationTable
 	versionIDs     versionIDGenerator
 
-	// declareMu keeps this node's announcements about which modules it serves in order. The methods add, release and announceAgain
-	// hold it. Lock it before mu.
+	// declareMu keeps this node's announcements about which modules it serves in order. The methods add, releaseModule and
+	// announceAgain hold it. Lock it before mu.
 	declareMu sync.Mutex
 
 	mu        sync.Mutex
@@ -67,7 +67,7 @@ func (o *servedModules) announceAgain(mine Home) {
 }
 
 // prepareHandOver prepares a module's database for a move to another node. It calls saveInStore to write a new version ID into the
-// database, so that all earlier copies count as outdated. The method release gossips the ID later.
+// database. Once releaseModule has gossiped that ID, all earlier copies count as outdated.
 func (o *servedModules) prepareHandOver(ctx context.Context, module string, saveInStore func(context.Context, Home) error) error {
 	h, held := o.get(module)
 	if !held {

@@ -102,7 +102,8 @@ func (g *takeoverDetector) checkModuleTakenOver(mine Home) (winner Home, lost bo
 		// that out.
 		return known, known.compareDatabasePrecedence(mine) < 0 && !g.hasNewerDataThanRestoredBackup(mine, known)
 	default:
-		// The two processes serve copies of the same database. The older process wins, unless it has handed the database over.
+		// The two processes serve copies of the same database. This process yields only to an older process that is alive and has not
+		// handed the database over.
 		return known, !known.isDatabaseHandedOver() && known.Boot < mine.Boot && g.roster.isAlive(known.Node, known.Boot)
 	}
 }

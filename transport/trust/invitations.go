@@ -227,8 +227,8 @@ func writeFile(path string, flags int, text []byte) error {
 	return errors.Join(err, f.Sync(), f.Close())
 }
 
-// grantedModules returns the modules that a joining node's certificate permits it to run. runs lists the modules that the node runs
-// now.
+// grantedModules returns the modules that a joining node's certificate permits it to run. runningModules lists the modules that the
+// node runs now.
 //
 // The node gets all modules that its join token allows, because any of them may move there later. The exception is the gateway, which
 // never moves and may sign calls for any user. It is granted only if the node runs it.

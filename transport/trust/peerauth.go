@@ -21,7 +21,8 @@ import (
 const (
 	// tlsHandshakeRecord is the first byte of a TLS connection.
 	tlsHandshakeRecord = 0x16
-	// handshakeTimeout limits the TLS handshake with another node, which may be frozen.
+	// handshakeTimeout limits the TLS handshake with another node, which may be frozen. It also limits a whole request for a
+	// certificate.
 	handshakeTimeout = 2 * time.Second
 )
 
@@ -305,8 +306,8 @@ func (a *PeerAuth) Recheck(reconnect func()) { a.creds.reverifyPeers(reconnect) 
 
 // Vouch signs the identity of an authenticated caller, so that other nodes can verify it. This node must run the gateway.
 //
-// The signature stays valid until the deadline, but for 24 hours at most. A zero deadline means 24 hours. If the node's credentials
-// cannot be read, the signature is empty, and a receiver that requires a signature reports the error.
+// The signature stays valid at least until the deadline, but for 24 hours at most. A zero deadline means 24 hours. If the node's
+// credentials cannot be read, the signature is empty, and a receiver that requires a signature reports the error.
 func (a *PeerAuth) Vouch(principal contract.Principal, deadline time.Time) contract.Signature {
 	return a.principals.sign(principal, deadline)
 }

@@ -49,8 +49,9 @@ func checkSenderUser(a net.Addr) error {
 	return checkSocketUser(udpTables, at, func(f []string) bool { return socketReceivesTrafficFor(parseSocketTableAddr(f[1]), at) })
 }
 
-// socketReceivesTrafficFor reports whether a socket with the local address bound receives the traffic for the address at. A wildcard address
-// covers its port on all addresses. The exception is 0.0.0.0, which covers no IPv6 address: another user may have the same port there.
+// socketReceivesTrafficFor reports whether a socket with the local address bound receives the traffic for the address target. A
+// wildcard address covers its port on all addresses. The exception is 0.0.0.0, which covers no IPv6 address: another user may have the
+// same port there.
 func socketReceivesTrafficFor(bound, target netip.AddrPort) bool {
 	everywhere := bound.Addr().IsUnspecified() && (bound.Addr().Is6() || target.Addr().Is4())
 	return bound == target || bound.Port() == target.Port() && everywhere

@@ -47,8 +47,8 @@ func (m *moduleInstanceMirror) run(ctx context.Context) {
 	}
 }
 
-// refresh copies the current instances of all modules into the catalog. Every read of the catalog calls it first, so that the states
-// of this node's own modules are never outdated.
+// refresh copies the current instances of all modules into the catalog. Core.List, Core.Get and Core.Graph call it first, so that they
+// never report an outdated state of this node's own modules.
 func (m *moduleInstanceMirror) refresh() {
 	m.mu.Lock()
 	defer m.mu.Unlock()

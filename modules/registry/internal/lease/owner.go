@@ -24,8 +24,8 @@ type ownerIndex struct {
 // slots. The first user can thus take 15/16 of the table, and the next user 15/16 of the rest.
 const quotaFactor = 15
 
-// withinQuota reports whether an owner may add one more entry to a collection of limited capacity. own is how many entries the owner
-// has, and taken how many all owners have.
+// withinQuota reports whether an owner may add one more entry to a collection of limited capacity. usedByOwner is how many entries the
+// owner has, and usedByAll is how many all owners have together.
 func withinQuota(usedByOwner, usedByAll, capacity int) bool {
 	return usedByOwner < quotaFactor*(capacity-usedByAll)
 }

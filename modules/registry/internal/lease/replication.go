@@ -10,7 +10,7 @@ import (
 )
 
 // TakeChanges returns the local changes since its last call, for sending to other nodes. records has the leases that were created,
-// replaced or dropped, or whose health changed. pulses has the heartbeats of leases that were only renewed. Each lease occurs once.
+// replaced or dropped, or whose health changed. heartbeats has the leases that were only renewed. Each lease occurs once.
 //
 // Each change is returned only once, so the caller must keep it until it is delivered. The next heartbeat repairs a lost registration,
 // but not a lost tombstone or health result. Call TakeChanges even if there are no other nodes, because the changes would otherwise
@@ -216,11 +216,11 @@ func (t *Table) mergeEntry(e *entry) {
 	}
 }
 
-// extendDeadlineFromLoser extends the deadline of e after e has won a conflict between two versions of a lease. The instance may have sent its
-// heartbeats to the node with the losing version, and they must count for e too. If e is a tombstone, it is kept long enough to reach
-// the nodes that lack it. The result is true if the deadline moved.
+// extendDeadlineFromLoser extends the winner's deadline after a conflict between two versions of a lease. The instance may have sent
+// its heartbeats to the node with the losing version, and they must count for the winner too. If the winner is a tombstone, it is kept
+// long enough to reach the nodes that lack it. The result is true if the deadline moved.
 func (s *store) extendDeadlineFromLoser(winner, loser *entry, now time.Duration) (extended bool) {
-	if !loser.isRestoredFromCache() { // A recalled lease is no evidence of a heartbeat.
+	if !loser.isRestoredFromCache() { // A lease that was restored from a client's cache is no evidence of a heartbeat.
 		winner.lastRenewal = max(winner.lastRenewal, loser.lastRenewal)
 	}
 	until := now + tombstoneGrace

@@ -124,7 +124,7 @@ func (s *store) scanDeadlines(now time.Duration) (due []*entry) {
 		s.nextSweep = min(s.nextSweep, e.deadline)
 		switch {
 		case e.isTombstone():
-		case e.isRestoredFromCache(): // A recalled lease gets no heartbeats, so its silence is no sign of an outage.
+		case e.isRestoredFromCache(): // A restored lease gets no heartbeats, so its silence is no sign of an outage.
 			e.owner.counts.total--
 			if now >= e.deadline {
 				due = append(due, e)

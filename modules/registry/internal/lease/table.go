@@ -208,8 +208,8 @@ func (t *Table) DropRevoked(revoked map[Caller]bool) (ended []Key) {
 	return ended
 }
 
-// SetHealth records the result of a local health check, and reports whether the health changed. stamp is the version of the lease that
-// was checked.
+// SetHealth records the result of a local health check, and reports whether the health changed. checkedVersion is the version of the
+// lease that was checked.
 //
 // The result is ignored if the lease has since been replaced or removed, or has no health check. An unchanged result is ignored too,
 // so that Health.Since stays the same.

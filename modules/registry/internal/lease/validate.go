@@ -79,7 +79,7 @@ func (p *validationErrors) err() error {
 	return status.New(status.Invalid, "", "%s", strings.Join(all, "; "))
 }
 
-// checkList validates a list of at most upper values, and returns a sorted copy without duplicates.
+// checkList validates a list of at most maxCount values, and returns a sorted copy without duplicates.
 func (p *validationErrors) checkList(field string, values []string, maxCount int, what string, valid func(string) bool) []string {
 	if len(values) == 0 {
 		return nil

@@ -99,7 +99,7 @@ func (p *peerSender) startSend(ctx context.Context, final bool) {
 	})
 }
 
-// send sends the whole table to the peer if all is true. Otherwise it sends the given leases (records) and heartbeats (pulses).
+// send sends the whole table to the peer if sendWholeTable is true. Otherwise it sends the given records and heartbeats.
 func (p *peerSender) send(ctx context.Context, sendWholeTable bool, records map[key]queuedUpdate[registry.Record], heartbeats map[key]queuedUpdate[registry.Pulse]) error {
 	if sendWholeTable {
 		return p.sendAll(ctx)

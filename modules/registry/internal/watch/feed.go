@@ -13,7 +13,7 @@ import (
 )
 
 // feed holds the current instances and the most recent events, for streaming to clients. Each event is encoded once for all clients,
-// without the error texts of failed health checks. Only for clients that may see those texts is it encoded again.
+// without the error texts of failed health checks. The feed encodes an event again for each client that may see those texts.
 type feed struct {
 	id string
 
