@@ -90,7 +90,8 @@ type IssuerState struct {
 	// Keys is the number of valid keys, and Skipped the number of unusable keys in the issuer's last response.
 	Keys    int `json:"keys"`
 	Skipped int `json:"keys_of_no_use,omitempty"`
-	// Asked is when the gateway downloaded the token issuer's current public keys. It is zero if the gateway has no keys.
+	// Asked is when the gateway began the download of the token issuer's latest public keys. It is zero if the gateway has never had
+	// keys of this issuer.
 	Asked time.Time `json:"asked,omitzero"`
 }
 

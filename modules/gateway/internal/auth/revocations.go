@@ -25,8 +25,8 @@ const (
 	// startGrace is how long a starting gateway waits for the user module. After that, it checks tokens against the list of
 	// revocations that it saved on disk.
 	startGrace = 2 * time.Second
-	// minCompactionInterval is how many token revocations are appended to the file before it is rewritten without its expired entries.
-	// The file is rewritten earlier if the list is nearly full.
+	// minCompactionInterval is the least number of token revocations that are appended to the file before it is rewritten without its
+	// expired entries. A longer list may double in size first. The file is rewritten earlier if the list is nearly full.
 	minCompactionInterval = 1024
 )
 

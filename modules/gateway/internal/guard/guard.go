@@ -114,7 +114,7 @@ func (g *Guard) Admit(h http.Header, r *http.Request, route *web.RouteInfo, prin
 	return g.checkRateLimit(h, r, &requestDestination{module: route.Module, route: route.ID, class: requestPriority(r, principal)}, principal)
 }
 
-// Enter applies the concurrency limit to a module's route. Routes that call no module are exempt.
+// Enter applies the concurrency limit to a module's route, if Params.LimitModules is set. Routes that call no module are exempt.
 func (g *Guard) Enter(ctx context.Context, r *http.Request, route *web.RouteInfo, principal contract.Principal) (func(int), error) {
 	if route.Alone || !g.params.LimitModules {
 		return func(int) {}, nil
@@ -127,8 +127,8 @@ func (g *Guard) AdmitProxied(h http.Header, r *http.Request, c *routes.CompiledR
 	return g.checkRateLimit(h, r, proxiedRequestDestination(c, proxiedRequestPriority(r, c, principal)), principal)
 }
 
-// EnterProxied applies the concurrency limit to a proxied request, which goes to an upstream service or to a module that is an
-// http.Handler.
+// EnterProxied applies the concurrency limit to a proxied request. A request to a module that is an http.Handler is limited only if
+// Params.LimitModules is set.
 func (g *Guard) EnterProxied(ctx context.Context, r *http.Request, c *routes.CompiledRoute, principal contract.Principal) (func(int), error) {
 	if c.ToHandler && !g.params.LimitModules {
 		return func(int) {}, nil

@@ -212,8 +212,9 @@ type latencyProbe struct {
 // limit recovers quickly to just below that number, and then grows by one at a time. TCP's ssthresh works the same way (RFC 5681).
 type overloadThreshold struct {
 	// These fields describe the last time that overload lowered the concurrency limit. inFlight is how many requests were running
-	// then, or 0 if it was not recent. consecutiveCuts counts the reductions since the backend was last healthy. sinceWindow is the
-	// number of the sampling period that began then. Requests from earlier periods cannot cause another reduction.
+	// then. It is 0 before the first overload, and again once the limit has grown more than a tenth beyond it. consecutiveCuts counts
+	// the reductions since the backend was last healthy. sinceWindow is the number of the sampling period that began then. Requests
+	// from earlier periods cannot cause another reduction.
 	inFlight        float64
 	consecutiveCuts int
 	sinceWindow     uint64

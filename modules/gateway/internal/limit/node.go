@@ -17,8 +17,8 @@ const (
 	// password hashing or another program can inflate it. Without the cap, the limiter would admit fewer requests, and leave even more
 	// of the CPU to that other work.
 	maxRequestCost = time.Millisecond
-	// oldestTurnInterval keeps low-priority requests from starving. Once in this many admissions from the queue, the limiter picks the
-	// request that has waited longest, whatever its priority.
+	// oldestTurnInterval keeps old and low-priority requests from starving. Once in this many admissions from the queue, the limiter
+	// picks the request that has waited longest, whatever its priority.
 	oldestTurnInterval = 8
 	// maxNodeWait is how long a request may wait for CPU capacity before it is rejected.
 	maxNodeWait = 2 * time.Second

@@ -145,7 +145,7 @@ func (b *tokenBucket) tokensAsRefillNanos(now int64, params bucketParams) int64 
 			return params.fillTime
 		}
 		hi, lo := bits.Mul64(uint64(h), uint64(params.interval))
-		q, _ := bits.Div64(hi, lo, uint64(b.interval)) // cannot overflow, because the quotient is less than t.fillTime
+		q, _ := bits.Div64(hi, lo, uint64(b.interval)) // cannot overflow, because the quotient is less than params.fillTime
 		h = int64(q)
 	}
 	return min(h, params.fillTime)

@@ -218,7 +218,7 @@ func (m *addrMonitor) dial(ctx context.Context, network, address string) (net.Co
 	addr := m.addrs[address]
 	m.mu.Unlock()
 	st, ok := ctx.Value(requestStateKey{}).(*requestState)
-	if addr == nil || !ok { // the address has just been removed from its route
+	if addr == nil || !ok { // the address has just been removed from its route, or the dial is not for a request
 		return m.dialer.DialContext(ctx, network, address)
 	}
 	return m.connect(ctx, network, address, addr, st.upstream.hasUntried.Load)

@@ -239,8 +239,8 @@ var errWouldResend = errors.New("the connection broke after the request was sent
 const maxAtomicBody = 4 << 10
 
 // sendWithoutAutoRetry sends the request with net/http, but blocks net/http's automatic retry unless u.repeatable is true. net/http
-// retries a request that it considers idempotent when a reused connection turns out to be closed. sent is true if a request with a
-// blocked retry was written. For all other requests, sent is false.
+// retries a request that it considers idempotent when a reused connection turns out to be closed. For such a request, sent is true if
+// the instance may have received it. Other requests are not traced, so sent is false even if they were written.
 func (u *upstreamRequest) sendWithoutAutoRetry(transport http.RoundTripper, out *http.Request) (resp *http.Response, sent bool, err error) {
 	if !transportMayResend(out) {
 		resp, err = u.sendWithNetHTTP(transport, out)
@@ -286,8 +286,8 @@ func transportMayResend(r *http.Request) bool {
 	return r.Header["Idempotency-Key"] != nil || r.Header["X-Idempotency-Key"] != nil
 }
 
-// handleResponse reports a response's success or failure to the load balancer. It returns true if it has discarded a failed response,
-// so that the request is retried on another instance.
+// handleResponse reports a failed response to the load balancer. For any other response, the outcome is reported when its body is
+// closed. It returns true if it has discarded a failed response, so that the request is retried on another instance.
 func (u *upstreamRequest) handleResponse(attempt balance.Attempt, resp *http.Response) (retry bool) {
 	if u.grpcCall != nil {
 		return u.grpcCall.handleResponse(attempt, resp)

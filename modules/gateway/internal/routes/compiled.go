@@ -17,7 +17,7 @@ type CompiledRoute struct {
 	Route
 	Index int
 	// ToModule is true if Service names a module that declares its routes in code. ToHandler is true if it names a module that is an
-	// http.Handler. If both are false, Service is looked up in the service registry.
+	// http.Handler. If both are false and Service is set, it is looked up in the service registry.
 	ToModule, ToHandler bool
 	// Implicit is true if the route is not in the configuration. The gateway generates such a route for each module that is an
 	// http.Handler.

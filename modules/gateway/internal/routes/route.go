@@ -160,7 +160,8 @@ func (r *Route) grpcWarning() string {
 }
 
 // canaryGuardWarning returns a warning if the route's `guard` setting has no effect. The setting compares the failure rates of a
-// service's versions, so at least two versions must get traffic. A single version is normal at the end of a rollout.
+// service's versions, so at least two versions must get traffic. This is not an error, because a single version is normal at the end
+// of a rollout.
 func (r *Route) canaryGuardWarning() string {
 	if !r.Guard {
 		return ""

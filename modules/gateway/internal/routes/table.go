@@ -11,8 +11,8 @@ import (
 	"holon/configs"
 )
 
-// ModuleRoute is an HTTP route that a module declares in code. Configured routes must not collide with it. Version is the module's
-// version.
+// ModuleRoute is an HTTP route that a module declares in code. Configured routes must not collide with it. Version is the major
+// version of the module's contract, in the form "1.0.0".
 type ModuleRoute struct {
 	Method, Path, Module, Version string
 	// Yields is true if a route in the configuration may override this module's route, by matching the same path. A catch-all route,
