@@ -25,7 +25,7 @@ type canaryCall struct {
 	// then. A higher value in Guard.resets or Entry.breaks thus shows a reset or a broken connection during the call.
 	resets, breaks int
 	began          time.Time
-	// block is the group of consecutive requests in which this call is counted. It is nil unless the call could have gone to several
+	// block is the block of consecutive requests in which this call is counted. It is nil unless the call could have gone to several
 	// ready versions, because only such calls show which version fails more.
 	block *requestBlock
 	// result is the success or failure that has been counted for this call so far. Guard.mu protects it.

@@ -109,8 +109,8 @@ func (e *Entry) Done(outcome Outcome) { e.endCall(outcome, false) }
 
 // endCall records the outcome of a call, and ejects the instance if it keeps failing.
 //
-// If keepLastOfVersion is true, the last ready instance of a version is never ejected. A Guard needs further calls to that version to
-// see whether it fails more often than the others.
+// If keepLastOfVersion is true, the instance is not ejected while no other instance of its version is ready. A Guard needs further
+// calls to that version to see whether it fails more often than the others.
 func (e *Entry) endCall(outcome Outcome, keepLastOfVersion bool) {
 	s := e.set
 	s.mu.Lock()
@@ -171,8 +171,8 @@ func (e *Entry) isLastReadyOfVersion() bool {
 	return !slices.ContainsFunc(e.set.entries, func(o *Entry) bool { return o != e && o.version == e.version && healthRank(o) == rankReady })
 }
 
-// maxBreaksPerCrash is how many times in a row one crash of an instance can break its connections. More breaks than that are blamed on
-// the instance's software version.
+// maxBreaksPerCrash is how many times in a row a crashing instance may break its connections before it refuses new ones. Further
+// breaks are all blamed on the instance's software version.
 const maxBreaksPerCrash = 3
 
 // countsAgainstVersion reports whether an outcome counts against the instance's version. breaksAtStart is the value of e.breaks when

@@ -72,7 +72,7 @@ func (c versionComparison) suspectFailsMore() bool {
 	return c.suspect.begun > 0 && c.other.begun > 0 && c.suspect.minFailureRate()-c.other.maxFailureRate() >= minRateDifference
 }
 
-// blockEvidence compares two versions within one group of requests. It holds their counts and, for each of oddsRatios, the log
+// blockEvidence compares two versions within one block of requests. It holds their counts and, for each of oddsRatios, the log
 // likelihood ratio that the suspect version is worse.
 type blockEvidence struct {
 	versionComparison
@@ -97,10 +97,10 @@ func (c requestCounts) finishedCount() int { return c.worked + c.failed }
 // requestBlock counts the successes and failures of a group of consecutive requests. Its requests were all split between the versions
 // with the same weights, so the versions' failure rates are comparable. Guard.mu protects it.
 type requestBlock struct {
-	// number is the sequence number of this group of requests, starting at 0.
+	// number is the block's sequence number, starting at 0.
 	number int
 	shares []Share
-	// capacityLeft is how many more requests may join this group. failed counts the group's failed requests.
+	// capacityLeft is how many more requests may join the block. failed counts the block's failed requests.
 	capacityLeft, failed int
 	countsByEntry        map[*Entry]*requestCounts
 	// evidenceCache caches, for each pair of versions, the statistical evidence that the first fails more often than the second. It is
@@ -136,11 +136,11 @@ func (b *requestBlock) versionCounts(version string) (sum requestCounts) {
 	return sum
 }
 
-// evidenceAgainst measures how strongly this group of requests indicates that the suspect version fails more often than the other
+// evidenceAgainst measures how strongly the block's requests indicate that the suspect version fails more often than the other
 // version.
 //
-// A request without a result counts in the suspect's favor: as a success of suspect, or as a failure of other. Otherwise a version
-// that fails fast would appear worse than a version that hangs.
+// A request without a result counts in the suspect's favor: as a success of the suspect, or as a failure of the other version.
+// Otherwise a version that fails fast would appear worse than a version that hangs.
 func (b *requestBlock) evidenceAgainst(suspectVersion, otherVersion string) blockEvidence {
 	pair := [2]string{suspectVersion, otherVersion}
 	result, known := b.evidenceCache[pair]
@@ -155,7 +155,7 @@ func (b *requestBlock) evidenceAgainst(suspectVersion, otherVersion string) bloc
 	return result
 }
 
-// hasEvidenceAgainst reports whether this group of requests gives any sign that the suspect version fails more often than the other
+// hasEvidenceAgainst reports whether the block's requests give any sign that the suspect version fails more often than the other
 // version.
 func (b *requestBlock) hasEvidenceAgainst(suspectVersion, otherVersion string) bool {
 	if b.failed == 0 {
@@ -186,7 +186,7 @@ func logLikelihoodRatio(requestsA, failuresA, requestsB, failuresB int, oddsRati
 // logSumExp is log(exp(a) + exp(b)).
 func logSumExp(a, b float64) float64 { return max(a, b) + math.Log1p(math.Exp(-math.Abs(a-b))) }
 
-// evidenceRange is the statistical evidence that one version fails more often than another, summed over consecutive groups of
+// evidenceRange is the statistical evidence that one version fails more often than another, summed over consecutive blocks of
 // requests. It also holds the request counts of both versions.
 type evidenceRange struct {
 	versionComparison

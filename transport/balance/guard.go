@@ -19,7 +19,7 @@ type Guard struct {
 	// sources holds functions that list the versions which currently have instances. Each caller of Follow registers one function,
 	// under its own key.
 	sources map[any]func() []Share
-	// blocks holds the results of recent requests, in groups of consecutive requests. The oldest group comes first.
+	// blocks holds the results of recent requests, in blocks of consecutive requests. The oldest block comes first.
 	blocks         []*requestBlock
 	recentFailures decayingFailureCounter
 	random         *rand.Rand
@@ -84,12 +84,12 @@ func (g *Guard) Pick(shares []Share, repeatable bool, exclude []*Entry) Attempt 
 	return Attempt{}
 }
 
-// maxOpenBlocks is how many groups of requests may accept new requests at once. Several are needed, because each group is for one
-// combination of versions and weights. Retried calls and the different routes of a module use different combinations.
+// maxOpenBlocks is how many blocks may accept new requests at once. Several are needed, because each block is for one combination of
+// versions and weights. Retried calls and the different routes of a module use different combinations.
 const maxOpenBlocks = 4
 
-// findOrStartRequestBlock returns the group of requests in which to count a new request. It reuses a group that is not full and has the same
-// versions and weights as shares, or else starts a new group. The caller holds mu.
+// findOrStartRequestBlock returns the block in which to count a new request. It reuses a recent block that is not full and has the
+// same versions and weights as shares, or else starts a new block. The caller holds mu.
 func (g *Guard) findOrStartRequestBlock(shares []Share) *requestBlock {
 	for _, b := range g.blocks[max(len(g.blocks)-maxOpenBlocks, 0):] {
 		if b.capacityLeft > 0 && slices.EqualFunc(b.shares, shares, sameVersionAndWeight) {
@@ -105,8 +105,8 @@ func (g *Guard) findOrStartRequestBlock(shares []Share) *requestBlock {
 	return b
 }
 
-// neighboringRequestBlocks returns the groups of requests just before and after b, including b. A late result, such as a timeout, is thus
-// compared with requests that began at about the same time. It returns nil if b is too old to be kept. The caller holds mu.
+// neighboringRequestBlocks returns the blocks just before and after b, including b. A late result, such as a timeout, is thus compared
+// with requests that began at about the same time. It returns nil if b is too old to be kept. The caller holds mu.
 func (g *Guard) neighboringRequestBlocks(b *requestBlock) []*requestBlock {
 	at := b.number - g.blocks[0].number
 	if at < 0 {

@@ -126,8 +126,8 @@ func (gs *Guards) States() []GuardState {
 	return out
 }
 
-// Retry sends traffic again to a version that lost it for failing, and discards the recorded failures. An
-// empty version restores all of its versions that have lost their traffic.
+// Retry sends traffic again to a version that lost it for failing, and discards the recorded failures. If version is empty, Retry
+// restores every such version of the route or module.
 //
 // The result describes each restored version, and may be empty. Retry fails with NotFound and the reason "no_such_guard" or
 // "no_such_version".

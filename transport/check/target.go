@@ -12,7 +12,8 @@ type Target struct {
 	Address string
 	// TLS is true if the instance uses HTTPS.
 	TLS bool
-	// HTTP is a path that responds with 2xx while the instance is healthy. If it is "", the probe only opens a TCP connection.
+	// HTTP is a path that responds with 2xx while the instance is healthy. If it is "" and GRPC is false, the probe only opens a TCP
+	// connection.
 	HTTP string
 	// GRPC makes the probe use the gRPC health protocol (grpc.health.v1). It checks GRPCService, or the whole server if GRPCService is
 	// "".

@@ -170,8 +170,8 @@ func (c *boundCall[Req, Resp]) invoke(ctx context.Context, req Req) (resp Resp, 
 }
 
 // withPrincipal sets the identity under which a local handler runs, by the same rules as on another node. Usually the caller's
-// principal is kept. A caller that Params.Grants permits calls as its own module instead. A module's identity is not passed on, so
-// further calls by the handler are anonymous.
+// principal is kept. If the permission comes from Params.Grants, the handler sees the identity of the calling module instead. A
+// module's identity is not passed on, so further calls by the handler are anonymous.
 func (c *boundCall[Req, Resp]) withPrincipal(ctx context.Context) context.Context {
 	switch {
 	case c.permission == allowedForModule:
@@ -186,8 +186,8 @@ func (c *boundCall[Req, Resp]) withPrincipal(ctx context.Context) context.Contex
 // invokeWithCopies calls a local handler with an encoded and decoded copy of the request, and copies the reply likewise, as if the
 // handler were on another node.
 //
-// With Params.Strict, every call does this. Otherwise only types with text marshalers are copied, because a marshaler may lose data or
-// fail, and such a value may share memory. Errors need no copy here, since finish always copies them.
+// With Params.Strict, every call does this. Otherwise only calls whose request or reply contains a text marshaler do, because a
+// marshaler may lose data or fail, and such a value may share memory. Errors need no copy here, since finishCall always copies them.
 func (c *boundCall[Req, Resp]) invokeWithCopies(ctx context.Context, req Req, handler handlerFunc[Req, Resp]) (resp Resp, err error) {
 	body := bufferPool.Get().(*bytes.Buffer)
 	defer releaseBuffer(body)

@@ -142,8 +142,8 @@ type peerKey struct{}
 // PeerOf returns the authenticated identity of the calling node, so that a handler can admit only some nodes. Module authors do not
 // need it.
 //
-// The identity is available only when another node calls an operator method (one with the option Looks) as [contract.Node]. For all
-// other calls, including local calls, PeerOf returns nil. A nil Peer is allowed everything.
+// The identity is available only when another node, as the caller [contract.Node], calls a method that has Looks set. Any node may
+// call such a method. For all other calls, including local calls, PeerOf returns nil. A nil Peer is allowed everything.
 func PeerOf(ctx context.Context) *trust.Peer {
 	peer, _ := ctx.Value(peerKey{}).(*trust.Peer)
 	return peer

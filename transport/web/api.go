@@ -51,7 +51,7 @@ type Params struct {
 	// Surfaces holds the HTTP routes of each module. They are added in the order of the modules' names.
 	Surfaces []Surface
 	// Prefixes are the path prefixes of the modules that serve HTTP with their own http.Handler. A route with Route.Yields set is left
-	// out if a prefix covers its path.
+	// out if a prefix other than / covers its path.
 	Prefixes []string
 }
 

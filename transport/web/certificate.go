@@ -44,7 +44,7 @@ func (c *Certificate) Config() *tls.Config {
 
 // Leaf returns the certificate that is in use, without its chain of issuers.
 func (c *Certificate) Leaf() *x509.Certificate {
-	pair, _ := c.getCertificate(nil) // get never fails
+	pair, _ := c.getCertificate(nil) // getCertificate never fails
 	return pair.Leaf
 }
 

@@ -13,8 +13,8 @@ import (
 	"golang.org/x/net/http/httpguts"
 )
 
-// authAndErrorSettings describes how an API accepts tokens and writes errors, both of which a program can customize. Functions that get only
-// a request find the conventions in its context.
+// authAndErrorSettings describes how an API accepts tokens and writes errors, both of which a program can customize. Functions that
+// get only a request find these settings in its context.
 type authAndErrorSettings struct {
 	// schemes are the accepted schemes of the Authorization header. The hints in error responses suggest the first.
 	schemes []string
@@ -31,8 +31,8 @@ const (
 	signInRoute  = "POST /sessions"
 )
 
-// defaultAuthAndErrorSettings are the token scheme and the error format of an API that customizes neither. They apply if a request's context
-// has no others.
+// defaultAuthAndErrorSettings are the token scheme and the error format of an API that customizes neither. They apply if a request's
+// context has no other settings.
 var defaultAuthAndErrorSettings = authAndErrorSettings{schemes: []string{bearerScheme}, realm: "holon", hasSignInRoute: true}
 
 func newAuthAndErrorSettings(p Params) (*authAndErrorSettings, error) {

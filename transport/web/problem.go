@@ -86,7 +86,8 @@ func ProblemOf(ctx context.Context, err error) *Problem {
 	if headersErr, ok := asUnlessWrappedByStatus[huma.HeadersError](err); ok {
 		for name, values := range errorHeader(headersErr) {
 			if name = http.CanonicalHeaderKey(name); name != "Www-Authenticate" || !slices.Equal(values, []string{defaultAuthAndErrorSettings.authChallenge()}) {
-				// Leave out huma's default WWW-Authenticate challenge, since the API may use another scheme.
+				// The default challenge is left out. huma.Error401Unauthorized adds it without a context, so it may name the wrong
+				// scheme for this API.
 				p.GetHeaders()[name] = slices.Clone(values)
 			}
 		}

@@ -109,8 +109,8 @@ func (w *response) Hijack() (net.Conn, *bufio.ReadWriter, error) {
 // Unwrap lets http.ResponseController find the connection.
 func (w *response) Unwrap() http.ResponseWriter { return w.ResponseWriter }
 
-// startSample begins to record the request's duration and its calls to modules, as an example for the route's statistics. It returns
-// nil if the route has enough examples for now.
+// startSample begins to record the request's duration and its calls to modules, as a sample for the route's statistics. It returns nil
+// if the request has no journal, or if the route has enough samples for now.
 func (w *response) startSample(ctx context.Context, m *routestats.Route, module string, mayStream bool) *routestats.Sampling {
 	s := m.StartSampling(ctx, w.state.journal, w.state.start, module, mayStream)
 	if s != nil {

@@ -52,7 +52,7 @@ func (l *framedConn) fail(err error) {
 	l.failOnce.Do(func() {
 		l.cause = err
 		l.out.fail(err)
-		l.nc.Close() //nolint:errcheck // the link already has a cause
+		l.nc.Close() //nolint:errcheck // the connection already has a cause
 		close(l.closed)
 	})
 }

@@ -70,8 +70,8 @@ type sampleSet struct {
 	sawSiblings bool
 }
 
-// fullSampleEvery means that every 16th sampled request records the source line of each call. The others skip that costly lookup, as
-// long as no handler of the route makes more than one call.
+// fullSampleEvery says how often a sample records the source line of every call: after the first 16 good samples, only every 16th
+// does. The others skip that costly lookup, as long as no handler of the route makes more than one call.
 const fullSampleEvery = 16
 
 // canSkipCallSites reports whether the next sample may skip the costly lookup of the source line of each handler's first call (see
