@@ -119,10 +119,11 @@ func DefaultSettings() Settings {
 }
 
 // Refused wraps err for a Publisher to report that the receiver has rejected one event. This counts as a failed attempt: the event is
-// retried, and becomes a dead letter after the last retry.
+// retried, and becomes a dead letter after the last retry. The result has this effect only as an element of a [PartialError].
 func Refused(err error) error { return model.NewRefusedError(model.VerdictRejected, err.Error()) }
 
-// Permanent wraps err for a Publisher to report a failure that no retry can fix. The event is parked as a dead letter at once.
+// Permanent wraps err for a Publisher to report a failure that no retry can fix. The event is parked as a dead letter at once. The
+// result has this effect only as an element of a [PartialError].
 func Permanent(err error) error { return model.NewRefusedError(model.VerdictPermanent, err.Error()) }
 
 // RetryAfter wraps err for a Publisher to make the relay pause, for at most an hour. This does not count as a failed attempt. If the

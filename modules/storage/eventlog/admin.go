@@ -48,8 +48,8 @@ func (a *adminStore) List(ctx context.Context, f events.Filter) (entries []event
 }
 
 // selectEntries lists the unfinished deliveries with their events. It starts from the table of deliveries, which is small even if
-// there are millions of events. $9 is the page size: the inner query finds match number $9 + 1, and the result ends with that match's
-// event.
+// there are millions of events. $9 is the page size minus one. The inner query skips $9 matches, and the result ends with the event of
+// the next match.
 var selectEntries = logSQL.addPerEngine(
 	`SELECT d.event, coalesce(e.topic, ''), d.key, coalesce(e.version, 0), coalesce(e.schema, 0),
 		coalesce(e.time, 0), coalesce(e.trace, ''), coalesce(e.cause, ''),
@@ -217,8 +217,8 @@ var (
 	selectNewestEvent = logSQL.addForBothEngines(`SELECT id, topic, key, version, schema, time, trace, cause, data, timer FROM events ORDER BY id DESC LIMIT 1`)
 )
 
-// Tail returns up to limit events with ids above after, oldest first and with their payloads. If after is empty, it returns only the
-// newest event.
+// Tail returns up to limit events with ids above afterID, oldest first and with their payloads. If afterID is empty, it returns only
+// the newest event.
 func (a *adminStore) Tail(ctx context.Context, afterID string, limit int) (tail []events.Event, err error) {
 	if afterID == "" {
 		tail, err = queryRowsReadOnly(ctx, a.db, selectNewestEvent, scanEvent)
@@ -331,7 +331,7 @@ func (a *adminStore) Drop(ctx context.Context, f events.Filter) (dropped []int64
 	return dropped, wrapError(err, "drop deliveries")
 }
 
-// dropDeliveries removes the deliveries in the JSON array ids, records them in the table dropped, and returns their sorted ids. If
+// dropDeliveries removes the deliveries in the JSON array idsJSON, records them in the table dropped, and returns their sorted ids. If
 // state is not empty, it removes only deliveries in that state.
 func dropDeliveries(ctx context.Context, q preparedStatements, idsJSON string, state events.State) ([]int64, error) {
 	if err := q.exec(ctx, insertDropped, idsJSON, string(state)); err != nil {

@@ -28,8 +28,8 @@ func (db *database) exec(ctx context.Context, s *perEngineSQL, args ...any) erro
 // rowScanner is a *sql.Row or a *sql.Rows.
 type rowScanner interface{ Scan(into ...any) error }
 
-// withReadStatements runs fn outside a transaction, with statements that use the read-only connections. So two queries in fn may see different
-// snapshots. On PostgreSQL, fn may be called again after a failure. With an error, read always returns the zero value of T.
+// withReadStatements runs fn outside a transaction, with statements that use the read-only connections. So two queries in fn may see
+// different snapshots. On PostgreSQL, fn may be called again after a failure. With an error, the result is always the zero value of T.
 func withReadStatements[T any](ctx context.Context, db *database, fn func(context.Context, preparedStatements) (T, error)) (T, error) {
 	var result, zero T
 	err := db.Read(ctx, func(ctx context.Context, q preparedStatements) (err error) {

@@ -28,8 +28,8 @@ const (
 	deliveryColumnFilter = `d.event >= $1 AND d.event < $2 AND ($6 = '' OR d.key = $6) AND ($7 = '' OR d.subscriber = $7)
 		AND ($8 = '' OR ` + deliveryState + ` = $8)`
 
-	// deliveryState computes the events.State of the delivery d. A postponed delivery counts as retrying, even if it has no failed
-	// attempt.
+	// deliveryState computes the events.State of the delivery d. A delivery with a stored due time counts as retrying, even if it has
+	// no failed attempt. The relay stores no due time for a delivery that is only postponed, so that delivery counts as waiting.
 	deliveryState = `CASE WHEN d.parked <> 0 THEN 'parked' WHEN d.attempts > 0 OR d.due > 0 THEN 'retrying' ELSE 'waiting' END`
 )
 

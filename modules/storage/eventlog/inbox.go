@@ -176,8 +176,8 @@ var (
 // ForgetReceipts cleans up the inbox. It deletes up to limit records of events that were handled before cutoff, and returns their
 // number.
 //
-// It also finds events whose ids contain a future timestamp, because the clock was once ahead. If the record itself was written while
-// the clock was an hour ahead, it is kept an hour longer.
+// It also finds events whose ids contain a future timestamp, because the clock was once ahead. A record that was itself written while
+// the clock was ahead is kept longer, by as much as the clock was ahead.
 func (in *inbox) ForgetReceipts(ctx context.Context, cutoff time.Time, limit int) (int, error) {
 	keys, err := queryRowsReadOnly(ctx, in.db, selectOldReceipts, scanReceiptKey, minEventIDAt(cutoff), cutoff.UnixMicro(), limit)
 	if err == nil && len(keys) != limit {

@@ -91,8 +91,8 @@ func (s *reconcileStore) Gaps(ctx context.Context) ([]events.Gap, error) {
 	gaps, err := queryRowsReadOnly(ctx, s.db, selectGaps, func(r rowScanner, g *events.Gap) error { return r.Scan(&g.After, &g.Before) }, maxGaps)
 	if s.db.onPostgres {
 		// On PostgreSQL, ranges of possibly lost events exist only if the data was copied from SQLite. Omit the newest range if it has
-		// no end yet, because other nodes may still be adding events to it. Subscribers check those ids anyway, when they compare
-		// their inbox with the log.
+		// no end yet, because other nodes may still be adding events to it. The publisher checks those ids anyway, when it compares a
+		// subscriber's inbox with the log.
 		gaps = slices.DeleteFunc(gaps, func(g events.Gap) bool { return g.Before == aboveAllIDs })
 	}
 	return gaps, wrapError(err, "read the gaps of the event log")
@@ -203,9 +203,8 @@ var (
 const currentEpoch = `extract(epoch FROM pg_postmaster_start_time())::text || '/' ||
 	(SELECT oid FROM pg_database WHERE datname = current_database()) || '/' || pg_relation_filenode('events_pkey')`
 
-// sqliteOverlap is how much is checked twice when a subscriber on SQLite resumes checking its inbox against the publisher's log. The
-// overlap covers events that were handled out of order. It can be short, because on SQLite events are handled almost in the order of
-// their ids.
+// sqliteOverlap is how far before a checkpoint on SQLite the next comparison of a log and an inbox starts. The overlap covers events
+// that were handled out of order. It can be short, because on SQLite events are handled almost in the order of their ids.
 const sqliteOverlap = 10 * time.Second
 
 // Epoch returns a value that changes whenever the data may have been restored. It is constant on SQLite, whose file cannot be restored
@@ -218,9 +217,9 @@ func (s *reconcileStore) Epoch(ctx context.Context) (string, error) {
 	return epoch, wrapError(err, "read the epoch of the database")
 }
 
-// Checkpoint returns the event id after which a subscriber resumes checking its inbox against the publisher's log. name identifies the
-// saved position. The result is slightly before that position, to cover events that were committed late. If no position was saved, the
-// result is below all event ids.
+// Checkpoint returns the event id after which the next comparison of a publisher's log and a subscriber's inbox starts. Each side
+// saves its own position, and name identifies it. The result is slightly before that position, to cover events that were committed
+// late. If no position was saved, the result is below all event ids.
 func (s *reconcileStore) Checkpoint(ctx context.Context, name string) (afterID string, err error) {
 	afterID, err = queryValueReadOnly[string](ctx, s.db, selectCheckpoint, name)
 	if err != nil {
@@ -234,11 +233,11 @@ func (s *reconcileStore) Checkpoint(ctx context.Context, name string) (afterID s
 	return minEventIDAt(time.UnixMilli(position.unixMilli).Add(-maxCommitDelay)), nil
 }
 
-// SetCheckpoint saves how far a subscriber has checked its inbox against the publisher's log: up to eventID. name identifies the saved
-// position.
+// SetCheckpoint saves that a publisher's log and a subscriber's inbox agree up to eventID. Each side saves its own position, and name
+// identifies it.
 //
-// epoch detects a restore during the check: pass the value that Epoch returned before the check began. If that value has changed,
-// nothing is saved. With an empty epoch, eventID is saved only if the name has no position yet.
+// epoch detects a restore during the comparison: pass the value that Epoch returned before the comparison began. If that value has
+// changed, nothing is saved. With an empty epoch, eventID is saved only if the name has no position yet.
 func (s *reconcileStore) SetCheckpoint(ctx context.Context, name, eventID, epoch string) error {
 	eventID = min(eventID, minEventIDAt(s.db.now())) // the clock of the publishing node may be ahead of the other clocks
 	checkpoint := [2]string{eventID, epoch}

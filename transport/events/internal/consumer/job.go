@@ -206,7 +206,7 @@ func (jr *jobRunner) isAlreadyHandled(ctx context.Context, r model.Receipt) bool
 		return false
 	}
 	has, err := jr.cfg.Store.Inbox.Has(ctx, r)
-	return has && err == nil // after an error, process checks again and returns it
+	return has && err == nil // after an error, handleUnlessDuplicate checks again and returns the error
 }
 
 // acquireConcurrencySlot waits until the subscriber's concurrency limit lets the job start. It gives up if the relay stops polling for the job's
@@ -294,7 +294,7 @@ func (jr *jobRunner) prepareAndHandle(ctx context.Context, j *job, r model.Recei
 		}
 	}
 	// The slow preparation step has succeeded, even if it exceeded its timeout. If the database is briefly unavailable, retry only the
-	// transaction, so that the slow step is not repeated.
+	// transaction, so that the slow step is not repeated. This applies only to a subscriber that declares a Timeout or a Concurrency.
 	for until := time.Now().Add(jr.prepareTimeout); ; {
 		var handlerErr error
 		ran, err = jr.runHandlerInTransaction(ctx, r, func(ctx context.Context) error {

@@ -165,8 +165,8 @@ func RateLimitOf(err error) RateLimit {
 // Error returns the reason.
 func (e *RefusedError) Error() string { return e.reason }
 
-// VerdictOf classifies the error of one message, so that the relay knows whether to retry, postpone or give up. A transport error,
-// such as a lost response, only postpones the delivery.
+// VerdictOf classifies the error of one message, so that the relay knows whether to retry, postpone or give up. ErrNoResponse counts
+// as a failed attempt. Any other error that is not a *RefusedError, such as a transport error, only postpones the delivery.
 func VerdictOf(failure error) Verdict {
 	if r, ok := errors.AsType[*RefusedError](failure); ok {
 		return r.verdict

@@ -35,7 +35,7 @@ type LogPort interface {
 type AdminPort interface {
 	LogAdmin
 	// DropOldest deletes and returns up to limit of a subscriber's oldest unfinished deliveries with ids above after. It limits the
-	// backlog of an external system (an outlet). Deliveries that a replay has created are kept.
+	// backlog of an external system (an outlet). Deliveries that a replay has created are kept, unless they are parked.
 	DropOldest(ctx context.Context, subscriber string, after int64, limit int) ([]Delivery, error)
 }
 
@@ -186,9 +186,9 @@ type ReconcileStore interface {
 
 	// Epoch returns an opaque value that changes whenever the database may have been restored from a backup.
 	Epoch(ctx context.Context) (string, error)
-	// Checkpoint returns the event id that is stored under a name. After a restore from a backup, publisher and subscriber compare
-	// their events from that id on. Every event that was committed after the id was stored has a higher id. If nothing is stored under
-	// the name, the result is lower than all event ids.
+	// Checkpoint returns an event id slightly below the one that is stored under a name. After a restore from a backup, publisher and
+	// subscriber compare their events from the result on. Every event that was committed after the id was stored has an id above the
+	// result. If nothing is stored under the name, the result is lower than all event ids.
 	Checkpoint(ctx context.Context, name string) (after string, err error)
 	// SetCheckpoint stores an event id under a name. After a restore from a backup, publisher and subscriber compare their events from
 	// that id on.
@@ -307,7 +307,8 @@ type Filter struct {
 	Since, Until time.Time
 	// Before selects only events older than the event with this id. Use it to get the next page of a list.
 	Before string
-	// Limit is the maximum number of entries that List returns. The other methods ignore it.
+	// Limit is the number of entries after which List stops, or 0 for no limit. List never splits the entries of one event, so it may
+	// return more. The other methods ignore Limit.
 	Limit int
 }
 
@@ -382,7 +383,7 @@ type Page struct {
 	// Last is the highest delivery id that the query has scanned. More is true if the log has deliveries with higher ids.
 	Last int64
 	More bool
-	// Deep lists the event keys that have more waiting deliveries than this page includes.
+	// Deep lists the event keys that may have more waiting deliveries than this page includes.
 	Deep []string
 }
 

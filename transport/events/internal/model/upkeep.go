@@ -39,7 +39,7 @@ type OutageLogger struct {
 	logged   bool
 }
 
-// NewOutageLogger returns an OutageLogger that logs its end with the given message.
+// NewOutageLogger returns an OutageLogger that logs recoveredMessage at the end of an outage, and adds attrs to each message.
 func NewOutageLogger(log *slog.Logger, recoveredMessage string, attrs ...any) *OutageLogger {
 	return &OutageLogger{log: log, recoveredMessage: recoveredMessage, attrs: slices.Clip(attrs)}
 }

@@ -199,7 +199,7 @@ func (o *outlet) fillRelayState(s *RelayState) {
 }
 
 // trimBacklog drops the oldest deliveries to this external subscriber if its backlog exceeds the limit. Deliveries of a replay are
-// neither counted nor dropped, because a replay resends events that were dropped earlier.
+// neither counted nor dropped unless they are parked, because a replay resends events that were dropped earlier.
 func (o *outlet) trimBacklog(ctx context.Context, b model.Backlog) {
 	excess := b.Open - b.Replays + b.Parked - o.maxBacklog
 	if excess <= 0 || !o.reader.runsSubscriberMaintenance() {

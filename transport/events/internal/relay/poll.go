@@ -253,8 +253,8 @@ func (r *pollReader) clearQueue() {
 // applyHeartbeat updates the reader with the state of the log, which the node reads at each renewal of its lease. It reloads the queue
 // if this node's share of the event keys (shards) or the log's version has changed.
 //
-// revised is true if the log's version differs from that of the previous heartbeat. Comparing with r.revision alone is not enough,
-// because a poll may already have seen a newer version than h has.
+// revisionChanged is true if the log's version differs from that of the previous heartbeat. Comparing with r.revision alone is not
+// enough, because a poll may already have seen a newer version than h has.
 func (r *pollReader) applyHeartbeat(h model.Heartbeat, shards []int64, revisionChanged bool) {
 	r.queue.mu.Lock()
 	if revisionChanged && r.revision != h.Revision || !slices.Equal(r.shards, shards) {
