@@ -380,12 +380,12 @@ func (a *adminStore) forEachBatch(ctx context.Context, f events.Filter, skipStat
 	}
 	var afterID int64
 	for {
-		idsJSON, err := queryRowsReadOnly(ctx, a.db, selectMatchingIDs, scanValue[int64], filterArgs(f, afterID, last, string(skipState), changeBatchSize)...)
-		if err != nil || len(idsJSON) == 0 {
+		ids, err := queryRowsReadOnly(ctx, a.db, selectMatchingIDs, scanValue[int64], filterArgs(f, afterID, last, string(skipState), changeBatchSize)...)
+		if err != nil || len(ids) == 0 {
 			return err
 		}
 		batchCtx, cancel := context.WithTimeout(ctx, changeTimeout)
-		err = fn(batchCtx, jsonArray(idsJSON))
+		err = fn(batchCtx, jsonArray(ids))
 		cancel()
 		if errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil {
 			return errWritesBlocked
@@ -393,7 +393,7 @@ func (a *adminStore) forEachBatch(ctx context.Context, f events.Filter, skipStat
 		if err != nil {
 			return err
 		}
-		afterID = idsJSON[len(idsJSON)-1]
+		afterID = ids[len(ids)-1]
 	}
 }
 
