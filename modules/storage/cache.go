@@ -8,10 +8,10 @@ import (
 	"holon/transport/contract"
 )
 
-// Cache keeps the result of a query for each key in memory, until a write changes that key. It is for data that most requests read,
-// because a query costs more than the rest of a typical response.
+// Cache keeps query results in memory by key, until a write changes that key. Use it for data that most requests read, because a query
+// costs more than the rest of a typical response.
 //
-// The cache returns the same value as the query would: it shows every write that has returned, and no write that was rolled back. On
+// The cache returns the same value as the query would. It shows every write that has returned, and no write that was rolled back. On
 // PostgreSQL it caches nothing, because other nodes write too.
 type Cache[V any] struct {
 	// endedTransactions counts the transactions that the SQLite writer has ended. It is nil on PostgreSQL.
@@ -82,8 +82,8 @@ func (c *Cache[V]) put(key string, entry *cacheEntry[V]) {
 	c.entries[key] = entry
 }
 
-// beginRead stores a placeholder for a key that is about to be loaded. It returns nil if the result must not be cached, because
-// another reader is loading the key, or because a transaction that changes the key is still running.
+// beginRead stores a placeholder for a key that is about to be loaded from the database. It returns nil if the loaded value must not
+// be cached. That is the case while another reader loads the key, or while a transaction changes it.
 func (c *Cache[V]) beginRead(key string) *cacheEntry[V] {
 	c.mu.Lock()
 	defer c.mu.Unlock()

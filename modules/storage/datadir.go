@@ -19,7 +19,8 @@ func FileOf(module string) string { return module + ".db" }
 
 func databasePath(dataDir, module string) string { return filepath.Join(dataDir, FileOf(module)) }
 
-// Suffixes are appended to the name of an SQLite file to form the names of its journal files, which are useless without that file.
+// Suffixes lists the endings of SQLite's journal files: users.db has the journal users.db-wal, for example. A journal is useless
+// without its database file.
 var Suffixes = [...]string{"-wal", "-shm", "-journal"}
 
 // LockFile returns the path of a module's lock. A process holds this lock while it uses the module's SQLite file.
@@ -89,20 +90,20 @@ func MakeReplacedDir(dataDir string) (name string, err error) {
 	}
 }
 
-// Swap is the content of a marker file that exists while a restore replaces database files with those of a backup. The restore writes
-// the marker before it replaces the first file, and removes it after the last. Meanwhile the listed modules have a mix of old and
-// restored files, and must not be opened.
+// Swap is the content of swap.json, a marker file that shows that a restore is replacing database files. The restore writes the marker
+// before it replaces the first file, and removes it after the last. Meanwhile the listed modules have a mix of old and restored files,
+// and must not be opened.
 type Swap struct {
 	formats.Mark
 	// From names the backup that is being restored.
 	From    string   `json:"from"`
 	Modules []string `json:"modules"`
-	// Replaced is the folder that receives the old files. It is empty if there were none.
+	// Replaced is the folder to which the restore moves the old database files. It is empty if there were no old files.
 	Replaced string `json:"replaced,omitempty"`
 }
 
-// SwapFormat is the format version of swap.json, the marker file of a running restore. This release writes that version, and reads no
-// later version.
+// SwapFormat is the format version of swap.json, the marker file of a running restore. This release writes this version, and rejects
+// later versions.
 const SwapFormat = 1
 
 // RestoreDir returns the working folder of a restore in a data dir.
@@ -111,7 +112,8 @@ func RestoreDir(dataDir string) string { return filepath.Join(dataDir, "restorin
 // SwapFile returns the path of the marker file that exists while a restore replaces database files. The file holds a [Swap] as JSON.
 func SwapFile(dataDir string) string { return filepath.Join(RestoreDir(dataDir), "swap.json") }
 
-// UnfinishedRestoreError reports that a restore was interrupted while it exchanged files. Running the restore again finishes it.
+// UnfinishedRestoreError reports that a restore from a backup was interrupted while it replaced the database files. Running the
+// restore again finishes it.
 type UnfinishedRestoreError struct {
 	Dir string
 	Swap

@@ -27,19 +27,21 @@ type Params struct {
 	Migrations fs.FS
 	// Node is this node's name. It appears in the error of a process that finds the file locked. It may be empty.
 	Node string
-	// Release is the program's version. When a migration makes the database unusable for older releases, this version is saved in the
-	// database for their error message. It may be empty.
+	// Release is the program's version, and may be empty. A migration that breaks older releases saves it in the database. Those
+	// releases can then name the required version in their error message.
 	Release string
 	Log     *slog.Logger
-	// NewStore makes Open accept a missing or replaced database. Normally Open requires the database whose ID the data dir has saved.
-	// With NewStore, Open creates a missing file or accepts a different database, and saves its ID.
+	// NewStore makes Open accept a missing or replaced database. Normally Open accepts only the database that this data dir has used
+	// before, which it recognizes by its ID. With NewStore, Open creates a missing file or accepts a different database, and saves the
+	// new ID.
 	NewStore bool
 	// Metrics is the registry that holds the module's storage metrics until Close. It may be nil.
 	Metrics prometheus.Registerer
-	// Server selects the PostgreSQL engine, on which several nodes can have the store open at once. Nil selects SQLite.
+	// Server is the PostgreSQL database to use, which several nodes can have open at once. If Server is nil, the module uses an SQLite
+	// file.
 	Server *Server
-	// Twice makes the SQLite engine run each write function, roll it back, and run it again, as PostgreSQL does after a conflict. This
-	// exposes functions with side effects, such as one that appends to an outer variable.
+	// Twice exposes write functions that have side effects, such as appending to an outer variable. It makes the SQLite engine run
+	// each write function, roll it back, and run it again, as PostgreSQL does after a conflict.
 	Twice bool
 }
 
@@ -62,7 +64,7 @@ type DB struct {
 
 	bindings []boundQueries
 	sql      sqlHandle
-	// inFlight counts the running reads, writes and snapshots. It accepts new ones only between Open and Close.
+	// inFlight counts the running reads, writes and snapshots. It admits new work only between Open and Close.
 	inFlight wake.InFlight
 
 	// lifecycleLock is a mutex whose wait can be cancelled. Claim, Validate, Open and Close hold it. It guards phase,
@@ -106,7 +108,7 @@ func New(p Params) (*DB, error) {
 	return d, nil
 }
 
-// newDB builds a DB and its engine. It does not validate p, and registers no metrics.
+// newDB builds a DB with its SQLite or PostgreSQL engine. It does not validate p, and registers no metrics.
 func newDB(p Params) *DB {
 	d := &DB{
 		module: p.Module, log: p.Log, metrics: newMetrics(), lifecycleLock: semaphore.NewWeighted(1),
@@ -130,13 +132,15 @@ func newDB(p Params) *DB {
 // LimitCache must be called before Open.
 func (d *DB) LimitCache(bytes int64) { d.engine.limitCache(bytes) }
 
-// SetOwnershipCheck sets a function that returns an error once another node has taken over the module. The SQLite engine calls check
-// before and after each transaction, and after each read. If check fails, the caller gets Unavailable and no further transaction
-// begins. check must be fast when it succeeds.
+// SetOwnershipCheck keeps this node from using its SQLite file after another node has taken over the module. From then on, check must
+// return an error.
+//
+// check runs before and after each transaction, and after each read, so it must be fast when it succeeds. If check fails, the caller
+// gets Unavailable and no further transaction begins.
 func (d *DB) SetOwnershipCheck(check func(context.Context) error) { d.ownership.fn.Store(&check) }
 
-// Claim creates the data dir and takes the module's lock ahead of Open, so that a node finds out early if another process uses its
-// data. Close releases the lock.
+// Claim locks the module's files before Open, so that a node finds out early if another process uses them. It creates the data dir if
+// necessary. Close releases the lock.
 //
 // Errors: *LockedError, and errors of the file system.
 func (d *DB) Claim(ctx context.Context) error { return d.runOpeningStep(ctx, "claim", d.lockDataFiles) }
@@ -148,9 +152,9 @@ func (d *DB) lockDataFiles() error {
 	return d.engine.acquireFileLock()
 }
 
-// Validate returns the error with which Open would reject the module's PostgreSQL schema, and changes nothing. A node validates all
-// its modules before it opens the first, so that a rejected start leaves no new schemas behind. Like Open, Validate waits for a server
-// that is unreachable. On SQLite it does nothing.
+// Validate checks that Open would accept the module's PostgreSQL schema, and changes nothing. A node validates all its modules before
+// it opens any, so that a failed start leaves no new schemas behind. Like Open, Validate waits for a server that is unreachable. On
+// SQLite it does nothing.
 func (d *DB) Validate(ctx context.Context) error {
 	e, ok := d.engine.(*postgresEngine)
 	if !ok {
@@ -159,20 +163,21 @@ func (d *DB) Validate(ctx context.Context) error {
 	return d.runOpeningStep(ctx, "validate", func() error { return e.validate(ctx) })
 }
 
-// Open creates the data dir, takes the module's lock, opens or creates the store, checks that the store belongs to this module,
-// migrates it, prepares the bound queries and starts the writer. If Open fails, only the migrations that it has applied remain.
+// Open makes the module's database ready for reads and writes. It locks the database, creates it and the data dir if necessary, and
+// checks that it belongs to this module. It then runs the migrations, prepares the queries from [Bind], and starts the writer. If Open
+// fails, only the migrations that it has applied remain.
 //
 // If the last process did not close the SQLite file, Open first reads the whole file to check it for damage.
 //
-// The data dir records which store it holds. If that store is missing or was replaced, Open fails and changes nothing, unless
-// Params.NewStore is set.
+// The data dir keeps the ID of the database that it has used. If that database is missing or was replaced, Open fails and changes
+// nothing, unless Params.NewStore is set.
 //
 // Errors:
 //   - *LockedError if another process has the module open
-//   - *UnfinishedRestoreError if a restore has exchanged only some of the module's files
+//   - *UnfinishedRestoreError if a restore has replaced only some of the module's files
 //   - *ForeignError for the file of another module
-//   - *CorruptError for a damaged file, *LostStoreError for a missing store and *OtherStoreError for a replaced one; all three match
-//     ErrCorrupt
+//   - *CorruptError for a damaged file, *LostStoreError for a missing database and *OtherStoreError for a replaced database; all three
+//     match ErrCorrupt
 //   - StorageFull, and errors of the file system and of migrations
 func (d *DB) Open(ctx context.Context) error {
 	return d.runOpeningStep(ctx, "open", func() error {
@@ -197,11 +202,12 @@ func (d *DB) start(ctx context.Context) error {
 	return d.migrations.explainTableNameCollision(d.engine.start(ctx, d.bindings))
 }
 
-// Admit decides whether this node may use a PostgreSQL schema that another program has created. With Server.Joining, Open accepts such
-// a schema provisionally. For all other databases Admit does nothing.
+// Admit decides whether this node may use a PostgreSQL schema that a different application has created. That is allowed if both
+// applications run in one cluster. Admit is needed only after Open has accepted such a schema provisionally, because Server.Joining
+// was set. Otherwise it does nothing.
 //
-// The caller sets usedByCluster if another node of the same cluster has the schema open. The two programs then form one system, and
-// Admit succeeds. Otherwise Admit returns an *OtherProgramError, and the caller must close the database.
+// The caller sets usedByCluster if another node of the same cluster has the schema open, and Admit then succeeds. Otherwise Admit
+// returns an *OtherProgramError, and the caller must close the database.
 func (d *DB) Admit(ctx context.Context, usedByCluster bool) error {
 	e, ok := d.engine.(*postgresEngine)
 	switch {
@@ -213,8 +219,8 @@ func (d *DB) Admit(ctx context.Context, usedByCluster bool) error {
 	return d.whileOpen(func() error { return e.setup.admitProgram(ctx) })
 }
 
-// submit passes r to the engine and waits for the result. It reports whether r can be reused. If the caller gave up while r was
-// queued, r cannot be reused, because the queue still refers to it.
+// submit passes a write to the SQLite or PostgreSQL engine, and waits for the result. reusable reports whether r may be used for
+// another write. It is false if the caller gave up while r was queued, because the queue still refers to r.
 func (d *DB) submit(ctx context.Context, r *writeRequest) (reusable bool, err error) {
 	if contract.InTransaction(ctx) {
 		return true, fmt.Errorf("write to the storage of %s: %w", d.module, ErrInTransaction)
@@ -231,12 +237,11 @@ func (d *DB) submit(ctx context.Context, r *writeRequest) (reusable bool, err er
 	return d.engine.submit(ctx, r)
 }
 
-// Follow starts to track which pages of the open SQLite file change, for example for a continuous backup. If resumeToken is empty, all
-// pages count as changed at first.
+// Follow starts to track which pages of the open SQLite file change, for example for a continuous backup.
 //
-// To resume after a restart, pass the Changes.Closed that was read when the database last closed. That works only while the database
-// file is unchanged: from Open until the first checkpoint, which follows some megabytes of writes. Otherwise all pages count as
-// changed.
+// If resumeToken is empty, all pages count as changed at first. To resume after a restart, pass the token from Changes.Closed. The
+// token is valid only while the database file is unchanged. The file changes at the first checkpoint after Open, which follows some
+// megabytes of writes. With an outdated token, all pages count as changed.
 func (d *DB) Follow(ctx context.Context, resumeToken string) (*Follower, error) {
 	f := &Follower{module: d.module}
 	if err := f.attach(ctx, d, resumeToken); err != nil {
@@ -245,8 +250,8 @@ func (d *DB) Follow(ctx context.Context, resumeToken string) (*Follower, error) 
 	return f, nil
 }
 
-// Close rejects new work, waits for running and queued work, checkpoints the journal, closes the store, releases the lock or the
-// lease, and unregisters the metrics.
+// Close shuts the database down. It rejects new work, and waits for running and queued work. It then checkpoints SQLite's write-ahead
+// log, closes the connections, releases the file lock or the PostgreSQL lease, and unregisters the metrics.
 //
 // If ctx ends while work still runs, Close returns ctx's error. The database then rejects work but keeps its lock, and Close may be
 // called again. Closing twice does nothing, and a closed DB cannot be reopened.
@@ -275,8 +280,8 @@ func (d *DB) markClosed() {
 	d.metrics.unregister()
 }
 
-// runOpeningStep runs a step of opening the database, such as Claim. It excludes all other steps and Close. It fails after a successful
-// Open, and after Close.
+// runOpeningStep runs one step of opening the database, such as taking its file lock. No other step and no Close can run at the same
+// time. runOpeningStep fails after a successful Open, and after Close.
 func (d *DB) runOpeningStep(ctx context.Context, stepName string, step func() error) error {
 	if err := d.lockLifecycle(ctx); err != nil {
 		return err

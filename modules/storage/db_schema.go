@@ -10,15 +10,15 @@ import (
 	"holon/modules/storage/internal/portable"
 )
 
-// Attach adds a part to the module's database. A part is a component with its own tables and migrations, such as the event log.
-// migrations has the same form as Params.Migrations. The table <name>_version records which of them have run, so the part and the
-// module number their migrations independently.
+// Attach adds a component with its own tables and migrations, such as the event log, to the module's database. migrations has the same
+// form as Params.Migrations. The table <name>_version records which of them have run, so the component and the module number their
+// migrations independently.
 //
 // Like Bind, Attach must be called before Open, and not by two goroutines at once. Open fails if name is not lower-case snake_case, or
 // is attached twice.
 //
-// Parts are migrated in the order in which they were attached, and before the module. So a module may use the tables of its parts, but
-// a part cannot depend on the module.
+// Components are migrated in the order in which they were attached, and before the module. So a module may use the tables of its
+// components, but a component cannot depend on the module.
 func (d *DB) Attach(name string, migrations fs.FS) {
 	p := schemaComponent{name, name + versionSuffix, portable.ConvertToUTF8(migrations)}
 	if name == d.module {
@@ -27,19 +27,20 @@ func (d *DB) Attach(name string, migrations fs.FS) {
 	d.migrations.parts = append(d.migrations.parts, p)
 }
 
-// Versions returns the number of this binary's last migration, by name, for the module and for each component that was added with
-// [DB.Attach]. It may be called before Open.
+// Versions returns the highest migration number that this binary has for the module, and for each component from [DB.Attach]. The keys
+// are the names of the module and the components. Versions may be called before Open.
 func (d *DB) Versions() (map[string]int64, error) { return d.migrations.latestVersions(), nil }
 
 // LaterSchemaError reports that a later release has run migrations that this release does not have.
 type LaterSchemaError struct {
-	// Part names the owner of the migrations: the module, or a component in its database such as the event log. Has is the number of
-	// the last migration in the database, and Knows is the number of the last migration in this binary.
+	// Module is the module's name, and Path is the location of its database. Part names the owner of the migrations: the module, or a
+	// component in its database such as the event log. Has is the number of the last migration in the database. Knows is the number of
+	// the last migration in this binary.
 	Module, Part, Path string
 	Has, Knows         int64
 }
 
-// Error names both versions.
+// Error states the last migration in the database and the last migration in this binary.
 func (e *LaterSchemaError) Error() string {
 	return fmt.Sprintf("a later release has changed the schema of %s in %s (it is at %d, and this release knows %d)",
 		e.Part, e.Path, e.Has, e.Knows)
@@ -54,13 +55,14 @@ func (d *DB) CheckSchema(ctx context.Context) error {
 	})
 }
 
-// NeedsMigration reports whether Open would run a migration on the store that db reads. Like CheckSchema, it returns a
-// *LaterSchemaError for a newer schema. The DB need not be open.
+// NeedsMigration reports whether the database behind the connection db lacks any of this binary's migrations. It returns a
+// *LaterSchemaError if a later release has migrated that database. d need not be open.
 func (d *DB) NeedsMigration(ctx context.Context, db DBTX) (bool, error) {
 	return d.migrations.needsMigration(ctx, db)
 }
 
-// Problems returns the problems that Open has found in the SQLite schema and logged as warnings. It returns nil on PostgreSQL.
+// Problems lists the module's tables and columns that will misbehave on SQLite, on PostgreSQL or in `holon db copy`. Open finds them
+// in the SQLite schema, and logs them as warnings. Problems returns nil on PostgreSQL.
 func (d *DB) Problems() []Problem {
 	if found := d.migrations.problems.Load(); found != nil {
 		return slices.Clone(*found)
@@ -71,7 +73,8 @@ func (d *DB) Problems() []Problem {
 // Rehearse runs all PostgreSQL migrations in tx, on an empty schema, so that the caller can inspect the tables that they create. The
 // caller must roll tx back. The DB need not be open.
 func (d *DB) Rehearse(ctx context.Context, tx DBTX) error {
-	// These rows violate a deferred constraint, so that a COMMIT inside a migration fails and keeps nothing.
+	// Make it impossible to commit this trial run: the inserted rows violate a deferred constraint. So a COMMIT inside a migration
+	// fails and keeps nothing.
 	_, err := tx.ExecContext(ctx, `CREATE TABLE holon_rehearsal (n int CONSTRAINT "a check must not commit" UNIQUE DEFERRABLE INITIALLY DEFERRED);
 		INSERT INTO holon_rehearsal VALUES (1), (1)`)
 	var path string

@@ -8,7 +8,7 @@ import (
 // Module returns the name of the module that owns the database.
 func (d *DB) Module() string { return d.module }
 
-// Dir returns the data dir.
+// Dir returns the node's data directory.
 func (d *DB) Dir() string { return d.store.dir }
 
 // Shared reports whether the module's data is on PostgreSQL, and not in an SQLite file. The name comes from the fact that several
@@ -51,8 +51,9 @@ type ServerStats struct {
 	At string
 	// Schema is the name of the schema that holds the module's tables.
 	Schema string
-	// Writers is the maximum number of write functions that run at once, and Busy is the current number. Retries counts the reads and
-	// writes that ran again, after a conflict or because the driver had guessed a statement's result wrongly.
+	// Writers is the maximum number of write functions that can run at once, and Busy is the number that are running. Retries counts
+	// the reads and writes that had to run again. The cause is a conflict, or a batched statement that did not change exactly one row
+	// as assumed.
 	Writers, Busy int
 	Retries       int64
 }
@@ -66,23 +67,25 @@ func (d *DB) Free() (int64, error) { return d.engine.diskFree() }
 // Reusable returns the size in bytes of the free pages in the SQLite file. The module can store that much without growing the file.
 func (d *DB) Reusable() int64 { return d.engine.reusableBytes() }
 
-// Tenure is the history, kept in an SQLite file, of that file's use as its module's live database. A module on SQLite runs on one node
-// only, its home. The cluster compares tenures when several nodes have a file for the same module.
+// Tenure records when an SQLite file has served as its module's live database. Only one node may run a module on SQLite. If several
+// nodes have a file for the same module, the cluster compares these records to choose between the files.
 type Tenure struct {
 	// Since is when the file first became its module's live database, in whole microseconds. It is zero if that never happened.
 	Since time.Time
-	// Marks are the last 1,000 unique tokens that were passed to RecordHome, oldest first. They distinguish two copies of one
-	// database, because a copy lacks all tokens that were added after it was made.
+	// Marks help to tell which of two copies of a database is outdated. Each call of RecordHome adds a unique token, so a copy lacks
+	// the tokens that were added after it was made. Marks holds the last 1,000 tokens, oldest first.
 	Marks []string
 }
 
-// Tenure returns the file's history as the module's live database: everything that RecordHome has saved, also before a restart. Before
-// Open it returns the zero Tenure.
+// Tenure returns the record of when this SQLite file has served as the module's live database. The record survives restarts. Before
+// Open it is the zero Tenure.
 func (d *DB) Tenure() Tenure { return d.store.currentIdentity().tenure }
 
-// RecordHome saves in the SQLite file that it is now its module's live database, so that this node is the module's home. It appends
-// mark, a unique token, to Tenure.Marks. The first call also saves since as Tenure.Since, to the microsecond. Later calls ignore
-// since. On PostgreSQL, where any node can run the module, RecordHome does nothing.
+// RecordHome records in the SQLite file that this node now runs the module with this file as its live database. mark is a unique
+// token, which is appended to Tenure.Marks. The first call also saves since as Tenure.Since, to the microsecond. Later calls ignore
+// since.
+//
+// On PostgreSQL, where any node can run the module, RecordHome does nothing.
 func (d *DB) RecordHome(ctx context.Context, since time.Time, mark string) error {
 	return d.engine.recordHome(ctx, since, mark)
 }
@@ -91,14 +94,14 @@ func (d *DB) RecordHome(ctx context.Context, since time.Time, mark string) error
 // The cluster then prefers it to other databases of the module. Placed stays true until ClearPlaced is called.
 func (d *DB) Placed() bool { return d.store.placed.Load() }
 
-// ClearPlaced records that the cluster has accepted this database, which an operator had installed as a replacement. From then on
-// [DB.Placed] is false, and the cluster no longer prefers this database to others of the module.
+// ClearPlaced ends the special status of a database that an operator has installed, for example by a restore. The cluster prefers such
+// a database to the module's other databases until it has accepted it. Call ClearPlaced at that point. [DB.Placed] then returns false.
 func (d *DB) ClearPlaced() {
 	if !d.store.placed.Swap(false) {
 		return
 	}
 	if err := d.store.writeStoreIDFile(false); err != nil {
-		// The failure is harmless: after the next start, DB.Placed only reports true once more.
+		// The failure is harmless: at the next start, the database only counts as newly installed by an operator once more.
 		d.log.Warn("cannot record that the cluster has accepted the store", "err", err)
 	}
 }

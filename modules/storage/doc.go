@@ -52,6 +52,7 @@
 //     transaction, and flushes its tallies.
 //  3. If the function may repeat, the driver holds its statements back and speculates on their results. groupCommitter sends the held
 //     statements of many writes in one transaction, and verifies the results. Any other function goes to postgresWriter.finishTransaction.
+//     So does a function that may repeat, if it fails, uses [Freeing], has already sent statements, or has no statements held back.
 //  4. In both cases postgresWriter.commit checks the lease again and commits. If the response is lost, resolveUnconfirmedCommit finds out
 //     whether the commit took effect.
 //

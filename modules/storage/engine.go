@@ -12,17 +12,17 @@ import (
 	"holon/modules/storage/internal/sqldriver"
 )
 
-// engine is the part of a DB that depends on the database product: a *sqliteEngine or a *postgresEngine. The errors of submit and
-// check are already translated for callers.
+// engine is the interface through which a DB uses SQLite or PostgreSQL. *sqliteEngine and *postgresEngine implement it. submit and
+// checkWritable return errors that are already converted for the DB's callers.
 type engine interface {
 	// acquireFileLock takes the file lock that keeps other processes from opening the database. A second call does nothing.
 	acquireFileLock() error
-	// start migrates the store and prepares the bound queries. translateError converts a database error, such as one from start, into
-	// the error that callers get.
+	// start migrates the database and prepares the module's queries. translateError converts a driver's error into the error that the
+	// DB's callers get.
 	start(context.Context, []boundQueries) error
 	translateError(error) error
-	// stop closes a started engine after all reads and writes have ended. releaseResources frees the lock and the connections of an
-	// engine that was never started, or whose start has failed.
+	// stop closes a started engine after all reads and writes have ended. If the engine was never started or its start has failed,
+	// releaseResources frees the lock and the connections instead.
 	stop(context.Context) error
 	releaseResources() error
 
@@ -33,29 +33,30 @@ type engine interface {
 	// internalQuerier returns a pool for reading this package's own tables. The caller must have called DB.inFlight.Begin, so that
 	// Close waits.
 	internalQuerier() querier
-	// sqlWriter returns the connection of a running write function, and sqlReaders returns the read connections and their pool. Both
-	// serve the *sql.DB that [SQL] returns.
+	// sqlWriter and sqlReaders supply the connections behind the module's *sql.DB. sqlWriter returns the connection of a running write
+	// function. sqlReaders returns the read connections and their pool.
 	sqlWriter(*writeRequest) sqldriver.Conn
 	sqlReaders() (sqldriver.Conn, *sql.DB)
-	// recordHome saves in an SQLite file that it is the module's live database, with the time of first use and a unique token.
+	// recordHome records in an SQLite file that the file is now the module's live database. since is the time of its first use, and
+	// mark is a unique token that tells copies of the file apart.
 	recordHome(ctx context.Context, since time.Time, mark string) error
-	// endedTransactionCounter returns the counter of ended transactions, with which a [Cache] invalidates its keys. It returns nil on
-	// PostgreSQL, where other nodes write too.
+	// endedTransactionCounter returns the counter of committed and rolled-back transactions. A [Cache] reads it to learn when a change
+	// is complete. The counter is nil on PostgreSQL, where other nodes write too.
 	endedTransactionCounter() *atomic.Uint64
 
 	limitCache(bytes int64)
 
 	stats() Stats
-	// writeCapacity returns how much of the write capacity is in use: places in the queue on SQLite, sessions for writing on PostgreSQL.
-	// At the limit a new write waits.
+	// writeCapacity returns how many writes the engine holds, and the limit at which a new write must wait. On SQLite it counts the
+	// queued writes, and on PostgreSQL the busy write sessions.
 	writeCapacity() (used, limit int)
 	// diskFree returns the free bytes on the database's disk. reusableBytes returns the size of the free pages inside the SQLite file.
 	diskFree() (int64, error)
 	reusableBytes() int64
 }
 
-// runRead runs work as a read on e. It is not a method of the interface, because a closure that is passed through an interface escapes
-// to the heap, and every read would then allocate.
+// runRead calls e.read on the concrete engine type, to avoid an allocation for every read. A closure that is passed through an
+// interface method would escape to the heap.
 func runRead(ctx context.Context, e engine, work func(context.Context) error) error {
 	if s, ok := e.(*postgresEngine); ok {
 		return s.translateError(s.read(ctx, work))

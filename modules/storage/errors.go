@@ -19,9 +19,9 @@ import (
 	"holon/transport/status"
 )
 
-// ErrCorrupt matches every error that reports a damaged, missing or replaced store: *CorruptError, *LostStoreError and
-// *OtherStoreError. On SQLite all writes fail with the first such error from then on, so that the file stays unchanged for a repair or
-// a restore.
+// ErrCorrupt matches every error that reports a damaged, missing or replaced database: *CorruptError, *LostStoreError and
+// *OtherStoreError. After such an error on SQLite, all later writes fail with the same error. The file thus stays unchanged for a
+// repair or a restore.
 var ErrCorrupt = errors.New("database file is corrupt")
 
 // CorruptError reports that a module's SQLite file is damaged. It matches ErrCorrupt.
@@ -55,11 +55,11 @@ var ErrInTransaction = errors.New("already inside a transaction: use the queries
 type ForeignError struct {
 	Path   string
 	Module string
-	// Owner is the module that the data belongs to. It is empty if the data is not a holon store at all.
+	// Owner is the module that the data belongs to. It is empty if holon did not create the database.
 	Owner string
 }
 
-// Error names the expected and the actual owner.
+// Error names the module whose data was expected, and the module whose data was found.
 func (e *ForeignError) Error() string {
 	if e.Owner == "" {
 		return fmt.Sprintf("%s is a database of some other program, not the store of module %s", e.Path, e.Module)
@@ -132,7 +132,7 @@ func (s *diskFullState) fullError(cause error) error {
 		WithCause(cause)
 }
 
-// markRecovered records that a commit has reached the disk.
+// markRecovered records that the disk is no longer full, because a commit has succeeded.
 func (s *diskFullState) markRecovered() {
 	if s.wasFull.Load() && s.wasFull.CompareAndSwap(true, false) {
 		s.log.Info("the disk has free space again: writes are accepted")

@@ -22,13 +22,13 @@ type metrics struct {
 	// retries counts the transactions on PostgreSQL that had to run again, usually after a conflict.
 	retries prometheus.Counter
 
-	// The histograms observe every write, but are exported only once used is set. The module's first real write sets it; holon's
-	// background writes, such as health checks, do not.
+	// These histograms observe every write, but are not exported until the module itself has written. holon's background writes, such
+	// as health checks, do not start the export.
 	batchSize, commitDuration, queueWait prometheus.Histogram
 	used                                 atomic.Bool
 
-	// unregister removes the metrics from the registry. Only its first call has an effect, because later the same series may belong to
-	// the module's next DB.
+	// unregister removes the metrics from the registry. Only the first call has an effect, because a restarted module may have
+	// registered the same metrics again.
 	unregister func()
 }
 
@@ -46,7 +46,7 @@ func (l lazyCollector) Collect(to chan<- prometheus.Metric) {
 	}
 }
 
-// markModuleUsed turns on the export of the histograms at the module's first real write. It ignores holon's background writes, such as
+// markModuleUsed starts the export of the histograms when the module first writes. It ignores holon's background writes, such as
 // health checks and deletions that free space.
 func (m *metrics) markModuleUsed(ctx context.Context) {
 	if !m.used.Load() && !writeflag.Upkeep.IsSet(ctx) && ctx.Value(freeingKey{}) == nil {

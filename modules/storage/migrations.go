@@ -28,24 +28,25 @@ type migrationSet struct {
 	parts       []schemaComponent
 	onPostgres  bool
 	log         *slog.Logger
-	// location returns the path or address of the store, for error messages.
+	// location returns the path or address of the database, for error messages.
 	location func() string
-	// isPortable reports whether a migration of the module contains the line portable.Directive, which makes SQLite and PostgreSQL
-	// return the same Go values for a column.
+	// isPortable reports whether the module has asked for portable columns, with the line portable.Directive in a migration. SQLite
+	// and PostgreSQL then return the same Go values for a column.
 	isPortable func() bool
 	// problems holds the portability problems that Open has found in the SQLite schema, for DB.Problems.
 	problems atomic.Pointer[[]Problem]
 }
 
-// schemaComponent is a component with its own tables and migrations in a module's database, such as the event log. DB.Attach adds it.
-// Code that loops over all migrations also uses this type for the module's own.
+// schemaComponent is a named set of migrations in a module's database. It belongs either to the module itself, or to a component that
+// DB.Attach has added, such as the event log.
 type schemaComponent struct {
 	// name is the name of the component or module. table is the table in which goose records its applied migrations.
 	name, table string
 	migrations  fs.FS
 }
 
-// partPrefix is put before the name of an attached component, such as the event log, if the module has the same name.
+// partPrefix keeps a module and a component with the same name apart. It is put before the name of the component, such as the event
+// log.
 const partPrefix = "part "
 
 // versionSuffix ends the name of each table in which goose records migrations.
@@ -56,8 +57,8 @@ func (s *migrationSet) componentsAndModule() []schemaComponent {
 	return append(slices.Clone(s.parts), schemaComponent{s.module, goose.DefaultTablename, s.moduleFiles})
 }
 
-// latestVersions returns the number of this binary's last migration, by name, for the module and for each attached component. The
-// number is 0 if there is no migration.
+// latestVersions returns the highest migration number that this binary has for the module and for each attached component. The keys
+// are their names. The number is 0 if there is no migration.
 func (s *migrationSet) latestVersions() map[string]int64 {
 	versions := make(map[string]int64)
 	for _, p := range s.componentsAndModule() {
@@ -102,20 +103,20 @@ type migrationHistory struct {
 	provider   *goose.Provider
 	// versions is the table of the migrations that have run.
 	versions database.Store
-	// allowsOutOfOrder reports whether a migration may run after another with a higher number. Migrations with a separate folder for
-	// PostgreSQL need this, so that their author can later add a file that was forgotten there.
+	// allowsOutOfOrder reports whether a migration may run after a migration with a higher number. This lets an author add a file
+	// later that was forgotten in the separate migrations folder for PostgreSQL.
 	allowsOutOfOrder func(*goose.Source) bool
 }
 
-// newGooseProvider returns goose's migration runner. The order of migrations is checked by migrationHistory.pending instead of goose, so
-// that the error can name the file.
+// newGooseProvider returns a migration runner of the library goose. goose's check of the migration order is turned off.
+// migrationHistory.pending checks the order instead, so that the error can name the file.
 func newGooseProvider(db *sql.DB, migrations fs.FS, versions database.Store) (*goose.Provider, error) {
 	p, err := goose.NewProvider(goose.DialectCustom, db, migrations, goose.WithStore(versions), goose.WithDisableGlobalRegistry(true))
 	return p, withMigrationAdvice(err)
 }
 
-// pending returns the migrations that have not run, in order, and the highest number that has run. It fails if a pending migration has
-// a lower number than that and may not run out of order.
+// pending returns the migrations that have not run yet, in order. dbVersion is the highest migration number that has run. A pending
+// migration with a lower number is an error, unless allowsOutOfOrder permits it.
 func (h migrationHistory) pending(ctx context.Context, db *sql.DB) (pending []*goose.Source, dbVersion int64, err error) {
 	if _, err := h.provider.GetDBVersion(ctx); err != nil { // creates the version table if it is missing
 		return nil, 0, err
@@ -205,7 +206,8 @@ func sortedMigrations(migrations fs.FS) []string {
 	return names
 }
 
-// remedies pairs patterns for unhelpful errors of goose and the databases with advice for the author. The first match wins.
+// remedies adds advice to unhelpful migration errors. Each entry has a pattern for the error's text, and the advice for the
+// migration's author. The first match wins.
 var remedies = [...][2]string{
 	{`(?s)duplicate migration version.*\.down\.sql`, `holon reads goose's format: remove the .down.sql files, and begin each other file with the line "-- +goose Up"`},
 	{`duplicate migration version`, "give the file that has not run a higher number than all others"},
@@ -215,7 +217,7 @@ var remedies = [...][2]string{
 	{`inside a transaction|within a transaction`, `put the statement into a file of its own, with the line "-- +goose NO TRANSACTION"`},
 }
 
-// withMigrationAdvice appends the matching advice from remedies to an error from reading or running migrations.
+// withMigrationAdvice adds advice on how to fix a migration error, if the error's text is a known one.
 func withMigrationAdvice(err error) error {
 	for _, r := range remedies {
 		if err != nil && regexp.MustCompile(r[0]).MatchString(err.Error()) {

@@ -15,8 +15,8 @@ import (
 // write.
 const Format = 1
 
-// formatPart is the key of the row in the table holon_needs that holds the layout version of this package's own tables. All other keys
-// are names of modules or components, which are never empty.
+// formatPart is a special key in holon_needs, the table that says which releases may write to a database. Its row holds the layout
+// version of this package's own tables. The other keys are names of modules or components, which are never empty.
 const formatPart = ""
 
 // createRequirementsTable creates holon_needs, the table that says which releases may write to an SQLite file. The files of early
@@ -27,31 +27,33 @@ const createRequirementsTable = `CREATE TABLE holon_needs (
 	release TEXT NOT NULL
 ) STRICT`
 
-// releaseRequirement is a condition that a binary must meet to write to a database. It is a row of the table holon_needs.
+// releaseRequirement is a condition that a binary must meet to write to a database, such as "has migration 7 of module users". It is a
+// row of the table holon_needs.
 //
-// Usually part names the module or an attached component, and the binary must have its migration with the number version. That is the
-// last migration that was marked as breaking older releases. If part is formatPart, the binary must support version as its [Format].
-// release is the version of the program that added the row.
+// part names the module or an attached component. version is the number of its last migration that breaks older releases. release is
+// the version of the program that added the row.
+//
+// If part is formatPart, version is instead the [Format] that the binary must support.
 type releaseRequirement struct {
 	part    string
 	version int64
 	release string
 }
 
-// NewerStoreError reports that a later release has changed a store so that this release must not write to it. This release has left
-// the store unchanged.
+// NewerStoreError reports that this release must not write to a database, because a later release has made an incompatible change.
+// This release has left the database unchanged.
 type NewerStoreError struct {
 	Module, Path string
 	// Part names the module, or the component such as the event log, whose schema was changed. It is empty if the layout of this
 	// package's own tables was changed.
 	Part string
-	// Needs is the version that the store requires, and Knows is the latest version that this binary has.
+	// Needs is the schema or format version that the database requires. Knows is the latest version that this binary has.
 	Needs, Knows int64
 	// Release is the release that made the change, and This is the running release.
 	Release, This string
 }
 
-// Error names both releases and says what to do.
+// Error names the running release and the required release, and says what to do.
 func (e *NewerStoreError) Error() string {
 	what := "format"
 	if e.Part != formatPart {
@@ -67,7 +69,7 @@ func (e *NewerStoreError) Error() string {
 		release, e.Path, this, what, e.Needs, e.Knows, release)
 }
 
-// checkRequirements returns a *NewerStoreError if this binary lacks a migration that the store requires.
+// checkRequirements returns a *NewerStoreError if this binary lacks a migration that the database requires.
 func (s *migrationSet) checkRequirements(requirements []releaseRequirement) error {
 	latest := s.latestVersions()
 	for _, r := range requirements {
@@ -80,9 +82,9 @@ func (s *migrationSet) checkRequirements(requirements []releaseRequirement) erro
 	return nil
 }
 
-// updateRequirement saves in the database which migration a binary must have in order to write: the last applied migration of h that
-// breaks older releases. With includePending, the migrations that are about to run count as applied. owner is the name for
-// holon_store, as in setRequirement.
+// updateRequirement keeps releases that are too old from writing to the database. It finds the last applied migration of h that breaks
+// older releases, and saves it as required. With includePending, the migrations that are about to run count as applied. owner is the
+// module name to save, as in setRequirement.
 func (s *migrationSet) updateRequirement(ctx context.Context, db *sql.DB, owner string, h migrationHistory, includePending bool) error {
 	dbVersion, binaryVersion, err := h.provider.GetVersions(ctx)
 	if err != nil {
@@ -101,12 +103,12 @@ func (s *migrationSet) updateRequirement(ctx context.Context, db *sql.DB, owner 
 	return s.setRequirement(ctx, db, owner, h.name, version)
 }
 
-// setRequirement saves in the table holon_needs that a binary may write only if it has the given migration. part names the module or
-// component of that migration. Version 0 removes the requirement.
+// setRequirement records that only binaries with the given migration may write to the database. part names the module or component of
+// that migration. Version 0 removes the requirement.
 //
-// Release 0.1 ignores holon_needs, and so does 0.2 on PostgreSQL, but both reject the database of another module. To lock them out,
-// the module name in holon_store becomes "<owner> of release <release> or later" while any requirement exists. If owner is empty, that
-// name stays unchanged.
+// The requirement goes into the table holon_needs. Release 0.1 ignores that table, and so does 0.2 on PostgreSQL. But both releases
+// reject the database of another module. So while any requirement exists, the module name in the table holon_store becomes "<owner> of
+// release <release> or later". If owner is empty, the name stays unchanged.
 func (s *migrationSet) setRequirement(ctx context.Context, db *sql.DB, owner, part string, version int64) error {
 	var current int64
 	err := db.QueryRowContext(ctx, `SELECT coalesce(max(version), 0) FROM holon_needs WHERE part = $1`, part).Scan(&current)
@@ -138,8 +140,8 @@ func (s *migrationSet) setRequirement(ctx context.Context, db *sql.DB, owner, pa
 // makes early releases reject a database that they must not write to.
 const releaseSeparator = " of release "
 
-// lastBreakingVersion returns the number of the last migration up to version that is marked as breaking older releases, or 0 if there
-// is none. It fails on a misspelt holon directive.
+// lastBreakingVersion returns the number of the last migration that its author has marked as breaking older releases. It considers
+// only migrations up to version, and returns 0 if none is marked. A misspelt "+holon" comment line is an error.
 func (h migrationHistory) lastBreakingVersion(version int64) (last int64, err error) {
 	for _, s := range h.provider.ListSources() {
 		text, err := fs.ReadFile(h.migrations, s.Path)
@@ -160,7 +162,7 @@ func (h migrationHistory) lastBreakingVersion(version int64) (last int64, err er
 }
 
 // readRequirements reads from table the conditions that a binary must meet to write to the database. It returns a *NewerStoreError if
-// this package's own tables have a later [Format], because nothing else in such a database can be interpreted.
+// holon's own tables have a newer [Format] than this binary can read.
 func readRequirements(ctx context.Context, db querier, table, path, module string) ([]releaseRequirement, error) {
 	rows, err := db.QueryContext(ctx, `SELECT part, version, release FROM `+table+` ORDER BY part`)
 	if err != nil {
@@ -169,8 +171,8 @@ func readRequirements(ctx context.Context, db querier, table, path, module strin
 	return scanRequirements(rows, path, module)
 }
 
-// scanRequirements reads rows of holon_needs, with the columns part, version and release, and closes them. It returns a
-// *NewerStoreError if the database has a later [Format].
+// scanRequirements reads the conditions that a binary must meet to write to the database, and closes rows. The rows have the columns
+// part, version and release. It returns a *NewerStoreError if holon's own tables have a newer [Format] than this binary can read.
 func scanRequirements(rows *sql.Rows, path, module string) (requirements []releaseRequirement, err error) {
 	defer func() { _ = rows.Close() }() // rows.Err reports any error
 	for rows.Next() {

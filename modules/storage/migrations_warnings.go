@@ -18,7 +18,7 @@ import (
 
 // Problem describes a table or column of a module that will misbehave on SQLite, on PostgreSQL or in the command db copy.
 type Problem struct {
-	// Column is empty when the table's name is the problem.
+	// Table and Column say where the problem is. Column is empty if the problem is the table's name.
 	Table, Column string
 	// Type is the column's type as the migration declares it.
 	Type string
@@ -73,8 +73,8 @@ func (s *migrationSet) columnProblems(ctx context.Context, db querier) (found []
 	return found, err
 }
 
-// holonTables returns the names of the tables that holon adds to a module's database on either engine. It leaves out those that begin
-// with holonTablePrefix.
+// holonTables returns the names of the tables that holon adds to a module's database, on SQLite or PostgreSQL. It leaves out the names
+// that begin with "holon_".
 func (s *migrationSet) holonTables() (names []string) {
 	for _, p := range s.componentsAndModule() {
 		names = append(names, p.table)
@@ -93,8 +93,8 @@ func (s *migrationSet) holonTables() (names []string) {
 // copy` does not copy that metadata.
 const holonTablePrefix = "holon_"
 
-// nameCollisions returns a Problem for each table of the module that has the same name as one of holon's. Some of holon's tables exist
-// only on PostgreSQL.
+// nameCollisions returns a Problem for each of the module's tables whose name holon also uses for a table. holon uses some of these
+// names only on PostgreSQL.
 func (s *migrationSet) nameCollisions() (found []Problem) {
 	taken := s.holonTables()
 	for _, table := range portable.TablesAfterMigrations(s.moduleFiles, ".", postgresFolder) {
@@ -119,9 +119,9 @@ func (s *migrationSet) explainTableNameCollision(err error) error {
 	return err
 }
 
-// warnAboutMissingPostgresMigrations logs the module's migrations whose numbers are missing from its subfolder "postgres", and which
-// therefore never run on PostgreSQL. It also warns on SQLite, which authors usually try first. It is only a warning, because the
-// subfolder may contain the same changes under another number.
+// warnAboutMissingPostgresMigrations logs the migrations that would never run on PostgreSQL, because the subfolder "postgres" has no
+// file with their number. It also warns on SQLite, which authors usually try first. This is not an error, because the subfolder may
+// contain the same changes under another number.
 func (s *migrationSet) warnAboutMissingPostgresMigrations() {
 	missing := sortedMigrations(s.moduleFiles)
 	for _, name := range sortedMigrations(postgresMigrations(s.moduleFiles)) {
@@ -136,8 +136,9 @@ func (s *migrationSet) warnAboutMissingPostgresMigrations() {
 // sqlFilePattern matches the names of files that an author may have meant as migrations.
 var sqlFilePattern = regexp.MustCompile(`(?i)\.\w*sql(\.|$)`)
 
-// warnAboutIgnoredFiles logs the SQL files among p's migrations that never run because of their name or folder. It also logs unknown
-// "+holon" comment lines. It neither runs nor rejects such files, because existing databases were created without them.
+// warnAboutIgnoredFiles logs the SQL files in a migrations folder that never run, because of their name or subfolder. Running or
+// rejecting such a file would break the existing databases that were created without it. The function also logs unknown "+holon"
+// comment lines.
 func warnAboutIgnoredFiles(log *slog.Logger, p schemaComponent) {
 	_ = fs.WalkDir(p.migrations, ".", func(name string, entry fs.DirEntry, readErr error) error { // the callback never returns an error
 		switch {
@@ -163,9 +164,11 @@ const directivesHint = `use "` + portable.BreakingDirective + `" or "` + portabl
 // of early releases lack the table. Open then creates it, with the hashes of the current files.
 const migrationsColumns = `part TEXT NOT NULL, version BIGINT NOT NULL, digest TEXT NOT NULL, PRIMARY KEY (part, version)`
 
-// warnAboutEditedMigrations logs the migrations that were edited after they had run, and records the digests of new ones. An edit has
-// no effect on this database, so code that relies on it will fail. The store still opens, because an earlier release may have left it
-// in this state.
+// warnAboutEditedMigrations logs the migrations that were edited after they had run. It detects edits by hashes, and saves the hashes
+// of new migrations.
+//
+// An edit has no effect on this database, so code that relies on the edit will fail. The database still opens, because an earlier
+// release may have left it in this state.
 func (s *migrationSet) warnAboutEditedMigrations(ctx context.Context, db *sql.DB, h migrationHistory) error {
 	dbVersion, _, err := h.provider.GetVersions(ctx)
 	if err != nil {
@@ -203,9 +206,9 @@ func (s *migrationSet) warnAboutEditedMigrations(ctx context.Context, db *sql.DB
 	return nil
 }
 
-// digestKey returns the key under which the table holon_migrations holds the migration hashes of a module or component. The key is
-// normally the name. A module with the same name as a component gets "module <name>", because earlier releases mixed the hashes of
-// both under the plain name.
+// digestKey returns the key for the migration hashes of a module or component in the table holon_migrations. The key is normally the
+// name. If a module and a component have the same name, the module's key is "module <name>". Earlier releases mixed the hashes of both
+// under the plain name.
 func (s *migrationSet) digestKey(name string) string {
 	if slices.ContainsFunc(s.parts, func(p schemaComponent) bool { return p.name == partPrefix+name }) {
 		return "module " + name
@@ -213,7 +216,8 @@ func (s *migrationSet) digestKey(name string) string {
 	return name
 }
 
-// migrationDigest returns a hash of a migration that ignores white space and comment lines, apart from directives.
+// migrationDigest returns a hash of a migration's text. The hash ignores white space and ordinary comment lines, but covers directives
+// such as "-- +goose Up".
 func migrationDigest(migration string) string {
 	var tokens []string
 	for line := range strings.Lines(migration) {

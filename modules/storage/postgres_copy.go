@@ -8,8 +8,8 @@ import (
 	"strings"
 )
 
-// unfinishedCopySuffix marks a schema that `holon db copy` is still filling. It is appended to the module's name in the table
-// holon_store, so that no node opens the schema.
+// unfinishedCopySuffix keeps nodes from opening a schema that `holon db copy` is still filling. The copy appends it to the module name
+// that is stored in the schema, so the name matches no module.
 const unfinishedCopySuffix = " (unfinished copy)"
 
 // UnfinishedCopyError reports that a schema holds only some of a module's data, because a copy is still running or was interrupted.
@@ -26,7 +26,7 @@ func (e *UnfinishedCopyError) Error() string {
 type SchemaState struct {
 	// Schema reports whether the module's schema exists.
 	Schema bool
-	// StoreID is the id of the store in the schema. It is empty if there is no store, or only an unfinished copy.
+	// StoreID is the unique ID of the module's data in the schema. It is empty if the schema has no data, or only an unfinished copy.
 	StoreID string
 }
 
@@ -52,8 +52,9 @@ func readSchemaState(ctx context.Context, db DBTX, where, module, schema string)
 	return s, nil
 }
 
-// CompleteCopy finishes a schema that was created with Server.Copy. It gives the schema the id of the copied store, and lets nodes
-// open it. tx is the transaction that has filled the schema.
+// CompleteCopy lets nodes open a PostgreSQL schema into which a module's data has been copied. The schema must have been created with
+// Server.Copy. tx is the transaction that has filled the schema. storeID is the ID of the original database, which the schema takes
+// over.
 func CompleteCopy(ctx context.Context, tx DBTX, module, storeID string) error {
 	done, err := tx.ExecContext(ctx, `UPDATE holon_store SET module = replace(module, $1, $2), store_id = $3 WHERE starts_with(module, $1)`,
 		module+unfinishedCopySuffix, module, storeID)
@@ -67,8 +68,8 @@ func CompleteCopy(ctx context.Context, tx DBTX, module, storeID string) error {
 }
 
 // ReplacedSchema returns the name under which a module's old schema is kept after its data was copied to SQLite. The name joins module
-// and replacedDir, which has the form "replaced-<time>". The end of a long module name is replaced by a checksum, so that names with
-// the same beginning stay distinct.
+// and replacedDir, which has the form "replaced-<time>". If the module's name is too long, a checksum replaces its end, so that
+// different modules still get different names.
 func ReplacedSchema(module, replacedDir string) string {
 	if len(module) > maxReplacedNameLength {
 		sum := fmt.Sprintf("_%08x", crc32.ChecksumIEEE([]byte(module)))
@@ -77,6 +78,6 @@ func ReplacedSchema(module, replacedDir string) string {
 	return module + "_" + strings.ToLower(strings.ReplaceAll(replacedDir, "-", "_"))
 }
 
-// maxReplacedNameLength is how many bytes of a module's name fit into the result of ReplacedSchema. A PostgreSQL name has at most 63
-// bytes, of which the separator takes 1 and the folder name 25.
+// maxReplacedNameLength is how many bytes of a module's name fit into the name of its retired schema. PostgreSQL allows 63 bytes. The
+// separator takes 1, and "replaced-<time>" takes 25.
 const maxReplacedNameLength = 63 - 1 - 25

@@ -25,15 +25,17 @@ type Server struct {
 	Database postgres.Config
 	// Writers is the maximum number of write functions of one module that run at once on one node. 0 means 16.
 	Writers int
-	// Copy makes Open create a schema that will receive a copy of another store. No node can open that schema until [CompleteCopy].
+	// Copy makes Open create a schema that will be filled with data from an SQLite file. No node can open that schema until
+	// [CompleteCopy] is called.
 	Copy bool
 	// Prefix is put before a module's name to form the name of its schema, so that several programs can use one database.
 	Prefix string
-	// Program is a name for the program that stays the same across its releases. Open rejects a schema that another program has
-	// created, unless this data dir has used the schema before. If Program is empty, Open accepts any schema.
+	// Program names the application, and must stay the same across its releases. Open rejects a schema that a different application
+	// has created, unless this data dir has used the schema before. If Program is empty, Open accepts any schema.
 	Program string
-	// Joining is set while the node is about to join a cluster. Open then provisionally accepts a schema that another program has
-	// created, if it needs no migration. After joining, the node calls DB.Admit for the final decision.
+	// Joining is set while the node is about to join a cluster, whose nodes may run a different application. Open then provisionally
+	// accepts a schema of a different application, unless the schema needs a migration. After joining, the node calls DB.Admit for the
+	// final decision.
 	Joining bool
 }
 
@@ -56,13 +58,13 @@ func (p Server) Schema(module string) (string, error) {
 // SERIALIZABLE, so they behave as if there were a single writer. When PostgreSQL aborts one because of a conflict, the engine runs it
 // again.
 type postgresEngine struct {
-	// These fields point to the logger and the state of the DB that owns the engine.
+	// These fields point into the DB that owns this engine: to its logger, and to the parts that both engines use.
 	log      *slog.Logger
 	progress *openProgress
 	diskFull *diskFullState
 
-	// id is a random token for this engine, which identifies it as the holder of its lease and of the migration lock. node is the
-	// node's name.
+	// id is a random token that identifies this engine as the holder of its schema lease and of the migration lock. node is the node's
+	// name.
 	id, node string
 	schema   *postgresSchema
 	pools    postgresPools
@@ -70,7 +72,8 @@ type postgresEngine struct {
 	lease    schemaLease
 	writer   postgresWriter
 	retrier  conflictRetrier
-	// serving is set once the engine has started. From then on, translateError words errors for clients instead of for the operator.
+	// serving is set once the engine has started. Before that, error messages are written for the operator. Afterwards they are
+	// written for clients.
 	serving atomic.Bool
 }
 
@@ -95,8 +98,8 @@ const connectRetryDelay = time.Second
 // acquireFileLock takes no lock, because several nodes may have the module open, even with the same data dir.
 func (*postgresEngine) acquireFileLock() error { return nil }
 
-// validate returns the error with which start would reject the schema, and changes nothing. It waits for an unreachable server, and
-// closes its connections afterwards.
+// validate checks that this node may use the module's schema, and changes nothing. It waits for an unreachable server, and closes its
+// connections afterwards.
 func (e *postgresEngine) validate(ctx context.Context) error {
 	record, err := e.setup.store.expectedStore()
 	if err == nil {
@@ -108,7 +111,7 @@ func (e *postgresEngine) validate(ctx context.Context) error {
 	return errors.Join(e.translateError(err), e.releaseResources())
 }
 
-// start creates and migrates the schema, takes the node's lease on it, and prepares the bound queries.
+// start creates and migrates the schema, registers this node as a user of the schema with a lease, and prepares the module's queries.
 func (e *postgresEngine) start(ctx context.Context, bindings []boundQueries) error {
 	record, err := e.setup.store.expectedStore()
 	if err != nil {
@@ -159,9 +162,9 @@ func (e *postgresEngine) prepareQueries(ctx context.Context, bindings []boundQue
 	return err
 }
 
-// retryUntilReachable opens the pools and runs work. It repeats both while the server is unreachable, out of connections or busy,
-// because after a power cut the node may start before the server. The pools stay open after the last run of work, unless ctx ends
-// during a pause.
+// retryUntilReachable opens the connection pools and runs work. It retries while the server is unreachable, out of connections or
+// busy, because after a power cut the node may start before the server. The pools are open when it returns, unless ctx ended between
+// two attempts.
 func (e *postgresEngine) retryUntilReachable(ctx context.Context, work func() error) error {
 	waiting := "waiting for the database server at " + e.schema.database.Where()
 	e.progress.setStep(waiting, 0) // a server that is overloaded or silent returns no error for some seconds
@@ -201,7 +204,7 @@ func (e *postgresEngine) read(ctx context.Context, work func(context.Context) er
 	read := func() error {
 		recordingCtx, recorder := postgres.RecordErrors(ctx)
 		err := work(recordingCtx)
-		// work may have replaced the driver's error with its own
+		// Prefer the driver's original error, because the function work may have returned a different error in its place.
 		if driverErr := recorder.Err(); err != nil && postgres.KindOf(driverErr) != postgres.Other && !errors.Is(err, driverErr) {
 			return driverErr
 		}
@@ -220,7 +223,7 @@ func (e *postgresEngine) checkWritable(ctx context.Context) error {
 
 func (e *postgresEngine) stop(context.Context) error { return e.releaseResources() }
 
-// releaseResources gives up the lease and closes all sessions.
+// releaseResources gives up this node's lease on the schema, and closes all database sessions.
 func (e *postgresEngine) releaseResources() error {
 	if e.lease.release != nil {
 		e.lease.release()

@@ -12,26 +12,27 @@ import (
 )
 
 const (
-	// maxConcurrentGroups is how many group commits of a module are in flight at once. A group commit is one transaction with the
-	// statements of many writes. With two, the node sends the next while the previous waits for the disk.
+	// maxConcurrentGroups limits a module's concurrent group commits. A group commit is one transaction with the statements of many
+	// writes. With a limit of two, the node can send one group while the previous group waits for the disk.
 	maxConcurrentGroups = 2
-	// groupLockTimeout limits the wait for a lock in a transaction that combines many writes, because all of them wait too. The
-	// timeout also resolves deadlocks between such transactions.
+	// groupLockTimeout limits the wait for a lock in a transaction that combines many writes. The limit is short, because the wait
+	// delays all of those writes. It also resolves deadlocks between such transactions.
 	groupLockTimeout = 100 * time.Millisecond
 	// maxGroupAttempts is how many times a transaction that combines many writes is tried. After that, each write runs in its own
 	// transaction.
 	maxGroupAttempts = 4
 )
 
-// groupCommitter commits a group of writes in one PostgreSQL transaction, with two round trips.
+// groupCommitter commits many writes in one PostgreSQL transaction, with only two round trips.
 //
-// The write functions have already returned. The driver has buffered their statements, and has given the functions guessed results.
-// groupCommitter sends the statements write by write, and verifies every guess before the commit. So each function has seen exactly
-// what it would have seen if the functions had run in that order.
+// The write functions have already returned, but their statements have not been sent. The driver has buffered each statement, and has
+// reported a guessed result: one changed row. groupCommitter sends the statements write by write, and verifies every guess before the
+// commit. So the outcome is the same as if the functions had run one after another.
 type groupCommitter struct {
 	module string
 	pools  *postgresPools
-	// commitSession checks the node's lease, and commits the session's transaction. It is postgresWriter.commit.
+	// commitSession commits the session's transaction, provided that this node's lease on the schema is still valid. It is set to
+	// postgresWriter.commit.
 	commitSession func(ctx context.Context, session *pgdriver.Session, last []pgdriver.CommitStatement, writes int) error
 	running       sync.WaitGroup
 
@@ -44,8 +45,8 @@ type groupCommitter struct {
 	maxGroupSize int
 }
 
-// pendingWrite holds the buffered statements of a write function that has returned. They wait to be committed together with those of
-// other writes.
+// pendingWrite is a write that waits to be committed in one transaction with other writes. Its function has returned, and its SQL
+// statements are buffered but not yet sent.
 type pendingWrite struct {
 	statements       *pgdriver.DelayedStatements
 	commitStatements []pgdriver.CommitStatement
@@ -53,9 +54,9 @@ type pendingWrite struct {
 	done             chan error
 }
 
-// commit commits the buffered statements of one write, in one transaction with the other waiting writes. If it returns
-// pgdriver.ErrSpeculation, the write function must run again in its own transaction. If ctx ends before the statements are taken for
-// sending, the write is withdrawn.
+// commit queues the buffered statements of one write, and waits until they are committed together with other writes.
+// pgdriver.ErrSpeculation means that this has failed, and the write function must run again in its own transaction. If ctx ends while
+// the write is still queued, the write is withdrawn.
 func (g *groupCommitter) commit(ctx context.Context, buffered *pgdriver.DelayedStatements, commitStatements []pgdriver.CommitStatement) error {
 	w := &pendingWrite{statements: buffered, commitStatements: commitStatements, queuedAt: time.Now(), done: make(chan error, 1)}
 	g.mu.Lock()
@@ -82,7 +83,7 @@ func (g *groupCommitter) commit(ctx context.Context, buffered *pgdriver.DelayedS
 	return <-w.done
 }
 
-// maxSenders returns how many transactions with groups of writes may be in flight. After a conflict the limit is 1, because the node's
+// maxSenders returns how many goroutines may commit batches of writes at once. After a conflict the limit is 1, because this node's
 // own transactions may be conflicting with each other. The caller holds mu.
 func (g *groupCommitter) maxSenders() int {
 	if g.maxGroupSize < maxBatchSize {
@@ -110,8 +111,8 @@ func (g *groupCommitter) runSender() {
 	}
 }
 
-// shouldSenderContinue reports whether a runSender goroutine should commit another group of writes. If not, it decrements senders, and the
-// goroutine must exit.
+// shouldSenderContinue reports whether the calling goroutine should commit another batch of writes. If not, the goroutine is no longer
+// counted in senders, and must exit.
 func (g *groupCommitter) shouldSenderContinue() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -122,7 +123,8 @@ func (g *groupCommitter) shouldSenderContinue() bool {
 	return true
 }
 
-// takeGroup removes the next group from the waiting writes. It fails the writes that have waited longer than retryTimeout.
+// takeGroup removes from the queue the writes to commit in the next transaction. Writes that have waited longer than retryTimeout get
+// an error instead.
 func (g *groupCommitter) takeGroup() []*pendingWrite {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -135,11 +137,11 @@ func (g *groupCommitter) takeGroup() []*pendingWrite {
 	return group
 }
 
-// commitGroup sends the buffered statements of several writes, and commits them in one transaction. It returns the writes that have no
-// result yet, and the error that they all get.
+// commitGroup sends the buffered statements of several writes, and commits them in one transaction. It returns the writes whose
+// callers are still waiting, and the result to give them.
 //
-// If the driver had guessed a write's results wrongly, that write leaves the group. The statements of the other writes are sent again,
-// without running their functions again.
+// Each write function was told that its statements had changed one row each. If that proves wrong for a write, the write is removed
+// from the group. The statements of the other writes are then sent again, but their functions do not run again.
 func (g *groupCommitter) commitGroup(ctx context.Context, session *pgdriver.Session, group []*pendingWrite) ([]*pendingWrite, error) {
 	for try := 0; try < maxGroupAttempts && len(group) > 0; try++ {
 		session.Begin(false, true)

@@ -18,8 +18,8 @@ const (
 	// leaseCommitWindow is how long a lease renewal allows the node to begin commits, measured from the start of the renewal. It is
 	// shorter than the lease, so that the commits reach the server before the lease expires.
 	leaseCommitWindow = presence.LeaseDuration - 2*time.Second
-	// leaseCheckTimeout limits how long a health check waits for a renewal, leaseRenewTimeout limits the renewal itself, and
-	// leaseReleaseTimeout limits how long a stop waits for the server.
+	// These timeouts apply to the node's lease on a schema. leaseCheckTimeout is how long a health check waits for a renewal.
+	// leaseRenewTimeout limits the renewal itself. leaseReleaseTimeout is how long a stopping node waits for the server.
 	leaseCheckTimeout   = 250 * time.Millisecond
 	leaseRenewTimeout   = 15 * time.Second
 	leaseReleaseTimeout = time.Second
@@ -29,23 +29,23 @@ const (
 // while the node is healthy.
 const localCommit = `set_config('synchronous_commit', 'local', true)`
 
-// schemaLease shows other nodes that this node is using a PostgreSQL schema. The lease is a row in presence.Table, which one goroutine
-// renews. The node commits only while its lease is valid. A migration that breaks older releases waits until no lease is left, and so
-// does `holon db copy`.
+// schemaLease shows other nodes that this node is using a PostgreSQL schema. The lease is a table row with an expiry time, which one
+// goroutine renews. The node commits only while its lease is valid. `holon db copy` and migrations that break older releases wait
+// until no lease is left.
 type schemaLease struct {
 	schema   *postgresSchema
 	pools    *postgresPools
 	id, node string
 
-	// renewedAt is the start time of the last successful renewal. writableAt is the start time of the last renewal that confirmed that
-	// this release may write to the schema. writableAt is nil if the schema requires a later release, or is gone.
+	// renewedAt is when the last successful renewal of the lease began. writableAt is the same, but counts only renewals that found
+	// this release allowed to write. writableAt is nil if the schema requires a later release, or no longer exists.
 	renewedAt, writableAt atomic.Pointer[time.Time]
 	// serverFailed is set if a statement or renewal has failed to reach the server since the last successful renewal.
 	serverFailed atomic.Bool
 	// renewRequests receives a result channel from each goroutine that waits for a renewal.
 	renewRequests chan chan error
-	// release gives up the lease, and waits until the renewing goroutine has exited and closed stopped. release is nil while no such
-	// goroutine runs.
+	// release gives up the lease, and waits until the goroutine that renews it has exited. release is nil while that goroutine is not
+	// running. The goroutine closes stopped when it exits.
 	release func()
 	stopped chan struct{}
 }
@@ -104,11 +104,11 @@ func (l *schemaLease) renewLoop(ctx context.Context, stop <-chan struct{}) {
 	}
 }
 
-// renew extends the lease, and checks whether the schema still allows this release to write.
+// renew extends the lease, and checks that the schema still allows this release to write.
 //
-// One statement does both, but it reads the release requirements before its lease row is committed. If the node had no valid lease at
-// that moment, a migrating node could miss the row while the statement misses the new requirement. So renew repeats the statement,
-// unless the previous lease lasted until the statement was done.
+// One SQL statement does both. It reads which releases may write before its own lease row is committed. So a node without a valid
+// lease can race with a migration: the migrating node misses the new lease, and this node misses the new restriction. renew therefore
+// repeats the statement, unless the previous lease was valid throughout.
 func (l *schemaLease) renew(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, leaseRenewTimeout)
 	defer cancel()
@@ -159,8 +159,8 @@ func (l *schemaLease) deleteOwnAndExpiredLeases(ctx context.Context) error {
 	return err
 }
 
-// checkWritable returns an error if this node must not commit, because it has no valid lease or the schema requires a later release.
-// It contacts the server only if no renewal within leaseCommitWindow has allowed writes.
+// checkWritable returns an error if this node must not commit. That is the case if its lease has expired, or if the schema requires a
+// later release. checkWritable contacts the server only if the last successful check is older than leaseCommitWindow.
 func (l *schemaLease) checkWritable(ctx context.Context) error {
 	if isRecent(l.writableAt.Load(), leaseCommitWindow) {
 		return nil
@@ -168,8 +168,8 @@ func (l *schemaLease) checkWritable(ctx context.Context) error {
 	return l.requestRenewal(ctx)
 }
 
-// checkHealth returns an error if the server does not accept this node's writes. A renewal is a write, so a recent successful one is
-// proof enough.
+// checkHealth returns an error if the server does not accept this node's writes. Renewing the lease is a write, so a recent successful
+// renewal counts as healthy.
 func (l *schemaLease) checkHealth(ctx context.Context) error {
 	if isRecent(l.writableAt.Load(), leaseRenewInterval+time.Second) && !l.serverFailed.Load() {
 		return nil
@@ -179,8 +179,8 @@ func (l *schemaLease) checkHealth(ctx context.Context) error {
 	if err := l.requestRenewal(checkCtx); !errors.Is(err, context.DeadlineExceeded) && postgres.KindOf(err) != postgres.Busy {
 		return err
 	}
-	// Writes that wait for the standby or for a lock may occupy all write connections. The node can still serve reads then, so check
-	// with a read.
+	// The lease renewal has timed out. Writes that wait for the standby or for a lock may be occupying all write connections. The node
+	// can still serve reads then, so check its health with a read.
 	var readOnly bool
 	err := l.pools.readCommitted.QueryRowContext(ctx, `SELECT pg_is_in_recovery() OR current_setting('default_transaction_read_only')::bool`).Scan(&readOnly)
 	if err != nil {
@@ -192,7 +192,7 @@ func (l *schemaLease) checkHealth(ctx context.Context) error {
 	return l.schema.checkRequirements(ctx, l.pools.readCommitted)
 }
 
-// requestRenewal waits for the result of the running renewal, or starts a new one.
+// requestRenewal renews the lease now, and returns the result. If a renewal is already running, it waits for that renewal instead.
 func (l *schemaLease) requestRenewal(ctx context.Context) error {
 	result := make(chan error, 1)
 	select {

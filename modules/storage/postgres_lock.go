@@ -25,12 +25,12 @@ const (
 
 var errLockLost = errors.New("this node has lost the lock for migrations")
 
-// migrationLock lets one node at a time migrate a schema. The lock is a row in the lock table of the migration library goose, so it
-// also excludes earlier releases, which use goose's locker. This release avoids that locker, because it keeps migrating after it has
-// lost the lock.
+// migrationLock lets one node at a time migrate a schema. The lock is a row in the lock table of the migration library goose. So it
+// also excludes nodes of earlier releases, which use goose's own locking code. This release avoids that code, because goose keeps
+// migrating after it has lost the lock.
 type migrationLock struct {
 	table, id string
-	// renewPool is the pool on which the lock is renewed, because the migration occupies its own connection.
+	// renewPool supplies the connection for renewing the migration lock. The migration's own connection is busy.
 	renewPool *sql.DB
 	progress  *openProgress
 }
@@ -132,8 +132,8 @@ func (v lockCheckingVersionTable) TableExists(ctx context.Context, db database.D
 	return tableExists(ctx, db, v.Tablename())
 }
 
-// Insert checks the lock before it records a migration. goose calls it as the last step of the migration's transaction, so a node that
-// has lost the lock cannot commit, even if it has not noticed the loss yet.
+// Insert records that a migration has run, but fails if this node has lost the migration lock. goose calls Insert as the last step of
+// the migration's transaction. So a node without the lock cannot commit a migration, even if it has not noticed the loss yet.
 func (v lockCheckingVersionTable) Insert(ctx context.Context, db database.DBTxConn, r database.InsertRequest) error {
 	if err := v.lock.extend(ctx, db, "true"); err != nil {
 		return err

@@ -21,14 +21,14 @@ import (
 	"holon/transport/wake"
 )
 
-// migrationLockTimeout is how long a migration waits for a table lock. It is short because all later statements on that table queue
-// behind the waiting one. Between the attempts the running nodes can use the table.
+// migrationLockTimeout is how long one attempt of a migration waits for a table lock. It is short, because all later statements on
+// that table queue behind the migration. Running nodes can use the table between the attempts.
 const migrationLockTimeout = 500 * time.Millisecond
 
 var (
 	// blockedBackoff is the pause after a migration did not get its locks.
 	blockedBackoff = wake.Backoff{Min: migrationLockTimeout, Max: 8 * time.Second}
-	// holderBackoff is the pause between two checks for transactions that use the schema.
+	// holderBackoff is how often a waiting migration checks whether the transactions that block it have ended.
 	holderBackoff = wake.Backoff{Min: lockRetryStep, Max: connectRetryDelay}
 )
 
@@ -40,8 +40,8 @@ type postgresMigrator struct {
 	lock     migrationLock
 	log      *slog.Logger
 	progress *openProgress
-	// pendingAdmission is the error to return for a pending migration if the schema belongs to another program, and so must not be
-	// migrated. Otherwise it is nil.
+	// pendingAdmission is set if a different application has created the schema, so that this node must not migrate it. It is the
+	// error to return if a migration is pending.
 	pendingAdmission *OtherProgramError
 }
 
@@ -98,8 +98,8 @@ func (m *postgresMigrator) migrateComponent(ctx context.Context, p schemaCompone
 	return m.schema.migrations.warnAboutEditedMigrations(ctx, m.pool, h)
 }
 
-// needsUpgrade reports whether h has pending migrations, or has a migration that breaks older releases but is not yet listed in
-// holon_needs. It writes nothing.
+// needsUpgrade reports whether there is migration work to do for h, and writes nothing. Usually that is a pending migration. It can
+// also be an applied migration that breaks older releases, if the database does not lock those releases out yet.
 func (m *postgresMigrator) needsUpgrade(ctx context.Context, h migrationHistory) (bool, error) {
 	// Check for the version table first, because goose would create a missing table without holding the migration lock.
 	if exists, err := tableExists(ctx, m.pool, h.versions.Tablename()); err != nil || !exists {
@@ -108,7 +108,7 @@ func (m *postgresMigrator) needsUpgrade(ctx context.Context, h migrationHistory)
 	if pending, _, err := h.pending(ctx, m.pool); err != nil || len(pending) > 0 {
 		return true, err
 	}
-	// All migrations have run. But if a migration breaks older releases, the table holon_needs may not list it yet.
+	// All migrations have run. But one of them may break older releases, and the database may not lock those releases out yet.
 	breaking, err := h.lastBreakingVersion(math.MaxInt64)
 	if err != nil || breaking == 0 {
 		return false, err
@@ -117,8 +117,8 @@ func (m *postgresMigrator) needsUpgrade(ctx context.Context, h migrationHistory)
 	return !slices.ContainsFunc(requirements, func(r releaseRequirement) bool { return r.part == h.name && r.version >= breaking }), err
 }
 
-// retryWhileOlderNodesRun repeats work until no node of an older release blocks it any more, which work reports with an
-// *olderNodesError.
+// retryWhileOlderNodesRun repeats work for as long as it returns an *olderNodesError. That error means that nodes of an older release
+// still block a migration.
 func (m *postgresMigrator) retryWhileOlderNodesRun(ctx context.Context, work func() error) error {
 	for lastLogged := ""; ; {
 		err := work()
@@ -137,8 +137,10 @@ func (m *postgresMigrator) retryWhileOlderNodesRun(ctx context.Context, work fun
 	}
 }
 
-// upgrade runs the pending migrations of h. If a migration breaks older releases, upgrade first locks those releases out, and returns
-// an *olderNodesError while other nodes still use the schema. The caller holds the migration lock.
+// upgrade runs the pending migrations of h. The caller holds the migration lock.
+//
+// If a migration breaks older releases, upgrade first locks those releases out of the schema. It returns an *olderNodesError as long
+// as other nodes still use the schema.
 func (m *postgresMigrator) upgrade(ctx context.Context, h migrationHistory) error {
 	if err := m.schema.checkRequirements(ctx, m.pool); err != nil {
 		return err
@@ -155,8 +157,9 @@ func (m *postgresMigrator) upgrade(ctx context.Context, h migrationHistory) erro
 		return m.runPending(ctx, h)
 	}
 	owner, noOlderNodes := m.schema.owner, func() error { return m.schema.checkNoNodeUsesSchema(ctx, m.pool) }
-	// The migration that breaks older releases has already run. If holon_needs does not list it, it was run by a release that ignores
-	// that table. Leave the module name in holon_store unchanged, because a new name would lock out the nodes of that release.
+	// The migration that breaks older releases has already run, perhaps on a release that does not lock older releases out. Nodes of
+	// that release may still be running. An empty owner leaves the module name in the schema unchanged, because those nodes would
+	// reject a changed name.
 	if breaking <= dbVersion {
 		owner, noOlderNodes = "", func() error { return nil }
 	}
@@ -180,7 +183,7 @@ func (m *postgresMigrator) upgrade(ctx context.Context, h migrationHistory) erro
 	return err
 }
 
-// runPending runs the pending migrations of h in order. Each one begins with the settings of a new session.
+// runPending runs the pending migrations of h in order. Each migration begins with the settings of a new session.
 func (m *postgresMigrator) runPending(ctx context.Context, h migrationHistory) error {
 	return h.runPending(ctx, m.pool, m.log, func(source *goose.Source, text string) (err error) {
 		m.progress.setStep("migrating "+h.name, 0)
@@ -200,8 +203,8 @@ func (m *postgresMigrator) runPending(ctx context.Context, h migrationHistory) e
 	})
 }
 
-// retryWhileBlocked repeats run until it gets its table locks in time. run must be safe to repeat, as a migration in one transaction
-// is.
+// retryWhileBlocked repeats the migration function run whenever it times out waiting for a table lock. run must be safe to repeat, as
+// a migration in a single transaction is.
 func (m *postgresMigrator) retryWhileBlocked(ctx context.Context, file string, run func() error) error {
 	var lastLogged string
 	for attempt := 0; ; attempt++ {
@@ -256,8 +259,8 @@ func (m *postgresMigrator) runInOwnSession(ctx context.Context, h migrationHisto
 	return h.runAndResetSession(ctx, pool, source)
 }
 
-// reportBlocked reports which transactions block a migration. It logs them only if their description differs from lastLogged, and
-// returns the description.
+// reportBlocked shows in the start-up progress which transactions block a migration, and returns their description. It also logs the
+// description, unless it equals lastLogged.
 func (m *postgresMigrator) reportBlocked(file string, holders map[string]string, lastLogged string) string {
 	blockedBy := cmp.Or(strings.Join(slices.Sorted(maps.Values(holders)), "; "), "autovacuum, or a transaction that began meanwhile")
 	m.progress.setStep("waiting to run migration "+file+", blocked by "+blockedBy, 0)

@@ -33,8 +33,8 @@ const selectForeignObjects = `SELECT coalesce(string_agg(DISTINCT format('%s.%I'
 	) AS found (id, name, space)
 	WHERE space NOT IN (to_regnamespace($2), 'pg_catalog'::regnamespace) AND NOT EXISTS (SELECT FROM pg_depend WHERE objid = id AND deptype = 'e')`
 
-// refersToOtherSchemas reports whether a name after IF EXISTS in a migration resolves to another application's object. Such a migration
-// must run with only its own schema in the search path.
+// refersToOtherSchemas reports whether a migration could accidentally affect another application's object. For example, DROP TABLE IF
+// EXISTS users could drop public.users. Such a migration must run with only the module's schema in the search path.
 func (m *postgresMigrator) refersToOtherSchemas(ctx context.Context, file, text string) (bool, error) {
 	var names []string
 	for _, statement := range ifExistsPattern.FindAllStringSubmatch(portable.UpSection(text), -1) {
@@ -63,8 +63,9 @@ var (
 	otherSchemaPattern = regexp.MustCompile(`(?i)search_path|\bSET\s+(LOCAL\s+|SESSION\s+)?SCHEMA\b|\bCREATE\s+SCHEMA\b`)
 )
 
-// selectTablesOutside finds the tables and sequences that are named in $1 but lie outside every module's schema. It ignores those of
-// extensions. An unqualified name is searched for only if $2 is true and the module's schema $3 has no such table.
+// selectTablesOutside finds the tables and sequences that migrations have created outside all module schemas. $1 lists their possible
+// names. Objects of extensions are ignored. An unqualified name counts only if $2 is true and the module's schema $3 has no such
+// table.
 const selectTablesOutside = `SELECT coalesce(string_agg(DISTINCT format('%I.%I', nspname, relname), ', '), '')
 	FROM unnest($1::text[]) AS name, parse_ident(name) AS parts, pg_class c JOIN pg_namespace n ON n.oid = relnamespace
 	WHERE relname = parts[cardinality(parts)] AND relkind IN ('r', 'p', 'm', 'S') AND nspname !~ '^(pg_|information_schema$)'
@@ -101,11 +102,10 @@ func (m *postgresMigrator) warnAboutTablesOutsideSchema(ctx context.Context) {
 // SQLite. Each line has TABLE.COLUMN, or TABLE for all columns of a table. # begins a comment.
 const bytewiseFile = "bytewise.txt"
 
-// applyBytewiseCollation makes the columns that are listed in bytewise.txt sort by bytes, by giving them the collation "C". It does
-// nothing if the database sorts by bytes anyway.
+// applyBytewiseCollation makes the text columns listed in the file bytewise.txt sort by bytes, as they do on SQLite. It gives them the
+// collation "C", unless the database sorts by bytes anyway.
 //
-// It runs at every start. A migration would not be enough: it would not run again after a dump is restored into a database with
-// another collation.
+// It runs at every start, and not once as a migration, because a dump may be restored into a database with another collation.
 func (m *postgresMigrator) applyBytewiseCollation(ctx context.Context, p schemaComponent) error {
 	list, err := fs.ReadFile(p.migrations, bytewiseFile)
 	if errors.Is(err, fs.ErrNotExist) {

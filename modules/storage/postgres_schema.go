@@ -16,7 +16,8 @@ import (
 type postgresSchema struct {
 	database     postgres.Config
 	module, name string
-	// owner is the value that holon_store.module must have: the module's name, with unfinishedCopySuffix during a copy.
+	// owner is the module name that must be stored in the schema's table holon_store. During `holon db copy` it ends in
+	// unfinishedCopySuffix.
 	owner      string
 	migrations *migrationSet
 }
@@ -66,7 +67,7 @@ func (s *postgresSchema) checkNoNodeUsesSchema(ctx context.Context, db querier) 
 }
 
 // lockHolders lists the client transactions that hold a table lock in the schema. It maps each transaction ID to a description. If
-// onlyAmong, an earlier result, is not nil, only the transactions in it are listed.
+// onlyAmong is not nil, lockHolders lists only transactions that are also in that map.
 func (s *postgresSchema) lockHolders(ctx context.Context, db querier, onlyAmong map[string]string) (map[string]string, error) {
 	const query = `SELECT virtualtransaction, format('process %s of role %s (%s) on %s', pid, usename,
 			coalesce(nullif(application_name, ''), 'unnamed'), string_agg(DISTINCT relname::text, ', '))
@@ -87,8 +88,8 @@ func (s *postgresSchema) lockHolders(ctx context.Context, db querier, onlyAmong 
 	return found, nil
 }
 
-// dropInvalidIndexes drops the invalid indexes that an interrupted CREATE INDEX CONCURRENTLY in migration has left. Otherwise the next
-// attempt would fail, or with IF NOT EXISTS would succeed without a usable index.
+// dropInvalidIndexes cleans up after an interrupted CREATE INDEX CONCURRENTLY in the given migration. Such a statement leaves an
+// invalid index. The next attempt would then fail, or with IF NOT EXISTS would succeed without a usable index.
 func (s *postgresSchema) dropInvalidIndexes(ctx context.Context, db *sql.DB, migration string) error {
 	var names string
 	err := db.QueryRowContext(ctx, `SELECT coalesce(string_agg(relname::text, ' '), '') FROM pg_index JOIN pg_class c ON c.oid = indexrelid
@@ -172,8 +173,8 @@ func (s *postgresSchema) missingGrants(ctx context.Context, db querier) (g grant
 	return g, err
 }
 
-// copyGrants gives every role the same privileges on a new table as it has on holon_store. Otherwise the first role to start a new
-// release would lock out all others, including the schema's owner.
+// copyGrants gives every database role the same privileges on a new table as on holon's existing table holon_store. Without this, only
+// the role that created the new table could use it. Even the schema's owner would be locked out.
 func (s *postgresSchema) copyGrants(ctx context.Context, tx DBTX, table string) error {
 	var statements string
 	err := tx.QueryRowContext(ctx, `SELECT coalesce(string_agg(format('GRANT %s ON %s TO %s', privilege_type, $2::text,
@@ -207,8 +208,8 @@ func (s *postgresSchema) explainPermissionError(ctx context.Context, db querier,
 type schemaInfo struct {
 	exists, usable bool
 	tables         []string
-	// replacedSchema is the latest schema that was set aside when the module's data moved to SQLite. createGrant is the SQL that the
-	// role needs in order to create a schema. Each is empty if it does not apply.
+	// replacedSchema is the name of the module's latest retired schema, left from copying its data to SQLite. createGrant is the GRANT
+	// statement that would allow the role to create a schema. Each field is empty if it does not apply.
 	replacedSchema, createGrant string
 	// owner is the name of the module whose data the schema holds, and storeID is the ID of that data. Both are empty before a node
 	// has used the schema.

@@ -26,14 +26,15 @@ const (
 	maxPostgresReaders = 256
 )
 
-// postgresPools holds a module's session pools, one for each kind of work. A session has no connection of its own: it borrows one from
-// the node's pool for each transaction.
+// postgresPools holds a module's database/sql pools, one for each kind of work. Their connections are virtual sessions. For each
+// transaction, a session borrows a real connection from a pool that the whole node shares.
 type postgresPools struct {
-	// writing and reading are SERIALIZABLE. readCommitted is for reads that need no serializable order.
+	// The pools writing and reading use the isolation level SERIALIZABLE. The pool readCommitted is for reads that need only READ
+	// COMMITTED.
 	writing, reading, readCommitted *sql.DB
-	// internal is for this package's own tables. Each statement commits by itself.
+	// internal is the pool for this package's own tables. Each statement on it commits by itself.
 	internal *sql.DB
-	// grouping has the sessions on which groupCommitter commits many writes in one transaction.
+	// grouping is the pool for transactions that combine the statements of many writes.
 	grouping *sql.DB
 }
 

@@ -35,24 +35,26 @@ var postgresTables = [...][2]string{
 const programsTable = "holon_programs"
 
 // postgresSetup checks a module's PostgreSQL schema when the module starts. The schema must hold the data that the node expects, and
-// this program must be allowed to use it. postgresSetup creates the schema and holon's own tables if they are missing.
+// must not belong to a different application. postgresSetup creates the schema and holon's own tables if they are missing.
 type postgresSetup struct {
 	schema *postgresSchema
 	pools  *postgresPools
 	store  *storeIDTracker
 	log    *slog.Logger
-	// program is this program's name. joining is set if another program's schema is accepted provisionally, until the node has joined
-	// its cluster.
+	// program is the name of this application. joining is set while the node is about to join a cluster. A schema of a different
+	// application is then accepted provisionally.
 	program string
 	joining bool
-	// pendingAdmission is set if Open has provisionally accepted a schema of another program. DB.Admit then either clears it, or
-	// returns it as the error.
+	// pendingAdmission is set while a schema of a different application is accepted only provisionally. If DB.Admit later rejects the
+	// schema, it returns this error. Otherwise it clears the field.
 	pendingAdmission *OtherProgramError
 }
 
-// loadIdentity reads the ID of the module's data, after creating the schema and this package's tables if they are missing. It then
-// adds this program to the schema's list of programs. If the schema belongs to another program, it sets pendingAdmission instead, and
-// DB.Admit decides later.
+// loadIdentity reads the ID of the module's data from the schema. It first creates the schema and this package's tables if they are
+// missing.
+//
+// It also registers this application as a user of the schema. If a different application has created the schema, it sets
+// pendingAdmission instead, and DB.Admit decides later.
 func (s *postgresSetup) loadIdentity(ctx context.Context, db *sql.DB, record *storeIDFile) error {
 	var info schemaInfo
 	err := retryOnCreateRace(ctx, func() (err error) { // nodes that start at once try to create the same tables
@@ -101,8 +103,8 @@ func (s *postgresSetup) validate(ctx context.Context, db querier, record *storeI
 	return info, err
 }
 
-// checkSchemaUsable returns an error if the schema holds the wrong data, or if the role lacks the privilege to create or use it.
-// record holds the database ID that the data dir expects. If record is nil, any ID is accepted.
+// checkSchemaUsable returns an error if the schema holds the wrong data, or if the database role may not create or use the schema. The
+// parameter record holds the database ID that the node expects. If record is nil, any ID is accepted.
 func (s *postgresSetup) checkSchemaUsable(ctx context.Context, db querier, info schemaInfo, record *storeIDFile) error {
 	module, where, path := s.schema.module, s.schema.database.Where(), databasePath(s.store.dir, s.schema.module)
 	isOtherStore := record != nil && record.StoreID != info.storeID
@@ -150,14 +152,15 @@ func (s *postgresSetup) droppedSettingError(setting, want, got string) error {
 		"use the address of the server itself", s.schema.database.Where(), setting, got, want)
 }
 
-// hasAllMetadata reports whether the schema already has all of this package's tables, an ID and, if this program has a name, a list of
-// programs.
+// hasAllMetadata reports whether the schema is already fully set up. It must have this package's tables and an ID. If this application
+// has a name, the schema must also list the applications that use it.
 func (s *postgresSetup) hasAllMetadata(info schemaInfo) bool {
 	return info.storeID != "" && (s.program == "" || len(info.programs) > 0) &&
 		!slices.ContainsFunc(postgresTables[:], func(t [2]string) bool { return !info.hasTable(t[0]) })
 }
 
-// createMissingMetadata creates the schema, tables and rows that info lacks, in tx.
+// createMissingMetadata completes the setup of a schema in tx. It creates the schema itself, and holon's tables and rows, if info
+// shows them as missing.
 func (s *postgresSetup) createMissingMetadata(ctx context.Context, tx *sql.Tx, info schemaInfo) error {
 	id, err := uuid.NewV7()
 	if err != nil {
@@ -198,8 +201,8 @@ func (s *postgresSetup) createMissingMetadata(ctx context.Context, tx *sql.Tx, i
 	return err
 }
 
-// checkProgram returns an *OtherProgramError if the schema belongs to another program and this node has not used it before. record is
-// the content of the file <module>.store, and is nil if the node has not used the schema.
+// checkProgram returns an *OtherProgramError if a different application has created the schema. A node that has used the schema before
+// is always accepted. Such a node has a file <module>.store, whose content is record; otherwise record is nil.
 func (s *postgresSetup) checkProgram(info schemaInfo, record *storeIDFile) error {
 	if s.program == "" || len(info.programs) == 0 || slices.Contains(info.programs, s.program) || record != nil || s.store.newStore {
 		return nil
@@ -207,8 +210,8 @@ func (s *postgresSetup) checkProgram(info schemaInfo, record *storeIDFile) error
 	return &OtherProgramError{Module: s.schema.module, Where: s.schema.database.Where(), Schema: s.schema.name, Program: s.program, Others: info.programs}
 }
 
-// recordFirstProgram saves this program's name as the schema's first user, unless the schema already lists a program. If two programs
-// start at once, the table lock lets only one of them do so.
+// recordFirstProgram registers this application as the schema's first user, unless an application is already registered. A table lock
+// ensures that only one of two applications that start at once succeeds.
 func (s *postgresSetup) recordFirstProgram(ctx context.Context, tx *sql.Tx) error {
 	table := s.schema.table(programsTable)
 	_, err := tx.ExecContext(ctx, `LOCK TABLE `+table+` IN SHARE ROW EXCLUSIVE MODE`)
@@ -218,8 +221,8 @@ func (s *postgresSetup) recordFirstProgram(ctx context.Context, tx *sql.Tx) erro
 	return err
 }
 
-// recordAdditionalProgram records this program in a schema that other programs use. With Params.NewStore it removes the other
-// programs.
+// recordAdditionalProgram registers this application as a further user of a schema that other applications use. With Params.NewStore
+// it removes the other applications from the list.
 func (s *postgresSetup) recordAdditionalProgram(ctx context.Context, db *sql.DB, programs []string) error {
 	others := slices.DeleteFunc(slices.Clone(programs), func(p string) bool { return p == s.program })
 	switch {
@@ -243,7 +246,8 @@ func (s *postgresSetup) recordAdditionalProgram(ctx context.Context, db *sql.DB,
 	return nil
 }
 
-// admitProgram adds this program to the users of a schema that another program has created, and saves the schema's ID in the data dir.
+// admitProgram registers this application as a user of a schema that a different application has created. It also saves the schema's
+// ID in the data dir.
 func (s *postgresSetup) admitProgram(ctx context.Context) error {
 	if err := s.recordAdditionalProgram(ctx, s.pools.internal, s.pendingAdmission.Others); err != nil {
 		return err
@@ -252,8 +256,8 @@ func (s *postgresSetup) admitProgram(ctx context.Context) error {
 	return s.store.updateStoreIDFile()
 }
 
-// warnAboutMissingGrants logs the privileges that requests may lack. It does not fail the start, because an administrator may have
-// withheld them on purpose.
+// warnAboutMissingGrants logs the privileges that the node's database role lacks in the schema. It does not fail the start, because an
+// administrator may have withheld them on purpose.
 func (s *postgresSetup) warnAboutMissingGrants(ctx context.Context, db querier) error {
 	g, err := s.schema.missingGrants(ctx, db)
 	if g.forRows != "" {
@@ -276,13 +280,14 @@ func (s *postgresSetup) warnIfFsyncOff(ctx context.Context, db querier) error {
 // NoSchemaError reports that the database has no schema for a module, and that the node must not or cannot create one.
 type NoSchemaError struct {
 	Module, Where string
-	// Replaced is the name that the schema got when its data was moved to SQLite. It is empty if the module never had a schema here.
+	// Replaced is the name to which the module's schema was renamed when its data was copied to SQLite. It is empty if the module
+	// never had a schema in this database.
 	Replaced string
 	// Grant is the SQL that lets the role create the schema; it may be empty.
 	Grant string
 }
 
-// Error says whether the module had a schema before.
+// Error describes the missing schema, and says whether the module had a schema in this database before.
 func (e *NoSchemaError) Error() string {
 	if e.Replaced != "" {
 		return fmt.Sprintf("the data of module %s was moved from the database at %s to files; what was there is in schema %s", e.Module, e.Where, e.Replaced)
@@ -300,17 +305,17 @@ func (e *InFileError) Error() string {
 	return fmt.Sprintf("the data of module %s is in the file %s, and not in the database at %s", e.Module, e.Path, e.Where)
 }
 
-// OtherProgramError reports that a module's schema belongs to another program. With Params.NewStore, Open takes the schema over
-// instead.
+// OtherProgramError reports that a different application has created the module's schema. If Params.NewStore is set, Open takes the
+// schema over instead of returning this error.
 type OtherProgramError struct {
 	Module, Where, Schema string
-	// Program is the running program, and Others are the programs that the schema records.
+	// Program names the running application. Others names the applications that are registered as users of the schema.
 	Program string
 	Others  []string
 }
 
-// Error names the programs. It puts them in brackets, because the command line would replace a bare "holon" with the name of its own
-// binary.
+// Error names the running application and the schema's applications. The names are in brackets, because the command-line tool replaces
+// a bare "holon" in messages with the name of its own binary.
 func (e *OtherProgramError) Error() string {
 	return fmt.Sprintf("schema %s in the database at %s has the data of module %s of the program %v, and this program is [%s]",
 		e.Schema, e.Where, e.Module, e.Others, e.Program)

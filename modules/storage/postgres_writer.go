@@ -12,11 +12,11 @@ import (
 	"holon/transport/wake"
 )
 
-// postgresWriter runs write functions on PostgreSQL, each on its caller's goroutine.
+// postgresWriter runs write functions on PostgreSQL, each on its caller's goroutine. Normally each function has its own transaction.
 //
-// A function of queries with [Queries.MayRepeat] runs speculatively: package pgdriver buffers its statements, and guesses that each
-// changes one row. If the function returns without having needed the server, groupCommitter commits its statements together with those
-// of other writes. After a wrong guess the function runs again in its own transaction, as all other functions do.
+// Functions that are safe to repeat ([Queries.MayRepeat]) can share a transaction. The driver buffers their statements, and reports
+// the guess that each statement has changed one row. If a function returns without having needed the server, groupCommitter commits
+// its statements together with other writes. After a wrong guess the function runs again in its own transaction.
 type postgresWriter struct {
 	module  string
 	pools   *postgresPools
@@ -30,14 +30,14 @@ type postgresWriter struct {
 	groups groupCommitter
 }
 
-// writeSlot is a database session on which one write function runs at a time. index is the position, in Queries.writers, of the
-// queries that were prepared on this session.
+// writeSlot is a PostgreSQL session on which one write function runs at a time. Each session has its own prepared queries, and index
+// is their position in Queries.writers.
 type writeSlot struct {
 	index int
 	conn  *pinnedConn
 }
 
-// withSession runs work with exclusive access to the slot's driver session. It fails if the session is closed.
+// withSession runs work with exclusive access to the driver's session behind this connection. It fails if the session is closed.
 func (slot *writeSlot) withSession(work func(*pgdriver.Session)) error {
 	return pgdriver.WithSession(slot.conn.Conn, func(session *pgdriver.Session) error {
 		work(session)
@@ -45,7 +45,7 @@ func (slot *writeSlot) withSession(work func(*pgdriver.Session)) error {
 	})
 }
 
-// createSlots creates one writeSlot for each write function that may run at once. A maxWriters below 1 selects the default.
+// createSlots sets up one session for each write function that may run at once. A maxWriters below 1 selects the default.
 func (w *postgresWriter) createSlots(maxWriters int) {
 	if maxWriters < 1 {
 		maxWriters = defaultWriters
@@ -57,7 +57,7 @@ func (w *postgresWriter) createSlots(maxWriters int) {
 	w.groups = groupCommitter{module: w.module, pools: w.pools, commitSession: w.commit, maxGroupSize: maxBatchSize}
 }
 
-// connect opens a database session for each writeSlot, and returns the sessions in the order of w.slots.
+// connect opens the database sessions for write functions, and returns them in the order of w.slots.
 func (w *postgresWriter) connect(ctx context.Context) (conns []DBTX, err error) {
 	for _, slot := range w.slots {
 		conn, err := w.pools.writing.Conn(ctx)
@@ -113,8 +113,9 @@ func (w *postgresWriter) write(ctx context.Context, r *writeRequest) error {
 	return err
 }
 
-// attemptWrite runs a write, and repeats it in two cases. If the driver had guessed a statement's result wrongly, the write runs again with
-// real results. If the connection was lost and nothing was committed, it runs once more, unless r.neverRetry is set.
+// attemptWrite runs a write, and repeats it in two cases:
+//   - The driver had buffered a statement and reported a guessed result, which proved wrong. The write runs again without buffering.
+//   - The connection was lost and nothing was committed. The write runs once more, unless r.neverRetry is set.
 func (w *postgresWriter) attemptWrite(ctx context.Context, r *writeRequest) error {
 	for reconnected := false; ; {
 		speculated := r.speculative
@@ -152,9 +153,9 @@ func (w *postgresWriter) runAndCommit(ctx context.Context, r *writeRequest) erro
 	return w.groups.commit(ctx, held, r.commitStatements)
 }
 
-// runWriteFunction waits for a free session, and runs the write function on it. If the driver has only buffered the function's statements,
-// runWriteFunction returns them, so that they can be committed with other writes. Otherwise it commits or rolls back, and returns the
-// result.
+// runWriteFunction waits for a free session, and runs the write function on it. Normally it then commits or rolls back. But if the
+// driver has buffered all statements without sending any, runWriteFunction returns them instead. The caller commits them together with
+// other writes.
 func (w *postgresWriter) runWriteFunction(ctx context.Context, r *writeRequest) (held *pgdriver.DelayedStatements, err error) {
 	var slot *writeSlot
 	select {
@@ -214,18 +215,19 @@ func (w *postgresWriter) finishTransaction(ctx context.Context, session *pgdrive
 		_ = session.Rollback(ctx) // if this fails, the connection is lost, and the transaction with it
 		return err
 	}
-	// A caller may treat an error such as "already exists" as success. So wait for the standby, to make sure that a failover cannot
-	// undo what the function has read.
+	// The write has failed, but its caller may treat an error such as "already exists" as success. So wait until the standby server
+	// has the data that the function has read. Otherwise a failover could lose that data.
 	if confirmErr := session.WaitForStandby(ctx); confirmErr != nil {
 		return confirmErr
 	}
 	return err
 }
 
-// commit checks the lease and commits the session's transaction. writes is the number of writes in it, for the metrics.
+// commit commits the session's transaction, provided that this node's lease on the schema is still valid. writes is the number of
+// writes in the transaction, for the metrics.
 func (w *postgresWriter) commit(ctx context.Context, session *pgdriver.Session, commitStatements []pgdriver.CommitStatement, writes int) error {
-	// The node may have been frozen since the function began, so check the lease again. The wait must be short, because the
-	// transaction holds its locks.
+	// The process may have been suspended since the write began, so check its lease on the schema again. The check must be short,
+	// because the transaction holds its locks.
 	leaseCtx, cancel := context.WithTimeout(ctx, connectRetryDelay)
 	defer cancel()
 	if err := w.lease.checkWritable(leaseCtx); err != nil {
@@ -259,11 +261,11 @@ func (e *unconfirmedCommitError) Error() string {
 
 func (e *unconfirmedCommitError) Unwrap() error { return e.cause }
 
-// resolveUnconfirmedCommit finds out whether a commit whose response was lost took effect. It waits until the server is reachable and the
-// transaction has ended. It then runs a CommitStatement.Proof, a statement that violates a unique index only if the transaction was
-// committed.
+// resolveUnconfirmedCommit finds out whether a commit took effect although its response was lost. It waits until the server is
+// reachable and the transaction has ended. It then runs the write's test statement (CommitStatement.Proof), which violates a unique
+// index only if the transaction was committed.
 //
-// The outcome stays unknown if the write has no such statement, or if the synchronous standby does not confirm what the primary has.
+// The outcome stays unknown if the write has no test statement, or if the synchronous standby does not confirm the commit.
 func (w *postgresWriter) resolveUnconfirmedCommit(ctx context.Context, lockKey int64, commitStatements []pgdriver.CommitStatement) (committed, known bool) {
 	proof := slices.IndexFunc(commitStatements, func(l pgdriver.CommitStatement) bool { return l.Proof != "" })
 	if proof < 0 {

@@ -14,8 +14,8 @@ type openProgress struct {
 	step atomic.Pointer[openStep]
 }
 
-// openStep is one step of Open. A step is often a single SQL statement that reports no progress, so progress is estimated from the
-// bytes that the process has read and written since the step began.
+// openStep is one step of opening a database, such as a migration. A step is often a single SQL statement that reports no progress. So
+// progress is estimated from the bytes that the process has read and written since the step began.
 type openStep struct {
 	name string
 	// bytesToCheck is the size of the file and its journal if the step is an integrity check, and 0 otherwise.
@@ -39,7 +39,8 @@ func (o *openProgress) String() string {
 	read, written := uint64(now.read-p.ioAtStart.read), uint64(now.written-p.ioAtStart.written)
 	switch {
 	case p.bytesToCheck > 0 && available:
-		// The check reads all pages once, and then nearly all of them again for their rows.
+		// Halve the bytes read, because SQLite's integrity check reads the file nearly twice: once for the pages and once for the
+		// rows.
 		return fmt.Sprintf("%s %s of %s", p.name, humanize.IBytes(min(read/2, uint64(p.bytesToCheck))), humanize.IBytes(uint64(p.bytesToCheck)))
 	case p.bytesToCheck > 0:
 		return p.name + " " + humanize.IBytes(uint64(p.bytesToCheck))

@@ -23,11 +23,13 @@ type Queries[Q any] struct {
 	prepare func(context.Context, DBTX) (Q, error)
 	// readCommitted makes Read use READ COMMITTED instead of SERIALIZABLE on PostgreSQL.
 	readCommitted bool
-	// mayRepeat is set if the write functions can safely run more than once. calls is a pool of *writeCall[Q].
+	// mayRepeat is set if the write functions can safely run more than once. calls is a pool of reusable *writeCall[Q] values, which
+	// saves an allocation for each write.
 	mayRepeat bool
 	calls     sync.Pool
 
-	// Open sets these fields before it accepts any read or write. writers has one Q for each connection that writes.
+	// Open sets these fields before it accepts any read or write. bound is true once the queries are prepared. writers holds the
+	// prepared queries of each write connection.
 	bound   bool
 	writers []Q
 	readers Q
@@ -35,12 +37,13 @@ type Queries[Q any] struct {
 
 // boundQueries is a *Queries[Q] without its type parameter, so that an engine can prepare all of a module's queries from one list.
 type boundQueries interface {
-	// bind prepares the queries on each connection that writes, and on one of the two pools that read.
+	// bind prepares the queries on each write connection, and on one read pool. That pool is readers, or readCommitted for queries
+	// from BindReadCommitted.
 	bind(ctx context.Context, writers []DBTX, readers, readCommitted DBTX) error
 }
 
-// Bind makes queries usable on db. Open calls prepare once for each connection that writes, and once for the read pool, whose
-// connections cannot write. Bind must be called before Open, and not by two goroutines at once.
+// Bind registers a set of prepared queries, such as sqlc's, with db. Open calls prepare once for each write connection, and once for
+// the read-only pool. Bind must be called before Open, and not by two goroutines at once.
 func Bind[Q any](db *DB, prepare func(context.Context, DBTX) (Q, error)) *Queries[Q] {
 	q := &Queries[Q]{db: db, prepare: prepare}
 	q.calls.New = func() any { return newWriteCall(q) }
@@ -48,9 +51,9 @@ func Bind[Q any](db *DB, prepare func(context.Context, DBTX) (Q, error)) *Querie
 	return q
 }
 
-// BindReadCommitted is like [Bind], for the bookkeeping of a component such as the event log. On PostgreSQL its reads are READ
-// COMMITTED: they see what was committed when they began, never cause a conflict, and never run again. A module whose rules depend on
-// what it reads must use Bind.
+// BindReadCommitted is like [Bind], but on PostgreSQL its reads are READ COMMITTED instead of SERIALIZABLE. Such a read sees what was
+// committed when it began, never causes a conflict, and never runs again. It is for the bookkeeping of components such as the event
+// log. A module whose business rules depend on what it reads must use Bind.
 func BindReadCommitted[Q any](db *DB, prepare func(context.Context, DBTX) (Q, error)) *Queries[Q] {
 	q := Bind(db, prepare)
 	q.readCommitted = true
@@ -79,9 +82,16 @@ func (q *Queries[Q]) MayRepeat() *Queries[Q] {
 // On PostgreSQL with a synchronous standby, Write returns nil or fn's own error only when the standby has all that fn has read. Read
 // does not guarantee that. So use Write to look up the result of an earlier request, if your response will say that it was done.
 //
-// Errors: fn's own, unchanged; ErrInTransaction inside a write function; StorageFull when the disk is full; Unavailable when the
-// database is not open or another program holds it; ErrCorrupt; and Internal for a panic or a failed commit. After any of them,
-// nothing that fn wrote is visible. Only after Internal may it reappear, if the machine crashes.
+// After these errors, nothing that fn wrote is visible:
+//   - fn's own error, unchanged
+//   - ErrInTransaction inside a write function
+//   - StorageFull when the disk is full
+//   - Unavailable when the database is not open, busy or unreachable, or another program holds it
+//   - ErrCorrupt
+//   - Internal for a panic or a failed commit. Only in this case may the changes reappear, if the machine crashes.
+//
+// On PostgreSQL, Write can also return DeadlineExceeded with the reason outcome_unknown. The commit was then sent but not confirmed,
+// so fn's changes may or may not be stored.
 func (q *Queries[Q]) Write(ctx context.Context, fn func(ctx context.Context, q Q) error) error {
 	c := q.calls.Get().(*writeCall[Q])
 	c.fn = fn
@@ -153,7 +163,8 @@ func (q *Queries[Q]) unboundError() error {
 	return fmt.Errorf("storage of %s: queries of type %T were bound after Open", q.db.module, q.readers)
 }
 
-// writeCall is a writeRequest together with its typed function. Write reuses calls from a pool, so that it does not allocate them.
+// writeCall is one call of Queries.Write: the request for the engine, and the caller's typed function. These values are pooled, to
+// save an allocation for each write.
 type writeCall[Q any] struct {
 	writeRequest
 	queries *Queries[Q]
@@ -182,8 +193,8 @@ type Rows[Q, R any] struct {
 	convert func(Q) R
 }
 
-// As returns a [Rows] for q. Before each read or write, the Rows calls the function as, which wraps the generated queries in the
-// module's own type R.
+// As wraps generated queries in a module's own type R, such as a repository. The returned [Rows] calls the function as before each
+// read or write, to convert the queries Q to an R.
 func As[Q, R any](q *Queries[Q], as func(Q) R) *Rows[Q, R] {
 	return &Rows[Q, R]{queries: q, convert: as}
 }

@@ -18,46 +18,47 @@ import (
 	"holon/transport/status"
 )
 
-// writeRequest is one call of a write function, with its state and its result. Both engines use it.
+// writeRequest holds the state and the result of one write, on SQLite or PostgreSQL.
 //
-// On SQLite the caller and the writer race to move state out of requestWaiting. Either the writer claims the request and runs it, or
-// the caller abandons it.
+// On SQLite the request waits in a queue. Either the writer goroutine takes it and runs it, or the caller gives up first. An atomic
+// change of the field state decides which of the two happens.
 type writeRequest struct {
 	db    *DB
 	ctx   context.Context // the context that run gets: it refers to the transaction and is never cancelled
 	run   func(context.Context) error
 	state atomic.Int32
 	// mayRepeat is set if the write function can safely run more than once. speculative is set while the PostgreSQL driver buffers the
-	// function's statements and guesses their results.
+	// function's statements instead of sending them. The driver then reports that each statement has changed one row, and verifies
+	// that later.
 	mayRepeat, speculative bool
-	// neverRetry is set if the write function must be called at most once. It is then not repeated after a conflict or a lost connection,
-	// nor by Params.Twice.
+	// neverRetry is set if the write function must be called at most once. It is then not repeated after a conflict or a lost
+	// connection, nor by the testing option Params.Twice.
 	neverRetry bool
 	// The caller sets queuedAt. The writer sets begunAt and err before it signals done.
 	queuedAt, begunAt time.Time
 	err               error
 	done              chan struct{}
-	// generation counts how often the write function has returned. The function's context carries the count, so that a context that is
-	// used after the function has returned can be recognized as stale.
+	// generation detects a context that is used after its write function has returned. It is incremented at each return, and the
+	// function's context carries the value from the start of the call.
 	generation atomic.Uint64
-	// endMu is held to change generation or sqlTx. sqlTx is the transaction state for statements that the write function runs through
-	// the *sql.DB of [SQL]. It is nil before the first such statement.
+	// endMu is held to change generation or sqlTx. sqlTx tracks the statements that the write function runs through the module's
+	// *sql.DB. It is nil before the first such statement.
 	endMu sync.Mutex
 	sqlTx *sqldriver.StoreTx
-	// tallies hold the changes that each [Tally] has accumulated, to be written when the write function returns. The first
-	// sealedTallies entries are older than the latest savepoint, and take no more changes.
+	// tallies hold changes that are collected in memory, such as counter increments, and are written when the write function returns.
+	// The first sealedTallies entries are older than the latest savepoint, and accept no more changes.
 	tallies       []tallyEntry
 	sealedTallies int
 	// afterCommit holds the callbacks to run once the transaction has committed.
 	afterCommit []func()
 	// commitStatements are sent to PostgreSQL in the same round trip as the COMMIT. WithCommit adds them.
 	commitStatements []pgdriver.CommitStatement
-	// slot is the index of the connection that the write function uses, and is always 0 on SQLite. session is that connection on
-	// PostgreSQL.
+	// slot is the index of the write connection that the write function uses. It is always 0 on SQLite, which has only one. On
+	// PostgreSQL, session is the connection itself.
 	slot    int
 	session *writeSlot
-	// runFirst makes the SQLite writer run this request before the others in its batch. It is set if the write's statements may be
-	// interrupted, which rolls back the whole transaction.
+	// runFirst makes the SQLite writer run this write before the others in the same transaction. It is set if the write's statements
+	// can be cancelled, because a cancellation rolls back the whole transaction.
 	runFirst bool
 }
 
@@ -68,7 +69,8 @@ const (
 	requestAbandoned
 )
 
-// tryClaimForWriter reserves the request for the writer. It returns false if the caller has abandoned the request.
+// tryClaimForWriter reserves a queued write for the goroutine that will run it. It returns false if the caller has already given up
+// waiting.
 func (r *writeRequest) tryClaimForWriter() bool {
 	return r.state.CompareAndSwap(requestWaiting, requestClaimed)
 }
@@ -78,11 +80,11 @@ func (r *writeRequest) abandon() bool {
 	return r.state.CompareAndSwap(requestWaiting, requestAbandoned)
 }
 
-// signalDone wakes the caller. The writer must not touch the request afterwards.
+// signalDone wakes the goroutine that waits for this write's result. The writer goroutine must not touch the request afterwards.
 func (r *writeRequest) signalDone() { r.done <- struct{}{} }
 
-// runAndFlushTallies runs the write function, and then flushes the changes that each [Tally] has accumulated, in the same transaction.
-// It converts a panic into an error.
+// runAndFlushTallies runs the write function, and converts a panic into an error. If the function succeeds, it also writes the changes
+// that the function has collected in memory with a [Tally], in the same transaction.
 func (r *writeRequest) runAndFlushTallies() (err error) {
 	defer func() {
 		if endErr := r.detachContext(); err == nil {
@@ -105,7 +107,8 @@ func (r *writeRequest) runAndFlushTallies() (err error) {
 	return nil
 }
 
-// detachContext detaches the function's context from the transaction. It returns an error if the function's changes must not be committed.
+// detachContext is called when the write function has returned, so that its context no longer gives access to the transaction. It
+// returns an error if the function's changes must not be committed.
 func (r *writeRequest) detachContext() error {
 	r.endMu.Lock()
 	run := r.sqlTx
@@ -118,8 +121,8 @@ func (r *writeRequest) detachContext() error {
 	return run.End()
 }
 
-// onSavepoint is called when the write function sets an SQL savepoint. It returns the function to call at a rollback to that savepoint.
-// That function drops what the write has registered since: [Tally] values, [WithCommit] statements and [AfterCommit] callbacks.
+// onSavepoint is called when the write function sets an SQL savepoint. The caller must call undo if it rolls back to that savepoint.
+// undo drops the [Tally] values, [WithCommit] statements and [AfterCommit] callbacks that were registered after the savepoint.
 func (r *writeRequest) onSavepoint() (undo func()) {
 	callbacks, statements, tallies := len(r.afterCommit), len(r.commitStatements), len(r.tallies)
 	r.sealedTallies = tallies
@@ -129,14 +132,14 @@ func (r *writeRequest) onSavepoint() (undo func()) {
 	}
 }
 
-// resetForRerun prepares the request for another run, after the previous run was rolled back.
+// resetForRerun prepares the write to run again after it was rolled back.
 func (r *writeRequest) resetForRerun() {
 	clear(r.afterCommit)
 	r.afterCommit, r.ctx = r.afterCommit[:0], withTransaction(r.ctx, r)
 }
 
-// stopGuessingResults makes the PostgreSQL driver stop buffering statements and guessing their results. The rest of the write function
-// sees real results.
+// stopGuessingResults makes the PostgreSQL driver send each further statement of the write function at once, and return its real
+// result. Until then the driver may buffer statements, and report a guessed row count.
 func (r *writeRequest) stopGuessingResults() {
 	if r.speculative {
 		r.speculative = false
@@ -155,8 +158,8 @@ func (r *writeRequest) runAfterCommit() {
 	r.afterCommit = r.afterCommit[:0]
 }
 
-// transactionRef is the context value that links a write function to its request. Requests are reused, so the reference is valid only
-// while its generation equals the request's, which is until the function returns.
+// transactionRef is the context value that links a write function to its writeRequest. Requests are reused for later writes. So the
+// reference is valid only until the function returns, which changes the request's generation.
 type transactionRef struct {
 	request    *writeRequest
 	generation uint64
@@ -168,8 +171,8 @@ func withTransaction(ctx context.Context, r *writeRequest) context.Context {
 	return contract.WithinTransaction(ctx, transactionRef{r, r.generation.Load()})
 }
 
-// currentRequest returns the request whose write function ctx belongs to. It returns nil if there is none, or if the function has
-// returned.
+// currentRequest returns the running write that ctx belongs to. It returns nil if ctx does not come from a write function, or if that
+// function has returned.
 func currentRequest(ctx context.Context) *writeRequest {
 	if ref, ok := contract.TransactionOf(ctx).(transactionRef); ok && ref.generation == ref.request.generation.Load() {
 		return ref.request
@@ -181,7 +184,8 @@ func currentRequest(ctx context.Context) *writeRequest {
 var errNoTransaction = errors.New("not inside a transaction of this database")
 
 // AfterCommit calls fn when the transaction that ctx belongs to is on disk, and never after a rollback. fn must not block. On SQLite
-// the calls come in the order of the writes, on the writer's goroutine. On PostgreSQL they have no order.
+// the callbacks run on the writer's goroutine, in the order of the writes. On PostgreSQL the callbacks of different writes run in any
+// order.
 func AfterCommit(ctx context.Context, fn func()) error {
 	r := currentRequest(ctx)
 	if r == nil {
@@ -207,8 +211,8 @@ func WithCommit(ctx context.Context, last postgres.CommitStatement) error {
 
 type freeingKey struct{}
 
-// Freeing marks the writes of ctx as freeing disk space: they delete more than they add. Only such writes may use the last few
-// megabytes of the disk, so that a database which has filled the disk can recover without help.
+// Freeing returns a context for writes that free disk space, because they delete more than they add. Only such writes may use the last
+// few megabytes of the disk. So a database that has filled the disk can recover without help.
 //
 // On PostgreSQL these writes are READ COMMITTED and not SERIALIZABLE, so data that such a write has read may change before it commits.
 func Freeing(ctx context.Context) context.Context { return context.WithValue(ctx, freeingKey{}, true) }

@@ -40,9 +40,11 @@ func Transact(ctx context.Context, handle *sql.DB, fn func(ctx context.Context) 
 	return h.Transact(ctx, fn)
 }
 
-// InTx calls fn once, with a context that belongs to tx. Events that fn publishes with that context are committed or rolled back with
-// tx. tx is a transaction of the handle that [SQL] has returned: a *sql.Tx, a *sqlx.Tx, or tx.Statement.ConnPool of GORM. If InTx
-// returns an error, roll tx back.
+// InTx lets fn publish events within the existing transaction tx. It calls fn once, with a context that belongs to tx. Events that fn
+// publishes with that context are committed or rolled back with tx.
+//
+// tx must come from the *sql.DB that [SQL] has returned: a *sql.Tx, a *sqlx.Tx, or tx.Statement.ConnPool of GORM. If InTx returns an
+// error, roll tx back.
 func InTx(ctx context.Context, tx interface {
 	ExecContext(ctx context.Context, query string, args ...any) (sql.Result, error)
 }, fn func(ctx context.Context) error,
@@ -50,12 +52,12 @@ func InTx(ctx context.Context, tx interface {
 	return sqldriver.JoinTx(ctx, tx.ExecContext, fn)
 }
 
-// sqlHandle holds the handle that [SQL] returns, and creates it on first use.
+// sqlHandle holds the module's *sql.DB, which the function [SQL] creates on first use.
 type sqlHandle struct {
 	mu     sync.Mutex
 	handle *sqldriver.Handle
 	closed bool
-	// opened is set when the store opens, and stays set.
+	// opened is set when the database opens, and stays set after Close.
 	opened atomic.Bool
 }
 
@@ -70,7 +72,8 @@ func (s *sqlHandle) get(d *DB) *sqldriver.Handle {
 	return s.handle
 }
 
-// stop calls stopHandle on the module's *sql.DB handle, if [SQL] has created it. A handle that is created later is shut down at once.
+// stop shuts down the module's *sql.DB by calling stopHandle, if that *sql.DB has been created. If it is created later, it is shut
+// down at once.
 func (s *sqlHandle) stop(stopHandle func(*sqldriver.Handle)) {
 	s.mu.Lock()
 	h := s.handle

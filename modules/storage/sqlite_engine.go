@@ -24,8 +24,8 @@ import (
 // and open files, and a few readers keep many cores busy.
 const sqliteReaders = 8
 
-// MaxOpenFiles is the most files that one SQLite database has open: two for each connection, two for the lock and the journal's index,
-// and two for a backup.
+// MaxOpenFiles is the most file descriptors that one SQLite database uses. Each connection needs two, and so does a backup. The lock
+// file and the index of the write-ahead log need one each.
 const MaxOpenFiles = 2*(sqliteReaders+1) + 2 + 2
 
 // defaultCacheSize is the total page cache in bytes, unless DB.LimitCache sets another size.
@@ -34,7 +34,7 @@ const defaultCacheSize = 48 << 20
 // sqliteEngine keeps a module's data in one SQLite file, with a single writer and a pool of readers. The engine itself only creates,
 // wires and closes the types that do the work.
 type sqliteEngine struct {
-	// These fields point to the state of the DB that owns the engine.
+	// These fields point into the DB that owns this engine, to the parts that both engines use.
 	migrations *migrationSet
 	store      *storeIDTracker
 	ownership  *ownershipCheck
@@ -55,16 +55,16 @@ type sqliteEngine struct {
 	writeConn *pinnedConn
 	readPool  *sql.DB
 	writer    *sqliteWriter
-	// preparedWrite and preparedRead are the write connection and the read pool, each with a cache of prepared statements. They serve
-	// the *sql.DB that [SQL] returns.
+	// preparedWrite is the write connection, and preparedRead is the read pool. Both cache prepared statements, and serve the module's
+	// *sql.DB.
 	preparedWrite, preparedRead sqldriver.Conn
 	// openedFile identifies the file that was opened, so that a health check can detect a replacement.
 	openedFile os.FileInfo
 
 	// endedTransactions counts the writer's transactions that were committed or rolled back.
 	endedTransactions atomic.Uint64
-	// lastProbe is when a health check last saw its write reach the disk. It is a time.Time with a monotonic reading, so that setting
-	// the wall clock back does not prolong a cached success.
+	// lastProbe is when the test write of a health check last reached the disk. The time has a monotonic reading, so that setting the
+	// wall clock back does not keep an old success valid.
 	lastProbe atomic.Pointer[time.Time]
 }
 
@@ -82,7 +82,7 @@ func newSQLiteEngine(d *DB, p Params) *sqliteEngine {
 }
 
 func (e *sqliteEngine) limitCache(bytes int64) {
-	// The writer gets a third, and the readers share the rest.
+	// The write connection gets a third of the page cache, and the read connections share the rest.
 	e.writerCache, e.readerCache = sqlitefile.CacheSize(bytes/3), sqlitefile.CacheSize(bytes*2/3/sqliteReaders)
 }
 
@@ -153,16 +153,17 @@ func (e *sqliteEngine) prepareFile(ctx context.Context) (err error) {
 	return e.migrations.warnAboutProblems(ctx, e.writePool)
 }
 
-// newWriter sets up the writer's connection after the migrations, and returns a writer whose loop does not run yet.
+// newWriter configures the write connection after the migrations, and returns the writer that uses it. The caller must start the
+// writer's goroutine.
 func (e *sqliteEngine) newWriter(ctx context.Context) (*sqliteWriter, error) {
 	conn, err := e.writePool.Conn(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("take the writer's connection: %w", err)
 	}
 	e.writeConn = &pinnedConn{Conn: conn}
-	// Switch from the settings for migrations to those for normal writes. Foreign keys are now always enforced. Temporary data went to
-	// files, because migrations sort more than fits into memory. It now stays in memory, or SQLite would create a file for the
-	// savepoints of every large batch.
+	// Switch from the settings for migrations to the settings for normal writes. Foreign keys are now always enforced. Migrations keep
+	// temporary data in files, because they may sort more than fits into memory. Normal writes keep it in memory, or SQLite would
+	// create a file for the savepoints of every large batch.
 	for _, pragma := range []string{"foreign_keys = ON", "temp_store = MEMORY", e.writerCache.Pragma(), "wal_autocheckpoint = " + strconv.Itoa(checkpointPages)} {
 		if _, err := conn.ExecContext(ctx, "PRAGMA "+pragma); err != nil {
 			return nil, fmt.Errorf("set up the writer's connection: PRAGMA %s: %w", pragma, err)
@@ -183,8 +184,8 @@ func (e *sqliteEngine) newWriter(ctx context.Context) (*sqliteWriter, error) {
 	}, nil
 }
 
-// openModulePool opens a pool for the module's own statements. If the migrations ask for portable columns, its connections convert
-// their values.
+// openModulePool opens a connection pool for the module's own statements. If the module's migrations request it, the connections
+// convert column values to the Go types that PostgreSQL would return.
 func (e *sqliteEngine) openModulePool(dsn string, size int) (*sql.DB, error) {
 	if e.migrations.isPortable() {
 		return sqlitefile.OpenPool(dsn, size, portable.WrapConnector)
@@ -209,8 +210,8 @@ func (e *sqliteEngine) read(ctx context.Context, work func(context.Context) erro
 	return e.translateError(err)
 }
 
-// stop finishes the queued writes, lets each [Follower] save the changed pages that it has not read yet, checkpoints the journal and
-// closes the file.
+// stop finishes the queued writes, checkpoints the write-ahead log and closes the file. Before the checkpoint, each reader of changed
+// pages, such as the continuous backup, saves the pages that it has not read yet.
 func (e *sqliteEngine) stop(ctx context.Context) error {
 	close(e.queue.requests)
 	<-e.writer.stopped
@@ -221,8 +222,8 @@ func (e *sqliteEngine) stop(ctx context.Context) error {
 	return nil
 }
 
-// releaseResources closes the connections and releases the lock. The readers close first, because the last connection to close removes the
-// journal files, and only the writer's connection can do that.
+// releaseResources closes the connections and releases the file lock. The write connection closes last, because the last connection
+// must remove the journal files, and a read-only connection cannot.
 func (e *sqliteEngine) releaseResources() error {
 	var errs []error
 	if e.readPool != nil {
@@ -241,7 +242,8 @@ func (e *sqliteEngine) releaseResources() error {
 	return errors.Join(errs...)
 }
 
-// probeInterval is how long checkWritable caches a success, so that frequent health checks cost at most one sync a second.
+// probeInterval is how long the result of a successful test write is reused. Frequent health checks therefore cost at most one disk
+// sync a second.
 const probeInterval = time.Second
 
 func (e *sqliteEngine) checkWritable(ctx context.Context) error {
@@ -267,7 +269,8 @@ func (e *sqliteEngine) checkWritable(ctx context.Context) error {
 	return nil
 }
 
-// maxTenureMarks is how many of the tokens from DB.RecordHome an SQLite file keeps. Older tokens are deleted.
+// maxTenureMarks limits the rows of the table holon_marks. Its rows are unique tokens that tell copies of a database apart;
+// DB.RecordHome adds them. The oldest tokens are deleted first.
 const maxTenureMarks = 1000
 
 func (e *sqliteEngine) recordHome(ctx context.Context, since time.Time, mark string) error {
@@ -326,9 +329,9 @@ func (e *sqliteEngine) diskFree() (int64, error) {
 
 func (e *sqliteEngine) reusableBytes() int64 { return e.space.reusableBytes.Load() }
 
-// questionMarkParamsConn speeds up prepared statements on SQLite by rewriting $1, $2 and so on to ?. It does so only if each parameter
-// occurs once and in order. SQLite treats $1 as a name, and the driver's lookup of names takes a tenth of a short statement's time.
-// Modules write $1 because PostgreSQL has no other form.
+// questionMarkParamsConn speeds up prepared statements on SQLite by rewriting the parameters $1, $2 and so on to ?. Modules write $1,
+// because PostgreSQL has no other form. But SQLite treats $1 as a name, and looking up names takes a tenth of a short statement's
+// time. A statement is rewritten only if each parameter occurs once and in order.
 type questionMarkParamsConn struct{ DBTX }
 
 // PrepareContext rewrites the parameters and prepares the statement.

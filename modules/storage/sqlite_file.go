@@ -41,7 +41,7 @@ type sqliteFile struct {
 }
 
 // translateError converts an SQLite error into the error that callers get: StorageFull, a *CorruptError or a permission error. It
-// returns other errors unchanged, and never reports a status error as StorageFull again.
+// returns other errors unchanged. An error that already has a status code is never converted to StorageFull.
 func (f *sqliteFile) translateError(err error) error {
 	var full bool
 	switch sqlitefile.PrimaryCode(err) {
@@ -55,7 +55,8 @@ func (f *sqliteFile) translateError(err error) error {
 	case codes.SQLITE_FULL:
 		full = true
 	case codes.SQLITE_IOERR, codes.SQLITE_CANTOPEN:
-		// SQLite reports no cause when it fails to create or grow some of its files, such as the journal's index. So check the disk.
+		// Check whether the disk is full. SQLite reports no cause when it fails to create or grow some of its files, such as the index
+		// of the write-ahead log.
 		if full = disk.IsFull(filepath.Dir(sqlitefile.Resolve(f.path)), spillPrefix); !full {
 			return cmp.Or(f.permissionError(), err)
 		}
@@ -90,8 +91,8 @@ func (f *sqliteFile) markUnusable(err error) error {
 	return err
 }
 
-// checkRestoreFinished returns an *UnfinishedRestoreError if a restore of the module was interrupted while it exchanged files. A
-// restore that was interrupted earlier has changed nothing. The caller holds the module's lock, so no restore is running.
+// checkRestoreFinished returns an *UnfinishedRestoreError if a restore was interrupted while it replaced the module's files. A restore
+// that was interrupted before that phase has changed nothing. The caller holds the module's lock, so no restore can be running now.
 func (f *sqliteFile) checkRestoreFinished() error {
 	text, err := os.ReadFile(SwapFile(f.dir))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -110,8 +111,8 @@ func (f *sqliteFile) checkRestoreFinished() error {
 	return &UnfinishedRestoreError{Dir: f.dir, Swap: s}
 }
 
-// checkStoreID returns an error unless the file has the database ID that the data dir has saved in record. If record is nil, any file
-// is accepted. id is nil for a file without tables.
+// checkStoreID returns an error if the SQLite file is not the database that this data dir has used before. record holds the expected
+// ID; if it is nil, any file is accepted. id holds the file's actual ID, and is nil for a file without tables.
 func (f *sqliteFile) checkStoreID(record *storeIDFile, id *storeIdentity) error {
 	switch {
 	case record == nil:
@@ -136,21 +137,22 @@ func (f *sqliteFile) markLost(record *storeIDFile, condition string, hasJournal 
 }
 
 const (
-	// A check after a crash is logged if the file is larger than largeFileSize bytes, or if it takes longer than longCheckDuration.
-	// The log then explains to the operator why the start is slow.
+	// The integrity check after a crash is logged, to explain a slow start to the operator. That happens if the file is larger than
+	// largeFileSize bytes, or if the check takes longer than longCheckDuration.
 	largeFileSize     = 64 << 20
 	longCheckDuration = time.Second
 )
 
 // checkAfterCrash checks the file for damage if the last process did not close it. A power loss can destroy data that the disk had
-// reported as written, and writing to a damaged page makes the damage worse. A journal that is not empty shows the crash, because
-// Close leaves none. fileSize is in bytes.
+// reported as written, and writing to a damaged page makes the damage worse. A non-empty write-ahead log reveals the crash, because
+// Close leaves no log. fileSize is in bytes.
 //
-// It runs SQLite's quick_check, which reads every page and row but does not compare indexes with their tables. Only a backup finds an
-// index with a missing or extra row.
+// The check is SQLite's quick_check. It reads every page and row, but does not compare indexes with their tables. Only a backup finds
+// an index with a missing or extra row.
 //
-// SQLite reads the journal up to its first invalid frame. Normally the rest was never synced, so no caller was told that it was
-// committed. Damage inside the synced part looks the same, and also cuts the journal short.
+// The check cannot detect damage in the write-ahead log. SQLite reads the log up to its first invalid frame, and ignores the rest.
+// Normally the rest was never synced, so no caller was told that it was committed. But damage in the synced part cuts the log short in
+// the same way.
 func (f *sqliteFile) checkAfterCrash(ctx context.Context, fileSize int64) error {
 	journal, err := os.Stat(sqlitefile.JournalPath(f.path))
 	if errors.Is(err, fs.ErrNotExist) || err == nil && journal.Size() == 0 {
@@ -180,8 +182,8 @@ func (f *sqliteFile) checkAfterCrash(ctx context.Context, fileSize int64) error 
 	return err
 }
 
-// checkForOfflineUse checks the file of a stopped node for an unfinished restore, a wrong database ID and damage from a crash. Any release
-// would refuse to start with such a file.
+// checkForOfflineUse checks the file of a stopped node before a command uses it. It rejects an unfinished restore, an unexpected
+// database ID and damage from a crash. No release would start with such a file.
 func (f *sqliteFile) checkForOfflineUse(ctx context.Context) error {
 	if err := f.checkRestoreFinished(); err != nil {
 		return err
@@ -217,8 +219,8 @@ func (f *sqliteFile) withReadOnlyPool(ctx context.Context, fn func(context.Conte
 	})
 }
 
-// readOnlyDSN returns the settings for a connection that changes nothing in the file. If there is no journal, the connection also
-// creates no journal files, which would be left beside a file that is then rejected.
+// readOnlyDSN returns the settings for a connection that changes nothing on disk. In particular, it creates no journal files where
+// there are none. They would be left behind if the database is then rejected.
 func (f *sqliteFile) readOnlyDSN() string {
 	if sqlitefile.Size(sqlitefile.JournalPath(f.path)) == 0 && sqlitefile.Size(sqlitefile.Resolve(f.path)+"-journal") == 0 {
 		return sqlitefile.ImmutableDSN(f.path)
@@ -226,12 +228,11 @@ func (f *sqliteFile) readOnlyDSN() string {
 	return sqlitefile.ReaderDSN(f.path, sqlitefile.ScanCacheSize)
 }
 
-// checkpointAfterSnapshot checkpoints the journal on a separate connection, while the writer continues. No checkpoint was possible
-// while the snapshot was open. Without this call the next commit would checkpoint everything, and would block all writes for seconds.
-// Pages that are written in the meantime are left to that commit.
+// checkpointAfterSnapshot checkpoints the write-ahead log that has grown while a snapshot was open. It uses a separate connection, so
+// writes continue. Otherwise the next commit would checkpoint the whole log, and block all writes for seconds. Pages that are written
+// in the meantime are left to that commit. A failure only makes that commit slower.
 //
-// The caller is counted in DB.inFlight, so this is never the last connection, which would remove the journal when it closes. A failure
-// only makes the next commit slower.
+// The caller must be counted in DB.inFlight. The separate connection is then never the last to close, which would remove the log.
 func (f *sqliteFile) checkpointAfterSnapshot(ctx context.Context) {
 	if f.corruption.Load() != nil {
 		return
@@ -283,5 +284,5 @@ func SpillTo(ctx context.Context, dir string) error {
 	return nil
 }
 
-// IsSpill reports whether name is that of one of SQLite's temporary files; see [SpillTo].
+// IsSpill reports whether a file name belongs to a temporary file of SQLite, such as a file for a large sort.
 func IsSpill(name string) bool { return strings.HasPrefix(name, spillPrefix) }

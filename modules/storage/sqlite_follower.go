@@ -20,28 +20,30 @@ import (
 )
 
 const (
-	// maxBytesKeptAtClose limits the changed but unread pages that a [Follower] copies into memory when its database closes.
+	// maxBytesKeptAtClose limits the memory for changed pages that a [Follower] has not read when its database closes. The Follower
+	// copies those pages into memory, so that a backup can still get them.
 	maxBytesKeptAtClose = 64 << 20
 	// pagesPerQuery is how many pages one query reads.
 	pagesPerQuery = 256
-	// followerCacheSize is the SQLite page cache of a [Follower]'s connection. It is small, because each changed page is read only
-	// once.
+	// followerCacheSize is the SQLite page cache of the connection that reads changed pages. It is small, because each changed page is
+	// read only once.
 	followerCacheSize sqlitefile.CacheSize = 512 << 10
 )
 
-// ErrChangesLost reports that a database was closed before its [Follower] could read or save the last changed pages.
+// ErrChangesLost reports that some changed pages of a database can no longer be read. The database was closed before its [Follower]
+// could read or save them.
 var ErrChangesLost = errors.New("the store was closed before its last changes were read")
 
 var errFollowerClosed = errors.New("the follower is closed")
 
-// Follower tracks which pages of a module's SQLite file have changed since [ReadChanges] last read them. It uses one bit for each
-// page, no matter how long the pages stay unread. holon uses it for the continuous backup and for moves.
+// Follower tracks which pages of a module's SQLite file have changed since [ReadChanges] last read them. holon uses it for the
+// continuous backup, and to move a module to another node. It needs one bit for each page, no matter how long the pages stay unread.
 type Follower struct {
 	module   string
 	pageSize int
 	changed  wal.PageSet
-	// storeWaiting is set while the database waits for a running ReadChanges, in order to close or to be followed again after a
-	// restart.
+	// storeWaiting asks a running ReadChanges to end early if its read is large. It is set while the database waits to close, or while
+	// Continue waits to attach the reopened database.
 	storeWaiting atomic.Bool
 
 	// readMu is held during ReadChanges, and guards the fields below. Lock order: readMu first, then the lock of wal.Tail.
@@ -49,13 +51,14 @@ type Follower struct {
 	db     *DB
 	file   *sqliteFile
 	set    *followerSet
-	// internalQueries lets ReadChanges make the writer run an empty transaction.
+	// internalQueries is used to run an empty write transaction. That makes the writer pick up the commits that another program has
+	// made to the file.
 	internalQueries *Queries[DBTX]
-	// pool is nil once the store or the follower is closed.
+	// pool supplies the connection that reads the changed pages. It is nil once the database or the Follower is closed.
 	pool *sql.DB
 	conn *sql.Conn
-	// These fields are set when the database closes. closedFingerprint is a fingerprint of the closed file, which shows whether it changes
-	// later. lastPages holds the changed pages that were not read yet, and lastSize is the file's size in pages.
+	// These fields are set when the database closes. closedFingerprint holds the file's inode, size and modification time, to detect
+	// later changes. lastPages holds the changed pages that were not read yet. lastSize is the file's size in pages.
 	closedFingerprint string
 	lastPages         map[uint32][]byte
 	lastSize          uint32
@@ -64,8 +67,8 @@ type Follower struct {
 }
 
 // Continue resumes the tracking of changed pages after the module has restarted. d is the module's new DB, and the previous DB must be
-// closed. Unread pages stay unread. If the file has changed since it was closed, all pages count as changed. After an error the
-// follower can only be closed.
+// closed. Changed pages from before the restart can still be read. If the file was modified while it was closed, all pages count as
+// changed. After an error the Follower can only be closed.
 func (f *Follower) Continue(ctx context.Context, d *DB) error {
 	f.storeWaiting.Store(true)
 	f.readMu.Lock()
@@ -77,8 +80,8 @@ func (f *Follower) Continue(ctx context.Context, d *DB) error {
 	return f.attach(ctx, d, closedFingerprint)
 }
 
-// attach starts to track the changed pages of the open database d. closedFingerprint is the file's fingerprint from when it was last
-// closed. If the fingerprint differs now, all pages count as changed.
+// attach starts to track the changed pages of the open database d. closedFingerprint describes the file as it was when it was last
+// closed. If the file has been modified since, all pages count as changed.
 func (f *Follower) attach(ctx context.Context, d *DB, closedFingerprint string) error {
 	e, ok := d.engine.(*sqliteEngine)
 	if !ok {
@@ -117,8 +120,8 @@ func (f *Follower) start(ctx context.Context, closedFingerprint string) (err err
 	}
 	defer f.set.tail.Unlock()
 	if f.pageSize == 0 {
-		// Size the page set for the database file. Pages beyond the file's end are in the journal, and followerSet.add finds them
-		// below.
+		// Size the set of changed pages for the database file. The write-ahead log may hold pages beyond the file's end, which
+		// f.set.add adds below.
 		f.pageSize = pageSize
 		f.changed.Init(uint32(sqlitefile.Size(f.file.path) / int64(pageSize)))
 	} else if f.pageSize != pageSize {
@@ -230,7 +233,8 @@ func (f *Follower) readPages(ctx context.Context, numbers []uint32, each func(nu
 	return nil
 }
 
-// saveUnreadPagesAndDisconnect copies the unread pages into memory and disconnects, because the store is closing. The caller holds readMu.
+// saveUnreadPagesAndDisconnect is called when the database closes. It copies the changed pages that were not read yet into memory, and
+// closes the follower's connection. The caller holds readMu.
 func (f *Follower) saveUnreadPagesAndDisconnect(ctx context.Context) {
 	f.storeWaiting.Store(false)
 	if f.conn == nil {
@@ -260,14 +264,14 @@ func (f *Follower) loadUnreadPages(ctx context.Context) (err error) {
 	return nil
 }
 
-// followerSet holds each [Follower] that tracks the changed pages of one open database file.
+// followerSet lists the trackers of changed pages ([Follower]) that are attached to one open SQLite file.
 type followerSet struct {
 	tail *wal.Tail
-	// followers is guarded by tail.Lock, which also blocks commits.
+	// followers is guarded by the lock of the field tail. Holding that lock also blocks commits.
 	followers []*Follower
 }
 
-// add starts to record the pages that each commit changes for f. The caller holds s.tail.Lock.
+// add registers f, so that f learns which pages each commit changes. The caller holds s.tail.Lock.
 func (s *followerSet) add(f *Follower) error {
 	if err := s.tail.AddPageSet(&f.changed, sqlitefile.JournalPath(f.file.path), f.pageSize); err != nil {
 		return err
@@ -283,8 +287,9 @@ func (s *followerSet) remove(f *Follower) {
 	s.tail.RemovePageSet(&f.changed)
 }
 
-// detachForClose lets each [Follower] survive the closing of the database, and is called after the last transaction. Each follower first
-// copies its unread pages into memory. detachForClose then runs checkpoint, and gives each follower the fingerprint of the final file.
+// detachForClose keeps the changed pages readable after the database has closed. It is called after the last transaction. Each
+// [Follower] first copies its unread pages into memory. detachForClose then runs checkpoint, and gives each Follower the fingerprint
+// of the final file.
 func (s *followerSet) detachForClose(ctx context.Context, checkpoint func(context.Context)) {
 	s.tail.Lock()
 	s.tail.ReadFinalCommits()
@@ -306,10 +311,11 @@ func (s *followerSet) detachForClose(ctx context.Context, checkpoint func(contex
 
 // Changes holds the changed pages of one file, as they were at one instant. The pages can be read until ReadChanges returns.
 type Changes struct {
-	// At is the instant that the pages show, and Since is the time of their oldest change. Since is zero if the only writes were
-	// health checks.
+	// At is the time of the snapshot from which the pages were read. Since is the time of the oldest change among them. Since is zero
+	// if only health checks have written.
 	At, Since time.Time
-	// PageSize is in bytes. Pages is the size of the file in pages, and Count is the number of pages that Each yields.
+	// PageSize is the size of a database page in bytes. Pages is the size of the file in pages. Count is the number of changed pages
+	// that Each yields.
 	PageSize int
 	Pages    uint32
 	Count    int
@@ -326,17 +332,17 @@ func (c Changes) Each(fn func(number uint32, page []byte) error) error { return 
 const (
 	// lockPageOffset is the byte offset of the page that SQLite uses only for locks.
 	lockPageOffset = 1 << 30
-	// initialCommitWait limits how long ReadChanges blocks the commits of some databases while it waits for another database to finish
-	// a commit. It then unblocks them, and tries again with twice the limit. With a fixed limit, busy databases on a slow disk might
-	// never all be between commits.
+	// initialCommitWait is how long ReadChanges at first waits for one database's commit, while it blocks the commits of the others.
+	// After that time it unblocks them, and tries again with twice the limit. The limit must grow, because busy databases on a slow
+	// disk might otherwise never all be blocked at once.
 	initialCommitWait = 20 * time.Millisecond
 )
 
-// ReadChanges passes the changed pages of several SQLite databases to read, all as of one instant. read gets one [Changes] for each
-// follower, in the same order. If read returns an error, the pages still count as changed. If maxBytes is above 0, each follower
-// yields at most that many bytes, and the next call continues after them.
+// ReadChanges reads the changed pages of several SQLite databases, all as of one instant. It passes them to the callback read, as one
+// [Changes] for each follower, in the same order. If the callback fails, the pages still count as changed. If maxBytes is above 0,
+// each follower yields at most that many bytes, and the next call continues after them.
 //
-// While read runs, journals grow and the databases cannot close. So read must not wait for the network.
+// The callback must not wait for the network. While it runs, the write-ahead logs grow and the databases cannot close.
 //
 // Errors: ErrChangesLost; Unavailable if a database closes or restarts during a large read; ErrCorrupt; and the errors of read and
 // ctx.
@@ -366,16 +372,17 @@ func ReadChanges(ctx context.Context, followers []*Follower, maxBytes int64, rea
 	return err
 }
 
-// changedPagesReader holds the state of one call of ReadChanges.
+// changedPagesReader reads the changed pages of several SQLite databases as of one instant. It lives for one call of ReadChanges.
 type changedPagesReader struct {
 	followers []*Follower
-	// open lists the followers whose database is still open. The others serve their last pages from memory.
+	// open lists the page trackers whose database is still open. For a closed database, the changed pages come from a copy in memory.
 	open    []*Follower
 	limit   int64
 	changes []Changes
 }
 
-// beginSnapshots starts a read transaction in every open store at one instant, and takes the changed pages as of that instant.
+// beginSnapshots starts a read transaction in every open database at the same instant. It also collects the numbers of the pages that
+// have changed up to that instant.
 func (r *changedPagesReader) beginSnapshots(ctx context.Context) error {
 	for {
 		if err := r.blockCommits(ctx); err != nil {
@@ -388,8 +395,8 @@ func (r *changedPagesReader) beginSnapshots(ctx context.Context) error {
 		if stale == nil || err != nil {
 			return err
 		}
-		// Another program has written to the file. Only the writer can read those commits reliably, so make it run an empty
-		// transaction, and try again.
+		// Another program has committed to the SQLite file, so it is unknown which pages have changed. Only this process's writer can
+		// find that out reliably, at the start of a transaction. So run an empty write, and try again.
 		r.endSnapshots(ctx)
 		if err := stale.internalQueries.Write(Freeing(writeflag.Upkeep.Set(ctx)), func(context.Context, DBTX) error { return nil }); err != nil {
 			return err
@@ -423,8 +430,8 @@ func (r *changedPagesReader) blockCommits(ctx context.Context) error {
 	return nil
 }
 
-// takeChangedPages begins a read transaction in each database, and moves the numbers of its changed pages to r.changes. If another program
-// has written to a file, takeChangedPages moves nothing and returns that file's follower.
+// takeChangedPages begins a read transaction in each database, and moves the numbers of the changed pages to r.changes. It cannot do
+// so if another program has written to one of the files. It then moves nothing, and returns the Follower of that file.
 func (r *changedPagesReader) takeChangedPages(ctx context.Context) (stale *Follower, err error) {
 	noCancel := context.WithoutCancel(ctx) // a cancellable context costs a goroutine for each statement
 	sizes := make([]uint32, len(r.followers))
@@ -446,8 +453,8 @@ func (r *changedPagesReader) takeChangedPages(ctx context.Context) (stale *Follo
 	return nil, nil
 }
 
-// takeChanges removes up to r.limit bytes of changed pages from f's set, and returns them as Changes. pageCount is the size of the
-// file in pages at the time at.
+// takeChanges returns up to r.limit bytes of the changed pages that f tracks, and removes them from f. at is the time of the snapshot,
+// and pageCount is the file's size in pages at that time.
 func (r *changedPagesReader) takeChanges(ctx context.Context, f *Follower, at time.Time, pageCount uint32) Changes {
 	limit := 0
 	if r.limit > 0 {
@@ -475,8 +482,8 @@ func (r *changedPagesReader) takeChanges(ctx context.Context, f *Follower, at ti
 	return c
 }
 
-// abortIfDelayingClose keeps a large ReadChanges from delaying a shutdown or restart. It returns an error if a database is waiting for
-// the read to end, and the read's size in bytes is large.
+// abortIfDelayingClose keeps a large read of changed pages from delaying a shutdown or restart. bytes is the size of the read. If that
+// is large and a database is waiting to close or restart, the method returns an error.
 func (r *changedPagesReader) abortIfDelayingClose(bytes int) error {
 	for _, f := range r.followers {
 		if bytes > maxBytesKeptAtClose/4 && f.storeWaiting.Load() {

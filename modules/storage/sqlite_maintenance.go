@@ -19,13 +19,13 @@ const (
 	// checkpointPages is the number of journal pages, of 4 KiB each, after which SQLite checkpoints. With SQLite's default of 1000,
 	// frequently changed pages would be written to the file three times as often.
 	checkpointPages = 3000
-	// checkpointPagesNearFull is the smaller checkpoint interval, in pages, for a nearly full disk. A checkpoint can grow the file,
-	// and must fit into the few megabytes that are kept free.
+	// checkpointPagesNearFull is the number of log pages after which SQLite checkpoints on a nearly full disk. It is lower than usual,
+	// because a checkpoint can grow the file, and only a few megabytes are free.
 	checkpointPagesNearFull = 1000
 	// sizeCheckInterval is how often a busy writer checks the size of the journal and the free space on the disk.
 	sizeCheckInterval = 100 * time.Millisecond
-	// restartPauseFactor sets how long to wait after a failed wal_checkpoint(RESTART), as a multiple of the time for which the attempt
-	// blocked writes.
+	// restartPauseFactor sets the pause after a failed wal_checkpoint(RESTART). If the attempt blocked writes for 50 ms, for example,
+	// the next attempt follows 20 times 50 ms later.
 	restartPauseFactor = 20
 )
 
@@ -73,9 +73,8 @@ func (c *checkpointer) setNearFull(ctx context.Context, nearFull bool) {
 	c.nearFull = nearFull
 }
 
-// limitJournalSize keeps the write-ahead log from growing without limit. If the log is too large, it checkpoints the log, so that the next
-// write starts at its beginning. The writer waits for the reads that began earlier, but no read is blocked. now may be slightly in the
-// past.
+// limitJournalSize keeps the write-ahead log from growing without limit. If the log is too large, the method checkpoints it, so that
+// the next write starts at the log's beginning. This waits for the running reads, but blocks no read. now may be slightly in the past.
 func (c *checkpointer) limitJournalSize(ctx context.Context, now time.Time) {
 	if now.Before(c.nextCheck) {
 		return
@@ -97,8 +96,8 @@ func (c *checkpointer) limitJournalSize(ctx context.Context, now time.Time) {
 	c.nextCheck = time.Now().Add(restartPauseFactor * wait)
 }
 
-// restartJournal checkpoints the journal, and makes the next write start at its beginning. It returns busy if a read still uses the
-// journal after wait.
+// restartJournal checkpoints the write-ahead log, so that the next write starts at the log's beginning. It waits for running reads for
+// at most wait. busy is true if a read still uses the log after that.
 func (c *checkpointer) restartJournal(ctx context.Context, wait time.Duration) (busy bool, err error) {
 	if err := c.setBusyTimeout(ctx, wait); err != nil {
 		return false, err
@@ -115,12 +114,12 @@ func (c *checkpointer) setBusyTimeout(ctx context.Context, timeout time.Duration
 }
 
 const (
-	// The reserve is the disk space that only writes marked with Freeing may use. It is maxReserve bytes, or 1/reserveDivisor of a
-	// small disk. It is needed because deleting rows first takes space, for the journal and for the next checkpoint.
+	// Some disk space is reserved for writes that delete data (see Freeing). Deleting rows first takes space, for the write-ahead log
+	// and the next checkpoint. The reserve is maxReserve bytes, or 1/reserveDivisor of a small disk.
 	maxReserve     = 4 << 20
 	reserveDivisor = 16
-	// nearFullThreshold is the free space in bytes below which the disk is checked after every transaction. That much could be written
-	// within one sizeCheckInterval.
+	// nearFullThreshold is the free space in bytes below which the disk is checked after every transaction. A busy writer could use up
+	// this much space between two periodic checks.
 	nearFullThreshold = 64 << 20
 )
 
@@ -153,8 +152,8 @@ func (s *freeSpaceWatcher) start(ctx context.Context, conn *pinnedConn, path str
 	return nil
 }
 
-// checkSpaceForWrite returns StorageFull if the disk has only the space left that is reserved for deleting data. A write that is marked
-// with Freeing may use that space. The check runs on the caller's goroutine.
+// checkSpaceForWrite rejects a write with StorageFull if the disk is nearly full. The remaining space is reserved for deleting data,
+// so a write whose context comes from Freeing is still allowed. The check runs on the caller's goroutine.
 func (s *freeSpaceWatcher) checkSpaceForWrite(ctx context.Context) error {
 	if !s.onlyReserveLeft.Load() || ctx.Value(freeingKey{}) != nil || !s.checkDisk() {
 		return nil
@@ -180,8 +179,8 @@ func (s *freeSpaceWatcher) checkIfDue(ctx context.Context, now time.Time) (nearF
 	return nearFull, true
 }
 
-// checkDisk measures the free space, and reports whether only the space that is reserved for deleting data is left. The file's free
-// pages count as free space, as long as the disk has some space left for the journal.
+// checkDisk measures the free disk space, and reports whether it is too low for normal writes. The last few megabytes are reserved for
+// deleting data. Free pages inside the file count as free space, as long as the disk has some space left for the write-ahead log.
 func (s *freeSpaceWatcher) checkDisk() bool {
 	free, size, err := disk.Space(s.dir)
 	if err != nil {
@@ -201,8 +200,8 @@ func (s *freeSpaceWatcher) recordCommit() {
 	}
 }
 
-// countFreePages updates reusableBytes. It returns by how many bytes the free pages exceed what the file should keep, which may be
-// negative.
+// countFreePages measures the unused pages inside the SQLite file, and saves their size in reusableBytes. excess is how many of those
+// bytes the file should give back to the disk. It is negative if the file has fewer unused pages than it may keep.
 func (s *freeSpaceWatcher) countFreePages(ctx context.Context) (excess int64, err error) {
 	var free, pages, size int64
 	err = s.conn.QueryRowContext(ctx,
@@ -216,11 +215,11 @@ func (s *freeSpaceWatcher) countFreePages(ctx context.Context) (excess int64, er
 }
 
 const (
-	// vacuumInterval is how often the vacuumer counts the free pages. vacuumStepPause is its pause between two steps, during which
-	// writes run.
+	// vacuumInterval is how often the unused pages of an SQLite file are counted. vacuumStepPause is the pause between two steps of
+	// shrinking the file, during which writes can run.
 	vacuumInterval  = time.Second
 	vacuumStepPause = 20 * time.Millisecond
-	// maxVacuumStep limits the duration of one step, because all writes of the module wait for it.
+	// maxVacuumStep limits one step of shrinking an SQLite file, because all writes of the module wait for the step.
 	maxVacuumStep = 5 * time.Millisecond
 	// A file keeps minKeptFree bytes of free pages, or 1/keptFreeDivisor of its size if that is more. Most files grow again, and
 	// reusing a free page is cheaper than extending the file.
@@ -231,25 +230,26 @@ const (
 // autoVacuumIncremental is the value of PRAGMA auto_vacuum for a file that can shrink step by step.
 const autoVacuumIncremental = 2
 
-// vacuumer returns the excess free pages of an SQLite file to the disk, in short steps. It runs on the writer's goroutine, between
-// transactions, when timer fires.
+// vacuumer shrinks an SQLite file that has too many unused pages, in short steps. It runs on the writer's goroutine, between
+// transactions, whenever its timer fires.
 type vacuumer struct {
 	tx           *sqliteTransaction
 	checkpointer *checkpointer
 	space        *freeSpaceWatcher
-	// canShrink is false for the files of early releases, which only Compact can shrink.
+	// canShrink is set if the file can shrink while it is in use. Files from early releases cannot: they need the offline function
+	// Compact.
 	canShrink bool
 
 	timer *time.Timer
 	// needsCheckpoint is set if pages were freed but the file has not been truncated yet.
 	needsCheckpoint bool
-	// idle is set if the file had no free pages to give back at the last count, and no write has run since. Counting again is then
-	// pointless.
+	// idle is set while counting the file's unused pages again is pointless. The last count found too few to shrink the file, and no
+	// write has run since.
 	idle bool
 }
 
-// step returns some of the excess free pages to the disk, and sets the timer for the next step. It also limits the journal of an idle
-// writer.
+// step shrinks the SQLite file a little if it has too many unused pages, and sets the timer for the next step. It also limits the size
+// of the write-ahead log while no writes arrive.
 func (v *vacuumer) step(ctx context.Context) {
 	delay := vacuumInterval
 	defer func() { v.timer.Reset(delay) }()
@@ -263,7 +263,7 @@ func (v *vacuumer) step(ctx context.Context) {
 	excess, err := v.space.countFreePages(ctx)
 	v.idle = err == nil && excess <= 0
 	var freed bool
-	// Vacuuming writes to the journal. Skip it while the journal is too large, for example because a backup prevents its restart.
+	// Shrinking the file writes to the write-ahead log. So skip it while the log is too large, for example during a backup.
 	if err == nil && excess > 0 && v.canShrink && sqlitefile.Size(v.checkpointer.journalPath) <= sqlitefile.MaxJournalSize {
 		freed, err = v.vacuum(ctx)
 	}

@@ -29,8 +29,8 @@ type sqliteMigrator struct {
 
 // migrate runs all pending migrations of the attached components and of the module.
 //
-// It accepts a file that a later release has migrated further, because migrations normally keep the previous release working. A
-// migration that breaks older releases is listed in holon_needs, and sqliteSetup has then already rejected the file.
+// It accepts a file that a later release has migrated further, because migrations normally keep the previous release working. If a
+// later migration breaks this release, sqliteSetup has already rejected the file.
 func (m *sqliteMigrator) migrate(ctx context.Context) error {
 	histories, err := m.histories()
 	if err != nil {
@@ -88,7 +88,8 @@ func (m *sqliteMigrator) newHistory(p schemaComponent) (migrationHistory, error)
 		return migrationHistory{}, fmt.Errorf("set up the version table of %s: %w", p.name, err)
 	}
 	h := migrationHistory{name: p.name, migrations: p.migrations, versions: versions, allowsOutOfOrder: func(source *goose.Source) bool {
-		// A migration that rebuilds a table must not run late: it would drop the columns that later migrations have added.
+		// A migration that rebuilds a table must not run out of order. It would drop the columns that migrations with higher numbers
+		// have added.
 		text, err := fs.ReadFile(p.migrations, source.Path)
 		return err == nil && hasPostgresFolder(p.migrations) && !foreignkeys.MustBeDisabledFor(portable.UpSection(string(text)))
 	}}
@@ -99,8 +100,8 @@ func (m *sqliteMigrator) newHistory(p schemaComponent) (migrationHistory, error)
 	return h, nil
 }
 
-// applyPending runs the pending migrations of h. If a migration breaks older releases, apply also saves in the file that those releases
-// must not write.
+// applyPending runs the pending migrations of h. If a migration breaks older releases, applyPending also records in the file that
+// those releases must not write.
 func (m *sqliteMigrator) applyPending(ctx context.Context, h migrationHistory) error {
 	pending, _, err := h.pending(ctx, m.pool)
 	if err == nil && len(pending) > 0 {
@@ -126,9 +127,8 @@ func (m *sqliteMigrator) applyPending(ctx context.Context, h migrationHistory) e
 	return err
 }
 
-// runMigration runs one migration. Foreign keys are enforced if enforceForeignKeys is set and the migration allows it; see package
-// foreignkeys. A migration that violates a foreign key is retried without enforcement, because only its final state has to be
-// consistent.
+// runMigration runs one migration. It enforces foreign keys if enforceForeignKeys is set and the migration's statements allow that. If
+// the migration then violates a foreign key, it runs again without enforcement, because only its final state has to be consistent.
 func (m *sqliteMigrator) runMigration(ctx context.Context, h migrationHistory, source *goose.Source, pending []*goose.Source, enforceForeignKeys bool) error {
 	files := portable.RewriteForSQLite(h.migrations)
 	text, err := fs.ReadFile(files, source.Path)
@@ -169,9 +169,10 @@ func (m *sqliteMigrator) reconnect(ctx context.Context) error {
 	return err
 }
 
-// checkForeignKeys checks all foreign keys after migrations. Violations can remain if a migration could not be rolled back, or if an
-// earlier release ran it. The check reads every referencing row, so it runs only after a migration, and then at every start until it
-// passes.
+// checkForeignKeys verifies all foreign keys in the file after migrations. The check reads every referencing row. So it runs only
+// after a migration, and then at every start until it passes.
+//
+// A violation can come from a migration that could not be rolled back, or that an earlier release has run.
 func (m *sqliteMigrator) checkForeignKeys(ctx context.Context) error {
 	m.file.progress.setStep("checking references", 0)
 	var unchecked bool
@@ -210,8 +211,9 @@ var (
 	foreignKeyErrorPattern = regexp.MustCompile(`(?i)foreign key|REFERENCES column|no such table: main\.`)
 )
 
-// foreignKeyCheckingVersionTable is goose's version table for a migration that runs without foreign key enforcement. It checks the
-// foreign keys when goose records the migration, which is the last step of the migration's transaction.
+// foreignKeyCheckingVersionTable checks the foreign keys just before a migration commits. It is for migrations that run without
+// foreign key enforcement. It wraps goose's table of applied migrations, because writing to that table is the last step of a
+// migration's transaction.
 type foreignKeyCheckingVersionTable struct {
 	database.Store
 	guard   foreignkeys.MigrationGuard
@@ -231,9 +233,11 @@ func (v foreignKeyCheckingVersionTable) Insert(ctx context.Context, db database.
 	return nil
 }
 
-// migrateUntilForeignKeysHold lets later migrations repair a foreign key that the migration numbered violatingVersion has violated. It
-// runs them in the same transaction until the violation is gone, and reports whether that happened. Existing modules may rely on this,
-// because release 0.3 checked only after the last migration.
+// migrateUntilForeignKeysHold lets later migrations repair a foreign key violation. violatingVersion is the migration that caused the
+// violation. The later migrations run in the same transaction until the violation is gone, and the result reports whether they
+// succeeded.
+//
+// Existing modules may rely on this, because release 0.3 checked foreign keys only after the last migration.
 func (v foreignKeyCheckingVersionTable) migrateUntilForeignKeysHold(ctx context.Context, db database.DBTxConn, violatingVersion int64) bool {
 	for _, m := range v.pending[slices.IndexFunc(v.pending, func(m *goose.Source) bool { return m.Version == violatingVersion })+1:] {
 		text, err := fs.ReadFile(v.files, m.Path)

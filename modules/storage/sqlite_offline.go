@@ -34,8 +34,8 @@ func Peek(ctx context.Context, dataDir, module string, fn func(context.Context, 
 	return e.file.withReadOnlyPool(ctx, func(ctx context.Context, db *sql.DB) error { return fn(ctx, db) })
 }
 
-// ViewLocked runs fn with a read-only connection to a module's SQLite file, including the commits in its journal. Unlike [Peek], it
-// does not check which store the file holds. The caller holds the module's lock.
+// ViewLocked runs fn with a read-only connection to a module's SQLite file. fn also sees the commits in the write-ahead log. Unlike
+// [Peek], ViewLocked does not check the database's ID. The caller must hold the module's file lock.
 func ViewLocked(ctx context.Context, dataDir, module string, fn func(context.Context, DBTX) error) error {
 	_, e := newOfflineDB(dataDir, module)
 	return withFile(e.file.readOnlyDSN(), e.file.path, module, func(db *sql.DB) error { return fn(ctx, db) })
@@ -78,9 +78,9 @@ func Edit(ctx context.Context, path, module string, fn func(context.Context, DBT
 	})
 }
 
-// Fill lets fn copy the data of another store into a module's new SQLite file, and gives the file that store's id. The file must not
+// Fill runs fn to copy data into a module's new SQLite file. The file gets storeID, the ID of the original database. The file must not
 // be open elsewhere. Fill does not check foreign keys: call [Examine] afterwards. If Fill returns nil, the file is on disk. Otherwise
-// it is unusable.
+// the file is unusable.
 func Fill(ctx context.Context, dataDir, module, storeID string, fn func(context.Context, DBTX) error) (err error) {
 	path := databasePath(dataDir, module)
 	dsn := sqlitefile.DSN(path, url.Values{
@@ -106,8 +106,8 @@ func Fill(ctx context.Context, dataDir, module, storeID string, fn func(context.
 	return errors.Join(f.Sync(), f.Close())
 }
 
-// AssignNewID makes the copy of an SQLite database independent of its original. It gives the copy a new ID, which it returns, and
-// clears the copy's [Tenure], the history of its use as the live database.
+// AssignNewID makes the copy of an SQLite database independent of its original. It gives the copy a new ID, and returns that ID. It
+// also deletes the copied record of when the original has served as the module's live database.
 func AssignNewID(ctx context.Context, path, module string, tx DBTX) (storeID string, err error) {
 	old, err := requireIdentity(ctx, tx, path, module)
 	switch {
@@ -153,7 +153,7 @@ func Compact(ctx context.Context, dataDir, module string) (c Compacted, err erro
 	if err := e.acquireFileLock(); err != nil {
 		return c, err
 	}
-	// Rewriting the file would hide that it is damaged or belongs to another store.
+	// Check the file first. Rewriting it would hide that it is damaged, or that it is not the expected database.
 	findDamage := func(ctx context.Context, db *sql.DB) error { return sqlitefile.FindDamage(ctx, db, "integrity_check") }
 	if err := errors.Join(f.checkRestoreFinished(), f.withReadOnlyPool(ctx, findDamage)); err != nil {
 		return c, err
@@ -174,9 +174,9 @@ func Compact(ctx context.Context, dataDir, module string) (c Compacted, err erro
 	return c, nil
 }
 
-// CutStopped takes snapshots of the SQLite files of modules that no node has open, and passes them to use. It holds the modules' locks
-// while use runs, so that no node can start with them, and closes the snapshots afterwards. The snapshots include everything that a
-// killed node had committed. The DBs passed to use only identify the files, and cannot be read or written.
+// CutStopped takes snapshots of the SQLite files of stopped modules, and passes them to the callback use. The snapshots include
+// everything that a killed node had committed. While use runs, CutStopped holds the modules' locks, so that no node can start with
+// them. Afterwards it closes the snapshots. The DBs passed to use only identify the files, and cannot be read or written.
 //
 // Errors: *LockedError if a node has a module open, *UnfinishedRestoreError, *ForeignError, *OtherStoreError, *CorruptError, and
 // errors of use, ctx and the file system.
@@ -214,15 +214,15 @@ func CutStopped(ctx context.Context, dataDir string, modules []string, use func(
 	return use(c.dbs, c)
 }
 
-// moduleVersionPrefix begins goose_db_version, the table of the module's own applied migrations. The table of an attached component is
-// called <component>_version.
+// moduleVersionPrefix is the prefix of goose_db_version, the table that lists a module's own applied migrations. A component such as
+// the event log has its name as the prefix instead.
 const moduleVersionPrefix = "goose_db"
 
 // Contents summarizes an SQLite file, in enough detail to compare a copy with its original.
 type Contents struct {
 	StoreID string
-	// Schema holds the number of the last applied migration, by name, for the module and for each attached component such as the event
-	// log.
+	// Schema holds the number of the last applied migration. It has one entry for the module, and one for each attached component such
+	// as the event log.
 	Schema map[string]int64
 	// Rows counts the rows of every table.
 	Rows map[string]int64
@@ -255,7 +255,8 @@ func readContents(ctx context.Context, db DBTX, path, module string) (Contents, 
 	return c, nil
 }
 
-// readVersion adds the schema version in table to c, if table is one of goose's version tables.
+// readVersion reads the number of the last applied migration from table, and saves it in c. It does nothing unless table is a list of
+// applied migrations.
 func (c *Contents) readVersion(ctx context.Context, db DBTX, table, module string) error {
 	part, ok := strings.CutSuffix(table, versionSuffix)
 	if !ok {

@@ -8,8 +8,8 @@ import (
 	"holon/modules/storage/internal/writeflag"
 )
 
-// maxQueuedWrites is the capacity of the queue. It is far above the number of callers in a healthy node, and low enough that a stuck
-// disk blocks callers instead of filling memory.
+// maxQueuedWrites is the capacity of the queue of writes. A healthy node stays far below it. If the disk is stuck, the limit blocks
+// further callers, so that writes do not fill the memory.
 const maxQueuedWrites = 1024
 
 // maxBatchSize is the most writes that share one transaction. It limits how long the first write waits for the last. Larger batches
@@ -27,7 +27,8 @@ type writeQueue struct {
 	pause atomic.Pointer[pauseRequest]
 }
 
-// submit queues r and waits for its result. If ctx ends before the writer has claimed r, submit abandons r and returns at once.
+// submit queues the write r and waits for its result. If ctx ends before the writer goroutine has taken r, submit withdraws r and
+// returns at once.
 func (q *writeQueue) submit(ctx context.Context, r *writeRequest) (reusable bool, err error) {
 	// Other writes share the transaction, so the caller's cancellation must not interrupt it.
 	r.ctx = withTransaction(context.WithoutCancel(ctx), r)
@@ -63,8 +64,8 @@ type pauseRequest struct {
 	resume chan struct{} // closed by the requester to let the writer continue
 }
 
-// requestPause makes the writer pause before its next transaction. It returns false if another pause is already requested. After a
-// success the caller must call endPause, whether or not the writer has paused by then. The caller must have called DB.inFlight.Begin,
+// requestPause makes the writer goroutine pause before its next transaction. It returns false if another pause is already requested.
+// If it returns true, the caller must call endPause, even if the writer has not paused yet. The caller must be counted in DB.inFlight,
 // so that the queue stays open.
 func (q *writeQueue) requestPause(p *pauseRequest) bool {
 	if !q.pause.CompareAndSwap(nil, p) {
@@ -81,7 +82,8 @@ func (q *writeQueue) requestPause(p *pauseRequest) bool {
 	return true
 }
 
-// endPause withdraws a successful requestPause, and lets the writer continue if it has paused.
+// endPause ends a pause of the writer goroutine that requestPause has requested. If the writer has not paused yet, endPause withdraws
+// the request.
 func (q *writeQueue) endPause(p *pauseRequest) {
 	q.pause.Store(nil) // clear it first, so that the writer cannot see the same request again
 	close(p.resume)

@@ -17,8 +17,8 @@ import (
 	"holon/modules/storage/internal/sqlitefile"
 )
 
-// createIdentityTable creates holon_store, whose single row holds the module's name and the database's ID. Its times are microseconds
-// since 1970. The column unchecked is 1 from the start of a migration until the foreign keys have been verified.
+// createIdentityTable creates holon_store, whose single row holds the module's name and the database's ID. Times in the row are
+// microseconds since 1970. The column "unchecked" is 1 from the start of a migration until the foreign keys have been verified.
 const createIdentityTable = `CREATE TABLE holon_store (
 	id         INTEGER PRIMARY KEY CHECK (id = 1),
 	module     TEXT NOT NULL,
@@ -29,8 +29,8 @@ const createIdentityTable = `CREATE TABLE holon_store (
 	probed_at  INTEGER
 ) STRICT`
 
-// createMarksTable creates holon_marks, which holds the tokens from DB.RecordHome that distinguish copies of one database. The files
-// of early releases lack the table.
+// createMarksTable creates holon_marks, a table of unique tokens that tell copies of one database apart. DB.RecordHome adds a token
+// when the file becomes a module's live database. The files of early releases lack the table.
 const createMarksTable = `CREATE TABLE holon_marks (
 	id   INTEGER PRIMARY KEY,
 	mark TEXT NOT NULL UNIQUE
@@ -139,7 +139,7 @@ func (s *sqliteSetup) loadIdentity(ctx context.Context, pool *sql.DB) error {
 }
 
 // writeIdentity creates the table holon_store in a new file, with the module's name and a new database ID. The caller must still
-// create holon_marks and holon_needs.
+// create holon's other metadata tables, holon_marks and holon_needs.
 func (s *sqliteSetup) writeIdentity(ctx context.Context, tx *sql.Tx) (*storeIdentity, error) {
 	id, err := uuid.NewV7()
 	if err != nil {
@@ -153,7 +153,8 @@ func (s *sqliteSetup) writeIdentity(ctx context.Context, tx *sql.Tx) (*storeIden
 	return &storeIdentity{storeID: id.String(), lacksMarks: true, lacksRequirements: true}, err
 }
 
-// writeFormat creates the table holon_needs, and saves in it the layout version of this package's own tables.
+// writeFormat saves the layout version of this package's own tables in a file. For that it creates holon_needs, the table that says
+// which releases may write.
 func (s *sqliteSetup) writeFormat(ctx context.Context, tx *sql.Tx) error {
 	if _, err := tx.ExecContext(ctx, createRequirementsTable); err != nil {
 		return err
@@ -162,8 +163,8 @@ func (s *sqliteSetup) writeFormat(ctx context.Context, tx *sql.Tx) error {
 	return err
 }
 
-// readIdentity reads holon's metadata from an SQLite file: its ID, its history of use, and which releases may write. It returns nil
-// for a file without tables, and a *ForeignError for a file that is not the module's.
+// readIdentity reads holon's metadata from an SQLite file: the database's ID, when it has been the live database, and which releases
+// may write. It returns nil for a file without tables, and a *ForeignError for a file that is not the module's.
 func readIdentity(ctx context.Context, db querier, path, module string) (*storeIdentity, error) {
 	var tables, identityTables, marksTables, requirementsTables int
 	err := db.QueryRowContext(ctx, `SELECT count(*), count(*) FILTER (WHERE name = 'holon_store'),

@@ -15,14 +15,15 @@ import (
 	"holon/modules/storage/internal/sqlitefile"
 )
 
-// pauseTimeout is how long TakeCut waits for the writers of all databases to pause. Writers that have already paused are blocked that
-// long, so it is well below the usual timeout of a write. A transaction normally takes some milliseconds.
+// pauseTimeout is how long a snapshot of several databases waits for all their writers to pause. A transaction normally takes some
+// milliseconds. The timeout is well below the usual timeout of a write, because the writers that have already paused stay blocked
+// meanwhile.
 const pauseTimeout = 2 * time.Second
 
-// Cut is a consistent view of several SQLite databases at one instant. If one database contains the effect of another's commit, the
-// cut also contains that commit.
+// Cut is a set of snapshots of several SQLite databases, all taken at the same instant. So it is consistent across modules: if it
+// contains the effect of a commit in another database, it also contains that commit.
 type Cut struct {
-	// At is the instant that all snapshots show. Held is the longest time for which a writer was paused to take them.
+	// At is the instant at which all snapshots were taken. Held is the longest time for which this blocked the writes of a database.
 	At   time.Time
 	Held time.Duration
 	// Snapshots are in the order of their modules' names.
@@ -67,8 +68,8 @@ func (c *Cut) Close(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
-// beginSnapshots pauses all writers, begins the snapshots, and resumes the writers. It requests all pauses before it waits for any. No
-// writer waits for another, so they cannot deadlock.
+// beginSnapshots pauses the writers of all databases, begins the snapshots, and resumes the writers. It first asks all writers to
+// pause, and only then waits for them. This cannot deadlock, because no writer waits for another writer.
 func (c *Cut) beginSnapshots(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, pauseTimeout)
 	defer cancel()
@@ -137,7 +138,7 @@ func newSnapshot(ctx context.Context, d *DB) (_ *Snapshot, err error) {
 	if s.conn, err = s.pool.Conn(ctx); err != nil {
 		return nil, fmt.Errorf("connect to the storage of %s: %w", d.module, err)
 	}
-	// Load the schema now, so that begin is fast while the writers are paused.
+	// Load the schema now. Otherwise the snapshot would load it later, while all writers are paused.
 	if err := s.readSchema(ctx); err != nil {
 		return nil, err
 	}
@@ -206,17 +207,18 @@ func (s *Snapshot) Close(ctx context.Context) error {
 const (
 	// pagesPerCopyStep is how many pages are copied between two checks of the context: 1 MiB.
 	pagesPerCopyStep = 256
-	// stepsPerCopySync is the number of steps between two syncs of the copy. A single sync at the end could block the commits of other
-	// databases on the same disk for seconds.
+	// stepsPerCopySync is how many MiB of a database are copied between two syncs of the new file. A single sync at the end could
+	// block the commits of other databases on the same disk for seconds.
 	stepsPerCopySync = 32
 )
 
-// Copy writes the snapshot to a new file at path. The file needs no journal, and is on disk when Copy returns. After each MiB Copy
-// calls progress, unless that is nil, with the bytes copied and the total. An error from progress ends the copy. After an error the
+// Copy writes the snapshot to a new file at path. The file needs no journal, and is on disk when Copy returns. After an error the
 // caller must remove the partial file.
 //
-// Copy fails with Unavailable if any database of the same cut begins to close. That database waits for its snapshot, which stays open
-// as long as the cut, and a shutdown must not wait for a copy.
+// After each MiB, Copy calls progress with the bytes copied and the total. progress may be nil. An error from progress ends the copy.
+//
+// A shutdown must not wait for a copy. So Copy fails with Unavailable if any database from the same [TakeCut] begins to close. That
+// database would otherwise wait until all the snapshots are closed.
 func (s *Snapshot) Copy(ctx context.Context, path string, progress func(done, total int64) error) error {
 	f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {

@@ -13,16 +13,18 @@ import (
 	"holon/modules/storage/internal/wal"
 )
 
-// errTransactionLost is the error of a write whose shared transaction SQLite has rolled back.
+// errTransactionLost is the error of a write that was lost because SQLite rolled back the whole transaction, which the write shared
+// with others.
 var errTransactionLost = errors.New("the database rolled back the whole transaction")
 
-// sqliteTransaction begins and ends the transactions and savepoints on the writer's connection, with statements that are prepared
-// once.
+// sqliteTransaction begins and ends transactions and savepoints on the write connection, with statements that are prepared once.
 //
-// SQLite may roll back a whole transaction in the middle of a statement, for example on a full disk, out of memory or after an I/O
-// error. It then silently commits each further statement by itself, and a savepoint would begin a new transaction. So this type relies
-// on SQLite's hooks instead of error codes. The rollback hook reports every rollback. The commit hook rejects every commit that does
-// not come from the method commit, including one that a write function attempts.
+// It also guards against a surprise of SQLite. SQLite may roll back a whole transaction in the middle of a statement, for example on a
+// full disk, out of memory or after an I/O error. Each further statement would then silently commit by itself, and a savepoint would
+// begin a new transaction.
+//
+// So this type relies on SQLite's hooks instead of error codes. The rollback hook reports every rollback. The commit hook allows only
+// commits by the method commit, so a write function cannot commit either.
 type sqliteTransaction struct {
 	conn      *pinnedConn
 	file      *sqliteFile
@@ -151,7 +153,8 @@ func (t *sqliteTransaction) commit(ctx context.Context) error {
 	})
 }
 
-// rollback rolls back the transaction if it is still open. It ignores a failure, because the next begin tries again.
+// rollback rolls back the transaction if it is still open. It ignores a failure, because the method begin retries the rollback before
+// the next transaction.
 func (t *sqliteTransaction) rollback(ctx context.Context) {
 	_ = t.tail.EndTransaction(func() error { t.rollbackIfActive(ctx); return nil })
 }
@@ -162,8 +165,8 @@ func (t *sqliteTransaction) rollbackIfActive(ctx context.Context) {
 	}
 }
 
-// transactionLostError returns the error for the writes whose transaction SQLite has rolled back because another write failed with
-// err. It keeps only the SQLite error in err, because the rest concerns only the write that failed.
+// transactionLostError returns the error for writes that were rolled back because another write in their transaction failed with err.
+// It keeps only the SQLite error from err, because the rest concerns only the failed write.
 func transactionLostError(err error) error {
 	if e, ok := errors.AsType[*sqlite.Error](err); ok {
 		return fmt.Errorf("%w: %w", errTransactionLost, e)

@@ -9,12 +9,13 @@ import (
 	"time"
 )
 
-// errGoexit is the error of all writes in a transaction in which a write function has called runtime.Goexit, as a failed test
-// assertion does.
+// errGoexit is returned if a write function calls runtime.Goexit, as a failed test assertion does. All writes in the same transaction
+// get this error.
 var errGoexit = errors.New("a write function ended its goroutine")
 
 // sqliteWriter is the single goroutine that writes to an SQLite file. It takes a batch of writes from the queue, runs them in one
-// transaction, and commits them with one sync. Between transactions it runs the checkpointer, the free-space watcher and the vacuumer.
+// transaction, and commits them with one sync. Between transactions it checkpoints the write-ahead log, checks the free disk space,
+// and shrinks the file.
 type sqliteWriter struct {
 	queue        *writeQueue
 	tx           *sqliteTransaction
@@ -24,11 +25,12 @@ type sqliteWriter struct {
 	// endedTransactions counts the commits and rollbacks. A [Cache] reads it to learn when a change is complete.
 	endedTransactions *atomic.Uint64
 
-	// batch[next:] are the writes that have not run yet. running are the writes in the open transaction.
+	// batch holds the writes that were taken from the queue; those from index next on have not run yet. running holds the writes in
+	// the open transaction.
 	batch, running []*writeRequest
 	next           int
-	// savepointsLeft is how many more transactions must use savepoints. It is set when a batch that ran without savepoints had to be
-	// repeated.
+	// savepointsLeft is how many more transactions must set a savepoint before each write. The writer normally skips savepoints if it
+	// can. It uses them for a while after a failed write has forced a whole batch to run again.
 	savepointsLeft int
 	beganAt        time.Time
 	drained        bool          // set when loop ends normally, and not by runtime.Goexit
@@ -58,11 +60,11 @@ func (w *sqliteWriter) loop(ctx context.Context) {
 	w.drained = true
 }
 
-// collectBatch waits for one request, and adds all others that are already queued. It returns false when the queue is closed and
+// collectBatch waits for one write, and then adds all other queued writes to the batch. It returns false when the queue is closed and
 // empty.
 //
-// It never waits for a second request, but first yields to the callers of the previous batch. Most of them submit their next write at
-// once, which doubles the batch size with 16 callers.
+// It never waits for a second write to arrive, but it yields the processor once. Most callers of the previous batch submit their next
+// write in that moment. With 16 callers this doubles the batch size.
 func (w *sqliteWriter) collectBatch(ctx context.Context) bool {
 	if w.next < len(w.batch) {
 		return true
@@ -87,7 +89,8 @@ func (w *sqliteWriter) collectBatch(ctx context.Context) bool {
 	return true
 }
 
-// addToBatch appends r to the batch. If r.runFirst is set, r is inserted ahead of all requests without that flag.
+// addToBatch appends a write to the batch for the next transaction. A write with runFirst is inserted ahead of all writes without that
+// flag.
 func (w *sqliteWriter) addToBatch(r *writeRequest) {
 	at := len(w.batch)
 	for r.runFirst && at > 0 && !w.batch[at-1].runFirst {
@@ -96,7 +99,8 @@ func (w *sqliteWriter) addToBatch(r *writeRequest) {
 	w.batch = slices.Insert(w.batch, at, r)
 }
 
-// nextRequest waits for the next request, and runs the vacuumer while it waits. It returns false when the queue is closed and empty.
+// nextRequest waits for the next queued write. While it waits, it shrinks the file if necessary. It returns false when the queue is
+// closed and empty.
 func (w *sqliteWriter) nextRequest(ctx context.Context) (*writeRequest, bool) {
 	for {
 		select {
@@ -109,8 +113,8 @@ func (w *sqliteWriter) nextRequest(ctx context.Context) (*writeRequest, bool) {
 	}
 }
 
-// runBatch runs the batch in one transaction. If the transaction is lost, the writes that have not run yet stay in the batch for the
-// next one.
+// runBatch runs the collected writes in one transaction. If SQLite rolls the transaction back early, the writes that have not run yet
+// are kept for the next transaction.
 func (w *sqliteWriter) runBatch(ctx context.Context) {
 	r := w.claimNextWrite()
 	if r == nil {
@@ -141,9 +145,9 @@ func (w *sqliteWriter) runBatch(ctx context.Context) {
 // transactionsWithSavepoints is how many transactions use savepoints after a write has failed in a transaction without them.
 const transactionsWithSavepoints = 64
 
-// canSkipSavepoints reports whether the batch can run without savepoints, which cost a copy of each page that a write changes. Every
-// write must then be safe to repeat, because a single failure makes all of them run again. first is the write that was already taken
-// from the batch.
+// canSkipSavepoints reports whether the batch of writes can run without a savepoint for each write. A savepoint costs a copy of each
+// page that the write changes. Without savepoints, one failed write makes all writes run again, so all must be safe to repeat. first
+// is the write that was already taken from the batch.
 func (w *sqliteWriter) canSkipSavepoints(first *writeRequest) bool {
 	if w.savepointsLeft > 0 {
 		w.savepointsLeft--
@@ -196,7 +200,8 @@ func (w *sqliteWriter) finishTransaction(ctx context.Context, fatal error) {
 	}
 	w.endedTransactions.Add(1)
 	if err == nil {
-		// The process may have been frozen while another node took over the module. Then no result from this store is valid.
+		// The process may have been suspended while another node took over the module. This database is then outdated, and no write
+		// may report a result from it.
 		if err = w.tx.ownership.run(ctx); err != nil {
 			for _, r := range w.running {
 				r.err = err

@@ -10,14 +10,15 @@ import (
 	"holon/transport/formats"
 )
 
-// storeIdentity is holon's metadata inside a module's database: its ID, its history of use, and which releases may write. On PostgreSQL
-// only storeID is set.
+// storeIdentity is holon's metadata inside a module's database: the database's ID, when it has been the live database, and which
+// releases may write. On PostgreSQL only storeID is set.
 type storeIdentity struct {
 	storeID string
 	tenure  Tenure
-	// requirements are the conditions that a binary must meet to write to the store.
+	// requirements are the conditions that a binary must meet to write to the database.
 	requirements []releaseRequirement
-	// lacksMarks and lacksRequirements are set if an SQLite file does not yet have the table holon_marks or holon_needs.
+	// lacksMarks and lacksRequirements are set if an SQLite file from an early release lacks one of holon's metadata tables:
+	// holon_marks or holon_needs.
 	lacksMarks, lacksRequirements bool
 }
 
@@ -30,13 +31,14 @@ type storeIDTracker struct {
 	server   *Server
 	log      *slog.Logger
 
-	// identity is nil until Open has read it from the database. placed is set while the database is an operator's replacement that the
-	// cluster has not accepted yet.
+	// identity holds the database's ID and other metadata, and is nil until Open has read them. placed is set if an operator has
+	// installed this database, for example by a restore. It is cleared once the cluster has accepted the database.
 	identity atomic.Pointer[storeIdentity]
 	placed   atomic.Bool
 }
 
-// expectedStore reads from <module>.store which database ID Open must find. It returns nil if any database is acceptable.
+// expectedStore returns the ID of the database that this data dir has used before, from the file <module>.store. It returns nil if
+// Open may accept any database.
 func (t *storeIDTracker) expectedStore() (*storeIDFile, error) {
 	if t.newStore {
 		return nil, nil
@@ -44,10 +46,11 @@ func (t *storeIDTracker) expectedStore() (*storeIDFile, error) {
 	return readStoreIDFile(t.dir, t.module)
 }
 
-// updateStoreIDFile saves the open database's ID in the file <module>.store, unless that file is already correct. It also sets t.placed.
+// updateStoreIDFile saves the open database's ID in the file <module>.store, unless that file is already correct. It also sets
+// t.placed, the flag for a database that an operator has installed.
 //
-// A failure to save, as on a full disk, is normally only logged, so that the node can start. It is returned if the existing file has
-// another ID or is unreadable, because the next Open would then reject this database.
+// A failure to save, as on a full disk, is normally only logged, so that the node can start. But if the existing file has another ID
+// or is unreadable, the error is returned. The next Open would otherwise reject this database.
 func (t *storeIDTracker) updateStoreIDFile() error {
 	record, readErr := readStoreIDFile(t.dir, t.module)
 	same := record != nil && record.StoreID == t.currentIdentity().storeID
@@ -101,14 +104,14 @@ type LostStoreError struct {
 	Since   time.Time
 	// What describes the state of the file, such as "is missing" or "is empty".
 	What string
-	// Journal reports whether the file's journal still exists. The journal holds the last commits, so no new store is created beside
-	// it.
+	// Journal reports whether the write-ahead log of the missing file still exists. The log holds the last commits, so no new database
+	// is created beside it.
 	Journal bool
-	// Server is the address of the PostgreSQL database that holds the store. It is empty for a store on SQLite.
+	// Server is the address of the PostgreSQL database that holds the module's data. It is empty on SQLite.
 	Server string
 }
 
-// Error names the missing store and says what to do.
+// Error names the missing database and says what to do.
 func (e *LostStoreError) Error() string {
 	if e.Server != "" {
 		return fmt.Sprintf("%s %s: the data of module %s has been on the database server at %s since %s (store %s): "+
@@ -127,8 +130,8 @@ func (e *LostStoreError) Error() string {
 // Is makes the error match ErrCorrupt.
 func (e *LostStoreError) Is(target error) bool { return target == ErrCorrupt }
 
-// OtherStoreError reports that a module's database was replaced: the file or schema has another ID than the data dir has saved. With
-// Params.NewStore, Open accepts the database instead. The error matches ErrCorrupt.
+// OtherStoreError reports that a module's database was replaced by a different database. Its ID differs from the ID that the data dir
+// has saved. With Params.NewStore, Open accepts the database instead. The error matches ErrCorrupt.
 type OtherStoreError struct {
 	Module, Path string
 	// StoreID is the ID of the database that was found, or "" if PostgreSQL has no data of the module. Known is the ID that the data
@@ -137,7 +140,7 @@ type OtherStoreError struct {
 	Since          time.Time
 }
 
-// Error names both stores and says what to do.
+// Error names the expected database and the database that was found, and says what to do.
 func (e *OtherStoreError) Error() string {
 	if e.StoreID == "" {
 		return fmt.Sprintf("the database at %s has no data of module %s, and this data dir has used store %s since %s",

@@ -23,11 +23,12 @@ type storeIDFile struct {
 	// Placed is set if an operator has deliberately installed this database, by a restore or with Params.NewStore. The cluster then
 	// prefers it to any other database of the module. The flag is cleared once the cluster has accepted the database.
 	Placed bool `json:"placed,omitempty"`
-	// Server is the address of the PostgreSQL database that holds the store. It is empty for a store on SQLite.
+	// Server is the address of the PostgreSQL database that holds the module's data. It is empty on SQLite.
 	Server string `json:"server,omitempty"`
 }
 
-// recordFormat is the format version of the file <module>.store. This release writes that version, and reads no later version.
+// recordFormat is the format version of the file <module>.store, which holds a database's ID. This release writes this version, and
+// rejects later versions.
 const recordFormat = 1
 
 // tempRecordSuffix is appended to the name <module>.store while a new version of that file is being written.
@@ -36,15 +37,17 @@ const tempRecordSuffix = ".new"
 // RecordFileOf returns the name of the file in which a data dir saves the ID of a module's database.
 func RecordFileOf(module string) string { return module + ".store" }
 
-// RecordStore saves in the data dir that the module's SQLite file has the ID storeID, and that an operator has installed it (see
-// [DB.Placed]). The ID is on disk when RecordStore returns. The database file must already be on disk, because a saved ID without its
-// file prevents the module from opening. The caller holds the module's lock.
+// RecordStore tells a data dir to use an SQLite file that an operator has installed, for example by a restore. It durably saves the
+// file's ID, storeID. After the next Open, [DB.Placed] is true.
+//
+// The database file must already be on disk, because a saved ID without its file prevents the module from opening. The caller holds
+// the module's lock.
 func RecordStore(dataDir, module, storeID string) error {
 	return saveStoreIDFile(dataDir, storeIDFile{Module: module, StoreID: storeID, Placed: true})
 }
 
-// RecordServerStore records that the module's store has moved from its SQLite file to the PostgreSQL database at the address server.
-// The caller holds the module's lock.
+// RecordServerStore records in the data dir that the module's data has moved from its SQLite file to PostgreSQL. server is the address
+// of the PostgreSQL database. The caller holds the module's lock.
 func RecordServerStore(dataDir, module, storeID, server string) error {
 	return saveStoreIDFile(dataDir, storeIDFile{Module: module, StoreID: storeID, Server: server})
 }
@@ -87,8 +90,8 @@ func saveStoreIDFile(dataDir string, record storeIDFile) error {
 	return nil
 }
 
-// writePrivateFile creates and syncs a file that only the data dir's owner can read. It first removes any file that a crash has left at
-// path. That could also be a symbolic link, through which root would write to a file of someone else's choice.
+// writePrivateFile creates and syncs a file that only the data dir's owner can read. It first removes any existing file at path, which
+// a crash may have left. This also keeps root from writing through a symbolic link that someone has put there.
 func writePrivateFile(path string, text []byte) error {
 	if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err

@@ -12,14 +12,17 @@ type Tally[T any] struct {
 	write func(ctx context.Context, t T) error
 }
 
-// NewTally returns a Tally, which accumulates changes in a value of type T. begin creates that value when a write function first calls
-// Within. If the function succeeds, write flushes the value in the same transaction. An error of write rolls back the function's
-// changes. After a savepoint that was set through [SQL], Within begins a new value.
+// NewTally returns a Tally, which collects the changes of one write function in memory, in a value of type T.
+//
+// The callback begin creates that value when the write function first calls Within. If the write function succeeds, the callback write
+// saves the value in the same transaction. If write fails, the function's changes are rolled back. After a savepoint that was set
+// through [SQL], Within creates a new value.
 func NewTally[T any](begin func() T, write func(ctx context.Context, t T) error) *Tally[T] {
 	return &Tally[T]{begin, write}
 }
 
-// tallyEntry holds the changes that one [Tally] has accumulated during one write function, and the function that flushes them.
+// tallyEntry holds the changes that one write function has collected in memory with a [Tally], and the callback that writes them to
+// the database.
 type tallyEntry struct {
 	tally, value any
 	write        func(context.Context) error

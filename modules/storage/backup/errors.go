@@ -58,17 +58,17 @@ func (e *NoSpaceError) Error() string {
 	return text
 }
 
-// PriorRestoreFinishedError reports that a restore failed after it had finished an earlier, interrupted restore. The data dir has
-// therefore changed in spite of the error.
+// PriorRestoreFinishedError reports that a restore failed, but has changed the data dir nevertheless. Before it failed, it had
+// completed an earlier restore that was interrupted.
 type PriorRestoreFinishedError struct {
-	// Dir is the data dir, and From is the backup whose data it now holds.
+	// Dir is the data dir. From is the backup of the earlier restore, whose data is now in Dir.
 	Dir, From string
 	TakenAt   time.Time
 	// Err is the reason why the requested restore failed.
 	Err error
 }
 
-// Error describes the finished restore, and then the failure.
+// Error describes the earlier restore that was completed, and then the failure of the requested restore.
 func (e *PriorRestoreFinishedError) Error() string {
 	return fmt.Sprintf("an interrupted restore was finished first, and %s is now as of the backup %s, taken at %s: %v",
 		e.Dir, e.From, e.TakenAt.Format(time.RFC3339), e.Err)

@@ -70,8 +70,8 @@ func (c contextReader) Read(b []byte) (int, error) {
 	return c.r.Read(b)
 }
 
-// copyFile copies a store's file to a new file, and syncs the copy. It compares the copied bytes with the manifest, because the source
-// may have changed since it was verified.
+// copyFile copies a database file of a backup to a new file, and syncs the copy. It compares the copied bytes with the backup's
+// manifest, because the source may have changed since it was verified.
 func copyFile(ctx context.Context, from, to string, s Store, owner storage.FileOwner) error {
 	return createFile(to, owner, func(w io.Writer) error {
 		sum, bytes, err := hashFile(ctx, from, w)
@@ -82,8 +82,8 @@ func copyFile(ctx context.Context, from, to string, s Store, owner storage.FileO
 	})
 }
 
-// checkFreeSpace returns a *NoSpaceError unless the disk of dir has space for bytes, reserve and a margin. The margin is for journals,
-// manifests and the file system's own overhead.
+// checkFreeSpace returns a *NoSpaceError if the disk of dir has too little free space. The disk needs bytes plus reserve, plus a
+// margin for journals, manifests and the file system's own overhead.
 func checkFreeSpace(dir string, bytes, reserve int64) error {
 	free, err := storage.Free(dir)
 	if err != nil {
@@ -125,8 +125,8 @@ func isStoreFile(name string) bool {
 	return false
 }
 
-// removeKnownFiles removes all entries of a folder except those in keep. If isKnown rejects one of them, removeKnownFiles removes
-// nothing and returns that entry's name.
+// removeKnownFiles empties a folder, except for the names in keep. As a precaution, it removes nothing if isKnown returns false for an
+// entry. It then returns that entry's name.
 func removeKnownFiles(dir string, isKnown func(name string) bool, keep ...string) (unknownFile string, err error) {
 	entries, err := os.ReadDir(dir)
 	if err != nil {

@@ -38,7 +38,8 @@ type Manifest struct {
 	// Stopped is true if no node ran the modules when the backup was taken. Node is empty in that case.
 	Stopped bool    `json:"stopped,omitempty"`
 	Stores  []Store `json:"stores"`
-	// Topology records where the modules that are not in this backup keep their data. Backups of release 0.3 and earlier lack it.
+	// Topology is JSON that says where the modules that are missing from this backup keep their data, such as on another node. Backups
+	// of release 0.3 and earlier lack it.
 	Topology json.RawMessage `json:"topology,omitempty"`
 }
 
@@ -49,8 +50,8 @@ type Store struct {
 	StoreID string `json:"store_id"`
 	Bytes   int64  `json:"bytes"`
 	SHA256  string `json:"sha256"`
-	// Schema holds the number of the last applied migration for the module and for each attached component, such as the event log.
-	// Rows counts the rows of every table.
+	// Schema holds the number of the last applied migration, for the module and for each component such as the event log. Rows holds
+	// the number of rows in each table.
 	Schema map[string]int64 `json:"schema"`
 	Rows   map[string]int64 `json:"rows"`
 	// Summary holds statistics about the module's data, such as its number of events, as computed by Params.Summary. An entry whose

@@ -21,17 +21,17 @@ import (
 type RestoreParams struct {
 	// From is the folder of the backup. DataDir is the data dir of the node, which must be stopped.
 	From, DataDir string
-	// Only lists the modules to restore. If it is empty, all modules of the backup are restored. Modules keep data that they received
-	// from each other, so a module that is restored alone may be older than the others expect.
+	// Only lists the modules to restore. If it is empty, all modules of the backup are restored. Take care when restoring only some
+	// modules: the others may hold data that refers to changes which the restore undoes.
 	Only []string
 	// Replace allows the data dir to hold data of these modules already. The restore moves that data aside, and never deletes it.
 	Replace bool
-	// Node is the name that other processes report when they find the data locked. It may be empty.
+	// Node is this node's name, and may be empty. It appears in the error of another process that finds the data locked.
 	Node string
 	// Release is the program's version. It may be empty.
 	Release string
-	// Prepare can change a module's restored database before it replaces the live file. It returns named counts of what it changed,
-	// which appear in RestoredStore.Prepared. It may be nil.
+	// Prepare is an optional callback that can change a module's restored database before it replaces the live file. It returns how
+	// many changes of each kind it has made. These counts appear in RestoredStore.Prepared.
 	Prepare func(ctx context.Context, module string, tx storage.DBTX) (map[string]int64, error)
 	// Fetch, if not nil, downloads a backup that is not in a local folder. It must write the modules' files into dir, verify them and
 	// return their manifest. The name of an unfinished file may end in .db.tmp.
@@ -39,10 +39,14 @@ type RestoreParams struct {
 	// With Fetch, From is only the backup's name, and Only must list the modules. Restore calls Fetch while the modules are locked. It
 	// does not copy the files again, so the data dir needs space for them only once.
 	Fetch func(ctx context.Context, dir string) (Manifest, error)
-	// Placed, if not nil, is called when all restored files are in the data dir, and before a node can open them. memo is the field
-	// Memo. If this restore is interrupted, the next restore finishes it, and calls its own Placed with this restore's Memo.
+	// Placed is an optional callback that runs when all restored files are in the data dir, but before a node can open them. Its
+	// argument memo is the value of the field Memo.
+	//
+	// If the restore is interrupted, the next restore finishes it. That restore calls its own callback, with the Memo of the
+	// interrupted restore.
 	Placed func(r RestoreResult, memo json.RawMessage) error
-	// Memo is the caller's own data for the callback Placed. It is saved on disk, so that it survives an interrupted restore.
+	// Memo is arbitrary JSON that Restore passes to the callback in the field Placed. It is saved on disk, so that it survives an
+	// interrupted restore.
 	Memo json.RawMessage
 	// Log may be nil.
 	Log *slog.Logger
@@ -55,21 +59,22 @@ type RestoreParams struct {
 type RestoreResult struct {
 	Manifest Manifest        `json:"manifest"`
 	Stores   []RestoredStore `json:"stores"`
-	// Replaced is the folder that now holds the previous files. It is empty if there were none.
+	// Replaced is the folder to which the restore has moved the old database files. It is empty if there were no old files.
 	Replaced string `json:"replaced,omitempty"`
 	// Finished is true if this call only finished an earlier, interrupted restore.
 	Finished bool `json:"finished,omitempty"`
 
-	// backupDir is the backup of the interrupted restore. It is set only with Finished.
+	// backupDir is the backup that an earlier, interrupted restore was using. It is set only if this call has finished that restore.
 	backupDir string
 }
 
-// RestoredStore describes the restored store of one module.
+// RestoredStore describes the restored database of one module.
 type RestoredStore struct {
 	Module string `json:"module"`
 	// StoreID is the new ID that the copy was given.
 	StoreID string `json:"store_id"`
-	// Prepared holds the named counts of the changes that the callback RestoreParams.Prepare made to the restored database.
+	// Prepared counts the changes that were made to the database before it went live, by kind. It is the result of the callback
+	// RestoreParams.Prepare.
 	Prepared map[string]int64 `json:"prepared,omitempty"`
 }
 
@@ -146,7 +151,7 @@ type restorer struct {
 	manifest Manifest
 }
 
-// checkBackupLocation rejects a backup inside the staging folder, because the restore would delete it.
+// checkBackupLocation rejects a backup that lies inside the restore's own temporary folder, because the restore would delete it.
 func (r *restorer) checkBackupLocation() error {
 	inside, err := isInside(r.From, storage.RestoreDir(r.DataDir))
 	if inside {
@@ -188,8 +193,8 @@ func (r *restorer) finishInterruptedRestore() (_ RestoreResult, sameRequest bool
 	return result, sameRequest, nil
 }
 
-// isSameRequest reports whether the interrupted restore in plan had the same backup and modules as the current call. If the path and
-// the modules match but the manifest cannot be read now, the backup is assumed to be the same.
+// isSameRequest reports whether the current call repeats the interrupted restore that plan describes. Both must have the same backup
+// and modules. If the backup's manifest can no longer be read, the same path counts as the same backup.
 func (r *restorer) isSameRequest(plan *swapPlan) bool {
 	wanted := slices.Sorted(slices.Values(r.Only))
 	if len(wanted) == 0 {
@@ -225,7 +230,7 @@ func (r *restorer) restore(ctx context.Context) (_ RestoreResult, err error) {
 	if err := verifyStores(ctx, r.From, r.selectedStores()); err != nil { // with Fetch the list is empty: Fetch verifies the files
 		return RestoreResult{}, err
 	}
-	// No restore is half done, so any files in the staging folder were never used and can be deleted.
+	// No interrupted restore needs the files in the staging folder, so delete any that are left.
 	if err := r.removeStagingDir(); err != nil {
 		return RestoreResult{}, err
 	}
@@ -295,12 +300,14 @@ func (r *restorer) stageCopies(ctx context.Context) (*swapPlan, error) {
 	return plan, errors.Join(storage.SyncDir(dir), storage.SyncDir(r.DataDir))
 }
 
-// prepareCopy gives a database in the staging folder a new ID, and calls RestoreParams.Prepare in the same transaction.
+// prepareCopy gives a restored database a new ID before it replaces the live file. In the same transaction it calls the caller's hook,
+// RestoreParams.Prepare.
 func (r *restorer) prepareCopy(ctx context.Context, s Store) (RestoredStore, error) {
 	path := filepath.Join(storage.RestoreDir(r.DataDir), s.File)
 	restored := RestoredStore{Module: s.Module}
 	err := storage.Edit(ctx, path, s.Module, func(ctx context.Context, tx storage.DBTX) (err error) {
-		// The original store may still exist somewhere, with newer data. A new ID keeps the two from being confused.
+		// The original database may still exist somewhere, with newer data. A new ID keeps the restored copy from being confused with
+		// it.
 		if restored.StoreID, err = storage.AssignNewID(ctx, path, s.Module, tx); err == nil && r.Prepare != nil {
 			restored.Prepared, err = r.Prepare(ctx, s.Module, tx)
 		}
@@ -339,7 +346,8 @@ func (r *restorer) removeStagingDir() error {
 	return nil
 }
 
-// isStagingFile reports whether a restore may create a file with this name. Fetch may write MODULE.db.tmp first.
+// isStagingFile reports whether a restore may create a file with this name in its temporary folder. That includes MODULE.db.tmp, the
+// name of an unfinished download.
 func (r *restorer) isStagingFile(name string) bool {
 	swap := filepath.Base(storage.SwapFile(r.DataDir))
 	return isStoreFile(strings.TrimSuffix(name, ".tmp")) || storage.IsSpill(name) || name == swap || name == swap+unsavedSuffix

@@ -21,11 +21,12 @@ type StoppedModules struct {
 	Move bool
 }
 
-// TakeStopped is like Take, but for a node that was stopped or killed. It ignores p.Stores. No node can start with the modules while
-// it runs. When root runs it, the backup belongs to the owner of the data dir, as if the node had written it. With s.Move, replacedDir
-// is the folder that now holds the modules' files.
+// TakeStopped backs up the databases of a node that was stopped or killed. It works like Take, but ignores p.Stores. No node can start
+// with the modules meanwhile. If root takes the backup, the files belong to the owner of the data dir, as if the node had written
+// them.
 //
-// It returns the errors of Take and storage.CutStopped. If only moving the files aside fails, the backup is complete.
+// With s.Move, the modules' files are then moved to the folder replacedDir. If only that step fails, the backup is complete. The other
+// errors are those of Take and storage.CutStopped.
 func TakeStopped(ctx context.Context, p Params, s StoppedModules) (m Manifest, replacedDir string, err error) {
 	if p.owner, err = storage.FileOwnerOf(s.DataDir); err != nil {
 		return Manifest{}, "", fmt.Errorf("take a backup: %w", err)
@@ -43,9 +44,11 @@ func TakeStopped(ctx context.Context, p Params, s StoppedModules) (m Manifest, r
 	return m, replacedDir, err
 }
 
-// moveToReplacedDir moves the files of the backed-up modules to a new folder replaced-<time> in the data dir, with a copy of the
-// manifest to show why. The files <module>.store stay, so that a node of any release reports the databases as missing and does not
-// create empty databases.
+// moveToReplacedDir moves the files of the backed-up modules to a new folder, replaced-<time>, in the data dir. A copy of the backup's
+// manifest there shows why they were moved.
+//
+// The files <module>.store, which hold the databases' IDs, stay in place. A node of any release then reports the databases as missing,
+// instead of creating empty databases.
 func moveToReplacedDir(dataDir string, m Manifest, owner storage.FileOwner) (string, error) {
 	name, err := storage.MakeReplacedDir(dataDir)
 	if err != nil {

@@ -18,17 +18,18 @@ type swapPlan struct {
 	storage.Swap
 	Manifest Manifest        `json:"manifest"`
 	Stores   []RestoredStore `json:"stores"`
-	// Staged holds the inode number of each module's copy, which identifies the copy after it has been moved into place.
+	// Staged holds the inode number of each module's restored file. After an interruption, the number shows whether that file has
+	// already been moved into the data dir.
 	Staged map[string]uint64 `json:"staged,omitempty"`
-	// Memo is the caller's own data for the callback RestoreParams.Placed.
+	// Memo is arbitrary JSON from the caller of Restore. It is passed back to the caller's callback once all files are replaced.
 	Memo json.RawMessage `json:"memo,omitempty"`
 }
 
-// unsavedSuffix is appended to the name swap.json until that file is completely on disk.
+// unsavedSuffix gives swap.json, the marker file of a running restore, a temporary name until it is completely on disk.
 const unsavedSuffix = ".new"
 
-// save writes the plan to swap.json. Once that file exists, no module opens until the plan has been executed. If hasOldFiles is true,
-// save first creates the folder to which the old files will move.
+// save writes the list of files to replace to swap.json. Once that file exists, no module opens until the restore has finished. If
+// hasOldFiles is true, save first creates the folder to which the old files will move.
 func (p *swapPlan) save(r *restorer, hasOldFiles bool) (err error) {
 	if hasOldFiles {
 		if p.Replaced, err = storage.MakeReplacedDir(r.DataDir); err != nil {
@@ -85,8 +86,8 @@ func (p *swapPlan) execute(r *restorer) (RestoreResult, error) {
 	return result, nil
 }
 
-// swapModule replaces a module's files with the restored copy, and saves the copy's ID in the data dir. No module opens until the
-// whole plan is done, so no node sees the new file with the old ID.
+// swapModule replaces a module's files with the restored database, and saves that database's ID in the data dir. The two steps need
+// not be atomic, because no module opens until the whole restore is done.
 func (p *swapPlan) swapModule(r *restorer, module string) error {
 	if err := p.swapFiles(r, module); err != nil {
 		return err
@@ -101,8 +102,8 @@ func (p *swapPlan) swapModule(r *restorer, module string) error {
 	return storage.RecordStore(r.DataDir, module, p.Stores[i].StoreID)
 }
 
-// swapFiles moves a module's files aside, and then moves the staged copy into place. The copy moves only after the other moves have
-// been synced, because SQLite would apply a leftover journal of the old file to the new one.
+// swapFiles moves a module's old files aside, and then moves the restored file into their place. It syncs the folder in between.
+// Otherwise a crash could leave the old journal beside the new file, and SQLite would apply it.
 func (p *swapPlan) swapFiles(r *restorer, module string) error {
 	staged := filepath.Join(storage.RestoreDir(r.DataDir), storage.FileOf(module))
 	livePath := filepath.Join(r.DataDir, storage.FileOf(module))

@@ -21,34 +21,35 @@ type Params struct {
 	To string
 	// Node and Version are written into the manifest.
 	Node, Version string
-	// Topology records where the modules that are not in this backup keep their data. Take copies it into the manifest unchanged.
+	// Topology is JSON that says where the modules that are missing from this backup keep their data. Take copies it into the backup's
+	// manifest unchanged.
 	Topology json.RawMessage
-	// Reserve is how many bytes must stay free on the disk of To, and on the disks of the stores.
+	// Reserve is how many bytes must stay free on the backup's disk, and on the disks of the live databases.
 	Reserve int64
 	// Summary computes statistics for the manifest, such as the number of events, from the copy of one database. It may be nil.
 	Summary func(context.Context, storage.DBTX) (map[string]int64, error)
 	// Progress is called with the number of bytes of a module's file that have been copied so far. It may be nil.
 	Progress func(module string, done, total int64)
-	// Log may be nil.
+	// Log receives the backup's log messages. It may be nil.
 	Log *slog.Logger
 
 	// onPublish is a test hook that runs just before and just after the folder gets its final name.
 	onPublish func(after bool)
-	// stoppedCut holds the snapshots to copy if the node is stopped, and owner is the user who must own the backup's files. Only
-	// TakeStopped sets them.
+	// stoppedCut holds the database snapshots to copy if the node is stopped. owner is the user who must own the backup's files. Only
+	// TakeStopped sets these two fields.
 	stoppedCut *storage.Cut
 	owner      storage.FileOwner
 }
 
-// Take writes a backup of running stores to the folder p.To. It pauses writers briefly at the start, and never blocks reads. If Take
+// Take writes a backup of open databases to the folder p.To. It pauses writers briefly at the start, and never blocks reads. If Take
 // returns nil, the folder holds a verified backup. If it returns an error, it leaves no backup behind.
 //
 // Besides errors of ctx and the file system, Take returns:
 //   - *TargetError if the folder cannot be used, before anything is written;
 //   - *NoSpaceError if a disk is low on space, before or during the copy;
 //   - *storage.LockedError if another process is writing the same backup;
-//   - *storage.CorruptError if a store is damaged;
-//   - the status Unavailable if a store is closed, or its writer cannot be paused.
+//   - *storage.CorruptError if a database is damaged;
+//   - the status Unavailable if a database is closed, or its writer cannot be paused.
 func Take(ctx context.Context, p Params) (m Manifest, err error) {
 	began := time.Now()
 	if len(p.Stores) == 0 {
@@ -93,7 +94,7 @@ func writeBackup(ctx context.Context, p Params, t *targetDir) (Manifest, error) 
 	return m, t.setOwner(m, p.owner)
 }
 
-// copyStores copies all stores as of one instant.
+// copyStores copies all databases into the backup's folder, as of one instant.
 func copyStores(ctx context.Context, p Params, t *targetDir) (_ Manifest, err error) {
 	cut := p.stoppedCut
 	if cut == nil {
@@ -129,7 +130,7 @@ func copyStores(ctx context.Context, p Params, t *targetDir) (_ Manifest, err er
 	return m, nil
 }
 
-// readContents checks the copy of a store, and fills in the store's entry of the manifest.
+// readContents checks a database file that was just copied into the backup, and fills in its entry of the manifest.
 func (s *Store) readContents(ctx context.Context, p Params, t *targetDir) error {
 	path := filepath.Join(t.partialDir, s.File)
 	contents, err := storage.Examine(ctx, path, s.Module)
@@ -151,15 +152,15 @@ func (s *Store) readContents(ctx context.Context, p Params, t *targetDir) error 
 }
 
 const (
-	// journalReserveBytes is the space that must stay free on a store's disk during a backup, in addition to Params.Reserve. It is
-	// many times what writers add to the journals between two checks.
+	// journalReserveBytes is the space that must stay free on a live database's disk during a backup, in addition to Params.Reserve.
+	// The write-ahead logs grow by much less between two checks of the free space.
 	journalReserveBytes = 16 << 20
 	// spaceCheckBytes is how many bytes are copied between two checks of the free space.
 	spaceCheckBytes = 8 << 20
 )
 
-// checkJournalSpace fails if the disk of a store is about to run low on space. A store's journal keeps growing until the store has
-// been copied, and a failed backup is better than a node that cannot write.
+// checkJournalSpace fails if the disk of a live database is about to run low on space. A database's write-ahead log keeps growing
+// until the backup has copied it. A failed backup is better than a node that cannot write.
 func (p *Params) checkJournalSpace() error {
 	if p.stoppedCut != nil {
 		return nil // stopped stores have no writers, and a low disk may be the reason for the move
@@ -191,8 +192,8 @@ func (p *Params) progressFunc(module string) func(done, total int64) error {
 	}
 }
 
-// reportCorruptionOfOriginal makes a *storage.CorruptError about a copy name the original database file instead. The copy has the same
-// pages and will be deleted, so the operator has to repair the original.
+// reportCorruptionOfOriginal rewrites a *storage.CorruptError so that it names the live database file instead of its copy in the
+// backup. Both have the same damage. The copy will be deleted, and the operator has to repair the live file.
 func (p *Params) reportCorruptionOfOriginal(module string, err error) error {
 	corrupt, ok := errors.AsType[*storage.CorruptError](err)
 	if !ok {

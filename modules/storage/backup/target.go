@@ -57,8 +57,8 @@ func createTargetDir(p Params) (_ *targetDir, err error) {
 	return t, nil
 }
 
-// createAndLock creates and locks the temporary folder <name>.partial. It reuses a folder that a crash has left. It retries, because a
-// concurrent backup may rename or remove the folder between the two steps.
+// createAndLock creates and locks the backup's temporary folder, <name>.partial. It reuses a folder that a crash has left. A
+// concurrent backup may rename or remove the folder before it is locked, so createAndLock retries.
 func (t *targetDir) createAndLock(node string) (err error) {
 	for range 3 {
 		if err = os.Mkdir(t.partialDir, 0o700); errors.Is(err, fs.ErrExist) {
@@ -72,7 +72,8 @@ func (t *targetDir) createAndLock(node string) (err error) {
 		}
 	}
 	if isLockUnsupported(err) {
-		// Without locks, the operator must avoid two simultaneous backups of the same name.
+		// The file system has no locks, so continue without one. The operator must then avoid two simultaneous backups with the same
+		// name.
 		t.lock, err = &storage.Lock{}, nil
 	}
 	if err != nil {
@@ -81,9 +82,9 @@ func (t *targetDir) createAndLock(node string) (err error) {
 	return nil
 }
 
-// renameToFinalName renames the temporary folder <name>.partial to its final name. The lock file stays until after the rename, or
-// another backup of this name would treat the folder as left by a crash. After the rename the backup is complete, so later errors are
-// only logged.
+// renameToFinalName completes the backup by renaming its temporary folder, <name>.partial. Errors after the rename are only logged.
+//
+// The folder stays locked until after the rename. Otherwise another backup with this name would treat the folder as left by a crash.
 func (t *targetDir) renameToFinalName(p Params) error {
 	if err := storage.SyncDir(t.partialDir); err != nil {
 		return err
@@ -108,7 +109,7 @@ func (t *targetDir) renameToFinalName(p Params) error {
 	return nil
 }
 
-// setOwner changes the owner of the copies and of their folder.
+// setOwner changes the owner of the backup's folder and of the database files in it.
 func (t *targetDir) setOwner(m Manifest, owner storage.FileOwner) error {
 	for _, s := range m.Stores {
 		f, err := os.OpenFile(filepath.Join(t.partialDir, s.File), os.O_RDONLY|syscall.O_NOFOLLOW, 0)
@@ -128,7 +129,7 @@ func (t *targetDir) discard() error {
 	if err := errors.Join(err, t.unlock()); err != nil {
 		return err
 	}
-	// Another backup may have started to use the folder since the unlock. The folder then stays.
+	// Another backup may have started to use the folder since it was unlocked. In that case the folder is not empty, and stays.
 	if err := os.Remove(t.partialDir); err != nil && !errors.Is(err, syscall.ENOTEMPTY) && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
@@ -158,8 +159,8 @@ func (t *targetDir) unlock() error {
 	return errors.Join(err, t.lock.Release())
 }
 
-// checkExistingPartialDir checks that an existing <name>.partial is a folder that belongs to this user. Only then can it be the
-// leftover of a crashed backup, whose contents are safe to remove.
+// checkExistingPartialDir checks that an existing <name>.partial is a folder that belongs to this user. Only such a folder can be left
+// from a crashed backup, so that its contents may be deleted.
 func (t *targetDir) checkExistingPartialDir() error {
 	info, err := os.Lstat(t.partialDir)
 	switch {

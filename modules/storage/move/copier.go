@@ -23,10 +23,10 @@ type Params struct {
 	Server postgres.Config
 	// Prefix begins the name of each module's schema, as in storage.Server.
 	Prefix string
-	// Store returns a module's database, not yet opened, with the migrations of all its components such as the event log. The database
-	// is on PostgreSQL if server is not nil, and otherwise an SQLite file in dataDir.
+	// Store returns a module's database, not yet opened. It must have the migrations of all its components, such as the event log. If
+	// server is nil, the database is an SQLite file in dataDir. Otherwise it is on PostgreSQL.
 	Store func(module, dataDir string, server *storage.Server) (*storage.DB, error)
-	// Node is the name that other processes report when they find the data locked. It may be empty.
+	// Node is this node's name, and may be empty. It appears in the error of another process that finds the data locked.
 	Node string
 	// Tell receives progress messages for the operator. It may be nil.
 	Tell func(what string)
@@ -38,13 +38,14 @@ type Params struct {
 // Result describes the outcome of copying one module's data, or of a dry run that only checks it.
 type Result struct {
 	Module string `json:"module"`
-	// StoreID identifies the copied store. It is empty if there was nothing to copy.
+	// StoreID is the unique ID of the copied database. It is empty if there was nothing to copy.
 	StoreID string `json:"store_id,omitempty"`
 	// Already is true if an earlier `holon db copy` had already copied the data.
 	Already bool `json:"already,omitempty"`
-	// Tables lists the tables that were verified to be equal on both engines. After a check, it lists the tables that were read.
+	// Tables lists the tables that were verified to be equal in SQLite and PostgreSQL. After a dry run, it lists the tables that were
+	// read.
 	Tables []Table `json:"tables,omitempty"`
-	// Replaced is where the original data was moved: a folder, or a PostgreSQL schema.
+	// Replaced says where the original data is kept after the copy: in a folder, or in a renamed PostgreSQL schema.
 	Replaced string `json:"replaced,omitempty"`
 }
 
@@ -128,7 +129,8 @@ func (c *Copier) CheckCopyToPostgres(ctx context.Context, module string) (Result
 	return c.run(ctx, module, (*moduleCopy).checkCopyToPostgres)
 }
 
-// CheckCopyToSQLite is like CheckCopyToPostgres, but checks the data that CopyToSQLite would copy.
+// CheckCopyToSQLite is a dry run of CopyToSQLite. It reads all data that would be copied, and changes nothing. It reports problems as
+// CheckCopyToPostgres does.
 func (c *Copier) CheckCopyToSQLite(ctx context.Context, module string) (Result, error) {
 	return c.run(ctx, module, (*moduleCopy).checkCopyToSQLite)
 }
@@ -192,8 +194,8 @@ func (c *moduleCopy) server() storage.Server {
 	return storage.Server{Database: c.Server, Prefix: c.Prefix, Writers: 1}
 }
 
-// migrate opens the module's store and closes it again. Afterwards the store is checked and migrated, and an SQLite file has no
-// journal.
+// migrate runs the module's migrations by opening its database and closing it again. This also checks the database, and leaves an
+// SQLite file without a journal.
 func (c *moduleCopy) migrate(ctx context.Context, dataDir string, server *storage.Server) (storeID string, err error) {
 	db, err := c.Store(c.module, dataDir, server)
 	if err != nil {
@@ -206,8 +208,8 @@ func (c *moduleCopy) migrate(ctx context.Context, dataDir string, server *storag
 	return db.StoreID(), errors.Join(err, db.Close(context.WithoutCancel(ctx)))
 }
 
-// migrateInStagingDir runs the module's migrations with the emptied staging folder as the data dir, so that the real data dir stays
-// unchanged. If server is nil, this creates a new SQLite file in that folder. Otherwise it migrates the PostgreSQL schema.
+// migrateInStagingDir runs the module's migrations without changing the real data dir. It uses an empty temporary folder as the data
+// dir instead. If server is nil, this creates a new SQLite file in that folder. Otherwise it migrates the PostgreSQL schema.
 func (c *moduleCopy) migrateInStagingDir(ctx context.Context, server *storage.Server) error {
 	if err := removeStagingDir(c.DataDir); err != nil {
 		return err
@@ -287,8 +289,8 @@ func (c *moduleCopy) compareTables(ctx context.Context, server storage.DBTX) (eq
 	return equal, err
 }
 
-// checkMigrated returns ErrPendingMigrations if this binary has migrations that have not run on the database that data reads. db
-// supplies the migrations.
+// checkMigrated returns ErrPendingMigrations if a database lacks any of this binary's migrations. data is a connection to the
+// database, and db supplies the migrations.
 func checkMigrated(ctx context.Context, db *storage.DB, data storage.DBTX) error {
 	behind, err := db.NeedsMigration(ctx, data)
 	if behind {
@@ -297,8 +299,8 @@ func checkMigrated(ctx context.Context, db *storage.DB, data storage.DBTX) error
 	return err
 }
 
-// checkTables reads and converts all tables, and adds them to the result. It continues after a table with invalid values, so that the
-// error names every such column.
+// checkTables is the dry run of a copy: it reads and converts all tables, and lists them in the result. It continues after a table
+// with invalid values, so that the error names every column with such values.
 func (r *Result) checkTables(ctx context.Context, db storage.DBTX, tables []*table, selectExpr func(column) string, convert valueConverter) (incompatible error) {
 	for _, t := range tables {
 		s, err := checksumTable(ctx, db, t, selectExpr, convert)

@@ -24,13 +24,13 @@ func (e *RunningError) Error() string {
 // ExistsError reports that the destination of a copy already holds a different database of the module.
 type ExistsError struct {
 	Module, Where string
-	// StoreID identifies the other store. It is empty if the ID is unknown.
+	// StoreID is the unique ID of the database that is already at the destination. It is empty if the ID is unknown.
 	StoreID string
 	// Server is true if the destination is PostgreSQL.
 	Server bool
 }
 
-// Error names the store.
+// Error names the database that is already at the destination.
 func (e *ExistsError) Error() string {
 	text := fmt.Sprintf("%s has other data of module %s", e.Where, e.Module)
 	if e.StoreID != "" {
@@ -39,7 +39,7 @@ func (e *ExistsError) Error() string {
 	return text
 }
 
-// MismatchError reports that both engines hold the same store, but the rows of some tables differ.
+// MismatchError reports that SQLite and PostgreSQL both hold a copy of the same database, but the rows of some tables differ.
 type MismatchError struct {
 	Module, File, Where string
 	Tables              []string

@@ -27,10 +27,10 @@ type tableReader struct {
 	// row holds the normalized values of the current row, and scanTargets points to its elements.
 	row         []any
 	scanTargets []any
-	// keyIndex is the position of the column "key" in row. It is set only when event deliveries are copied to PostgreSQL, whose column
-	// "shard" is computed from the key.
+	// keyIndex is the position of the column "key" in row. It is set only when the table of event deliveries is copied to PostgreSQL.
+	// There, each delivery also needs a shard number, which is computed from its key.
 	keyIndex int
-	// convert is convertForPostgres or convertForSQLite. It is nil if only the checksum is needed.
+	// convert converts each value for the destination database. It is nil if the rows are read only for their checksum.
 	convert valueConverter
 	// converted holds the values of the current row, converted for the destination.
 	converted []any

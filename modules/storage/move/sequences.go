@@ -35,8 +35,8 @@ func postgresSequences(ctx context.Context, server storage.DBTX) (found []sequen
 	return found, nil
 }
 
-// sqliteCounter returns SQLite's AUTOINCREMENT counter for the column. hasCounter is false if SQLite cannot keep such a counter for
-// it. A table without AUTOINCREMENT ignores its counter.
+// sqliteCounter returns the last ID that SQLite's AUTOINCREMENT has generated for the column. hasCounter is false if the column cannot
+// have such a counter. SQLite ignores the counter of a table without AUTOINCREMENT.
 func (s sequence) sqliteCounter(ctx context.Context, file storage.DBTX) (hasCounter bool, last int64, err error) {
 	err = file.QueryRowContext(ctx, `SELECT count(*) FROM pragma_table_info($1)
 		WHERE name = $2 AND pk = 1 AND EXISTS (SELECT 1 FROM sqlite_schema WHERE name = 'sqlite_sequence')`, s.table, s.column).Scan(&hasCounter)
@@ -74,8 +74,8 @@ func (s sequence) copyToSQLite(ctx context.Context, file, server storage.DBTX) e
 	return err
 }
 
-// copyCounters calls copyCounter for each sequence of the given tables, whose rows must already be copied. copyCounter is
-// sequence.copyToPostgres or sequence.copyToSQLite.
+// copyCounters copies the ID counters of the given tables, so that no ID is used twice. The tables' rows must already be copied.
+// copyCounter copies one counter, to PostgreSQL or to SQLite.
 func copyCounters(ctx context.Context, file, server storage.DBTX, tables []*table,
 	copyCounter func(sequence, context.Context, storage.DBTX, storage.DBTX) error) error {
 	sequences, err := postgresSequences(ctx, server)

@@ -16,8 +16,8 @@ import (
 type table struct {
 	module, name string
 	columns      []column
-	// hasShardColumn is true for PostgreSQL's table of event deliveries, which has an extra column "shard". Its value is computed from
-	// each row's key, so columns leaves it out.
+	// hasShardColumn is true for the table of event deliveries, which has an extra column "shard" on PostgreSQL. That column is
+	// computed instead of copied, so the field columns leaves it out.
 	hasShardColumn bool
 }
 
@@ -27,8 +27,8 @@ type column struct {
 	kind columnKind
 	// typeName is PostgreSQL's internal name of the type, such as int8. sqlType is the name that a migration uses, such as bigint.
 	typeName, sqlType string
-	// length is the number of characters or digits that the type allows, or the fractional digits of a time. It is -1 if there is no
-	// limit. scale is the number of digits after a decimal's point.
+	// length is the size limit of the column's type, such as 20 in varchar(20), or -1 if there is none. For a time, it is the number
+	// of fractional digits. scale is the number of digits after a decimal's point.
 	length, scale int
 	// isKey is true for a column of the primary key, and notNull if PostgreSQL rejects NULL in it.
 	isKey, notNull bool
@@ -36,12 +36,13 @@ type column struct {
 	sqliteType portable.ColumnType
 }
 
-// postgresOnlyTables are not copied, because they only coordinate the nodes that use one schema. They hold the running relays, the
-// counter that makes relays reload, the leases on schedules, and the migration lock.
+// postgresOnlyTables are not copied, because they only coordinate the nodes that share a PostgreSQL schema. In order, they hold the
+// running relays, a counter that tells relays to reload, the leases on scheduled jobs, and the migration lock.
 var postgresOnlyTables = []string{"relays", "desk_changes", "schedule_keepers", "goose_lock"}
 
 const (
-	// On PostgreSQL, the table of deliveries has a shard column, by which the keys are divided among the nodes.
+	// deliveriesTable holds the events that wait for delivery to subscribers. On PostgreSQL it has an extra column "shard", which
+	// divides the deliveries among the nodes.
 	deliveriesTable = "deliveries"
 	shardColumn     = "shard"
 	// inletReceiptsTable lists the messages that the module has received from outside the system. It is the only table with the prefix
@@ -82,7 +83,8 @@ func (t *table) incompatibleError(reason string) error {
 	return &IncompatibleError{Module: t.module, Table: t.name, Reason: reason}
 }
 
-// isMetadata reports whether the table only records the store's identity or its applied migrations. Such tables are not copied.
+// isMetadata reports whether the table holds only holon's metadata, such as the database's ID or its applied migrations. Such tables
+// are not copied.
 func (t *table) isMetadata() bool {
 	return strings.HasPrefix(t.name, "holon_") && t.name != inletReceiptsTable ||
 		strings.HasSuffix(t.name, "_version") && t.hasColumn("version_id") && t.hasColumn("is_applied")
@@ -119,11 +121,12 @@ func forEachRow(ctx context.Context, db storage.DBTX, query string, dest []any, 
 
 func quoteName(name string) string { return `"` + strings.ReplaceAll(name, `"`, `""`) + `"` }
 
-// matchTables checks that PostgreSQL's tables match those in the SQLite file, and returns the tables and columns that can be copied.
-// It sets sqliteType in those columns. The error holds an *IncompatibleError for each other table or column. toSQLite is the direction
-// of the copy.
+// matchTables compares the PostgreSQL tables with the tables in the SQLite file, and returns the tables and columns that can be
+// copied. It sets sqliteType in the returned columns. The error holds an *IncompatibleError for each table or column that cannot be
+// copied. toSQLite is the direction of the copy.
 //
-// The table holon_inlet_receipts is skipped if only one engine has it: the module no longer has Inbound topics.
+// The table holon_inlet_receipts may be missing on one side, and is then skipped. That happens if the module no longer receives
+// messages from outside (Inbound topics).
 func matchTables(ctx context.Context, file storage.DBTX, module string, tables []*table, toSQLite bool) (compatible []*table, err error) {
 	unmatched, err := sqliteTables(ctx, file, module)
 	if err != nil {

@@ -13,8 +13,8 @@ import (
 	"holon/modules/storage/postgres"
 )
 
-// copyToPostgres copies the module's SQLite file into its PostgreSQL schema, and moves the file aside. If an earlier copy has already
-// filled the schema, it only compares the two before it moves the file.
+// copyToPostgres copies the module's SQLite file into its PostgreSQL schema, and moves the file aside. If an earlier attempt has
+// already filled the schema, copyToPostgres only checks that both hold the same data before it moves the file.
 func (c *moduleCopy) copyToPostgres(ctx context.Context) (err error) {
 	fileExists, err := c.hasSQLiteFile()
 	if err != nil {
@@ -151,8 +151,8 @@ func (c *moduleCopy) fillTables(ctx context.Context, file, tx storage.DBTX, tabl
 	return verifyTables(ctx, tx, selectFromPostgres, tables, sourceSums)
 }
 
-// moveFileToReplacedDir records in the data dir that the store is now on PostgreSQL, and moves the SQLite file to a folder where no node
-// opens it. The caller holds the module's lock.
+// moveFileToReplacedDir retires the SQLite file after its data was copied to PostgreSQL. It records the new location in the data dir,
+// and moves the file to a folder where no node opens it. The caller holds the module's lock.
 func (c *moduleCopy) moveFileToReplacedDir() (to string, err error) {
 	if to, err = c.replacedDir(); err != nil {
 		return "", err

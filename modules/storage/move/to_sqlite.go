@@ -16,8 +16,8 @@ import (
 	"holon/transport/wake"
 )
 
-// copyToSQLite copies the module's PostgreSQL schema into a new SQLite file, and renames the schema. If an earlier copy has already
-// made the file, it only compares the two before the rename.
+// copyToSQLite copies the module's PostgreSQL schema into a new SQLite file, and renames the schema. If an earlier attempt has already
+// made the file, copyToSQLite only checks that both hold the same data before the rename.
 func (c *moduleCopy) copyToSQLite(ctx context.Context) (err error) {
 	fileExists, err := c.hasSQLiteFile()
 	if err != nil {
@@ -108,11 +108,11 @@ const (
 	nodePollInterval = 100 * time.Millisecond
 )
 
-// waitForNodesToStop waits until the leases that dead nodes have left on the module's schema have expired. Such leases come from
-// killed nodes, or from a restored dump.
+// waitForNodesToStop makes sure that no node uses the module's schema. Killed nodes and restored dumps leave leases behind, so it
+// waits until those have expired.
 //
-// It returns a *RunningError if a node is alive. That is a node which takes or renews a lease, or which has no lease but keeps its
-// sessions for longer than deadSessionGrace.
+// It returns a *RunningError if a node is alive. A node counts as alive if it takes or renews a lease, or if its sessions stay open
+// without a lease for longer than deadSessionGrace.
 func (c *moduleCopy) waitForNodesToStop(ctx context.Context) error {
 	var first []presence.Node
 	for start, reported := time.Now(), false; ; {
@@ -143,8 +143,8 @@ func (c *moduleCopy) runningError(nodes []presence.Node) error {
 	return &RunningError{Module: c.module, Where: c.Server.Where(), Nodes: len(presence.DistinctNodeNames(nodes))}
 }
 
-// blockNewLeases keeps nodes from taking a lease until the transaction ends. It fails if a node has taken one since
-// waitForNodesToStop.
+// blockNewLeases keeps nodes from starting to use the schema until the transaction ends. A node needs a lease for that. blockNewLeases
+// fails if a node has already taken a lease since waitForNodesToStop returned.
 func (c *moduleCopy) blockNewLeases(ctx context.Context, tx storage.DBTX) error {
 	if _, err := tx.ExecContext(ctx, "LOCK TABLE "+presence.Table+" IN EXCLUSIVE MODE"); err != nil {
 		return fmt.Errorf("lock the table of leases: %w", err)
@@ -224,7 +224,7 @@ func (c *moduleCopy) fillSQLiteFile(ctx context.Context, server storage.DBTX, ta
 	return copied, err
 }
 
-// installFile moves the finished file into the data dir, and records the store ID there.
+// installFile moves the finished SQLite file into the data dir, and saves the database's ID there.
 func (c *moduleCopy) installFile(path string) error {
 	if err := c.beforeStep("place " + c.module); err != nil {
 		return err

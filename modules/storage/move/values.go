@@ -233,8 +233,8 @@ func fitsSQLiteNumber(d portable.Decimal) bool {
 	return err == nil || max(whole, significant) <= maxDigits && fraction <= maxFractionDigits
 }
 
-// isErrorColumn reports whether a column holds the last error of a delivery or a schedule. Earlier releases stored arbitrary bytes
-// there. Only people read these texts, so the copy replaces the bytes that PostgreSQL rejects.
+// isErrorColumn reports whether a column holds the last error message of an event delivery or a scheduled job. Earlier releases stored
+// arbitrary bytes there. The copy may replace the bytes that PostgreSQL rejects, because only people read these messages.
 func isErrorColumn(table, column string) bool {
 	return table == deliveriesTable && column == "reason" || table == "schedules" && column == "outcome"
 }

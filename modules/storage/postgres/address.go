@@ -20,16 +20,16 @@ type address struct {
 	parameters []parameter
 }
 
-// parameter is one parameter of an address. text is the key=value form for printing. It is empty if the parameter comes from the part
-// of a URL before the query.
+// parameter is one parameter of a PostgreSQL connection string. text is its key=value form, for printing. text is empty for the parts
+// of a URL before the "?", such as the host.
 type parameter struct{ key, value, text string }
 
 var (
 	schemePattern = regexp.MustCompile(`^[A-Za-z][A-Za-z0-9+.-]*://`)
 	// hostPortPattern matches a host or an IPv6 address in brackets, with an optional port.
 	hostPortPattern = regexp.MustCompile(`^(?:\[([^\]]+)\]|([^:\[\]]*))(?::(\d*))?$`)
-	// atBeforeHostPattern matches an @ that is followed by a host with a port or a database. Such an @ ends a password, and is not
-	// part of a name.
+	// atBeforeHostPattern matches an @ that is followed by a host and a port or database, as in "@db:5432" or "@db/shop". Such an @
+	// marks the end of a password.
 	atBeforeHostPattern = regexp.MustCompile(`@[^&]*[:/]`)
 	// lastKeyPattern captures the key of the last query parameter in a text.
 	lastKeyPattern = regexp.MustCompile(`[?&](\w+)=[^&]*$`)
@@ -141,9 +141,8 @@ func parseURL(scheme, remainder string) (address, error) {
 	return a, nil
 }
 
-// cutCredentials splits a URL at the @ that follows the user and the password. It splits at the last @ before the path or query,
-// because libpq's choice of the first @ can leave an invalid host. It does not split if the @ is in a parameter, as in
-// postgres://db?user=ada@example.
+// cutCredentials splits a URL at the @ that follows the user and the password. That is the last @ before the path or query. libpq uses
+// the first @, which can leave an invalid host. An @ in a parameter does not count, as in postgres://db?user=ada@example.
 func cutCredentials(text string) (credentials, remainder string, found bool) {
 	beforePath, _, _ := strings.Cut(text, "/")
 	first := strings.IndexByte(beforePath, '@')
@@ -183,8 +182,8 @@ func (a address) redacted() string {
 	return a.scheme + "://" + a.urlPrefix + "?" + strings.Join(texts, "&")
 }
 
-// Redact returns an address without its passwords. A command can still use the result if it finds them in PGPASSWORD or ~/.pgpass. For
-// text that cannot be parsed, and so may have a password anywhere, Redact returns "(unreadable)".
+// Redact returns a connection string without its passwords. The result still works if PGPASSWORD or ~/.pgpass supplies the password.
+// Text that cannot be parsed could have a password anywhere, so Redact returns "(unreadable)" for it.
 func Redact(text string) string {
 	a, err := parseAddress(text)
 	if err != nil {

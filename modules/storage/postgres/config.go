@@ -27,7 +27,8 @@ type Config struct {
 	origin *parsedAddress
 	// statementTimeout is how long a statement may run. responseTimeout is how long the client waits for any data from the server.
 	statementTimeout, responseTimeout time.Duration
-	// sharedPool is the node-wide connection pool. This Config and its copies use it for sessions with SessionOptions.Shared.
+	// sharedPool is the connection pool that all modules of a node use. Copies of this Config point to the same pool. Only sessions
+	// with SessionOptions.Shared use it.
 	sharedPool *sharedPool
 }
 
@@ -120,8 +121,8 @@ func (s settings) driverConfig(hosts []host) (*pgx.ConnConfig, error) {
 	return c, nil
 }
 
-// passwordInFile returns the password file's entry for the host of c, or else for another host of the address. It returns "" if there
-// is none.
+// passwordInFile looks up the password for c's host in the password file, such as ~/.pgpass. If that host has no entry, it tries the
+// other hosts of the connection string. It returns "" if it finds no password.
 func (o *parsedAddress) passwordInFile(c *pgx.ConnConfig) string {
 	home, _ := os.UserHomeDir() // without a home folder, the file is simply not found
 	file, err := pgpassfile.ReadPassfile(cmp.Or(o.settings["passfile"], filepath.Join(cmp.Or(home, "/"), ".pgpass")))
@@ -171,9 +172,9 @@ func (c Config) withDatabase(database string) Config {
 	return c
 }
 
-// nonAdminPassword returns the password that is meant for c's user and not for admin, or "" if there is none. This keeps a new role from
-// getting the admin's password, which PGPASSWORD or a wildcard line in the password file would give to both. A password in c's address
-// always counts as c's own.
+// nonAdminPassword returns the password for c's user, or "" if the only password found is meant for admin. PGPASSWORD or a wildcard
+// line in the password file applies to both users, and a new role must not get the admin's password. A password in c's connection
+// string always counts as c's own.
 func (c Config) nonAdminPassword(admin Config) string {
 	written := slices.ContainsFunc(c.origin.address.parameters, func(p parameter) bool { return p.key == "password" && p.value != "" })
 	if written || c.pgx.Password != admin.pgx.Password {

@@ -18,8 +18,8 @@ import (
 // Kind classifies an error by what it means for the caller.
 type Kind int
 
-// The kinds of errors. A transaction that fails with one of them has changed nothing. The exception is a commit that fails as
-// Unavailable, which may have taken effect.
+// These are the kinds of PostgreSQL errors. A transaction that fails with such an error has changed nothing. The exception is a commit
+// that fails as Unavailable, which may have taken effect.
 const (
 	// Other is an error in the statement itself, or an error that does not come from the server.
 	Other Kind = iota
@@ -88,7 +88,7 @@ func IsConnectionLost(err error) bool {
 		errors.Is(err, net.ErrClosed) || err != nil && err.Error() == "conn closed"
 }
 
-// WasConnected returns false if err means that a connection could not be established, and true otherwise.
+// WasConnected reports whether a connection existed when err occurred. It returns false only for a failure to connect.
 func WasConnected(err error) bool {
 	_, isConnectError := errors.AsType[*pgconn.ConnectError](err)
 	return !isConnectError
@@ -117,8 +117,8 @@ func IsUniqueViolation(err error) bool { return sqlState(err) == "23505" }
 // IsInvalidText reports whether the server rejected a string with a NUL or with invalid UTF-8. SQLite accepts such strings.
 func IsInvalidText(err error) bool { return sqlState(err) == "22021" || sqlState(err) == "22P05" }
 
-// IsAlreadyExists reports whether another session has concurrently created the same row, table or type. IF NOT EXISTS does not prevent
-// this error. Its code depends on which of the server's indexes or checks detects the duplicate.
+// IsAlreadyExists reports whether err means that another session has just created the same row, table or type. IF NOT EXISTS does not
+// prevent this race. PostgreSQL reports it with several different error codes.
 func IsAlreadyExists(err error) bool {
 	return IsUniqueViolation(err) || sqlState(err) == "42710" || sqlState(err) == "42P07"
 }

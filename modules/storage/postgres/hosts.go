@@ -94,7 +94,7 @@ func (s settings) dialer() (pgconn.DialFunc, time.Duration, error) {
 	}
 	seconds := func(key string) time.Duration { return time.Duration(number(key)) * time.Second }
 	d := &net.Dialer{
-		// libpq treats 0 as no limit, but a node that waited for ever would never try the next host.
+		// A connect_timeout of 0 selects the default. libpq would wait without limit, but then the node would never try the next host.
 		Timeout:   cmp.Or(seconds("connect_timeout"), defaultConnectTimeout),
 		KeepAlive: -1, // only KeepAliveConfig enables keepalives
 		KeepAliveConfig: net.KeepAliveConfig{

@@ -34,8 +34,8 @@ func (c Config) WithConnections(maxConns int) Config {
 	return c
 }
 
-// WithStatementTimeout returns a copy of c, with a new connection pool, in which a statement may run for timeout. 0 selects the
-// default of 15 s. A write waits for a synchronous standby 5 s longer than that, and at least 20 s.
+// WithStatementTimeout returns a copy of c that limits each statement to timeout. 0 selects the default of 15 s. The copy has a new
+// connection pool. A write waits for a synchronous standby for timeout plus 5 s, but for at least 20 s.
 func (c Config) WithStatementTimeout(timeout time.Duration) Config {
 	c.statementTimeout, c.responseTimeout = cmp.Or(timeout, defaultStatementTimeout), max(timeout, defaultStatementTimeout)+responseGrace
 	return c.WithConnections(c.sharedPool.limit)
@@ -50,18 +50,21 @@ func (c Config) Connections() (used, limit int) {
 type SessionOptions struct {
 	// Schema comes first in the search path. If it is empty, the server's default search path applies.
 	Schema string
-	// Name is shown in pg_stat_activity.
+	// Name identifies the sessions in PostgreSQL's view pg_stat_activity.
 	Name string
-	// Reads makes the sessions read-only. Loose selects READ COMMITTED: each statement sees the data that was committed when it began,
-	// and is not serialized with other transactions.
+	// Reads makes the sessions read-only. Loose selects the isolation level READ COMMITTED instead of SERIALIZABLE. Each statement
+	// then sees the data that was committed when it began.
 	Reads, Loose bool
 	// Patient turns off the timeouts for statements, idle transactions and responses, so that a migration can run for any length of
 	// time.
 	Patient bool
-	// LockTimeout is how long a statement waits for a lock, even with Patient. 0 selects the default, which is no limit with Patient.
+	// LockTimeout is how long a statement waits for a lock. It applies even if the option Patient has turned off the other timeouts. 0
+	// selects the default, which with Patient is no limit.
 	LockTimeout time.Duration
-	// Shared makes each session borrow a connection from the node-wide pool for one transaction at a time, instead of keeping its own.
-	// A Config and its copies use the same pool. This is unrelated to storage.DB.Shared, which means "on PostgreSQL".
+	// Shared makes the sessions use the connection pool of the whole node. A session then borrows a connection for each transaction,
+	// instead of keeping its own. A Config and its copies use the same pool.
+	//
+	// This option is unrelated to storage.DB.Shared.
 	Shared bool
 	// OnlySchema limits the search path to Schema, which also hides extensions.
 	OnlySchema bool

@@ -29,11 +29,11 @@ var libpqParameters = map[string]string{
 	"keepalives": "", "keepalives_idle": "", "keepalives_interval": "", "keepalives_count": "", "tcp_user_timeout": "",
 	"ssl_min_protocol_version": "PGSSLMINPROTOCOLVERSION", "ssl_max_protocol_version": "PGSSLMAXPROTOCOLVERSION",
 
-	// These parameters are rejected if they require a feature that holon lacks.
+	// Parse rejects these parameters if their value requires a feature that holon lacks.
 	"gssencmode": "PGGSSENCMODE", "sslcrl": "PGSSLCRL", "sslcrldir": "PGSSLCRLDIR", "requirepeer": "PGREQUIREPEER", "replication": "",
 	"scram_client_key": "", "scram_server_key": "",
 
-	// These parameters are ignored, except for client_encoding=UTF8. holon cannot connect to a server that requires Kerberos or OAuth.
+	// These parameters are ignored, except for client_encoding=UTF8. Some are for Kerberos or OAuth, which holon does not support.
 	"fallback_application_name": "", "sslcompression": "", "sslkeylogfile": "", "krbsrvname": "", "gsslib": "", "gssdelegation": "",
 	"oauth_issuer": "", "oauth_client_id": "", "oauth_client_secret": "", "oauth_scope": "", "client_encoding": "",
 }

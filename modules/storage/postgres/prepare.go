@@ -11,12 +11,12 @@ import (
 	"github.com/jackc/pgx/v5"
 )
 
-// Prepare creates the role and the database that c names, and the schemas in that database, if they are missing. The role owns them,
-// and never gets the admin's password. Prepare connects as admin, who needs CREATEROLE and CREATEDB only to create a missing role or
-// database. If necessary, the admin becomes a member of the role.
+// Prepare sets up PostgreSQL for a node. It creates the role and the database that c names, and the given schemas, if they are
+// missing. It returns a description of each object that it has created. The role owns the new objects, and never gets the admin's
+// password.
 //
-// Prepare returns descriptions of the objects that it has created. It fails if the role lacks privileges on objects that already
-// existed.
+// Prepare connects as admin. The admin needs CREATEROLE and CREATEDB only to create a missing role or database, and becomes a member
+// of the role if necessary. Prepare fails if the role lacks privileges on objects that already existed.
 func Prepare(ctx context.Context, admin, c Config, schemas []string) (made []string, err error) {
 	p := &provisioner{admin: admin, role: c.pgx.User, database: c.pgx.Database}
 	defer func() {
@@ -44,7 +44,7 @@ func Prepare(ctx context.Context, admin, c Config, schemas []string) (made []str
 	return nil, checkPrivileges(ctx, p.db, p.role, p.database, schemas)
 }
 
-// provisioner holds the state of one call of Prepare.
+// provisioner creates the role, the database and the schemas that a node needs. It lives for one call of Prepare.
 type provisioner struct {
 	admin          Config
 	role, database string
@@ -107,8 +107,9 @@ func (p *provisioner) createRole(ctx context.Context, password string) error {
 	})
 }
 
-// grantRoleToAdmin lets the admin act as the role, which PostgreSQL requires before the admin can give the role a database or a schema.
-// Since version 16, the creator of a role is automatically its member, but does not have this right.
+// grantRoleToAdmin lets the admin user act as the node's database role. PostgreSQL requires this before the admin can make that role
+// the owner of a database or schema. Since PostgreSQL 16, the creator of a role is automatically its member, but still lacks this
+// right.
 func (p *provisioner) grantRoleToAdmin(ctx context.Context) error {
 	const canActAsRole = `SELECT pg_has_role($1::name, CASE WHEN current_setting('server_version_num')::int < 160000 THEN 'MEMBER' ELSE 'SET' END)`
 	return p.createIfMissing(ctx, canActAsRole, p.role, func() (string, error) {
@@ -129,8 +130,8 @@ func (p *provisioner) createAndConnectToDatabase(ctx context.Context) error {
 	return p.connect(ctx, p.database)
 }
 
-// createDatabase creates a database that sorts text by bytes, as SQLite does and earlier releases require. If the server has a UTF-8
-// locale, the database also supports case conversion for all letters.
+// createDatabase creates a database that sorts text by bytes. SQLite sorts that way, and earlier releases of holon require it. If the
+// server has a UTF-8 locale, the database also converts the case of non-ASCII letters.
 func (p *provisioner) createDatabase(ctx context.Context) (description string, err error) {
 	description = "database " + p.database
 	var provider string // the server's default may be ICU, which ignores LC_COLLATE

@@ -20,8 +20,9 @@ type CommitStatement struct {
 	Args []any
 	// Row is called for a row of the result. It is nil for a statement that returns no rows.
 	Row func(scan func(into ...any) error) error
-	// Proof is an optional SQL statement that finds out whether the commit took effect, if its response was lost. Proof must violate a
-	// unique index if the statement in the field SQL was committed, and succeed otherwise. Proven holds the arguments of Proof.
+	// Proof is an optional test statement, for the case that the response to the commit is lost. It must violate a unique index if the
+	// transaction was committed, and succeed otherwise. An INSERT of the same key is an example. Proven holds the arguments of the
+	// test statement.
 	Proof  string
 	Proven []any
 }
@@ -29,9 +30,11 @@ type CommitStatement struct {
 // ErrRolledBack reports that the server turned a commit into a rollback, because an earlier statement had failed.
 var ErrRolledBack = pgdriver.ErrRolledBack
 
-// Confirm rolls back any open transaction, and waits until the synchronous standby, if there is one, has all data that the session has
-// read. It costs nothing after a commit with changes, or if the transaction had no statement. The session's schema must be a module's.
-// After an error, the caller must close the connection.
+// Confirm makes sure that a failover cannot lose data that this session has read. It rolls back any open transaction, and waits until
+// the synchronous standby has that data. It does not wait if there is no standby, after a commit with changes, or if the transaction
+// had no statement.
+//
+// The session must use a module's schema. After an error, the caller must close the connection.
 func (s Session) Confirm(ctx context.Context) error {
 	return pgdriver.WithSession(s.Conn, func(s *pgdriver.Session) error {
 		defer s.End()

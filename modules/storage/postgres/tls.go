@@ -30,8 +30,8 @@ func connectAttempts(c *pgconn.Config) []*pgconn.FallbackConfig {
 	return append([]*pgconn.FallbackConfig{{Host: c.Host, Port: c.Port, TLSConfig: c.TLSConfig}}, c.Fallbacks...)
 }
 
-// configureTLS completes the driver's TLS settings. Unless sslmode is set, a remote host gets verify-full. It changes each tls.Config
-// in place, because the driver finds the client certificate by that pointer.
+// configureTLS completes the driver's TLS settings. If sslmode is not set, it turns on full certificate verification for remote hosts.
+// It changes each tls.Config in place, because the driver finds the client certificate by that pointer.
 func (s settings) configureTLS(c *pgconn.Config, hosts []host) error {
 	minVersion, maxVersion := tlsVersion(s["ssl_min_protocol_version"]), tlsVersion(s["ssl_max_protocol_version"])
 	if maxVersion != 0 && minVersion > maxVersion {

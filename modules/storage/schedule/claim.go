@@ -40,8 +40,8 @@ var (
 	errClaimNotRenewed = errors.New("the database has not renewed this node's claim to the schedule in time")
 )
 
-// claimLoop keeps trying to get the claim to a schedule: the lease that lets only one node run it. While it holds the claim, it runs
-// the schedule. It returns when ctx ends.
+// claimLoop runs a schedule on this node whenever it can get the schedule's lease, which only one node can hold. It keeps trying to
+// get the lease until ctx ends.
 func (s *Scheduler) claimLoop(ctx context.Context, e *parsedSchedule) {
 	tick := time.NewTicker(claimInterval)
 	defer tick.Stop()
@@ -77,7 +77,7 @@ func (s *Scheduler) tryClaim(ctx context.Context, e *parsedSchedule) bool {
 	if err != nil || taken {
 		return false
 	}
-	// after a failure, claimLoop tries again
+	// Ignore the error, because the caller retries.
 	claimed, _ := s.execInTransaction(ctx, acquireClaimSQL, e.Name, s.claimantID, claimDuration.Microseconds())
 	return claimed
 }
@@ -88,9 +88,8 @@ func timeUntilRunMustStop(sentAt time.Time) time.Duration {
 	return claimDuration - returnGrace - time.Since(sentAt)
 }
 
-// runWhileClaimed runs a schedule until ctx ends or the node loses its lease on the schedule. It renews the lease until the work has
-// returned, and only then returns itself. A timer cancels the work's context, because a renewal may hang for longer than the lease
-// lasts.
+// runWhileClaimed runs a schedule until ctx ends or the node loses its lease on the schedule. It keeps renewing the lease until the
+// running job has returned. A timer cancels the job before the lease expires, because a renewal may hang for longer than that.
 func (s *Scheduler) runWhileClaimed(ctx context.Context, e *parsedSchedule, sentAt time.Time) {
 	runCtx, cancelRun := context.WithCancelCause(ctx)
 	expiry := time.AfterFunc(timeUntilRunMustStop(sentAt), func() { cancelRun(errClaimNotRenewed) })
@@ -125,8 +124,8 @@ func (s *Scheduler) runWhileClaimed(ctx context.Context, e *parsedSchedule, sent
 	}
 }
 
-// renewClaim extends this node's lease on a schedule. If acceptsRuns is true, it also picks up a request for an immediate run that was
-// made on another node.
+// renewClaim extends this node's lease on a schedule. If acceptsRuns is true, it also checks whether another node has received a
+// request to run the job now.
 func (s *Scheduler) renewClaim(ctx context.Context, e *parsedSchedule, acceptsRuns bool) error {
 	runRequested := false
 	// This write frees no disk space. storage.Freeing is used for its other effects: the write runs at READ COMMITTED on PostgreSQL,
@@ -143,7 +142,7 @@ func (s *Scheduler) renewClaim(ctx context.Context, e *parsedSchedule, acceptsRu
 	return err
 }
 
-// warnIfRunIgnoresCancel logs a warning if a run has not returned within returnGrace after its context ended.
+// warnIfRunIgnoresCancel logs a warning if a scheduled job is still running returnGrace after its context was cancelled.
 func (s *Scheduler) warnIfRunIgnoresCancel(holdCtx, runCtx context.Context, e *parsedSchedule) {
 	<-runCtx.Done()
 	if wake.Sleep(holdCtx, returnGrace) == nil {
@@ -152,8 +151,8 @@ func (s *Scheduler) warnIfRunIgnoresCancel(holdCtx, runCtx context.Context, e *p
 	}
 }
 
-// renewClaimInTx makes the transaction q depend on this node's lease on the schedule. It renews the lease, or returns errClaimLost if
-// another node has taken it. The row stays locked, so no other node can take the lease before the commit. On SQLite it does nothing.
+// renewClaimInTx ensures that the transaction q commits only while this node holds the schedule's lease. It renews the lease, or
+// returns errClaimLost if another node has taken it. The lease's row stays locked until the commit. On SQLite it does nothing.
 func (s *Scheduler) renewClaimInTx(ctx context.Context, q storage.DBTX, e *parsedSchedule) error {
 	if s.claimantID == "" {
 		return nil

@@ -22,11 +22,11 @@ type cronValueSet struct {
 	values uint64
 	// isWildcard is true if the field has a * or ? without a step above 1.
 	isWildcard bool
-	// last has one bit for each weekday that matches only on its last occurrence in a month, as in FRIL. In the day-of-month field,
-	// bit 0 stands for L, the month's last day.
+	// last is the bit set of the weekdays that match only on their last occurrence in a month. For example, FRIL means the last
+	// Friday. In the day-of-month field, bit 0 stands for L, the month's last day.
 	last uint64
-	// nth[i] has one bit for each weekday that matches on its occurrence number i+1 in a month. For example, MON#2 sets Monday's bit
-	// in nth[1].
+	// nth holds the entries for the nth weekday of a month, as one bit set of weekdays for each n. For example, MON#2 (the second
+	// Monday) sets Monday's bit in nth[1].
 	nth [5]uint64
 }
 

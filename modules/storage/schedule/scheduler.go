@@ -26,20 +26,21 @@ type Schedule struct {
 	// Cron has five fields: minute, hour, day of the month, month, day of the week. It can also be @daily, or @every 10m or 1d. Zone is its
 	// time zone, such as Europe/Berlin; empty means UTC.
 	Cron, Zone string
-	// Run does the work. Its context ends when the node stops, or when the node has not reached PostgreSQL for 7 s. Run must then
-	// return within 3 s, or it may overlap with its repetition. Interrupted work is repeated after the next start, or on another node.
+	// Run does the scheduled work. Its context is cancelled when the node stops, or when the node has not reached PostgreSQL for 7 s.
+	// Run must then return within 3 s, because another node may start the same work after that. Interrupted work is repeated after the
+	// next start, or on another node.
 	Run func(ctx context.Context) error
 }
 
-// State describes a schedule, its next run and its last run.
+// State describes a schedule, and when its job last ran and will run next.
 type State struct {
 	Name string `json:"name"`
 	Cron string `json:"cron"`
 	Zone string `json:"zone,omitempty"`
 	// Next is the time of the next run. It is zero if the schedule never runs again.
 	Next time.Time `json:"next,omitzero"`
-	// Began and Ended are the times of the last run. Ended is zero while that run is in progress, or if it was interrupted. Fault is
-	// the run's error message, or empty if it did not fail.
+	// Began and Ended say when the job last ran. Ended is zero while the job is running, or if it was interrupted. Fault is the job's
+	// error message, or empty if it did not fail.
 	Began time.Time `json:"began,omitzero"`
 	Ended time.Time `json:"ended,omitzero"`
 	Fault string    `json:"fault,omitempty"`
@@ -59,7 +60,7 @@ const (
 type Scheduler struct {
 	entries []*parsedSchedule
 	queries *storage.Queries[storage.DBTX]
-	// claimReads reads which node holds the lease on a schedule. These reads need no transaction.
+	// claimReads is for the queries that find out which node holds the lease on a schedule. These reads need no transaction.
 	claimReads *storage.Queries[storage.DBTX]
 	log        *slog.Logger
 	now        func() time.Time
@@ -70,7 +71,7 @@ type Scheduler struct {
 	running    sync.WaitGroup
 }
 
-// parsedSchedule is a parsed schedule.
+// parsedSchedule is a Schedule that is ready to run, with the function that computes its next time.
 type parsedSchedule struct {
 	Schedule
 	// nextTime returns the first scheduled time after the given one, or the zero time if there is none.
@@ -198,9 +199,8 @@ func (s *Scheduler) runIfDue(ctx context.Context, e *parsedSchedule) (time.Durat
 	return min(max(state.Next.Sub(now), 0), clockCheckInterval), nil
 }
 
-// isNextRunTooFarAhead detects that the clock was set back by more than the time between two runs. It reports whether next, the saved
-// time of the next run, lies beyond the next two scheduled times. After a smaller clock change the saved time stays valid, so that the
-// work does not run twice.
+// isNextRunTooFarAhead detects that the clock was set far back. It reports whether next, the saved time for the job, is later than the
+// next two scheduled times after now. After a smaller clock change the saved time stays valid, so that the job does not run twice.
 func (e *parsedSchedule) isNextRunTooFarAhead(next, now time.Time) bool {
 	first := e.nextTime(now)
 	if first.IsZero() || !next.After(first) {
@@ -210,8 +210,8 @@ func (e *parsedSchedule) isNextRunTooFarAhead(next, now time.Time) bool {
 	return !second.IsZero() && next.After(second)
 }
 
-// runAndRecord records the start of a run, does the work and records the result. A requested run does not change the time of the next
-// scheduled run. If scheduled times pass during the run, one further run makes up for them.
+// runAndRecord runs a schedule's job once, and saves its start and its result in the database. Running the job on request does not
+// change its next scheduled time. If scheduled times pass while the job is running, the job runs once more afterwards.
 func (s *Scheduler) runAndRecord(ctx context.Context, e *parsedSchedule) error {
 	state, _, err := s.readState(ctx, e)
 	if err != nil {
@@ -255,8 +255,8 @@ func callWithRecover(ctx context.Context, e *parsedSchedule) (err error) {
 // definition has changed.
 func (e *parsedSchedule) definition() string { return e.Zone + " " + e.Cron }
 
-// readState returns a schedule's stored state, and its time zone and cron expression as spec. The times are zero and spec is empty if
-// nothing is stored yet.
+// readState reads from the database when a schedule's job last ran and will run next. spec is the time zone and cron expression that
+// were saved with those times. If nothing is stored yet, the times are zero and spec is empty.
 func (s *Scheduler) readState(ctx context.Context, e *parsedSchedule) (state State, spec string, err error) {
 	var next, began, ended int64
 	err = s.queries.Read(ctx, func(ctx context.Context, q storage.DBTX) error {

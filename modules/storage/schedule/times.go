@@ -11,9 +11,10 @@ import (
 
 const day = 24 * time.Hour
 
-// parseSchedule returns a function that computes the next time of a schedule, or the zero time if there is none. warning explains why
-// the schedule is unlikely to be what its author meant. It is not an error, because existing programs with such schedules must keep
-// starting.
+// parseSchedule parses a cron expression. The returned function computes the next scheduled time, or the zero time if there is none.
+//
+// warning is set if the schedule is probably not what its author meant. This is not an error, because existing programs with such
+// schedules must still start.
 func parseSchedule(spec, zone string) (next func(after time.Time) time.Time, warning string, err error) {
 	location, err := time.LoadLocation(zone)
 	if err != nil {
@@ -35,7 +36,7 @@ func parseSchedule(spec, zone string) (next func(after time.Time) time.Time, war
 	return func(after time.Time) time.Time { return nextTimeInZone(c, location, after) }, c.warning, nil
 }
 
-// parseInterval is like parseSchedule, for the text after @every.
+// parseInterval parses the interval of an @every schedule, such as "10m". The returned function computes the next scheduled time.
 func parseInterval(text string, location *time.Location) (next func(after time.Time) time.Time, warning string, err error) {
 	given, err := configs.ParseDuration(text)
 	if err != nil {
@@ -48,8 +49,9 @@ func parseInterval(text string, location *time.Location) (next func(after time.T
 	return func(after time.Time) time.Time { return after.Truncate(time.Second).Add(every).In(location) }, warning, nil
 }
 
-// nextTimeInZone returns the first instant later than after at which the wall clock in location matches the calendar. Around a clock
-// change, a later wall-clock time can be an earlier instant, so the function examines every match that could come first.
+// nextTimeInZone returns the next time at which the cron expression matches the wall clock in location. The result is later than the
+// parameter after. When the clocks change, a later wall-clock time can be an earlier instant. So the function examines every match
+// that could come first.
 func nextTimeInZone(c *cronExpression, location *time.Location, after time.Time) (first time.Time) {
 	before, later := utcOffsetsAround(after, location)
 	for wall := c.nextMatch(after.Add(min(before, later)).UTC()); !wall.IsZero(); wall = c.nextMatch(wall) {
@@ -66,10 +68,10 @@ func nextTimeInZone(c *cronExpression, location *time.Location, after time.Time)
 	return first
 }
 
-// dueInstants converts a scheduled wall-clock time to the instants at which the work is due, allowing for daylight saving time.
+// dueInstants returns the instants at which a job is due for a scheduled wall-clock time, allowing for daylight saving time.
 //
-// Hourly work (everyHour) is due whenever the clock shows that time, which can be twice or never. Other work is due exactly once. A
-// repeated time counts at its first occurrence, and a skipped time counts when the clock would have shown it.
+// An hourly job (everyHour) is due whenever the clock shows that time, which can be twice or never. Any other job is due exactly once.
+// If the time occurs twice, the first occurrence counts. If the time is skipped, the job is due when the clock would have shown it.
 func dueInstants(wall time.Time, location *time.Location, everyHour bool) (due []time.Time) {
 	before, later := utcOffsetsAround(wall, location)
 	for _, zoneOffset := range []time.Duration{before, later} {

@@ -60,10 +60,11 @@ type Lock struct {
 	f  *os.File
 }
 
-// Acquire takes the lock at path without waiting, or returns a *LockedError. It creates a missing lock file. If root creates the file,
-// it gets the owner of its folder, so that this user's node can lock it later.
+// Acquire takes the lock at path without waiting, or returns a *LockedError.
 //
-// The file stays after Release. Only the holder may remove it, together with its folder.
+// It creates the lock file if necessary. If root creates the file, the owner of the folder becomes the file's owner, so that a node of
+// that user can lock it later. The file stays after Release. Only the holder of the lock may remove the file, together with its
+// folder.
 func Acquire(path string, o Owner) (*Lock, error) {
 	for {
 		l, err := tryAcquire(path, o)
@@ -100,8 +101,8 @@ func tryAcquire(path string, o Owner) (*Lock, error) {
 	return &Lock{f: f}, nil
 }
 
-// openLock opens or creates the lock file. It follows no symbolic link, through which root would write to a file of someone else's
-// choice.
+// openLock opens or creates the lock file. It does not follow a symbolic link, because an attacker could use a link to make root
+// overwrite another file.
 func openLock(path string) (*os.File, error) {
 	f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE|os.O_EXCL, 0o600)
 	if errors.Is(err, fs.ErrExist) {

@@ -57,7 +57,8 @@ func Exec(ctx context.Context, dsn, statement string) error {
 	})
 }
 
-// DSN returns the data source name for the file at path. It adds the settings that all connections share to v.
+// DSN returns the data source name for the SQLite file at path. It combines the given settings with the settings that all connections
+// share.
 func DSN(path string, v url.Values) string {
 	v.Set("_busy_timeout", strconv.FormatInt(BusyTimeout.Milliseconds(), 10))
 	v.Set("_dqs", "0")      // a misspelt column name in double quotes is an error, not a string
@@ -67,8 +68,8 @@ func DSN(path string, v url.Values) string {
 	return file.String() + "?" + strings.ReplaceAll(v.Encode(), "+", "%20")
 }
 
-// WriterDSN returns the settings for the one connection that writes, as they are during migrations. The connection does not create the
-// file, because a file that has vanished must not come back empty.
+// WriterDSN returns the data source name for the write connection, with the settings for running migrations. The connection does not
+// create a missing file, so that a lost database is never replaced by an empty one.
 func WriterDSN(path string) string {
 	v := url.Values{
 		"mode":          {"rw"},
@@ -118,10 +119,11 @@ type CacheSize int64
 // ScanCacheSize is for a connection that reads every page once, and gains nothing from caching.
 const ScanCacheSize CacheSize = 4 << 20
 
-// Pragma returns the pragma that sets the cache size. It halves the size, because SQLite needs a little over 4 KiB for a page, and the
-// allocator rounds that up to 8 KiB.
+// Pragma returns the pragma that sets the cache size. It tells SQLite only half of c, because the cache uses twice its nominal size. A
+// page needs a little over 4 KiB, which the allocator rounds up to 8 KiB.
 func (c CacheSize) Pragma() string { return fmt.Sprintf("cache_size(-%d)", c/2/1024) }
 
-// MaxJournalSize is the size in bytes above which the writer restarts the journal. SQLite checkpoints the journal after every 12 MiB,
-// but restarts it only if no read uses it at that moment. Under constant reads the journal would otherwise grow without limit.
+// MaxJournalSize is the size in bytes above which the writer forces SQLite to reuse the write-ahead log from its beginning. SQLite
+// checkpoints the log after every 12 MiB, but reuses it only if no read is running at that moment. Under constant reads the log would
+// otherwise grow without limit.
 const MaxJournalSize = 16 << 20

@@ -27,8 +27,8 @@ func (s *PageSet) Init(pageCount uint32) {
 	s.pages, s.bitmap = pageCount, make([]uint64, pageCount/64+1)
 }
 
-// add marks the pages that a commit wrote as changed. pageCount is the file's size after the commit. countsAsChange is false for the
-// commit of a health check, which does not set the time of the oldest change.
+// add marks the pages that a commit has written as changed. pageCount is the file's size in pages after the commit. If countsAsChange
+// is false, as for a health check's write, the time of the oldest change is not updated.
 func (s *PageSet) add(numbers []uint32, pageCount uint32, countsAsChange bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -86,7 +86,7 @@ func (s *PageSet) removePage(page uint32) {
 	}
 }
 
-// nextPageFrom returns the lowest page number in the set that is at least n, or 0 if there is none.
+// nextPageFrom returns the lowest page number in the set that is at least page, or 0 if there is none.
 func (s *PageSet) nextPageFrom(page uint32) uint32 {
 	for ; int(page/64) < len(s.bitmap); page = (page/64 + 1) * 64 {
 		if bitsFromN := s.bitmap[page/64] >> (page % 64); bitsFromN != 0 {
@@ -96,8 +96,8 @@ func (s *PageSet) nextPageFrom(page uint32) uint32 {
 	return 0
 }
 
-// Take removes pages from the set, and returns them in ascending order, with the time of the oldest change and the number of pages
-// left. pages is the current size of the file. The caller must call FinishTake afterwards.
+// Take removes changed pages from the set, so that the caller can read them. It returns their numbers in ascending order, the time of
+// the oldest change, and the number of pages left. pages is the current size of the file. The caller must call FinishTake afterwards.
 //
 // If limit is above 0, Take returns at most that many pages, and the next call continues after them. So frequently changed pages
 // cannot starve the others.
@@ -119,7 +119,7 @@ func (s *PageSet) Take(pages uint32, limit int) (numbers []uint32, since time.Ti
 	return s.taken, s.takenSince, s.count
 }
 
-// FinishTake reports whether the pages from the last Take were read successfully. If not, they return to the set.
+// FinishTake tells the set whether the pages from the last Take were read successfully. If not, the pages count as changed again.
 func (s *PageSet) FinishTake(succeeded bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

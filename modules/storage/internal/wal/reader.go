@@ -11,7 +11,7 @@ import (
 const (
 	journalHeaderSize = 32
 	frameHeaderSize   = 24
-	// framesPerRead is how many frames one system call reads. Most commits have fewer.
+	// framesPerRead is how many frames (pages in the write-ahead log) one system call reads. Most commits have fewer.
 	framesPerRead = 16
 )
 
@@ -28,8 +28,8 @@ type Reader struct {
 	// begin is the offset at which the last commit that was read begins, and beginSum is the checksum at that offset.
 	begin    int64
 	beginSum frameChecksum
-	// commitFailed is set once any commit has failed. From then on Read always reads the last commit again, because SQLite may have
-	// overwritten it.
+	// commitFailed is set once any commit has failed. SQLite may overwrite a failed commit in the log, so from then on Read always
+	// reads the last commit again.
 	commitFailed bool
 
 	buffer      []byte
@@ -41,8 +41,9 @@ func NewReader(journal io.ReaderAt, pageSize int) Reader {
 	return Reader{journal: journal, pageSize: pageSize, buffer: make([]byte, framesPerRead*(frameHeaderSize+pageSize))}
 }
 
-// Read calls commit for each commit since the last call, with the numbers of the written pages and the file's new size in pages. It
-// reports whether the journal has restarted.
+// Read reads the commits that were added to the write-ahead log since the last call. For each, it calls the callback with the numbers
+// of the written pages and the file's new size in pages. restarted reports whether SQLite has begun to overwrite the log from its
+// start.
 //
 // Read verifies the checksums to find the end of the valid commits. A transaction that was rolled back leaves frames that otherwise
 // look valid.
@@ -62,10 +63,11 @@ func (r *Reader) Read(commit func(numbers []uint32, pages uint32)) (restarted bo
 	return restarted, r.readFrames(header[3]&1 == 1, commit)
 }
 
-// TransactionEnded tells the Reader whether a transaction's commit has failed. It must be called after each transaction, before Read.
+// TransactionEnded tells the Reader whether a commit has failed. It must be called after each transaction, before Read.
 //
-// A commit whose sync has failed looks complete in the journal. A shorter commit may overwrite it and leave its last frame in place,
-// which lastFrameUnchanged cannot detect. So once a commit has failed, Read always reports the last commit again.
+// Once a commit has failed, Read always reports the last commit again. The reason is that a commit whose sync has failed looks
+// complete in the log. A shorter commit may then overwrite it but leave its last frame in place, and lastFrameUnchanged cannot detect
+// that.
 func (r *Reader) TransactionEnded(failed bool) {
 	if r.commitFailed {
 		r.end, r.endSum = r.begin, r.beginSum
@@ -87,7 +89,7 @@ func (r *Reader) lastFrameUnchanged() (bool, error) {
 func (r *Reader) readFrames(bigEndian bool, commit func([]uint32, uint32)) error {
 	size, at, sum := frameHeaderSize+r.pageSize, r.end, r.endSum
 	r.pageNumbers = r.pageNumbers[:0]
-	// Read a single frame first, because often there is no new one.
+	// Read only a single frame of the log at first, because often nothing new has been written.
 	for buffer := r.buffer[:size]; ; buffer = r.buffer {
 		n, err := r.readAt(buffer, at)
 		if err != nil {

@@ -14,11 +14,11 @@ import (
 )
 
 // Tail finds out which pages each commit changes, by reading SQLite's write-ahead log after every transaction. It adds the page
-// numbers to each registered PageSet, and reads nothing if there is none. A checkpoint cannot make it miss a commit, because only a
-// later write overwrites the log.
+// numbers to each registered PageSet. If no set is registered, it does not read the log. A checkpoint cannot hide a commit from Tail,
+// because only a later write overwrites the log.
 type Tail struct {
-	// lock is a mutex whose wait can be cancelled: a send locks it. It guards the unexported fields. The writer holds it during each
-	// commit, so any other holder blocks commits.
+	// lock is a mutex, made of a channel so that waiting for it can be cancelled. A send locks it. It guards the unexported fields.
+	// The database's writer needs the lock for each commit, so holding the lock blocks commits.
 	lock chan struct{}
 	// writing is set while the writer has a transaction open. No other program can commit during that time.
 	writing bool
@@ -62,8 +62,8 @@ func (t *Tail) TransactionBegan() {
 	t.writing, t.Writes, t.HasProbe = true, 0, false
 }
 
-// EndTransaction ends the writer's transaction: it calls commitOrRollback under the lock, and then adds the pages of the new commit to all
-// sets.
+// EndTransaction ends a write transaction by calling commitOrRollback under the lock. It then adds the pages that the commit has
+// changed to every registered PageSet.
 func (t *Tail) EndTransaction(commitOrRollback func() error) error {
 	t.Lock()
 	defer t.Unlock()
@@ -74,8 +74,8 @@ func (t *Tail) EndTransaction(commitOrRollback func() error) error {
 	return err
 }
 
-// readCommits adds the pages of new commits to all sets. onlyHealthCheck is true if only a health check has written. That does not set the
-// time of the oldest change, because such data does not matter.
+// readCommits adds the pages of new commits to every registered PageSet. onlyHealthCheck is true if only a health check has written.
+// Such data does not matter, so the sets then do not update the time of their oldest change.
 func (t *Tail) readCommits(onlyHealthCheck bool) {
 	if len(t.sets) == 0 {
 		return
@@ -103,12 +103,12 @@ func (t *Tail) HasUnreadCommit() bool {
 	return found || restarted
 }
 
-// AddPageSet adds the pages of all commits in the journal to set, and registers set for all later commits. The caller holds the lock, and
-// must call RemovePageSet even after an error.
+// AddPageSet registers set to receive the page numbers of all later commits. It also adds the pages of the commits that are already in
+// the write-ahead log. The caller holds the lock, and must call RemovePageSet even after an error.
 func (t *Tail) AddPageSet(set *PageSet, journalPath string, pageSize int) (err error) {
 	if t.journal == nil {
-		// It is safe to open and close the journal here. Unlike the database and its index, it has no locks that a close would
-		// release.
+		// Closing any descriptor of a file releases SQLite's locks on that file. SQLite holds no locks on the write-ahead log, so this
+		// package may open and close it.
 		if t.journal, err = os.Open(journalPath); err != nil {
 			return fmt.Errorf("open the journal: %w", err)
 		}

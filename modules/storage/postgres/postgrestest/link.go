@@ -24,7 +24,8 @@ type Link struct {
 	delay      time.Duration
 
 	roundTrips, openConns atomic.Int64
-	// silenceEnd is set while Silence makes the proxy forward nothing, and is closed when forwarding resumes. Otherwise it is nil.
+	// silenceEnd is nil while the proxy forwards data. While Silence has stopped the forwarding, it holds a channel that is closed
+	// when forwarding resumes.
 	silenceEnd atomic.Pointer[chan struct{}]
 	cutIf      atomic.Pointer[func([]byte) bool]
 
@@ -72,16 +73,15 @@ func StartLink(t testing.TB, address string, delay time.Duration) *Link {
 	return l
 }
 
-// RoundTrips counts, over all connections, how often the server has responded to a client that had sent something since the last response.
-// Statements that a client sends together count once.
+// RoundTrips returns the number of round trips between all clients and the server. A round trip is a response that follows new data
+// from the client. Statements that a client sends together count once.
 func (l *Link) RoundTrips() int { return int(l.roundTrips.Load()) }
 
 // Connections counts the connections that neither side has closed.
 func (l *Link) Connections() int { return int(l.openConns.Load()) }
 
-// Silence makes the link accept connections and data but forward nothing, not even a close. Each side sees a peer that has vanished,
-// except that the kernel still acknowledges packets and TCP keepalives. After end is called, the link forwards everything that it has
-// held back.
+// Silence simulates a network outage until end is called. The proxy accepts connections and data, but forwards nothing, not even a
+// close. The kernel still acknowledges packets and TCP keepalives. After end, the proxy forwards everything that it has held back.
 func (l *Link) Silence() (end func()) {
 	silenceEnd := make(chan struct{})
 	l.silenceEnd.Store(&silenceEnd)
@@ -99,9 +99,11 @@ func (l *Link) Cut() {
 	l.connCtx, l.cancelConns = context.WithCancel(context.Background())
 }
 
-// CutIf passes each chunk of data from the server to shouldCut, from several goroutines. If shouldCut returns true, the link drops the
-// chunk and closes its connection. For example, dropping a response that contains "COMMIT" leaves the client unsure whether the commit
-// happened. A nil function turns this off.
+// CutIf drops a connection when the server sends a certain response. The proxy passes each chunk of data from the server to shouldCut,
+// from several goroutines. If shouldCut returns true, the proxy discards the chunk and closes its connection. A nil function turns
+// this off.
+//
+// For example, dropping a response that contains "COMMIT" leaves the client unsure whether the commit happened.
 func (l *Link) CutIf(shouldCut func(response []byte) bool) { l.cutIf.Store(&shouldCut) }
 
 // chunk is the data of one read from a connection.
@@ -119,7 +121,7 @@ func (l *Link) serve(ctx context.Context, client net.Conn) error {
 	defer running.Wait()
 	defer end()
 
-	// receive reads ahead, so that the delay of one chunk does not add to the delay of the next.
+	// receive reads from the connection in the background, so that the simulated delays of consecutive chunks do not add up.
 	receive := func(from net.Conn) <-chan chunk {
 		chunks := make(chan chunk, 1024)
 		running.Go(func() {

@@ -33,7 +33,8 @@ func Pooler(t testing.TB, address, mode string, settings ...string) string {
 	t.Cleanup(func() { require.NoError(t, os.RemoveAll(dir)) })
 	port, err := pgserver.FreePort()
 	require.NoError(t, err)
-	// The file lists only the user of the address. PgBouncer connects as that user to look up all other users on the server.
+	// PgBouncer's user file lists only the user from the address. PgBouncer connects as that user to look up all other users on the
+	// server.
 	password, _ := u.User.Password()
 	users := fmt.Sprintf("\"%s\" \"%s\"\n", u.User.Username(), strings.ReplaceAll(password, `"`, `""`))
 	ini := fmt.Sprintf(`[databases]

@@ -40,7 +40,7 @@ func (p *Pair) CancelWaits(t testing.TB) (stop func()) {
 	var running sync.WaitGroup
 	running.Go(func() {
 		for ctx.Err() == nil {
-			// The statement fails while the primary is down, but then no commit is waiting.
+			// Ignore the error: the statement fails only while the primary is down, and then no commit is waiting.
 			_ = p.Primary.process.Exec(`SELECT pg_cancel_backend(pid) FROM pg_stat_activity WHERE wait_event = 'SyncRep'`)
 			_ = wake.Sleep(ctx, 50*time.Millisecond) // the loop checks ctx
 		}
