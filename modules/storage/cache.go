@@ -31,16 +31,16 @@ type cacheEntry[V any] struct {
 	changedBy uint64
 }
 
-// NewCache returns a cache for db that holds about size keys.
-func NewCache[V any](db *DB, size int) *Cache[V] {
-	return &Cache[V]{endedTransactions: db.engine.endedTransactionCounter(), maxKeys: size, entries: make(map[string]*cacheEntry[V])}
+// NewCache returns a cache for db that holds about maxKeys keys.
+func NewCache[V any](db *DB, maxKeys int) *Cache[V] {
+	return &Cache[V]{endedTransactions: db.engine.endedTransactionCounter(), maxKeys: maxKeys, entries: make(map[string]*cacheEntry[V])}
 }
 
-// Get returns the cached value for key, or calls find to load it. Inside a transaction it always calls find. All callers share the
+// Get returns the cached value for key, or calls load to read it. Inside a transaction it always calls load. All callers share the
 // returned value, so they must not modify it.
-func (c *Cache[V]) Get(ctx context.Context, key string, find func(ctx context.Context, key string) (V, error)) (V, error) {
+func (c *Cache[V]) Get(ctx context.Context, key string, load func(ctx context.Context, key string) (V, error)) (V, error) {
 	if c.endedTransactions == nil || contract.InTransaction(ctx) {
-		return find(ctx, key)
+		return load(ctx, key)
 	}
 	c.mu.RLock()
 	entry := c.entries[key]
@@ -49,7 +49,7 @@ func (c *Cache[V]) Get(ctx context.Context, key string, find func(ctx context.Co
 		return entry.value, nil
 	}
 	placeholder := c.beginRead(key)
-	value, err := find(ctx, key)
+	value, err := load(ctx, key)
 	if placeholder != nil {
 		c.endRead(key, placeholder, value, err)
 	}
@@ -75,7 +75,7 @@ func (c *Cache[V]) put(key string, entry *cacheEntry[V]) {
 		if scanned++; len(c.entries) < c.maxKeys || scanned > 10 { // one transaction may change more keys than fit
 			break
 		}
-		if !c.isChanging(entry) {
+		if !c.hasUncommittedChange(entry) {
 			delete(c.entries, other)
 		}
 	}
@@ -87,7 +87,7 @@ func (c *Cache[V]) put(key string, entry *cacheEntry[V]) {
 func (c *Cache[V]) beginRead(key string) *cacheEntry[V] {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if entry := c.entries[key]; entry != nil && (entry.changedBy == 0 || c.isChanging(entry)) {
+	if entry := c.entries[key]; entry != nil && (entry.changedBy == 0 || c.hasUncommittedChange(entry)) {
 		return nil
 	}
 	entry := &cacheEntry[V]{}
@@ -108,6 +108,6 @@ func (c *Cache[V]) endRead(key string, placeholder *cacheEntry[V], value V, err 
 	}
 }
 
-func (c *Cache[V]) isChanging(entry *cacheEntry[V]) bool {
+func (c *Cache[V]) hasUncommittedChange(entry *cacheEntry[V]) bool {
 	return entry.changedBy > c.endedTransactions.Load()
 }

@@ -47,7 +47,7 @@ type (
 )
 
 // Acquire takes the lock at path without waiting, and creates the lock file if necessary. It returns a *LockedError if the lock is held.
-func Acquire(path string, o Owner) (*Lock, error) { return disk.Acquire(path, o) }
+func Acquire(path string, owner Owner) (*Lock, error) { return disk.Acquire(path, owner) }
 
 // ThisProcess describes the current process as the owner of a lock that it takes now. node may be empty.
 func ThisProcess(node string) Owner { return disk.ThisProcess(node) }
@@ -67,7 +67,7 @@ func NetworkOf(dir string) string { return disk.NetworkOf(dir) }
 
 // Free returns how many bytes the disk that holds dir has left for this process.
 func Free(dir string) (int64, error) {
-	free, _, err := disk.Space(dir)
+	free, _, err := disk.FreeAndTotalBytes(dir)
 	return free, err
 }
 
@@ -80,7 +80,7 @@ func MakeReplacedDir(dataDir string) (name string, err error) {
 	stamp := ReplacedPrefix + time.Now().UTC().Format("20060102T150405Z")
 	name = stamp
 	for n := 2; ; n++ {
-		switch err := disk.MkdirForOwner(filepath.Join(dataDir, name)); {
+		switch err := disk.MkdirWithParentOwner(filepath.Join(dataDir, name)); {
 		case err == nil:
 			return name, SyncDir(dataDir)
 		case !errors.Is(err, fs.ErrExist):

@@ -59,11 +59,11 @@ type DB struct {
 	store      storeIDTracker
 	metrics    *metrics
 	progress   openProgress
-	diskFull   diskFullState
+	diskFull   diskFullReporter
 	ownership  ownershipCheck
 
 	bindings []boundQueries
-	sql      sqlHandle
+	sql      lazySQLHandle
 	// inFlight counts the running reads, writes and snapshots. It admits new work only between Open and Close.
 	inFlight wake.InFlight
 
@@ -114,7 +114,7 @@ func newDB(p Params) *DB {
 		module: p.Module, log: p.Log, metrics: newMetrics(), lifecycleLock: semaphore.NewWeighted(1),
 		migrations: migrationSet{module: p.Module, release: p.Release, log: p.Log, moduleFiles: portable.ConvertToUTF8(p.Migrations), onPostgres: p.Server != nil},
 		store:      storeIDTracker{module: p.Module, release: p.Release, log: p.Log, dir: p.Dir, newStore: p.NewStore, server: p.Server},
-		diskFull:   diskFullState{module: p.Module, log: p.Log},
+		diskFull:   diskFullReporter{module: p.Module, log: p.Log},
 		ownership:  ownershipCheck{module: p.Module},
 	}
 	d.inFlight.Close()
@@ -216,7 +216,7 @@ func (d *DB) Admit(ctx context.Context, usedByCluster bool) error {
 	case !usedByCluster:
 		return e.setup.pendingAdmission
 	}
-	return d.whileOpen(func() error { return e.setup.admitProgram(ctx) })
+	return d.whileOpen(func() error { return e.setup.grantProgramSchemaUse(ctx) })
 }
 
 // submit passes a write to the SQLite or PostgreSQL engine, and waits for the result. reusable reports whether r may be used for

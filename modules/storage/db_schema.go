@@ -29,7 +29,7 @@ func (d *DB) Attach(name string, migrations fs.FS) {
 
 // Versions returns the highest migration number that this binary has for the module, and for each component from [DB.Attach]. The keys
 // are the names of the module and the components. Versions may be called before Open.
-func (d *DB) Versions() (map[string]int64, error) { return d.migrations.latestVersions(), nil }
+func (d *DB) Versions() (map[string]int64, error) { return d.migrations.latestMigrationVersions(), nil }
 
 // LaterSchemaError reports that a later release has run migrations that this release does not have.
 type LaterSchemaError struct {

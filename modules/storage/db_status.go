@@ -81,13 +81,13 @@ type Tenure struct {
 // Open it is the zero Tenure.
 func (d *DB) Tenure() Tenure { return d.store.currentIdentity().tenure }
 
-// RecordHome records in the SQLite file that this node now runs the module with this file as its live database. mark is a unique
+// RecordHome records in the SQLite file that this node now runs the module with this file as its live database. uniqueToken is a unique
 // token, which is appended to Tenure.Marks. The first call also saves since as Tenure.Since, to the microsecond. Later calls ignore
 // since.
 //
 // On PostgreSQL, where any node can run the module, RecordHome does nothing.
-func (d *DB) RecordHome(ctx context.Context, since time.Time, mark string) error {
-	return d.engine.recordHome(ctx, since, mark)
+func (d *DB) RecordHome(ctx context.Context, since time.Time, uniqueToken string) error {
+	return d.engine.recordUseAsLiveDatabase(ctx, since, uniqueToken)
 }
 
 // Placed reports whether an operator has deliberately installed this database as a replacement, by a restore or with Params.NewStore.

@@ -22,11 +22,11 @@
 // everything that is the same on both databases: the bound queries (queries.go), the migrations (migrationSet), the store's identity
 // (storeIDTracker) and the metrics. It leaves the rest to an engine (engine.go).
 //
-// sqliteEngine is in the files sqlite_*.go. At Open, sqliteSetup checks or creates the sqliteFile, and sqliteMigrator migrates it. Then
+// sqliteEngine is in the files sqlite_*.go. At Open, sqliteFileSetup checks or creates the sqliteFile, and sqliteMigrator migrates it. Then
 // sqliteWriter runs all writes, and a pool of connections serves the reads. Between its transactions the writer runs the checkpointer, the
 // freeSpaceWatcher and the vacuumer, which keep the files small.
 //
-// postgresEngine is in the files postgres_*.go. At Open, postgresSetup checks or creates the postgresSchema, and postgresMigrator migrates it
+// postgresEngine is in the files postgres_*.go. At Open, postgresSchemaSetup checks or creates the postgresSchema, and postgresMigrator migrates it
 // under the migrationLock. The node then holds a schemaLease for as long as it may write. postgresWriter runs the writes.
 //
 // # The path of a write
@@ -48,7 +48,7 @@
 // On PostgreSQL the function runs on the caller's goroutine:
 //
 //  1. postgresWriter.write runs the next steps under the conflictRetrier, which repeats them after a conflict with another transaction.
-//  2. postgresWriter.runAndCommit checks the lease. runWriteFunction then takes a free writeSlot, runs the function in a SERIALIZABLE
+//  2. postgresWriter.runAndCommit checks the lease. runWriteFunction then takes a free writeSession, runs the function in a SERIALIZABLE
 //     transaction, and flushes its tallies.
 //  3. If the function may repeat, the driver holds its statements back and speculates on their results. groupCommitter sends the held
 //     statements of many writes in one transaction, and verifies the results. Any other function goes to postgresWriter.finishTransaction.

@@ -33,13 +33,13 @@ type engine interface {
 	// internalQuerier returns a pool for reading this package's own tables. The caller must have called DB.inFlight.Begin, so that
 	// Close waits.
 	internalQuerier() querier
-	// sqlWriter and sqlReaders supply the connections behind the module's *sql.DB. sqlWriter returns the connection of a running write
-	// function. sqlReaders returns the read connections and their pool.
-	sqlWriter(*writeRequest) sqldriver.Conn
-	sqlReaders() (sqldriver.Conn, *sql.DB)
-	// recordHome records in an SQLite file that the file is now the module's live database. since is the time of its first use, and
+	// sqlWriteConn and sqlReadConns supply the connections behind the module's *sql.DB. sqlWriteConn returns the connection of a running write
+	// function. sqlReadConns returns the read connections and their pool.
+	sqlWriteConn(*writeRequest) sqldriver.Conn
+	sqlReadConns() (sqldriver.Conn, *sql.DB)
+	// recordUseAsLiveDatabase records in an SQLite file that the file is now the module's live database. since is the time of its first use, and
 	// mark is a unique token that tells copies of the file apart.
-	recordHome(ctx context.Context, since time.Time, mark string) error
+	recordUseAsLiveDatabase(ctx context.Context, since time.Time, mark string) error
 	// endedTransactionCounter returns the counter of committed and rolled-back transactions. A [Cache] reads it to learn when a change
 	// is complete. The counter is nil on PostgreSQL, where other nodes write too.
 	endedTransactionCounter() *atomic.Uint64
@@ -47,9 +47,9 @@ type engine interface {
 	limitCache(bytes int64)
 
 	stats() Stats
-	// writeCapacity returns how many writes the engine holds, and the limit at which a new write must wait. On SQLite it counts the
+	// writeCapacityUsage returns how many writes the engine holds, and the limit at which a new write must wait. On SQLite it counts the
 	// queued writes, and on PostgreSQL the busy write sessions.
-	writeCapacity() (used, limit int)
+	writeCapacityUsage() (used, limit int)
 	// diskFree returns the free bytes on the database's disk. reusableBytes returns the size of the free pages inside the SQLite file.
 	diskFree() (int64, error)
 	reusableBytes() int64

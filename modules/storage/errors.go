@@ -39,7 +39,7 @@ func (e *CorruptError) Unwrap() []error { return []error{ErrCorrupt, e.Err} }
 
 // asCorruptError wraps err in a *CorruptError if it reports damage to the module's file at path. It returns other errors unchanged.
 func asCorruptError(module, path string, err error) error {
-	c := sqlitefile.PrimaryCode(err)
+	c := sqlitefile.PrimaryResultCode(err)
 	_, found := errors.AsType[*sqlitefile.DamageError](err)
 	if !found && c != codes.SQLITE_CORRUPT && c != codes.SQLITE_NOTADB || errors.Is(err, ErrCorrupt) {
 		return err
@@ -72,7 +72,7 @@ func IsUnique(err error) bool {
 	if postgres.IsUniqueViolation(err) {
 		return true
 	}
-	switch sqlitefile.Code(err) {
+	switch sqlitefile.ExtendedResultCode(err) {
 	case codes.SQLITE_CONSTRAINT_UNIQUE, codes.SQLITE_CONSTRAINT_PRIMARYKEY, codes.SQLITE_CONSTRAINT_ROWID:
 		return true
 	}
@@ -114,15 +114,15 @@ var (
 // fullRetryAfter is how long a client should wait after the disk was full. Space is unlikely to be freed sooner.
 const fullRetryAfter = 30 * time.Second
 
-// diskFullState creates the errors for a full disk. It logs once when the disk becomes full, and once when it has space again.
-type diskFullState struct {
+// diskFullReporter creates the errors for a full disk. It logs once when the disk becomes full, and once when it has space again.
+type diskFullReporter struct {
 	module  string
 	log     *slog.Logger
 	wasFull atomic.Bool
 }
 
-// fullError returns the StorageFull error for a write that failed with cause.
-func (s *diskFullState) fullError(cause error) error {
+// newDiskFullError returns the StorageFull error for a write that failed with cause.
+func (s *diskFullReporter) newDiskFullError(cause error) error {
 	if s.wasFull.CompareAndSwap(false, true) {
 		s.log.Error("the disk is full: writes are refused until there is space", "err", cause)
 	}
@@ -133,7 +133,7 @@ func (s *diskFullState) fullError(cause error) error {
 }
 
 // markRecovered records that the disk is no longer full, because a commit has succeeded.
-func (s *diskFullState) markRecovered() {
+func (s *diskFullReporter) markRecovered() {
 	if s.wasFull.Load() && s.wasFull.CompareAndSwap(true, false) {
 		s.log.Info("the disk has free space again: writes are accepted")
 	}

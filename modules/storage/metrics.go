@@ -49,7 +49,7 @@ func (l lazyCollector) Collect(to chan<- prometheus.Metric) {
 // markModuleUsed starts the export of the histograms when the module first writes. It ignores holon's background writes, such as
 // health checks and deletions that free space.
 func (m *metrics) markModuleUsed(ctx context.Context) {
-	if !m.used.Load() && !writeflag.Upkeep.IsSet(ctx) && ctx.Value(freeingKey{}) == nil {
+	if !m.used.Load() && !writeflag.Upkeep.IsSet(ctx) && ctx.Value(freesDiskSpaceKey{}) == nil {
 		m.used.Store(true)
 	}
 }
@@ -107,7 +107,7 @@ func (m *metrics) register(to prometheus.Registerer, d *DB) error {
 		gauge("holon_storage_journal_bytes", "Size of the journal. It grows while a backup or a long read uses it.",
 			func() int64 { return d.Stats().Journal }),
 	)
-	all.MustRegister(capacity.Of("writes", d.module, d.engine.writeCapacity)) // no module label: other packages share these metric families
+	all.MustRegister(capacity.Of("writes", d.module, d.engine.writeCapacityUsage)) // no module label: other packages share these metric families
 	m.unregister = sync.OnceFunc(func() { to.Unregister(all) })
 	return to.Register(all)
 }

@@ -57,9 +57,9 @@ func (s *migrationSet) componentsAndModule() []schemaComponent {
 	return append(slices.Clone(s.parts), schemaComponent{s.module, goose.DefaultTablename, s.moduleFiles})
 }
 
-// latestVersions returns the highest migration number that this binary has for the module and for each attached component. The keys
+// latestMigrationVersions returns the highest migration number that this binary has for the module and for each attached component. The keys
 // are their names. The number is 0 if there is no migration.
-func (s *migrationSet) latestVersions() map[string]int64 {
+func (s *migrationSet) latestMigrationVersions() map[string]int64 {
 	versions := make(map[string]int64)
 	for _, p := range s.componentsAndModule() {
 		files := p.migrations
@@ -77,7 +77,7 @@ func (s *migrationSet) latestVersions() map[string]int64 {
 // needsMigration reports whether this binary has migrations that have not run on db. It returns a *LaterSchemaError if db has run
 // migrations that this binary lacks.
 func (s *migrationSet) needsMigration(ctx context.Context, db querier) (pending bool, err error) {
-	latest := s.latestVersions()
+	latest := s.latestMigrationVersions()
 	for _, p := range s.componentsAndModule() {
 		binaryVersion := latest[p.name]
 		if binaryVersion == 0 {
@@ -109,15 +109,15 @@ type migrationHistory struct {
 }
 
 // newGooseProvider returns a migration runner of the library goose. goose's check of the migration order is turned off.
-// migrationHistory.pending checks the order instead, so that the error can name the file.
+// migrationHistory.pendingMigrations checks the order instead, so that the error can name the file.
 func newGooseProvider(db *sql.DB, migrations fs.FS, versions database.Store) (*goose.Provider, error) {
 	p, err := goose.NewProvider(goose.DialectCustom, db, migrations, goose.WithStore(versions), goose.WithDisableGlobalRegistry(true))
 	return p, withMigrationAdvice(err)
 }
 
-// pending returns the migrations that have not run yet, in order. dbVersion is the highest migration number that has run. A pending
+// pendingMigrations returns the migrations that have not run yet, in order. dbVersion is the highest migration number that has run. A pending
 // migration with a lower number is an error, unless allowsOutOfOrder permits it.
-func (h migrationHistory) pending(ctx context.Context, db *sql.DB) (pending []*goose.Source, dbVersion int64, err error) {
+func (h migrationHistory) pendingMigrations(ctx context.Context, db *sql.DB) (pending []*goose.Source, dbVersion int64, err error) {
 	if _, err := h.provider.GetDBVersion(ctx); err != nil { // creates the version table if it is missing
 		return nil, 0, err
 	}
@@ -138,9 +138,9 @@ func (h migrationHistory) pending(ctx context.Context, db *sql.DB) (pending []*g
 	return pending, dbVersion, nil
 }
 
-// runPending calls run for each pending migration, with the migration's text. It adds the file name to an error.
-func (h migrationHistory) runPending(ctx context.Context, db *sql.DB, log *slog.Logger, run func(m *goose.Source, text string) error) error {
-	pending, dbVersion, err := h.pending(ctx, db)
+// runPendingMigrations calls run for each pending migration, with the migration's text. It adds the file name to an error.
+func (h migrationHistory) runPendingMigrations(ctx context.Context, db *sql.DB, log *slog.Logger, run func(m *goose.Source, text string) error) error {
+	pending, dbVersion, err := h.pendingMigrations(ctx, db)
 	for _, m := range pending {
 		if m.Version < dbVersion {
 			log.Warn("a migration runs after one with a higher number", "version", m.Version, "after", dbVersion, "of", h.name,

@@ -69,11 +69,11 @@ func (e *NewerStoreError) Error() string {
 		release, e.Path, this, what, e.Needs, e.Knows, release)
 }
 
-// checkRequirements returns a *NewerStoreError if this binary lacks a migration that the database requires.
-func (s *migrationSet) checkRequirements(requirements []releaseRequirement) error {
-	latest := s.latestVersions()
+// checkReleaseMayWrite returns a *NewerStoreError if this binary lacks a migration that the database requires.
+func (s *migrationSet) checkReleaseMayWrite(requirements []releaseRequirement) error {
+	latest := s.latestMigrationVersions()
 	for _, r := range requirements {
-		if binaryVersion := latest[r.part]; r.part != formatPart && r.version > binaryVersion { // scanRequirements has checked the format
+		if binaryVersion := latest[r.part]; r.part != formatPart && r.version > binaryVersion { // scanReleaseRequirements has checked the format
 			return &NewerStoreError{
 				Module: s.module, Path: s.location(), Part: r.part, Needs: r.version, Knows: binaryVersion, Release: r.release, This: s.release,
 			}
@@ -82,10 +82,10 @@ func (s *migrationSet) checkRequirements(requirements []releaseRequirement) erro
 	return nil
 }
 
-// updateRequirement keeps releases that are too old from writing to the database. It finds the last applied migration of h that breaks
+// updateRequiredMigration keeps releases that are too old from writing to the database. It finds the last applied migration of h that breaks
 // older releases, and saves it as required. With includePending, the migrations that are about to run count as applied. owner is the
-// module name to save, as in setRequirement.
-func (s *migrationSet) updateRequirement(ctx context.Context, db *sql.DB, owner string, h migrationHistory, includePending bool) error {
+// module name to save, as in setRequiredMigration.
+func (s *migrationSet) updateRequiredMigration(ctx context.Context, db *sql.DB, owner string, h migrationHistory, includePending bool) error {
 	dbVersion, binaryVersion, err := h.provider.GetVersions(ctx)
 	if err != nil {
 		return err
@@ -100,16 +100,16 @@ func (s *migrationSet) updateRequirement(ctx context.Context, db *sql.DB, owner 
 	if err != nil {
 		return err
 	}
-	return s.setRequirement(ctx, db, owner, h.name, version)
+	return s.setRequiredMigration(ctx, db, owner, h.name, version)
 }
 
-// setRequirement records that only binaries with the given migration may write to the database. part names the module or component of
+// setRequiredMigration records that only binaries with the given migration may write to the database. part names the module or component of
 // that migration. Version 0 removes the requirement.
 //
 // The requirement goes into the table holon_needs. Release 0.1 ignores that table, and so does 0.2 on PostgreSQL. But both releases
 // reject the database of another module. So while any requirement exists, the module name in the table holon_store becomes "<owner> of
 // release <release> or later". If owner is empty, the name stays unchanged.
-func (s *migrationSet) setRequirement(ctx context.Context, db *sql.DB, owner, part string, version int64) error {
+func (s *migrationSet) setRequiredMigration(ctx context.Context, db *sql.DB, owner, part string, version int64) error {
 	var current int64
 	err := db.QueryRowContext(ctx, `SELECT coalesce(max(version), 0) FROM holon_needs WHERE part = $1`, part).Scan(&current)
 	if err != nil || current == version {
@@ -161,19 +161,19 @@ func (h migrationHistory) lastBreakingVersion(version int64) (last int64, err er
 	return last, nil
 }
 
-// readRequirements reads from table the conditions that a binary must meet to write to the database. It returns a *NewerStoreError if
+// readReleaseRequirements reads from table the conditions that a binary must meet to write to the database. It returns a *NewerStoreError if
 // holon's own tables have a newer [Format] than this binary can read.
-func readRequirements(ctx context.Context, db querier, table, path, module string) ([]releaseRequirement, error) {
+func readReleaseRequirements(ctx context.Context, db querier, table, path, module string) ([]releaseRequirement, error) {
 	rows, err := db.QueryContext(ctx, `SELECT part, version, release FROM `+table+` ORDER BY part`)
 	if err != nil {
 		return nil, fmt.Errorf("read which releases may write: %w", err)
 	}
-	return scanRequirements(rows, path, module)
+	return scanReleaseRequirements(rows, path, module)
 }
 
-// scanRequirements reads the conditions that a binary must meet to write to the database, and closes rows. The rows have the columns
+// scanReleaseRequirements reads the conditions that a binary must meet to write to the database, and closes rows. The rows have the columns
 // part, version and release. It returns a *NewerStoreError if holon's own tables have a newer [Format] than this binary can read.
-func scanRequirements(rows *sql.Rows, path, module string) (requirements []releaseRequirement, err error) {
+func scanReleaseRequirements(rows *sql.Rows, path, module string) (requirements []releaseRequirement, err error) {
 	defer func() { _ = rows.Close() }() // rows.Err reports any error
 	for rows.Next() {
 		var r releaseRequirement

@@ -34,9 +34,9 @@ func (p Problem) String() string {
 	return fmt.Sprintf("column %s.%s (%s): %s; %s", p.Table, p.Column, p.Type, p.Effect, p.Remedy)
 }
 
-// warnAboutProblems checks the module's tables in a migrated SQLite file, and logs each Problem. It rejects nothing, because the
+// warnAboutSchemaProblems checks the module's tables in a migrated SQLite file, and logs each Problem. It rejects nothing, because the
 // problem may never affect the module.
-func (s *migrationSet) warnAboutProblems(ctx context.Context, db querier) error {
+func (s *migrationSet) warnAboutSchemaProblems(ctx context.Context, db querier) error {
 	found, err := s.columnProblems(ctx, db)
 	if err != nil {
 		return fmt.Errorf("check the types of columns: %w", err)
@@ -61,7 +61,7 @@ func (s *migrationSet) columnProblems(ctx context.Context, db querier) (found []
 				AND NOT EXISTS (SELECT 1 FROM sqlite_schema WHERE name = t.name AND instr(sql, $1))
 		FROM pragma_table_list t, pragma_table_info(t.name) c
 		WHERE t.schema = 'main' AND t.type = 'table' AND t.name NOT GLOB 'sqlite_*' AND t.name NOT GLOB 'holon_*' ORDER BY t.name, c.cid`
-	holonTables, sharedMigrations := s.holonTables(), !hasPostgresFolder(s.moduleFiles)
+	holonTables, sharedMigrations := s.reservedTableNames(), !hasPostgresFolder(s.moduleFiles)
 	var p Problem
 	var c portable.Column
 	err = forEachRow(ctx, db, query, []any{portable.AutoIncrement}, []any{&p.Table, &p.Column, &p.Type, &c.RowID}, func() {
@@ -73,9 +73,9 @@ func (s *migrationSet) columnProblems(ctx context.Context, db querier) (found []
 	return found, err
 }
 
-// holonTables returns the names of the tables that holon adds to a module's database, on SQLite or PostgreSQL. It leaves out the names
+// reservedTableNames returns the names of the tables that holon adds to a module's database, on SQLite or PostgreSQL. It leaves out the names
 // that begin with "holon_".
-func (s *migrationSet) holonTables() (names []string) {
+func (s *migrationSet) reservedTableNames() (names []string) {
 	for _, p := range s.componentsAndModule() {
 		names = append(names, p.table)
 	}
@@ -96,7 +96,7 @@ const holonTablePrefix = "holon_"
 // nameCollisions returns a Problem for each of the module's tables whose name holon also uses for a table. holon uses some of these
 // names only on PostgreSQL.
 func (s *migrationSet) nameCollisions() (found []Problem) {
-	taken := s.holonTables()
+	taken := s.reservedTableNames()
 	for _, table := range portable.TablesAfterMigrations(s.moduleFiles, ".", postgresFolder) {
 		if slices.Contains(taken, table) {
 			found = append(found, Problem{
@@ -174,7 +174,7 @@ func (s *migrationSet) warnAboutEditedMigrations(ctx context.Context, db *sql.DB
 	if err != nil {
 		return fmt.Errorf("read schema version: %w", err)
 	}
-	key := s.digestKey(h.name)
+	key := s.migrationHashKey(h.name)
 	digests := make(map[int64]string)
 	var version int64
 	var stored string
@@ -206,10 +206,10 @@ func (s *migrationSet) warnAboutEditedMigrations(ctx context.Context, db *sql.DB
 	return nil
 }
 
-// digestKey returns the key for the migration hashes of a module or component in the table holon_migrations. The key is normally the
+// migrationHashKey returns the key for the migration hashes of a module or component in the table holon_migrations. The key is normally the
 // name. If a module and a component have the same name, the module's key is "module <name>". Earlier releases mixed the hashes of both
 // under the plain name.
-func (s *migrationSet) digestKey(name string) string {
+func (s *migrationSet) migrationHashKey(name string) string {
 	if slices.ContainsFunc(s.parts, func(p schemaComponent) bool { return p.name == partPrefix+name }) {
 		return "module " + name
 	}

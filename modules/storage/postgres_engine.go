@@ -61,14 +61,14 @@ type postgresEngine struct {
 	// These fields point into the DB that owns this engine: to its logger, and to the parts that both engines use.
 	log      *slog.Logger
 	progress *openProgress
-	diskFull *diskFullState
+	diskFull *diskFullReporter
 
 	// id is a random token that identifies this engine as the holder of its schema lease and of the migration lock. node is the node's
 	// name.
 	id, node string
 	schema   *postgresSchema
 	pools    postgresPools
-	setup    postgresSetup
+	setup    postgresSchemaSetup
 	lease    schemaLease
 	writer   postgresWriter
 	retrier  conflictRetrier
@@ -83,11 +83,11 @@ func newPostgresEngine(d *DB, p Params) *postgresEngine {
 		schema.owner += unfinishedCopySuffix
 	}
 	e := &postgresEngine{log: p.Log, progress: &d.progress, diskFull: &d.diskFull, id: rand.Text(), node: p.Node, schema: schema}
-	e.setup = postgresSetup{schema: schema, pools: &e.pools, store: &d.store, log: p.Log, program: p.Server.Program, joining: p.Server.Joining}
+	e.setup = postgresSchemaSetup{schema: schema, pools: &e.pools, store: &d.store, log: p.Log, program: p.Server.Program, joining: p.Server.Joining}
 	e.lease = schemaLease{schema: schema, pools: &e.pools, id: e.id, node: p.Node}
 	e.retrier.metric = d.metrics.retries
 	e.writer = postgresWriter{module: p.Module, pools: &e.pools, lease: &e.lease, retrier: &e.retrier, metrics: d.metrics}
-	e.writer.createSlots(p.Server.Writers)
+	e.writer.createWriteSessions(p.Server.Writers)
 	return e
 }
 
@@ -101,7 +101,7 @@ func (*postgresEngine) acquireFileLock() error { return nil }
 // validate checks that this node may use the module's schema, and changes nothing. It waits for an unreachable server, and closes its
 // connections afterwards.
 func (e *postgresEngine) validate(ctx context.Context) error {
-	record, err := e.setup.store.expectedStore()
+	record, err := e.setup.store.readExpectedStoreID()
 	if err == nil {
 		err = e.retryUntilReachable(ctx, func() error {
 			_, err := e.setup.validate(ctx, e.pools.internal, record)
@@ -113,7 +113,7 @@ func (e *postgresEngine) validate(ctx context.Context) error {
 
 // start creates and migrates the schema, registers this node as a user of the schema with a lease, and prepares the module's queries.
 func (e *postgresEngine) start(ctx context.Context, bindings []boundQueries) error {
-	record, err := e.setup.store.expectedStore()
+	record, err := e.setup.store.readExpectedStoreID()
 	if err != nil {
 		return err
 	}
@@ -256,7 +256,7 @@ func (e *postgresEngine) translateError(err error) error {
 		return unavailableError("storage_away", postgresRetryAfter, err,
 			"the storage of module %s cannot reach its database server or that server's synchronous standby", module)
 	case postgres.DiskFull:
-		return e.diskFull.fullError(err)
+		return e.diskFull.newDiskFullError(err)
 	default:
 	}
 	switch _, newer := errors.AsType[*NewerStoreError](err); {
@@ -284,7 +284,7 @@ var errNoLocalDisk = errors.New("the data is on a database server, whose free di
 
 func (e *postgresEngine) internalQuerier() querier { return e.pools.internal }
 
-// The methods from here to recordHome matter only on SQLite. The PostgreSQL server manages its own disk and cache, and takes writes
+// The methods from here to recordUseAsLiveDatabase matter only on SQLite. The PostgreSQL server manages its own disk and cache, and takes writes
 // from all nodes.
 
 func (*postgresEngine) diskFree() (int64, error) { return 0, errNoLocalDisk }
@@ -295,20 +295,20 @@ func (*postgresEngine) limitCache(int64) {}
 
 func (*postgresEngine) endedTransactionCounter() *atomic.Uint64 { return nil }
 
-func (*postgresEngine) recordHome(context.Context, time.Time, string) error { return nil }
+func (*postgresEngine) recordUseAsLiveDatabase(context.Context, time.Time, string) error { return nil }
 
-func (*postgresEngine) sqlWriter(r *writeRequest) sqldriver.Conn { return r.session.conn }
+func (*postgresEngine) sqlWriteConn(r *writeRequest) sqldriver.Conn { return r.session.conn }
 
-func (e *postgresEngine) sqlReaders() (sqldriver.Conn, *sql.DB) {
+func (e *postgresEngine) sqlReadConns() (sqldriver.Conn, *sql.DB) {
 	return e.pools.reading, e.pools.reading
 }
 
-func (e *postgresEngine) writeCapacity() (used, limit int) {
+func (e *postgresEngine) writeCapacityUsage() (used, limit int) {
 	return len(e.writer.slots) - len(e.writer.free), len(e.writer.slots)
 }
 
 func (e *postgresEngine) stats() Stats {
-	busy, writers := e.writeCapacity()
+	busy, writers := e.writeCapacityUsage()
 	return Stats{Free: -1, Server: &ServerStats{At: e.schema.database.Where(), Schema: e.schema.name, Writers: writers, Busy: busy, Retries: e.retrier.retries.Load()}}
 }
 

@@ -61,9 +61,9 @@ func (g *groupCommitter) commit(ctx context.Context, buffered *pgdriver.DelayedS
 	w := &pendingWrite{statements: buffered, commitStatements: commitStatements, queuedAt: time.Now(), done: make(chan error, 1)}
 	g.mu.Lock()
 	g.waiting = append(g.waiting, w)
-	if g.senders < g.maxSenders() {
+	if g.senders < g.maxConcurrentCommits() {
 		g.senders++
-		g.running.Go(g.runSender)
+		g.running.Go(g.commitWaitingWrites)
 	}
 	g.mu.Unlock()
 	select {
@@ -83,24 +83,24 @@ func (g *groupCommitter) commit(ctx context.Context, buffered *pgdriver.DelayedS
 	return <-w.done
 }
 
-// maxSenders returns how many goroutines may commit batches of writes at once. After a conflict the limit is 1, because this node's
+// maxConcurrentCommits returns how many goroutines may commit batches of writes at once. After a conflict the limit is 1, because this node's
 // own transactions may be conflicting with each other. The caller holds mu.
-func (g *groupCommitter) maxSenders() int {
+func (g *groupCommitter) maxConcurrentCommits() int {
 	if g.maxGroupSize < maxBatchSize {
 		return 1
 	}
 	return maxConcurrentGroups
 }
 
-// runSender is a goroutine that commits the waiting writes, one group per transaction, until none are left.
-func (g *groupCommitter) runSender() {
+// commitWaitingWrites is a goroutine that commits the waiting writes, one group per transaction, until none are left.
+func (g *groupCommitter) commitWaitingWrites() {
 	ctx := context.Background() // the server limits the duration of each statement
-	for g.shouldSenderContinue() {
+	for g.shouldCommitNextGroup() {
 		var group []*pendingWrite
 		err := withSession(ctx, g.pools.grouping, func(session *pgdriver.Session) (err error) {
 			session.Begin(false, true)
 			err = session.AcquireConn(ctx) // more writes can arrive while this waits for a connection
-			if group = g.takeGroup(); err == nil && len(group) > 0 {
+			if group = g.dequeueWriteGroup(); err == nil && len(group) > 0 {
 				group, err = g.commitGroup(ctx, session, group)
 			}
 			return err
@@ -111,21 +111,21 @@ func (g *groupCommitter) runSender() {
 	}
 }
 
-// shouldSenderContinue reports whether the calling goroutine should commit another batch of writes. If not, the goroutine is no longer
+// shouldCommitNextGroup reports whether the calling goroutine should commit another batch of writes. If not, the goroutine is no longer
 // counted in senders, and must exit.
-func (g *groupCommitter) shouldSenderContinue() bool {
+func (g *groupCommitter) shouldCommitNextGroup() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if len(g.waiting) == 0 || g.senders > g.maxSenders() {
+	if len(g.waiting) == 0 || g.senders > g.maxConcurrentCommits() {
 		g.senders--
 		return false
 	}
 	return true
 }
 
-// takeGroup removes from the queue the writes to commit in the next transaction. Writes that have waited longer than retryTimeout get
+// dequeueWriteGroup removes from the queue the writes to commit in the next transaction. Writes that have waited longer than retryTimeout get
 // an error instead.
-func (g *groupCommitter) takeGroup() []*pendingWrite {
+func (g *groupCommitter) dequeueWriteGroup() []*pendingWrite {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	for len(g.waiting) > 0 && time.Since(g.waiting[0].queuedAt) > retryTimeout {

@@ -120,7 +120,7 @@ func (l *schemaLease) renew(ctx context.Context) error {
 			if !isRecent(l.renewedAt.Swap(&began), leaseCommitWindow) {
 				continue
 			}
-			err = l.schema.migrations.checkRequirements(requirements)
+			err = l.schema.migrations.checkReleaseMayWrite(requirements)
 		case errors.Is(ctx.Err(), context.DeadlineExceeded):
 			err = fmt.Errorf("renew the node's lease: %w", os.ErrDeadlineExceeded)
 		case !retried && postgres.IsConnectionLost(err) && postgres.WasConnected(err): // the connection was idle while the server restarted
@@ -149,7 +149,7 @@ func (l *schemaLease) upsertLeaseRow(ctx context.Context) ([]releaseRequirement,
 	if err != nil {
 		return nil, err
 	}
-	return scanRequirements(rows, l.schema.database.Where(), l.schema.module)
+	return scanReleaseRequirements(rows, l.schema.database.Where(), l.schema.module)
 }
 
 // deleteOwnAndExpiredLeases deletes this node's lease and all expired leases.
@@ -189,7 +189,7 @@ func (l *schemaLease) checkHealth(ctx context.Context) error {
 	if readOnly {
 		return errors.New("the database server is read-only")
 	}
-	return l.schema.checkRequirements(ctx, l.pools.readCommitted)
+	return l.schema.checkReleaseMayWrite(ctx, l.pools.readCommitted)
 }
 
 // requestRenewal renews the lease now, and returns the result. If a renewal is already running, it waits for that renewal instead.

@@ -80,7 +80,7 @@ func (m *postgresMigrator) migrateComponent(ctx context.Context, p schemaCompone
 		return fmt.Errorf("read migrations: %w", err)
 	}
 	m.progress.setStep("migrating "+h.name, 0)
-	switch needed, err := m.needsUpgrade(ctx, h); {
+	switch needed, err := m.hasMigrationWork(ctx, h); {
 	case err != nil:
 		return err
 	case needed && m.pendingAdmission != nil:
@@ -89,7 +89,7 @@ func (m *postgresMigrator) migrateComponent(ctx context.Context, p schemaCompone
 		return nil
 	case needed:
 		err := m.retryWhileOlderNodesRun(ctx, func() error {
-			return m.lock.runLocked(ctx, m.pool, func(ctx context.Context) error { return m.upgrade(ctx, h) })
+			return m.lock.runLocked(ctx, m.pool, func(ctx context.Context) error { return m.migrateExcludingOlderReleases(ctx, h) })
 		})
 		if err != nil {
 			return err
@@ -98,14 +98,14 @@ func (m *postgresMigrator) migrateComponent(ctx context.Context, p schemaCompone
 	return m.schema.migrations.warnAboutEditedMigrations(ctx, m.pool, h)
 }
 
-// needsUpgrade reports whether there is migration work to do for h, and writes nothing. Usually that is a pending migration. It can
+// hasMigrationWork reports whether there is migration work to do for h, and writes nothing. Usually that is a pending migration. It can
 // also be an applied migration that breaks older releases, if the database does not lock those releases out yet.
-func (m *postgresMigrator) needsUpgrade(ctx context.Context, h migrationHistory) (bool, error) {
+func (m *postgresMigrator) hasMigrationWork(ctx context.Context, h migrationHistory) (bool, error) {
 	// Check for the version table first, because goose would create a missing table without holding the migration lock.
 	if exists, err := tableExists(ctx, m.pool, h.versions.Tablename()); err != nil || !exists {
 		return true, err
 	}
-	if pending, _, err := h.pending(ctx, m.pool); err != nil || len(pending) > 0 {
+	if pending, _, err := h.pendingMigrations(ctx, m.pool); err != nil || len(pending) > 0 {
 		return true, err
 	}
 	// All migrations have run. But one of them may break older releases, and the database may not lock those releases out yet.
@@ -113,7 +113,7 @@ func (m *postgresMigrator) needsUpgrade(ctx context.Context, h migrationHistory)
 	if err != nil || breaking == 0 {
 		return false, err
 	}
-	requirements, err := m.schema.requirements(ctx, m.pool)
+	requirements, err := m.schema.releaseRequirements(ctx, m.pool)
 	return !slices.ContainsFunc(requirements, func(r releaseRequirement) bool { return r.part == h.name && r.version >= breaking }), err
 }
 
@@ -137,12 +137,12 @@ func (m *postgresMigrator) retryWhileOlderNodesRun(ctx context.Context, work fun
 	}
 }
 
-// upgrade runs the pending migrations of h. The caller holds the migration lock.
+// migrateExcludingOlderReleases runs the pending migrations of h. The caller holds the migration lock.
 //
-// If a migration breaks older releases, upgrade first locks those releases out of the schema. It returns an *olderNodesError as long
+// If a migration breaks older releases, the method first locks those releases out of the schema. It returns an *olderNodesError as long
 // as other nodes still use the schema.
-func (m *postgresMigrator) upgrade(ctx context.Context, h migrationHistory) error {
-	if err := m.schema.checkRequirements(ctx, m.pool); err != nil {
+func (m *postgresMigrator) migrateExcludingOlderReleases(ctx context.Context, h migrationHistory) error {
+	if err := m.schema.checkReleaseMayWrite(ctx, m.pool); err != nil {
 		return err
 	}
 	dbVersion, _, err := h.provider.GetVersions(ctx)
@@ -154,7 +154,7 @@ func (m *postgresMigrator) upgrade(ctx context.Context, h migrationHistory) erro
 		return err
 	}
 	if breaking == 0 {
-		return m.runPending(ctx, h)
+		return m.runPendingMigrations(ctx, h)
 	}
 	owner, noOlderNodes := m.schema.owner, func() error { return m.schema.checkNoNodeUsesSchema(ctx, m.pool) }
 	// The migration that breaks older releases has already run, perhaps on a release that does not lock older releases out. Nodes of
@@ -166,11 +166,11 @@ func (m *postgresMigrator) upgrade(ctx context.Context, h migrationHistory) erro
 	if err := noOlderNodes(); err != nil { // check before the requirement is set too, or it would lock out the nodes that this one waits for
 		return err
 	}
-	if err = m.schema.migrations.setRequirement(ctx, m.pool, owner, h.name, breaking); err == nil {
+	if err = m.schema.migrations.setRequiredMigration(ctx, m.pool, owner, h.name, breaking); err == nil {
 		err = noOlderNodes()
 	}
 	if err == nil {
-		err = m.runPending(ctx, h)
+		err = m.runPendingMigrations(ctx, h)
 	}
 	if err == nil {
 		return nil
@@ -178,14 +178,14 @@ func (m *postgresMigrator) upgrade(ctx context.Context, h migrationHistory) erro
 	cleanupCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 5*time.Second) // even if ctx has ended, require only what has run
 	defer cancel()
 	if m.lock.extend(cleanupCtx, m.pool, "true") == nil { // without the lock, the requirement may be another node's by now
-		err = errors.Join(err, m.schema.migrations.updateRequirement(cleanupCtx, m.pool, owner, h, false))
+		err = errors.Join(err, m.schema.migrations.updateRequiredMigration(cleanupCtx, m.pool, owner, h, false))
 	}
 	return err
 }
 
-// runPending runs the pending migrations of h in order. Each migration begins with the settings of a new session.
-func (m *postgresMigrator) runPending(ctx context.Context, h migrationHistory) error {
-	return h.runPending(ctx, m.pool, m.log, func(source *goose.Source, text string) (err error) {
+// runPendingMigrations runs the pending migrations of h in order. Each migration begins with the settings of a new session.
+func (m *postgresMigrator) runPendingMigrations(ctx context.Context, h migrationHistory) error {
+	return h.runPendingMigrations(ctx, m.pool, m.log, func(source *goose.Source, text string) (err error) {
 		m.progress.setStep("migrating "+h.name, 0)
 		options := m.schema.migrationOptions()
 		if options.OnlySchema, err = m.refersToOtherSchemas(ctx, source.Path, text); err != nil {
@@ -219,7 +219,7 @@ func (m *postgresMigrator) retryWhileBlocked(ctx context.Context, file string, r
 		if err != nil {
 			return err
 		}
-		lastLogged = m.reportBlocked(file, remaining, lastLogged)
+		lastLogged = m.reportBlockingTransactions(file, remaining, lastLogged)
 		if err := wake.Sleep(ctx, blockedBackoff.Delay(attempt)); err != nil {
 			return err
 		}
@@ -234,7 +234,7 @@ func (m *postgresMigrator) runWithoutTransaction(ctx context.Context, h migratio
 	for lastLogged, attempt := "", 0; err == nil && len(holders) > 0; attempt++ {
 		pause := holderBackoff.Delay(attempt)
 		if pause > migrationLockTimeout {
-			lastLogged = m.reportBlocked(source.Path, holders, lastLogged)
+			lastLogged = m.reportBlockingTransactions(source.Path, holders, lastLogged)
 		}
 		if err = wake.Sleep(ctx, pause); err == nil {
 			holders, err = m.schema.lockHolders(ctx, m.pool, holders)
@@ -259,9 +259,9 @@ func (m *postgresMigrator) runInOwnSession(ctx context.Context, h migrationHisto
 	return h.runAndResetSession(ctx, pool, source)
 }
 
-// reportBlocked shows in the start-up progress which transactions block a migration, and returns their description. It also logs the
+// reportBlockingTransactions shows in the start-up progress which transactions block a migration, and returns their description. It also logs the
 // description, unless it equals lastLogged.
-func (m *postgresMigrator) reportBlocked(file string, holders map[string]string, lastLogged string) string {
+func (m *postgresMigrator) reportBlockingTransactions(file string, holders map[string]string, lastLogged string) string {
 	blockedBy := cmp.Or(strings.Join(slices.Sorted(maps.Values(holders)), "; "), "autovacuum, or a transaction that began meanwhile")
 	m.progress.setStep("waiting to run migration "+file+", blocked by "+blockedBy, 0)
 	if blockedBy != lastLogged {

@@ -37,18 +37,18 @@ func (s *postgresSchema) migrationOptions() postgres.SessionOptions {
 // node has a lease. Every node reads the requirements when it renews its lease. So at least one of the two nodes sees the other, at no
 // cost to writes.
 
-// requirements reads the conditions that a binary must meet to write to the schema.
-func (s *postgresSchema) requirements(ctx context.Context, db querier) ([]releaseRequirement, error) {
-	return readRequirements(ctx, db, s.table("holon_needs"), s.database.Where(), s.module)
+// releaseRequirements reads the conditions that a binary must meet to write to the schema.
+func (s *postgresSchema) releaseRequirements(ctx context.Context, db querier) ([]releaseRequirement, error) {
+	return readReleaseRequirements(ctx, db, s.table("holon_needs"), s.database.Where(), s.module)
 }
 
-// checkRequirements returns a *NewerStoreError if the schema requires a later release.
-func (s *postgresSchema) checkRequirements(ctx context.Context, db querier) error {
-	requirements, err := s.requirements(ctx, db)
+// checkReleaseMayWrite returns a *NewerStoreError if the schema requires a later release.
+func (s *postgresSchema) checkReleaseMayWrite(ctx context.Context, db querier) error {
+	requirements, err := s.releaseRequirements(ctx, db)
 	if err != nil {
 		return err
 	}
-	return s.migrations.checkRequirements(requirements)
+	return s.migrations.checkReleaseMayWrite(requirements)
 }
 
 // olderNodesError reports that a migration has to wait, because it would break nodes of an older release that still use the schema.

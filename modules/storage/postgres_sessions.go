@@ -126,27 +126,27 @@ func retryDeadline(ctx context.Context) time.Time {
 type dollarParamsConn struct{ DBTX }
 
 func (n dollarParamsConn) ExecContext(ctx context.Context, query string, args ...any) (sql.Result, error) {
-	return n.DBTX.ExecContext(ctx, numberParameters(query, len(args) > 0), args...)
+	return n.DBTX.ExecContext(ctx, toDollarParameters(query, len(args) > 0), args...)
 }
 
 func (n dollarParamsConn) PrepareContext(ctx context.Context, query string) (*sql.Stmt, error) {
-	return n.DBTX.PrepareContext(ctx, numberParameters(query, true))
+	return n.DBTX.PrepareContext(ctx, toDollarParameters(query, true))
 }
 
 func (n dollarParamsConn) QueryContext(ctx context.Context, query string, args ...any) (*sql.Rows, error) {
-	return n.DBTX.QueryContext(ctx, numberParameters(query, len(args) > 0), args...)
+	return n.DBTX.QueryContext(ctx, toDollarParameters(query, len(args) > 0), args...)
 }
 
 func (n dollarParamsConn) QueryRowContext(ctx context.Context, query string, args ...any) *sql.Row {
-	return n.DBTX.QueryRowContext(ctx, numberParameters(query, len(args) > 0), args...)
+	return n.DBTX.QueryRowContext(ctx, toDollarParameters(query, len(args) > 0), args...)
 }
 
-// numberedQueries caches the results of numberParameters. It stays small, because a program has a fixed set of statements.
+// numberedQueries caches the results of toDollarParameters. It stays small, because a program has a fixed set of statements.
 var numberedQueries sync.Map
 
-// numberParameters rewrites ? parameters to $1, $2 and so on. It leaves a statement without arguments unchanged, because a question
+// toDollarParameters rewrites ? parameters to $1, $2 and so on. It leaves a statement without arguments unchanged, because a question
 // mark there can only be an operator.
-func numberParameters(query string, hasArgs bool) string {
+func toDollarParameters(query string, hasArgs bool) string {
 	if !hasArgs || !strings.Contains(query, "?") {
 		return query
 	}

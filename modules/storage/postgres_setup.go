@@ -34,9 +34,9 @@ var postgresTables = [...][2]string{
 // share its data, such as user accounts.
 const programsTable = "holon_programs"
 
-// postgresSetup checks a module's PostgreSQL schema when the module starts. The schema must hold the data that the node expects, and
-// must not belong to a different application. postgresSetup creates the schema and holon's own tables if they are missing.
-type postgresSetup struct {
+// postgresSchemaSetup checks a module's PostgreSQL schema when the module starts. The schema must hold the data that the node expects, and
+// must not belong to a different application. postgresSchemaSetup creates the schema and holon's own tables if they are missing.
+type postgresSchemaSetup struct {
 	schema *postgresSchema
 	pools  *postgresPools
 	store  *storeIDTracker
@@ -55,7 +55,7 @@ type postgresSetup struct {
 //
 // It also registers this application as a user of the schema. If a different application has created the schema, it sets
 // pendingAdmission instead, and DB.Admit decides later.
-func (s *postgresSetup) loadIdentity(ctx context.Context, db *sql.DB, record *storeIDFile) error {
+func (s *postgresSchemaSetup) loadIdentity(ctx context.Context, db *sql.DB, record *storeIDFile) error {
 	var info schemaInfo
 	err := retryOnCreateRace(ctx, func() (err error) { // nodes that start at once try to create the same tables
 		if info, err = s.validate(ctx, db, record); err != nil || s.hasAllMetadata(info) {
@@ -71,10 +71,10 @@ func (s *postgresSetup) loadIdentity(ctx context.Context, db *sql.DB, record *st
 		return err
 	}
 	s.store.identity.Store(&storeIdentity{storeID: info.storeID})
-	if s.pendingAdmission, _ = errors.AsType[*OtherProgramError](s.checkProgram(info, record)); s.pendingAdmission != nil {
+	if s.pendingAdmission, _ = errors.AsType[*OtherProgramError](s.checkSchemaOwnedByProgram(info, record)); s.pendingAdmission != nil {
 		return nil
 	}
-	return s.recordAdditionalProgram(ctx, db, info.programs)
+	return s.registerProgramAsAdditionalUser(ctx, db, info.programs)
 }
 
 // retryOnCreateRace calls do, and repeats it up to 20 times while it fails because another node is creating the same objects.
@@ -89,23 +89,23 @@ func retryOnCreateRace(ctx context.Context, do func() error) error {
 }
 
 // validate inspects the schema, and returns an error if this node must not use it. It changes nothing.
-func (s *postgresSetup) validate(ctx context.Context, db querier, record *storeIDFile) (schemaInfo, error) {
+func (s *postgresSchemaSetup) validate(ctx context.Context, db querier, record *storeIDFile) (schemaInfo, error) {
 	info, err := inspectSchema(ctx, db, s.schema.name)
 	if err == nil {
 		err = s.checkSchemaUsable(ctx, db, info, record)
 	}
 	if err == nil {
-		err = s.checkSessions(ctx, info.exists)
+		err = s.checkSessionSettings(ctx, info.exists)
 	}
 	if err == nil && info.hasTable("holon_needs") {
-		err = s.schema.checkRequirements(ctx, db)
+		err = s.schema.checkReleaseMayWrite(ctx, db)
 	}
 	return info, err
 }
 
 // checkSchemaUsable returns an error if the schema holds the wrong data, or if the database role may not create or use the schema. The
 // parameter record holds the database ID that the node expects. If record is nil, any ID is accepted.
-func (s *postgresSetup) checkSchemaUsable(ctx context.Context, db querier, info schemaInfo, record *storeIDFile) error {
+func (s *postgresSchemaSetup) checkSchemaUsable(ctx context.Context, db querier, info schemaInfo, record *storeIDFile) error {
 	module, where, path := s.schema.module, s.schema.database.Where(), databasePath(s.store.dir, s.schema.module)
 	isOtherStore := record != nil && record.StoreID != info.storeID
 	switch {
@@ -115,7 +115,7 @@ func (s *postgresSetup) checkSchemaUsable(ctx context.Context, db querier, info 
 		return &UnfinishedCopyError{Module: module, Where: where}
 	case info.owner != "" && info.owner != s.schema.owner, info.hasTable(goose.DefaultTablename) && !info.hasTable("holon_store"):
 		return &ForeignError{Path: where, Module: module, Owner: info.owner}
-	case isOtherStore && sqlitefile.Size(path) > 0:
+	case isOtherStore && sqlitefile.FileSize(path) > 0:
 		return &InFileError{Module: module, Path: path, Where: where}
 	case isOtherStore:
 		return &OtherStoreError{Module: module, Path: where, StoreID: info.storeID, Known: record.StoreID, Since: record.Since}
@@ -127,12 +127,12 @@ func (s *postgresSetup) checkSchemaUsable(ctx context.Context, db querier, info 
 	case s.joining:
 		return nil
 	}
-	return s.checkProgram(info, record)
+	return s.checkSchemaOwnedByProgram(info, record)
 }
 
-// checkSessions returns an error if the module's sessions do not get their isolation level and search path. A pooler or proxy may drop
+// checkSessionSettings returns an error if the module's sessions do not get their isolation level and search path. A pooler or proxy may drop
 // these settings.
-func (s *postgresSetup) checkSessions(ctx context.Context, hasSchema bool) error {
+func (s *postgresSchemaSetup) checkSessionSettings(ctx context.Context, hasSchema bool) error {
 	var schema, isolation string
 	err := s.pools.writing.QueryRowContext(ctx, `SELECT coalesce(current_schema(), ''), current_setting('transaction_isolation')`).Scan(&schema, &isolation)
 	if err != nil {
@@ -147,21 +147,21 @@ func (s *postgresSetup) checkSessions(ctx context.Context, hasSchema bool) error
 	return nil
 }
 
-func (s *postgresSetup) droppedSettingError(setting, want, got string) error {
+func (s *postgresSchemaSetup) droppedSettingError(setting, want, got string) error {
 	return fmt.Errorf("the database at %s gives this node %s %q instead of %q: a pooler or proxy on the way drops session settings; "+
 		"use the address of the server itself", s.schema.database.Where(), setting, got, want)
 }
 
 // hasAllMetadata reports whether the schema is already fully set up. It must have this package's tables and an ID. If this application
 // has a name, the schema must also list the applications that use it.
-func (s *postgresSetup) hasAllMetadata(info schemaInfo) bool {
+func (s *postgresSchemaSetup) hasAllMetadata(info schemaInfo) bool {
 	return info.storeID != "" && (s.program == "" || len(info.programs) > 0) &&
 		!slices.ContainsFunc(postgresTables[:], func(t [2]string) bool { return !info.hasTable(t[0]) })
 }
 
 // createMissingMetadata completes the setup of a schema in tx. It creates the schema itself, and holon's tables and rows, if info
 // shows them as missing.
-func (s *postgresSetup) createMissingMetadata(ctx context.Context, tx *sql.Tx, info schemaInfo) error {
+func (s *postgresSchemaSetup) createMissingMetadata(ctx context.Context, tx *sql.Tx, info schemaInfo) error {
 	id, err := uuid.NewV7()
 	if err != nil {
 		return err
@@ -196,23 +196,23 @@ func (s *postgresSetup) createMissingMetadata(ctx context.Context, tx *sql.Tx, i
 			s.schema.owner, id.String(), time.Now().UnixMicro(), s.schema.migrations.release)
 	}
 	if err == nil && s.program != "" && len(info.programs) == 0 {
-		err = s.recordFirstProgram(ctx, tx)
+		err = s.registerProgramAsFirstUser(ctx, tx)
 	}
 	return err
 }
 
-// checkProgram returns an *OtherProgramError if a different application has created the schema. A node that has used the schema before
+// checkSchemaOwnedByProgram returns an *OtherProgramError if a different application has created the schema. A node that has used the schema before
 // is always accepted. Such a node has a file <module>.store, whose content is record; otherwise record is nil.
-func (s *postgresSetup) checkProgram(info schemaInfo, record *storeIDFile) error {
+func (s *postgresSchemaSetup) checkSchemaOwnedByProgram(info schemaInfo, record *storeIDFile) error {
 	if s.program == "" || len(info.programs) == 0 || slices.Contains(info.programs, s.program) || record != nil || s.store.newStore {
 		return nil
 	}
 	return &OtherProgramError{Module: s.schema.module, Where: s.schema.database.Where(), Schema: s.schema.name, Program: s.program, Others: info.programs}
 }
 
-// recordFirstProgram registers this application as the schema's first user, unless an application is already registered. A table lock
+// registerProgramAsFirstUser registers this application as the schema's first user, unless an application is already registered. A table lock
 // ensures that only one of two applications that start at once succeeds.
-func (s *postgresSetup) recordFirstProgram(ctx context.Context, tx *sql.Tx) error {
+func (s *postgresSchemaSetup) registerProgramAsFirstUser(ctx context.Context, tx *sql.Tx) error {
 	table := s.schema.table(programsTable)
 	_, err := tx.ExecContext(ctx, `LOCK TABLE `+table+` IN SHARE ROW EXCLUSIVE MODE`)
 	if err == nil {
@@ -221,9 +221,9 @@ func (s *postgresSetup) recordFirstProgram(ctx context.Context, tx *sql.Tx) erro
 	return err
 }
 
-// recordAdditionalProgram registers this application as a further user of a schema that other applications use. With Params.NewStore
+// registerProgramAsAdditionalUser registers this application as a further user of a schema that other applications use. With Params.NewStore
 // it removes the other applications from the list.
-func (s *postgresSetup) recordAdditionalProgram(ctx context.Context, db *sql.DB, programs []string) error {
+func (s *postgresSchemaSetup) registerProgramAsAdditionalUser(ctx context.Context, db *sql.DB, programs []string) error {
 	others := slices.DeleteFunc(slices.Clone(programs), func(p string) bool { return p == s.program })
 	switch {
 	case s.program == "" || len(others) == 0:
@@ -246,10 +246,10 @@ func (s *postgresSetup) recordAdditionalProgram(ctx context.Context, db *sql.DB,
 	return nil
 }
 
-// admitProgram registers this application as a user of a schema that a different application has created. It also saves the schema's
+// grantProgramSchemaUse registers this application as a user of a schema that a different application has created. It also saves the schema's
 // ID in the data dir.
-func (s *postgresSetup) admitProgram(ctx context.Context) error {
-	if err := s.recordAdditionalProgram(ctx, s.pools.internal, s.pendingAdmission.Others); err != nil {
+func (s *postgresSchemaSetup) grantProgramSchemaUse(ctx context.Context) error {
+	if err := s.registerProgramAsAdditionalUser(ctx, s.pools.internal, s.pendingAdmission.Others); err != nil {
 		return err
 	}
 	s.pendingAdmission = nil
@@ -258,7 +258,7 @@ func (s *postgresSetup) admitProgram(ctx context.Context) error {
 
 // warnAboutMissingGrants logs the privileges that the node's database role lacks in the schema. It does not fail the start, because an
 // administrator may have withheld them on purpose.
-func (s *postgresSetup) warnAboutMissingGrants(ctx context.Context, db querier) error {
+func (s *postgresSchemaSetup) warnAboutMissingGrants(ctx context.Context, db querier) error {
 	g, err := s.schema.missingGrants(ctx, db)
 	if g.forRows != "" {
 		s.log.Warn("the role lacks rights in the module's schema, so requests may fail", "hint", "have an administrator run "+g.forRows)
@@ -267,7 +267,7 @@ func (s *postgresSetup) warnAboutMissingGrants(ctx context.Context, db querier) 
 }
 
 // warnIfFsyncOff logs a warning if the server runs with fsync=off, which no session setting can compensate for.
-func (s *postgresSetup) warnIfFsyncOff(ctx context.Context, db querier) error {
+func (s *postgresSchemaSetup) warnIfFsyncOff(ctx context.Context, db querier) error {
 	var syncs bool
 	err := db.QueryRowContext(ctx, `SELECT current_setting('fsync')::bool`).Scan(&syncs)
 	if err == nil && !syncs {

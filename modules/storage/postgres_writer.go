@@ -24,35 +24,35 @@ type postgresWriter struct {
 	retrier *conflictRetrier
 	metrics *metrics
 
-	slots []*writeSlot
+	slots []*writeSession
 	// free holds the database sessions that no write function is using.
-	free   chan *writeSlot
+	free   chan *writeSession
 	groups groupCommitter
 }
 
-// writeSlot is a PostgreSQL session on which one write function runs at a time. Each session has its own prepared queries, and index
+// writeSession is a PostgreSQL session on which one write function runs at a time. Each session has its own prepared queries, and index
 // is their position in Queries.writers.
-type writeSlot struct {
+type writeSession struct {
 	index int
 	conn  *pinnedConn
 }
 
-// withSession runs work with exclusive access to the driver's session behind this connection. It fails if the session is closed.
-func (slot *writeSlot) withSession(work func(*pgdriver.Session)) error {
+// withDriverSession runs work with exclusive access to the driver's session behind this connection. It fails if the session is closed.
+func (slot *writeSession) withDriverSession(work func(*pgdriver.Session)) error {
 	return pgdriver.WithSession(slot.conn.Conn, func(session *pgdriver.Session) error {
 		work(session)
 		return nil
 	})
 }
 
-// createSlots sets up one session for each write function that may run at once. A maxWriters below 1 selects the default.
-func (w *postgresWriter) createSlots(maxWriters int) {
+// createWriteSessions sets up one session for each write function that may run at once. A maxWriters below 1 selects the default.
+func (w *postgresWriter) createWriteSessions(maxWriters int) {
 	if maxWriters < 1 {
 		maxWriters = defaultWriters
 	}
-	w.slots, w.free = make([]*writeSlot, maxWriters), make(chan *writeSlot, maxWriters)
+	w.slots, w.free = make([]*writeSession, maxWriters), make(chan *writeSession, maxWriters)
 	for i := range w.slots {
-		w.slots[i] = &writeSlot{index: i}
+		w.slots[i] = &writeSession{index: i}
 	}
 	w.groups = groupCommitter{module: w.module, pools: w.pools, commitSession: w.commit, maxGroupSize: maxBatchSize}
 }
@@ -108,7 +108,7 @@ func (w *postgresWriter) write(ctx context.Context, r *writeRequest) error {
 	} else {
 		m.committed.Inc()
 	}
-	r.runAfterCommit()
+	r.runAfterCommitCallbacks()
 	r.err = nil
 	return err
 }
@@ -157,18 +157,18 @@ func (w *postgresWriter) runAndCommit(ctx context.Context, r *writeRequest) erro
 // driver has buffered all statements without sending any, runWriteFunction returns them instead. The caller commits them together with
 // other writes.
 func (w *postgresWriter) runWriteFunction(ctx context.Context, r *writeRequest) (held *pgdriver.DelayedStatements, err error) {
-	var slot *writeSlot
+	var slot *writeSession
 	select {
 	case slot = <-w.free:
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
 	defer func() { // also runs if the function calls runtime.Goexit
-		_ = slot.withSession((*pgdriver.Session).End) // a closed session has no transaction to end
+		_ = slot.withDriverSession((*pgdriver.Session).End) // a closed session has no transaction to end
 		w.free <- slot
 	}()
-	readCommitted := ctx.Value(freeingKey{}) != nil
-	sessionErr := slot.withSession(func(session *pgdriver.Session) {
+	readCommitted := ctx.Value(freesDiskSpaceKey{}) != nil
+	sessionErr := slot.withDriverSession(func(session *pgdriver.Session) {
 		if session.Begin(readCommitted, r.speculative); !r.speculative {
 			err = session.AcquireConn(ctx)
 		}
@@ -185,7 +185,7 @@ func (w *postgresWriter) runWriteFunction(ctx context.Context, r *writeRequest) 
 	r.afterCommit, r.commitStatements, r.ctx = r.afterCommit[:0], r.commitStatements[:0], withTransaction(ctx, r)
 	r.slot, r.session = slot.index, slot
 	err = r.runAndFlushTallies()
-	sessionErr = slot.withSession(func(session *pgdriver.Session) {
+	sessionErr = slot.withDriverSession(func(session *pgdriver.Session) {
 		if err == nil && !readCommitted {
 			held = session.DetachDelayedStatements()
 		}

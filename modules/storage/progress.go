@@ -11,12 +11,12 @@ import (
 // openProgress records which step DB.Open is running, so that other goroutines can report it.
 type openProgress struct {
 	// step is nil while Open is not running.
-	step atomic.Pointer[openStep]
+	step atomic.Pointer[openProgressStep]
 }
 
-// openStep is one step of opening a database, such as a migration. A step is often a single SQL statement that reports no progress. So
+// openProgressStep is one step of opening a database, such as a migration. A step is often a single SQL statement that reports no progress. So
 // progress is estimated from the bytes that the process has read and written since the step began.
-type openStep struct {
+type openProgressStep struct {
 	name string
 	// bytesToCheck is the size of the file and its journal if the step is an integrity check, and 0 otherwise.
 	bytesToCheck int64
@@ -26,7 +26,7 @@ type openStep struct {
 // setStep records that Open begins a new step.
 func (o *openProgress) setStep(step string, bytesToCheck int64) {
 	before, _ := readIOCounters() // without counters, String reports only the step
-	o.step.Store(&openStep{name: step, bytesToCheck: bytesToCheck, ioAtStart: before})
+	o.step.Store(&openProgressStep{name: step, bytesToCheck: bytesToCheck, ioAtStart: before})
 }
 
 // String describes the running step of Open and how many bytes it has processed. It returns "" if no step is running.

@@ -129,7 +129,7 @@ func (q *Queries[Q]) Read(ctx context.Context, fn func(ctx context.Context, q Q)
 // context of a write function, or derived from it. If a query fails, return its error: only the whole write function can be rolled back.
 func (q *Queries[Q]) Within(ctx context.Context) (Q, error) {
 	var none Q
-	r := currentRequest(ctx)
+	r := writeRequestFromContext(ctx)
 	if r == nil || r.db != q.db {
 		return none, fmt.Errorf("join a write to the storage of %s: %w", q.db.module, errNoTransaction)
 	}
@@ -137,7 +137,7 @@ func (q *Queries[Q]) Within(ctx context.Context) (Q, error) {
 		return none, q.unboundError()
 	}
 	if !q.mayRepeat {
-		r.stopGuessingResults()
+		r.stopBufferingStatements()
 	}
 	return q.writers[r.slot], nil
 }
@@ -193,10 +193,10 @@ type Rows[Q, R any] struct {
 	convert func(Q) R
 }
 
-// As wraps generated queries in a module's own type R, such as a repository. The returned [Rows] calls the function as before each
+// As wraps generated queries in a module's own type R, such as a repository. The returned [Rows] calls the function convert before each
 // read or write, to convert the queries Q to an R.
-func As[Q, R any](q *Queries[Q], as func(Q) R) *Rows[Q, R] {
-	return &Rows[Q, R]{queries: q, convert: as}
+func As[Q, R any](q *Queries[Q], convert func(Q) R) *Rows[Q, R] {
+	return &Rows[Q, R]{queries: q, convert: convert}
 }
 
 // View calls [Queries.Read] to run fn with queries that cannot write. fn gets the queries converted to an R.

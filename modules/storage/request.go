@@ -47,7 +47,7 @@ type writeRequest struct {
 	sqlTx *sqldriver.StoreTx
 	// tallies hold changes that are collected in memory, such as counter increments, and are written when the write function returns.
 	// The first sealedTallies entries are older than the latest savepoint, and accept no more changes.
-	tallies       []tallyEntry
+	tallies       []unflushedTally
 	sealedTallies int
 	// afterCommit holds the callbacks to run once the transaction has committed.
 	afterCommit []func()
@@ -56,7 +56,7 @@ type writeRequest struct {
 	// slot is the index of the write connection that the write function uses. It is always 0 on SQLite, which has only one. On
 	// PostgreSQL, session is the connection itself.
 	slot    int
-	session *writeSlot
+	session *writeSession
 	// runFirst makes the SQLite writer run this write before the others in the same transaction. It is set if the write's statements
 	// can be cancelled, because a cancellation rolls back the whole transaction.
 	runFirst bool
@@ -138,17 +138,17 @@ func (r *writeRequest) resetForRerun() {
 	r.afterCommit, r.ctx = r.afterCommit[:0], withTransaction(r.ctx, r)
 }
 
-// stopGuessingResults makes the PostgreSQL driver send each further statement of the write function at once, and return its real
+// stopBufferingStatements makes the PostgreSQL driver send each further statement of the write function at once, and return its real
 // result. Until then the driver may buffer statements, and report a guessed row count.
-func (r *writeRequest) stopGuessingResults() {
+func (r *writeRequest) stopBufferingStatements() {
 	if r.speculative {
 		r.speculative = false
-		_ = r.session.withSession((*pgdriver.Session).StopDelayingStatements) // if the session is closed, the next statement fails
+		_ = r.session.withDriverSession((*pgdriver.Session).StopDelayingStatements) // if the session is closed, the next statement fails
 	}
 }
 
-// runAfterCommit calls the AfterCommit functions if the write has succeeded, and clears them in any case.
-func (r *writeRequest) runAfterCommit() {
+// runAfterCommitCallbacks calls the AfterCommit functions if the write has succeeded, and clears them in any case.
+func (r *writeRequest) runAfterCommitCallbacks() {
 	if r.err == nil {
 		for _, fn := range r.afterCommit {
 			fn()
@@ -171,9 +171,9 @@ func withTransaction(ctx context.Context, r *writeRequest) context.Context {
 	return contract.WithinTransaction(ctx, transactionRef{r, r.generation.Load()})
 }
 
-// currentRequest returns the running write that ctx belongs to. It returns nil if ctx does not come from a write function, or if that
+// writeRequestFromContext returns the running write that ctx belongs to. It returns nil if ctx does not come from a write function, or if that
 // function has returned.
-func currentRequest(ctx context.Context) *writeRequest {
+func writeRequestFromContext(ctx context.Context) *writeRequest {
 	if ref, ok := contract.TransactionOf(ctx).(transactionRef); ok && ref.generation == ref.request.generation.Load() {
 		return ref.request
 	}
@@ -187,7 +187,7 @@ var errNoTransaction = errors.New("not inside a transaction of this database")
 // the callbacks run on the writer's goroutine, in the order of the writes. On PostgreSQL the callbacks of different writes run in any
 // order.
 func AfterCommit(ctx context.Context, fn func()) error {
-	r := currentRequest(ctx)
+	r := writeRequestFromContext(ctx)
 	if r == nil {
 		return fmt.Errorf("wait for a commit: %w", errNoTransaction)
 	}
@@ -197,25 +197,27 @@ func AfterCommit(ctx context.Context, fn func()) error {
 
 // WithCommit sends a statement together with the commit of the transaction that ctx belongs to, which saves a round trip. It works
 // only on PostgreSQL.
-func WithCommit(ctx context.Context, last postgres.CommitStatement) error {
-	r := currentRequest(ctx)
+func WithCommit(ctx context.Context, statement postgres.CommitStatement) error {
+	r := writeRequestFromContext(ctx)
 	if r == nil || r.session == nil {
 		return fmt.Errorf("write with a commit: %w", errNoTransaction)
 	}
 	if !writeflag.AnyOrder.IsSet(ctx) { // in a group, other writes would run between this write's statements and this one
-		r.stopGuessingResults()
+		r.stopBufferingStatements()
 	}
-	r.commitStatements = append(r.commitStatements, pgdriver.CommitStatement(last))
+	r.commitStatements = append(r.commitStatements, pgdriver.CommitStatement(statement))
 	return nil
 }
 
-type freeingKey struct{}
+type freesDiskSpaceKey struct{}
 
 // Freeing returns a context for writes that free disk space, because they delete more than they add. Only such writes may use the last
 // few megabytes of the disk. So a database that has filled the disk can recover without help.
 //
 // On PostgreSQL these writes are READ COMMITTED and not SERIALIZABLE, so data that such a write has read may change before it commits.
-func Freeing(ctx context.Context) context.Context { return context.WithValue(ctx, freeingKey{}, true) }
+func Freeing(ctx context.Context) context.Context {
+	return context.WithValue(ctx, freesDiskSpaceKey{}, true)
+}
 
 // writeNotBegunError wraps the context error of a caller that gave up before its write began.
 func writeNotBegunError(module string, err error) error {

@@ -52,8 +52,8 @@ func InTx(ctx context.Context, tx interface {
 	return sqldriver.JoinTx(ctx, tx.ExecContext, fn)
 }
 
-// sqlHandle holds the module's *sql.DB, which the function [SQL] creates on first use.
-type sqlHandle struct {
+// lazySQLHandle holds the module's *sql.DB, which the function [SQL] creates on first use.
+type lazySQLHandle struct {
 	mu     sync.Mutex
 	handle *sqldriver.Handle
 	closed bool
@@ -61,11 +61,11 @@ type sqlHandle struct {
 	opened atomic.Bool
 }
 
-func (s *sqlHandle) get(d *DB) *sqldriver.Handle {
+func (s *lazySQLHandle) get(d *DB) *sqldriver.Handle {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.handle == nil {
-		if s.handle = sqldriver.New(sqlStore{d}, d.module, d.Shared(), d.log); s.closed { // Shared means on PostgreSQL
+		if s.handle = sqldriver.New(sqlDriverAdapter{d}, d.module, d.Shared(), d.log); s.closed { // Shared means on PostgreSQL
 			s.handle.Shutdown()
 		}
 	}
@@ -74,7 +74,7 @@ func (s *sqlHandle) get(d *DB) *sqldriver.Handle {
 
 // stop shuts down the module's *sql.DB by calling stopHandle, if that *sql.DB has been created. If it is created later, it is shut
 // down at once.
-func (s *sqlHandle) stop(stopHandle func(*sqldriver.Handle)) {
+func (s *lazySQLHandle) stop(stopHandle func(*sqldriver.Handle)) {
 	s.mu.Lock()
 	h := s.handle
 	s.closed = true
@@ -84,28 +84,28 @@ func (s *sqlHandle) stop(stopHandle func(*sqldriver.Handle)) {
 	}
 }
 
-// sqlStore adapts a DB to the interface that package sqldriver needs.
-type sqlStore struct{ db *DB }
+// sqlDriverAdapter adapts a DB to the interface that package sqldriver needs.
+type sqlDriverAdapter struct{ db *DB }
 
-func (s sqlStore) WasOpened() bool { return s.db.sql.opened.Load() }
+func (s sqlDriverAdapter) WasOpened() bool { return s.db.sql.opened.Load() }
 
-func (s sqlStore) NotOpenError() error { return s.db.notOpenError() }
+func (s sqlDriverAdapter) NotOpenError() error { return s.db.notOpenError() }
 
-func (s sqlStore) TranslateError(err error) error { return s.db.engine.translateError(err) }
+func (s sqlDriverAdapter) TranslateError(err error) error { return s.db.engine.translateError(err) }
 
-func (s sqlStore) RetryConflicts(ctx context.Context, work func() error) error {
+func (s sqlDriverAdapter) RetryConflicts(ctx context.Context, work func() error) error {
 	return s.db.engine.(*postgresEngine).retrier.run(ctx, work)
 }
 
-func (s sqlStore) ReserveStream() (done func(), ok bool) {
+func (s sqlDriverAdapter) ReserveStream() (done func(), ok bool) {
 	if !s.db.Shared() { // not on PostgreSQL
 		return func() {}, true
 	}
-	_, pool := s.db.engine.sqlReaders()
+	_, pool := s.db.engine.sqlReadConns()
 	return pgdriver.ReserveStreamingConn(pool)
 }
 
-func (s sqlStore) Join(ctx context.Context) (*sqldriver.StoreTx, error) {
+func (s sqlDriverAdapter) Join(ctx context.Context) (*sqldriver.StoreTx, error) {
 	ref, inside := contract.TransactionOf(ctx).(transactionRef)
 	if !inside {
 		return nil, nil
@@ -119,32 +119,32 @@ func (s sqlStore) Join(ctx context.Context) (*sqldriver.StoreTx, error) {
 	case r.db != s.db:
 		return nil, fmt.Errorf("use the storage of %s in a transaction of %s: %w", s.db.module, r.db.module, ErrInTransaction)
 	case r.sqlTx == nil:
-		r.stopGuessingResults()
-		r.sqlTx = &sqldriver.StoreTx{Conn: s.db.engine.sqlWriter(r), OnSavepoint: r.onSavepoint, Interruptible: writeflag.Interruptible.IsSet(r.ctx)}
+		r.stopBufferingStatements()
+		r.sqlTx = &sqldriver.StoreTx{Conn: s.db.engine.sqlWriteConn(r), OnSavepoint: r.onSavepoint, Interruptible: writeflag.Interruptible.IsSet(r.ctx)}
 	}
 	return r.sqlTx, nil
 }
 
-func (s sqlStore) Write(ctx context.Context, neverRetry bool, fn func(context.Context, sqldriver.Conn) error) error {
+func (s sqlDriverAdapter) Write(ctx context.Context, neverRetry bool, fn func(context.Context, sqldriver.Conn) error) error {
 	r := &writeRequest{done: make(chan struct{}, 1), neverRetry: neverRetry}
-	r.run = func(ctx context.Context) error { return fn(ctx, s.db.engine.sqlWriter(r)) }
+	r.run = func(ctx context.Context) error { return fn(ctx, s.db.engine.sqlWriteConn(r)) }
 	_, err := s.db.submit(ctx, r)
 	return err
 }
 
-func (s sqlStore) Read(ctx context.Context, fn func(context.Context, sqldriver.Conn) error) error {
+func (s sqlDriverAdapter) Read(ctx context.Context, fn func(context.Context, sqldriver.Conn) error) error {
 	return s.db.whileOpen(func() error {
-		readers, _ := s.db.engine.sqlReaders()
+		readers, _ := s.db.engine.sqlReadConns()
 		return runRead(ctx, s.db.engine, func(ctx context.Context) error { return fn(ctx, readers) })
 	})
 }
 
-func (s sqlStore) ReadOnce(ctx context.Context, fn func(*sql.DB) error) error {
+func (s sqlDriverAdapter) ReadOnce(ctx context.Context, fn func(*sql.DB) error) error {
 	return s.db.whileOpen(func() error {
 		if err := s.db.ownership.run(ctx); err != nil {
 			return err
 		}
-		_, pool := s.db.engine.sqlReaders()
+		_, pool := s.db.engine.sqlReadConns()
 		return s.TranslateError(fn(pool))
 	})
 }

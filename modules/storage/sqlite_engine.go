@@ -127,8 +127,8 @@ func (e *sqliteEngine) prepareFile(ctx context.Context) (err error) {
 	if err := e.file.checkRestoreFinished(); err != nil {
 		return err
 	}
-	setup := sqliteSetup{file: e.file, migrations: e.migrations, store: e.store}
-	if setup.expected, err = e.store.expectedStore(); err != nil {
+	setup := sqliteFileSetup{file: e.file, migrations: e.migrations, store: e.store}
+	if setup.expected, err = e.store.readExpectedStoreID(); err != nil {
 		return err
 	}
 	if err := setup.checkOrCreateFile(ctx); err != nil {
@@ -150,7 +150,7 @@ func (e *sqliteEngine) prepareFile(ctx context.Context) (err error) {
 	if err := migrator.migrate(ctx); err != nil {
 		return err
 	}
-	return e.migrations.warnAboutProblems(ctx, e.writePool)
+	return e.migrations.warnAboutSchemaProblems(ctx, e.writePool)
 }
 
 // newWriter configures the write connection after the migrations, and returns the writer that uses it. The caller must start the
@@ -273,7 +273,7 @@ func (e *sqliteEngine) checkWritable(ctx context.Context) error {
 // DB.RecordHome adds them. The oldest tokens are deleted first.
 const maxTenureMarks = 1000
 
-func (e *sqliteEngine) recordHome(ctx context.Context, since time.Time, mark string) error {
+func (e *sqliteEngine) recordUseAsLiveDatabase(ctx context.Context, since time.Time, mark string) error {
 	var settledAt int64
 	err := e.internalQueries.Write(writeflag.Upkeep.Set(ctx), func(ctx context.Context, q DBTX) error {
 		err := q.QueryRowContext(ctx, `UPDATE holon_store SET settled_at = coalesce(settled_at, $1) RETURNING settled_at`, since.UnixMicro()).Scan(&settledAt)
@@ -298,7 +298,7 @@ func (e *sqliteEngine) recordHome(ctx context.Context, since time.Time, mark str
 }
 
 func (e *sqliteEngine) stats() Stats {
-	s := Stats{File: sqlitefile.Size(e.file.path), Journal: sqlitefile.Size(sqlitefile.JournalPath(e.file.path)), Queued: len(e.queue.requests)}
+	s := Stats{File: sqlitefile.FileSize(e.file.path), Journal: sqlitefile.FileSize(sqlitefile.JournalPath(e.file.path)), Queued: len(e.queue.requests)}
 	var err error
 	if s.Free, err = e.diskFree(); err != nil {
 		s.Free = -1
@@ -313,18 +313,18 @@ func (e *sqliteEngine) internalQuerier() querier { return e.readPool }
 
 func (e *sqliteEngine) endedTransactionCounter() *atomic.Uint64 { return &e.endedTransactions }
 
-func (e *sqliteEngine) writeCapacity() (used, limit int) {
+func (e *sqliteEngine) writeCapacityUsage() (used, limit int) {
 	return len(e.queue.requests), cap(e.queue.requests)
 }
 
-func (e *sqliteEngine) sqlWriter(*writeRequest) sqldriver.Conn { return e.preparedWrite }
+func (e *sqliteEngine) sqlWriteConn(*writeRequest) sqldriver.Conn { return e.preparedWrite }
 
-func (e *sqliteEngine) sqlReaders() (sqldriver.Conn, *sql.DB) { return e.preparedRead, e.readPool }
+func (e *sqliteEngine) sqlReadConns() (sqldriver.Conn, *sql.DB) { return e.preparedRead, e.readPool }
 
 func (e *sqliteEngine) translateError(err error) error { return e.file.translateError(err) }
 
 func (e *sqliteEngine) diskFree() (int64, error) {
-	return Free(filepath.Dir(sqlitefile.Resolve(e.file.path)))
+	return Free(filepath.Dir(sqlitefile.ResolveSymlinks(e.file.path)))
 }
 
 func (e *sqliteEngine) reusableBytes() int64 { return e.space.reusableBytes.Load() }

@@ -31,7 +31,7 @@ type sqliteFile struct {
 	module, dir, path string
 	log               *slog.Logger
 	progress          *openProgress
-	diskFull          *diskFullState
+	diskFull          *diskFullReporter
 
 	// corruption holds the first error that reported the file as damaged, lost or replaced. While it is set, nothing is written.
 	corruption atomic.Pointer[error]
@@ -44,7 +44,7 @@ type sqliteFile struct {
 // returns other errors unchanged. An error that already has a status code is never converted to StorageFull.
 func (f *sqliteFile) translateError(err error) error {
 	var full bool
-	switch sqlitefile.PrimaryCode(err) {
+	switch sqlitefile.PrimaryResultCode(err) {
 	case codes.SQLITE_READONLY, codes.SQLITE_PERM:
 		return cmp.Or(f.permissionError(), err)
 	case codes.SQLITE_CORRUPT, codes.SQLITE_NOTADB:
@@ -57,14 +57,14 @@ func (f *sqliteFile) translateError(err error) error {
 	case codes.SQLITE_IOERR, codes.SQLITE_CANTOPEN:
 		// Check whether the disk is full. SQLite reports no cause when it fails to create or grow some of its files, such as the index
 		// of the write-ahead log.
-		if full = disk.IsFull(filepath.Dir(sqlitefile.Resolve(f.path)), spillPrefix); !full {
+		if full = disk.IsFull(filepath.Dir(sqlitefile.ResolveSymlinks(f.path)), spillPrefix); !full {
 			return cmp.Or(f.permissionError(), err)
 		}
 	default:
 		full = disk.IsFullError(err)
 	}
 	if _, isStatus := errors.AsType[*status.Error](err); full && !isStatus {
-		return f.diskFull.fullError(err)
+		return f.diskFull.newDiskFullError(err)
 	}
 	return err
 }
@@ -118,7 +118,7 @@ func (f *sqliteFile) checkStoreID(record *storeIDFile, id *storeIdentity) error 
 	case record == nil:
 		return nil
 	case id == nil:
-		return f.markLost(record, "holds no store", false)
+		return f.markDatabaseMissing(record, "holds no store", false)
 	case id.storeID != record.StoreID:
 		return f.markUnusable(&OtherStoreError{
 			Module: f.module, Path: f.path, StoreID: id.storeID, Known: record.StoreID, Since: record.Since,
@@ -127,9 +127,9 @@ func (f *sqliteFile) checkStoreID(record *storeIDFile, id *storeIdentity) error 
 	return nil
 }
 
-// markLost blocks all writes because the expected database is gone, and returns a *LostStoreError. condition describes the state of
+// markDatabaseMissing blocks all writes because the expected database is gone, and returns a *LostStoreError. condition describes the state of
 // the file, such as "is missing".
-func (f *sqliteFile) markLost(record *storeIDFile, condition string, hasJournal bool) error {
+func (f *sqliteFile) markDatabaseMissing(record *storeIDFile, condition string, hasJournal bool) error {
 	return f.markUnusable(&LostStoreError{
 		Module: f.module, Path: f.path, StoreID: record.StoreID, Since: record.Since, What: condition, Journal: hasJournal,
 		Server: record.Server,
@@ -170,7 +170,7 @@ func (f *sqliteFile) checkAfterCrash(ctx context.Context, fileSize int64) error 
 	err = sqlitefile.WithPool(sqlitefile.ReaderDSN(f.path, sqlitefile.ScanCacheSize), func(db *sql.DB) error {
 		return sqlitefile.FindDamage(ctx, db, "quick_check")
 	})
-	if sqlitefile.PrimaryCode(err) == codes.SQLITE_READONLY {
+	if sqlitefile.PrimaryResultCode(err) == codes.SQLITE_READONLY {
 		return nil // a rollback journal is left; see checkExistingFile
 	}
 	if elapsed := time.Since(began); err == nil && (fileSize > largeFileSize || elapsed > longCheckDuration) {
@@ -191,7 +191,7 @@ func (f *sqliteFile) checkForOfflineUse(ctx context.Context) error {
 	if err := f.withReadOnlyPool(ctx, func(context.Context, *sql.DB) error { return nil }); err != nil {
 		return err
 	}
-	return f.checkAfterCrash(ctx, sqlitefile.Size(f.path))
+	return f.checkAfterCrash(ctx, sqlitefile.FileSize(f.path))
 }
 
 // withReadOnlyPool runs fn with a read-only connection to the file. It first checks that the file belongs to the module, and has the ID
@@ -204,7 +204,7 @@ func (f *sqliteFile) withReadOnlyPool(ctx context.Context, fn func(context.Conte
 	if err != nil {
 		return err
 	}
-	return withFile(f.readOnlyDSN(), f.path, f.module, func(pool *sql.DB) error {
+	return withSQLiteFile(f.readOnlyDSN(), f.path, f.module, func(pool *sql.DB) error {
 		id, err := readIdentity(ctx, pool, f.path, f.module)
 		if err == nil {
 			err = f.checkStoreID(record, id)
@@ -222,7 +222,7 @@ func (f *sqliteFile) withReadOnlyPool(ctx context.Context, fn func(context.Conte
 // readOnlyDSN returns the settings for a connection that changes nothing on disk. In particular, it creates no journal files where
 // there are none. They would be left behind if the database is then rejected.
 func (f *sqliteFile) readOnlyDSN() string {
-	if sqlitefile.Size(sqlitefile.JournalPath(f.path)) == 0 && sqlitefile.Size(sqlitefile.Resolve(f.path)+"-journal") == 0 {
+	if sqlitefile.FileSize(sqlitefile.JournalPath(f.path)) == 0 && sqlitefile.FileSize(sqlitefile.ResolveSymlinks(f.path)+"-journal") == 0 {
 		return sqlitefile.ImmutableDSN(f.path)
 	}
 	return sqlitefile.ReaderDSN(f.path, sqlitefile.ScanCacheSize)
@@ -247,7 +247,7 @@ func (f *sqliteFile) checkpointAfterSnapshot(ctx context.Context) {
 // setUpTempDir creates spillDir in the data dir, and makes SQLite use it for temporary files.
 func (f *sqliteFile) setUpTempDir(ctx context.Context) error {
 	dir := filepath.Join(f.dir, spillDir)
-	if err := disk.MkdirForOwner(dir); err != nil && !errors.Is(err, fs.ErrExist) {
+	if err := disk.MkdirWithParentOwner(dir); err != nil && !errors.Is(err, fs.ErrExist) {
 		return fmt.Errorf("create the folder for temporary files: %w", err)
 	}
 	return SpillTo(ctx, dir)

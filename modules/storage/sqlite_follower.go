@@ -123,7 +123,7 @@ func (f *Follower) start(ctx context.Context, closedFingerprint string) (err err
 		// Size the set of changed pages for the database file. The write-ahead log may hold pages beyond the file's end, which
 		// f.set.add adds below.
 		f.pageSize = pageSize
-		f.changed.Init(uint32(sqlitefile.Size(f.file.path) / int64(pageSize)))
+		f.changed.Init(uint32(sqlitefile.FileSize(f.file.path) / int64(pageSize)))
 	} else if f.pageSize != pageSize {
 		return fmt.Errorf("the page size is %d bytes, but was %d", pageSize, f.pageSize)
 	}
@@ -131,7 +131,7 @@ func (f *Follower) start(ctx context.Context, closedFingerprint string) (err err
 		return err
 	}
 	if closedFingerprint != fileFingerprint(f.file.path) || closedFingerprint == unknownFingerprint {
-		f.changed.AddAll()
+		f.changed.MarkAllPagesChanged()
 	}
 	return nil
 }
@@ -156,7 +156,7 @@ func fileFingerprint(path string) string {
 // Pending returns the size in bytes of the changed pages that are not read yet, and the time of the oldest such change. The time is
 // zero if the only writes were health checks.
 func (f *Follower) Pending() (bytes int64, since time.Time) {
-	count, since := f.changed.Pending()
+	count, since := f.changed.UnreadPages()
 	if count == 0 {
 		return 0, time.Time{}
 	}
@@ -185,12 +185,12 @@ func (f *Follower) disconnect() (err error) {
 }
 
 // beginRead begins a read transaction, and returns the size of the file in pages.
-func (f *Follower) beginRead(ctx context.Context) (pages uint32, err error) {
+func (f *Follower) beginRead(ctx context.Context) (pageCount uint32, err error) {
 	if _, err := f.conn.ExecContext(ctx, "BEGIN"); err != nil {
 		return 0, err
 	}
-	err = f.conn.QueryRowContext(ctx, "PRAGMA page_count").Scan(&pages)
-	return pages, err
+	err = f.conn.QueryRowContext(ctx, "PRAGMA page_count").Scan(&pageCount)
+	return pageCount, err
 }
 
 func (f *Follower) endRead(ctx context.Context) {
@@ -253,8 +253,8 @@ func (f *Follower) loadUnreadPages(ctx context.Context) (err error) {
 	if f.lastSize, err = f.beginRead(ctx); err != nil {
 		return err
 	}
-	numbers, _, _ := f.changed.Take(f.lastSize, 0)
-	defer f.changed.FinishTake(false)
+	numbers, _, _ := f.changed.TakeChangedPages(f.lastSize, 0)
+	defer f.changed.FinishReadingPages(false)
 	f.lastPages = make(map[uint32][]byte, len(numbers))
 	for chunk := range slices.Chunk(numbers, pagesPerQuery) {
 		if err := f.readPages(ctx, chunk, func(n uint32, page []byte) error { f.lastPages[n] = slices.Clone(page); return nil }); err != nil {
@@ -327,7 +327,7 @@ type Changes struct {
 }
 
 // Each calls fn for each page, in ascending order. A page is valid until fn returns. SQLite's lock page, which has no content, is left out.
-func (c Changes) Each(fn func(number uint32, page []byte) error) error { return c.each(fn) }
+func (c Changes) Each(fn func(pageNumber uint32, page []byte) error) error { return c.each(fn) }
 
 const (
 	// lockPageOffset is the byte offset of the page that SQLite uses only for locks.
@@ -367,7 +367,7 @@ func ReadChanges(ctx context.Context, followers []*Follower, maxBytes int64, rea
 	}
 	err = read(r.changes)
 	for _, f := range followers {
-		f.changed.FinishTake(err == nil)
+		f.changed.FinishReadingPages(err == nil)
 	}
 	return err
 }
@@ -448,19 +448,19 @@ func (r *changedPagesReader) takeChangedPages(ctx context.Context) (stale *Follo
 	}
 	at := time.Now().UTC()
 	for i, f := range r.followers {
-		r.changes = append(r.changes, r.takeChanges(ctx, f, at, sizes[i]))
+		r.changes = append(r.changes, r.takeFollowerChanges(ctx, f, at, sizes[i]))
 	}
 	return nil, nil
 }
 
-// takeChanges returns up to r.limit bytes of the changed pages that f tracks, and removes them from f. at is the time of the snapshot,
+// takeFollowerChanges returns up to r.limit bytes of the changed pages that f tracks, and removes them from f. at is the time of the snapshot,
 // and pageCount is the file's size in pages at that time.
-func (r *changedPagesReader) takeChanges(ctx context.Context, f *Follower, at time.Time, pageCount uint32) Changes {
+func (r *changedPagesReader) takeFollowerChanges(ctx context.Context, f *Follower, at time.Time, pageCount uint32) Changes {
 	limit := 0
 	if r.limit > 0 {
 		limit = int(max(r.limit/int64(f.pageSize), 1))
 	}
-	numbers, since, left := f.changed.Take(pageCount, limit)
+	numbers, since, left := f.changed.TakeChangedPages(pageCount, limit)
 	c := Changes{At: at, Since: since, PageSize: f.pageSize, Pages: pageCount}
 	if i, found := slices.BinarySearch(numbers, uint32(lockPageOffset/f.pageSize+1)); found {
 		numbers = slices.Concat(numbers[:i], numbers[i+1:])

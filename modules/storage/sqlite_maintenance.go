@@ -57,8 +57,8 @@ func (c *checkpointer) truncateJournal(ctx context.Context) {
 	}
 }
 
-// setNearFull makes checkpoints more frequent while the disk is nearly full, and restores the normal interval afterwards.
-func (c *checkpointer) setNearFull(ctx context.Context, nearFull bool) {
+// setDiskNearFull makes checkpoints more frequent while the disk is nearly full, and restores the normal interval afterwards.
+func (c *checkpointer) setDiskNearFull(ctx context.Context, nearFull bool) {
 	if nearFull == c.nearFull {
 		return
 	}
@@ -80,11 +80,11 @@ func (c *checkpointer) limitJournalSize(ctx context.Context, now time.Time) {
 		return
 	}
 	c.nextCheck = now.Add(sizeCheckInterval)
-	if sqlitefile.Size(c.journalPath) <= sqlitefile.MaxJournalSize || c.file.openSnapshots.Load() > 0 || c.file.corruption.Load() != nil {
+	if sqlitefile.FileSize(c.journalPath) <= sqlitefile.MaxJournalSize || c.file.openSnapshots.Load() > 0 || c.file.corruption.Load() != nil {
 		return
 	}
 	wait := restartBackoff.Delay(c.failures)
-	busy, err := c.restartJournal(ctx, wait)
+	busy, err := c.checkpointAndRestartWAL(ctx, wait)
 	if err != nil {
 		c.file.log.Debug("cannot restart the journal", "err", err)
 	}
@@ -96,9 +96,9 @@ func (c *checkpointer) limitJournalSize(ctx context.Context, now time.Time) {
 	c.nextCheck = time.Now().Add(restartPauseFactor * wait)
 }
 
-// restartJournal checkpoints the write-ahead log, so that the next write starts at the log's beginning. It waits for running reads for
+// checkpointAndRestartWAL checkpoints the write-ahead log, so that the next write starts at the log's beginning. It waits for running reads for
 // at most wait. busy is true if a read still uses the log after that.
-func (c *checkpointer) restartJournal(ctx context.Context, wait time.Duration) (busy bool, err error) {
+func (c *checkpointer) checkpointAndRestartWAL(ctx context.Context, wait time.Duration) (busy bool, err error) {
 	if err := c.setBusyTimeout(ctx, wait); err != nil {
 		return false, err
 	}
@@ -129,11 +129,11 @@ var errReserved = errors.New("the remaining space is reserved for writes that fr
 // writes that delete data, and rejects other writes that would need them.
 type freeSpaceWatcher struct {
 	log      *slog.Logger
-	diskFull *diskFullState
+	diskFull *diskFullReporter
 	// conn is the writer's connection, and dir is the folder that holds the file. Both are set by start.
 	conn *pinnedConn
 	dir  string
-	// nextCheck is the earliest time at which checkIfDue checks the disk again. Only the writer's goroutine uses it.
+	// nextCheck is the earliest time at which checkDiskIfDue checks the disk again. Only the writer's goroutine uses it.
 	nextCheck time.Time
 	// onlyReserveLeft is set if the last check found only the space that is reserved for deleting data. nearFull is set if it found
 	// less than nearFullThreshold.
@@ -144,26 +144,26 @@ type freeSpaceWatcher struct {
 
 // start takes the first measurements, before the first write.
 func (s *freeSpaceWatcher) start(ctx context.Context, conn *pinnedConn, path string) error {
-	s.conn, s.dir = conn, filepath.Dir(sqlitefile.Resolve(path))
+	s.conn, s.dir = conn, filepath.Dir(sqlitefile.ResolveSymlinks(path))
 	if _, err := s.countFreePages(ctx); err != nil {
 		return err
 	}
-	s.checkDisk()
+	s.isOnlyReservedSpaceLeft()
 	return nil
 }
 
 // checkSpaceForWrite rejects a write with StorageFull if the disk is nearly full. The remaining space is reserved for deleting data,
 // so a write whose context comes from Freeing is still allowed. The check runs on the caller's goroutine.
 func (s *freeSpaceWatcher) checkSpaceForWrite(ctx context.Context) error {
-	if !s.onlyReserveLeft.Load() || ctx.Value(freeingKey{}) != nil || !s.checkDisk() {
+	if !s.onlyReserveLeft.Load() || ctx.Value(freesDiskSpaceKey{}) != nil || !s.isOnlyReservedSpaceLeft() {
 		return nil
 	}
-	return s.diskFull.fullError(errReserved)
+	return s.diskFull.newDiskFullError(errReserved)
 }
 
-// checkIfDue is called by the writer after each transaction. It checks the disk once per sizeCheckInterval, or every time if the disk
+// checkDiskIfDue is called by the writer after each transaction. It checks the disk once per sizeCheckInterval, or every time if the disk
 // is nearly full. nearFull is valid only if checked is true.
-func (s *freeSpaceWatcher) checkIfDue(ctx context.Context, now time.Time) (nearFull, checked bool) {
+func (s *freeSpaceWatcher) checkDiskIfDue(ctx context.Context, now time.Time) (nearFull, checked bool) {
 	if now.Before(s.nextCheck) {
 		return false, false
 	}
@@ -172,17 +172,17 @@ func (s *freeSpaceWatcher) checkIfDue(ctx context.Context, now time.Time) (nearF
 			s.log.Debug("cannot count the free pages", "err", err)
 		}
 	}
-	s.checkDisk()
+	s.isOnlyReservedSpaceLeft()
 	if nearFull = s.nearFull.Load(); !nearFull {
 		s.nextCheck = now.Add(sizeCheckInterval)
 	}
 	return nearFull, true
 }
 
-// checkDisk measures the free disk space, and reports whether it is too low for normal writes. The last few megabytes are reserved for
+// isOnlyReservedSpaceLeft measures the free disk space, and reports whether it is too low for normal writes. The last few megabytes are reserved for
 // deleting data. Free pages inside the file count as free space, as long as the disk has some space left for the write-ahead log.
-func (s *freeSpaceWatcher) checkDisk() bool {
-	free, size, err := disk.Space(s.dir)
+func (s *freeSpaceWatcher) isOnlyReservedSpaceLeft() bool {
+	free, size, err := disk.FreeAndTotalBytes(s.dir)
 	if err != nil {
 		return false // let the write itself fail
 	}
@@ -248,9 +248,9 @@ type vacuumer struct {
 	idle bool
 }
 
-// step shrinks the SQLite file a little if it has too many unused pages, and sets the timer for the next step. It also limits the size
+// runVacuumStep shrinks the SQLite file a little if it has too many unused pages, and sets the timer for the next step. It also limits the size
 // of the write-ahead log while no writes arrive.
-func (v *vacuumer) step(ctx context.Context) {
+func (v *vacuumer) runVacuumStep(ctx context.Context) {
 	delay := vacuumInterval
 	defer func() { v.timer.Reset(delay) }()
 	if v.tx.file.corruption.Load() != nil {
@@ -264,7 +264,7 @@ func (v *vacuumer) step(ctx context.Context) {
 	v.idle = err == nil && excess <= 0
 	var freed bool
 	// Shrinking the file writes to the write-ahead log. So skip it while the log is too large, for example during a backup.
-	if err == nil && excess > 0 && v.canShrink && sqlitefile.Size(v.checkpointer.journalPath) <= sqlitefile.MaxJournalSize {
+	if err == nil && excess > 0 && v.canShrink && sqlitefile.FileSize(v.checkpointer.journalPath) <= sqlitefile.MaxJournalSize {
 		freed, err = v.vacuum(ctx)
 	}
 	switch {

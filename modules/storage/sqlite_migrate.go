@@ -30,14 +30,14 @@ type sqliteMigrator struct {
 // migrate runs all pending migrations of the attached components and of the module.
 //
 // It accepts a file that a later release has migrated further, because migrations normally keep the previous release working. If a
-// later migration breaks this release, sqliteSetup has already rejected the file.
+// later migration breaks this release, sqliteFileSetup has already rejected the file.
 func (m *sqliteMigrator) migrate(ctx context.Context) error {
-	histories, err := m.histories()
+	histories, err := m.migrationHistories()
 	if err != nil {
 		return err
 	}
 	for _, h := range histories {
-		if err := m.applyPending(ctx, h); err != nil {
+		if err := m.applyPendingMigrations(ctx, h); err != nil {
 			return fmt.Errorf("migrate %s: %w", h.name, err)
 		}
 	}
@@ -62,9 +62,9 @@ func (m *sqliteMigrator) migrate(ctx context.Context) error {
 	return nil
 }
 
-// histories returns the migration history of each attached component, and then that of the module. It fails if a component's name is
+// migrationHistories returns the migration history of each attached component, and then that of the module. It fails if a component's name is
 // invalid or used twice.
-func (m *sqliteMigrator) histories() (all []migrationHistory, err error) {
+func (m *sqliteMigrator) migrationHistories() (all []migrationHistory, err error) {
 	tables := map[string]bool{goose.DefaultTablename: true}
 	for _, p := range m.migrations.componentsAndModule() {
 		isModule := p.name == m.migrations.module
@@ -72,7 +72,7 @@ func (m *sqliteMigrator) histories() (all []migrationHistory, err error) {
 			return nil, fmt.Errorf("part %q is attached twice or has no lower-case snake_case name", p.name)
 		}
 		tables[p.table] = true
-		switch h, err := m.newHistory(p); {
+		switch h, err := m.newMigrationHistory(p); {
 		case err == nil:
 			all = append(all, h)
 		case !isModule || !errors.Is(err, goose.ErrNoMigrations): // a module that only subscribes to events has no migrations of its own
@@ -82,7 +82,7 @@ func (m *sqliteMigrator) histories() (all []migrationHistory, err error) {
 	return all, nil
 }
 
-func (m *sqliteMigrator) newHistory(p schemaComponent) (migrationHistory, error) {
+func (m *sqliteMigrator) newMigrationHistory(p schemaComponent) (migrationHistory, error) {
 	versions, err := database.NewStore(goose.DialectSQLite3, p.table)
 	if err != nil {
 		return migrationHistory{}, fmt.Errorf("set up the version table of %s: %w", p.name, err)
@@ -100,21 +100,21 @@ func (m *sqliteMigrator) newHistory(p schemaComponent) (migrationHistory, error)
 	return h, nil
 }
 
-// applyPending runs the pending migrations of h. If a migration breaks older releases, applyPending also records in the file that
+// applyPendingMigrations runs the pending migrations of h. If a migration breaks older releases, applyPendingMigrations also records in the file that
 // those releases must not write.
-func (m *sqliteMigrator) applyPending(ctx context.Context, h migrationHistory) error {
-	pending, _, err := h.pending(ctx, m.pool)
+func (m *sqliteMigrator) applyPendingMigrations(ctx context.Context, h migrationHistory) error {
+	pending, _, err := h.pendingMigrations(ctx, m.pool)
 	if err == nil && len(pending) > 0 {
-		err = m.setForeignKeysUnchecked(ctx, true)
+		err = m.setForeignKeyCheckPending(ctx, true)
 	}
 	if err == nil { // record the requirement first, so that an older release never finds a migrated store without it
-		err = m.migrations.updateRequirement(ctx, m.pool, m.migrations.module, h, len(pending) > 0)
+		err = m.migrations.updateRequiredMigration(ctx, m.pool, m.migrations.module, h, len(pending) > 0)
 	}
 	if err != nil || len(pending) == 0 {
 		return err
 	}
 	all := sortedMigrations(h.migrations)
-	err = h.runPending(ctx, m.pool, m.file.log, func(source *goose.Source, _ string) error {
+	err = h.runPendingMigrations(ctx, m.pool, m.file.log, func(source *goose.Source, _ string) error {
 		m.file.progress.setStep(fmt.Sprintf("migration %d of %d of %s", slices.Index(all, source.Path)+1, len(all), h.name), 0)
 		if _, err := h.versions.GetMigration(ctx, m.pool, source.Version); !errors.Is(err, database.ErrVersionNotFound) {
 			return err // nil if migrateUntilForeignKeysHold has already run the migration
@@ -122,7 +122,7 @@ func (m *sqliteMigrator) applyPending(ctx context.Context, h migrationHistory) e
 		return m.runMigration(ctx, h, source, pending, true)
 	})
 	if err != nil { // even if ctx has ended, require only what has run
-		err = errors.Join(err, m.migrations.updateRequirement(context.WithoutCancel(ctx), m.pool, m.migrations.module, h, false))
+		err = errors.Join(err, m.migrations.updateRequiredMigration(context.WithoutCancel(ctx), m.pool, m.migrations.module, h, false))
 	}
 	return err
 }
@@ -193,11 +193,11 @@ func (m *sqliteMigrator) checkForeignKeys(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("migrations left %w; add a migration that repairs the foreign key, or the unique index that it needs", err)
 	}
-	return m.setForeignKeysUnchecked(ctx, false)
+	return m.setForeignKeyCheckPending(ctx, false)
 }
 
-// setForeignKeysUnchecked saves in the file whether its foreign keys still have to be checked after a migration.
-func (m *sqliteMigrator) setForeignKeysUnchecked(ctx context.Context, unchecked bool) error {
+// setForeignKeyCheckPending saves in the file whether its foreign keys still have to be checked after a migration.
+func (m *sqliteMigrator) setForeignKeyCheckPending(ctx context.Context, unchecked bool) error {
 	if _, err := m.pool.ExecContext(ctx, `UPDATE holon_store SET unchecked = $1`, unchecked); err != nil {
 		return fmt.Errorf("record whether foreign keys were checked: %w", err)
 	}

@@ -38,12 +38,12 @@ func Peek(ctx context.Context, dataDir, module string, fn func(context.Context, 
 // [Peek], ViewLocked does not check the database's ID. The caller must hold the module's file lock.
 func ViewLocked(ctx context.Context, dataDir, module string, fn func(context.Context, DBTX) error) error {
 	_, e := newOfflineDB(dataDir, module)
-	return withFile(e.file.readOnlyDSN(), e.file.path, module, func(db *sql.DB) error { return fn(ctx, db) })
+	return withSQLiteFile(e.file.readOnlyDSN(), e.file.path, module, func(db *sql.DB) error { return fn(ctx, db) })
 }
 
 // View runs fn with a read-only connection to the SQLite file at path. The file must not be open elsewhere, and must have no journal.
 func View(ctx context.Context, path, module string, fn func(context.Context, DBTX) error) error {
-	return withFile(sqlitefile.ImmutableDSN(path), path, module, func(db *sql.DB) error { return fn(ctx, db) })
+	return withSQLiteFile(sqlitefile.ImmutableDSN(path), path, module, func(db *sql.DB) error { return fn(ctx, db) })
 }
 
 // Examine checks a whole SQLite file for damage and for violated foreign keys, and returns a summary of its contents. The file,
@@ -51,7 +51,7 @@ func View(ctx context.Context, path, module string, fn func(context.Context, DBT
 //
 // Errors: *CorruptError, *ForeignError if the file is not the module's, and errors of ctx and the file system.
 func Examine(ctx context.Context, path, module string) (c Contents, err error) {
-	err = withFile(sqlitefile.ImmutableDSN(path), path, module, func(db *sql.DB) (err error) {
+	err = withSQLiteFile(sqlitefile.ImmutableDSN(path), path, module, func(db *sql.DB) (err error) {
 		if err := sqlitefile.FindDamage(ctx, db, "integrity_check"); err != nil {
 			return err
 		}
@@ -68,7 +68,7 @@ func Examine(ctx context.Context, path, module string) (c Contents, err error) {
 // returns nil, the changes are on disk. Otherwise none of them are.
 func Edit(ctx context.Context, path, module string, fn func(context.Context, DBTX) error) error {
 	dsn := sqlitefile.DSN(path, url.Values{"mode": {"rw"}, "_txlock": {"immediate"}, "_synchronous": {"FULL"}, "_foreign_keys": {"1"}})
-	return withFile(dsn, path, module, func(db *sql.DB) error {
+	return withSQLiteFile(dsn, path, module, func(db *sql.DB) error {
 		var fnErr error
 		err := withTx(ctx, db, func(tx *sql.Tx) error { fnErr = fn(ctx, tx); return fnErr })
 		if err != nil && fnErr == nil {
@@ -158,7 +158,7 @@ func Compact(ctx context.Context, dataDir, module string) (c Compacted, err erro
 	if err := errors.Join(f.checkRestoreFinished(), f.withReadOnlyPool(ctx, findDamage)); err != nil {
 		return c, err
 	}
-	c = Compacted{Module: module, Before: sqlitefile.Size(f.path) + sqlitefile.Size(sqlitefile.JournalPath(f.path))}
+	c = Compacted{Module: module, Before: sqlitefile.FileSize(f.path) + sqlitefile.FileSize(sqlitefile.JournalPath(f.path))}
 	if err := f.setUpTempDir(ctx); err != nil {
 		return c, err
 	}
@@ -170,7 +170,7 @@ func Compact(ctx context.Context, dataDir, module string) (c Compacted, err erro
 			return c, fmt.Errorf("%s: %w", statement, err)
 		}
 	}
-	c.After = sqlitefile.Size(f.path)
+	c.After = sqlitefile.FileSize(f.path)
 	return c, nil
 }
 
@@ -279,7 +279,7 @@ func (c *Contents) readVersion(ctx context.Context, db DBTX, table, module strin
 	return nil
 }
 
-// withFile runs fn with one connection to a module's file at path. It returns a *CorruptError if fn finds the file damaged.
-func withFile(dsn, path, module string, fn func(*sql.DB) error) error {
+// withSQLiteFile runs fn with one connection to a module's file at path. It returns a *CorruptError if fn finds the file damaged.
+func withSQLiteFile(dsn, path, module string, fn func(*sql.DB) error) error {
 	return asCorruptError(module, path, sqlitefile.WithPool(dsn, fn))
 }

@@ -36,9 +36,9 @@ const createMarksTable = `CREATE TABLE holon_marks (
 	mark TEXT NOT NULL UNIQUE
 ) STRICT`
 
-// sqliteSetup checks a module's SQLite file when the module starts. The file must have the database ID that the data dir has saved.
-// For a new module, sqliteSetup creates the file and assigns an ID.
-type sqliteSetup struct {
+// sqliteFileSetup checks a module's SQLite file when the module starts. The file must have the database ID that the data dir has saved.
+// For a new module, sqliteFileSetup creates the file and assigns an ID.
+type sqliteFileSetup struct {
 	file       *sqliteFile
 	migrations *migrationSet
 	store      *storeIDTracker
@@ -48,7 +48,7 @@ type sqliteSetup struct {
 
 // checkOrCreateFile checks the file before anything can write to it. It rejects a file that is damaged, belongs to another module, or
 // has an unexpected ID. It creates a missing file only if the data dir expects no existing database.
-func (s *sqliteSetup) checkOrCreateFile(ctx context.Context) error {
+func (s *sqliteFileSetup) checkOrCreateFile(ctx context.Context) error {
 	info, err := os.Stat(s.file.path)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("stat database file: %w", err)
@@ -64,10 +64,10 @@ func (s *sqliteSetup) checkOrCreateFile(ctx context.Context) error {
 		condition = "is empty"
 	}
 	// SQLite would delete a journal whose database file is missing, and the commits in it would be lost.
-	hasJournal := sqlitefile.Size(sqlitefile.JournalPath(s.file.path)) > 0
+	hasJournal := sqlitefile.FileSize(sqlitefile.JournalPath(s.file.path)) > 0
 	switch {
 	case s.expected != nil:
-		return s.file.markLost(s.expected, condition, hasJournal)
+		return s.file.markDatabaseMissing(s.expected, condition, hasJournal)
 	case hasJournal:
 		return s.file.markUnusable(&CorruptError{Module: s.file.module, Path: s.file.path,
 			Err: errors.New("it " + condition + " beside its journal, which holds what was committed last: put it back, or move the journal away too")})
@@ -76,16 +76,16 @@ func (s *sqliteSetup) checkOrCreateFile(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("make database file: %w", err)
 	}
-	return errors.Join(created.Close(), SyncDir(filepath.Dir(sqlitefile.Resolve(s.file.path))))
+	return errors.Join(created.Close(), SyncDir(filepath.Dir(sqlitefile.ResolveSymlinks(s.file.path))))
 }
 
 // checkExistingFile checks, on a read-only connection, that the file belongs to the module, has the expected ID, and allows this
 // release to write.
-func (s *sqliteSetup) checkExistingFile(ctx context.Context) error {
+func (s *sqliteFileSetup) checkExistingFile(ctx context.Context) error {
 	return sqlitefile.WithPool(s.file.readOnlyDSN(), func(db *sql.DB) error {
 		id, err := readIdentity(ctx, db, s.file.path, s.file.module)
 		switch {
-		case sqlitefile.PrimaryCode(err) == codes.SQLITE_READONLY:
+		case sqlitefile.PrimaryResultCode(err) == codes.SQLITE_READONLY:
 			return nil // a crash left a rollback journal that only a writer can replay; loadIdentity checks again
 		case err != nil:
 			return err
@@ -95,17 +95,17 @@ func (s *sqliteSetup) checkExistingFile(ctx context.Context) error {
 }
 
 // validate rejects a file that has an unexpected database ID, or that requires a later release. id is nil for a file without tables.
-func (s *sqliteSetup) validate(id *storeIdentity) error {
+func (s *sqliteFileSetup) validate(id *storeIdentity) error {
 	err := s.file.checkStoreID(s.expected, id)
 	if id == nil {
 		return err
 	}
-	return errors.Join(err, s.migrations.checkRequirements(id.requirements))
+	return errors.Join(err, s.migrations.checkReleaseMayWrite(id.requirements))
 }
 
 // loadIdentity reads and validates the file's metadata, such as its module and ID. It assigns an ID to a new file, and adds the
 // metadata tables that older files lack.
-func (s *sqliteSetup) loadIdentity(ctx context.Context, pool *sql.DB) error {
+func (s *sqliteFileSetup) loadIdentity(ctx context.Context, pool *sql.DB) error {
 	tx, err := pool.BeginTx(ctx, nil)
 	if err != nil {
 		return fmt.Errorf("open database file: %w", err)
@@ -126,7 +126,7 @@ func (s *sqliteSetup) loadIdentity(ctx context.Context, pool *sql.DB) error {
 		_, err = tx.ExecContext(ctx, createMarksTable)
 	}
 	if err == nil && id.lacksRequirements {
-		err = s.writeFormat(ctx, tx)
+		err = s.writeFormatVersion(ctx, tx)
 	}
 	if err == nil && !complete {
 		err = tx.Commit()
@@ -140,7 +140,7 @@ func (s *sqliteSetup) loadIdentity(ctx context.Context, pool *sql.DB) error {
 
 // writeIdentity creates the table holon_store in a new file, with the module's name and a new database ID. The caller must still
 // create holon's other metadata tables, holon_marks and holon_needs.
-func (s *sqliteSetup) writeIdentity(ctx context.Context, tx *sql.Tx) (*storeIdentity, error) {
+func (s *sqliteFileSetup) writeIdentity(ctx context.Context, tx *sql.Tx) (*storeIdentity, error) {
 	id, err := uuid.NewV7()
 	if err != nil {
 		return nil, err
@@ -153,9 +153,9 @@ func (s *sqliteSetup) writeIdentity(ctx context.Context, tx *sql.Tx) (*storeIden
 	return &storeIdentity{storeID: id.String(), lacksMarks: true, lacksRequirements: true}, err
 }
 
-// writeFormat saves the layout version of this package's own tables in a file. For that it creates holon_needs, the table that says
+// writeFormatVersion saves the layout version of this package's own tables in a file. For that it creates holon_needs, the table that says
 // which releases may write.
-func (s *sqliteSetup) writeFormat(ctx context.Context, tx *sql.Tx) error {
+func (s *sqliteFileSetup) writeFormatVersion(ctx context.Context, tx *sql.Tx) error {
 	if _, err := tx.ExecContext(ctx, createRequirementsTable); err != nil {
 		return err
 	}
@@ -187,7 +187,7 @@ func readIdentity(ctx context.Context, db querier, path, module string) (*storeI
 		err = forEachRow(ctx, db, `SELECT mark FROM holon_marks ORDER BY id`, nil, []any{&mark}, func() { id.tenure.Marks = append(id.tenure.Marks, mark) })
 	}
 	if id.lacksRequirements = requirementsTables == 0; err == nil && !id.lacksRequirements {
-		id.requirements, err = readRequirements(ctx, db, "holon_needs", path, module)
+		id.requirements, err = readReleaseRequirements(ctx, db, "holon_needs", path, module)
 	}
 	owner, _, _ = strings.Cut(owner, releaseSeparator)
 	switch {

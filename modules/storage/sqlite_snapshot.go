@@ -249,7 +249,7 @@ func (s *Snapshot) copyTo(ctx context.Context, driver any, f *os.File, total int
 	if !ok {
 		return fmt.Errorf("the driver's connection %T has no backup API", driver)
 	}
-	b, err := source.NewBackup(sqlitefile.CopyDSN(f.Name()))
+	b, err := source.NewBackup(sqlitefile.BackupCopyDSN(f.Name()))
 	if err != nil {
 		return err
 	}

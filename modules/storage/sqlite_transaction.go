@@ -84,7 +84,7 @@ func (t *sqliteTransaction) beginIfWritable(ctx context.Context) error {
 		return err
 	}
 	err := t.begin(ctx)
-	if sqlitefile.PrimaryCode(err) == codes.SQLITE_BUSY {
+	if sqlitefile.PrimaryResultCode(err) == codes.SQLITE_BUSY {
 		return unavailableError("storage_busy", 1, err, "the storage of module %s is held by another program", t.file.module)
 	}
 	return err

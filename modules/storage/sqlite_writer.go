@@ -53,8 +53,8 @@ func (w *sqliteWriter) loop(ctx context.Context) {
 		w.queue.pauseIfRequested()
 		w.runBatch(ctx)
 		w.checkpointer.limitJournalSize(ctx, w.beganAt)
-		if nearFull, checked := w.space.checkIfDue(ctx, w.beganAt); checked {
-			w.checkpointer.setNearFull(ctx, nearFull)
+		if nearFull, checked := w.space.checkDiskIfDue(ctx, w.beganAt); checked {
+			w.checkpointer.setDiskNearFull(ctx, nearFull)
 		}
 	}
 	w.drained = true
@@ -108,7 +108,7 @@ func (w *sqliteWriter) nextRequest(ctx context.Context) (*writeRequest, bool) {
 			w.vacuumer.idle = false
 			return r, ok
 		case <-w.vacuumer.timer.C:
-			w.vacuumer.step(ctx)
+			w.vacuumer.runVacuumStep(ctx)
 		}
 	}
 }
@@ -223,7 +223,7 @@ func (w *sqliteWriter) finishTransaction(ctx context.Context, fatal error) {
 		if r.err == nil {
 			r.err = err
 		}
-		r.runAfterCommit()
+		r.runAfterCommitCallbacks()
 		r.begunAt = w.beganAt
 		w.running[i] = nil
 		r.signalDone()

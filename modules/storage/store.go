@@ -37,9 +37,9 @@ type storeIDTracker struct {
 	placed   atomic.Bool
 }
 
-// expectedStore returns the ID of the database that this data dir has used before, from the file <module>.store. It returns nil if
+// readExpectedStoreID returns the ID of the database that this data dir has used before, from the file <module>.store. It returns nil if
 // Open may accept any database.
-func (t *storeIDTracker) expectedStore() (*storeIDFile, error) {
+func (t *storeIDTracker) readExpectedStoreID() (*storeIDFile, error) {
 	if t.newStore {
 		return nil, nil
 	}

@@ -14,16 +14,16 @@ type Tally[T any] struct {
 
 // NewTally returns a Tally, which collects the changes of one write function in memory, in a value of type T.
 //
-// The callback begin creates that value when the write function first calls Within. If the write function succeeds, the callback write
-// saves the value in the same transaction. If write fails, the function's changes are rolled back. After a savepoint that was set
+// The callback newValue creates that value when the write function first calls Within. If the write function succeeds, the callback write
+// saves the value in the same transaction. If flush fails, the function's changes are rolled back. After a savepoint that was set
 // through [SQL], Within creates a new value.
-func NewTally[T any](begin func() T, write func(ctx context.Context, t T) error) *Tally[T] {
-	return &Tally[T]{begin, write}
+func NewTally[T any](newValue func() T, flush func(ctx context.Context, t T) error) *Tally[T] {
+	return &Tally[T]{newValue, flush}
 }
 
-// tallyEntry holds the changes that one write function has collected in memory with a [Tally], and the callback that writes them to
+// unflushedTally holds the changes that one write function has collected in memory with a [Tally], and the callback that writes them to
 // the database.
-type tallyEntry struct {
+type unflushedTally struct {
 	tally, value any
 	write        func(context.Context) error
 }
@@ -32,7 +32,7 @@ type tallyEntry struct {
 // function's context.
 func (t *Tally[T]) Within(ctx context.Context) (T, error) {
 	var none T
-	r := currentRequest(ctx)
+	r := writeRequestFromContext(ctx)
 	if r == nil {
 		return none, fmt.Errorf("use a tally: %w", errNoTransaction)
 	}
@@ -42,6 +42,6 @@ func (t *Tally[T]) Within(ctx context.Context) (T, error) {
 		}
 	}
 	value := t.begin()
-	r.tallies = append(r.tallies, tallyEntry{tally: t, value: value, write: func(ctx context.Context) error { return t.write(ctx, value) }})
+	r.tallies = append(r.tallies, unflushedTally{tally: t, value: value, write: func(ctx context.Context) error { return t.write(ctx, value) }})
 	return value, nil
 }

@@ -2,7 +2,7 @@
 // dir of a stopped node. It is holon's machinery: the commands decide when a backup is due, and module authors do not need it.
 //
 // [Take] (take.go) and [TakeStopped] (stopped.go) write a backup into a targetDir (target.go). [Verify] checks a backup. [Restore]
-// runs a restorer (restore.go, source.go), which stages the copies, and then a swapPlan (swap.go), which moves them into place.
+// runs a restorer (restore.go, source.go), which stages the copies, and then a fileSwapPlan (swap.go), which moves them into place.
 //
 // # A backup
 //

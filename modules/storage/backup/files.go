@@ -115,8 +115,8 @@ func moduleFileNames(module string) []string {
 	return names
 }
 
-// isStoreFile reports whether name belongs to a module's database or to one of its journal files.
-func isStoreFile(name string) bool {
+// isDatabaseFile reports whether name belongs to a module's database or to one of its journal files.
+func isDatabaseFile(name string) bool {
 	for _, suffix := range append(storage.Suffixes[:], "") {
 		if module, ok := strings.CutSuffix(name, storage.FileOf("")+suffix); ok && storage.IsModule(module) {
 			return true

@@ -167,7 +167,7 @@ func (r *restorer) finishInterruptedRestore() (_ RestoreResult, sameRequest bool
 	if errors.Is(err, fs.ErrNotExist) {
 		return RestoreResult{}, false, nil
 	}
-	var interrupted swapPlan
+	var interrupted fileSwapPlan
 	if err == nil {
 		err = formats.Decode(storage.SwapFile(r.DataDir), text, storage.SwapFormat, &interrupted)
 	}
@@ -185,7 +185,7 @@ func (r *restorer) finishInterruptedRestore() (_ RestoreResult, sameRequest bool
 		return RestoreResult{}, false, err
 	}
 	result.Finished = true
-	if sameRequest = r.isSameRequest(&interrupted); !sameRequest {
+	if sameRequest = r.isSameRestoreAs(&interrupted); !sameRequest {
 		r.Log.Warn("finished an interrupted restore first", "from", interrupted.From, "data_dir", r.DataDir,
 			"taken_at", result.Manifest.TakenAt, "replaced", result.Replaced)
 	}
@@ -193,9 +193,9 @@ func (r *restorer) finishInterruptedRestore() (_ RestoreResult, sameRequest bool
 	return result, sameRequest, nil
 }
 
-// isSameRequest reports whether the current call repeats the interrupted restore that plan describes. Both must have the same backup
+// isSameRestoreAs reports whether the current call repeats the interrupted restore that plan describes. Both must have the same backup
 // and modules. If the backup's manifest can no longer be read, the same path counts as the same backup.
-func (r *restorer) isSameRequest(plan *swapPlan) bool {
+func (r *restorer) isSameRestoreAs(plan *fileSwapPlan) bool {
 	wanted := slices.Sorted(slices.Values(r.Only))
 	if len(wanted) == 0 {
 		wanted = plan.Manifest.Modules()
@@ -227,14 +227,14 @@ func (r *restorer) restore(ctx context.Context) (_ RestoreResult, err error) {
 	if len(existing) > 0 && !r.Replace {
 		return RestoreResult{}, &ExistsError{Dir: r.DataDir, Files: existing}
 	}
-	if err := verifyStores(ctx, r.From, r.selectedStores()); err != nil { // with Fetch the list is empty: Fetch verifies the files
+	if err := verifyDatabaseFiles(ctx, r.From, r.selectedStores()); err != nil { // with Fetch the list is empty: Fetch verifies the files
 		return RestoreResult{}, err
 	}
 	// No interrupted restore needs the files in the staging folder, so delete any that are left.
 	if err := r.removeStagingDir(); err != nil {
 		return RestoreResult{}, err
 	}
-	plan, err := r.stageCopies(ctx)
+	plan, err := r.copyBackupToStagingDir(ctx)
 	if err == nil {
 		err = plan.save(r, len(existing) > 0)
 	}
@@ -266,11 +266,11 @@ func (r *restorer) existingFiles() (files []string, err error) {
 	return files, nil
 }
 
-// stageCopies copies the backup's databases into the staging folder, where no module opens them, and gives each a new ID. It returns the
+// copyBackupToStagingDir copies the backup's databases into the staging folder, where no module opens them, and gives each a new ID. It returns the
 // plan for moving them into the data dir.
-func (r *restorer) stageCopies(ctx context.Context) (*swapPlan, error) {
+func (r *restorer) copyBackupToStagingDir(ctx context.Context) (*fileSwapPlan, error) {
 	dir := storage.RestoreDir(r.DataDir)
-	if err := disk.MkdirForOwner(dir); err != nil {
+	if err := disk.MkdirWithParentOwner(dir); err != nil {
 		return nil, fmt.Errorf("create the staging folder: %w", err)
 	}
 	if err := storage.SpillTo(ctx, dir); err != nil {
@@ -283,12 +283,12 @@ func (r *restorer) stageCopies(ctx context.Context) (*swapPlan, error) {
 	if err := copyTo(ctx, dir); err != nil {
 		return nil, err
 	}
-	plan := &swapPlan{
+	plan := &fileSwapPlan{
 		Swap:     storage.Swap{Mark: formats.Mark{Format: storage.SwapFormat, Release: r.Release}, From: r.From, Modules: r.modules},
 		Manifest: r.manifest, Staged: map[string]uint64{}, Memo: r.Memo,
 	}
 	for _, s := range r.selectedStores() {
-		restored, err := r.prepareCopy(ctx, s)
+		restored, err := r.prepareRestoredDatabase(ctx, s)
 		if err != nil {
 			return nil, err
 		}
@@ -300,9 +300,9 @@ func (r *restorer) stageCopies(ctx context.Context) (*swapPlan, error) {
 	return plan, errors.Join(storage.SyncDir(dir), storage.SyncDir(r.DataDir))
 }
 
-// prepareCopy gives a restored database a new ID before it replaces the live file. In the same transaction it calls the caller's hook,
+// prepareRestoredDatabase gives a restored database a new ID before it replaces the live file. In the same transaction it calls the caller's hook,
 // RestoreParams.Prepare.
-func (r *restorer) prepareCopy(ctx context.Context, s Store) (RestoredStore, error) {
+func (r *restorer) prepareRestoredDatabase(ctx context.Context, s Store) (RestoredStore, error) {
 	path := filepath.Join(storage.RestoreDir(r.DataDir), s.File)
 	restored := RestoredStore{Module: s.Module}
 	err := storage.Edit(ctx, path, s.Module, func(ctx context.Context, tx storage.DBTX) (err error) {
@@ -350,7 +350,7 @@ func (r *restorer) removeStagingDir() error {
 // name of an unfinished download.
 func (r *restorer) isStagingFile(name string) bool {
 	swap := filepath.Base(storage.SwapFile(r.DataDir))
-	return isStoreFile(strings.TrimSuffix(name, ".tmp")) || storage.IsSpill(name) || name == swap || name == swap+unsavedSuffix
+	return isDatabaseFile(strings.TrimSuffix(name, ".tmp")) || storage.IsSpill(name) || name == swap || name == swap+unsavedSuffix
 }
 
 // lockModules takes the lock of each module, so that no node can open it.

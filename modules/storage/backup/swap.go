@@ -12,9 +12,9 @@ import (
 	"holon/modules/storage"
 )
 
-// swapPlan describes the last phase of a restore, in which the copies in the staging folder replace the live files. It is saved as
+// fileSwapPlan describes the last phase of a restore, in which the copies in the staging folder replace the live files. It is saved as
 // swap.json, and holds everything that a later process needs to finish an interrupted restore.
-type swapPlan struct {
+type fileSwapPlan struct {
 	storage.Swap
 	Manifest Manifest        `json:"manifest"`
 	Stores   []RestoredStore `json:"stores"`
@@ -30,7 +30,7 @@ const unsavedSuffix = ".new"
 
 // save writes the list of files to replace to swap.json. Once that file exists, no module opens until the restore has finished. If
 // hasOldFiles is true, save first creates the folder to which the old files will move.
-func (p *swapPlan) save(r *restorer, hasOldFiles bool) (err error) {
+func (p *fileSwapPlan) save(r *restorer, hasOldFiles bool) (err error) {
 	if hasOldFiles {
 		if p.Replaced, err = storage.MakeReplacedDir(r.DataDir); err != nil {
 			return err
@@ -56,11 +56,11 @@ func (p *swapPlan) save(r *restorer, hasOldFiles bool) (err error) {
 
 // execute replaces the live files of all modules with the restored copies. It can be run again after an interruption at any point. It
 // takes no context, because stopping halfway is the worst outcome.
-func (p *swapPlan) execute(r *restorer) (RestoreResult, error) {
+func (p *fileSwapPlan) execute(r *restorer) (RestoreResult, error) {
 	err := storage.SyncDir(storage.RestoreDir(r.DataDir))
 	for _, module := range p.Modules {
 		if err == nil {
-			err = p.swapModule(r, module)
+			err = p.installRestoredModule(r, module)
 		}
 	}
 	result := RestoreResult{Manifest: p.Manifest, Stores: p.Stores}
@@ -86,10 +86,10 @@ func (p *swapPlan) execute(r *restorer) (RestoreResult, error) {
 	return result, nil
 }
 
-// swapModule replaces a module's files with the restored database, and saves that database's ID in the data dir. The two steps need
+// installRestoredModule replaces a module's files with the restored database, and saves that database's ID in the data dir. The two steps need
 // not be atomic, because no module opens until the whole restore is done.
-func (p *swapPlan) swapModule(r *restorer, module string) error {
-	if err := p.swapFiles(r, module); err != nil {
+func (p *fileSwapPlan) installRestoredModule(r *restorer, module string) error {
+	if err := p.replaceDatabaseFiles(r, module); err != nil {
 		return err
 	}
 	i := slices.IndexFunc(p.Stores, func(s RestoredStore) bool { return s.Module == module })
@@ -102,13 +102,13 @@ func (p *swapPlan) swapModule(r *restorer, module string) error {
 	return storage.RecordStore(r.DataDir, module, p.Stores[i].StoreID)
 }
 
-// swapFiles moves a module's old files aside, and then moves the restored file into their place. It syncs the folder in between.
+// replaceDatabaseFiles moves a module's old files aside, and then moves the restored file into their place. It syncs the folder in between.
 // Otherwise a crash could leave the old journal beside the new file, and SQLite would apply it.
-func (p *swapPlan) swapFiles(r *restorer, module string) error {
+func (p *fileSwapPlan) replaceDatabaseFiles(r *restorer, module string) error {
 	staged := filepath.Join(storage.RestoreDir(r.DataDir), storage.FileOf(module))
 	livePath := filepath.Join(r.DataDir, storage.FileOf(module))
 	if _, err := os.Lstat(staged); errors.Is(err, fs.ErrNotExist) {
-		return p.checkAlreadySwapped(module, livePath)
+		return p.checkRestoredFileInPlace(module, livePath)
 	} else if err != nil {
 		return err
 	}
@@ -133,9 +133,9 @@ func (p *swapPlan) swapFiles(r *restorer, module string) error {
 	return storage.SyncDir(r.DataDir)
 }
 
-// checkAlreadySwapped is called when a module's restored copy is missing from the staging folder. It returns nil if the copy is
+// checkRestoredFileInPlace is called when a module's restored copy is missing from the staging folder. It returns nil if the copy is
 // already at livePath, and an error if the copy was lost.
-func (p *swapPlan) checkAlreadySwapped(module, livePath string) error {
+func (p *fileSwapPlan) checkRestoredFileInPlace(module, livePath string) error {
 	inode, err := inodeNumber(livePath)
 	if err != nil {
 		return fmt.Errorf("neither the copy of module %s nor its file exists: %w", module, err)
@@ -148,7 +148,7 @@ func (p *swapPlan) checkAlreadySwapped(module, livePath string) error {
 }
 
 // moveToReplacedDir moves a file, if it exists, to the folder for replaced files. It never overwrites a file there.
-func (p *swapPlan) moveToReplacedDir(r *restorer, name string) error {
+func (p *fileSwapPlan) moveToReplacedDir(r *restorer, name string) error {
 	from := filepath.Join(r.DataDir, name)
 	if _, err := os.Lstat(from); errors.Is(err, fs.ErrNotExist) {
 		return nil

@@ -78,14 +78,14 @@ func Take(ctx context.Context, p Params) (m Manifest, err error) {
 
 // writeBackup writes the copies of the databases and the manifest into the temporary folder <name>.partial.
 func writeBackup(ctx context.Context, p Params, t *targetDir) (Manifest, error) {
-	m, err := copyStores(ctx, p, t)
+	m, err := copyDatabases(ctx, p, t)
 	if err != nil {
 		return Manifest{}, err
 	}
 	// All snapshots are closed now, so the journals do not grow while the copies are checked.
 	for i := range m.Stores {
 		if err := m.Stores[i].readContents(ctx, p, t); err != nil {
-			return Manifest{}, fmt.Errorf("copy of module %s: %w", m.Stores[i].Module, p.reportCorruptionOfOriginal(m.Stores[i].Module, err))
+			return Manifest{}, fmt.Errorf("copy of module %s: %w", m.Stores[i].Module, p.attributeCorruptionToLiveFile(m.Stores[i].Module, err))
 		}
 	}
 	if err := writeJSON(filepath.Join(t.partialDir, manifestFile), m, p.owner); err != nil {
@@ -94,8 +94,8 @@ func writeBackup(ctx context.Context, p Params, t *targetDir) (Manifest, error) 
 	return m, t.setOwner(m, p.owner)
 }
 
-// copyStores copies all databases into the backup's folder, as of one instant.
-func copyStores(ctx context.Context, p Params, t *targetDir) (_ Manifest, err error) {
+// copyDatabases copies all databases into the backup's folder, as of one instant.
+func copyDatabases(ctx context.Context, p Params, t *targetDir) (_ Manifest, err error) {
 	cut := p.stoppedCut
 	if cut == nil {
 		if cut, err = storage.TakeCut(ctx, p.Stores); err != nil {
@@ -192,9 +192,9 @@ func (p *Params) progressFunc(module string) func(done, total int64) error {
 	}
 }
 
-// reportCorruptionOfOriginal rewrites a *storage.CorruptError so that it names the live database file instead of its copy in the
+// attributeCorruptionToLiveFile rewrites a *storage.CorruptError so that it names the live database file instead of its copy in the
 // backup. Both have the same damage. The copy will be deleted, and the operator has to repair the live file.
-func (p *Params) reportCorruptionOfOriginal(module string, err error) error {
+func (p *Params) attributeCorruptionToLiveFile(module string, err error) error {
 	corrupt, ok := errors.AsType[*storage.CorruptError](err)
 	if !ok {
 		return err

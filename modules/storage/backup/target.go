@@ -139,7 +139,7 @@ func (t *targetDir) discard() error {
 // removeContents removes the files of a backup from the temporary folder <name>.partial. If the folder holds any other file, it fails
 // and removes nothing, because the folder may be a user's own.
 func (t *targetDir) removeContents() error {
-	unknownFile, err := removeKnownFiles(t.partialDir, func(name string) bool { return isStoreFile(name) || name == manifestFile }, lockFileName)
+	unknownFile, err := removeKnownFiles(t.partialDir, func(name string) bool { return isDatabaseFile(name) || name == manifestFile }, lockFileName)
 	switch {
 	case err != nil:
 		return fmt.Errorf("remove the files of an unfinished backup: %w", err)

@@ -22,11 +22,11 @@ func Verify(ctx context.Context, dir string) (Manifest, error) {
 	if err != nil {
 		return Manifest{}, err
 	}
-	return m, verifyStores(ctx, dir, m.Stores)
+	return m, verifyDatabaseFiles(ctx, dir, m.Stores)
 }
 
-// verifyStores verifies only the given files of the backup in dir.
-func verifyStores(ctx context.Context, dir string, stores []Store) error {
+// verifyDatabaseFiles verifies only the given files of the backup in dir.
+func verifyDatabaseFiles(ctx context.Context, dir string, stores []Store) error {
 	for _, s := range stores {
 		if err := verifyFile(ctx, filepath.Join(dir, s.File), s); err != nil {
 			return newDamagedError(dir, err)

@@ -126,13 +126,13 @@ func (c *Copier) CopyToSQLite(ctx context.Context, module string) (Result, error
 // The error joins one *IncompatibleError for each column that the copy would reject. Other errors are ErrPendingMigrations,
 // *ExistsError, *storage.LaterSchemaError, *storage.NoSchemaError and those of PostgreSQL.
 func (c *Copier) CheckCopyToPostgres(ctx context.Context, module string) (Result, error) {
-	return c.run(ctx, module, (*moduleCopy).checkCopyToPostgres)
+	return c.run(ctx, module, (*moduleCopy).dryRunCopyToPostgres)
 }
 
 // CheckCopyToSQLite is a dry run of CopyToSQLite. It reads all data that would be copied, and changes nothing. It reports problems as
 // CheckCopyToPostgres does.
 func (c *Copier) CheckCopyToSQLite(ctx context.Context, module string) (Result, error) {
-	return c.run(ctx, module, (*moduleCopy).checkCopyToSQLite)
+	return c.run(ctx, module, (*moduleCopy).dryRunCopyToSQLite)
 }
 
 // Close removes the staging folder and unlocks the data dir.
@@ -141,7 +141,7 @@ func (c *Copier) Close() error { return errors.Join(removeStagingDir(c.DataDir),
 // run connects to the schema of a module, reads the schema's state, and calls work.
 func (c *Copier) run(ctx context.Context, module string, work func(*moduleCopy, context.Context) error) (_ Result, err error) {
 	job := &moduleCopy{Params: c.Params, module: module, replacedDir: c.replacedDir, result: Result{Module: module}}
-	schema, err := job.server().Schema(module)
+	schema, err := job.serverConfig().Schema(module)
 	if err != nil {
 		return job.result, err
 	}
@@ -151,7 +151,7 @@ func (c *Copier) run(ctx context.Context, module string, work func(*moduleCopy, 
 		return job.result, err
 	}
 	defer func() { err = errors.Join(err, job.conn.Close()) }()
-	if job.schemaState, err = job.server().SchemaStateOf(ctx, job.conn, module); err == nil {
+	if job.schemaState, err = job.serverConfig().SchemaStateOf(ctx, job.conn, module); err == nil {
 		err = work(job, ctx)
 	}
 	return job.result, err
@@ -190,7 +190,7 @@ func (c *moduleCopy) stagingDir() string { return filepath.Join(c.DataDir, stagi
 
 func (c *moduleCopy) schemaName() string { return c.Prefix + c.module }
 
-func (c *moduleCopy) server() storage.Server {
+func (c *moduleCopy) serverConfig() storage.Server {
 	return storage.Server{Database: c.Server, Prefix: c.Prefix, Writers: 1}
 }
 
@@ -214,7 +214,7 @@ func (c *moduleCopy) migrateInStagingDir(ctx context.Context, server *storage.Se
 	if err := removeStagingDir(c.DataDir); err != nil {
 		return err
 	}
-	if err := disk.MkdirForOwner(c.stagingDir()); err != nil {
+	if err := disk.MkdirWithParentOwner(c.stagingDir()); err != nil {
 		return err
 	}
 	_, err := c.migrate(ctx, c.stagingDir(), server)
@@ -268,11 +268,11 @@ func (c *moduleCopy) compareTables(ctx context.Context, server storage.DBTX) (eq
 			return err
 		}
 		for _, t := range tables {
-			sqliteSum, err := checksumTable(ctx, file, t, selectFromSQLite, nil)
+			sqliteSum, err := checksumTable(ctx, file, t, sqliteSelectExpr, nil)
 			if err != nil {
 				return err
 			}
-			postgresSum, err := checksumTable(ctx, server, t, selectFromPostgres, nil)
+			postgresSum, err := checksumTable(ctx, server, t, postgresSelectExpr, nil)
 			if err != nil {
 				return err
 			}

@@ -50,7 +50,7 @@ type invalidValues struct {
 	rows   int64
 }
 
-// newTableReader starts to read a table. selectExpr is selectFromSQLite or selectFromPostgres, whichever matches db.
+// newTableReader starts to read a table. selectExpr is sqliteSelectExpr or postgresSelectExpr, whichever matches db.
 func newTableReader(ctx context.Context, db storage.DBTX, t *table, selectExpr func(column) string, convert valueConverter) (*tableReader, error) {
 	columns := make([]string, len(t.columns))
 	n := len(t.columns)
@@ -66,12 +66,12 @@ func newTableReader(ctx context.Context, db storage.DBTX, t *table, selectExpr f
 	return r, nil
 }
 
-// selectFromSQLite returns the SQL expression that selects a column from SQLite. The unary plus hides the column's declared type from the
+// sqliteSelectExpr returns the SQL expression that selects a column from SQLite. The unary plus hides the column's declared type from the
 // driver, which then returns the value as it is stored.
-func selectFromSQLite(c column) string { return "+" + quoteName(c.name) }
+func sqliteSelectExpr(c column) string { return "+" + quoteName(c.name) }
 
-// selectFromPostgres returns the SQL expression that selects a column from PostgreSQL.
-func selectFromPostgres(c column) string { return quoteName(c.name) + postgresCasts[c.kind] }
+// postgresSelectExpr returns the SQL expression that selects a column from PostgreSQL.
+func postgresSelectExpr(c column) string { return quoteName(c.name) + postgresCasts[c.kind] }
 
 // postgresCasts holds the cast with which a kind of column is selected from PostgreSQL. The other kinds need none.
 var postgresCasts = map[columnKind]string{kindText: "::text", kindDecimal: "::text", kindJSONB: "::text", kindInteger: "::int8", kindFloat: "::float8"}
@@ -94,7 +94,7 @@ func (r *tableReader) convertRow() (copyable bool) {
 	copyable = true
 	for i, c := range r.table.columns {
 		v, err := c.normalize(r.row[i])
-		if text, copyable := v.(string); copyable && isErrorColumn(r.table.name, c.name) {
+		if text, copyable := v.(string); copyable && isErrorMessageColumn(r.table.name, c.name) {
 			v = sanitizeText(text)
 		}
 		if err == nil {
@@ -175,7 +175,7 @@ func checksumTable(ctx context.Context, db storage.DBTX, t *table, selectExpr fu
 
 // copyTableToPostgres copies the rows of a table from SQLite to PostgreSQL, and returns their checksum.
 func copyTableToPostgres(ctx context.Context, file storage.DBTX, server *sql.Conn, t *table) (*checksum, error) {
-	r, err := newTableReader(ctx, file, t, selectFromSQLite, convertForPostgres)
+	r, err := newTableReader(ctx, file, t, sqliteSelectExpr, convertForPostgres)
 	if err != nil {
 		return nil, err
 	}
@@ -208,7 +208,7 @@ func copyTableToSQLite(ctx context.Context, server, file storage.DBTX, t *table)
 		return nil, fmt.Errorf("fill table %s: %w", t.name, err)
 	}
 	defer func() { err = errors.Join(err, insertBatch.Close()) }()
-	r, err := newTableReader(ctx, server, t, selectFromPostgres, convertForSQLite)
+	r, err := newTableReader(ctx, server, t, postgresSelectExpr, convertForSQLite)
 	if err != nil {
 		return nil, err
 	}

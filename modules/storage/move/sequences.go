@@ -74,9 +74,9 @@ func (s sequence) copyToSQLite(ctx context.Context, file, server storage.DBTX) e
 	return err
 }
 
-// copyCounters copies the ID counters of the given tables, so that no ID is used twice. The tables' rows must already be copied.
+// copyIDCounters copies the ID counters of the given tables, so that no ID is used twice. The tables' rows must already be copied.
 // copyCounter copies one counter, to PostgreSQL or to SQLite.
-func copyCounters(ctx context.Context, file, server storage.DBTX, tables []*table,
+func copyIDCounters(ctx context.Context, file, server storage.DBTX, tables []*table,
 	copyCounter func(sequence, context.Context, storage.DBTX, storage.DBTX) error) error {
 	sequences, err := postgresSequences(ctx, server)
 	if err != nil {

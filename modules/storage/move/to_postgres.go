@@ -45,7 +45,7 @@ func (c *moduleCopy) copyToPostgres(ctx context.Context) (err error) {
 		})
 	case "":
 		c.Tell("copying " + c.module)
-		c.result.Tables, err = c.fillSchema(ctx)
+		c.result.Tables, err = c.copyDataIntoSchema(ctx)
 	default:
 		err = &ExistsError{Module: c.module, Where: c.Server.Where(), StoreID: c.schemaState.StoreID, Server: true}
 	}
@@ -62,15 +62,15 @@ func (c *moduleCopy) copyToPostgres(ctx context.Context) (err error) {
 	return err
 }
 
-// fillSchema creates and migrates the module's schema, and copies the data into it. Nodes do not use the schema until the transaction
+// copyDataIntoSchema creates and migrates the module's schema, and copies the data into it. Nodes do not use the schema until the transaction
 // that fills it has committed.
-func (c *moduleCopy) fillSchema(ctx context.Context) (copied []Table, err error) {
+func (c *moduleCopy) copyDataIntoSchema(ctx context.Context) (copied []Table, err error) {
 	if !c.schemaState.Schema {
 		if err := c.createSchema(ctx, c.conn); err != nil {
 			return nil, err
 		}
 	}
-	server := c.server()
+	server := c.serverConfig()
 	server.Copy = true
 	if err := c.migrateInStagingDir(ctx, &server); err != nil {
 		return nil, err
@@ -85,7 +85,7 @@ func (c *moduleCopy) fillSchema(ctx context.Context) (copied []Table, err error)
 			if err != nil {
 				return err
 			}
-			copied, err = c.fillTables(ctx, file, tx, tables)
+			copied, err = c.copyTablesIntoSchema(ctx, file, tx, tables)
 			return err
 		})
 		for _, t := range tables { // name each table, because the database may hold tables of other applications
@@ -115,9 +115,9 @@ func (c *moduleCopy) createSchema(ctx context.Context, db storage.DBTX) error {
 	return nil
 }
 
-// fillTables copies all tables within tx, which must be a transaction on c.conn. It drops the foreign keys and adds them again at the
+// copyTablesIntoSchema copies all tables within tx, which must be a transaction on c.conn. It drops the foreign keys and adds them again at the
 // end, because tables may refer to each other.
-func (c *moduleCopy) fillTables(ctx context.Context, file, tx storage.DBTX, tables []*table) (copied []Table, err error) {
+func (c *moduleCopy) copyTablesIntoSchema(ctx context.Context, file, tx storage.DBTX, tables []*table) (copied []Table, err error) {
 	var dropKeys, addKeys string
 	err = tx.QueryRowContext(ctx, `SELECT coalesce(string_agg(format('ALTER TABLE %s DROP CONSTRAINT %I;', conrelid::regclass, conname), ''), ''),
 			coalesce(string_agg(format('ALTER TABLE %s ADD CONSTRAINT %I %s;', conrelid::regclass, conname, pg_get_constraintdef(k.oid)), ''), '')
@@ -145,10 +145,10 @@ func (c *moduleCopy) fillTables(ctx context.Context, file, tx storage.DBTX, tabl
 	if _, err := tx.ExecContext(ctx, "SET CONSTRAINTS ALL IMMEDIATE;"+addKeys); err != nil {
 		return nil, fmt.Errorf("check foreign keys: %w", err)
 	}
-	if err := copyCounters(ctx, file, tx, tables, sequence.copyToPostgres); err != nil {
+	if err := copyIDCounters(ctx, file, tx, tables, sequence.copyToPostgres); err != nil {
 		return nil, err
 	}
-	return verifyTables(ctx, tx, selectFromPostgres, tables, sourceSums)
+	return verifyTables(ctx, tx, postgresSelectExpr, tables, sourceSums)
 }
 
 // moveFileToReplacedDir retires the SQLite file after its data was copied to PostgreSQL. It records the new location in the data dir,
@@ -169,8 +169,8 @@ func (c *moduleCopy) moveFileToReplacedDir() (to string, err error) {
 	return to, errors.Join(storage.SyncDir(to), storage.SyncDir(c.DataDir))
 }
 
-// checkCopyToPostgres is a dry run of the copy to PostgreSQL. It reads and converts every row of the SQLite file, and changes nothing.
-func (c *moduleCopy) checkCopyToPostgres(ctx context.Context) (err error) {
+// dryRunCopyToPostgres is a dry run of the copy to PostgreSQL. It reads and converts every row of the SQLite file, and changes nothing.
+func (c *moduleCopy) dryRunCopyToPostgres(ctx context.Context) (err error) {
 	if fileExists, err := c.hasSQLiteFile(); err != nil || !fileExists {
 		return err
 	}
@@ -193,7 +193,7 @@ func (c *moduleCopy) checkCopyToPostgres(ctx context.Context) (err error) {
 			return err
 		}
 		compatible, err := matchTables(ctx, file, c.module, tables, false)
-		return errors.Join(err, c.result.checkTables(ctx, file, compatible, selectFromSQLite, convertForPostgres))
+		return errors.Join(err, c.result.checkTables(ctx, file, compatible, sqliteSelectExpr, convertForPostgres))
 	})
 }
 

@@ -56,7 +56,7 @@ func (c *moduleCopy) copyToSQLite(ctx context.Context) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, lock.Release()) }()
-	if err := c.migrateInStagingDir(ctx, new(c.server())); err != nil {
+	if err := c.migrateInStagingDir(ctx, new(c.serverConfig())); err != nil {
 		return err
 	}
 	return inTransaction(ctx, c.conn, func(tx *sql.Tx) error {
@@ -73,7 +73,7 @@ func (c *moduleCopy) copyToSQLite(ctx context.Context) (err error) {
 			c.result.Tables, err = c.compareTables(ctx, tx)
 		} else {
 			c.Tell("copying " + c.module)
-			c.result.Tables, err = c.fillSQLiteFile(ctx, tx, tables)
+			c.result.Tables, err = c.copyDataIntoSQLiteFile(ctx, tx, tables)
 		}
 		if err != nil {
 			return err
@@ -127,7 +127,7 @@ func (c *moduleCopy) waitForNodesToStop(ctx context.Context) error {
 		if slices.ContainsFunc(nodes, func(n presence.Node) bool {
 			return n.Until.IsZero() && graceOver || !n.Until.IsZero() && !slices.ContainsFunc(first, func(was presence.Node) bool { return was.Until.Equal(n.Until) })
 		}) {
-			return c.runningError(nodes)
+			return c.newNodesRunningError(nodes)
 		}
 		if graceOver && !reported {
 			c.Tell("waiting for the lease of node " + strings.Join(presence.DistinctNodeNames(nodes), ", ") + " to end")
@@ -139,7 +139,7 @@ func (c *moduleCopy) waitForNodesToStop(ctx context.Context) error {
 	}
 }
 
-func (c *moduleCopy) runningError(nodes []presence.Node) error {
+func (c *moduleCopy) newNodesRunningError(nodes []presence.Node) error {
 	return &RunningError{Module: c.module, Where: c.Server.Where(), Nodes: len(presence.DistinctNodeNames(nodes))}
 }
 
@@ -151,7 +151,7 @@ func (c *moduleCopy) blockNewLeases(ctx context.Context, tx storage.DBTX) error 
 	}
 	nodes, err := presence.NodesUsingSchema(ctx, tx, c.schemaName())
 	if nodes = slices.DeleteFunc(nodes, func(n presence.Node) bool { return n.Until.IsZero() }); err == nil && len(nodes) > 0 {
-		return c.runningError(nodes)
+		return c.newNodesRunningError(nodes)
 	}
 	return err
 }
@@ -185,9 +185,9 @@ func lockTables(ctx context.Context, tx storage.DBTX, module string) ([]*table, 
 	return tables, nil
 }
 
-// fillSQLiteFile creates an SQLite file in the staging folder, fills and verifies it, and moves it into the data dir. The caller holds the
+// copyDataIntoSQLiteFile creates an SQLite file in the staging folder, fills and verifies it, and moves it into the data dir. The caller holds the
 // module's lock.
-func (c *moduleCopy) fillSQLiteFile(ctx context.Context, server storage.DBTX, tables []*table) (copied []Table, err error) {
+func (c *moduleCopy) copyDataIntoSQLiteFile(ctx context.Context, server storage.DBTX, tables []*table) (copied []Table, err error) {
 	if err := c.migrateInStagingDir(ctx, nil); err != nil {
 		return nil, err
 	}
@@ -205,7 +205,7 @@ func (c *moduleCopy) fillSQLiteFile(ctx context.Context, server storage.DBTX, ta
 				return err
 			}
 		}
-		return copyCounters(ctx, file, server, tables, sequence.copyToSQLite)
+		return copyIDCounters(ctx, file, server, tables, sequence.copyToSQLite)
 	})
 	if err != nil {
 		return nil, err
@@ -215,7 +215,7 @@ func (c *moduleCopy) fillSQLiteFile(ctx context.Context, server storage.DBTX, ta
 		return nil, err
 	}
 	err = storage.View(ctx, path, c.module, func(ctx context.Context, file storage.DBTX) error {
-		copied, err = verifyTables(ctx, file, selectFromSQLite, tables, sourceSums)
+		copied, err = verifyTables(ctx, file, sqliteSelectExpr, tables, sourceSums)
 		return err
 	})
 	if err == nil {
@@ -249,8 +249,8 @@ func (c *moduleCopy) installFile(path string) error {
 	return storage.RecordStore(c.DataDir, c.module, c.result.StoreID)
 }
 
-// checkCopyToSQLite is a dry run of the copy to SQLite. It reads and converts every row of the PostgreSQL schema, and changes no data.
-func (c *moduleCopy) checkCopyToSQLite(ctx context.Context) error {
+// dryRunCopyToSQLite is a dry run of the copy to SQLite. It reads and converts every row of the PostgreSQL schema, and changes no data.
+func (c *moduleCopy) dryRunCopyToSQLite(ctx context.Context) error {
 	if c.result.StoreID = c.schemaState.StoreID; c.result.StoreID == "" {
 		return nil
 	}
@@ -261,7 +261,7 @@ func (c *moduleCopy) checkCopyToSQLite(ctx context.Context) error {
 	if recordedID != "" && recordedID != c.result.StoreID {
 		return &ExistsError{Module: c.module, Where: c.DataDir, StoreID: recordedID}
 	}
-	db, err := c.Store(c.module, c.stagingDir(), new(c.server()))
+	db, err := c.Store(c.module, c.stagingDir(), new(c.serverConfig()))
 	if err != nil {
 		return err
 	}
@@ -278,7 +278,7 @@ func (c *moduleCopy) checkCopyToSQLite(ctx context.Context) error {
 		}
 		return storage.ViewLocked(ctx, c.stagingDir(), c.module, func(ctx context.Context, file storage.DBTX) error {
 			compatible, err := matchTables(ctx, file, c.module, tables, true)
-			return errors.Join(err, c.result.checkTables(ctx, tx, compatible, selectFromPostgres, convertForSQLite))
+			return errors.Join(err, c.result.checkTables(ctx, tx, compatible, postgresSelectExpr, convertForSQLite))
 		})
 	})
 }

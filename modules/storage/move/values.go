@@ -59,7 +59,7 @@ func (c column) normalize(v any) (any, error) {
 	case kindJSONB:
 		return parseJSONDocument(valueText(v))
 	default:
-		return c.kind.normalizeBasic(v)
+		return c.kind.normalizePrimitive(v)
 	}
 }
 
@@ -93,8 +93,8 @@ func (k columnKind) normalizeTime(v any) (any, error) {
 	return time.Date(year, month, day, 0, 0, 0, 0, time.UTC), nil
 }
 
-// normalizeBasic normalizes text, bytes, integers, floats and booleans.
-func (k columnKind) normalizeBasic(v any) (any, error) {
+// normalizePrimitive normalizes text, bytes, integers, floats and booleans.
+func (k columnKind) normalizePrimitive(v any) (any, error) {
 	switch v := v.(type) {
 	case string:
 		if k == kindText {
@@ -233,9 +233,9 @@ func fitsSQLiteNumber(d portable.Decimal) bool {
 	return err == nil || max(whole, significant) <= maxDigits && fraction <= maxFractionDigits
 }
 
-// isErrorColumn reports whether a column holds the last error message of an event delivery or a scheduled job. Earlier releases stored
+// isErrorMessageColumn reports whether a column holds the last error message of an event delivery or a scheduled job. Earlier releases stored
 // arbitrary bytes there. The copy may replace the bytes that PostgreSQL rejects, because only people read these messages.
-func isErrorColumn(table, column string) bool {
+func isErrorMessageColumn(table, column string) bool {
 	return table == deliveriesTable && column == "reason" || table == "schedules" && column == "outcome"
 }
 

@@ -106,7 +106,7 @@ func FuzzAddress(f *testing.F) {
 			require.Equal(t, "(unreadable)", Redact(text))
 			return
 		}
-		public, got := settings{}, settings{}
+		public, got := connectionSettings{}, connectionSettings{}
 		for _, p := range a.parameters {
 			if !p.isSecret() {
 				public[p.key] = p.value
@@ -120,7 +120,7 @@ func FuzzAddress(f *testing.F) {
 		}
 
 		// The driver reads the files that other keys name, has rules of its own for an @, and drops blanks in a URL.
-		written := settings{}
+		written := connectionSettings{}
 		for _, p := range a.parameters {
 			written.set(p.key, p.value)
 			if p.value == "" || !slices.Contains([]string{"user", "password", "host", "port", "dbname", "options", "sslmode"}, p.key) {

@@ -35,7 +35,7 @@ type Config struct {
 // parsedAddress holds the parsed address that a Config was made from, and the settings and hosts that were derived from it.
 type parsedAddress struct {
 	address  address
-	settings settings
+	settings connectionSettings
 	hosts    []host
 }
 
@@ -85,7 +85,7 @@ func (o *parsedAddress) resolve() (*pgx.ConnConfig, error) {
 var parameterNamePattern = regexp.MustCompile(`^[\w.$-]+$`)
 
 // driverConfig passes the settings to the driver's parser, and returns the resulting configuration.
-func (s settings) driverConfig(hosts []host) (*pgx.ConnConfig, error) {
+func (s connectionSettings) driverConfig(hosts []host) (*pgx.ConnConfig, error) {
 	s, hosts = maps.Clone(s), slices.Clone(hosts)
 	if s["load_balance_hosts"] == "random" {
 		rand.Shuffle(len(hosts), func(i, j int) { hosts[i], hosts[j] = hosts[j], hosts[i] }) //nolint:gosec // the order only spreads the load
@@ -160,7 +160,7 @@ func (c Config) Where() string {
 
 // HasUnverifiedHost reports whether a connection to a remote server may be made without verifying its certificate.
 func (c Config) HasUnverifiedHost() bool {
-	return slices.ContainsFunc(connectAttempts(&c.pgx.Config), func(a *pgconn.FallbackConfig) bool {
+	return slices.ContainsFunc(connectionAttemptConfigs(&c.pgx.Config), func(a *pgconn.FallbackConfig) bool {
 		return !isLocalHost(a.Host) && (a.TLSConfig == nil || a.TLSConfig.InsecureSkipVerify && a.TLSConfig.VerifyPeerCertificate == nil)
 	})
 }

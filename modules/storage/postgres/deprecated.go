@@ -11,7 +11,7 @@ import (
 //
 // Deprecated: Use a new context from [RecordErrors] for each attempt.
 func Forget(ctx context.Context) {
-	if r, ok := ctx.Value(recorderKey{}).(*ErrorRecorder); ok {
+	if r, ok := ctx.Value(errorRecorderKey{}).(*ErrorRecorder); ok {
 		r.first.Store(nil)
 	}
 }

@@ -129,12 +129,12 @@ type ErrorRecorder struct {
 	first atomic.Pointer[error]
 }
 
-type recorderKey struct{}
+type errorRecorderKey struct{}
 
 // RecordErrors returns a context, and a recorder for the errors of the statements that run with that context.
 func RecordErrors(ctx context.Context) (context.Context, *ErrorRecorder) {
 	r := &ErrorRecorder{}
-	return context.WithValue(ctx, recorderKey{}, r), r
+	return context.WithValue(ctx, errorRecorderKey{}, r), r
 }
 
 // Err returns the first recorded error, or nil if there is none.
@@ -147,7 +147,7 @@ func (r *ErrorRecorder) Err() error {
 
 // recordError passes the error of a statement to the recorder of ctx, if there is one.
 func recordError(ctx context.Context, err error) {
-	if r, ok := ctx.Value(recorderKey{}).(*ErrorRecorder); ok {
+	if r, ok := ctx.Value(errorRecorderKey{}).(*ErrorRecorder); ok {
 		r.first.CompareAndSwap(nil, &err)
 	}
 }

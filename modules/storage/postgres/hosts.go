@@ -30,7 +30,7 @@ type host struct {
 const abstractSocketPrefix = "/@"
 
 // hosts returns the servers in the order of the address.
-func (s settings) hosts() ([]host, error) {
+func (s connectionSettings) hosts() ([]host, error) {
 	names, addresses, ports := strings.Split(s["host"], ","), strings.Split(s["hostaddr"], ","), strings.Split(s["port"], ",")
 	if s["hostaddr"] == "" {
 		addresses = make([]string, len(names))
@@ -46,11 +46,11 @@ func (s settings) hosts() ([]host, error) {
 	hosts := make([]host, len(names))
 	for i, name := range names {
 		if _, err := netip.ParseAddr(addresses[i]); err != nil && addresses[i] != "" {
-			return nil, fmt.Errorf("%s is %q: use an IP address", describeKey("hostaddr"), addresses[i])
+			return nil, fmt.Errorf("%s is %q: use an IP address", describeParameter("hostaddr"), addresses[i])
 		}
 		port, err := strconv.ParseUint(cmp.Or(strings.TrimSpace(ports[i%len(ports)]), "5432"), 10, 16)
 		if err != nil || port == 0 {
-			return nil, fmt.Errorf("%s is not a number from 1 to 65535", describeKey("port"))
+			return nil, fmt.Errorf("%s is not a number from 1 to 65535", describeParameter("port"))
 		}
 		if name = cmp.Or(name, addresses[i]); name == "" {
 			name = defaultSocketDir()
@@ -60,7 +60,7 @@ func (s settings) hosts() ([]host, error) {
 			h.dialHost = abstractSocketPrefix + h.dialHost[1:]
 		}
 		if isSocket(h.dialHost) && s["requirepeer"] != "" {
-			return nil, errors.New(describeKey("requirepeer") + " is refused: holon cannot check who owns a socket: leave it out to connect without that check")
+			return nil, errors.New(describeParameter("requirepeer") + " is refused: holon cannot check who owns a socket: leave it out to connect without that check")
 		}
 		hosts[i] = h
 	}
@@ -85,7 +85,7 @@ func isLocalHost(dialHost string) bool {
 }
 
 // dialer returns a dial function that applies the TCP parameters, and the timeout for connecting to one host.
-func (s settings) dialer() (pgconn.DialFunc, time.Duration, error) {
+func (s connectionSettings) dialer() (pgconn.DialFunc, time.Duration, error) {
 	var errs []error
 	number := func(key string) int {
 		n, err := s.intValue(key)

@@ -72,9 +72,9 @@ type SessionOptions struct {
 	UTC bool
 }
 
-// Open returns a pool of at most size sessions, which connects on first use. Unless options.Shared is set, each session has its own
+// Open returns a pool of at most maxSessions sessions, which connects on first use. Unless options.Shared is set, each session has its own
 // connection. Behind a pooler such as PgBouncer, a setting made on a session lasts only for its transaction.
-func (c Config) Open(options SessionOptions, size int) *sql.DB {
+func (c Config) Open(options SessionOptions, maxSessions int) *sql.DB {
 	settings := pgdriver.Settings{
 		Schema: options.Schema, OnlySchema: options.OnlySchema, ApplicationName: options.Name,
 		LockTimeout: options.LockTimeout, AllowSeqScan: options.Patient,
@@ -83,9 +83,9 @@ func (c Config) Open(options SessionOptions, size int) *sql.DB {
 		settings.StatementTimeout, settings.IdleInTransactionTimeout = c.statementTimeout, idleInTransactionTimeout
 		settings.LockTimeout = cmp.Or(options.LockTimeout, defaultLockTimeout)
 	}
-	db := c.poolFor(options, size).Open(pgdriver.SessionConfig{Settings: settings, ReadOnly: options.Reads, ReadCommitted: options.Loose, UTC: options.UTC})
-	db.SetMaxOpenConns(size)
-	db.SetMaxIdleConns(size)
+	db := c.poolFor(options, maxSessions).Open(pgdriver.SessionConfig{Settings: settings, ReadOnly: options.Reads, ReadCommitted: options.Loose, UTC: options.UTC})
+	db.SetMaxOpenConns(maxSessions)
+	db.SetMaxIdleConns(maxSessions)
 	if !options.Shared {
 		db.SetConnMaxIdleTime(5 * time.Minute)
 	}

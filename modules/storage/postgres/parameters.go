@@ -54,11 +54,11 @@ var allowedValues = map[string][]string{
 	"ssl_max_protocol_version": tlsVersions,
 }
 
-// settings maps the keys of connection parameters to their values. An empty value stands for the default.
-type settings map[string]string
+// connectionSettings maps the keys of connection parameters to their values. An empty value stands for the default.
+type connectionSettings map[string]string
 
 // set stores a parameter. It translates aliases and obsolete keys to libpq's current ones.
-func (s settings) set(key, value string) {
+func (s connectionSettings) set(key, value string) {
 	switch {
 	case key == "database":
 		key = "dbname"
@@ -70,8 +70,8 @@ func (s settings) set(key, value string) {
 
 // resolveSettings merges and validates the connection parameters from three sources. The address has the highest priority, then its
 // entry in the service file (pg_service.conf), then the environment.
-func (a address) resolveSettings() (settings, error) {
-	s, inAddress := settings{}, settings{}
+func (a address) resolveSettings() (connectionSettings, error) {
+	s, inAddress := connectionSettings{}, connectionSettings{}
 	s.set("requiressl", os.Getenv("PGREQUIRESSL"))
 	for key, variable := range libpqParameters {
 		if value := os.Getenv(variable); value != "" {
@@ -119,12 +119,12 @@ func findService(name, userFile string) (file string, _ map[string]string, err e
 }
 
 // validate rejects invalid values, and requirements that holon cannot meet and must not ignore.
-func (s settings) validate() error {
+func (s connectionSettings) validate() error {
 	for _, key := range slices.Sorted(maps.Keys(allowedValues)) {
 		if s[key] != "" && !slices.ContainsFunc(allowedValues[key], func(choice string) bool {
 			return choice == s[key] || strings.HasSuffix(key, "_version") && strings.EqualFold(choice, s[key])
 		}) {
-			return fmt.Errorf("%s is %q: use one of %s", describeKey(key), s[key], strings.Join(allowedValues[key], ", "))
+			return fmt.Errorf("%s is %q: use one of %s", describeParameter(key), s[key], strings.Join(allowedValues[key], ", "))
 		}
 	}
 	hasValue := func(key string, values ...string) bool { return slices.Contains(values, strings.ToLower(s[key])) }
@@ -146,14 +146,14 @@ func (s settings) validate() error {
 		{"scram_server_key", s["scram_server_key"] != "", noSCRAMKeys},
 	} {
 		if rule.refused {
-			return fmt.Errorf("%s is refused: %s", describeKey(rule.key), rule.why)
+			return fmt.Errorf("%s is refused: %s", describeParameter(rule.key), rule.why)
 		}
 	}
 	return nil
 }
 
-// describeKey names a parameter for an error message, together with its environment variable if that is set.
-func describeKey(key string) string {
+// describeParameter names a parameter for an error message, together with its environment variable if that is set.
+func describeParameter(key string) string {
 	if os.Getenv(libpqParameters[key]) != "" {
 		return key + " (or " + libpqParameters[key] + ")"
 	}
@@ -161,10 +161,10 @@ func describeKey(key string) string {
 }
 
 // intValue returns a parameter's value as an integer. It returns 0 if the value is missing or negative.
-func (s settings) intValue(key string) (int, error) {
+func (s connectionSettings) intValue(key string) (int, error) {
 	n, err := strconv.ParseInt(cmp.Or(strings.TrimSpace(s[key]), "0"), 10, 32)
 	if err != nil {
-		return 0, fmt.Errorf("%s is %q: use a whole number", describeKey(key), s[key])
+		return 0, fmt.Errorf("%s is %q: use a whole number", describeParameter(key), s[key])
 	}
 	return max(int(n), 0), nil
 }

@@ -17,10 +17,10 @@ import (
 //
 // Prepare connects as admin. The admin needs CREATEROLE and CREATEDB only to create a missing role or database, and becomes a member
 // of the role if necessary. Prepare fails if the role lacks privileges on objects that already existed.
-func Prepare(ctx context.Context, admin, c Config, schemas []string) (made []string, err error) {
+func Prepare(ctx context.Context, admin, c Config, schemas []string) (created []string, err error) {
 	p := &provisioner{admin: admin, role: c.pgx.User, database: c.pgx.Database}
 	defer func() {
-		if made = p.created; p.db != nil {
+		if created = p.created; p.db != nil {
 			err = errors.Join(err, p.db.Close())
 		}
 	}()

@@ -25,20 +25,20 @@ func tlsVersion(name string) uint16 {
 	return tls.VersionTLS10 + uint16(i)
 }
 
-// connectAttempts returns the driver's connection attempts in order. Each host has an attempt with TLS, one without it, or both.
-func connectAttempts(c *pgconn.Config) []*pgconn.FallbackConfig {
+// connectionAttemptConfigs returns the driver's connection attempts in order. Each host has an attempt with TLS, one without it, or both.
+func connectionAttemptConfigs(c *pgconn.Config) []*pgconn.FallbackConfig {
 	return append([]*pgconn.FallbackConfig{{Host: c.Host, Port: c.Port, TLSConfig: c.TLSConfig}}, c.Fallbacks...)
 }
 
 // configureTLS completes the driver's TLS settings. If sslmode is not set, it turns on full certificate verification for remote hosts.
 // It changes each tls.Config in place, because the driver finds the client certificate by that pointer.
-func (s settings) configureTLS(c *pgconn.Config, hosts []host) error {
+func (s connectionSettings) configureTLS(c *pgconn.Config, hosts []host) error {
 	minVersion, maxVersion := tlsVersion(s["ssl_min_protocol_version"]), tlsVersion(s["ssl_max_protocol_version"])
 	if maxVersion != 0 && minVersion > maxVersion {
 		return errors.New("ssl_min_protocol_version is above ssl_max_protocol_version")
 	}
 	var kept []*pgconn.FallbackConfig
-	for _, a := range connectAttempts(c) {
+	for _, a := range connectionAttemptConfigs(c) {
 		verify, t := s["sslmode"] == "" && !isLocalHost(a.Host), a.TLSConfig
 		if t == nil && verify {
 			continue

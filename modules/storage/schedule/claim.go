@@ -40,19 +40,19 @@ var (
 	errClaimNotRenewed = errors.New("the database has not renewed this node's claim to the schedule in time")
 )
 
-// claimLoop runs a schedule on this node whenever it can get the schedule's lease, which only one node can hold. It keeps trying to
+// runWhenLeaseAvailable runs a schedule on this node whenever it can get the schedule's lease, which only one node can hold. It keeps trying to
 // get the lease until ctx ends.
-func (s *Scheduler) claimLoop(ctx context.Context, e *parsedSchedule) {
+func (s *Scheduler) runWhenLeaseAvailable(ctx context.Context, e *parsedSchedule) {
 	tick := time.NewTicker(claimInterval)
 	defer tick.Stop()
 	for runRequested := false; ; {
 		sentAt := time.Now()
-		if s.tryClaim(ctx, e) && timeUntilRunMustStop(sentAt) > 0 {
+		if s.tryAcquireLease(ctx, e) && timeUntilJobMustStop(sentAt) > 0 {
 			if runRequested {
 				s.Run(e.Name)
 			}
 			runRequested = false
-			s.runWhileClaimed(ctx, e, sentAt)
+			s.runWhileLeaseHeld(ctx, e, sentAt)
 		} else if runRequested { // pass the request on to the node that holds the claim
 			stored, _ := s.execInTransaction(ctx, requestRunSQL, e.Name) // after a failure, the next round tries again
 			runRequested = !stored
@@ -67,9 +67,9 @@ func (s *Scheduler) claimLoop(ctx context.Context, e *parsedSchedule) {
 	}
 }
 
-// tryClaim tries to take the lease that lets this node run a schedule, and reports whether it succeeded. It reads before it writes,
+// tryAcquireLease tries to take the lease that lets this node run a schedule, and reports whether it succeeded. It reads before it writes,
 // because usually another node holds the lease.
-func (s *Scheduler) tryClaim(ctx context.Context, e *parsedSchedule) bool {
+func (s *Scheduler) tryAcquireLease(ctx context.Context, e *parsedSchedule) bool {
 	var taken bool
 	err := s.claimReads.Read(ctx, func(ctx context.Context, q storage.DBTX) error {
 		return q.QueryRowContext(ctx, isClaimedSQL, e.Name, s.claimantID).Scan(&taken)
@@ -82,17 +82,17 @@ func (s *Scheduler) tryClaim(ctx context.Context, e *parsedSchedule) bool {
 	return claimed
 }
 
-// timeUntilRunMustStop returns how much longer scheduled work may run before it must be cancelled. sentAt is when the node sent its last
+// timeUntilJobMustStop returns how much longer scheduled work may run before it must be cancelled. leaseRequestedAt is when the node sent its last
 // successful request to take or renew its lease on the schedule.
-func timeUntilRunMustStop(sentAt time.Time) time.Duration {
-	return claimDuration - returnGrace - time.Since(sentAt)
+func timeUntilJobMustStop(leaseRequestedAt time.Time) time.Duration {
+	return claimDuration - returnGrace - time.Since(leaseRequestedAt)
 }
 
-// runWhileClaimed runs a schedule until ctx ends or the node loses its lease on the schedule. It keeps renewing the lease until the
+// runWhileLeaseHeld runs a schedule until ctx ends or the node loses its lease on the schedule. It keeps renewing the lease until the
 // running job has returned. A timer cancels the job before the lease expires, because a renewal may hang for longer than that.
-func (s *Scheduler) runWhileClaimed(ctx context.Context, e *parsedSchedule, sentAt time.Time) {
+func (s *Scheduler) runWhileLeaseHeld(ctx context.Context, e *parsedSchedule, leaseRequestedAt time.Time) {
 	runCtx, cancelRun := context.WithCancelCause(ctx)
-	expiry := time.AfterFunc(timeUntilRunMustStop(sentAt), func() { cancelRun(errClaimNotRenewed) })
+	expiry := time.AfterFunc(timeUntilJobMustStop(leaseRequestedAt), func() { cancelRun(errClaimNotRenewed) })
 	holdCtx, endHold := context.WithCancel(context.WithoutCancel(ctx))
 	var background sync.WaitGroup
 	defer func() {
@@ -109,9 +109,9 @@ func (s *Scheduler) runWhileClaimed(ctx context.Context, e *parsedSchedule, sent
 		renewing, stopRenewing := context.WithCancel(holdCtx)
 		defer stopRenewing()
 		wake.Every(renewing, claimInterval, func(ctx context.Context) {
-			sentAt := time.Now()
-			if err := s.renewClaim(ctx, e, runCtx.Err() == nil); err == nil {
-				expiry.Reset(timeUntilRunMustStop(sentAt))
+			leaseRequestedAt := time.Now()
+			if err := s.renewLease(ctx, e, runCtx.Err() == nil); err == nil {
+				expiry.Reset(timeUntilJobMustStop(leaseRequestedAt))
 			} else if errors.Is(err, errClaimLost) {
 				cancelRun(errClaimLost)
 				stopRenewing()
@@ -124,15 +124,15 @@ func (s *Scheduler) runWhileClaimed(ctx context.Context, e *parsedSchedule, sent
 	}
 }
 
-// renewClaim extends this node's lease on a schedule. If acceptsRuns is true, it also checks whether another node has received a
+// renewLease extends this node's lease on a schedule. If acceptsRuns is true, it also checks whether another node has received a
 // request to run the job now.
-func (s *Scheduler) renewClaim(ctx context.Context, e *parsedSchedule, acceptsRuns bool) error {
+func (s *Scheduler) renewLease(ctx context.Context, e *parsedSchedule, acceptsRuns bool) error {
 	runRequested := false
 	// This write frees no disk space. storage.Freeing is used for its other effects: the write runs at READ COMMITTED on PostgreSQL,
 	// and it is allowed on a full disk.
 	err := s.queries.Write(storage.Freeing(ctx), func(ctx context.Context, q storage.DBTX) (err error) {
-		if err = s.renewClaimInTx(ctx, q, e); err == nil && acceptsRuns {
-			runRequested, err = execChangesRow(ctx, q, takeRunRequestSQL, e.Name)
+		if err = s.renewLeaseInTx(ctx, q, e); err == nil && acceptsRuns {
+			runRequested, err = execAndReportRowChanged(ctx, q, takeRunRequestSQL, e.Name)
 		}
 		return err
 	})
@@ -151,13 +151,13 @@ func (s *Scheduler) warnIfRunIgnoresCancel(holdCtx, runCtx context.Context, e *p
 	}
 }
 
-// renewClaimInTx ensures that the transaction q commits only while this node holds the schedule's lease. It renews the lease, or
+// renewLeaseInTx ensures that the transaction q commits only while this node holds the schedule's lease. It renews the lease, or
 // returns errClaimLost if another node has taken it. The lease's row stays locked until the commit. On SQLite it does nothing.
-func (s *Scheduler) renewClaimInTx(ctx context.Context, q storage.DBTX, e *parsedSchedule) error {
+func (s *Scheduler) renewLeaseInTx(ctx context.Context, q storage.DBTX, e *parsedSchedule) error {
 	if s.claimantID == "" {
 		return nil
 	}
-	held, err := execChangesRow(ctx, q, renewClaimSQL, e.Name, s.claimantID, claimDuration.Microseconds())
+	held, err := execAndReportRowChanged(ctx, q, renewClaimSQL, e.Name, s.claimantID, claimDuration.Microseconds())
 	if err == nil && !held {
 		return errClaimLost
 	}
@@ -169,14 +169,14 @@ func (s *Scheduler) execInTransaction(ctx context.Context, statement string, arg
 	// This write frees no disk space. storage.Freeing is used for its other effects: the write runs at READ COMMITTED on PostgreSQL,
 	// and it is allowed on a full disk.
 	err = s.queries.Write(storage.Freeing(ctx), func(ctx context.Context, q storage.DBTX) (err error) {
-		changed, err = execChangesRow(ctx, q, statement, args...)
+		changed, err = execAndReportRowChanged(ctx, q, statement, args...)
 		return err
 	})
 	return changed && err == nil, err
 }
 
-// execChangesRow runs a statement, and reports whether it changed a row.
-func execChangesRow(ctx context.Context, q storage.DBTX, statement string, args ...any) (bool, error) {
+// execAndReportRowChanged runs a statement, and reports whether it changed a row.
+func execAndReportRowChanged(ctx context.Context, q storage.DBTX, statement string, args ...any) (bool, error) {
 	r, err := q.ExecContext(ctx, statement, args...)
 	if err != nil {
 		return false, err

@@ -74,7 +74,7 @@ func parseCron(spec string) (*cronExpression, error) {
 				return nil, fmt.Errorf("the %s is %q; write *, a range, a step such as */2, or %s", f.name, item, f.usage)
 			}
 			if step > f.size() {
-				c.warning = f.longStepWarning(step)
+				c.warning = f.stepTooLargeWarning(step)
 			}
 		}
 	}
@@ -83,8 +83,8 @@ func parseCron(spec string) (*cronExpression, error) {
 
 func (f *cronField) size() int { return f.max - f.min + 1 }
 
-// longStepWarning returns the warning for a step that is larger than the field's range.
-func (f *cronField) longStepWarning(step int) string {
+// stepTooLargeWarning returns the warning for a step that is larger than the field's range.
+func (f *cronField) stepTooLargeWarning(step int) string {
 	why := fmt.Sprintf("a step of %d is longer than the field of the %s, so only its first value counts", step, f.name)
 	if f == &minuteField || f == &hourField || f == &dayField {
 		why += fmt.Sprintf("; for an interval write @every %d%s", step, f.name[:1])

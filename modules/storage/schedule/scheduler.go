@@ -82,13 +82,13 @@ type parsedSchedule struct {
 
 // New validates the schedules of a module, and returns their scheduler. db must not be open yet, because New attaches migrations to
 // it. now returns the current time.
-func New(db *storage.DB, list []Schedule, log *slog.Logger, now func() time.Time) (*Scheduler, error) {
+func New(db *storage.DB, schedules []Schedule, log *slog.Logger, now func() time.Time) (*Scheduler, error) {
 	s := &Scheduler{log: log, now: now}
 	if db.Shared() { // on PostgreSQL, where other nodes run the same schedules
 		s.claimantID = rand.Text()
 	}
 	seen := make(map[string]bool)
-	for _, schedule := range list {
+	for _, schedule := range schedules {
 		if !strings.HasPrefix(schedule.Name, db.Module()+".") || seen[schedule.Name] || schedule.Run == nil {
 			return nil, fmt.Errorf("schedule %q of module %s: it needs a unique name that begins with %s., and a Run function", schedule.Name, db.Module(), db.Module())
 		}
@@ -117,7 +117,7 @@ func (s *Scheduler) Start(ctx context.Context) error {
 	ctx, s.cancel = context.WithCancel(context.WithoutCancel(ctx))
 	for _, e := range s.entries {
 		if s.claimantID != "" {
-			s.running.Go(func() { s.claimLoop(ctx, e) })
+			s.running.Go(func() { s.runWhenLeaseAvailable(ctx, e) })
 			continue
 		}
 		s.running.Go(func() { s.runLoop(ctx, e) })
@@ -169,7 +169,7 @@ func (s *Scheduler) runLoop(ctx context.Context, e *parsedSchedule) {
 		case <-ctx.Done():
 		case <-time.After(wait):
 		case <-e.runRequests:
-			if err := s.runAndRecord(ctx, e); err != nil && ctx.Err() == nil {
+			if err := s.runJobAndSaveResult(ctx, e); err != nil && ctx.Err() == nil {
 				s.log.Error("cannot record a requested run", "schedule", e.Name, "err", err)
 			}
 		}
@@ -191,7 +191,7 @@ func (s *Scheduler) runIfDue(ctx context.Context, e *parsedSchedule) (time.Durat
 			return 0, err
 		}
 	case interrupted || !state.Next.IsZero() && !state.Next.After(now):
-		return 0, s.runAndRecord(ctx, e)
+		return 0, s.runJobAndSaveResult(ctx, e)
 	}
 	if state.Next.IsZero() {
 		return clockCheckInterval, nil
@@ -210,9 +210,9 @@ func (e *parsedSchedule) isNextRunTooFarAhead(next, now time.Time) bool {
 	return !second.IsZero() && next.After(second)
 }
 
-// runAndRecord runs a schedule's job once, and saves its start and its result in the database. Running the job on request does not
+// runJobAndSaveResult runs a schedule's job once, and saves its start and its result in the database. Running the job on request does not
 // change its next scheduled time. If scheduled times pass while the job is running, the job runs once more afterwards.
-func (s *Scheduler) runAndRecord(ctx context.Context, e *parsedSchedule) error {
+func (s *Scheduler) runJobAndSaveResult(ctx context.Context, e *parsedSchedule) error {
 	state, _, err := s.readState(ctx, e)
 	if err != nil {
 		return err
@@ -275,7 +275,7 @@ func (s *Scheduler) readState(ctx context.Context, e *parsedSchedule) (state Sta
 // writeState stores a schedule's state. It returns errClaimLost if another node has taken the schedule over.
 func (s *Scheduler) writeState(ctx context.Context, e *parsedSchedule, state State) error {
 	return s.queries.Write(writeflag.Upkeep.Set(ctx), func(ctx context.Context, q storage.DBTX) error {
-		if err := s.renewClaimInTx(ctx, q, e); err != nil {
+		if err := s.renewLeaseInTx(ctx, q, e); err != nil {
 			return err
 		}
 		_, err := q.ExecContext(ctx, `INSERT INTO schedules (name, spec, next, began, ended, outcome) VALUES ($1, $2, $3, $4, $5, $6)

@@ -59,7 +59,7 @@ func nextTimeInZone(c *cronExpression, location *time.Location, after time.Time)
 		if !first.IsZero() && !wall.Add(-max(before, later)).Before(first) {
 			break
 		}
-		for _, at := range dueInstants(wall, location, c.matchesEveryHour()) {
+		for _, at := range instantsForWallClockTime(wall, location, c.matchesEveryHour()) {
 			if at.After(after) && (first.IsZero() || at.Before(first)) {
 				first = at.In(location)
 			}
@@ -68,11 +68,11 @@ func nextTimeInZone(c *cronExpression, location *time.Location, after time.Time)
 	return first
 }
 
-// dueInstants returns the instants at which a job is due for a scheduled wall-clock time, allowing for daylight saving time.
+// instantsForWallClockTime returns the instants at which a job is due for a scheduled wall-clock time, allowing for daylight saving time.
 //
 // An hourly job (everyHour) is due whenever the clock shows that time, which can be twice or never. Any other job is due exactly once.
 // If the time occurs twice, the first occurrence counts. If the time is skipped, the job is due when the clock would have shown it.
-func dueInstants(wall time.Time, location *time.Location, everyHour bool) (due []time.Time) {
+func instantsForWallClockTime(wall time.Time, location *time.Location, everyHour bool) (due []time.Time) {
 	before, later := utcOffsetsAround(wall, location)
 	for _, zoneOffset := range []time.Duration{before, later} {
 		if at := wall.Add(-zoneOffset); utcOffset(at, location) == zoneOffset {

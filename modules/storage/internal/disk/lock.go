@@ -65,15 +65,15 @@ type Lock struct {
 // It creates the lock file if necessary. If root creates the file, the owner of the folder becomes the file's owner, so that a node of
 // that user can lock it later. The file stays after Release. Only the holder of the lock may remove the file, together with its
 // folder.
-func Acquire(path string, o Owner) (*Lock, error) {
+func Acquire(path string, owner Owner) (*Lock, error) {
 	for {
-		l, err := tryAcquire(path, o)
+		l, err := tryAcquire(path, owner)
 		if err != nil {
 			return nil, err
 		}
 		// The previous holder may have removed or moved the file between the open and the lock. Then the locked file is no longer the
 		// one at path.
-		if l.isAt(path) {
+		if l.isFileStillAt(path) {
 			return l, nil
 		}
 		if err := l.Release(); err != nil {
@@ -82,7 +82,7 @@ func Acquire(path string, o Owner) (*Lock, error) {
 	}
 }
 
-func tryAcquire(path string, o Owner) (*Lock, error) {
+func tryAcquire(path string, owner Owner) (*Lock, error) {
 	f, err := openLock(path)
 	if err != nil {
 		return nil, fmt.Errorf("open lock file: %w", err)
@@ -95,7 +95,7 @@ func tryAcquire(path string, o Owner) (*Lock, error) {
 		return nil, fmt.Errorf("lock %s: %w", path, err)
 	}
 	// Ignore a failure to write the description: the lock works without it, and a full disk must not keep a node from starting.
-	if text, err := json.Marshal(o); err == nil && f.Truncate(0) == nil {
+	if text, err := json.Marshal(owner); err == nil && f.Truncate(0) == nil {
 		_, _ = f.WriteAt(append(text, '\n'), 0)
 	}
 	return &Lock{f: f}, nil
@@ -117,8 +117,8 @@ func openLock(path string) (*os.File, error) {
 	return f, nil
 }
 
-// isAt reports whether the locked file is still the file at path.
-func (l *Lock) isAt(path string) bool {
+// isFileStillAt reports whether the locked file is still the file at path.
+func (l *Lock) isFileStillAt(path string) bool {
 	own, err := l.f.Stat()
 	atPath, pathErr := os.Lstat(path)
 	return err == nil && pathErr == nil && os.SameFile(own, atPath)

@@ -51,8 +51,8 @@ func (o FileOwner) GiveDir(dir string) error {
 	return errors.Join(o.Give(f), f.Close())
 }
 
-// MkdirForOwner creates dir, readable only by its owner. If this process runs as root, dir gets the owner of its parent.
-func MkdirForOwner(dir string) error {
+// MkdirWithParentOwner creates dir, readable only by its owner. If this process runs as root, dir gets the owner of its parent.
+func MkdirWithParentOwner(dir string) error {
 	owner, err := FileOwnerOf(filepath.Dir(dir))
 	if err == nil {
 		err = os.Mkdir(dir, 0o700)

@@ -1,5 +1,5 @@
 // Package disk has the file system tools of package storage: a lock that one process holds at a time ([Acquire]), directory changes that
-// survive a power loss ([SyncDir]), the ownership of files that root creates ([FileOwner]), and free space ([Space], [IsFull]).
+// survive a power loss ([SyncDir]), the ownership of files that root creates ([FileOwner]), and free space ([FreeAndTotalBytes], [IsFull]).
 //
 // The package is holon's machinery. Package storage exports the tools that holon's commands need.
 package disk
@@ -11,8 +11,8 @@ import (
 	"syscall"
 )
 
-// Space returns how many bytes the disk that holds dir has left for this process, and its whole size.
-func Space(dir string) (free, size int64, err error) {
+// FreeAndTotalBytes returns how many bytes the disk that holds dir has left for this process, and its whole size.
+func FreeAndTotalBytes(dir string) (free, size int64, err error) {
 	s, err := statfs(dir)
 	return freeBytes(s), int64(s.Blocks) * int64(s.Bsize), err //nolint:unconvert // the types differ between systems
 }

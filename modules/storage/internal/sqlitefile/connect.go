@@ -59,13 +59,13 @@ func Exec(ctx context.Context, dsn, statement string) error {
 
 // DSN returns the data source name for the SQLite file at path. It combines the given settings with the settings that all connections
 // share.
-func DSN(path string, v url.Values) string {
-	v.Set("_busy_timeout", strconv.FormatInt(BusyTimeout.Milliseconds(), 10))
-	v.Set("_dqs", "0")      // a misspelt column name in double quotes is an error, not a string
-	v.Set("_error_rc", "1") // never report the text of an earlier error
+func DSN(path string, settings url.Values) string {
+	settings.Set("_busy_timeout", strconv.FormatInt(BusyTimeout.Milliseconds(), 10))
+	settings.Set("_dqs", "0")      // a misspelt column name in double quotes is an error, not a string
+	settings.Set("_error_rc", "1") // never report the text of an earlier error
 	file := url.URL{Scheme: "file", OmitHost: true, Path: path}
 	// SQLite parses the query too, and decodes %20 but not +.
-	return file.String() + "?" + strings.ReplaceAll(v.Encode(), "+", "%20")
+	return file.String() + "?" + strings.ReplaceAll(settings.Encode(), "+", "%20")
 }
 
 // WriterDSN returns the data source name for the write connection, with the settings for running migrations. The connection does not
@@ -82,7 +82,7 @@ func WriterDSN(path string) string {
 			"journal_size_limit(" + strconv.Itoa(MaxJournalSize) + ")", // truncates a journal that has grown during a long read
 		},
 	}
-	if Size(path) <= 1 { // only for a new file: on an existing one this would write, without changing the mode
+	if FileSize(path) <= 1 { // only for a new file: on an existing one this would write, without changing the mode
 		v.Set("_auto_vacuum", "INCREMENTAL")
 	}
 	return DSN(path, v)
@@ -107,9 +107,9 @@ func ImmutableDSN(path string) string {
 	})
 }
 
-// CopyDSN returns the settings for writing a new copy that no other process uses yet. The connection takes no locks, which many
+// BackupCopyDSN returns the settings for writing a new copy that no other process uses yet. The connection takes no locks, which many
 // network shares lack. The caller must sync the file.
-func CopyDSN(path string) string {
+func BackupCopyDSN(path string) string {
 	return DSN(path, url.Values{"mode": {"rw"}, "nolock": {"1"}, "_journal_mode": {"OFF"}, "_synchronous": {"OFF"}})
 }
 

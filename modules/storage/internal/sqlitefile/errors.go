@@ -9,27 +9,27 @@ import (
 	"modernc.org/sqlite"
 )
 
-// Code returns SQLite's extended result code in err, or 0 if err is not an SQLite error.
-func Code(err error) int {
+// ExtendedResultCode returns SQLite's extended result code in err, or 0 if err is not an SQLite error.
+func ExtendedResultCode(err error) int {
 	if e, ok := errors.AsType[*sqlite.Error](err); ok {
 		return e.Code()
 	}
 	return 0
 }
 
-// PrimaryCode returns the result code of err without its extended part, or 0 if err is not an SQLite error.
-func PrimaryCode(err error) int { return Code(err) & 0xff }
+// PrimaryResultCode returns the result code of err without its extended part, or 0 if err is not an SQLite error.
+func PrimaryResultCode(err error) int { return ExtendedResultCode(err) & 0xff }
 
 // DamageError describes damage that one of SQLite's checks has found in a file.
 type DamageError struct{ message string }
 
 func (e *DamageError) Error() string { return e.message }
 
-// FindDamage runs check, which is "quick_check" or "integrity_check", and reads the whole file. It returns the first damage as a
+// FindDamage runs checkPragma, which is "quick_check" or "integrity_check", and reads the whole file. It returns the first damage as a
 // *DamageError.
-func FindDamage(ctx context.Context, db *sql.DB, check string) error {
+func FindDamage(ctx context.Context, db *sql.DB, checkPragma string) error {
 	var found string
-	if err := db.QueryRowContext(ctx, "PRAGMA "+check+"(1)").Scan(&found); err != nil {
+	if err := db.QueryRowContext(ctx, "PRAGMA "+checkPragma+"(1)").Scan(&found); err != nil {
 		return fmt.Errorf("check the file: %w", err)
 	}
 	if found != "ok" {

@@ -5,9 +5,9 @@ import (
 	"path/filepath"
 )
 
-// Resolve follows the symbolic links in the path of a database file. SQLite keeps the journal beside the real file, which may be on
+// ResolveSymlinks follows the symbolic links in the path of a database file. SQLite keeps the journal beside the real file, which may be on
 // another disk.
-func Resolve(path string) string {
+func ResolveSymlinks(path string) string {
 	if full, err := filepath.EvalSymlinks(path); err == nil {
 		return full
 	}
@@ -23,11 +23,11 @@ func Resolve(path string) string {
 }
 
 // JournalPath returns the path of the write-ahead log of the database file at path.
-func JournalPath(path string) string { return Resolve(path) + "-wal" }
+func JournalPath(path string) string { return ResolveSymlinks(path) + "-wal" }
 
-// Size returns the size of a file in bytes, or 0 on any error. It does not open the file, because closing it again would release
+// FileSize returns the size of a file in bytes, or 0 on any error. It does not open the file, because closing it again would release
 // SQLite's locks.
-func Size(path string) int64 {
+func FileSize(path string) int64 {
 	info, err := os.Stat(path)
 	if err != nil {
 		return 0

@@ -12,12 +12,12 @@ type PageSet struct {
 	mu     sync.Mutex
 	bitmap []uint64
 	count  int
-	// pages is the size of the file in pages. next is the page number at which Take continues, if its previous call stopped at the
+	// pages is the size of the file in pages. next is the page number at which TakeChangedPages continues, if its previous call stopped at the
 	// limit.
 	pages, next uint32
 	// since is the time of the oldest change in the set. The writes of health checks do not count.
 	since time.Time
-	// taken are the pages that Take has removed and whose read has not finished yet. takenSince is the time of their oldest change.
+	// taken are the pages that TakeChangedPages has removed and whose read has not finished yet. takenSince is the time of their oldest change.
 	taken      []uint32
 	takenSince time.Time
 }
@@ -29,11 +29,11 @@ func (s *PageSet) Init(pageCount uint32) {
 
 // add marks the pages that a commit has written as changed. pageCount is the file's size in pages after the commit. If countsAsChange
 // is false, as for a health check's write, the time of the oldest change is not updated.
-func (s *PageSet) add(numbers []uint32, pageCount uint32, countsAsChange bool) {
+func (s *PageSet) add(pageNumbers []uint32, pageCount uint32, countsAsChange bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.resize(pageCount)
-	for _, n := range numbers {
+	for _, n := range pageNumbers {
 		s.addPage(n)
 	}
 	if countsAsChange {
@@ -47,8 +47,8 @@ func (s *PageSet) recordChangeTime() {
 	}
 }
 
-// AddAll adds every page of the file.
-func (s *PageSet) AddAll() {
+// MarkAllPagesChanged adds every page of the file.
+func (s *PageSet) MarkAllPagesChanged() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for n := range s.pages {
@@ -96,15 +96,15 @@ func (s *PageSet) nextPageFrom(page uint32) uint32 {
 	return 0
 }
 
-// Take removes changed pages from the set, so that the caller can read them. It returns their numbers in ascending order, the time of
-// the oldest change, and the number of pages left. pages is the current size of the file. The caller must call FinishTake afterwards.
+// TakeChangedPages removes changed pages from the set, so that the caller can read them. It returns their numbers in ascending order, the time of
+// the oldest change, and the number of pages left. pageCount is the current size of the file. The caller must call FinishReadingPages afterwards.
 //
-// If limit is above 0, Take returns at most that many pages, and the next call continues after them. So frequently changed pages
+// If limit is above 0, TakeChangedPages returns at most that many pages, and the next call continues after them. So frequently changed pages
 // cannot starve the others.
-func (s *PageSet) Take(pages uint32, limit int) (numbers []uint32, since time.Time, left int) {
+func (s *PageSet) TakeChangedPages(pageCount uint32, limit int) (pageNumbers []uint32, since time.Time, left int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.resize(pages)
+	s.resize(pageCount)
 	if limit <= 0 || s.count <= limit || s.nextPageFrom(s.next) == 0 {
 		s.next = 0
 	}
@@ -119,8 +119,8 @@ func (s *PageSet) Take(pages uint32, limit int) (numbers []uint32, since time.Ti
 	return s.taken, s.takenSince, s.count
 }
 
-// FinishTake tells the set whether the pages from the last Take were read successfully. If not, the pages count as changed again.
-func (s *PageSet) FinishTake(succeeded bool) {
+// FinishReadingPages tells the set whether the pages from the last TakeChangedPages were read successfully. If not, the pages count as changed again.
+func (s *PageSet) FinishReadingPages(succeeded bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if !succeeded && len(s.taken) > 0 {
@@ -132,8 +132,8 @@ func (s *PageSet) FinishTake(succeeded bool) {
 	s.taken, s.takenSince = nil, time.Time{}
 }
 
-// Pending returns the number of changed pages that are unread or still being read, and the time of their oldest change.
-func (s *PageSet) Pending() (count int, since time.Time) {
+// UnreadPages returns the number of changed pages that are unread or still being read, and the time of their oldest change.
+func (s *PageSet) UnreadPages() (count int, since time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.count + len(s.taken), s.oldestChange()

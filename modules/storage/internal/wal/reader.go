@@ -47,7 +47,7 @@ func NewReader(journal io.ReaderAt, pageSize int) Reader {
 //
 // Read verifies the checksums to find the end of the valid commits. A transaction that was rolled back leaves frames that otherwise
 // look valid.
-func (r *Reader) Read(commit func(numbers []uint32, pages uint32)) (restarted bool, err error) {
+func (r *Reader) Read(onCommit func(numbers []uint32, pages uint32)) (restarted bool, err error) {
 	var header [journalHeaderSize]byte
 	if _, err := r.readAt(header[:], 0); err != nil {
 		return false, err
@@ -60,7 +60,7 @@ func (r *Reader) Read(commit func(numbers []uint32, pages uint32)) (restarted bo
 		r.salt, r.end, r.endSum = salt, journalHeaderSize, decodeChecksum(header[24:])
 		r.begin, r.beginSum = r.end, r.endSum
 	}
-	return restarted, r.readFrames(header[3]&1 == 1, commit)
+	return restarted, r.readFrames(header[3]&1 == 1, onCommit)
 }
 
 // TransactionEnded tells the Reader whether a commit has failed. It must be called after each transaction, before Read.
@@ -86,7 +86,7 @@ func (r *Reader) lastFrameUnchanged() (bool, error) {
 	return decodeChecksum(last[16:]) == r.endSum, err
 }
 
-func (r *Reader) readFrames(bigEndian bool, commit func([]uint32, uint32)) error {
+func (r *Reader) readFrames(bigEndian bool, onCommit func([]uint32, uint32)) error {
 	size, at, sum := frameHeaderSize+r.pageSize, r.end, r.endSum
 	r.pageNumbers = r.pageNumbers[:0]
 	// Read only a single frame of the log at first, because often nothing new has been written.
@@ -104,7 +104,7 @@ func (r *Reader) readFrames(bigEndian bool, commit func([]uint32, uint32)) error
 			}
 			at, r.pageNumbers = at+int64(size), append(r.pageNumbers, binary.BigEndian.Uint32(remaining))
 			if pages := binary.BigEndian.Uint32(remaining[4:]); pages != 0 {
-				commit(r.pageNumbers, pages)
+				onCommit(r.pageNumbers, pages)
 				r.begin, r.beginSum = r.end, r.endSum
 				r.end, r.endSum, r.pageNumbers = at, sum, r.pageNumbers[:0]
 			}

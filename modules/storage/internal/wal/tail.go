@@ -87,7 +87,7 @@ func (t *Tail) readCommits(onlyHealthCheck bool) {
 	})
 	if err != nil || restarted && !t.writing { // commits may have been missed, so any page may have changed
 		for _, set := range t.sets {
-			set.AddAll()
+			set.MarkAllPagesChanged()
 		}
 	}
 }

@@ -20,10 +20,10 @@ func TestFailedCommitIsRememberedBetweenFollowers(t *testing.T) {
 	tail.RemovePageSet(&first)
 	require.NoError(t, tail.AddPageSet(&second, path, smallPage))
 	defer tail.RemovePageSet(&second)
-	second.Take(100, 0)
+	second.TakeChangedPages(100, 0)
 
 	copy(journal, journalOfCommits([]uint32{2, 5}))
 	require.NoError(t, tail.EndTransaction(write))
-	numbers, _, _ := second.Take(100, 0)
+	numbers, _, _ := second.TakeChangedPages(100, 0)
 	require.Equal(t, []uint32{2, 5}, numbers)
 }
