@@ -107,6 +107,8 @@ type MigrationGuard struct{ keysBefore []foreignKey }
 //
 // It rejects two kinds of migration in advance. The first kind may give a parent row's key to another row, which Check cannot detect.
 // The second kind deletes parent rows or changes their keys outside a transaction, so that Check would come too late for a rollback.
+// Both are allowed if no child row refers to the parent table. The first is also allowed if the migration runs in a transaction and
+// turns foreign keys off itself.
 func NewMigrationGuard(ctx context.Context, db database.DBTxConn, migration string, inTransaction bool) (MigrationGuard, error) {
 	keys, _ := readForeignKeys(ctx, db) // the migration may repair a key that SQLite cannot check; otherwise Check fails
 	text := normalizeSQL(migration)

@@ -148,7 +148,8 @@ func (s *Session) stepsBeforeStatement(onlyReads bool) (before []*pipelineStep, 
 		}
 		before, s.tx.delayed = append(before, s.tx.delayed...), nil
 		return before, false
-	case s.hasExclusiveBackend() || s.conn.inTransaction(): // the caller has executed its own BEGIN
+	case s.hasExclusiveBackend() || s.conn.inTransaction():
+		// An exclusive backend needs no BEGIN. On any other, the caller has executed its own.
 		return nil, false
 	case r.ReadCommitted && !s.conn.behindPooler && (onlyReads || !r.ReadOnly):
 		return s.stepsToBeginTransaction(nil), false

@@ -28,8 +28,8 @@ type statement struct {
 	paramOIDs     []uint32
 	resultFormats []int16
 	kind          statementKind
-	// missScore measures how often the statement has not changed exactly one row. It rises with each such execution, and falls slowly
-	// with every other. Below maxMissScore, the driver may report one changed row without waiting for the server.
+	// missScore rises with each execution that does not change exactly one row, and falls by one with each execution that does. While
+	// it is below maxMissScore, the driver may report one changed row without waiting for the server.
 	missScore atomic.Int32
 }
 
@@ -88,8 +88,9 @@ func (s *statement) setDescription(d *pgconn.StatementDescription) {
 	}
 }
 
-// These values decide when the driver stops guessing that a statement will change exactly one row. Each wrong guess adds missWeight to
-// the statement's score, and guessing stops at maxMissScore. That happens if more than about one guess in ten is wrong.
+// These values decide when the driver stops guessing that a statement will change exactly one row. Each execution that changes another
+// number of rows adds missWeight to the statement's score, whether or not the driver guessed. Guessing pauses while the score is at
+// least maxMissScore. That happens if more than about one execution in ten is such a miss.
 const missWeight, maxMissScore = 8, 32
 
 // usuallyChangesOneRow reports whether the statement usually changes exactly one row.

@@ -22,8 +22,9 @@ type transaction struct {
 	begin     *statement
 	beginSent bool
 
-	// lockKey is the key of an advisory lock that the transaction takes in its first round trip, or 0 for none. Another session can
-	// wait for that lock to learn that the transaction has ended.
+	// lockKey is the key of an advisory lock that the transaction holds, or 0 for none. A SERIALIZABLE transaction from Begin takes
+	// the lock in its first round trip. Any other takes it in Commit, if a commit statement has a Proof. Another session can wait for
+	// the lock to learn that the transaction has ended.
 	lockKey int64
 
 	speculative bool
@@ -180,8 +181,8 @@ func (s *Session) Flush(ctx context.Context) error {
 // transaction that has sent nothing to the server yet.
 type DelayedStatements struct{ steps []*pipelineStep }
 
-// DetachDelayedStatements removes and returns the statements that Exec has delayed, so that another session can run them. It returns nil
-// if the transaction has already sent something, has failed, or no longer delays statements.
+// DetachDelayedStatements removes and returns the statements that Exec has delayed, so that another session can run them. It returns
+// nil if there are none, or if the transaction has already sent something, has failed, or no longer delays statements.
 func (s *Session) DetachDelayedStatements() *DelayedStatements {
 	t := &s.tx
 	if !t.speculative || t.beginSent || t.fatalErr != nil || len(t.delayed) == 0 {
@@ -205,8 +206,8 @@ func (s *Session) HasWrongRowCountGuess(delayed *DelayedStatements) bool {
 
 // CommitStatement is a statement that is sent in the same round trip as COMMIT. The type mirrors postgres.CommitStatement.
 //
-// Row is called for each row of the result. Proof is a second SQL statement, and Proven are its arguments. It is run if the connection
-// is lost during the commit, to find out whether the commit has succeeded.
+// Row is called for each row of the result. Proof is a second SQL statement, and Proven are its arguments. This driver never runs
+// Proof. Package storage runs it if the outcome of the commit is unknown, to find out whether the commit has succeeded.
 type CommitStatement struct {
 	SQL    string
 	Args   []any

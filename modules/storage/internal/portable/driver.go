@@ -213,8 +213,8 @@ const decimalCollation = "decimal"
 // opened later. They are needed by columns that emulate PostgreSQL's types, and by integrity checks and backups that read those
 // columns' indexes.
 //
-// A program may register its own now(), which must not fail. So RegisterFunctions is not called at init, and skips names that are
-// already registered.
+// A name can be registered only once, and a program that registers its own now() must still start. So RegisterFunctions is not called
+// at init, and skips names that are already registered.
 var RegisterFunctions = sync.OnceFunc(func() {
 	_ = sqlite.RegisterCollationUtf8(decimalCollation, compareDecimals)
 	_ = sqlite.RegisterScalarFunction("now", 0, func(*sqlite.FunctionContext, []driver.Value) (driver.Value, error) {

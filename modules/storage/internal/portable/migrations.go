@@ -23,8 +23,8 @@ const (
 
 var directiveLine = regexp.MustCompile(`(?im)^[ \t]*--[ \t]*\+[ \t]*holon\b.*`)
 
-// ParseDirectives reads the "-- +holon" comment lines of a migration. breaks is true if one of them declares that the migration breaks
-// older releases, in any spacing or case. unknown lists the lines that are not valid.
+// ParseDirectives reads the "-- +holon" comment lines of a migration. breaksOlderReleases is true if one of them is
+// [BreakingDirective], in any spacing or case. unknown lists the lines that are not valid.
 func ParseDirectives(migration string) (breaksOlderReleases bool, unknown []string) {
 	normalize := func(line string) string { return strings.ToLower(strings.Join(strings.Fields(line), "")) }
 	for _, line := range directiveLine.FindAllString(migration, -1) {

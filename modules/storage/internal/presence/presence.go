@@ -23,8 +23,8 @@ const LeaseDuration = 12 * time.Second
 // in the table of leases, which older releases do not. No node name begins with this prefix.
 const LeasedPrefix = "@"
 
-// ApplicationName returns the application_name for a PostgreSQL session that uses a schema. owner is the name of the node. For a session
-// that maintains the schema or copies its data, owner is "schema" or "copy".
+// ApplicationName returns the application_name for a PostgreSQL session that uses a schema. owner is [LeasedPrefix] followed by the
+// name of the node. For a session that maintains the schema or copies its data, owner is "schema" or "copy".
 func ApplicationName(schema, owner string) string { return "holon " + schema + " " + owner }
 
 // Node is a cluster node that is using a PostgreSQL schema, or that has crashed recently while using it.

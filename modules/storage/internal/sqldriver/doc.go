@@ -9,7 +9,7 @@
 //   - A statement whose context belongs to a write function runs in that function's transaction, a [StoreTx] (storetx.go). BeginTx
 //     sets a savepoint there.
 //   - Any other statement becomes one read or one write of the store. Its keywords decide which (statement.go).
-//   - Outside of a write function, BeginTx starts one that waits for Commit or Rollback (toplevel.go). On PostgreSQL, the transaction's
+//   - Outside of a write function, BeginTx starts a transaction that stays open until Commit or Rollback (toplevel.go). On PostgreSQL, its
 //     statements are replayed after a conflict (replay.go).
 //
 // A query reads its result into memory before it returns (rows.go), so open rows never block the writer. Only a large result from a

@@ -27,7 +27,8 @@ type replayingTx struct {
 	ctx   context.Context
 
 	// history records the transaction's statements with their arguments and results, so that they can run again after a conflict.
-	// replayDisabled is true once a statement could not be recorded.
+	// replayDisabled is true once the history is incomplete: a statement has failed or could not be recorded, or the transaction was
+	// shared through a context.
 	history        []statementCall
 	historyBytes   int
 	replayDisabled bool

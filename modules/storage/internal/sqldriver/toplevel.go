@@ -15,8 +15,8 @@ var (
 	errEndedInUse = errors.New("the transaction was rolled back: commit it after storage.InTx has returned, not inside of its function")
 )
 
-// topLevelTx is a top-level transaction from BeginTx. The underlying database offers transactions only for the duration of a callback. So
-// a goroutine blocks inside such a callback, and keeps the transaction open until the caller commits or rolls back.
+// topLevelTx is a top-level transaction from BeginTx. A [Store] offers transactions only for the duration of a callback. So a
+// goroutine blocks inside such a callback, and keeps the transaction open until the caller commits or rolls back.
 type topLevelTx struct {
 	handle  *Handle
 	storeTx *StoreTx
@@ -178,7 +178,7 @@ func (t *topLevelTx) Rollback() error {
 
 // abort rolls the transaction back. Later uses fail with cause.
 func (t *topLevelTx) abort(cause error) {
-	if inUse := t.requestEnd(cause); !inUse { // otherwise the caller may be that user, and waiting would deadlock
+	if inUse := t.requestEnd(cause); !inUse { // the caller itself may be using the transaction, and waiting would then deadlock
 		<-t.done
 	}
 }
