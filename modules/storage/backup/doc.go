@@ -31,7 +31,7 @@
 // # A restore
 //
 // A restore first stages the copies in <data dir>/restoring. If it stops during that phase, the data is unchanged. It then writes
-// restoring/swap.json, and no module opens while that file exists. The existing files move to <data dir>/replaced-<time>, the copies
+// restoring/swap.json, and its modules do not open while it exists. The existing files move to <data dir>/replaced-<time>, the copies
 // take their place, and the data dir records the new store IDs. Finally swap.json is removed. A restore that finds a swap.json
 // finishes that plan first. A continuous backup is restored in the same way: RestoreParams.Fetch writes its files into restoring.
 //

@@ -42,8 +42,8 @@ type RestoreParams struct {
 	// Placed is an optional callback that runs when all restored files are in the data dir, but before a node can open them. Its
 	// argument memo is the value of the field Memo.
 	//
-	// If the restore is interrupted, the next restore finishes it. That restore calls its own callback, with the Memo of the
-	// interrupted restore.
+	// If the callback fails or the restore is interrupted, the next restore finishes the work. That restore calls its own callback,
+	// with the Memo of the interrupted restore.
 	Placed func(r RestoreResult, memo json.RawMessage) error
 	// Memo is arbitrary JSON that Restore passes to the callback in the field Placed. It is saved on disk, so that it survives an
 	// interrupted restore.
@@ -151,7 +151,7 @@ type restorer struct {
 	manifest Manifest
 }
 
-// checkBackupLocation rejects a backup that lies inside the restore's own temporary folder, because the restore would delete it.
+// checkBackupLocation rejects a backup that lies inside the staging folder, because the restore would delete it.
 func (r *restorer) checkBackupLocation() error {
 	inside, err := isInside(r.From, storage.RestoreDir(r.DataDir))
 	if inside {
@@ -346,7 +346,7 @@ func (r *restorer) removeStagingDir() error {
 	return nil
 }
 
-// isStagingFile reports whether a restore may create a file with this name in its temporary folder. That includes MODULE.db.tmp, the
+// isStagingFile reports whether a restore may create a file with this name in the staging folder. That includes MODULE.db.tmp, the
 // name of an unfinished download.
 func (r *restorer) isStagingFile(name string) bool {
 	swap := filepath.Base(storage.SwapFile(r.DataDir))

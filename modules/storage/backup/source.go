@@ -40,7 +40,7 @@ func (r *restorer) selectedStores() []Store {
 	return slices.DeleteFunc(slices.Clone(r.manifest.Stores), func(s Store) bool { return !slices.Contains(r.modules, s.Module) })
 }
 
-// copyFromFolder copies the selected files of a backup that Take has written into dir.
+// copyFromFolder copies the selected files from the backup's folder into dir.
 func (r *restorer) copyFromFolder(ctx context.Context, dir string) error {
 	need := Manifest{Stores: r.selectedStores()}.Bytes()
 	if r.Prepare != nil {

@@ -28,7 +28,7 @@ type fileSwapPlan struct {
 // unsavedSuffix gives swap.json, the marker file of a running restore, a temporary name until it is completely on disk.
 const unsavedSuffix = ".new"
 
-// save writes the list of files to replace to swap.json. Once that file exists, no module opens until the restore has finished. If
+// save writes the plan to swap.json. Once that file exists, the plan's modules do not open until the restore has finished. If
 // hasOldFiles is true, save first creates the folder to which the old files will move.
 func (p *fileSwapPlan) save(r *restorer, hasOldFiles bool) (err error) {
 	if hasOldFiles {
@@ -54,8 +54,8 @@ func (p *fileSwapPlan) save(r *restorer, hasOldFiles bool) (err error) {
 	return nil
 }
 
-// execute replaces the live files of all modules with the restored copies. It can be run again after an interruption at any point. It
-// takes no context, because stopping halfway is the worst outcome.
+// execute replaces the live files of the plan's modules with the restored copies. It can be run again after an interruption at any
+// point. It takes no context, because stopping halfway is the worst outcome.
 func (p *fileSwapPlan) execute(r *restorer) (RestoreResult, error) {
 	err := storage.SyncDir(storage.RestoreDir(r.DataDir))
 	for _, module := range p.Modules {
@@ -86,8 +86,8 @@ func (p *fileSwapPlan) execute(r *restorer) (RestoreResult, error) {
 	return result, nil
 }
 
-// installRestoredModule replaces a module's files with the restored database, and saves that database's ID in the data dir. The two steps need
-// not be atomic, because no module opens until the whole restore is done.
+// installRestoredModule replaces a module's files with the restored database, and saves that database's ID in the data dir. The two
+// steps need not be atomic, because the module does not open until the whole restore is done.
 func (p *fileSwapPlan) installRestoredModule(r *restorer, module string) error {
 	if err := p.replaceDatabaseFiles(r, module); err != nil {
 		return err

@@ -149,8 +149,8 @@ func (t *targetDir) removeContents() error {
 	return nil
 }
 
-// unlock removes the lock file and releases the lock. A process that is waiting for the lock then finds the file deleted, and creates
-// a new one.
+// unlock removes the lock file and releases the lock. A process that has just opened the file then finds it deleted, and creates a new
+// one.
 func (t *targetDir) unlock() error {
 	err := os.Remove(filepath.Join(t.partialDir, lockFileName))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -159,8 +159,8 @@ func (t *targetDir) unlock() error {
 	return errors.Join(err, t.lock.Release())
 }
 
-// checkExistingPartialDir checks that an existing <name>.partial is a folder that belongs to this user. Only such a folder can be left
-// from a crashed backup, so that its contents may be deleted.
+// checkExistingPartialDir checks that an existing <name>.partial is a folder that belongs to this user. Its contents are about to be
+// deleted, which is safe only if a crashed backup can have left them.
 func (t *targetDir) checkExistingPartialDir() error {
 	info, err := os.Lstat(t.partialDir)
 	switch {

@@ -169,7 +169,7 @@ func (c *moduleCopy) checkRenamePrivilege(ctx context.Context) error {
 	return err
 }
 
-// lockTables blocks all writes to the schema until the transaction ends, and returns the tables to copy.
+// lockTables returns the tables to copy. It blocks writes to them and to holon_store until the transaction ends.
 func lockTables(ctx context.Context, tx storage.DBTX, module string) ([]*table, error) {
 	tables, err := postgresTables(ctx, tx, module)
 	if err != nil {

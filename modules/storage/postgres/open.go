@@ -55,8 +55,8 @@ type SessionOptions struct {
 	// Reads makes the sessions read-only. Loose selects the isolation level READ COMMITTED instead of SERIALIZABLE. Each statement
 	// then sees the data that was committed when it began.
 	Reads, Loose bool
-	// Patient turns off the timeouts for statements, idle transactions and responses, so that a migration can run for any length of
-	// time.
+	// Patient turns off the timeouts for statements and idle transactions, so that a migration can run for any length of time. Unless
+	// Shared is set, it also turns off the timeout for responses.
 	Patient bool
 	// LockTimeout is how long a statement waits for a lock. It applies even if the option Patient has turned off the other timeouts. 0
 	// selects the default, which with Patient is no limit.

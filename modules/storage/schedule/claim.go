@@ -124,8 +124,8 @@ func (s *Scheduler) runWhileLeaseHeld(ctx context.Context, e *parsedSchedule, le
 	}
 }
 
-// renewLease extends this node's lease on a schedule. If acceptsRuns is true, it also checks whether another node has received a
-// request to run the job now.
+// renewLease extends this node's lease on a schedule. If acceptsRuns is true, it also takes a request for an immediate run that
+// another node has stored, and passes it to Run.
 func (s *Scheduler) renewLease(ctx context.Context, e *parsedSchedule, acceptsRuns bool) error {
 	runRequested := false
 	// This write frees no disk space. storage.Freeing is used for its other effects: the write runs at READ COMMITTED on PostgreSQL,

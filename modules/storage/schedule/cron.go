@@ -168,7 +168,7 @@ func (c *cronExpression) matchesEveryHour() bool { return c.hours.values == 1<<2
 // maxSearchYears limits the search for the next matching date. A fifth Monday in February can be 40 years away.
 const maxSearchYears = 41
 
-// nextMatch returns the first wall-clock time after wall that matches the calendar, or the zero time if there is none.
+// nextMatch returns the first wall-clock time after wall that matches the expression, or the zero time if there is none.
 func (c *cronExpression) nextMatch(wall time.Time) time.Time {
 	if c.minutes.values == 0 || c.hours.values == 0 {
 		return time.Time{}

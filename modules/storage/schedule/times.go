@@ -11,7 +11,8 @@ import (
 
 const day = 24 * time.Hour
 
-// parseSchedule parses a cron expression. The returned function computes the next scheduled time, or the zero time if there is none.
+// parseSchedule parses a cron expression or an @every interval for a time zone. The returned function computes the next scheduled
+// time, or the zero time if there is none.
 //
 // warning is set if the schedule is probably not what its author meant. This is not an error, because existing programs with such
 // schedules must still start.
@@ -68,10 +69,12 @@ func nextTimeInZone(c *cronExpression, location *time.Location, after time.Time)
 	return first
 }
 
-// instantsForWallClockTime returns the instants at which a job is due for a scheduled wall-clock time, allowing for daylight saving time.
+// instantsForWallClockTime returns the instants at which a job is due for a scheduled wall-clock time, allowing for daylight saving
+// time.
 //
-// An hourly job (everyHour) is due whenever the clock shows that time, which can be twice or never. Any other job is due exactly once.
-// If the time occurs twice, the first occurrence counts. If the time is skipped, the job is due when the clock would have shown it.
+// everyHour is true if the hour field matches all 24 hours. The job is then due whenever the clock shows that time, which can be twice
+// or never. Any other job is due exactly once. If the time occurs twice, the first occurrence counts. If the time is skipped, the job
+// is due when the clock would have shown it.
 func instantsForWallClockTime(wall time.Time, location *time.Location, everyHour bool) (due []time.Time) {
 	before, later := utcOffsetsAround(wall, location)
 	for _, zoneOffset := range []time.Duration{before, later} {
