@@ -94,7 +94,7 @@ func (r *tableReader) convertRow() (copyable bool) {
 	copyable = true
 	for i, c := range r.table.columns {
 		v, err := c.normalize(r.row[i])
-		if text, copyable := v.(string); copyable && isErrorMessageColumn(r.table.name, c.name) {
+		if text, isText := v.(string); isText && isErrorMessageColumn(r.table.name, c.name) {
 			v = sanitizeText(text)
 		}
 		if err == nil {
