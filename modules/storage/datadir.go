@@ -52,7 +52,8 @@ func Acquire(path string, owner Owner) (*Lock, error) { return disk.Acquire(path
 // ThisProcess describes the current process as the owner of a lock that it takes now. node may be empty.
 func ThisProcess(node string) Owner { return disk.ThisProcess(node) }
 
-// FileOwnerOf returns the owner of dir if this process runs as root. Otherwise it returns the zero FileOwner.
+// FileOwnerOf returns the owner of dir if this process runs as root and dir belongs to another user. Otherwise it returns the zero
+// FileOwner.
 func FileOwnerOf(dir string) (FileOwner, error) { return disk.FileOwnerOf(dir) }
 
 // SyncDir makes the entries of a directory survive a power loss.

@@ -14,8 +14,8 @@ import (
 // form as Params.Migrations. The table <name>_version records which of them have run, so the component and the module number their
 // migrations independently.
 //
-// Like Bind, Attach must be called before Open, and not by two goroutines at once. Open fails if name is not lower-case snake_case, or
-// is attached twice.
+// Like Bind, Attach must be called before Open, and not by two goroutines at once. name must be lower-case snake_case, and must not be
+// attached twice. On SQLite, Open checks that.
 //
 // Components are migrated in the order in which they were attached, and before the module. So a module may use the tables of its
 // components, but a component cannot depend on the module.

@@ -132,7 +132,7 @@ func (e *postgresEngine) start(ctx context.Context, bindings []boundQueries) err
 		}
 		return e.setup.warnIfFsyncOff(ctx, e.pools.internal)
 	})
-	if err == nil && e.setup.pendingAdmission == nil { // a recorded store would count as admitted at the next start
+	if err == nil && e.setup.pendingAdmission == nil { // the next start would treat a saved ID as proof that DB.Admit has accepted the schema
 		err = e.setup.store.updateStoreIDFile()
 	}
 	e.serving.Store(err == nil)

@@ -83,8 +83,9 @@ func (g *groupCommitter) commit(ctx context.Context, buffered *pgdriver.DelayedS
 	return <-w.done
 }
 
-// maxConcurrentCommits returns how many goroutines may commit batches of writes at once. After a conflict the limit is 1, because this node's
-// own transactions may be conflicting with each other. The caller holds mu.
+// maxConcurrentCommits returns how many goroutines may commit groups of writes at once. After a conflict the limit is 1, because this
+// node's own transactions may be conflicting with each other. It stays 1 until maxGroupSize has grown back to maxBatchSize. The caller
+// holds mu.
 func (g *groupCommitter) maxConcurrentCommits() int {
 	if g.maxGroupSize < maxBatchSize {
 		return 1
@@ -111,8 +112,8 @@ func (g *groupCommitter) commitWaitingWrites() {
 	}
 }
 
-// shouldCommitNextGroup reports whether the calling goroutine should commit another batch of writes. If not, the goroutine is no longer
-// counted in senders, and must exit.
+// shouldCommitNextGroup reports whether the calling goroutine should commit another group of writes. If not, the goroutine is no
+// longer counted in senders, and must exit.
 func (g *groupCommitter) shouldCommitNextGroup() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -178,7 +179,8 @@ func (g *groupCommitter) commitGroup(ctx context.Context, session *pgdriver.Sess
 	return group, pgdriver.ErrSpeculation
 }
 
-// adjustGroupSize sets how many writes later transactions may combine. It halves the limit after a conflict, and otherwise adds 1.
+// adjustGroupSize sets how many writes later transactions may combine. It halves the limit after a conflict or a lock timeout, and
+// otherwise adds 1, up to maxBatchSize.
 func (g *groupCommitter) adjustGroupSize(hadConflict bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()

@@ -40,7 +40,7 @@ type schemaLease struct {
 	// renewedAt is when the last successful renewal of the lease began. writableAt is the same, but counts only renewals that found
 	// this release allowed to write. writableAt is nil if the schema requires a later release, or no longer exists.
 	renewedAt, writableAt atomic.Pointer[time.Time]
-	// serverFailed is set if a statement or renewal has failed to reach the server since the last successful renewal.
+	// serverFailed is set if a renewal has failed, or a statement has failed to reach the server, since the last successful renewal.
 	serverFailed atomic.Bool
 	// renewRequests receives a result channel from each goroutine that waits for a renewal.
 	renewRequests chan chan error

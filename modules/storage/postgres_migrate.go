@@ -203,8 +203,8 @@ func (m *postgresMigrator) runPendingMigrations(ctx context.Context, h migration
 	})
 }
 
-// retryWhileBlocked repeats the migration function run whenever it times out waiting for a table lock. run must be safe to repeat, as
-// a migration in a single transaction is.
+// retryWhileBlocked repeats the migration function run whenever it times out waiting for a table lock, or is aborted by a deadlock or
+// conflict. run must be safe to repeat, as a migration in a single transaction is.
 func (m *postgresMigrator) retryWhileBlocked(ctx context.Context, file string, run func() error) error {
 	var lastLogged string
 	for attempt := 0; ; attempt++ {

@@ -53,8 +53,8 @@ type postgresSchemaSetup struct {
 // loadIdentity reads the ID of the module's data from the schema. It first creates the schema and this package's tables if they are
 // missing.
 //
-// It also registers this application as a user of the schema. If a different application has created the schema, it sets
-// pendingAdmission instead, and DB.Admit decides later.
+// It also registers this application as a user of the schema. If checkSchemaOwnedByProgram rejects this application while the node is
+// joining a cluster, loadIdentity sets pendingAdmission instead, and DB.Admit decides later.
 func (s *postgresSchemaSetup) loadIdentity(ctx context.Context, db *sql.DB, record *storeIDFile) error {
 	var info schemaInfo
 	err := retryOnCreateRace(ctx, func() (err error) { // nodes that start at once try to create the same tables
@@ -201,8 +201,9 @@ func (s *postgresSchemaSetup) createMissingMetadata(ctx context.Context, tx *sql
 	return err
 }
 
-// checkSchemaOwnedByProgram returns an *OtherProgramError if a different application has created the schema. A node that has used the schema before
-// is always accepted. Such a node has a file <module>.store, whose content is record; otherwise record is nil.
+// checkSchemaOwnedByProgram returns an *OtherProgramError if only other applications are registered as users of the schema. It accepts
+// any schema if Params.NewStore is set, or if this data dir has used the schema before. In the second case record is the content of
+// the file <module>.store; otherwise it is nil.
 func (s *postgresSchemaSetup) checkSchemaOwnedByProgram(info schemaInfo, record *storeIDFile) error {
 	if s.program == "" || len(info.programs) == 0 || slices.Contains(info.programs, s.program) || record != nil || s.store.newStore {
 		return nil

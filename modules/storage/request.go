@@ -202,7 +202,7 @@ func WithCommit(ctx context.Context, statement postgres.CommitStatement) error {
 	if r == nil || r.session == nil {
 		return fmt.Errorf("write with a commit: %w", errNoTransaction)
 	}
-	if !writeflag.AnyOrder.IsSet(ctx) { // in a group, other writes would run between this write's statements and this one
+	if !writeflag.AnyOrder.IsSet(ctx) { // in a group commit, the statements of other writes would run between this write's statements and this one
 		r.stopBufferingStatements()
 	}
 	r.commitStatements = append(r.commitStatements, pgdriver.CommitStatement(statement))

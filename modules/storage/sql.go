@@ -30,8 +30,8 @@ func SQL(db *DB) *sql.DB { return db.sql.get(db).DB }
 // if fn returns nil, and rolled back if it returns an error or panics. Inside another transaction, such as that of an event handler,
 // it sets a savepoint.
 //
-// fn may run more than once: after a conflict on PostgreSQL, and always in strict mode. So it must set its results anew each time, and
-// change nothing outside the database. It cannot call other modules.
+// fn may run more than once: after a conflict on PostgreSQL, and in strict mode on SQLite. So it must set its results anew each time,
+// and change nothing outside the database. It cannot call other modules.
 func Transact(ctx context.Context, handle *sql.DB, fn func(ctx context.Context) error) error {
 	h, ok := handle.Driver().(*sqldriver.Handle)
 	if !ok {

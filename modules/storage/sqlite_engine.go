@@ -205,7 +205,7 @@ func (e *sqliteEngine) submit(ctx context.Context, r *writeRequest) (reusable bo
 func (e *sqliteEngine) read(ctx context.Context, work func(context.Context) error) error {
 	err := work(ctx)
 	if ownershipErr := e.ownership.run(ctx); ownershipErr != nil {
-		return ownershipErr // even if work found nothing: the new store may have the row
+		return ownershipErr // even if work found nothing: the other node's database may have the row
 	}
 	return e.translateError(err)
 }

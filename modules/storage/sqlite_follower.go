@@ -340,7 +340,7 @@ const (
 
 // ReadChanges reads the changed pages of several SQLite databases, all as of one instant. It passes them to the callback read, as one
 // [Changes] for each follower, in the same order. If the callback fails, the pages still count as changed. If maxBytes is above 0,
-// each follower yields at most that many bytes, and the next call continues after them.
+// each follower yields at most that many bytes, or one page if that is more. The next call continues after them.
 //
 // The callback must not wait for the network. While it runs, the write-ahead logs grow and the databases cannot close.
 //
@@ -375,7 +375,7 @@ func ReadChanges(ctx context.Context, followers []*Follower, maxBytes int64, rea
 // changedPagesReader reads the changed pages of several SQLite databases as of one instant. It lives for one call of ReadChanges.
 type changedPagesReader struct {
 	followers []*Follower
-	// open lists the page trackers whose database is still open. For a closed database, the changed pages come from a copy in memory.
+	// open lists the followers whose database is still open. For a closed database, the changed pages come from a copy in memory.
 	open    []*Follower
 	limit   int64
 	changes []Changes

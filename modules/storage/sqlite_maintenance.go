@@ -152,8 +152,8 @@ func (s *freeSpaceWatcher) start(ctx context.Context, conn *pinnedConn, path str
 	return nil
 }
 
-// checkSpaceForWrite rejects a write with StorageFull if the disk is nearly full. The remaining space is reserved for deleting data,
-// so a write whose context comes from Freeing is still allowed. The check runs on the caller's goroutine.
+// checkSpaceForWrite rejects a write with StorageFull if the disk has only its reserve left. The reserve is for deleting data, so a
+// write whose context comes from Freeing is still allowed. The check runs on the caller's goroutine.
 func (s *freeSpaceWatcher) checkSpaceForWrite(ctx context.Context) error {
 	if !s.onlyReserveLeft.Load() || ctx.Value(freesDiskSpaceKey{}) != nil || !s.isOnlyReservedSpaceLeft() {
 		return nil
@@ -161,8 +161,8 @@ func (s *freeSpaceWatcher) checkSpaceForWrite(ctx context.Context) error {
 	return s.diskFull.newDiskFullError(errReserved)
 }
 
-// checkDiskIfDue is called by the writer after each transaction. It checks the disk once per sizeCheckInterval, or every time if the disk
-// is nearly full. nearFull is valid only if checked is true.
+// checkDiskIfDue is called by the writer after each transaction. It checks the disk once per sizeCheckInterval, or every time if the
+// disk is nearly full. nearFull is valid only if checked is true.
 func (s *freeSpaceWatcher) checkDiskIfDue(ctx context.Context, now time.Time) (nearFull, checked bool) {
 	if now.Before(s.nextCheck) {
 		return false, false

@@ -35,7 +35,7 @@ func Peek(ctx context.Context, dataDir, module string, fn func(context.Context, 
 }
 
 // ViewLocked runs fn with a read-only connection to a module's SQLite file. fn also sees the commits in the write-ahead log. Unlike
-// [Peek], ViewLocked does not check the database's ID. The caller must hold the module's file lock.
+// [Peek], ViewLocked checks neither the database's ID nor its module. The caller must hold the module's file lock.
 func ViewLocked(ctx context.Context, dataDir, module string, fn func(context.Context, DBTX) error) error {
 	_, e := newOfflineDB(dataDir, module)
 	return withSQLiteFile(e.file.readOnlyDSN(), e.file.path, module, func(db *sql.DB) error { return fn(ctx, db) })

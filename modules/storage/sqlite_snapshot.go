@@ -23,7 +23,7 @@ const pauseTimeout = 2 * time.Second
 // Cut is a set of snapshots of several SQLite databases, all taken at the same instant. So it is consistent across modules: if it
 // contains the effect of a commit in another database, it also contains that commit.
 type Cut struct {
-	// At is the instant at which all snapshots were taken. Held is the longest time for which this blocked the writes of a database.
+	// At is the instant at which all snapshots were taken. Held is an upper bound on how long this blocked the writes of any database.
 	At   time.Time
 	Held time.Duration
 	// Snapshots are in the order of their modules' names.

@@ -14,9 +14,9 @@ type Tally[T any] struct {
 
 // NewTally returns a Tally, which collects the changes of one write function in memory, in a value of type T.
 //
-// The callback newValue creates that value when the write function first calls Within. If the write function succeeds, the callback write
-// saves the value in the same transaction. If flush fails, the function's changes are rolled back. After a savepoint that was set
-// through [SQL], Within creates a new value.
+// The callback newValue creates that value when the write function first calls Within. If the write function succeeds, the callback
+// flush saves the value in the same transaction. If flush fails, the function's changes are rolled back. After a savepoint that was
+// set through [SQL], Within creates a new value.
 func NewTally[T any](newValue func() T, flush func(ctx context.Context, t T) error) *Tally[T] {
 	return &Tally[T]{newValue, flush}
 }

@@ -15,8 +15,8 @@ type FileOwner struct {
 	uid, gid int
 }
 
-// FileOwnerOf returns the owner of dir if this process runs as root. Otherwise it returns the zero FileOwner, because only root can
-// change the owner of a file.
+// FileOwnerOf returns the owner of dir if this process runs as root and dir belongs to another user. Otherwise it returns the zero
+// FileOwner. Only root can change the owner of a file.
 func FileOwnerOf(dir string) (FileOwner, error) {
 	var s syscall.Stat_t
 	if err := syscall.Stat(dir, &s); err != nil {
