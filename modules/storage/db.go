@@ -216,7 +216,7 @@ func (d *DB) Admit(ctx context.Context, usedByCluster bool) error {
 	case !usedByCluster:
 		return e.setup.pendingAdmission
 	}
-	return d.whileOpen(func() error { return e.setup.grantProgramSchemaUse(ctx) })
+	return d.whileOpen(func() error { return e.setup.completeAdmission(ctx) })
 }
 
 // submit passes a write to the SQLite or PostgreSQL engine, and waits for the result. reusable reports whether r may be used for

@@ -247,9 +247,9 @@ func (s *postgresSchemaSetup) registerProgramAsAdditionalUser(ctx context.Contex
 	return nil
 }
 
-// grantProgramSchemaUse registers this application as a user of a schema that a different application has created. It also saves the schema's
+// completeAdmission registers this application as a user of a schema that a different application has created. It also saves the schema's
 // ID in the data dir.
-func (s *postgresSchemaSetup) grantProgramSchemaUse(ctx context.Context) error {
+func (s *postgresSchemaSetup) completeAdmission(ctx context.Context) error {
 	if err := s.registerProgramAsAdditionalUser(ctx, s.pools.internal, s.pendingAdmission.Others); err != nil {
 		return err
 	}
