@@ -23,7 +23,8 @@
 //  1. boundCall.invokeRemote (call_remote.go) encodes the request as CBOR (codec.go).
 //  2. Remote.call (route.go) picks an instance of the module with package balance. It waits if there is none, and retries when that
 //     is safe.
-//  3. peer.send (peer.go) gets the connection to that node, dialing if necessary, and calls [wire.Conn.Call].
+//  3. peer.send (peer.go) gets the connection to that node, dialing if necessary. outgoingCall.sendOn (route.go) checks the node's
+//     certificate, attaches the signature of the principal, and calls [wire.Conn.Call].
 //  4. On the other node, the wire server calls [Dispatcher.HandleRequest] (inbound.go). It verifies the caller and the principal,
 //     decodes the request, runs the handler and encodes the reply.
 //  5. invokeRemote decodes the reply, and records the call as invoke does.

@@ -31,8 +31,7 @@ type response struct {
 	signedInByCookie bool
 	// statusOverride, if it is not 0, replaces the status that is passed to WriteHeader.
 	statusOverride int16
-	// blockedCookies names the token cookies that the response must not set, because the request came from an untrusted origin. It is
-	// nil otherwise.
+	// blockedCookies is set only for a request from an untrusted origin. It names the token cookies that the response must not set.
 	blockedCookies *cookieConfig
 	// cors is the policy that applies to the request, or nil if the API adds no CORS headers. origin is the request's Origin header.
 	cors   *CORS

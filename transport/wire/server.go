@@ -131,8 +131,9 @@ func (s *Server) Drain(ctx context.Context) error {
 	}
 }
 
-// Review disconnects peers that are no longer trusted. A peer for which isTrusted returns false first gets a go-away, which lets its
-// calls finish. If it already got one, for example in the previous Review, its connection is closed.
+// Review removes peers that are no longer trusted, in two steps. When isTrusted first returns false for a peer, Review sends it a
+// go-away frame, which lets its running calls finish. If the peer already has a go-away, for example from the previous Review, its
+// connection is closed.
 func (s *Server) Review(isTrusted func(net.Conn) bool) {
 	s.mu.Lock()
 	peers := slices.Collect(maps.Keys(s.peers))

@@ -37,8 +37,8 @@ func (in *inbox) Has(ctx context.Context, r events.Receipt) (bool, error) {
 
 // Once runs the handler fn unless the event has been handled before, and reports whether fn ran.
 //
-// One transaction holds the writes of fn and the record that the event was handled. It is committed only if fn and Once return nil. An
-// error from fn is returned unchanged. All other errors come from storage.Queries.Write.
+// One transaction holds the writes of fn and the record that the event was handled. An error from fn rolls both back, and is returned
+// unchanged. All other errors come from storage.Queries.Write.
 func (in *inbox) Once(ctx context.Context, r events.Receipt, fn func(context.Context) error) (ran bool, err error) {
 	err = in.db.Write(writeflag.Interruptible.Set(ctx), func(ctx context.Context, q preparedStatements) error {
 		e := &events.Effect{Receipt: r}

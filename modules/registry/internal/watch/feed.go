@@ -12,8 +12,8 @@ import (
 	"holon/transport/wake"
 )
 
-// feed holds the current instances and the most recent events, for streaming to clients. Each event is encoded once for all clients,
-// without the error texts of failed health checks. The feed encodes an event again for each client that may see those texts.
+// feed holds the current instances and the most recent events, for streaming to clients. Most clients share one encoding of each
+// event, which omits the error texts of failed health checks. A client that may see those texts gets an encoding of its own.
 type feed struct {
 	id string
 

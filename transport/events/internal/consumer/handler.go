@@ -122,9 +122,11 @@ func (h *subscriberHandler) respond(ctx context.Context, responder *reconcile.Re
 	return responder.Respond(ctx, req)
 }
 
-// consume is the function that the watermill router calls for each message. It registers the message as running work, because the
-// router does not wait for a message that arrives while it closes. After an error, it writes the reason into the message's metadata,
-// because a nack carries no reason.
+// consume handles one message. The watermill router calls it in a new goroutine for each message, which lets effectWriter collect
+// several events into one transaction. The router acks the message if consume returns nil.
+//
+// consume registers the message as running work, because the router does not wait for a message that arrives while it closes. After an
+// error, it writes the reason into the message's metadata, because a nack carries no reason.
 func (h *subscriberHandler) consume(m *message.Message) error {
 	var err error = errStopping
 	if h.work.requests.Begin() {

@@ -325,9 +325,10 @@ type Entry struct {
 }
 
 // Inbox records which events a module's subscribers have handled, so that duplicate deliveries are skipped. Each record is a Receipt.
+// The type inbox of package eventlog implements it.
 type Inbox interface {
 	// Once runs the event handler fn, unless the event that r names was handled already. It reports whether fn ran. It records the
-	// event as handled in the same transaction as fn's changes. The transaction commits only if both fn and Once return nil.
+	// event as handled in the same transaction as fn's changes. If Once returns nil, that transaction has committed.
 	Once(ctx context.Context, r Receipt, fn func(context.Context) error) (ran bool, err error)
 	// OnceEach runs several event handlers in one transaction, and skips each event that was handled already. It sets Effect.Ran for
 	// each new event. If one handler fails, OnceEach rolls back all of them and returns an error. Each handler gets the values of its
