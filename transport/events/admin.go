@@ -125,7 +125,7 @@ func (a *Admin) List(ctx context.Context, f Filter) ([]Entry, error) {
 	}
 	var all []Entry
 	for _, o := range a.outboxes {
-		entries, err := o.store.Admin.List(ctx, f)
+		entries, err := o.ports.Admin.List(ctx, f)
 		if err != nil {
 			return nil, fmt.Errorf("list events of %s: %w", o.module, err)
 		}
@@ -147,14 +147,14 @@ func (a *Admin) List(ctx context.Context, f Filter) ([]Entry, error) {
 // this node has the event.
 func (a *Admin) Event(ctx context.Context, id string) (*Event, []Entry, error) {
 	for _, o := range a.outboxes {
-		e, err := o.store.Admin.Event(ctx, id)
+		e, err := o.ports.Admin.Event(ctx, id)
 		if err != nil {
 			return nil, nil, fmt.Errorf("read event %s of %s: %w", id, o.module, err)
 		}
 		if e == nil {
 			continue
 		}
-		entries, err := o.store.Admin.List(ctx, Filter{ID: id})
+		entries, err := o.ports.Admin.List(ctx, Filter{ID: id})
 		if err != nil {
 			return nil, nil, fmt.Errorf("list deliveries of event %s: %w", id, err)
 		}
@@ -266,7 +266,7 @@ func (a *Admin) Timers(ctx context.Context, topic, key string, limit int) (all [
 		return nil, err
 	}
 	for _, o := range a.outboxes {
-		some, err := o.store.Timers.Timers(ctx, topic, key, limit)
+		some, err := o.ports.Timers.Timers(ctx, topic, key, limit)
 		if err != nil {
 			return nil, fmt.Errorf("list timers of %s: %w", o.module, err)
 		}
@@ -279,7 +279,7 @@ func (a *Admin) Timers(ctx context.Context, topic, key string, limit int) (all [
 // TimerCounts returns a count for each of this node's modules that has timers.
 func (a *Admin) TimerCounts(ctx context.Context) (all []TimerCount, err error) {
 	for _, o := range a.outboxes {
-		n, next, err := o.store.Timers.CountTimers(ctx, MaxTimersCounted)
+		n, next, err := o.ports.Timers.CountTimers(ctx, MaxTimersCounted)
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", o.module, err)
 		}
@@ -302,7 +302,7 @@ func (a *Admin) MoveTimer(ctx context.Context, topic, key string, due time.Time)
 		if !due.IsZero() {
 			due = o.clock.dueTime(due)
 		}
-		was, err := o.store.Timers.MoveTimer(ctx, topic, key, due)
+		was, err := o.ports.Timers.MoveTimer(ctx, topic, key, due)
 		if was {
 			wake.Notify(o.timers.changed)
 		}
@@ -361,7 +361,7 @@ func (a *Admin) countStoppedOutboxes() (n int) {
 func (a *Admin) readEventsAfter(ctx context.Context, after map[string]string, limit int) ([]Event, error) {
 	var out []Event
 	for _, o := range a.outboxes {
-		events, err := o.store.Admin.Tail(ctx, after[o.module], limit)
+		events, err := o.ports.Admin.Tail(ctx, after[o.module], limit)
 		switch {
 		case err != nil && o.stopped.Load(): // the outbox has stopped, so its store is closed
 		case err != nil:

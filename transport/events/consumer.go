@@ -59,7 +59,7 @@ func NewConsumer(p ConsumerParams) (*Consumer, error) {
 		subscriptions[i] = consumer.Subscription{Subscriber: s.Subscriber, Handlers: s.handlers}
 	}
 	return consumer.New(consumer.Config{
-		Module: p.Module, Store: inbox, Middleware: p.Middleware, Source: p.Source, Attach: attach, Settings: p.Settings, Log: p.Log,
+		Module: p.Module, Ports: inbox, Middleware: p.Middleware, Source: p.Source, Attach: attach, Settings: p.Settings, Log: p.Log,
 		Release: p.Release, Tracer: p.Tracer, Now: cmp.Or(p.Clock, NewClock(p.Log)).now, Metrics: consumerMetrics{p.Metrics},
 	}, p.Declared, subscriptions)
 }

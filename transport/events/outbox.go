@@ -28,7 +28,7 @@ import (
 // holon itself calls the other methods.
 type Outbox struct {
 	module   string
-	store    *model.Ports
+	ports    *model.Ports
 	settings Settings
 	log      *slog.Logger
 	metrics  *Metrics
@@ -120,7 +120,7 @@ func NewOutbox(p OutboxParams) (*Outbox, error) {
 		store, publisher = adaptOutboxParams(p)
 	}
 	o := &Outbox{
-		module: p.Module, store: store, settings: p.Settings, log: p.Log, metrics: p.Metrics, clock: cmp.Or(p.Clock, NewClock(p.Log)),
+		module: p.Module, ports: store, settings: p.Settings, log: p.Log, metrics: p.Metrics, clock: cmp.Or(p.Clock, NewClock(p.Log)),
 		topics: make(map[string]*topic), appendEvent: store.Log.Append, refusedTotal: p.Metrics.refusedTotal.WithLabelValues(p.Module),
 		backlog: &backlogCounter{module: p.Module, store: store.Log, log: p.Log},
 	}
@@ -131,7 +131,7 @@ func NewOutbox(p OutboxParams) (*Outbox, error) {
 	o.timers = &timerRunner{store: store.Timers, clock: o.clock, log: p.Log, changed: make(chan struct{}, 1), isLeader: o.IsLeader, admit: o.checkCapacity, fire: o.publishTimer}
 	cfg := relay.Config{
 		Module: p.Module, Release: p.Release, Boot: p.Boot, Outlets: p.Outlets, Inlets: p.Inlets, Topics: make(map[string][]string),
-		Store: store, Publisher: publisher, Instances: bus.InstanceLister(p.Publisher), Settings: p.Settings, Log: p.Log,
+		Ports: store, Publisher: publisher, Instances: bus.InstanceLister(p.Publisher), Settings: p.Settings, Log: p.Log,
 		Metrics: func(subscriber string) relay.Metrics { return p.Metrics.relayMetrics(p.Module, subscriber) },
 		DroppedCounter: func(outlet string) prometheus.Counter {
 			return p.Metrics.droppedTotal.WithLabelValues(outlet, p.Module)
@@ -228,7 +228,7 @@ func (o *Outbox) PublishAt(ctx context.Context, at time.Time, f contract.Fact) e
 		return err
 	}
 	t := Timer{Topic: f.Topic, Key: f.Key, Due: o.clock.dueTime(at).UTC().Truncate(time.Microsecond), Version: f.Version, Schema: f.Schema, Data: data}
-	return o.store.Timers.SetTimer(ctx, t, func() { o.timers.wakeIfDueBeforeNextCheck(t.Due) })
+	return o.ports.Timers.SetTimer(ctx, t, func() { o.timers.wakeIfDueBeforeNextCheck(t.Due) })
 }
 
 // Cancel removes the timer that PublishAt has set for a topic and key, in the transaction that ctx belongs to. It reports whether the timer
@@ -237,7 +237,7 @@ func (o *Outbox) Cancel(ctx context.Context, topic contract.AnyTopic, key string
 	if !contract.InTransaction(ctx) {
 		return false, fmt.Errorf("cancel %s: not inside a transaction: use the context that the write function was given", topic.Info().Name)
 	}
-	return o.store.Timers.DropTimer(ctx, topic.Info().Name, key)
+	return o.ports.Timers.DropTimer(ctx, topic.Info().Name, key)
 }
 
 // publishTimer publishes the event of a due timer. If this release does not know the timer's topic, the timer is postponed by an hour,
@@ -247,10 +247,10 @@ func (o *Outbox) publishTimer(ctx context.Context, timer Timer) error {
 	if t == nil {
 		o.log.WarnContext(ctx, "a due timer has a topic that this release does not know, and is postponed by an hour", "topic", timer.Topic, "key", timer.Key)
 		timer.Due = timer.Due.Add(max(time.Since(timer.Due), 0) + time.Hour)
-		return o.store.Timers.SetTimer(ctx, timer, func() {})
+		return o.ports.Timers.SetTimer(ctx, timer, func() {})
 	}
 	e := &Event{Topic: timer.Topic, Key: timer.Key, Version: timer.Version, Schema: timer.Schema, Time: eventTime(), Timer: timer.ID, Data: timer.Data}
-	return o.store.Log.Append(ctx, e, t.subscribers, t.afterCommitCallback(e))
+	return o.ports.Log.Append(ctx, e, t.subscribers, t.afterCommitCallback(e))
 }
 
 // eventTime returns the current time with the precision that the log stores.
@@ -349,7 +349,7 @@ func (o *Outbox) Stop() {
 }
 
 func (o *Outbox) cleanUpEvents(ctx context.Context) {
-	o.cleanUpAsLeader(ctx, "events", o.settings.Keep, o.store.Log.Forget)
+	o.cleanUpAsLeader(ctx, "events", o.settings.Keep, o.ports.Log.Forget)
 }
 
 // cleanUpAsLeader periodically deletes rows that are older than retention, until ctx ends. Only one node of the module, its leader,
@@ -391,7 +391,7 @@ func (o *Outbox) Backlog(ctx context.Context) ([]Backlog, error) { return o.back
 // Disk returns the result of the last check of the disk that holds the module's store. It never blocks.
 func (o *Outbox) Disk() DiskState {
 	s := o.disk.state()
-	s.Elsewhere = o.store.Shared
+	s.Elsewhere = o.ports.Shared
 	return s
 }
 
@@ -401,14 +401,14 @@ func (o *Outbox) RelayStates() []RelayState { return o.relay.SubscriberStates() 
 // Retry sends the matching deliveries again at once, resets their attempt counts, and returns their number. It applies to deliveries
 // that wait for a retry or are parked as dead letters.
 func (o *Outbox) Retry(ctx context.Context, f Filter) (int, error) {
-	deliveries, err := o.store.Admin.Retry(ctx, f)
+	deliveries, err := o.ports.Admin.Retry(ctx, f)
 	o.relay.OnRetry(f.Subscriber, deliveries)
 	return len(deliveries), o.recountAfterCommand(ctx, "retry", err)
 }
 
 // Drop permanently removes the matching unfinished deliveries, and returns their number.
 func (o *Outbox) Drop(ctx context.Context, f Filter) (int, error) {
-	ids, err := o.store.Admin.Drop(ctx, f)
+	ids, err := o.ports.Admin.Drop(ctx, f)
 	o.relay.OnDrop(ids)
 	return len(ids), o.recountAfterCommand(ctx, "drop", err)
 }
@@ -431,7 +431,7 @@ func (o *Outbox) Replay(ctx context.Context, subscriber, replayID string, f Filt
 	if err := admit(); err != nil {
 		return 0, err
 	}
-	n, err := o.store.Admin.Replay(ctx, subscriber, replayID, topics, f, o.relay.Enqueue)
+	n, err := o.ports.Admin.Replay(ctx, subscriber, replayID, topics, f, o.relay.Enqueue)
 	return n, o.recountAfterCommand(ctx, "replay", err)
 }
 

@@ -28,7 +28,7 @@ type store struct {
 	hang bool
 }
 
-func (s *store) Update(ctx context.Context, _ func(context.Context, core.Rows) error) error {
+func (s *store) Update(ctx context.Context, _ func(context.Context, core.Tables) error) error {
 	s.calls.Add(1)
 	if s.hang {
 		<-ctx.Done()

@@ -71,9 +71,9 @@ func TestCleanupStopsWithItsContext(t *testing.T) {
 
 func putResponses(t *testing.T, s core.Store, subject string, n int, at time.Time) {
 	t.Helper()
-	require.NoError(t, s.Update(t.Context(), func(ctx context.Context, rows core.Rows) error {
+	require.NoError(t, s.Update(t.Context(), func(ctx context.Context, tables core.Tables) error {
 		for i := range n {
-			if _, err := rows.PutResponse(ctx, core.StoredResponse{ScopedIdempotencyKey: scope(subject, i), StoredAt: at}, time.Time{}); err != nil {
+			if _, err := tables.PutResponse(ctx, core.StoredResponse{ScopedIdempotencyKey: scope(subject, i), StoredAt: at}, time.Time{}); err != nil {
 				return err
 			}
 		}
@@ -87,9 +87,9 @@ func scope(subject string, i int) core.ScopedIdempotencyKey {
 
 func countResponses(t *testing.T, s core.Store, subject string, among int) (found int) {
 	t.Helper()
-	require.NoError(t, s.View(t.Context(), func(ctx context.Context, rows core.Rows) error {
+	require.NoError(t, s.View(t.Context(), func(ctx context.Context, tables core.Tables) error {
 		for i := range among {
-			switch _, err := rows.Response(ctx, scope(subject, i)); {
+			switch _, err := tables.Response(ctx, scope(subject, i)); {
 			case err == nil:
 				found++
 			case !errors.Is(err, core.ErrNotFound):

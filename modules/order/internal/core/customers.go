@@ -28,17 +28,17 @@ var errUnknownCustomer = errors.New("the user is not in the table of customers")
 //
 // The check and the insert share one transaction, because the user may be deleted at the same time. If the deletion commits first, the
 // order is rejected. If the order commits first, the deletion finds and cancels it.
-func insertOrder(ctx context.Context, rows Rows, o order.Order, userExists bool) error {
+func insertOrder(ctx context.Context, tables Tables, o order.Order, userExists bool) error {
 	if userExists {
-		if err := rows.MergeCustomer(ctx, Customer{UserID: o.UserID}); err != nil {
+		if err := tables.MergeCustomer(ctx, Customer{UserID: o.UserID}); err != nil {
 			return err
 		}
 	}
-	added, err := rows.Insert(ctx, o)
+	added, err := tables.Insert(ctx, o)
 	if added || err != nil {
 		return err
 	}
-	switch _, err := rows.Customer(ctx, o.UserID); {
+	switch _, err := tables.Customer(ctx, o.UserID); {
 	case err == nil: // the record exists, so the insert was skipped because the user is deleted
 		return errUserDeleted
 	case errors.Is(err, ErrNotFound):
@@ -72,9 +72,9 @@ func (c *Core) UserDeleted(ctx context.Context, e user.Changed) error {
 // ForgetCustomers removes this module's copies of the given users, including deleted users. holon calls it after a database was
 // restored from a backup, and then delivers the current state of each of these users who still exists.
 func (c *Core) ForgetCustomers(ctx context.Context, ids []string) error {
-	return c.store.Update(ctx, func(ctx context.Context, rows Rows) error {
+	return c.store.Update(ctx, func(ctx context.Context, tables Tables) error {
 		for _, id := range ids {
-			if err := rows.RemoveCustomer(ctx, id); err != nil {
+			if err := tables.RemoveCustomer(ctx, id); err != nil {
 				return err
 			}
 		}
@@ -83,8 +83,8 @@ func (c *Core) ForgetCustomers(ctx context.Context, ids []string) error {
 }
 
 // saveCustomerTxFunc returns a function that saves c in the table of customers. Pass the function to Store.Join or Store.Update.
-func saveCustomerTxFunc(c Customer) func(context.Context, Rows) error {
-	return func(ctx context.Context, rows Rows) error { return rows.MergeCustomer(ctx, c) }
+func saveCustomerTxFunc(c Customer) func(context.Context, Tables) error {
+	return func(ctx context.Context, tables Tables) error { return tables.MergeCustomer(ctx, c) }
 }
 
 // cancelBatchSize limits how many orders of a deleted user one transaction cancels, so that new orders are not delayed for long.
@@ -101,14 +101,14 @@ func (c *Core) CancelOrders(ctx context.Context, e user.Changed) error {
 	for before := ""; ; {
 		var found []order.Order
 		// The search may be slow, so it runs outside of a transaction, where it delays no writer.
-		err := c.store.View(ctx, func(ctx context.Context, rows Rows) (err error) {
-			found, err = rows.OrdersBefore(ctx, e.ID, order.Created, before, cancelBatchSize)
+		err := c.store.View(ctx, func(ctx context.Context, tables Tables) (err error) {
+			found, err = tables.OrdersBefore(ctx, e.ID, order.Created, before, cancelBatchSize)
 			return err
 		})
 		if err != nil || len(found) == 0 {
 			return err
 		}
-		if err := c.store.Update(ctx, func(ctx context.Context, rows Rows) error { return c.cancelIfStillCreated(ctx, rows, found) }); err != nil {
+		if err := c.store.Update(ctx, func(ctx context.Context, tables Tables) error { return c.cancelIfStillCreated(ctx, tables, found) }); err != nil {
 			return err
 		}
 		before = found[len(found)-1].ID
@@ -117,16 +117,16 @@ func (c *Core) CancelOrders(ctx context.Context, e user.Changed) error {
 
 // cancelIfStillCreated cancels each of the found orders that still has the status Created. It reads each order again, because the
 // search ran outside of this transaction.
-func (c *Core) cancelIfStillCreated(ctx context.Context, rows Rows, found []order.Order) error {
+func (c *Core) cancelIfStillCreated(ctx context.Context, tables Tables, found []order.Order) error {
 	for _, o := range found {
-		o, err := rows.Order(ctx, o.ID)
+		o, err := tables.Order(ctx, o.ID)
 		if err != nil {
 			return err
 		}
 		if o.Status != order.Created {
 			continue
 		}
-		if _, err := c.setStatus(ctx, rows, o, order.Cancelled); err != nil {
+		if _, err := c.setStatus(ctx, tables, o, order.Cancelled); err != nil {
 			return err
 		}
 	}

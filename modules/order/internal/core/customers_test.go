@@ -42,7 +42,7 @@ type handler func(*core.Core, context.Context, user.Changed) error
 
 // deliver runs a handler in a transaction, as the inbox does.
 func deliver(ctx context.Context, s core.Store, o *core.Core, handle handler, e user.Changed) error {
-	return s.Update(ctx, func(ctx context.Context, _ core.Rows) error { return handle(o, ctx, e) })
+	return s.Update(ctx, func(ctx context.Context, _ core.Tables) error { return handle(o, ctx, e) })
 }
 
 func TestKnownUserOrdersWhileTheUserModuleIsDown(t *testing.T) {
@@ -163,8 +163,8 @@ func TestReplayNeedsNoUser(t *testing.T) {
 
 	// Bob's response was stored by a release that had no table of customers.
 	want.Order.UserID = "bob"
-	require.NoError(t, s.Update(t.Context(), func(ctx context.Context, rows core.Rows) error {
-		_, err := rows.PutResponse(ctx, core.StoredResponse{
+	require.NoError(t, s.Update(t.Context(), func(ctx context.Context, tables core.Tables) error {
+		_, err := tables.PutResponse(ctx, core.StoredResponse{
 			ScopedIdempotencyKey: core.ScopedIdempotencyKey{Subject: "bob", Operation: order.Place.Name, Key: "k"},
 			Fingerprint:          penRequest("k").Once.Fingerprint, Order: want.Order, StoredAt: newClock().now()}, time.Time{})
 		return err
@@ -179,8 +179,8 @@ func TestReplayNeedsNoUser(t *testing.T) {
 
 // customer reads the record of a user.
 func customer(t require.TestingT, s core.Store, id string) (c core.Customer) {
-	require.NoError(t, s.View(context.Background(), func(ctx context.Context, rows core.Rows) (err error) {
-		c, err = rows.Customer(ctx, id)
+	require.NoError(t, s.View(context.Background(), func(ctx context.Context, tables core.Tables) (err error) {
+		c, err = tables.Customer(ctx, id)
 		return err
 	}))
 	return c
@@ -189,8 +189,8 @@ func customer(t require.TestingT, s core.Store, id string) (c core.Customer) {
 // orders returns all orders of a user, newest first.
 func orders(t testing.TB, s core.Store, userID string) (all []order.Order) {
 	t.Helper()
-	require.NoError(t, s.View(t.Context(), func(ctx context.Context, rows core.Rows) (err error) {
-		all, err = rows.OrdersBefore(ctx, userID, "", "", 100_000)
+	require.NoError(t, s.View(t.Context(), func(ctx context.Context, tables core.Tables) (err error) {
+		all, err = tables.OrdersBefore(ctx, userID, "", "", 100_000)
 		return err
 	}))
 	return all

@@ -40,8 +40,8 @@ func fillOrders(t testing.TB, s core.Store, n int) {
 	t.Helper()
 	now := time.Now().UTC().Truncate(time.Microsecond)
 	for done := 0; done < n; {
-		require.NoError(t, s.Update(t.Context(), func(ctx context.Context, rows core.Rows) error {
-			if err := rows.MergeCustomer(ctx, core.Customer{UserID: "ada", Version: 1}); err != nil {
+		require.NoError(t, s.Update(t.Context(), func(ctx context.Context, tables core.Tables) error {
+			if err := tables.MergeCustomer(ctx, core.Customer{UserID: "ada", Version: 1}); err != nil {
 				return err
 			}
 			for range min(n-done, 5000) {
@@ -54,7 +54,7 @@ func fillOrders(t testing.TB, s core.Store, n int) {
 				if done%1000 == 0 {
 					o.Status = order.Cancelled
 				}
-				if _, err := rows.Insert(ctx, o); err != nil {
+				if _, err := tables.Insert(ctx, o); err != nil {
 					return err
 				}
 				done++

@@ -56,10 +56,10 @@ func newIdempotentRequest(p contract.Principal, operation string, o contract.Onc
 // There is no search after an error with the code DeadlineExceeded. That code includes "outcome_unknown", which package storage
 // returns if PostgreSQL did not confirm a commit. The change may have been stored in that case, so the client must get this error
 // unchanged.
-func (c *Core) runOncePerIdempotencyKey(ctx context.Context, request idempotentRequest, change func(context.Context, Rows) (order.Order, error)) (order.Result, error) {
+func (c *Core) runOncePerIdempotencyKey(ctx context.Context, request idempotentRequest, change func(context.Context, Tables) (order.Order, error)) (order.Result, error) {
 	var result order.Result
-	updateErr := c.store.Update(ctx, func(ctx context.Context, rows Rows) error {
-		after, err := change(ctx, rows)
+	updateErr := c.store.Update(ctx, func(ctx context.Context, tables Tables) error {
+		after, err := change(ctx, tables)
 		if err != nil {
 			return err
 		}
@@ -68,7 +68,7 @@ func (c *Core) runOncePerIdempotencyKey(ctx context.Context, request idempotentR
 			return nil
 		}
 		now := c.timestamp()
-		stored, err := rows.PutResponse(ctx, StoredResponse{ScopedIdempotencyKey: request.scope, Fingerprint: request.Fingerprint, Order: after, StoredAt: now}, now.Add(-ResponseTTL))
+		stored, err := tables.PutResponse(ctx, StoredResponse{ScopedIdempotencyKey: request.scope, Fingerprint: request.Fingerprint, Order: after, StoredAt: now}, now.Add(-ResponseTTL))
 		if err == nil && !stored {
 			err = errDuplicateKey
 		}
@@ -98,8 +98,8 @@ func (c *Core) findStoredResponse(ctx context.Context, request idempotentRequest
 		return order.Result{}, nil
 	}
 	var response StoredResponse
-	err := c.store.ViewDurable(ctx, func(ctx context.Context, rows Rows) (err error) {
-		response, err = rows.Response(ctx, request.scope)
+	err := c.store.ViewDurable(ctx, func(ctx context.Context, tables Tables) (err error) {
+		response, err = tables.Response(ctx, request.scope)
 		return err
 	})
 	switch {
@@ -125,8 +125,8 @@ const cleanupBatchSize = 500
 func (c *Core) RemoveExpiredResponses(ctx context.Context) error {
 	for {
 		var removed int
-		err := c.store.Update(ctx, func(ctx context.Context, rows Rows) (err error) {
-			removed, err = rows.RemoveResponses(ctx, c.timestamp().Add(-ResponseTTL), cleanupBatchSize)
+		err := c.store.Update(ctx, func(ctx context.Context, tables Tables) (err error) {
+			removed, err = tables.RemoveResponses(ctx, c.timestamp().Add(-ResponseTTL), cleanupBatchSize)
 			return err
 		})
 		if err != nil || removed < cleanupBatchSize {

@@ -20,9 +20,9 @@ type brokenStore struct {
 	responses, commit error
 }
 
-func (b *brokenStore) Update(ctx context.Context, fn func(context.Context, core.Rows) error) error {
-	return b.Store.Update(ctx, func(ctx context.Context, rows core.Rows) error {
-		if err := fn(ctx, brokenRows{rows, b.responses}); err != nil {
+func (b *brokenStore) Update(ctx context.Context, fn func(context.Context, core.Tables) error) error {
+	return b.Store.Update(ctx, func(ctx context.Context, tables core.Tables) error {
+		if err := fn(ctx, brokenRows{tables, b.responses}); err != nil {
 			return err
 		}
 		return b.commit
@@ -30,7 +30,7 @@ func (b *brokenStore) Update(ctx context.Context, fn func(context.Context, core.
 }
 
 type brokenRows struct {
-	core.Rows
+	core.Tables
 	responses error
 }
 
@@ -38,7 +38,7 @@ func (b brokenRows) PutResponse(ctx context.Context, a core.StoredResponse, expi
 	if b.responses != nil {
 		return false, b.responses
 	}
-	return b.Rows.PutResponse(ctx, a, expired)
+	return b.Tables.PutResponse(ctx, a, expired)
 }
 
 // An order is never stored without its response, nor a response without its order.

@@ -60,8 +60,8 @@ func (c *Core) completeAndStoreOrder(ctx context.Context, request idempotentRequ
 	o.ID, o.Status, o.Version = uuid.Must(uuid.NewV7()).String(), order.Created, 1
 	o.CreatedAt = c.timestamp()
 	o.UpdatedAt = o.CreatedAt
-	return c.runOncePerIdempotencyKey(ctx, request, func(ctx context.Context, rows Rows) (order.Order, error) {
-		if err := insertOrder(ctx, rows, o, userExists); err != nil {
+	return c.runOncePerIdempotencyKey(ctx, request, func(ctx context.Context, tables Tables) (order.Order, error) {
+		if err := insertOrder(ctx, tables, o, userExists); err != nil {
 			return order.Order{}, err
 		}
 		return o, c.publisher.Publish(ctx, order.WasCreated.Fact(o))
@@ -74,8 +74,8 @@ const listName = "orders"
 // Get returns an order to its owner or to an admin.
 func (c *Core) Get(ctx context.Context, req order.GetRequest) (order.Order, error) {
 	var o order.Order
-	err := c.store.View(ctx, func(ctx context.Context, rows Rows) (err error) {
-		o, err = rows.Order(ctx, req.ID)
+	err := c.store.View(ctx, func(ctx context.Context, tables Tables) (err error) {
+		o, err = tables.Order(ctx, req.ID)
 		return err
 	})
 	if err == nil {
@@ -114,8 +114,8 @@ func (c *Core) List(ctx context.Context, req order.ListRequest) (order.Page, err
 			With(status.DetailHint, "use next_cursor of the previous page, unchanged")
 	}
 	var found []order.Order
-	err = c.store.View(ctx, func(ctx context.Context, rows Rows) (err error) {
-		found, err = rows.OrdersBefore(ctx, req.UserID, req.Status, before, limit+1)
+	err = c.store.View(ctx, func(ctx context.Context, tables Tables) (err error) {
+		found, err = tables.OrdersBefore(ctx, req.UserID, req.Status, before, limit+1)
 		return err
 	})
 	if err != nil {
@@ -149,8 +149,8 @@ func (c *Core) changeStatus(ctx context.Context, operation string, req order.Cha
 	if err != nil {
 		return order.Result{}, err
 	}
-	return c.runOncePerIdempotencyKey(ctx, request, func(ctx context.Context, rows Rows) (order.Order, error) {
-		o, err := rows.Order(ctx, req.ID)
+	return c.runOncePerIdempotencyKey(ctx, request, func(ctx context.Context, tables Tables) (order.Order, error) {
+		o, err := tables.Order(ctx, req.ID)
 		if err != nil {
 			return order.Order{}, err
 		}
@@ -161,16 +161,16 @@ func (c *Core) changeStatus(ctx context.Context, operation string, req order.Cha
 			return order.Order{}, status.New(status.Conflict, "wrong_order_status",
 				"the order is %s; only a created one can become %s", o.Status, newStatus).With("status", string(o.Status))
 		}
-		return c.setStatus(ctx, rows, o, newStatus)
+		return c.setStatus(ctx, tables, o, newStatus)
 	})
 }
 
 // setStatus saves an order with a new status and publishes the change, in the caller's transaction.
-func (c *Core) setStatus(ctx context.Context, rows Rows, o order.Order, newStatus order.Status) (order.Order, error) {
+func (c *Core) setStatus(ctx context.Context, tables Tables, o order.Order, newStatus order.Status) (order.Order, error) {
 	o.Status = newStatus
 	o.Version++
 	o.UpdatedAt = c.timestamp()
-	if err := rows.SaveStatus(ctx, o); err != nil {
+	if err := tables.SaveStatus(ctx, o); err != nil {
 		return order.Order{}, err
 	}
 	return o, c.publisher.Publish(ctx, topicByStatus[newStatus].Fact(o))
@@ -184,10 +184,10 @@ var topicByStatus = map[order.Status]contract.Topic[order.Order]{
 // CurrentState returns the latest event of each of the given orders, and leaves out IDs that do not exist. Subscribers use these
 // events to correct their data after a database was restored from a backup.
 func (c *Core) CurrentState(ctx context.Context, ids []string) (facts []contract.Fact, err error) {
-	err = c.store.View(ctx, func(ctx context.Context, rows Rows) error {
+	err = c.store.View(ctx, func(ctx context.Context, tables Tables) error {
 		facts = nil
 		for _, id := range ids {
-			switch o, err := rows.Order(ctx, id); {
+			switch o, err := tables.Order(ctx, id); {
 			case err == nil:
 				facts = append(facts, topicByStatus[o.Status].Fact(o))
 			case !errors.Is(err, ErrNotFound):

@@ -10,10 +10,10 @@ import (
 	"holon/transport/contract"
 )
 
-// ErrNotFound is the error of Rows for a row that does not exist.
+// ErrNotFound is the error of Tables for a row that does not exist.
 var ErrNotFound = errors.New("not found")
 
-// Store runs functions on the module's database, and passes each function the [Rows] with which it reads and writes the tables.
+// Store runs functions on the module's database, and passes each function the [Tables] with which it reads and writes the tables.
 //   - View runs a function that only reads.
 //   - ViewDurable is View for a read on which a successful response depends. When it returns nil, no failover can undo what fn has
 //     read.
@@ -23,16 +23,14 @@ var ErrNotFound = errors.New("not found")
 // Package store implements Store by embedding storage.Rows. A call of Update therefore goes to storage.Rows.Update, and from there to
 // storage.Queries.Write, which runs the transaction.
 type Store interface {
-	View(ctx context.Context, fn func(context.Context, Rows) error) error
-	ViewDurable(ctx context.Context, fn func(context.Context, Rows) error) error
-	Update(ctx context.Context, fn func(context.Context, Rows) error) error
-	Join(ctx context.Context, fn func(context.Context, Rows) error) error
+	View(ctx context.Context, fn func(context.Context, Tables) error) error
+	ViewDurable(ctx context.Context, fn func(context.Context, Tables) error) error
+	Update(ctx context.Context, fn func(context.Context, Tables) error) error
+	Join(ctx context.Context, fn func(context.Context, Tables) error) error
 }
 
-// Rows reads and writes the module's tables. The type sqlRows in package store implements it with SQL.
-//
-// Despite the name, storage.Rows is something else: an adapter that implements most of [Store].
-type Rows interface {
+// Tables reads and writes the module's tables. The type sqlRows in package store implements it with SQL.
+type Tables interface {
 	Order(ctx context.Context, id string) (order.Order, error)
 	// OrdersBefore returns up to limit orders, newest first. It filters by user, by status, and by an order ID that is less than
 	// before. An empty argument turns its filter off.

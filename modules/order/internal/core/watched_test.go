@@ -18,7 +18,7 @@ type watchedStore struct {
 	viewed func()
 }
 
-func (w *watchedStore) View(ctx context.Context, fn func(context.Context, core.Rows) error) error {
+func (w *watchedStore) View(ctx context.Context, fn func(context.Context, core.Tables) error) error {
 	w.views++
 	err := w.Store.View(ctx, fn)
 	if w.viewed != nil {
@@ -27,10 +27,10 @@ func (w *watchedStore) View(ctx context.Context, fn func(context.Context, core.R
 	return err
 }
 
-func (w *watchedStore) Update(ctx context.Context, fn func(context.Context, core.Rows) error) error {
+func (w *watchedStore) Update(ctx context.Context, fn func(context.Context, core.Tables) error) error {
 	w.updates++
-	return w.Store.Update(ctx, func(ctx context.Context, rows core.Rows) error {
-		watched := &watchedRows{Rows: rows, w: w}
+	return w.Store.Update(ctx, func(ctx context.Context, tables core.Tables) error {
+		watched := &watchedRows{Tables: tables, w: w}
 		err := fn(ctx, watched)
 		if watched.saved > 0 {
 			w.saved = append(w.saved, watched.saved)
@@ -40,18 +40,18 @@ func (w *watchedStore) Update(ctx context.Context, fn func(context.Context, core
 }
 
 type watchedRows struct {
-	core.Rows
+	core.Tables
 	w     *watchedStore
 	saved int
 }
 
 func (r *watchedRows) RemoveResponses(ctx context.Context, before time.Time, limit int) (int, error) {
-	n, err := r.Rows.RemoveResponses(ctx, before, limit)
+	n, err := r.Tables.RemoveResponses(ctx, before, limit)
 	r.w.removed = append(r.w.removed, n)
 	return n, err
 }
 
 func (r *watchedRows) SaveStatus(ctx context.Context, o order.Order) error {
 	r.saved++
-	return r.Rows.SaveStatus(ctx, o)
+	return r.Tables.SaveStatus(ctx, o)
 }

@@ -47,7 +47,7 @@ type FullTransport interface {
 // Direct is the Publisher of a node. It sends messages to this process if the subscriber runs here, and otherwise to another node.
 type Direct struct {
 	local *Local
-	// transport reaches other nodes. A single node has one too, whose sends fail with errNoOtherNodes. It is nil only if the caller of
+	// transport reaches other nodes. A single node has one too, whose sends always fail. It is nil only if the caller of
 	// NewDirect passes none.
 	transport FullTransport
 }

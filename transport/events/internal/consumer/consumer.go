@@ -33,9 +33,9 @@ import (
 // Config is what a Consumer needs. The consumer and its parts only read it.
 type Config struct {
 	// The fields from Module to Tracer are the consumer's options, which events.ConsumerParams documents. Module is the module's name,
-	// and Release is the program's version. Store gives access to the module's database.
+	// and Release is the program's version. Ports gives access to the module's database.
 	Module, Release string
-	Store           *model.Ports
+	Ports           *model.Ports
 	Middleware      []message.HandlerMiddleware
 	Source          message.Subscriber
 	Settings        model.Settings
@@ -166,7 +166,7 @@ func (c *Consumer) Start(ctx context.Context) error {
 	routerErr := make(chan error, 1)
 	running.Go(func() { routerErr <- router.Run(runCtx) })
 	running.Go(func() {
-		model.DeleteExpiredPeriodically(runCtx, c.cfg.Now, c.cfg.Log, "receipts", c.cfg.Settings.Keep+model.ReceiptGrace, c.cfg.Store.Inbox.ForgetReceipts)
+		model.DeleteExpiredPeriodically(runCtx, c.cfg.Now, c.cfg.Log, "receipts", c.cfg.Settings.Keep+model.ReceiptGrace, c.cfg.Ports.Inbox.ForgetReceipts)
 	})
 	select {
 	case <-router.Running():

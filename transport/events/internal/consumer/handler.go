@@ -90,13 +90,13 @@ func (h *subscriberHandler) registerWithSource(ctx context.Context) (err error) 
 	}
 	name, since := h.subscriber.Name, make(map[string]time.Time, len(h.byTopic))
 	for topic := range h.byTopic {
-		if since[topic], err = h.cfg.Store.CatchUp.Listen(ctx, name, topic); err != nil {
+		if since[topic], err = h.cfg.Ports.CatchUp.Listen(ctx, name, topic); err != nil {
 			return err
 		}
 	}
 	var responder *reconcile.Responder
 	if h.forget != nil {
-		if responder, err = reconcile.NewResponder(ctx, name, h.cfg.Store, h.forget); err != nil {
+		if responder, err = reconcile.NewResponder(ctx, name, h.cfg.Ports, h.forget); err != nil {
 			return err
 		}
 	}

@@ -182,7 +182,7 @@ func (jr *jobRunner) run(ctx context.Context, j *job, r model.Receipt, e *model.
 			return
 		}
 		defer func() { <-jr.slots }()
-		if jr.cfg.Store.Shared {
+		if jr.cfg.Ports.Shared {
 			var release func()
 			if release, j.err = jr.claimJob(ctx, j, r, cancel); j.err != nil {
 				return
@@ -205,7 +205,7 @@ func (jr *jobRunner) isAlreadyHandled(ctx context.Context, r model.Receipt) bool
 	if !jr.atConcurrencyLimit() {
 		return false
 	}
-	has, err := jr.cfg.Store.Inbox.Has(ctx, r)
+	has, err := jr.cfg.Ports.Inbox.Has(ctx, r)
 	return has && err == nil // after an error, handleUnlessDuplicate checks again and returns the error
 }
 
@@ -244,7 +244,7 @@ func (jr *jobRunner) acquireConcurrencySlot(ctx context.Context, j *job) error {
 // unreachable for too long, another node may take the lease over. claimJob then calls onLost.
 func (jr *jobRunner) claimJob(ctx context.Context, j *job, r model.Receipt, onLost context.CancelCauseFunc) (release func(), err error) {
 	holder := jr.claimHolder
-	if claimed, err := jr.cfg.Store.Inbox.Claim(ctx, r, holder, claimDuration); err != nil {
+	if claimed, err := jr.cfg.Ports.Inbox.Claim(ctx, r, holder, claimDuration); err != nil {
 		return nil, err
 	} else if !claimed {
 		return nil, errJobRunning
@@ -254,7 +254,7 @@ func (jr *jobRunner) claimJob(ctx context.Context, j *job, r model.Receipt, onLo
 	var renewer sync.WaitGroup
 	renewer.Go(func() {
 		wake.Every(renewing, claimRenewInterval, func(ctx context.Context) {
-			if claimed, err := jr.cfg.Store.Inbox.Claim(ctx, r, holder, claimDuration); err == nil && !claimed {
+			if claimed, err := jr.cfg.Ports.Inbox.Claim(ctx, r, holder, claimDuration); err == nil && !claimed {
 				onLost(errJobRunning)
 			}
 		})
@@ -267,7 +267,7 @@ func (jr *jobRunner) claimJob(ctx context.Context, j *job, r model.Receipt, onLo
 		}
 		ctx, cancel := context.WithTimeout(ctx, time.Second)
 		defer cancel()
-		_, _ = jr.cfg.Store.Inbox.Claim(ctx, r, holder, 0) // releases the claim; after an error it expires
+		_, _ = jr.cfg.Ports.Inbox.Claim(ctx, r, holder, 0) // releases the claim; after an error it expires
 	}, nil
 }
 
@@ -275,7 +275,7 @@ func (jr *jobRunner) claimJob(ctx context.Context, j *job, r model.Receipt, onLo
 // handled already.
 func (jr *jobRunner) handleUnlessDuplicate(ctx context.Context, j *job, r model.Receipt, e *model.Event, handler Handler, alreadyHandled bool) (ran bool, err error) {
 	if !alreadyHandled {
-		if alreadyHandled, err = jr.cfg.Store.Inbox.Has(ctx, r); err != nil {
+		if alreadyHandled, err = jr.cfg.Ports.Inbox.Has(ctx, r); err != nil {
 			return false, err
 		}
 	}

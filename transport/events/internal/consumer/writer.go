@@ -60,7 +60,7 @@ type queuedHandlerCall struct {
 
 func newEffectWriter(cfg *Config) *effectWriter {
 	return &effectWriter{
-		inbox: cfg.Store.Inbox, sizer: newBatchSizer(cfg.Store.Shared),
+		inbox: cfg.Ports.Inbox, sizer: newBatchSizer(cfg.Ports.Shared),
 		watchdog: handlerWatchdog{timeout: cfg.Settings.Timeout, log: cfg.Log},
 	}
 }

@@ -24,7 +24,7 @@ const requestTimeout = time.Minute
 // the publisher that reaches the subscriber.
 type Peer struct {
 	Subscriber string
-	Store      *model.Ports
+	Ports      *model.Ports
 	Publisher  model.Publisher
 	Log        *slog.Logger
 }
@@ -44,7 +44,7 @@ type MissedDeliveryCreator struct {
 
 // HasMissingDeliveries reports whether the log has events of the subscriber's topics for which no delivery to the subscriber was created.
 func (c *MissedDeliveryCreator) HasMissingDeliveries(ctx context.Context) (bool, error) {
-	return c.Store.CatchUp.Lacks(ctx, c.Subscriber, c.Topics)
+	return c.Ports.CatchUp.Lacks(ctx, c.Subscriber, c.Topics)
 }
 
 // Run creates the missing deliveries.
@@ -64,7 +64,7 @@ func (c *MissedDeliveryCreator) Run(ctx context.Context) error {
 			from[topic] = at
 		}
 	}
-	n, err := c.Store.CatchUp.CatchUp(ctx, c.Subscriber, from)
+	n, err := c.Ports.CatchUp.CatchUp(ctx, c.Subscriber, from)
 	if n > 0 {
 		c.OnCreated(n)
 		c.Log.InfoContext(ctx, "a new subscriber gets earlier events", "subscriber", c.Subscriber, "events", n)

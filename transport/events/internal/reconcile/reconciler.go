@@ -96,8 +96,8 @@ func (r *Reconciler) Run(ctx context.Context) {
 		return // the subscriber is unavailable, or cannot be compared
 	}
 	var epoch string
-	if r.Store.Shared {
-		epoch, err = r.Store.Reconcile.Epoch(ctx)
+	if r.Ports.Shared {
+		epoch, err = r.Ports.Reconcile.Epoch(ctx)
 	}
 	if err == nil && (inbox.Run != r.comparedRun || epoch != r.comparedEpoch) {
 		err = r.repairSubscriber(ctx, inbox)
@@ -118,10 +118,10 @@ func (r *Reconciler) Run(ctx context.Context) {
 // Pass an earlier result of model.Store.Epoch as epoch. If the database may have been restored since that call, nothing is recorded.
 // If epoch is empty, an existing record is left unchanged.
 func (r *Reconciler) SetCheckpoint(ctx context.Context, epoch string) error {
-	if !r.Store.Shared || !r.Forgets {
+	if !r.Ports.Shared || !r.Forgets {
 		return nil
 	}
-	last, err := r.Store.Admin.Tail(ctx, "", 1)
+	last, err := r.Ports.Admin.Tail(ctx, "", 1)
 	if err != nil {
 		return err
 	}
@@ -129,13 +129,13 @@ func (r *Reconciler) SetCheckpoint(ctx context.Context, epoch string) error {
 	if len(last) > 0 {
 		event = last[0].ID
 	}
-	return r.Store.Reconcile.SetCheckpoint(ctx, logCheckpointName(r.Subscriber), event, epoch)
+	return r.Ports.Reconcile.SetCheckpoint(ctx, logCheckpointName(r.Subscriber), event, epoch)
 }
 
 // repairSubscriber repairs the subscriber in two steps. First it undoes the events that the subscriber has handled but the log has lost. Then
 // it redelivers the events that the subscriber has lost.
 func (r *Reconciler) repairSubscriber(ctx context.Context, inbox model.ReconcileResponse) error {
-	gaps, err := r.Store.Reconcile.Gaps(ctx)
+	gaps, err := r.Ports.Reconcile.Gaps(ctx)
 	if err != nil {
 		return err
 	}
@@ -144,8 +144,8 @@ func (r *Reconciler) repairSubscriber(ctx context.Context, inbox model.Reconcile
 		return err
 	}
 	from := inbox.Known
-	if r.Store.Shared && inbox.Lists {
-		checkpoint, err := r.Store.Reconcile.Checkpoint(ctx, logCheckpointName(r.Subscriber))
+	if r.Ports.Shared && inbox.Lists {
+		checkpoint, err := r.Ports.Reconcile.Checkpoint(ctx, logCheckpointName(r.Subscriber))
 		if err != nil {
 			return err
 		}
@@ -186,7 +186,7 @@ func (r *Reconciler) undoEventsMissingFromLog(ctx context.Context, after string)
 		case len(resp.Handled) == 0:
 			return keys, nil
 		}
-		unknown, err := r.Store.Reconcile.Unknown(ctx, resp.Handled)
+		unknown, err := r.Ports.Reconcile.Unknown(ctx, resp.Handled)
 		if err != nil {
 			return keys, err
 		}
@@ -286,7 +286,7 @@ func (r *Reconciler) redeliverLostEvents(ctx context.Context, from string) error
 			return err
 		}
 		if len(page) > 0 {
-			if err := r.Store.Reconcile.Again(ctx, r.Subscriber, replay, page, r.Enqueue); err != nil {
+			if err := r.Ports.Reconcile.Again(ctx, r.Subscriber, replay, page, r.Enqueue); err != nil {
 				return err
 			}
 		}
@@ -303,7 +303,7 @@ func (r *Reconciler) redeliverLostEvents(ctx context.Context, from string) error
 func (r *Reconciler) findMissedDeliveries(ctx context.Context, after string) (missed []model.Delivery, last string, err error) {
 	since := time.Now().Add(-r.Keep) // the receipts of older events may have been removed
 	for len(missed) == 0 {
-		delivered, err := r.Store.Reconcile.Delivered(ctx, r.Subscriber, after, since, readSize)
+		delivered, err := r.Ports.Reconcile.Delivered(ctx, r.Subscriber, after, since, readSize)
 		if err != nil || len(delivered) == 0 {
 			return nil, "", err
 		}

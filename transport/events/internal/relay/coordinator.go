@@ -99,7 +99,7 @@ func (c *leaseCoordinator) run(ctx context.Context) {
 	defer func() {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), HeartbeatInterval)
 		defer cancel()
-		_, _, _ = c.cfg.Store.Poller.Enlist(ctx, c.node, 0) // ends the lease; after an error it expires a little later
+		_, _, _ = c.cfg.Ports.Poller.Enlist(ctx, c.node, 0) // ends the lease; after an error it expires a little later
 	}()
 	tick := time.NewTicker(HeartbeatInterval)
 	defer tick.Stop()
@@ -110,7 +110,7 @@ func (c *leaseCoordinator) run(ctx context.Context) {
 			lease = 0
 		}
 		var halfway <-chan time.Time
-		if h, err := c.cfg.Store.Poller.Heartbeat(ctx, c.node, lease); err == nil && joining && len(h.Nodes) > 1 {
+		if h, err := c.cfg.Ports.Poller.Heartbeat(ctx, c.node, lease); err == nil && joining && len(h.Nodes) > 1 {
 			joining = false // the other nodes deliver this node's shards until they notice it
 		} else {
 			outage.RecordResult(ctx, "the event log cannot be reached: events wait", err)
@@ -158,7 +158,7 @@ func (c *leaseCoordinator) applyHeartbeat(h model.Heartbeat) (hasShards bool) {
 func (c *leaseCoordinator) checkForNewDeliveries(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, HeartbeatInterval) // the next heartbeat waits for this
 	defer cancel()
-	id, err := c.cfg.Store.Poller.LastID(ctx)
+	id, err := c.cfg.Ports.Poller.LastID(ctx)
 	if err != nil {
 		return // the next heartbeat logs the failure
 	}

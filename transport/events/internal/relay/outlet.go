@@ -54,7 +54,7 @@ type outlet struct {
 func newOutlet(base destination, maxBacklog int, rec *resultRecorder) *outlet {
 	cfg, name := rec.cfg, rec.subscriber
 	return &outlet{
-		destination: base, cfg: cfg, name: name, maxBacklog: maxBacklog, queue: rec.queue, reader: rec.reader, recorder: rec, mustCatchUp: cfg.Store.Shared,
+		destination: base, cfg: cfg, name: name, maxBacklog: maxBacklog, queue: rec.queue, reader: rec.reader, recorder: rec, mustCatchUp: cfg.Ports.Shared,
 		droppedTotal: cfg.DroppedCounter(strings.TrimPrefix(name, outletPrefix)),
 		replicasLog:  model.NewOutageLogger(cfg.Log, "all replicas have an outlet now", "subscriber", name),
 		overflowLog:  new(model.OutageLogger), trimLog: new(model.OutageLogger), rateLog: new(model.OutageLogger),
@@ -221,7 +221,7 @@ func (o *outlet) dropOldest(ctx context.Context, count int) error {
 		}
 	}()
 	for after := int64(0); len(ids) < count; {
-		oldest, err := o.cfg.Store.Admin.DropOldest(ctx, o.name, after, min(count-len(ids), model.CleanupBatchSize))
+		oldest, err := o.cfg.Ports.Admin.DropOldest(ctx, o.name, after, min(count-len(ids), model.CleanupBatchSize))
 		if err != nil || len(oldest) == 0 {
 			return err
 		}

@@ -120,7 +120,7 @@ func (r *pollReader) poll(ctx context.Context) bool {
 	generation, completeUpTo := r.generation, r.completeUpTo // valid only for snapshots that are taken later
 	q.mu.Unlock()
 
-	open, revision, err := r.cfg.Store.Poller.Poll(ctx, query)
+	open, revision, err := r.cfg.Ports.Poller.Poll(ctx, query)
 	r.recordReadResult(ctx, err)
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -172,7 +172,7 @@ func (r *pollReader) readSkippedKeys(ctx context.Context) {
 	if len(keys) == 0 {
 		return
 	}
-	page, err := r.cfg.Store.Poller.Next(ctx, r.subscriber, keys)
+	page, err := r.cfg.Ports.Poller.Next(ctx, r.subscriber, keys)
 	r.recordReadResult(ctx, err)
 	q.mu.Lock()
 	defer q.mu.Unlock()

@@ -139,9 +139,9 @@ func (r *cursorReader) fillQueue(ctx context.Context) (next time.Time) {
 // readPage reads one page of the unfinished deliveries with ids above after, for all subscribers. If a full page has nothing for this
 // subscriber, the reader has run into another subscriber's backlog. skipTo is then the id at which that backlog ends.
 func (r *cursorReader) readPage(ctx context.Context, after int64) (open []model.Delivery, skipTo int64, err error) {
-	open, err = r.cfg.Store.Log.Open(ctx, after, ReadBatchSize)
+	open, err = r.cfg.Ports.Log.Open(ctx, after, ReadBatchSize)
 	if err == nil && len(open) == ReadBatchSize && !slices.ContainsFunc(open, func(d model.Delivery) bool { return d.Subscriber == r.subscriber }) {
-		skipTo, err = r.cfg.Store.Log.Skip(ctx, r.subscriber, open[len(open)-1].ID)
+		skipTo, err = r.cfg.Ports.Log.Skip(ctx, r.subscriber, open[len(open)-1].ID)
 	}
 	return open, skipTo, err
 }

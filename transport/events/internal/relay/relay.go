@@ -45,7 +45,7 @@ type Config struct {
 	Subscribers []contract.Subscriber
 	Topics      map[string][]string
 
-	Store     *model.Ports
+	Ports     *model.Ports
 	Publisher model.Publisher
 	// Instances lists the instances of a subscriber's module that can take new work. It must not block or call the relay.
 	Instances func(subscriber string) []string
@@ -84,7 +84,7 @@ type Relay struct {
 func New(cfg Config) *Relay {
 	r := &Relay{cfg: &cfg, subscribers: make(map[string]*subscriberRelay), outlets: make(map[string]*outlet), coordinator: singleNodeCoordinator{}}
 	engine := sqliteLimits
-	if cfg.Store.Shared {
+	if cfg.Ports.Shared {
 		engine, r.coordinator = postgresLimits, newLeaseCoordinator(r.cfg, &r.draining, r.outlets)
 	}
 	r.results = newResultWriter(r.cfg, engine)
@@ -101,7 +101,7 @@ func (r *Relay) addSubscriber(s contract.Subscriber, lim deliveryLimits) {
 	reader := r.coordinator.newReader(newReaderBase(cfg, s.Name, q))
 	rec := &resultRecorder{
 		cfg: cfg, subscriber: s.Name, queue: q, reader: reader, results: r.results, metrics: cfg.Metrics(s.Name),
-		estimatesBacklog: !isOutlet && !cfg.Store.Shared,
+		estimatesBacklog: !isOutlet && !cfg.Ports.Shared,
 	}
 	var dest destination = defaultDestination{}
 	if n := model.ConcurrencyLimit(s); n > 0 {
@@ -126,7 +126,7 @@ func (r *Relay) SetStateProvider(p model.StateProvider) {
 // PrepareRestoreDetection records which event is the newest in the log when the module starts. After a restore from a backup, that record shows where
 // events may have been lost. Call it before Run.
 func (r *Relay) PrepareRestoreDetection(ctx context.Context) error {
-	if err := r.cfg.Store.Reconcile.Resume(ctx); err != nil {
+	if err := r.cfg.Ports.Reconcile.Resume(ctx); err != nil {
 		return err
 	}
 	for _, s := range r.subscribers {

@@ -154,7 +154,7 @@ type unsavedResult struct {
 // resultWriter collects the results of deliveries to all subscribers, and saves them in the log in batches. If a crash loses a result,
 // the event is sent again, and the subscriber skips it as a duplicate.
 type resultWriter struct {
-	store     *model.Ports
+	ports     *model.Ports
 	interval  time.Duration
 	batchSize int
 	outage    *model.OutageLogger
@@ -166,7 +166,7 @@ type resultWriter struct {
 
 func newResultWriter(cfg *Config, lim deliveryLimits) *resultWriter {
 	return &resultWriter{
-		store: cfg.Store, interval: lim.flushInterval, batchSize: lim.flushSize, added: make(chan struct{}, 1),
+		ports: cfg.Ports, interval: lim.flushInterval, batchSize: lim.flushSize, added: make(chan struct{}, 1),
 		outage: model.NewOutageLogger(cfg.Log, "the results of deliveries can be saved again"),
 	}
 }
@@ -217,7 +217,7 @@ func (w *resultWriter) flush(ctx context.Context) time.Duration {
 	for i, r := range batch {
 		outcomes[i] = r.Outcome
 	}
-	err := w.store.Log.Settle(ctx, outcomes)
+	err := w.ports.Log.Settle(ctx, outcomes)
 	w.outage.RecordResult(ctx, "could not save the results of deliveries; the events are sent again unless a later try succeeds", err)
 	if err != nil {
 		return FlushRetryDelay

@@ -209,7 +209,7 @@ func (s *sender) loadEvents(ctx context.Context, batch []*queuedDelivery) ([]*mo
 	if len(missing) == 0 {
 		return events, nil
 	}
-	err := s.cfg.Store.Log.Load(ctx, missing)
+	err := s.cfg.Ports.Log.Load(ctx, missing)
 	for i, d := range missing {
 		events[indexes[i]] = d.Event
 	}

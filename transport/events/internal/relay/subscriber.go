@@ -92,7 +92,7 @@ func newSubscriberRelay(s contract.Subscriber, lim deliveryLimits, sender *sende
 		recorder: sender.recorder, publisher: sender.publisher, batchSize: lim.batchSize, capacity: lim.maxInFlight,
 		sendSlots: make(chan struct{}, lim.maxSends), retrySlots: make(chan struct{}, lim.maxRetrySends),
 	}
-	peer := reconcile.Peer{Subscriber: s.Name, Store: cfg.Store, Publisher: cfg.Publisher, Log: cfg.Log}
+	peer := reconcile.Peer{Subscriber: s.Name, Ports: cfg.Ports, Publisher: cfg.Publisher, Log: cfg.Log}
 	r.catchUp = reconcile.MissedDeliveryCreator{Peer: peer, Topics: cfg.Topics[s.Name], OnCreated: func(n int) {
 		r.recorder.adjustBacklogEstimate(n)
 		r.reader.reloadQueue() // a queued delivery may have a new id now
@@ -228,7 +228,7 @@ func (r *subscriberRelay) checkForMissingDeliveries(ctx context.Context) {
 	checkCtx, cancel := context.WithTimeout(ctx, RecheckInterval) // the loop is blocked meanwhile, and a handler may hold the store
 	defer cancel()
 	lacks, err := r.catchUp.HasMissingDeliveries(checkCtx)
-	if lacks && r.cfg.Store.Shared && (r.reader.runsSubscriberMaintenance() || r.dest.allNodesCreateMissingDeliveries()) {
+	if lacks && r.cfg.Ports.Shared && (r.reader.runsSubscriberMaintenance() || r.dest.allNodesCreateMissingDeliveries()) {
 		err = r.catchUp.Run(ctx)
 	}
 	if err != nil && ctx.Err() == nil {
@@ -296,7 +296,7 @@ func (r *subscriberRelay) traffic(lastBacklog model.Backlog) Traffic {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	t.Resting = q.sendBackoff.isActive() || q.readBackoff.isActive()
-	if !q.behind && !r.cfg.Store.Shared { // the queue has all open deliveries, and is newer than the count
+	if !q.behind && !r.cfg.Ports.Shared { // the queue has all open deliveries, and is newer than the count
 		if t.Open = q.keys.size; t.Open == 0 {
 			t.Oldest = time.Time{}
 		}

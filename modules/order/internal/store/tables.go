@@ -14,13 +14,13 @@ import (
 	"holon/modules/order/internal/store/db"
 )
 
-// sqlRows implements core.Rows with the generated queries. Times are stored as microseconds since 1970.
-type sqlRows struct{ q *db.Queries }
+// sqlTables implements core.Tables with the generated queries. Times are stored as microseconds since 1970.
+type sqlTables struct{ q *db.Queries }
 
 // aboveAllIDs sorts after every order ID. It is the starting point for the first page of a list in descending order.
 const aboveAllIDs = "~"
 
-func (r sqlRows) Order(ctx context.Context, id string) (order.Order, error) {
+func (r sqlTables) Order(ctx context.Context, id string) (order.Order, error) {
 	row, err := r.q.Order(ctx, id)
 	if err != nil {
 		return order.Order{}, translateNoRowsError(err)
@@ -28,7 +28,7 @@ func (r sqlRows) Order(ctx context.Context, id string) (order.Order, error) {
 	return orderFromRow(row)
 }
 
-func (r sqlRows) OrdersBefore(ctx context.Context, userID string, wantStatus order.Status, before string, limit int) ([]order.Order, error) {
+func (r sqlTables) OrdersBefore(ctx context.Context, userID string, wantStatus order.Status, before string, limit int) ([]order.Order, error) {
 	before = cmp.Or(before, aboveAllIDs)
 	var list []db.Order
 	var err error
@@ -56,7 +56,7 @@ func (r sqlRows) OrdersBefore(ctx context.Context, userID string, wantStatus ord
 	return out, nil
 }
 
-func (r sqlRows) Insert(ctx context.Context, o order.Order) (bool, error) {
+func (r sqlTables) Insert(ctx context.Context, o order.Order) (bool, error) {
 	items, err := json.Marshal(o.Items)
 	if err != nil {
 		return false, fmt.Errorf("encode the items of order %s: %w", o.ID, err)
@@ -68,7 +68,7 @@ func (r sqlRows) Insert(ctx context.Context, o order.Order) (bool, error) {
 	return n > 0, err
 }
 
-func (r sqlRows) SaveStatus(ctx context.Context, o order.Order) error {
+func (r sqlTables) SaveStatus(ctx context.Context, o order.Order) error {
 	return r.q.SaveOrder(ctx, db.SaveOrderParams{
 		ID: o.ID, Status: string(o.Status), Version: o.Version, UpdatedAt: o.UpdatedAt.UnixMicro(),
 	})
@@ -85,20 +85,20 @@ func orderFromRow(row db.Order) (order.Order, error) {
 	return o, nil
 }
 
-func (r sqlRows) Customer(ctx context.Context, userID string) (core.Customer, error) {
+func (r sqlTables) Customer(ctx context.Context, userID string) (core.Customer, error) {
 	row, err := r.q.Customer(ctx, userID)
 	return core.Customer(row), translateNoRowsError(err)
 }
 
-func (r sqlRows) MergeCustomer(ctx context.Context, c core.Customer) error {
+func (r sqlTables) MergeCustomer(ctx context.Context, c core.Customer) error {
 	return r.q.MergeCustomer(ctx, db.MergeCustomerParams(c))
 }
 
-func (r sqlRows) RemoveCustomer(ctx context.Context, userID string) error {
+func (r sqlTables) RemoveCustomer(ctx context.Context, userID string) error {
 	return r.q.RemoveCustomer(ctx, userID)
 }
 
-func (r sqlRows) Response(ctx context.Context, s core.ScopedIdempotencyKey) (core.StoredResponse, error) {
+func (r sqlTables) Response(ctx context.Context, s core.ScopedIdempotencyKey) (core.StoredResponse, error) {
 	row, err := r.q.Response(ctx, db.ResponseParams{Subject: s.Subject, Operation: s.Operation, Key: s.Key})
 	if err != nil {
 		return core.StoredResponse{}, translateNoRowsError(err)
@@ -110,7 +110,7 @@ func (r sqlRows) Response(ctx context.Context, s core.ScopedIdempotencyKey) (cor
 	return response, nil
 }
 
-func (r sqlRows) PutResponse(ctx context.Context, response core.StoredResponse, cutoff time.Time) (bool, error) {
+func (r sqlTables) PutResponse(ctx context.Context, response core.StoredResponse, cutoff time.Time) (bool, error) {
 	encoded, err := json.Marshal(response.Order)
 	if err != nil {
 		return false, fmt.Errorf("encode the stored response for key %q: %w", response.Key, err)
@@ -123,7 +123,7 @@ func (r sqlRows) PutResponse(ctx context.Context, response core.StoredResponse, 
 	return n > 0, err
 }
 
-func (r sqlRows) RemoveResponses(ctx context.Context, before time.Time, limit int) (int, error) {
+func (r sqlTables) RemoveResponses(ctx context.Context, before time.Time, limit int) (int, error) {
 	n, err := r.q.RemoveResponsesBefore(ctx, db.RemoveResponsesBeforeParams{CreatedAt: before.UnixMicro(), Limit: int32(limit)})
 	return int(n), err
 }
