@@ -29,7 +29,7 @@ type Store interface {
 	Join(ctx context.Context, fn func(context.Context, Tables) error) error
 }
 
-// Tables reads and writes the module's tables. The type sqlRows in package store implements it with SQL.
+// Tables reads and writes the module's tables. The type sqlTables in package store implements it with SQL.
 type Tables interface {
 	Order(ctx context.Context, id string) (order.Order, error)
 	// OrdersBefore returns up to limit orders, newest first. It filters by user, by status, and by an order ID that is less than
