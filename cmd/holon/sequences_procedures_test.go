@@ -3,6 +3,7 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -69,7 +70,15 @@ func moveModule(s *sequence) bool {
 	}
 	module := pickOne(s, []string{"order", "order", "user"})
 	to := map[string]string{"a": "b", "b": "a"}[s.model.home[module]]
-	s.nodes.must("a", "move", module, "--to", to)
+	// A source that was killed at the end of its last move completes that move after its restart, and refuses another one until then.
+	s.await(func() error {
+		out, err := s.nodes.try("a", "move", module, "--to", to)
+		if err != nil && strings.Contains(out, "try again when that has ended") {
+			return errors.New(out)
+		}
+		require.NoError(s.t, err, out)
+		return nil
+	})
 	s.model.move(module, to)
 	return true
 }
