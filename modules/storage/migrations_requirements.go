@@ -70,8 +70,8 @@ func (e *NewerStoreError) Error() string {
 }
 
 // checkReleaseMayWrite returns a *NewerStoreError if this binary lacks a migration that the database requires.
-func (s *migrationSet) checkReleaseMayWrite(requirements []releaseRequirement) error {
-	latest := s.latestMigrationVersions()
+// latest is the result of latestMigrationVersions, which a frequent caller computes only once.
+func (s *migrationSet) checkReleaseMayWrite(requirements []releaseRequirement, latest map[string]int64) error {
 	for _, r := range requirements {
 		if binaryVersion := latest[r.part]; r.part != formatPart && r.version > binaryVersion { // scanReleaseRequirements has checked the format
 			return &NewerStoreError{

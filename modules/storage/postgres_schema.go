@@ -48,7 +48,7 @@ func (s *postgresSchema) checkReleaseMayWrite(ctx context.Context, db querier) e
 	if err != nil {
 		return err
 	}
-	return s.migrations.checkReleaseMayWrite(requirements)
+	return s.migrations.checkReleaseMayWrite(requirements, s.migrations.latestMigrationVersions())
 }
 
 // olderNodesError reports that a migration has to wait, because it would break nodes of an older release that still use the schema.

@@ -100,7 +100,7 @@ func (s *sqliteFileSetup) validate(id *storeIdentity) error {
 	if id == nil {
 		return err
 	}
-	return errors.Join(err, s.migrations.checkReleaseMayWrite(id.requirements))
+	return errors.Join(err, s.migrations.checkReleaseMayWrite(id.requirements, s.migrations.latestMigrationVersions()))
 }
 
 // loadIdentity reads and validates the file's metadata, such as its module and ID. It assigns an ID to a new file, and adds the
