@@ -13,6 +13,7 @@ import (
 
 	"holon/transport/contract"
 	"holon/transport/events"
+	"holon/transport/wake"
 )
 
 // Machine is a randomized state machine test. It runs random sequences of publishes, operator commands, faults and crashes, and then
@@ -171,7 +172,8 @@ func (m *stateMachine) finishDeliveries(r *rapid.T) {
 	if m.sys.consumer == nil {
 		m.sys.startConsumer(m.t)
 	}
-	for pause := time.Millisecond; ; pause = min(2*pause, 100*time.Millisecond) {
+	backoff := wake.Backoff{Min: time.Millisecond, Max: 100 * time.Millisecond}
+	for checks := 0; ; checks++ {
 		switch backlog := m.sys.backlog(r); {
 		case backlog.Parked > 0:
 			_, err := m.sys.outboxes[0].Retry(m.t.Context(), events.Filter{State: events.Parked})
@@ -179,7 +181,7 @@ func (m *stateMachine) finishDeliveries(r *rapid.T) {
 		case backlog.Open == 0:
 			return
 		}
-		<-time.After(pause)
+		<-time.After(backoff.Delay(checks))
 	}
 }
 
