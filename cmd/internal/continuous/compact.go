@@ -38,9 +38,10 @@ type compactor struct {
 	merged [2]ltx.TXID
 }
 
-func (c *compactor) run(ctx context.Context) {
+// run compacts and checks the generation until ctx ends. The target had it whole at checkedAt or later.
+func (c *compactor) run(ctx context.Context, checkedAt time.Time) {
 	defer c.w.faults.report(taskCompaction, nil)
-	limits, checked, checkedAt := c.w.limits, ltx.TXID(0), time.Now()
+	limits, checked := c.w.limits, ltx.TXID(0)
 	for pause := limits.look; ; {
 		if sleep(ctx, pause); ctx.Err() != nil {
 			return
@@ -50,12 +51,12 @@ func (c *compactor) run(ctx context.Context) {
 			return
 		}
 		err := c.compact(ctx, members, last.TXID)
-		failedAt, failure := c.w.faults.present()
-		recovered := failure == nil && failedAt.After(checkedAt) // the target may have come back empty
-		if age := time.Since(checkedAt); err == nil && (recovered || age > limits.checkIdle || age > limits.check && last.TXID != checked) {
-			if err = c.check(ctx, members); err == nil {
+		failed := c.w.faults.failedSince(checkedAt) // the target may come back empty
+		if age := time.Since(checkedAt); err == nil && (failed || age > limits.checkIdle || age > limits.check && last.TXID != checked) {
+			err = c.w.faults.retry(ctx, taskCompaction, func(ctx context.Context) error {
 				checked, checkedAt = last.TXID, time.Now()
-			}
+				return c.check(ctx, members)
+			})
 		}
 		switch {
 		case ctx.Err() != nil:
@@ -79,13 +80,13 @@ func (c *compactor) check(ctx context.Context, members []*member) error {
 		return err
 	}
 	if !slices.ContainsFunc(entries, func(e target.Entry) bool { return e.Name == archive.GenerationFile }) {
-		return errLost
+		return finalError{errLost}
 	}
 	for _, m := range members {
 		if files, err := list(ctx, m.replica, litestream.SnapshotLevel, 0, 1); err != nil {
 			return err
 		} else if len(files) == 0 {
-			return errLost
+			return finalError{errLost}
 		}
 	}
 	return nil

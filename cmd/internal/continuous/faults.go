@@ -36,8 +36,8 @@ type faults struct {
 
 	mu   sync.Mutex
 	errs [tasks]error
-	// since is when the failures began, and logged when the log said so last.
-	since, logged time.Time
+	// since is when the failures began, latest when the last one was, and logged when the log said so last.
+	since, latest, logged time.Time
 }
 
 // report records the outcome of an attempt.
@@ -47,6 +47,7 @@ func (f *faults) report(t task, err error) {
 	failed := f.first() != nil
 	if f.errs[t] = err; err != nil {
 		f.count.Inc()
+		f.latest = time.Now()
 	}
 	switch now := time.Now(); {
 	case err != nil && !failed:
@@ -74,6 +75,13 @@ func (f *faults) present() (since time.Time, err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.since, f.first()
+}
+
+// failedSince reports whether any task has failed after t, even if it works again.
+func (f *faults) failedSince(t time.Time) bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.latest.After(t)
 }
 
 // finalError is a failure that no retry mends. It ends a stream.

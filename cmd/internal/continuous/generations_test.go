@@ -180,6 +180,12 @@ func TestNewGeneration(t *testing.T) {
 			n.start("order")
 		}
 	}
+	withoutPeriodicChecks := func(n *testNode) {
+		n.stop()
+		n.tune = func(w *Writer) { w.limits.levels[0].rounds, w.limits.check = 1000, time.Hour }
+		n.start("order")
+		n.caughtUp()
+	}
 	for name, upset := range map[string]func(*testNode, archive.ID){
 		"another address": whileStopped(func(n *testNode, _ archive.ID) { n.to = n.t.TempDir() }),
 		"emptied while stopped": whileStopped(func(n *testNode, id archive.ID) {
@@ -198,11 +204,13 @@ func TestNewGeneration(t *testing.T) {
 			n.stop()
 			n.tune = func(w *Writer) { w.ClockJumped = func() bool { return true } }
 		}),
+		"disk replaced while only retention looked at it": func(n *testNode, id archive.ID) {
+			withoutPeriodicChecks(n)
+			require.NoError(n.t, os.Rename(filepath.Join(n.to, string(id)), n.to+".old"))
+			n.w.faults.report(taskRetention, errors.New("the disk is away")) // retention would try again in an hour
+		},
 		"disk replaced by an empty one": func(n *testNode, _ archive.ID) {
-			n.stop()
-			n.tune = func(w *Writer) { w.limits.levels[0].rounds, w.limits.check = 1000, time.Hour }
-			n.start("order")
-			n.caughtUp()
+			withoutPeriodicChecks(n)
 			require.NoError(n.t, errors.Join(os.Rename(n.to, n.to+".old"), os.Mkdir(n.to, 0o700), n.change("order", 1, nil)))
 			n.eventually("it fails", func() bool { return n.w.Status().Fault != "" })
 			require.NoError(n.t, os.WriteFile(filepath.Join(n.to, ".holon-backup"), nil, 0o600))

@@ -42,7 +42,7 @@ type stream struct {
 
 // run returns nil when it has written all that there is to write: the node stops, or all modules have left.
 func (s *stream) run(ctx context.Context) error {
-	start := s.copyAll
+	start, startedAt := s.copyAll, time.Now()
 	if s.visible.Load() {
 		start = s.resume
 	}
@@ -53,7 +53,7 @@ func (s *stream) run(ctx context.Context) error {
 	var upkeep sync.WaitGroup
 	defer upkeep.Wait()
 	defer cancel()
-	upkeep.Go(func() { (&compactor{stream: s}).run(ctx) })
+	upkeep.Go(func() { (&compactor{stream: s}).run(ctx, startedAt) })
 	tick := time.NewTicker(s.w.Every)
 	defer tick.Stop()
 	for {
