@@ -10,6 +10,7 @@ import (
 
 	"holon/cmd/internal/admin"
 	"holon/cmd/internal/text"
+	"holon/transport/wake"
 )
 
 const (
@@ -24,12 +25,7 @@ const (
 
 // sleep reports whether the time has passed before ctx ended.
 func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-ctx.Done():
-		return false
-	case <-time.After(d):
-		return ctx.Err() == nil
-	}
+	return wake.Sleep(ctx, d) == nil && ctx.Err() == nil
 }
 
 // retry calls try until it succeeds, or recoverWithin has passed.

@@ -16,6 +16,7 @@ import (
 
 	"holon/cmd/internal/archive"
 	"holon/cmd/internal/archive/target"
+	"holon/transport/wake"
 )
 
 // level is a level of compaction above the single rounds.
@@ -38,12 +39,12 @@ type compactor struct {
 	merged [2]ltx.TXID
 }
 
-// run compacts and checks the generation until ctx ends. The target had it whole at checkedAt or later.
+// run compacts the generation and checks that the target still has it, until ctx ends. A failure after checkedAt causes a check.
 func (c *compactor) run(ctx context.Context, checkedAt time.Time) {
 	defer c.w.faults.report(taskCompaction, nil)
 	limits, checked := c.w.limits, ltx.TXID(0)
 	for pause := limits.look; ; {
-		if sleep(ctx, pause); ctx.Err() != nil {
+		if wake.Sleep(ctx, pause) != nil {
 			return
 		}
 		members, last := c.state()

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+
+	"holon/transport/wake"
 )
 
 // task is work that can fail by itself. The status shows the first one that does.
@@ -22,12 +24,8 @@ const (
 	tasks
 )
 
-const (
-	firstRetry = 50 * time.Millisecond
-	lastRetry  = 2 * time.Second
-	// remindEvery is the time between two log lines about a backup that keeps failing.
-	remindEvery = 5 * time.Minute
-)
+// remindEvery is the time between two log lines about a backup that keeps failing.
+const remindEvery = 5 * time.Minute
 
 // faults counts failures, and logs when they begin and end.
 type faults struct {
@@ -92,7 +90,8 @@ func (e finalError) Unwrap() error { return e.error }
 // retry reports each failure of do and calls it again, until it succeeds, returns a finalError or ctx ends. It does not report a
 // success, because do may be only a part of the task.
 func (f *faults) retry(ctx context.Context, t task, do func(context.Context) error) error {
-	for pause := firstRetry; ; pause = min(2*pause, lastRetry) {
+	backoff := wake.Backoff{Min: 50 * time.Millisecond, Max: 2 * time.Second}
+	for attempt := 0; ; attempt++ {
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
@@ -102,17 +101,7 @@ func (f *faults) retry(ctx context.Context, t task, do func(context.Context) err
 		}
 		if ctx.Err() == nil {
 			f.report(t, err)
-			sleep(ctx, pause)
+			_ = wake.Sleep(ctx, backoff.Delay(attempt))
 		}
-	}
-}
-
-// sleep returns early when ctx ends.
-func sleep(ctx context.Context, d time.Duration) {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-ctx.Done():
-	case <-timer.C:
 	}
 }

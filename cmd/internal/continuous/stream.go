@@ -13,6 +13,7 @@ import (
 	"holon/cmd/internal/archive"
 	"holon/modules/storage"
 	"holon/transport/status"
+	"holon/transport/wake"
 )
 
 var (
@@ -179,7 +180,7 @@ func (s *stream) round(ctx context.Context, t task) error {
 	}
 	var rest time.Duration
 	err := s.w.faults.retry(ctx, t, func(ctx context.Context) error {
-		sleep(ctx, rest)
+		_ = wake.Sleep(ctx, rest)
 		began := time.Now()
 		err := s.read(ctx, members, last)
 		if err != nil && status.From(err).Code == status.Unavailable { // it has given way to a store that closes or starts

@@ -9,6 +9,7 @@ import (
 	"holon/cmd/internal/admin"
 	"holon/cmd/internal/moves"
 	"holon/transport/status"
+	"holon/transport/wake"
 )
 
 // arrival is one move, at its target. Its receiver gets the pages, and run does all that follows from the source's decision.
@@ -126,7 +127,7 @@ func (a *arrival) makeWay(ctx context.Context, dryRun bool) error {
 func (a *arrival) run() {
 	defer close(a.done)
 	for a.undecided.Err() == nil {
-		sleep(a.undecided, a.p.Limits.Poll)
+		_ = wake.Sleep(a.undecided, a.p.Limits.Poll)
 		// The source begins a moment after the target was told to expect it.
 		if whole, begun, silent := a.receiver.state(); silent >= a.p.Limits.Poll && (whole || begun) || silent >= a.p.Limits.Call {
 			a.inquire(a.undecided)
@@ -241,7 +242,7 @@ func (a *arrival) take() {
 			return
 		}
 		a.progress.wait(fmt.Sprintf("node %s cannot take %s: %s", p.Node.Name, r.Module, inWords(err)), "mend that on node "+p.Node.Name+"; the move then goes on")
-		if sleep(a.life, p.Limits.Poll); a.life.Err() != nil {
+		if wake.Sleep(a.life, p.Limits.Poll) != nil {
 			a.unprepare()
 			return
 		}

@@ -11,6 +11,7 @@ import (
 	"holon/cmd/internal/moves"
 	"holon/modules/storage"
 	"holon/transport/status"
+	"holon/transport/wake"
 )
 
 var (
@@ -180,7 +181,7 @@ func (d *departure) confirm() {
 			return
 		case ctx.Err() == nil:
 			d.progress.wait(fmt.Sprintf("node %s has not confirmed that it has taken %s: %s", r.To, r.Module, silence(err)), d.wayOn(err))
-			sleep(d.life, d.p.Limits.Poll)
+			_ = wake.Sleep(d.life, d.p.Limits.Poll)
 		}
 	}
 	if why := context.Cause(d.life); errors.Is(why, errOverruled) {

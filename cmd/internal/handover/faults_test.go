@@ -9,6 +9,7 @@ import (
 
 	"holon/cmd/internal/admin"
 	"holon/modules/modulestest/testenv"
+	"holon/transport/wake"
 )
 
 // steps are those of a move of a file from a to b, in their order.
@@ -185,7 +186,7 @@ func TestCancelAndStop(t *testing.T) {
 					default:
 						w.node("b").draining.Store(true)
 					}
-					sleep(t.Context(), 1)
+					_ = wake.Sleep(t.Context(), 1)
 				})
 				require.Equal(t, c.want, w.move("a", "b").Step)
 				w.settled(c.home)

@@ -16,6 +16,7 @@ import (
 	"holon/modules/modulestest/testenv"
 	"holon/transport/status"
 	"holon/transport/trust"
+	"holon/transport/wake"
 )
 
 func TestMoveThereAndBack(t *testing.T) {
@@ -181,7 +182,7 @@ func TestACopyThatFallsBehindEnds(t *testing.T) {
 		w.node("a").p.Limits.Converge = DefaultLimits.Call
 		w.setFate(func(admin.MoveMessage) fate {
 			w.write(300)
-			sleep(t.Context(), DefaultLimits.Call/2)
+			_ = wake.Sleep(t.Context(), DefaultLimits.Call/2)
 			return delivered
 		})
 		require.Contains(t, w.move("a", "b").Error, "changes faster than it can be copied")

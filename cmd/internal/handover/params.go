@@ -122,14 +122,6 @@ func (w *workers) stop(node string) {
 	w.all.Wait()
 }
 
-// sleep returns after d, or when ctx ends.
-func sleep(ctx context.Context, d time.Duration) {
-	select {
-	case <-ctx.Done():
-	case <-time.After(d):
-	}
-}
-
 // moveOf is a record as the journal shows it.
 func moveOf(r moves.Record, step admin.MoveStep) admin.Move {
 	return admin.Move{ID: r.ID, Module: r.Module, From: r.From, To: r.To, Kind: admin.MoveKind(r.Kind), Step: step, Began: r.At}

@@ -12,6 +12,7 @@ import (
 	"holon/cmd/internal/text"
 	"holon/modules/storage"
 	"holon/transport/status"
+	"holon/transport/wake"
 )
 
 const (
@@ -58,7 +59,7 @@ func (p *pause) run(ctx context.Context) (err error) {
 		}
 		p.progress.log("retry", "why", inWords(err))
 		p.progress.reach(admin.MoveCopying)
-		sleep(ctx, 2*p.p.Limits.Poll) // the calls that have waited get their turn
+		_ = wake.Sleep(ctx, 2*p.p.Limits.Poll) // the calls that have waited get their turn
 	}
 }
 
@@ -86,7 +87,7 @@ func (p *pause) catchUp(ctx context.Context) (release func(), err error) {
 			}
 			least = math.MaxInt64
 			p.progress.wait(fmt.Sprintf("node %s is taking a backup", p.p.Node.Name), "wait: the move goes on when the backup has ended")
-			sleep(ctx, p.p.Limits.Poll/5)
+			_ = wake.Sleep(ctx, p.p.Limits.Poll/5)
 		}
 	}
 }

@@ -6,6 +6,7 @@ import (
 
 	"holon/cmd/internal/admin"
 	"holon/transport/status"
+	"holon/transport/wake"
 )
 
 // justStarted is how long a node that has just started may be unknown to others, count as unreachable, or not take part in moves yet.
@@ -13,7 +14,7 @@ const justStarted = 3 * time.Second
 
 // UntilKnown repeats a call while its node is unknown, unreachable or starting, for some seconds. Such a call has not begun.
 func UntilKnown(ctx context.Context, call func() error) error {
-	for over := time.Now().Add(justStarted); ; sleep(ctx, 20*time.Millisecond) {
+	for over := time.Now().Add(justStarted); ; _ = wake.Sleep(ctx, 20*time.Millisecond) {
 		err := call()
 		if err == nil || ctx.Err() != nil || time.Now().After(over) {
 			return err

@@ -7,6 +7,7 @@ import (
 
 	"holon/cmd/internal/admin"
 	"holon/modules/storage"
+	"holon/transport/wake"
 )
 
 // batchSize is how many bytes of pages one message has. One message is under way at a time, which bounds the memory of both nodes. The
@@ -75,7 +76,7 @@ func (s *sender) send(ctx context.Context, kind admin.MoveMessageKind) error {
 			return refuse(next, "node %s could not be reached for %s: %s", s.to, s.limits.Unreachable, silence(err))
 		}
 		s.progress.wait(fmt.Sprintf("node %s cannot be reached: %s", s.to, silence(err)), next)
-		sleep(ctx, s.limits.Poll/10)
+		_ = wake.Sleep(ctx, s.limits.Poll/10)
 	}
 }
 
