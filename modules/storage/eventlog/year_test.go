@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"runtime/debug"
 	"sync"
 	"testing"
 	"time"
@@ -140,6 +141,7 @@ func (y *yearSimulation) restart(t *testing.T, dir string) state {
 // resident returns the memory of this process, including SQLite's own, or 0 if the system does not report it.
 func resident(t *testing.T) int64 {
 	t.Helper()
+	debug.FreeOSMemory() // garbage would count otherwise, and how much there is depends on the tests that ran before
 	text, err := os.ReadFile("/proc/self/statm")
 	if err != nil {
 		return 0
