@@ -141,6 +141,15 @@ func (c grpcClient) stream(ctx context.Context, method string) grpc.ClientStream
 	return s
 }
 
+// sentDeadline makes a gRPC client send a deadline without canceling the call when it passes, so that the gateway always ends the call.
+// On a busy machine, a request may arrive so late that the client's own timer would look like an ordinary cancellation.
+type sentDeadline struct {
+	context.Context
+	at time.Time
+}
+
+func (d sentDeadline) Deadline() (time.Time, bool) { return d.at, true }
+
 // endOf reads a stream to its end.
 func endOf(s grpc.ClientStream) (err error) {
 	for err == nil {
@@ -364,9 +373,7 @@ func TestGRPCFailuresAreSeen(t *testing.T) {
 	require.Equal(t, "504 deadline_exceeded", fmt.Sprint(last.Status, " ", last.Code))
 
 	for route, failures := range map[string]int{"s": 0, "quick": 1} {
-		ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
-		_, err := c.call(ctx, "/"+route+"/Hang", "")
-		cancel()
+		_, err := c.call(sentDeadline{t.Context(), time.Now().Add(500 * time.Millisecond)}, "/"+route+"/Hang", "")
 		requireStatus(t, err, codes.DeadlineExceeded, "")
 		require.Equal(t, failures, f.idleInstance(route).Failures, "a deadline counts only if it is longer than the timeout of route %s", route)
 		<-g.left
@@ -389,8 +396,7 @@ func TestGRPCDeadlineCountsOnlyIfTheServiceOwesAMessage(t *testing.T) {
 	_, err := c.call(t.Context(), "/s/Echo", "")
 	require.NoError(t, err)
 
-	ctx, cancel := context.WithTimeout(t.Context(), time.Second)
-	defer cancel()
+	ctx := sentDeadline{t.Context(), time.Now().Add(time.Second)}
 	sending, answered, owed := c.stream(ctx, "/s/Hang"), c.stream(ctx, "/s/Watch"), c.stream(ctx, "/s/Hang")
 	require.NoError(t, errors.Join(answered.CloseSend(), owed.CloseSend()))
 	short, cancel := context.WithTimeout(t.Context(), 20*time.Millisecond)
