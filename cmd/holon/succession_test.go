@@ -68,10 +68,14 @@ func (f *five) see() {
 	}
 }
 
-// under has clients ask a gateway 200 times a second while something is done. None may be refused.
+// under sends steady requests to a gateway while do runs. None may be refused.
 func (f *five) under(gateway string, do func()) {
 	f.t.Helper()
-	v, err := json.Marshal(volley{Address: f.web(gateway), Token: f.token, User: f.id, Orders: 3, Clients: 100, Rate: 200, Node: os.Getpid()})
+	load := volley{Address: f.web(gateway), Token: f.token, User: f.id, Orders: 3, Clients: 100, Rate: 200, Node: os.Getpid()}
+	if testenv.Race { // the full rate would starve the nodes, and gossip would declare them dead
+		load.Clients, load.Rate = 10, 20
+	}
+	v, err := json.Marshal(load)
 	if err != nil {
 		f.fail("%v", err)
 	}

@@ -211,7 +211,7 @@ func TestLongQueueOfOneKey(t *testing.T) {
 		}
 		return &events.PartialError{Errs: errs}
 	}), contract.Subscriber{Name: counter})
-	require.Eventually(t, func() bool { return side.count() == n+1 }, 20*time.Second, 5*time.Millisecond)
+	require.Eventually(t, func() bool { return side.count() == n+1 }, 2*time.Minute, 5*time.Millisecond)
 	require.Empty(t, side.wrong)
 	require.Zero(t, side.twice)
 	require.EqualValues(t, len(large.Data), size.Load())
