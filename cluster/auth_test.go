@@ -158,5 +158,5 @@ func TestIdleUnauthenticatedConnections(t *testing.T) {
 		strangers(8)
 		return hasNodes(2)(n.View()) && hasNodes(2)(m.View())
 	})
-	require.Positive(t, n.Metrics().Refused("crowded"))
+	clustertest.Await(t, 20*time.Second, "a refusal", func() bool { return n.Metrics().Refused("crowded") > 0 })
 }

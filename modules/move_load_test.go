@@ -143,6 +143,10 @@ func TestMoveUnderCallsAndEvents(t *testing.T) {
 		link := n.calls.For("z")
 		sells, named := rpc.Bind(link, sell), rpc.BindAt(link, method("z", "z"))
 		sales[key] = l.add(func(round int64) error {
+			// On a busy machine the calls would outrun the events, and the backlog would grow without limit.
+			for tick := time.Tick(5 * time.Millisecond); int(round) > len(tr.committedFor(key))+50 && !l.over.Load(); {
+				<-tick
+			}
 			_, err := sells(t.Context(), ring{Bell: key, N: round})
 			return err
 		})

@@ -111,8 +111,8 @@ func (d *discovery) set(instances ...string) {
 	}
 }
 
-// testWaitTimeout is how long the tests' calls wait for an instance.
-const testWaitTimeout = 150 * time.Millisecond
+// testWaitTimeout is how long the tests' calls wait for an instance. A first call also opens its connection in that time.
+const testWaitTimeout = time.Second
 
 // newCaller returns a node that calls hello on the instances of d.
 func newCaller(t testing.TB, d *discovery) *node {

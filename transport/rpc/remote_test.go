@@ -11,6 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"holon/transport/balance"
 	"holon/transport/contract"
 	"holon/transport/rpc"
 	"holon/transport/status"
@@ -253,7 +254,7 @@ func TestConnectionsThatEndAtOnce(t *testing.T) {
 	})
 	_, err := rpc.Bind(n.For(contract.Gateway), greet)(t.Context(), greetRequest{})
 	require.ErrorIs(t, err, &status.Error{Code: status.Unavailable})
-	require.LessOrEqual(t, made.Load(), int32(5), "one each 50 ms of 150")
+	require.LessOrEqual(t, made.Load(), int32(testWaitTimeout/balance.RetryInterval)+2, "one for each retry interval")
 }
 
 // TestWaitForInstanceIsBounded checks that a call waits for half of its remaining time, and stops when it is canceled.

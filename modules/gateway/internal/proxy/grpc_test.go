@@ -586,9 +586,10 @@ func TestGRPCStreamsEnd(t *testing.T) {
 	require.NoError(t, duplex.RecvMsg(new(wrapperspb.StringValue)))
 	auth.revoked.Store(true)
 	stopping.server.StartDrain()
+	// The flood is read first, because the gateway cuts off a message that the client leaves unread for a second.
+	requireStatus(t, endOf(flood), codes.Unavailable, "the gateway is stopping")
 	requireStatus(t, endOf(idle), codes.Unavailable, "the gateway is stopping")
 	requireStatus(t, endOf(duplex), codes.Unavailable, "the gateway is stopping")
-	requireStatus(t, endOf(flood), codes.Unavailable, "the gateway is stopping")
 	requireStatus(t, endOf(quiet), codes.Unauthenticated, "revoked")
 	cancel()
 	requireStatus(t, endOf(slow), codes.Canceled, "") // it may be unary, so the drain has left it alone
