@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -115,6 +116,21 @@ func (n *Node) awaitStatus(wanted func(status) bool) {
 		}
 		if n.Admin == "" { // other goroutines may read them by the time of a second call
 			n.Admin, n.URL = record.Admin, "http://"+s.Addresses["http"]
+		}
+		return nil
+	})
+}
+
+// awaitReadyMembers waits until the node sees count ready nodes, itself included. Gossip reports a peer as ready only some time after
+// the peer's own status does.
+func (n *Node) awaitReadyMembers(count int) {
+	n.t.Helper()
+	type member struct{ Node, State string }
+	n.await(func() error {
+		var members struct{ Nodes []member }
+		n.Get("/members", &members)
+		if len(members.Nodes) < count || slices.ContainsFunc(members.Nodes, func(m member) bool { return m.State != "ready" }) {
+			return fmt.Errorf("node %s does not see %d ready nodes: %v", n.Name, count, members.Nodes)
 		}
 		return nil
 	})

@@ -90,8 +90,8 @@ func (p Program) Launch(t testing.TB, dir string, args ...string) *Node {
 	return n
 }
 
-// StartCluster starts a node for each comma-separated list of modules, and returns when all are ready. The nodes are called n1, n2
-// and so on, share the data directory, and join the first.
+// StartCluster starts a node for each comma-separated list of modules, and returns when each node sees all nodes as ready. The nodes
+// are called n1, n2 and so on, share the data directory, and join the first.
 func (p Program) StartCluster(t testing.TB, dir string, groups []string, args ...string) []*Node {
 	t.Helper()
 	nodes := []*Node{p.Start(t, dir, slices.Concat([]string{"-m", groups[0]}, args)...)}
@@ -101,6 +101,7 @@ func (p Program) StartCluster(t testing.TB, dir string, groups []string, args ..
 	}
 	for _, n := range nodes {
 		n.AwaitReady()
+		n.awaitReadyMembers(len(nodes))
 	}
 	return nodes
 }
