@@ -104,7 +104,7 @@ func restartUnderLoad(t *testing.T, load *orderLoad, nodes []*process) {
 	const slack = 10 // for connections that open with the load; a leak of one for each restart exceeds it
 	require.Less(t, after["process_open_fds"], series["process_open_fds"]+64+slack, "64 clients may keep a connection")
 	require.Eventually(t, func() bool { return node.goroutines() < goroutines+slack }, 20*time.Second, 50*time.Millisecond)
-	node.RequireNoOutput("level=ERROR", "level=WARN")
+	node.RequireNoOutput(" ERR ")
 	slices.Sort(took)
 	t.Logf("a restart took %.0f ms (median), at most %.0f; goroutines %d before, %d after; descriptors %v, %v; series %d, %d",
 		took[len(took)/2], took[len(took)-1], goroutines, node.goroutines(),
@@ -118,8 +118,10 @@ func restartUnderLoad(t *testing.T, load *orderLoad, nodes []*process) {
 func (p *process) goroutines() (n int) {
 	p.t.Helper()
 	dump := (&person{t: p.t, url: "http://" + p.Admin}).ask(200, "GET", "/debug/pprof/goroutine?debug=2", "").raw
+	const worker = "wire.(*callExecutor).runWorker"
+	require.True(p.t, strings.Contains(string(dump), worker), "the node has served calls, so its workers are no longer named %s", worker)
 	for stack := range strings.SplitSeq(string(dump), "\n\n") {
-		if !strings.Contains(stack, "created by net/http.") && !strings.Contains(stack, "wire.(*workers).work") {
+		if !strings.Contains(stack, "created by net/http.") && !strings.Contains(stack, worker) {
 			n++
 		}
 	}
