@@ -32,6 +32,8 @@ const (
 	// platformIP is where pods find DNS and PostgreSQL, and clients the load balancer.
 	platformIP  = "10.77.0.1"
 	platformURL = "http://" + platformIP + ":8080"
+	// haproxyStatsAddr is where HAProxy reports the state of each replica.
+	haproxyStatsAddr = "127.0.0.1:8404"
 	// endpointLag is how long the load balancer still sends connections to a pod that was told to stop.
 	endpointLag = 2 * time.Second
 	// ownNetworkVariable tells the test binary that it runs in a network of its own.
@@ -49,6 +51,8 @@ type platform struct {
 	started   int
 	running   sync.WaitGroup
 	ending    atomic.Bool
+	// hasHAProxy is set if HAProxy is the load balancer.
+	hasHAProxy bool
 
 	mu sync.Mutex
 	// pods are all that were started, endpoints those that the load balancer knows.
@@ -170,7 +174,7 @@ func (pl *platform) update() {
 		for i := range pl.templates {
 			pl.add(&pl.templates[i])
 		}
-		pl.await("new pods are not ready", func(p *pod) bool { return !p.ready.Load() && !p.stopping.Load() })
+		pl.await("new pods are not ready", func(p *pod) bool { return !p.stopping.Load() && !pl.getsRequests(p) })
 		for i := range pl.templates {
 			pl.stop(old[i][turn])
 		}
@@ -206,7 +210,19 @@ func (pl *platform) stop(p *pod) {
 
 func (pl *platform) awaitRollout() {
 	pl.t.Helper()
-	pl.await("pods are not ready, or do not stop", func(p *pod) bool { return !p.ready.Load() || p.stopping.Load() })
+	pl.await("pods are not ready, or do not stop", func(p *pod) bool { return p.stopping.Load() || !pl.getsRequests(p) })
+}
+
+// getsRequests reports whether a pod is ready, and the load balancer has seen that. HAProxy needs seconds for DNS and its own check.
+func (pl *platform) getsRequests(p *pod) bool {
+	if !p.ready.Load() {
+		return false
+	}
+	if !pl.hasHAProxy || !slices.Contains(p.names, "holon") {
+		return true
+	}
+	stats, _ := (&person{t: pl.t, url: "http://" + haproxyStatsAddr}).try("GET", "/;csv", "") // a proxy that is still starting lists no pod
+	return regexp.MustCompile(`,UP,.*L7OK,.*,` + regexp.QuoteMeta(p.ip) + `:8080,`).Match(stats.raw)
 }
 
 // await waits until there is no such pod.
@@ -291,7 +307,10 @@ func (pl *platform) balanceWithHAProxy() {
 	require.NoError(pl.t, err)
 	require.Contains(pl.t, string(shipped), "parse-resolv-conf")
 	file := filepath.Join(pl.t.TempDir(), "haproxy.cfg")
-	require.NoError(pl.t, os.WriteFile(file, []byte(strings.Replace(string(shipped), "parse-resolv-conf", fmt.Sprintf("nameserver platform %s:53", platformIP), 1)), 0o600))
+	config := strings.Replace(string(shipped), "parse-resolv-conf", fmt.Sprintf("nameserver platform %s:53", platformIP), 1) +
+		fmt.Sprintf("\nfrontend stats\n    bind %s\n    stats uri /\n    stats show-legends\n", haproxyStatsAddr)
+	require.NoError(pl.t, os.WriteFile(file, []byte(config), 0o600))
+	pl.hasHAProxy = true
 	proxy := exec.CommandContext(pl.t.Context(), "haproxy", "-db", "-f", file)
 	var log lockedBuffer
 	proxy.Stderr = &log
