@@ -119,7 +119,7 @@ func (p *process) goroutines() (n int) {
 	p.t.Helper()
 	dump := (&person{t: p.t, url: "http://" + p.Admin}).ask(200, "GET", "/debug/pprof/goroutine?debug=2", "").raw
 	const worker = "wire.(*callExecutor).runWorker"
-	require.Contains(p.t, string(dump), worker, "the node has served calls, so its workers are no longer named %s", worker)
+	require.Contains(p.t, string(dump), worker, "no goroutine runs %s; if that function was renamed, update this test", worker)
 	for stack := range strings.SplitSeq(string(dump), "\n\n") {
 		if !strings.Contains(stack, "created by net/http.") && !strings.Contains(stack, worker) {
 			n++
