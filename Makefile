@@ -68,7 +68,7 @@ RACE_ENV := CGO_ENABLED=1 GORACE=atexit_sleep_ms=0
 packages_with = $(shell go list -C $(1) -f '{{.ImportPath}} {{.Dir}}' ./... | while read -r pkg dir; do grep -rqE --include='*.go' '$(2)' "$$dir" && echo $$pkg; done)
 with_proofs   = $(call packages_with,$(1),testenv\.(Long)?Proof)
 # The packages whose code or tests start a goroutine, without three that only read files or copy rows and are slow under the race detector.
-CONCURRENT = $(filter-out holon/docs holon/cmd/internal/fresh holon/modules/storage/move,$(call packages_with,.,^\s*go [a-z]|\.Go\b|AfterFunc))
+CONCURRENT = $(filter-out holon/docs holon/cmd/internal/develop/scaffold holon/modules/storage/move,$(call packages_with,.,^\s*go [a-z]|\.Go\b|AfterFunc))
 
 # The Go modules inside this one, except the one that only pins Caddy. Their tests run bin/holon, which Go's cache of results ignores.
 NESTED      := cmd/conduit cmd/interop cmd/release cmd/shop
@@ -160,7 +160,7 @@ darwin:
 reproducible: ## build the image, the SBOMs and the packages twice, and compare them
 	set -e; export GOFLAGS="$$GOFLAGS -buildvcs=false"; copy=$$(mktemp -d); trap 'rm -rf "$$copy"' EXIT; \
 	tar -c --exclude=./.git --exclude=./bin . | tar -x -C "$$copy"; \
-	find "$$copy" -name '*.go' -not -path '*/cmd/internal/fresh/*' -not -path '*/configs/examples/*' -exec sed -i '$$a //' {} +; \
+	find "$$copy" -name '*.go' -not -path '*/cmd/internal/develop/scaffold/*' -not -path '*/configs/examples/*' -exec sed -i '$$a //' {} +; \
 	rm -rf bin/packages; \
 	for tree in . "$$copy"; do \
 	  $(MAKE) -C "$$tree" image sbom package VERSION=twice REVISION=twice SOURCE_DATE_EPOCH=1700000000 PACKAGES=$(ARCH); \

@@ -12,7 +12,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"holon/cmd/internal/command"
+	"holon/cmd/internal/cli"
 	"holon/cmd/internal/program"
 	"holon/modules"
 	"holon/modules/broker"
@@ -48,7 +48,7 @@ func (p Program) Main() int {
 	for _, c := range p.Commands {
 		own.Commands = append(own.Commands, c.internal())
 	}
-	return command.Run(context.Background(), os.Args[1:], program.Environment{
+	return cli.Run(context.Background(), os.Args[1:], program.Environment{
 		Program: own, In: os.Stdin, Out: os.Stdout, Err: os.Stderr, Env: os.Environ(), OwnsProcess: true,
 	})
 }

@@ -35,7 +35,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"holon/cmd/internal/generate"
+	"holon/cmd/internal/develop/generate"
 )
 
 func main() {

@@ -20,7 +20,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"holon/cmd/internal/exit"
+	"holon/cmd/internal/terminal/exit"
 	"holon/modules/modulestest/testenv"
 )
 

@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/cmd/internal/admin"
-	"holon/cmd/internal/command"
+	"holon/cmd/internal/cli"
 	"holon/cmd/internal/program"
 	"holon/cmd/internal/settings"
 	"holon/modules/modulestest/testenv"
@@ -94,7 +94,7 @@ func TestTargeting(t *testing.T) {
 		t.Helper()
 		var out, errs lockedBuffer
 		args = append(args, "--config", "none", "--data-dir", dir)
-		require.Equal(t, code, command.Run(t.Context(), args, program.Environment{Program: tested, Out: &out, Err: &errs, Env: env}), "%v: %s%s", args, &out, &errs)
+		require.Equal(t, code, cli.Run(t.Context(), args, program.Environment{Program: tested, Out: &out, Err: &errs, Env: env}), "%v: %s%s", args, &out, &errs)
 		return out.String() + errs.String()
 	}
 	require.Contains(t, verb(1, nil, "log-level", "debug"), "several nodes run")

@@ -11,7 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/cmd/internal/admin"
-	"holon/cmd/internal/command"
+	"holon/cmd/internal/cli"
 	"holon/cmd/internal/program"
 	"holon/modules/modulestest/testenv"
 	"holon/modules/user"
@@ -22,7 +22,7 @@ func made(t *testing.T, dir string, args ...string) string {
 	t.Helper()
 	var out, beside lockedBuffer
 	args = append([]string{"apikey", "create", "--owner", "ada@example.com", "--config", "none", "--data-dir", dir}, args...)
-	require.Zero(t, command.Run(t.Context(), args, program.Environment{Program: tested, Out: &out, Err: &beside}), "%s%s", &out, &beside)
+	require.Zero(t, cli.Run(t.Context(), args, program.Environment{Program: tested, Out: &out, Err: &beside}), "%s%s", &out, &beside)
 	text := strings.TrimSuffix(out.String(), "\n")
 	id, _, ok := user.ParseAPIKey(text)
 	require.True(t, ok, "%q", text)
@@ -49,7 +49,7 @@ func TestAPIKeyVerbs(t *testing.T) {
 	require.Equal(t, id, shop.APIKey.ID)
 	require.True(t, shop.APIKey.ExpiresAt.IsZero())
 
-	var l command.ApiKeyList
+	var l cli.ApiKeyList
 	require.NoError(t, json.Unmarshal([]byte(typed(t, 0, dir, "apikey", "ls", "--owner", "ada@example.com", "-o", "json")), &l))
 	require.Len(t, l.Items, 2)
 	require.Equal(t, []string{"module:order", "route:list-*", "service:mail"}, l.Items[0].Scopes)

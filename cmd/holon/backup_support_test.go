@@ -9,8 +9,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/cmd/internal/admin"
-	"holon/cmd/internal/archive/target/targettest"
-	"holon/cmd/internal/nodetest"
+	"holon/cmd/internal/backup/continuous/target/targettest"
+	"holon/cmd/internal/process/nodetest"
 )
 
 // toBucket returns the variables of a node that backs up to a bucket. They overrule any keys and endpoint of this machine.

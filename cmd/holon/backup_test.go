@@ -10,9 +10,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/cmd/internal/admin"
-	"holon/cmd/internal/command"
-	"holon/cmd/internal/exit"
+	"holon/cmd/internal/cli"
 	"holon/cmd/internal/program"
+	"holon/cmd/internal/terminal/exit"
 	"holon/modules/modulestest/testenv"
 	"holon/modules/storage/backup"
 )
@@ -70,7 +70,7 @@ func TestRestoreVerb(t *testing.T) {
 	try := func(code int, args ...string) string {
 		t.Helper()
 		var out lockedBuffer
-		require.Equal(t, code, command.Run(t.Context(), append(args, "--config", "none"), program.Environment{Program: tested, Out: &out, Err: &out}), "%s", &out)
+		require.Equal(t, code, cli.Run(t.Context(), append(args, "--config", "none"), program.Environment{Program: tested, Out: &out, Err: &out}), "%s", &out)
 		return out.String()
 	}
 	require.Contains(t, try(exit.Usage, "backup", "--data-dir", dir), "needs --to DIR")

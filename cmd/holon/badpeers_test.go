@@ -17,7 +17,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"holon/cmd/internal/credentials"
+	"holon/cmd/internal/node/credentials"
 	"holon/modules/modulestest/testenv"
 	"holon/transport/trust"
 	"holon/transport/wire"

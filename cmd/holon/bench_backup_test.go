@@ -19,8 +19,8 @@ import (
 	"github.com/google/uuid"
 	"github.com/stretchr/testify/require"
 
-	"holon/cmd/internal/archive/target/targettest"
-	"holon/cmd/internal/nodetest"
+	"holon/cmd/internal/backup/continuous/target/targettest"
+	"holon/cmd/internal/process/nodetest"
 	"holon/modules/user"
 )
 

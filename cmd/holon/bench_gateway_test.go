@@ -16,7 +16,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"holon/cmd/internal/nodetest"
+	"holon/cmd/internal/process/nodetest"
 )
 
 // earlierVariable names an earlier binary of holon, which then takes turns by HTTP/1.1 too.

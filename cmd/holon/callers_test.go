@@ -15,8 +15,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/cmd/internal/admin"
-	"holon/cmd/internal/credentials"
-	"holon/cmd/internal/exit"
+	"holon/cmd/internal/node/credentials"
+	"holon/cmd/internal/terminal/exit"
 	"holon/modules/modulestest/testenv"
 	"holon/transport/contract"
 	"holon/transport/rpc"

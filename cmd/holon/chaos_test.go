@@ -16,9 +16,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/cmd/internal/admin"
-	"holon/cmd/internal/chaos"
-	"holon/cmd/internal/exit"
-	"holon/cmd/internal/nodetest"
+	"holon/cmd/internal/develop/chaos"
+	"holon/cmd/internal/process/nodetest"
+	"holon/cmd/internal/terminal/exit"
 	"holon/modules/modulestest/testenv"
 )
 

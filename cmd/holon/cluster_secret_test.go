@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"holon/cmd/internal/exit"
+	"holon/cmd/internal/terminal/exit"
 	"holon/modules/modulestest/testenv"
 	"holon/transport/trust"
 )

@@ -19,12 +19,12 @@ import (
 	"github.com/stretchr/testify/require"
 	"github.com/superfly/ltx"
 
-	"holon/cmd/internal/archive"
-	"holon/cmd/internal/archive/target"
-	"holon/cmd/internal/archive/target/targettest"
-	"holon/cmd/internal/command"
-	"holon/cmd/internal/exit"
-	"holon/cmd/internal/nodetest"
+	"holon/cmd/internal/backup/continuous/archive"
+	"holon/cmd/internal/backup/continuous/target"
+	"holon/cmd/internal/backup/continuous/target/targettest"
+	"holon/cmd/internal/cli"
+	"holon/cmd/internal/process/nodetest"
+	"holon/cmd/internal/terminal/exit"
 	"holon/modules/modulestest/testenv"
 	"holon/modules/storage"
 )
@@ -39,7 +39,7 @@ func TestLostFirstNodeAsWritten(t *testing.T) {
 	const first = "--name a -m gateway,user --backup-to /backups/holon"
 	o.enter(exit.OK, "mkdir /backups/holon")
 	o.run(first)
-	var made command.NewTokenReply
+	var made cli.NewTokenReply
 	require.NoError(t, json.Unmarshal([]byte(verbIn(t, o.dir, exit.OK, "token", "create", "-o", "json", "-m", "order")), &made))
 	o.run(fmt.Sprintf("--name b -m order --data-dir %s --join %s --token %s", t.TempDir(), o.nodes["a"].GossipAddr(), made.Token))
 	o.follow(steps[0])

@@ -4,7 +4,7 @@ import (
 	"math/rand/v2"
 	"testing"
 
-	"holon/cmd/internal/nodetest"
+	"holon/cmd/internal/process/nodetest"
 	"holon/modules/modulestest/testenv"
 )
 

@@ -7,7 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"holon/cmd/internal/exit"
+	"holon/cmd/internal/terminal/exit"
 	"holon/modules/modulestest/testenv"
 	"holon/modules/storage/postgres"
 	"holon/modules/storage/postgres/postgrestest"

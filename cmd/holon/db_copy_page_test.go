@@ -7,7 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"holon/cmd/internal/exit"
+	"holon/cmd/internal/terminal/exit"
 	"holon/modules/modulestest/testenv"
 )
 

@@ -8,10 +8,10 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"holon/cmd/internal/command"
-	"holon/cmd/internal/exit"
-	"holon/cmd/internal/nodetest"
+	"holon/cmd/internal/cli"
+	"holon/cmd/internal/process/nodetest"
 	"holon/cmd/internal/program"
+	"holon/cmd/internal/terminal/exit"
 	"holon/modules/modulestest/testenv"
 	"holon/modules/storage/postgres/postgrestest"
 )
@@ -27,7 +27,7 @@ func TestDatabaseCopy(t *testing.T) {
 		t.Helper()
 		var out lockedBuffer
 		args := append([]string{"db", "copy", "--from", from, "--to", to, "--config", "none"}, flags...)
-		require.Equal(t, code, command.Run(t.Context(), args, program.Environment{Program: tested, Out: &out, Err: &out}), "%s", &out)
+		require.Equal(t, code, cli.Run(t.Context(), args, program.Environment{Program: tested, Out: &out, Err: &out}), "%s", &out)
 		return out.String()
 	}
 	node := start(t, dir)

@@ -15,7 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
-	"holon/cmd/internal/exit"
+	"holon/cmd/internal/terminal/exit"
 	"holon/modules/modulestest/testenv"
 )
 

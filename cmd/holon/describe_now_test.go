@@ -6,9 +6,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"holon/cmd/internal/command"
-	"holon/cmd/internal/exit"
+	"holon/cmd/internal/cli"
 	"holon/cmd/internal/program"
+	"holon/cmd/internal/terminal/exit"
 	"holon/modules/modulestest/testenv"
 )
 
@@ -22,7 +22,7 @@ func TestNodeThatStandsStill(t *testing.T) {
 	defer func() { node.Signal(syscall.SIGCONT) }()
 	for _, verb := range []string{"describe", "health"} {
 		var out lockedBuffer
-		require.Equal(t, exit.Failed, command.Run(t.Context(), []string{verb, "--config", "none", "--data-dir", dir}, program.Environment{Program: tested, Out: &out, Err: &out}))
+		require.Equal(t, exit.Failed, cli.Run(t.Context(), []string{verb, "--config", "none", "--data-dir", dir}, program.Environment{Program: tested, Out: &out, Err: &out}))
 		require.Contains(t, out.String(), "node n1 does not answer")
 		require.Contains(t, out.String(), "is still there")
 	}

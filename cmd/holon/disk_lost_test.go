@@ -11,8 +11,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/cmd/internal/admin"
-	"holon/cmd/internal/archive/target/targettest"
-	"holon/cmd/internal/exit"
+	"holon/cmd/internal/backup/continuous/target/targettest"
+	"holon/cmd/internal/terminal/exit"
 	"holon/modules/modulestest/testenv"
 )
 

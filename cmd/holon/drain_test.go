@@ -14,9 +14,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/cmd/internal/admin"
-	"holon/cmd/internal/command"
-	"holon/cmd/internal/exit"
+	"holon/cmd/internal/cli"
 	"holon/cmd/internal/program"
+	"holon/cmd/internal/terminal/exit"
 	"holon/modules/modulestest/testenv"
 	"holon/modules/registry"
 )
@@ -41,7 +41,7 @@ func TestDrain(t *testing.T) {
 	var watched lockedBuffer
 	watch := make(chan int, 1)
 	go func() {
-		watch <- command.Run(ctx, []string{"members", "-w", "--node", "g", "--config", "none", "--data-dir", s.dir}, program.Environment{Program: tested, Out: &watched, Err: &watched})
+		watch <- cli.Run(ctx, []string{"members", "-w", "--node", "g", "--config", "none", "--data-dir", s.dir}, program.Environment{Program: tested, Out: &watched, Err: &watched})
 	}()
 	require.Eventually(t, func() bool { return strings.Contains(watched.String(), "HOME OF") }, 10*time.Second, time.Millisecond)
 
@@ -59,7 +59,7 @@ func TestDrain(t *testing.T) {
 	require.Eventually(t, func() bool {
 		var now admin.NodeStatus
 		require.NoError(t, admin.Target{Name: "order", Admin: s.order.Admin}.Look(t.Context(), "/status", &now))
-		return slices.ContainsFunc(command.ModuleOn(&now, "order").Why, func(why string) bool { return strings.Contains(why, "draining and delivers no events") })
+		return slices.ContainsFunc(cli.ModuleOn(&now, "order").Why, func(why string) bool { return strings.Contains(why, "draining and delivers no events") })
 	}, 10*time.Second, 10*time.Millisecond, "its events wait, and say why")
 	require.Contains(t, verb(exit.OK, "drain", "order", "--dry-run"), "waits here  1 event for user.orders")
 	require.Contains(t, verb(exit.OK, "undrain", "order"), "is back in service")

@@ -17,7 +17,7 @@ import (
 	"go.uber.org/fx"
 
 	"holon/cmd/internal/admin"
-	"holon/cmd/internal/command"
+	"holon/cmd/internal/cli"
 	"holon/cmd/internal/program"
 	"holon/modules"
 	"holon/modules/order"
@@ -108,7 +108,7 @@ func (o *office) open(t *testing.T, config string, args ...string) {
 	ctx, cancel := context.WithCancel(context.WithoutCancel(t.Context()))
 	code := make(chan int, 1)
 	go func() {
-		code <- command.Run(ctx, append([]string{"run", "--config", file, "--data-dir", o.dir, "--name", "n1",
+		code <- cli.Run(ctx, append([]string{"run", "--config", file, "--data-dir", o.dir, "--name", "n1",
 			"--http-addr", "127.0.0.1:0", "--admin-addr", "127.0.0.1:0", "--node-addr", "127.0.0.1:0", "--gossip-addr", "127.0.0.1:0"}, args...),
 			program.Environment{Program: o.program, Out: &output, Err: &output})
 	}()
@@ -186,6 +186,6 @@ func typedIn(t testing.TB, p program.Program, code int, dir string, args ...stri
 	t.Helper()
 	var out lockedBuffer
 	args = append(args, "--config", "none", "--data-dir", dir)
-	require.Equal(t, code, command.Run(t.Context(), args, program.Environment{Program: p, Out: &out, Err: &out}), "%v: %s", args, &out)
+	require.Equal(t, code, cli.Run(t.Context(), args, program.Environment{Program: p, Out: &out, Err: &out}), "%v: %s", args, &out)
 	return out.String()
 }

@@ -12,9 +12,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/cmd/internal/admin"
-	"holon/cmd/internal/command"
-	"holon/cmd/internal/exit"
+	"holon/cmd/internal/cli"
 	"holon/cmd/internal/program"
+	"holon/cmd/internal/terminal/exit"
 	"holon/modules/modulestest/testenv"
 	"holon/transport/events"
 )
@@ -261,7 +261,7 @@ func TestFollowedEvents(t *testing.T) {
 		code := make(chan int, 1)
 		args = append(args, "--config", "none", "--data-dir", o.dir)
 		go func() {
-			code <- command.Run(ctx, append([]string{"events", "tail"}, args...), program.Environment{Program: tested, Out: out, Err: out})
+			code <- cli.Run(ctx, append([]string{"events", "tail"}, args...), program.Environment{Program: tested, Out: out, Err: out})
 		}()
 		return out, func() int { cancel(); return <-code }
 	}

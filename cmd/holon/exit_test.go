@@ -7,7 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"holon/cmd/internal/command"
+	"holon/cmd/internal/cli"
 	"holon/cmd/internal/program"
 )
 
@@ -33,7 +33,7 @@ func TestExitCodes(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			var out lockedBuffer
-			code := command.Run(t.Context(), row.args, program.Environment{Program: tested, Out: &out, Err: &out})
+			code := cli.Run(t.Context(), row.args, program.Environment{Program: tested, Out: &out, Err: &out})
 			require.Equal(t, row.code, code, out.String())
 			require.Contains(t, out.String(), row.says)
 		})

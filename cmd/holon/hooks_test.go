@@ -17,9 +17,9 @@ import (
 	"github.com/stretchr/testify/require"
 	"go.uber.org/fx"
 
-	"holon/cmd/internal/exit"
-	"holon/cmd/internal/nodetest"
+	"holon/cmd/internal/process/nodetest"
 	"holon/cmd/internal/program"
+	"holon/cmd/internal/terminal/exit"
 	"holon/modules"
 	"holon/modules/gateway/gatewayfx"
 	"holon/modules/modulestest/testenv"

@@ -86,9 +86,9 @@ var rules = []rule{
 	internal("program", "", "everything in cmd reads it"),
 	internal("text", "", "it writes for all others"),
 	internal("exit", "", "all others return its errors"),
-	{of: "holon/cmd/internal/console", onlyStdlib: true, why: "it is files, and whatever serves them is elsewhere"},
-	{of: "holon/cmd/internal/generate", onlyStdlib: true, but: []string{"holon/transport/contract"}, why: "it builds in a second in any program"},
-	{of: "holon/cmd/generate", onlyStdlib: true, but: []string{"holon/cmd/internal/generate"}, why: "it builds in a second in any program"},
+	{of: "holon/cmd/internal/node/console", onlyStdlib: true, why: "it is files, and whatever serves them is elsewhere"},
+	{of: "holon/cmd/internal/develop/generate", onlyStdlib: true, but: []string{"holon/transport/contract"}, why: "it builds in a second in any program"},
+	{of: "holon/cmd/generate", onlyStdlib: true, but: []string{"holon/cmd/internal/develop/generate"}, why: "it builds in a second in any program"},
 	internal("admin", "exit program text", "both sides speak it"),
 	{of: "holon/cmd/internal/settings", neverDeep: []string{"holon/modules/X/Xfx"},
 		why: "most of cmd imports it and admin, and the gateway would double the size of each test binary"},
@@ -115,7 +115,7 @@ var rules = []rule{
 	internal("inside", "", "its faults are middleware, and need only the modules"),
 	internal("handover", "admin exit moves readiness runs settings telemetry text", "the admin API and the node drive it, not the other way round"),
 	internal("adminapi", "admin console folder handover meter ports program pulse readiness runs settings telemetry text", "the node gives each handler what it needs"),
-	{of: "holon/cmd/internal/node", never: []string{"holon/cmd/internal/command"}, why: "a node runs without the verbs"},
+	{of: "holon/cmd/internal/node", never: []string{"holon/cmd/internal/cli"}, why: "a node runs without the verbs"},
 }
 
 // listed is what `go list` says of a package.
@@ -276,8 +276,8 @@ func TestImportRulesBite(t *testing.T) {
 	require.True(t, refused("holon/modules/order/orderfx", "holon/cluster"))
 	require.False(t, refused("holon/modules/gateway/gatewayfx", "holon/cluster"))
 	require.True(t, refused("holon/cmd", "holon/modules/registry/internal/core"))
-	require.True(t, refused("holon/cmd/internal/adminapi", "holon/cmd/internal/node"))
-	require.True(t, refused("holon/cmd/internal/folder", "holon/cmd/internal/settings"))
+	require.True(t, refused("holon/cmd/internal/node/adminapi", "holon/cmd/internal/node"))
+	require.True(t, refused("holon/cmd/internal/datadir", "holon/cmd/internal/settings"))
 }
 
 func (r rule) forbids(imported, module string, p listed) bool {

@@ -15,12 +15,12 @@ import (
 	"github.com/stretchr/testify/require"
 	_ "modernc.org/sqlite"
 
-	"holon/cmd/internal/command"
-	"holon/cmd/internal/exit"
+	"holon/cmd/internal/cli"
 	"holon/cmd/internal/node"
-	"holon/cmd/internal/nodetest"
-	"holon/cmd/internal/ports"
+	"holon/cmd/internal/node/ports"
+	"holon/cmd/internal/process/nodetest"
 	"holon/cmd/internal/program"
+	"holon/cmd/internal/terminal/exit"
 	"holon/modules/modulestest/testenv"
 	"holon/modules/user"
 )
@@ -42,7 +42,7 @@ func verbIn(t *testing.T, dir string, code int, args ...string) string {
 	t.Helper()
 	var out lockedBuffer
 	args = append(args, "--config", "none", "--data-dir", dir)
-	require.Equal(t, code, command.Run(t.Context(), args, program.Environment{Program: tested, Out: &out, Err: &out}), "%s: %s", strings.Join(args, " "), &out)
+	require.Equal(t, code, cli.Run(t.Context(), args, program.Environment{Program: tested, Out: &out, Err: &out}), "%s: %s", strings.Join(args, " "), &out)
 	return out.String()
 }
 

@@ -5,9 +5,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"holon/cmd/internal/command"
-	"holon/cmd/internal/exit"
+	"holon/cmd/internal/cli"
 	"holon/cmd/internal/program"
+	"holon/cmd/internal/terminal/exit"
 	"holon/modules/modulestest/testenv"
 )
 
@@ -20,7 +20,7 @@ func TestLogLevelVerb(t *testing.T) {
 		t.Helper()
 		var out lockedBuffer
 		args = append([]string{"log-level"}, append(args, "--config", "none", "--data-dir", dir)...)
-		require.Equal(t, code, command.Run(t.Context(), args, program.Environment{Program: tested, Out: &out, Err: &out}), "%s", &out)
+		require.Equal(t, code, cli.Run(t.Context(), args, program.Environment{Program: tested, Out: &out, Err: &out}), "%s", &out)
 		return out.String()
 	}
 	require.Equal(t, "node n1 logs at warn\n", verb(0))

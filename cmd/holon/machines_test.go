@@ -12,10 +12,10 @@ import (
 	"testing"
 	"time"
 
-	"holon/cmd/internal/command"
-	"holon/cmd/internal/exit"
-	"holon/cmd/internal/folder"
-	"holon/cmd/internal/nodetest"
+	"holon/cmd/internal/cli"
+	"holon/cmd/internal/datadir"
+	"holon/cmd/internal/process/nodetest"
+	"holon/cmd/internal/terminal/exit"
 	"holon/modules/modulestest/testenv"
 )
 
@@ -68,14 +68,14 @@ func TestTwoMachines(t *testing.T) {
 		m.want(seen, "node a (holon")
 		commanded, _ := m.verb(second, "user", "promote", "ada@example.com")
 		m.want(commanded, "the certificate of node b does not allow it to control other nodes")
-		if _, err := os.Stat(filepath.Join(second, "holon-data", folder.AuthorityDir, folder.AuthorityFile)); err != nil {
+		if _, err := os.Stat(filepath.Join(second, "holon-data", datadir.AuthorityDir, datadir.AuthorityFile)); err != nil {
 			m.fail("the second machine does not know its cluster: %v", err)
 		}
 	})
 }
 
 // invite makes a token for a node of these modules in the cluster of a folder.
-func (m *machine) invite(folder, modules string) (made command.NewTokenReply) {
+func (m *machine) invite(folder, modules string) (made cli.NewTokenReply) {
 	printed, _ := m.verb(folder, "token", "create", "-m", modules, "-o", "json")
 	if err := json.Unmarshal([]byte(printed), &made); err != nil {
 		m.fail("%v: %s", err, printed)

@@ -14,8 +14,8 @@ import (
 	"holon/cluster/clustertest"
 	"holon/cmd/holon/testdata/calc"
 	"holon/cmd/holon/testdata/shapes"
-	"holon/cmd/internal/command"
-	nodefleet "holon/cmd/internal/fleet"
+	"holon/cmd/internal/cli"
+	nodefleet "holon/cmd/internal/process/fleet"
 	"holon/cmd/internal/program"
 	"holon/modules/gateway/gatewayfx"
 )
@@ -83,7 +83,7 @@ func TestMain(m *testing.M) {
 
 func runAs(p program.Program) func() {
 	return func() {
-		os.Exit(command.Run(context.Background(), os.Args[1:], program.Environment{Program: p, In: os.Stdin, Out: os.Stdout, Err: os.Stderr, Env: os.Environ()}))
+		os.Exit(cli.Run(context.Background(), os.Args[1:], program.Environment{Program: p, In: os.Stdin, Out: os.Stdout, Err: os.Stderr, Env: os.Environ()}))
 	}
 }
 

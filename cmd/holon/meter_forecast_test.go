@@ -11,7 +11,7 @@ import (
 
 	"holon/cmd/holon/testdata/shapes"
 	"holon/cmd/internal/admin"
-	"holon/cmd/internal/nodetest"
+	"holon/cmd/internal/process/nodetest"
 	"holon/modules/modulestest/testenv"
 )
 

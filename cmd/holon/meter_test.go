@@ -10,8 +10,8 @@ import (
 
 	"holon/cmd/holon/testdata/shapes"
 	"holon/cmd/internal/admin"
-	"holon/cmd/internal/exit"
-	"holon/cmd/internal/nodetest"
+	"holon/cmd/internal/process/nodetest"
+	"holon/cmd/internal/terminal/exit"
 	"holon/modules/modulestest/testenv"
 )
 

@@ -16,7 +16,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"holon/cmd/internal/credentials"
+	"holon/cmd/internal/node/credentials"
 	"holon/modules/modulestest/testenv"
 	"holon/transport/trust"
 )

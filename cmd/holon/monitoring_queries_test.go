@@ -24,7 +24,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"go.uber.org/fx"
 
-	"holon/cmd/internal/nodetest"
+	"holon/cmd/internal/process/nodetest"
 	"holon/modules"
 	"holon/modules/modulestest/testenv"
 	"holon/modules/storage/postgres/postgrestest"

@@ -14,7 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/cmd/holon/testdata/reminder"
-	"holon/cmd/internal/command"
+	"holon/cmd/internal/cli"
 	"holon/cmd/internal/program"
 )
 
@@ -24,7 +24,7 @@ func runStepping() {
 	p := tested
 	p.Modules = append(four(), reminder.WithCron("@every 1s"))
 	log := stepWriter{report: os.NewFile(3, "report"), resume: os.NewFile(4, "resume")}
-	os.Exit(command.Run(context.Background(), os.Args[1:], program.Environment{Program: p, In: os.Stdin, Out: os.Stdout, Err: log, Env: os.Environ()})) //nolint:forbidigo // it is the main of a node
+	os.Exit(cli.Run(context.Background(), os.Args[1:], program.Environment{Program: p, In: os.Stdin, Out: os.Stdout, Err: log, Env: os.Environ()})) //nolint:forbidigo // it is the main of a node
 }
 
 var loggedStep = regexp.MustCompile(` move .*\bstep=([a-z-]+)`)

@@ -21,7 +21,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/cmd/internal/admin"
-	"holon/cmd/internal/nodetest"
+	"holon/cmd/internal/process/nodetest"
 )
 
 // Some tests move their thread into another network namespace. That must never be the main thread: /proc/net shows the main thread's

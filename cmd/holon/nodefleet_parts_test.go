@@ -17,9 +17,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"holon/cmd/internal/exit"
-	nodefleet "holon/cmd/internal/fleet"
+	nodefleet "holon/cmd/internal/process/fleet"
 	"holon/cmd/internal/program"
+	"holon/cmd/internal/terminal/exit"
 	"holon/modules/user/userfx"
 )
 

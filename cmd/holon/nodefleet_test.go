@@ -12,8 +12,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/cmd/internal/admin"
-	nodefleet "holon/cmd/internal/fleet"
-	"holon/cmd/internal/nodetest"
+	nodefleet "holon/cmd/internal/process/fleet"
+	"holon/cmd/internal/process/nodetest"
 	"holon/modules/modulestest/testenv"
 	"holon/modules/storage/postgres/postgrestest"
 )

@@ -13,8 +13,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"holon/cmd/internal/exit"
-	"holon/cmd/internal/nodetest"
+	"holon/cmd/internal/process/nodetest"
+	"holon/cmd/internal/terminal/exit"
 )
 
 var commandBlock = regexp.MustCompile("(?s)```(sh|console)\n(.*?)```")

@@ -25,8 +25,8 @@ import (
 
 	"holon/cmd"
 	"holon/cmd/internal/admin"
-	"holon/cmd/internal/nodetest"
-	"holon/cmd/internal/telemetry"
+	"holon/cmd/internal/node/telemetry"
+	"holon/cmd/internal/process/nodetest"
 	"holon/modules"
 	"holon/modules/gateway/gatewayfx"
 	"holon/modules/modulestest/testenv"

@@ -14,7 +14,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"holon/cmd/internal/exit"
+	"holon/cmd/internal/terminal/exit"
 )
 
 // serviceUser runs what must not run as root.

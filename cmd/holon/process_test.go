@@ -6,7 +6,7 @@ import (
 	"sync"
 	"testing"
 
-	"holon/cmd/internal/nodetest"
+	"holon/cmd/internal/process/nodetest"
 )
 
 // process is a node with its test. Other files add methods to it.

@@ -8,7 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"holon/cmd/internal/nodetest"
+	"holon/cmd/internal/process/nodetest"
 	"holon/cmd/internal/program"
 	"holon/modules"
 	"holon/modules/modulestest/testenv"

@@ -18,10 +18,10 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"holon/cmd/internal/command"
-	"holon/cmd/internal/credentials"
-	"holon/cmd/internal/exit"
-	"holon/cmd/internal/folder"
+	"holon/cmd/internal/cli"
+	"holon/cmd/internal/datadir"
+	"holon/cmd/internal/node/credentials"
+	"holon/cmd/internal/terminal/exit"
 	"holon/modules/modulestest/testenv"
 	"holon/transport/trust"
 )
@@ -76,14 +76,14 @@ func TestRemoveWithoutARecord(t *testing.T) {
 	first := start(t, ca, "--name", "first", "-m", "registry", "--insecure-network")
 	seed := first.GossipAddr()
 	verbIn(t, ca, exit.OK, "cluster", "bundle", "runs=registry", "down=registry", "--to", to)
-	var made command.NewTokenReply
+	var made cli.NewTokenReply
 	require.NoError(t, json.Unmarshal([]byte(verbIn(t, ca, exit.OK, "token", "create", "-m", "registry", "-o", "json")), &made))
 	start(t, t.TempDir(), "--name", "joined", "-m", "registry", "--join", seed, "--token", made.Token).Stop()
 	start(t, t.TempDir(), "--name", "runs", "-m", "registry", "--join", seed, "--bundle", filepath.Join(to, "runs.pem"))
-	issued, err := os.ReadFile(filepath.Join(ca, folder.AuthorityDir, credentials.IssuedFile))
+	issued, err := os.ReadFile(filepath.Join(ca, datadir.AuthorityDir, credentials.IssuedFile))
 	require.NoError(t, err)
 	require.Contains(t, string(issued), `"node":"joined"`)
-	require.NoError(t, os.Remove(filepath.Join(ca, folder.AuthorityDir, credentials.IssuedFile)))
+	require.NoError(t, os.Remove(filepath.Join(ca, datadir.AuthorityDir, credentials.IssuedFile)))
 
 	require.Contains(t, verbIn(t, ca, exit.Failed, "cluster", "remove", "first"), "node first cannot be locked out")
 	said := verbIn(t, ca, exit.OK, "cluster", "remove", "joined", "runs")
@@ -145,14 +145,14 @@ func TestRemoveAsRoot(t *testing.T) {
 	const nobody = 65534
 	ca := t.TempDir()
 	verbIn(t, ca, exit.OK, "cluster", "init")
-	for _, path := range []string{ca, filepath.Join(ca, folder.AuthorityDir), credentials.AuthorityPath(ca)} {
+	for _, path := range []string{ca, filepath.Join(ca, datadir.AuthorityDir), credentials.AuthorityPath(ca)} {
 		require.NoError(t, os.Chown(path, nobody, nobody))
 	}
 	for _, args := range [][]string{
 		{"cluster", "bundle", "b=order", "--to", t.TempDir()}, {"cluster", "remove", "b"}, {"cluster", "rotate"}, {"token", "create", "-m", "order"},
 	} {
 		verbIn(t, ca, exit.OK, args...)
-		require.NoError(t, filepath.WalkDir(filepath.Join(ca, folder.AuthorityDir), func(path string, _ fs.DirEntry, err error) error {
+		require.NoError(t, filepath.WalkDir(filepath.Join(ca, datadir.AuthorityDir), func(path string, _ fs.DirEntry, err error) error {
 			var s syscall.Stat_t
 			require.NoError(t, syscall.Stat(path, &s))
 			require.EqualValues(t, nobody, s.Uid, "%s after %v", path, args)
@@ -214,7 +214,7 @@ func TestRemovalEndsTokens(t *testing.T) {
 	ca := t.TempDir()
 	seed := start(t, ca, "--name", "first", "-m", "registry").GossipAddr()
 	create := func() string {
-		var made command.NewTokenReply
+		var made cli.NewTokenReply
 		require.NoError(t, json.Unmarshal([]byte(verbIn(t, ca, exit.OK, "token", "create", "-m", "registry", "--uses", "5", "-o", "json")), &made))
 		return made.Token
 	}

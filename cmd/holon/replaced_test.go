@@ -10,8 +10,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/cluster"
-	"holon/cmd/internal/exit"
-	"holon/cmd/internal/homes"
+	"holon/cmd/internal/node/homecheck"
+	"holon/cmd/internal/terminal/exit"
 	"holon/modules/modulestest/testenv"
 )
 
@@ -32,7 +32,7 @@ func TestReplacedHomeTellsWhatIsOnlyHere(t *testing.T) {
 		Winner: cluster.Home{Module: "order", StoreID: "s2", Node: "second", Addr: "10.0.0.2:7947", Epoch: uint32(time.Now().Add(-time.Minute).Unix())},
 		Lost:   cluster.Home{Module: "order", StoreID: "s1", Node: "n1", Addr: "10.0.0.1:7947"},
 	}
-	err := homes.ExplainReplaced(t.Context(), taken, []*cluster.TakenError{taken}, dir)
+	err := homecheck.ExplainReplaced(t.Context(), taken, []*cluster.TakenError{taken}, dir)
 	text, code := exit.Explain(err)
 	require.Equal(t, exit.Taken, code)
 	for _, says := range []string{
@@ -49,5 +49,5 @@ func TestReplacedHomeTellsWhatIsOnlyHere(t *testing.T) {
 	require.Contains(t, string(list), `"topic":"order.created"`)
 
 	other := errors.New("something else")
-	require.Equal(t, other, homes.ExplainReplaced(t.Context(), other, nil, dir))
+	require.Equal(t, other, homecheck.ExplainReplaced(t.Context(), other, nil, dir))
 }

@@ -8,9 +8,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/cmd/internal/admin"
-	"holon/cmd/internal/command"
-	"holon/cmd/internal/exit"
+	"holon/cmd/internal/cli"
 	"holon/cmd/internal/program"
+	"holon/cmd/internal/terminal/exit"
 	"holon/modules/modulestest/testenv"
 	"holon/transport/web"
 )
@@ -34,7 +34,7 @@ func TestRequests(t *testing.T) {
 		t.Helper()
 		var out lockedBuffer
 		args = append([]string{"requests"}, append(args, "--config", "none", "--data-dir", dir)...)
-		require.Equal(t, code, command.Run(t.Context(), args, program.Environment{Program: tested, Out: &out, Err: &out}), "%s", &out)
+		require.Equal(t, code, cli.Run(t.Context(), args, program.Environment{Program: tested, Out: &out, Err: &out}), "%s", &out)
 		return out.String()
 	}
 	out := verb(0, "--node", "n1", "--slow", "--route", "/orders")

@@ -24,10 +24,10 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"holon/cmd/internal/command"
-	"holon/cmd/internal/exit"
+	"holon/cmd/internal/cli"
 	"holon/cmd/internal/program"
 	"holon/cmd/internal/settings"
+	"holon/cmd/internal/terminal/exit"
 	"holon/configs"
 	"holon/modules/gateway/gatewayfx"
 	"holon/modules/modulestest/testenv"
@@ -38,7 +38,7 @@ func TestExampleOfServices(t *testing.T) {
 	t.Parallel()
 	s, err := settings.LoadFrom(tested, configs.Sources{File: "../../configs/examples/services.yaml"})
 	require.NoError(t, err)
-	own, err := command.InspectEverywhere(s)
+	own, err := cli.InspectEverywhere(s)
 	require.NoError(t, err)
 	require.Equal(t, "people-v1", own.Routes.Find("GET", "h", "/v1/people/7").Name)
 	listed := slices.DeleteFunc(own.Routes.List(), func(r gatewayfx.RouteState) bool { return r.Own })
@@ -52,7 +52,7 @@ func TestRateLimitsForWhatIsNotThere(t *testing.T) {
 	require.NoError(t, os.WriteFile(path, []byte("gateway: {rate_limits: [{name: x, requests: 1, for: ['route:sing-in']}]}"), 0o600))
 	s, err := settings.LoadFrom(tested, configs.Sources{File: path})
 	require.NoError(t, err)
-	_, err = command.InspectEverywhere(s)
+	_, err = cli.InspectEverywhere(s)
 	require.ErrorContains(t, err, `gateway.rate_limits[0].for, route must be one of`)
 }
 
@@ -138,7 +138,7 @@ func TestReloadUnderLoad(t *testing.T) {
 func typedWith(t *testing.T, code int, args ...string) string {
 	t.Helper()
 	var out lockedBuffer
-	require.Equal(t, code, command.Run(t.Context(), args, program.Environment{Program: tested, Out: &out, Err: &out}), "%v: %s", args, &out)
+	require.Equal(t, code, cli.Run(t.Context(), args, program.Environment{Program: tested, Out: &out, Err: &out}), "%v: %s", args, &out)
 	return out.String()
 }
 

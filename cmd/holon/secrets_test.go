@@ -13,9 +13,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"holon/cmd/internal/command"
-	"holon/cmd/internal/exit"
+	"holon/cmd/internal/cli"
 	"holon/cmd/internal/program"
+	"holon/cmd/internal/terminal/exit"
 	"holon/modules/modulestest/testenv"
 	"holon/transport/trust"
 )
@@ -31,7 +31,7 @@ func TestMistypedSecrets(t *testing.T) {
 	said := func(args ...string) string {
 		var out lockedBuffer
 		args = append(args, "--data-dir", t.TempDir())
-		command.Run(t.Context(), args, program.Environment{Program: tested, Out: &out, Err: &out})
+		cli.Run(t.Context(), args, program.Environment{Program: tested, Out: &out, Err: &out})
 		require.NotContains(t, out.String(), canary, args)
 		return out.String()
 	}
@@ -115,7 +115,7 @@ func TestValidateSeesTheToken(t *testing.T) {
 	t.Parallel()
 	var out lockedBuffer
 	env := []string{"HOLON_CLUSTER_SECRET=" + trust.NewSecret(), "HOLON_TOKEN=" + canary}
-	code := command.Run(t.Context(), []string{"config", "validate", "--config", "none", "--data-dir", t.TempDir()},
+	code := cli.Run(t.Context(), []string{"config", "validate", "--config", "none", "--data-dir", t.TempDir()},
 		program.Environment{Program: tested, Out: &out, Err: &out, Env: env})
 	require.Equal(t, exit.Config, code, out.String())
 	require.Contains(t, out.String(), "are both set")

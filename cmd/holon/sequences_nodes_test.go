@@ -13,7 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/cmd/internal/admin"
-	"holon/cmd/internal/nodetest"
+	"holon/cmd/internal/process/nodetest"
 	"holon/transport/trust"
 )
 

@@ -10,9 +10,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"holon/cmd/internal/command"
-	"holon/cmd/internal/exit"
+	"holon/cmd/internal/cli"
 	"holon/cmd/internal/program"
+	"holon/cmd/internal/terminal/exit"
 	"holon/modules/modulestest/testenv"
 )
 
@@ -58,7 +58,7 @@ func TestOperatorEndsAccess(t *testing.T) {
 	ends(ada.token, func() { verbIn(t, dir, exit.OK, "user", "set-password", "ada@example.com", "--password-file", file) })
 	ada.ask(201, "POST", "/sessions", `{"email":"ada@example.com","password":" battery staple"}`)
 	var out lockedBuffer
-	require.Equal(t, exit.OK, command.Run(t.Context(), []string{"user", "set-password", "ada@example.com", "--config", "none", "--data-dir", dir},
+	require.Equal(t, exit.OK, cli.Run(t.Context(), []string{"user", "set-password", "ada@example.com", "--config", "none", "--data-dir", dir},
 		program.Environment{Program: tested, In: strings.NewReader("correct horse"), Out: &out, Err: &out}), "%s", &out)
 	require.Contains(t, verbIn(t, dir, exit.OK, "user", "sessions", "ada@example.com"), "has no sessions")
 

@@ -9,9 +9,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"holon/cmd/internal/command"
-	"holon/cmd/internal/exit"
+	"holon/cmd/internal/cli"
 	"holon/cmd/internal/program"
+	"holon/cmd/internal/terminal/exit"
 	"holon/modules/modulestest/testenv"
 )
 
@@ -38,7 +38,7 @@ func TestVersionOfTheBuild(t *testing.T) {
 	for version, want := range map[string]string{"": `\S+`, "2.0": `2\.0`} {
 		var out lockedBuffer
 		team := program.Program{Name: "shop", Version: version}
-		require.Equal(t, exit.OK, command.Run(t.Context(), []string{"version"}, program.Environment{Program: team, Out: &out, Err: &out}))
+		require.Equal(t, exit.OK, cli.Run(t.Context(), []string{"version"}, program.Environment{Program: team, Out: &out, Err: &out}))
 		require.Regexp(t, `^shop `+want+`  go.*  follows holon `+program.Release+`\n$`, out.String())
 	}
 }

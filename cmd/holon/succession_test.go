@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"holon/cmd/internal/admin"
-	"holon/cmd/internal/credentials"
+	"holon/cmd/internal/node/credentials"
 	"holon/modules/modulestest/testenv"
 )
 

@@ -9,9 +9,9 @@ import (
 	"go.uber.org/fx"
 
 	"holon/cluster"
-	"holon/cmd/internal/command"
-	"holon/cmd/internal/exit"
+	"holon/cmd/internal/cli"
 	"holon/cmd/internal/program"
+	"holon/cmd/internal/terminal/exit"
 	"holon/modules"
 	"holon/modules/gateway/gatewayfx"
 )
@@ -22,7 +22,7 @@ func TestValidateRunsOnlyWhatModulesInvoke(t *testing.T) {
 	validate := func(offer fx.Option) (int, string) {
 		var out bytes.Buffer
 		p := program.Program{Name: "shop", Modules: []modules.Module{gatewayfx.Module(), {Name: "a", Offer: offer}}}
-		code := command.Run(t.Context(), []string{"config", "validate", "--config", "none", "--data-dir", t.TempDir()},
+		code := cli.Run(t.Context(), []string{"config", "validate", "--config", "none", "--data-dir", t.TempDir()},
 			program.Environment{Program: p, Out: &out, Err: &out})
 		return code, out.String()
 	}

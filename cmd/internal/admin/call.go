@@ -4,7 +4,7 @@ import (
 	"context"
 	"errors"
 
-	"holon/cmd/internal/exit"
+	"holon/cmd/internal/terminal/exit"
 	"holon/transport/status"
 	"holon/transport/wire"
 )

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"slices"
 
-	"holon/cmd/internal/text"
+	"holon/cmd/internal/terminal"
 	"holon/modules/gateway"
 	"holon/transport/balance"
 )
@@ -70,9 +70,9 @@ func VersionOf(p balance.Pull) string {
 
 // RetryCommand is what to type to end a pull.
 func RetryCommand(program string, p balance.Pull) string {
-	line := program + " canary retry " + text.Quoted(p.Name)
+	line := program + " canary retry " + terminal.Quoted(p.Name)
 	if p.Version != "" {
-		line += " " + text.Quoted(p.Version)
+		line += " " + terminal.Quoted(p.Version)
 	}
 	return line
 }

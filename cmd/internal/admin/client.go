@@ -13,9 +13,9 @@ import (
 	"syscall"
 	"time"
 
-	"holon/cmd/internal/exit"
 	"holon/cmd/internal/program"
-	"holon/cmd/internal/text"
+	"holon/cmd/internal/terminal"
+	"holon/cmd/internal/terminal/exit"
 	"holon/transport/web"
 )
 
@@ -42,7 +42,7 @@ type Target struct {
 func (t Target) client() (c *http.Client, host string) {
 	transport := &http.Transport{Proxy: nil, DisableKeepAlives: true}
 	c = &http.Client{Transport: transport, CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
-	if !text.IsPath(t.Admin) {
+	if !terminal.IsPath(t.Admin) {
 		return c, t.Admin
 	}
 	transport.DialContext = func(ctx context.Context, _, _ string) (net.Conn, error) {

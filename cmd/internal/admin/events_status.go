@@ -5,7 +5,7 @@ import (
 	"encoding/json"
 	"time"
 
-	"holon/cmd/internal/text"
+	"holon/cmd/internal/terminal"
 	"holon/transport/events"
 )
 
@@ -150,7 +150,7 @@ const (
 func (d DeliveryStatus) Next(now time.Time) string {
 	switch {
 	case d.Due.IsZero():
-		return text.Dash
+		return terminal.Dash
 	case !d.Due.After(now):
 		return "now"
 	default:
@@ -162,7 +162,7 @@ func (d DeliveryStatus) Next(now time.Time) string {
 func (d DeliveryStatus) To() string {
 	switch {
 	case d.Subscriber == "":
-		return text.Dash
+		return terminal.Dash
 	case d.Replay != "":
 		return d.Subscriber + " (replay)"
 	default:

@@ -4,14 +4,14 @@ import (
 	"fmt"
 	"slices"
 
-	"holon/cmd/internal/text"
+	"holon/cmd/internal/terminal"
 )
 
 // Progress says in a phrase what the move is doing.
 func (m Move) Progress() string {
 	switch all := m.Copied + m.Left; {
 	case m.Step == MoveCopying && all > 0:
-		return fmt.Sprintf("copied %s of %s (%d%%)", text.Size(m.Copied), text.Size(all), 100*m.Copied/all)
+		return fmt.Sprintf("copied %s of %s (%d%%)", terminal.Size(m.Copied), terminal.Size(all), 100*m.Copied/all)
 	case m.Step == MoveExpected, m.Step == MoveCopying:
 		return "beginning"
 	case m.Step == MoveHolding:

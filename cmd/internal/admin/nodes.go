@@ -12,8 +12,8 @@ import (
 	"syscall"
 	"time"
 
-	"holon/cmd/internal/exit"
 	"holon/cmd/internal/program"
+	"holon/cmd/internal/terminal/exit"
 )
 
 // Record is what a folder says of the node that holds it.

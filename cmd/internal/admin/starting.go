@@ -4,7 +4,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"holon/cmd/internal/text"
+	"holon/cmd/internal/terminal"
 )
 
 // Start is how to start a module that no node runs.
@@ -24,7 +24,7 @@ func StartOf(l MemberList, program, module, dataDir string, isDefault bool) Star
 		join = " --join " + at
 	}
 	if !isDefault {
-		more = " --data-dir " + text.Quoted(dataDir)
+		more = " --data-dir " + terminal.Quoted(dataDir)
 	}
 	for _, h := range l.Homes {
 		if h.Module != module || h.Here {
@@ -35,7 +35,7 @@ func StartOf(l MemberList, program, module, dataDir string, isDefault bool) Star
 		}
 		return Start{Home: h.Node, Command: program + " run -m " + module + " --name " + h.Node + join + more}
 	}
-	if at != "" && !text.Loopback(at) {
+	if at != "" && !terminal.Loopback(at) {
 		return Start{Elsewhere: true, Command: program + " token create -m " + module + more}
 	}
 	return Start{Command: program + " run -m " + module + join + more}

@@ -6,24 +6,24 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"holon/cmd/internal/text"
+	"holon/cmd/internal/terminal"
 )
 
 func TestTableCells(t *testing.T) {
 	t.Parallel()
 	now := time.Date(2026, 11, 23, 5, 6, 7, 0, time.UTC)
-	require.Equal(t, "a b  [31mc", text.Printable("a\nb \x1b[31mc"))
-	require.Equal(t, "short", text.Shortened("short"))
-	require.Len(t, []rune(text.Shortened(string(make([]rune, 100)))), 60)
-	require.Equal(t, "-", text.Ago(time.Time{}, now))
-	require.Equal(t, "1m30s", text.Ago(now.Add(-90*time.Second), now))
-	require.Equal(t, "0s", text.Ago(now.Add(time.Second), now), "another clock is a little ahead")
+	require.Equal(t, "a b  [31mc", terminal.Printable("a\nb \x1b[31mc"))
+	require.Equal(t, "short", terminal.Shortened("short"))
+	require.Len(t, []rune(terminal.Shortened(string(make([]rune, 100)))), 60)
+	require.Equal(t, "-", terminal.Ago(time.Time{}, now))
+	require.Equal(t, "1m30s", terminal.Ago(now.Add(-90*time.Second), now))
+	require.Equal(t, "0s", terminal.Ago(now.Add(time.Second), now), "another clock is a little ahead")
 	require.Equal(t, "-", DeliveryStatus{}.Next(now))
 	require.Equal(t, "now", DeliveryStatus{Due: now}.Next(now))
 	require.Equal(t, "in 2m0s", DeliveryStatus{Due: now.Add(2 * time.Minute)}.Next(now))
 	require.Equal(t, "-", DeliveryStatus{}.To())
 	require.Equal(t, "a.b (replay)", DeliveryStatus{Subscriber: "a.b", Replay: "x"}.To())
-	require.Equal(t, "a-b=c", text.Quoted("a-b=c"))
-	require.Equal(t, `'it'\''s $5'`, text.Quoted("it's $5"))
-	require.Equal(t, "''", text.Quoted(""))
+	require.Equal(t, "a-b=c", terminal.Quoted("a-b=c"))
+	require.Equal(t, `'it'\''s $5'`, terminal.Quoted("it's $5"))
+	require.Equal(t, "''", terminal.Quoted(""))
 }

@@ -11,8 +11,8 @@ import (
 	"sync"
 	"time"
 
-	"holon/cmd/internal/exit"
-	"holon/cmd/internal/readiness"
+	"holon/cmd/internal/node/lifecycle"
+	"holon/cmd/internal/terminal/exit"
 )
 
 // step is a part of the boot, with what undoes it and how long that may take.
@@ -71,7 +71,7 @@ func (p *setup) stop(ctx context.Context) (err error) {
 
 // boot starts steps in order and stops them in reverse, each within its own time. It reports its progress and obeys signals.
 type boot struct {
-	state   *readiness.State
+	state   *lifecycle.State
 	signals <-chan os.Signal
 	// faults cancel the start.
 	faults <-chan error

@@ -12,11 +12,11 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"holon/cmd/internal/readiness"
+	"holon/cmd/internal/node/lifecycle"
 )
 
 // idleHost opens no store.
-type idleHost struct{ readiness.Host }
+type idleHost struct{ lifecycle.Host }
 
 func (idleHost) StoreOpenProgress() (module, progress string) { return "", "" }
 
@@ -41,7 +41,7 @@ func TestBootUndoesAnEndedStart(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			signals, faults := make(chan os.Signal, 1), make(chan error, 1)
-			b := &boot{state: &readiness.State{Host: idleHost{}}, signals: signals, faults: faults, stopTimeout: aMinute, log: slog.New(slog.DiscardHandler)}
+			b := &boot{state: &lifecycle.State{Host: idleHost{}}, signals: signals, faults: faults, stopTimeout: aMinute, log: slog.New(slog.DiscardHandler)}
 			var undone []string
 			recorded := func(name string, start func(context.Context) error) step {
 				return step{name: name, start: start, budget: time.Minute, stop: func(ctx context.Context) error {
@@ -74,7 +74,7 @@ func TestCountdownEndsWithTheWholeStop(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		var log bytes.Buffer
-		b := &boot{state: &readiness.State{Host: idleHost{}}, stopTimeout: aMinute, log: slog.New(slog.NewTextHandler(&log, nil))}
+		b := &boot{state: &lifecycle.State{Host: idleHost{}}, stopTimeout: aMinute, log: slog.New(slog.NewTextHandler(&log, nil))}
 		b.running = []step{{name: "modules", budget: time.Hour, stop: func(context.Context) error {
 			<-time.After(1500 * time.Millisecond)
 			return nil

@@ -5,10 +5,10 @@ import (
 	"encoding/json"
 	"fmt"
 
-	"holon/cmd/internal/continuous"
-	"holon/cmd/internal/moves"
+	"holon/cmd/internal/backup/continuous"
+	"holon/cmd/internal/backup/topology"
+	"holon/cmd/internal/datadir/moves"
 	"holon/cmd/internal/settings"
-	"holon/cmd/internal/topology"
 )
 
 // newContinuous returns the writer of the continuous backup, nil if that is off.

@@ -13,7 +13,7 @@ import (
 	"go.uber.org/fx"
 
 	"holon/cmd/internal/admin"
-	"holon/cmd/internal/pulse"
+	"holon/cmd/internal/node/livemap"
 	"holon/cmd/internal/settings"
 	"holon/configs"
 	"holon/modules"
@@ -32,11 +32,11 @@ func BenchmarkNodePulse(b *testing.B) {
 }
 
 // calledNode is the counter of a node that is not started and has counted something of all that it counts.
-func calledNode(tb testing.TB) *pulse.Counter {
+func calledNode(tb testing.TB) *livemap.Counter {
 	tb.Helper()
 	s, err := settings.LoadFrom(tested, configs.Sources{File: "none"})
 	require.NoError(tb, err)
-	n := &pulse.Counter{Node: modules.Node{Name: "a", Boot: "1"}, Uptime: func() time.Duration { return time.Hour }}
+	n := &livemap.Counter{Node: modules.Node{Name: "a", Boot: "1"}, Uptime: func() time.Duration { return time.Hour }}
 	n.Brokers = func() admin.Brokers { return admin.Brokers{} }
 	var host *modules.Host
 	err = assemble(s, modules.Node{Name: "a", Boot: "1", DataDir: tb.TempDir()}, slog.New(slog.DiscardHandler), fx.Populate(&n.Calls, &host, &n.API, &n.Routes))

@@ -10,7 +10,7 @@ import (
 
 	"go.uber.org/fx"
 
-	"holon/cmd/internal/credentials"
+	"holon/cmd/internal/node/credentials"
 	"holon/cmd/internal/program"
 	"holon/cmd/internal/settings"
 	"holon/modules"

@@ -14,11 +14,11 @@ import (
 
 	"holon/cluster"
 	"holon/cmd/internal/admin"
-	"holon/cmd/internal/credentials"
-	"holon/cmd/internal/homes"
-	"holon/cmd/internal/ports"
+	"holon/cmd/internal/node/credentials"
+	"holon/cmd/internal/node/homecheck"
+	"holon/cmd/internal/node/ports"
 	"holon/cmd/internal/settings"
-	"holon/cmd/internal/text"
+	"holon/cmd/internal/terminal"
 	"holon/transport/balance"
 	"holon/transport/events"
 	"holon/transport/rpc"
@@ -110,7 +110,7 @@ const insecurePause = time.Minute
 // warnInsecure says so until the cluster is left, where other machines reach the node, and who has no certificate yet.
 func (m *membership) warnInsecure() {
 	at := m.opener.Ports.All()["node"]
-	if text.Loopback(at) {
+	if terminal.Loopback(at) {
 		return
 	}
 	left, stop := m.network.cluster.Watch()
@@ -156,7 +156,7 @@ func (m *membership) watchFaults() {
 			for _, taken := range m.network.cluster.LostHomes() {
 				m.host.Withdraw(taken.Module) // the node stops in order, and must not answer for it meanwhile
 			}
-			m.fail(homes.ClusterFault(err))
+			m.fail(homecheck.ClusterFault(err))
 		case _, open := <-left:
 			if !open {
 				return

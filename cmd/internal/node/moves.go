@@ -7,8 +7,8 @@ import (
 
 	"holon/cluster"
 	"holon/cmd/internal/admin"
-	"holon/cmd/internal/adminapi"
-	"holon/cmd/internal/handover"
+	"holon/cmd/internal/node/adminapi"
+	"holon/cmd/internal/node/move"
 	"holon/modules"
 	"holon/transport/contract"
 )
@@ -16,12 +16,12 @@ import (
 // newMoves makes the two sides of the moves to and from this node.
 func (n *node) newMoves() (*adminapi.MoveHandler, error) {
 	s, g, members := n.settings, n.graph, n.graph.Network.cluster
-	p := &handover.Params{
-		Node: n.identity, MinFree: int64(s.Config.Data.MinFree), Book: n.book, Journal: handover.NewJournal(n.log),
-		Peers: admin.NewMovePeers(g.Calls.For(contract.Node)), Reserve: n.runs.Reserve, HoldBackups: n.backups.Hold, Limits: handover.DefaultLimits,
+	p := &move.Params{
+		Node: n.identity, MinFree: int64(s.Config.Data.MinFree), Book: n.book, Journal: move.NewJournal(n.log),
+		Peers: admin.NewMovePeers(g.Calls.For(contract.Node)), Reserve: n.runs.Reserve, HoldBackups: n.backups.Hold, Limits: move.DefaultLimits,
 		NewestBackup: n.continuous.NewestBackup, NodeSettings: map[string]string{},
 		BackedUp: func() bool { last, _ := n.backups.Last(); return last != nil },
-		Modules: &handover.Local{
+		Modules: &move.Local{
 			Config: s, Host: g.Host, Board: g.Board, Cluster: members, Readiness: n.state, Runs: n.runs,
 			Allows: n.credentials.Allows, Left: n.continuous.Left, Log: n.log,
 			Announcement: func(module string) cluster.Module {
@@ -39,5 +39,5 @@ func (n *node) newMoves() (*adminapi.MoveHandler, error) {
 	if err := g.Metrics.Register(p.Journal); err != nil {
 		return nil, fmt.Errorf("register metrics of moves: %w", err)
 	}
-	return &adminapi.MoveHandler{Source: handover.NewSource(p), Target: handover.NewTarget(p), Journal: p.Journal, View: members.View}, nil
+	return &adminapi.MoveHandler{Source: move.NewSource(p), Target: move.NewTarget(p), Journal: p.Journal, View: members.View}, nil
 }

@@ -15,10 +15,10 @@ import (
 
 	"holon/cluster"
 	"holon/cmd/internal/admin"
-	"holon/cmd/internal/credentials"
-	"holon/cmd/internal/folder"
-	"holon/cmd/internal/homes"
-	"holon/cmd/internal/ports"
+	"holon/cmd/internal/datadir"
+	"holon/cmd/internal/node/credentials"
+	"holon/cmd/internal/node/homecheck"
+	"holon/cmd/internal/node/ports"
 	"holon/cmd/internal/settings"
 	"holon/modules"
 	"holon/transport/balance"
@@ -58,7 +58,7 @@ func newGuards(s *settings.Settings, log *slog.Logger, r prometheus.Registerer) 
 
 // newNetwork makes it without opening anything.
 func newNetwork(
-	s *settings.Settings, n modules.Node, own credentials.Credentials, restored *homes.Restored, guards *balance.Guards,
+	s *settings.Settings, n modules.Node, own credentials.Credentials, restored *homecheck.Restored, guards *balance.Guards,
 	log *slog.Logger, r prometheus.Registerer,
 ) (*network, error) {
 	w := &network{node: n}
@@ -81,7 +81,7 @@ func newNetwork(
 	p := cluster.Params{
 		Trust: w.door,
 		Node:  n.Name, Boot: n.Boot, Version: n.Version, Advertise: s.AdvertisedGossip(), StartAlone: s.Config.StartAlone, Nearby: ports.Nearby(s),
-		Seeds: s.Config.Join, Known: append(s.Program.Names(), admin.NodeContract.Module), Folder: n.Dir, Others: folder.OtherFolders(n), ID: own.ClusterID(s), Probe: w.mesh.Probe, Log: log, Metrics: metrics,
+		Seeds: s.Config.Join, Known: append(s.Program.Names(), admin.NodeContract.Module), Folder: n.Dir, Others: datadir.OtherFolders(n), ID: own.ClusterID(s), Probe: w.mesh.Probe, Log: log, Metrics: metrics,
 		// First, for the first ones are those that releases see which know of no pages.
 		Modules: []cluster.Module{{Name: admin.NodeContract.Module, Major: admin.NodeContract.Major}},
 	}

@@ -9,17 +9,16 @@ import (
 
 	"github.com/coreos/go-systemd/v22/daemon"
 
-	"holon/cmd/internal/adminapi"
-	"holon/cmd/internal/backups"
-	"holon/cmd/internal/continuous"
-	"holon/cmd/internal/credentials"
-	"holon/cmd/internal/exit"
-	"holon/cmd/internal/homes"
-	"holon/cmd/internal/ports"
-	"holon/cmd/internal/readiness"
-	"holon/cmd/internal/runs"
+	"holon/cmd/internal/backup/continuous"
+	"holon/cmd/internal/backup/ondemand"
+	"holon/cmd/internal/node/adminapi"
+	"holon/cmd/internal/node/credentials"
+	"holon/cmd/internal/node/homecheck"
+	"holon/cmd/internal/node/lifecycle"
+	"holon/cmd/internal/node/ports"
+	"holon/cmd/internal/node/telemetry"
 	"holon/cmd/internal/settings"
-	"holon/cmd/internal/telemetry"
+	"holon/cmd/internal/terminal/exit"
 	"holon/modules/storage"
 )
 
@@ -59,15 +58,15 @@ type node struct {
 	boot     *boot
 	graph    graph
 	traces   telemetry.Traces
-	state    *readiness.State
-	runs     *runs.Control
+	state    *lifecycle.State
+	runs     *lifecycle.ModuleControl
 	public   *ports.Public
 	admin    *ports.Server
 	health   *ports.Server
 	redirect *ports.Server
 	member   *membership
-	claims   *homes.Claims
-	backups  *backups.Manager
+	claims   *homecheck.Claims
+	backups  *ondemand.Manager
 	moves    *adminapi.MoveHandler
 	modules  *adminapi.ModuleReporter
 	api      *adminapi.API
@@ -227,10 +226,10 @@ func (n *node) explainReplaced(ctx context.Context, fault error) error {
 	for _, taken := range lost {
 		modules = append(modules, taken.Module)
 	}
-	return n.leaveOut(homes.ExplainReplaced(context.WithoutCancel(ctx), fault, lost, n.identity.DataDir), modules)
+	return n.leaveOut(homecheck.ExplainReplaced(context.WithoutCancel(ctx), fault, lost, n.identity.DataDir), modules)
 }
 
 // adviseStart adds what to type next to the error of a start that could not use its data.
 func adviseStart(err error, s *settings.Settings, stores []*storage.DB) error {
-	return backups.AdviseRestore(backups.AdviseMoved(settings.AdviseDatabase(err, s), s), s.Config.Data.Dir, modulesOf(stores))
+	return ondemand.AdviseRestore(ondemand.AdviseMoved(settings.AdviseDatabase(err, s), s), s.Config.Data.Dir, modulesOf(stores))
 }

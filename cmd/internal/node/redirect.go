@@ -8,8 +8,8 @@ import (
 	"net/url"
 	"strings"
 
-	"holon/cmd/internal/exit"
 	"holon/cmd/internal/settings"
+	"holon/cmd/internal/terminal/exit"
 	"holon/modules/gateway/gatewayfx"
 	"holon/transport/web"
 )

@@ -13,13 +13,13 @@ import (
 	"github.com/KimMachineGun/automemlimit/memlimit"
 	"golang.org/x/time/rate"
 
-	"holon/cmd/internal/address"
-	"holon/cmd/internal/credentials"
-	"holon/cmd/internal/folder"
-	"holon/cmd/internal/ports"
+	"holon/cmd/internal/datadir"
+	"holon/cmd/internal/node/credentials"
+	"holon/cmd/internal/node/ports"
+	"holon/cmd/internal/node/telemetry"
 	"holon/cmd/internal/program"
 	"holon/cmd/internal/settings"
-	"holon/cmd/internal/telemetry"
+	"holon/cmd/internal/settings/advertise"
 )
 
 // RunNode runs a node until a signal, until ctx ends, or until it fails.
@@ -42,7 +42,7 @@ func RunNode(ctx context.Context, s *settings.Settings, e program.Environment) (
 		hashes = hashesOf(s)
 	}
 	easeMemory(log, memlimit.FromCgroup, hashes)
-	folder.WarnOfNetwork(log, s.Config.Data.Dir)
+	datadir.WarnOfNetwork(log, s.Config.Data.Dir)
 	inherited, err := ports.InheritSockets()
 	if err != nil {
 		return err
@@ -54,7 +54,7 @@ func RunNode(ctx context.Context, s *settings.Settings, e program.Environment) (
 	hangUps := make(chan os.Signal, 1)
 	signal.Notify(hangUps, syscall.SIGHUP)
 	defer signal.Stop(hangUps)
-	l := life{settings: s, outside: e, log: log, audit: kept, level: level, sockets: inherited, signals: signals, hangUps: hangUps, dir: folder.NewcomerIn(s.Config.Data.Dir)}
+	l := life{settings: s, outside: e, log: log, audit: kept, level: level, sockets: inherited, signals: signals, hangUps: hangUps, dir: datadir.NewcomerIn(s.Config.Data.Dir)}
 	if stopped, err := l.awaitAddress(ctx); stopped || err != nil {
 		return err
 	}
@@ -74,13 +74,13 @@ type life struct {
 	// hangUps have routes taken over anew.
 	hangUps <-chan os.Signal
 	// dir is the data dir as it was before the first start.
-	dir folder.Newcomer
+	dir datadir.Newcomer
 }
 
 // awaitAddress gives the settings the node's address. It waits for a name that DNS does not have yet, until a signal.
 func (l *life) awaitAddress(ctx context.Context) (stopped bool, err error) {
 	s, say := l.settings, rate.Sometimes{First: 1, Interval: 30 * time.Second}
-	for err = s.FindAddress(ctx); errors.Is(err, address.ErrNotYet); err = s.FindAddress(ctx) {
+	for err = s.FindAddress(ctx); errors.Is(err, advertise.ErrNotYet); err = s.FindAddress(ctx) {
 		say.Do(func() {
 			l.log.Warn("waiting for DNS to have the name that this node listens on", "err", err, "hint", settings.ListenAdvice)
 		})
@@ -94,7 +94,7 @@ func (l *life) awaitAddress(ctx context.Context) (stopped bool, err error) {
 	}
 	switch found := s.Found; {
 	case len(found.Others) > 0:
-		l.log.Warn("chose one of several addresses for this node", "addr", found.Addr.String(), "why", found.Why, "others", address.List(found.Others),
+		l.log.Warn("chose one of several addresses for this node", "addr", found.Addr.String(), "why", found.Why, "others", advertise.List(found.Others),
 			"hint", settings.ListenAdvice)
 	case found.Addr.IsValid():
 		l.log.Info("found this node's address", "addr", found.Addr.String(), "why", found.Why)
@@ -114,7 +114,7 @@ func (l *life) live(ctx context.Context) error {
 		if errors.Is(err, errStartAgain) {
 			continue
 		}
-		if done || !folder.NoRoom(err) {
+		if done || !datadir.NoRoom(err) {
 			return err
 		}
 		say.Do(func() {

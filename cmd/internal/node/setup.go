@@ -9,14 +9,14 @@ import (
 
 	"github.com/google/uuid"
 
-	"holon/cmd/internal/credentials"
-	"holon/cmd/internal/exit"
-	"holon/cmd/internal/folder"
-	"holon/cmd/internal/homes"
-	"holon/cmd/internal/moves"
-	"holon/cmd/internal/ports"
+	"holon/cmd/internal/backup/topology"
+	"holon/cmd/internal/datadir"
+	"holon/cmd/internal/datadir/moves"
+	"holon/cmd/internal/node/credentials"
+	"holon/cmd/internal/node/homecheck"
+	"holon/cmd/internal/node/ports"
 	"holon/cmd/internal/settings"
-	"holon/cmd/internal/topology"
+	"holon/cmd/internal/terminal/exit"
 	"holon/modules"
 )
 
@@ -26,11 +26,11 @@ type basis struct {
 
 	// settings are those of life, and after the step "moves" have the modules that the node really runs.
 	settings *settings.Settings
-	folder   *folder.Folder
+	folder   *datadir.Folder
 	// book has the node's moves, and placement is what they made of -m at the start.
 	book      *moves.Book
 	placement moves.Placement
-	restored  *homes.Restored
+	restored  *homecheck.Restored
 	// given are this node's copies of the inherited sockets.
 	given    ports.Sockets
 	identity modules.Node
@@ -61,7 +61,7 @@ func (b *basis) followMoves(ctx context.Context) (err error) {
 	b.book = moves.Open(s.Config.Data.Dir, s.Mover(b.folder.Name), s.Program.Version)
 	b.placement, err = b.book.Start(ctx, moves.StartParams{Known: s.Program.Names(), NewStores: s.NewStores, First: !settings.Noted(b.folder), Log: b.log})
 	if err != nil {
-		return folder.ExplainFolder(err, s.Config.Data.Dir)
+		return datadir.ExplainFolder(err, s.Config.Data.Dir)
 	}
 	b.placement.Log(b.log)
 	b.settings = s.With(b.placement.Placed)
@@ -72,9 +72,9 @@ func (b *basis) followMoves(ctx context.Context) (err error) {
 func (b *basis) findRestored(context.Context) error {
 	s, c := b.settings, b.settings.Config
 	origins, err := topology.ReadOrigins(c.Data.Dir, slices.DeleteFunc(slices.Clone(s.Placed), func(m string) bool { return slices.Contains(s.NewStores, m) }))
-	id, _ := folder.ClusterID{DataDir: c.Data.Dir}.Get() // a later step reports the error
+	id, _ := datadir.ClusterID{DataDir: c.Data.Dir}.Get() // a later step reports the error
 	inCluster := id != "" || c.Bundle != "" || c.ClusterSecret != ""
-	b.restored = &homes.Restored{DataDir: c.Data.Dir, Origins: origins, MayBeFound: inCluster && len(c.Join) == 0 && !c.StartAlone, Log: b.log}
+	b.restored = &homecheck.Restored{DataDir: c.Data.Dir, Origins: origins, MayBeFound: inCluster && len(c.Join) == 0 && !c.StartAlone, Log: b.log}
 	return err
 }
 
@@ -122,11 +122,11 @@ func (b *basis) loadCredentials(ctx context.Context) (err error) {
 
 // inFolder is a step that may meet files in the data dir that it cannot write to, such as those of a program that root has run.
 func (b *basis) inFolder(start func(context.Context) error) func(context.Context) error {
-	return func(ctx context.Context) error { return folder.ExplainFolder(start(ctx), b.settings.Config.Data.Dir) }
+	return func(ctx context.Context) error { return datadir.ExplainFolder(start(ctx), b.settings.Config.Data.Dir) }
 }
 
 // identity is what the modules may know of the process.
-func identity(s *settings.Settings, f *folder.Folder) (modules.Node, error) {
+func identity(s *settings.Settings, f *datadir.Folder) (modules.Node, error) {
 	boot, err := uuid.NewV7()
 	if err != nil {
 		return modules.Node{}, fmt.Errorf("make a boot id: %w", err)

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"holon/cmd/internal/admin"
-	"holon/cmd/internal/adminapi"
-	"holon/cmd/internal/moves"
+	"holon/cmd/internal/datadir/moves"
+	"holon/cmd/internal/node/adminapi"
 	"holon/configs"
 	"holon/transport/web"
 )

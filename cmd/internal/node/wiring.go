@@ -9,15 +9,14 @@ import (
 	"go.uber.org/fx"
 
 	"holon/cmd/internal/admin"
-	"holon/cmd/internal/adminapi"
-	"holon/cmd/internal/backups"
-	"holon/cmd/internal/credentials"
-	"holon/cmd/internal/homes"
-	"holon/cmd/internal/ports"
-	"holon/cmd/internal/pulse"
-	"holon/cmd/internal/readiness"
-	"holon/cmd/internal/runs"
-	"holon/cmd/internal/telemetry"
+	"holon/cmd/internal/backup/ondemand"
+	"holon/cmd/internal/node/adminapi"
+	"holon/cmd/internal/node/credentials"
+	"holon/cmd/internal/node/homecheck"
+	"holon/cmd/internal/node/lifecycle"
+	"holon/cmd/internal/node/livemap"
+	"holon/cmd/internal/node/ports"
+	"holon/cmd/internal/node/telemetry"
 	"holon/modules"
 	"holon/modules/storage"
 	"holon/transport/contract"
@@ -50,10 +49,10 @@ func (n *node) wire(ctx context.Context) error {
 		return err
 	}
 	n.redirect = opener.Redirect(toHTTPS, n.public.Limits())
-	n.state = &readiness.State{
+	n.state = &lifecycle.State{
 		Node: n.identity.Name, Settings: s, Cluster: w.cluster, Host: g.Host, Handlers: g.Handlers, Routes: g.Routes, OnStopping: n.public.Lame, Log: n.log,
 	}
-	n.runs = runs.NewControl(n.identity.Name, g.Host, n.state)
+	n.runs = lifecycle.NewModuleControl(n.identity.Name, g.Host, n.state)
 	g.Board.SetLeavingFunc(n.state.SendsAway)
 	g.Board.SetAwaitedFunc(n.state.Awaited)
 	n.boot = &boot{state: n.state, signals: n.signals, faults: n.fault, stopTimeout: n.stopTimeout, log: n.log}
@@ -67,13 +66,13 @@ func (n *node) wire(ctx context.Context) error {
 	if n.continuous, err = n.newContinuous(); err != nil {
 		return err
 	}
-	n.claims = &homes.Claims{
+	n.claims = &homecheck.Claims{
 		Node: n.identity.Name, Placed: s.Placed, Cluster: w.cluster, Host: g.Host, Fellows: fellows, Log: n.log,
 		Restored: n.restored, Settled: n.continuous.Follow,
 	}
 	brokers := &adminapi.BrokerReporter{Node: n.identity.Name, Placement: s.Placement(), Host: g.Host}
 	n.modules = &adminapi.ModuleReporter{Host: g.Host, Brokers: brokers.Report, Board: g.Board, Log: n.log}
-	n.backups, err = backups.NewManager(backups.Params{
+	n.backups, err = ondemand.NewManager(ondemand.Params{
 		Node: n.identity, Folder: n.folder, Stores: g.Host.Stores, Ready: n.state.Ready, MinFree: int64(s.Config.Data.MinFree), Log: n.log,
 		Topology: n.topology,
 	}, g.Metrics)
@@ -113,11 +112,11 @@ func (n *node) adminAPI(fellows admin.Fellows, probes *adminapi.ProbeHandler) *a
 		Ready: n.state.Ready, Status: n.status,
 	}
 	services := &adminapi.RegistryHandler{Client: g.Operator.registry, Local: g.Registry.Load, Modules: s.Program.Modules, State: n.state}
-	counter := &pulse.Counter{
+	counter := &livemap.Counter{
 		Node: n.identity, Uptime: n.state.Uptime, Calls: g.Calls, Events: g.Host.Events, Brokers: n.modules.Brokers, Guards: g.Guards, API: g.API, Routes: g.Routes,
 		Moves: n.moves.Journal.Unfinished,
 	}
-	monitor := &pulse.Monitor{
+	monitor := &livemap.Monitor{
 		Node: n.identity, Modules: s.Program.Modules, Cluster: w.cluster, Own: counter.Pulse, Ask: fellows.Pulse, Advice: nodes.Advice(), Log: n.log,
 	}
 	nodes.Nowhere = monitor.Nowhere

@@ -12,9 +12,9 @@ import (
 	"strings"
 
 	"holon/cluster"
-	"holon/cmd/internal/address"
-	"holon/cmd/internal/exit"
-	"holon/cmd/internal/text"
+	"holon/cmd/internal/settings/advertise"
+	"holon/cmd/internal/terminal"
+	"holon/cmd/internal/terminal/exit"
 	"holon/configs"
 )
 
@@ -29,7 +29,7 @@ func (s *Settings) FindAddress(ctx context.Context) error {
 	if !open && (len(c.Join) == 0 || !s.announcesLoopback()) {
 		return nil
 	}
-	m, err := address.This()
+	m, err := advertise.This()
 	if err != nil && open {
 		return &exit.Error{Code: exit.Config, Text: err.Error(), Next: "name the IP address: --listen 10.0.0.5"}
 	}
@@ -51,14 +51,14 @@ func (s *Settings) FindAddress(ctx context.Context) error {
 }
 
 // listenAsTold follows a --listen that is not one IP address.
-func (s *Settings) listenAsTold(ctx context.Context, m address.Machine, seeds []address.Seed) (err error) {
+func (s *Settings) listenAsTold(ctx context.Context, m advertise.Machine, seeds []advertise.Seed) (err error) {
 	listen := s.Config.Listen
 	wildcard, notIP := netip.ParseAddr(listen)
 	if notIP == nil {
-		listen = address.Auto
+		listen = advertise.Auto
 	}
 	switch s.Found, err = m.Choose(ctx, listen, seeds); {
-	case errors.Is(err, address.ErrNotYet):
+	case errors.Is(err, advertise.ErrNotYet):
 		return fmt.Errorf("listen is %s: %w", listen, err)
 	case err != nil:
 		return &exit.Error{Code: exit.Config, Text: fmt.Sprintf("listen is %s (%s), but %v", s.Config.Listen, s.Origin("listen"), err), Next: ListenAdvice}
@@ -69,27 +69,27 @@ func (s *Settings) listenAsTold(ctx context.Context, m address.Machine, seeds []
 
 // leaveLoopback has a node without --listen take auto when a seed is not on loopback, or may turn out not to be. It opens no port that
 // anyone could use without a certificate, and changes no address that the user has set.
-func (s *Settings) leaveLoopback(ctx context.Context, m address.Machine, seeds []address.Seed) error {
-	beyond := slices.ContainsFunc(seeds, func(seed address.Seed) bool {
+func (s *Settings) leaveLoopback(ctx context.Context, m advertise.Machine, seeds []advertise.Seed) error {
+	beyond := slices.ContainsFunc(seeds, func(seed advertise.Seed) bool {
 		return len(seed.Addrs) == 0 && !strings.EqualFold(seed.Host, "localhost") ||
 			slices.ContainsFunc(seed.Addrs, func(ip netip.Addr) bool { return !ip.IsLoopback() && !ip.IsUnspecified() })
 	})
 	if !beyond || s.Config.InsecureNetwork || s.loopbackSetting() != "" {
 		return nil
 	}
-	found, err := m.Choose(ctx, address.Auto, seeds)
+	found, err := m.Choose(ctx, advertise.Auto, seeds)
 	for _, addr := range []string{s.Config.Node.Addr, s.Config.Gossip.Addr} {
 		if at, bad := netip.ParseAddrPort(addr); bad == nil && !at.Addr().IsLoopback() {
-			found, err = address.Choice{Addr: at.Addr(), Why: "the node's other port is there"}, nil
+			found, err = advertise.Choice{Addr: at.Addr(), Why: "the node's other port is there"}, nil
 		}
 	}
 	switch {
 	case err == nil:
 		s.Found = found
 		s.ListenOn(found.Addr, found.Addr)
-	case errors.Is(err, address.ErrIsolated) && !slices.ContainsFunc(seeds, func(seed address.Seed) bool { return len(seed.Addrs) > 0 }):
+	case errors.Is(err, advertise.ErrIsolated) && !slices.ContainsFunc(seeds, func(seed advertise.Seed) bool { return len(seed.Addrs) > 0 }):
 		// The names may turn out to be loopback, and nothing else could work here.
-	case !slices.ContainsFunc(seeds, func(seed address.Seed) bool { return slices.ContainsFunc(seed.Addrs, m.Has) }):
+	case !slices.ContainsFunc(seeds, func(seed advertise.Seed) bool { return slices.ContainsFunc(seed.Addrs, m.Has) }):
 		return &exit.Error{Code: exit.Config, Text: fmt.Sprintf("this node needs an address that seed %s can reach, but %v", seeds[0].Host, err), Next: ListenAdvice}
 	}
 	return nil
@@ -97,8 +97,8 @@ func (s *Settings) leaveLoopback(ctx context.Context, m address.Machine, seeds [
 
 // refuseLoopback keeps a node from starting that only other machines could join, and that they cannot reach. Where a seed is on this
 // machine or does not resolve yet, the node starts, and the cluster passes over the seeds that are elsewhere.
-func (s *Settings) refuseLoopback(m address.Machine, seeds []address.Seed) error {
-	maybeHere := func(seed address.Seed) bool { return len(seed.Addrs) == 0 || slices.ContainsFunc(seed.Addrs, m.Has) }
+func (s *Settings) refuseLoopback(m advertise.Machine, seeds []advertise.Seed) error {
+	maybeHere := func(seed advertise.Seed) bool { return len(seed.Addrs) == 0 || slices.ContainsFunc(seed.Addrs, m.Has) }
 	if len(seeds) == 0 || !s.announcesLoopback() || slices.ContainsFunc(seeds, maybeHere) {
 		return nil
 	}
@@ -115,16 +115,16 @@ func (s *Settings) refuseLoopback(m address.Machine, seeds []address.Seed) error
 // announcesLoopback reports whether other nodes would be told a loopback address for one of the two ports.
 func (s *Settings) announcesLoopback() bool {
 	if host := s.Config.Advertise; host != "" {
-		return text.Loopback(net.JoinHostPort(host, "0"))
+		return terminal.Loopback(net.JoinHostPort(host, "0"))
 	}
-	return text.Loopback(s.Config.Gossip.Addr) || text.Loopback(s.Config.Node.Addr)
+	return terminal.Loopback(s.Config.Gossip.Addr) || terminal.Loopback(s.Config.Node.Addr)
 }
 
 // loopbackSetting returns the key of a setting by which the user has asked for loopback, empty for none.
 func (s *Settings) loopbackSetting() string {
 	c := s.Config
 	for _, set := range [][2]string{{"gossip.addr", c.Gossip.Addr}, {"node.addr", c.Node.Addr}, {"advertise", net.JoinHostPort(c.Advertise, "0")}} {
-		if s.Origin(set[0]).Layer != configs.FromDefault && text.Loopback(set[1]) {
+		if s.Origin(set[0]).Layer != configs.FromDefault && terminal.Loopback(set[1]) {
 			return set[0]
 		}
 	}

@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"time"
 
-	"holon/cmd/internal/archive/target"
-	"holon/cmd/internal/exit"
+	"holon/cmd/internal/backup/continuous/target"
+	"holon/cmd/internal/terminal/exit"
 	"holon/configs"
 )
 

@@ -3,7 +3,7 @@ package settings
 import (
 	"os"
 
-	"holon/cmd/internal/moves"
+	"holon/cmd/internal/datadir/moves"
 )
 
 // Mover is the node of a name with these settings, as the records of moves know it.

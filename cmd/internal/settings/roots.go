@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"os"
 
-	"holon/cmd/internal/exit"
+	"holon/cmd/internal/terminal/exit"
 )
 
 // RootsOf are the authorities whose certificates services outside may have: the system's and those of ca_file. It is nil for the

@@ -6,8 +6,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"holon/cmd/internal/address"
 	"holon/cmd/internal/program"
+	"holon/cmd/internal/settings/advertise"
 	"holon/configs"
 	"holon/modules"
 	"holon/transport/events"
@@ -35,7 +35,7 @@ type Settings struct {
 	// Links are those of program.Environment.
 	Links program.Links
 	// Found is the address that FindAddress has chosen. It is zero where the settings name the address.
-	Found address.Choice
+	Found advertise.Choice
 }
 
 // LoadSettings reads them. With an error of the user's it may still return what was understood, to be shown.

@@ -12,7 +12,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"holon/cmd/internal/nodetest"
+	"holon/cmd/internal/process/nodetest"
 )
 
 const host = "shop.example.com"

@@ -9,7 +9,7 @@ import (
 	"syscall"
 	"testing"
 
-	"holon/cmd/internal/nodetest"
+	"holon/cmd/internal/process/nodetest"
 )
 
 func TestMain(m *testing.M) {

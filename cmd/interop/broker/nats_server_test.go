@@ -14,7 +14,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/stretchr/testify/require"
 
-	"holon/cmd/internal/nodetest"
+	"holon/cmd/internal/process/nodetest"
 	"holon/modules/broker"
 )
 

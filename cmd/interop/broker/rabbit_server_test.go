@@ -19,7 +19,7 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 	"github.com/stretchr/testify/require"
 
-	"holon/cmd/internal/nodetest"
+	"holon/cmd/internal/process/nodetest"
 	"holon/modules/broker"
 )
 

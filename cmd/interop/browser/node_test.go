@@ -9,7 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"holon/cmd/internal/nodetest"
+	"holon/cmd/internal/process/nodetest"
 )
 
 // node is a real process. It runs until the test ends.

@@ -11,7 +11,7 @@ import (
 	"github.com/google/uuid"
 	"github.com/stretchr/testify/require"
 
-	"holon/cmd/internal/nodetest"
+	"holon/cmd/internal/process/nodetest"
 )
 
 // paymentsAtOnce is how many payments a request announces.

@@ -11,7 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"holon/cmd/internal/nodetest"
+	"holon/cmd/internal/process/nodetest"
 )
 
 // startNodes starts a cluster in which each node runs all modules of a program. The nodes are called n1, n2 and so on.

@@ -14,7 +14,7 @@ import (
 	"github.com/oasdiff/oasdiff/load"
 	"github.com/stretchr/testify/require"
 
-	"holon/cmd/internal/nodetest"
+	"holon/cmd/internal/process/nodetest"
 )
 
 // TestOpenAPI holds that requests which an earlier release took are taken, and that its answers are still as it described them.

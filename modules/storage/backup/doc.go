@@ -13,7 +13,7 @@
 //   - holon: the version that took the backup;
 //   - held_us: how long writers were paused, in microseconds;
 //   - stopped: true if no node ran the modules, in which case node is empty;
-//   - topology: see cmd/internal/topology;
+//   - topology: see cmd/internal/backup/topology;
 //   - stores: for each file its module, file, store_id, bytes, sha256, schema (the versions of the module and its parts), rows (by
 //     table) and summary.
 //

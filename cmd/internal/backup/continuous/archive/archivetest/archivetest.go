@@ -1,0 +1,153 @@
+// Package archivetest writes continuous backups of real stores round by round, so that a test decides what each round has, when
+// it is, and where a crash comes.
+package archivetest
+
+import (
+	"bytes"
+	"context"
+	"log/slog"
+	"path/filepath"
+	"testing"
+	"testing/fstest"
+	"time"
+
+	"github.com/benbjohnson/litestream"
+	"github.com/stretchr/testify/require"
+	"github.com/superfly/ltx"
+
+	"holon/cmd/internal/backup/continuous/archive"
+	"holon/cmd/internal/backup/continuous/target"
+	"holon/modules/storage"
+	"holon/modules/storage/eventlog"
+	"holon/transport/formats"
+)
+
+var schema = fstest.MapFS{"00001_rows.sql": {Data: []byte("-- +goose Up\nCREATE TABLE rows (body BLOB NOT NULL);\n")}}
+
+// Store is a module's database with an event log and the table rows.
+type Store struct {
+	db  *storage.DB
+	sql *storage.Queries[storage.DBTX]
+}
+
+// NewStore opens an empty store until the end of the test.
+func NewStore(t testing.TB, module string) *Store {
+	t.Helper()
+	db, err := storage.New(storage.Params{Module: module, Dir: t.TempDir(), Migrations: schema, Log: slog.New(slog.DiscardHandler)})
+	require.NoError(t, err)
+	eventlog.New(db)
+	s := &Store{db: db, sql: storage.Bind(db, func(_ context.Context, db storage.DBTX) (storage.DBTX, error) { return db, nil })}
+	require.NoError(t, db.Open(t.Context()))
+	t.Cleanup(func() { require.NoError(t, db.Close(context.WithoutCancel(t.Context()))) })
+	return s
+}
+
+// Rows counts the rows of a restored module in a folder.
+func Rows(t testing.TB, dir, module string) (n int) {
+	t.Helper()
+	require.NoError(t, storage.View(t.Context(), filepath.Join(dir, storage.FileOf(module)), module, func(ctx context.Context, db storage.DBTX) error {
+		return db.QueryRowContext(ctx, "SELECT count(*) FROM rows").Scan(&n)
+	}))
+	return n
+}
+
+// Writer writes one generation. Transaction n has the time Began plus n-1 seconds.
+type Writer struct {
+	*archive.Generation
+	t         testing.TB
+	stores    []*Store
+	followers []*storage.Follower
+	last      ltx.TXID
+}
+
+// Begin writes and publishes transaction 1 of a generation. A store can be in one Writer at a time: call End before the next.
+func Begin(t testing.TB, root *target.Target, node string, began time.Time, follows []archive.ID, stores ...*Store) *Writer {
+	t.Helper()
+	w := &Writer{t: t, stores: stores}
+	g := archive.Generation{Mark: formats.Mark{Release: "test"}, ID: archive.NewID(node, began), Began: began, Published: began, Follows: follows, Stores: map[string]string{}}
+	for _, s := range stores {
+		f, err := s.db.Follow(t.Context(), "")
+		require.NoError(t, err)
+		w.followers, g.Stores[s.db.Module()] = append(w.followers, f), s.db.StoreID()
+	}
+	t.Cleanup(w.End)
+	w.Generation = archive.New(root, g)
+	w.write(len(stores))
+	require.NoError(t, w.Publish(t.Context()))
+	return w
+}
+
+// End lets go of the stores.
+func (w *Writer) End() {
+	for _, f := range w.followers {
+		require.NoError(w.t, f.Close())
+	}
+	w.followers = nil
+}
+
+// At is the time of a transaction.
+func (w *Writer) At(id ltx.TXID) time.Time { return w.Began.Add(time.Duration(id-1) * time.Second) }
+
+// Rounds adds a row to each store and writes a round, n times.
+func (w *Writer) Rounds(n int) {
+	w.t.Helper()
+	for range n {
+		w.RoundOf(len(w.stores))
+	}
+}
+
+// RoundOf is a round of which only the first n stores reach the target.
+func (w *Writer) RoundOf(n int) {
+	w.t.Helper()
+	for _, s := range w.stores {
+		require.NoError(w.t, s.sql.Write(w.t.Context(), func(ctx context.Context, db storage.DBTX) error {
+			_, err := db.ExecContext(ctx, "INSERT INTO rows VALUES (zeroblob(1500))")
+			return err
+		}))
+	}
+	w.write(n)
+}
+
+func (w *Writer) write(n int) {
+	w.t.Helper()
+	level := 0
+	if w.last++; w.last == 1 {
+		level = litestream.SnapshotLevel
+	}
+	files := make([]bytes.Buffer, n)
+	require.NoError(w.t, storage.ReadChanges(w.t.Context(), w.followers, 0, func(all []storage.Changes) error {
+		for i, c := range all[:n] {
+			e, err := ltx.NewEncoder(&files[i])
+			require.NoError(w.t, err)
+			require.NoError(w.t, e.EncodeHeader(ltx.Header{Version: ltx.Version, Flags: ltx.HeaderFlagNoChecksum, PageSize: uint32(c.PageSize), //nolint:gosec // at most 65536
+				Commit: c.Pages, MinTXID: w.last, MaxTXID: w.last, Timestamp: w.At(w.last).UnixMilli()}))
+			require.NoError(w.t, c.Each(func(number uint32, page []byte) error { return e.EncodePage(ltx.PageHeader{Pgno: number}, page) }))
+			require.NoError(w.t, e.Close())
+		}
+		return nil
+	}))
+	for i, s := range w.stores[:n] {
+		_, err := w.Replica(s.db.Module()).Client().WriteLTXFile(w.t.Context(), level, w.last, w.last, &files[i])
+		require.NoError(w.t, err)
+	}
+}
+
+// Compact merges a module's rounds since its last compaction into one file of level 1.
+func (w *Writer) Compact(module string) {
+	w.t.Helper()
+	_, err := litestream.NewCompactor(w.Replica(module).Client(), slog.New(slog.DiscardHandler)).Compact(w.t.Context(), 1)
+	require.NoError(w.t, err)
+}
+
+// Delete removes a module's single rounds from first to last.
+func (w *Writer) Delete(module string, first, last ltx.TXID) {
+	w.t.Helper()
+	for id := first; id <= last; id++ {
+		require.NoError(w.t, w.Replica(module).Client().DeleteLTXFiles(w.t.Context(), []*ltx.FileInfo{{MinTXID: id, MaxTXID: id}}))
+	}
+}
+
+// Path is where a target that is a folder has a file.
+func (w *Writer) Path(module string, level int, first, last ltx.TXID) string {
+	return litestream.LTXFilePath(w.Replica(module).String(), level, first, last)
+}

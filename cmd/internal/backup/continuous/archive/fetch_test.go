@@ -1,0 +1,176 @@
+package archive_test
+
+import (
+	"bytes"
+	"errors"
+	"math"
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+	"github.com/superfly/ltx"
+
+	"holon/cmd/internal/backup/continuous/archive"
+	"holon/cmd/internal/backup/continuous/archive/archivetest"
+	"holon/cmd/internal/backup/continuous/target/targettest"
+	"holon/modules/modulestest/testenv"
+	"holon/modules/storage/backup"
+)
+
+func TestAllModulesComeToOneInstant(t *testing.T) {
+	t.Parallel()
+	root := targettest.Folder(t)
+	w := archivetest.Begin(t, root, "shop", monday, nil, shop(t)...)
+	w.Rounds(5)
+	w.RoundOf(1) // a crash amid round 7
+	w.Compact("order")
+
+	copied := filepath.Join(t.TempDir(), "copy") // with the file times of now
+	require.NoError(t, os.CopyFS(copied, os.DirFS(root.String())))
+	newest := choose(t, copied, time.Time{})
+	require.Equal(t, archive.Instant{TXID: 6, At: w.At(6)}, newest.Instant)
+	require.True(t, newest.Newest)
+	require.Equal(t, both(5), rowsOf(t, newest))
+	for id := ltx.TXID(1); id <= 6; id++ {
+		require.Equal(t, id, choose(t, copied, w.At(id)).Instant.TXID)
+		require.Equal(t, id, choose(t, copied, w.At(id+1).Add(-time.Millisecond)).Instant.TXID)
+	}
+	require.Equal(t, both(2), rowsOf(t, choose(t, copied, w.At(3))))
+
+	_, err := theHistory(t, copied).Choose(t.Context(), monday.Add(-time.Millisecond))
+	require.EqualError(t, err, "the backup has nothing for 2026-11-23T04:59:59.999Z: it reaches from 2026-11-23T05:00:00.000Z to 2026-11-23T05:00:05.000Z")
+}
+
+func TestReadingWhileTheNodeCompacts(t *testing.T) {
+	t.Parallel()
+	root := targettest.Folder(t)
+	w := archivetest.Begin(t, root, "shop", monday, nil, shop(t)...)
+	w.Rounds(3)
+	kept, lost := choose(t, root.String(), time.Time{}), choose(t, root.String(), w.At(3))
+	w.Compact("order")
+	w.Compact("user")
+	w.Delete("order", 2, 4) // user still has these rounds
+	w.Rounds(1)
+	require.Equal(t, both(3), rowsOf(t, kept), "the instant is in another file now")
+	require.Equal(t, both(0), rowsOf(t, lost), "only the first copy is left before that time")
+	require.Equal(t, w.At(1), lost.Instant.At)
+
+	lost = choose(t, root.String(), time.Time{})
+	w.Rounds(1)
+	w.Compact("order")
+	w.Delete("order", 5, 6)
+	require.Equal(t, both(5), rowsOf(t, lost), "the newest instant has moved on")
+}
+
+func requireDamaged(t *testing.T, err error, reason string, earlier time.Time) {
+	t.Helper()
+	damaged, ok := errors.AsType[*archive.DamagedError](err)
+	require.True(t, ok, "%v", err)
+	require.Contains(t, damaged.Reason, reason)
+	require.Equal(t, earlier, damaged.Earlier)
+}
+
+func flipBit(t *testing.T, path string, at int) {
+	t.Helper()
+	content, err := os.ReadFile(path)
+	require.NoError(t, err)
+	content[(at+len(content))%len(content)] ^= 1
+	require.NoError(t, os.WriteFile(path, content, 0o600))
+}
+
+func TestMissingAndDamagedFiles(t *testing.T) {
+	testenv.SkipIfShort(t)
+	t.Parallel()
+	root, stores := targettest.Folder(t), shop(t)
+	before := archivetest.Begin(t, root, "shop", monday.Add(-time.Hour), nil, stores...)
+	before.End()
+	w := archivetest.Begin(t, root, "shop", monday, []archive.ID{before.ID}, stores...)
+	w.Rounds(2)
+	w.Compact("user")
+	w.Rounds(6)
+	fetch := func(limit time.Time, only ...string) error {
+		c, err := theHistory(t, root.String(), only...).Choose(t.Context(), limit)
+		if err == nil {
+			_, err = c.Fetch(t.Context(), t.TempDir(), nil)
+		}
+		return err
+	}
+
+	flipBit(t, w.Path("user", 1, 2, 3), -1)
+	c := choose(t, root.String(), time.Time{})
+	require.Equal(t, both(8), rowsOf(t, c), "the single rounds make up for the merged file")
+	require.Len(t, c.Skipped, 1)
+
+	w.Delete("user", 8, 9)
+	requireDamaged(t, fetch(time.Time{}), "module user has no file with transaction 0000000000000008", w.At(7))
+	require.NoError(t, fetch(w.At(7)), "that is the advice")
+	require.NoError(t, fetch(time.Time{}, "order"))
+
+	w.Delete("order", 6, 6)
+	requireDamaged(t, fetch(time.Time{}, "order"), "module order has no file with transaction 0000000000000006", w.At(5))
+
+	flipBit(t, w.Path("order", 0, 4, 4), 200)
+	requireDamaged(t, fetch(w.At(5)), "0000000000000004.ltx of module order at level 0", w.At(3))
+	requireDamaged(t, fetch(time.Time{}), "has no file", w.At(3))
+
+	for _, module := range w.Modules() {
+		flipBit(t, w.Path(module, 0, 2, 2), 0)
+	}
+	requireDamaged(t, fetch(w.At(2)), "invalid LTX file", w.At(1))
+
+	require.NoError(t, os.Remove(w.Path("user", 9, 1, 1)))
+	requireDamaged(t, fetch(time.Time{}, "user"), "module user has no file with transaction 0000000000000001", before.At(1))
+	require.NoError(t, os.Truncate(before.Path("user", 9, 1, 1), 50))
+	requireDamaged(t, fetch(time.Time{}, "user"), "has no file", time.Time{})
+}
+
+// TestFileCutOffNearItsEnd covers the lengths at which the decoder of ltx panics.
+func TestFileCutOffNearItsEnd(t *testing.T) {
+	testenv.SkipIfShort(t)
+	t.Parallel()
+	root := targettest.Folder(t)
+	w := archivetest.Begin(t, root, "shop", monday, nil, archivetest.NewStore(t, "user"))
+	w.Rounds(1)
+	path := w.Path("user", 0, 2, 2)
+	info, err := os.Stat(path)
+	require.NoError(t, err)
+	for size := info.Size() - 1; size > info.Size()-60; size-- {
+		require.NoError(t, os.Truncate(path, size))
+		_, err := choose(t, root.String(), time.Time{}).Fetch(t.Context(), t.TempDir(), nil)
+		requireDamaged(t, err, "of module user", w.At(1))
+	}
+}
+
+func TestFetchIsPrivateAndTellsItsProgress(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	var done, total int64
+	_, err := choose(t, filepath.Join("testdata", "format-1"), time.Time{}).Fetch(t.Context(), dir, func(d, all int64) { done, total = d, all })
+	require.NoError(t, err)
+	require.Positive(t, total)
+	require.Equal(t, total, done)
+	files, err := os.ReadDir(dir)
+	require.NoError(t, err)
+	require.Len(t, files, 1)
+	info, err := files[0].Info()
+	require.NoError(t, err)
+	require.Equal(t, os.FileMode(0o600), info.Mode())
+}
+
+func TestFetchChecksForRoomFirst(t *testing.T) {
+	t.Parallel()
+	root := targettest.Folder(t)
+	w := archivetest.Begin(t, root, "shop", monday, nil, archivetest.NewStore(t, "user"))
+	var grown bytes.Buffer // to 16 TiB
+	e, err := ltx.NewEncoder(&grown)
+	require.NoError(t, err)
+	require.NoError(t, e.EncodeHeader(ltx.Header{Version: ltx.Version, Flags: ltx.HeaderFlagNoChecksum, PageSize: 4096, Commit: math.MaxUint32, MinTXID: 2, MaxTXID: 2}))
+	require.NoError(t, e.Close())
+	_, err = w.Replica("user").Client().WriteLTXFile(t.Context(), 0, 2, 2, &grown)
+	require.NoError(t, err)
+
+	_, err = choose(t, root.String(), time.Time{}).Fetch(t.Context(), t.TempDir(), func(int64, int64) { t.Error("it has begun to read") })
+	require.ErrorAs(t, err, new(*backup.NoSpaceError))
+}

@@ -1,0 +1,72 @@
+package archive_test
+
+import (
+	"encoding/json"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/benbjohnson/litestream"
+	"github.com/benbjohnson/litestream/file"
+	"github.com/stretchr/testify/require"
+
+	"holon/cmd/internal/backup/continuous/archive"
+	"holon/cmd/internal/backup/continuous/archive/archivetest"
+	"holon/cmd/internal/backup/continuous/target/targettest"
+)
+
+// TestFormat1 reads files that the first release with a continuous backup has written. They never change.
+func TestFormat1(t *testing.T) {
+	t.Parallel()
+	fixture := filepath.Join("testdata", "format-1")
+	c := choose(t, fixture, time.Time{})
+	require.Equal(t, archive.Instant{TXID: 4, At: monday.Add(3 * time.Second)}, c.Instant)
+	require.Equal(t, map[string]int{"user": 3}, rowsOf(t, c))
+	require.Equal(t, "b", c.Left["order"].To)
+	require.Equal(t, "c0ffee", c.Generation.Cluster)
+	require.Len(t, c.Generation.Follows, 1)
+	require.Equal(t, monday.Add(-72*time.Hour), c.Generation.Correct(c.Instant.At))
+	require.Contains(t, string(c.Moves()), `"given"`)
+	require.Equal(t, both(2), rowsOf(t, choose(t, fixture, time.Time{}, "order", "user")))
+
+	dir := t.TempDir()
+	theirs := litestream.NewReplicaWithClient(nil, file.NewReplicaClient(c.Generation.Replica("user").String()))
+	require.NoError(t, theirs.Restore(t.Context(), litestream.RestoreOptions{OutputPath: filepath.Join(dir, "user.db")}))
+	require.Equal(t, 3, archivetest.Rows(t, dir, "user"), "Litestream's own client finds all levels")
+
+	note, err := archive.ReadNote(fixture, "user")
+	require.NoError(t, err)
+	require.Equal(t, archive.Note{Mark: note.Mark, StoreID: c.Generation.Stores["user"], To: "/backups", Generation: c.Generation.ID,
+		Follows: c.Generation.Follows, Unfinished: note.Unfinished, TXID: 4, At: c.Instant.At, Closed: "closed"}, note)
+	require.Len(t, archive.Follows(note, note), 3)
+
+	require.NoError(t, archive.WriteNote(dir, "user", note))
+	again, err := archive.ReadNote(dir, "user")
+	require.NoError(t, err)
+	require.Equal(t, note, again)
+}
+
+// FuzzGeneration reads any generation.json. Names in one that is accepted stay inside its folder.
+func FuzzGeneration(f *testing.F) {
+	const id = "shop/20261123T050000.000Z-abcdefgh"
+	for _, seed := range [][2]string{{id, "user"}, {"../" + id, "user"}, {"../20261123T050000.000Z-abcdefgh", "user"}, {id, "../user"}, {"", ""}} {
+		text, err := json.Marshal(map[string]any{"format": 1, "id": seed[0], "stores": map[string]string{seed[1]: "s"}})
+		require.NoError(f, err)
+		f.Add(text)
+	}
+	f.Fuzz(func(t *testing.T, text []byte) {
+		root := targettest.Folder(t)
+		require.NoError(t, os.WriteFile(filepath.Join(root.String(), archive.GenerationFile), text, 0o600))
+		l, err := archive.Scan(t.Context(), root)
+		require.NoError(t, err)
+		require.Equal(t, 1, len(l.Generations)+len(l.Unreadable))
+		for _, g := range l.Generations {
+			require.True(t, filepath.IsLocal(string(g.ID)) && strings.Count(string(g.ID), "/") == 1, g.ID)
+			for _, module := range g.Modules() {
+				require.Equal(t, root.String(), filepath.Dir(filepath.Join(root.String(), module)))
+			}
+		}
+	})
+}

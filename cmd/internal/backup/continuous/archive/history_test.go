@@ -1,0 +1,184 @@
+package archive_test
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"holon/cmd/internal/backup/continuous/archive"
+	"holon/cmd/internal/backup/continuous/archive/archivetest"
+	"holon/cmd/internal/backup/continuous/target/targettest"
+	"holon/modules/modulestest/testenv"
+	"holon/transport/formats"
+)
+
+func heads(found []*archive.History) (ids []archive.ID) {
+	for _, h := range found {
+		ids = append(ids, h.Head().ID)
+	}
+	return ids
+}
+
+func ids(writers ...*archivetest.Writer) (all []archive.ID) {
+	for _, w := range writers {
+		all = append(all, w.ID)
+	}
+	return all
+}
+
+func TestWhichGenerationSupersedesWhich(t *testing.T) {
+	testenv.SkipIfShort(t)
+	t.Parallel()
+	root, stores, other := targettest.Folder(t), shop(t), shop(t)
+	begin := func(node string, after time.Duration, stores []*archivetest.Store, follows ...*archivetest.Writer) *archivetest.Writer {
+		w := archivetest.Begin(t, root, node, monday.Add(after), ids(follows...), stores...)
+		w.Rounds(2)
+		w.End()
+		return w
+	}
+	first := begin("shop", 0, stores)
+	second := begin("shop", time.Hour, stores, first)
+	old := choose(t, first.Address(), time.Time{})
+	require.False(t, old.Newest)
+	require.Equal(t, second.ID, old.Continued)
+	require.Empty(t, choose(t, first.Address(), monday.Add(time.Minute)).Continued, "no other generation has that time")
+	third := begin("shop.renamed", 2*time.Hour, stores, second)
+	require.Equal(t, ids(third), heads(histories(t, root.String())))
+	require.Equal(t, first.At(3), choose(t, root.String(), monday.Add(30*time.Minute)).Instant.At)
+	require.Equal(t, both(3), rowsOf(t, choose(t, third.Address(), second.At(2))), "a generation names all that it follows")
+
+	empty := begin("shop.renamed", 3*time.Hour, other)
+	require.Equal(t, ids(third, empty), heads(histories(t, root.String())), "an empty node of the same name")
+
+	expired := func(g *archivetest.Writer, cutoff time.Duration) (found []archive.ID) {
+		all, err := archive.List(t.Context(), root)
+		require.NoError(t, err)
+		old, err := archive.Expired(t.Context(), all, g.Generation, monday.Add(cutoff))
+		require.NoError(t, err)
+		for _, o := range old {
+			found = append(found, o.ID)
+		}
+		return found
+	}
+	require.Empty(t, expired(third, 59*time.Minute), "only the first has the data of that time")
+	require.Equal(t, ids(first), expired(third, 61*time.Minute))
+	require.Equal(t, ids(first, second), expired(third, 100*time.Hour))
+	require.Empty(t, expired(empty, 100*time.Hour))
+
+	drill := begin("drill", 2*time.Hour+time.Second, shop(t), third)
+	require.Equal(t, ids(drill, third, empty), heads(histories(t, root.String())), "the original has gone on after the restore")
+	require.Empty(t, choose(t, third.Address(), time.Time{}).Left)
+
+	require.NoError(t, os.WriteFile(filepath.Join(first.Address(), archive.GenerationFile), []byte("{"), 0o600))
+	require.Len(t, histories(t, root.String()), 3, "an old generation may be unreadable")
+	require.NoError(t, os.WriteFile(filepath.Join(empty.Address(), archive.GenerationFile), []byte(`{"format":2,"release":"9.0"}`), 0o600))
+	_, err := catalog(t, root.String()).Histories(t.Context(), nil)
+	newer, _ := errors.AsType[*formats.NewerError](err)
+	require.NotNil(t, newer, "%v", err)
+
+	require.NoError(t, os.Remove(filepath.Join(empty.Address(), archive.GenerationFile)))
+	require.Equal(t, []string{empty.Address()}, catalog(t, root.String()).Unfinished)
+}
+
+func TestModuleThatHasMoved(t *testing.T) {
+	testenv.SkipIfShort(t)
+	t.Parallel()
+	root, order, user := targettest.Folder(t), archivetest.NewStore(t, "order"), archivetest.NewStore(t, "user")
+	a := archivetest.Begin(t, root, "a", monday, nil, user, order)
+	a.Rounds(2)
+	a.End()
+	b := archivetest.Begin(t, root, "b", monday.Add(time.Minute), nil, order)
+	b.Rounds(1)
+	b.End()
+	ofA := filepath.Join(root.String(), "a")
+
+	c := choose(t, ofA, time.Time{})
+	require.Equal(t, "b", c.Left["order"].To, "a has died before it could write the mark")
+	require.Equal(t, map[string]int{"user": 2}, rowsOf(t, c))
+	require.Equal(t, map[string]int{"order": 2}, rowsOf(t, choose(t, ofA, time.Time{}, "order")))
+	require.Equal(t, ids(b), heads(histories(t, root.String(), "order")))
+
+	require.NoError(t, a.MarkLeft(t.Context(), "order", "b", b.Began))
+	later := archivetest.Begin(t, root, "a", monday.Add(time.Hour), ids(a), user)
+	later.End()
+	require.Equal(t, []string{"user"}, choose(t, ofA, a.At(2)).Modules, "it was there then, but b has it now")
+	require.Equal(t, a.ID, choose(t, ofA, time.Time{}, "order").Generation.ID)
+
+	require.NoError(t, b.MarkLeft(t.Context(), "order", "a", monday.Add(2*time.Hour)))
+	back := archivetest.Begin(t, root, "a", monday.Add(2*time.Hour), ids(later), user, order)
+	require.Equal(t, ids(back), heads(histories(t, root.String())), "b has no module any more")
+	require.Equal(t, []string{"order", "user"}, choose(t, ofA, a.At(2)).Modules)
+	require.Equal(t, []string{"order"}, choose(t, ofA, later.At(1)).Later)
+	_, err := theHistory(t, b.Address()).Choose(t.Context(), time.Time{})
+	require.EqualError(t, err, "all modules have left node b: order is on node a")
+}
+
+// TestAbandonedHistoryIsNotPreferred has node a begin a second history, as after a restore from a folder, and then give its module away.
+func TestAbandonedHistoryIsNotPreferred(t *testing.T) {
+	testenv.SkipIfShort(t)
+	t.Parallel()
+	root := targettest.Folder(t)
+	abandoned := archivetest.Begin(t, root, "a", monday, nil, archivetest.NewStore(t, "order"))
+	last := archivetest.Begin(t, root, "a", monday.Add(time.Hour), nil, archivetest.NewStore(t, "order"))
+	require.NoError(t, last.MarkLeft(t.Context(), "order", "b", monday.Add(2*time.Hour)))
+	require.Equal(t, ids(abandoned, last), heads(histories(t, root.String())))
+}
+
+// TestClockWasAhead has node b take order, run for a while with a clock that is days ahead, and give order back.
+func TestClockWasAhead(t *testing.T) {
+	testenv.SkipIfShort(t)
+	t.Parallel()
+	root, order, now := targettest.Folder(t), archivetest.NewStore(t, "order"), time.Now().Truncate(time.Second)
+	early := archivetest.Begin(t, root, "b", now.Add(72*time.Hour), nil, order)
+	right := archivetest.Begin(t, root, "b", now.Add(-time.Hour), ids(early), order)
+	all, err := archive.List(t.Context(), root)
+	require.NoError(t, err)
+	require.NoError(t, archive.MarkAhead(t.Context(), all, right.Generation))
+	require.Equal(t, ids(right), heads(histories(t, root.String())))
+
+	require.NoError(t, right.MarkLeft(t.Context(), "order", "a", now))
+	a := archivetest.Begin(t, root, "a", now, nil, order)
+	require.Empty(t, choose(t, a.Address(), time.Time{}).Left)
+
+	early.Rounds(2)
+	require.Contains(t, heads(histories(t, root.Sub("b").String())), early.ID, "it is of a copy that goes on")
+}
+
+// TestTimeWhenAModuleWasAway: a module that has come back does not take the others back to the time when it left.
+func TestTimeWhenAModuleWasAway(t *testing.T) {
+	testenv.SkipIfShort(t)
+	t.Parallel()
+	root, order, user := targettest.Folder(t), archivetest.NewStore(t, "order"), archivetest.NewStore(t, "user")
+	a := archivetest.Begin(t, root, "a", monday, nil, user, order)
+	a.Rounds(1)
+	require.NoError(t, a.MarkLeft(t.Context(), "order", "b", a.At(2)))
+	a.RoundOf(1)
+	a.RoundOf(1)
+	a.End()
+	archivetest.Begin(t, root, "a", monday.Add(time.Hour), ids(a), user, order)
+
+	c := choose(t, root.String(), a.At(4))
+	require.Equal(t, map[string]int{"user": 3}, rowsOf(t, c))
+	require.Equal(t, []string{"order"}, c.Later)
+	c = choose(t, root.String(), a.At(4), "order")
+	require.Equal(t, a.At(2), c.Instant.At)
+	require.Equal(t, []string{"order"}, c.Later)
+	require.Equal(t, []string{"order", "user"}, choose(t, root.String(), a.At(2)).Modules)
+}
+
+// TestCopyOfADataDir has two nodes go on with one store. Neither takes the other's place.
+func TestCopyOfADataDir(t *testing.T) {
+	testenv.SkipIfShort(t)
+	t.Parallel()
+	root, user := targettest.Folder(t), archivetest.NewStore(t, "user")
+	original := archivetest.Begin(t, root, "shop", monday, nil, user)
+	original.Rounds(63)
+	original.End()
+	copied := archivetest.Begin(t, root, "copy", monday.Add(time.Second), ids(original), user)
+	require.Equal(t, ids(copied, original), heads(histories(t, root.String())))
+	require.Equal(t, []string{"user"}, choose(t, original.Address(), time.Time{}).Modules)
+}

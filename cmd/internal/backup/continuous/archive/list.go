@@ -1,0 +1,157 @@
+package archive
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"path"
+	"slices"
+	"strings"
+
+	"holon/cmd/internal/backup/continuous/target"
+	"holon/modules/storage"
+	"holon/transport/formats"
+)
+
+// UnreadableError says that a JSON file of a generation is damaged, or of a later release.
+type UnreadableError struct {
+	// ID is the generation, as far as its folder tells, and Address is that folder.
+	ID      ID
+	Address string
+	Err     error
+}
+
+func (e *UnreadableError) Error() string {
+	return fmt.Sprintf("read generation %s: %v", e.Address, e.Err)
+}
+
+func (e *UnreadableError) Unwrap() error { return e.Err }
+
+// Listing is what lies below an address.
+type Listing struct {
+	// Generations are the published ones, oldest first.
+	Generations []*Generation
+	// Unfinished are the addresses of folders without generation.json.
+	Unfinished []string
+	Unreadable []*UnreadableError
+}
+
+// List returns the generations below an address that this release can read, oldest first.
+func List(ctx context.Context, root *target.Target) ([]*Generation, error) {
+	l, err := Scan(ctx, root)
+	return l.Generations, err
+}
+
+// IsGeneration reports whether an address ends with the name of a generation.
+func IsGeneration(address string) bool { return generationName.MatchString(path.Base(address)) }
+
+// Scan lists ADDRESS, ADDRESS/NODE or ADDRESS/NODE/GENERATION.
+func Scan(ctx context.Context, at *target.Target) (l Listing, err error) {
+	if err := l.scan(ctx, at, 2); err != nil {
+		return Listing{}, err
+	}
+	slices.SortFunc(l.Generations, func(a, b *Generation) int { return byAge(a.ID, b.ID) })
+	return l, nil
+}
+
+// scan looks for generations at most depth folders below dir.
+func (l *Listing) scan(ctx context.Context, dir *target.Target, depth int) error {
+	files, folders, err := entries(ctx, dir)
+	if err != nil {
+		return err
+	}
+	if slices.Contains(files, GenerationFile) {
+		g, err := read(ctx, dir, files)
+		if unreadable, ok := errors.AsType[*UnreadableError](err); ok {
+			l.Unreadable = append(l.Unreadable, unreadable)
+		} else if err == nil {
+			l.Generations = append(l.Generations, g)
+		} else if !errors.Is(err, fs.ErrNotExist) { // else its node has just deleted it
+			return err
+		}
+		return nil
+	}
+	if IsGeneration(dir.String()) {
+		if len(folders) > 0 {
+			l.Unfinished = append(l.Unfinished, dir.String())
+		}
+		return nil
+	}
+	for _, name := range folders {
+		if depth > 1 && name != "lost+found" || depth > 0 && IsGeneration(name) {
+			if err := l.scan(ctx, dir.Sub(name), depth-1); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// Read returns a published generation. The error is fs.ErrNotExist if there is none, and an *UnreadableError for a damaged one.
+func Read(ctx context.Context, root *target.Target, id ID) (*Generation, error) {
+	dir := root.Sub(string(id))
+	files, _, err := entries(ctx, dir)
+	if err != nil {
+		return nil, err
+	}
+	return read(ctx, dir, files)
+}
+
+// read reads the JSON files in a generation's folder.
+func read(ctx context.Context, dir *target.Target, files []string) (*Generation, error) {
+	g := &Generation{Left: map[string]Left{}, dir: dir}
+	decode := func(name string, parse func(text []byte) error) error {
+		text, err := dir.ReadAll(ctx, name)
+		if err != nil {
+			return err
+		}
+		if err := parse(text); err != nil {
+			id := ID(path.Base(path.Dir(dir.String())) + "/" + path.Base(dir.String()))
+			return &UnreadableError{ID: id, Address: dir.String(), Err: fmt.Errorf("%s: %w", name, err)}
+		}
+		return nil
+	}
+	if err := decode(GenerationFile, g.parse); err != nil {
+		return nil, err
+	}
+	newestMoves := ""
+	for _, name := range files {
+		kind, rest, _ := strings.Cut(name, ".")
+		module, isJSON := strings.CutSuffix(rest, ".json")
+		switch {
+		case name == aheadFile:
+			if err := decode(name, func(text []byte) error { return formats.Decode("it", text, Format, &g.ahead) }); err != nil {
+				return nil, err
+			}
+		case isJSON && kind == "moves":
+			newestMoves = max(newestMoves, name)
+		case isJSON && kind == "left" && storage.IsModule(module):
+			var left Left
+			if err := decode(name, func(text []byte) error { return formats.Decode("it", text, Format, &left) }); err != nil {
+				return nil, err
+			}
+			g.Left[module] = left
+		}
+	}
+	if newestMoves != "" {
+		var m movesFile
+		if err := decode(newestMoves, func(text []byte) error { return formats.Decode("it", text, Format, &m) }); err != nil {
+			return nil, err
+		}
+		g.Moves, g.Topology = m.Moves, m.Topology
+	}
+	return g, nil
+}
+
+func entries(ctx context.Context, dir *target.Target) (files, folders []string, err error) {
+	all, err := dir.List(ctx, "")
+	for _, e := range all {
+		if e.Dir {
+			folders = append(folders, e.Name)
+		} else {
+			files = append(files, e.Name)
+		}
+	}
+	return files, folders, err
+}

@@ -1,0 +1,74 @@
+package archive_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+	"go.uber.org/goleak"
+
+	"holon/cmd/internal/backup/continuous/archive"
+	"holon/cmd/internal/backup/continuous/archive/archivetest"
+	"holon/cmd/internal/backup/continuous/target"
+	"holon/configs"
+)
+
+func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+
+var monday = time.Date(2026, 11, 23, 5, 0, 0, 0, time.UTC)
+
+func histories(t *testing.T, address string, only ...string) []*archive.History {
+	t.Helper()
+	found, err := catalog(t, address).Histories(t.Context(), only)
+	require.NoError(t, err)
+	return found
+}
+
+func catalog(t *testing.T, address string) *archive.Catalog {
+	t.Helper()
+	open := func(address string) (*target.Target, error) {
+		opened, err := target.Open(address, configs.Backup{}, nil, nil)
+		require.NoError(t, err)
+		t.Cleanup(opened.Close)
+		return opened, nil
+	}
+	at, _ := open(address)
+	c, err := archive.Open(t.Context(), at, open)
+	require.NoError(t, err)
+	return c
+}
+
+func theHistory(t *testing.T, address string, only ...string) *archive.History {
+	t.Helper()
+	found := histories(t, address, only...)
+	require.Len(t, found, 1)
+	return found[0]
+}
+
+func choose(t *testing.T, address string, limit time.Time, only ...string) *archive.Choice {
+	t.Helper()
+	c, err := theHistory(t, address, only...).Choose(t.Context(), limit)
+	require.NoError(t, err)
+	return c
+}
+
+// rowsOf fetches an instant, and counts the rows of each module.
+func rowsOf(t *testing.T, c *archive.Choice) map[string]int {
+	t.Helper()
+	dir, rows := t.TempDir(), map[string]int{}
+	m, err := c.Fetch(t.Context(), dir, nil)
+	require.NoError(t, err)
+	require.Equal(t, c.Instant.At, m.TakenAt)
+	for _, s := range m.Stores {
+		rows[s.Module] = archivetest.Rows(t, dir, s.Module)
+		require.EqualValues(t, rows[s.Module], s.Rows["rows"])
+	}
+	return rows
+}
+
+func both(n int) map[string]int { return map[string]int{"order": n, "user": n} }
+
+func shop(t *testing.T) []*archivetest.Store {
+	t.Helper()
+	return []*archivetest.Store{archivetest.NewStore(t, "order"), archivetest.NewStore(t, "user")}
+}

@@ -1,0 +1,83 @@
+package archive
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/superfly/ltx"
+
+	"holon/cmd/internal/datadir"
+	"holon/transport/formats"
+)
+
+// Note is what a data dir remembers of the continuous backup of one module, in MODULE.backup.
+type Note struct {
+	formats.Mark
+	// StoreID is the store that the note is about. It says nothing of another store.
+	StoreID string `json:"store_id"`
+	// To is the address, and Generation the last one that a node has published there for the store. Both are empty after a restore.
+	To         string `json:"to,omitempty"`
+	Generation ID     `json:"generation,omitempty"`
+	// Follows are the earlier generations of this data.
+	Follows []ID `json:"follows,omitempty"`
+	// Unfinished are generations that a node has begun, and may not have published.
+	Unfinished []ID `json:"unfinished,omitempty"`
+	// TXID, At and Closed are set by a clean stop: the generation's last transaction, its time, and its storage.Changes.Closed.
+	TXID   ltx.TXID  `json:"txid,omitempty"`
+	At     time.Time `json:"at,omitzero"`
+	Closed string    `json:"closed,omitempty"`
+}
+
+func notePath(dataDir, module string) string { return filepath.Join(dataDir, module+".backup") }
+
+// ReadNote returns the note of a module. It is the zero Note if there is none.
+func ReadNote(dataDir, module string) (n Note, err error) {
+	path := notePath(dataDir, module)
+	text, err := os.ReadFile(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return Note{}, nil
+	}
+	if err == nil {
+		err = formats.Decode(path, text, Format, &n)
+	}
+	if err != nil {
+		return Note{}, fmt.Errorf("read %s: %w", path, err)
+	}
+	return n, nil
+}
+
+// WriteNote replaces the note of a module, durably. The caller holds the module's lock, or has just released it.
+func WriteNote(dataDir, module string, n Note) error {
+	n.Format = Format
+	path := notePath(dataDir, module)
+	text, err := json.Marshal(n)
+	if err == nil {
+		err = datadir.ReplaceForOwner(path, text)
+	}
+	if err != nil {
+		return fmt.Errorf("write %s: %w", path, err)
+	}
+	return nil
+}
+
+// maxFollows bounds Follows. A generation also follows all that those follow, so a list needs only to bridge generations that are
+// missing in the target.
+const maxFollows = 100
+
+// Follows returns what a new generation follows, given the notes of its stores. Leave out a note with another StoreID. Unfinished
+// generations count: a crash may have come between Publish and the note.
+func Follows(notes ...Note) (ids []ID) {
+	for _, n := range notes {
+		ids = slices.Concat(ids, []ID{n.Generation}, n.Follows, n.Unfinished)
+	}
+	ids = slices.DeleteFunc(ids, func(id ID) bool { return id == "" })
+	slices.SortFunc(ids, byAge)
+	ids = slices.Compact(ids)
+	return ids[max(0, len(ids)-maxFollows):]
+}

@@ -1,0 +1,267 @@
+package continuous
+
+import (
+	"encoding/json"
+	"errors"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"holon/cmd/internal/backup/continuous/archive"
+	"holon/modules/modulestest/testenv"
+)
+
+// TestCrashDuringFirstCopy kills a node whose copy of user cannot end, again and again.
+func TestCrashDuringFirstCopy(t *testing.T) {
+	testenv.SkipIfShort(t)
+	testenv.SkipIfRace(t)
+	t.Parallel()
+	n := newTestNode(t)
+	n.start("order", "user")
+	n.write()
+	good := n.caughtUp()
+	n.kill()
+
+	n.tune = func(w *Writer) {
+		w.Keep = -time.Hour // all has expired
+		w.Cluster = func() string {
+			w.mu.Lock()
+			defer w.mu.Unlock()
+			dir := filepath.Join(n.to, string(w.next.g.ID))
+			require.NoError(t, os.MkdirAll(dir, 0o700))
+			require.NoError(t, os.WriteFile(filepath.Join(dir, "user"), nil, 0o600))
+			return "c"
+		}
+	}
+	for range 3 {
+		n.start("order", "user")
+		n.write()
+		committed := time.Now()
+		n.eventually("the copy fails", func() bool { s := n.w.Status(); return s.Fault != "" && len(s.Unsaved) == 0 })
+		require.GreaterOrEqual(t, n.w.Status().Lag(), time.Since(committed).Truncate(time.Millisecond))
+		n.kill()
+		require.Len(t, n.folders(), 2)
+		require.Equal(t, 1, n.restore(n.generation(good), "user", 0))
+	}
+
+	n.tune = func(*Writer) {}
+	n.start("order", "user")
+	id := n.caughtUp()
+	n.requireWhole(id, "order", "user")
+	require.Equal(t, []archive.ID{good}, n.generation(id).Follows)
+	require.Len(t, n.folders(), 2)
+}
+
+// TestRetention lets generations wear out under load. Only those that the node follows go, when they have expired.
+func TestRetention(t *testing.T) {
+	testenv.SkipIfShort(t)
+	t.Parallel()
+	n := newTestNode(t)
+	n.start("order")
+	lost := n.caughtUp()
+	n.stop()
+	require.NoError(t, os.Remove(filepath.Join(n.dir, "order.db"))) // a new store of the same node
+
+	n.tune = func(w *Writer) { w.limits.rounds = 3 }
+	n.start("order")
+	var ids []archive.ID
+	for len(ids) < 3 {
+		n.write()
+		require.Empty(t, slices.DeleteFunc(n.w.Status().Unsaved, func(string) bool { return len(ids) == 0 }))
+		ids = slices.Compact(append(ids, n.caughtUp()))
+	}
+	n.stop()
+	require.GreaterOrEqual(t, len(n.folders()), 4)
+	require.Empty(t, n.generation(ids[0]).Follows)
+	require.NoError(t, os.Remove(filepath.Join(n.to, string(ids[0]), archive.GenerationFile))) // as a crash during its deletion
+
+	n.tune = func(w *Writer) { w.Keep = -time.Hour }
+	n.start("order")
+	id := n.caughtUp()
+	n.eventually("old generations go", func() bool { return len(n.folders()) == 2 })
+	n.stop()
+	n.generation(lost)
+	n.requireWhole(id, "order")
+}
+
+func TestModulesComeAndGo(t *testing.T) {
+	t.Parallel()
+	n := newTestNode(t)
+	n.start("order", "user")
+	first := n.caughtUp()
+
+	unblock := n.block()
+	n.write()
+	n.close("order")
+	n.w.Left("order", "b")
+	n.write()
+	unblock()
+	require.Equal(t, first, n.caughtUp())
+	n.requireWhole(first, "user")
+	require.Equal(t, "b", n.generation(first).Left["order"].To)
+
+	n.stop()
+	n.start("user")
+	n.write()
+	require.Equal(t, first, n.caughtUp())
+
+	n.open("order")
+	n.write()
+	second := n.caughtUp()
+	n.requireWhole(second, "order", "user")
+	require.Equal(t, []archive.ID{first}, n.generation(second).Follows)
+
+	n.kill() // before it hears that both have left
+	records := json.RawMessage(`[{"id":"1"}]`)
+	n.tune = func(w *Writer) {
+		w.Moves = func() Moves { return Moves{Records: records, Given: map[string]string{"order": "b", "user": "c"}} }
+	}
+	n.start()
+	n.eventually("both are marked", func() bool { g := n.generation(second); return len(g.Staying()) == 0 && g.Moves != nil })
+	require.JSONEq(t, string(records), string(n.generation(second).Moves))
+	require.Zero(t, n.metric("holon_backup_lag_seconds"))
+}
+
+// TestCopiedDataDir has a second node write first, from the same notes.
+func TestCopiedDataDir(t *testing.T) {
+	testenv.SkipIfShort(t)
+	t.Parallel()
+	for _, when := range []string{"before the start", "during the run"} {
+		t.Run(when, func(t *testing.T) {
+			t.Parallel()
+			n := newTestNode(t)
+			n.start("order", "user")
+			shared := n.caughtUp()
+			n.stop()
+			if when == "before the start" {
+				ours := map[string]archive.Note{}
+				for _, module := range []string{"order", "user"} {
+					ours[module], _ = archive.ReadNote(n.dir, module)
+				}
+				n.start("order", "user")
+				n.write()
+				n.stop()
+				for module, note := range ours {
+					theirs, _ := archive.ReadNote(n.dir, module)
+					note.Closed = theirs.Closed
+					require.NoError(t, archive.WriteNote(n.dir, module, note))
+				}
+			}
+			before := n.files(shared, "user", 0)
+			n.start("order", "user")
+			if when == "during the run" {
+				n.caughtUp()
+				require.NoError(t, n.generation(shared).Replica("order").Create(t.Context(), "ltx/0/0000000000000002-0000000000000002.ltx", strings.NewReader("theirs")))
+			}
+			n.write()
+			own := n.caughtUp()
+			n.requireWhole(own, "order", "user")
+			require.Equal(t, string(shared), n.w.Status().Rival)
+			require.Empty(t, n.generation(own).Follows)
+			require.Equal(t, before, n.files(shared, "user", 0), "the loser writes no module's file")
+		})
+	}
+}
+
+// TestNewGeneration has the reasons why a generation cannot go on.
+func TestNewGeneration(t *testing.T) {
+	testenv.SkipIfShort(t)
+	testenv.SkipIfRace(t)
+	t.Parallel()
+	whileStopped := func(do func(*testNode, archive.ID)) func(*testNode, archive.ID) {
+		return func(n *testNode, id archive.ID) {
+			n.stop()
+			do(n, id)
+			n.start("order")
+		}
+	}
+	withoutPeriodicChecks := func(n *testNode) {
+		n.stop()
+		n.tune = func(w *Writer) { w.limits.levels[0].rounds, w.limits.check = 1000, time.Hour }
+		n.start("order")
+		n.caughtUp()
+	}
+	for name, upset := range map[string]func(*testNode, archive.ID){
+		"another address": whileStopped(func(n *testNode, _ archive.ID) { n.to = n.t.TempDir() }),
+		"emptied while stopped": whileStopped(func(n *testNode, id archive.ID) {
+			require.NoError(n.t, os.RemoveAll(filepath.Join(n.to, string(id))))
+		}),
+		"file changed while stopped": whileStopped(func(n *testNode, _ archive.ID) {
+			require.NoError(n.t, os.Chtimes(filepath.Join(n.dir, "order.db"), time.Time{}, time.Unix(1, 0)))
+		}),
+		"clock set back": whileStopped(func(n *testNode, _ archive.ID) {
+			note, _ := archive.ReadNote(n.dir, "order")
+			note.At = note.At.Add(72 * time.Hour)
+			require.NoError(n.t, archive.WriteNote(n.dir, "order", note))
+			n.tune = func(w *Writer) { w.limits.clockStep, w.limits.age = 100*time.Hour, 100*time.Hour } // a round gets that time
+			n.start("order")
+			n.write()
+			n.stop()
+			n.tune = func(w *Writer) { w.ClockJumped = func() bool { return true } }
+		}),
+		"disk replaced while only retention looked at it": func(n *testNode, id archive.ID) {
+			withoutPeriodicChecks(n)
+			require.NoError(n.t, os.Rename(filepath.Join(n.to, string(id)), n.to+".old"))
+			n.w.faults.report(taskRetention, errors.New("the disk is away")) // retention would try again in an hour
+		},
+		"disk replaced by an empty one": func(n *testNode, _ archive.ID) {
+			withoutPeriodicChecks(n)
+			require.NoError(n.t, errors.Join(os.Rename(n.to, n.to+".old"), os.Mkdir(n.to, 0o700), n.change("order", 1, nil)))
+			n.eventually("it fails", func() bool { return n.w.Status().Fault != "" })
+			require.NoError(n.t, os.WriteFile(filepath.Join(n.to, ".holon-backup"), nil, 0o600))
+		},
+		"full copy deleted": func(n *testNode, id archive.ID) { require.NoError(n.t, os.Remove(n.files(id, "order", 9)[0])) },
+		"round deleted":     func(n *testNode, id archive.ID) { require.NoError(n.t, os.Remove(n.files(id, "order", 0)[0])) },
+		"round damaged": func(n *testNode, id archive.ID) {
+			file := n.files(id, "order", 0)[0]
+			content, err := os.ReadFile(file)
+			require.NoError(n.t, err)
+			content[len(content)-1]++
+			require.NoError(n.t, os.WriteFile(file, content, 0o600))
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			n := newTestNode(t)
+			n.start("order")
+			n.caughtUp()
+			require.NoError(t, n.change("order", 1, nil))
+			old := n.caughtUp()
+			upset(n, old)
+			require.NoError(t, n.change("order", 1, nil))
+			n.eventually("a new generation begins", func() bool { s := n.w.Status(); return s.Generation != "" && s.Generation != string(old) })
+			id := n.caughtUp()
+			n.requireWhole(id, "order")
+			require.Equal(t, []archive.ID{old}, n.generation(id).Follows)
+			root := n.target()
+			n.eventually("a restore takes the new one, and does not ask", func() bool {
+				catalog, err := archive.Open(t.Context(), root, nil)
+				require.NoError(t, err)
+				found, err := catalog.Histories(t.Context(), nil)
+				return err == nil && len(found) == 1 && found[0].Head().ID == id
+			})
+		})
+	}
+}
+
+func TestStoppedModuleIsNamed(t *testing.T) {
+	testenv.SkipIfShort(t)
+	t.Parallel()
+	n := newTestNode(t)
+	n.start("order")
+	id := n.caughtUp()
+	n.write()
+	n.close("order")
+	n.caughtUp()
+	n.requireWhole(id, "order")
+	n.open("user")
+	n.eventually("it says why", func() bool { return strings.Contains(n.w.Status().Fault, "holon restart order") })
+	require.Equal(t, []string{"user"}, n.w.Status().Unsaved)
+	n.open("order")
+	n.requireWhole(n.caughtUp(), "order", "user")
+}

@@ -1,0 +1,128 @@
+// Package targettest gives tests a real S3 server, which is seaweedfs on loopback, and Litestream's own command.
+package targettest
+
+import (
+	"crypto/rand"
+	"os"
+	"os/exec"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"holon/cmd/internal/backup/continuous/target"
+	"holon/configs"
+	"holon/modules/modulestest/testenv"
+)
+
+const (
+	bucketName = "backups"
+	region     = "us-east-1"
+	accessKey  = "holontestaccess"
+	secretKey  = "holon-test-secret-key"
+)
+
+const (
+	// seaweedfs 4.18 works too, but holds all writes after the first for 15 s.
+	installSeaweedfs = "micromamba install -c conda-forge seaweedfs=4.09"
+	// Litestream before 0.5.16 cannot read the files.
+	installLitestream = "go install github.com/benbjohnson/litestream/cmd/litestream@v0.5.18"
+)
+
+// Bucket is an empty place on an S3 server, with a network path of its own that a test can break.
+type Bucket struct {
+	// Address is s3://bucket/prefix.
+	Address string
+	// Settings has the address, the endpoint and the keys, and the defaults for the rest.
+	Settings configs.Backup
+	// Env has the endpoint, the region and the keys as the AWS variables, for holon and for Litestream.
+	Env []string
+	*Relay
+}
+
+// shared is the server of all tests that run at the same time.
+var shared struct {
+	sync.Mutex
+	server *Server
+	users  int
+}
+
+// S3 returns a place on a shared server, which takes 2.5 s to start and ends with the last test that uses it. Tests that call S3 before
+// t.Parallel share one start. S3 skips in make test.
+func S3(t testing.TB) *Bucket {
+	t.Helper()
+	testenv.Proof(t)
+	shared.Lock()
+	defer shared.Unlock()
+	if shared.users == 0 {
+		shared.server = newServer(t)
+	}
+	shared.users++
+	t.Cleanup(func() {
+		shared.Lock()
+		defer shared.Unlock()
+		if shared.users--; shared.users == 0 {
+			shared.server.remove()
+		}
+	})
+	return shared.server.Bucket(t)
+}
+
+// Bucket returns another empty place on the server.
+func (s *Server) Bucket(t testing.TB) *Bucket {
+	t.Helper()
+	b := &Bucket{Address: "s3://" + bucketName + "/" + strings.ToLower(rand.Text()[:10]), Relay: newRelay(t, s.addr), Settings: configs.Default().Backup}
+	b.Settings.To = b.Address
+	b.Settings.S3 = configs.BackupS3{Endpoint: "http://" + b.listener.Addr().String(), Region: region, AccessKey: accessKey, SecretKey: secretKey}
+	b.Env = []string{"AWS_ENDPOINT_URL=" + b.Settings.S3.Endpoint, "AWS_REGION=" + region, "AWS_ACCESS_KEY_ID=" + accessKey,
+		"AWS_SECRET_ACCESS_KEY=" + secretKey, "AWS_EC2_METADATA_DISABLED=true"}
+	return b
+}
+
+// Open returns the bucket as a target, which is closed when the test ends.
+func (b *Bucket) Open(t testing.TB) *target.Target {
+	t.Helper()
+	opened, err := target.Open(b.Address, b.Settings, nil, nil)
+	require.NoError(t, err)
+	t.Cleanup(opened.Close)
+	return opened
+}
+
+// Folder returns an empty folder as a target, which is closed when the test ends.
+func Folder(t testing.TB) *target.Target {
+	t.Helper()
+	opened, err := target.Open(t.TempDir(), configs.Backup{}, nil, nil)
+	require.NoError(t, err)
+	t.Cleanup(opened.Close)
+	return opened
+}
+
+// Litestream runs Litestream's command and returns what it printed. It has the keys of the test servers and nothing of this machine's
+// environment. An S3 address must be a ReplicaURL, which names the endpoint.
+func Litestream(t testing.TB, args ...string) string {
+	t.Helper()
+	for _, arg := range args {
+		require.True(t, !strings.HasPrefix(arg, "s3:") || strings.Contains(arg, "endpoint=http://127.0.0.1:"), "%s would go to AWS", arg)
+	}
+	command := exec.CommandContext(t.Context(), program(t, "litestream", installLitestream), args...)
+	command.Env = []string{"HOME=" + t.TempDir(), "AWS_REGION=" + region, "AWS_ACCESS_KEY_ID=" + accessKey, "AWS_SECRET_ACCESS_KEY=" + secretKey,
+		"AWS_EC2_METADATA_DISABLED=true"}
+	out, err := command.CombinedOutput()
+	require.NoError(t, err, "litestream %s:\n%s", strings.Join(args, " "), out)
+	return string(out)
+}
+
+// program returns the path of a program. If it is missing the test is skipped, and fails in CI.
+func program(t testing.TB, name, install string) string {
+	t.Helper()
+	path, err := exec.LookPath(name)
+	if err != nil {
+		end := t.Skipf
+		if os.Getenv("CI") == "true" {
+			end = t.Fatalf
+		}
+		end("%s is not on PATH: %s", name, install)
+	}
+	return path
+}

@@ -1,0 +1,72 @@
+package ondemand
+
+import (
+	"encoding/json"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"holon/cmd/internal/admin"
+	"holon/cmd/internal/datadir"
+)
+
+const lastBackupFile = "backup.json"
+
+func writeLastBackup(l *admin.LastBackup, f *datadir.Folder) error {
+	raw, err := json.Marshal(l)
+	if err != nil {
+		return err
+	}
+	return f.Write(lastBackupFile, raw)
+}
+
+// readLastBackup returns what a folder says, nil for nothing. That of a node knows its last backup, and the data dir the last one of
+// stopped modules.
+func readLastBackup(folder string) *admin.LastBackup {
+	raw, err := os.ReadFile(filepath.Join(folder, lastBackupFile))
+	var l admin.LastBackup
+	if err != nil || json.Unmarshal(raw, &l) != nil {
+		return nil
+	}
+	return &l
+}
+
+// lastBackup returns the last backup of this node, running or stopped, nil for none.
+func (d *Manager) lastBackup() *admin.LastBackup {
+	var files []string
+	for _, db := range d.Stores() {
+		if !db.Shared() {
+			files = append(files, db.Module())
+		}
+	}
+	own, stopped := readLastBackup(d.Folder.Path), readLastBackup(d.Node.DataDir)
+	if len(files) > 0 && holdsAll(stopped, files) && (own == nil || stopped.TakenAt.After(own.TakenAt)) {
+		return stopped
+	}
+	return own
+}
+
+func holdsAll(l *admin.LastBackup, modules []string) bool {
+	return l != nil && !slices.ContainsFunc(modules, func(m string) bool { return !slices.Contains(l.Modules, m) })
+}
+
+// newestBackup returns the last backup that was taken in the data dir of all these modules and that is still there,
+// nil for none.
+func newestBackup(dataDir string, of []string) *admin.LastBackup {
+	folders := []string{dataDir}
+	nodes, _ := os.ReadDir(filepath.Join(dataDir, admin.NodesDir)) // where none can be read, none is known
+	for _, f := range nodes {
+		folders = append(folders, filepath.Join(dataDir, admin.NodesDir, f.Name()))
+	}
+	var newest *admin.LastBackup
+	for _, folder := range folders {
+		l := readLastBackup(folder)
+		if !holdsAll(l, of) {
+			continue
+		}
+		if _, err := os.Stat(l.Dir); err == nil && (newest == nil || l.TakenAt.After(newest.TakenAt)) {
+			newest = l
+		}
+	}
+	return newest
+}

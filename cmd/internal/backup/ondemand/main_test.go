@@ -1,0 +1,9 @@
+package ondemand
+
+import (
+	"testing"
+
+	"holon/cluster/clustertest"
+)
+
+func TestMain(m *testing.M) { clustertest.VerifyTestMain(m) }

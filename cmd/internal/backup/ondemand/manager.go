@@ -1,0 +1,203 @@
+package ondemand
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"log/slog"
+	"path/filepath"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"holon/cmd/internal/admin"
+	"holon/cmd/internal/datadir"
+	"holon/modules"
+	"holon/modules/storage"
+	"holon/modules/storage/backup"
+	"holon/modules/storage/eventlog"
+	"holon/transport/status"
+)
+
+// Params are what backups of a running node need.
+type Params struct {
+	Node   modules.Node
+	Folder *datadir.Folder
+	// Stores returns the node's present stores.
+	Stores func() []*storage.DB
+	// Topology returns the node's topology.Record.
+	Topology func() json.RawMessage
+	// Ready reports whether the node is neither starting nor stopping.
+	Ready func() bool
+	// MinFree is how many bytes a backup leaves free on its disk.
+	MinFree int64
+	Log     *slog.Logger
+}
+
+// Manager takes backups of a node and knows of the last one.
+type Manager struct {
+	Params
+
+	last   atomic.Pointer[admin.LastBackup]
+	failed prometheus.Counter
+	// fault is why there was no backup when one was tried last, nil after a good one.
+	fault atomic.Pointer[admin.BackupFault]
+
+	// mu guards stopped, after which none begins; under are those that are under way, and end ends them.
+	mu      sync.Mutex
+	stopped bool
+	under   sync.WaitGroup
+	end     chan struct{}
+	// steady is read-locked by each backup, and locked while a module's store is replaced.
+	steady sync.RWMutex
+}
+
+// NewManager reads the record of the last backup and registers the metrics.
+func NewManager(p Params, r prometheus.Registerer) (*Manager, error) {
+	d := &Manager{Params: p, end: make(chan struct{}), failed: prometheus.NewCounter(prometheus.CounterOpts{
+		Name: "holon_backup_failures_total", Help: "Backups of this node that were begun and not finished.",
+	})}
+	d.last.Store(d.lastBackup())
+	taken := prometheus.NewGaugeFunc(prometheus.GaugeOpts{
+		Name: "holon_backup_taken_timestamp_seconds", Help: "The instant of the last backup of this node, 0 for none.",
+	}, func() float64 {
+		if last := d.last.Load(); last != nil {
+			return float64(last.TakenAt.UnixMilli()) / 1000
+		}
+		return 0
+	})
+	return d, errors.Join(r.Register(d.failed), r.Register(taken))
+}
+
+// Last returns the last backup, and why the last attempt failed. Each is nil where there is none.
+func (d *Manager) Last() (*admin.LastBackup, *admin.BackupFault) {
+	return d.last.Load(), d.fault.Load()
+}
+
+// Hold has new backups wait until release is called. It fails while one runs.
+func (d *Manager) Hold() (release func(), ok bool) { return d.steady.Unlock, d.steady.TryLock() }
+
+// Take is the verb.
+func (d *Manager) Take(ctx context.Context, o admin.BackupOrder) (any, error) {
+	d.steady.RLock()
+	defer d.steady.RUnlock()
+	stores := slices.DeleteFunc(slices.Clone(d.Stores()), (*storage.DB).Shared)
+	switch {
+	case !filepath.IsAbs(o.To):
+		return nil, status.New(status.Invalid, "", "to must be an absolute path, not %q", o.To)
+	case len(stores) == 0 && len(d.Stores()) > 0:
+		return nil, status.New(status.Invalid, "", "a database server keeps the data of this node's modules: back it up there, with pg_dump")
+	case len(stores) == 0:
+		return nil, status.New(status.Invalid, "", "this node runs no module that keeps data")
+	}
+	ctx, done, err := d.begin(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer done()
+	m, err := backup.Take(ctx, backup.Params{
+		Stores: stores, To: o.To, Node: d.Node.Name, Version: d.Node.Version, Reserve: d.MinFree,
+		Topology: d.Topology(), Summary: eventlog.Summary, Log: d.Log,
+	})
+	if err != nil {
+		return nil, d.note(ctx, o.To, err)
+	}
+	d.fault.Store(nil)
+	last := &admin.LastBackup{Dir: o.To, TakenAt: m.TakenAt, Modules: m.Modules()}
+	d.last.Store(last)
+	if err := writeLastBackup(last, d.Folder); err != nil {
+		d.Log.Warn("the backup is valid, but its folder could not be recorded", "err", err)
+	}
+	return admin.BackupTaken{Dir: o.To, SameDisk: sameDisk(o.To, d.Node.DataDir), Manifest: m}, nil
+}
+
+// sameDisk reports whether two folders are on one file system, as far as that can be seen.
+func sameDisk(a, b string) bool {
+	var one, other syscall.Stat_t
+	return syscall.Stat(a, &one) == nil && syscall.Stat(b, &other) == nil && one.Dev == other.Dev
+}
+
+// note counts, logs and remembers that a backup which was begun came to nothing, and returns what its asker is told.
+func (d *Manager) note(ctx context.Context, to string, err error) error {
+	refused := backupRefused(err)
+	if refused.Code == status.Invalid { // it was never begun
+		return refused
+	}
+	d.failed.Inc()
+	f := &admin.BackupFault{Dir: to, At: time.Now().UTC().Truncate(time.Second), Reason: err.Error()}
+	level := slog.LevelWarn
+	if damaged, ok := errors.AsType[*storage.CorruptError](err); ok {
+		level, f.Damaged = slog.LevelError, damaged.Module
+	}
+	d.fault.Store(f)
+	d.Log.Log(ctx, level, "backup failed", "to", to, "err", err)
+	return refused
+}
+
+// begin lets a backup begin, and has it end with the request or with the node, whichever ends first. What a backup has
+// written is removed then, which the node waits for.
+func (d *Manager) begin(ctx context.Context) (context.Context, func(), error) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.stopped || !d.Ready() {
+		return nil, nil, status.New(status.Unavailable, "", "the node is starting or stopping")
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	d.under.Go(func() {
+		select {
+		case <-d.end:
+			cancel()
+		case <-ctx.Done():
+		}
+	})
+	d.under.Add(1)
+	return ctx, func() { cancel(); d.under.Done() }, nil
+}
+
+// Stop ends backups that are under way, and waits until they have removed what they wrote.
+func (d *Manager) Stop() {
+	d.mu.Lock()
+	if !d.stopped {
+		d.stopped = true
+		close(d.end)
+	}
+	d.mu.Unlock()
+	d.under.Wait()
+}
+
+// backupRefused gives whoever asked for a backup the reason that there is none: they own the node.
+func backupRefused(err error) *status.Error {
+	code, reason, hint := status.Internal, "", ""
+	target, badTarget := errors.AsType[*backup.TargetError](err)
+	_, noRoom := errors.AsType[*backup.NoSpaceError](err)
+	_, locked := errors.AsType[*storage.LockedError](err)
+	switch {
+	case badTarget && target.Err != nil:
+		code, hint = status.Invalid, "let it write there, or choose a folder where it may write"
+	case badTarget:
+		code, hint = status.Invalid, "choose a new folder inside an existing one"
+	case noRoom:
+		code, hint = status.StorageFull, "choose another disk; data.min_free stays free on each"
+	case locked:
+		code = status.Conflict
+	case errors.Is(err, storage.ErrCorrupt):
+		reason, hint = admin.DataCorrupt, "an earlier backup may be valid: check it with holon restore --dry-run --from and its folder"
+	case status.From(err).Reason == "storage_closed":
+		code, hint = status.Unavailable, "holon health says why that module is stopped, and holon restart MODULE starts it"
+	case errors.Is(err, context.Canceled):
+		code = status.Canceled
+	default:
+		if known := status.From(err).Code; known != status.Internal {
+			code = known
+		}
+	}
+	e := status.New(code, reason, "%v", err)
+	if hint != "" {
+		e = e.With(status.DetailHint, hint)
+	}
+	return e
+}

@@ -1,0 +1,34 @@
+package ondemand
+
+import (
+	"encoding/json"
+	"log/slog"
+	"path/filepath"
+	"testing"
+	"testing/fstest"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/stretchr/testify/require"
+
+	"holon/cmd/internal/admin"
+	"holon/cmd/internal/datadir"
+	"holon/modules/storage"
+	"holon/transport/status"
+)
+
+func TestBackupOfAStoppedModuleNamesTheRemedy(t *testing.T) {
+	t.Parallel()
+	dir, log, metrics := t.TempDir(), slog.New(slog.DiscardHandler), prometheus.NewRegistry()
+	closed, err := storage.New(storage.Params{Module: "order", Dir: dir, Migrations: fstest.MapFS{}, Log: log, Metrics: metrics})
+	require.NoError(t, err)
+	m, err := NewManager(Params{
+		Folder: &datadir.Folder{Path: dir}, Stores: func() []*storage.DB { return []*storage.DB{closed} }, Ready: func() bool { return true }, Log: log,
+		Topology: func() json.RawMessage { return nil },
+	}, metrics)
+	require.NoError(t, err)
+	defer m.Stop()
+
+	_, err = m.Take(t.Context(), admin.BackupOrder{To: filepath.Join(t.TempDir(), "backup")})
+	require.ErrorContains(t, err, "the storage of module order is not open")
+	require.Contains(t, status.From(err).Details[status.DetailHint], "holon restart")
+}

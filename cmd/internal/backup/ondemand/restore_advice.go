@@ -1,0 +1,108 @@
+package ondemand
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"holon/cmd/internal/settings"
+	"holon/cmd/internal/terminal"
+	"holon/cmd/internal/terminal/exit"
+	"holon/modules/storage"
+	"holon/modules/storage/backup"
+)
+
+// AdviseRestore adds to an error of damaged data the command that puts a backup in its place. Where the backup has more
+// than the node's stores, the command leaves the rest alone: it is somebody else's.
+func AdviseRestore(err error, dir string, stores []string) error {
+	if unfinished, ok := errors.AsType[*storage.UnfinishedRestoreError](err); ok {
+		return &exit.Error{Code: exit.Corrupt, Text: err.Error(),
+			Next: RestoreCommand(unfinished.From, dir, lessThan(unfinished.From, unfinished.Modules)) + "   (this finishes the restore)"}
+	}
+	if !errors.Is(err, storage.ErrCorrupt) {
+		return err
+	}
+	if lost, ok := errors.AsType[*storage.LostStoreError](err); ok && lost.Server != "" {
+		return &exit.Error{Code: exit.Corrupt, Text: err.Error(), Next: "holon run --database " + urlOf(lost.Server) + "   (with --database-prefix if you use one, and --database-modules if only some modules have their data there)" + newStore(err)}
+	}
+	const kept = "\n    The file is unchanged. restore moves it to a folder replaced-<time> in the data dir. --only MODULE restores only one module."
+	var ways []string
+	if command := continuousRestore(dir, stores); command != "" {
+		ways = append(ways, command+"   (the continuous backup; if it has the damage too, go back with --at TIME)")
+	}
+	if last := newestBackup(dir, stores); last != nil {
+		ways = append(ways, RestoreCommand(last.Dir, dir, lessThan(last.Dir, stores))+"   (the last backup, as of "+last.TakenAt.Format(time.RFC3339)+")")
+	}
+	next := cmp.Or(strings.Join(ways, "\n    or: "), RestoreCommand("BACKUP", dir, nil)+"   (BACKUP is the folder of a backup; this data dir knows none)")
+	return &exit.Error{Code: exit.Corrupt, Text: err.Error(), Next: next + kept + newStore(err)}
+}
+
+// AdviseMoved says of a missing store that has left with a backup for a move how the node goes on without it.
+func AdviseMoved(err error, s *settings.Settings) error {
+	lost, ok := errors.AsType[*storage.LostStoreError](err)
+	if !ok || lost.Server != "" {
+		return err
+	}
+	m, aside := backup.FindMovedStore(s.Config.Data.Dir, lost.StoreID)
+	if aside == "" {
+		return err
+	}
+	next := "leave this node stopped"
+	if rest := slices.DeleteFunc(slices.Clone(s.Placed), func(p string) bool { return slices.Contains(m.Modules(), p) }); len(rest) > 0 {
+		next = "run only the other modules here: the same with -m " + strings.Join(rest, ",")
+	}
+	return &exit.Error{
+		Code: exit.Corrupt,
+		Text: fmt.Sprintf("the data of module %s was moved away from %s at %s, by holon backup --move", lost.Module, s.Config.Data.Dir, m.TakenAt.Format(time.RFC3339)),
+		Next: next + "\n    If no other node has run the module since, you can undo the move: put its files in " + aside + " back into the data dir.",
+	}
+}
+
+// lessThan returns the modules where the backup has others too, nil where it has just these.
+func lessThan(dir string, modules []string) []string {
+	m, err := backup.Read(dir)
+	if err == nil && slices.Equal(m.Modules(), slices.Sorted(slices.Values(modules))) {
+		return nil
+	}
+	return modules
+}
+
+// newStore is how to go on without the data that is missing, for errors that say so.
+func newStore(err error) string {
+	lost, isLost := errors.AsType[*storage.LostStoreError](err)
+	other, isOther := errors.AsType[*storage.OtherStoreError](err)
+	switch {
+	case isLost && lost.Journal:
+		return "\n    To continue without it, move its journal away, which holds the last commits; then: holon run --new-store " + lost.Module
+	case isLost:
+		return "\n    To continue with an empty database: holon run --new-store " + lost.Module
+	case isOther:
+		return "\n    To continue with the present file instead: holon run --new-store " + other.Module
+	}
+	return ""
+}
+
+// RestoreCommand is what to type to put a backup in the place of damaged data.
+func RestoreCommand(from, dir string, only []string) string {
+	command := fmt.Sprintf("holon restore --from %s --replace --data-dir %s", terminal.Quoted(from), terminal.Quoted(dir))
+	if len(only) > 0 {
+		command += " --only " + strings.Join(only, ",")
+	}
+	return command
+}
+
+// serverAt splits what postgres.Config.Where returns.
+var serverAt = regexp.MustCompile(`^(.*?)(:\d+/)(.*)$`)
+
+// urlOf returns the address of a database for a command. Its host may be a socket.
+func urlOf(where string) string {
+	if m := serverAt.FindStringSubmatch(where); m != nil {
+		encode := strings.NewReplacer("%", "%25", "/", "%2F", "@", "%40", "?", "%3F").Replace
+		where = encode(m[1]) + m[2] + encode(m[3])
+	}
+	return terminal.Quoted("postgres://USER@" + where)
+}

@@ -1,0 +1,49 @@
+package ondemand
+
+import (
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"holon/cmd/internal/admin"
+	"holon/cmd/internal/backup/continuous/archive"
+	"holon/cmd/internal/terminal/exit"
+	"holon/modules/storage"
+	"holon/modules/storage/postgres"
+)
+
+// TestAdviceNamesTheServer by an address that can be typed.
+func TestAdviceNamesTheServer(t *testing.T) {
+	t.Parallel()
+	for _, where := range []string{"db:5432/shop", "[::1]:5432/shop", "/run/db:5432/shop", "@db:5432/a/b@c"} {
+		var advice *exit.Error
+		require.ErrorAs(t, AdviseRestore(&storage.LostStoreError{Server: where}, "data", nil), &advice)
+		database, err := postgres.Parse(strings.Trim(strings.Fields(advice.Next)[3], "'"))
+		require.NoError(t, err, advice.Next)
+		require.Equal(t, where, database.Where())
+	}
+}
+
+func TestAdviceNamesTheContinuousBackup(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	advice := func(modules ...string) string {
+		var e *exit.Error
+		require.ErrorAs(t, AdviseRestore(&storage.LostStoreError{Module: "order"}, dir, modules), &e)
+		return e.Next
+	}
+	for _, module := range []string{"order", "user"} {
+		require.NoError(t, archive.WriteNote(dir, module, archive.Note{To: "s3://bucket/holon", Generation: "a/1"}))
+	}
+	command := "holon restore --from s3://bucket/holon/a --replace --data-dir " + dir
+	require.Contains(t, advice("order", "user"), command+"   (the continuous backup")
+	require.NotContains(t, advice("order", "user"), "knows none")
+	require.Contains(t, advice("order"), command+" --only order ")
+	require.Contains(t, advice("order", "invoice"), "knows none")
+
+	taken := t.TempDir()
+	require.NoError(t, noteStoppedBackup(dir, admin.LastBackup{Dir: taken, Modules: []string{"order", "user"}}))
+	require.Regexp(t, "(?s)^holon restore --from s3:.*\n    or: holon restore --from "+regexp.QuoteMeta(taken), advice("order", "user"))
+}

@@ -1,0 +1,60 @@
+package ondemand
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"log/slog"
+	"path/filepath"
+
+	"holon/cmd/internal/admin"
+	"holon/cmd/internal/backup/topology"
+	"holon/cmd/internal/datadir"
+	"holon/cmd/internal/settings"
+	"holon/cmd/internal/terminal/exit"
+	"holon/modules/storage"
+	"holon/modules/storage/backup"
+	"holon/modules/storage/eventlog"
+	"holon/transport/status"
+)
+
+// MoveAdvice is for someone who may be about to move a module with data that is out of date.
+const MoveAdvice = "To move a module without loss, use holon move, or stop its node first and restore a backup taken with: holon backup --move"
+
+// BackUpStopped backs up modules that no node runs, in this process. Its errors say what to type next.
+func BackUpStopped(ctx context.Context, s *settings.Settings, of backup.StoppedModules, to string, log *slog.Logger) (admin.BackupTaken, error) {
+	m, aside, err := backup.TakeStopped(ctx, backup.Params{
+		To: to, Version: s.Program.Version, Reserve: int64(s.Config.Data.MinFree), Summary: eventlog.Summary, Log: log,
+		Topology: topology.Capture(of.DataDir, log),
+	}, of)
+	if err != nil {
+		return admin.BackupTaken{}, stoppedRefused(err, of)
+	}
+	if !of.Move {
+		if err := noteStoppedBackup(of.DataDir, admin.LastBackup{Dir: to, TakenAt: m.TakenAt, Modules: m.Modules()}); err != nil {
+			log.Warn("the backup is valid, but its folder could not be recorded", "err", err)
+		}
+	}
+	return admin.BackupTaken{Dir: to, SameDisk: sameDisk(to, of.DataDir), Aside: aside, Manifest: m}, nil
+}
+
+func stoppedRefused(err error, of backup.StoppedModules) error {
+	locked, isLocked := errors.AsType[*storage.LockedError](err)
+	switch hint := backupRefused(err).Details[status.DetailHint]; {
+	case isLocked && locked.Owner.Node != "":
+		return &exit.Error{Code: exit.Taken, Text: err.Error(),
+			Next: "stop that node first: holon drain " + locked.Owner.Node + " --exit   (or leave its modules out with --only)"}
+	case hint != "" && !errors.Is(err, storage.ErrCorrupt):
+		return exit.Errorf(hint, "%v", err)
+	}
+	return AdviseRestore(err, of.DataDir, of.Modules)
+}
+
+// noteStoppedBackup records the backup in the data dir, for its owner to read.
+func noteStoppedBackup(dataDir string, l admin.LastBackup) error {
+	raw, err := json.Marshal(l)
+	if err != nil {
+		return err
+	}
+	return datadir.ReplaceForOwner(filepath.Join(dataDir, lastBackupFile), raw)
+}

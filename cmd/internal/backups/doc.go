@@ -1,3 +1,0 @@
-// Package backups takes backups of running and stopped nodes, remembers the last one, and says how to restore it. Package backup in
-// modules/storage copies the data.
-package backups

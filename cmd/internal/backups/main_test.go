@@ -1,9 +1,0 @@
-package backups
-
-import (
-	"testing"
-
-	"holon/cluster/clustertest"
-)
-
-func TestMain(m *testing.M) { clustertest.VerifyTestMain(m) }

@@ -1,0 +1,50 @@
+package cli
+
+import (
+	"bytes"
+	"encoding/json"
+	"net/http"
+	"net/http/httptest"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"holon/cmd/internal/admin"
+	"holon/cmd/internal/program"
+	"holon/cmd/internal/terminal/exit"
+	"holon/transport/status"
+	"holon/transport/web"
+)
+
+// TestCanaryNamesTheNodesThatItMisses asks a node of an older release, which passes requests on to another old one and to one that is away.
+func TestCanaryNamesTheNodesThatItMisses(t *testing.T) {
+	t.Parallel()
+	mux := http.NewServeMux()
+	for path, reply := range map[string]any{
+		"/livez":   admin.Livez{Node: "a"},
+		"/members": admin.MemberList{Nodes: []admin.ClusterNode{{Node: "a"}, {Node: "away"}, {Node: "old"}}},
+	} {
+		mux.HandleFunc(path, func(w http.ResponseWriter, _ *http.Request) { _ = json.NewEncoder(w).Encode(reply) })
+	}
+	for path, err := range map[string]error{
+		"/nodes/old/":  status.New(status.NotFound, "", "nodes answer each other for /requests, /routes, /events, /log-level and /restart"),
+		"/nodes/away/": status.New(status.Unavailable, "", "no connection"),
+	} {
+		mux.HandleFunc(path, func(w http.ResponseWriter, r *http.Request) { web.WriteProblem(w, r, err) })
+	}
+	node := httptest.NewServer(mux)
+	defer node.Close()
+	typed := func(code int, args ...string) string {
+		var out bytes.Buffer
+		args = append(args, "--admin", node.URL, "--data-dir", t.TempDir())
+		require.Equal(t, code, Run(t.Context(), args, program.Environment{Program: tested, Out: &out, Err: &out}), out.String())
+		return out.String()
+	}
+	const missing = `!! node a is left out: it runs an older release, which does not have this command
+!! node away is left out: node away: no connection
+!! node old is left out: it runs an older release, which does not have this command
+`
+	require.Contains(t, typed(exit.OK, "canary", "ls"), missing)
+	require.Contains(t, typed(exit.OK, "canary", "ls", "-o", "json"), `"too_old": true`)
+	require.Contains(t, typed(exit.Failed, "canary", "retry", "shop"), missing+"holon: the version may still be pulled on 1 node: away\n")
+}

@@ -1,0 +1,38 @@
+package cli
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/spf13/cobra"
+
+	"holon/cmd/internal/admin"
+	"holon/cmd/internal/program"
+	"holon/cmd/internal/terminal/exit"
+)
+
+func newHealth(e program.Environment) *cobra.Command {
+	var t targeting
+	c := &cobra.Command{
+		Use: "health", Short: "ask a node whether it is ready; exit 0 when it is", Args: cobra.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error {
+			var r admin.Readyz
+			n, err := t.look(c, e, "/readyz", &r)
+			if err != nil {
+				return err
+			}
+			if r.Status != "ready" {
+				text := fmt.Sprintf("node %s is %s", n.Name, r.Status)
+				for _, module := range slices.Sorted(maps.Keys(r.Faults)) {
+					text += fmt.Sprintf("\n  %s: %s", module, r.Faults[module])
+				}
+				return exit.Errorf("", "%s", text)
+			}
+			_, err = fmt.Fprintf(c.OutOrStdout(), "node %s is ready\n", n.Name)
+			return err
+		},
+	}
+	t.addTo(c)
+	return c
+}

@@ -1,2 +1,0 @@
-// Package command is the command line. Each verb has a file; root.go lists them.
-package command

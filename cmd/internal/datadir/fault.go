@@ -1,0 +1,78 @@
+package datadir
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"syscall"
+
+	"holon/cmd/internal/terminal"
+	"holon/cmd/internal/terminal/exit"
+	"holon/transport/status"
+)
+
+// ExplainFolder says what to do about a data dir that cannot be written to. Other errors it returns as they are.
+func ExplainFolder(err error, dir string) error {
+	switch path, isPath := errors.AsType[*fs.PathError](err); {
+	case !isPath:
+		return err
+	case errors.Is(err, fs.ErrPermission):
+		return explainOwner(err, path.Path, dir)
+	case errors.Is(err, syscall.EROFS):
+		return &exit.Error{Code: exit.Config, Text: err.Error(), Next: "mount a writable volume, or use another --data-dir"}
+	case errors.Is(err, syscall.ENOTDIR):
+		return &exit.Error{Code: exit.Config, Text: err.Error(), Next: "give a folder as --data-dir"}
+	default:
+		return err
+	}
+}
+
+// explainOwner says what is in the way of this user, who owns it and what to type, as is needed when a container's engine has
+// made the folder.
+func explainOwner(err error, path, dir string) error {
+	dir, badDir := filepath.Abs(dir)
+	denied, badPath := filepath.Abs(path)
+	if badDir != nil || badPath != nil {
+		return err
+	}
+	at, info := inTheWay(denied)
+	if info == nil {
+		return err
+	}
+	owner := int(info.Sys().(*syscall.Stat_t).Uid)
+	me := fmt.Sprintf("%d:%d", os.Getuid(), os.Getgid())
+	const where = "   (as root, on the machine of the folder), or use another --data-dir"
+	next := fmt.Sprintf("chown -R %s %s", me, terminal.Quoted(dir)) + where
+	switch _, unseen := os.Stat(dir); {
+	case errors.Is(unseen, fs.ErrNotExist): // what is above it stays as it is
+		next = fmt.Sprintf("mkdir -p %s && chown %s %s", terminal.Quoted(dir), me, terminal.Quoted(dir)) + where
+	case unseen != nil:
+		next = "use another --data-dir, in a folder that this user may enter"
+	case owner == os.Getuid():
+		next = "chmod -R u+rwX " + terminal.Quoted(dir) + where
+	}
+	return &exit.Error{Code: exit.Config, Next: next, Text: fmt.Sprintf(
+		"%s: permission denied. holon runs as user %d, and %s belongs to user %d with mode %s",
+		denied, os.Getuid(), at, owner, info.Mode().Perm())}
+}
+
+// inTheWay is a path itself, or what is nearest above it where it is not there or cannot be seen.
+func inTheWay(path string) (string, fs.FileInfo) {
+	for {
+		info, err := os.Stat(path)
+		if err == nil {
+			return path, info
+		}
+		if path == filepath.Dir(path) {
+			return path, nil
+		}
+		path = filepath.Dir(path)
+	}
+}
+
+// NoRoom reports whether an error comes from a full disk.
+func NoRoom(err error) bool {
+	return err != nil && (errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) || status.From(err).Code == status.StorageFull)
+}

@@ -1,0 +1,29 @@
+package datadir
+
+import (
+	"io/fs"
+	"os"
+	"path/filepath"
+	"syscall"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"holon/cmd/internal/terminal/exit"
+)
+
+// TestFolderThatIsNone starts no node: a volume may be read-only, and a file may have the folder's name.
+func TestFolderThatIsNone(t *testing.T) {
+	t.Parallel()
+	file := filepath.Join(t.TempDir(), "data")
+	require.NoError(t, os.WriteFile(file, nil, 0o600))
+	_, err := Claim(file, "n1")
+	for want, err := range map[string]error{
+		"give a folder as --data-dir": err,
+		"mount a writable volume, or": ExplainFolder(&fs.PathError{Op: "mkdir", Path: "/data/nodes", Err: syscall.EROFS}, "/data"),
+	} {
+		text, code := exit.Explain(err)
+		require.Equal(t, exit.Config, code)
+		require.Contains(t, text, want)
+	}
+}

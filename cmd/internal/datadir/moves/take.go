@@ -1,0 +1,193 @@
+package moves
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+
+	"holon/cmd/internal/terminal/exit"
+	"holon/modules/storage"
+)
+
+// Incoming is the file into which a module's pages are copied. Until it is closed, no other node of the data dir receives that module.
+type Incoming struct {
+	*os.File
+	book   *Book
+	module string
+	lock   *storage.Lock
+}
+
+// CanReceive returns an *exit.Error if the data dir has data of a module, or a whole copy of it that still waits for its source.
+func (b *Book) CanReceive(module string) error {
+	all, err := Read(b.dir.path)
+	if err != nil {
+		return err
+	}
+	r, waits := all.whole(module)
+	if !waits {
+		return b.checkVacant(module)
+	}
+	// It is that of a node which is not running, or has another name by now.
+	return &exit.Error{
+		Code: exit.Taken, Text: fmt.Sprintf("the data dir of node %s has a whole copy of %s from an earlier move to node %s", b.self.Name, module, r.Node.Name),
+		Next: fmt.Sprintf("start or restart node %s, which then ends that move; if nobody needs the copy, delete %s", r.Node.Name, b.dir.incoming(module)),
+	}
+}
+
+// whole returns the record of the whole copy of a module in IncomingDir.
+func (rs Records) whole(module string) (Record, bool) {
+	return rs.last(func(r Record) bool { return r.Module == module && r.State == Whole && r.Kind == Copy })
+}
+
+func (b *Book) checkVacant(module string) error {
+	if path := b.dir.ownData(module); path != "" {
+		return &exit.Error{Code: exit.Taken, Text: fmt.Sprintf("node %s has data of %s already, in %s", b.self.Name, module, path),
+			Next: fmt.Sprintf("if nobody needs that data, move %s* out of the data dir", b.dir.live(module))}
+	}
+	return nil
+}
+
+// Receive makes an empty file for a module in IncomingDir. Errors: those of CanReceive, and *storage.LockedError while another copy of the
+// module arrives.
+func (b *Book) Receive(module string) (*Incoming, error) {
+	if !storage.IsModule(module) {
+		return nil, fmt.Errorf("%q is not a module's name", module)
+	}
+	lock, err := b.lockIncoming(module)
+	if err != nil {
+		return nil, err
+	}
+	in := &Incoming{book: b, module: module, lock: lock}
+	if err = b.CanReceive(module); err == nil {
+		err = b.update(func(all Records) (Records, error) { return all, nil }) // no record of an earlier copy may stay
+	}
+	if err == nil {
+		err = b.dir.removeStore(b.dir.incoming(module))
+	}
+	if err == nil {
+		in.File, err = b.dir.create(b.dir.incoming(module))
+	}
+	if err == nil {
+		err = storage.SyncDir(filepath.Dir(in.Name()))
+	}
+	if err != nil {
+		return nil, errors.Join(err, lock.Release())
+	}
+	return in, nil
+}
+
+func (b *Book) lockIncoming(module string) (*storage.Lock, error) {
+	dir := filepath.Dir(b.dir.incoming(module))
+	if err := b.dir.mkdir(dir); err != nil {
+		return nil, err
+	}
+	return b.acquire(storage.LockFile(dir, module), 0)
+}
+
+// Close closes the file, and removes it unless it was recorded as Whole. Closing twice does nothing.
+func (in *Incoming) Close() error {
+	if err := in.File.Close(); errors.Is(err, os.ErrClosed) {
+		return nil
+	} else if err != nil {
+		return errors.Join(err, in.lock.Release())
+	}
+	return errors.Join(in.book.removePartial(in.module), in.lock.Release())
+}
+
+// removePartial removes a copy that no record stands for. The caller holds its lock.
+func (b *Book) removePartial(module string) error {
+	stored, err := b.dir.read()
+	if err != nil || len(stored.where(func(r Record) bool {
+		return r.Module == module && (r.State == Whole && r.Kind == Copy || r.State == forcing)
+	})) > 0 {
+		return err
+	}
+	return b.dir.removeStore(b.dir.incoming(module))
+}
+
+// Whole records that this node has all it needs to run a module. The Incoming of a Copy is synced by then, and is closed afterwards. The
+// record places no module at a start.
+func (b *Book) Whole(move Record) error {
+	move = b.stamp(move, Whole)
+	if err := (Records{move}).check(); err != nil {
+		return err
+	}
+	return b.update(func(all Records) (Records, error) {
+		if move.Kind == Copy && !exists(b.dir.incoming(move.Module)) {
+			return nil, fmt.Errorf("record the copy of %s as whole: %s is missing", move.Module, b.dir.incoming(move.Module))
+		}
+		return append(all.without(func(r Record) bool { return r.Module == move.Module && r.State == Whole && r.Node.Name == b.self.Name }), move), nil
+	})
+}
+
+// Take records that this node runs the module of a move that was Whole, and puts the file of a Copy in its place. After an error it may be
+// called again. It does nothing for a move that was taken before.
+func (b *Book) Take(id string) error {
+	return b.update(func(all Records) (Records, error) {
+		own := all.Of(b.self.Name)
+		move, ok := own.Find(id)
+		switch {
+		case own.Took(id):
+			return all, nil
+		case !ok || move.State != Whole:
+			return nil, fmt.Errorf("node %s has no whole copy from move %s", b.self.Name, id)
+		case move.Kind == Copy:
+			note := func() error { return b.dir.note(move.Module, move.StoreID) }
+			if err := b.putInPlace(move.Module, b.dir.incoming(move.Module), note); err != nil {
+				return nil, err
+			}
+		}
+		return all.decide(b.stamp(move, Taken), Taken), nil
+	})
+}
+
+// putInPlace makes a file the module's. The note comes first, so that no release makes an empty store meanwhile.
+func (b *Book) putInPlace(module, from string, note func() error) error {
+	lock, err := b.acquire(storage.LockFile(b.dir.path, module), 0)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = lock.Release() }() // closing its file frees it in any case
+	if err := b.checkVacant(module); err != nil {
+		return err
+	}
+	if err := note(); err != nil {
+		return err
+	}
+	if err := b.dir.rename(from, b.dir.live(module)); err != nil {
+		return fmt.Errorf("put the data of %s in its place: %w", module, err)
+	}
+	return nil
+}
+
+// Drop forgets a move that was Whole and removes its copy, because the source serves that store itself. An earlier record of the module
+// counts as before. It does nothing for any other move.
+func (b *Book) Drop(id string) error {
+	return b.abandon(id, func(move Record) error { return b.dir.removeStore(b.dir.incoming(move.Module)) })
+}
+
+// Keep is Drop for a copy that may be the last of its store, because another store has replaced that one. The copy goes to MovedDir.
+func (b *Book) Keep(id string) error {
+	return b.abandon(id, func(move Record) error {
+		if err := b.dir.clearMoved(move.Module, move.StoreID); err != nil {
+			return err
+		}
+		return b.dir.rename(b.dir.incoming(move.Module), b.dir.moved(move.Module))
+	})
+}
+
+func (b *Book) abandon(id string, dispose func(Record) error) error {
+	return b.update(func(all Records) (Records, error) {
+		move, ok := all.Of(b.self.Name).Find(id)
+		if !ok || move.State != Whole {
+			return all, nil
+		}
+		if move.Kind == Copy {
+			if err := dispose(move); err != nil {
+				return nil, err
+			}
+		}
+		return all.drop(move), nil
+	})
+}

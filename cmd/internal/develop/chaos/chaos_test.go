@@ -1,0 +1,253 @@
+package chaos
+
+import (
+	"context"
+	"encoding/json"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+	"go.uber.org/goleak"
+
+	"holon/cmd/internal/admin"
+	"holon/cmd/internal/process/fleet"
+	"holon/cmd/internal/program"
+	"holon/cmd/internal/terminal/exit"
+	"holon/modules"
+	"holon/transport/contract"
+	"holon/transport/web"
+)
+
+func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+
+var (
+	shop = program.Program{Name: "shop", Modules: []modules.Module{
+		{Name: "gateway", Needs: []string{"user"}},
+		{Name: "user", Subscribers: []contract.Subscriber{{Name: "user.orders"}}},
+		{Name: "order", Needs: []string{"user"}, Uses: []string{"payment"}},
+		{Name: "payment", Subscribers: []contract.Subscriber{{Name: "payment.charges"}, {Name: "payment.limits"}}},
+	}}
+	apart = placement{{"gateway"}, {"order"}, {"payment"}, {"user"}}
+)
+
+func chosen(t *testing.T, values ...string) []fault {
+	t.Helper()
+	faults, err := apart.choose(shop.Modules, values)
+	require.NoError(t, err)
+	return faults
+}
+
+func TestChoose(t *testing.T) {
+	t.Parallel()
+	for values, want := range map[string]string{
+		"none":                           "none",
+		"kill":                           "kill:order,kill:payment,kill:user",
+		"freeze:user,freeze":             "freeze:user,freeze:order,freeze:payment",
+		"cut:order":                      "cut:gateway/order,cut:order/payment,cut:order/user",
+		"delay:user/gateway":             "delay:gateway/user",
+		"repeat:payment":                 "repeat:payment.charges,repeat:payment.limits",
+		"kill:user, reorder:user.orders": "kill:user,reorder:user.orders",
+	} {
+		require.Equal(t, want, flagOf(chosen(t, strings.Split(values, ",")...)), values)
+	}
+	shared, err := placement{{"gateway", "order"}, {"payment", "user"}}.choose(shop.Modules, []string{"kill:user", "cut:order/user"})
+	require.NoError(t, err)
+	require.Equal(t, "kill:payment,cut:gateway/payment", flagOf(shared))
+}
+
+func TestBadOptions(t *testing.T) {
+	t.Parallel()
+	blog := program.Program{Modules: shop.Modules[:1]}
+	for want, o := range map[string]Options{
+		"unknown kind of fault":          {Program: shop, Faults: []string{"none", "kill"}},
+		"no such target; use kill:order": {Program: shop, Faults: []string{"kill:gateway"}},
+		"no such target; use cut:":       {Program: shop, Faults: []string{"cut:user/user"}},
+		"no target for kill":             {Program: shop, Faults: []string{"kill"}, Apart: []string{"none"}},
+		"no target for any fault":        {Program: blog, Command: []string{"true"}},
+		"no gateway module":              {Program: program.Program{Modules: shop.Modules[1:]}},
+		"customers cannot use":           {Program: blog},
+		`"mail": unknown module`:         {Program: shop, Optional: []string{"mail"}},
+		"sh -c 'LINE'":                   {Program: shop, Command: []string{"make load"}},
+		"--for must not be negative":     {Program: shop, For: -time.Second},
+		"--rtt must be from 0 to 1s":     {Program: shop, RTT: time.Minute},
+	} {
+		_, err := prepare(o)
+		require.ErrorContains(t, err, want)
+		_, code := exit.Explain(err)
+		require.Equal(t, exit.Usage, code, want)
+	}
+}
+
+func TestCommandLineHidesSecrets(t *testing.T) {
+	t.Parallel()
+	r, err := prepare(Options{Program: shop, Command: []string{"true", ""}, Settings: fleet.Sources{Set: []string{"backup.s3.secret_key=hunter2", "log.level=warn"}}})
+	require.NoError(t, err)
+	require.Equal(t, "shop chaos --seed 0 --set 'backup.s3.secret_key=***' --set log.level=warn -- true ''", r.commandLine())
+}
+
+func TestPlan(t *testing.T) {
+	t.Parallel()
+	outages := slices.DeleteFunc(chosen(t), fault.isInside)
+	faultsOf := func(steps []step) (faults []fault, total time.Duration) {
+		for _, s := range steps {
+			faults, total = append(faults, s.fault), total+s.calm+s.lasts
+		}
+		return faults, total
+	}
+	for seed := range uint64(50) {
+		long := slices.Collect(plan(seed, outages, timeFor(outages)))
+		reversed := slices.Clone(outages)
+		slices.Reverse(reversed)
+		require.Equal(t, long, slices.Collect(plan(seed, reversed, timeFor(outages))), "the order of --faults does not matter")
+		require.NotEqual(t, long, slices.Collect(plan(seed+1, outages, timeFor(outages))))
+		faults, _ := faultsOf(long)
+		require.ElementsMatch(t, outages, faults[:len(outages)])
+
+		minute := slices.Collect(plan(seed, outages, time.Minute))
+		require.Equal(t, long[:len(minute)], minute, "a shorter run is the start of a longer one")
+		faults, total := faultsOf(minute)
+		require.Subset(t, faults, chosen(t, "kill"))
+		require.Less(t, total, time.Minute)
+
+		faults, total = faultsOf(slices.Collect(plan(seed, chosen(t, "cut"), time.Second)))
+		require.Len(t, faults, 1)
+		require.Less(t, total, time.Second)
+	}
+}
+
+func TestNarrowing(t *testing.T) {
+	t.Parallel()
+	with := func(all ...string) func([]string, time.Duration) bool {
+		return func(faults []string, _ time.Duration) bool {
+			return !slices.ContainsFunc(all, func(f string) bool { return !slices.Contains(faults, f) })
+		}
+	}
+	tried := 0
+	failing := Report{Findings: []Finding{{Kind: checkFailed}}, Untried: names(chosen(t, "restart", "cut"))}
+	for _, c := range []struct {
+		fails        func(faults []string, total time.Duration) bool
+		faults, text string
+	}{
+		{with(), "none", "without any fault"},
+		{with("repeat:payment.limits"), "repeat:payment.limits", "in two of two runs; likely cause: a side effect that is not safe to repeat"},
+		{with("reorder:user.orders"), "reorder:user.orders", "different keys in order"},
+		{with("restart:payment"), "restart:payment", "state kept in memory"}, // although only a kill has happened
+		{with("kill:order", "kill:user"), "kill:order,kill:payment,kill:user", "crash"},
+		{with("kill:order", "repeat:user.orders"), "", "it needs several"},
+		{with("cut:order/user"), "", "it needs several"}, // a fault that has not happened is not tried
+		{func(_ []string, total time.Duration) bool { return total > shortTrial }, "none", "without any fault"},
+		{func(faults []string, total time.Duration) bool { // a short run misses it
+			return total == longTrial && slices.Contains(faults, "reorder:user.orders")
+		}, "reorder:user.orders", "in two of two runs"},
+		{func([]string, time.Duration) bool { tried++; return tried == 3 }, flagOf(chosen(t, "reorder")), "only one of two runs"}, // by chance
+	} {
+		n := narrowing{Options: Options{Program: shop, Log: io.Discard, Seed: 7, For: time.Minute, Check: "test -e 'a b'"}, first: failing}
+		n.try = func(_ context.Context, faults []fault, total time.Duration) (Report, error) {
+			if c.fails(names(faults), total) {
+				return failing, nil
+			}
+			return Report{Findings: []Finding{{Kind: commandFailed}, {Kind: callLoop}}}, nil // other findings do not count
+		}
+		cause, err := n.cause(t.Context(), chosen(t))
+		require.NoError(t, err)
+		require.Equal(t, c.faults, cause.Faults)
+		require.Contains(t, cause.Text, c.text)
+		if c.faults != "" {
+			require.Regexp(t, `^shop chaos --seed 7 --for \d+s --faults `+c.faults+` --check 'test -e '\\''a b'\\'''$`, cause.Repeat)
+		}
+	}
+}
+
+func TestJudge(t *testing.T) {
+	t.Parallel()
+	began := time.Now()
+	request := func(second, status int, code string, calls ...string) failed {
+		q := web.Request{Time: began.Add(time.Duration(second) * time.Second), Took: time.Second, Method: "POST", Route: "/orders", Status: status, Code: code}
+		for _, call := range calls {
+			words := strings.Fields(call)
+			q.Calls = append(q.Calls, contract.Call{Caller: contract.Caller(words[0]), Method: words[1], Code: words[2]})
+		}
+		return failedOf(q)
+	}
+	const away, outer = "module_unavailable", "gateway order.create module_unavailable"
+	for name, c := range map[string]struct {
+		request  failed
+		optional []string
+		want     string
+	}{
+		"a module that is needed":     {request: request(3, 503, away, "order user.get "+away, outer)},
+		"named as optional":           {request(3, 503, away, "order user.get "+away, outer), []string{"user"}, "dependency user"},
+		"the route's own module":      {request(3, 503, away, outer), []string{"order"}, ""},
+		"only in Uses":                {request(3, 503, away, "order user.get ok", "order payment.quote "+away, outer), nil, "dependency payment"},
+		"beside a canceled call":      {request(3, 503, away, "order payment.quote "+away, "order user.get canceled", outer), nil, "dependency payment"},
+		"called by the surface":       {request(3, 503, away, "gateway order.create ok", "gateway payment.quote "+away), nil, "dependency payment"},
+		"an error that was tolerated": {request: request(3, 503, away, "order payment.quote "+away, "order user.get "+away, outer)},
+		"beside a needed module":      {request: request(3, 503, away, "order user.get "+away, "order payment.quote "+away, outer)},
+		"out of time elsewhere":       {request: request(9, 504, "deadline_exceeded", "order payment.quote deadline_exceeded", outer)},
+		"a refusal of its own":        {request: request(3, 503, "busy", "order payment.quote busy", "gateway order.create busy")},
+		"a slow machine":              {request: request(20, 504, "deadline_exceeded", "order payment.quote deadline_exceeded", outer)},
+		"a 500":                       {request(20, 500, "internal", "gateway order.create internal"), nil, "error POST /orders"},
+	} {
+		r := Report{Faults: []Outage{{Fault: "kill:payment", At: 2 * time.Second, Lasted: 5 * time.Second}, {Fault: "freeze:order", At: 8 * time.Second, Lasted: time.Second}}}
+		meter := admin.Meter{Routes: []admin.MeterRoute{{Route: "POST /orders", Module: "order"}}}
+		judge{modules: shop.Modules, nodes: placement{{"gateway"}, {"order"}, {"payment", "user"}}, optional: c.optional, meter: meter, began: began}.write(&r, []failed{c.request, c.request})
+		var found []string
+		for _, f := range r.Findings {
+			found = append(found, f.Kind+" "+f.Subject)
+		}
+		require.Equal(t, c.want, strings.Join(found, ", "), name)
+		require.Equal(t, 2, slices.Concat(r.Calm, r.Faults[0].Failed, r.Faults[1].Failed)[0].Count, name)
+	}
+
+	r := Report{Faults: []Outage{{Fault: "restart:order"}, {Fault: "kill:user", At: 2 * time.Second, Lasted: 5 * time.Second, Requests: 30}}, Repeat: "shop chaos --seed 7"}
+	meter := admin.Meter{
+		Loops:  []admin.MeterLoop{{MeterEdge: admin.MeterEdge{Caller: "order", Method: "user.get"}, Text: "order calls user.get 9 times", Advice: "Get all in one call."}},
+		Cycles: []admin.MeterCycle{{Modules: []string{"order", "user"}, Text: "order and user call each other", Advice: "Send an event."}},
+	}
+	var together Report
+	judge{nodes: placement{{"gateway"}, {"order", "user"}}, meter: meter}.write(&together, nil)
+	require.Empty(t, together.Findings, "a loop or a cycle within one node does no harm")
+	judge{nodes: apart, meter: meter, began: began}.write(&r, []failed{request(1, 503, away, outer), request(3, 503, away, "order user.get "+away, outer), request(9, 429, "exhausted")})
+	var printed strings.Builder
+	require.NoError(t, r.Print(&printed))
+	require.Equal(t, `
+AT    FAULT           FOR   REQUESTS  FAILED  ROUTE         ANSWER                  CALL
+0.0s  restart:order   0.0s  0         0       -             -                       -
+2.0s  kill:user       5.0s  30        2       POST /orders  503 module_unavailable  order → user.get
+-     between faults  -     -         1       POST /orders  429 exhausted           -
+
+2 findings:
+  loop: order calls user.get 9 times. Get all in one call.
+  cycle: order and user call each other. Send an event.
+
+repeat the run with:
+  shop chaos --seed 7
+`, printed.String())
+}
+
+// TestParkedEvents holds that only an event that fails again after the faults is a finding.
+func TestParkedEvents(t *testing.T) {
+	t.Parallel()
+	var retried atomic.Bool
+	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		list := admin.EventList{
+			Backlog: []admin.NodeBacklog{{BacklogStatus: admin.BacklogStatus{Module: "order", Subscriber: "payment.charges", Parked: 2}}},
+			Items:   []admin.NodeEvent{{EventRow: admin.EventRow{EventHead: admin.EventHead{Topic: "order.created"}, DeliveryStatus: admin.DeliveryStatus{Reason: "no card"}}}},
+		}
+		if retried.CompareAndSwap(false, r.URL.Path == "/events/retry") {
+			list.Backlog = append(list.Backlog, admin.NodeBacklog{BacklogStatus: admin.BacklogStatus{Module: "order", Subscriber: "user.orders", Parked: 1}})
+		}
+		w.Header().Set("Content-Type", "application/json")
+		_ = json.NewEncoder(w).Encode(list) // the client would fail
+	}))
+	defer node.Close()
+	var r Report
+	require.NoError(t, settleEvents(t.Context(), []admin.Target{{Admin: node.Listener.Addr().String()}}, &r))
+	require.Equal(t, []Finding{{eventsParked, "payment.charges", "payment.charges keeps failing on 2 events of order; the latest error, on order.created: no card"}}, r.Findings)
+}

@@ -1,0 +1,151 @@
+// Package inject has the faults of holon chaos that act inside a node. They are middleware, and do only what a crash or a retry may do at
+// any time. Only the hidden node command installs them.
+package inject
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/ThreeDotsLabs/watermill/message"
+	"github.com/go-kit/kit/endpoint"
+
+	"holon/modules"
+	"holon/transport/contract"
+	"holon/transport/events"
+	"holon/transport/rpc"
+	"holon/transport/status"
+)
+
+const (
+	// Repeat runs an event's preparation and handler twice with one commit, and calls an idempotent method twice.
+	Repeat = "repeat"
+	// Reorder delays some events, so that those of other keys overtake them.
+	Reorder = "reorder"
+	// Flag is the name of the flag in Arg.
+	Flag = "inside"
+)
+
+const (
+	// Events are delayed only in the first part of each period, so that a busy key or a subscriber with one job at a time can catch up.
+	period, delaying          = 3 * time.Second, time.Second
+	shortestDelay, delayRange = 200 * time.Millisecond, 400 * time.Millisecond
+	// firstDelay is added for the first event of each topic, so that a short run on a slow machine reorders rare events too.
+	firstDelay = 1500 * time.Millisecond
+	// quick is the longest call that is repeated. A long poll would run out of time.
+	quick = 250 * time.Millisecond
+)
+
+// Targets returns the subscribers that a kind of fault can act on, sorted, and for Repeat then the idempotent methods that modules call.
+func Targets(all []modules.Module, kind string) []string {
+	var subscribers, methods []string
+	for _, m := range all {
+		if m.Name == "gateway" || m.Name == "registry" { // no middleware wraps them
+			continue
+		}
+		for _, s := range m.Subscribers {
+			subscribers = append(subscribers, s.Name)
+		}
+		for _, info := range m.Contract.Infos() {
+			if kind == Repeat && info.Idempotent && !slices.Equal(info.Callers, []contract.Caller{contract.Node}) {
+				methods = append(methods, info.Name)
+			}
+		}
+	}
+	slices.Sort(subscribers)
+	slices.Sort(methods)
+	return append(subscribers, methods...)
+}
+
+// Arg is the argument of the hidden node command for faults such as "repeat", "repeat:payment" and "reorder:payment.charges".
+func Arg(seed uint64, faults []string) string {
+	return "--" + Flag + "=" + strings.Join(append([]string{strconv.FormatUint(seed, 10)}, faults...), ",")
+}
+
+// Wrap returns the modules with the faults of an Arg. value is what follows its equals sign.
+func Wrap(all []modules.Module, value string) ([]modules.Module, error) {
+	faults := strings.Split(value, ",")
+	seed, err := strconv.ParseUint(faults[0], 10, 64)
+	if err != nil {
+		return nil, fmt.Errorf("--%s takes a seed and faults, such as 1,repeat:order: %w", Flag, err)
+	}
+	chosen := func(kind string) []string {
+		return slices.DeleteFunc(Targets(all, kind), func(target string) bool {
+			module, _, _ := strings.Cut(target, ".")
+			return !slices.Contains(faults, kind) && !slices.Contains(faults, kind+":"+module) && !slices.Contains(faults, kind+":"+target)
+		})
+	}
+	repeated, reordered := chosen(Repeat), chosen(Reorder)
+	return modules.Middleware{
+		Calls:  []endpoint.Middleware{repeatCalls(repeated)},
+		Events: []message.HandlerMiddleware{only(reordered, delay(seed)), only(repeated, events.Repeat)},
+	}.Wrap(all...), nil
+}
+
+// only applies a middleware to the events of some subscribers.
+func only(subscribers []string, middleware message.HandlerMiddleware) message.HandlerMiddleware {
+	return func(next message.HandlerFunc) message.HandlerFunc {
+		wrapped := middleware(next)
+		return func(m *message.Message) ([]*message.Message, error) {
+			if slices.Contains(subscribers, message.HandlerNameFromCtx(m.Context())) {
+				return wrapped(m)
+			}
+			return next(m)
+		}
+	}
+}
+
+// delay holds back some events. The relay sends the next event of a key only after this one, so their order stays.
+func delay(seed uint64) message.HandlerMiddleware {
+	return func(next message.HandlerFunc) message.HandlerFunc {
+		var mu sync.Mutex
+		var began time.Time
+		dice, seen := rand.New(rand.NewPCG(seed, 0)), make(map[string]bool)
+		return func(m *message.Message) ([]*message.Message, error) {
+			mu.Lock()
+			if time.Since(began) > period {
+				began = time.Now()
+			}
+			held, pause := time.Since(began) < delaying && dice.IntN(2) == 0, shortestDelay+time.Duration(dice.Int64N(int64(delayRange)))
+			if topic := m.Metadata.Get("type"); !seen[topic] {
+				seen[topic], held, pause = true, true, pause+firstDelay
+			}
+			mu.Unlock()
+			if held {
+				select {
+				case <-time.After(pause):
+				case <-m.Context().Done():
+				}
+			}
+			return next(m)
+		}
+	}
+}
+
+// repeatCalls calls methods again after they have succeeded, as if the reply had been lost. The caller gets the second reply,
+// unless it is a harmless error.
+func repeatCalls(methods []string) endpoint.Middleware {
+	return func(next endpoint.Endpoint) endpoint.Endpoint {
+		return func(ctx context.Context, request any) (any, error) {
+			began := time.Now()
+			first, err := next(ctx, request)
+			if err != nil || time.Since(began) > quick || !slices.Contains(methods, rpc.CallOf(ctx).Method) {
+				return first, err
+			}
+			unmetered, _ := contract.WithJournal(ctx, began) // or the meter would count the method's own calls twice
+			second, err := next(unmetered, request)
+			if err != nil && slices.Contains(harmless, status.CodeOf(err)) {
+				return first, nil
+			}
+			return second, err
+		}
+	}
+}
+
+// harmless are errors of a second call that show no further effect: the first has deleted the thing, or another fault or a limit has struck.
+var harmless = []status.Code{status.NotFound, status.Unavailable, status.DeadlineExceeded, status.Canceled, status.Exhausted}

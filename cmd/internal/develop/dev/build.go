@@ -1,0 +1,175 @@
+package dev
+
+import (
+	"bytes"
+	"context"
+	"crypto/sha256"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path"
+	"path/filepath"
+	"runtime/debug"
+	"slices"
+	"strings"
+
+	"holon/cmd/internal/process"
+	"holon/cmd/internal/terminal/exit"
+)
+
+// generator is the only one that dev runs. Others may be slow or missing, or write something new each time.
+const generator = "holon/cmd/generate"
+
+// builder runs the go command, and asks the binaries that it builds.
+type builder struct {
+	dir string
+	env []string
+	// goMod and goWork are the paths of these files; goWork is empty outside of a workspace.
+	goMod, goWork string
+	// pkg is the program's main package, and flags are those of go build.
+	pkg   string
+	flags []string
+	// binary has the same path in each session, so that go does not link an unchanged program again.
+	binary string
+}
+
+func newBuilder(ctx context.Context, o Options) (*builder, error) {
+	if _, err := exec.LookPath("go"); err != nil {
+		return nil, exit.Errorf("install Go, or run this binary as it is: holon run", "dev builds the program from its source, but the go command is not in PATH")
+	}
+	b := &builder{dir: o.Dir, env: o.Env}
+	var env struct{ GOMOD, GOWORK, GOFLAGS string }
+	if err := b.ask(ctx, &env, "go", "env", "-json", "GOMOD", "GOWORK", "GOFLAGS"); err != nil {
+		return nil, err
+	}
+	if b.goMod = env.GOMOD; env.GOWORK != "off" {
+		b.goWork = env.GOWORK
+	}
+	own, ok := debug.ReadBuildInfo()
+	if !ok {
+		own = new(debug.BuildInfo)
+	}
+	if err := b.findPackage(ctx, o.Package, own.Path); err != nil {
+		return nil, err
+	}
+	name := path.Base(b.pkg)
+	if b.flags = []string{"-buildvcs=false"}; b.pkg == own.Path {
+		name, b.flags = o.Name, append(b.flags, flagsOf(own)...)
+	}
+	// As go run does, leave out what only a debugger needs, which takes much of the time of a link.
+	if given := env.GOFLAGS + strings.Join(b.flags, " "); !strings.Contains(given, "-ldflags") && !strings.Contains(given, "-gcflags") {
+		b.flags = append(b.flags, "-ldflags=-s -w")
+	}
+	id := sha256.Sum256([]byte(o.Dir + "\x00" + b.pkg))
+	b.binary = filepath.Join(o.Cache, fmt.Sprintf("%x", id[:8]), name)
+	if err := os.MkdirAll(filepath.Dir(b.binary), 0o700); err != nil {
+		return nil, fmt.Errorf("make a folder for the binary: %w", err)
+	}
+	return b, nil
+}
+
+// flagsOf returns the flags that a binary was built with, as far as Go records them.
+func flagsOf(info *debug.BuildInfo) (flags []string) {
+	for _, s := range info.Settings {
+		if slices.Contains([]string{"-tags", "-race", "-trimpath", "-gcflags", "-ldflags"}, s.Key) {
+			flags = append(flags, s.Key+"="+s.Value)
+		}
+	}
+	return flags
+}
+
+// findPackage takes the named package. Without one it takes that of this binary if its source is here, and otherwise that of the folder.
+func (b *builder) findPackage(ctx context.Context, named, own string) error {
+	candidates := []string{own, "."}
+	if named != "" {
+		candidates = []string{named}
+	}
+	for _, candidate := range candidates {
+		var p struct {
+			Name, ImportPath string
+			Module           struct{ Main bool }
+		}
+		err := b.ask(ctx, &p, "go", "list", "-e", "-find", "-json=Name,ImportPath,Module", "--", candidate)
+		if err == nil && p.Name == "main" && p.Module.Main {
+			b.pkg = p.ImportPath
+			return nil
+		}
+		if failed, ok := errors.AsType[*failure](err); ok && b.goMod != os.DevNull { // such as a mistake in go.mod
+			return exit.Errorf("", "look for the program's source: %s", failed.output)
+		}
+	}
+	return exit.Errorf("type it in your program's repository, or name the main package: holon dev ./cmd/NAME",
+		"dev builds the program from its source, but found no main package of a Go module in %s", filepath.Join(b.dir, named))
+}
+
+// generate brings the generated files of contracts up to date.
+func (b *builder) generate(ctx context.Context, dirs []string) error {
+	_, err := b.run(ctx, "go", append([]string{"generate", "-run", generator}, dirs...)...)
+	return err
+}
+
+// build leaves the old binary in place if it fails. It returns the binary's file, which is the same one if the program has not changed.
+func (b *builder) build(ctx context.Context) (os.FileInfo, error) {
+	if _, err := b.run(ctx, "go", slices.Concat([]string{"build", "-o", b.binary}, b.flags, []string{b.pkg})...); err != nil {
+		return nil, err
+	}
+	return os.Stat(b.binary)
+}
+
+// plan fails if the binary refuses the configuration.
+func (b *builder) plan(ctx context.Context, flags Flags) (p Plan, err error) {
+	out, err := b.run(ctx, b.binary, flags.after("dev", "--plan")...)
+	if err != nil {
+		return p, err
+	}
+	_, plan, _ := bytes.Cut(out, []byte(planMark))
+	if json.NewDecoder(bytes.NewReader(plan)).Decode(&p) != nil || len(p.Modules) == 0 {
+		return p, fmt.Errorf("%s does not name its modules: its main function must call cmd.Main, and leave the command dev alone", b.pkg)
+	}
+	return p, nil
+}
+
+// ask runs a command that prints JSON.
+func (b *builder) ask(ctx context.Context, answer any, name string, args ...string) error {
+	out, err := b.run(ctx, name, args...)
+	if err != nil {
+		return err
+	}
+	if err := json.Unmarshal(out, answer); err != nil {
+		return fmt.Errorf("read the output of %s %s: %w", filepath.Base(name), args[0], err)
+	}
+	return nil
+}
+
+// failure is a command that has failed, with what it said.
+type failure struct{ output string }
+
+func (f *failure) Error() string { return f.output }
+
+// run returns the standard output of a command.
+func (b *builder) run(ctx context.Context, name string, args ...string) ([]byte, error) {
+	// With its temporary files beside the binary, go replaces the binary in one step: a cancelled build cannot leave half of one.
+	parent := ""
+	if b.binary != "" {
+		parent = filepath.Dir(b.binary)
+	}
+	g, err := process.New(parent, "holon-dev-")
+	if err != nil {
+		return nil, err
+	}
+	defer func() { _ = g.Close() }() // its folder is temporary
+	var stderr bytes.Buffer
+	c := exec.CommandContext(ctx, name, args...)
+	c.Dir, c.Env, c.Stderr, c.Cancel = b.dir, append(slices.Clone(b.env), "GOTMPDIR="+g.Dir), &stderr, g.Kill
+	g.Adopt(c)
+	out, err := c.Output()
+	if _, exited := errors.AsType[*exec.ExitError](err); exited && stderr.Len() > 0 {
+		return nil, &failure{strings.TrimSpace(stderr.String())}
+	}
+	if err != nil {
+		return nil, fmt.Errorf("run %s %s: %w", filepath.Base(name), args[0], err)
+	}
+	return out, nil
+}

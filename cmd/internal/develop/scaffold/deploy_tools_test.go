@@ -1,0 +1,80 @@
+package scaffold
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"holon/cmd/internal/process/nodetest"
+	"holon/modules/modulestest/testenv"
+)
+
+// needTools leaves a test out of make test and make race. It skips it where a program is missing, and fails it then in CI.
+func needTools(t *testing.T, programs ...string) {
+	t.Helper()
+	testenv.SkipIfShort(t)
+	testenv.SkipIfRace(t)
+	for _, program := range programs {
+		if _, err := exec.LookPath(program); err != nil && os.Getenv("CI") != "" {
+			t.Fatalf("no %s is on PATH: .ci/run installs it", program)
+		} else if err != nil {
+			t.Skipf("skipped: no %s is on PATH (.ci/run names its package)", program)
+		}
+	}
+}
+
+// tool runs programs in a folder. Of this process's variables they get only PATH, so that they know no server of the user's.
+type tool struct {
+	dir string
+	env []string
+}
+
+// run returns what the program printed. The error has what it wrote to stderr, which is an error by itself.
+func (o tool) run(t *testing.T, input string, args ...string) (string, error) {
+	c := exec.CommandContext(t.Context(), args[0], args[1:]...)
+	var stderr strings.Builder
+	c.Dir, c.Env, c.Stdin, c.Stderr = o.dir, append([]string{"PATH=" + os.Getenv("PATH")}, o.env...), strings.NewReader(input), &stderr
+	out, err := c.Output()
+	if err != nil || stderr.Len() > 0 {
+		return string(out), fmt.Errorf("%s: %s\n%s", strings.Join(args, " "), c.ProcessState, &stderr)
+	}
+	return string(out), nil
+}
+
+func (o tool) must(t *testing.T, input string, args ...string) string {
+	t.Helper()
+	out, err := o.run(t, input, args...)
+	require.NoError(t, err)
+	return out
+}
+
+// serve runs a server until the test ends, and shows the end of its log if the test has failed.
+func serve(t *testing.T, args ...string) {
+	t.Helper()
+	log, err := os.Create(filepath.Join(t.TempDir(), "log"))
+	require.NoError(t, err)
+	c := exec.CommandContext(t.Context(), args[0], args[1:]...)
+	c.Env, c.Stdout, c.Stderr = []string{}, log, log
+	require.NoError(t, c.Start())
+	t.Cleanup(func() {
+		_ = c.Wait() // the end of the test has killed it
+		require.NoError(t, log.Close())
+		if text := textOf(t, log.Name()); t.Failed() {
+			t.Logf("%s:\n%s", args[0], text[max(0, len(text)-1500):])
+		}
+	})
+}
+
+// freePorts returns different loopback ports that no other test takes.
+func freePorts(t *testing.T, n int) (ports []string) {
+	t.Helper()
+	for range n {
+		ports = append(ports, strings.TrimPrefix(nodetest.ReserveAddr(t), "127.0.0.1:"))
+	}
+	return ports
+}

@@ -1,0 +1,102 @@
+package scaffold
+
+import (
+	"go/parser"
+	"go/token"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"holon/cmd/internal/develop/generate"
+)
+
+// programIn makes a folder with a program whose list of modules stands in a file.
+func programIn(t *testing.T, file, text string) string {
+	t.Helper()
+	dir := t.TempDir()
+	require.NoError(t, write(filepath.Join(dir, "go.mod"), "module example.com/shop\n"))
+	require.NoError(t, write(filepath.Join(dir, file), text))
+	return dir
+}
+
+// TestLists adds a module to lists as people write them.
+func TestLists(t *testing.T) {
+	t.Parallel()
+	for name, row := range map[string]struct{ file, before, after string }{
+		"on one line": {
+			"main.go", "package main\n\nimport \"holon/cmd\"\n\nfunc main() { cmd.Main(a.Module()) }\n",
+			"package main\n\nimport \"holon/cmd\"\nimport \"example.com/shop/modules/parcel\"\n\nfunc main() {\n\tcmd.Main(a.Module(),\n\t\tparcel.Module())\n}\n",
+		},
+		"in a command's list": {
+			"cmd/shop/modules.go", "package main\n\nimport (\n\t\"holon/modules\"\n)\n\nvar all = []modules.Module{\n\ta.Module(), // the first\n}\n",
+			"package main\n\nimport (\n\t\"example.com/shop/modules/parcel\"\n\t\"holon/modules\"\n)\n\nvar all = []modules.Module{\n\ta.Module(), // the first\n\tparcel.Module(),\n}\n",
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			dir := programIn(t, row.file, row.before)
+			_, err := Module(dir, "parcel", Plain)
+			require.NoError(t, err)
+			got, err := os.ReadFile(filepath.Join(dir, row.file))
+			require.NoError(t, err)
+			require.Equal(t, row.after, string(got))
+		})
+	}
+}
+
+// TestNames holds that every file of a new module bears its name, and nothing of the pattern's.
+func TestNames(t *testing.T) {
+	t.Parallel()
+	const main = "package main\n\nimport \"holon/cmd\"\n\nfunc main() { cmd.Main(a.Module()) }\n"
+	for _, name := range []string{"it", "invoice", "gift-card", "time_window", "abcdefghijklmnopqrstuvwxyz12345678901234"} {
+		for _, kind := range []Kind{Plain, Whole} {
+			dir := programIn(t, "main.go", main)
+			files, err := Module(dir, name, kind)
+			require.NoError(t, err)
+			if kind == Whole {
+				require.NoError(t, generate.Check(filepath.Join(dir, "modules", name)))
+			}
+			for _, file := range files {
+				text, err := os.ReadFile(file)
+				require.NoError(t, err)
+				require.NotRegexp(t, `(?i)\b(plain|thing)|holon/cmd/internal`, strings.TrimPrefix(file, dir)+string(text))
+				if strings.HasSuffix(file, ".go") {
+					_, err = parser.ParseFile(token.NewFileSet(), file, text, parser.AllErrors)
+					require.NoError(t, err)
+				}
+			}
+		}
+	}
+}
+
+// TestNewThingsThatCannotBe are refused before a file is written.
+func TestNewThingsThatCannotBe(t *testing.T) {
+	t.Parallel()
+	dir := programIn(t, "main.go", "package main\n\nimport \"holon/cmd\"\n\nfunc main() { cmd.Main(a.Module()) }\n")
+	for name, says := range map[string]string{
+		"Invoice": "cannot be the name", "type": "cannot be the name", "user": "cannot be the name", "x": "cannot be the name", "pay.out": "cannot be the name",
+		"service": "something named service", "us-er": "something named user", "there": "already exists", "the_re": "both be the Go package there",
+	} {
+		require.NoError(t, os.MkdirAll(filepath.Join(dir, "modules", "there"), 0o755))
+		_, err := Module(dir, name, Whole)
+		require.ErrorContains(t, err, says, name)
+	}
+	_, err := Module(t.TempDir(), "invoice", Whole)
+	require.ErrorContains(t, err, "no go.mod here")
+	_, err = Module(programIn(t, "x.go", "package x\n"), "invoice", Whole)
+	require.ErrorContains(t, err, "no list of modules found")
+
+	_, err = Program(Params{Dir: dir, Module: "note"})
+	require.ErrorContains(t, err, "is not empty")
+	_, err = Program(Params{Dir: filepath.Join(dir, "a shop"), Module: "note"})
+	require.ErrorContains(t, err, "--path")
+	for text, ok := range map[string]bool{
+		"git.example.com/team/holon@v1.2.0": true, "git.example.com:8443/holon.git@main": true, "../../..": true,
+		"git.example.com/team/holon": false, "holon@v1.0.0": false, "https://git.example.com/holon@v1": false, "/": false,
+	} {
+		_, err := ReadSource(text)
+		require.Equal(t, ok, err == nil, "%s: %v", text, err)
+	}
+}

@@ -1,0 +1,36 @@
+// Package api brings calls, requests and events to the rules of the thing module.
+package api
+
+import (
+	"context"
+	"net/http"
+
+	"holon/cmd/internal/develop/scaffold/thing"
+	"holon/transport/status"
+	"holon/transport/web"
+)
+
+// body is a request or a response that has only a JSON body.
+type body[T any] struct{ Body T }
+
+type listQuery struct {
+	Limit int `query:"limit" minimum:"1" maximum:"100" default:"20"`
+}
+
+// NewSurface returns the module's routes. They call the service, which may run on another node. Without Access: web.Public a route
+// is for those who have signed in, and contract.PrincipalOf(ctx) tells the rules who that is.
+func NewSurface(s thing.Service) web.Surface {
+	return web.Surface{Module: "thing", Routes: func(a *web.API) {
+		web.Add(a, web.Route{Method: http.MethodPost, Path: "/things", ID: "add-thing", Summary: "Add a new thing", Access: web.Public,
+			Status: http.StatusCreated, Codes: []status.Code{status.StorageFull}},
+			func(ctx context.Context, in *body[thing.AddRequest]) (*body[thing.Thing], error) {
+				return respond(s.Add(ctx, in.Body))
+			})
+		web.Add(a, web.Route{Method: http.MethodGet, Path: "/things", ID: "list-things", Summary: "List the newest things", Access: web.Public},
+			func(ctx context.Context, in *listQuery) (*body[thing.Things], error) {
+				return respond(s.List(ctx, thing.ListRequest{Limit: in.Limit}))
+			})
+	}}
+}
+
+func respond[T any](reply T, err error) (*body[T], error) { return &body[T]{reply}, err }

@@ -1,0 +1,85 @@
+// Package core has the rules of the thing module. It knows neither HTTP nor SQL.
+package core
+
+import (
+	"context"
+	"strings"
+	"time"
+
+	"holon/cmd/internal/develop/scaffold/thing"
+	"holon/transport/contract"
+	"holon/transport/status"
+)
+
+// Store keeps the rows. View reads, Update writes, and Join writes in the transaction that an event is handled in.
+type Store interface {
+	View(ctx context.Context, fn func(context.Context, Rows) error) error
+	Update(ctx context.Context, fn func(context.Context, Rows) error) error
+	Join(ctx context.Context, fn func(context.Context, Rows) error) error
+}
+
+// Rows are the operations inside those.
+type Rows interface {
+	Insert(ctx context.Context, name string) (thing.Thing, error)
+	Newest(ctx context.Context, limit int) ([]thing.Thing, error)
+	Notice(ctx context.Context, id int64) error
+	Remind(ctx context.Context, id int64) error
+}
+
+// Publisher adds an event to the transaction that ctx belongs to, for now or for a time.
+type Publisher interface {
+	Publish(ctx context.Context, f contract.Fact) error
+	PublishAt(ctx context.Context, at time.Time, f contract.Fact) error
+}
+
+// Core is the module.
+type Core struct {
+	store Store
+	facts Publisher
+}
+
+// New returns the rules over a store.
+func New(store Store, facts Publisher) *Core { return &Core{store: store, facts: facts} }
+
+// Add keeps a new thing and announces it, both or neither.
+func (c *Core) Add(ctx context.Context, r thing.AddRequest) (t thing.Thing, err error) {
+	name := strings.TrimSpace(r.Name)
+	if name == "" {
+		return t, status.New(status.Invalid, "", "name must not be empty")
+	}
+	err = c.store.Update(ctx, func(ctx context.Context, rows Rows) error {
+		if t, err = rows.Insert(ctx, name); err != nil {
+			return err
+		}
+		return c.facts.Publish(ctx, thing.WasAdded.Fact(t))
+	})
+	return t, err
+}
+
+// maxList is how many things a list has at most.
+const maxList = 100
+
+// List returns the newest things.
+func (c *Core) List(ctx context.Context, r thing.ListRequest) (out thing.Things, err error) {
+	err = c.store.View(ctx, func(ctx context.Context, rows Rows) error {
+		out.Items, err = rows.Newest(ctx, min(max(r.Limit, 1), maxList))
+		return err
+	})
+	return out, err
+}
+
+// Added handles the event of a new thing, which may come late or twice. Its steps are kept together or not at all. One that asks another
+// module or a service belongs before them: give events.OnPrepared a function for that, which runs again from the top after a crash.
+func (c *Core) Added(ctx context.Context, t thing.Thing) error {
+	return c.store.Join(ctx, func(ctx context.Context, rows Rows) error {
+		if err := rows.Notice(ctx, t.ID); err != nil {
+			return err
+		}
+		return c.facts.PublishAt(ctx, time.Now().Add(24*time.Hour), thing.IsDue.Fact(t))
+	})
+}
+
+// Due handles the event of a day later.
+func (c *Core) Due(ctx context.Context, t thing.Thing) error {
+	return c.store.Join(ctx, func(ctx context.Context, rows Rows) error { return rows.Remind(ctx, t.ID) })
+}

@@ -1,0 +1,47 @@
+// Package store keeps the rows of the thing module in its database.
+package store
+
+import (
+	"context"
+	"embed"
+	"io/fs"
+
+	"holon/cmd/internal/develop/scaffold/thing"
+	"holon/cmd/internal/develop/scaffold/thing/internal/core"
+	"holon/cmd/internal/develop/scaffold/thing/internal/store/db"
+	"holon/modules/storage"
+)
+
+//go:generate go run github.com/sqlc-dev/sqlc/cmd/sqlc@v1.31.1 generate
+
+//go:embed migrations
+var embedded embed.FS
+
+// Migrations returns the module's goose migrations.
+func Migrations() (fs.FS, error) { return fs.Sub(embedded, "migrations") }
+
+// New returns the store of a database that is not open yet.
+func New(d *storage.DB) core.Store {
+	prepare := func(ctx context.Context, c storage.DBTX) (*db.Queries, error) { return db.Prepare(ctx, c) }
+	return storage.As(storage.Bind(d, prepare), func(q *db.Queries) core.Rows { return rows{q} })
+}
+
+// rows are core.Rows over the generated queries. A row converts to the type Thing as long as both have the same fields.
+type rows struct{ q *db.Queries }
+
+func (r rows) Insert(ctx context.Context, name string) (thing.Thing, error) {
+	row, err := r.q.InsertThing(ctx, name)
+	return thing.Thing(row), err
+}
+
+func (r rows) Newest(ctx context.Context, limit int) ([]thing.Thing, error) {
+	found, err := r.q.NewestThings(ctx, int32(limit)) //nolint:gosec // the core bounds it
+	out := make([]thing.Thing, len(found))
+	for i, row := range found {
+		out[i] = thing.Thing(row)
+	}
+	return out, err
+}
+
+func (r rows) Notice(ctx context.Context, id int64) error { return r.q.NoticeThing(ctx, id) }
+func (r rows) Remind(ctx context.Context, id int64) error { return r.q.RemindThing(ctx, id) }

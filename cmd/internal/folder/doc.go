@@ -1,3 +1,0 @@
-// Package folder manages a node's files in the data dir: its name, lock and admin token, and the cluster's id. It knows no settings and
-// opens no store.
-package folder

@@ -1,0 +1,101 @@
+package adminapi
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"holon/cluster"
+	"holon/cmd/internal/admin"
+	"holon/cmd/internal/node/livemap"
+	"holon/cmd/internal/settings"
+	"holon/transport/balance"
+	"holon/transport/rpc"
+	"holon/transport/status"
+)
+
+// ClusterHandler reports on the nodes of the cluster: who is there, how each is, and which ones would get a call.
+type ClusterHandler struct {
+	// Node is the node's name.
+	Node     string
+	Settings *settings.Settings
+	Cluster  *cluster.Cluster
+	Fellows  admin.Fellows
+	// Instances returns what calls have shown of a module's instances on other nodes.
+	Instances func(module string) []rpc.State
+	Guards    *balance.Guards
+	// Ready and Status are those of this node.
+	Ready  func() bool
+	Status func(context.Context) admin.NodeStatus
+	// Nowhere lists the modules that the cluster misses.
+	Nowhere func() []admin.PulseTrouble
+}
+
+// listStatuses asks every node of the view how it is, all at once.
+func (h *ClusterHandler) listStatuses(r *http.Request) (any, error) {
+	ctx, cancel := context.WithTimeout(r.Context(), outlookTimeout)
+	defer cancel()
+	v := h.Cluster.View()
+	out := admin.StatusList{Asked: h.Node, Nowhere: h.Nowhere(), Nodes: make([]admin.NodeOutlook, len(v.Nodes)+len(v.Stale))}
+	var all sync.WaitGroup
+	for i, at := range append(slices.Clone(v.Nodes), v.Stale...) {
+		all.Go(func() { out.Nodes[i] = h.outlook(ctx, at, i >= len(v.Nodes)) })
+	}
+	all.Wait()
+	livemap.AdviseMoving(out.Nowhere, out.OpenMoves(), h.Advice())
+	slices.SortFunc(out.Nodes, func(a, b admin.NodeOutlook) int { return strings.Compare(a.Node, b.Node) })
+	for _, n := range out.Nodes {
+		if n.Status != nil {
+			out.Warnings = append(out.Warnings, h.lackingSettings(n.Status)...)
+		}
+	}
+	return out, nil
+}
+
+// lackingSettings compares the backup and the outlets of a node with those that this node would give the same modules.
+func (h *ClusterHandler) lackingSettings(s *admin.NodeStatus) (warnings []string) {
+	for _, m := range s.Modules {
+		if h.Settings.Config.Backup.To != "" && s.Continuous == nil && m.Store != nil && m.Store.Server == nil {
+			warnings = append(warnings, fmt.Sprintf("%s has no continuous backup: node %s has no backup.to, unlike node %s", m.Name, s.Node, h.Node))
+		}
+		for _, own := range admin.BrokersOf(h.Settings.Placement(), []string{m.Name}).Outlets {
+			if !slices.ContainsFunc(s.Outlets, func(o admin.OutletStatus) bool { return o.Name == own.Name }) {
+				warnings = append(warnings, fmt.Sprintf("%s sends nothing to outlet %s: node %s lacks it, unlike node %s", m.Name, own.Name, s.Node, h.Node))
+			}
+		}
+	}
+	return warnings
+}
+
+// outlookTimeout is how long a node has to say how it is, which takes it CheckTimeout at the most.
+const outlookTimeout = CheckTimeout + time.Second
+
+// outlook is how one node is.
+func (h *ClusterHandler) outlook(ctx context.Context, at cluster.Node, lost bool) admin.NodeOutlook {
+	out := admin.NodeOutlook{Node: at.Name, Address: at.Addr, State: at.State.String()}
+	if lost {
+		out.State = admin.StateLost
+	}
+	var s admin.NodeStatus
+	var err error
+	if at.Name == h.Node {
+		s = h.Status(ctx)
+	} else {
+		s, err = h.Fellows.Status(ctx, at.Name, admin.StatusRequest{})
+	}
+	switch {
+	case err == nil:
+		out.Status = &s
+	case at.State == cluster.Starting:
+		out.Fault = "it is starting, and does not answer yet"
+	case status.CodeOf(err) == status.DeadlineExceeded:
+		out.Fault = fmt.Sprintf("no answer on %s within %s", at.Addr, outlookTimeout)
+	default:
+		out.Fault = status.From(err).Message
+	}
+	return out
+}

@@ -1,0 +1,104 @@
+package adminapi
+
+import (
+	"context"
+
+	"holon/cluster"
+	"holon/cmd/internal/admin"
+	"holon/cmd/internal/node/lifecycle"
+	"holon/modules"
+)
+
+// DrainHandler drains a node: it still serves requests, but is chosen last, fails /readyz and delivers no events.
+type DrainHandler struct {
+	Node   modules.Node
+	Placed func() []string
+	State  *lifecycle.State
+	// View is the node's view of the cluster.
+	View    func() *cluster.View
+	Fellows admin.Fellows
+	// Modules and Registry say what waits here, and who needs a module.
+	Modules  *ModuleReporter
+	Registry *RegistryHandler
+	// Requests counts the running requests of clients, Calls those of other nodes.
+	Requests, Calls func() int
+	// Exit stops the node as a signal does.
+	Exit func()
+}
+
+func (d *DrainHandler) drain(ctx context.Context, r admin.DrainRequest) (admin.DrainReply, error) {
+	if !r.DryRun {
+		if err := d.State.Turn(ctx, cluster.Draining); err != nil {
+			return admin.DrainReply{}, err
+		}
+	}
+	reply := d.report(ctx)
+	if r.Exit && !r.DryRun {
+		d.Exit()
+	}
+	return reply, nil
+}
+
+func (d *DrainHandler) undrain(ctx context.Context) (admin.UndrainReply, error) {
+	was := !d.State.DrainingSince().IsZero()
+	return admin.UndrainReply{Node: d.Node.Name, Was: was}, d.State.Turn(ctx, cluster.Ready)
+}
+
+// report says what the node does just now, and who else could.
+func (d *DrainHandler) report(ctx context.Context) admin.DrainReply {
+	ctx, cancel := context.WithTimeout(ctx, CheckTimeout)
+	defer cancel()
+	out := admin.DrainReply{
+		Node: d.Node.Name, Boot: d.Node.Boot, Since: d.State.DrainingSince(), Requests: d.Requests(), Calls: d.Calls(), Waiting: []admin.BacklogStatus{},
+	}
+	waiting, _ := d.Modules.waiting(ctx, d.Modules.Host.Check(ctx)) // a store that cannot be read is what /status tells of
+	for _, b := range waiting {
+		if b.Open > 0 || b.Parked > 0 {
+			out.Waiting = append(out.Waiting, b)
+		}
+	}
+	v := d.View()
+	needed := d.Registry.neededBy(ctx)
+	for _, name := range d.Placed() {
+		m := admin.DrainModule{Module: name, Others: []string{}}
+		for _, other := range v.Nodes {
+			if other.Name != d.Node.Name && other.State == cluster.Ready && stateOn(other, name) == cluster.Ready {
+				m.Others = append(m.Others, other.Name)
+			}
+		}
+		if len(m.Others) == 0 {
+			m.NeededBy = needed[name]
+		}
+		out.Modules = append(out.Modules, m)
+	}
+	return out
+}
+
+// stateOn is the state of a module on a node, Starting where it is not there.
+func stateOn(n cluster.Node, module string) cluster.State {
+	m, _ := n.Module(module)
+	return m.State
+}
+
+func (d *DrainHandler) drainVerb(ctx context.Context, order admin.DrainOrder) (any, error) {
+	if d.isFor(order) {
+		return d.drain(ctx, order.DrainRequest)
+	}
+	ctx, cancel := context.WithTimeout(ctx, admin.FellowTimeout)
+	defer cancel()
+	reply, err := d.Fellows.Drain(ctx, order.Node, order.DrainRequest)
+	return reply, aboutNode(err)
+}
+
+func (d *DrainHandler) undrainVerb(ctx context.Context, order admin.DrainOrder) (any, error) {
+	if d.isFor(order) {
+		return d.undrain(ctx)
+	}
+	ctx, cancel := context.WithTimeout(ctx, admin.FellowTimeout)
+	defer cancel()
+	reply, err := d.Fellows.Undrain(ctx, order.Node, admin.UndrainRequest{})
+	return reply, aboutNode(err)
+}
+
+// isFor reports whether an order is for this node, and not for another.
+func (d *DrainHandler) isFor(o admin.DrainOrder) bool { return o.Node == "" || o.Node == d.Node.Name }

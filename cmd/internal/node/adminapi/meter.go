@@ -1,0 +1,165 @@
+package adminapi
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"holon/cluster"
+	"holon/cmd/internal/admin"
+	"holon/cmd/internal/node/meter"
+	"holon/cmd/internal/program"
+	"holon/modules"
+	"holon/transport/status"
+	"holon/transport/web"
+	"holon/transport/wire"
+)
+
+// samplesPath is where a gateway hands its trees of calls to the node that reads the meter.
+const samplesPath = "/meter/samples"
+
+// maxSamples is how many bytes fit in a message between nodes, which has them in base64.
+const maxSamples = wire.MaxMessage*3/4 - 1<<10
+
+func (h *GatewayHandler) serveSamples(w http.ResponseWriter, r *http.Request) {
+	if h.API == nil {
+		web.WriteProblem(w, r, errNoGateway)
+		return
+	}
+	w.Header().Set("Content-Type", "application/json")
+	_, _ = w.Write(encodeSamples(h.API.Samples(), maxSamples)) // the client hung up: nobody is left to tell
+}
+
+// encodeSamples gives each route an equal share of the room, and leaves out the older requests that exceed it. Small routes go first, and
+// pass on what they do not need.
+func encodeSamples(routes []web.RouteSamples, room int) []byte {
+	size := func(r web.RouteSamples) int { return (len(r.Good) + len(r.Failed)) * (1 + r.Largest.Tree.Count()) }
+	slices.SortFunc(routes, func(a, b web.RouteSamples) int { return cmp.Compare(size(a), size(b)) })
+	encoded := make([][]byte, len(routes))
+	for i, r := range routes {
+		for {
+			encoded[i], _ = json.Marshal(r) // texts and numbers always encode
+			if len(encoded[i]) < room/(len(routes)-i) || len(r.Good) <= 1 && len(r.Failed) <= 1 {
+				break
+			}
+			r.Good, r.Failed = r.Good[len(r.Good)/2:], r.Failed[len(r.Failed)/2:]
+		}
+		room -= len(encoded[i]) + 1
+	}
+	return fmt.Appendf(nil, "[%s]", bytes.Join(encoded, []byte(",")))
+}
+
+// readMeter analyses the requests of all gateways. One that does not answer is named, and the others are shown.
+func (a *API) readMeter(r *http.Request) (any, error) {
+	apart, rtt, route, err := meterQuery(r.URL.Query())
+	if err != nil {
+		return nil, err
+	}
+	gateways := slices.DeleteFunc(slices.Clone(a.Cluster.Cluster.View().Nodes), func(n cluster.Node) bool {
+		return !slices.ContainsFunc(n.Modules, func(m cluster.ModuleState) bool { return m.Name == "gateway" })
+	})
+	if len(gateways) == 0 {
+		return nil, status.New(status.NotFound, "no_gateway", "no node of the cluster runs the gateway, which measures the requests").
+			With(status.DetailHint, "holon members lists the nodes and their modules")
+	}
+	ctx, cancel := context.WithTimeout(r.Context(), admin.FellowTimeout)
+	defer cancel()
+	samples, faults := make([][]web.RouteSamples, len(gateways)), make([]error, len(gateways))
+	var all sync.WaitGroup
+	for i, at := range gateways {
+		all.Go(func() { samples[i], faults[i] = a.samplesOf(ctx, at.Name) })
+	}
+	all.Wait()
+
+	measured := slices.Concat(samples...)
+	nodes, err := withCalled(a.Cluster.Settings.Program, measured).Apart(apart)
+	if err != nil {
+		return nil, status.New(status.Invalid, admin.BadForecast, "%v", err)
+	}
+	m := meter.Read(measured, meter.Plan{Nodes: nodes, RTT: rtt}, route != "")
+	m.Gateways = []string{}
+	for i, at := range gateways {
+		if faults[i] != nil {
+			m.Missing = append(m.Missing, admin.MeterMissing{Node: at.Name, Why: faults[i].Error()})
+		} else {
+			m.Gateways = append(m.Gateways, at.Name)
+		}
+	}
+	if route == "" {
+		return m, nil
+	}
+	return only(m, route)
+}
+
+func meterQuery(q url.Values) (apart []string, rtt time.Duration, route string, err error) {
+	apart, typed := slices.DeleteFunc(q["apart"], func(v string) bool { return v == "" }), ""
+	q.Set("apart", "") // the only parameter that may repeat
+	if err := admin.ReadQuery(q, map[string]*string{"apart": new(string), "rtt": &typed, "route": &route}); err != nil {
+		return nil, 0, "", err
+	}
+	if rtt, err = time.ParseDuration(cmp.Or(typed, admin.DefaultRTT.String())); err != nil || rtt < 0 || rtt > admin.MaxRTT {
+		return nil, 0, "", status.New(status.Invalid, admin.BadForecast, "rtt must be a time from 0s to %s, such as 5ms, not %.64q", admin.MaxRTT, typed)
+	}
+	return apart, rtt, route, nil
+}
+
+// withCalled adds the modules that requests have called on nodes of another release, so that a placement has them too.
+func withCalled(p program.Program, samples []web.RouteSamples) program.Program {
+	for _, name := range meter.Modules(samples) {
+		if !p.Has(name) {
+			p.Modules = append(slices.Clip(p.Modules), modules.Module{Name: name})
+		}
+	}
+	return p
+}
+
+func (a *API) samplesOf(ctx context.Context, node string) (samples []web.RouteSamples, err error) {
+	reply, err := a.desk(ctx, node, admin.DeskRequest{Method: http.MethodGet, Path: samplesPath}, false)
+	switch {
+	case tooOld(err):
+		return nil, errors.New("it runs an older release, which has no meter")
+	case err != nil:
+		return nil, errors.New(status.From(err).Message)
+	case reply.Status != http.StatusOK:
+		return nil, errors.New("it runs no gateway")
+	}
+	if err := json.Unmarshal(reply.Body, &samples); err != nil {
+		return nil, err
+	}
+	return samples, nil
+}
+
+// maxNamed is how many routes the error for an unknown one lists.
+const maxNamed = 12
+
+// only keeps what is about a route: "METHOD PATTERN", or a pattern with all its methods.
+func only(m admin.Meter, route string) (admin.Meter, error) {
+	named := func(name string) bool {
+		_, pattern, _ := strings.Cut(name, " ")
+		return strings.EqualFold(name, route) || pattern == route
+	}
+	var known []string
+	for _, r := range m.Routes {
+		known = append(known, r.Route)
+	}
+	if len(known) > maxNamed {
+		known = append(known[:maxNamed], "…")
+	}
+	m.Routes = slices.DeleteFunc(m.Routes, func(r admin.MeterRoute) bool { return !named(r.Route) })
+	m.Loops = slices.DeleteFunc(m.Loops, func(l admin.MeterLoop) bool { return !named(l.Route) })
+	m.Cycles = slices.DeleteFunc(m.Cycles, func(c admin.MeterCycle) bool { return !slices.ContainsFunc(c.Routes, named) })
+	if len(m.Routes) == 0 && len(m.Missing) == 0 { // else a missing gateway may have the route
+		return m, status.New(status.NotFound, "not_measured", "the meter has no route named %.64q", route).
+			With(status.DetailHint, "name a route that has had a request: "+cmp.Or(strings.Join(known, ", "), "none has had one yet"))
+	}
+	return m, nil
+}

@@ -1,0 +1,156 @@
+package adminapi
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"strings"
+	"time"
+
+	"holon/cmd/internal/admin"
+	"holon/cmd/internal/terminal"
+	"holon/modules"
+	"holon/modules/storage"
+	"holon/modules/storage/schedule"
+	"holon/transport/events"
+)
+
+// ModuleReporter describes a node's modules, with their stores and events.
+type ModuleReporter struct {
+	Host interface {
+		Check(context.Context) map[string]error
+		Events() *events.Admin
+		Schedules(context.Context) ([]schedule.State, error)
+		Stores() []*storage.DB
+	}
+	Brokers func() admin.Brokers
+	Board   *modules.StatusTable
+	Log     *slog.Logger
+}
+
+// Report adds the modules, their events and their disk to a status. Faults are those of the node's readiness.
+func (r *ModuleReporter) Report(ctx context.Context, out *admin.NodeStatus, faults map[string]error) {
+	office := r.Host.Events()
+	lines, disks := office.RelayStates(), office.Disks()
+	out.Events, out.EventsFault = r.waiting(ctx, faults)
+	out.Brokers = r.Brokers()
+	disks = slices.DeleteFunc(disks, func(d events.DiskState) bool { return d.Elsewhere })
+	// One data dir, one disk. A module that has not started has not looked at it.
+	if at := slices.IndexFunc(disks, func(d events.DiskState) bool { return !d.Looked.IsZero() && d.Free+d.Need > 0 }); at >= 0 {
+		out.Disk = &admin.DiskStatus{Free: disks[at].Free, MinFree: disks[at].MinFree, Low: disks[at].Low, Since: disks[at].Since}
+	}
+	if jump := office.ClockJump(); jump.By != 0 {
+		out.ClockJump = jump.By.Round(time.Second).String()
+	}
+	schedules, later := r.comes(ctx, faults)
+	for _, s := range r.Board.All() {
+		m := admin.ModuleStatus{Name: s.Module, State: s.State, Since: s.Since, Why: whyUnwell(s.Module, faults, lines, disks, out)}
+		m.Well = len(m.Why) == 0
+		if !silent(faults[s.Module]) {
+			m.Store, m.Schedules, m.Later = r.storeOf(s.Module), schedules[s.Module], later[s.Module]
+		}
+		out.Modules = append(out.Modules, m)
+	}
+}
+
+// whyUnwell says what is wrong with a module.
+func whyUnwell(module string, faults map[string]error, lines []events.RelayState, disks []events.DiskState, s *admin.NodeStatus) []string {
+	var why []string
+	if err := faults[module]; err != nil {
+		why = append(why, err.Error())
+	}
+	if f := s.BackupFault; f != nil && f.Damaged == module {
+		why = append(why, fmt.Sprintf("its data is damaged, as the backup of %s found: %s", f.At.Format(time.RFC3339), f.Reason))
+	}
+	for _, d := range disks {
+		if d.Module == module && !d.SilentSince.IsZero() {
+			why = append(why, fmt.Sprintf("the disk has not responded since %s", d.SilentSince.UTC().Format(time.RFC3339)))
+		}
+		if d.Module == module && d.Low {
+			why = append(why, fmt.Sprintf("business writes have been refused since %s: %s of the disk are free, and %s are needed (data.min_free)",
+				d.Since.UTC().Format(time.RFC3339), terminal.Size(d.Free), terminal.Size(d.Need)))
+		}
+	}
+	for _, l := range lines {
+		if l.Module == module && l.Resting {
+			why = append(why, fmt.Sprintf("its events have been waiting for %s since %s: %s", l.Subscriber, l.Since.UTC().Format(time.RFC3339), l.Reason))
+		}
+	}
+	for _, b := range s.Events {
+		if b.Module == module && b.Parked > 0 {
+			why = append(why, fmt.Sprintf("%s parked for %s: holon events ls --state parked", terminal.Counted(b.Parked, "of its events is", "of its events are"), b.Subscriber))
+		}
+	}
+	for _, o := range s.Outlets {
+		if o.Module == module && o.Dropped > 0 {
+			what, replay := o.Drops()
+			why = append(why, what+": holon "+replay)
+		}
+	}
+	for _, in := range s.Inlets {
+		if in.Module == module && in.Failing() {
+			why = append(why, fmt.Sprintf("inlet %s has been failing since %s: %s", in.Name, in.Since.UTC().Format(time.RFC3339), in.Reason))
+		}
+	}
+	return why
+}
+
+func silent(err error) bool { return errors.Is(err, modules.ErrStorageTimeout) }
+
+// waiting counts what waits for whom, and where a store does not answer says what was counted last.
+func (r *ModuleReporter) waiting(ctx context.Context, faults map[string]error) (backlog []admin.BacklogStatus, fault string) {
+	office := r.Host.Events()
+	for _, err := range faults {
+		if silent(err) {
+			return admin.StatusOf(office.LastBacklog()), ""
+		}
+	}
+	backlog, err := admin.BacklogOf(ctx, office)
+	if err != nil {
+		return nil, err.Error()
+	}
+	return backlog, ""
+}
+
+// comes returns what modules do at a time, by module. Nothing where a store does not answer, which is told elsewhere.
+func (r *ModuleReporter) comes(ctx context.Context, faults map[string]error) (schedules map[string][]schedule.State, later map[string]*admin.LaterStatus) {
+	schedules, later = make(map[string][]schedule.State), make(map[string]*admin.LaterStatus)
+	for _, err := range faults {
+		if silent(err) {
+			return schedules, later
+		}
+	}
+	all, err := r.Host.Schedules(ctx)
+	counts, uncounted := r.Host.Events().TimerCounts(ctx)
+	if err := errors.Join(err, uncounted); err != nil {
+		r.Log.DebugContext(ctx, "what is scheduled cannot be read", "err", err)
+	}
+	for _, s := range all {
+		module, _, _ := strings.Cut(s.Name, ".")
+		schedules[module] = append(schedules[module], s)
+	}
+	for _, c := range counts {
+		later[c.Module] = &admin.LaterStatus{Waiting: c.Waiting, Next: c.Next}
+	}
+	return schedules, later
+}
+
+// storeOf is how a module's database is, nil for a module without one.
+func (r *ModuleReporter) storeOf(module string) *admin.StoreStatus {
+	stores := r.Host.Stores()
+	at := slices.IndexFunc(stores, func(d *storage.DB) bool { return d.Module() == module })
+	if at < 0 {
+		return nil
+	}
+	stats := stores[at].Stats()
+	out := &admin.StoreStatus{ID: stores[at].StoreID(), File: stats.File, Journal: stats.Journal, Queued: stats.Queued}
+	for _, p := range stores[at].Problems() {
+		out.Problems = append(out.Problems, p.String())
+	}
+	if s := stats.Server; s != nil {
+		out.Server = &admin.ServerStatus{At: s.At, Schema: s.Schema, Writers: s.Writers, Busy: s.Busy, Retries: s.Retries}
+	}
+	return out
+}

@@ -1,0 +1,82 @@
+package adminapi
+
+import (
+	"context"
+	"maps"
+	"net/http"
+	"slices"
+
+	"holon/cmd/internal/admin"
+	"holon/cmd/internal/node/lifecycle"
+	"holon/modules"
+	"holon/modules/registry"
+	"holon/transport/status"
+)
+
+// RegistryHandler shows the catalogue of services and releases leases.
+type RegistryHandler struct {
+	// Client is nil where the program has no registry, and Local returns nil while this node runs none.
+	Client  registry.Service
+	Local   func() *registry.Admin
+	Modules []modules.Module
+	State   *lifecycle.State
+}
+
+func (h *RegistryHandler) readCatalogue(r *http.Request) (any, error) {
+	if h.Client == nil {
+		return nil, absent("registry")
+	}
+	ctx, cancel := context.WithTimeout(r.Context(), admin.FellowTimeout)
+	defer cancel()
+	services := []registry.Listing{}
+	for ask, more := (registry.ListRequest{}), true; more; {
+		page, err := h.Client.List(ctx, ask)
+		if err != nil && !h.State.Ready() {
+			return nil, status.New(status.Unavailable, "node_not_ready", "it is %s", h.State.Stage())
+		}
+		if err != nil {
+			return nil, err
+		}
+		services = append(services, page.Services...)
+		if more = page.More && len(services) > 0; more {
+			ask.After = services[len(services)-1].Name
+		}
+	}
+	graph, err := h.Client.Graph(ctx, registry.GraphRequest{})
+	return admin.Catalogue{Services: services, Graph: graph.Services}, err
+}
+
+// releaseVerb ends the leases that the guards of all registry nodes keep.
+func (h *RegistryHandler) releaseVerb(ctx context.Context, _ []byte) (any, error) {
+	local := h.Local()
+	if local == nil {
+		return nil, status.New(status.NotFound, "no_registry", "this node runs no registry")
+	}
+	return (*local).Release(ctx), nil
+}
+
+// neededBy says who calls each module: as the registry knows it, and as the modules declare it where no registry answers.
+func (h *RegistryHandler) neededBy(ctx context.Context) map[string][]string {
+	out := make(map[string][]string)
+	if known := h.Client; known != nil {
+		if graph, err := known.Graph(ctx, registry.GraphRequest{}); err == nil {
+			for _, v := range graph.Services {
+				out[v.Name] = v.NeededBy
+			}
+			return out
+		}
+	}
+	by := make(map[string]map[string]bool)
+	for _, m := range h.Modules {
+		for _, need := range m.Needs {
+			if by[need] == nil {
+				by[need] = make(map[string]bool)
+			}
+			by[need][m.Name] = true
+		}
+	}
+	for name, names := range by {
+		out[name] = slices.Sorted(maps.Keys(names))
+	}
+	return out
+}

@@ -1,0 +1,32 @@
+package credentials
+
+import (
+	"sync"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"holon/cmd/internal/datadir"
+)
+
+// TestAuthorityNamesTheCluster has a node that joins start with the first one. Certificates carry the authority's name as the cluster's id.
+func TestAuthorityNamesTheCluster(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	joiners, err := FoundAuthority(dir, true)
+	require.NoError(t, err)
+	var starting sync.WaitGroup
+	var names [2]string
+	for i := range names { // they saw no authority a moment ago
+		starting.Go(func() {
+			if a, err := FoundAuthority(dir, false); err == nil {
+				names[i] = a.Cluster()
+			}
+		})
+	}
+	starting.Wait()
+	id, err := datadir.ClusterID{DataDir: dir}.Get()
+	require.NoError(t, err)
+	require.Equal(t, joiners.Cluster(), id)
+	require.Equal(t, [2]string{id, id}, names)
+}

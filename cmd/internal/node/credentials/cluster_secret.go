@@ -1,0 +1,80 @@
+package credentials
+
+import (
+	"fmt"
+	"os"
+	"time"
+
+	"holon/cmd/internal/settings"
+	"holon/cmd/internal/terminal/exit"
+	"holon/configs"
+	"holon/transport/trust"
+)
+
+const (
+	secretKey = "cluster_secret"
+	// newSecret is what to type for a secret that cannot be used.
+	newSecret = "holon cluster secret   (it prints a new one; so does openssl rand -base64 32)"
+	// rereadEvery is how often a file with secrets is read while the node runs.
+	rereadEvery = time.Second
+)
+
+// CheckTrust refuses settings for certificates that cannot be used, before anything is written.
+func CheckTrust(s *settings.Settings) error {
+	if err := checkSecret(s); err != nil {
+		return err
+	}
+	_, err := gossipKeys(s)
+	return err
+}
+
+// checkSecret refuses a cluster secret that is weak, or that stands beside another way to get a certificate.
+func checkSecret(s *settings.Settings) error {
+	if s.Config.ClusterSecret == "" {
+		return nil
+	}
+	from := s.Origin(secretKey)
+	both := func(other string) error {
+		return &exit.Error{Code: exit.Config, Text: fmt.Sprintf("%s (%s) and %s are both set, and a node gets its certificate in one way only", secretKey, from, other),
+			Next: "leave out the one that the other nodes do not use"}
+	}
+	switch {
+	case s.Config.Bundle != "":
+		return both("bundle (" + s.Origin("bundle").String() + ")")
+	case s.Token != "":
+		return both("a token (--token or " + settings.TokenVariable + ")")
+	}
+	if err := trust.CheckSecrets(s.Config.ClusterSecret); err != nil {
+		return &exit.Error{Code: exit.Config, Text: fmt.Sprintf("%s (%s): %v", secretKey, from, err), Next: newSecret}
+	}
+	return nil
+}
+
+// fromSecret returns the credentials of a node with a cluster secret. It is an operator: with the secret it could make itself one.
+func (l *Loader) fromSecret(node string) (Credentials, error) {
+	s := l.Settings
+	if s.Origin(secretKey).Layer == configs.FromFlag {
+		l.Log.Warn("every user of this machine can read the cluster secret in the process list", "hint", "set HOLON_CLUSTER_SECRET or HOLON_CLUSTER_SECRET_FILE instead")
+	}
+	read := following(s.Origin(secretKey).File, s.Config.ClusterSecret)
+	source, err := trust.FromSecrets(read, trust.Subject{Node: node, Modules: selfSigned(s), Operator: true}, l.Log)
+	return Credentials{source: source, Secret: true}, err
+}
+
+// following returns what gives the present text of a file, which was first when the node started. It goes by the content, as a new
+// secret has the size of the old one and may have its time. Without a path the text stays, and so it does for a pipe, which has no
+// more to give and could block whoever opens it. Calls must not overlap.
+func following(path, first string) func() (string, error) {
+	if info, err := os.Stat(path); err == nil && !info.Mode().IsRegular() {
+		path = ""
+	}
+	text, at := first, time.Now()
+	var err error
+	return func() (string, error) {
+		if path != "" && time.Since(at) >= rereadEvery {
+			text, err = configs.ReadSecretFile(path)
+			at = time.Now()
+		}
+		return text, err
+	}
+}

@@ -1,0 +1,75 @@
+package credentials
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"syscall"
+	"time"
+
+	"holon/cmd/internal/datadir"
+)
+
+// IssuedFile is beside the authority. It has a line for each certificate that went to a node of another data dir, and for each removal.
+// Any process of the data dir may append to it. It lacks what earlier releases and copies of the authority have signed.
+const IssuedFile = "issued.jsonl"
+
+// How a node got its certificate, or that it was removed.
+const (
+	IssuedOnRequest = "request"
+	IssuedAsBundle  = "bundle"
+	IssuedNoMore    = "removed"
+)
+
+// Issued is a line of IssuedFile.
+type Issued struct {
+	Node string    `json:"node"`
+	How  string    `json:"how"`
+	At   time.Time `json:"at"`
+	// Until is when a bundle expires.
+	Until time.Time `json:"until,omitzero"`
+}
+
+func issuedPath(dataDir string) string {
+	return filepath.Join(dataDir, datadir.AuthorityDir, IssuedFile)
+}
+
+// RecordIssued appends a line with the present time.
+func RecordIssued(dataDir string, one Issued) error {
+	one.At = time.Now().UTC().Truncate(time.Second)
+	line, err := json.Marshal(one)
+	if err != nil {
+		return err
+	}
+	f, err := os.OpenFile(issuedPath(dataDir), os.O_WRONLY|os.O_CREATE|os.O_APPEND|syscall.O_NOFOLLOW, 0o600)
+	if err == nil {
+		_, err = f.Write(append([]byte("\n"), line...)) // the break comes first, as a crash may have cut the last line short
+		err = errors.Join(err, f.Sync(), f.Close())
+	}
+	if err != nil {
+		return fmt.Errorf("record node %s: %w", one.Node, err)
+	}
+	return nil
+}
+
+// ReadIssued returns the last line of each node, by name. Nodes that only a token remembers count too.
+func ReadIssued(dataDir string) (map[string]Issued, error) {
+	text, err := datadir.ReadIfThere(issuedPath(dataDir))
+	if err != nil {
+		return nil, err
+	}
+	all := make(map[string]Issued)
+	for _, name := range InvitationsOf(dataDir).Nodes() {
+		all[name] = Issued{Node: name, How: IssuedOnRequest}
+	}
+	for line := range bytes.Lines(text) {
+		var one Issued
+		if json.Unmarshal(line, &one) == nil {
+			all[one.Node] = one
+		}
+	}
+	return all, nil
+}

@@ -1,0 +1,21 @@
+package homecheck
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"holon/cluster"
+	"holon/cmd/internal/terminal/exit"
+)
+
+// A node is refused because the module's old node still runs. Who just stops that one loses what it has written since the backup.
+func TestRefusedNodeSaysHowToMove(t *testing.T) {
+	t.Parallel()
+	var refused refusedStores
+	err := refused.note("order", &cluster.TakenError{Module: "order", Winner: cluster.Home{Node: "old"}})
+	text, code := exit.Explain(refused.advise(err, []string{"order"}))
+	require.Equal(t, exit.Taken, code)
+	require.Contains(t, text, "stop node old first\n    The data here lacks what was written there.")
+	require.Contains(t, text, "holon backup --move")
+}

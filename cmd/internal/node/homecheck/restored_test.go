@@ -1,0 +1,47 @@
+package homecheck
+
+import (
+	"context"
+	"log/slog"
+	"maps"
+	"slices"
+	"testing"
+	"testing/fstest"
+
+	"github.com/stretchr/testify/require"
+
+	"holon/cmd/internal/backup/topology"
+	"holon/modules/storage"
+	"holon/modules/storage/postgres"
+)
+
+// TestOriginOfAStoreOnAServerIsDropped covers holon db copy right after a restore. An origin that stayed would delay every later start.
+func TestOriginOfAStoreOnAServerIsDropped(t *testing.T) {
+	t.Parallel()
+	dir, log := t.TempDir(), slog.New(slog.DiscardHandler)
+	schema := fstest.MapFS{"0001_rows.sql": {Data: []byte("-- +goose Up\nCREATE TABLE rows (n BIGINT);")}}
+	inFile, err := storage.New(storage.Params{Module: "order", Dir: dir, Migrations: schema, NewStore: true, Log: log})
+	require.NoError(t, err)
+	require.NoError(t, inFile.Open(t.Context()))
+	t.Cleanup(func() { require.NoError(t, inFile.Close(context.WithoutCancel(t.Context()))) })
+	database, err := postgres.Parse("postgres://holon@127.0.0.1/holon") // it is never opened
+	require.NoError(t, err)
+	onServer, err := storage.New(storage.Params{Module: "user", Dir: dir, Migrations: schema, Server: &storage.Server{Database: database}, Log: log})
+	require.NoError(t, err)
+
+	stores := []*storage.DB{inFile, onServer}
+	r := Restored{DataDir: dir, Origins: map[string]topology.Origin{}}
+	for _, d := range stores {
+		r.Origins[d.Module()] = topology.Origin{StoreID: d.StoreID()}
+		require.NoError(t, r.Origins[d.Module()].Write(dir, d.Module()))
+	}
+	r.dropOutdated(stores)
+	saved, err := topology.ReadOrigins(dir, []string{"order", "user"})
+	require.NoError(t, err)
+	require.Equal(t, []string{"order"}, slices.Collect(maps.Keys(saved)))
+	require.Equal(t, []string{"order"}, slices.Collect(maps.Keys(r.Origins)))
+
+	require.NotNil(t, r.replaces(inFile))
+	r.Origins["order"] = topology.Origin{StoreID: "restored earlier"}
+	require.Nil(t, r.replaces(inFile), "holon move --force has brought another store")
+}

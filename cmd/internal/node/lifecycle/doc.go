@@ -1,0 +1,2 @@
+// Package lifecycle decides whether a node can serve, drains it, and tells the cluster. Package adminapi answers the probes.
+package lifecycle

@@ -1,0 +1,9 @@
+package lifecycle
+
+import (
+	"testing"
+
+	"holon/cluster/clustertest"
+)
+
+func TestMain(m *testing.M) { clustertest.VerifyTestMain(m) }

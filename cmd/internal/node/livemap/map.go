@@ -1,0 +1,222 @@
+package livemap
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+	"time"
+
+	"holon/cmd/internal/admin"
+	"holon/modules"
+	"holon/transport/contract"
+)
+
+// The map shows the modules of a program as columns, the nodes as rows, and what goes between modules as lines. Everything here is
+// computed from what is given, so that whoever looks sees the same picture.
+
+// picture is a map, with its event for those who follow.
+type picture struct {
+	admin.Pulse
+
+	event []byte
+	// rates says that there was an interval to take rates from.
+	rates bool
+}
+
+// beat is what is known of a node at one moment.
+type beat struct {
+	name string
+	// state, since, why and modules are those of its row.
+	state   string
+	since   time.Time
+	why     string
+	modules []admin.PulseModule
+	// now is what the node has counted, before what it had a while ago. Both are nil for a node that tells nothing; both are the same
+	// for one that has not told anything new.
+	now, before *admin.NodePulse
+}
+
+func (b *beat) runs(module string) bool {
+	return slices.ContainsFunc(b.modules, func(m admin.PulseModule) bool { return m.Name == module })
+}
+
+// well reports whether there is nothing to see at the node.
+func (b *beat) well() bool {
+	return b.state == stateReady && b.why == "" &&
+		!slices.ContainsFunc(b.modules, func(m admin.PulseModule) bool { return m.State != stateReady })
+}
+
+const stateReady = "ready"
+
+// columnsOf puts the gateway first, and then each module before those that it needs. What needs nothing of each other goes by name.
+func columnsOf(all []modules.Module) []string {
+	names := modules.Names(all)
+	slices.SortFunc(names, func(a, b string) int {
+		gateway := string(contract.Gateway)
+		return cmp.Or(-cmp.Compare(btoi(a == gateway), btoi(b == gateway)), strings.Compare(a, b))
+	})
+	needs := make(map[string][]string, len(all))
+	needed := make(map[string]int, len(all)) // by how many that have no column yet
+	for _, m := range all {
+		needs[m.Name] = slices.Sorted(slices.Values(m.Needs))
+		for _, need := range m.Needs {
+			needed[need]++
+		}
+	}
+	out := make([]string, 0, len(names))
+	var place func(name string)
+	place = func(name string) {
+		if slices.Contains(out, name) || !slices.Contains(names, name) {
+			return
+		}
+		out = append(out, name)
+		for _, need := range needs[name] {
+			if needed[need]--; needed[need] == 0 {
+				place(need) // beside the last one that needs it
+			}
+		}
+	}
+	for _, name := range names {
+		if needed[name] == 0 || name == string(contract.Gateway) {
+			place(name)
+		}
+	}
+	for _, name := range names { // those that need each other
+		place(name)
+	}
+	return out
+}
+
+func btoi(yes bool) int {
+	if yes {
+		return 1
+	}
+	return 0
+}
+
+// maxRows is how many rows a map has at most. maxGroups of them are for groups of nodes where there are more.
+const (
+	maxRows   = 12
+	maxGroups = 8
+)
+
+// The rows of those that have no row of their own. No node's name has a blank.
+const (
+	unwellNodes = "unwell nodes"
+	otherNodes  = "other nodes"
+	emptyNodes  = "nodes without modules"
+)
+
+// rowsOf gives each node a row. Where there are more than maxRows, nodes that are well share one with those that have the same
+// modules, and the others stand at the top. It returns the row of each node too.
+func rowsOf(nodes []beat) (rows []admin.PulseRow, at map[string]string) {
+	rows, at = []admin.PulseRow{}, make(map[string]string, len(nodes))
+	nodes = slices.SortedFunc(slices.Values(nodes), func(a, b beat) int { return strings.Compare(a.name, b.name) })
+	if len(nodes) <= maxRows {
+		for _, n := range nodes {
+			rows = append(rows, rowOf(n.name, n))
+			at[n.name] = n.name
+		}
+		return rows, at
+	}
+	var unwell []beat
+	groups := make(map[string][]beat)
+	for _, n := range nodes {
+		if n.well() {
+			groups[modulesText(n)] = append(groups[modulesText(n)], n)
+		} else {
+			unwell = append(unwell, n)
+		}
+	}
+	room := maxRows - min(len(groups), maxGroups)
+	for i, n := range unwell {
+		if i >= room-1 && len(unwell) > room {
+			rows = append(rows, rowOf(unwellNodes, unwell[i:]...))
+			for _, n := range unwell[i:] {
+				at[n.name] = unwellNodes
+			}
+			break
+		}
+		rows = append(rows, rowOf(n.name, n))
+		at[n.name] = n.name
+	}
+	return append(rows, groupRows(groups, at)...), at
+}
+
+// groupRows gives each group a row, and the smallest ones one together where there are too many.
+func groupRows(groups map[string][]beat, at map[string]string) (rows []admin.PulseRow) {
+	names := make([]string, 0, len(groups))
+	for name := range groups {
+		names = append(names, name)
+	}
+	slices.SortFunc(names, func(a, b string) int {
+		return cmp.Or(cmp.Compare(len(groups[b]), len(groups[a])), strings.Compare(a, b))
+	})
+	var rest []beat
+	for i, name := range names {
+		group := groups[name]
+		if i >= maxGroups-1 && len(names) > maxGroups {
+			rest = append(rest, group...)
+			continue
+		}
+		id := name + " nodes"
+		switch {
+		case len(group) == 1:
+			id = group[0].name
+		case name == "":
+			id = emptyNodes
+		}
+		for _, n := range group {
+			at[n.name] = id
+		}
+		rows = append(rows, rowOf(id, group...))
+	}
+	slices.SortFunc(rows, func(a, b admin.PulseRow) int { return strings.Compare(a.ID, b.ID) })
+	if len(rest) > 0 {
+		rows = append(rows, rowOf(otherNodes, rest...))
+		for _, n := range rest {
+			at[n.name] = otherNodes
+		}
+	}
+	return rows
+}
+
+func modulesText(n beat) string {
+	names := make([]string, len(n.modules))
+	for i, m := range n.modules {
+		names[i] = m.Name
+	}
+	return strings.Join(names, ", ")
+}
+
+// rowOf is the row of one node, or of several: it has all of their modules, and the state of the worst.
+func rowOf(id string, nodes ...beat) admin.PulseRow {
+	first := nodes[0]
+	row := admin.PulseRow{ID: id, Nodes: len(nodes), State: first.state, Since: first.since, Why: first.why, Modules: slices.Clone(first.modules)}
+	for _, n := range nodes[1:] {
+		if badness(n.state) > badness(row.State) {
+			row.State, row.Since, row.Why = n.state, n.since, n.why
+		}
+		for _, m := range n.modules {
+			known := slices.IndexFunc(row.Modules, func(o admin.PulseModule) bool { return o.Name == m.Name })
+			switch {
+			case known < 0:
+				row.Modules = append(row.Modules, m)
+			case badness(m.State) > badness(row.Modules[known].State):
+				row.Modules[known].State = m.State
+			}
+			if known >= 0 && m.Home {
+				row.Modules[known].Home = true
+			}
+		}
+	}
+	if row.Modules == nil {
+		row.Modules = []admin.PulseModule{}
+	}
+	return row
+}
+
+// badness orders states, the worst last.
+func badness(state string) int {
+	return slices.Index([]string{stateReady, "starting", "draining", "failing", admin.StateSilent, admin.StateLost}, state)
+}

@@ -1,0 +1,222 @@
+package move
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"math"
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	"holon/cmd/internal/admin"
+	"holon/modules/storage"
+	"holon/modules/storage/postgres"
+)
+
+// The engines of a plan beside the address of a server.
+const (
+	engineFile = "file"
+	engineNone = "none"
+)
+
+// describeStore returns what this node has of a placed or a prepared module.
+func describeStore(p *Params, module string) (o admin.MoveOffer, err error) {
+	o = admin.MoveOffer{
+		Module: module, Release: p.Node.Version, Engine: engineNone, Settings: p.Modules.Settings(module), NodeSettings: p.NodeSettings,
+		BackedUp: p.BackedUp(),
+	}
+	db := p.Modules.Store(module)
+	if db == nil {
+		return o, nil
+	}
+	if o.Migrations, err = db.Versions(); err != nil {
+		return o, err
+	}
+	if db.Shared() {
+		o.Engine, o.StoreID = p.Node.Server(module).Database.Where(), db.StoreID()
+		return o, nil
+	}
+	o.Engine = engineFile
+	return o, nil
+}
+
+// describeFile adds the store of a placed module to an offer.
+func describeFile(ctx context.Context, p *Params, o *admin.MoveOffer) error {
+	err := storage.Peek(ctx, p.Node.DataDir, o.Module, func(ctx context.Context, db storage.DBTX) error {
+		return db.QueryRowContext(ctx, "SELECT page_size * page_count FROM pragma_page_size, pragma_page_count").Scan(&o.Bytes)
+	})
+	if err == nil {
+		o.StoreID, err = storeIDOf(p, o.Module)
+	}
+	return err
+}
+
+// storeIDOf returns the id of a placed module's store, also of one that could not be opened.
+func storeIDOf(p *Params, module string) (string, error) {
+	db := p.Modules.Store(module)
+	switch {
+	case db == nil:
+		return "", nil
+	case db.StoreID() != "" || db.Shared():
+		return db.StoreID(), nil
+	default:
+		return storage.RecordedStoreID(p.Node.DataDir, module)
+	}
+}
+
+// plan compares an offer with the module as this node has prepared it.
+func plan(ctx context.Context, p *Params, o admin.MoveOffer) (admin.MovePlan, error) {
+	out := admin.MovePlan{Module: o.Module, From: o.From, To: p.Node.Name, Kind: admin.MoveNoFiles, Engine: o.Engine, Bytes: o.Bytes}
+	own, err := describeStore(p, o.Module)
+	if err == nil {
+		err = checkEngine(ctx, p, o, own)
+	}
+	if err == nil {
+		out.Room, err = room(p.Node.DataDir, p.MinFree)
+	}
+	if err != nil {
+		return out, err
+	}
+	switch {
+	case o.Engine != engineFile:
+	case p.Book.SharesDir(o.From):
+		out.Kind = admin.MoveLock
+	default:
+		out.Kind = admin.MoveCopy
+		if err := p.Book.CanReceive(o.Module); err != nil {
+			return out, err
+		}
+		if err := checkRoom(p.Node.DataDir, o.Bytes, p.MinFree); err != nil {
+			return out, err
+		}
+	}
+	migrations, err := compareMigrations(o, own, out.To)
+	if err != nil {
+		return out, err
+	}
+	if migrations != "" {
+		when := "while calls wait. Calls fail if that takes more than 4 s"
+		if out.Kind == admin.MoveNoFiles || o.Stopped {
+			when = "when it starts the module"
+		}
+		out.Warnings = append(out.Warnings, fmt.Sprintf("Node %s has newer migrations (%s), and runs them %s. The module cannot move back before node %s is upgraded.",
+			out.To, migrations, when, o.From))
+	}
+	out.Warnings = append(out.Warnings, compareSettings(o, own, out.To)...)
+	if o.Stopped {
+		out.Warnings = append(out.Warnings, fmt.Sprintf("The module is stopped on node %s. Node %s will start it.", o.From, out.To))
+	}
+	return out, estimate(&out, o, p.Node.DataDir, migrations != "")
+}
+
+// checkEngine refuses a target that would not have the source's data.
+func checkEngine(ctx context.Context, p *Params, o, own admin.MoveOffer) error {
+	const same = "start both nodes with the same --database, --database-prefix and --database-modules; holon db copy moves data between files and a server"
+	onServer := func(o admin.MoveOffer) bool { return o.Engine != engineFile && o.Engine != engineNone }
+	if !onServer(o) || !onServer(own) {
+		if o.Engine == own.Engine {
+			return nil
+		}
+		return refuse(same, "for %s, node %s has %s and node %s has %s", o.Module, o.From, engineInWords(o.Engine), p.Node.Name, engineInWords(own.Engine))
+	}
+	// Two machines may know one server by different addresses, so the store decides.
+	storeID, err := storeOnServer(ctx, p, o.Module)
+	if err == nil && o.StoreID != "" && storeID != o.StoreID {
+		return refuse(same, "the database of node %s at %s does not have the data of %s that node %s uses", p.Node.Name, own.Engine, o.Module, o.From)
+	}
+	return err
+}
+
+func engineInWords(engine string) string {
+	switch engine {
+	case engineFile:
+		return "a file"
+	case engineNone:
+		return "no storage"
+	default:
+		return "the database at " + engine
+	}
+}
+
+// storeOnServer returns the id of the store that this node's database server has of a module, "" for none.
+func storeOnServer(ctx context.Context, p *Params, module string) (string, error) {
+	ctx, cancel := context.WithTimeout(ctx, p.Limits.Call)
+	defer cancel()
+	server := p.Node.Server(module)
+	schema, err := server.Schema(module)
+	if err != nil {
+		return "", err
+	}
+	pool := server.Database.Open(postgres.SessionOptions{Schema: schema, Name: "holon move", Loose: true}, 1)
+	standing, err := server.SchemaStateOf(ctx, pool, module)
+	if err = errors.Join(err, pool.Close()); err != nil {
+		return "", refuse("check --database on node "+p.Node.Name, "node %s cannot use the database at %s: %v", p.Node.Name, server.Database.Where(), err)
+	}
+	return standing.StoreID, nil
+}
+
+// compareMigrations refuses a target that lacks migrations of the source, and names those that only the target has.
+func compareMigrations(o, own admin.MoveOffer, to string) (newer string, err error) {
+	for _, part := range slices.Sorted(maps.Keys(o.Migrations)) {
+		if has, knows := o.Migrations[part], own.Migrations[part]; has > knows {
+			return "", refuse("upgrade node "+to+" first", "node %s (release %s) knows the migrations of %s up to %d, and node %s (release %s) has run them up to %d",
+				to, own.Release, part, knows, o.From, o.Release, has)
+		}
+	}
+	var parts []string
+	for _, part := range slices.Sorted(maps.Keys(own.Migrations)) {
+		if has, knows := o.Migrations[part], own.Migrations[part]; knows > has {
+			parts = append(parts, fmt.Sprintf("%s from %d to %d", part, has, knows))
+		}
+	}
+	return strings.Join(parts, ", "), nil
+}
+
+// What a pause consists of: syncs on each disk, calls between the nodes, and the stop and the start of a module in milliseconds. The syncs
+// were counted with strace, and restartMS is the processor time that module order takes.
+const (
+	sourceSyncs, targetSyncs, pauseCalls = 10, 16, 4
+	restartMS                            = 40
+)
+
+// estimate fills in the expected pause.
+func estimate(out *admin.MovePlan, o admin.MoveOffer, dataDir string, migrates bool) error {
+	switch {
+	case out.Kind == admin.MoveNoFiles:
+		out.PauseBasis = "the module starts on the target before it stops on the source"
+		return nil
+	case o.Stopped:
+		out.PauseBasis = "the module is stopped, so no call waits for the move"
+		return nil
+	}
+	syncMS, err := timeSync(dataDir)
+	out.PauseMS = 10 * math.Ceil((restartMS+sourceSyncs*o.SyncMS+targetSyncs*syncMS+pauseCalls*o.CallMS)/10)
+	out.PauseBasis = fmt.Sprintf("a sync takes %.1f ms on %s and %.1f ms on %s, and a call between them %.1f ms; running calls and a busy machine add to it",
+		o.SyncMS, o.From, syncMS, out.To, o.CallMS)
+	if migrates {
+		out.PauseBasis += ", and so do the migrations"
+	}
+	return err
+}
+
+// timeSync returns how long a small write takes to reach the disk of dir, in milliseconds: the median of three.
+func timeSync(dir string) (float64, error) {
+	f, err := os.CreateTemp(dir, ".sync-*")
+	if err != nil {
+		return 0, err
+	}
+	err = os.Remove(f.Name())
+	var times [3]time.Duration
+	for i := 0; i < len(times) && err == nil; i++ {
+		began := time.Now()
+		if _, err = f.Write(make([]byte, 4096)); err == nil {
+			err = f.Sync()
+		}
+		times[i] = time.Since(began)
+	}
+	slices.Sort(times[:])
+	return milliseconds(times[1]), errors.Join(err, f.Close())
+}

@@ -1,0 +1,179 @@
+package move
+
+import (
+	"context"
+	"errors"
+	"sync"
+
+	"holon/cmd/internal/admin"
+	"holon/cmd/internal/datadir/moves"
+	"holon/transport/status"
+)
+
+// Source leads the moves of modules away from its node, between Start and Stop.
+type Source struct {
+	p       *Params
+	workers workers
+
+	mu sync.Mutex
+	// departures has the latest one of each module, also when it has ended.
+	departures map[string]*departure
+}
+
+// NewSource returns a source that Start starts.
+func NewSource(p *Params) *Source { return &Source{p: p, departures: make(map[string]*departure)} }
+
+// Start allows moves, and goes on with those whose target has not confirmed.
+func (s *Source) Start(ctx context.Context) error {
+	records, err := s.p.Book.Records()
+	if err != nil {
+		return err
+	}
+	s.workers.start(ctx)
+	for _, r := range records.Unfinished() {
+		if r.State != moves.Given {
+			continue
+		}
+		plan := admin.MovePlan{ID: r.ID, Module: r.Module, From: r.From, To: r.To, Kind: admin.MoveKind(r.Kind)}
+		if err := s.launch(plan, r); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Stop gives up the moves that have not stopped their module yet, and waits for the hand-over of the others.
+func (s *Source) Stop() { s.workers.stop(s.p.Node.Name) }
+
+// Offer checks this side of a move, and returns what the target needs to check its own.
+func (s *Source) Offer(ctx context.Context, o admin.MoveOrder) (admin.MoveOffer, error) {
+	if d := s.departure(o.Module); d != nil && !d.progress.get().Step.Ended() {
+		if d.plan.To != o.To {
+			return admin.MoveOffer{}, refuse("watch or cancel that first: holon move "+o.Module+" --to "+d.plan.To, "module %s is moving to node %s", o.Module, d.plan.To)
+		}
+		plan := d.plan
+		plan.Running = true
+		return admin.MoveOffer{Running: &plan}, nil
+	}
+	release, err := s.p.Reserve(o.Module, "checking a move of")
+	if err != nil {
+		return admin.MoveOffer{}, err
+	}
+	offer, err := s.describe(ctx, o.Module)
+	if release(); err != nil {
+		return offer, explain(s.p.Node.Name, err)
+	}
+	for range 2 { // the first call may have to connect
+		if offer.CallMS, err = timeCall(ctx, s.p, o.To); err != nil {
+			return offer, err
+		}
+	}
+	offer.SyncMS, _ = timeSync(s.p.Node.DataDir) // it only estimates the pause, and a full disk is a reason to move
+	return offer, nil
+}
+
+// describe returns the part of an offer that needs no measuring, or why the module cannot leave.
+func (s *Source) describe(ctx context.Context, module string) (admin.MoveOffer, error) {
+	p := s.p
+	if err := errors.Join(p.Modules.CanMove(module), p.Modules.Steady()); err != nil {
+		return admin.MoveOffer{}, err
+	}
+	placed, running := p.Modules.State(module)
+	if !placed {
+		return admin.MoveOffer{}, refuse("holon members lists the nodes and their modules", "node %s does not run module %s", p.Node.Name, module)
+	}
+	offer, err := describeStore(p, module)
+	if err == nil && offer.Engine == engineFile {
+		err = describeFile(ctx, p, &offer)
+	}
+	offer.From, offer.Stopped = p.Node.Name, !running
+	return offer, err
+}
+
+// Begin begins a move that its target expects.
+func (s *Source) Begin(ctx context.Context, plan admin.MovePlan) (admin.MovePlan, error) {
+	r := moves.Record{ID: plan.ID, Module: plan.Module, From: s.p.Node.Name, To: plan.To, Kind: moves.Kind(plan.Kind)}
+	offer, err := s.describe(ctx, plan.Module)
+	if err != nil {
+		return plan, explain(s.p.Node.Name, err)
+	}
+	fits := r.Kind == moves.NoFiles
+	if offer.Engine == engineFile {
+		r.StoreID, fits = offer.StoreID, r.Kind == moves.Copy || r.Kind == moves.Lock
+	}
+	if last := s.departure(plan.Module); !fits || plan.ID == "" || plan.To == r.From || last != nil && last.plan.ID == plan.ID {
+		return plan, status.New(status.Invalid, "", "this is not the plan of a new move of %s from node %s", plan.Module, r.From)
+	}
+	return plan, s.launch(plan, r)
+}
+
+// launch runs a move, or what is left of one that was given before a restart.
+func (s *Source) launch(plan admin.MovePlan, r moves.Record) error {
+	life, leave, err := s.workers.enter(s.p.Node.Name)
+	if err != nil {
+		return err
+	}
+	release, err := s.p.Reserve(r.Module, "moving")
+	if err != nil {
+		leave()
+		return err
+	}
+	d := newDeparture(life, s.p, plan, r, release)
+	s.mu.Lock()
+	s.departures[r.Module] = d
+	s.mu.Unlock()
+	go func() {
+		defer leave()
+		d.run()
+	}()
+	return nil
+}
+
+func (s *Source) departure(module string) *departure {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.departures[module]
+}
+
+// Cancel gives a move up unless it is past the hand-over, and returns it when one of the two is certain.
+func (s *Source) Cancel(ctx context.Context, c admin.MoveCancel) (admin.Move, error) {
+	for _, m := range s.p.Journal.All() {
+		d := s.departure(m.Module)
+		if d == nil || d.plan.ID != c.ID {
+			continue
+		}
+		d.cancel(errCancelled)
+		select {
+		case <-d.decided:
+			return d.progress.get(), nil
+		case <-ctx.Done():
+			return admin.Move{}, ctx.Err()
+		}
+	}
+	return admin.Move{}, status.New(status.NotFound, "no_such_move", "node %s does not lead a move %q", s.p.Node.Name, c.ID)
+}
+
+// Answer says what has become of a move. It changes nothing, so any node may ask.
+func (s *Source) Answer(_ context.Context, q admin.MoveQuery) (admin.MoveAnswer, error) {
+	_, leave, err := s.workers.enter(s.p.Node.Name) // before that, the cluster has not agreed to the node's stores
+	if err != nil {
+		return admin.MoveAnswer{}, err
+	}
+	defer leave()
+	// In this order: a move stops being pending only after its record is on disk.
+	if d := s.departure(q.Module); d != nil && d.plan.ID == q.ID && d.pending() {
+		return admin.MoveAnswer{Pending: true}, nil
+	}
+	records, err := s.p.Book.Records()
+	if err != nil {
+		return admin.MoveAnswer{}, explain(s.p.Node.Name, err)
+	}
+	if r, ok := records.Find(q.ID); ok && r.State == moves.Given {
+		return admin.MoveAnswer{Given: true}, nil
+	}
+	if placed, _ := s.p.Modules.State(q.Module); !placed {
+		return admin.MoveAnswer{}, nil
+	}
+	storeID, err := storeIDOf(s.p, q.Module)
+	return admin.MoveAnswer{Has: true, StoreID: storeID}, explain(s.p.Node.Name, err)
+}

@@ -1,0 +1,198 @@
+package move
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	"holon/cmd/internal/admin"
+	"holon/cmd/internal/datadir/moves"
+	"holon/cmd/internal/node/telemetry"
+	"holon/transport/status"
+	"holon/transport/trust"
+)
+
+// Target follows the moves of modules to its node, between Start and Stop.
+type Target struct {
+	p       *Params
+	workers workers
+
+	mu sync.Mutex
+	// arrivals has the latest one of each module, also when it has ended.
+	arrivals map[string]*arrival
+}
+
+// NewTarget returns a target that Start starts.
+func NewTarget(p *Params) *Target { return &Target{p: p, arrivals: make(map[string]*arrival)} }
+
+// Start allows moves, and goes on with those that have left a whole copy.
+func (t *Target) Start(ctx context.Context) error {
+	records, err := t.p.Book.Records()
+	if err != nil {
+		return err
+	}
+	t.workers.start(ctx)
+	for _, r := range records.Unfinished() {
+		if r.State != moves.Whole {
+			continue
+		}
+		release, err := t.p.Reserve(r.Module, "receiving")
+		if err == nil {
+			err = t.launch(r, 0, release)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Stop removes partial copies, and cancels the start of a module that is under way. Whole copies stay for the next start.
+func (t *Target) Stop() { t.workers.stop(t.p.Node.Name) }
+
+// Expect checks an offer. Unless it is a dry run, the target then accepts the messages of that move from its source.
+func (t *Target) Expect(ctx context.Context, e admin.MoveExpectation) (out admin.MovePlan, err error) {
+	p, o := t.p, e.Offer
+	_, leave, err := t.workers.enter(p.Node.Name)
+	if err != nil {
+		return out, err
+	}
+	defer leave()
+	if a := t.arrival(o.Module); a != nil {
+		if err := a.makeWay(ctx, e.ID == ""); err != nil {
+			return out, err
+		}
+	}
+	release, err := prepare(ctx, p, o.Module)
+	if err != nil {
+		return out, err
+	}
+	if out, err = plan(ctx, p, o); err == nil {
+		_, err = timeCall(ctx, p, o.From)
+	}
+	if out.ID = e.ID; err == nil && e.ID != "" {
+		r := moves.Record{ID: e.ID, Module: o.Module, From: o.From, To: p.Node.Name, Kind: moves.Kind(out.Kind)}
+		if r.Kind != moves.NoFiles {
+			r.StoreID = o.StoreID
+		}
+		if err = t.launch(r, o.Bytes, release); err == nil {
+			return out, nil
+		}
+	}
+	p.Modules.Remove(ctx, o.Module)
+	release()
+	return out, explain(p.Node.Name, err)
+}
+
+// prepare reserves and wires a module that is to come to this node.
+func prepare(ctx context.Context, p *Params, module string) (release func(), err error) {
+	if err := errors.Join(p.Modules.CanMove(module), p.Modules.Steady()); err != nil {
+		return nil, explain(p.Node.Name, err)
+	}
+	if release, err = p.Reserve(module, "receiving"); err != nil {
+		return nil, err
+	}
+	if placed, _ := p.Modules.State(module); placed {
+		err = refuse("choose another node", "node %s has module %s already", p.Node.Name, module)
+	} else if err = p.Modules.Prepare(ctx, module); err == nil {
+		return release, nil
+	}
+	release()
+	return nil, explain(p.Node.Name, err)
+}
+
+func (t *Target) launch(r moves.Record, bytes int64, release func()) error {
+	life, leave, err := t.workers.enter(t.p.Node.Name)
+	if err != nil {
+		return err
+	}
+	a := newArrival(life, t.p, r, bytes, release)
+	t.mu.Lock()
+	t.arrivals[r.Module] = a
+	t.mu.Unlock()
+	go func() {
+		defer leave()
+		if a.run(); a.taken && a.startError == "" {
+			tidy(t.p, r.Module)
+		}
+	}()
+	return nil
+}
+
+func (t *Target) arrival(module string) *arrival {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.arrivals[module]
+}
+
+// Receive handles a message of a source. peer is the node that has sent it, as far as that is proved.
+func (t *Target) Receive(ctx context.Context, peer *trust.Peer, m admin.MoveMessage) (admin.MoveAck, error) {
+	_, leave, err := t.workers.enter(t.p.Node.Name)
+	if err != nil {
+		return admin.MoveAck{}, err
+	}
+	defer leave()
+	a := t.arrival(m.Module)
+	if a == nil || a.record.ID != m.ID {
+		return t.recall(m)
+	}
+	// A source that has given the module and restarted may have a certificate without it.
+	decides := m.Kind == admin.MessageGiven || m.Kind == admin.MessageCancel
+	if !peer.Is(a.record.From) || !decides && !peer.Runs(m.Module) {
+		a.progress.logger.Warn("a message of a move was refused: it is not from the source", telemetry.AuditKey, "refusal", "node", peer.Node)
+		return admin.MoveAck{}, status.New(status.PermissionDenied, "caller_unproved", "only node %s may send this move, with a certificate that names %s", a.record.From, m.Module)
+	}
+	if a.record.Kind == moves.NoFiles && m.Kind == admin.MessageLast {
+		return t.receiveSlowly(ctx, a, m)
+	}
+	ack, err := a.receive(ctx, m)
+	return ack, explain(t.p.Node.Name, err)
+}
+
+// receiveSlowly is for a message that starts a module, which may take longer than a call.
+func (t *Target) receiveSlowly(ctx context.Context, a *arrival, m admin.MoveMessage) (admin.MoveAck, error) {
+	_, leave, err := t.workers.enter(t.p.Node.Name)
+	if err != nil {
+		return admin.MoveAck{}, err
+	}
+	failure := make(chan error, 1)
+	go func() {
+		defer leave()
+		_, err := a.receive(ctx, m)
+		failure <- err
+	}()
+	select {
+	case err := <-failure:
+		return admin.MoveAck{}, explain(t.p.Node.Name, err)
+	case <-time.After(t.p.Limits.Call / 2):
+		return admin.MoveAck{Starting: true}, nil
+	}
+}
+
+// tidy removes the copy that this node has kept of a module that is back. That takes time, so it comes after the pause.
+func tidy(p *Params, module string) {
+	if err := p.Book.Tidy(module); err != nil {
+		p.Journal.log.Warn("an old copy of a module was not removed; the next start tries again", "module", module, "err", err)
+	}
+}
+
+// recall answers a message of a move that is over.
+func (t *Target) recall(m admin.MoveMessage) (ack admin.MoveAck, err error) {
+	records, err := t.p.Book.Records()
+	if err != nil {
+		return ack, explain(t.p.Node.Name, err)
+	}
+	if m.Kind != admin.MessageGiven || !records.Took(m.ID) {
+		return ack, noSuchMove(t.p.Node.Name, m.Module)
+	}
+	if placed, running := t.p.Modules.State(m.Module); placed && !running {
+		ack.StartError = "the module is stopped; holon health says why"
+	}
+	return ack, nil
+}
+
+func noSuchMove(node, module string) error {
+	return status.New(status.NotFound, "no_such_move", "node %s does not know this move of %s: it has restarted or given the move up", node, module).
+		With(status.DetailHint, "move again")
+}

@@ -1,0 +1,103 @@
+package ports
+
+import (
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/coreos/go-systemd/v22/activation"
+
+	"holon/cmd/internal/terminal/exit"
+)
+
+// Sockets are listening sockets that whoever started the process holds open for it, by the port they are for: one for each
+// address of it. They outlive the process: what connects while it restarts waits in them instead of being refused.
+type Sockets map[string][]net.Listener
+
+// socketNames are the ports that can be handed over. Where no socket has such a name, all are for the first.
+var socketNames = []string{"http", "admin", "health", Redirect}
+
+// InheritSockets takes what LISTEN_FDS hands over (sd_listen_fds(3)), named by LISTEN_FDNAMES.
+func InheritSockets() (Sockets, error) {
+	return takeSockets(activation.Files(true))
+}
+
+func takeSockets(files []*os.File) (Sockets, error) {
+	taken := make(Sockets)
+	named := slices.ContainsFunc(files, func(f *os.File) bool { return slices.Contains(socketNames, f.Name()) })
+	for _, f := range files {
+		name := f.Name()
+		if !named {
+			name = socketNames[0]
+		}
+		ln, err := net.FileListener(f)
+		_ = f.Close() // the listener has a descriptor of its own
+		switch {
+		case err != nil:
+			err = fmt.Errorf("socket %q cannot listen: %w", name, err)
+		case !slices.Contains(socketNames, name):
+			err = errors.Join(fmt.Errorf("socket %q has no name of a node's port", name), ln.Close())
+		default:
+			taken[name] = append(taken[name], ln)
+			continue
+		}
+		return nil, &exit.Error{Code: exit.Config, Text: fmt.Sprintf("take over sockets (LISTEN_FDS): %v", errors.Join(err, taken.Close())),
+			Next: "name each socket one of " + strings.Join(socketNames, ", ") + " (FileDescriptorName= of a systemd socket)"}
+	}
+	return taken, nil
+}
+
+// Copy returns sockets of their own for the same ports.
+func (s Sockets) Copy() (Sockets, error) {
+	copies := make(Sockets, len(s))
+	for name, all := range s {
+		for _, ln := range all {
+			again, err := copyOf(ln)
+			if err != nil {
+				return nil, errors.Join(fmt.Errorf("copy the socket for the %s port: %w", name, err), copies.Close())
+			}
+			copies[name] = append(copies[name], again)
+		}
+	}
+	return copies, nil
+}
+
+func copyOf(ln net.Listener) (net.Listener, error) {
+	file, err := ln.(interface{ File() (*os.File, error) }).File()
+	if err != nil {
+		return nil, err
+	}
+	again, err := net.FileListener(file)
+	return again, errors.Join(err, file.Close())
+}
+
+// take returns the sockets for a port, and leaves those for others.
+func (s Sockets) take(name string) []net.Listener {
+	all := s[name]
+	delete(s, name)
+	return all
+}
+
+// left fails when nobody has taken a socket: who connects to it would wait for ever.
+func (s Sockets) left() error {
+	for name := range s {
+		return &exit.Error{Code: exit.Config, Text: fmt.Sprintf("the service manager passed a socket for the %s port (LISTEN_FDS), but this node has no such port", name),
+			Next: "remove the socket, or let the node open that port (run the gateway for http, with TLS for http.redirect; set --health-addr for health)"}
+	}
+	return nil
+}
+
+// Close closes those that nobody took.
+func (s Sockets) Close() error {
+	var errs []error
+	for _, all := range s {
+		for _, ln := range all {
+			errs = append(errs, ln.Close())
+		}
+	}
+	clear(s)
+	return errors.Join(errs...)
+}

@@ -1,0 +1,191 @@
+// Package fleet runs a program's nodes as processes on free ports of loopback, with their data in a temporary folder. It kills, stops and
+// freezes them, delays and cuts the links between them, and leaves nothing behind.
+package fleet
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"holon/cmd/internal/admin"
+	"holon/cmd/internal/process"
+	"holon/cmd/internal/program"
+)
+
+// NodeCommand is the hidden command that runs a node of a fleet.
+const NodeCommand = "fleet-node"
+
+// Options say what a fleet is made of.
+type Options struct {
+	Program program.Program
+	// Verb is the command that runs the fleet, for the name of its folder. Empty means chaos.
+	Verb string
+	// Env is the caller's environment. Nodes get it without the variables that holon reads.
+	Env []string
+	// Settings are those of all nodes; nil means the defaults.
+	Settings *Settings
+	// Placement has the modules of each node, as Program.Apart returns them.
+	Placement [][]string
+	// Links makes Delay, Cut and RTT work. RTT is the round-trip time of a link without a fault.
+	Links bool
+	RTT   time.Duration
+	// Args are further flags of NodeCommand.
+	Args []string
+}
+
+// Fleet is the nodes of one cluster. Its methods are safe for concurrent use, except Add and Close.
+type Fleet struct {
+	// Dir has the data and the logs.
+	Dir string
+	// Nodes begin with that of the gateway.
+	Nodes []*Node
+
+	options Options
+	binary  string
+	group   *nodeProcess.Group
+	schemas schemas
+	// waiting are the goroutines that wait for processes.
+	waiting sync.WaitGroup
+
+	// mu guards what follows, and the state of each node.
+	mu      sync.Mutex
+	faults  map[[2]*Node]link
+	crashes []Crash
+}
+
+// Crash is the end of a node that had started, and that nobody killed or stopped through the fleet.
+type Crash struct {
+	// How is the exit status or the signal, and Log the end of the node's log.
+	Node, How, Log string
+}
+
+// New makes the folder of a fleet, and starts no node. Close must follow.
+func New(o Options) (f *Fleet, err error) {
+	if o.Settings == nil {
+		if o.Settings, err = LoadSettings(o.Program, Sources{}); err != nil {
+			return nil, err
+		}
+	}
+	f = &Fleet{options: o, faults: make(map[[2]*Node]link), schemas: newSchemas(o.Program, o.Settings.database)}
+	if f.binary, err = os.Executable(); err != nil {
+		return nil, fmt.Errorf("find the binary to run nodes with: %w", err)
+	}
+	tmp, err := filepath.Abs(os.TempDir())
+	if err == nil {
+		f.group, err = process.New(tmp, o.Program.Name+"-"+cmp.Or(o.Verb, "chaos")+"-")
+	}
+	if err != nil {
+		return nil, err
+	}
+	f.Dir = f.group.Dir
+	if err := errors.Join(os.Mkdir(f.tmp(), 0o700), os.WriteFile(filepath.Join(f.Dir, configFile), o.Settings.file, 0o600)); err != nil {
+		return nil, errors.Join(err, f.group.Close())
+	}
+	for _, modules := range o.Placement {
+		name := strings.Join(modules, "-")
+		if slices.Contains(modules, "gateway") {
+			name = "edge"
+		}
+		if len(name) > maxName || slices.ContainsFunc(f.Nodes, func(n *Node) bool { return n.Name == name }) {
+			name = fmt.Sprintf("node-%d", len(f.Nodes)+1)
+		}
+		f.Add(name, "", modules...)
+	}
+	return f, nil
+}
+
+// maxName is the length of the longest name that is made of a node's modules.
+const maxName = 32
+
+// Add adds a node, and does not start it. dataDir is relative to Dir.
+func (f *Fleet) Add(name, dataDir string, modules ...string) *Node {
+	n := &Node{Name: name, Modules: modules, fleet: f, dataDir: filepath.Join(f.Dir, dataDir)}
+	f.Nodes = append(f.Nodes, n)
+	return n
+}
+
+// Start returns when all nodes are ready. The first one founds the cluster that the others join.
+func (f *Fleet) Start(ctx context.Context) error {
+	if err := f.schemas.check(ctx); err != nil {
+		return err
+	}
+	if err := f.Nodes[0].Start(ctx); err != nil {
+		return err
+	}
+	others, ctx := errgroup.WithContext(ctx)
+	for _, n := range f.Nodes[1:] {
+		others.Go(func() error { return n.Start(ctx) })
+	}
+	return others.Wait()
+}
+
+// Close kills every process, frozen or not, and removes the folder and the fleet's schemas.
+func (f *Fleet) Close() error {
+	for _, n := range f.Nodes {
+		n.Kill()
+	}
+	f.waiting.Wait()
+	return errors.Join(f.group.Close(), f.schemas.drop())
+}
+
+// URL is the address of the gateway's API.
+func (f *Fleet) URL() string { return f.options.Settings.scheme + "://" + f.Nodes[0].Address("http") }
+
+// Edge is the node with the gateway, as a command finds it.
+func (f *Fleet) Edge() admin.Target {
+	n, _ := f.Nodes[0].Target()
+	return n
+}
+
+// Crashes returns the crashes so far.
+func (f *Fleet) Crashes() []Crash {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return slices.Clone(f.crashes)
+}
+
+// Run runs a command in the caller's folder, with further variables. holon's verbs in it have the fleet's settings, and find its nodes and no
+// others. When ctx ends, the command and its children get SIGTERM, and a second later SIGKILL. No child outlives Run, unless it has left the
+// process group.
+func (f *Fleet) Run(ctx context.Context, argv, env []string, stdout, stderr io.Writer) error {
+	g, err := process.New(f.Dir, "command-")
+	if err != nil {
+		return err
+	}
+	defer func() { _ = g.Close() }() // its folder goes with the fleet's
+	c := exec.CommandContext(ctx, argv[0], argv[1:]...)
+	c.Env = slices.Concat(without(f.options.Env, "HOLON_"), f.environment(f.Nodes[0]), env)
+	c.Stdout, c.Stderr, c.Cancel = stdout, stderr, g.Terminate
+	g.Adopt(c)
+	if err := c.Run(); !errors.Is(err, exec.ErrWaitDelay) { // which only says that a child was left
+		return err
+	}
+	return nil
+}
+
+// environment returns the variables that give a process the fleet's settings and a node's data dir.
+func (f *Fleet) environment(n *Node) []string {
+	return append(f.options.Settings.environment(f.schemas.prefix),
+		"HOLON_CONFIG="+filepath.Join(f.Dir, configFile), "HOLON_DATA_DIR="+n.dataDir, "TMPDIR="+f.tmp())
+}
+
+// tmp is the TMPDIR of nodes and commands: a process that is killed cannot remove its files.
+func (f *Fleet) tmp() string { return filepath.Join(f.Dir, "tmp") }
+
+// without returns an environment without the entries that begin with one of the prefixes.
+func without(env []string, prefixes ...string) []string {
+	return slices.DeleteFunc(slices.Clone(env), func(entry string) bool {
+		return slices.ContainsFunc(prefixes, func(prefix string) bool { return strings.HasPrefix(entry, prefix) })
+	})
+}

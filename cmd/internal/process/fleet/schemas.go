@@ -1,0 +1,80 @@
+package fleet
+
+import (
+	"context"
+	"crypto/rand"
+	"database/sql"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"holon/cmd/internal/program"
+	"holon/cmd/internal/terminal/exit"
+	"holon/modules/storage/postgres"
+)
+
+// serverWithin is how long the database server has for a statement about a fleet's schemas.
+const serverWithin = 30 * time.Second
+
+// schemas are those of one fleet on a named database.
+type schemas struct {
+	program program.Program
+	// database is nil if the modules have files.
+	database *postgres.Config
+	prefix   string
+	// allowed says that check has passed, so that nodes may have made schemas.
+	allowed bool
+}
+
+func newSchemas(p program.Program, database *postgres.Config) schemas {
+	return schemas{program: p, database: database, prefix: "chaos_" + strings.ToLower(rand.Text()[:8]) + "_"}
+}
+
+// check returns an error unless the role may create schemas. A node would wait for the server, or advise to create them by hand.
+func (s *schemas) check(ctx context.Context) error {
+	if s.database == nil {
+		return nil
+	}
+	var role string
+	err := s.use(ctx, func(ctx context.Context, db *sql.DB) error {
+		return db.QueryRowContext(ctx, "SELECT current_user, has_database_privilege(current_database(), 'CREATE')").Scan(&role, &s.allowed)
+	})
+	if err != nil {
+		return fmt.Errorf("reach the database %s: %w", s.database.Where(), err)
+	}
+	if !s.allowed {
+		return &exit.Error{Code: exit.Config, Text: fmt.Sprintf("role %s may not create schemas in %s, and each run needs its own", role, s.database.Where()),
+			Next: "name a database that this role owns, or GRANT CREATE ON DATABASE to it"}
+	}
+	return nil
+}
+
+// drop needs nodes that have ended. It also runs after Ctrl-C.
+func (s *schemas) drop() error {
+	if !s.allowed {
+		return nil
+	}
+	var names []string
+	for _, module := range s.program.Names() {
+		names = append(names, pgx.Identifier{s.prefix + module}.Sanitize())
+	}
+	statement := "DROP SCHEMA IF EXISTS " + strings.Join(names, ", ") + " CASCADE"
+	err := s.use(context.Background(), func(ctx context.Context, db *sql.DB) error {
+		_, err := db.ExecContext(ctx, statement)
+		return err
+	})
+	if err != nil {
+		return fmt.Errorf("the run's schemas stay in %s: %w\n  → run this there: %s", s.database.Where(), err, statement)
+	}
+	return nil
+}
+
+func (s *schemas) use(ctx context.Context, do func(context.Context, *sql.DB) error) error {
+	ctx, cancel := context.WithTimeout(ctx, serverWithin)
+	defer cancel()
+	db := s.database.Open(postgres.SessionOptions{Name: s.program.Name + " chaos", Patient: true}, 1)
+	defer func() { _ = db.Close() }() // the statement has committed
+	return do(ctx, db)
+}

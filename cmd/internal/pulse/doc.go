@@ -1,2 +1,0 @@
-// Package pulse draws the live map of a cluster from what its nodes have counted. It keeps no history.
-package pulse

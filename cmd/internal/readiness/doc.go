@@ -1,2 +1,0 @@
-// Package readiness decides whether a node can serve, drains it, and tells the cluster. Package adminapi answers the probes.
-package readiness

@@ -1,9 +1,0 @@
-package readiness
-
-import (
-	"testing"
-
-	"holon/cluster/clustertest"
-)
-
-func TestMain(m *testing.M) { clustertest.VerifyTestMain(m) }

@@ -1,0 +1,154 @@
+package advertise
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+)
+
+// Auto has the address chosen by the route to a seed.
+const Auto = "auto"
+
+// Choice is an address and the reason for it.
+type Choice struct {
+	Addr netip.Addr
+	Why  string
+	// Others are the addresses that might have been right as well. Only a guess has any.
+	Others []Assigned
+}
+
+// ErrNotYet marks the failure to resolve a name that DNS may get later.
+var ErrNotYet = errors.New("DNS does not have the name")
+
+// ErrIsolated says that no other machine can reach this one.
+var ErrIsolated = errors.New("this machine has only loopback and link-local addresses")
+
+// Choose returns the address that a value of --listen means: auto, an interface, a network or a host name.
+func (m Machine) Choose(ctx context.Context, listen string, seeds []Seed) (Choice, error) {
+	if listen == Auto {
+		return m.auto(seeds)
+	}
+	if network, err := netip.ParsePrefix(listen); err == nil {
+		in := m.where(func(a Assigned) bool { return network.Contains(a.Addr) })
+		if len(in) == 0 {
+			return Choice{}, fmt.Errorf("this machine has no address in %s; %s", listen, m.has())
+		}
+		return m.among(in, seeds, "this machine's address in "+listen), nil
+	}
+	if on := m.where(func(a Assigned) bool { return a.Interface == listen }); len(on) > 0 {
+		return m.among(on, seeds, "the address of interface "+listen), nil
+	}
+	return m.named(ctx, listen, seeds)
+}
+
+// named chooses among the addresses of a host name.
+func (m Machine) named(ctx context.Context, name string, seeds []Seed) (Choice, error) {
+	addrs, err := m.resolve(ctx, name)
+	switch {
+	case err != nil && strings.Contains(name, "."):
+		return Choice{}, fmt.Errorf("%w: %w", ErrNotYet, err)
+	case err != nil:
+		return Choice{}, fmt.Errorf("%s is neither a known host name nor an interface with an address; %s", name, m.has())
+	}
+	// Many machines have their own name in /etc/hosts as 127.0.1.1.
+	own := m.where(func(a Assigned) bool {
+		return slices.Contains(addrs, a.Addr) && (!a.Addr.IsLoopback() || strings.EqualFold(name, "localhost"))
+	})
+	if len(own) == 0 {
+		return Choice{}, fmt.Errorf("%s resolves to %s, where other machines do not reach this one; %s", name, addrs[0], m.has())
+	}
+	return m.among(own, seeds, "the address of "+name), nil
+}
+
+// anywhere are addresses that only a default route leads to: they are reserved for documentation.
+var anywhere = []netip.Addr{netip.MustParseAddr("203.0.113.1"), netip.MustParseAddr("2001:db8::1")}
+
+// auto takes the address of the route to a seed. Without one it takes the machine's only address, or else that of the default route.
+func (m Machine) auto(seeds []Seed) (Choice, error) {
+	usable := m.usable()
+	if c, ok := m.towards(seeds, usable); ok {
+		return c, nil
+	}
+	if len(usable) == 0 {
+		return Choice{}, ErrIsolated
+	}
+	apart := func(from Assigned) []Assigned {
+		return slices.DeleteFunc(slices.Clone(usable), func(a Assigned) bool { return a.Interface == from.Interface })
+	}
+	for _, to := range anywhere {
+		from, _ := m.Route(to)
+		if i := slices.IndexFunc(usable, func(a Assigned) bool { return a.Addr == from }); i >= 0 {
+			return Choice{Addr: from, Why: "the default route is on " + usable[i].Interface, Others: apart(usable[i])}, nil
+		}
+	}
+	if len(apart(usable[0])) > 0 {
+		return Choice{}, fmt.Errorf("no route to a seed and no default route says which network the nodes are in; %s", m.has())
+	}
+	return Choice{Addr: usable[0].Addr, Why: usable[0].Interface + " is the only interface to other machines"}, nil
+}
+
+// towards returns the candidate that a seed names, or else the one that packets to a seed come from.
+func (m Machine) towards(seeds []Seed, candidates []Assigned) (c Choice, ok bool) {
+	for _, s := range seeds {
+		for _, to := range s.Addrs {
+			from, _ := m.Route(to)
+			switch i := slices.IndexFunc(candidates, func(a Assigned) bool { return a.Addr == to || a.Addr == from }); {
+			case i < 0 || to.IsLoopback():
+			case m.Has(to) && candidates[i].Addr == to:
+				return Choice{Addr: to, Why: fmt.Sprintf("seed %s names this address of %s", s.Host, candidates[i].Interface)}, true
+			case !ok:
+				c, ok = Choice{Addr: from, Why: fmt.Sprintf("the route to seed %s is on %s", s.Host, candidates[i].Interface)}, true
+			}
+		}
+	}
+	return c, ok
+}
+
+// among chooses one of the addresses that the user has narrowed the choice to.
+func (m Machine) among(candidates []Assigned, seeds []Seed, why string) Choice {
+	if c, ok := m.towards(seeds, candidates); ok {
+		return Choice{Addr: c.Addr, Why: why}
+	}
+	first := candidates[0]
+	others := slices.DeleteFunc(candidates, func(a Assigned) bool { return a.Interface == first.Interface })
+	return Choice{Addr: first.Addr, Why: why, Others: others}
+}
+
+// where returns the addresses that match, the best first: global before link-local and loopback, IPv4 before IPv6. Link-local IPv6
+// addresses are left out, because gossip cannot carry their zone.
+func (m Machine) where(match func(Assigned) bool) []Assigned {
+	found := slices.DeleteFunc(slices.Clone(m.Addrs), func(a Assigned) bool { return !match(a) || a.Addr.Is6() && a.Addr.IsLinkLocalUnicast() })
+	rank := func(a Assigned) int {
+		if !a.Addr.IsGlobalUnicast() {
+			return 1000 + a.Addr.BitLen()
+		}
+		return a.Addr.BitLen()
+	}
+	slices.SortStableFunc(found, func(a, b Assigned) int { return rank(a) - rank(b) })
+	return found
+}
+
+// usable are the addresses that other machines may reach. Private ones count.
+func (m Machine) usable() []Assigned {
+	return m.where(func(a Assigned) bool { return a.Addr.IsGlobalUnicast() })
+}
+
+// has lists them for an error.
+func (m Machine) has() string {
+	if len(m.usable()) == 0 {
+		return "it has only loopback and link-local addresses"
+	}
+	return "this machine has " + List(m.usable())
+}
+
+// List writes addresses for a message.
+func List(addrs []Assigned) string {
+	texts := make([]string, len(addrs))
+	for i, a := range addrs {
+		texts[i] = a.String()
+	}
+	return strings.Join(texts, ", ")
+}

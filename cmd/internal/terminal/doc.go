@@ -1,0 +1,2 @@
+// Package terminal writes for people and programs: tables, sizes, addresses and JSON.
+package terminal

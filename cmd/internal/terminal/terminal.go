@@ -1,0 +1,13 @@
+package terminal
+
+import (
+	"os"
+
+	"github.com/mattn/go-isatty"
+)
+
+// Terminal reports whether a person is at the other end of what a command reads or writes.
+func Terminal(stream any) bool {
+	f, ok := stream.(*os.File)
+	return ok && isatty.IsTerminal(f.Fd())
+}

@@ -1,2 +1,0 @@
-// Package text writes for people and programs: tables, sizes, addresses and JSON.
-package text
