@@ -50,7 +50,7 @@ COUNT    ?= 1
 JOBS       ?= $(shell echo $$(($$(getconf _NPROCESSORS_ONLN) + 1)))
 TEST_FLAGS := -vet=off -p $(JOBS) -parallel $(JOBS) -timeout 25m -ldflags=-X=holon/modules/user/internal/core.cheapHashes=yes
 GO_TEST    := $(GO) test
-# The slow tests of cmd/holon wait the most, so twice as many of them run at once.
+# The slow tests of cmd/systemtest wait the most, so twice as many of them run at once.
 WAITING    := -parallel $(shell echo $$((2 * $(JOBS))))
 # $(call timed,NAME) is a go test that keeps its output in bin/logs/NAME.json, and prints the time of each slow test.
 timed = GOGC=400 $(CURDIR)/bin/tools/gotestsum --format-hide-empty-pkg --hide-summary skipped --jsonfile $(CURDIR)/bin/logs/$(1).json \
@@ -71,7 +71,7 @@ with_proofs   = $(call packages_with,$(1),testenv\.(Long)?Proof)
 CONCURRENT = $(filter-out holon/docs holon/cmd/internal/develop/scaffold holon/modules/storage/move,$(call packages_with,.,^\s*go [a-z]|\.Go\b|AfterFunc))
 
 # The Go modules inside this one, except the one that only pins Caddy. Their tests run bin/holon, which Go's cache of results ignores.
-NESTED      := cmd/conduit cmd/interop cmd/release cmd/shop
+NESTED      := docs/examples/conduit cmd/systemtest/interop cmd/release docs/examples/shop
 WITH_BINARY := HOLON_TEST_BINARY="$(CURDIR)/bin/holon"
 FUZZED       = $(shell grep -rl --include='*_test.go' '^func Fuzz' . | xargs -n 1 dirname | sort -u)
 SQLC_FILES   = $(shell find cmd modules -name sqlc.yaml)
@@ -117,14 +117,14 @@ bin/tools/gotestsum:
 # The brokers' tests run by themselves, because RabbitMQ starts very slowly on a busy machine.
 race: bin/tools/gotestsum ## run the tests of concurrent code with the race detector, except those that are too slow with it
 	@$(RACE_ENV) RAPID_CHECKS=10 $(call timed,race) $(TEST_FLAGS) $(RACE) -shuffle=on $(CONCURRENT)
-	@cd cmd/interop && $(RACE_ENV) $(call timed,brokers) $(TEST_FLAGS) $(RACE) -count=1 ./broker/...
+	@cd cmd/systemtest/interop && $(RACE_ENV) $(call timed,brokers) $(TEST_FLAGS) $(RACE) -count=1 ./broker/...
 
-# remaining runs the tests that make test and make race have both left out. Some tests of cmd/holon need the machine for
+# remaining runs the tests that make test and make race have both left out. Some tests of cmd/systemtest need the machine for
 # themselves, so that package runs alone.
 remaining: bin/tools/gotestsum
 	@set -ef; set -- $$(awk -f .ci/remaining.awk bin/logs/test.json bin/logs/race.json); run=$$1; shift; \
-	$(call timed,system) $(TEST_FLAGS) $(WAITING) -run "$$run" ./cmd/holon; \
-	$(call timed,remaining) $(TEST_FLAGS) -run "$$run" $$(printf '%s\n' "$$@" | grep -vx holon/cmd/holon)
+	$(call timed,system) $(TEST_FLAGS) $(WAITING) -run "$$run" ./cmd/systemtest; \
+	$(call timed,remaining) $(TEST_FLAGS) -run "$$run" $$(printf '%s\n' "$$@" | grep -vx holon/cmd/systemtest)
 
 nested: build bin/tools/gotestsum ## test the nested Go modules: the examples, the console in a browser, HTTP/2, gRPC, ACME, ORMs, the image
 	@for dir in $(NESTED); do \
@@ -141,13 +141,13 @@ check: build bin/tools/gotestsum ## everything that a change must pass, with the
 prove: build bin/tools/gotestsum ## run what is too long for make check: the proofs, fuzzing, vet for macOS and a second build; about an hour
 	@$(call steps,darwin reproducible proofs fuzz)
 
-# -short leaves out the slow tests that are no proofs. Some proofs need the machine for themselves, so cmd/holon runs alone.
+# -short leaves out the slow tests that are no proofs. Some proofs need the machine for themselves, so cmd/systemtest runs alone.
 proofs: export HOLON_TEST_LONG := 1
 proofs: export PATH := $(CURDIR)/bin/tools:$(PATH)
 proofs:
 	GOBIN="$(CURDIR)/bin/tools" $(GO) install $(LITESTREAM)
-	@$(call timed,proofs-system) $(TEST_FLAGS) -timeout 1h -short -count=1 ./cmd/holon
-	@$(call timed,proofs) $(TEST_FLAGS) -short -count=1 $(filter-out holon/cmd/holon,$(call with_proofs,.))
+	@$(call timed,proofs-system) $(TEST_FLAGS) -timeout 1h -short -count=1 ./cmd/systemtest
+	@$(call timed,proofs) $(TEST_FLAGS) -short -count=1 $(filter-out holon/cmd/systemtest,$(call with_proofs,.))
 	@$(foreach dir,$(NESTED),$(if $(call with_proofs,$(dir)),\
 	  (cd $(dir) && $(WITH_BINARY) $(call timed,proofs-$(notdir $(dir))) $(TEST_FLAGS) -p 1 -short -count=1 $(call with_proofs,$(dir))) &&)) true
 
@@ -191,11 +191,11 @@ bench: ## run the benchmarks, COUNT times each, in a form benchstat reads
 	go test -run '^$$' -bench . -benchmem -count $(COUNT) ./...
 	cd cmd/release/bench/rpc && go test -run '^$$' -bench . -benchmem -count $(COUNT) ./...
 	cd cmd/release/bench && go test -run '^$$' -bench . -timeout 1h -count $(COUNT) .
-	cd cmd/interop/broker && go test -run '^$$' -bench . -timeout 1h -count $(COUNT) .
+	cd cmd/systemtest/interop/broker && go test -run '^$$' -bench . -timeout 1h -count $(COUNT) .
 
 generate: ## write generated code and files anew
 	@for f in $(SQLC_FILES); do echo $$f; $(SQLC) generate -f $$f || exit 1; done
-	for dir in . cmd/conduit; do go generate -C $$dir -skip sqlc ./... || exit 1; done
+	for dir in . docs/examples/conduit; do go generate -C $$dir -skip sqlc ./... || exit 1; done
 	go run ./cmd/holon config reference > configs/examples/holon.yaml.new && mv configs/examples/holon.yaml.new configs/examples/holon.yaml
 	go run ./cmd/holon new deploy configs/examples/deploy --force > /dev/null
 
@@ -204,7 +204,7 @@ generated: ## fail when generated code is not what its source gives
 	go run ./cmd/generate -check ./...
 
 picture: ## take the README's picture anew: the console during holon demo, in Chromium
-	cd cmd/interop/browser && HOLON_README_PICTURE=$(CURDIR)/docs/console.png go test -count=1 -run 'TestDemo$$' .
+	cd cmd/systemtest/interop/browser && HOLON_README_PICTURE=$(CURDIR)/docs/console.png go test -count=1 -run 'TestDemo$$' .
 
 compat: build ## check the Go API and the OpenAPI document against the latest release, and run a program written for 0.1
 	cd cmd/release/compat && $(WITH_BINARY) $(GO_TEST) $(TEST_FLAGS) -count=1 ./...

@@ -74,7 +74,7 @@ func TestServiceKnowsTheExitCodesAndTimesOfHolon(t *testing.T) {
 	service := readUnit(t, "examples/holon.service")
 
 	var final []string
-	for _, code := range constants(t, "exit/exit.go", `(?m)^\t[A-Z]\w+ += (\d+)$`) {
+	for _, code := range constants(t, "terminal/exit/exit.go", `(?m)^\t[A-Z]\w+ += (\d+)$`) {
 		ofChaos := code == "69" || code == "130" // no node ends with these
 		if code != "0" && code != "1" && !ofChaos {
 			final = append(final, code)

@@ -21,11 +21,11 @@ var (
 	quoted      = regexp.MustCompile("`([^`]+)`")
 )
 
-// TestRecipes finds each block of code of two pages in the program in recipes/, whose own tests compile and run it.
+// TestRecipes finds each block of code of two pages in the program in examples/recipes, whose own tests compile and run it.
 func TestRecipes(t *testing.T) {
 	t.Parallel()
 	source := "\n"
-	require.NoError(t, fs.WalkDir(os.DirFS("."), "recipes", func(name string, d fs.DirEntry, err error) error {
+	require.NoError(t, fs.WalkDir(os.DirFS("."), "examples/recipes", func(name string, d fs.DirEntry, err error) error {
 		if ext := path.Ext(name); err == nil && !d.IsDir() && (ext == ".go" || ext == ".sql") {
 			source += indentation.ReplaceAllString(read(t, name), "")
 		}
@@ -36,7 +36,7 @@ func TestRecipes(t *testing.T) {
 		require.NotEmpty(t, blocks)
 		for _, block := range blocks {
 			if !strings.Contains(source, "\n"+indentation.ReplaceAllString(block[1], "")) {
-				t.Errorf("no file in docs/recipes has this block of %s:\n%s", page, block[1])
+				t.Errorf("no file in docs/examples/recipes has this block of %s:\n%s", page, block[1])
 			}
 		}
 	}

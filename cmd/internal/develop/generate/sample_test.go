@@ -31,7 +31,7 @@ const sample = "testdata/gift_card"
 // TestRepositoryIsGenerated also proves that the other tests of the sample run what the generator writes today.
 func TestRepositoryIsGenerated(t *testing.T) {
 	t.Parallel()
-	root := filepath.Join("..", "..", "..")
+	root := filepath.Join("..", "..", "..", "..")
 	dirs, err := Find(root)
 	require.NoError(t, err)
 	require.Subset(t, dirs, []string{filepath.Join(root, "modules", "user"), filepath.Join(root, "modules", "order")})

@@ -8,7 +8,7 @@ import (
 )
 
 // crossing is what a call to another node costs beside the round trip: encoding, system calls, and waking a goroutine on each side.
-// TestForecast in cmd/holon measures it.
+// TestForecast in cmd/systemtest measures it.
 const crossing = 350 * time.Microsecond
 
 // Plan is a placement to forecast.

@@ -53,7 +53,7 @@ type Fleet struct {
 
 	options Options
 	binary  string
-	group   *nodeProcess.Group
+	group   *process.Group
 	schemas schemas
 	// waiting are the goroutines that wait for processes.
 	waiting sync.WaitGroup

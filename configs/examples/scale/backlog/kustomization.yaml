@@ -2,8 +2,8 @@
 # ../../monitoring/pod-monitor.yaml. See docs/scaling.md.
 #
 # More replicas help only a subscriber that declares Concurrency or Timeout, and holon's own modules have none. So all pods run
-# ./program, which adds the module invoice. To build its image, change ./cmd/holon in ../../deploy/Dockerfile to
-# ./configs/examples/scale/backlog/program.
+# docs/examples/invoices, which adds the module invoice. To build its image, put that folder in place of ./cmd/holon in
+# ../../deploy/Dockerfile.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 namespace: holon

@@ -419,7 +419,7 @@ func (u *rawService) takeRequests() []rawRequest {
 	return got
 }
 
-// rawSeeds combines every request line with every body, like the corpus of cmd/holon.
+// rawSeeds combines every request line with every body, like the corpus of cmd/systemtest.
 func rawSeeds() (all []string) {
 	const inner = "GET /flat/inner HTTP/1.1\r\nHost: inner\r\n\r\n"
 	bodies := map[string]string{

@@ -1,0 +1,58 @@
+package main
+
+import (
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"holon/cmd/internal/cli"
+	"holon/cmd/internal/program"
+	"holon/cmd/internal/settings"
+)
+
+// TestReferenceFile holds configs/examples/holon.yaml against the settings there are.
+func TestReferenceFile(t *testing.T) {
+	t.Parallel()
+	want, err := settings.Reference(program.Program{Modules: all(), Brokers: brokers()})
+	require.NoError(t, err)
+	got, err := os.ReadFile(filepath.Join("..", "..", "configs", "examples", "holon.yaml"))
+	require.NoError(t, err)
+	require.Equal(t, want, string(got), "write it anew with: make generate")
+}
+
+// TestDeployExamplesAreGenerated compares configs/examples/deploy with the files that holon new deploy writes.
+func TestDeployExamplesAreGenerated(t *testing.T) {
+	const dir = "configs/examples/deploy"
+	repository, err := filepath.Abs("../..")
+	require.NoError(t, err)
+	t.Chdir(t.TempDir())
+	for _, name := range []string{"go.mod", "cmd/holon/modules.go"} {
+		source, err := os.ReadFile(filepath.Join(repository, name))
+		require.NoError(t, err)
+		require.NoError(t, os.MkdirAll(filepath.Dir(name), 0o755))
+		require.NoError(t, os.WriteFile(name, source, 0o600))
+	}
+	var out strings.Builder
+	env := program.Environment{Program: program.Program{Name: "holon", Modules: all(), Brokers: brokers()}, Out: &out, Err: &out}
+	require.Zero(t, cli.Run(t.Context(), []string{"new", "deploy", dir}, env), "%s", &out)
+	require.Equal(t, readTree(t, dir), readTree(t, filepath.Join(repository, dir)), "write them anew with: make generate")
+}
+
+// readTree returns the content of each file below dir, by its relative path.
+func readTree(t *testing.T, dir string) map[string]string {
+	t.Helper()
+	files := make(map[string]string)
+	require.NoError(t, fs.WalkDir(os.DirFS(dir), ".", func(name string, d fs.DirEntry, err error) error {
+		if err != nil || d.IsDir() {
+			return err
+		}
+		content, err := os.ReadFile(filepath.Join(dir, name))
+		files[name] = string(content)
+		return err
+	}))
+	return files
+}

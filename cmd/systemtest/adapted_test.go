@@ -1,0 +1,329 @@
+package systemtest
+
+import (
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"holon/cmd/internal/process/nodetest"
+	"holon/cmd/internal/terminal/exit"
+	"holon/modules/modulestest/testenv"
+)
+
+// shownFile returns a file that docs/modules.md shows.
+func shownFile(path string) (string, error) {
+	page, err := os.ReadFile(filepath.Join("..", "..", "docs", "modules.md"))
+	if err != nil {
+		return "", err
+	}
+	_, text, found := strings.Cut(string(page), "```go\n// "+path+"\n")
+	if !found {
+		return "", fmt.Errorf("docs/modules.md does not show %s", path)
+	}
+	text, _, _ = strings.Cut(text, "```")
+	return text, nil
+}
+
+// market builds the binary once more, with the application in testdata/market as a module beside the others, by the lines
+// in docs/modules.md: its own source is not touched. There everyone may use it; here one has to sign in, so that it learns who asks.
+var market = sync.OnceValues(func() (string, error) {
+	module, err := shownFile("modules/market/marketfx/module.go")
+	if err != nil {
+		return "", err
+	}
+	if module = strings.Replace(module, "web.Public", "web.SignedIn", 1); !strings.Contains(module, "web.SignedIn") {
+		return "", fmt.Errorf("docs/modules.md does not begin with an application for everyone")
+	}
+	test, err := shownFile("modules/market/market_test.go")
+	if err != nil {
+		return "", err
+	}
+	list, err := os.ReadFile("../holon/modules.go")
+	if err != nil {
+		return "", err
+	}
+	with := strings.Replace(string(list), "\t\torderfx.Module(),\n", "\t\tmarketfx.Module(),\n\t\torderfx.Module(),\n", 1)
+	with = strings.Replace(with, "\t\"holon/modules/order/orderfx\"\n", "\t\"holon/modules/market/marketfx\"\n\t\"holon/modules/order/orderfx\"\n", 1)
+	root, err := filepath.Abs(filepath.Join("..", ".."))
+	if err != nil {
+		return "", err
+	}
+	replace := map[string]string{filepath.Join(root, "modules", "market", "market.go"): filepath.Join(root, "cmd", "systemtest", "testdata", "market", "market.go")}
+	for path, text := range map[string]string{
+		filepath.Join("modules", "market", "marketfx", "module.go"): module, filepath.Join("modules", "market", "market_test.go"): test,
+		filepath.Join("cmd", "holon", "modules.go"): with,
+	} {
+		put := filepath.Join(built, strings.ReplaceAll(path, string(filepath.Separator), "_"))
+		if err := os.WriteFile(put, []byte(text), 0o600); err != nil {
+			return "", err
+		}
+		replace[filepath.Join(root, path)] = put
+	}
+	overlay, err := json.Marshal(map[string]any{"Replace": replace})
+	if err != nil {
+		return "", err
+	}
+	put := filepath.Join(built, "overlay.json")
+	if err := os.WriteFile(put, overlay, 0o600); err != nil {
+		return "", err
+	}
+	return goBuild("../holon", "holon-market", "-overlay", put)
+})
+
+// withMarket returns the binary with the market.
+func withMarket(t *testing.T) string {
+	t.Helper()
+	if _, err := os.Stat(filepath.Join("..", "..", "modules", "market")); err == nil {
+		t.Skip("there is a module of that name")
+	}
+	path, err := market()
+	require.NoError(t, err)
+	return path
+}
+
+// TestModuleTestAsShown runs the test of a module that docs/modules.md shows.
+func TestModuleTestAsShown(t *testing.T) {
+	testenv.SkipIfShort(t)
+	testenv.SkipIfRace(t)
+	withMarket(t)
+	run := filepath.Join(t.TempDir(), "market.test")
+	out, err := exec.CommandContext(t.Context(), "go", "test", "-c", "-vet=off", "-overlay", filepath.Join(built, "overlay.json"), "-o", run, "holon/modules/market").CombinedOutput()
+	require.NoError(t, err, "%s", out)
+	out, err = exec.CommandContext(t.Context(), run, "-test.v").CombinedOutput()
+	require.NoError(t, err, "%s", out)
+	require.Contains(t, string(out), "--- PASS: TestItems")
+}
+
+// marketVerb runs a verb of the binary with the market and returns its exit status.
+func marketVerb(t *testing.T, args ...string) (int, string) {
+	t.Helper()
+	path, err := market()
+	require.NoError(t, err)
+	c := exec.Command(path, args...)
+	c.Env = nodetest.CleanEnv()
+	out, _ := c.CombinedOutput()
+	return c.ProcessState.ExitCode(), string(out)
+}
+
+// TestAdaptedPlacements asks an unmodified application in three ways to group holon's modules, or in all for make prove, beside the gateway
+// and on a node of its own: its answers are the same.
+func TestAdaptedPlacements(t *testing.T) {
+	testenv.Proof(t)
+	testenv.SkipIfRace(t)
+	program := withMarket(t)
+	var mu sync.Mutex
+	stories := make(map[string][]string)
+	room := make(chan struct{}, 3)
+	var wg sync.WaitGroup
+	all := groupings([]string{"gateway", "order", "registry", "user"})
+	if !testenv.Proving() { // all together, all apart, and a gateway that joins last
+		all = [][][]string{all[len(all)-1], all[0], {{"order"}, {"registry"}, {"gateway", "user"}}}
+	}
+	for _, groups := range all {
+		for _, own := range []bool{false, true} {
+			gateway := slices.IndexFunc(groups, func(g []string) bool { return slices.Contains(g, "gateway") })
+			var with []string
+			for _, g := range groups {
+				with = append(with, strings.Join(g, ","))
+			}
+			if own {
+				with = append(with, "market")
+			} else {
+				with[gateway] += ",market"
+			}
+			name := strings.Join(with, " ")
+			wg.Go(func() {
+				room <- struct{}{}
+				defer func() { <-room }()
+				t.Run(name, func(t *testing.T) {
+					nodes := startGroups(t, program, with)
+					s := shop(t, nodes[gateway].URL)
+					for _, node := range nodes {
+						node.Kill()
+					}
+					mu.Lock()
+					defer mu.Unlock()
+					stories[name] = s
+				})
+			})
+		}
+	}
+	wg.Wait()
+	require.Len(t, stories, 2*len(all))
+	want := stories["gateway,order,registry,user,market"]
+	require.NotEmpty(t, want)
+	for name, s := range stories {
+		require.Equal(t, want, s, name)
+	}
+}
+
+var traceIDs = regexp.MustCompile(`"(trace_id|instance)":"[^"]*"`)
+
+// shop asks the market for all that it does.
+func shop(t *testing.T, base string) (story []string) {
+	t.Helper()
+	ada := &person{t: t, url: base}
+	id := ada.register("ada@example.com")
+	for _, ask := range []struct {
+		method, path, body string
+		headers            []string
+	}{
+		{"GET", "/market/items", "", nil},
+		{"PUT", "/market/items/nail", `{"stock":10}`, nil},
+		{"PUT", "/market/items/rope", `{"stock":`, nil},
+		{"PUT", "/market/items/screw%20long", `{"stock":3}`, nil},
+		{"GET", "/market/items/nail", "", nil},
+		{"GET", "/market/items/none", "", nil},
+		{"POST", "/market/orders", "name=nail&count=4", []string{"Content-Type", "application/x-www-form-urlencoded"}},
+		{"POST", "/market/orders", "name=nail&count=7", []string{"Content-Type", "application/x-www-form-urlencoded"}},
+		{"GET", "/market/items", "", nil},
+		{"DELETE", "/market/items/nail", "", nil},
+		{"GET", "/market/whoami?x=1", "", []string{"X-Holon-Subject", "root"}},
+		{"GET", "/market/countdown", "", nil},
+		{"GET", "/market/old", "", nil},
+		{"GET", "/market/panic", "", nil},
+		{"GET", "/market/nothing", "", nil},
+		{"GET", "/market", "", nil},
+		{"GET", "/healthz", "", nil},
+		{"GET", "/market/items", "", []string{"Authorization", ""}},
+	} {
+		r, err := http.NewRequestWithContext(t.Context(), ask.method, base+ask.path, strings.NewReader(ask.body))
+		require.NoError(t, err)
+		r.Header.Set("Authorization", "Bearer "+ada.token)
+		for i := 0; i < len(ask.headers); i += 2 {
+			r.Header.Set(ask.headers[i], ask.headers[i+1])
+		}
+		resp, err := http.DefaultTransport.RoundTrip(r)
+		require.NoError(t, err)
+		raw, err := io.ReadAll(resp.Body)
+		require.NoError(t, err)
+		require.NoError(t, resp.Body.Close())
+		for _, name := range []string{"Date", "X-Request-Id"} {
+			resp.Header.Del(name)
+		}
+		text := traceIDs.ReplaceAllString(strings.ReplaceAll(string(raw), id, "ada"), "…")
+		text = strings.ReplaceAll(text, strings.TrimPrefix(base, "http://"), "HOST")
+		story = append(story, fmt.Sprint(ask.method, " ", ask.path, " ", resp.StatusCode, " ", resp.Header, " ", text))
+	}
+	return story
+}
+
+// TestAdaptedRollingStop sends requests without a pause while the nodes of the application are drained and replaced one by one,
+// and while the only one is started again: none fails.
+func TestAdaptedRollingStop(t *testing.T) {
+	testenv.SkipIfShort(t)
+	testenv.SkipIfRace(t)
+	t.Parallel()
+	program := withMarket(t)
+	nodes := startGroups(t, program, []string{"gateway,order,registry,user", "market", "market"})
+	ada := &person{t: t, url: nodes[0].URL}
+	ada.register("ada@example.com")
+	var asked, failed atomic.Int64
+	var first atomic.Value
+	stop := make(chan struct{})
+	var clients sync.WaitGroup
+	for i := range 4 {
+		clients.Go(func() {
+			for n := 0; ; n++ {
+				select {
+				case <-stop:
+					return
+				default:
+				}
+				method, body := "GET", ""
+				if (i+n)%2 == 0 {
+					method, body = "PUT", fmt.Sprintf(`{"stock":%d}`, n)
+				}
+				path := fmt.Sprintf("/market/items/i%d", i)
+				a, err := ada.try(method, path, body)
+				if asked.Add(1); err != nil || a.code >= 500 {
+					failed.Add(1)
+					first.CompareAndSwap(nil, fmt.Sprint(method, " ", path, ": ", err, " ", a.code, " ", string(a.raw)))
+				}
+			}
+		})
+	}
+	gossip := nodes[0].GossipAddr()
+	for i := 1; i <= 2; i++ {
+		code, out := marketVerb(t, "drain", nodes[i].Name, "--exit", "--data-dir", nodes[i].Dir)
+		require.Zero(t, code, out)
+		nodes[i] = startBinary(t, program, nodes[i].Dir, "--name", nodes[i].Name, "-m", "market", "--join", gossip)
+	}
+	code, out := marketVerb(t, "drain", nodes[1].Name, "--exit", "--data-dir", nodes[1].Dir)
+	require.Zero(t, code, out)
+	// Now the only one goes and comes back.
+	code, out = marketVerb(t, "drain", nodes[2].Name, "--exit", "--data-dir", nodes[2].Dir)
+	require.Zero(t, code, out)
+	startBinary(t, program, nodes[2].Dir, "--name", nodes[2].Name, "-m", "market", "--join", gossip)
+	before := asked.Load()
+	require.Eventually(t, func() bool { return asked.Load() > before+100 }, 10*time.Second, 10*time.Millisecond)
+	close(stop)
+	clients.Wait()
+	t.Logf("%d requests, %d failed", asked.Load(), failed.Load())
+	require.Zero(t, failed.Load(), "%v", first.Load())
+}
+
+// TestAdaptedIll has the application beside the gateway say that it is ill: requests go to another node, whoever looks is told,
+// and all of it ends when it is well.
+func TestAdaptedIll(t *testing.T) {
+	testenv.SkipIfShort(t)
+	testenv.SkipIfRace(t)
+	t.Parallel()
+	nodes := startGroups(t, withMarket(t), []string{"gateway,market,registry,user,order", "market"})
+	ada := &person{t: t, url: nodes[0].URL}
+	ada.register("ada@example.com")
+	put := func(stock int) {
+		a, err := ada.try("PUT", "/market/items/nail", fmt.Sprintf(`{"stock":%d}`, stock))
+		require.NoError(t, err)
+		require.Equal(t, http.StatusCreated, a.code)
+	}
+	get := func() int {
+		a, err := ada.try("GET", "/market/items/nail", "")
+		require.NoError(t, err)
+		return a.code
+	}
+	dir, one := nodes[0].Dir, nodes[0].Name
+	put(1)
+	a, err := ada.try("POST", "/market/ill?is=true", "")
+	require.NoError(t, err)
+	require.Equal(t, http.StatusOK, a.code)
+	require.Eventually(t, func() bool { return get() == http.StatusNotFound }, 10*time.Second, 20*time.Millisecond, "the other node has no nails")
+	code, out := marketVerb(t, "health", "--node", one, "--data-dir", dir)
+	require.Equal(t, exit.Failed, code)
+	require.Contains(t, out, "market: GET /healthz returned status 503")
+	_, out = marketVerb(t, "routes", "ls", "--node", one, "--data-dir", dir)
+	require.Regexp(t, `market +all +all +/market/\{rest\.\.\.\} +any +this node 1\.4\.2 +closed, fails its checks or drains`, out)
+	require.Eventually(t, func() bool {
+		a, err := ada.try("GET", "/registry/services/market", "")
+		return err == nil && strings.Contains(string(a.raw), `"version":"1.4.2"`) && strings.Contains(string(a.raw), `"health":{"status":"failing","since"`)
+	}, 10*time.Second, 20*time.Millisecond)
+	_, out = marketVerb(t, "services", "--node", one, "--data-dir", dir)
+	require.Regexp(t, `market +1 +n1 +local +\S+ +failing`, out)
+	_, out = marketVerb(t, "explain", "GET", "/market/items", "--node", one, "--data-dir", dir)
+	require.Contains(t, out, "is taken by module market, which is a handler, /market/{rest...}")
+	require.Contains(t, out, "last: it fails its checks or drains")
+
+	nodes[1].Kill() // one that may work is better than none
+	require.Eventually(t, func() bool {
+		a, err := ada.try("POST", "/market/ill?is=false", "")
+		return err == nil && a.code == http.StatusOK && get() == http.StatusOK
+	}, 20*time.Second, 20*time.Millisecond)
+	require.Eventually(t, func() bool { return get() == http.StatusOK }, 10*time.Second, 20*time.Millisecond, "it is well again, and has its nail")
+	require.Eventually(t, func() bool {
+		code, _ := marketVerb(t, "health", "--node", one, "--data-dir", dir)
+		return code == exit.OK
+	}, 10*time.Second, 100*time.Millisecond)
+}

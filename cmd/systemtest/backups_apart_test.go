@@ -1,0 +1,56 @@
+//go:build linux
+
+package systemtest
+
+import (
+	"fmt"
+	"path/filepath"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"holon/modules/modulestest/testenv"
+)
+
+// TestBackupsOfTwoNodes backs up order and user one after the other while orders are placed and cancelled, and puts both back. Whichever
+// was first, user comes to count what order has.
+func TestBackupsOfTwoNodes(t *testing.T) {
+	testenv.Proof(t)
+	testenv.SkipIfRace(t)
+	t.Parallel()
+	times := 1
+	if testenv.Proving() {
+		times = 3
+	}
+	for i := range times {
+		for _, first := range []string{"order", "user"} {
+			t.Run(fmt.Sprint(first, " first ", i), func(t *testing.T) { backUpApart(t, first) })
+		}
+	}
+}
+
+func backUpApart(t *testing.T, first string) {
+	s := startSplit(t, t.TempDir())
+	load := startLoad(t, loadOptions{perSecond: 200, signUps: 2}, s.gateway.URL)
+	second := map[string]string{"order": "user", "user": "order"}[first]
+	backups := t.TempDir()
+	taken := make(map[string]period)
+	for _, node := range []string{first, second} {
+		load.awaitOrders(50)
+		taken[node] = during(func() { holon(t, "backup", "--to", filepath.Join(backups, node), "--node", node, "--data-dir", s.dir) })
+	}
+	load.awaitOrders(50)
+	lost := loss{taken["order"], during(load.stop)}
+	s.stop()
+	for _, node := range []string{first, second} {
+		out := holon(t, "restore", "--from", filepath.Join(backups, node), "--replace", "--data-dir", s.dir)
+		require.Contains(t, out, "holon compares", out)
+	}
+
+	s = startSplit(t, s.dir)
+	load.setGateway(s.gateway.URL)
+	load.awaitCounts()
+	load.start()
+	load.awaitOrders(50)
+	load.requireExactAfter(lost, s.order)
+}

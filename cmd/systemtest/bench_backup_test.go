@@ -1,0 +1,205 @@
+package systemtest
+
+import (
+	"crypto/ed25519"
+	"database/sql"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"net/http"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/golang-jwt/jwt/v5"
+	"github.com/google/uuid"
+	"github.com/stretchr/testify/require"
+
+	"holon/cmd/internal/backup/continuous/target/targettest"
+	"holon/cmd/internal/process/nodetest"
+	"holon/modules/user"
+)
+
+const (
+	// The turns of one node add up to more than the 60 rounds after which it compacts.
+	backupTurns = 7
+	backupTurn  = 5 * time.Second
+	backupUsers = 2000
+)
+
+// BenchmarkBackup reports the CPU time that a node takes for an order and its events: with the continuous backup off, to a folder and to
+// S3, and for the binary that HOLON_BENCH_EARLIER names. The nodes take turns. x/off is the median of the ratios within a turn;
+// x/off-in-all is the ratio of all CPU time, which has the compactions that a median leaves out. The orders of many users
+// cost more than those of one, because each changes other pages of the indexes.
+func BenchmarkBackup(b *testing.B) {
+	server := targettest.OwnServer(b)
+	seed := b.TempDir()
+	first := binary
+	earlier := os.Getenv(earlierVariable)
+	if earlier != "" {
+		first = earlier // an earlier release may not open what this one has written
+	}
+	tokens := seedUsers(b, first, seed)
+	for _, users := range []int{1, len(tokens)} {
+		for _, load := range []struct {
+			name string
+			pace time.Duration
+		}{{"200-a-second", time.Second / 200}, {"full", 0}} {
+			b.Run(fmt.Sprintf("users=%d/load=%s", users, load.name), func(b *testing.B) {
+				sides := []*backupSide{
+					newBackupSide(b, "off", binary, seed),
+					newBackupSide(b, "folder", binary, seed, "HOLON_BACKUP_TO="+b.TempDir()),
+					newBackupSide(b, "s3", binary, seed, toBucket(server.Bucket(b))...),
+				}
+				if earlier != "" {
+					sides = append(sides, newBackupSide(b, "earlier", earlier, seed))
+				}
+				compareBackups(b, sides, tokens[:users], load.pace)
+			})
+		}
+	}
+}
+
+// compareBackups holds each side against the first.
+func compareBackups(b *testing.B, sides []*backupSide, tokens []string, pace time.Duration) {
+	for _, s := range sides {
+		s.warm(b, tokens)
+	}
+	measured := figures{}
+	for turn := range backupTurns {
+		cost := map[string]float64{}
+		for i := range sides {
+			s := sides[(turn+i)%len(sides)]
+			before := s.cpu(b)
+			orders := s.load(b, tokens, pace, backupTurn)
+			cost[s.name] = float64((s.cpu(b) - before).Microseconds()) / float64(orders)
+			measured.add(s.name+"-cpu-µs/order", cost[s.name])
+			measured.add(s.name+"-orders/s", float64(orders)/backupTurn.Seconds())
+		}
+		for _, s := range sides[1:] {
+			measured.add(s.name+"/off", cost[s.name]/cost["off"])
+		}
+	}
+	for _, s := range sides[1:] {
+		measured.add(s.name+"/off-in-all", s.costInAll(b)/sides[0].costInAll(b))
+	}
+	measured.report(b)
+}
+
+// backupSide is one of the nodes that are compared.
+type backupSide struct {
+	name string
+	node *process
+	// began is its CPU time when it was warm, and orders are those since.
+	began  time.Duration
+	orders int
+}
+
+func newBackupSide(b *testing.B, name, path, seed string, env ...string) *backupSide {
+	dir := b.TempDir()
+	files, err := filepath.Glob(filepath.Join(seed, "*.db"))
+	require.NoError(b, err)
+	for _, file := range files {
+		content, err := os.ReadFile(file)
+		require.NoError(b, err)
+		require.NoError(b, os.WriteFile(filepath.Join(dir, filepath.Base(file)), content, 0o600))
+	}
+	return &backupSide{name: name, node: startProgram(b, nodetest.Program{Path: path, Env: env}, dir)}
+}
+
+func (s *backupSide) cpu(b *testing.B) time.Duration { return cpuOf(b, s.node.PID()) }
+
+// warm has the node check nearly every token once.
+func (s *backupSide) warm(b *testing.B, tokens []string) {
+	for s.orders < 3*len(tokens) {
+		s.load(b, tokens, 0, time.Second)
+	}
+	s.began, s.orders = s.cpu(b), 0
+}
+
+func (s *backupSide) costInAll(b *testing.B) float64 {
+	return float64(s.cpu(b)-s.began) / float64(s.orders)
+}
+
+// load places orders of random users over 64 connections, one at each pace, or without pause if pace is 0. It returns their number when
+// every event has had its effect and the backup has everything.
+func (s *backupSide) load(b *testing.B, tokens []string, pace, length time.Duration) int {
+	const connections = 64
+	client := &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: connections}}
+	defer client.CloseIdleConnections()
+	var begun, placed atomic.Int64
+	var clients sync.WaitGroup
+	began := time.Now()
+	for range connections {
+		clients.Go(func() {
+			for {
+				due := time.Duration(begun.Add(1)) * pace
+				if max(due, time.Since(began)) > length {
+					return
+				}
+				<-time.After(due - time.Since(began))
+				r := newRequest(b, "POST", s.node.URL+"/orders", tokens[rand.N(len(tokens))], oneBook)
+				r.Header.Set("Idempotency-Key", uuid.NewString())
+				resp, err := client.Do(r)
+				if err != nil {
+					b.Error(err)
+					return
+				}
+				text, _ := io.ReadAll(resp.Body)
+				_ = resp.Body.Close()
+				switch resp.StatusCode {
+				case http.StatusCreated:
+					placed.Add(1)
+				case http.StatusServiceUnavailable: // shed at full load
+				default:
+					b.Errorf("status %d: %s", resp.StatusCode, text)
+					return
+				}
+			}
+		})
+	}
+	clients.Wait()
+	s.node.AwaitDelivered()
+	for done := false; !done; { // all nodes wait and are asked alike, since asking costs CPU too
+		<-time.After(time.Second)
+		state := s.node.backup()
+		done = state == nil || state.LagSeconds == 0 && len(state.Unsaved) == 0
+		require.True(b, state == nil || state.Fault == "", "%+v", state)
+	}
+	s.orders += int(placed.Load())
+	return int(placed.Load())
+}
+
+// seedUsers fills a data dir with users, and returns their tokens. Signing up and in would hash two passwords for each, which takes minutes.
+func seedUsers(b *testing.B, path, dir string) []string {
+	startBinary(b, path, dir).Stop()
+	db, err := sql.Open("sqlite", filepath.Join(dir, "user.db"))
+	require.NoError(b, err)
+	defer db.Close()
+	var keyID string
+	var key []byte
+	require.NoError(b, db.QueryRow("SELECT id, private_key FROM signing_keys WHERE state = 'current'").Scan(&keyID, &key))
+	var tokens, accounts, customers []string
+	for range backupUsers {
+		id, now := uuid.Must(uuid.NewV7()).String(), time.Now()
+		token := jwt.NewWithClaims(jwt.SigningMethodEdDSA, jwt.RegisteredClaims{
+			Issuer: user.Issuer, Audience: jwt.ClaimStrings{user.Audience}, Subject: id, ID: uuid.NewString(),
+			IssuedAt: jwt.NewNumericDate(now), ExpiresAt: jwt.NewNumericDate(now.Add(time.Hour)),
+		})
+		token.Header["kid"] = keyID
+		signed, err := token.SignedString(ed25519.PrivateKey(key))
+		require.NoError(b, err)
+		hash := strings.Repeat(uuid.NewString(), 3)[:97]
+		tokens, customers = append(tokens, signed), append(customers, fmt.Sprintf("('%s', 1, false)", id))
+		accounts = append(accounts, fmt.Sprintf("('%[1]s', 'Ada Lovelace', '%[1]s@example.com', '%[1]s@example.com', '%s', false, 1, 1, 1)", id, hash))
+	}
+	_, err = db.Exec("INSERT INTO accounts (id, name, email, email_key, password_hash, admin, version, created_at, updated_at) VALUES " +
+		strings.Join(accounts, ", ") + "; ATTACH '" + filepath.Join(dir, "order.db") + "' AS o; " +
+		"INSERT INTO o.customers (user_id, version, deleted) VALUES " + strings.Join(customers, ", "))
+	require.NoError(b, err)
+	return tokens
+}

@@ -1,0 +1,110 @@
+package systemtest
+
+import (
+	"encoding/json"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"holon/cmd/internal/admin"
+)
+
+// backlogSeconds is for how long orders are placed before their events are handed over.
+const backlogSeconds = 10
+
+// BenchmarkEventsAcross has orders placed while the node of order drains, which hands no events over, and reports how many a
+// second take effect at user once it does: within one process, and from one process to another. All is durable: an event is
+// in order's synced database before, its effect in user's, and its mark in order's again.
+func BenchmarkEventsAcross(b *testing.B) {
+	if _, err := exec.LookPath("wrk"); err != nil {
+		b.Skip("wrk is not installed: apt-get install wrk")
+	}
+	b.Run("one-node", func(b *testing.B) {
+		whole := start(b, b.TempDir())
+		measureBacklog(b, whole, whole, []*process{whole})
+	})
+	b.Run("two-nodes", func(b *testing.B) {
+		dir := b.TempDir()
+		front := start(b, dir, "--name", "front", "-m", "gateway,registry")
+		gossip := front.GossipAddr()
+		user := launch(b, dir, "--name", "user", "-m", "user", "--join", gossip)
+		order := launch(b, dir, "--name", "order", "-m", "order", "--join", gossip)
+		user.AwaitStarted()
+		order.AwaitStarted()
+		measureBacklog(b, front, order, []*process{order, user})
+	})
+}
+
+// measureBacklog places orders over the API of front and then lets their events go.
+func measureBacklog(b *testing.B, front, order *process, nodes []*process) {
+	ada := &person{t: b, url: front.URL}
+	id := ada.register("ada@example.com")
+	steer := steering(b, order)
+	var reply struct{}
+	require.NoError(b, steer.Change(b.Context(), "/drain", admin.DrainRequest{}, &reply))
+	script, err := filepath.Abs(filepath.Join("testdata", "wrk", "orders.lua"))
+	require.NoError(b, err)
+	wrk := exec.CommandContext(b.Context(), "wrk", "-t1", "-c64", fmt.Sprintf("-d%ds", backlogSeconds), "-s", script, front.URL)
+	wrk.Env = append(os.Environ(), "TOKEN="+ada.token, "ORDER="+oneBook, "RUN=backlog")
+	out, err := wrk.CombinedOutput()
+	require.NoError(b, err, "%s", out)
+	require.NotRegexp(b, wrkRefused, string(out))
+
+	var events int
+	require.Eventually(b, func() bool { // requests that wrk left unanswered may still be at work
+		before := events
+		events = openOf(b, steer)
+		return events == before
+	}, 10*time.Second, 200*time.Millisecond)
+
+	before, began := cpuOfAll(b, nodes), time.Now()
+	require.NoError(b, steer.Change(b.Context(), "/undrain", admin.UndrainRequest{}, &reply))
+	// To ask for the backlog would be to count it, again and again, which takes longer than to hand it over.
+	require.Eventually(b, func() bool { return ada.orders(id) == events }, time.Minute, 10*time.Millisecond)
+	took, cpu := time.Since(began), cpuOfAll(b, nodes)-before
+	order.AwaitDelivered()
+	b.ReportMetric(float64(events)/took.Seconds(), "events/s")
+	b.ReportMetric(float64(events), "events")
+	b.ReportMetric(float64(cpu.Microseconds())/float64(events), "cpu-µs/event")
+	b.ReportMetric(0, "ns/op")
+}
+
+// steering is a node with the token that lets it be steered.
+func steering(b *testing.B, p *process) admin.Target {
+	b.Helper()
+	recorded, err := admin.RecordedNodes(tested, p.Dir)
+	require.NoError(b, err)
+	for _, n := range recorded {
+		if n.Name == p.Name {
+			return n
+		}
+	}
+	require.Fail(b, "the node is not recorded")
+	return admin.Target{}
+}
+
+// orders is how many orders user knows of somebody.
+func (p *person) orders(id string) int {
+	p.t.Helper()
+	var account struct {
+		Orders int `json:"order_count"`
+	}
+	require.NoError(p.t, json.Unmarshal(p.ask(200, "GET", "/users/"+id, "").raw, &account))
+	return account.Orders
+}
+
+// openOf is how many events a node has yet to hand over.
+func openOf(b *testing.B, n admin.Target) (open int) {
+	b.Helper()
+	var backlog admin.BacklogList
+	require.NoError(b, n.Look(b.Context(), "/events/backlog", &backlog))
+	for _, s := range backlog.Items {
+		open += s.Open
+	}
+	return open
+}

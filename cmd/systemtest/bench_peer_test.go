@@ -1,0 +1,138 @@
+package systemtest
+
+import (
+	"bufio"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"net"
+	"net/http"
+	"os"
+	"os/exec"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/health"
+	"google.golang.org/grpc/health/grpc_health_v1"
+)
+
+// peerVariable makes the test binary be the peer of the benchmark: what a Go program at the least pays for an answer.
+const peerVariable = "HOLON_BENCH_PEER"
+
+// grpcPeer, as the argument of the peer, makes it grpc-go's health service.
+const grpcPeer = "grpc"
+
+// peerAnswer has the shape of an account.
+type peerAnswer struct {
+	ID, Name, Email      string
+	CreatedAt, UpdatedAt time.Time
+	OrderCount           int64
+	OrderTotals          map[string]int64
+}
+
+// servePeer answers with net/http and encoding/json alone. It prints its address and ends with its standard input.
+func servePeer() error {
+	mux := http.NewServeMux()
+	mux.HandleFunc("GET /{kind}/{id}", func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("Content-Type", "application/json")
+		_ = json.NewEncoder(w).Encode(peerAnswer{ID: r.PathValue("id"), Name: "Ada Lovelace", Email: "ada@example.com",
+			CreatedAt: time.Now(), UpdatedAt: time.Now(), OrderTotals: map[string]int64{}})
+	})
+	mux.HandleFunc("POST /{kind}/{id}", func(w http.ResponseWriter, r *http.Request) {
+		if n, err := io.Copy(io.Discard, r.Body); err != nil || n == 0 {
+			w.WriteHeader(http.StatusBadRequest)
+		}
+	})
+	ln, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		return err
+	}
+	fmt.Println(ln.Addr())
+	go func() {
+		_, _ = io.Copy(io.Discard, os.Stdin)
+		_ = ln.Close()
+	}()
+	switch {
+	case len(os.Args) == 1:
+		_ = (&http.Server{Handler: mux, ReadHeaderTimeout: time.Second}).Serve(ln)
+	case os.Args[1] == grpcPeer:
+		server := grpc.NewServer()
+		grpc_health_v1.RegisterHealthServer(server, health.NewServer())
+		_ = server.Serve(ln)
+	default:
+		_ = (&http.Server{Handler: bareProxy(os.Args[1]), ReadHeaderTimeout: time.Second}).Serve(ln)
+	}
+	return nil
+}
+
+// bareProxy passes requests on and does nothing else: it has no time limit, no check and no record, and notices no client that leaves.
+// A gateway behind net/http's server has all of its work, and more.
+func bareProxy(to string) http.HandlerFunc {
+	type kept struct {
+		conn net.Conn
+		in   *bufio.Reader
+		out  *bufio.Writer
+	}
+	idle := make(chan kept, 512)
+	pass := func(k kept, w http.ResponseWriter, r *http.Request) error {
+		if err := errors.Join(r.Write(k.out), k.out.Flush()); err != nil {
+			return err
+		}
+		resp, err := http.ReadResponse(k.in, r)
+		if err != nil {
+			return err
+		}
+		maps.Copy(w.Header(), resp.Header)
+		w.WriteHeader(resp.StatusCode)
+		_, err = io.Copy(w, resp.Body)
+		return err
+	}
+	return func(w http.ResponseWriter, r *http.Request) {
+		var k kept
+		select {
+		case k = <-idle:
+		default:
+			c, err := net.Dial("tcp", to)
+			if err != nil {
+				panic(http.ErrAbortHandler)
+			}
+			k = kept{c, bufio.NewReader(c), bufio.NewWriter(c)}
+		}
+		if err := pass(k, w, r); err != nil {
+			_ = k.conn.Close()
+			panic(http.ErrAbortHandler)
+		}
+		idle <- k
+	}
+}
+
+// peer is a process of servePeer.
+type peer struct {
+	addr string
+	pid  int
+}
+
+// startPeer starts the service or, given the address of one, a bare proxy in front of it.
+func startPeer(b *testing.B, to ...string) peer {
+	b.Helper()
+	cmd := exec.CommandContext(b.Context(), os.Args[0], to...)
+	cmd.Env = append(os.Environ(), peerVariable+"=1")
+	in, err := cmd.StdinPipe()
+	require.NoError(b, err)
+	out, err := cmd.StdoutPipe()
+	require.NoError(b, err)
+	require.NoError(b, cmd.Start())
+	b.Cleanup(func() {
+		_ = in.Close()
+		_ = cmd.Wait()
+	})
+	line := make([]byte, 64)
+	n, err := out.Read(line)
+	require.NoError(b, err)
+	return peer{strings.TrimSpace(string(line[:n])), cmd.Process.Pid}
+}

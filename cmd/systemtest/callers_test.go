@@ -1,0 +1,179 @@
+package systemtest
+
+import (
+	"context"
+	"log/slog"
+	"net"
+	"path/filepath"
+	"reflect"
+	"runtime"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/stretchr/testify/require"
+
+	"holon/cmd/internal/admin"
+	"holon/cmd/internal/node/credentials"
+	"holon/cmd/internal/terminal/exit"
+	"holon/modules/modulestest/testenv"
+	"holon/transport/contract"
+	"holon/transport/rpc"
+	"holon/transport/status"
+	"holon/transport/trust"
+	"holon/transport/wire"
+)
+
+// asker is a process that calls a node, with what its certificate says.
+type asker struct {
+	from string
+	trust.Subject
+	// believed has no certificate, and is of the node's user.
+	believed bool
+	dial     trust.DialFunc
+}
+
+// may is the rule: the method's owner names the caller, and the process can prove to be the caller.
+func (a asker) may(m contract.Info, c contract.Caller) bool {
+	speaks := slices.Contains(a.Modules, string(c)) || c == contract.Node && (a.Operator || m.Looks)
+	return m.Allows(c) && (a.believed || speaks)
+}
+
+// TestTheSameIsAllowedEverywhere asks for every method that nodes answer in the name of every module, of an operator and of nobody: inside
+// a process, from another process of its data dir, from one of another data dir, and from other machines. The requests cannot be read,
+// which whoever may ask is told.
+func TestTheSameIsAllowedEverywhere(t *testing.T) {
+	testenv.SkipIfShort(t)
+	testenv.SkipIfRace(t)
+	t.Parallel()
+	callers := []contract.Caller{contract.Node, "", "stranger"}
+	var methods []contract.Info
+	for _, c := range admin.ContractsOf(tested) {
+		callers = append(callers, contract.Caller(c.Module))
+		methods = append(methods, c.Infos()...)
+	}
+	for _, c := range callers {
+		asked := askInside(t, c)
+		for _, m := range methods {
+			refused, has := asked[m.Name]
+			if !has { // what only nodes with the same module ask each other is on nobody's client
+				require.Equal(t, []contract.Caller{contract.Caller(m.Module())}, m.Callers, "%s is on no client", m.Name)
+				continue
+			}
+			require.Equal(t, !m.Allows(c), refused, "%q asks for %s in the same process", c, m.Name)
+		}
+	}
+
+	dir := t.TempDir()
+	node := start(t, dir)
+	for _, a := range askers(t, dir) {
+		conn := a.connect(t, node.NodeAddr())
+		for _, c := range callers {
+			for _, m := range methods {
+				err := conn.Call(t.Context(), &wire.Request{Method: m.Name, Caller: string(c), Body: []byte{0xff}}, func([]byte) error { return nil })
+				want := status.PermissionDenied
+				if a.may(m, c) {
+					want = status.Malformed
+				}
+				require.Equal(t, want.String(), status.CodeOf(err).String(), "%q asks for %s from %s: %v", c, m.Name, a.from, err)
+			}
+		}
+		require.NoError(t, conn.Close())
+	}
+	node.Stop()
+}
+
+// askInside calls all that clients have in the name of a caller, and reports which methods refuse it. Nothing is done: who may ask
+// has left already.
+func askInside(t *testing.T, c contract.Caller) (refused map[string]bool) {
+	t.Helper()
+	d, err := rpc.New(rpc.Params{Log: slog.New(slog.DiscardHandler), Metrics: prometheus.NewRegistry()})
+	require.NoError(t, err)
+	link, left := d.For(c), leftContext(t)
+	refused = make(map[string]bool)
+	note := func(journal *contract.Journal) {
+		calls, _ := journal.Calls()
+		require.Len(t, calls, 1)
+		refused[calls[0].Method] = calls[0].Code == "caller_not_allowed"
+	}
+	for _, m := range tested.Modules {
+		if m.Client == nil {
+			continue
+		}
+		client := reflect.ValueOf(m.Client).Call([]reflect.Value{reflect.ValueOf(link)})[0].Elem()
+		for i := range client.NumMethod() {
+			ctx, journal := contract.WithJournal(left, time.Now())
+			args := []reflect.Value{reflect.ValueOf(ctx)}
+			for in := 1; in < client.Method(i).Type().NumIn(); in++ {
+				args = append(args, reflect.Zero(client.Method(i).Type().In(in)))
+			}
+			client.Method(i).Call(args)
+			note(journal)
+		}
+	}
+	others := admin.NewFellows(link)
+	for _, ask := range []func(context.Context){
+		func(ctx context.Context) { _, _ = others.Status(ctx, "", admin.StatusRequest{}) },
+		func(ctx context.Context) { _, _ = others.Pulse(ctx, "", admin.PulseRequest{}) },
+		func(ctx context.Context) { _, _ = others.Desk(ctx, "", admin.DeskRequest{}) },
+		func(ctx context.Context) { _, _ = others.Command(ctx, "", admin.DeskRequest{}) },
+		func(ctx context.Context) { _, _ = others.Drain(ctx, "", admin.DrainRequest{}) },
+		func(ctx context.Context) { _, _ = others.Undrain(ctx, "", admin.UndrainRequest{}) },
+	} {
+		ctx, journal := contract.WithJournal(left, time.Now())
+		ask(ctx)
+		note(journal)
+	}
+	return refused
+}
+
+func leftContext(t *testing.T) context.Context {
+	t.Helper()
+	ctx, leave := context.WithCancel(t.Context())
+	leave()
+	return ctx
+}
+
+// askers are a process for each module and place from where nodes are called.
+func askers(t *testing.T, dataDir string) []asker {
+	t.Helper()
+	authority, err := credentials.ReadAuthority(dataDir)
+	require.NoError(t, err)
+	var here, elsewhere net.Dialer
+	var out []asker
+	if runtime.GOOS == "linux" { // others tell nobody whose a process is, and have one loopback address alone
+		out = []asker{{from: "a process without a certificate", believed: true, dial: here.DialContext}}
+		elsewhere.LocalAddr = &net.TCPAddr{IP: net.IPv4(127, 0, 0, 2)}
+	}
+	add := func(from string, s trust.Source, d *net.Dialer) {
+		b, err := s.Bundle()
+		require.NoError(t, err)
+		door, err := trust.NewPeerAuth(s, false)
+		require.NoError(t, err)
+		out = append(out, asker{from: from + " with " + b.Modules[0], Subject: b.Subject, dial: door.Dial(d.DialContext)})
+	}
+	for _, name := range tested.Names() {
+		add("a process of the data dir", trust.Issued(authority, trust.Subject{Node: name, Modules: []string{name}, Operator: true}), &here)
+		for from, flag := range map[string]string{"another machine": "--operator=false", "another machine that commands": "--operator"} {
+			bundles := t.TempDir()
+			verbIn(t, dataDir, exit.OK, "cluster", "bundle", name+"="+name, "--to", bundles, flag)
+			source, err := trust.File(filepath.Join(bundles, name+".pem"), slog.New(slog.DiscardHandler))
+			require.NoError(t, err)
+			add(from, source, &elsewhere)
+		}
+	}
+	return out
+}
+
+func (a asker) connect(t *testing.T, addr string) *wire.Conn {
+	t.Helper()
+	metrics, err := wire.NewMetrics(prometheus.NewRegistry())
+	require.NoError(t, err)
+	conn, err := wire.Dial(t.Context(), wire.DialParams{
+		Addr: addr, Dial: a.dial, Hello: func() wire.Hello { return wire.Hello{Node: a.Node, Boot: "boot"} },
+		Limits: wire.DefaultLimits(), Log: slog.New(slog.DiscardHandler), Metrics: metrics,
+	})
+	require.NoError(t, err, "from %s", a.from)
+	return conn
+}

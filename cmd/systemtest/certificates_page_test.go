@@ -1,0 +1,43 @@
+//go:build linux
+
+package systemtest
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"holon/cmd/internal/process/nodetest"
+	"holon/modules/modulestest/testenv"
+)
+
+// TestCertificatesPage types the commands of docs/certificates.md, those of its table too. Nodes only check their settings: other tests run
+// them, and apply the files for Kubernetes.
+func TestCertificatesPage(t *testing.T) {
+	testenv.SkipIfShort(t)
+	testenv.SkipIfRace(t)
+	t.Parallel()
+	raw, err := os.ReadFile(filepath.Join("..", "..", "docs", "certificates.md"))
+	require.NoError(t, err)
+	script := `holon() { if [ "$1" = run ]; then shift; set -- config validate "$@"; fi; "` + binary + `" "$@"; }; kubectl() { :; }` + "\n"
+	for _, block := range commandBlock.FindAllStringSubmatch(string(raw), -1) {
+		script += block[2]
+	}
+	for _, typed := range regexp.MustCompile("`(holon cluster [^`]*--data-dir ca)`").FindAllStringSubmatch(string(raw), -1) {
+		script += typed[1] + "\n"
+	}
+	require.Greater(t, strings.Count(script, "holon cluster"), 7)
+	onMachine(t, func(m *machine) {
+		c := exec.Command("bash", "-e", "-c", script+"wc -l < cluster.secret")
+		c.Dir, c.Env = t.TempDir(), append(nodetest.CleanEnv(), "PATH="+os.Getenv("PATH"))
+		out, err := c.CombinedOutput()
+		if err != nil || !strings.HasSuffix(string(out), "\n1\n") {
+			m.fail("%v: %s", err, out)
+		}
+	})
+}

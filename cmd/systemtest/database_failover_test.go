@@ -1,0 +1,172 @@
+package systemtest
+
+import (
+	"bytes"
+	"net/url"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"holon/modules/storage/postgres/postgrestest"
+)
+
+// recoveryLimit is how long after a server takes writes again the last request may fail.
+const recoveryLimit = 10 * time.Second
+
+// splitHosts returns an address for each server of a pair, joinHosts one with both.
+func splitHosts(t *testing.T, address string) (first, second string) {
+	t.Helper()
+	_, rest, _ := strings.Cut(address, "@")
+	hosts, _, _ := strings.Cut(rest, "/")
+	a, b, two := strings.Cut(hosts, ",")
+	require.True(t, two, address)
+	return strings.Replace(address, hosts, a, 1), strings.Replace(address, hosts, b, 1)
+}
+
+func joinHosts(t *testing.T, first, second string) string {
+	t.Helper()
+	a, err := url.Parse(first)
+	require.NoError(t, err)
+	b, err := url.Parse(second)
+	require.NoError(t, err)
+	return strings.Replace(first, a.Host, a.Host+","+b.Host, 1)
+}
+
+// awaitReadyz returns when /readyz of each node has given the code.
+func (s *sharing) awaitReadyz(code int) time.Time {
+	s.t.Helper()
+	for _, n := range s.nodes {
+		probe := &person{t: s.t, url: "http://" + n.Admin}
+		require.Eventually(s.t, func() bool {
+			a, err := probe.try("GET", "/readyz", "")
+			return err == nil && a.code == code
+		}, 30*time.Second, 50*time.Millisecond, "/readyz of %s is never %d: %s", n.Name, code, n)
+	}
+	return time.Now()
+}
+
+// outage takes the nodes through a time without a server that takes writes. Clients get 503, or 504 for a commit that was on its way, and
+// /readyz tells. Within recoveryLimit of the repair all is as before. With an old node in the cluster, only the data is checked.
+func (s *sharing) outage(fail, repair func()) {
+	s.t.Helper()
+	fail()
+	failed := time.Now()
+	told := s.awaitReadyz(503)
+	if !s.mixed {
+		s.load.awaitStatus(503, 20)
+	}
+	repair()
+	repaired := time.Now()
+	ready := s.awaitReadyz(200)
+	s.finish()
+	if s.mixed {
+		return
+	}
+	over := ready
+	for _, r := range s.load.responses {
+		if (r.code >= 500 || r.began.Before(repaired)) && r.ended.After(over) {
+			over = r.ended
+		}
+	}
+	s.t.Logf("/readyz told after %s and was 200 again %s after the repair; all was over %s after the repair",
+		told.Sub(failed).Round(time.Millisecond), ready.Sub(repaired).Round(time.Millisecond), over.Sub(repaired).Round(time.Millisecond))
+	s.load.requireNone("late", func(r loadResponse) bool { return r.code >= 500 && r.ended.Sub(repaired) > recoveryLimit })
+	s.load.requireNone("neither 503 nor 504 for a commit that was on its way", func(r loadResponse) bool {
+		if r.code == 504 {
+			return r.method == "GET" || r.began.After(told) || r.field(s.t, "code") != "outcome_unknown"
+		}
+		return !slices.Contains([]int{200, 201, 503}, r.code)
+	})
+	require.Less(s.t, over.Sub(repaired), recoveryLimit)
+}
+
+// TestFailoverAfterACrash has both servers in the address. For a while the primary is down and the standby is not promoted.
+func TestFailoverAfterACrash(t *testing.T) {
+	inDeployments(t, []deployment{{pooled: true}, {}, {mixed: true}}, func(t *testing.T, d deployment) {
+		pair := postgrestest.StartPair(t)
+		primary, standby := splitHosts(t, pair.Database)
+		s := startSharing(t, d, twoNodes, joinHosts(t, d.through(t, primary), d.through(t, standby)), pair.Database)
+		s.outage(func() { require.NoError(t, pair.Primary.Kill()) }, func() { runSQL(t, standby, "SELECT pg_promote()") })
+	})
+}
+
+// TestFailoverFromAReadOnlyPrimary leaves the old primary running, as a planned switch does.
+func TestFailoverFromAReadOnlyPrimary(t *testing.T) {
+	inDeployments(t, []deployment{{}, {pooled: true}}, func(t *testing.T, d deployment) {
+		pair := postgrestest.StartPair(t)
+		primary, standby := splitHosts(t, pair.Database)
+		address := joinHosts(t, d.through(t, primary), d.through(t, standby)) + "?target_session_attrs=read-write"
+		startSharing(t, d, twoNodes, address, pair.Database).outage(func() {
+			runSQL(t, primary, "ALTER SYSTEM SET default_transaction_read_only = on", "SELECT pg_reload_conf()")
+			db := openDatabase(t, primary)
+			require.Eventually(t, func() bool { return queryValue[string](t, db, "SHOW transaction_read_only") == "on" }, 10*time.Second, time.Millisecond)
+			runSQL(t, primary, "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE datname = current_database() AND pid <> pg_backend_pid()")
+		}, func() { runSQL(t, standby, "SELECT pg_promote()") })
+	})
+}
+
+// TestFailoverFromASilentHost loses the primary's machine, which closes no connection. A node also starts while that host is the first.
+func TestFailoverFromASilentHost(t *testing.T) {
+	inDeployments(t, []deployment{{}, {pooled: true}}, func(t *testing.T, d deployment) {
+		pair := postgrestest.StartPair(t)
+		primary, standby := splitHosts(t, pair.Database)
+		link := postgrestest.StartLink(t, d.through(t, primary), 0)
+		address := joinHosts(t, link.Address, d.through(t, standby))
+		s := startSharing(t, d, twoNodes, address, pair.Database)
+		s.outage(func() { link.Silence() }, func() { pair.FailOver(t) })
+
+		began := time.Now()
+		late := start(t, s.dir, "--name", "late", "--database", address, "--join", s.nodes[0].GossipAddr())
+		t.Logf("a node started in %s", time.Since(began).Round(time.Millisecond))
+		(&person{t: t, url: late.URL, token: s.load.accounts[0].token}).ask(201, "POST", "/orders", oneBook)
+	})
+}
+
+// TestOnlyHostIsSilent has running nodes refuse, and a starting one wait, until the host responds again.
+func TestOnlyHostIsSilent(t *testing.T) {
+	inDeployments(t, []deployment{{pooled: true}, {}}, func(t *testing.T, d deployment) {
+		database := directDatabase(t)
+		link := postgrestest.StartLink(t, d.through(t, database), 0)
+		s := startSharing(t, d, twoNodes, link.Address, database)
+		var end func()
+		var late *process
+		s.outage(func() {
+			end = link.Silence()
+			late = launch(t, s.dir, "--name", "late", "-m", "order", "--database", link.Address, "--join", s.nodes[0].GossipAddr())
+		}, func() {
+			late.AwaitOutput("waiting for it")
+			end()
+		})
+		late.AwaitStarted()
+	})
+}
+
+// TestWritesArriveLate has two routes to one server. The first holds back a commit until its clients have their responses.
+// When it arrives, no order is made twice, or after its 503.
+func TestWritesArriveLate(t *testing.T) {
+	inDeployments(t, []deployment{{}, {pooled: true}}, func(t *testing.T, d deployment) {
+		database := directDatabase(t)
+		second := d.through(t, database)
+		holding := postgrestest.StartLink(t, second, 5*time.Millisecond) // orders queue up, and share a transaction
+		first := postgrestest.StartLink(t, holding.Address, 0)
+		spare := postgrestest.StartLink(t, second, 0)
+		openSpare := spare.Silence() // or one slow connect would move a node there for good
+		s := startSharing(t, d, twoNodes, joinHosts(t, first.Address, spare.Address), database)
+		silenced := make(chan func(), 1)
+		silence := sync.OnceFunc(func() { silenced <- holding.Silence(); openSpare() })
+		first.CutIf(func(response []byte) bool { // this response still arrives, and the commit that follows it does not
+			if bytes.Count(response, []byte("INSERT 0 1\x00")) >= 4 && !bytes.Contains(response, []byte("COMMIT")) {
+				silence()
+			}
+			return false
+		})
+		require.Eventually(t, func() bool { return len(silenced) > 0 }, time.Minute, time.Millisecond, "no orders share a transaction")
+		<-time.After(10 * time.Second) // as long as a request may take
+		(<-silenced)()
+		s.finish()
+	})
+}

@@ -1,0 +1,147 @@
+package systemtest
+
+import (
+	"database/sql"
+	"fmt"
+	"net/url"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"holon/cmd/internal/process/nodetest"
+	"holon/modules/modulestest/testenv"
+	"holon/modules/storage/postgres/postgrestest"
+)
+
+// hostedLimit is how many connections the provider allows.
+const hostedLimit = 20
+
+// hostedDatabase returns the address of a database as a provider makes it: text is not ordered by bytes, and the owner can do nothing outside it.
+func hostedDatabase(t *testing.T) string {
+	t.Helper()
+	admin := postgrestest.Start(t).Database(t)
+	u, err := url.Parse(admin)
+	require.NoError(t, err)
+	runSQL(t, admin, fmt.Sprint("CREATE ROLE customer LOGIN CONNECTION LIMIT ", hostedLimit),
+		"CREATE DATABASE shop OWNER customer TEMPLATE template0 LOCALE_PROVIDER icu ICU_LOCALE 'en-US'",
+		"REVOKE CONNECT ON DATABASE postgres, template1, "+u.Path[1:]+" FROM PUBLIC")
+	u.User, u.Path = url.User("customer"), "/shop"
+	return u.String()
+}
+
+// startAtOnce starts three nodes with all modules and default settings.
+func startAtOnce(t *testing.T, database string) (nodes []*process) {
+	t.Helper()
+	dir, seed := t.TempDir(), nodetest.ReserveAddr(t)
+	for i, flag := range []string{"--gossip-addr", "--join", "--join"} {
+		nodes = append(nodes, launch(t, dir, "--name", fmt.Sprint("n", i+1), "--database", database, flag, seed))
+	}
+	for _, n := range nodes {
+		n.AwaitStarted()
+	}
+	return nodes
+}
+
+// serveAll has 16 clients at each node order and read without a pause. Every request succeeds, and all is counted once.
+func serveAll(t *testing.T, email string, nodes ...*process) {
+	t.Helper()
+	const clients = 16
+	each := 10
+	if testenv.Proving() {
+		each = 100
+	}
+	var running sync.WaitGroup
+	people, ids := make([]*person, len(nodes)), make([]string, len(nodes))
+	for i, n := range nodes {
+		people[i] = &person{t: t, url: n.URL}
+		ids[i] = people[i].register(fmt.Sprint(i, email))
+	}
+	for _, p := range people {
+		for client := range clients {
+			running.Go(func() {
+				for i := 0; i < each && !t.Failed(); i++ {
+					a, err := p.try("POST", "/orders", bodyOf(i), "Idempotency-Key", fmt.Sprint(client, "-", i))
+					if a.code == 201 {
+						a, err = p.try("GET", a.header.Get("Location"), "")
+					}
+					if a.code != 200 {
+						t.Errorf("%d %s %v", a.code, a.raw, err)
+					}
+				}
+			})
+		}
+	}
+	running.Wait()
+	require.False(t, t.Failed())
+	for i, p := range people {
+		nodes[i].AwaitDelivered()
+		require.Len(t, p.exact(ids[i]), clients*each)
+	}
+}
+
+// TestHandedOverDatabase runs three nodes on a provider's database, without db init. Then other clients take all connections.
+func TestHandedOverDatabase(t *testing.T) {
+	testenv.Proof(t)
+	testenv.SkipIfRace(t)
+	t.Parallel()
+	database := hostedDatabase(t)
+	nodes := startAtOnce(t, database)
+	serveAll(t, "ada@example.com", nodes...)
+	for _, n := range nodes {
+		n.Kill()
+	}
+
+	others := openDatabase(t, database)
+	others.SetMaxIdleConns(0)
+	var taken []*sql.Conn
+	require.Eventually(t, func() bool {
+		if conn, err := others.Conn(t.Context()); err == nil {
+			taken = append(taken, conn)
+			t.Cleanup(func() { _ = conn.Close() }) // some are closed before
+		}
+		return len(taken) == hostedLimit
+	}, 20*time.Second, time.Millisecond)
+	node := launch(t, t.TempDir(), "--database", database)
+	node.AwaitOutput("waiting for it")
+	for _, conn := range taken[:3] { // fewer than the node would take
+		require.NoError(t, conn.Close())
+	}
+	node.AwaitStarted()
+	serveAll(t, "bob@example.com", node)
+}
+
+// TestBehindPgBouncer runs three nodes on a provider's database behind PgBouncer with its default settings. They leave nothing in the
+// schema public, and nothing in the sessions that other clients get.
+func TestBehindPgBouncer(t *testing.T) {
+	testenv.Proof(t)
+	testenv.SkipIfRace(t)
+	t.Parallel()
+	for _, mode := range []string{"session", "transaction"} {
+		t.Run(mode, func(t *testing.T) {
+			t.Parallel()
+			database := postgrestest.Pooler(t, hostedDatabase(t), mode)
+			const state = `SELECT (SELECT string_agg(name || '=' || setting, E'\n' ORDER BY name) FROM pg_settings)
+				|| E'\nprepared statements: ' || (SELECT count(*) FROM pg_prepared_statements)
+				|| E'\nadvisory locks: ' || (SELECT count(*) FROM pg_locks WHERE locktype = 'advisory')
+				|| E'\nin public: ' || (SELECT count(*) FROM pg_depend WHERE refobjid = 'public'::regnamespace)`
+			other := openDatabase(t, database+"?default_query_exec_mode=simple_protocol")
+			other.SetMaxIdleConns(0)
+			before := queryValue[string](t, other, state)
+
+			nodes := startAtOnce(t, database)
+			serveAll(t, "ada@example.com", nodes...)
+			for _, n := range nodes {
+				n.Kill() // so that none can tidy up
+			}
+			for range hostedLimit { // each open transaction keeps one of the pool's sessions
+				tx, err := other.BeginTx(t.Context(), nil)
+				require.NoError(t, err)
+				var after string
+				require.NoError(t, tx.QueryRowContext(t.Context(), state).Scan(&after))
+				require.Equal(t, before, after)
+			}
+		})
+	}
+}

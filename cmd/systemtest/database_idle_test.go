@@ -1,0 +1,58 @@
+package systemtest
+
+import (
+	"context"
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/stretchr/testify/require"
+
+	"holon/modules/modulestest/testenv"
+	"holon/modules/storage/postgres/postgrestest"
+)
+
+// TestIdleStatements counts what nodes send to their server while nothing happens. One node has the most to do, as it delivers everything.
+func TestIdleStatements(t *testing.T) {
+	testenv.Proof(t)
+	testenv.SkipIfRace(t)
+	t.Parallel()
+	// What nodes do regularly comes at least once in a period.
+	const period, most = 5 * time.Second, 18.0
+	sizes := []int{1}
+	if testenv.Proving() {
+		sizes = []int{1, 3, 6}
+	}
+	database := postgrestest.Start(t, "logging_collector=on", "log_statement=all").Database(t)
+	initDatabase(t, database)
+	conn, err := pgx.Connect(t.Context(), database+"?log_statement=none")
+	require.NoError(t, err)
+	defer func() { require.NoError(t, conn.Close(context.WithoutCancel(t.Context()))) }()
+	logged := func() (n float64) { // pg_stat_statements misses a BEGIN or COMMIT that is prepared
+		require.NoError(t, conn.QueryRow(t.Context(), `SELECT regexp_count(pg_read_file(pg_current_logfile()), 'LOG:  (statement|execute)')`).Scan(&n))
+		return n
+	}
+	rate := func() (perSecond float64) {
+		before, began := logged(), time.Now()
+		<-time.After(period)
+		return (logged() - before) / time.Since(began).Seconds()
+	}
+
+	dir := t.TempDir()
+	first, nodes := start(t, dir, "--name", "n0", "--database", database), 1
+	(&person{t: t, url: first.URL}).register("ada@example.com")
+	for _, size := range sizes {
+		for ; nodes < size; nodes++ {
+			start(t, dir, "--name", fmt.Sprint("n", nodes), "--database", database, "--join", first.GossipAddr())
+		}
+		// The first periods also have the end of the start, and checkpoints that move.
+		each := rate() / float64(size)
+		for try := 0; try < 3 && (each > most || testenv.Proving()); try++ {
+			each = rate() / float64(size)
+		}
+		t.Logf("%d nodes: %.1f statements a second each", size, each)
+		require.LessOrEqual(t, each, most)
+		require.Positive(t, each)
+	}
+}

@@ -1,0 +1,66 @@
+//go:build linux
+
+package systemtest
+
+import (
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"holon/modules/modulestest/testenv"
+)
+
+// TestFileBesideADatabase has order run on two nodes with its data on a server, and user on one with a file, which is put back from a backup.
+// Order then forgets whom it has heard of since: user does not know them any more.
+func TestFileBesideADatabase(t *testing.T) {
+	testenv.SkipIfShort(t)
+	testenv.SkipIfRace(t)
+	t.Parallel()
+	dir, database := t.TempDir(), newDatabase(t)
+	var nodes []*process
+	run := func() (url string) {
+		nodes = nil
+		for _, node := range [][2]string{{"g", "gateway,registry"}, {"user", "user"}, {"order1", "order"}, {"order2", "order"}} {
+			args := []string{"--name", node[0], "-m", node[1], "--database", database, "--database-modules", "order"}
+			if len(nodes) > 0 {
+				args = append(args, "--join", nodes[0].GossipAddr())
+			}
+			nodes = append(nodes, start(t, dir, args...))
+		}
+		return nodes[0].URL
+	}
+	settled := func() {
+		for _, p := range nodes {
+			p.AwaitDelivered()
+		}
+	}
+	url := run()
+	ada, bob := &person{t: t, url: url}, &person{t: t, url: url}
+	adaID := ada.register("ada@example.com")
+	settled()
+	to := filepath.Join(t.TempDir(), "backup")
+	holon(t, "backup", "--to", to, "--node", "user", "--data-dir", dir)
+	bob.register("bob@example.com")
+	settled()
+	for range 4 { // at either node
+		ada.ask(201, "POST", "/orders", oneBook)
+		bob.ask(201, "POST", "/orders", oneBook)
+	}
+	settled()
+	for _, p := range nodes {
+		p.Stop()
+	}
+	holon(t, "restore", "--from", to, "--replace", "--data-dir", dir)
+
+	ada.url = run()
+	bob.url = ada.url
+	require.Eventually(t, func() bool {
+		a, err := bob.try("POST", "/orders", oneBook)
+		return err == nil && a.code == 404 && a.field(t, "code") == "user_not_found"
+	}, 20*time.Second, 50*time.Millisecond, "order goes by what it had heard of an account that is not there")
+	ada.ask(201, "POST", "/orders", oneBook)
+	ada.agrees(adaID)
+	settled()
+}

@@ -1,0 +1,81 @@
+//go:build linux
+
+package systemtest
+
+import (
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"holon/modules/modulestest/testenv"
+	"holon/modules/storage/postgres/postgrestest"
+)
+
+// TestConnectionsOfAVanishedNodeEnd loses a node's machine, which closes nothing. Within a minute the server has room for its replacement.
+func TestConnectionsOfAVanishedNodeEnd(t *testing.T) {
+	testenv.LongProof(t)
+	t.Parallel()
+	t.Run("behind a proxy that acknowledges keepalives", func(t *testing.T) {
+		t.Parallel()
+		database := directDatabase(t)
+		initDatabase(t, database)
+		link := postgrestest.StartLink(t, database, 0)
+		node := start(t, t.TempDir(), "--database", link.Address)
+		startLoad(t, burstLoad(), node.URL).awaitOrders(150)
+		link.Silence()
+		node.Kill()
+		requireEnd(t, sessionsOf(t, database))
+	})
+	t.Run("with packets dropped", func(t *testing.T) {
+		t.Parallel()
+		onMachine(t, func(m *machine) {
+			database, folder := postgrestest.Start(t).Database(t), t.TempDir()
+			runBinary(t, binary, "db", "init", database)
+			m.run("a", folder, "--database", database)
+			m.sees(folder, "a", "a")
+			const web = "127.0.0.1:8080"
+			_, ada := m.signUp(web)
+			m.ask(web, 201, "POST", "/orders", ada, oneBook)
+			require.NoError(t, m.running["a"].Freeze())
+			sessions := sessionsOf(t, database)
+
+			fd, err := syscall.Socket(syscall.AF_INET, syscall.SOCK_DGRAM, 0)
+			require.NoError(t, err)
+			defer syscall.Close(fd)
+			require.NoError(t, interfaceFlags(fd, "lo", 0)) // of the machine's own network
+			m.stop("a", syscall.SIGKILL)
+			requireEnd(t, sessions)
+		})
+	})
+}
+
+// sessionsOf returns the server's processes for the other clients of a database.
+func sessionsOf(t *testing.T, database string) (pids []int) {
+	t.Helper()
+	db := openDatabase(t, database)
+	db.SetMaxIdleConns(0)
+	rows, err := db.QueryContext(t.Context(),
+		"SELECT pid FROM pg_stat_activity WHERE datname = current_database() AND backend_type = 'client backend' AND pid <> pg_backend_pid()")
+	require.NoError(t, err)
+	defer rows.Close()
+	for rows.Next() {
+		var pid int
+		require.NoError(t, rows.Scan(&pid))
+		pids = append(pids, pid)
+	}
+	require.NoError(t, rows.Err())
+	require.NotEmpty(t, pids)
+	return pids
+}
+
+func requireEnd(t *testing.T, pids []int) {
+	t.Helper()
+	began := time.Now()
+	for _, pid := range pids {
+		require.Eventually(t, func() bool { return syscall.Kill(pid, 0) != nil }, time.Minute-time.Since(began), 10*time.Millisecond,
+			"a session is still there after a minute")
+	}
+	t.Logf("%d sessions ended within %s", len(pids), time.Since(began).Round(time.Second))
+}

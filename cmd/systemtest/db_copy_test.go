@@ -1,0 +1,83 @@
+package systemtest
+
+import (
+	"bufio"
+	"os/exec"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"holon/cmd/internal/cli"
+	"holon/cmd/internal/process/nodetest"
+	"holon/cmd/internal/program"
+	"holon/cmd/internal/terminal/exit"
+	"holon/modules/modulestest/testenv"
+	"holon/modules/storage/postgres/postgrestest"
+)
+
+// TestDatabaseCopy kills a node that takes orders, moves its data to a server, goes on there, and moves it back. Both copies are killed
+// once. What user counts is what order has, all the way.
+func TestDatabaseCopy(t *testing.T) {
+	testenv.SkipIfShort(t)
+	testenv.SkipIfRace(t)
+	t.Parallel()
+	url, dir := postgrestest.Database(t), t.TempDir()
+	try := func(code int, from, to string, flags ...string) string {
+		t.Helper()
+		var out lockedBuffer
+		args := append([]string{"db", "copy", "--from", from, "--to", to, "--config", "none"}, flags...)
+		require.Equal(t, code, cli.Run(t.Context(), args, program.Environment{Program: tested, Out: &out, Err: &out}), "%s", &out)
+		return out.String()
+	}
+	node := start(t, dir)
+	load := startLoad(t, loadOptions{perSecond: 200, signUps: 3}, node.URL)
+	// check starts a node, finds all orders there, and places one more.
+	check := func(args ...string) *process {
+		t.Helper()
+		node := start(t, dir, args...)
+		load.setGateway(node.URL)
+		load.requireExact(node)
+		load.requireOrder()
+		return node
+	}
+	load.awaitOrders(200)
+	load.stop()
+	require.Regexp(t, `(?s)order +orders +\d{3,}\n.*nothing was changed`, try(exit.OK, dir, url, "--check"))
+	require.Contains(t, try(exit.Taken, dir, url), "stop node n1")
+	node.Kill() // with events that nobody has yet
+
+	killCopy(t, dir, url)
+	out := try(exit.OK, dir, url)
+	require.Regexp(t, `order +orders +\d+ +[0-9a-f]{16}\n`, out)
+	require.Contains(t, out, "next: holon run --data-dir "+dir+" --database "+url)
+	alone := launch(t, dir)
+	require.Equal(t, exit.Corrupt, alone.Wait())
+	alone.AwaitOutput("has been on the database server at", "→ holon run --database postgres://")
+
+	node = check("--database", url)
+	require.Contains(t, try(exit.Taken, url, dir), "a running node uses the data of module order")
+	node.Stop()
+	killCopy(t, url, dir)
+	require.Contains(t, try(exit.OK, url, dir), "the server has the data from before in the schemas order_replaced_")
+	shared := launch(t, dir, "--database", url)
+	require.Equal(t, exit.Config, shared.Wait())
+	shared.AwaitOutput("→ start the node without --database")
+	check().Stop()
+	require.Contains(t, try(exit.Failed, url, t.TempDir()), "has no data of order, user")
+}
+
+// killCopy begins a copy and kills it while it is at work.
+func killCopy(t *testing.T, from, to string) {
+	t.Helper()
+	c := exec.CommandContext(t.Context(), binary, "db", "copy", "--from", from, "--to", to, "--config", "none")
+	c.Env = nodetest.CleanEnv()
+	told, err := c.StderrPipe()
+	require.NoError(t, err)
+	require.NoError(t, c.Start())
+	lines := bufio.NewScanner(told)
+	for lines.Scan() && !strings.HasPrefix(lines.Text(), "copying ") {
+	}
+	require.NoError(t, c.Process.Kill())
+	require.Error(t, c.Wait())
+}

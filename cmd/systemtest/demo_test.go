@@ -1,0 +1,178 @@
+package systemtest
+
+import (
+	"io"
+	"net/url"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"holon/cmd/internal/admin"
+	"holon/cmd/internal/process/nodetest"
+	"holon/cmd/internal/terminal/exit"
+	"holon/modules/modulestest/testenv"
+)
+
+// demonstration is holon demo as a process.
+type demonstration struct {
+	*process
+	keys io.WriteCloser
+	// tmp is where it makes its folder, pids are those of every node that was seen.
+	tmp  string
+	pids map[int]bool
+}
+
+// newDemonstration starts a demo and waits until its customers come. run starts the command, and returns its keyboard too.
+func newDemonstration(t *testing.T, run func(*exec.Cmd) (*process, io.WriteCloser), flags ...string) *demonstration {
+	t.Helper()
+	d := &demonstration{tmp: t.TempDir(), pids: make(map[int]bool)}
+	demo := nodetest.Program{Path: binary, Env: []string{"TMPDIR=" + d.tmp, "DISPLAY=", "WAYLAND_DISPLAY=", "SSH_CONNECTION=there"}}
+	d.process, d.keys = run(demo.Command(append([]string{"demo"}, flags...)...))
+	d.AwaitOutput("customers make 40 requests a second", "Ctrl-C")
+	return d
+}
+
+// piped is a demo whose output is read by a program.
+func piped(t *testing.T, flags ...string) *demonstration {
+	t.Helper()
+	return newDemonstration(t, func(c *exec.Cmd) (*process, io.WriteCloser) {
+		keys, err := c.StdinPipe()
+		require.NoError(t, err)
+		return spawn(t, c), keys
+	}, flags...)
+}
+
+func (d *demonstration) press(key string) {
+	d.t.Helper()
+	_, err := io.WriteString(d.keys, key)
+	require.NoError(d.t, err)
+}
+
+// dir is the folder of the demo.
+func (d *demonstration) dir() string {
+	d.t.Helper()
+	found, err := filepath.Glob(filepath.Join(d.tmp, "holon-demo-*"))
+	require.NoError(d.t, err)
+	require.Len(d.t, found, 1)
+	return found[0]
+}
+
+// console is the page that the demo opens, with the right to change things.
+func (d *demonstration) console() *person {
+	d.t.Helper()
+	_, after, _ := strings.Cut(d.AwaitOutput("console, good for"), "console, good for")
+	address := addressOf(d.t, after)
+	in, err := url.ParseQuery(address.Fragment)
+	require.NoError(d.t, err)
+	page := &person{t: d.t, url: "http://" + address.Host}
+	page.token = page.ask(200, "POST", "/console/key", `{"code":"`+in.Get("code")+`"}`, "Sec-Fetch-Site", "same-origin").field(d.t, "key")
+	return page
+}
+
+// nodes returns the process ids of the nodes that run, by name.
+func (d *demonstration) nodes() map[string]int {
+	d.t.Helper()
+	out := make(map[string]int)
+	for _, own := range []string{"", "a", "b", "c"} { // the nodes of --split have a data dir each
+		recorded, err := admin.RecordedNodes(tested, filepath.Join(d.dir(), own))
+		require.NoError(d.t, err)
+		for _, n := range recorded {
+			out[n.Name], d.pids[n.Pid] = n.Pid, true
+		}
+	}
+	return out
+}
+
+// noNodes waits until no node runs that was seen.
+func (d *demonstration) noNodes() {
+	d.t.Helper()
+	for pid := range d.pids {
+		require.Eventually(d.t, func() bool { return !admin.Runs(pid) }, 30*time.Second, 10*time.Millisecond, "process %d is left", pid)
+	}
+}
+
+// nothingLeft holds that the demo has left neither a process nor a file.
+func (d *demonstration) nothingLeft() {
+	d.t.Helper()
+	d.Wait()
+	for pid := range d.pids {
+		require.False(d.t, admin.Runs(pid), "process %d is left", pid)
+	}
+	left, err := os.ReadDir(d.tmp)
+	require.NoError(d.t, err)
+	require.Empty(d.t, left)
+}
+
+// TestDemo kills one node by key, stops another as the console does, lets the third hang, and finds that no request failed.
+func TestDemo(t *testing.T) {
+	testenv.SkipIfShort(t)
+	testenv.SkipIfRace(t)
+	t.Parallel()
+	d := piped(t)
+	first := d.nodes()
+	require.Len(t, first, 3)
+	d.Signal(syscall.SIGPIPE) // as from a write to a killed node: the demo goes on
+	d.press("k")
+	d.AwaitOutput("node order has ended (signal: killed)")
+	d.press("r")
+	d.AwaitOutput("node order is back")
+	require.NotEqual(t, first["order"], d.nodes()["order"])
+
+	page := d.console()
+	page.ask(200, "POST", "/drain", `{"node":"user"}`, "Sec-Fetch-Site", "same-origin")
+	d.AwaitOutput("node user has ended (exit status 0)")
+	d.AwaitOutput("node user is back") // by itself
+
+	require.NoError(t, syscall.Kill(d.nodes()["edge"], syscall.SIGSTOP))
+	d.Signal(os.Interrupt)
+	require.Equal(t, exit.OK, d.Wait(), "%s", d)
+	d.AwaitOutput("; 0 failed", "none lost, none doubled")
+	d.nothingLeft()
+}
+
+// TestDemoThatIsKilled holds that neither its nodes, of which one is frozen, nor its files outlive it.
+func TestDemoThatIsKilled(t *testing.T) {
+	testenv.SkipIfShort(t)
+	testenv.SkipIfRace(t)
+	t.Parallel()
+	d := piped(t)
+	require.Len(t, d.nodes(), 3)
+	require.NoError(t, syscall.Kill(d.nodes()["order"], syscall.SIGSTOP))
+	d.Kill()
+	d.noNodes()
+	require.Eventually(t, func() bool {
+		left, err := os.ReadDir(d.tmp)
+		return err == nil && len(left) == 0
+	}, 30*time.Second, 10*time.Millisecond, "files are left")
+}
+
+// TestDemoThatSplits moves both modules out, kills the node that has got order, and finds that no request failed.
+func TestDemoThatSplits(t *testing.T) {
+	testenv.SkipIfShort(t)
+	t.Parallel()
+	d := piped(t, "--split")
+	require.Len(t, d.nodes(), 1)
+	d.press("s")
+	d.AwaitOutput("three processes serve now")
+	require.Len(t, d.nodes(), 3)
+	require.FileExists(t, filepath.Join(d.dir(), "c", "user.db"))
+	d.press("k")
+	d.AwaitOutput("node b has ended (signal: killed)")
+	d.press("r")
+	d.AwaitOutput("node b is back")
+	d.nodes()
+	d.press("m")
+	d.AwaitOutput("one process serves everything")
+	require.NoFileExists(t, filepath.Join(d.dir(), "c", "user.db"))
+
+	d.Signal(os.Interrupt)
+	require.Equal(t, exit.OK, d.Wait(), "%s", d)
+	require.Regexp(t, `; 0 failed\n.*none lost, none doubled\nthe longest wait for an answer was [\d.]+m?s`, d.FinalOutput())
+	d.nothingLeft()
+}

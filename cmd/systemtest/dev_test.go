@@ -1,0 +1,47 @@
+package systemtest
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"holon/cmd/internal/process/nodetest"
+	"holon/modules/modulestest/testenv"
+)
+
+// TestDevSplit builds this repository's program, which takes long. Package dev tests the rest with a tiny one.
+func TestDevSplit(t *testing.T) {
+	testenv.Proof(t)
+	testenv.SkipIfRace(t)
+	dir := t.TempDir()
+	config := filepath.Join(dir, "holon.yaml")
+	require.NoError(t, os.WriteFile(config, nil, 0o600))
+	buildCache, err := exec.Command("go", "env", "GOCACHE").Output()
+	require.NoError(t, err)
+	c := nodetest.Program{Path: binary, Env: []string{"XDG_CACHE_HOME=" + t.TempDir(), "GOCACHE=" + strings.TrimSpace(string(buildCache))}}.
+		Command("dev", "--split", "--config", config, "--data-dir", dir, "--http-addr", "127.0.0.1:0", "--admin-addr", "127.0.0.1:0")
+	dev := spawn(t, c)
+	starts := func() int { return dev.CountSoFar("dev: ready") }
+	require.Eventually(t, func() bool { return starts() == 1 }, 10*time.Minute, 50*time.Millisecond, "%s", dev)
+	ada := &person{t: t, url: dev.AwaitMatch(`gateway +\| +API +(\S+)\s`)[1]}
+	ada.register("ada@example.com")
+
+	require.NoError(t, os.WriteFile(config, []byte("user: {token_ttl: 2h}"), 0o600))
+	for tick, after := time.Tick(20*time.Millisecond), 0; after < 10; <-tick {
+		ada.ask(201, "POST", "/orders", oneBook)
+		dev.RequireNoOutput("keeps serving")
+		after += starts() - 1
+	}
+	require.Regexp(t, `(?s)gateway +ready.*order +ready.*registry +ready.*user +ready`, string(runBinary(t, binary, "members", "--config", "none", "--data-dir", dir)))
+	dev.Signal(syscall.SIGINT)
+	require.Zero(t, dev.Wait(), "%s", dev)
+	records, err := filepath.Glob(filepath.Join(dir, "nodes", "*", "node.json"))
+	require.NoError(t, err)
+	require.Empty(t, records, "each node has stopped in order")
+}

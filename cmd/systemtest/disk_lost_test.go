@@ -1,0 +1,172 @@
+//go:build linux
+
+package systemtest
+
+import (
+	"math/rand/v2"
+	"os"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"holon/cmd/internal/admin"
+	"holon/cmd/internal/backup/continuous/target/targettest"
+	"holon/cmd/internal/terminal/exit"
+	"holon/modules/modulestest/testenv"
+)
+
+// TestDiskLost destroys the data dir of a node under load, again and again, and restores it from the continuous backup.
+func TestDiskLost(t *testing.T) {
+	testenv.Proof(t)
+	testenv.SkipIfRace(t)
+	bucket := targettest.S3(t)
+	t.Parallel()
+	losses := 2
+	if testenv.Proving() {
+		losses = 5
+	}
+	for name, env := range map[string][]string{"folder": {"HOLON_BACKUP_TO=" + t.TempDir()}, "s3": toBucket(bucket)} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s := openBackedShop(t, env)
+			for range losses {
+				s.load.start()
+				s.awaitCatchUp()
+				<-time.After(rand.N(window(500*time.Millisecond, 3*time.Second))) // anywhere in a round
+				s.loseDisk()
+			}
+		})
+	}
+}
+
+// TestBackupTargetFails takes the target away under load. Orders go on, the node says so, and the backup catches up.
+func TestBackupTargetFails(t *testing.T) {
+	testenv.Proof(t)
+	testenv.SkipIfRace(t)
+	bucket := targettest.S3(t)
+	t.Parallel()
+	t.Run("s3", func(t *testing.T) {
+		t.Parallel()
+		s := openBackedShop(t, append(toBucket(bucket), "HOLON_BACKUP_EVERY=100ms"))
+		s.load.start()
+		s.awaitCatchUp() // a module without a first copy has no lag
+		s.survive(bucket.Away, bucket.Back, "no S3 response from 127.0.0.1")
+		if testenv.Proving() {
+			s.survive(bucket.Hang, bucket.Back, "i/o timeout") // after a minute
+		}
+		s.survive(bucket.Hang, bucket.Back, "")
+		s.loseDisk()
+
+		bucket.Hang()
+		s.node.Kill()
+		s.start() // it does not wait for the target
+		s.load.start()
+		s.load.awaitOrders(20)
+		bucket.Back()
+		s.awaitCatchUp()
+		s.loseDisk()
+	})
+	t.Run("folder", func(t *testing.T) {
+		t.Parallel()
+		disk := filler{t, smallDisk(t)}
+		to := disk.dir + "/holon"
+		require.NoError(t, os.Mkdir(to, 0o700))
+		s := openBackedShop(t, []string{"HOLON_BACKUP_TO=" + to, "HOLON_BACKUP_EVERY=100ms"})
+		s.load.start()
+		s.awaitCatchUp()
+		s.survive(func() { disk.leave(0) }, disk.remove, "the disk is full")
+		s.survive(func() { require.NoError(t, os.Rename(to, to+"-away")) }, func() { require.NoError(t, os.Rename(to+"-away", to)) }, "mount its disk")
+		s.loseDisk()
+	})
+}
+
+func TestBackupServerCrashes(t *testing.T) {
+	testenv.LongProof(t)
+	t.Parallel()
+	server := targettest.OwnServer(t)
+	s := openBackedShop(t, toBucket(server.Bucket(t)))
+	s.load.start()
+	s.awaitCatchUp()
+	s.survive(server.Kill, func() { server.Restart(t) }, "no S3 response from 127.0.0.1")
+	s.loseDisk()
+}
+
+// survive breaks the target until the node has reported the fault, if one is named, and a lag, and has taken more orders.
+func (s *backedShop) survive(fail, mend func(), fault string) {
+	s.t.Helper()
+	fail()
+	s.awaitBackup("the outage is not reported", func(b *admin.ContinuousBackup) bool { return b.LagSeconds > 0.4 && (fault == "" || b.Fault != "") })
+	if fault != "" {
+		require.Contains(s.t, typed(s.t, exit.OK, s.dir, "describe"), fault)
+		s.node.AwaitOutput(fault)
+	}
+	s.load.awaitOrders(20)
+	lag := s.node.backup().Lag()
+	mend()
+	s.awaitCatchUp()
+	s.t.Logf("orders went on with a lag of %s (%q), and the backup has caught up", lag, fault)
+}
+
+// backedShop is a node with a continuous backup, and its customers.
+type backedShop struct {
+	t    *testing.T
+	dir  string
+	env  []string
+	node *process
+	load *orderLoad
+}
+
+func openBackedShop(t *testing.T, env []string) *backedShop {
+	t.Helper()
+	s := &backedShop{t: t, dir: t.TempDir() + "/data", env: env}
+	s.node = startWithEnv(t, env, s.dir)
+	options := loadOptions{mix: []customerVisit{orderWithoutKey}, perSecond: 100, signUps: 2}
+	if testenv.Proving() {
+		options.perSecond = 1600
+	}
+	s.load = newLoad(t, options, s.node.URL)
+	return s
+}
+
+// start runs the node again.
+func (s *backedShop) start() {
+	s.t.Helper()
+	s.node = startWithEnv(s.t, s.env, s.dir)
+	s.load.setGateway(s.node.URL)
+}
+
+func (s *backedShop) awaitBackup(otherwise string, right func(*admin.ContinuousBackup) bool) {
+	s.t.Helper()
+	require.Eventually(s.t, func() bool { return right(s.node.backup()) }, 2*time.Minute, 20*time.Millisecond, "%s: %s", otherwise, s.node)
+}
+
+// awaitCatchUp returns when the node claims that the backup has some orders that are placed from now on.
+func (s *backedShop) awaitCatchUp() {
+	s.t.Helper()
+	s.load.awaitOrders(10)
+	since := time.Now()
+	s.awaitBackup("the backup does not catch up", func(b *admin.ContinuousBackup) bool {
+		return len(b.Unsaved) == 0 && b.Fault == "" && b.Lag() < time.Since(since)-10*time.Millisecond
+	})
+}
+
+// loseDisk reads the lag, kills the node, destroys its data dir, restores it and starts the node again. The restore must have each
+// order that was answered before the lag began, and all modules at one instant.
+func (s *backedShop) loseDisk() {
+	t := s.t
+	t.Helper()
+	asked := time.Now()
+	shown := s.node.backup()
+	killing := during(s.node.Kill)
+	s.load.stop()
+	s.load.requireNone("failures before the kill", func(r loadResponse) bool { return r.failed() && r.ended.Before(killing.began) })
+	require.Empty(t, shown.Unsaved)
+	require.NoError(t, os.RemoveAll(s.dir))
+
+	said := runWithEnv(t, s.env, "restore", "-o", "json", "--config", "none", "--data-dir", s.dir)
+	require.NotContains(t, said, "subscribers_ahead", "user has handled an event that order does not have")
+	s.start()
+	t.Logf("lag shown %s, killed %s later", shown.Lag(), killing.ended.Sub(asked).Round(time.Millisecond))
+	s.load.requireExactAfter(loss{backup: period{asked.Add(-shown.Lag()), killing.ended}, stop: killing}, s.node)
+}

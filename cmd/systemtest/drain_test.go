@@ -1,0 +1,126 @@
+//go:build linux
+
+package systemtest
+
+import (
+	"context"
+	"encoding/json"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"holon/cmd/internal/admin"
+	"holon/cmd/internal/cli"
+	"holon/cmd/internal/program"
+	"holon/cmd/internal/terminal/exit"
+	"holon/modules/modulestest/testenv"
+	"holon/modules/registry"
+)
+
+// TestDrain has a node step back, with everybody told and everything served, and come again, and stop.
+func TestDrain(t *testing.T) {
+	testenv.SkipIfShort(t)
+	t.Parallel()
+	s := startSplit(t, t.TempDir())
+	verb := func(code int, args ...string) string { t.Helper(); return verbIn(t, s.dir, code, args...) }
+	ada := &person{t: t, url: s.gateway.URL}
+	id := ada.register("ada@example.com")
+
+	require.Contains(t, verb(exit.Failed, "drain"), "several nodes run")
+	require.Contains(t, verb(exit.Failed, "drain", "nobody"), `unknown node "nobody"`)
+	dry := verb(exit.OK, "drain", "order", "--dry-run")
+	require.Contains(t, dry, "be chosen last, fail")
+	require.Contains(t, dry, "order      runs ready nowhere else")
+	verb(exit.OK, "health", "--node", "order")
+
+	ctx, stop := context.WithCancel(t.Context())
+	var watched lockedBuffer
+	watch := make(chan int, 1)
+	go func() {
+		watch <- cli.Run(ctx, []string{"members", "-w", "--node", "g", "--config", "none", "--data-dir", s.dir}, program.Environment{Program: tested, Out: &watched, Err: &watched})
+	}()
+	require.Eventually(t, func() bool { return strings.Contains(watched.String(), "HOME OF") }, 10*time.Second, time.Millisecond)
+
+	require.Contains(t, verb(exit.OK, "drain", "order"), "→ holon undrain order")
+	verb(exit.OK, "drain", "order") // again is the same
+	require.Contains(t, verb(exit.Failed, "health", "--node", "order"), "node: the node is draining since")
+	require.Contains(t, verb(exit.OK, "describe", "--node", "order"), "is DRAINING since")
+	require.Eventually(t, func() bool { return strings.Contains(watched.String(), "order  draining (was ready)") }, 10*time.Second, time.Millisecond)
+	require.Regexp(t, `order +remote +\S+ +draining +0 +- +last +it is draining`, verb(exit.OK, "explain", "POST", "/orders"))
+	require.Regexp(t, `order +1 +order +remote +\S+ +draining`, verb(exit.OK, "services", "--node", "g"))
+	require.Equal(t, "draining", stateIn(ada, "order"))
+	require.Equal(t, "ready", stateIn(ada, "user"))
+
+	ada.ask(201, "POST", "/orders", oneBook)
+	require.Eventually(t, func() bool {
+		var now admin.NodeStatus
+		require.NoError(t, admin.Target{Name: "order", Admin: s.order.Admin}.Look(t.Context(), "/status", &now))
+		return slices.ContainsFunc(cli.ModuleOn(&now, "order").Why, func(why string) bool { return strings.Contains(why, "draining and delivers no events") })
+	}, 10*time.Second, 10*time.Millisecond, "its events wait, and say why")
+	require.Contains(t, verb(exit.OK, "drain", "order", "--dry-run"), "waits here  1 event for user.orders")
+	require.Contains(t, verb(exit.OK, "undrain", "order"), "is back in service")
+	require.Contains(t, verb(exit.OK, "undrain", "order"), "was not draining")
+	s.order.AwaitDelivered()
+	require.Len(t, ada.exact(id), 1)
+	verb(exit.OK, "health", "--node", "order")
+
+	ada.ask(200, "GET", "/health?ready=true", "")
+	verb(exit.OK, "drain", "g")
+	require.Equal(t, "not_ready", ada.ask(503, "GET", "/health?ready=true", "").field(t, "code"))
+	ada.ask(200, "GET", "/health", "")
+	verb(exit.OK, "undrain", "g")
+	ada.ask(200, "GET", "/health?ready=true", "")
+
+	stopped := verb(exit.OK, "drain", "order", "--exit")
+	require.Contains(t, stopped, "node order has stopped")
+	require.Equal(t, exit.OK, s.order.Wait())
+	require.Regexp(t, `order +- +nobody`, verb(exit.OK, "services", "--node", "g"))
+	require.Contains(t, verb(exit.OK, "explain", "POST", "/orders"), "none: the answer would be 503")
+	require.Eventually(t, func() bool { // the second is what it is on a machine that is slow: it was not seen to drain
+		return strings.Contains(watched.String(), "order  left") || strings.Contains(watched.String(), "order  gone")
+	}, 10*time.Second, time.Millisecond)
+	stop()
+	require.Equal(t, exit.OK, <-watch)
+}
+
+// stateIn is the state of a service's only instance as the public API tells it.
+func stateIn(p *person, service string) string {
+	p.t.Helper()
+	var l registry.Listing
+	require.NoError(p.t, json.Unmarshal(p.ask(200, "GET", "/registry/services/"+service, "").raw, &l))
+	require.Len(p.t, l.Instances, 1)
+	return l.Instances[0].State
+}
+
+// TestNodesOfOtherFolders are reached through one of this folder, which has the token.
+func TestNodesOfOtherFolders(t *testing.T) {
+	testenv.SkipIfShort(t)
+	testenv.SkipIfRace(t)
+	t.Parallel()
+	s := startSplit(t, t.TempDir())
+	far := start(t, t.TempDir(), "--name", "far", "-m", "registry", "--join", s.gossip())
+	seen := func() bool {
+		return strings.Contains(verbIn(t, s.dir, exit.OK, "describe", "--cluster"), "node far (holon "+tested.Version+") is ready")
+	}
+	require.Eventually(t, seen, 10*time.Second, 10*time.Millisecond)
+	require.Contains(t, verbIn(t, s.dir, exit.OK, "drain", "far"), "registry   goes on with g")
+	require.Contains(t, verbIn(t, far.Dir, exit.Failed, "health"), "draining")
+	require.Contains(t, verbIn(t, s.dir, exit.OK, "describe", "--cluster"), "node far (holon "+tested.Version+") is DRAINING")
+	require.Contains(t, verbIn(t, s.dir, exit.OK, "undrain", "far"), "node far is back in service")
+	verbIn(t, far.Dir, exit.OK, "health")
+	require.Contains(t, verbIn(t, t.TempDir(), exit.Failed, "drain", "far", "--admin", s.gateway.Admin), "need the token")
+
+	require.NoError(t, far.Freeze())
+	whole := verbIn(t, s.dir, exit.OK, "describe", "--cluster")
+	far.Signal(syscall.SIGCONT)
+	require.Regexp(t, `node far on 127.0.0.1:\d+ is ready and did not report its status\n  !! no answer on 127.0.0.1:\d+ within 3s`, whole)
+	require.Regexp(t, `node user .* is ready, up .*\n  user +ready since`, whole)
+
+	require.Eventually(t, seen, 30*time.Second, 10*time.Millisecond, "it may have been taken for dead")
+	require.Contains(t, verbIn(t, s.dir, exit.OK, "drain", "far", "--exit"), "node far has stopped")
+	require.Equal(t, exit.OK, far.Wait())
+}

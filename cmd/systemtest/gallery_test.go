@@ -1,0 +1,162 @@
+package systemtest
+
+import (
+	"bytes"
+	"crypto/rand"
+	"io"
+	"mime/multipart"
+	"net/http"
+	"net/http/cookiejar"
+	"net/url"
+	"os/exec"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"holon/cmd/internal/program"
+	"holon/cmd/systemtest/testdata/gallery"
+	"holon/modules"
+	"holon/modules/modulestest/testenv"
+	"holon/transport/web"
+)
+
+// withGallery is the tested program with a web application beside its modules, which takes all paths that they leave.
+func withGallery() program.Program {
+	p := tested
+	p.Modules = append(four(), modules.FromHTTP(modules.HTTP{
+		Name: "gallery", About: "pictures of everybody", Version: "1.0.0", Prefix: "/", Access: web.Public, Handler: gallery.New,
+	}), modules.FromHTTP(modules.HTTP{
+		Name: "office", About: "for those who have signed in to holon", Version: "1.0.0", Prefix: "/office/", Strip: true, Handler: gallery.New,
+	}))
+	return p
+}
+
+// browser keeps cookies and follows redirects. Page is what it has been sent last.
+type browser struct {
+	t    *testing.T
+	http http.Client
+	base string
+	page string
+}
+
+func newBrowser(t *testing.T, base string) *browser {
+	jar, err := cookiejar.New(nil)
+	require.NoError(t, err)
+	return &browser{t: t, http: http.Client{Jar: jar}, base: base}
+}
+
+func (b *browser) do(method, path, kind string, body io.Reader, headers ...string) *http.Response {
+	b.t.Helper()
+	r, err := http.NewRequestWithContext(b.t.Context(), method, b.base+path, body)
+	require.NoError(b.t, err)
+	r.Header.Set("Accept", "text/html,application/xhtml+xml,*/*;q=0.8")
+	if method == http.MethodPost {
+		r.Header.Set("Content-Type", kind)
+		r.Header.Set("Origin", b.base)
+	}
+	for i := 0; i < len(headers); i += 2 {
+		r.Header.Set(headers[i], headers[i+1])
+	}
+	resp, err := b.http.Do(r)
+	require.NoError(b.t, err)
+	page, err := io.ReadAll(resp.Body)
+	require.NoError(b.t, err)
+	require.NoError(b.t, resp.Body.Close())
+	b.page = string(page)
+	return resp
+}
+
+func (b *browser) get(path string, headers ...string) *http.Response {
+	b.t.Helper()
+	return b.do(http.MethodGet, path, "", nil, headers...)
+}
+
+func (b *browser) send(path string, fields url.Values) *http.Response {
+	b.t.Helper()
+	return b.do(http.MethodPost, path, "application/x-www-form-urlencoded", bytes.NewBufferString(fields.Encode()))
+}
+
+func (b *browser) upload(name string, data []byte) *http.Response {
+	b.t.Helper()
+	var form bytes.Buffer
+	w := multipart.NewWriter(&form)
+	part, err := w.CreateFormFile("picture", name)
+	require.NoError(b.t, err)
+	_, err = part.Write(data)
+	require.NoError(b.t, err)
+	require.NoError(b.t, w.Close())
+	return b.do(http.MethodPost, "/pictures", w.FormDataContentType(), &form)
+}
+
+// TestGallery uses a web application at / with default settings, beside the gateway and on a node of its own.
+func TestGallery(t *testing.T) {
+	testenv.SkipIfShort(t)
+	testenv.SkipIfRace(t) // net/http gives a client that still sends half a second to read its 413
+	t.Parallel()
+	path, err := exec.LookPath("holon-gallery")
+	require.NoError(t, err)
+	for _, groups := range []string{"gateway,order,registry,user,gallery,office", "gateway,order,registry,user gallery,office"} {
+		t.Run(groups, func(t *testing.T) {
+			t.Parallel()
+			visit(t, newBrowser(t, startGroups(t, path, strings.Fields(groups))[0].URL))
+		})
+	}
+}
+
+func visit(t *testing.T, b *browser) {
+	require.Equal(t, 200, b.get("/").StatusCode)
+	require.Contains(t, b.page, "Sign in</a> to add a picture")
+
+	require.Equal(t, "/login", b.upload("early.png", []byte("x")).Request.URL.Path, "who has not signed in is led there")
+	require.Equal(t, 401, b.send("/login", url.Values{"name": {"Ada"}, "password": {"guess"}}).StatusCode)
+	require.Contains(t, b.page, "not the password")
+	resp := b.send("/login", url.Values{"name": {"Ada"}, "password": {"open sesame"}})
+	require.Equal(t, "/", resp.Request.URL.Path)
+	require.Contains(t, b.page, "Hello, Ada.")
+
+	data := make([]byte, 3<<20)
+	_, err := rand.Read(data)
+	require.NoError(t, err)
+	resp = b.upload("sea.png", data)
+	require.Equal(t, 200, resp.StatusCode, b.page)
+	require.Equal(t, "/pictures/sea.png", resp.Request.URL.Path)
+	require.Equal(t, "image/png", resp.Header.Get("Content-Type"))
+	if b.page != string(data) { // which nobody wants to read
+		require.Fail(t, "the picture is another")
+	}
+
+	require.Equal(t, 413, b.upload("sky.png", make([]byte, 33<<20)).StatusCode)
+	require.Contains(t, b.page, "gateway.max_upload")
+
+	resp = b.get("/pictures/sea.png", "Range", "bytes=100-199")
+	require.Equal(t, 206, resp.StatusCode)
+	require.Equal(t, "bytes 100-199/3145728", resp.Header.Get("Content-Range"))
+	require.Equal(t, string(data[100:200]), b.page)
+	require.Equal(t, 304, b.get("/pictures/sea.png", "If-Modified-Since", resp.Header.Get("Last-Modified")).StatusCode)
+	resp = b.do(http.MethodHead, "/pictures/sea.png", "", nil)
+	require.EqualValues(t, len(data), resp.ContentLength)
+	require.Empty(t, b.page)
+
+	resp = b.get("/static/site.css", "Accept-Encoding", "gzip")
+	require.Equal(t, "text/css; charset=utf-8", resp.Header.Get("Content-Type"))
+	require.Equal(t, "gzip", resp.Header.Get("Content-Encoding"))
+	require.Equal(t, "\x1f\x8b", b.page[:2])
+	require.Equal(t, 404, b.get("/nothing").StatusCode)
+	require.Contains(t, b.page, "404 page not found", "the application's own")
+
+	require.Equal(t, 403, b.do(http.MethodPost, "/logout", "", nil, "Origin", "http://elsewhere.example").StatusCode, "the application sees its own host")
+	require.Equal(t, "/login", b.send("/logout", nil).Request.URL.Path)
+	b.get("/")
+	require.Contains(t, b.page, "Sign in</a>")
+
+	ada := &person{t: t, url: b.base}
+	ada.register("ada@example.com") // the routes of holon's modules are beside it
+	ada.ask(200, "GET", "/office/", "")
+	require.Equal(t, 401, b.get("/office/").StatusCode)
+	require.Contains(t, b.page, "Access: web.Public")
+	require.Equal(t, 400, b.get("/", "Connection", "Upgrade", "Upgrade", "websocket").StatusCode)
+	require.Contains(t, b.page, "Upgrades: true")
+	require.Equal(t, 200, b.get("/docs").StatusCode)
+	require.Contains(t, b.page, "openapi.json")
+}

@@ -1,0 +1,145 @@
+package systemtest
+
+import (
+	"context"
+	"errors"
+	"io"
+	"io/fs"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"syscall"
+	"testing"
+	"testing/fstest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+	"go.uber.org/fx"
+
+	"holon/cmd/internal/process/nodetest"
+	"holon/cmd/internal/program"
+	"holon/cmd/internal/terminal/exit"
+	"holon/modules"
+	"holon/modules/gateway/gatewayfx"
+	"holon/modules/modulestest/testenv"
+	"holon/modules/storage"
+	"holon/transport/web"
+)
+
+// withHooks is a program of two modules that each provide an *http.Client. gift-card notes its hooks and its runner in its database.
+// Files in the data dir make it fail to start ("broken"), take 3 s to stop ("slow"), and keep the other from stopping ("stuck").
+func withHooks() program.Program {
+	type rows = *storage.Queries[storage.DBTX]
+	note := func(ctx context.Context, q rows, text string) error {
+		return q.Write(ctx, func(ctx context.Context, on storage.DBTX) error {
+			_, err := on.ExecContext(ctx, "INSERT INTO notes VALUES (?)", text)
+			return err
+		})
+	}
+	has := func(n modules.Node, file string) bool {
+		_, err := os.Stat(filepath.Join(n.DataDir, file))
+		return err == nil
+	}
+	cards := modules.FromHTTP(modules.HTTP{Name: "gift-card", Version: "1.0.0", Prefix: "/cards/", Access: web.Public,
+		Handler: func(q rows, _ *http.Client) http.Handler {
+			return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+				var all string
+				if err := q.Read(r.Context(), func(ctx context.Context, on storage.DBTX) error {
+					return on.QueryRowContext(ctx, "SELECT group_concat(text, ' ') FROM notes").Scan(&all)
+				}); err != nil {
+					all = err.Error()
+				}
+				_, _ = io.WriteString(w, all)
+			})
+		}})
+	cards.Offer = fx.Options(cards.Offer, fx.Supply(new(http.Client)),
+		modules.Storage(func() (fs.FS, error) {
+			return fstest.MapFS{"00001_notes.sql": {Data: []byte("-- +goose Up\nCREATE TABLE notes (text text);\n")}}, nil
+		}),
+		fx.Provide(func(db *storage.DB, l fx.Lifecycle, n modules.Node) rows {
+			q := storage.Bind(db, func(_ context.Context, on storage.DBTX) (storage.DBTX, error) { return on, nil })
+			l.Append(fx.StartStopHook(func(ctx context.Context) error {
+				if has(n, "broken") {
+					return errors.New("the file broken is there")
+				}
+				return note(ctx, q, "start")
+			}, func(ctx context.Context) error { return note(ctx, q, "stop") }))
+			return q
+		}),
+		modules.Run(func(q rows, n modules.Node) modules.Runner {
+			return onStop(func() {
+				if has(n, "slow") {
+					<-time.After(3 * time.Second)
+					_ = note(context.Background(), q, "slow") // the notes show whether it worked
+				}
+			})
+		}))
+	other := modules.FromHTTP(modules.HTTP{Name: "other", Version: "1.0.0", Prefix: "/other/", Access: web.Public,
+		Handler: func(s fx.Shutdowner, _ *http.Client) http.Handler {
+			return http.HandlerFunc(func(http.ResponseWriter, *http.Request) { _ = s.Shutdown(fx.ExitCode(7)) })
+		}})
+	other.StopTimeout = 100 * time.Millisecond
+	other.Offer = fx.Options(other.Offer, fx.Supply(new(http.Client)), modules.Run(func(n modules.Node) modules.Runner {
+		return onStop(func() {
+			if has(n, "stuck") {
+				select {}
+			}
+		})
+	}))
+	return program.Program{Name: "shop", Version: "1", Modules: []modules.Module{gatewayfx.Module(), cards, other}}
+}
+
+type onStop func()
+
+func (onStop) Start(context.Context) error { return nil }
+func (f onStop) Stop()                     { f() }
+
+func TestLifetimeOfAProgramsModules(t *testing.T) {
+	testenv.SkipIfShort(t)
+	testenv.SkipIfRace(t)
+	t.Parallel()
+	path, err := exec.LookPath("shop-with-hooks")
+	require.NoError(t, err)
+	dir := t.TempDir()
+	touch := func(file string) { require.NoError(t, os.WriteFile(filepath.Join(dir, file), nil, 0o600)) }
+	remove := func(file string) { require.NoError(t, os.Remove(filepath.Join(dir, file))) }
+	restart := func(code int, args ...string) string {
+		c := exec.CommandContext(t.Context(), path, append(append([]string{"restart"}, args...), "--config", "none", "--data-dir", dir)...)
+		c.Env = nodetest.CleanEnv()
+		out, _ := c.CombinedOutput() // the code tells
+		require.Equal(t, code, c.ProcessState.ExitCode(), "%s", out)
+		return string(out)
+	}
+	node := startBinary(t, path, dir)
+	notes := func() string { return string((&person{t: t, url: node.URL}).ask(200, "GET", "/cards/", "").raw) }
+	probe := &person{t: t, url: "http://" + node.Admin}
+	require.Equal(t, "start", notes())
+
+	require.Contains(t, restart(exit.OK, "gift-card"), "module gift-card restarted on node n1 in ")
+	require.Equal(t, "start stop start", notes())
+	require.Contains(t, restart(exit.Failed, "gateway"), "module gateway restarts only with its node")
+	require.Contains(t, restart(exit.Failed, "gift", "n1"), `this node does not run a module "gift": it runs gateway, gift-card, other`)
+
+	touch("broken")
+	require.Contains(t, restart(exit.Failed, "gift-card"), "the file broken is there\n  → mend the cause, then: shop restart gift-card n1")
+	require.Contains(t, string(probe.ask(503, "GET", "/readyz", "").raw), "the module is stopped")
+	require.NotContains(t, string(probe.ask(200, "GET", "/status", "").raw), `"free_bytes": 0,`, "the stopped module has not looked at the disk")
+	remove("broken")
+	restart(exit.OK, "gift-card")
+	probe.ask(200, "GET", "/readyz", "")
+
+	touch("slow")
+	touch("stuck")
+	node.Signal(syscall.SIGTERM)
+	require.Equal(t, exit.Failed, node.Wait())
+	node.AwaitOutput("module other did not stop within 100ms: its Runner has not returned")
+	remove("slow")
+	remove("stuck")
+
+	node = startBinary(t, path, dir)
+	require.Equal(t, "start stop start stop start slow stop start", notes())
+	(&person{t: t, url: node.URL}).ask(200, "POST", "/other/", "")
+	require.Equal(t, 7, node.Wait())
+	node.AwaitOutput("module other stopped the node with exit code 7")
+}

@@ -1,0 +1,181 @@
+package http2_test
+
+import (
+	"fmt"
+	"io"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+)
+
+// TestSmuggling sends streams that could become two requests, or another request, when the gateway writes them as HTTP/1.1. An
+// ordinary request follows each. The service must get exactly the requests that the gateway admitted, and the ordinary ones unchanged.
+// TestCorpusOfRequests in cmd/systemtest does the same for clients of HTTP/1.1.
+func TestSmuggling(t *testing.T) {
+	t.Parallel()
+	withAndWithoutTLS(t, func(t *testing.T, front security) {
+		all := []*smuggledRoute{
+			{name: "lean"},                   // the gateway writes most of these requests itself
+			{name: "streams", streams: true}, // httputil.ReverseProxy writes these
+		}
+		var routes []string
+		for _, r := range all {
+			r.service = startRecorder(t)
+			routes = append(routes, fmt.Sprintf("{name: %s, path: '/%[1]s/{rest...}', streams: %t, keep_host: true, idle_timeout: 1m, auth: none, upstreams: [{url: 'http://%s'}]}",
+				r.name, r.streams, r.service.ln.Addr()))
+		}
+		g := startGateway(t, front, routes)
+		for _, r := range all {
+			r.send(t, g)
+		}
+		g.Stop() // nothing can arrive late after this
+		for _, r := range all {
+			t.Run(r.name, func(t *testing.T) { r.check(t, front) })
+		}
+	})
+}
+
+// smuggledRoute is a route, and what its client and its service have seen.
+type smuggledRoute struct {
+	name    string
+	streams bool
+	service *recorder
+	cases   []smuggle
+	// statuses has the status of each case, empty for a reset.
+	statuses []string
+}
+
+// send sends each case with its index in X-Case, and an ordinary request behind it.
+func (r *smuggledRoute) send(t *testing.T, g *gateway) {
+	r.cases = smuggles("/" + r.name + "/x")
+
+	for i, s := range r.cases {
+		id := strconv.Itoa(i)
+		c := dialFrames(t, g)
+		c.open(s.headers.add("x-case", id), s.data == nil)
+		for j, piece := range s.data {
+			c.data(piece, j == len(s.data)-1 && s.trailers == nil && s.reset == nil)
+		}
+		if s.trailers != nil {
+			c.headers(s.trailers, true)
+		}
+		status, answered := "", ""
+		if s.reset == nil {
+			status, answered = c.response(t)
+		} else {
+			r.awaitHeaders(t, id)
+			c.reset(*s.reset)
+		}
+		require.True(t, status != "200" || answered == id, "%s got the response to %q", s.name, answered)
+		r.statuses = append(r.statuses, status)
+
+		// The gateway may close the connection after a malformed request. Then the next request takes a new one.
+		next := fields{":method", "GET", ":scheme", g.scheme(), ":authority", host, ":path", "/" + r.name + "/next", "x-case", "after-" + id}
+		if !c.gone {
+			c.open(next, true)
+			status, answered = c.response(t)
+		}
+		if c.gone {
+			_ = c.conn.Close() // the gateway may have closed it
+			c = dialFrames(t, g)
+			c.open(next, true)
+			status, answered = c.response(t)
+		}
+		require.Equal(t, "200 after-"+id, status+" "+answered, "the request after %s", s.name)
+		_ = c.conn.Close() // the gateway may have closed it
+	}
+}
+
+// awaitHeaders waits until the service is reading the body. A route without streams sends nothing of a short body before its end.
+func (r *smuggledRoute) awaitHeaders(t *testing.T, id string) {
+	if !r.streams {
+		return
+	}
+	select {
+	case <-r.service.arrival(id):
+	case <-time.After(limit):
+		require.Fail(t, "the service did not get the beginning of the request")
+	}
+}
+
+func (r *smuggledRoute) check(t *testing.T, front security) {
+	byCase, reused, conns := make(map[string][]record), 0, make(map[int]bool)
+	for _, got := range r.service.finish() {
+		if got.request == nil {
+			t.Errorf("the service got bytes that are not a request: %v", got)
+			continue
+		}
+		id := got.request.Header.Get("X-Case")
+		byCase[id] = append(byCase[id], got)
+		if strings.HasPrefix(id, "after-") && conns[got.conn] {
+			reused++
+		}
+		conns[got.conn] = true
+	}
+	passed := 0
+	for i, s := range r.cases {
+		id := strconv.Itoa(i)
+		got, next := byCase[id], byCase["after-"+id]
+		delete(byCase, id)
+		delete(byCase, "after-"+id)
+		t.Run(s.name, func(t *testing.T) {
+			for _, one := range slices.Concat(got, next) {
+				requireOneMeaning(t, one, front)
+			}
+			requireOutcome(t, s, r.statuses[i], got)
+			require.Len(t, next, 1)
+			require.Regexp(t, `^GET /`+r.name+`/next HTTP/1\.1\r\n((Host|Via|X-Case|X-Forwarded-(For|Host|Proto)|X-Request-Id): .*\r\n)+\r\n$`, next[0].raw)
+		})
+		if r.statuses[i] == "200" {
+			passed++
+		}
+	}
+	require.Empty(t, byCase, "the service got requests that no stream has carried")
+	require.Greater(t, reused, len(r.cases)*2/3, "too few ordinary requests met a used connection")
+	t.Logf("%d cases, %d admitted; %d of the ordinary requests met a used connection", len(r.cases), passed, reused)
+}
+
+// requireOutcome compares the client's status with what the service got.
+func requireOutcome(t *testing.T, s smuggle, status string, got []record) {
+	require.LessOrEqual(t, len(got), 1, "one stream became several requests")
+	require.Regexp(t, `^(200|4..|)$`, status)
+	whole := len(got) == 1 && got[0].err == nil
+	if whole {
+		require.NotEqual(t, refused, s.want, "the service got %.400v", got)
+		require.Equal(t, s.body, got[0].body)
+	}
+	if s.want == admitted || status == "200" {
+		require.True(t, whole && status == "200", "status %q, and the service got %.400v", status, got)
+	}
+	if s.want == harmless && whole {
+		require.Equal(t, "200", status, "the service got a request that the gateway refused")
+	}
+}
+
+var (
+	// strictHead is the request line and the headers, in the one form that all servers read alike.
+	strictHead = regexp.MustCompile(`^[A-Z]+ /[!-~]* HTTP/1\.1(\r\n[A-Za-z0-9-]+: [ -~]*)+$`)
+	bodyEnd    = regexp.MustCompile(`(?im)^(content-length|transfer-encoding):`)
+	hopByHop   = regexp.MustCompile(`(?im)^(connection|keep-alive|proxy-connection|upgrade|trailer):`)
+	hostLine   = regexp.MustCompile(`(?im)^host: [^\r]*`)
+)
+
+// requireOneMeaning checks the bytes of a request, without trusting the parser that found it.
+func requireOneMeaning(t *testing.T, got record, front security) {
+	head, _, _ := strings.Cut(got.raw, "\r\n\r\n")
+	require.Regexp(t, strictHead, head)
+	require.Equal(t, []string{"Host: " + host}, hostLine.FindAllString(head, -1))
+	require.LessOrEqual(t, len(bodyEnd.FindAllString(head, -1)), 1, "the body has two ends: %q", head)
+	require.NotRegexp(t, hopByHop, head)
+	require.NotContains(t, got.raw, forged)
+	require.Empty(t, got.request.Trailer)
+	require.Equal(t, []string{front.scheme()}, got.request.Header["X-Forwarded-Proto"], "the connection decides this, and not :scheme")
+	if got.err != nil {
+		require.ErrorIs(t, got.err, io.ErrUnexpectedEOF, "a body that breaks off must end with its connection")
+	}
+}

@@ -1,0 +1,157 @@
+package shop
+
+import (
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"holon/cmd/internal/process/nodetest"
+	"holon/modules/modulestest/testenv"
+)
+
+// groupings are all ways to put the names into groups.
+func groupings(names []string) [][][]string {
+	if len(names) == 0 {
+		return [][][]string{nil}
+	}
+	var out [][][]string
+	for _, rest := range groupings(names[1:]) {
+		out = append(out, append([][]string{{names[0]}}, rest...))
+		for i := range rest {
+			with := slices.Clone(rest)
+			with[i] = append([]string{names[0]}, with[i]...)
+			out = append(out, with)
+		}
+	}
+	return out
+}
+
+// placements are where the tests put the modules: a handful, or in make prove all that there are. The registry takes no part in a
+// payment and goes with the gateway, but for one placement in which every module has a node of its own.
+func placements() [][][]string {
+	apart := [][]string{{"gateway"}, {"order"}, {"payment"}, {"registry"}, {"user"}}
+	if !testenv.Proving() {
+		return [][][]string{
+			{{"gateway", "order", "payment", "registry", "user"}},
+			{{"gateway", "order", "registry", "user"}, {"payment"}},
+			{{"gateway", "registry"}, {"order", "payment"}, {"user"}},
+			apart,
+		}
+	}
+	all := groupings([]string{"gateway", "order", "payment", "user"})
+	for _, groups := range all {
+		for i, group := range groups {
+			if slices.Contains(group, "gateway") {
+				groups[i] = slices.Sorted(slices.Values(append(slices.Clone(group), "registry")))
+			}
+		}
+	}
+	return append(all, apart)
+}
+
+func nameOf(groups [][]string) string {
+	var parts []string
+	for _, g := range groups {
+		parts = append(parts, strings.Join(g, "+"))
+	}
+	slices.Sort(parts)
+	return strings.Join(parts, " ")
+}
+
+// fleet is a shop on one or several nodes. Each node keeps its ports when it is started again.
+type fleet struct {
+	t       *testing.T
+	program nodetest.Program
+	dir     string
+	nodes   []*nodetest.Node
+	args    [][]string
+	url     string
+}
+
+// open starts a node for each group of modules, beside a bank.
+func open(t *testing.T, bank string, groups [][]string) *fleet {
+	t.Helper()
+	f := &fleet{t: t, program: nodetest.Build(t, "docs/examples/shop"), dir: t.TempDir(), nodes: make([]*nodetest.Node, len(groups))}
+	file := filepath.Join(t.TempDir(), "shop.yaml")
+	settings := fmt.Sprintf("payment: {bank: '%s'}\ndelivery: {retry: '10ms, 20ms, 50ms, 100ms, 200ms, 500ms'}\n", bank)
+	require.NoError(t, os.WriteFile(file, []byte(settings), 0o600))
+	var gossip []string
+	for i, group := range groups {
+		public := nodetest.ReserveAddr(t)
+		if slices.Contains(group, "gateway") {
+			f.url = "http://" + public
+		}
+		gossip = append(gossip, nodetest.ReserveAddr(t))
+		f.args = append(f.args, []string{"--config", file, "--name", fmt.Sprint("n", i+1), "-m", strings.Join(group, ","),
+			"--http-addr", public, "--node-addr", nodetest.ReserveAddr(t), "--gossip-addr", gossip[i]})
+	}
+	f.launch(0).AwaitStarted() // it begins the cluster, and joins the others when it is started again
+	for i := range groups {
+		f.args[i] = append(f.args[i], "--join", strings.Join(slices.Delete(slices.Clone(gossip), i, i+1), ","))
+		if i > 0 {
+			f.launch(i)
+		}
+	}
+	f.awaitReady()
+	return f
+}
+
+func (f *fleet) launch(i int) *nodetest.Node {
+	f.nodes[i] = f.program.Launch(f.t, f.dir, f.args[i]...)
+	return f.nodes[i]
+}
+
+func (f *fleet) awaitReady() {
+	for _, n := range f.nodes {
+		n.AwaitReady()
+	}
+}
+
+// close requires that all nodes stop without an error.
+func (f *fleet) close() {
+	f.t.Helper()
+	for _, n := range f.nodes {
+		n.Signal(os.Interrupt)
+	}
+	for _, n := range f.nodes {
+		require.Zero(f.t, n.Wait())
+	}
+}
+
+// settled returns when every event has had its effect. An effect on one node can be an event on another, so it repeats until the
+// counts of events stay the same.
+func (f *fleet) settled() {
+	f.t.Helper()
+	f.awaitReady()
+	for {
+		before := f.announced()
+		for _, n := range f.nodes {
+			n.AwaitDelivered()
+		}
+		if maps.Equal(before, f.announced()) {
+			return
+		}
+	}
+}
+
+// announced counts the events of all nodes by topic, subscriber and state.
+func (f *fleet) announced() map[string]int {
+	f.t.Helper()
+	counts := make(map[string]int)
+	for _, n := range f.nodes {
+		var page struct {
+			Items []struct{ Topic, Subscriber, State string }
+		}
+		n.Get("/events?limit=1000", &page)
+		for _, e := range page.Items {
+			counts[e.Topic+" "+e.Subscriber+" "+e.State]++
+		}
+	}
+	return counts
+}

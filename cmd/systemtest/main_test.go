@@ -1,0 +1,114 @@
+package systemtest
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"runtime"
+	"testing"
+
+	"github.com/rogpeppe/go-internal/testscript"
+
+	"holon/cluster/clustertest"
+	"holon/cmd/internal/cli"
+	nodefleet "holon/cmd/internal/process/fleet"
+	"holon/cmd/internal/program"
+	"holon/cmd/systemtest/testdata/calc"
+	"holon/cmd/systemtest/testdata/shapes"
+	"holon/modules/gateway/gatewayfx"
+)
+
+// tested is the program that the tests run.
+var tested = program.Program{Name: "holon", Version: "0.1.0-dev", Modules: four()}
+
+// binary is the tested program for those who start and kill it: this test binary, under another name, or
+// the installed one that HOLON_TEST_BINARY names.
+var binary string
+
+// built is the folder of the binaries that tests build. It lasts as long as all tests, so that they can share them.
+var built string
+
+// goBuild builds the program in a folder, and returns its binary. With -trimpath the build cache serves copies of the source too.
+// Tests build before they call t.Parallel: a compiler takes all cores, and the nodes of other tests would miss their deadlines.
+func goBuild(dir, name string, flags ...string) (string, error) {
+	file := filepath.Join(built, name)
+	build := exec.Command("go", append([]string{"build", "-C", dir, "-trimpath", "-ldflags", "-s -w", "-o", file}, flags...)...)
+	if out, err := build.CombinedOutput(); err != nil {
+		return "", fmt.Errorf("build %s: %w\n%s", name, err, out)
+	}
+	return file, nil
+}
+
+// cores has a place for each test that may keep a cluster under load at the same time.
+var cores = make(chan struct{}, runtime.GOMAXPROCS(0))
+
+// takeCore waits for a place in cores, and keeps it until the test ends. Go runs parallel subtests after all other tests, so those
+// with a load would otherwise all run together, and their nodes would miss deadlines. Call it after t.Parallel, in a test without
+// parallel subtests: they might never get their turn.
+func takeCore(t *testing.T) {
+	t.Helper()
+	cores <- struct{}{}
+	t.Cleanup(func() { <-cores })
+}
+
+func TestMain(m *testing.M) {
+	if os.Getenv(peerVariable) != "" {
+		if err := servePeer(); err != nil {
+			os.Exit(complain(err))
+		}
+		return
+	}
+	if os.Getenv(volleyVariable) != "" {
+		if err := fireVolley(); err != nil {
+			os.Exit(complain(err))
+		}
+		return
+	}
+	if len(os.Args) > 1 && os.Args[1] == nodefleet.NodeCommand && filepath.Ext(os.Args[0]) == ".test" { // a test has started a fleet
+		runAs(tested)()
+	}
+	// Under the name holon this test binary is the program, for scripts and for the tests that start processes.
+	crowded := tested
+	crowded.Modules = append(four(), many()...)
+	testscript.Main(leakless{m}, map[string]func(){"holon": runAs(tested), "holon-of-many": runAs(crowded),
+		"holon-gallery": runAs(withGallery()), "holon-reminder": runAs(withReminder()), "holon-live": runAs(withLive()), "holon-calc": func() { os.Exit(calc.Main()) },
+		"holon-as-listed": runAs(program.Program{Name: "holon", Modules: four(), Brokers: brokers()}), "holon-of-secrets": runAs(programOfSecrets()),
+		"holon-stepping":  runStepping,
+		"shapes":          func() { os.Exit(shapes.Main()) },
+		"blog":            func() { os.Exit(blog().Main()) },
+		"shop-with-hooks": runAs(withHooks()), "shop-with-export": runAs(withExport()), "shop": runAs(programOfPages(gatewayfx.Module())), "shop-alone": runAs(programOfPages())})
+}
+
+func runAs(p program.Program) func() {
+	return func() {
+		os.Exit(cli.Run(context.Background(), os.Args[1:], program.Environment{Program: p, In: os.Stdin, Out: os.Stdout, Err: os.Stderr, Env: os.Environ()}))
+	}
+}
+
+// leakless runs the tests and looks for goroutines they left behind.
+type leakless struct{ m *testing.M }
+
+func (l leakless) Run() int {
+	var err error
+	if binary, err = exec.LookPath("holon"); err != nil {
+		return complain(err)
+	}
+	built = filepath.Dir(binary)
+	if installed := os.Getenv("HOLON_TEST_BINARY"); installed != "" {
+		binary = installed
+	}
+	code := l.m.Run()
+	if code == 0 {
+		if err := clustertest.Leaks(); err != nil {
+			return complain(err)
+		}
+	}
+	return code
+}
+
+func complain(err error) int {
+	fmt.Fprintln(os.Stderr, err)
+	return 1
+}

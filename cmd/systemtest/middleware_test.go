@@ -1,0 +1,74 @@
+package systemtest
+
+import (
+	"os"
+	"os/exec"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"holon/modules/modulestest/testenv"
+)
+
+// TestMiddlewarePage checks that the code of the page is that of the program which TestMiddleware runs.
+func TestMiddlewarePage(t *testing.T) {
+	t.Parallel()
+	page, err := os.ReadFile("../../docs/middleware.md")
+	require.NoError(t, err)
+	source, err := os.ReadFile("testdata/calc/calc.go")
+	require.NoError(t, err)
+	blocks := regexp.MustCompile("(?s)```go\n(.*?)```").FindAllStringSubmatch(string(page), -1)
+	require.NotEmpty(t, blocks)
+	words := func(text string) string { return strings.Join(strings.Fields(text), " ") }
+	for _, block := range blocks {
+		require.Contains(t, words(string(source)), words(block[1]))
+	}
+}
+
+// TestMiddleware gets the same responses and the same log lines from one process and from two.
+func TestMiddleware(t *testing.T) {
+	testenv.SkipIfShort(t)
+	testenv.SkipIfRace(t)
+	t.Parallel()
+	path, err := exec.LookPath("holon-calc")
+	require.NoError(t, err)
+	for _, placement := range []string{"together", "split"} {
+		t.Run(placement, func(t *testing.T) {
+			t.Parallel()
+			dir := t.TempDir()
+			var gateway, owner *process
+			if placement == "together" {
+				gateway = startBinary(t, path, dir)
+				owner = gateway
+			} else {
+				gateway = startBinary(t, path, dir, "-m", "gateway,user")
+				owner = startBinary(t, path, dir, "--name", "n2", "-m", "calc,pages", "--join", gateway.GossipAddr())
+			}
+			ada := &person{t: t, url: gateway.URL}
+			require.Eventually(t, func() bool {
+				got, err := ada.try("POST", "/pages/", "", "Origin", gateway.URL)
+				return err == nil && string(got.raw) == "page"
+			}, time.Minute, 20*time.Millisecond)
+
+			ada.ask(403, "POST", "/pages/", "", "Origin", "http://other.example")
+			ada.ask(403, "POST", "/sums", `{"a":1,"b":2}`, "Origin", "http://other.example")
+			ada.ask(413, "POST", "/sums", `{"a":1,"b":2}`+strings.Repeat(" ", 100))
+			require.Equal(t, "two_zeroes", ada.ask(422, "POST", "/sums", `{"a":0,"b":0}`).field(t, "code"))
+			for range 2 {
+				require.JSONEq(t, `{"sum":3}`, string(ada.ask(200, "POST", "/sums", `{"a":1,"b":2}`).raw))
+			}
+			limited := ada.ask(429, "POST", "/sums", `{"a":1,"b":2}`)
+			require.Equal(t, "rate_limited", limited.field(t, "code"))
+			require.Equal(t, "1", limited.header.Get("Retry-After"))
+
+			ada.ask(201, "POST", "/users", `{"name":"Ada","email":"ada@example.com","password":"correct horse"}`)
+			require.NotContains(t, owner.AwaitOutput("welcomed"), "not yet", "Retry has kept the failure from the relay")
+			require.Equal(t, 4, owner.AwaitCount("method=calc.add caller=gateway", 4), "%s", owner)
+			owner.RequireNoOutput("ERR")
+			gateway.RequireNoOutput("ERR")
+		})
+	}
+}

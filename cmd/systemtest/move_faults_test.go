@@ -1,0 +1,223 @@
+//go:build linux
+
+package systemtest
+
+import (
+	"cmp"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"holon/modules/modulestest/testenv"
+)
+
+// moveSteps are the steps that source and target log in a move that copies a file.
+var moveSteps = []string{
+	"expect", "begin", "receiving", "copying", "copied", "hold", "held", "last", "whole",
+	"sent", "giving", "given", "released", "taking", "taken", "started", "confirmed", "done",
+}
+
+// stepBefore reports whether a step comes before another.
+func stepBefore(step, other string) bool {
+	return slices.Index(moveSteps, step) < slices.Index(moveSteps, other)
+}
+
+// moveFault is what happens to a move at a step.
+type moveFault string
+
+const (
+	killSource  moveFault = "kill the source"
+	killTarget  moveFault = "kill the target"
+	killCommand moveFault = "kill the command"
+	cutSource   moveFault = "cut off the source"
+	cutTarget   moveFault = "cut off the target"
+)
+
+// outage is how long a node stays away: longer than the source waits for the answer to the last pages.
+const outage = 2 * time.Second
+
+// ordeal is three machines: g has the clients' gateway, and order moves between a and b.
+type ordeal struct {
+	*sites
+	a, b *site
+	load *orderLoad
+	// locals order at the gateways of a and b. If both nodes answered for order, some of their orders would be lost.
+	locals *orderLoad
+}
+
+func newOrdeal(t *testing.T) *ordeal {
+	t.Helper()
+	o := &ordeal{sites: newSites(t)}
+	o.lan = newLAN(t)
+	g := o.add("g", "gateway,registry,user")
+	o.a, o.b = o.add("a", "gateway,order"), o.add("b", "gateway")
+	o.agreed("order")
+	o.load = newMoveLoad(t, moveRate(), g)
+	o.locals = newMoveLoad(t, moveRate()/10, o.a, o.b)
+	return o
+}
+
+// pair waits until order has one home, and returns it and the other node.
+func (o *ordeal) pair() (source, target *site) {
+	o.t.Helper()
+	if o.agreed("order") == o.a {
+		return o.a, o.b
+	}
+	return o.b, o.a
+}
+
+// strike starts a move, and lets a fault happen while a node waits at a step. It returns the command.
+func (o *ordeal) strike(fault moveFault, step string, source, target *site) (typed *process) {
+	o.t.Helper()
+	started, struck := make(chan struct{}), make(chan error, 1)
+	happen := sync.OnceFunc(func() {
+		<-started
+		var err error
+		switch fault {
+		case killSource:
+			source.Kill()
+		case killTarget:
+			target.Kill()
+		case killCommand:
+			typed.Kill()
+		case cutSource:
+			err = o.lan.cut(source.Name)
+		case cutTarget:
+			err = o.lan.cut(target.Name)
+		}
+		struck <- err
+	})
+	o.onStep(func(_, reached string) {
+		if reached == step {
+			happen()
+		}
+	})
+	typed = o.typeAt(o.all[0], "move", "order", "--to", target.Name)
+	close(started)
+	select {
+	case err := <-struck:
+		require.NoError(o.t, err)
+	case <-time.After(30 * time.Second):
+		require.FailNow(o.t, "the move has not reached step "+step, "%s", typed)
+	}
+	return typed
+}
+
+// survive has a fault happen to a move under load, and repairs it. The move has to end by itself, with one home and all data.
+func (o *ordeal) survive(fault moveFault, step string) {
+	t := o.t
+	t.Helper()
+	t.Logf("%s at %s", fault, step)
+	source, target := o.pair()
+	o.load.start()
+	o.locals.start()
+	o.load.awaitOrders(moveRate() / 10)
+	typed := o.strike(fault, step, source, target)
+
+	away, other := source, target
+	if fault == killTarget || fault == cutTarget {
+		away, other = target, source
+	}
+	if fault != killCommand {
+		<-time.After(outage)
+		o.requireWayOn(away, other)
+	}
+	switch fault {
+	case killSource, killTarget:
+		o.start(away)
+	case cutSource, cutTarget:
+		require.NoError(t, o.lan.mend(away.Name))
+	case killCommand:
+	}
+	code := typed.Wait()
+	home := o.agreed("order")
+	o.load.awaitOrders(moveRate() / 10)
+	o.load.stop()
+	o.locals.stop()
+	t.Logf("%s at %s: order is on the %s; the command exits %d; %s", fault, step, map[*site]string{source: "source", target: "target"}[home], code, o.load)
+
+	switch {
+	case fault == killCommand && step != "expect":
+		require.Same(t, target, home, "the move goes on without the command")
+	case fault == killCommand:
+	case code == 0:
+		require.Same(t, target, home, "%s", typed)
+	default:
+		typed.AwaitOutput("→ ") // the command says how to go on
+	}
+	if !stepBefore(step, "given") {
+		require.Same(t, target, home, "after the hand-over")
+	}
+	if fault == killCommand || away == target && stepBefore(step, "sent") {
+		o.load.requireNoFailures()
+	}
+	o.load.requireExact(o.processes()...)
+	o.locals.requireExact()
+}
+
+// requireWayOn is called while a node is away. At most one node runs order. If the other waits in the hand-over, describe says how to go on.
+func (o *ordeal) requireWayOn(away, other *site) {
+	o.t.Helper()
+	running := o.running("order")
+	require.Less(o.t, len(running), 2, "order runs on %v", running)
+	for _, m := range other.status().Moves {
+		if len(running) == 0 && (m.Step == "whole" || m.Step == "given") {
+			require.Eventually(o.t, func() bool {
+				out, _ := o.said(other, "describe")
+				return strings.Contains(out, "holon move order --to "+other.Name+" --force")
+			}, 20*time.Second, 200*time.Millisecond, "describe at %s does not say what to do if %s is gone", other.Name, away.Name)
+		}
+	}
+}
+
+// TestMoveSurvivesFaults kills a process or cuts the network at each step of a move. HOLON_TEST_STEPS=held,whole picks steps of the long form.
+func TestMoveSurvivesFaults(t *testing.T) {
+	testenv.Proof(t)
+	testenv.SkipIfRace(t)
+	t.Parallel()
+	if !testenv.Proving() {
+		o := newOrdeal(t)
+		o.requireSteps()
+		o.survive(killCommand, "held")
+		o.survive(cutTarget, "whole")
+		o.survive(killSource, "given")
+		return
+	}
+	steps := strings.Split(cmp.Or(os.Getenv("HOLON_TEST_STEPS"), strings.Join(moveSteps, ",")), ",")
+	twoAtATime(t, []moveFault{cutSource, cutTarget, killSource, killTarget, killCommand}, func(t *testing.T, fault moveFault) {
+		o := newOrdeal(t)
+		for _, step := range steps {
+			o.survive(fault, step)
+		}
+	})
+}
+
+// twoAtATime runs a subtest for each row. The subtests mostly wait, so two share one place among the parallel tests.
+func twoAtATime[Row any](t *testing.T, rows []Row, test func(*testing.T, Row)) {
+	var running sync.WaitGroup
+	turns := make(chan struct{}, 2)
+	for _, row := range rows {
+		turns <- struct{}{}
+		running.Go(func() {
+			defer func() { <-turns }()
+			t.Run(strings.Trim(fmt.Sprint(row), "{}"), func(t *testing.T) { test(t, row) })
+		})
+	}
+	running.Wait()
+}
+
+// requireSteps requires that moveSteps has all steps of a move, so that none is left without faults.
+func (o *ordeal) requireSteps() {
+	o.t.Helper()
+	var logged lockedBuffer
+	o.onStep(func(_, step string) { fmt.Fprintln(&logged, step) })
+	o.move("order", o.b)
+	o.agreed("order")
+	require.ElementsMatch(o.t, moveSteps, strings.Fields(logged.String()))
+}

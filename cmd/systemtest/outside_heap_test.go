@@ -1,0 +1,96 @@
+//go:build linux
+
+package systemtest
+
+import (
+	"database/sql"
+	"fmt"
+	"net/http"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"holon/cmd/internal/node"
+	"holon/modules/modulestest/testenv"
+	"holon/modules/storage"
+)
+
+// TestOutsideTheHeap has a node with many cores read a large store with all of them, and holds what it takes beside what Go
+// counts to what easeMemory leaves for that, and its files to what is kept back for them.
+func TestOutsideTheHeap(t *testing.T) {
+	testenv.LongProof(t)
+	const rows = 30_000
+	dir := t.TempDir()
+	one := start(t, dir)
+	ada := &person{t: t, url: one.URL}
+	ada.register("ada@example.com")
+	ada.ask(201, "POST", "/orders", oneBook)
+	one.Stop()
+	db, err := sql.Open("sqlite", filepath.Join(dir, "order.db"))
+	require.NoError(t, err)
+	_, err = db.ExecContext(t.Context(), `INSERT INTO orders WITH RECURSIVE n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT $1)
+		SELECT printf('01a20000-%04x-7%03x-8000-%012x', i >> 4, i & 15, i), user_id, status, currency, items || printf('%1500s', ''),
+		total, version, created_at, updated_at FROM n, orders`, rows)
+	require.NoError(t, err)
+	require.NoError(t, db.Close())
+
+	one = startWithEnv(t, []string{"GOMAXPROCS=64"}, dir)
+	ada.url = one.URL
+	client := &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: 128}}
+	var readers sync.WaitGroup
+	for r := range 128 {
+		readers.Go(func() {
+			for i := r + 1; i <= rows; i += 128 {
+				ada.once(client, "GET", fmt.Sprintf("/orders/01a20000-%04x-7%03x-8000-%012x", i>>4, i&15, i), "", 200)
+			}
+		})
+	}
+	readers.Wait()
+	t.Logf("%d MiB outside of the heap and %d files", one.outsideHeap()>>20, one.files())
+	require.Less(t, one.outsideHeap(), int64(node.OutsideHeap))
+	require.LessOrEqual(t, one.files(), 2*storage.MaxOpenFiles)
+}
+
+// OutsideHeap is what is in memory of the process, less what Go counts to its own limit, in bytes.
+func (p *process) outsideHeap() int64 {
+	p.t.Helper()
+	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", p.PID()))
+	require.NoError(p.t, err)
+	_, resident, _ := strings.Cut(string(status), "VmRSS:")
+	var kib int64
+	_, err = fmt.Sscan(resident, &kib)
+	require.NoError(p.t, err)
+	return kib<<10 - p.metric("go_memstats_sys_bytes") + p.metric("go_memstats_heap_released_bytes")
+}
+
+// files is how many files the process has open, its sockets aside.
+func (p *process) files() int {
+	p.t.Helper()
+	open, err := os.ReadDir(fmt.Sprintf("/proc/%d/fd", p.PID()))
+	require.NoError(p.t, err)
+	n := 0
+	for _, f := range open {
+		to, err := os.Readlink(fmt.Sprintf("/proc/%d/fd/%s", p.PID(), f.Name()))
+		if err == nil && strings.HasPrefix(to, "/") {
+			n++
+		}
+	}
+	return n
+}
+
+// metric is one without labels.
+func (p *process) metric(name string) int64 {
+	p.t.Helper()
+	admin := &person{t: p.t, url: "http://" + p.Admin}
+	_, after, found := strings.Cut(string(admin.ask(200, "GET", "/metrics", "").raw), "\n"+name+" ")
+	require.True(p.t, found, name)
+	text, _, _ := strings.Cut(after, "\n")
+	value, err := strconv.ParseFloat(text, 64)
+	require.NoError(p.t, err)
+	return int64(value)
+}

@@ -1,0 +1,77 @@
+package systemtest
+
+import (
+	"io"
+	"net/http"
+	"os/exec"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"holon/cmd/internal/process/nodetest"
+	"holon/cmd/internal/program"
+	"holon/modules"
+	"holon/modules/modulestest/testenv"
+	"holon/transport/web"
+)
+
+// programOfPages is a program without the modules that come with holon, but for the gateway where it has one.
+func programOfPages(others ...modules.Module) program.Program {
+	return program.Program{Name: "shop", Version: "2.0", Modules: append(others, modules.FromHTTP(modules.HTTP{
+		Name: "pages", About: "the shop", Version: "2.0.1", Prefix: "/", Access: web.Public,
+		Handler: func() http.Handler {
+			return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { _, _ = io.WriteString(w, "page "+r.URL.Path) })
+		},
+	}))}
+}
+
+// TestProgramOfOneModule runs a program without user, registry and order, once with a gateway and once without. Commands that
+// ask a module which is not there say so.
+func TestProgramOfOneModule(t *testing.T) {
+	testenv.SkipIfShort(t)
+	testenv.SkipIfRace(t)
+	t.Parallel()
+	for name, gateway := range map[string]bool{"shop": true, "shop-alone": false} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			path, err := exec.LookPath(name)
+			require.NoError(t, err)
+			dir := t.TempDir()
+			node := startBinary(t, path, dir)
+			if gateway {
+				require.Equal(t, "page /about", string((&person{t: t, url: node.URL}).ask(200, "GET", "/about", "").raw))
+			}
+			type line struct {
+				code int
+				args []string
+				says string
+			}
+			lines := []line{
+				{0, []string{"describe"}, "pages"},
+				{0, []string{"members"}, "pages"},
+				{0, []string{"drain", "--dry-run"}, "pages"},
+				{0, []string{"events", "ls"}, "no such events"},
+				{1, []string{"user", "promote", "ada@example.com"}, "shop user promote asks the module user, which this program does not have"},
+				{1, []string{"apikey", "ls"}, "shop apikey ls asks the module user"},
+				{1, []string{"why-not-ready"}, "shop why-not-ready asks the module registry"},
+				{64, []string{"statsu"}, "shop --help"},
+			}
+			if gateway {
+				lines = append(lines, line{0, []string{"explain", "GET", "/about"}, "pages"}, line{0, []string{"routes", "ls"}, ""}, line{0, []string{"openapi"}, "openapi"})
+			} else {
+				lines = append(lines, line{1, []string{"explain", "GET", "/about"}, "asks the module gateway"})
+			}
+			for _, l := range lines {
+				c := exec.CommandContext(t.Context(), path, append(l.args, "--config", "none", "--data-dir", dir)...)
+				c.Env, c.Dir = nodetest.CleanEnv(), dir
+				if l.code == 64 {
+					c.Args = append(c.Args[:1], l.args...)
+				}
+				out, _ := c.CombinedOutput()
+				require.Equal(t, l.code, c.ProcessState.ExitCode(), "%v: %s", l.args, out)
+				require.Contains(t, string(out), l.says)
+				require.NotRegexp(t, `(?m)(^|\s)holon( |:)`, string(out), "it has another name")
+			}
+		})
+	}
+}

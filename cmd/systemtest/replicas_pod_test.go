@@ -1,0 +1,138 @@
+//go:build linux
+
+package systemtest
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"runtime"
+	"strings"
+	"sync/atomic"
+	"syscall"
+	"time"
+
+	"github.com/stretchr/testify/require"
+)
+
+// containerUser is the user of the image.
+const containerUser = 65532
+
+// pod is a replica with its own network, a random host name, and a root folder that has only what its template mounts.
+type pod struct {
+	*podTemplate
+	host, ip string
+	cmd      *exec.Cmd
+	output   lockedBuffer
+	// done is closed when the process has ended, and its address is gone.
+	done chan struct{}
+	// ready is what its probes have found. Stopping is set when the platform has sent the signal.
+	ready, stopping atomic.Bool
+}
+
+// startPod returns when the process runs.
+func (pl *platform) startPod(from *podTemplate) *pod {
+	pl.t.Helper()
+	pl.started++
+	p := &pod{podTemplate: from, host: from.name + "-" + strings.ToLower(rand.Text()[:15]), ip: fmt.Sprintf("10.77.1.%d", pl.started), done: make(chan struct{})}
+	root, link := pl.rootFor(p), fmt.Sprint("veth", pl.started)
+	p.cmd = &exec.Cmd{Path: "/" + filepath.Base(pl.image), Args: append([]string{filepath.Base(pl.image)}, p.args...), Env: p.env, Dir: "/",
+		Stdout: &p.output, Stderr: &p.output, SysProcAttr: &syscall.SysProcAttr{
+			Chroot: root, Credential: &syscall.Credential{Uid: containerUser, Gid: containerUser}, Pdeathsig: syscall.SIGKILL,
+		}}
+	thread, linked, started := make(chan int), make(chan error), make(chan error)
+	pl.running.Go(func() {
+		defer close(p.done)
+		runtime.LockOSThread() // and never unlocked: the thread ends with the goroutine
+		err := syscall.Unshare(syscall.CLONE_NEWNET | syscall.CLONE_NEWUTS | syscall.CLONE_NEWNS)
+		thread <- syscall.Gettid()
+		if err = errors.Join(err, <-linked); err == nil {
+			err = p.enter(root, pl.image)
+		}
+		if started <- err; err == nil {
+			_ = p.cmd.Wait() // its exit code is looked at
+			_ = ip("link del eth0")
+		}
+	})
+	linked <- ip(fmt.Sprintf("link add %s up master bridge0 type veth peer name eth0 netns %d", link, <-thread))
+	require.NoError(pl.t, <-started)
+	pl.running.Go(func() { pl.probe(p) })
+	return p
+}
+
+// rootFor makes the files that a container would see.
+func (pl *platform) rootFor(p *pod) string {
+	pl.t.Helper()
+	root := filepath.Join(pl.roots, p.host)
+	files := map[string]string{"/etc/resolv.conf": "nameserver " + platformIP + "\n", filepath.Base(pl.image): "", "/proc/mounted": ""}
+	for path, name := range p.secrets {
+		require.Contains(pl.t, pl.secrets, name)
+		files[path] = pl.secrets[name]
+	}
+	for path, text := range files {
+		require.NoError(pl.t, os.MkdirAll(filepath.Dir(filepath.Join(root, path)), 0o755))
+		require.NoError(pl.t, os.WriteFile(filepath.Join(root, path), []byte(text), 0o444))
+	}
+	for _, path := range p.writable {
+		require.NoError(pl.t, os.Mkdir(filepath.Join(root, path), 0o700))
+		require.NoError(pl.t, os.Chown(filepath.Join(root, path), containerUser, containerUser))
+	}
+	return root
+}
+
+// enter fits out the namespaces of this thread, and starts the process in them.
+func (p *pod) enter(root, image string) error {
+	if err := syscall.Mount("", "/", "", syscall.MS_REC|syscall.MS_PRIVATE, ""); err != nil {
+		return fmt.Errorf("keep mounts from other namespaces: %w", err)
+	}
+	if err := errors.Join(
+		syscall.Mount(image, filepath.Join(root, filepath.Base(image)), "", syscall.MS_BIND, ""),
+		syscall.Mount("proc", filepath.Join(root, "proc"), "proc", 0, ""),
+		syscall.Sethostname([]byte(p.host)),
+		ip("link set lo up", "address add "+p.ip+"/16 dev eth0", "link set eth0 up", "route add default via "+platformIP),
+	); err != nil {
+		return err
+	}
+	return p.cmd.Start()
+}
+
+// ip runs commands of iproute2 in the network of this thread.
+func ip(commands ...string) error {
+	c := exec.Command("ip", "-batch", "-")
+	c.Stdin = strings.NewReader(strings.Join(commands, "\n") + "\n")
+	if out, err := c.CombinedOutput(); err != nil {
+		return fmt.Errorf("ip %q: %w: %s", commands, err, out)
+	}
+	return nil
+}
+
+// probe asks a pod whether it is ready until it has ended. It must not end before it is stopped, and must then end well.
+func (pl *platform) probe(p *pod) {
+	client := http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
+	// Until it is ready it is asked more often than its template says, so that it gets requests as early as any platform would send them.
+	for pause, failures := 50*time.Millisecond, 0; ; {
+		select {
+		case <-p.done:
+			if code := p.cmd.ProcessState.ExitCode(); !pl.ending.Load() && (code != 0 || !p.stopping.Load()) {
+				pl.t.Errorf("%s has ended with %d", p.host, code)
+			}
+			p.ready.Store(false)
+			return
+		case <-time.After(pause):
+		}
+		request, _ := http.NewRequestWithContext(context.Background(), http.MethodGet, "http://"+p.ip+p.readyAt, nil) // the URL is valid
+		response, err := client.Do(request)
+		if err == nil {
+			_ = response.Body.Close() // the code tells
+		}
+		if failures++; err == nil && response.StatusCode == http.StatusOK {
+			pause, failures = p.period, 0
+		}
+		p.ready.Store(failures == 0 || p.ready.Load() && failures < p.threshold)
+	}
+}

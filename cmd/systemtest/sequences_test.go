@@ -1,0 +1,215 @@
+//go:build linux
+
+package systemtest
+
+import (
+	"encoding/json"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"net/http"
+	"os"
+	"runtime"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"holon/modules/modulestest/testenv"
+)
+
+// sequenceSteps is how many procedures a sequence has.
+const sequenceSteps = 10
+
+// TestRandomSequences types random sequences of backups, moves, restarts and restores on two nodes, and compares the cluster with a model
+// after each. HOLON_TEST_SEEDS=7,12 runs only those seeds.
+func TestRandomSequences(t *testing.T) {
+	testenv.Proof(t)
+	testenv.SkipIfRace(t)
+	t.Parallel()
+	// A sequence waits most of the time, so more of them run at once than -parallel would allow.
+	turns := make(chan struct{}, 5*runtime.GOMAXPROCS(0))
+	var running sync.WaitGroup
+	for _, seed := range sequenceSeeds(t) {
+		turns <- struct{}{}
+		running.Go(func() {
+			defer func() { <-turns }()
+			t.Run(fmt.Sprint(seed), func(t *testing.T) { newSequence(t, seed).run() })
+		})
+	}
+	running.Wait()
+}
+
+func sequenceSeeds(t *testing.T) (seeds []uint64) {
+	t.Helper()
+	switch given := os.Getenv("HOLON_TEST_SEEDS"); {
+	case given != "":
+		for text := range strings.SplitSeq(given, ",") {
+			seed, err := strconv.ParseUint(text, 10, 64)
+			require.NoError(t, err, "HOLON_TEST_SEEDS")
+			seeds = append(seeds, seed)
+		}
+	case testenv.Proving():
+		for seed := range uint64(100) {
+			seeds = append(seeds, seed+1)
+		}
+	default:
+		// Release 0.3 fails with these: it miscounts after a second restore (12) or an undone one (32), does not run the module of a restored
+		// target (15), and lets a restored node throw out a serving one (21). A change to the random choices needs new seeds.
+		seeds = []uint64{12, 15, 21, 32}
+	}
+	return seeds
+}
+
+// sequence is one seed's cluster, its model, and its only customer.
+type sequence struct {
+	t      *testing.T
+	random *rand.Rand
+	nodes  *sequenceNodes
+	model  *shopModel
+
+	customer *person
+	account  string
+	// writes counts the customer's writes. currencies has that of each order, also of those that a restore has taken back.
+	writes     int
+	currencies map[string]string
+}
+
+func newSequence(t *testing.T, seed uint64) *sequence {
+	t.Helper()
+	s := &sequence{t: t, random: rand.New(rand.NewPCG(seed, 0)), model: newShopModel(), customer: &person{t: t}, currencies: map[string]string{}}
+	s.nodes = newSequenceNodes(t, s.oneIn(2))
+	t.Cleanup(func() { // it runs after the nodes have logged their output
+		if t.Failed() || testing.Verbose() {
+			t.Logf("HOLON_TEST_SEEDS=%d has typed:\n%s", seed, strings.Join(s.nodes.transcript, "\n"))
+		}
+	})
+	return s
+}
+
+func (s *sequence) run() {
+	s.nodes.start("a")
+	s.customer.url = s.nodes.running["a"].URL
+	s.account = s.customer.register("ada@example.com")
+	s.writeAndCheck()
+	backUpRunningNode(s)
+
+	var weighted []func(*sequence) bool
+	for _, p := range sequenceProcedures {
+		weighted = append(weighted, slices.Repeat([]func(*sequence) bool{p.run}, p.weight)...)
+	}
+	for range sequenceSteps {
+		for !pickOne(s, weighted)(s) {
+			continue
+		}
+		s.writeAndCheck()
+	}
+	for node := range s.nodes.running {
+		s.nodes.stop(node, false)
+	}
+}
+
+func (s *sequence) oneIn(n int) bool { return s.random.IntN(n) == 0 }
+
+func (s *sequence) pickNode() string { return pickOne(s, slices.Sorted(maps.Keys(s.nodes.running))) }
+
+func pickOne[T any](s *sequence, choices []T) T { return choices[s.random.IntN(len(choices))] }
+
+// writeAndCheck ends a step. The customer writes first, before the nodes have had time to correct each other.
+func (s *sequence) writeAndCheck() {
+	s.t.Helper()
+	if s.writes == 0 || !s.oneIn(5) {
+		s.write()
+	}
+	s.check()
+	awaitContinuousBackups(s)
+}
+
+// write places some orders, may cancel one, and changes the customer's name.
+func (s *sequence) write() {
+	s.t.Helper()
+	orders, placed := s.model.data["order"], 1+s.random.IntN(3)
+	s.nodes.note("  the customer places %d order(s)", placed)
+	for range placed {
+		s.writes++
+		order := s.request(201, "POST", "/orders", bodyOf(s.writes), "Idempotency-Key", fmt.Sprint("order-", s.writes))
+		id := order.field(s.t, "id")
+		orders[id], s.currencies[id] = "created", order.field(s.t, "currency")
+	}
+	if id := pickOne(s, slices.Sorted(maps.Keys(orders))); orders[id] == "created" && s.oneIn(2) {
+		s.nodes.note("  the customer cancels %s", id)
+		s.request(200, "POST", "/orders/"+id+"/cancel", "")
+		orders[id] = "cancelled"
+	}
+	name := fmt.Sprint("Ada ", s.writes)
+	s.request(200, "PATCH", "/users/"+s.account, `{"name":"`+name+`"}`)
+	s.model.data["user"]["name"] = name
+}
+
+// request repeats a request while its module is away, and requires a status code.
+func (s *sequence) request(code int, method, path, body string, headers ...string) (a answer) {
+	s.t.Helper()
+	s.customer.url = s.nodes.running["a"].URL
+	s.await(func() (err error) {
+		if a, err = s.customer.try(method, path, body, headers...); err == nil && a.code == http.StatusServiceUnavailable {
+			err = fmt.Errorf("%s %s: %s", method, path, a.raw)
+		}
+		return err
+	})
+	require.Equal(s.t, code, a.code, "%s %s: %s", method, path, a.raw)
+	return a
+}
+
+// check compares the cluster with the model. The first response of each module must have the right data. Only the counts may take a while.
+func (s *sequence) check() {
+	s.t.Helper()
+	var listed struct{ Items []storedOrder }
+	require.NoError(s.t, json.Unmarshal(s.request(200, "GET", "/orders?limit=200", "").raw, &listed))
+	orders := map[string]string{}
+	for _, order := range listed.Items {
+		orders[order.ID] = order.Status
+	}
+	require.Equal(s.t, s.model.data["order"], orders, "the orders differ from the model")
+	account := "/users/" + s.account
+	require.Equal(s.t, s.model.data["user"]["name"], s.request(200, "GET", account, "").field(s.t, "name"), "the account differs from the model")
+	s.awaitHomes()
+
+	const price = 4997 // of oneBook
+	want := orderSums{Totals: map[string]int64{}}
+	for id, status := range orders {
+		if status != "cancelled" {
+			want.Count++
+			want.Totals[s.currencies[id]] += price
+		}
+	}
+	s.await(func() error {
+		var counted orderSums
+		require.NoError(s.t, json.Unmarshal(s.request(200, "GET", account, "").raw, &counted))
+		if counted.Count != want.Count || !maps.Equal(counted.Totals, want.Totals) {
+			return fmt.Errorf("the counts are %v, and the orders add up to %v", counted, want)
+		}
+		return nil
+	})
+}
+
+func (s *sequence) awaitHomes() {
+	s.t.Helper()
+	s.await(func() error { return s.nodes.disagreement(s.model.home) })
+}
+
+// await polls until check returns nil. It fails the test with the last error after 40 s, or as soon as a node has exited.
+func (s *sequence) await(check func() error) {
+	s.t.Helper()
+	for deadline, pace := time.Now().Add(40*time.Second), time.Tick(100*time.Millisecond); ; <-pace {
+		err := check()
+		s.nodes.requireRunning()
+		if err == nil {
+			return
+		}
+		require.True(s.t, time.Now().Before(deadline), "%v", err)
+	}
+}

@@ -1,0 +1,46 @@
+// Command recipes is the program that docs/recipes.md takes its code from. Run it with: go run ./docs/examples/recipes run
+package main
+
+import (
+	"context"
+	"os"
+
+	"holon/cmd"
+	"holon/docs/examples/recipes/internal/note"
+	"holon/docs/examples/recipes/internal/note/notefx"
+	"holon/docs/examples/recipes/internal/payment"
+	"holon/modules"
+	"holon/modules/broker"
+	"holon/modules/broker/webhook"
+	"holon/modules/gateway/gatewayfx"
+	"holon/modules/user"
+	"holon/modules/user/userfx"
+)
+
+func main() {
+	os.Exit(cmd.Program{
+		Name: "notes", Modules: all(), Commands: []cmd.Command{purge},
+		Brokers: []broker.Kind{webhook.Kind()},
+	}.Main())
+}
+
+func all() []modules.Module {
+	return []modules.Module{
+		gatewayfx.Module(),
+		userfx.With(userfx.Options{Roles: []string{"editor"}, NoRoutes: true}).
+			Allow(user.Get, "note").Grant(user.Find, "note"),
+		notefx.Module(),
+		payment.Module(),
+	}
+}
+
+var purge = cmd.Command{
+	Name: "note purge", Args: "EMAIL", Help: "delete all notes of an account",
+	Run: func(ctx context.Context, in *cmd.Invocation) error {
+		notes, err := cmd.Client[note.Service](in)
+		if err == nil {
+			_, err = notes.Purge(ctx, note.PurgeRequest{Email: in.Args[0]})
+		}
+		return err
+	},
+}
