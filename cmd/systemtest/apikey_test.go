@@ -12,6 +12,7 @@ import (
 
 	"holon/cmd/internal/admin"
 	"holon/cmd/internal/cli"
+	"holon/cmd/internal/cli/accounts"
 	"holon/cmd/internal/program"
 	"holon/modules/modulestest/testenv"
 	"holon/modules/user"
@@ -49,7 +50,7 @@ func TestAPIKeyVerbs(t *testing.T) {
 	require.Equal(t, id, shop.APIKey.ID)
 	require.True(t, shop.APIKey.ExpiresAt.IsZero())
 
-	var l cli.ApiKeyList
+	var l accounts.ApiKeyList
 	require.NoError(t, json.Unmarshal([]byte(typed(t, 0, dir, "apikey", "ls", "--owner", "ada@example.com", "-o", "json")), &l))
 	require.Len(t, l.Items, 2)
 	require.Equal(t, []string{"module:order", "route:list-*", "service:mail"}, l.Items[0].Scopes)

@@ -12,7 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/cmd/internal/admin"
-	"holon/cmd/internal/cli"
+	"holon/cmd/internal/cli/operate"
 	"holon/cmd/internal/node/credentials"
 	"holon/cmd/internal/terminal/exit"
 	"holon/modules/modulestest/testenv"
@@ -94,7 +94,7 @@ func TestTokenOfANodeThatDied(t *testing.T) {
 	testenv.SkipIfRace(t)
 	t.Parallel()
 	first := start(t, t.TempDir(), "-m", "user")
-	var made cli.NewTokenReply
+	var made operate.NewTokenReply
 	require.NoError(t, json.Unmarshal([]byte(holon(t, "token", "create", "-m", "order", "-o", "json", "--data-dir", first.Dir)), &made))
 	token, err := trust.ParseToken(made.Token)
 	require.NoError(t, err)

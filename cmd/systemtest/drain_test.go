@@ -15,6 +15,7 @@ import (
 
 	"holon/cmd/internal/admin"
 	"holon/cmd/internal/cli"
+	"holon/cmd/internal/cli/inspect"
 	"holon/cmd/internal/program"
 	"holon/cmd/internal/terminal/exit"
 	"holon/modules/modulestest/testenv"
@@ -59,7 +60,7 @@ func TestDrain(t *testing.T) {
 	require.Eventually(t, func() bool {
 		var now admin.NodeStatus
 		require.NoError(t, admin.Target{Name: "order", Admin: s.order.Admin}.Look(t.Context(), "/status", &now))
-		return slices.ContainsFunc(cli.ModuleOn(&now, "order").Why, func(why string) bool { return strings.Contains(why, "draining and delivers no events") })
+		return slices.ContainsFunc(inspect.ModuleOn(&now, "order").Why, func(why string) bool { return strings.Contains(why, "draining and delivers no events") })
 	}, 10*time.Second, 10*time.Millisecond, "its events wait, and say why")
 	require.Contains(t, verb(exit.OK, "drain", "order", "--dry-run"), "waits here  1 event for user.orders")
 	require.Contains(t, verb(exit.OK, "undrain", "order"), "is back in service")

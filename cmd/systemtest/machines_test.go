@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"holon/cmd/internal/cli"
+	"holon/cmd/internal/cli/operate"
 	"holon/cmd/internal/datadir"
 	"holon/cmd/internal/process/nodetest"
 	"holon/cmd/internal/terminal/exit"
@@ -75,7 +75,7 @@ func TestTwoMachines(t *testing.T) {
 }
 
 // invite makes a token for a node of these modules in the cluster of a folder.
-func (m *machine) invite(folder, modules string) (made cli.NewTokenReply) {
+func (m *machine) invite(folder, modules string) (made operate.NewTokenReply) {
 	printed, _ := m.verb(folder, "token", "create", "-m", modules, "-o", "json")
 	if err := json.Unmarshal([]byte(printed), &made); err != nil {
 		m.fail("%v: %s", err, printed)

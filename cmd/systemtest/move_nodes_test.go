@@ -14,7 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/cmd/internal/admin"
-	"holon/cmd/internal/cli"
+	"holon/cmd/internal/cli/operate"
 	"holon/cmd/internal/process/nodetest"
 	"holon/modules"
 )
@@ -69,7 +69,7 @@ func (s *sites) addOf(path, name, runs string, flags ...string) *site {
 		n.flags = append(n.flags, "--join", s.all[0].GossipAddr())
 	}
 	if len(s.all) > 0 && s.dataDir == "" && !s.noTokens {
-		var made cli.NewTokenReply
+		var made operate.NewTokenReply
 		allowed := "order,registry,reminder,user"
 		if strings.Contains(runs, "gateway") {
 			allowed += ",gateway"

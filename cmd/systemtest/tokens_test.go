@@ -15,7 +15,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"holon/cmd/internal/cli"
+	"holon/cmd/internal/cli/operate"
 	"holon/cmd/internal/node/credentials"
 	"holon/cmd/internal/terminal/exit"
 	"holon/modules/modulestest/testenv"
@@ -28,7 +28,7 @@ func TestLifeOfTokens(t *testing.T) {
 	t.Parallel()
 	ca := t.TempDir()
 	first := start(t, ca, "--name", "first", "-m", "registry")
-	create := func(uses string) (made cli.NewTokenReply) {
+	create := func(uses string) (made operate.NewTokenReply) {
 		printed := verbIn(t, ca, exit.OK, "token", "create", "-m", "registry", "--uses", uses, "--ttl", "365d", "-o", "json")
 		require.NoError(t, json.Unmarshal([]byte(printed), &made))
 		return made
@@ -67,13 +67,13 @@ func TestLifeOfTokens(t *testing.T) {
 
 	table, asJSON := verbIn(t, ca, exit.OK, "token", "ls"), verbIn(t, ca, exit.OK, "token", "ls", "-o", "json")
 	require.Regexp(t, fmt.Sprintf(`%s +revoked +registry +no +2 of 2 .*\n%s +revoked .*\n%s +ended by removal .*\n$`, two.ID, revoked.ID, last.ID), table)
-	var list cli.TokenList
+	var list operate.TokenList
 	require.NoError(t, json.Unmarshal([]byte(asJSON), &list))
 	require.Len(t, list.Items, 3)
 	audit, err := os.ReadFile(filepath.Join(ca, "cluster", "audit.jsonl"))
 	require.NoError(t, err)
 	require.Contains(t, string(audit), `"msg":"token revoked","audit":"token","id":"`+revoked.ID+`","user":"`)
-	for _, made := range []cli.NewTokenReply{two, revoked, last} {
+	for _, made := range []operate.NewTokenReply{two, revoked, last} {
 		require.NotContains(t, table+asJSON+string(audit), strings.Split(made.Token, ".")[1])
 	}
 }
@@ -223,7 +223,7 @@ func TestSignalWhileWaitingForACertificate(t *testing.T) {
 	t.Parallel()
 	ca := t.TempDir()
 	verbIn(t, ca, exit.OK, "cluster", "init")
-	var made cli.NewTokenReply
+	var made operate.NewTokenReply
 	require.NoError(t, json.Unmarshal([]byte(verbIn(t, ca, exit.OK, "token", "create", "-m", "registry", "-o", "json")), &made))
 	silent, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)

@@ -1,2 +1,2 @@
-// Package cli is the command line. Each verb has a file; root.go lists them.
+// Package cli is the command line. root.go lists the commands under the headings of --help, and each heading has a folder here.
 package cli

@@ -273,12 +273,3 @@ inlets:
 	o.await(tail.String, `(?s)shop.noted.*shop.noted`)
 	require.NotContains(t, tail.String(), "shop.told")
 }
-
-func TestRestoreWarnsOfBrokers(t *testing.T) {
-	t.Parallel()
-	var out strings.Builder
-	writeBrokersAhead(&out, admin.Brokers{
-		Outlets: []admin.OutletStatus{{Name: "warehouse", Module: "order"}}, Inlets: []admin.InletStatus{{Name: "bank", Module: "order"}},
-	}, time.Date(2026, 12, 1, 0, 0, 0, 0, time.UTC))
-	require.Regexp(t, `(?s)Outlet warehouse .* after 2026-12-01T00:00:00Z.*Inlet bank .*deliver them again`, out.String())
-}

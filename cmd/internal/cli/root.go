@@ -4,12 +4,18 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"holon/cmd/internal/cli/accounts"
+	"holon/cmd/internal/cli/cmdutil"
+	"holon/cmd/internal/cli/data"
+	"holon/cmd/internal/cli/inspect"
+	"holon/cmd/internal/cli/operate"
+	"holon/cmd/internal/cli/start"
+	"holon/cmd/internal/cli/tools"
 	"holon/cmd/internal/program"
 	"holon/cmd/internal/terminal"
 	"holon/cmd/internal/terminal/exit"
@@ -33,7 +39,7 @@ func Run(ctx context.Context, args []string, e program.Environment) int {
 	if err == nil {
 		return exit.OK
 	}
-	line, code := explain(e.Program, err)
+	line, code := cmdutil.ExplainError(e.Program, err)
 	if _, newer := errors.AsType[*formats.NewerError](err); newer {
 		line += " (this is release " + e.Program.Version + ")"
 	}
@@ -49,7 +55,7 @@ func newRoot(e program.Environment) *cobra.Command {
 			"Start everything here with: holon run",
 		SilenceErrors: true, SilenceUsage: true,
 		Version: e.Program.Version,
-		Args:    knownVerb,
+		Args:    cmdutil.RejectUnknownCommand,
 		RunE:    func(c *cobra.Command, _ []string) error { return c.Help() },
 	}
 	root.SetIn(e.In)
@@ -57,27 +63,19 @@ func newRoot(e program.Environment) *cobra.Command {
 	root.SetErr(&terminal.Visible{To: e.Err, Program: e.Program.Name})
 	root.SetFlagErrorFunc(flagError)
 	root.AddCommand(
-		newRun(e), newDev(e), of(e, "gateway", newChaos(e)), of(e, "gateway", of(e, "order", of(e, "user", newDemo(e)))), newDescribe(e), newMembers(e), newTop(e), newServices(e), newConsole(e), of(e, "registry", newWhyNotReady(e)), of(e, "registry", newRegistry(e)), of(e, "gateway", newExplain(e)), newDrain(e), newUndrain(e), newRestart(e), newMove(e), newConfig(e), of(e, "gateway", verbatim(e, newOpenAPI(e))), verbatim(e, newEvents(e)), newSchedules(e), of(e, "user", verbatim(e, newUser(e))), of(e, "user", verbatim(e, newAPIKey(e))), newToken(e), newCluster(e), of(e, "gateway", newRoutes(e)), of(e, "gateway", newRequests(e)), of(e, "gateway", newMeter(e)), newCanary(e), newBackup(e), newRestore(e), newCompact(e), newDB(e), newLogLevel(e), newHealth(e), newMCP(e), newNew(e), newMan(e.Program.Name), newVersion(e.Program), newFleetNode(e),
+		start.NewRun(e), start.NewDev(e), of(e, "gateway", tools.NewChaos(e)), of(e, "gateway", of(e, "order", of(e, "user", start.NewDemo(e)))), inspect.NewDescribe(e), inspect.NewMembers(e), inspect.NewTop(e), inspect.NewServices(e), inspect.NewConsole(e), of(e, "registry", inspect.NewWhyNotReady(e)), of(e, "registry", inspect.NewRegistry(e)), of(e, "gateway", inspect.NewExplain(e)), operate.NewDrain(e), operate.NewUndrain(e), operate.NewRestart(e), operate.NewMove(e), operate.NewConfig(e), of(e, "gateway", cmdutil.Verbatim(e, tools.NewOpenAPI(e))), cmdutil.Verbatim(e, data.NewEvents(e)), data.NewSchedules(e), of(e, "user", cmdutil.Verbatim(e, accounts.NewUser(e))), of(e, "user", cmdutil.Verbatim(e, accounts.NewAPIKey(e))), operate.NewToken(e), operate.NewCluster(e), of(e, "gateway", operate.NewRoutes(e)), of(e, "gateway", inspect.NewRequests(e)), of(e, "gateway", inspect.NewMeter(e)), operate.NewCanary(e), data.NewBackup(e), data.NewRestore(e), data.NewCompact(e), data.NewDB(e), operate.NewLogLevel(e), inspect.NewHealth(e), tools.NewMCP(e, newRoot), start.NewNew(e), tools.NewMan(e.Program.Name), tools.NewVersion(e.Program), start.NewFleetNode(e),
 	)
 	// Cobra adds these two when it runs; added now, their arguments are checked like everybody's.
 	root.InitDefaultCompletionCmd()
 	root.InitDefaultHelpCmd()
 	for _, c := range root.Commands() {
 		if c.Name() == "completion" {
-			c.Args = knownVerb
+			c.Args = cmdutil.RejectUnknownCommand
 		}
 	}
 	markUsage(root)
 	renameHelp(root, e.Program.Name)
 	return root
-}
-
-// group is a command that does nothing itself and has others below it.
-func group(c *cobra.Command, below ...*cobra.Command) *cobra.Command {
-	c.Args = knownVerb
-	c.RunE = func(c *cobra.Command, _ []string) error { return c.Help() }
-	c.AddCommand(below...)
-	return c
 }
 
 // of hides a command, and has it say why it cannot work, where the program lacks the module that it asks.
@@ -110,35 +108,6 @@ func markUsage(c *cobra.Command) {
 	}
 }
 
-// synonyms are verbs of other programs, with the command that does the same here.
-var synonyms = map[string]string{
-	"start": "run", "serve": "run", "server": "run", "up": "run", "watch": "dev", "join": "run --join", "mv": "move", "relocate": "move",
-	"stop": "drain --exit", "down": "drain --exit", "shutdown": "drain --exit",
-	"status": "health", "ps": "members", "nodes": "members", "ls": "members", "modules": "services",
-	"logs": "requests", "log": "requests", "reload": "routes reload", "users": "user", "keys": "apikey ls",
-	"ui": "console", "web": "console", "dashboard": "console", "open": "console",
-}
-
-// knownVerb refuses a verb that a command does not have, with what was probably meant.
-func knownVerb(c *cobra.Command, args []string) error {
-	if len(args) == 0 {
-		return nil
-	}
-	var names []string
-	for _, child := range c.Commands() {
-		names = append(names, child.Name())
-	}
-	text := fmt.Sprintf("unknown command %q for %q", args[0], c.CommandPath())
-	near := configs.Nearest(args[0], names)
-	if verb, _, _ := strings.Cut(synonyms[args[0]], " "); !c.HasParent() && slices.Contains(names, verb) {
-		near = synonyms[args[0]]
-	}
-	if near != "" {
-		text += fmt.Sprintf("  (did you mean %s?)", near)
-	}
-	return errors.New(text)
-}
-
 // flagError adds what was probably meant to a flag that does not exist.
 func flagError(c *cobra.Command, err error) error {
 	text := err.Error()
@@ -150,4 +119,13 @@ func flagError(c *cobra.Command, err error) error {
 		}
 	}
 	return exit.Misuse(c, text)
+}
+
+// renameHelp puts the program's name into the help of a command and of those below it.
+func renameHelp(c *cobra.Command, name string) {
+	c.Short, c.Long, c.Example = terminal.Rename(c.Short, name), terminal.Rename(c.Long, name), terminal.Rename(c.Example, name)
+	c.Flags().VisitAll(func(f *pflag.Flag) { f.Usage = terminal.Rename(f.Usage, name) })
+	for _, child := range c.Commands() {
+		renameHelp(child, name)
+	}
 }

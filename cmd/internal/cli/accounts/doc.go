@@ -1,0 +1,2 @@
+// Package accounts has the commands for the accounts and API keys of the user module.
+package accounts

@@ -1,0 +1,75 @@
+package accounts
+
+import (
+	"fmt"
+	"io"
+	"os"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/spf13/cobra"
+
+	"holon/cmd/internal/cli/cmdutil"
+	"holon/cmd/internal/program"
+	"holon/cmd/internal/terminal"
+	"holon/cmd/internal/terminal/exit"
+	"holon/modules/user"
+)
+
+func newSetPassword(e program.Environment) *cobra.Command {
+	t := cmdutil.NodeFinder{AnyNode: true}
+	var file string
+	c := &cobra.Command{
+		Use: "set-password EMAIL", Short: "give an account a new password, and end its sessions",
+		Long: "set-password reads one line from standard input or from --password-file. It takes no password as an argument, because\n" +
+			"other users of the machine can see arguments. The account's sessions end within 5 s, and its API keys stay valid.",
+		Example: "  holon user set-password ada@example.com --password-file new-password.txt\n" +
+			"  read -rs PASSWORD && echo \"$PASSWORD\" | holon user set-password ada@example.com",
+		Args: func(c *cobra.Command, args []string) error {
+			if len(args) > 1 { // the second one may be a password, so it is not repeated
+				return exit.Misuse(c, "set-password takes only an email address: pipe the password in, or pass --password-file")
+			}
+			return cobra.ExactArgs(1)(c, args)
+		},
+		RunE: func(c *cobra.Command, args []string) error {
+			password, err := readPassword(c, e.In, file)
+			if err != nil {
+				return err
+			}
+			var u user.User
+			if err := t.Post(c, e, "/user/set-password", user.AssignPasswordRequest{Email: args[0], Password: password}, &u); err != nil {
+				return err
+			}
+			_, err = fmt.Fprintf(c.OutOrStdout(), "%s (%s) has a new password; its sessions end everywhere within 5 s\n", u.Email, u.ID)
+			return err
+		},
+	}
+	c.Flags().StringVar(&file, "password-file", "", "file that holds the password; without it, standard input is read")
+	t.AddFlags(c)
+	return c
+}
+
+// readPassword returns the only line of a file or of standard input. It removes the line break, and nothing else.
+func readPassword(c *cobra.Command, in io.Reader, file string) (string, error) {
+	if file != "" && file != "-" {
+		f, err := os.Open(file)
+		if err != nil {
+			return "", exit.Misuse(c, fmt.Sprintf("cannot read --password-file: %v", err))
+		}
+		defer func() { _ = f.Close() }() // it only read
+		in = f
+	}
+	if in == nil || terminal.Terminal(in) {
+		return "", exit.Misuse(c, "a terminal would show the password: pipe it in, or pass --password-file")
+	}
+	const most = user.MaxPassword*utf8.UTFMax + len("\r\n")
+	raw, err := io.ReadAll(io.LimitReader(in, int64(most)+1))
+	if err != nil {
+		return "", exit.Misuse(c, fmt.Sprintf("cannot read the password: %v", err))
+	}
+	password := strings.TrimSuffix(strings.TrimSuffix(string(raw), "\n"), "\r")
+	if password == "" || len(raw) > most || strings.Contains(password, "\n") || !utf8.ValidString(password) {
+		return "", exit.Misuse(c, fmt.Sprintf("the password must be one line of UTF-8 with %d to %d characters", user.MinPassword, user.MaxPassword))
+	}
+	return password, nil
+}

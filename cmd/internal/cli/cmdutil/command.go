@@ -1,0 +1,67 @@
+package cmdutil
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"holon/cmd/internal/program"
+	"holon/cmd/internal/terminal"
+	"holon/cmd/internal/terminal/exit"
+	"holon/configs"
+)
+
+// Group is a command that does nothing itself and has others below it.
+func Group(c *cobra.Command, below ...*cobra.Command) *cobra.Command {
+	c.Args = RejectUnknownCommand
+	c.RunE = func(c *cobra.Command, _ []string) error { return c.Help() }
+	c.AddCommand(below...)
+	return c
+}
+
+// synonyms are verbs of other programs, with the command that does the same here.
+var synonyms = map[string]string{
+	"start": "run", "serve": "run", "server": "run", "up": "run", "watch": "dev", "join": "run --join", "mv": "move", "relocate": "move",
+	"stop": "drain --exit", "down": "drain --exit", "shutdown": "drain --exit",
+	"status": "health", "ps": "members", "nodes": "members", "ls": "members", "modules": "services",
+	"logs": "requests", "log": "requests", "reload": "routes reload", "users": "user", "keys": "apikey ls",
+	"ui": "console", "web": "console", "dashboard": "console", "open": "console",
+}
+
+// RejectUnknownCommand refuses a verb that a command does not have, with what was probably meant.
+func RejectUnknownCommand(c *cobra.Command, args []string) error {
+	if len(args) == 0 {
+		return nil
+	}
+	var names []string
+	for _, child := range c.Commands() {
+		names = append(names, child.Name())
+	}
+	text := fmt.Sprintf("unknown command %q for %q", args[0], c.CommandPath())
+	near := configs.Nearest(args[0], names)
+	if verb, _, _ := strings.Cut(synonyms[args[0]], " "); !c.HasParent() && slices.Contains(names, verb) {
+		near = synonyms[args[0]]
+	}
+	if near != "" {
+		text += fmt.Sprintf("  (did you mean %s?)", near)
+	}
+	return errors.New(text)
+}
+
+// Verbatim is for commands that print what users have written, such as payloads, names and settings: nothing in their output is renamed.
+func Verbatim(e program.Environment, c *cobra.Command) *cobra.Command {
+	c.SetOut(&terminal.Visible{To: e.Out})
+	return c
+}
+
+// ExplainError returns what to print of an error, under the program's name, and the exit code.
+func ExplainError(p program.Program, err error) (string, int) {
+	line, code := exit.Explain(err)
+	if rest, ok := strings.CutPrefix(line, "holon: "); ok {
+		line = p.Name + ": " + strings.ReplaceAll(rest, "\nholon: config error", "\n"+p.Name+": config error")
+	}
+	return terminal.Rename(line, p.Name), code
+}

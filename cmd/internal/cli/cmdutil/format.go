@@ -1,0 +1,91 @@
+package cmdutil
+
+import (
+	"fmt"
+	"io"
+	"time"
+
+	"holon/cmd/internal/admin"
+	"holon/cmd/internal/terminal"
+	"holon/modules/storage/schedule"
+	"holon/transport/balance"
+)
+
+// ShortDuration rounds a duration to what people compare.
+func ShortDuration(d time.Duration) string {
+	switch {
+	case d >= time.Second:
+		return d.Round(10 * time.Millisecond).String()
+	case d >= time.Millisecond:
+		return d.Round(100 * time.Microsecond).String()
+	default:
+		return d.Round(time.Microsecond).String()
+	}
+}
+
+func OrDash(s string) string {
+	if s == "" {
+		return terminal.Dash
+	}
+	return s
+}
+
+func TextIf(yes bool, text string) string {
+	if yes {
+		return text
+	}
+	return ""
+}
+
+func TimeOrDash(at time.Time) string {
+	if at.IsZero() {
+		return terminal.Dash
+	}
+	return at.UTC().Format(time.RFC3339)
+}
+
+func PerSecond(rate float64) string {
+	if rate == 0 {
+		return "0"
+	}
+	return RoundedRate(rate) + "/s"
+}
+
+// RoundedRate has four digits, or all that stand before the point.
+func RoundedRate(rate float64) string {
+	if rate >= 1000 {
+		return fmt.Sprintf("%.0f", rate)
+	}
+	return fmt.Sprintf("%.4g", rate)
+}
+
+func BreakerText[S ~string](state S, until, now time.Time) string {
+	if until.After(now) {
+		return fmt.Sprintf("%s, %s more", state, until.Sub(now).Round(time.Second))
+	}
+	return string(state)
+}
+
+func ScheduleOutcome(s schedule.State) string {
+	switch {
+	case s.Began.IsZero():
+		return terminal.Dash
+	case s.Ended.IsZero():
+		return "running"
+	case s.Fault != "":
+		return "failed: " + terminal.Shortened(s.Fault)
+	default:
+		return "done in " + s.Ended.Sub(s.Began).Round(time.Millisecond).String()
+	}
+}
+
+// WritePulledVersions says when and why a node has pulled versions, and what to type next.
+func WritePulledVersions(w io.Writer, node string, all admin.Pulls) {
+	for _, p := range all {
+		fmt.Fprintf(w, "\nnode %s pulled %s\n  → when it is fixed: %s\n", node, terminal.Printable(PulledVersionText(p)), terminal.Printable(admin.RetryCommand("holon", p)))
+	}
+}
+
+func PulledVersionText(p balance.Pull) string {
+	return fmt.Sprintf("%s at %s: %s", admin.VersionOf(p), p.At.UTC().Format(time.RFC3339), p.Why)
+}

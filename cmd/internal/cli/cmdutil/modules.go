@@ -1,0 +1,59 @@
+package cmdutil
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"slices"
+	"strings"
+	"syscall"
+
+	"github.com/spf13/cobra"
+
+	"holon/cmd/internal/datadir"
+	"holon/cmd/internal/datadir/moves"
+	"holon/cmd/internal/node/credentials"
+	"holon/cmd/internal/settings"
+	"holon/modules"
+	"holon/transport/contract"
+)
+
+// SettingsAfterMoves returns the settings with the modules that a node would run in their data dir, and says what moves have changed. Records
+// that cannot be read are no error: the settings may be for another machine or account.
+func SettingsAfterMoves(c *cobra.Command, s *settings.Settings) *settings.Settings {
+	dir := s.Config.Data.Dir
+	name, prefix, _ := credentials.ToldName(s) // a bundle that cannot be read is reported by others
+	if name == "" {
+		name, _ = datadir.UsualName(dir, s.Placed, prefix != "" || len(s.Placed) == len(s.Program.Modules))
+	}
+	p, err := moves.Open(dir, s.Mover(prefix+name), s.Program.Version).Preview(s.Program.Names())
+	if err != nil {
+		if !errors.Is(err, fs.ErrPermission) && !errors.Is(err, syscall.ENOTDIR) {
+			fmt.Fprintln(c.ErrOrStderr(), c.Root().Name()+": warning:", err)
+		}
+		return s
+	}
+	for _, line := range p.Lines() {
+		fmt.Fprintln(c.ErrOrStderr(), c.Root().Name()+":", line)
+	}
+	return s.With(p.Placed)
+}
+
+// WatchedTopics returns the topics that a module's Offer and its Surface watch.
+func WatchedTopics(m modules.Module) (offer, surface []string) {
+	if m.Surface != nil {
+		surface = TopicNames(m.SurfaceWatches)
+	}
+	return TopicNames(m.Watches), surface
+}
+
+func TopicNames(topics []contract.AnyTopic) (names []string) {
+	for _, t := range topics {
+		names = append(names, t.Info().Name)
+	}
+	slices.Sort(names)
+	return names
+}
+
+// ModuleOfEndpoint is that of the end of a line.
+func ModuleOfEndpoint(end string) string { return end[strings.LastIndex(end, "/")+1:] }

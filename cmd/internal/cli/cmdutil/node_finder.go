@@ -1,0 +1,241 @@
+package cmdutil
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"holon/cmd/internal/admin"
+	"holon/cmd/internal/program"
+	"holon/cmd/internal/settings"
+	"holon/cmd/internal/terminal/exit"
+	"holon/configs"
+)
+
+// NodeFinder are the flags by which a verb finds its node.
+type NodeFinder struct {
+	AdminAddr, NodeName string
+	// AnyNode lets any node make the change: it asks the module, wherever that runs.
+	AnyNode bool
+	// Modules are the modules that the verb is about, where it is about some: of several nodes it is for one that runs any.
+	Modules []string
+	// Subscriber is the one that the verb is about: of several nodes it is for one whose logs have events for it.
+	Subscriber string
+}
+
+// AddNodeFlags adds them alone, AddFlags with those that say where the data is.
+func (t *NodeFinder) AddNodeFlags(c *cobra.Command) {
+	c.Flags().StringVar(&t.AdminAddr, "admin", "", "host:port of a node's admin port ("+settings.AdminVariable+", default a node of the data dir)")
+	c.Flags().StringVar(&t.NodeName, "node", "", "name of a node of the data dir, where several run")
+	c.MarkFlagsMutuallyExclusive("admin", "node")
+}
+
+func (t *NodeFinder) AddFlags(c *cobra.Command) {
+	t.AddNodeFlags(c)
+	configs.AddFlags(c.Flags())
+	c.Flags().VisitAll(func(f *pflag.Flag) {
+		f.Hidden = f.Hidden || !slices.Contains([]string{"admin", "node", "config", "data-dir"}, f.Name)
+	})
+}
+
+// Find returns the node to talk to: the one that is named, by a flag before the environment, else the only one that is
+// alive. A looking verb takes any.
+func (t *NodeFinder) Find(c *cobra.Command, e program.Environment, looking bool) (admin.Target, error) {
+	all, err := t.FindAll(c, e, looking)
+	if err != nil {
+		return admin.Target{}, err
+	}
+	if len(all.Nodes) > 1 && (len(t.Modules) > 0 || t.Subscriber != "") {
+		all.Nodes = t.FilterRelevant(c.Context(), all.Nodes)
+	}
+	if looking {
+		return all.Nodes[0], nil
+	}
+	return all.Single()
+}
+
+// FoundNodes are the nodes that a command may talk to. There is at least one.
+type FoundNodes struct {
+	Nodes   []admin.Target
+	DataDir string
+}
+
+func (all FoundNodes) Single() (admin.Target, error) {
+	if len(all.Nodes) > 1 {
+		return admin.Target{}, all.AmbiguousError()
+	}
+	return all.Nodes[0], nil
+}
+
+func (all FoundNodes) AmbiguousError() error {
+	return exit.Errorf("choose one with --node NAME", "several nodes run in %s: %s", all.DataDir, strings.Join(NodeNames(all.Nodes), ", "))
+}
+
+// FindAll returns the node that is named, or else all that are alive.
+func (t *NodeFinder) FindAll(c *cobra.Command, e program.Environment, looking bool) (FoundNodes, error) {
+	s, err := settings.LoadSettings(c, e)
+	if _, wrong := errors.AsType[*configs.Error](err); wrong && looking && s != nil {
+		// What is wrong there is not what was asked about, and a node that runs may be well: its data dir is enough.
+		fmt.Fprintf(e.Err, "%[1]s: the configuration has an error; see: %[1]s config validate\n", e.Program.Name)
+		err = nil
+	}
+	if err != nil {
+		return FoundNodes{}, err
+	}
+	nodes, err := t.findAlive(c, e, s)
+	if e.Withhold {
+		for i := range nodes {
+			nodes[i].Token = ""
+		}
+	}
+	return FoundNodes{nodes, s.Config.Data.Dir}, err
+}
+
+func (t *NodeFinder) findAlive(c *cobra.Command, e program.Environment, s *settings.Settings) ([]admin.Target, error) {
+	addr := t.AdminAddr
+	if addr == "" && t.NodeName == "" {
+		addr = program.Lookup(e.Env, settings.AdminVariable)
+	}
+	recorded, err := admin.RecordedNodes(e.Program, s.Config.Data.Dir)
+	if err != nil {
+		return nil, err
+	}
+	if addr != "" {
+		n, err := byAddress(c, e.Program, strings.TrimSuffix(strings.TrimPrefix(addr, "http://"), "/"), recorded)
+		return []admin.Target{n}, err
+	}
+	if t.NodeName != "" {
+		recorded = slices.DeleteFunc(recorded, func(n admin.Target) bool { return n.Name != t.NodeName })
+	}
+	nodes := admin.Alive(c.Context(), recorded)
+	switch {
+	case len(nodes) == 0 && admin.Hanging(recorded) != nil:
+		return nil, admin.Hanging(recorded)
+	case len(nodes) == 0 && t.NodeName != "":
+		others, err := admin.RecordedNodes(e.Program, s.Config.Data.Dir)
+		if err != nil {
+			return nil, err
+		}
+		next := "holon run --name " + t.NodeName
+		if names := NodeNames(admin.Alive(c.Context(), others)); len(names) > 0 {
+			next = "one that runs: --node " + strings.Join(names, ", --node ")
+		}
+		return nil, exit.Errorf(next, "no node %q runs in %s", t.NodeName, s.Config.Data.Dir)
+	case len(nodes) == 0:
+		return nil, exit.Errorf("start one with: holon run   (or name one with --data-dir, or its port, such as --admin 127.0.0.1:7948)",
+			"no node runs in %s", s.Config.Data.Dir)
+	}
+	return nodes, nil
+}
+
+// Get finds a node and asks it for what it has at a path of its admin port.
+func (t *NodeFinder) Get(c *cobra.Command, e program.Environment, path string, to any) (admin.Target, error) {
+	n, err := t.Find(c, e, true)
+	if err != nil {
+		return n, err
+	}
+	return n, n.Look(c.Context(), path, to)
+}
+
+// Post finds the node and has it do something.
+func (t *NodeFinder) Post(c *cobra.Command, e program.Environment, path string, order, reply any) error {
+	n, err := t.Find(c, e, t.AnyNode)
+	if err != nil {
+		return err
+	}
+	return n.Change(c.Context(), path, order, reply)
+}
+
+// FilterRelevant are the nodes that run one of the modules or deliver to the subscriber, all of them where none says so. The nodes are asked
+// because the command may not have their configuration, which names the outlets.
+func (t *NodeFinder) FilterRelevant(ctx context.Context, nodes []admin.Target) []admin.Target {
+	var out []admin.Target
+	for _, n := range nodes {
+		var now admin.NodeStatus
+		if n.Look(ctx, "/status", &now) != nil {
+			continue
+		}
+		// A node that cannot count its backlog may have the subscriber.
+		delivers := t.Subscriber != "" && now.EventsFault != "" ||
+			slices.ContainsFunc(now.Events, func(b admin.BacklogStatus) bool { return b.Subscriber == t.Subscriber })
+		if delivers || slices.ContainsFunc(now.Modules, func(m admin.ModuleStatus) bool { return slices.Contains(t.Modules, m.Name) }) {
+			out = append(out, n)
+		}
+	}
+	if len(out) == 0 {
+		return nodes
+	}
+	return out
+}
+
+func NodeNames(nodes []admin.Target) []string {
+	names := make([]string, len(nodes))
+	for i, n := range nodes {
+		names[i] = n.Name
+	}
+	return names
+}
+
+// byAddress takes the node at an address; its name tells whether its token lies here.
+func byAddress(c *cobra.Command, p program.Program, addr string, recorded []admin.Target) (admin.Target, error) {
+	if err := configs.Address("admin", addr); err != nil {
+		return admin.Target{}, exit.Misuse(c, err.Error())
+	}
+	n := admin.Target{Name: addr, Admin: addr, Agent: admin.Agent(p)}
+	var l admin.Livez
+	if err := n.Look(c.Context(), "/livez", &l); err != nil {
+		return admin.Target{}, err
+	}
+	n.Name = l.Node
+	for _, r := range recorded {
+		if r.Name == l.Node {
+			n.Token = r.Token
+		}
+	}
+	return n, nil
+}
+
+// StartAdvice returns a function that says how to start a module which no node runs, with real addresses where a node tells them.
+func (t *NodeFinder) StartAdvice(c *cobra.Command, e program.Environment) func(module string) string {
+	return func(module string) string {
+		var l admin.MemberList
+		all, err := t.FindAll(c, e, true)
+		if err == nil {
+			_ = all.Nodes[0].Look(c.Context(), "/members", &l) // without it the advice has no address
+		}
+		return StartAdvice(c, l, module, all.DataDir)
+	}
+}
+
+// StartAdvice is the command that starts a module which no node runs, with the addresses of the cluster that l shows.
+func StartAdvice(c *cobra.Command, l admin.MemberList, module, dataDir string) string {
+	switch start := admin.StartOf(l, c.Root().Name(), module, dataDir, !c.Flags().Changed("data-dir")); {
+	case start.Home != "":
+		return fmt.Sprintf("start node %s again, which has its data: %s", start.Home, start.Command)
+	case start.Elsewhere:
+		return start.Command + "   (prints what to type on the machine that is to run it)"
+	default:
+		return "run it: " + start.Command
+	}
+}
+
+// GetWithToken asks the node as look does, and shows it the token: find has heard from it who it is.
+func GetWithToken(t admin.Target, c *cobra.Command, path string, out any) error {
+	_, err := t.Call(c.Context(), admin.CallTimeout, http.MethodGet, path, nil, out, t.Token)
+	return err
+}
+
+func FindMember(l admin.MemberList, name string) (admin.ClusterNode, bool) {
+	for _, m := range l.Nodes {
+		if m.Node == name {
+			return m, true
+		}
+	}
+	return admin.ClusterNode{}, false
+}

@@ -1,0 +1,149 @@
+package cli
+
+import (
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"holon/cmd/internal/cli/cmdutil"
+	"holon/cmd/internal/program"
+	"holon/cmd/internal/terminal"
+	"holon/cmd/internal/terminal/exit"
+	"holon/transport/status"
+)
+
+var commandName = regexp.MustCompile(`^\w[\w:.-]*( \w[\w:.-]*)*$`)
+
+// addOwn adds the program's commands. Each replaces a built-in one of its name, so that a release with a new verb breaks no program.
+func addOwn(root *cobra.Command, e program.Environment) error {
+	// A command comes before those in its group.
+	all := slices.SortedFunc(slices.Values(e.Program.Commands), func(a, b program.Command) int { return strings.Compare(a.Name, b.Name) })
+	for i, own := range all {
+		switch {
+		case !commandName.MatchString(own.Name):
+			return exit.Errorf(`in cmd.Program.Commands, give it a Name such as "reindex" or "article reindex", and put its arguments into Args`,
+				"%q cannot be the name of a command", own.Name)
+		case i > 0 && all[i-1].Name == own.Name:
+			return exit.Errorf("rename one of them in cmd.Program.Commands", "two commands are named %q", own.Name)
+		case own.Run == nil:
+			return exit.Errorf("set it in cmd.Program.Commands", "the command %q has no Run", own.Name)
+		}
+		parent, words := root, strings.Fields(own.Name)
+		for _, word := range words[:len(words)-1] {
+			parent = groupBelow(parent, word)
+		}
+		c := newOwn(e, own, words[len(words)-1])
+		if replace(parent, c); own.Name == "help" {
+			root.SetHelpCommand(c)
+		}
+	}
+	return nil
+}
+
+// groupBelow returns the command of this name, and makes a group if there is none that the program can use.
+func groupBelow(parent *cobra.Command, name string) *cobra.Command {
+	if c := childOf(parent, name); c != nil && !c.Hidden {
+		return c
+	}
+	c := cmdutil.Group(&cobra.Command{Use: name, Short: "commands for " + name})
+	markUsage(c)
+	replace(parent, c)
+	return c
+}
+
+func childOf(parent *cobra.Command, name string) *cobra.Command {
+	for _, c := range parent.Commands() {
+		if c.Name() == name {
+			return c
+		}
+	}
+	return nil
+}
+
+func replace(parent, c *cobra.Command) {
+	if old := childOf(parent, c.Name()); old != nil {
+		parent.RemoveCommand(old)
+	}
+	parent.AddCommand(c)
+}
+
+func newOwn(e program.Environment, own program.Command, name string) *cobra.Command {
+	help := strings.TrimSpace(own.Help)
+	short, _, _ := strings.Cut(help, "\n")
+	nodes := newConnector(e)
+	c := &cobra.Command{
+		Use: strings.TrimSpace(name + " " + own.Args), Short: short, Long: help, Args: argsOf(own.Args),
+		RunE: func(c *cobra.Command, args []string) error {
+			ctx, stop := cmdutil.UntilSignal(c.Context())
+			defer stop()
+			return withHint(own.Run(ctx, program.Session{
+				Args: args, In: e.In, Out: safeOnTerminal(e.Out), Err: safeOnTerminal(e.Err),
+				Connect: func(client any) error { return nodes.connect(ctx, client) },
+				Misuse:  func(message string) error { return exit.Misuse(c, message) },
+			}))
+		},
+	}
+	if own.Flags != nil {
+		flags := flag.NewFlagSet(own.Name, flag.ContinueOnError)
+		own.Flags(flags)
+		c.Flags().AddGoFlagSet(flags)
+	}
+	if c.Flags().ShorthandLookup("h") != nil && c.Flags().Lookup("help") == nil { // cobra's own --help would claim -h, and panic
+		c.Flags().Bool("help", false, "help for "+name)
+	}
+	nodes.flags.Flags().VisitAll(func(f *pflag.Flag) {
+		if !f.Hidden && c.Flags().Lookup(f.Name) == nil {
+			f.Annotations = nil // --admin and --node exclude each other, but one of them may be the program's
+			c.Flags().AddFlag(f)
+		}
+	})
+	markUsage(c)
+	return cmdutil.Verbatim(e, c)
+}
+
+// argsOf accepts as many arguments as a text such as "FROM [TO...]" names.
+func argsOf(usage string) cobra.PositionalArgs {
+	names := strings.Fields(usage)
+	required, _, _ := strings.Cut(usage, "[")
+	needed := slices.DeleteFunc(strings.Fields(required), func(name string) bool { return name == "..." })
+	return func(c *cobra.Command, args []string) error {
+		switch {
+		case len(args) < len(needed):
+			return fmt.Errorf("%s needs the argument %s", c.CommandPath(), strings.TrimSuffix(needed[len(args)], "..."))
+		case len(args) > len(names) && !strings.Contains(usage, "..."):
+			return fmt.Errorf("unexpected argument %q for %q", args[len(names)], c.CommandPath())
+		}
+		return nil
+	}
+}
+
+// safeOnTerminal leaves files and pipes alone: a command may write CSV or an archive.
+func safeOnTerminal(w io.Writer) io.Writer {
+	if terminal.Terminal(w) {
+		return &terminal.Visible{To: w}
+	}
+	return w
+}
+
+// withHint adds what to type next to the error of a call.
+func withHint(err error) error {
+	failure, ok := errors.AsType[*status.Error](err)
+	if !ok || failure == nil {
+		return err
+	}
+	next := failure.Details[status.DetailHint]
+	switch {
+	case failure.Reason == "caller_not_allowed":
+		next = "commands call as node: add it to the method's callers in the contract, as in //holon:callers=gateway,node"
+	case failure.Code == status.Internal && next == "":
+		next = "the log of the module's node has the cause"
+	}
+	return &exit.Error{Code: exit.Failed, Text: err.Error(), Next: next}
+}

@@ -1,0 +1,199 @@
+package data
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"holon/cmd/internal/admin"
+	"holon/cmd/internal/backup/ondemand"
+	"holon/cmd/internal/cli/cmdutil"
+	"holon/cmd/internal/node/telemetry"
+	"holon/cmd/internal/program"
+	"holon/cmd/internal/settings"
+	"holon/cmd/internal/terminal"
+	"holon/cmd/internal/terminal/exit"
+	"holon/configs"
+	"holon/modules/storage/backup"
+)
+
+// backingUp is a backup as it was typed.
+type backingUp struct {
+	at            cmdutil.NodeFinder
+	to            string
+	stopped, move bool
+	only          []string
+	output        terminal.Format
+}
+
+func NewBackup(e program.Environment) *cobra.Command {
+	var b backingUp
+	c := &cobra.Command{
+		Use: "backup --to DIR", Short: "back up a node into a new folder, as of one instant",
+		Long: "backup has a running node copy the databases of all its modules, with their event logs, into a folder that is not\n" +
+			"there yet. Writes pause for the milliseconds that it takes to fix the instant, and go on while the copy is written and\n" +
+			"verified. The folder gets its name only after that.\n\n" +
+			"--stopped backs up the files of a node that was stopped or killed. No node can start with them until the backup is done.\n" +
+			"--move does the same, and then sets the files aside, so that the old node cannot go on with them. Use it to move a module.\n\n" +
+			"For a backup that follows every change, set backup.to. holon backup ls lists it, and holon backup verify proves either kind.",
+		Example: "  holon backup --to /backups/$(date +%F-%H%M)\n" +
+			"  holon backup --move --only order --to /backups/order    after its node has stopped",
+		Args: cobra.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) (err error) {
+			b.stopped = b.stopped || b.move
+			switch {
+			case b.to == "":
+				return exit.Misuse(c, "backup needs --to DIR, a folder that is not there yet")
+			case b.stopped && (b.at.NodeName != "" || b.at.AdminAddr != ""):
+				return exit.Misuse(c, "--node and --admin name a running node: with --stopped or --move, name the modules with --only")
+			case !b.stopped && len(b.only) > 0:
+				return exit.Misuse(c, "--only needs --stopped or --move: a running node backs up all its modules")
+			}
+			if b.to, err = filepath.Abs(b.to); err != nil {
+				return fmt.Errorf("find the folder for the backup: %w", err)
+			}
+			if b.stopped {
+				return b.ofStopped(c, e)
+			}
+			return b.ofRunning(c, e)
+		},
+	}
+	c.Flags().StringVar(&b.to, "to", "", "folder to make; a running node writes it itself, on its own machine")
+	c.Flags().BoolVar(&b.stopped, "stopped", false, "back up the files of a stopped node")
+	c.Flags().BoolVar(&b.move, "move", false, "back up the files of a stopped node, and set them aside: another node is to run the modules")
+	c.Flags().StringSliceVar(&b.only, "only", nil, "with --stopped or --move: only these modules")
+	b.at.AddFlags(c)
+	b.output.AddTo(c)
+	c.AddCommand(newBackupList(e), newBackupVerify(e))
+	return c
+}
+
+func (b *backingUp) ofRunning(c *cobra.Command, e program.Environment) error {
+	n, err := b.at.Find(c, e, false)
+	if none, ok := errors.AsType[*exit.Error](err); ok && b.at.AdminAddr == "" && strings.HasPrefix(none.Text, "no node ") {
+		return exit.Errorf(none.Next+"\n    To back up the files of a stopped node: holon backup --stopped --to "+terminal.Quoted(b.to), "%v", err)
+	}
+	if err != nil {
+		return err
+	}
+	var now admin.NodeStatus
+	if err := n.Look(c.Context(), "/status", &now); err != nil {
+		return err
+	}
+	onServer, dump := dumpOf(now)
+	if dump != "" && !slices.ContainsFunc(now.Modules, func(m admin.ModuleStatus) bool { return m.Store != nil && m.Store.Server == nil }) {
+		return exit.Errorf(dump, "node %s has no files to back up: a database server keeps the data of %s", now.Node, onServer)
+	}
+	var taken admin.BackupTaken
+	if err := n.ChangeWithin(c.Context(), admin.BackupTimeout, "/backup", admin.BackupOrder{To: b.to}, &taken); err != nil {
+		return err
+	}
+	if b.output == "json" {
+		return terminal.PrintJSON(c, taken)
+	}
+	w := c.OutOrStdout()
+	fmt.Fprintf(w, "node %s is backed up to %s\nverified; writes paused for %s\n\n", taken.Node, whereAndWhen(taken), time.Duration(taken.HeldMicros)*time.Microsecond)
+	if err := writeBackup(w, taken, now.DataDir); err != nil {
+		return err
+	}
+	if dump != "" {
+		fmt.Fprintf(w, "\nto save the data of %s on the database server: %s\n", onServer, dump)
+	}
+	return nil
+}
+
+func (b *backingUp) ofStopped(c *cobra.Command, e program.Environment) error {
+	s, err := settings.LoadSettings(c, e)
+	if err != nil {
+		return err
+	}
+	dir := s.Config.Data.Dir
+	modules, err := storedIn(c.Context(), dir, b.only, "the same with")
+	if err != nil {
+		return err
+	}
+	log, _, err := telemetry.NewLogger(e, configs.Log{Level: "warn", Format: s.Config.Log.Format})
+	if err != nil {
+		return err
+	}
+	taken, err := ondemand.BackUpStopped(c.Context(), s, backup.StoppedModules{DataDir: dir, Modules: modules, Move: b.move}, b.to, log)
+	if err != nil {
+		return err
+	}
+	if b.output == "json" {
+		return terminal.PrintJSON(c, taken)
+	}
+	w := c.OutOrStdout()
+	fmt.Fprintf(w, "%s is backed up to %s\nverified\n\n", dir, whereAndWhen(taken))
+	return writeBackup(w, taken, dir)
+}
+
+func whereAndWhen(b admin.BackupTaken) string {
+	return fmt.Sprintf("%s: %s of %s, as of %s", b.Dir, terminal.Size(b.Bytes()), terminal.Counted(len(b.Stores), "module", "modules"), b.TakenAt.Format(time.RFC3339Nano))
+}
+
+// writeBackup tells what a backup of a data dir holds, and what to do with it.
+func writeBackup(w io.Writer, b admin.BackupTaken, dataDir string) error {
+	if err := writeStores(w, b.Manifest); err != nil {
+		return err
+	}
+	writeLeftOut(w, nil, b.Manifest)
+	if b.Aside != "" {
+		fmt.Fprintf(w, "\nno node starts with %s in %s any more. The old files are in %s; delete it when you are sure\n", strings.Join(b.Modules(), ", "), dataDir, b.Aside)
+		_, err := fmt.Fprintf(w, "\nnext, where the new node is to run: holon restore --from %s --data-dir NEW\n", terminal.Quoted(b.Dir))
+		return err
+	}
+	if b.SameDisk {
+		fmt.Fprintln(w, "\nit is on the same disk as the data: copy it to another machine, or both are lost with the disk")
+	}
+	_, err := fmt.Fprintf(w, "\nto restore it, stop the node and type: %s\n", ondemand.RestoreCommand(b.Dir, dataDir, nil))
+	return err
+}
+
+// dumpOf names the modules of a node whose data is on a database server, and returns the command that saves them as of one instant.
+// Both are empty when there are none.
+func dumpOf(s admin.NodeStatus) (modules, command string) {
+	var names []string
+	var server, schemas string
+	for _, m := range s.Modules {
+		if m.Store != nil && m.Store.Server != nil {
+			names, server, schemas = append(names, m.Name), m.Store.Server.At, schemas+` -n '"`+cmp.Or(m.Store.Server.Schema, m.Name)+`"'`
+		}
+	}
+	if len(names) == 0 {
+		return "", ""
+	}
+	// The host may be the folder of a socket, and the name of the database may have a colon.
+	if at := serverAddress.FindStringSubmatch(server); at != nil {
+		server = fmt.Sprintf("-h %s -p %s -d %s", terminal.Quoted(at[1]), at[2], terminal.Quoted(at[3]))
+	}
+	return strings.Join(names, ", "), fmt.Sprintf("pg_dump %s%s -Fc -f %s.dump", server, schemas, strings.Join(names, "-"))
+}
+
+var serverAddress = regexp.MustCompile(`^\[?(.*?)\]?:(\d+)/(.*)$`)
+
+// writeStores lists what a backup holds.
+func writeStores(w io.Writer, m backup.Manifest) error {
+	t := terminal.NewTable("MODULE", "SIZE", "ROWS", "EVENTS", "OPEN", "PARKED", "RECEIPTS", "SHA-256")
+	for _, s := range m.Stores {
+		rows := int64(0)
+		for _, n := range s.Rows {
+			rows += n
+		}
+		cells := []string{s.Module, terminal.Size(s.Bytes), strconv.FormatInt(rows, 10)}
+		for _, what := range []string{"events", "open", "parked", "receipts"} {
+			cells = append(cells, strconv.FormatInt(s.Summary[what], 10))
+		}
+		t.Row(append(cells, s.SHA256[:12])...)
+	}
+	return t.Print(w)
+}

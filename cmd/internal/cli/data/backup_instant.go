@@ -1,0 +1,153 @@
+package data
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"holon/cmd/internal/admin"
+	"holon/cmd/internal/backup/continuous/archive"
+	"holon/cmd/internal/datadir"
+	"holon/cmd/internal/terminal"
+	"holon/modules/storage/backup"
+	"holon/transport/trust"
+)
+
+// instantFlag is --at. The zero time means the newest instant.
+type instantFlag struct{ time.Time }
+
+func (f *instantFlag) addTo(c *cobra.Command) {
+	c.Flags().Var(f, "at", "of a continuous backup, take the last instant up to this `time`: RFC 3339, local as \"2026-11-23 05:06:07\", or an age such as 10m")
+}
+
+func (f *instantFlag) Type() string { return "time" }
+
+func (f *instantFlag) String() string {
+	if f.IsZero() {
+		return ""
+	}
+	return terminal.Stamp(f.Time)
+}
+
+func (f *instantFlag) Set(typed string) (err error) {
+	f.Time, err = parseInstant(typed, time.Now())
+	return err
+}
+
+// parseInstant reads a time as other flags do, and also one without a zone, in that of now.
+func parseInstant(typed string, now time.Time) (time.Time, error) {
+	spaced := strings.Replace(typed, "T", " ", 1)
+	for _, layout := range []string{time.DateTime, "2006-01-02 15:04", time.DateTime + "Z07:00"} {
+		if at, err := time.ParseInLocation(layout, spaced, now.Location()); err == nil && !at.IsZero() {
+			return at, nil
+		}
+	}
+	if at, err := admin.Moment(typed, now); err == nil && !at.IsZero() {
+		return at, nil
+	}
+	return time.Time{}, fmt.Errorf("%.64q is not a time: use 2026-11-23T05:06:07Z, the local time \"2026-11-23 05:06:07\", or an age such as 90s, 2h or 3d", typed)
+}
+
+// chosen is the instant of a continuous backup in JSON.
+type chosen struct {
+	Address    string     `json:"address"`
+	Generation archive.ID `json:"generation"`
+	archive.Instant
+	Newest    bool       `json:"newest"`
+	Continued archive.ID `json:"continued_in,omitempty"`
+	// Left has the node of each module that has moved away, and Later are the modules that came after the instant.
+	Left    map[string]string `json:"left,omitempty"`
+	Later   []string          `json:"later,omitempty"`
+	Skipped []string          `json:"damaged_files,omitempty"`
+}
+
+func chosenOf(c *archive.Choice) *chosen {
+	if c == nil {
+		return nil
+	}
+	return &chosen{
+		Address: c.Generation.Address(), Generation: c.Generation.ID, Instant: c.Instant, Newest: c.Newest, Continued: c.Continued,
+		Left: destinations(c.Left), Later: c.Later, Skipped: c.Skipped,
+	}
+}
+
+func destinations(left map[string]archive.Left) map[string]string {
+	to := map[string]string{}
+	for module, l := range left {
+		to[module] = l.To
+	}
+	return to
+}
+
+// writeGood says that a backup of either kind has passed its checks, and what it holds.
+func writeGood(w io.Writer, from string, c *archive.Choice, m backup.Manifest, asked time.Time) error {
+	of := "node " + m.Node
+	if m.Stopped {
+		of = "a stopped node"
+	}
+	if c != nil {
+		from = c.Generation.Address()
+	}
+	fmt.Fprintf(w, "backup %s is good: %s as of %s, %s ago\n", from, of, m.TakenAt.Format(time.RFC3339), terminal.Ago(m.TakenAt, time.Now()))
+	writeChoice(w, c, asked)
+	writeLeftOut(w, c, m)
+	fmt.Fprintln(w)
+	return writeStores(w, m)
+}
+
+// writeChoice says which instant of a continuous backup was taken, and which modules were on other nodes then. c may be nil.
+func writeChoice(w io.Writer, c *archive.Choice, asked time.Time) {
+	if c == nil {
+		return
+	}
+	switch at := terminal.Stamp(c.Instant.At); {
+	case c.Continued != "":
+		fmt.Fprintf(w, "the instant is %s, but generation %s has LATER data: holon backup ls prints its address\n", at, c.Continued)
+	case slices.ContainsFunc(c.Later, func(module string) bool { return slices.Contains(c.Modules, module) }):
+		fmt.Fprintf(w, "the instant is %s, which is EARLIER than the time that you asked for\n", at)
+	case asked.IsZero():
+		fmt.Fprintf(w, "the instant is %s, the newest that all modules have\n", at)
+	case c.Newest:
+		fmt.Fprintf(w, "the instant is %s, the newest of all: the backup has no change between then and %s\n", at, terminal.Stamp(asked))
+	default:
+		fmt.Fprintf(w, "the instant is %s, the last that the backup has up to %s\n", at, terminal.Stamp(asked))
+	}
+	if c.Newest && c.Unfinished() != "" {
+		fmt.Fprintf(w, "the node has begun a later copy, which is not complete or has lost its %s: %s\n", archive.GenerationFile, c.Unfinished())
+	}
+	for _, module := range slices.Sorted(maps.Keys(c.Left)) {
+		if slices.Contains(c.Modules, module) {
+			fmt.Fprintf(w, "%s has moved to node %s, and this data lacks what it wrote there. To replace that, stop node %[2]s before you start this one\n",
+				module, c.Left[module].To)
+		}
+	}
+	for _, module := range c.Later {
+		if slices.Contains(c.Modules, module) {
+			fmt.Fprintf(w, "%s moved to node %s after this instant, and came back later. That node's backup has the time between\n", module, c.Generation.Left[module].To)
+		} else {
+			fmt.Fprintf(w, "not in it: %s, which came to node %s after this instant. Restore it with --only %s, and a later --at or the backup of the node that had it\n", module, c.Node(), module)
+		}
+	}
+	for _, file := range c.Skipped {
+		fmt.Fprintf(w, "other files made up for a damaged one; check the disk of the backup: %s\n", file)
+	}
+}
+
+// writeClusterAdvice warns that the restored node would not be in its cluster. A backup has no certificates.
+func writeClusterAdvice(w io.Writer, c *archive.Choice, m backup.Manifest, dataDir string) {
+	memo, _ := memoOf(c, m) // the restore has reported that
+	id, err := datadir.ClusterID{DataDir: dataDir}.Get()
+	if err != nil || memo.Cluster == "" || memo.Cluster == trust.SecretCluster || memo.Cluster == id {
+		return
+	}
+	fmt.Fprintf(w, "\nThe backup's node was in cluster %s, but data dir %s belongs to %s.\n", memo.Cluster, dataDir, cmp.Or(id, "none"))
+	fmt.Fprintln(w, "If it was the only node, or had joined over loopback without a token, start it with the name and the flags that it had.\n"+
+		"Otherwise do not start it yet: the nodes that still run would refuse it. The first node needs the copy of the\n"+
+		"cluster's key, and any other a new token or its bundle. See \"Bring a lost node back\" in the manual of the continuous backup.")
+}

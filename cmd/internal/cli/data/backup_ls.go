@@ -1,0 +1,151 @@
+package data
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"holon/cmd/internal/backup/continuous/archive"
+	"holon/cmd/internal/cli/cmdutil"
+	"holon/cmd/internal/program"
+	"holon/cmd/internal/settings"
+	"holon/cmd/internal/terminal"
+	"holon/cmd/internal/terminal/exit"
+	"holon/modules/storage/backup"
+)
+
+// readsBackup makes c a command that reads the backup that --from or backup.to names.
+func readsBackup(e program.Environment, c *cobra.Command, b *backupReader, run func() error) *cobra.Command {
+	c.Args = cobra.NoArgs
+	c.RunE = func(c *cobra.Command, _ []string) (err error) {
+		if b.s, err = settings.LoadSettings(c, e); err != nil {
+			return err
+		}
+		if b.from == "" && b.s.Config.Backup.To == "" {
+			return exit.Misuse(c, "backup.to is not set, so "+c.Name()+" needs --from ADDRESS")
+		}
+		b.c = c
+		defer b.close()
+		return run()
+	}
+	cmdutil.AddDataDirFlags(c)
+	c.Flags().StringVar(&b.from, "from", "", "address of a continuous backup, or folder of a backup (default backup.to)")
+	return c
+}
+
+// listedGeneration is a row of holon backup ls.
+type listedGeneration struct {
+	ID      archive.ID `json:"id"`
+	Node    string     `json:"node"`
+	Address string     `json:"address"`
+	Release string     `json:"release,omitempty"`
+	archive.Span
+	// Current says that no other generation supersedes it.
+	Current bool `json:"current"`
+	// Replicas has Litestream's address of each module, and Left the node of each that has moved away.
+	Replicas map[string]string `json:"replicas"`
+	Left     map[string]string `json:"left,omitempty"`
+	Error    string            `json:"error,omitempty"`
+}
+
+type backupListing struct {
+	Address     string             `json:"address"`
+	Generations []listedGeneration `json:"generations"`
+	Unfinished  []string           `json:"unfinished,omitempty"`
+	Unreadable  []string           `json:"unreadable,omitempty"`
+	// Folder is set in place of the generations for the folder of holon backup.
+	Folder *backup.Manifest `json:"folder,omitempty"`
+}
+
+func newBackupList(e program.Environment) *cobra.Command {
+	var b backupReader
+	var output terminal.Format
+	c := readsBackup(e, &cobra.Command{
+		Use: "ls", Short: "list what a continuous backup can restore",
+		Long: "ls lists the generations of all nodes in a continuous backup, with the first and the last instant of each. For each node it\n" +
+			"prints the restore command, and the address under which Litestream finds each module. It reads no data: verify does.",
+		Example: "  holon backup ls\n  holon backup ls --from s3://bucket/holon",
+	}, &b, func() error {
+		if b.isFolderBackup() {
+			return listFolder(&b, output)
+		}
+		return listContinuous(&b, output)
+	})
+	output.AddTo(c)
+	return c
+}
+
+func listFolder(b *backupReader, output terminal.Format) error {
+	m, err := backup.Read(b.from)
+	switch {
+	case err != nil:
+		return b.refused(err, nil, nil)
+	case output == "json":
+		return terminal.PrintJSON(b.c, backupListing{Address: b.from, Generations: []listedGeneration{}, Folder: &m})
+	}
+	fmt.Fprintf(b.c.OutOrStdout(), "%s is a backup of one instant, %s\n\n", b.from, terminal.Stamp(m.TakenAt))
+	return writeStores(b.c.OutOrStdout(), m)
+}
+
+func listContinuous(b *backupReader, output terminal.Format) error {
+	s, err := b.catalog()
+	if err != nil {
+		return err
+	}
+	l := backupListing{Address: s.address, Generations: []listedGeneration{}, Unfinished: s.Unfinished}
+	for _, u := range s.Unreadable {
+		l.Unreadable = append(l.Unreadable, u.Error())
+	}
+	s.Unreadable = nil
+	histories, err := s.Histories(b.c.Context(), nil)
+	if err != nil {
+		return err
+	}
+	slices.SortStableFunc(s.Generations, func(a, b *archive.Generation) int { return strings.Compare(a.ID.Node(), b.ID.Node()) })
+	table := terminal.NewTable("NODE", "GENERATION", "FROM", "TO", "SIZE", "MODULES")
+	for _, g := range s.Generations {
+		row := listedGeneration{ID: g.ID, Node: g.ID.Node(), Address: g.Address(), Release: g.Release, Replicas: map[string]string{}, Left: destinations(g.Left)}
+		row.Current = slices.ContainsFunc(histories, func(h *archive.History) bool { return h.Head().ID == g.ID })
+		for _, module := range g.Modules() {
+			row.Replicas[module] = g.Replica(module).ReplicaURL()
+		}
+		if row.Span, err = g.Span(b.c.Context()); err != nil {
+			row.Error = err.Error()
+		} else if row.Empty() {
+			row.Error = "files are missing"
+		}
+		if row.Error != "" {
+			table.Row(row.Node, g.ID.Name(), terminal.Dash, terminal.Dash, terminal.Dash, modulesIn(g, g.Left)+": "+row.Error)
+		} else {
+			table.Row(row.Node, g.ID.Name(), terminal.Stamp(row.First.At), terminal.Stamp(row.Last.At), terminal.Size(row.Bytes), modulesIn(g, g.Left))
+		}
+		l.Generations = append(l.Generations, row)
+	}
+	if output == "json" {
+		return terminal.PrintJSON(b.c, l)
+	}
+	w := b.c.OutOrStdout()
+	if len(l.Generations) == 0 {
+		fmt.Fprintf(w, "%s has nothing to restore\n", s.address)
+	} else if err := table.Print(w); err != nil {
+		return err
+	}
+	for _, h := range histories {
+		fmt.Fprintf(w, "\n%s\n  holon restore --from %s\n", b.summary(h), terminal.Quoted(addressOf(h, histories)))
+		for _, module := range h.Head().Staying() {
+			fmt.Fprintf(w, "  litestream restore -o %s.db %s\n", module, terminal.Quoted(h.Head().Replica(module).ReplicaURL()))
+		}
+	}
+	if slices.ContainsFunc(histories, func(h *archive.History) bool { return hasNamesake(h, histories) }) {
+		fmt.Fprintf(w, "\n%s\n", strings.ReplaceAll(namesakeAdvice, "\n    ", "\n"))
+	}
+	for _, address := range l.Unfinished {
+		fmt.Fprintf(w, "\nnot complete: %s\n", address)
+	}
+	for _, failure := range l.Unreadable {
+		fmt.Fprintf(w, "\ncannot %s\n", failure)
+	}
+	return nil
+}

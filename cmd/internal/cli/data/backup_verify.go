@@ -1,0 +1,154 @@
+package data
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"holon/cmd/internal/backup/continuous/archive"
+	"holon/cmd/internal/program"
+	"holon/cmd/internal/terminal"
+	"holon/cmd/internal/terminal/exit"
+	"holon/configs"
+	"holon/modules/storage/backup"
+)
+
+// verifying is holon backup verify as it was typed.
+type verifying struct {
+	reader backupReader
+	maxAge time.Duration
+	output terminal.Format
+	// results are for JSON.
+	results []verified
+}
+
+// verified is the result for one backup.
+type verified struct {
+	Address    string           `json:"address"`
+	Good       bool             `json:"good"`
+	Error      string           `json:"error,omitempty"`
+	AgeSeconds float64          `json:"age_seconds,omitempty"`
+	Manifest   *backup.Manifest `json:"manifest,omitempty"`
+	Continuous *chosen          `json:"continuous,omitempty"`
+}
+
+func newBackupVerify(e program.Environment) *cobra.Command {
+	var v verifying
+	c := readsBackup(e, &cobra.Command{
+		Use: "verify", Short: "prove a backup by restoring it into a temporary folder",
+		Long: "verify restores a continuous backup into a folder in TMPDIR, checks every database in full, prints the instant, its age and\n" +
+			"the row counts, and removes the folder. It checks the folder of holon backup in place. Nodes may run meanwhile.\n\n" +
+			"Without --from it proves the backups of the nodes of this data dir, at backup.to. With --from it proves all that are there.\n\n" +
+			"It exits 0 if all are good, 65 if files are damaged or missing, and 1 if a backup is older than --max-age or cannot be reached.\n" +
+			"A node writes to its backup only when its data changes: choose --max-age longer than your quiet hours.",
+		Example: "  holon backup verify --max-age 24h\n  holon backup verify --from s3://bucket/holon/shop --at 2h\n  holon backup verify --from /backups/monday",
+	}, &v.reader, v.run)
+	v.reader.at.addTo(c)
+	c.Flags().Func("max-age", "fail if the instant is older than this `duration`, such as 10m or 2d", func(typed string) (err error) {
+		if v.maxAge, err = configs.ParseDuration(typed); err != nil || v.maxAge <= 0 {
+			return fmt.Errorf("%.64q is not an age: use one such as 90s, 2h or 3d", typed)
+		}
+		return nil
+	})
+	v.output.AddTo(c)
+	return c
+}
+
+func (v *verifying) run() error {
+	b := &v.reader
+	if b.isFolderBackup() {
+		if err := b.refuseAt(); err != nil {
+			return err
+		}
+		return v.conclude([]error{v.one(b.from, nil)})
+	}
+	s, found, err := b.histories(nil)
+	if err != nil {
+		return err
+	}
+	if len(s.own) > 0 {
+		if found = slices.DeleteFunc(found, func(h *archive.History) bool { return !s.owns(h) }); len(found) == 0 {
+			return exit.Errorf("holon describe shows why the node has not written one", "%s has no backup of the data in %s", s.address, b.s.Config.Data.Dir)
+		}
+	}
+	var outcomes []error
+	for _, h := range found {
+		err := v.one(h.Head().Address(), h)
+		if errors.Is(err, errInterrupted) {
+			return err
+		}
+		outcomes = append(outcomes, err)
+	}
+	if len(s.others) > 0 && v.output != "json" {
+		fmt.Fprintf(b.c.OutOrStdout(), "\nnot proved: the backups of other nodes (%s)\n  → to prove all, add --from %s\n",
+			strings.Join(s.others, ", "), terminal.Quoted(s.address))
+	}
+	return v.conclude(outcomes)
+}
+
+// one proves one backup. h is nil for the folder of holon backup.
+func (v *verifying) one(address string, h *archive.History) (err error) {
+	b, result := &v.reader, verified{Address: address}
+	defer func() {
+		if result.Good = err == nil; err != nil {
+			result.Error = configs.HideSecrets(err.Error())
+		}
+		v.results = append(v.results, result)
+	}()
+	began := time.Now() // the time that the check takes does not make the backup old
+	var choice *archive.Choice
+	if h != nil {
+		if choice, err = b.choose(h); err != nil {
+			return err
+		}
+	}
+	return b.prove(choice, func(_ string, m backup.Manifest) error {
+		age := max(began.Sub(m.TakenAt), 0)
+		result.Manifest, result.Continuous, result.AgeSeconds = &m, chosenOf(choice), age.Seconds()
+		if w := b.c.OutOrStdout(); v.output != "json" {
+			if len(v.results) > 0 {
+				fmt.Fprintln(w)
+			}
+			if err := writeGood(w, address, choice, m, b.at.Time); err != nil {
+				return err
+			}
+		}
+		switch {
+		case choice != nil && len(choice.Skipped) > 0:
+			return &exit.Error{Code: exit.Corrupt, Next: "check the disk of the backup",
+				Text: fmt.Sprintf("backup %s can be restored, but has %s", address, terminal.Counted(len(choice.Skipped), "damaged file", "damaged files"))}
+		case v.maxAge > 0 && age > v.maxAge:
+			next := "holon describe shows the node's backup"
+			if choice != nil {
+				next += ". If nothing would be lost, the node is only idle and writes nothing: raise --max-age"
+			}
+			return exit.Errorf(next, "backup %s is %s old, and --max-age is %s", address, age.Round(time.Millisecond), v.maxAge)
+		}
+		return nil
+	})
+}
+
+// conclude reports every failure, and returns the one with the highest exit code.
+func (v *verifying) conclude(outcomes []error) error {
+	if v.output == "json" {
+		if err := terminal.PrintJSON(v.reader.c, map[string][]verified{"backups": v.results}); err != nil {
+			return err
+		}
+	}
+	failures := slices.DeleteFunc(outcomes, func(err error) bool { return err == nil })
+	if len(failures) == 0 {
+		return nil
+	}
+	code := func(err error) int { _, code := exit.Explain(err); return code }
+	slices.SortStableFunc(failures, func(a, b error) int { return cmp.Compare(code(b), code(a)) })
+	for _, err := range failures[1:] {
+		line, _ := exit.Explain(err)
+		fmt.Fprintln(v.reader.c.ErrOrStderr(), configs.HideSecrets(line))
+	}
+	return failures[0]
+}

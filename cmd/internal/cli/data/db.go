@@ -1,0 +1,99 @@
+package data
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"holon/cmd/internal/cli/cmdutil"
+	"holon/cmd/internal/node"
+	"holon/cmd/internal/program"
+	"holon/cmd/internal/settings"
+	"holon/cmd/internal/terminal"
+	"holon/cmd/internal/terminal/exit"
+	"holon/modules/storage"
+	"holon/modules/storage/postgres"
+)
+
+func NewDB(e program.Environment) *cobra.Command {
+	c := &cobra.Command{
+		Use: "db", Short: "keep the modules' data on a PostgreSQL server", Args: cmdutil.RejectUnknownCommand,
+		RunE: func(c *cobra.Command, _ []string) error { return c.Help() },
+	}
+	c.AddCommand(newDBInit(e), newDBCopy(e))
+	return c
+}
+
+func newDBInit(e program.Environment) *cobra.Command {
+	var admin string
+	c := &cobra.Command{
+		Use: "init [URL]", Short: "make a database ready for the modules",
+		Long: "init makes the database that URL names, its owner and a schema for each module that keeps data. What is there already stays\n" +
+			"as it is, so the command may be typed again, as after an upgrade that brings a new module. Without URL it takes the\n" +
+			"setting database, as from HOLON_DATABASE_FILE.\n\n" +
+			"No superuser is needed: the account needs CREATEROLE and CREATEDB only for a role or a database that is missing.\n" +
+			"A new owner gets the password in URL, ~/.pgpass or PGPASSWORD, but never the one that --admin uses.",
+		Example: "  holon db init postgres://holon@db.example.com/holon --admin postgres://postgres@db.example.com\n" +
+			"  holon run --database postgres://holon@db.example.com/holon",
+		Args: cobra.MaximumNArgs(1),
+		RunE: func(c *cobra.Command, args []string) error {
+			s, err := settings.LoadSettings(c, e)
+			if err != nil {
+				return err
+			}
+			url := s.Config.Database
+			if len(args) > 0 {
+				url = args[0]
+			} else if url == "" {
+				return exit.Misuse(c, "init needs the address of the database: give it as URL, or set HOLON_DATABASE or HOLON_DATABASE_FILE")
+			}
+			database, err := postgres.Parse(url)
+			if err != nil {
+				return exit.Misuse(c, err.Error())
+			}
+			maker := database
+			if admin != "" {
+				if maker, err = postgres.Parse(admin); err != nil {
+					return exit.Misuse(c, "--admin: "+err.Error())
+				}
+			}
+			if len(args) > 0 && postgres.HasPassword(url) || postgres.HasPassword(admin) {
+				fmt.Fprintln(c.ErrOrStderr(), "warning: every account of this machine can read the password in the list of processes: write it to ~/.pgpass")
+			}
+			modules, err := node.Storing(s.Everywhere())
+			if err != nil {
+				return err
+			}
+			schemas := make([]string, len(modules))
+			for i, module := range modules {
+				if schemas[i], err = (storage.Server{Prefix: s.Config.DatabasePrefix}).Schema(module); err != nil {
+					return exit.Misuse(c, "database_prefix: "+err.Error())
+				}
+			}
+			made, err := postgres.Prepare(c.Context(), maker, database, schemas)
+			for _, what := range made {
+				fmt.Fprintln(c.OutOrStdout(), "made", what)
+			}
+			address := terminal.Quoted(postgres.Redact(url)) + settings.PrefixFlag(s)
+			if err != nil {
+				next := "mend that, and type the same again"
+				if postgres.KindOf(err) == postgres.Refused {
+					next = "holon db init " + address + " --admin postgres://postgres@HOST"
+				}
+				return exit.Errorf(next, "prepare the database at %s: %v", database.Where(), err)
+			}
+			next := "holon run --database " + address
+			if len(args) == 0 {
+				next = "holon run" + settings.PrefixFlag(s)
+			}
+			fmt.Fprintf(c.OutOrStdout(), "the database is ready for %s\nnext: %s\n", strings.Join(modules, ", "), next)
+			return nil
+		},
+	}
+	cmdutil.AddDataDirFlags(c)
+	c.Flags().Lookup("data-dir").Hidden = true
+	c.Flags().Lookup("database-prefix").Hidden = false
+	c.Flags().StringVar(&admin, "admin", "", "address of an account that may make databases and roles; without it the one in URL does")
+	return c
+}

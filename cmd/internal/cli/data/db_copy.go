@@ -1,0 +1,270 @@
+package data
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"holon/cmd/internal/cli/cmdutil"
+	"holon/cmd/internal/datadir/moves"
+	"holon/cmd/internal/node"
+	"holon/cmd/internal/program"
+	"holon/cmd/internal/settings"
+	"holon/cmd/internal/terminal"
+	"holon/cmd/internal/terminal/exit"
+	"holon/modules/storage"
+	"holon/modules/storage/move"
+	"holon/modules/storage/postgres"
+)
+
+// copying is a copy as it was typed.
+type copying struct {
+	from, to string
+	only     []string
+	check    bool
+	output   terminal.Format
+
+	// dir has the files or gets them, and url is that of the server.
+	dir, url string
+	server   postgres.Config
+}
+
+func newDBCopy(e program.Environment) *cobra.Command {
+	var p copying
+	c := &cobra.Command{
+		Use: "copy --from DIR --to URL", Short: "move the modules' data to a PostgreSQL server, or back to files",
+		Long: "copy brings the data of stopped nodes from a data dir to a database server, or back, one module after the other. Events that are\n" +
+			"still to be delivered come along. Each table is read again on the other side, and its rows and checksum are compared.\n\n" +
+			"Before it writes anything, it names every column that the other side would not keep. --check does only that, also while nodes run.\n\n" +
+			"What was copied is kept where no node finds it: files in a folder replaced-<time> in the data dir, and a schema of the server under\n" +
+			"the name <module>_replaced_<time>. So a node that is started with the old --database setting refuses, and does not go on with old data.\n\n" +
+			"After a crash or a lost connection, type the same again: it passes over the modules that are done, and starts over with the next.",
+		Example: "  holon db copy --from ./holon-data --to postgres://holon@db.example.com/holon\n" +
+			"  holon db copy --from postgres://holon@db.example.com/holon --to ./holon-data\n" +
+			"  holon db copy --from ./holon-data --to postgres://holon@db.example.com/holon --only order\n" +
+			"  holon db copy --from ./holon-data --to postgres://holon@db.example.com/holon --check",
+		Args: cobra.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error {
+			if err := p.read(c); err != nil {
+				return err
+			}
+			s, err := settings.LoadSettings(c, e)
+			if err != nil {
+				return err
+			}
+			return p.do(c, s.Everywhere())
+		},
+	}
+	cmdutil.AddDataDirFlags(c)
+	c.Flags().Lookup("data-dir").Hidden = true // --from or --to names it
+	c.Flags().Lookup("database-prefix").Hidden = false
+	c.Flags().StringVar(&p.from, "from", "", "where the data is: a data dir, or the address of a database")
+	c.Flags().StringVar(&p.to, "to", "", "where it goes: the other of the two")
+	c.Flags().StringSliceVar(&p.only, "only", nil, "move the data of these modules alone")
+	c.Flags().BoolVar(&p.check, "check", false, "name what a copy would refuse, and change nothing")
+	p.output.AddTo(c)
+	return c
+}
+
+// isURL matches both forms of an address. It also matches what is only meant as one, such as "user:x@db": errors would print that as
+// the name of a folder.
+var isURL = regexp.MustCompile(`://|(?i:password)\s*=|(^|\s)(host|hostaddr|port|dbname|user|service)\s*=|^(postgres(ql)?:/)?[^/]*:.*@`).MatchString
+
+// read finds out which of the two is the server.
+func (p *copying) read(c *cobra.Command) (err error) {
+	switch {
+	case p.from == "" || p.to == "":
+		return exit.Misuse(c, "copy needs --from and --to: a data dir, and the address of a database")
+	case isURL(p.from) && isURL(p.to):
+		return exit.Misuse(c, "copy moves data between files and a server; from one server to another pg_dump and pg_restore do it")
+	case !isURL(p.from) && !isURL(p.to):
+		return exit.Misuse(c, "one of --from and --to is the address of a database, such as postgres://user@host/name; to copy files, use backup and restore")
+	}
+	if p.dir, p.url = p.from, p.to; isURL(p.from) {
+		p.dir, p.url = p.to, p.from
+	}
+	if p.server, err = postgres.Parse(p.url); err != nil {
+		return exit.Misuse(c, err.Error())
+	}
+	if postgres.HasPassword(p.url) {
+		fmt.Fprintln(c.ErrOrStderr(), "warning: every account of this machine can read the password in the list of processes: set PGPASSWORD, or write it to ~/.pgpass")
+	}
+	return nil
+}
+
+func (p *copying) toServer() bool { return p.dir == p.from }
+
+func (p *copying) do(c *cobra.Command, s *settings.Settings) (err error) {
+	modules, err := node.Storing(s)
+	if err != nil {
+		return err
+	}
+	for _, module := range p.only {
+		if !slices.Contains(modules, module) {
+			return exit.Errorf("--only "+strings.Join(modules, ","), "no module %q keeps data", module)
+		}
+	}
+	if len(p.only) > 0 {
+		modules = p.only
+	}
+	if _, err := os.Stat(p.dir); err != nil && p.toServer() {
+		return exit.Errorf("name the folder that has the data with --from", "look for data: %v", err)
+	}
+	if modules, err = withoutMoved(c, p, modules); err != nil {
+		return err
+	}
+	mover, err := move.NewCopier(move.Params{
+		DataDir: p.dir, Server: p.server.WithConnections(s.Config.DatabaseConnections), Prefix: s.Config.DatabasePrefix,
+		Store: func(module, dataDir string, server *storage.Server) (*storage.DB, error) {
+			return node.Store(s, module, dataDir, server)
+		},
+		Tell: func(what string) { fmt.Fprintln(c.ErrOrStderr(), what) },
+	})
+	if err != nil {
+		return copyRefused(p, err, s, "")
+	}
+	defer func() { err = errors.Join(err, mover.Close()) }()
+	check, one := mover.CheckCopyToPostgres, mover.CopyToPostgres
+	if !p.toServer() {
+		check, one = mover.CheckCopyToSQLite, mover.CopyToSQLite
+	}
+	checked, err := p.checkAll(c.Context(), check, modules, s)
+	if err != nil {
+		return err
+	}
+	if p.check {
+		return p.printChecked(c, checked, modules)
+	}
+	var done []move.Result
+	for _, module := range modules {
+		r, err := one(c.Context(), module)
+		if err == nil && !p.toServer() && r.StoreID != "" {
+			err = moves.Restore(p.dir, s.Program.Version, nil, []string{module})
+		}
+		if err != nil {
+			return errors.Join(copyRefused(p, err, s, module), p.print(c, done))
+		}
+		done = append(done, r)
+	}
+	if !slices.ContainsFunc(done, func(r move.Result) bool { return r.StoreID != "" }) {
+		return p.noData(modules)
+	}
+	if err := p.print(c, done); err != nil || p.output == "json" {
+		return err
+	}
+	return p.printNext(c.OutOrStdout(), done, s)
+}
+
+func (p *copying) noData(modules []string) error {
+	return exit.Errorf("holon db copy --help", "%s has no data of %s", postgres.Redact(p.from), strings.Join(modules, ", "))
+}
+
+// checkAll names the columns of all modules that cannot be copied, so that no module moves while another has to stay. Before a copy it
+// passes over other errors: the copy may not meet them, as it migrates first, and else it reports them itself.
+func (p *copying) checkAll(ctx context.Context, check func(context.Context, string) (move.Result, error), modules []string, s *settings.Settings) (
+	checked []move.Result, err error) {
+	var unlike []error
+	for _, module := range modules {
+		switch r, err := check(ctx, module); {
+		case err == nil:
+			checked = append(checked, r)
+		case isA[*move.IncompatibleError](err):
+			unlike = append(unlike, err)
+		case p.check || ctx.Err() != nil || postgres.KindOf(err) == postgres.Unavailable:
+			return nil, copyRefused(p, err, s, module)
+		}
+	}
+	if len(unlike) > 0 {
+		return nil, exit.Errorf("nothing was copied; correct these, and type the same again", "%v", errors.Join(unlike...))
+	}
+	return checked, nil
+}
+
+// printChecked writes what a check has read.
+func (p *copying) printChecked(c *cobra.Command, checked []move.Result, modules []string) error {
+	if !slices.ContainsFunc(checked, func(r move.Result) bool { return len(r.Tables) > 0 }) {
+		return p.noData(modules)
+	}
+	if p.output == "json" {
+		return terminal.PrintJSON(c, checked)
+	}
+	t := terminal.NewTable("MODULE", "TABLE", "ROWS")
+	for _, r := range checked {
+		for _, one := range r.Tables {
+			t.Row(r.Module, one.Name, strconv.FormatInt(one.Rows, 10))
+		}
+	}
+	if err := t.Print(c.OutOrStdout()); err != nil {
+		return err
+	}
+	fmt.Fprintln(c.OutOrStdout(), "\nall columns can be copied; nothing was changed\nnext: stop the nodes, and type the same without --check")
+	return nil
+}
+
+// print writes what was compared.
+func (p *copying) print(c *cobra.Command, done []move.Result) error {
+	if p.output == "json" {
+		return terminal.PrintJSON(c, done)
+	}
+	if len(done) == 0 {
+		return nil
+	}
+	t := terminal.NewTable("MODULE", "TABLE", "ROWS", "CHECKSUM ON BOTH SIDES")
+	for _, r := range done {
+		switch {
+		case r.StoreID == "":
+			t.Row(r.Module, "", "", "has no data there")
+		case len(r.Tables) == 0:
+			t.Row(r.Module, "", "", "was moved before")
+		}
+		for _, one := range r.Tables {
+			t.Row(r.Module, one.Name, strconv.FormatInt(one.Rows, 10), one.Checksum)
+		}
+	}
+	return t.Print(c.OutOrStdout())
+}
+
+// printNext says where the old data is, and how to go on.
+func (p *copying) printNext(w io.Writer, done []move.Result, s *settings.Settings) error {
+	var replaced []string
+	for _, r := range done {
+		if r.Replaced != "" && !slices.Contains(replaced, r.Replaced) {
+			replaced = append(replaced, r.Replaced)
+		}
+	}
+	fmt.Fprintln(w)
+	if len(replaced) > 0 && p.toServer() {
+		fmt.Fprintf(w, "the files from before are in %s; delete them when you are sure\n", strings.Join(replaced, ", "))
+	} else if len(replaced) > 0 {
+		fmt.Fprintf(w, "the server has the data from before in the schemas %s; drop them when you are sure\n", strings.Join(replaced, ", "))
+	}
+	all, err := node.Storing(s)
+	if err != nil {
+		return err
+	}
+	next := "holon run"
+	if filepath.Clean(p.dir) != filepath.Clean(s.Config.Data.Dir) {
+		next += " --data-dir " + terminal.Quoted(p.dir)
+	}
+	onServer := slices.DeleteFunc(slices.Clone(all), func(module string) bool {
+		_, err := os.Stat(filepath.Join(p.dir, storage.FileOf(module)))
+		return err == nil
+	})
+	if len(onServer) > 0 {
+		next += " --database " + terminal.Quoted(postgres.Redact(p.url)) + settings.PrefixFlag(s)
+	}
+	if len(onServer) > 0 && len(onServer) < len(all) {
+		next += " --database-modules " + strings.Join(onServer, ",")
+	}
+	fmt.Fprintln(w, "next:", next)
+	return nil
+}

@@ -1,0 +1,29 @@
+package data
+
+import (
+	"context"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"holon/cmd/internal/settings"
+	"holon/configs"
+	"holon/modules/storage/move"
+)
+
+// TestCopyChecksAllModules names the columns of all at once. Only --check stops at a module that cannot be checked.
+func TestCopyChecksAllModules(t *testing.T) {
+	t.Parallel()
+	check := func(_ context.Context, module string) (move.Result, error) {
+		if module == "behind" {
+			return move.Result{}, move.ErrPendingMigrations
+		}
+		return move.Result{}, &move.IncompatibleError{Module: module, Table: "t"}
+	}
+	modules := []string{"a", "behind", "b"}
+	_, err := new(copying).checkAll(t.Context(), check, modules, nil)
+	require.ErrorContains(t, err, "of module a cannot be copied")
+	require.ErrorContains(t, err, "of module b cannot be copied")
+	_, err = (&copying{check: true}).checkAll(t.Context(), check, modules, &settings.Settings{Loaded: &configs.Loaded{}})
+	require.ErrorContains(t, err, move.ErrPendingMigrations.Error())
+}

@@ -1,0 +1,75 @@
+package data
+
+import (
+	"fmt"
+	"net/url"
+	"strconv"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"holon/cmd/internal/admin"
+	"holon/cmd/internal/cli/cmdutil"
+	"holon/cmd/internal/program"
+	"holon/cmd/internal/terminal"
+	"holon/cmd/internal/terminal/exit"
+)
+
+func newEventsDue(e program.Environment) *cobra.Command {
+	var t cmdutil.NodeFinder
+	var output terminal.Format
+	var now, cancel bool
+	var limit int
+	c := &cobra.Command{
+		Use: "due [TOPIC [KEY]]", Short: "list events that modules announce later; send one now, or cancel it",
+		Long:    "due lists events that modules announce later, the next one first. --now announces one at once, --cancel removes it.",
+		Example: "  holon events due\n  holon events due order.expired 01a206c4-8c9c-70b2-9f2f-0d8a3d8f6b7e --now",
+		Args:    cobra.MaximumNArgs(2),
+		RunE: func(c *cobra.Command, args []string) error {
+			if (now || cancel) && len(args) != 2 {
+				return exit.Misuse(c, "--now and --cancel are for one event: give its TOPIC and KEY")
+			}
+			n, err := t.Find(c, e, !now && !cancel)
+			if err != nil {
+				return err
+			}
+			args = append(args, "", "")
+			if now || cancel {
+				var done admin.Timer
+				if err := n.Change(c.Context(), "/events/due", admin.TimerOrder{Topic: args[0], Key: args[1], Cancel: cancel}, &done); err != nil {
+					return err
+				}
+				what := "is announced now"
+				if cancel {
+					what = "is cancelled"
+				}
+				_, err := fmt.Fprintf(c.OutOrStdout(), "%s of %s %s\n", done.Topic, done.Key, what)
+				return err
+			}
+			var l admin.TimerList
+			q := url.Values{"topic": {args[0]}, "key": {args[1]}, "limit": {strconv.Itoa(limit)}}
+			if err := n.Look(c.Context(), "/events/due?"+q.Encode(), &l); err != nil {
+				return err
+			}
+			if output == "json" {
+				return terminal.PrintJSON(c, l.Items)
+			}
+			if len(l.Items) == 0 {
+				_, err := fmt.Fprintf(c.OutOrStdout(), "node %s has no events to announce later\n", n.Name)
+				return err
+			}
+			table := terminal.NewTable("DUE", "IN", "TOPIC", "KEY")
+			for _, one := range l.Items {
+				table.Row(terminal.Stamp(one.Due), max(time.Until(one.Due), 0).Round(time.Second).String(), one.Topic, one.Key)
+			}
+			return table.Print(c.OutOrStdout())
+		},
+	}
+	t.AddFlags(c)
+	output.AddTo(c)
+	c.Flags().BoolVar(&now, "now", false, "announce it at once")
+	c.Flags().BoolVar(&cancel, "cancel", false, "never announce it")
+	c.MarkFlagsMutuallyExclusive("now", "cancel")
+	c.Flags().IntVar(&limit, "limit", admin.DefaultRows, fmt.Sprintf("how many lines, up to %d", admin.MaxRows))
+	return c
+}

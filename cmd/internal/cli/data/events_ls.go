@@ -1,0 +1,148 @@
+package data
+
+import (
+	"fmt"
+	"io"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"holon/cmd/internal/admin"
+	"holon/cmd/internal/cli/cmdutil"
+	"holon/cmd/internal/program"
+	"holon/cmd/internal/terminal"
+	"holon/cmd/internal/terminal/exit"
+)
+
+func newEventsList(e program.Environment) *cobra.Command {
+	var t cmdutil.NodeFinder
+	var ask admin.EventsRequest
+	var output terminal.Format
+	c := &cobra.Command{
+		Use: "ls", Short: "list events and where their deliveries stand, newest first",
+		Long: "ls lists the events of all nodes of the cluster, newest first, a line for each subscriber. Without a filter, it first\n" +
+			"shows how many deliveries each subscriber still waits for, why an outlet waits, and the inlets. With --node it lists\n" +
+			"the events of that node only. Delivered events are listed for as long as the log keeps them (delivery.keep).",
+		Example: "  holon events ls --state parked\n  holon events ls --key 01a206c4-8c9c-70b2-9f2f-0d8a3d8f6b7e --since 2h",
+		Args:    cobra.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error {
+			if ask.Limit < 1 || ask.Limit > admin.MaxRows {
+				return exit.Misuse(c, fmt.Sprintf("--limit must be from 1 to %d, not %d", admin.MaxRows, ask.Limit))
+			}
+			n, err := t.Find(c, e, true)
+			if err != nil {
+				return err
+			}
+			l, err := listEvents(n, c, ask, t.NodeName != "")
+			if err != nil {
+				return err
+			}
+			if output == "json" {
+				return terminal.PrintJSON(c, l)
+			}
+			return writeEvents(l, c.OutOrStdout(), time.Now(), more(c, l.Next))
+		},
+	}
+	t.AddFlags(c)
+	output.AddTo(c)
+	addSelection(&ask.Selection, c, e, &t, "id", "topic", "key", "subscriber", "state", "since", "until")
+	c.Flags().Var(&filterFlag{into: &ask.Before, check: checkID}, "before", "only events older than the one with this id: the next page")
+	c.Flags().IntVar(&ask.Limit, "limit", admin.DefaultRows, fmt.Sprintf("how many lines, up to %d", admin.MaxRows))
+	return c
+}
+
+// listEvents lists the events of all nodes, or of one alone. A node of an earlier release knows only its own.
+func listEvents(n admin.Target, c *cobra.Command, ask admin.EventsRequest, alone bool) (admin.EventList, error) {
+	l := admin.EventList{Items: []admin.NodeEvent{}}
+	if !alone && cmdutil.GetWithToken(n, c, "/events/cluster?"+ask.Query().Encode(), &l) == nil {
+		return l, nil
+	}
+	var own admin.EventsReply
+	if err := cmdutil.GetWithToken(n, c, "/events?"+ask.Query().Encode(), &own.EventPage); err != nil {
+		return l, err
+	}
+	if ask.Everything() || strings.HasPrefix(ask.Subscriber, admin.OutletPrefix) {
+		var b admin.BacklogList
+		if err := cmdutil.GetWithToken(n, c, "/events/backlog", &b); err != nil {
+			return l, err
+		}
+		if own.Brokers = ask.Brokers(b.Brokers); ask.Everything() {
+			own.Backlog = b.Items
+		}
+	}
+	l.Add(n.Name, own)
+	return l, nil
+}
+
+func writeEvents(l admin.EventList, w io.Writer, now time.Time, more string) error {
+	of, one := "node "+strings.Join(l.Asked, ""), len(l.Asked) == 1
+	if !one {
+		of = "the nodes " + strings.Join(l.Asked, ", ")
+	}
+	// cells has the node in the second column, where there are several.
+	cells := func(node string, rest ...string) []string {
+		if one {
+			return rest
+		}
+		return slices.Insert(rest, 1, node)
+	}
+	if len(l.Backlog) > 0 {
+		fmt.Fprintf(w, "backlog of %s\n", of)
+		t := terminal.NewTable(cells("NODE", "  FROM", "SUBSCRIBER", "OPEN", "OLDEST", "PARKED")...)
+		for _, b := range l.Backlog {
+			t.Row(cells(b.Node, "  "+b.Module, b.Subscriber, strconv.Itoa(b.Open), terminal.Ago(b.Oldest, now), strconv.Itoa(b.Parked))...)
+		}
+		if err := t.Print(w); err != nil {
+			return err
+		}
+	}
+	troubles := outletTroubles(l.Outlets, now)
+	if len(l.Backlog) > 0 || troubles != "" {
+		fmt.Fprintln(w, troubles)
+	}
+	if err := writeInlets(w, l.Inlets, now); err != nil {
+		return err
+	}
+	switch {
+	case len(l.Asked) == 0:
+		fmt.Fprintln(w, "no node could list its events")
+	case len(l.Items) == 0:
+		fmt.Fprintf(w, "no such events in the logs of %s\n", of)
+	default:
+		t := terminal.NewTable(cells("NODE", "TIME", "EVENT", "TOPIC", "KEY", "SUBSCRIBER", "STATE", "REFUSED", "NEXT", "REASON")...)
+		for _, i := range l.Items {
+			t.Row(cells(i.Node, terminal.Stamp(i.Time), i.ID, i.Topic, i.Key, i.To(), string(i.State), strconv.Itoa(i.Attempts), i.Next(now), terminal.Shortened(i.Reason))...)
+		}
+		if err := t.Print(w); err != nil {
+			return err
+		}
+	}
+	if len(l.Missing) > 0 {
+		fmt.Fprintln(w, "\nsome events are missing from this list")
+	}
+	for _, m := range l.Missing {
+		fmt.Fprintf(w, "  !! %s\n", terminal.Printable(m))
+	}
+	if more != "" {
+		fmt.Fprintf(w, "\nthere are more\n  → %s\n", more)
+	}
+	return nil
+}
+
+// more is the command line that shows the next page: this one with another --before.
+func more(c *cobra.Command, next string) string {
+	if next == "" {
+		return ""
+	}
+	line := c.CommandPath()
+	c.Flags().Visit(func(f *pflag.Flag) {
+		if f.Name != "before" {
+			line += " --" + f.Name + " " + terminal.Quoted(f.Value.String())
+		}
+	})
+	return line + " --before " + next
+}

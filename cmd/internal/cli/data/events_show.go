@@ -1,0 +1,149 @@
+package data
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"io"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"holon/cmd/internal/admin"
+	"holon/cmd/internal/cli/cmdutil"
+	"holon/cmd/internal/program"
+	"holon/cmd/internal/terminal"
+	"holon/cmd/internal/terminal/exit"
+)
+
+func newEventsShow(e program.Environment) *cobra.Command {
+	var t cmdutil.NodeFinder
+	var output terminal.Format
+	c := &cobra.Command{
+		Use: "show ID", Short: "show an event: its payload, its deliveries, and what caused it",
+		Long: "show prints everything about an event. It shows the payload only to users who can read the token in the node's\n" +
+			"folder of the data dir.",
+		Args: eventIDs(cobra.ExactArgs(1)),
+		RunE: func(c *cobra.Command, args []string) error {
+			n, err := t.Find(c, e, true)
+			if err != nil {
+				return err
+			}
+			if t.AdminAddr == "" && t.NodeName == "" {
+				if n, err = findEventHolder(c, e, &t, n, args[0]); err != nil {
+					return err
+				}
+			}
+			var d, cause admin.EventDocument
+			if err := cmdutil.GetWithToken(n, c, "/events/"+args[0], &d); err != nil {
+				return err
+			}
+			if output == "json" {
+				return terminal.PrintJSON(c, d)
+			}
+			if checkID(d.Cause) == nil && cmdutil.GetWithToken(n, c, "/events/"+d.Cause, &cause) != nil {
+				cause = admin.EventDocument{} // it is forgotten by now, or in the log of another node
+			}
+			hint := giveDataDir
+			if e.Withhold {
+				d.DataWithheld, hint = "payloads are not shown to agents", "ask the user, if you need it"
+			}
+			return writeEvent(d, c.OutOrStdout(), cause, hint, time.Now())
+		},
+	}
+	t.AddFlags(c)
+	output.AddTo(c)
+	return c
+}
+
+// findEventHolder finds the node that has an event in its log: n, another of the data dir, or one that must be asked on its own machine.
+func findEventHolder(c *cobra.Command, e program.Environment, t *cmdutil.NodeFinder, n admin.Target, id string) (admin.Target, error) {
+	l, err := listEvents(n, c, admin.EventsRequest{Selection: admin.Selection{ID: id}, Limit: 1}, false)
+	if err != nil || len(l.Items) == 0 || l.Items[0].Node == n.Name {
+		return n, nil //nolint:nilerr // the node itself says what is wrong
+	}
+	at := *t
+	at.NodeName = l.Items[0].Node
+	if n, err = at.Find(c, e, true); err != nil {
+		return n, exit.Errorf("type this on the machine of node "+at.NodeName, "event %s is in the log of node %s, which uses another data dir", id, at.NodeName)
+	}
+	return n, nil
+}
+
+// eventIDs takes arguments that are ids of events, as many as count says.
+func eventIDs(count cobra.PositionalArgs) cobra.PositionalArgs {
+	return func(c *cobra.Command, args []string) error {
+		if err := count(c, args); err != nil {
+			return err
+		}
+		for _, id := range args {
+			if err := checkID(id); err != nil {
+				return err
+			}
+		}
+		return nil
+	}
+}
+
+// inletCause begins the cause of an event that an inlet has announced. The rest names the inlet and the message.
+const inletCause = "inlet "
+
+// writeEvent prints an event. hint says what to do where its payload is withheld.
+func writeEvent(d admin.EventDocument, w io.Writer, cause admin.EventDocument, hint string, now time.Time) error {
+	t := terminal.NewTable()
+	t.Row("event", d.ID)
+	t.Row("topic", fmt.Sprintf("%s  (schema %d)", d.Topic, d.Schema))
+	t.Row("key", fmt.Sprintf("%s  (version %d)", d.Key, d.Version))
+	t.Row("time", d.Time.UTC().Format(time.RFC3339Nano))
+	if parts := strings.Split(d.Trace, "-"); len(parts) > 1 {
+		t.Row("trace id", parts[1])
+	}
+	switch {
+	case cause.ID != "":
+		t.Row("caused by", fmt.Sprintf("%s  (%s of %s)", d.Cause, cause.Topic, cause.Key))
+	case strings.HasPrefix(d.Cause, inletCause):
+		t.Row("received by", d.Cause)
+	case d.Cause != "":
+		t.Row("caused by", d.Cause)
+	}
+	if err := t.Print(w); err != nil {
+		return err
+	}
+	fmt.Fprintln(w)
+	t = terminal.NewTable("SUBSCRIBER", "STATE", "REFUSED", "NEXT", "REPLAY", "REASON")
+	for _, s := range d.Deliveries {
+		replay := s.Replay
+		if replay == "" {
+			replay = terminal.Dash
+		}
+		subscriber := s.Subscriber
+		if subscriber == "" {
+			subscriber = "(none)"
+		}
+		t.Row(subscriber, string(s.State), strconv.Itoa(s.Attempts), s.Next(now), replay, s.Reason)
+	}
+	if err := t.Print(w); err != nil {
+		return err
+	}
+	fmt.Fprintln(w)
+	if d.DataWithheld != "" {
+		_, err := fmt.Fprintf(w, "no payload: %s\n  → %s\n", d.DataWithheld, hint)
+		return err
+	}
+	var pretty bytes.Buffer
+	var raw string
+	if json.Unmarshal(d.Data, &raw) == nil && strings.HasPrefix(d.Cause, inletCause) { // a message that is not JSON
+		pretty.WriteString(raw)
+	} else if err := json.Indent(&pretty, d.Data, "", "  "); err != nil {
+		return fmt.Errorf("show the payload: %w", err)
+	}
+	for line := range strings.Lines(pretty.String()) {
+		fmt.Fprintln(w, terminal.Printable(strings.TrimSuffix(line, "\n")))
+	}
+	return nil
+}
+
+// giveDataDir says how payloads get to be seen.
+const giveDataDir = "type it with --data-dir and the data dir of that node, as such a user"

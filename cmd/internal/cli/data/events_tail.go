@@ -1,0 +1,90 @@
+package data
+
+import (
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/url"
+	"os"
+	"os/signal"
+	"strconv"
+
+	"github.com/spf13/cobra"
+
+	"holon/cmd/internal/admin"
+	"holon/cmd/internal/cli/cmdutil"
+	"holon/cmd/internal/program"
+	"holon/cmd/internal/terminal"
+	"holon/cmd/internal/terminal/exit"
+)
+
+// tailWait is how long one request of tail waits; a request as a whole has CallTimeout.
+const tailWait = admin.CallTimeout - admin.CallTimeout/4
+
+func newEventsTail(e program.Environment) *cobra.Command {
+	var t cmdutil.NodeFinder
+	var s admin.Selection
+	var output terminal.Format
+	var last int
+	c := &cobra.Command{
+		Use: "tail", Short: "follow events as they are committed, until Ctrl-C",
+		Long: "tail prints the last events of one node and then each new one, a line each. With -o json a line is a JSON object, which\n" +
+			"has the payload if you can read the token in the node's folder of the data dir.",
+		Example: "  holon events tail --topic order.created\n  holon events tail -n 0 -o json",
+		Args:    cobra.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error {
+			if last < 0 || last > admin.MaxLast {
+				return exit.Misuse(c, fmt.Sprintf("-n must be from 0 to %d, not %d", admin.MaxLast, last))
+			}
+			t.Subscriber = s.Subscriber
+			n, err := t.Find(c, e, true)
+			if err != nil {
+				return err
+			}
+			ctx, stop := signal.NotifyContext(c.Context(), os.Interrupt)
+			defer stop()
+			c.SetContext(ctx)
+			q := s.Query()
+			q.Set("last", strconv.Itoa(last))
+			q.Set("wait", tailWait.String())
+			err = follow(n, c, q, output == "json")
+			if ctx.Err() != nil {
+				return nil // it was to end
+			}
+			return err
+		},
+	}
+	t.AddFlags(c)
+	output.AddTo(c)
+	addSelection(&s, c, e, &t, "topic", "key", "subscriber")
+	c.Flags().IntVarP(&last, "last", "n", 10, fmt.Sprintf("how many past events to print first, up to %d", admin.MaxLast))
+	return c
+}
+
+// follow prints events until the node stops or the command's context ends.
+func follow(t admin.Target, c *cobra.Command, q url.Values, asJSON bool) error {
+	for first := true; ; first = false {
+		var tail admin.EventTail
+		if err := cmdutil.GetWithToken(t, c, "/events/tail?"+q.Encode(), &tail); err != nil {
+			return err
+		}
+		if first && asJSON && tail.DataWithheld != "" {
+			fmt.Fprintf(c.ErrOrStderr(), "%s: no payloads: %s\n  → %s\n", c.Root().Name(), tail.DataWithheld, giveDataDir)
+		}
+		for _, a := range tail.Items {
+			if err := writeAnnouncement(a, c.OutOrStdout(), asJSON); err != nil {
+				return err
+			}
+		}
+		q.Del("last")
+		q.Set("cursor", tail.Cursor)
+	}
+}
+
+func writeAnnouncement(a admin.Announcement, w io.Writer, asJSON bool) error {
+	if asJSON {
+		return json.NewEncoder(w).Encode(a)
+	}
+	_, err := fmt.Fprintln(w, terminal.Printable(fmt.Sprintf("%s  %s  %-16s  %s  v%d", terminal.Stamp(a.Time), a.ID, a.Topic, a.Key, a.Version)))
+	return err
+}

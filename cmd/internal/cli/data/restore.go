@@ -1,0 +1,272 @@
+package data
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"holon/cmd/internal/admin"
+	"holon/cmd/internal/backup/continuous/archive"
+	"holon/cmd/internal/cli/cmdutil"
+	"holon/cmd/internal/node/telemetry"
+	"holon/cmd/internal/program"
+	"holon/cmd/internal/settings"
+	"holon/cmd/internal/terminal"
+	"holon/cmd/internal/terminal/exit"
+	"holon/configs"
+	"holon/modules/storage"
+	"holon/modules/storage/backup"
+	"holon/modules/storage/eventlog"
+)
+
+// restoring is a restore as it was typed.
+type restoring struct {
+	from string
+	at   instantFlag
+	// only are the modules to restore, none for all. named says that they come from --only.
+	only            []string
+	named           bool
+	replace, dryRun bool
+	redeliver       bool
+	output          terminal.Format
+}
+
+func NewRestore(e program.Environment) *cobra.Command {
+	var r restoring
+	c := &cobra.Command{
+		Use: "restore --from ADDRESS", Short: "restore a backup into the data dir of a stopped node",
+		Long: "restore verifies a backup and copies it into a data dir whose nodes are stopped. It replaces existing data only with\n" +
+			"--replace, and deletes none of it: the old files move to a folder replaced-<time> in the data dir.\n\n" +
+			"--from is the folder that holon backup has made, or the address of a continuous backup: a folder or s3://bucket/prefix, with\n" +
+			"/NODE after it if it has several nodes. Without --from, restore reads backup.to. It brings all modules to the newest instant that\n" +
+			"they all have, or to the last one before --at.\n\n" +
+			"Events that had not reached all their subscribers when the backup was taken are delivered after the next start. A module\n" +
+			"remembers which events it has handled, for a day longer than delivery.keep, so none takes effect twice. If the backup is older\n" +
+			"than that, and has such events for a module that is not restored with it, restore refuses. --redeliver restores nevertheless:\n" +
+			"these events may then take effect a second time in that module.\n\n" +
+			"A module that has moved to another node since the backup stays there. --only with its name takes the older data instead.\n\n" +
+			"What the modules wrote after the backup is lost. restore names each subscriber that has handled later events, and says whether\n" +
+			"holon corrects it. --dry-run names them too.",
+		Example: "  holon restore --from /backups/2026-11-23-0300\n" +
+			"  holon restore --from /backups/2026-11-23-0300 --dry-run    verify it, show what is lost, and change nothing\n" +
+			"  holon restore --from s3://bucket/holon/shop                the newest instant of node shop\n" +
+			"  holon restore --at 10m --replace                           go back ten minutes, with the backup at backup.to",
+		Args: cobra.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error {
+			s, err := settings.LoadSettings(c, e)
+			if err != nil {
+				return err
+			}
+			if r.from == "" && s.Config.Backup.To == "" {
+				return exit.Misuse(c, "restore needs --from DIR, the folder of a backup, or --from ADDRESS, that of a continuous backup")
+			}
+			reader := &backupReader{c: c, s: s, from: r.from, at: r.at}
+			defer reader.close()
+			if r.named = len(r.only) > 0; !r.named && reader.isFolderBackup() {
+				r.only = withoutMovedSince(c, s.Config.Data.Dir, r.from)
+			}
+			if r.dryRun {
+				return r.verify(c, s, reader)
+			}
+			log, _, err := telemetry.NewLogger(e, configs.Log{Level: "warn", Format: s.Config.Log.Format})
+			if err != nil {
+				return err
+			}
+			return r.do(c, s, reader, log)
+		},
+	}
+	cmdutil.AddDataDirFlags(c)
+	c.Flags().StringVar(&r.from, "from", "", "folder of a backup, or address of a continuous backup (default backup.to)")
+	r.at.addTo(c)
+	c.Flags().StringSliceVar(&r.only, "only", nil, "restore only these modules; the others keep their present data")
+	c.Flags().BoolVar(&r.replace, "replace", false, "replace existing data, which moves to a folder in the data dir")
+	c.Flags().BoolVar(&r.redeliver, "redeliver", false, "deliver the events of an old backup, even if a module that is not restored may handle some of them twice")
+	c.Flags().BoolVar(&r.dryRun, "dry-run", false, "verify the backup, name the subscribers that are ahead of it, and change nothing")
+	r.output.AddTo(c)
+	return c
+}
+
+func (r *restoring) verify(c *cobra.Command, s *settings.Settings, reader *backupReader) error {
+	choice, err := reader.chooseForRestore(r.only, r.replace)
+	if err != nil {
+		return err
+	}
+	if choice != nil && len(choice.Modules) == 0 {
+		return r.recordsOnly(c, backup.RestoreParams{DataDir: s.Config.Data.Dir}, choice)
+	}
+	return reader.prove(choice, func(folder string, m backup.Manifest) error { return r.report(c, s, choice, folder, m) })
+}
+
+// report says what a restore of a verified backup would do. The backup's files are in folder.
+func (r *restoring) report(c *cobra.Command, s *settings.Settings, choice *archive.Choice, folder string, m backup.Manifest) error {
+	if err := r.known(m); err != nil {
+		return err
+	}
+	warnOfMoved(c, s.Config.Data.Dir, r.modules(m))
+	now := time.Now()
+	stayed := othersThan(s.Program, r.modules(m), s.Config.Delivery.Keep)
+	ahead := stayed.ahead(c.Context(), folder, m, s.Config.Data.Dir, now)
+	if r.output == "json" {
+		return terminal.PrintJSON(c, struct {
+			backup.Manifest
+			Ahead      []subscriberAhead `json:"subscribers_ahead,omitempty"`
+			Continuous *chosen           `json:"continuous,omitempty"`
+			Access     string            `json:"access_advice,omitempty"`
+		}{m, ahead, chosenOf(choice), cmdutil.RestoredAccessAdvice(c, s.Program, r.modules(m)...)})
+	}
+	w := c.OutOrStdout()
+	if err := writeGood(w, r.from, choice, m, r.at.Time); err != nil {
+		return err
+	}
+	writeLoss(w, m, choice != nil, ahead)
+	writeBrokersAhead(w, admin.BrokersOf(s.Placement(), r.modules(m)), m.TakenAt)
+	stayed.writeCatchUp(w, m, r.modules(m), now)
+	fmt.Fprintln(w, cmdutil.RestoredAccessAdvice(c, s.Program, r.modules(m)...)+"\nThis was a dry run: nothing has changed.")
+	return nil
+}
+
+// modules are those that are restored.
+func (r *restoring) modules(m backup.Manifest) []string {
+	if len(r.only) > 0 {
+		return r.only
+	}
+	return m.Modules()
+}
+
+// known refuses --only with modules that the backup does not have.
+func (r *restoring) known(m backup.Manifest) error {
+	for _, name := range r.only {
+		if !slices.Contains(m.Modules(), name) {
+			return exit.Errorf("--only "+strings.Join(m.Modules(), ","), "backup %s has no module %q", r.from, name)
+		}
+	}
+	return nil
+}
+
+func (r *restoring) do(c *cobra.Command, s *settings.Settings, reader *backupReader, log *slog.Logger) error {
+	dir, now := s.Config.Data.Dir, time.Now()
+	var ahead []subscriberAhead
+	// review runs while the files are still there that are to be replaced.
+	review := func(folder string, m backup.Manifest) error {
+		if err := r.known(m); err != nil {
+			return err
+		}
+		stayed := othersThan(s.Program, r.modules(m), s.Config.Delivery.Keep)
+		if err := stayed.check(m, r.modules(m), now); err != nil && !r.redeliver {
+			return err
+		}
+		ahead = stayed.ahead(c.Context(), folder, m, dir, now)
+		warnOfMoved(c, dir, r.modules(m))
+		return nil
+	}
+	p := backup.RestoreParams{
+		From: r.from, DataDir: dir, Only: r.only, Replace: r.replace, Log: log, Placed: updateRecords(dir, s.Program.Version),
+		Prepare: func(ctx context.Context, _ string, db storage.DBTX) (map[string]int64, error) {
+			return eventlog.PrepareRestoredLog(ctx, db, now)
+		},
+	}
+	choice, err := reader.feed(&p, r.named, review)
+	if err != nil {
+		return err
+	}
+	if choice != nil && len(choice.Modules) == 0 {
+		return r.recordsOnly(c, p, choice)
+	}
+	var done backup.RestoreResult
+	err = tidily(c.Context(), func(ctx context.Context) (err error) {
+		done, err = backup.Restore(ctx, p)
+		return err
+	})
+	if err != nil {
+		return reader.refused(err, choice, r.only)
+	}
+	if done.Finished {
+		choice = nil // the interrupted restore has chosen
+	}
+	if r.output == "json" {
+		return terminal.PrintJSON(c, struct {
+			backup.RestoreResult
+			Ahead      []subscriberAhead `json:"subscribers_ahead,omitempty"`
+			Continuous *chosen           `json:"continuous,omitempty"`
+			Access     string            `json:"access_advice,omitempty"`
+		}{done, ahead, chosenOf(choice), cmdutil.RestoredAccessAdvice(c, s.Program, r.modules(done.Manifest)...)})
+	}
+	w, restored := c.OutOrStdout(), r.modules(done.Manifest)
+	if err := writeRestored(w, done, p.From, choice, r.at.Time, dir); err != nil {
+		return err
+	}
+	writeLoss(w, done.Manifest, p.Fetch != nil, ahead)
+	writeBrokersAhead(w, admin.BrokersOf(s.Placement(), restored), done.Manifest.TakenAt)
+	othersThan(s.Program, restored, s.Config.Delivery.Keep).writeCatchUp(w, done.Manifest, restored, now)
+	fmt.Fprint(w, cmdutil.RestoredAccessAdvice(c, s.Program, restored...))
+	writeClusterAdvice(w, choice, done.Manifest, dir)
+	return nil
+}
+
+// recordsOnly restores a node whose modules have all moved away. Without its move records it would start them with empty stores.
+func (r *restoring) recordsOnly(c *cobra.Command, p backup.RestoreParams, choice *archive.Choice) error {
+	if !r.dryRun {
+		if err := storage.MkdirAllSynced(p.DataDir); err != nil {
+			return fmt.Errorf("make the data dir: %w", err)
+		}
+		if err := p.Placed(backup.RestoreResult{}, p.Memo); err != nil {
+			return err
+		}
+	}
+	if r.output == "json" {
+		return terminal.PrintJSON(c, map[string]*chosen{"continuous": chosenOf(choice)})
+	}
+	fmt.Fprintf(c.OutOrStdout(), "node %s had no data left, so data dir %s gets only the records of its moves\n", choice.Node(), p.DataDir)
+	writeLeftOut(c.OutOrStdout(), choice, backup.Manifest{})
+	writeClusterAdvice(c.OutOrStdout(), choice, backup.Manifest{}, p.DataDir)
+	fmt.Fprint(c.OutOrStdout(), cmdutil.TextIf(r.dryRun, "\nThis was a dry run: nothing has changed.\n"))
+	return nil
+}
+
+func isA[E error](err error) bool {
+	_, ok := errors.AsType[E](err)
+	return ok
+}
+
+func writeRestored(w io.Writer, done backup.RestoreResult, from string, choice *archive.Choice, asked time.Time, dir string) error {
+	at := done.Manifest.TakenAt.Format(time.RFC3339)
+	if done.Finished {
+		fmt.Fprintf(w, "finished the interrupted restore of %s: data dir %s now has the data of %s\n", from, dir, at)
+	} else {
+		fmt.Fprintf(w, "data dir %s now has the data of %s, from %s\n", dir, at, from)
+	}
+	writeChoice(w, choice, asked)
+	writeLeftOut(w, choice, done.Manifest)
+	if done.Replaced != "" {
+		names := make([]string, 0, len(done.Stores))
+		for _, s := range done.Stores {
+			names = append(names, s.Module)
+		}
+		fmt.Fprintf(w, "the data from before is in %s; delete it when you are sure. To get it back, stop the node, move these files to %s "+
+			"and start it with --new-store %s\n", done.Replaced, dir, strings.Join(names, ","))
+	}
+	fmt.Fprintln(w)
+	t := terminal.NewTable("MODULE", "TO DELIVER", "PARKED", "HANDLED")
+	toDeliver := int64(0)
+	for _, s := range done.Stores {
+		toDeliver += s.Prepared["open"]
+		t.Row(s.Module, strconv.FormatInt(s.Prepared["open"], 10), strconv.FormatInt(s.Prepared["parked"], 10),
+			strconv.FormatInt(s.Prepared["receipts"], 10))
+	}
+	if err := t.Print(w); err != nil {
+		return err
+	}
+	fmt.Fprintln(w, "\nHANDLED are the events of other modules that had taken effect here. None of them takes effect again.")
+	if toDeliver > 0 {
+		fmt.Fprintln(w, "Events TO DELIVER had not reached their subscribers when the backup was taken. The next start delivers them.")
+	}
+	return nil
+}

@@ -1,0 +1,126 @@
+package data
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+
+	"holon/cmd/internal/backup/continuous/archive"
+	"holon/cmd/internal/backup/topology"
+	"holon/cmd/internal/datadir/moves"
+	"holon/modules/storage/backup"
+)
+
+// restoreMemo is what a backup brings back beside the databases. It is part of the plan of a restore, so the command that finishes an
+// interrupted one needs no access to the backup.
+type restoreMemo struct {
+	topology.Record
+	// Follows is empty for the folder of holon backup.
+	Follows []archive.ID `json:"follows"`
+	// Named says that the operator has named the modules with --only.
+	Named bool `json:"named,omitempty"`
+}
+
+// memoOf reads a backup of either kind. c is nil for the folder of holon backup, and m is used only then.
+func memoOf(c *archive.Choice, m backup.Manifest) (memo restoreMemo, err error) {
+	if c == nil {
+		if memo.Record, err = topology.Parse(m.Topology); m.Node != "" {
+			memo.Nodes = append(memo.Nodes, m.Node)
+		}
+		return memo, err
+	}
+	if memo.Record, err = topology.Parse(c.Topology()); err == nil && len(c.Moves()) > 0 {
+		memo.Moves = nil
+		err = json.Unmarshal(c.Moves(), &memo.Moves)
+	}
+	if err != nil {
+		return memo, err
+	}
+	node := moves.Node{Name: c.Node()}
+	memo.Cluster, memo.Follows, memo.Nodes = c.Generation.Cluster, c.Follows(), append(memo.Nodes, node.Name, c.Generation.ID.Node())
+	for module, id := range c.Stores() {
+		memo.Stores[module] = cmp.Or(memo.Stores[module], topology.Store{ID: id})
+	}
+	// The node may have died before it had saved the record of a move. Without one, its old flags would name a module that it lacks.
+	for _, module := range slices.Sorted(maps.Keys(c.Left)) {
+		if last, ok := memo.Moves.Last(module); !ok || last.State != moves.Given {
+			memo.Moves = append(slices.DeleteFunc(memo.Moves, func(r moves.Record) bool { return r.Module == module }), moves.Record{
+				ID: "restore-" + c.Generation.ID.Name() + "-" + module, Module: module, From: node.Name, To: c.Left[module].To, At: c.Left[module].At,
+				StoreID: c.Generation.Stores[module], Kind: moves.Copy, State: moves.Given, Confirmed: true, Node: node,
+			})
+		}
+	}
+	return memo, nil
+}
+
+func encodeMemo(c *archive.Choice, m backup.Manifest, named bool) (json.RawMessage, error) {
+	memo, err := memoOf(c, m)
+	if err != nil {
+		return nil, fmt.Errorf("read where its other modules are: %w", err)
+	}
+	memo.Named = named
+	return json.Marshal(memo)
+}
+
+// updateRecords returns the last step of a restore of either kind. The node's next generation then follows those of the restored
+// and of the replaced data, and its old flags run the right modules.
+func updateRecords(dataDir, release string) func(backup.RestoreResult, json.RawMessage) error {
+	return func(done backup.RestoreResult, raw json.RawMessage) error {
+		var memo restoreMemo
+		if len(raw) > 0 {
+			if err := json.Unmarshal(raw, &memo); err != nil {
+				return fmt.Errorf("read the plan of the restore: %w", err)
+			}
+		}
+		var restored []string
+		for _, s := range done.Stores {
+			restored = append(restored, s.Module)
+			origin := topology.Origin{StoreID: s.StoreID, TakenAt: done.Manifest.TakenAt, Nodes: memo.Nodes, Peers: memo.Peers, Named: memo.Named}
+			if err := origin.Write(dataDir, s.Module); err != nil {
+				return err
+			}
+			before, _ := archive.ReadNote(dataDir, s.Module) // a damaged note is replaced
+			note := archive.Note{StoreID: s.StoreID, Follows: archive.Follows(before, archive.Note{Follows: memo.Follows}), Unfinished: before.Unfinished}
+			if len(note.Follows) == 0 {
+				continue
+			}
+			if err := archive.WriteNote(dataDir, s.Module, note); err != nil {
+				return err
+			}
+		}
+		return memo.Restore(dataDir, release, restored)
+	}
+}
+
+// writeLeftOut names the modules that the node once had and that a backup of either kind lacks, and says where to find their data.
+func writeLeftOut(w io.Writer, c *archive.Choice, m backup.Manifest) {
+	memo, _ := memoOf(c, m) // a restore reports that
+	for _, module := range memo.LeftOut(m.Modules()) {
+		move, _ := memo.Moves.Last(module)
+		switch server := memo.Stores[module].Server; {
+		case c != nil && (slices.Contains(c.Later, module) || slices.Contains(c.Generation.Staying(), module) && move.State != moves.Given):
+			// writeChoice has named it, or --only has left it out
+		case server != "":
+			fmt.Fprintf(w, "not in it: %s, whose data is on the database server at %s\n", module, server)
+		case move.State == moves.Given:
+			fmt.Fprintf(w, "not in it: %s, which has moved to node %s. %s\n", module, move.To, backupOfMoved(c, module, move.To))
+		default:
+			fmt.Fprintf(w, "not in it: %[1]s. A restored node refuses to start it empty. If no other node has it, take it from another backup "+
+				"or an earlier generation with holon restore --only %[1]s\n", module)
+		}
+	}
+}
+
+// backupOfMoved says what is known of the backup of the node that a module has moved to.
+func backupOfMoved(c *archive.Choice, module, to string) string {
+	if c == nil {
+		return "It needs a backup of that node"
+	}
+	if address := c.BackupOf(to, module); address != "" {
+		return "If that node is lost too, restore its backup: " + address
+	}
+	return "That node has NO backup of it at this address"
+}

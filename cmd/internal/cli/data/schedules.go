@@ -1,0 +1,64 @@
+package data
+
+import (
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"holon/cmd/internal/admin"
+	"holon/cmd/internal/cli/cmdutil"
+	"holon/cmd/internal/program"
+	"holon/cmd/internal/terminal"
+)
+
+func NewSchedules(e program.Environment) *cobra.Command {
+	return cmdutil.Group(&cobra.Command{Use: "schedules", Short: "show the scheduled work of modules, or start it by hand"},
+		newSchedulesLs(e), newSchedulesRun(e))
+}
+
+func newSchedulesLs(e program.Environment) *cobra.Command {
+	var t cmdutil.NodeFinder
+	var output terminal.Format
+	c := &cobra.Command{
+		Use: "ls", Short: "list schedules with their next and their last run", Args: cobra.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error {
+			var l admin.ScheduleList
+			n, err := t.Get(c, e, "/schedules", &l)
+			if err != nil {
+				return err
+			}
+			if output == "json" {
+				return terminal.PrintJSON(c, l.Items)
+			}
+			if len(l.Items) == 0 {
+				_, err := fmt.Fprintf(c.OutOrStdout(), "the modules of node %s have no schedules\n", n.Name)
+				return err
+			}
+			table := terminal.NewTable("SCHEDULE", "CRON", "ZONE", "NEXT", "LAST", "OUTCOME")
+			for _, s := range l.Items {
+				table.Row(s.Name, s.Cron, cmdutil.OrDash(s.Zone), cmdutil.TimeOrDash(s.Next), cmdutil.TimeOrDash(s.Began), cmdutil.ScheduleOutcome(s))
+			}
+			return table.Print(c.OutOrStdout())
+		},
+	}
+	t.AddFlags(c)
+	output.AddTo(c)
+	return c
+}
+
+func newSchedulesRun(e program.Environment) *cobra.Command {
+	var t cmdutil.NodeFinder
+	c := &cobra.Command{
+		Use: "run SCHEDULE", Short: "run scheduled work now; its next run stays as planned", Args: cobra.ExactArgs(1),
+		RunE: func(c *cobra.Command, args []string) error {
+			var done admin.ScheduleOrder
+			if err := t.Post(c, e, "/schedules/run", admin.ScheduleOrder{Name: args[0]}, &done); err != nil {
+				return err
+			}
+			_, err := fmt.Fprintf(c.OutOrStdout(), "%s has started; holon schedules ls shows the result\n", done.Name)
+			return err
+		},
+	}
+	t.AddFlags(c)
+	return c
+}

@@ -1,0 +1,58 @@
+package inspect
+
+import (
+	"fmt"
+	"net"
+
+	"github.com/spf13/cobra"
+
+	"holon/cmd/internal/cli/cmdutil"
+	"holon/cmd/internal/program"
+)
+
+func NewConsole(e program.Environment) *cobra.Command {
+	at := cmdutil.NodeFinder{Modules: []string{"gateway"}} // it remembers requests
+	var look bool
+	c := &cobra.Command{
+		Use: "console", Short: "open the console of a running node in the browser",
+		Long: "console opens a page that shows nodes, modules, requests and events as they are now, and can do what the commands do. Where\n" +
+			"there is no browser, it prints the address. The address lets in one browser, within a minute; the page may then change things for\n" +
+			"12 hours, or until the node stops. With --look the page only shows.",
+		Example: "  holon console\n  holon console --look",
+		Args:    cobra.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error {
+			n, err := at.Find(c, e, true)
+			if err != nil {
+				return err
+			}
+			address, err := cmdutil.ConsoleURL(c, n, look)
+			if err != nil {
+				return err
+			}
+			good := "   (good once, for one minute)"
+			if look {
+				good = ""
+			}
+			if b := cmdutil.BrowserOpener(e.Env); b != "" && cmdutil.OpenBrowser(c.Context(), b, address) == nil {
+				_, err := fmt.Fprintf(c.OutOrStdout(), "the console of node %s opens in the browser; if it does not:\n  %s%s\n", n.Name, address, good)
+				return err
+			}
+			fmt.Fprintf(c.OutOrStdout(), "%s%s\n", address, good)
+			if program.Lookup(e.Env, "SSH_CONNECTION") != "" {
+				fmt.Fprintf(c.OutOrStdout(), "  → from your own machine, first: ssh -L %s:%s HOST\n", portOf(n.Admin), n.Admin)
+			}
+			return nil
+		},
+	}
+	at.AddFlags(c)
+	c.Flags().BoolVar(&look, "look", false, "open it without the right to change anything")
+	return c
+}
+
+func portOf(address string) string {
+	_, port, err := net.SplitHostPort(address)
+	if err != nil {
+		return address
+	}
+	return port
+}

@@ -1,0 +1,251 @@
+package inspect
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"holon/cmd/internal/admin"
+	"holon/cmd/internal/cli/cmdutil"
+	"holon/cmd/internal/node"
+	"holon/cmd/internal/program"
+	"holon/cmd/internal/settings"
+	"holon/cmd/internal/terminal"
+	"holon/modules"
+	"holon/transport/web"
+)
+
+// description is a module as `describe -o json` promises it.
+type description struct {
+	Name  string `json:"name"`
+	About string `json:"about"`
+	Major int    `json:"major"`
+	// Version is that of a handler, which has one of its own.
+	Version string `json:"version,omitempty"`
+	Placed  bool   `json:"placed"`
+	// Now is how the module is on the node that was asked; nothing where none was.
+	Now     *admin.ModuleStatus `json:"now,omitempty"`
+	Needs   []string            `json:"needs"`
+	Methods []methodDescription `json:"methods"`
+	Routes  []routeDescription  `json:"routes"`
+	// Topics are those that the module announces, Subscribers its own interests.
+	Topics      []topicDescription      `json:"topics"`
+	Subscribers []subscriberDescription `json:"subscribers"`
+	// Watches are the topics that each of its instances hears, SurfaceWatches those that its routes hear on each gateway.
+	Watches        []string `json:"watches,omitempty"`
+	SurfaceWatches []string `json:"surface_watches,omitempty"`
+	// Brokers are the module's outlets and inlets. BrokerKinds are the kinds that they can use, if it has a public or an inbound topic.
+	admin.Brokers
+	BrokerKinds []string `json:"broker_kinds,omitempty"`
+}
+
+type methodDescription struct {
+	Name       string   `json:"name"`
+	Idempotent bool     `json:"idempotent"`
+	Callers    []string `json:"callers"`
+	// Granted and Allowed are the callers that the program adds, with Grant and with Allow.
+	Granted []string `json:"granted,omitempty"`
+	Allowed []string `json:"allowed,omitempty"`
+}
+
+type routeDescription struct {
+	Method string `json:"method"`
+	Path   string `json:"path"`
+	Public bool   `json:"public"`
+	Keyed  bool   `json:"keyed"`
+	// Knows says that sign-in is optional on a public route. A caller needs one of Roles, if there are any.
+	Knows bool     `json:"knows,omitempty"`
+	Roles []string `json:"roles,omitempty"`
+}
+
+type topicDescription struct {
+	Name        string   `json:"name"`
+	Schema      int      `json:"schema"`
+	Subscribers []string `json:"subscribers"`
+	// Watchers are the modules that watch the topic.
+	Watchers []string `json:"watchers,omitempty"`
+	// Public says that outlets may send the topic, Inbound that inlets may feed it.
+	Public  bool `json:"public,omitempty"`
+	Inbound bool `json:"inbound,omitempty"`
+}
+
+type subscriberDescription struct {
+	Name       string   `json:"name"`
+	Topics     []string `json:"topics"`
+	Replayable bool     `json:"replayable"`
+}
+
+func NewDescribe(e program.Environment) *cobra.Command {
+	var at cmdutil.NodeFinder
+	var output terminal.Format
+	var whole bool
+	c := &cobra.Command{
+		Use: "describe", Short: "show the modules: their health, needs, methods, routes and events",
+		Long: "describe shows the modules of a running node, their health, and what is wrong. If no node runs in the data dir, it shows what\n" +
+			"this binary would run with the given settings, and starts nothing. With --cluster it shows every node of the cluster in\n" +
+			"brief, as each node reports it.",
+		Args: cobra.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error {
+			if whole {
+				return describeCluster(c, e, &at, output)
+			}
+			s, err := settings.LoadSettings(c, e)
+			if err != nil {
+				return err
+			}
+			now, err := presentStatus(c, e, &at, s)
+			if err != nil {
+				return err
+			}
+			if now != nil {
+				s.Placed, _ = placedOn(now, e.Program)
+			} else {
+				s = cmdutil.SettingsAfterMoves(c, s)
+			}
+			api, err := node.Inspect(s)
+			if err != nil {
+				return err
+			}
+			list := describe(s, api, now)
+			if output == "json" {
+				return terminal.PrintJSON(c, list)
+			}
+			if err := writePresent(c.OutOrStdout(), e.Program, now, s.Config.Data.Dir, time.Now()); err != nil {
+				return err
+			}
+			return writeDescriptions(c.OutOrStdout(), list)
+		},
+	}
+	at.AddNodeFlags(c)
+	addSettings(c, &whole)
+	output.AddTo(c)
+	return c
+}
+
+// describe lists the modules sorted by name. Routes are served by gateway nodes; without one there are none.
+func describe(s *settings.Settings, api *web.API, now *admin.NodeStatus) []description {
+	var list []description
+	for _, m := range s.Placement().All {
+		d := description{
+			Name: m.Name, About: m.About, Major: m.Contract.Major, Placed: slices.Contains(s.Placed, m.Name),
+			Needs: append([]string{}, m.Needs...), Methods: methods(m), Routes: []routeDescription{},
+			Subscribers: subscribers(m), Now: ModuleOn(now, m.Name), Brokers: brokersOf(m.Name, s, now),
+		}
+		d.Topics = topics(m, s.Program, d.Outlets)
+		if len(m.Public)+len(m.Inbound) > 0 {
+			d.BrokerKinds = brokerKinds(s.Program)
+		}
+		d.Watches, d.SurfaceWatches = cmdutil.WatchedTopics(m)
+		if m.HTTP != nil {
+			d.Version = m.HTTP.Version
+		}
+		if m.HTTP != nil && api != nil {
+			d.Routes = append(d.Routes, routeDescription{Method: "*", Path: m.HTTP.Prefix, Public: m.HTTP.Access == web.Public})
+		}
+		if api != nil {
+			for _, r := range api.Routes() {
+				if r.Module == m.Name {
+					d.Routes = append(d.Routes, routeOf(r))
+				}
+			}
+		}
+		list = append(list, d)
+	}
+	slices.SortFunc(list, func(x, y description) int { return strings.Compare(x.Name, y.Name) })
+	return list
+}
+
+func routeOf(r web.RouteInfo) routeDescription {
+	d := routeDescription{Method: r.Method, Path: r.Path, Public: r.Access == web.Public, Keyed: r.Keyed, Knows: r.Knows}
+	if r.Roles != "" {
+		d.Roles = strings.Split(r.Roles, ",")
+	}
+	return d
+}
+
+func methods(m modules.Module) []methodDescription {
+	out := []methodDescription{}
+	for _, info := range m.Contract.Infos() {
+		d := methodDescription{Name: info.Name, Idempotent: info.Idempotent}
+		for _, caller := range info.Callers {
+			d.Callers = append(d.Callers, string(caller))
+		}
+		d.Granted, d.Allowed = addedCallers(m.Grants, info.Name), addedCallers(m.Allows, info.Name)
+		out = append(out, d)
+	}
+	return out
+}
+
+func addedCallers(list []modules.Grant, method string) (callers []string) {
+	for _, g := range list {
+		if g.Method.Info().Name == method {
+			callers = append(callers, g.To...)
+		}
+	}
+	return callers
+}
+
+// callersInWords lists who may call a method.
+func callersInWords(m methodDescription) string {
+	return cmp.Or(strings.Join(m.Callers, ", "), "nobody") + cmdutil.TextIf(len(m.Allowed) > 0, "; allowed to "+strings.Join(m.Allowed, ", ")) +
+		cmdutil.TextIf(len(m.Granted) > 0, "; granted to "+strings.Join(m.Granted, ", "))
+}
+
+func topics(m modules.Module, p program.Program, outlets []admin.OutletStatus) []topicDescription {
+	out := []topicDescription{}
+	for _, t := range m.Contract.Topics {
+		d := topicDescription{Name: t.Info().Name, Schema: t.Info().Schema, Subscribers: []string{}}
+		d.Public, d.Inbound = slices.Contains(cmdutil.TopicNames(m.Public), d.Name), slices.Contains(cmdutil.TopicNames(m.Inbound), d.Name)
+		for _, o := range outlets {
+			if slices.Contains(o.Topics, d.Name) {
+				d.Subscribers = append(d.Subscribers, o.Subscriber())
+			}
+		}
+		for _, other := range p.Modules {
+			for _, s := range subscribers(other) {
+				if slices.Contains(s.Topics, d.Name) {
+					d.Subscribers = append(d.Subscribers, s.Name)
+				}
+			}
+			if slices.Contains(slices.Concat(cmdutil.WatchedTopics(other)), d.Name) {
+				d.Watchers = append(d.Watchers, other.Name)
+			}
+		}
+		slices.Sort(d.Subscribers)
+		slices.Sort(d.Watchers)
+		out = append(out, d)
+	}
+	slices.SortFunc(out, func(x, y topicDescription) int { return strings.Compare(x.Name, y.Name) })
+	return out
+}
+
+// brokersOf returns a module's outlets and inlets: those of the node that runs it, or else those of the settings.
+func brokersOf(module string, s *settings.Settings, now *admin.NodeStatus) admin.Brokers {
+	if ModuleOn(now, module) == nil {
+		return admin.BrokersOf(s.Placement(), []string{module})
+	}
+	return admin.Brokers{
+		Outlets: slices.DeleteFunc(slices.Clone(now.Outlets), func(o admin.OutletStatus) bool { return o.Module != module }),
+		Inlets:  slices.DeleteFunc(slices.Clone(now.Inlets), func(in admin.InletStatus) bool { return in.Module != module }),
+	}
+}
+
+func brokerKinds(p program.Program) (names []string) {
+	for _, k := range p.Brokers {
+		names = append(names, k.Name)
+	}
+	slices.Sort(names)
+	return names
+}
+
+func subscribers(m modules.Module) []subscriberDescription {
+	out := []subscriberDescription{}
+	for _, s := range m.Subscribers {
+		out = append(out, subscriberDescription{Name: s.Name, Topics: cmdutil.TopicNames(s.Topics), Replayable: s.Replayable})
+	}
+	slices.SortFunc(out, func(x, y subscriberDescription) int { return strings.Compare(x.Name, y.Name) })
+	return out
+}

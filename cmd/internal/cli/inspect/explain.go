@@ -1,0 +1,216 @@
+package inspect
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"holon/cmd/internal/admin"
+	"holon/cmd/internal/cli/cmdutil"
+	"holon/cmd/internal/node"
+	"holon/cmd/internal/program"
+	"holon/cmd/internal/settings"
+	"holon/cmd/internal/terminal"
+	"holon/cmd/internal/terminal/exit"
+	"holon/transport/web"
+)
+
+// explanation is what `holon explain -o json` prints.
+type explanation struct {
+	routed
+	// To is nil where no node was asked.
+	To *admin.CandidateList `json:"to,omitempty"`
+	// Outside is the route to a service that is no module, where one takes the request.
+	Outside *outsideRoute `json:"outside,omitempty"`
+	// Elsewhere says, where no route takes the request, that a gateway of an older release has routes which the configuration has not.
+	Elsewhere string `json:"elsewhere,omitempty"`
+}
+
+func NewExplain(e program.Environment) *cobra.Command {
+	var at cmdutil.NodeFinder
+	var output terminal.Format
+	var host string
+	c := &cobra.Command{
+		Use: "explain METHOD PATH", Short: "show which route takes a request, which node would get it, and why",
+		Long: "explain shows which route of the public API takes a request, which module has the route, and which nodes a running gateway\n" +
+			"would choose first, last or never, and why. It does not send the request. It knows the routes of the running gateway.\n" +
+			"If no node runs, it shows only the route, by the configuration.",
+		Example: "  holon explain POST /orders\n  holon explain GET /orders/01a206c4-8c9c-70b2-9f2f-0d8a3d8f6b7e",
+		Args:    cobra.ExactArgs(2),
+		RunE: func(c *cobra.Command, args []string) error {
+			method, path, err := requestLine(args[0], args[1])
+			if err != nil {
+				return exit.Misuse(c, err.Error())
+			}
+			s, err := settings.LoadSettings(c, e)
+			if err != nil {
+				return err
+			}
+			own, err := InspectEverywhere(s)
+			if err != nil {
+				return err
+			}
+			x := explanation{routed: route(method, path, allRoutes(own.API))}
+			found := own.Routes.Find(method, host, path)
+			running, asked := matchGatewayRoute(c, e, &at, method, host, path)
+			if running != nil && (found == nil || found.Own) { // a route of the configuration at hand may wait for a reload
+				found = running
+			}
+			if found != nil {
+				x = explanation{routed: routed{Method: method, Path: path, Module: found.Module}, Outside: &outsideRoute{RouteState: *found}}
+				if err := fetchRouteState(c, e, &at, s, x.Outside); err != nil {
+					return err
+				}
+			}
+			x.describe(e.Program)
+			if x.Outside == nil && x.Route == nil && !asked {
+				x.Elsewhere = routesElsewhere(c, e, &at, own.Routes.List())
+			}
+			if x.Route != nil {
+				if x.To, err = fetchCandidates(c, e, &at, s, x.Module); err != nil {
+					return err
+				}
+			}
+			if output == "json" {
+				return terminal.PrintJSON(c, x)
+			}
+			return x.writeTo(c.OutOrStdout(), s.Config.Data.Dir, time.Now(), at.StartAdvice(c, e))
+		},
+	}
+	at.AddFlags(c)
+	output.AddTo(c)
+	c.Flags().StringVar(&host, "host", "", "host name of the request")
+	return c
+}
+
+// requestLine reads the two words of a request; an address may be given whole.
+func requestLine(method, path string) (string, string, error) {
+	method = strings.ToUpper(method)
+	if !slices.Contains(cmdutil.HTTPMethods, method) {
+		return "", "", fmt.Errorf("unknown method %q: use %s", method, strings.Join(cmdutil.HTTPMethods, ", "))
+	}
+	u, err := url.Parse(path)
+	if err != nil || !strings.HasPrefix(u.Path, "/") {
+		return "", "", fmt.Errorf("%q is not a path: a path begins with /", path)
+	}
+	return method, u.EscapedPath(), nil
+}
+
+// allRoutes are those of a gateway of this binary, with what it serves beside the modules'.
+func allRoutes(api *web.API) []web.RouteInfo {
+	routes := api.Routes()
+	for _, path := range []string{"/openapi.json", "/docs", "/docs/"} {
+		routes = append(routes, web.RouteInfo{Module: "gateway", Method: http.MethodGet, Path: path, Access: web.Public})
+	}
+	return routes
+}
+
+// InspectEverywhere is what a gateway of this binary would have with these settings.
+func InspectEverywhere(s *settings.Settings) (node.Inspected, error) {
+	return node.InspectAll(s.Everywhere())
+}
+
+// fetchCandidates asks a gateway node where it would go, another node where the data dir has none, nobody where nobody runs.
+func fetchCandidates(c *cobra.Command, e program.Environment, t *cmdutil.NodeFinder, s *settings.Settings, module string) (*admin.CandidateList, error) {
+	path := "/candidates?" + url.Values{"module": {module}}.Encode()
+	if t.AdminAddr == "" && t.NodeName == "" && program.Lookup(e.Env, settings.AdminVariable) == "" {
+		recorded, err := admin.RecordedNodes(e.Program, s.Config.Data.Dir)
+		if err != nil {
+			return nil, err
+		}
+		nodes := admin.Alive(c.Context(), recorded)
+		if len(nodes) == 0 {
+			return nil, admin.Hanging(recorded)
+		}
+		return anyGateway(c.Context(), nodes, path)
+	}
+	n, err := t.Find(c, e, true)
+	if err != nil {
+		return nil, err
+	}
+	return anyGateway(c.Context(), []admin.Target{n}, path)
+}
+
+// anyGateway is the answer of the first gateway among the nodes, else of the first node.
+func anyGateway(ctx context.Context, nodes []admin.Target, path string) (*admin.CandidateList, error) {
+	var out *admin.CandidateList
+	for _, n := range nodes {
+		var l admin.CandidateList
+		if err := n.Look(ctx, path, &l); err != nil {
+			return nil, err
+		}
+		if l.Gateway {
+			return &l, nil
+		}
+		if out == nil {
+			out = &l
+		}
+	}
+	return out, nil
+}
+
+// writeTo tells it. run is the command that starts a module.
+func (x explanation) writeTo(w io.Writer, dataDir string, now time.Time, run func(module string) string) error {
+	if x.Outside != nil {
+		return x.Outside.writeTo(w, x.Method+" "+terminal.Printable(x.Path), dataDir, now)
+	}
+	if x.Route == nil {
+		fmt.Fprintf(w, "no route takes %s %s: %s\n", x.Method, terminal.Printable(x.Path), x.Refusal)
+		for _, near := range x.Near {
+			fmt.Fprintf(w, "  similar:  %s\n", near)
+		}
+		if x.Elsewhere != "" {
+			_, err := fmt.Fprintf(w, "  but %s\n  → holon explain … --config FILE, as the gateway was started\n", x.Elsewhere)
+			return err
+		}
+		_, err := fmt.Fprintln(w, "  → all routes: holon describe, holon routes ls")
+		return err
+	}
+	fmt.Fprintf(w, "%s %s is taken by %s %s of module %s\n", x.Method, terminal.Printable(x.Path), x.Route.Method, x.Route.Path, x.Module)
+	t := terminal.NewTable()
+	t.Row("  who may", strings.Join(slices.DeleteFunc([]string{access(*x.Route), cmdutil.TextIf(x.Route.Keyed, "Idempotency-Key")}, func(s string) bool { return s == "" }), ", "))
+	if len(x.Calls) > 0 {
+		t.Row("  may call", strings.Join(x.Calls, ", "))
+	}
+	if len(x.Needs) > 0 {
+		t.Row("  which ask", strings.Join(x.Needs, ", "))
+	}
+	if err := t.Print(w); err != nil {
+		return err
+	}
+	if x.To == nil {
+		_, err := fmt.Fprintf(w, "\nno node runs in %s, so it is unknown which node would get the request\n", dataDir)
+		return err
+	}
+	defer cmdutil.WritePulledVersions(w, x.To.Node, x.To.Pulled)
+	return writeCandidates(*x.To, w, now, run)
+}
+
+func writeCandidates(l admin.CandidateList, w io.Writer, now time.Time, run func(module string) string) error {
+	by := "a gateway"
+	if !l.Gateway {
+		by = "not a gateway: name one with --node or --admin"
+	}
+	fmt.Fprintf(w, "\nnodes for calls of %s v%d, as node %s (%s) sees it\n", l.Module, l.Major, l.Node, by)
+	if len(l.Candidates) == 0 {
+		_, err := fmt.Fprintf(w, "  none: the answer would be 503 module_unavailable\n  → %s\n", run(l.Module))
+		return err
+	}
+	t := terminal.NewTable("  NODE", "PLACE", "ADDRESS", "STATE", "IN FLIGHT", "EJECTED FOR", "TAKEN", "WHY")
+	for _, c := range l.Candidates {
+		ejected := terminal.Dash
+		if c.Ejected.After(now) {
+			ejected = c.Ejected.Sub(now).Round(time.Second).String()
+		}
+		t.Row("  "+c.Node, c.Place, c.Address, c.State, strconv.Itoa(c.InFlight), ejected, c.Verdict, cmdutil.OrDash(strings.Join(c.Why, "; ")))
+	}
+	return t.Print(w)
+}

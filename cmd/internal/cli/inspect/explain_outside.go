@@ -1,0 +1,187 @@
+package inspect
+
+import (
+	"fmt"
+	"io"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"holon/cmd/internal/admin"
+	"holon/cmd/internal/cli/cmdutil"
+	"holon/cmd/internal/program"
+	"holon/cmd/internal/settings"
+	"holon/cmd/internal/terminal"
+	"holon/modules/gateway/gatewayfx"
+)
+
+// outsideRoute is a route to a service outside, with what a running gateway makes of its instances.
+type outsideRoute struct {
+	gatewayfx.RouteState
+	// Node is the gateway that was asked, "" for none; then the state of instances is that of a beginning.
+	Node string `json:"node,omitempty"`
+	// Stale says that the gateway has no route of that name, or another one: its configuration was changed and not reloaded.
+	Stale bool `json:"stale,omitempty"`
+	// Pulled are the versions that the gateway has pulled.
+	Pulled admin.Pulls `json:"pulled,omitempty"`
+}
+
+// fetchRouteState fills in what a running gateway knows of the route.
+func fetchRouteState(c *cobra.Command, e program.Environment, t *cmdutil.NodeFinder, s *settings.Settings, r *outsideRoute) error {
+	if t.AdminAddr == "" && t.NodeName == "" && program.Lookup(e.Env, settings.AdminVariable) == "" {
+		recorded, err := admin.RecordedNodes(e.Program, s.Config.Data.Dir)
+		if err != nil {
+			return err
+		}
+		if len(admin.Alive(c.Context(), recorded)) == 0 {
+			return admin.Hanging(recorded)
+		}
+	}
+	n, l, err := fetchGatewayRoutes(c, e, t)
+	if err != nil {
+		return err
+	}
+	r.Node, r.Stale = n.Name, true
+	for _, running := range l.Items {
+		if running.Name == r.Name && running.Path == r.Path {
+			r.RouteState, r.Stale, r.Pulled = running, false, l.Pulled.OfRoute(running)
+		}
+	}
+	return nil
+}
+
+// matchGatewayRoute asks a running gateway which route takes a request. asked is false if none runs, or if it is too old to say.
+func matchGatewayRoute(c *cobra.Command, e program.Environment, t *cmdutil.NodeFinder, method, host, path string) (route *gatewayfx.RouteState, asked bool) {
+	t.Modules = []string{"gateway"}
+	var m admin.RouteMatch
+	_, err := t.Get(c, e, "/routes/match?"+url.Values{"method": {method}, "host": {host}, "path": {path}}.Encode(), &m)
+	return m.Route, err == nil
+}
+
+// fetchGatewayRoutes are those of a gateway that runs.
+func fetchGatewayRoutes(c *cobra.Command, e program.Environment, t *cmdutil.NodeFinder) (n admin.Target, l admin.RouteList, err error) {
+	t.Modules = []string{"gateway"}
+	if n, err = t.Find(c, e, true); err != nil {
+		return n, l, err
+	}
+	return n, l, n.Look(c.Context(), "/routes", &l)
+}
+
+// routesElsewhere are the routes that a running gateway has and the configuration at hand has not, in words; "" for none, or where
+// nobody can be asked.
+func routesElsewhere(c *cobra.Command, e program.Environment, t *cmdutil.NodeFinder, own []gatewayfx.RouteState) string {
+	n, l, err := fetchGatewayRoutes(c, e, t)
+	if err != nil {
+		return ""
+	}
+	var names []string
+	for _, r := range l.Items {
+		if !slices.ContainsFunc(own, func(o gatewayfx.RouteState) bool { return o.Name == r.Name && o.Path == r.Path }) {
+			names = append(names, r.Name+" ("+r.Path+")")
+		}
+	}
+	if len(names) == 0 {
+		return ""
+	}
+	return fmt.Sprintf("the gateway on node %s has routes that are not in this configuration: %s", n.Name, strings.Join(names, ", "))
+}
+
+func (r *outsideRoute) writeTo(w io.Writer, request, dataDir string, now time.Time) error {
+	by := "route " + r.Name + " (gateway.routes)"
+	if r.Own {
+		by = "module " + r.Name + ", which is a handler"
+	}
+	fmt.Fprintf(w, "%s is taken by %s, %s\n", request, by, r.Path)
+	t := terminal.NewTable()
+	if r.GRPC {
+		t.Row("  protocol", "gRPC: other requests get 415")
+	}
+	t.Row("  who may", r.whoMay())
+	t.Row("  rate limit", orNone(r.RateLimit))
+	t.Row("  priority", r.Priority)
+	if r.Module != "" {
+		t.Row("  goes to", "module "+r.Module+", by its own route: holon explain shows where, with the path that is sent on")
+		return t.Print(w)
+	}
+	if err := t.Print(w); err != nil {
+		return err
+	}
+	switch {
+	case r.Node == "":
+		fmt.Fprintf(w, "\nno gateway runs in %s, so the state of the instances is unknown\n", dataDir)
+	case r.Stale:
+		fmt.Fprintf(w, "\nthe gateway on node %s does not have this route yet\n  → holon routes reload\n", r.Node)
+	default:
+		fmt.Fprintf(w, "\ninstances, as node %s (a gateway) sees them\n", r.Node)
+	}
+	defer cmdutil.WritePulledVersions(w, r.Node, r.Pulled)
+	if len(r.Instances) == 0 && r.Node != "" {
+		_, err := fmt.Fprintf(w, "  nobody: %s\n", r.Why)
+		return err
+	}
+	if r.Node == "" {
+		return nil
+	}
+	i := terminal.NewTable("  INSTANCE", "VERSION", "SHARE", "IN FLIGHT", "FAILURES", "BREAKER", "TAKEN")
+	for _, in := range r.Instances {
+		i.Row("  "+in.Address, cmdutil.OrDash(in.Version), strconv.Itoa(in.Weight), strconv.Itoa(in.InFlight), strconv.Itoa(in.Failures),
+			cmdutil.BreakerText(in.Breaker, in.Until, now), r.taken(in, now))
+	}
+	return i.Print(w)
+}
+
+// whoMay says who may ask.
+func (r *outsideRoute) whoMay() string {
+	switch {
+	case r.Auth == "none":
+		return "everybody"
+	case r.Module != "":
+		return "as the module's own route says"
+	}
+	who := "clients with a valid token, or with an API key of scope " + r.Scope
+	if len(r.Roles) > 0 {
+		who += "; one of the roles " + strings.Join(r.Roles, ", ")
+	}
+	if len(r.Scopes) > 0 {
+		who += "; the scopes " + strings.Join(r.Scopes, ", ")
+	}
+	return who
+}
+
+func orNone(s string) string {
+	if s == "" {
+		return "none"
+	}
+	return s
+}
+
+// taken says in a word or two whether an instance gets requests.
+func (r *outsideRoute) taken(in gatewayfx.Instance, now time.Time) string {
+	direct := slices.ContainsFunc(r.Instances, func(own gatewayfx.Instance) bool { return own.Here && !own.Last })
+	switch {
+	case in.Here && !in.Last:
+		return "always, and directly"
+	case direct:
+		return "never, while the module works on the gateway's node"
+	case in.Pulled:
+		return "last: its version is pulled"
+	case in.Away:
+		return "last: it cannot be reached"
+	case in.Last && r.Handler:
+		return "last: it fails its checks or drains"
+	case in.Last:
+		return "last: it fails the registry's checks"
+	case in.Weight == 0:
+		return "never: its version has weight 0"
+	case in.Until.After(now):
+		return "last: it has failed too often"
+	case !in.Until.IsZero():
+		return "one request at a time, as a trial"
+	default:
+		return "first"
+	}
+}

@@ -1,0 +1,39 @@
+package inspect
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/spf13/cobra"
+
+	"holon/cmd/internal/admin"
+	"holon/cmd/internal/cli/cmdutil"
+	"holon/cmd/internal/program"
+	"holon/cmd/internal/terminal/exit"
+)
+
+func NewHealth(e program.Environment) *cobra.Command {
+	var t cmdutil.NodeFinder
+	c := &cobra.Command{
+		Use: "health", Short: "ask a node whether it is ready; exit 0 when it is", Args: cobra.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error {
+			var r admin.Readyz
+			n, err := t.Get(c, e, "/readyz", &r)
+			if err != nil {
+				return err
+			}
+			if r.Status != "ready" {
+				text := fmt.Sprintf("node %s is %s", n.Name, r.Status)
+				for _, module := range slices.Sorted(maps.Keys(r.Faults)) {
+					text += fmt.Sprintf("\n  %s: %s", module, r.Faults[module])
+				}
+				return exit.Errorf("", "%s", text)
+			}
+			_, err = fmt.Fprintf(c.OutOrStdout(), "node %s is ready\n", n.Name)
+			return err
+		},
+	}
+	t.AddFlags(c)
+	return c
+}

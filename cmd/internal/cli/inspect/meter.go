@@ -1,0 +1,158 @@
+package inspect
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"holon/cmd/internal/admin"
+	"holon/cmd/internal/cli/cmdutil"
+	"holon/cmd/internal/program"
+	"holon/cmd/internal/terminal"
+	"holon/cmd/internal/terminal/exit"
+)
+
+func NewMeter(e program.Environment) *cobra.Command {
+	var at cmdutil.NodeFinder
+	var output terminal.Format
+	var apart []string
+	var rtt time.Duration
+	c := &cobra.Command{
+		Use: "meter [ROUTE]", Short: "show the calls between modules that each route makes, and forecast its time after a split",
+		Long: "meter shows what the latest requests of each route have called, on all gateways of the cluster: how many calls between modules,\n" +
+			"how many of them in a row, and which modules must be up. It names calls in a loop and cycles between modules, and forecasts\n" +
+			"each route's median time with the modules on other nodes. With a route, such as 'GET /orders/{id}', it shows its tree of calls.",
+		Example: "  holon meter\n  holon meter --apart order --rtt 5ms\n  holon meter POST /orders",
+		Args:    cobra.MaximumNArgs(2), // a route without quotes is two
+		RunE: func(c *cobra.Command, args []string) error {
+			route := strings.Join(args, " ")
+			if len(apart) > 0 && len(args) > 0 && e.Program.Has(args[0]) { // also the pattern of a module that is an http.Handler
+				return exit.Misuse(c, fmt.Sprintf("%s is a module: join the modules of --apart with commas, or name a route with its method", args[0]))
+			}
+			n, err := at.Find(c, e, true)
+			if err != nil {
+				return err
+			}
+			var m admin.Meter
+			err = n.Look(c.Context(), "/meter?"+url.Values{"apart": apart, "rtt": {rtt.String()}, "route": {route}}.Encode(), &m)
+			refusal, refused := errors.AsType[*admin.Refusal](err)
+			switch {
+			case refused && refusal.TooOld():
+				return exit.Errorf("upgrade it, or name another node with --node or --admin", "node %s runs an older release, which has no meter", n.Name)
+			case refused && refusal.Code == admin.BadForecast:
+				return exit.Misuse(c, err.Error())
+			case err != nil:
+				return err
+			case output == "json":
+				err = terminal.PrintJSON(c, m)
+			default:
+				err = writeMeter(c.OutOrStdout(), m, route != "")
+			}
+			if err == nil && len(m.Routes) == 0 && len(m.Missing) > 0 {
+				return exit.Errorf("holon members lists the nodes, their state and their release", "there is nothing to show without the gateways that are left out")
+			}
+			return err
+		},
+	}
+	at.AddFlags(c)
+	output.AddTo(c)
+	c.Flags().StringArrayVar(&apart, "apart", nil, program.ApartHelp)
+	c.Flags().DurationVar(&rtt, "rtt", admin.DefaultRTT, "round-trip time between nodes in the forecast")
+	return c
+}
+
+func writeMeter(w io.Writer, m admin.Meter, trees bool) error {
+	for _, g := range m.Missing {
+		cmdutil.WriteMissingNodes(w, []cmdutil.MissingNode{{Node: g.Node, Why: g.Why}})
+	}
+	if len(m.Routes) == 0 {
+		if len(m.Missing) == 0 {
+			fmt.Fprintln(w, "no route has had a request since the gateway started; send some, for example with your tests, and ask again")
+		}
+		return nil
+	}
+	t := terminal.NewTable("ROUTE", "REQUESTS", "CALLS", "IN A ROW", "NOW", "FORECAST", "NEEDS")
+	for _, r := range m.Routes {
+		requests := strconv.FormatUint(r.Requests, 10)
+		if r.Failing {
+			requests += " failed"
+		}
+		t.Row(r.Route, requests, countText(r.Calls), countText(r.InARow), cmdutil.ShortDuration(r.Took), cmdutil.ShortDuration(r.Forecast), needsText(r.Needs))
+	}
+	if err := t.Print(w); err != nil {
+		return err
+	}
+	var nodes []string
+	for _, modules := range m.Placement {
+		nodes = append(nodes, strings.Join(modules, ","))
+	}
+	fmt.Fprintf(w, "\nforecast for %s, with a round trip of %s between nodes\n", strings.Join(nodes, " | "), m.RTT)
+	for _, r := range m.Routes {
+		if len(r.Unseen) > 0 {
+			fmt.Fprintf(w, "!! %s may make more calls: an older release of %s did not report its own\n", r.Route, strings.Join(r.Unseen, ", "))
+		}
+		if trees {
+			if err := writeTree(w, r); err != nil {
+				return err
+			}
+		}
+	}
+	for _, l := range m.Loops {
+		fmt.Fprintf(w, "\nloop: %s\n  %s\n", l.Text, l.Advice)
+	}
+	for _, c := range m.Cycles {
+		fmt.Fprintf(w, "\ncycle: %s\n  %s\n", c.Text, c.Advice)
+	}
+	return nil
+}
+
+func countText(n admin.MeterCount) string {
+	if n.Most > n.Median {
+		return fmt.Sprintf("%d (max %d)", n.Median, n.Most)
+	}
+	return strconv.Itoa(n.Median)
+}
+
+// needsText lists the modules, first those that a route always needs.
+func needsText(needs []admin.MeterNeed) string {
+	var always, others []string
+	for _, n := range needs {
+		if n.When == admin.NeedAlways {
+			always = append(always, n.Module)
+		} else {
+			others = append(others, n.Module+" ("+n.When+")")
+		}
+	}
+	return cmdutil.OrDash(strings.Join(slices.Concat(always, others), ", "))
+}
+
+// writeTree shows the calls of a request on a line of time.
+func writeTree(w io.Writer, r admin.MeterRoute) error {
+	if len(r.Tree) == 0 {
+		_, err := fmt.Fprintf(w, "\n%s made no calls\n", r.Route)
+		return err
+	}
+	fmt.Fprintf(w, "\n%s, the request with the most calls:\n", r.Route)
+	last := slices.MaxFunc(r.Tree, func(a, b admin.MeterCall) int { return cmp.Compare(a.Start+a.Took, b.Start+b.Took) })
+	t := terminal.NewTable("CALL", "CALLER", "TOOK", "ANSWER", "NOW", "FORECAST", "WHEN", "")
+	place := map[bool]string{false: "local", true: "remote"}
+	for _, c := range r.Tree {
+		name := strings.Repeat("  ", c.Level) + c.Method
+		if c.Times > 1 {
+			name += fmt.Sprintf(" ×%d", c.Times)
+		}
+		if c.Parallel {
+			name += " (parallel)"
+		}
+		t.Row(name, c.Caller, cmdutil.ShortDuration(c.Took), c.Code, place[c.Remote], place[c.Crosses], bar(c.Start, c.Took, last.Start+last.Took), c.Site)
+	}
+	return t.Print(w)
+}

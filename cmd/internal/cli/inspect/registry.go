@@ -1,0 +1,91 @@
+package inspect
+
+import (
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"holon/cmd/internal/admin"
+	"holon/cmd/internal/cli/cmdutil"
+	"holon/cmd/internal/program"
+	"holon/cmd/internal/terminal"
+	"holon/cmd/internal/terminal/exit"
+	"holon/modules/registry"
+)
+
+func NewRegistry(e program.Environment) *cobra.Command {
+	return cmdutil.Group(&cobra.Command{Use: "registry", Short: "list registered services and modules, and their health"},
+		newRegistryLs(e), newRegistryRelease(e))
+}
+
+func newRegistryLs(e program.Environment) *cobra.Command {
+	var at cmdutil.NodeFinder
+	var output terminal.Format
+	c := &cobra.Command{
+		Use: "ls", Short: "list all instances of modules and registered services, with their health", Args: cobra.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error {
+			var l admin.Catalogue
+			if _, err := at.Get(c, e, "/catalogue", &l); err != nil {
+				return err
+			}
+			if output == "json" {
+				return terminal.PrintJSON(c, l.Services)
+			}
+			return writeInstances(c.OutOrStdout(), l.Services)
+		},
+	}
+	at.AddFlags(c)
+	output.AddTo(c)
+	return c
+}
+
+func writeInstances(w io.Writer, services []registry.Listing) error {
+	t := terminal.NewTable("SERVICE", "KIND", "INSTANCE", "VERSION", "ADDRESS", "STATE", "HEALTH", "TAGS")
+	for _, s := range services {
+		for _, i := range s.Instances {
+			id := i.ID
+			if i.Node != "" {
+				id = i.Node
+			}
+			health := i.Health.Status
+			if i.Health.Reason != "" && health == registry.Failing {
+				health += ": " + i.Health.Reason
+			}
+			t.Row(s.Name, i.Kind, id, cmdutil.OrDash(i.Version), cmdutil.OrDash(i.Address), i.State, health, cmdutil.OrDash(strings.Join(i.Tags, ",")))
+		}
+	}
+	return t.Print(w)
+}
+
+func newRegistryRelease(e program.Environment) *cobra.Command {
+	at := cmdutil.NodeFinder{Modules: []string{"registry"}}
+	c := &cobra.Command{
+		Use: "release", Short: "remove overdue instances that the registry keeps because so many failed at once",
+		Long: "If most instances miss their heartbeats at once, the cause is probably the network. The registry then keeps all of them.\n" +
+			"release tells all registry nodes that the overdue instances are really gone, and removes them.",
+		Args: cobra.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error {
+			var r registry.Released
+			if err := at.Post(c, e, "/registry/release", nil, &r); err != nil {
+				return err
+			}
+			for _, name := range slices.Sorted(maps.Keys(r.Ended)) {
+				fmt.Fprintf(c.OutOrStdout(), "%s ended on node %s\n", terminal.Counted(r.Ended[name], "lease", "leases"), name)
+			}
+			if len(r.Unasked) == 0 {
+				return nil
+			}
+			var texts []string
+			for _, name := range slices.Sorted(maps.Keys(r.Unasked)) {
+				texts = append(texts, name+": "+r.Unasked[name])
+			}
+			return exit.Errorf("repeat the command when they can be reached", "some registry nodes did not get the command\n  %s", strings.Join(texts, "\n  "))
+		},
+	}
+	at.AddFlags(c)
+	return c
+}

@@ -1,0 +1,177 @@
+package inspect
+
+import (
+	"fmt"
+	"io"
+	"net/url"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"holon/cmd/internal/admin"
+	"holon/cmd/internal/cli/cmdutil"
+	"holon/cmd/internal/program"
+	"holon/cmd/internal/terminal"
+	"holon/cmd/internal/terminal/exit"
+	"holon/transport/web"
+)
+
+func NewRequests(e program.Environment) *cobra.Command {
+	var at cmdutil.NodeFinder
+	var output terminal.Format
+	var failedOnly, slowOnly, refusedOnly bool
+	var route string
+	var limit int
+	c := &cobra.Command{
+		Use: "requests [TRACE]", Short: "show the failed, slow and refused requests of the last minutes, and where their time went",
+		Long: "requests shows what a gateway node remembers: the last 200 requests that failed (a status of 500 or more, 408, 429, 499, or\n" +
+			"an incomplete answer), the last 200 that were slow (gateway.slow_request), and the last 200 whose token or API key was refused,\n" +
+			"each for 15 minutes. With the trace id from an error or a log line it shows that request with all its calls, and why it failed.",
+		Example: "  holon requests --failed\n  holon requests 4f1d6f0c53f3a1c7a1c9f0f4c3b2a190",
+		Args:    cobra.MaximumNArgs(1),
+		RunE: func(c *cobra.Command, args []string) error {
+			q := url.Values{"limit": {strconv.Itoa(limit)}}
+			switch {
+			case limit < 1 || limit > admin.MaxRows:
+				return exit.Misuse(c, fmt.Sprintf("--limit must be from 1 to %d, not %d", admin.MaxRows, limit))
+			case failedOnly && slowOnly, failedOnly && refusedOnly, slowOnly && refusedOnly:
+				return exit.Misuse(c, "--failed, --slow and --refused are kinds of requests; name one, or none for all")
+			case failedOnly:
+				q.Set("kind", web.Failed)
+			case slowOnly:
+				q.Set("kind", web.Slow)
+			case refusedOnly:
+				q.Set("kind", web.Refused)
+			}
+			if route != "" {
+				q.Set("route", route)
+			}
+			if len(args) == 1 {
+				q.Set("trace_id", args[0])
+			}
+			n, err := at.Find(c, e, true)
+			if err != nil {
+				return err
+			}
+			var l admin.RequestList
+			if err := cmdutil.GetWithToken(n, c, "/requests?"+q.Encode(), &l); err != nil {
+				return err
+			}
+			switch {
+			case output == "json":
+				return terminal.PrintJSON(c, l)
+			case len(l.Items) == 0 && len(args) == 1:
+				return exit.Errorf("look in its log: grep trace_id="+args[0]+"   (all that are kept: holon requests)",
+					"node %s has no request with trace %s: it keeps only failed (5xx, 408, 429, 499, incomplete) and slow ones, and refused tokens, for 15 minutes", n.Name, args[0])
+			case len(l.Items) == 0:
+				_, err := fmt.Fprintf(c.OutOrStdout(), "no such requests on node %s in the last minutes\n", n.Name)
+				return err
+			case len(args) == 1:
+				return writeRequest(c.OutOrStdout(), l.Items[0])
+			default:
+				return writeRequests(c.OutOrStdout(), l.Items)
+			}
+		},
+	}
+	at.AddFlags(c)
+	output.AddTo(c)
+	c.Flags().BoolVar(&failedOnly, "failed", false, "only those that failed")
+	c.Flags().BoolVar(&slowOnly, "slow", false, "only those that were slow and did not fail")
+	c.Flags().BoolVar(&refusedOnly, "refused", false, "only those whose token or API key was refused")
+	c.Flags().StringVar(&route, "route", "", "only those of this route, such as /orders/{id}")
+	c.Flags().IntVar(&limit, "limit", admin.DefaultRows, fmt.Sprintf("how many, up to %d", admin.MaxRows))
+	return c
+}
+
+func writeRequests(w io.Writer, list []web.Request) error {
+	t := terminal.NewTable("TIME", "METHOD", "ROUTE", "STATUS", "CODE", "TOOK", "MOST OF IT IN", "TRACE")
+	for _, r := range list {
+		t.Row(terminal.Stamp(r.Time), r.Method, r.Route, statusText(r.Status), cmdutil.OrDash(r.Code), cmdutil.ShortDuration(r.Took), longest(r), r.TraceID)
+	}
+	return t.Print(w)
+}
+
+// longest names what took most of a request's time: its client or a call.
+func longest(r web.Request) string {
+	if client := r.Waited + r.Read; client > r.Took/2 {
+		return "the client " + cmdutil.ShortDuration(client)
+	}
+	most := -1
+	for i, call := range r.Calls {
+		if most < 0 || call.Took > r.Calls[most].Took {
+			most = i
+		}
+	}
+	if most < 0 {
+		return terminal.Dash
+	}
+	return r.Calls[most].Method + " " + cmdutil.ShortDuration(r.Calls[most].Took)
+}
+
+// writeRequest shows one request and its calls on a line of time.
+func writeRequest(w io.Writer, r web.Request) error {
+	t := terminal.NewTable()
+	for _, row := range [][2]string{
+		{"request", r.Method + " " + r.Path}, {"route", r.Route}, {"at", r.Time.UTC().Format(time.RFC3339Nano)},
+		{"status", statusText(r.Status)}, {"code", cmdutil.OrDash(r.Code)}, {"why", r.Why}, {"took", tookText(r)}, {"user", cmdutil.OrDash(r.Subject)},
+		{"trace", r.TraceID}, {"request id", r.RequestID},
+	} {
+		if row[1] != "" {
+			t.Row(row[0], row[1])
+		}
+	}
+	if err := t.Print(w); err != nil {
+		return err
+	}
+	if len(r.Calls) == 0 {
+		_, err := fmt.Fprintln(w, "\nit made no calls")
+		return err
+	}
+	fmt.Fprintln(w)
+	t = terminal.NewTable("CALL", "AFTER", "TOOK", "ANSWER", "WHEN")
+	for _, c := range r.Calls {
+		t.Row(c.Method, cmdutil.ShortDuration(c.Start), cmdutil.ShortDuration(c.Took), c.Code, bar(c.Start, c.Took, r.Took))
+	}
+	if err := t.Print(w); err != nil {
+		return err
+	}
+	if r.MoreCalls > 0 {
+		fmt.Fprintf(w, "and %s\n", terminal.Counted(r.MoreCalls, "more call", "more calls"))
+	}
+	return nil
+}
+
+// barWidth is how many characters stand for the whole time of a request.
+const barWidth = 40
+
+// bar draws a part of the whole: where it began and how long it was.
+func bar(start, took, whole time.Duration) string {
+	if whole <= 0 {
+		return ""
+	}
+	at := func(d time.Duration) int { return int(min(max(float64(d)/float64(whole), 0), 1) * barWidth) }
+	from := min(at(start), barWidth-1)
+	to := max(at(start+took), from+1)
+	return strings.Repeat("·", from) + strings.Repeat("█", to-from) + strings.Repeat("·", barWidth-to)
+}
+
+// tookText tells of a client that took its time.
+func tookText(r web.Request) string {
+	text := cmdutil.ShortDuration(r.Took)
+	if r.Waited > 0 {
+		text += ", of which " + cmdutil.ShortDuration(r.Waited) + " until the body had arrived"
+	}
+	if r.Read > r.Took/10 { // any answer takes a moment to write
+		text += ", and " + cmdutil.ShortDuration(r.Read) + " until the client had received the answer"
+	}
+	return text
+}
+
+func statusText(code int) string {
+	if code == 0 {
+		return terminal.Dash
+	}
+	return strconv.Itoa(code)
+}

@@ -1,0 +1,56 @@
+package inspect
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"holon/transport/contract"
+	"holon/transport/web"
+)
+
+// TestSlowClientsAreNamed where a request took its time because its client did.
+func TestSlowClientsAreNamed(t *testing.T) {
+	t.Parallel()
+	r := web.Request{Method: "GET", Route: "shop", Path: "/shop/file", Status: 200, Took: 19 * time.Second, Waited: time.Second, Read: 17 * time.Second,
+		Calls: []contract.Call{{Method: "user.exists", Took: time.Second}}}
+	var out strings.Builder
+	require.NoError(t, writeRequests(&out, []web.Request{r}))
+	require.Contains(t, out.String(), "19s   the client 18s")
+	out.Reset()
+	require.NoError(t, writeRequest(&out, r))
+	require.Contains(t, out.String(), "19s, of which 1s until the body had arrived, and 17s until the client had received the answer\n")
+	r.Read = 0
+	require.Equal(t, "user.exists 1s", longest(r))
+}
+
+func TestWriteRequest(t *testing.T) {
+	t.Parallel()
+	var out strings.Builder
+	require.NoError(t, writeRequest(&out, web.Request{
+		Time: time.Date(2026, 11, 23, 5, 6, 7, 0, time.UTC), Kind: web.Failed, Method: "POST", Route: "/orders", Path: "/orders",
+		Status: 504, Code: "deadline_exceeded", Why: "the work was not done", Took: 10 * time.Second, TraceID: "4bf9", RequestID: "01a2", Subject: "ada",
+		Calls: []contract.Call{
+			{Method: "user.exists", Place: "local", Start: time.Millisecond, Took: 2500 * time.Millisecond, Code: "ok"},
+			{Method: "order.place", Place: "local", Start: 2501 * time.Millisecond, Took: 7499 * time.Millisecond, Code: "deadline_exceeded"},
+		}, MoreCalls: 1,
+	}))
+	require.Equal(t, `request     POST /orders
+route       /orders
+at          2026-11-23T05:06:07Z
+status      504
+code        deadline_exceeded
+why         the work was not done
+took        10s
+user        ada
+trace       4bf9
+request id  01a2
+
+CALL         AFTER  TOOK  ANSWER             WHEN
+user.exists  1ms    2.5s  ok                 ██████████······························
+order.place  2.5s   7.5s  deadline_exceeded  ··········██████████████████████████████
+and 1 more call
+`, out.String())
+}

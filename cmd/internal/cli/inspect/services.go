@@ -1,0 +1,104 @@
+package inspect
+
+import (
+	"fmt"
+	"io"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"holon/cmd/internal/admin"
+	"holon/cmd/internal/cli/cmdutil"
+	"holon/cmd/internal/program"
+	"holon/cmd/internal/terminal"
+)
+
+// serviceList is what `holon services -o json` prints.
+type serviceList struct {
+	Asked    string    `json:"asked"`
+	Services []service `json:"services"`
+}
+
+// service is a module and where it runs; Instances is empty for one that runs nowhere.
+type service struct {
+	Name      string            `json:"name"`
+	Instances []serviceInstance `json:"instances"`
+}
+
+type serviceInstance struct {
+	Node    string `json:"node"`
+	Boot    string `json:"boot"`
+	Address string `json:"address"`
+	Major   int    `json:"major"`
+	State   string `json:"state"`
+	// Place is local for the node that was asked, remote for others.
+	Place string `json:"place"`
+}
+
+func NewServices(e program.Environment) *cobra.Command {
+	var at cmdutil.NodeFinder
+	var output terminal.Format
+	c := &cobra.Command{
+		Use: "services", Short: "show the modules and the nodes they run on",
+		Long: "services shows on which nodes of the cluster each module runs, as a running node sees it. To see which of them gets\n" +
+			"a request, use: holon explain METHOD PATH",
+		Args: cobra.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error {
+			var l admin.MemberList
+			if _, err := at.Get(c, e, "/members", &l); err != nil {
+				return err
+			}
+			s := servicesOf(l, e.Program.Names())
+			if output == "json" {
+				return terminal.PrintJSON(c, s)
+			}
+			return s.writeTo(c.OutOrStdout())
+		},
+	}
+	at.AddFlags(c)
+	output.AddTo(c)
+	return c
+}
+
+// servicesOf turns the nodes around: the modules this binary has and those that others run, sorted.
+func servicesOf(l admin.MemberList, known []string) serviceList {
+	found := make(map[string][]serviceInstance)
+	for _, name := range known {
+		found[name] = []serviceInstance{}
+	}
+	for _, m := range l.Nodes {
+		for _, module := range m.Modules {
+			in := serviceInstance{Node: m.Node, Boot: m.Boot, Address: m.Address, Major: module.Major, State: module.State, Place: "remote"}
+			if in.Node == l.Asked {
+				in.Place = "local"
+			}
+			// A node's word about itself is about all of its modules, unless that is that it is ready.
+			if m.State != "ready" {
+				in.State = m.State
+			}
+			found[module.Name] = append(found[module.Name], in)
+		}
+	}
+	out := serviceList{Asked: l.Asked, Services: []service{}}
+	for name, instances := range found {
+		out.Services = append(out.Services, service{name, instances})
+	}
+	slices.SortFunc(out.Services, func(a, b service) int { return strings.Compare(a.Name, b.Name) })
+	return out
+}
+
+func (s serviceList) writeTo(w io.Writer) error {
+	fmt.Fprintf(w, "as node %s sees it\n\n", s.Asked)
+	t := terminal.NewTable("SERVICE", "MAJOR", "NODE", "PLACE", "ADDRESS", "STATE")
+	for _, service := range s.Services {
+		if len(service.Instances) == 0 {
+			t.Row(service.Name, terminal.Dash, "nobody", terminal.Dash, terminal.Dash, terminal.Dash)
+		}
+		for _, in := range service.Instances {
+			t.Row(service.Name, strconv.Itoa(in.Major), in.Node, in.Place, in.Address, in.State)
+		}
+	}
+	return t.Print(w)
+}

@@ -1,0 +1,204 @@
+package inspect
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"os"
+	"os/signal"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"holon/cmd/internal/admin"
+	"holon/cmd/internal/cli/cmdutil"
+	"holon/cmd/internal/program"
+	"holon/cmd/internal/terminal"
+	"holon/cmd/internal/terminal/exit"
+)
+
+func NewTop(e program.Environment) *cobra.Command {
+	var at cmdutil.NodeFinder
+	var output terminal.Format
+	var once bool
+	every := time.Second
+	c := &cobra.Command{
+		Use: "top", Short: "show what the cluster does now: its nodes, requests, calls and events",
+		Long: "top shows the nodes of the cluster with their modules, and how many requests, calls and events go between the modules in a\n" +
+			"second. It draws a screen each second until Ctrl-C. With -o json it prints an object in a line instead.",
+		Example: "  holon top\n  holon top --once\n  holon top -n 5s -o json",
+		Args:    cobra.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error {
+			if every < time.Second {
+				return exit.Misuse(c, fmt.Sprintf("--interval must be at least 1s, not %s: nodes are asked once a second", every))
+			}
+			ctx, stop := signal.NotifyContext(c.Context(), os.Interrupt)
+			defer stop()
+			var p admin.Pulse
+			n, err := at.Get(c, e, "/pulse", &p)
+			if err != nil {
+				return err
+			}
+			c.SetContext(ctx)
+			screen := newScreen(e.Out, c.OutOrStdout(), e.Program.Name)
+			tick := time.NewTicker(every)
+			defer tick.Stop()
+			for {
+				if output == "json" {
+					err = json.NewEncoder(c.OutOrStdout()).Encode(p)
+				} else {
+					err = screen.show(func(width int) []string { return topLines(p, time.Now(), width) })
+				}
+				if err != nil || once {
+					return err
+				}
+				if n, err = nextPulse(c, e, &at, n, &p, tick.C); err != nil {
+					return nil //nolint:nilerr // Ctrl-C is how it ends
+				}
+			}
+		},
+	}
+	at.AddFlags(c)
+	output.AddTo(c)
+	c.Flags().DurationVarP(&every, "interval", "n", every, "how long to wait between two screens")
+	c.Flags().BoolVar(&once, "once", false, "print one screen and end")
+	return c
+}
+
+// nextPulse waits for its time and asks again. When the node does not answer, another one of the data dir is asked, and the last pulse
+// says so while there is none. It returns an error when the context ends.
+func nextPulse(c *cobra.Command, e program.Environment, at *cmdutil.NodeFinder, n admin.Target, p *admin.Pulse, tick <-chan time.Time) (admin.Target, error) {
+	ctx := c.Context()
+	select {
+	case <-ctx.Done():
+		return n, ctx.Err()
+	case <-tick:
+	}
+	var now admin.Pulse
+	err := n.Look(ctx, "/pulse", &now)
+	if err != nil && at.NodeName == "" && at.AdminAddr == "" {
+		if other, lost := at.Find(c, e, true); lost == nil {
+			n = other
+			err = n.Look(ctx, "/pulse", &now)
+		}
+	}
+	if err == nil {
+		*p = now
+	} else {
+		p.Rows, p.Lines, p.Moves = []admin.PulseRow{}, []admin.PulseLine{}, nil // they would look as if they were of now
+		p.Troubles = []admin.PulseTrouble{{Text: "node " + n.Name + " does not answer; still trying"}}
+	}
+	return n, ctx.Err()
+}
+
+// topLines are a screen: what there is in all, what is wrong, the nodes, and what goes between their modules. The last two stand beside
+// each other where the width, 0 for any, has room.
+func topLines(p admin.Pulse, now time.Time, width int) []string {
+	nodes, requests, failed := 0, 0.0, 0.0
+	for _, r := range p.Rows {
+		if r.State != admin.StateLost {
+			nodes += r.Nodes
+		}
+	}
+	for _, l := range p.Lines {
+		if l.Kind == admin.LineHTTP {
+			requests, failed = requests+l.PerSecond, failed+l.Failed
+		}
+	}
+	out := []string{fmt.Sprintf("cluster %.8s   %s   %s requests/s   %s failed/s   %s",
+		cmdutil.OrDash(p.Cluster), terminal.Counted(nodes, "node", "nodes"), cmdutil.RoundedRate(requests), cmdutil.RoundedRate(failed), now.Format(time.TimeOnly))}
+	if len(p.Rows) == 0 { // nothing is known
+		out[0] = fmt.Sprintf("cluster %.8s   %s", cmdutil.OrDash(p.Cluster), now.Format(time.TimeOnly))
+	}
+	for _, t := range p.Troubles {
+		line := "! " + t.Text
+		if !t.Since.IsZero() {
+			line += " (" + terminal.Ago(t.Since, now) + ")"
+		}
+		if t.Command != "" {
+			line += "   " + t.Command
+		}
+		out = append(out, folded(terminal.Printable(line), width)...)
+	}
+	for _, m := range p.Moves {
+		out = append(out, folded(terminal.Printable(m), width)...)
+	}
+	out = append(out, "")
+	left, right := topNodes(p.Rows, now), topTraffic(p.Lines)
+	if len(right) < 2 {
+		return append(out, left...)
+	}
+	if side := beside(left, right); width == 0 || longestOf(side) <= width {
+		return append(out, side...)
+	}
+	return append(append(append(out, left...), ""), right...)
+}
+
+func topNodes(rows []admin.PulseRow, now time.Time) []string {
+	t := terminal.NewTable("NODE", "STATE", "MODULES")
+	for _, r := range rows {
+		name, state := r.ID, r.State
+		if r.Nodes > 1 {
+			name += fmt.Sprintf(" ×%d", r.Nodes)
+		}
+		if !r.Since.IsZero() {
+			state += " " + terminal.Ago(r.Since, now)
+		}
+		if r.Why != "" {
+			state += ", " + r.Why
+		}
+		names := make([]string, len(r.Modules))
+		for i, m := range r.Modules {
+			if names[i] = m.Name; m.State != r.State && r.State == "ready" {
+				names[i] += " (" + m.State + ")"
+			}
+		}
+		t.Row(name, state, cmdutil.OrDash(strings.Join(names, " ")))
+	}
+	return t.Lines()
+}
+
+// flow is what goes from one module to another, on all nodes.
+type flow struct{ from, to, place string }
+
+// topTraffic sums up the lines of all nodes by module.
+func topTraffic(lines []admin.PulseLine) []string {
+	var order []flow
+	sums := make(map[flow]*admin.PulseLine)
+	for _, l := range lines {
+		if l.Kind == admin.LineHTTP {
+			continue
+		}
+		f := flow{cmdutil.ModuleOfEndpoint(l.From), "→ " + cmdutil.ModuleOfEndpoint(l.To), l.Place}
+		if l.Kind == admin.LineEvent {
+			f.to = "⇢ " + cmp.Or(l.Subscriber, cmdutil.ModuleOfEndpoint(l.To)) // an inlet's line has no subscriber
+		}
+		sum := sums[f]
+		if sum == nil {
+			sum = &admin.PulseLine{Kind: l.Kind}
+			sums[f], order = sum, append(order, f)
+		}
+		if all := sum.PerSecond + l.PerSecond; all > 0 {
+			sum.Mean = (sum.Mean*sum.PerSecond + l.Mean*l.PerSecond) / all
+		}
+		sum.PerSecond, sum.Failed = sum.PerSecond+l.PerSecond, sum.Failed+l.Failed
+		sum.Waiting, sum.Open, sum.Parked = sum.Waiting+l.Waiting, sum.Open+l.Open, sum.Parked+l.Parked
+	}
+	t := terminal.NewTable("FROM → TO", "PLACE", "RATE", "FAILED", "MEAN", "WAITING")
+	for _, f := range order {
+		l := sums[f]
+		mean, waiting := terminal.Dash, fmt.Sprint(l.Waiting)
+		if l.Mean > 0 {
+			mean = cmdutil.ShortDuration(time.Duration(l.Mean * float64(time.Millisecond)))
+		}
+		if l.Kind == admin.LineEvent {
+			waiting = terminal.Counted(l.Open, "event", "events")
+		}
+		if l.Parked > 0 {
+			waiting += fmt.Sprintf(", %d parked", l.Parked)
+		}
+		t.Row(f.from+" "+f.to, f.place, cmdutil.PerSecond(l.PerSecond), cmdutil.PerSecond(l.Failed), mean, waiting)
+	}
+	return t.Lines()
+}

@@ -1,0 +1,113 @@
+package inspect
+
+import (
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"holon/cmd/internal/admin"
+	"holon/cmd/internal/cli/cmdutil"
+	"holon/cmd/internal/program"
+	"holon/cmd/internal/terminal"
+	"holon/cmd/internal/terminal/exit"
+)
+
+func NewWhyNotReady(e program.Environment) *cobra.Command {
+	var at cmdutil.NodeFinder
+	var output terminal.Format
+	c := &cobra.Command{
+		Use: "why-not-ready MODULE|SERVICE", Short: "say whether a module or registered service works, and what it or its dependencies lack",
+		Long: "why-not-ready looks at all instances in the cluster of a module or a registered service, and of everything that it\n" +
+			"depends on. It exits with 1 if one of them has no instance that works.",
+		Args: cobra.ExactArgs(1),
+		RunE: func(c *cobra.Command, args []string) error {
+			var l admin.Catalogue
+			_, err := at.Get(c, e, "/catalogue", &l)
+			if err != nil {
+				return err
+			}
+			why := l.Why(args[0])
+			if output == "json" {
+				err = terminal.PrintJSON(c, why)
+			} else {
+				err = writeStanding(why, c.OutOrStdout())
+			}
+			if err != nil || why.Ready {
+				return err
+			}
+			missing := firstMissing(why)
+			next := nextFor(missing, e.Program, at.StartAdvice(c, e))
+			if why.Healthy > 0 && missing.Name != why.Name {
+				return exit.Errorf(next, "%s is ready, but %s is not, which it needs", why.Name, missing.Name)
+			}
+			return exit.Errorf(next, "%s is not ready", why.Name)
+		},
+	}
+	at.AddFlags(c)
+	output.AddTo(c)
+	return c
+}
+
+// firstMissing is the first thing that does not work of all that this one depends on, or the thing itself.
+func firstMissing(s admin.Standing) admin.Standing {
+	for _, need := range s.Needs {
+		if !need.Ready && !need.Again {
+			return firstMissing(need)
+		}
+	}
+	return s
+}
+
+// nextFor is what to do about something that does not work. How a module is started, run knows.
+func nextFor(s admin.Standing, p program.Program, run func(module string) string) string {
+	switch {
+	case s.Instances > 0:
+		return "look at the log of what does not work"
+	case slices.Contains(p.Names(), s.Name):
+		return run(s.Name)
+	default:
+		return "register an instance: PUT /registry/services/" + s.Name + "/instances/ID on the gateway"
+	}
+}
+
+func writeStanding(s admin.Standing, w io.Writer) error { return writeStandingAt(s, w, "") }
+
+func writeStandingAt(s admin.Standing, w io.Writer, indent string) error {
+	word := "ready"
+	switch {
+	case s.Ready:
+	case s.Healthy > 0:
+		word = "ready, but not all that it needs"
+	default:
+		word = "NOT READY"
+	}
+	count := fmt.Sprintf("%d of %s", s.Healthy, terminal.Counted(s.Instances, "instance works", "instances work"))
+	if s.Again {
+		count = "see above"
+	}
+	if _, err := fmt.Fprintf(w, "%s%s is %s: %s\n", indent, terminal.Printable(s.Name), word, count); err != nil || s.Again {
+		return err
+	}
+	for _, t := range s.Troubles {
+		fmt.Fprintf(w, "%s  - %s\n", indent, terminal.Printable(t))
+	}
+	if len(s.Needs) > 0 {
+		fmt.Fprintf(w, "%s  it needs %s\n", indent, terminal.Printable(strings.Join(names(s.Needs), ", ")))
+	}
+	for _, need := range s.Needs {
+		if err := writeStandingAt(need, w, indent+"  "); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func names(all []admin.Standing) (out []string) {
+	for _, s := range all {
+		out = append(out, s.Name)
+	}
+	return out
+}

@@ -1,0 +1,75 @@
+package inspect
+
+import (
+	"bytes"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"holon/cmd/internal/admin"
+	"holon/cmd/internal/cli/cmdutil"
+	"holon/cmd/internal/program"
+	"holon/modules/registry"
+)
+
+// TestWhyNotReady walks through a graph in which something is missing far below, and something depends on itself.
+func TestWhyNotReady(t *testing.T) {
+	good := registry.Instance{ID: "1", Kind: registry.KindLease, State: "ready", Health: registry.Health{Status: registry.Passing}}
+	bad := registry.Instance{ID: "2", Kind: registry.KindLease, State: "ready", Health: registry.Health{Status: registry.Failing, Reason: "connection refused"}}
+	late := registry.Instance{ID: "n1~b", Node: "n1", Kind: registry.KindModule, State: "draining", Health: registry.Health{Status: registry.Passing}}
+	l := admin.Catalogue{
+		Services: []registry.Listing{
+			{Name: "cart", Instances: []registry.Instance{good, bad}}, {Name: "order", Instances: []registry.Instance{late}},
+			{Name: "stock", Instances: []registry.Instance{bad}},
+		},
+		Graph: []registry.Vertex{
+			{Name: "cart", DependsOn: []string{"order", "price"}}, {Name: "order", DependsOn: []string{"order", "stock"}},
+			{Name: "price", DependsOn: []string{"order"}}, {Name: "stock", DependsOn: []string{}},
+		},
+	}
+	why := l.Why("cart")
+	var out bytes.Buffer
+	require.NoError(t, writeStanding(why, &out))
+	require.Equal(t, `cart is ready, but not all that it needs: 1 of 2 instances work
+  - 2 is failing: connection refused
+  it needs order, price
+  order is ready, but not all that it needs: 1 of 1 instance works
+    - node n1 is draining
+    it needs order, stock
+    order is ready: see above
+    stock is NOT READY: 0 of 1 instance works
+      - 2 is failing: connection refused
+  price is NOT READY: 0 of 0 instances work
+    - no instance of it is running
+    it needs order
+    order is ready, but not all that it needs: see above
+`, out.String())
+	require.Equal(t, "stock", firstMissing(why).Name)
+	run := func(module string) string { return "run " + module }
+	require.Equal(t, "look at the log of what does not work", nextFor(firstMissing(why), tested, run))
+	require.Equal(t, "register an instance: PUT /registry/services/price/instances/ID on the gateway", nextFor(l.Alone("price"), tested, run))
+	require.Equal(t, "run user", nextFor(l.Alone("user"), tested, run))
+	require.Contains(t, l.Alone("stok").Troubles[0], "did you mean stock?")
+	require.True(t, admin.Catalogue{Services: l.Services}.Why("cart").Ready)
+}
+
+// TestRunIt names real addresses, and the node that has the data.
+func TestRunIt(t *testing.T) {
+	t.Parallel()
+	c := NewWhyNotReady(program.Environment{Program: tested})
+	require.Equal(t, "run it: why-not-ready run -m order", cmdutil.StartAdvice(c, admin.MemberList{}, "order", ""))
+	near := admin.MemberList{Asked: "n1", Nodes: []admin.ClusterNode{seenNode("n1", "ready", "user")}}
+	require.Equal(t, "run it: why-not-ready run -m order --join 127.0.0.1:7946", cmdutil.StartAdvice(c, near, "order", ""))
+	near.Homes = []admin.MemberHome{{Module: "order", Node: "n2"}}
+	dir := t.TempDir()
+	require.NoError(t, c.Flags().Set("data-dir", dir))
+	const again = "start node n2 again, which has its data: why-not-ready run -m order --name n2 --join 127.0.0.1:7946 --data-dir "
+	require.Equal(t, again+"DIR   # that of node n2; if it is lost, restore that node's backup into DIR first", cmdutil.StartAdvice(c, near, "order", dir))
+	require.NoError(t, os.MkdirAll(filepath.Join(dir, admin.NodesDir, "n2"), 0o700))
+	require.Equal(t, again+dir, cmdutil.StartAdvice(c, near, "order", dir))
+	near.Homes, near.Nodes[0].Gossip = nil, "10.0.0.1:7946"
+	require.Equal(t, "why-not-ready token create -m order --data-dir "+dir+"   (prints what to type on the machine that is to run it)",
+		cmdutil.StartAdvice(c, near, "order", dir))
+}

@@ -1,0 +1,35 @@
+package cli
+
+import (
+	"encoding/json"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"holon/cmd/internal/admin"
+	"holon/cmd/internal/program"
+	"holon/cmd/internal/terminal/exit"
+	"holon/modules/modulestest/testenv"
+)
+
+func TestForcedMoveAdvisesOnAccess(t *testing.T) {
+	testenv.SkipIfShort(t)
+	t.Parallel()
+	shop := tested
+	shop.Name = "shop"
+	for _, plan := range []admin.MovePlan{{Module: "user", Kind: admin.MoveForce}, {Module: "order", Kind: admin.MoveForce}, {Module: "user", Kind: admin.MoveStart}} {
+		answers := map[string]any{"/livez": admin.Livez{Node: "edge"}, "/members": admin.MemberList{Nodes: []admin.ClusterNode{{Node: "a", State: "ready"}}, Asked: "edge"}, admin.MovePath: plan}
+		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { _ = json.NewEncoder(w).Encode(answers[r.URL.Path]) }))
+		t.Cleanup(server.Close)
+		found := " --data-dir " + t.TempDir() + " --config none --admin " + server.Listener.Addr().String()
+		for _, flags := range []string{"", " --dry-run", " -o json"} {
+			var out strings.Builder
+			args := strings.Fields("move " + plan.Module + " --to a --force" + flags + found)
+			require.Equal(t, exit.OK, Run(t.Context(), args, program.Environment{Program: shop, Out: &out, Err: &out}), "%s", &out)
+			require.Equal(t, plan.Module == "user" && plan.Kind == admin.MoveForce, strings.Contains(out.String(), "shop apikey revoke --all"+found), "%s\n%s", args, &out)
+		}
+	}
+}

@@ -1,0 +1,115 @@
+package operate
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"holon/cmd/internal/cli/cmdutil"
+	"holon/cmd/internal/node/credentials"
+	"holon/cmd/internal/program"
+	"holon/cmd/internal/settings"
+	"holon/cmd/internal/terminal/exit"
+	"holon/transport/trust"
+)
+
+// rotationTTL is for how long nodes with a certificate of the former authority are believed, removalTTL when one of them is to go.
+const (
+	rotationTTL = 24 * time.Hour
+	removalTTL  = 10 * time.Minute
+	// shortestTTL is enough for a few nodes.
+	shortestTTL = 40 * time.Second
+)
+
+func newClusterRotate(e program.Environment) *cobra.Command {
+	ttl := cmdutil.DaysDuration(rotationTTL)
+	c := &cobra.Command{
+		Use: "rotate", Short: "replace the cluster's authority and its gossip keys",
+		Long: "rotate creates a new authority. Nodes get new certificates by themselves, within a minute or two and without a\n" +
+			"failed request. Nodes that are off get theirs when they come back. Write new files for --bundle within --ttl.\nTokens stay valid.",
+		Args: cobra.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error {
+			dir, err := dirToRotate(c, e, ttl)
+			if err != nil {
+				return err
+			}
+			return succeed(c, dir, ttl, nil)
+		},
+	}
+	cmdutil.AddDataDirFlags(c)
+	c.Flags().Var(&ttl, "ttl", "how long certificates of old authorities stay valid at most")
+	return c
+}
+
+// dirToRotate returns the data dir of a command, which has the key of an authority.
+func dirToRotate(c *cobra.Command, e program.Environment, ttl cmdutil.DaysDuration) (string, error) {
+	if time.Duration(ttl) < shortestTTL {
+		return "", exit.Misuse(c, fmt.Sprintf("--ttl must be %s or more: nodes need some time to get new certificates", shortestTTL))
+	}
+	s, err := settings.LoadSettings(c, e)
+	if err != nil {
+		return "", err
+	}
+	if err := withoutSecret(c, s, "has no authority to replace", rotateSecret); err != nil {
+		return "", err
+	}
+	_, err = signing(s.Config.Data.Dir)
+	return s.Config.Data.Dir, err
+}
+
+// succeed puts another authority in the place of that of the data dir, and says who is out and what is left to do.
+func succeed(c *cobra.Command, dir string, ttl cmdutil.DaysDuration, removed []string) error {
+	tokens, err := tokensOf(dir)
+	if err != nil {
+		return err
+	}
+	next, end, err := replaceAuthority(c.Context(), dir, time.Duration(ttl), removed)
+	if err != nil {
+		return err
+	}
+	if len(removed) > 0 { // or a removed node could come back with the secret of its token
+		if err := credentials.InvitationsOf(dir).InvalidateAll(time.Now()); err != nil {
+			return fmt.Errorf("the authority is replaced, but tokens could not be ended: %w", err)
+		}
+	}
+	ended, err := tokensEnded(dir, tokens)
+	if err != nil {
+		return err
+	}
+	issued, err := credentials.ReadIssued(dir)
+	if err != nil {
+		return err
+	}
+	var before, bundles []string
+	for _, name := range slices.Sorted(maps.Keys(issued)) {
+		switch one := issued[name]; {
+		case one.How == credentials.IssuedNoMore && !slices.Contains(removed, name):
+			before = append(before, name)
+		case one.How == credentials.IssuedAsBundle && one.Until.After(end):
+			bundles = append(bundles, name)
+		}
+	}
+	var out strings.Builder
+	until := end.UTC().Format(time.RFC3339)
+	fmt.Fprintf(&out, "cluster %s has a new authority; certificates of older ones are valid until %s at most\n", next.Cluster(), until)
+	if len(removed) > 0 {
+		fmt.Fprintf(&out, "Locked out from then on: %s\n", strings.Join(removed, ", "))
+	}
+	if len(removed) > 0 && len(before) > 0 {
+		fmt.Fprintf(&out, "Removed earlier: %s\n", strings.Join(before, ", "))
+	}
+	out.WriteString(ended)
+	if len(bundles) > 0 {
+		fmt.Fprintf(&out, "These nodes need a new file from holon cluster bundle before then, or sooner if an earlier rotation or removal said so: %s\n",
+			strings.Join(bundles, ", "))
+	}
+	if slices.ContainsFunc(slices.Concat(removed, bundles), func(name string) bool { return trust.Subject{Node: name}.Group() != "" }) {
+		out.WriteString("NAME+* stands for all replicas of a group: holon cluster bundle --group NAME=MODULES writes their file.\n")
+	}
+	_, err = fmt.Fprintf(c.OutOrStdout(), "%sReplace your copy of %s.\n", &out, credentials.AuthorityPath(dir))
+	return err
+}

@@ -1,0 +1,138 @@
+package operate
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"text/tabwriter"
+
+	"github.com/goccy/go-yaml"
+	"github.com/spf13/cobra"
+
+	"holon/cmd/internal/cli/cmdutil"
+	"holon/cmd/internal/node"
+	"holon/cmd/internal/program"
+	"holon/cmd/internal/settings"
+	"holon/cmd/internal/terminal"
+	"holon/configs"
+)
+
+func NewConfig(e program.Environment) *cobra.Command {
+	return cmdutil.Group(&cobra.Command{Use: "config", Short: "show and check the configuration"},
+		cmdutil.Verbatim(e, newConfigShow(e)), newConfigValidate(e), newConfigReference(e.Program))
+}
+
+// shown is a setting as `config show -o json` promises it.
+type shown struct {
+	Key string `json:"key"`
+	// Value has the type it has in the file: true, 10, "10s", a list.
+	Value  any    `json:"value"`
+	Source string `json:"source"`
+}
+
+func newConfigShow(e program.Environment) *cobra.Command {
+	var source bool
+	var output terminal.Format
+	c := &cobra.Command{
+		Use: "show", Short: "print all settings; with --source also where each comes from", Args: cobra.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error {
+			s, wrong := settings.LoadSettings(c, e)
+			if s == nil {
+				return wrong
+			}
+			if wrong == nil {
+				tellAddress(c, s)
+				cmdutil.SettingsAfterMoves(c, s)
+			}
+			// What was understood is shown beside what was not: that is what the command is for.
+			if output == "json" {
+				return errors.Join(printShown(c, s), wrong)
+			}
+			t := tabwriter.NewWriter(c.OutOrStdout(), 0, 0, 2, ' ', 0)
+			for _, entry := range s.Entries() {
+				if source {
+					fmt.Fprintf(t, "%s\t%s\t%s\n", entry.Key, entry.Value, entry.Source)
+				} else {
+					fmt.Fprintf(t, "%s\t%s\n", entry.Key, entry.Value)
+				}
+			}
+			return errors.Join(t.Flush(), wrong)
+		},
+	}
+	configs.AddFlags(c.Flags())
+	output.AddTo(c)
+	c.Flags().BoolVar(&source, "source", false, "also print where each value comes from")
+	return c
+}
+
+// tellAddress fills in the address that a node would choose on this machine, and says why. That it finds none is only a warning: the
+// settings may be for another machine.
+func tellAddress(c *cobra.Command, s *settings.Settings) {
+	switch err := s.FindAddress(c.Context()); {
+	case err != nil:
+		fmt.Fprintln(c.ErrOrStderr(), c.Root().Name()+": warning:", err)
+	case s.Found.Addr.IsValid():
+		fmt.Fprintf(c.ErrOrStderr(), "%s: the node's address here is %s (%s)\n", c.Root().Name(), s.Found.Addr, s.Found.Why)
+	}
+}
+
+func printShown(c *cobra.Command, s *settings.Settings) error {
+	list := []shown{}
+	for _, entry := range s.Entries() {
+		out := shown{Key: entry.Key, Source: entry.Source}
+		if strings.HasPrefix(entry.Value, "***") { // a hidden secret, which YAML would take for an alias
+			out.Value = entry.Value
+		} else if err := yaml.Unmarshal([]byte(entry.Value), &out.Value); err != nil {
+			return fmt.Errorf("show %s: %w", entry.Key, err)
+		}
+		list = append(list, out)
+	}
+	return terminal.PrintJSON(c, list)
+}
+
+func newConfigValidate(e program.Environment) *cobra.Command {
+	c := &cobra.Command{
+		Use: "validate", Short: "check the configuration without starting anything", Args: cobra.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error {
+			s, err := settings.LoadSettings(c, e)
+			if err != nil {
+				return err
+			}
+			if s.Token, err = s.TokenOfEnvironment(); err != nil {
+				return err
+			}
+			s = cmdutil.SettingsAfterMoves(c, s)
+			if err := node.Validate(c.Context(), s); err != nil {
+				return err
+			}
+			if err := settings.CheckBrokers(s); err != nil {
+				return err
+			}
+			for _, w := range s.Warnings {
+				fmt.Fprintln(c.ErrOrStderr(), c.Root().Name()+": warning:", w)
+			}
+			what := "no configuration file found; the defaults are valid"
+			if s.File != "" {
+				what = s.File + " is valid"
+			}
+			_, err = fmt.Fprintln(c.OutOrStdout(), what)
+			return err
+		},
+	}
+	configs.AddFlags(c.Flags())
+	return c
+}
+
+func newConfigReference(p program.Program) *cobra.Command {
+	return &cobra.Command{
+		Use: "reference", Short: "print a documented file with all settings and their defaults", Args: cobra.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error {
+			text, err := settings.Reference(p)
+			if err != nil {
+				return err
+			}
+			_, err = fmt.Fprint(c.OutOrStdout(), text)
+			return err
+		},
+	}
+}

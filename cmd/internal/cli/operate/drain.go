@@ -1,0 +1,196 @@
+package operate
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"holon/cmd/internal/admin"
+	"holon/cmd/internal/cli/cmdutil"
+	"holon/cmd/internal/node"
+	"holon/cmd/internal/program"
+	"holon/cmd/internal/settings"
+	"holon/cmd/internal/terminal"
+	"holon/cmd/internal/terminal/exit"
+)
+
+func NewDrain(e program.Environment) *cobra.Command {
+	var at cmdutil.NodeFinder
+	var output terminal.Format
+	var order admin.DrainOrder
+	c := &cobra.Command{
+		Use: "drain [NODE]", Short: "drain a node: it still serves requests but is chosen last, fails /readyz and delivers no events; --exit stops it",
+		Long: "drain prepares a node to stop: other nodes choose it last, /readyz answers 503, and it delivers no more events. It still serves\n" +
+			"requests until undrain or a signal. With --exit it then stops, as after SIGTERM. Without a\n" +
+			"NODE, drain takes the only one that runs in the data dir. A node of the data dir also passes the command to nodes on other machines.",
+		Example: "  holon drain vm-order --dry-run\n  holon drain vm-order --exit",
+		Args:    cobra.MaximumNArgs(1),
+		RunE: func(c *cobra.Command, args []string) error {
+			n, err := findNamedNode(c, e, &at, args, &order.Node)
+			if err != nil {
+				return err
+			}
+			var r admin.DrainReply
+			if err := n.ChangeWithin(c.Context(), admin.CallTimeout, "/drain", order, &r); err != nil {
+				return err
+			}
+			if output == "json" {
+				err = terminal.PrintJSON(c, r)
+			} else {
+				err = writeDrained(r, c.OutOrStdout(), order.DrainRequest)
+			}
+			if err != nil || !order.Exit || order.DryRun {
+				return err
+			}
+			return awaitEnd(n, c, r, output == "json")
+		},
+	}
+	at.AddFlags(c)
+	output.AddTo(c)
+	c.Flags().BoolVar(&order.Exit, "exit", false, "then stop the node, as SIGTERM does")
+	c.Flags().BoolVar(&order.DryRun, "dry-run", false, "only show what would happen")
+	return c
+}
+
+func NewUndrain(e program.Environment) *cobra.Command {
+	var at cmdutil.NodeFinder
+	var order admin.DrainOrder
+	c := &cobra.Command{
+		Use: "undrain [NODE]", Short: "end the drain of a node", Args: cobra.MaximumNArgs(1),
+		RunE: func(c *cobra.Command, args []string) error {
+			n, err := findNamedNode(c, e, &at, args, &order.Node)
+			if err != nil {
+				return err
+			}
+			var r admin.UndrainReply
+			if err := n.ChangeWithin(c.Context(), admin.CallTimeout, "/undrain", order, &r); err != nil {
+				return err
+			}
+			text := "node %s is back in service\n"
+			if !r.Was {
+				text = "node %s was not draining\n"
+			}
+			_, err = fmt.Fprintf(c.OutOrStdout(), text, r.Node)
+			return err
+		},
+	}
+	at.AddFlags(c)
+	return c
+}
+
+// findNamedNode finds the node to send a changing verb to: the one that is named as an argument where it runs in the data dir,
+// else any there, which has to know the other. away is then that other's name.
+func findNamedNode(c *cobra.Command, e program.Environment, t *cmdutil.NodeFinder, args []string, away *string) (admin.Target, error) {
+	if len(args) == 0 {
+		return t.Find(c, e, false)
+	}
+	*away = args[0]
+	s, err := settings.LoadSettings(c, e)
+	if err != nil {
+		return admin.Target{}, err
+	}
+	recorded, err := admin.RecordedNodes(e.Program, s.Config.Data.Dir)
+	if err != nil {
+		return admin.Target{}, err
+	}
+	named := slices.DeleteFunc(recorded, func(n admin.Target) bool { return n.Name != args[0] })
+	own := admin.Alive(c.Context(), named)
+	switch {
+	case len(own) == 0 && admin.Hanging(named) != nil:
+		return admin.Target{}, admin.Hanging(named)
+	case len(own) > 0 && t.AdminAddr == "" && t.NodeName == "":
+		return own[0], nil
+	}
+	return t.Find(c, e, true) // it only passes the order on
+}
+
+func writeDrained(r admin.DrainReply, w io.Writer, order admin.DrainRequest) error {
+	switch {
+	case order.DryRun && order.Exit:
+		fmt.Fprintf(w, "node %s would drain and stop\n", r.Node)
+	case order.DryRun:
+		fmt.Fprintf(w, "node %s would still serve requests, but be chosen last, fail /readyz and deliver no events\n", r.Node)
+	case order.Exit:
+		fmt.Fprintf(w, "node %s drains and stops\n", r.Node)
+	default:
+		fmt.Fprintf(w, "node %s is draining: it still serves requests, but is chosen last, fails /readyz and delivers no events\n", r.Node)
+	}
+	t := terminal.NewTable()
+	for _, m := range r.Modules {
+		if len(m.Others) > 0 {
+			t.Row("  "+m.Module, "goes on with "+strings.Join(m.Others, ", "))
+			continue
+		}
+		text := "runs ready nowhere else: " + without(r, order)
+		if len(m.NeededBy) > 0 {
+			text += "; " + strings.Join(m.NeededBy, ", ") + " " + map[bool]string{true: "needs", false: "need"}[len(m.NeededBy) == 1] + " it"
+		}
+		t.Row("  "+m.Module, text)
+	}
+	t.Row("  in flight", terminal.Counted(r.Requests, "request", "requests")+", "+terminal.Counted(r.Calls, "call", "calls")+" of other nodes")
+	for _, b := range r.Waiting {
+		t.Row("  waits here", fmt.Sprintf("%s for %s, %d parked", terminal.Counted(b.Open, "event", "events"), b.Subscriber, b.Parked))
+	}
+	if err := t.Print(w); err != nil || order.Exit {
+		return err
+	}
+	next := "holon undrain " + r.Node + "   (or stop it: holon drain " + r.Node + " --exit)"
+	if order.DryRun {
+		next = "holon drain " + r.Node
+	}
+	_, err := fmt.Fprintf(w, "  → %s\n", next)
+	return err
+}
+
+// without is what it means that nobody else runs a module of the node.
+func without(r admin.DrainReply, order admin.DrainRequest) string {
+	switch {
+	case order.Exit && order.DryRun:
+		return "it would be unavailable until this node, or another, runs it again"
+	case order.Exit:
+		return "it is unavailable until this node, or another, runs it again"
+	default:
+		return "it goes on here, and ends with this node"
+	}
+}
+
+// awaitEnd waits until the node has stopped: one of the data dir has then given its folder back, another is seen by nobody.
+func awaitEnd(t admin.Target, c *cobra.Command, r admin.DrainReply, quiet bool) error {
+	ctx, cancel := context.WithTimeout(c.Context(), node.StopTimeout+maxGrace)
+	defer cancel()
+	tick := time.NewTicker(100 * time.Millisecond)
+	defer tick.Stop()
+	for !ended(t, ctx, r) {
+		select {
+		case <-ctx.Done():
+			return exit.Errorf("look at its log", "node %s has not stopped within %s", r.Node, node.StopTimeout+maxGrace)
+		case <-tick.C:
+		}
+	}
+	if quiet {
+		return nil
+	}
+	_, err := fmt.Fprintf(c.OutOrStdout(), "node %s has stopped\n", r.Node)
+	return err
+}
+
+// maxGrace is the most that lb_grace may add to a stop.
+const maxGrace = 10 * time.Minute
+
+// ended reports whether the node is gone.
+func ended(t admin.Target, ctx context.Context, r admin.DrainReply) bool {
+	if t.Name == r.Node {
+		return t.Pid > 0 && !admin.Runs(t.Pid) || t.Pid <= 0 && t.Look(ctx, "/livez", &admin.Livez{}) != nil
+	}
+	var l admin.MemberList
+	if t.Look(ctx, "/members", &l) != nil {
+		return false
+	}
+	m, there := cmdutil.FindMember(l, r.Node)
+	return !there || m.Boot != r.Boot
+}

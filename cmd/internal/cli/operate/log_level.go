@@ -1,0 +1,59 @@
+package operate
+
+import (
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"holon/cmd/internal/admin"
+	"holon/cmd/internal/cli/cmdutil"
+	"holon/cmd/internal/program"
+	"holon/cmd/internal/terminal/exit"
+)
+
+func NewLogLevel(e program.Environment) *cobra.Command {
+	var at cmdutil.NodeFinder
+	var loan time.Duration
+	c := &cobra.Command{
+		Use: "log-level [LEVEL]", Short: "show or change the log level of a running node",
+		Long: "log-level changes what a running node logs, until it stops or for the time in --for. Without a LEVEL it shows\n" +
+			"the current level. Levels are debug, info, warn and error.",
+		Example: "  holon log-level debug --for 10m",
+		Args:    cobra.MaximumNArgs(1), ValidArgs: admin.Levels,
+		RunE: func(c *cobra.Command, args []string) error {
+			if len(args) == 1 {
+				args[0] = strings.ToLower(args[0])
+			}
+			if len(args) == 1 && !admin.IsLevel(args[0]) {
+				return exit.Misuse(c, fmt.Sprintf("unknown log level %q: use debug, info, warn or error", args[0]))
+			}
+			if len(args) == 0 && loan != 0 {
+				return exit.Misuse(c, "--for needs a LEVEL")
+			}
+			n, err := at.Find(c, e, len(args) == 0)
+			if err != nil {
+				return err
+			}
+			var s admin.LevelState
+			if len(args) == 0 {
+				err = n.Look(c.Context(), "/log-level", &s)
+			} else {
+				err = n.Change(c.Context(), "/log-level", admin.LevelChange{Level: args[0], Seconds: loan.Seconds()}, &s)
+			}
+			if err != nil {
+				return err
+			}
+			text := fmt.Sprintf("node %s logs at %s", n.Name, s.Level)
+			if s.Until != nil {
+				text += fmt.Sprintf(" until %s, then at %s", s.Until.Local().Format(time.TimeOnly), s.Then)
+			}
+			fmt.Fprintln(c.OutOrStdout(), text)
+			return nil
+		},
+	}
+	c.Flags().DurationVar(&loan, "for", 0, "how long the level applies; then the old one is back; up to 24h, by default without limit")
+	at.AddFlags(c)
+	return c
+}

@@ -1,0 +1,232 @@
+package operate
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/signal"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"holon/cmd/internal/admin"
+	"holon/cmd/internal/cli/cmdutil"
+	"holon/cmd/internal/program"
+	"holon/cmd/internal/terminal"
+	"holon/cmd/internal/terminal/exit"
+	"holon/configs"
+	"holon/transport/contract"
+)
+
+// moveReport is what `holon move -o json` prints.
+type moveReport struct {
+	admin.MovePlan
+	DryRun bool `json:"dry_run,omitempty"`
+	// Crossings are there in a dry run.
+	Crossings []crossing `json:"crossings,omitempty"`
+	// Move is the last state that the command saw.
+	Move *admin.Move `json:"move,omitempty"`
+	// Access is there if --force takes the data of user back in time.
+	Access string `json:"access_advice,omitempty"`
+}
+
+func NewMove(e program.Environment) *cobra.Command {
+	var at cmdutil.NodeFinder
+	var output terminal.Format
+	var order admin.MoveOrder
+	c := &cobra.Command{
+		Use: "move MODULE --to NODE", Short: "move a module with its data to another running node, while it serves",
+		Long: "move copies a module's data, events, timers and schedules to another node while the module serves. It then holds calls for a\n" +
+			"moment, sends the last changes and hands the module over. Both nodes remember the move, so their flags may stay as they are.\n" +
+			"Start a node that waits for modules with: holon run -m none --join ADDRESS\n\n" +
+			"Ctrl-C before the hand-over cancels the move. Otherwise the nodes finish it without the command: type it again to watch.\n" +
+			"The exit code is 0 once the module runs on NODE, also if it ran there already.",
+		Example: "  holon move order --to b --dry-run\n  holon move order --to b\n" +
+			"  holon move order --to a --force    only if the machine that had order is gone for good",
+		Args: func(_ *cobra.Command, args []string) error {
+			if len(args) != 1 {
+				return fmt.Errorf("name one module to move, and its new node with --to NODE; the modules are %s", strings.Join(movable(e.Program), ", "))
+			}
+			return nil
+		},
+		RunE: func(c *cobra.Command, args []string) error {
+			if order.Module = args[0]; order.To == "" {
+				return exit.Misuse(c, "name the node that is to run "+order.Module+" with --to NODE; holon members lists the nodes")
+			}
+			if order.Module == string(contract.Gateway) {
+				return exit.Errorf("start another node with -m gateway, send the clients there, and stop the old gateway",
+					"the gateway cannot move, because clients know its address")
+			}
+			nodes, err := cmdutil.NewClusterClient(c, e, &at)
+			if err != nil {
+				return err
+			}
+			awaitStart(nodes, order.To)
+			if order.DryRun {
+				return planMove(nodes, order, output)
+			}
+			return runMove(nodes, order, output)
+		},
+	}
+	at.AddFlags(c)
+	output.AddTo(c)
+	c.Flags().StringVar(&order.To, "to", "", "the `node` that is to run the module")
+	c.Flags().StringVar(&order.From, "from", "", "the `node` that is to give it up, where several run it")
+	c.Flags().BoolVar(&order.DryRun, "dry-run", false, "only check both nodes, and show the size, the expected pause and the calls that will cross the network")
+	c.Flags().BoolVar(&order.Force, "force", false, "start the module from the copy that the node has; writes since that copy are lost")
+	completeMove(c, e, &at)
+	return c
+}
+
+// movable returns the program's modules but the gateway, whose address clients know.
+func movable(p program.Program) []string {
+	return slices.DeleteFunc(p.Names(), func(name string) bool { return name == string(contract.Gateway) })
+}
+
+// completeMove completes the module, the nodes that run it for --from, and the others for --to.
+func completeMove(c *cobra.Command, e program.Environment, at *cmdutil.NodeFinder) {
+	c.ValidArgsFunction = func(_ *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
+		if len(args) > 0 {
+			return nil, cobra.ShellCompDirectiveNoFileComp
+		}
+		return movable(e.Program), cobra.ShellCompDirectiveNoFileComp
+	}
+	for flag, running := range map[string]bool{"from": true, "to": false} {
+		_ = c.RegisterFlagCompletionFunc(flag, func(c *cobra.Command, args []string, _ string) (names []string, _ cobra.ShellCompDirective) { // the flag is there
+			var l admin.MemberList
+			_, _ = at.Get(c, e, "/members", &l) // without a node there are no names
+			for _, n := range l.Nodes {
+				if len(args) == 0 || slices.Contains(placementOf(l)[args[0]], n.Node) == running {
+					names = append(names, n.Node)
+				}
+			}
+			return names, cobra.ShellCompDirectiveNoFileComp
+		})
+	}
+}
+
+// orderMove sends the order to the first node whose release knows moves.
+func orderMove(nodes *cmdutil.ClusterClient, order admin.MoveOrder) (plan admin.MovePlan, err error) {
+	for _, n := range nodes.Found {
+		err = n.Change(nodes.Cmd.Context(), admin.MovePath, order, &plan)
+		refusal, refused := errors.AsType[*admin.Refusal](err)
+		switch {
+		case err == nil:
+			return plan, nil
+		case !refused:
+			return plan, exit.Errorf("type the command again: it watches the move if one has begun", "%v", err)
+		case refusal.Code != "":
+			return plan, misspelt(nodes, order, err)
+		case refusal.TooOld():
+			err = exit.Errorf("upgrade it, or ask another node with --node or --admin", "node %s runs an older release, which cannot move modules", n.Name)
+		}
+	}
+	return plan, err
+}
+
+// joinWithin is how long a target may be missing from the cluster before its name counts as wrong.
+const joinWithin = 3 * time.Second
+
+// awaitStart waits a while for a node that is starting or has not joined yet. A script may have started it just now, and a node joins
+// in the background.
+func awaitStart(nodes *cmdutil.ClusterClient, name string) {
+	ctx, cancel := context.WithTimeout(nodes.Cmd.Context(), moveStalls)
+	defer cancel()
+	for began := time.Now(); ; {
+		l, err := nodes.Members()
+		n, _ := cmdutil.FindMember(l, name)
+		if joining := err == nil && n.Node == "" && time.Since(began) < joinWithin; !joining && n.State != "starting" {
+			return // the order reports a node that is unknown or does not answer
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(movePoll):
+		}
+	}
+}
+
+// misspelt replaces a refusal by what was probably meant, if the order has a name that the cluster does not know.
+func misspelt(nodes *cmdutil.ClusterClient, order admin.MoveOrder, refusal error) error {
+	l, err := nodes.Members()
+	if err != nil {
+		return refusal
+	}
+	if p := nodes.Env.Program; !p.Has(order.Module) && placementOf(l)[order.Module] == nil {
+		return exit.Misuse(nodes.Cmd, fmt.Sprintf("unknown module %q: use %s%s", order.Module, strings.Join(movable(p), ", "), didYouMean(order.Module, p.Names())))
+	}
+	var running []string
+	for _, n := range l.Nodes {
+		running = append(running, n.Node)
+	}
+	for _, name := range []string{order.To, order.From} {
+		home := slices.ContainsFunc(l.Homes, func(h admin.MemberHome) bool { return h.Node == name })
+		if name == "" || home || slices.Contains(running, name) {
+			continue
+		}
+		next := "holon members"
+		if asked, _ := cmdutil.FindMember(l, l.Asked); strings.Contains(name, ":") {
+			next = "give the node's name, not its address; holon members shows both"
+		} else if name == order.To {
+			next = fmt.Sprintf("start it, or a new node that waits for modules: holon run --name %s -m none --join %s", terminal.Quoted(name), asked.Gossip)
+		}
+		return exit.Errorf(next, "no node %q runs in the cluster, which has %s%s", name, strings.Join(running, ", "), didYouMean(name, running))
+	}
+	return refusal
+}
+
+func didYouMean(word string, names []string) string {
+	near := configs.Nearest(word, names)
+	return cmdutil.TextIf(near != "", "  (did you mean "+near+"?)")
+}
+
+// runMove orders the move, and watches it to its end.
+func runMove(nodes *cmdutil.ClusterClient, order admin.MoveOrder, output terminal.Format) error {
+	// Ctrl-C during the order waits for the answer: only that has the ID of the move to cancel. A second one ends the process.
+	interrupt, stop := signal.NotifyContext(nodes.Cmd.Context(), os.Interrupt)
+	defer stop()
+	defer context.AfterFunc(interrupt, stop)()
+	plan, err := orderMove(nodes, order)
+	if err != nil {
+		return err
+	}
+	w := newMoveWatch(nodes, order, plan, output)
+	w.stage.Say(beginningOf(plan))
+	for _, warning := range plan.Warnings {
+		w.stage.Say("  !! " + terminal.Printable(warning))
+	}
+	report := moveReport{MovePlan: plan, Access: cmdutil.TextIf(plan.Kind == admin.MoveForce, cmdutil.RestoredAccessAdvice(nodes.Cmd, nodes.Env.Program, plan.Module))}
+	if plan.ID != "" {
+		err = w.watch(interrupt.Done())
+		report.Move = &w.last
+	}
+	if output == "json" {
+		return errors.Join(err, terminal.PrintJSON(nodes.Cmd, report))
+	}
+	fmt.Fprint(nodes.Cmd.OutOrStdout(), report.Access)
+	return err
+}
+
+// beginningOf is the first line that the command prints. For a plan without a move to watch it is the only one.
+func beginningOf(p admin.MovePlan) string {
+	switch {
+	case p.Kind == admin.MoveNothing:
+		return fmt.Sprintf("%s runs on node %s already", p.Module, p.To)
+	case p.Kind == admin.MoveStart:
+		return fmt.Sprintf("%s runs on node %s now; no node ran it before", p.Module, p.To)
+	case p.Kind == admin.MoveForce:
+		return fmt.Sprintf("%s runs on node %s now, from the copy that the node had", p.Module, p.To)
+	case p.Running:
+		return fmt.Sprintf("%s is moving from node %s to node %s already; watching that move", p.Module, p.From, p.To)
+	default:
+		return fmt.Sprintf("moving %s from node %s to node %s; Ctrl-C cancels", p.Module, p.From, p.To)
+	}
+}
+
+// moveCommand returns the command line of an order, with the flags by which this command has found its node.
+func moveCommand(c *cobra.Command, o admin.MoveOrder) string {
+	return "holon move " + o.Module + " --to " + terminal.Quoted(o.To) + cmdutil.TextIf(o.From != "", " --from "+terminal.Quoted(o.From)) + cmdutil.TextIf(o.Force, " --force") + cmdutil.NodeFlagsAsTyped(c)
+}

@@ -1,0 +1,196 @@
+package operate
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"strings"
+
+	"holon/cmd/internal/admin"
+	"holon/cmd/internal/cli/cmdutil"
+	"holon/cmd/internal/terminal"
+	"holon/modules"
+	"holon/transport/contract"
+)
+
+// planMove is the dry run.
+func planMove(nodes *cmdutil.ClusterClient, order admin.MoveOrder, output terminal.Format) error {
+	plan, err := orderMove(nodes, order)
+	if err != nil {
+		return err
+	}
+	l, err := nodes.Members()
+	if err != nil {
+		return err
+	}
+	report := moveReport{MovePlan: plan, DryRun: true, Crossings: crossingsOf(nodes.Env.Program.Modules, placementOf(l), plan)}
+	report.Access = cmdutil.TextIf(plan.Kind == admin.MoveForce, cmdutil.RestoredAccessAdvice(nodes.Cmd, nodes.Env.Program, plan.Module))
+	if len(report.Crossings) > 0 {
+		var p admin.Pulse
+		_ = nodes.Found[0].Look(nodes.Cmd.Context(), "/pulse", &p) // the plan is good without rates
+		addRates(report.Crossings, p.Lines)
+	}
+	if output == "json" {
+		return terminal.PrintJSON(nodes.Cmd, report)
+	}
+	return writePlan(nodes.Cmd.OutOrStdout(), report, moveCommand(nodes.Cmd, order), cmdutil.NodeFlagsAsTyped(nodes.Cmd))
+}
+
+func writePlan(w io.Writer, r moveReport, command, flags string) error {
+	t := terminal.NewTable()
+	switch r.Kind {
+	case admin.MoveNothing:
+		_, err := fmt.Fprintln(w, beginningOf(r.MovePlan))
+		return err
+	case admin.MoveStart:
+		fmt.Fprintf(w, "%s would start on node %s; no node runs it now\n", r.Module, r.To)
+	case admin.MoveForce:
+		fmt.Fprintf(w, "%s would start on node %s, from the copy that the node has\n", r.Module, r.To)
+	default:
+		fmt.Fprintf(w, "%s would move from node %s to node %s%s\n", r.Module, r.From, r.To, cmdutil.TextIf(r.Running, "; that move is under way"))
+		t.Row("  data", dataInWords(r.MovePlan))
+		if r.Kind == admin.MoveCopy {
+			t.Row("  room", terminal.Size(r.Room)+" on node "+r.To+", beside data.min_free")
+		}
+		t.Row("  pause", cmp.Or(cmdutil.TextIf(r.PauseMS > 0, "about "+millis(r.PauseMS)), "none")+cmdutil.TextIf(r.PauseBasis != "", " ("+r.PauseBasis+")"))
+	}
+	if err := t.Print(w); err != nil {
+		return err
+	}
+	for _, warning := range r.Warnings {
+		fmt.Fprintf(w, "  !! %s\n", terminal.Printable(warning))
+	}
+	t = terminal.NewTable("FROM → TO", "KIND", "RATE", "AFTER THE MOVE")
+	for _, x := range r.Crossings {
+		after := "crosses the network"
+		switch {
+		case !x.After:
+			after = "no longer crosses the network"
+		case x.Before:
+			after = "still crosses the network"
+		}
+		arrow := map[string]string{admin.LineCall: " → ", admin.LineEvent: " ⇢ "}[x.Kind]
+		t.Row(x.From+arrow+cmp.Or(x.Subscriber, x.To), x.Kind+"s", cmp.Or(cmdutil.TextIf(x.PerSecond > 0, cmdutil.PerSecond(x.PerSecond)), terminal.Dash), after)
+	}
+	if len(r.Crossings) > 0 {
+		fmt.Fprintln(w)
+		if err := t.Print(w); err != nil {
+			return err
+		}
+		fmt.Fprintf(w, "forecast each route's time with: holon meter --apart %s --rtt 1ms%s\n", r.Module, flags)
+	}
+	_, err := fmt.Fprintf(w, "%s\nnothing has changed\n  → %s\n", r.Access, command)
+	return err
+}
+
+func dataInWords(p admin.MovePlan) string {
+	switch {
+	case p.Kind == admin.MoveCopy:
+		return terminal.Size(p.Bytes) + ", copied while " + p.Module + " serves"
+	case p.Kind == admin.MoveLock:
+		return terminal.Size(p.Bytes) + ", not copied: both nodes have the same data dir"
+	case p.Engine == "none":
+		return "none"
+	default:
+		return "stays at " + p.Engine
+	}
+}
+
+// crossing is traffic of a module that crosses the network before its move, after it, or both.
+type crossing struct {
+	// Kind is admin.LineCall or admin.LineEvent. From and To are modules.
+	Kind string `json:"kind"`
+	From string `json:"from"`
+	To   string `json:"to"`
+	// Subscriber is empty for calls, and for events that are watched.
+	Subscriber string `json:"subscriber,omitempty"`
+	Before     bool   `json:"crosses_before"`
+	After      bool   `json:"crosses_after"`
+	// PerSecond is the present rate.
+	PerSecond float64 `json:"per_second"`
+}
+
+// placement has the nodes that run each module.
+type placement map[string][]string
+
+func placementOf(l admin.MemberList) placement {
+	p := placement{}
+	for _, n := range l.Nodes {
+		for _, m := range n.Modules {
+			if n.State != admin.StateLost {
+				p[m.Name] = append(p[m.Name], n.Node)
+			}
+		}
+	}
+	return p
+}
+
+// crosses reports whether some of the traffic leaves its node. Calls and deliveries stay on a node that has both modules, while watchers
+// hear every instance.
+func (p placement) crosses(x crossing) bool {
+	from, to := p[x.From], p[x.To]
+	if len(from) == 0 || len(to) == 0 {
+		return false
+	}
+	watched := x.Kind == admin.LineEvent && x.Subscriber == ""
+	return watched && len(to) > 1 || slices.ContainsFunc(from, func(node string) bool { return !slices.Contains(to, node) })
+}
+
+// crossingsOf returns the crossings of a move, calls first.
+func crossingsOf(all []modules.Module, before placement, plan admin.MovePlan) (out []crossing) {
+	after := maps.Clone(before)
+	after[plan.Module] = append(slices.DeleteFunc(slices.Clone(before[plan.Module]), func(n string) bool { return n == plan.From || n == plan.To }), plan.To)
+	for _, x := range trafficOf(all) {
+		x.Before, x.After = before.crosses(x), after.crosses(x)
+		if x.From != x.To && (x.From == plan.Module || x.To == plan.Module) && (x.Before || x.After) {
+			out = append(out, x)
+		}
+	}
+	slices.SortFunc(out, func(a, b crossing) int {
+		return cmp.Or(cmp.Compare(a.Kind, b.Kind), cmp.Compare(a.From, b.From), cmp.Compare(a.To, b.To), cmp.Compare(a.Subscriber, b.Subscriber))
+	})
+	return slices.Compact(out)
+}
+
+// trafficOf returns all calls and events that the modules declare, some of them twice.
+func trafficOf(all []modules.Module) (out []crossing) {
+	gateway, owners := string(contract.Gateway), map[string]string{}
+	for _, m := range all {
+		for _, topic := range cmdutil.TopicNames(m.Contract.Topics) {
+			owners[topic] = m.Name
+		}
+	}
+	hears := func(module, subscriber string, topics []string) {
+		for _, topic := range topics {
+			out = append(out, crossing{Kind: admin.LineEvent, From: owners[topic], To: module, Subscriber: subscriber})
+		}
+	}
+	for _, m := range all {
+		if m.Surface != nil || m.HTTP != nil {
+			out = append(out, crossing{Kind: admin.LineCall, From: gateway, To: m.Name})
+		}
+		for _, called := range slices.Concat(m.Needs, m.Uses) {
+			out = append(out, crossing{Kind: admin.LineCall, From: m.Name, To: called})
+		}
+		for _, s := range slices.SortedFunc(slices.Values(m.Subscribers), func(a, b contract.Subscriber) int { return strings.Compare(a.Name, b.Name) }) {
+			hears(m.Name, s.Name, cmdutil.TopicNames(s.Topics))
+		}
+		offer, surface := cmdutil.WatchedTopics(m)
+		hears(m.Name, "", offer)
+		hears(gateway, "", surface)
+	}
+	return out
+}
+
+// addRates sums up the lines of the pulse that belong to each crossing.
+func addRates(all []crossing, lines []admin.PulseLine) {
+	for i, x := range all {
+		for _, l := range lines {
+			if l.Kind == x.Kind && cmdutil.ModuleOfEndpoint(l.From) == x.From && cmdutil.ModuleOfEndpoint(l.To) == x.To && l.Subscriber == x.Subscriber {
+				all[i].PerSecond += l.PerSecond
+			}
+		}
+	}
+}

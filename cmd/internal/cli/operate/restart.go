@@ -1,0 +1,55 @@
+package operate
+
+import (
+	"fmt"
+	"net/url"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"holon/cmd/internal/admin"
+	"holon/cmd/internal/cli/cmdutil"
+	"holon/cmd/internal/program"
+	"holon/cmd/internal/terminal"
+	"holon/cmd/internal/terminal/exit"
+)
+
+func NewRestart(e program.Environment) *cobra.Command {
+	var at cmdutil.NodeFinder
+	var output terminal.Format
+	c := &cobra.Command{
+		Use: "restart MODULE [NODE]", Short: "stop one module and start it again while its node runs",
+		Long: "restart stops a module, closes its data, and runs its constructors and hooks again. It loads no new code or settings.\n" +
+			"Calls to the module wait up to 4 s or go to another node. Without a NODE, restart takes the only one that runs in the data dir.\n" +
+			"A node of the data dir also passes the command to nodes on other machines.",
+		Example: "  holon restart order\n  holon restart order vm-order",
+		Args:    cobra.RangeArgs(1, 2),
+		RunE: func(c *cobra.Command, args []string) error {
+			name, path := "", "/restart"
+			n, err := findNamedNode(c, e, &at, args[1:], &name)
+			if err != nil {
+				return err
+			}
+			if name != "" {
+				path = "/nodes/" + url.PathEscape(name) + path
+			}
+			var r admin.Restarted
+			if err := n.ChangeWithin(c.Context(), admin.RestartTimeout, path, admin.RestartOrder{Module: args[0]}, &r); err != nil {
+				return err
+			}
+			if output == "json" {
+				err = terminal.PrintJSON(c, r)
+			} else {
+				took := time.Duration(r.TookMS * float64(time.Millisecond)).Round(time.Millisecond)
+				_, err = fmt.Fprintf(c.OutOrStdout(), "module %s restarted on node %s in %s\n", r.Module, r.Node, took)
+			}
+			if err == nil && r.StopError != "" {
+				return exit.Errorf("if its earlier run may still do harm, restart the node", "%s", r.StopError)
+			}
+			return err
+		},
+	}
+	at.AddFlags(c)
+	output.AddTo(c)
+	return c
+}

@@ -1,0 +1,177 @@
+package operate
+
+import (
+	"fmt"
+	"io"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"holon/cmd/internal/admin"
+	"holon/cmd/internal/cli/cmdutil"
+	"holon/cmd/internal/node"
+	"holon/cmd/internal/program"
+	"holon/cmd/internal/settings"
+	"holon/cmd/internal/terminal"
+	"holon/cmd/internal/terminal/exit"
+	"holon/configs"
+	"holon/modules/gateway/gatewayfx"
+)
+
+func NewRoutes(e program.Environment) *cobra.Command {
+	return cmdutil.Group(&cobra.Command{Use: "routes", Short: "manage routes to services (gateway.routes) and to modules that are handlers"},
+		newRoutesLs(e), newRoutesValidate(e), newRoutesReload(e))
+}
+
+func newRoutesLs(e program.Environment) *cobra.Command {
+	t := cmdutil.NodeFinder{Modules: []string{"gateway"}}
+	var output terminal.Format
+	c := &cobra.Command{
+		Use: "ls", Short: "list the routes of a running gateway, and the state of their instances",
+		Long: "ls lists the routes to services and to handlers, and whether each instance of a service takes requests. Its circuit breaker is\n" +
+			"closed when it does, open for a pause after failures, and half-open while one request at a time tries it.",
+		Args: cobra.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error {
+			var l admin.RouteList
+			n, err := t.Get(c, e, "/routes", &l)
+			if err != nil {
+				return err
+			}
+			if output == "json" {
+				return terminal.PrintJSON(c, l)
+			}
+			defer cmdutil.WritePulledVersions(c.OutOrStdout(), n.Name, l.Pulled)
+			return writeRoutes(l, c.OutOrStdout(), time.Now())
+		},
+	}
+	t.AddFlags(c)
+	output.AddTo(c)
+	return c
+}
+
+func newRoutesValidate(e program.Environment) *cobra.Command {
+	c := &cobra.Command{
+		Use: "validate", Short: "check the configured routes together with those of the modules, without changing anything",
+		Args: cobra.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error {
+			s, err := settings.LoadSettings(c, e)
+			if err != nil {
+				return err
+			}
+			if err := node.Validate(c.Context(), s.Everywhere()); err != nil {
+				return &exit.Error{Code: exit.Config, Text: err.Error(), Next: "holon routes validate, when that is fixed"}
+			}
+			gateway := s.Sections["gateway"].(*gatewayfx.Settings)
+			warnOfRoutes(c, gateway.Warnings())
+			n := len(gateway.Routes)
+			_, err = fmt.Fprintf(c.OutOrStdout(), "%s valid: holon routes reload applies them to a running gateway\n", terminal.Counted(n, "route is", "routes are"))
+			return err
+		},
+	}
+	configs.AddFlags(c.Flags())
+	return c
+}
+
+func newRoutesReload(e program.Environment) *cobra.Command {
+	t := cmdutil.NodeFinder{Modules: []string{"gateway"}}
+	var output terminal.Format
+	c := &cobra.Command{
+		Use: "reload", Short: "apply changed routes and rate limits to a running gateway, all or none",
+		Long: "reload makes a gateway read its configuration again, from the same place as at its start, and apply routes and rate limits\n" +
+			"as a whole: if anything is wrong, nothing changes. Requests in progress are not affected. It also repeats failed orders\n" +
+			"of certificates at once. SIGHUP does the same.",
+		Args: cobra.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error {
+			var d gatewayfx.Diff
+			if err := t.Post(c, e, "/routes/reload", nil, &d); err != nil {
+				return err
+			}
+			warnOfRoutes(c, d.Warnings)
+			if output == "json" {
+				return terminal.PrintJSON(c, d)
+			}
+			return writeDiff(c.OutOrStdout(), d)
+		},
+	}
+	t.AddFlags(c)
+	output.AddTo(c)
+	return c
+}
+
+func warnOfRoutes(c *cobra.Command, warnings []string) {
+	for _, w := range warnings {
+		fmt.Fprintln(c.ErrOrStderr(), c.Root().Name()+": warning:", terminal.Printable(w))
+	}
+}
+
+func writeDiff(w io.Writer, d gatewayfx.Diff) error {
+	for _, line := range []struct {
+		sign  string
+		names []string
+	}{{"+", d.Added}, {"-", d.Removed}, {"~", d.Changed}} {
+		for _, name := range line.names {
+			if _, err := fmt.Fprintf(w, "%s %s\n", line.sign, name); err != nil {
+				return err
+			}
+		}
+	}
+	_, err := fmt.Fprintf(w, "%d added, %d removed, %d changed, %d unchanged\n", len(d.Added), len(d.Removed), len(d.Changed), d.Same)
+	return err
+}
+
+func writeRoutes(l admin.RouteList, w io.Writer, now time.Time) error {
+	if len(l.Items) == 0 {
+		_, err := fmt.Fprintln(w, "no routes to services; define them in gateway.routes of the configuration")
+		return err
+	}
+	t := terminal.NewTable("ROUTE", "METHODS", "HOSTS", "PATH", "WHO MAY", "GOES TO", "BREAKER", "FAILURES", "IN FLIGHT", "RETRIED")
+	for _, r := range l.Items {
+		methods, hosts := strings.Join(r.Methods, ","), strings.Join(r.Hosts, ",")
+		if r.GRPC {
+			methods = "gRPC"
+		}
+		if r.Module != "" {
+			t.Row(r.Name, orAll(methods), orAll(hosts), r.Path, r.Auth, "module "+r.Module, terminal.Dash, terminal.Dash, terminal.Dash, terminal.Dash)
+			continue
+		}
+		who := r.Auth
+		if len(r.Roles)+len(r.Scopes) > 0 {
+			who = strings.Join(append(append([]string{}, r.Roles...), r.Scopes...), ",")
+		}
+		if len(r.Instances) == 0 {
+			t.Row(r.Name, orAll(methods), orAll(hosts), r.Path, who, strings.TrimSpace("nobody: "+r.Why), terminal.Dash, terminal.Dash, terminal.Dash, fmt.Sprint(r.Retried))
+		}
+		for i, in := range r.Instances {
+			row := []string{r.Name, orAll(methods), orAll(hosts), r.Path, who}
+			if i > 0 {
+				row = []string{"", "", "", "", ""}
+			}
+			t.Row(append(row, strings.TrimSpace(in.Address+" "+in.Version), through(r, in, now), fmt.Sprint(in.Failures), fmt.Sprint(in.InFlight), fmt.Sprint(r.Retried))...)
+		}
+	}
+	return t.Print(w)
+}
+
+// through says whether requests go through to an instance.
+func through(r gatewayfx.RouteState, in gatewayfx.Instance, now time.Time) string {
+	text := cmdutil.BreakerText(in.Breaker, in.Until, now)
+	switch {
+	case in.Pulled:
+		text += ", version pulled"
+	case in.Away:
+		text += ", cannot be reached"
+	case in.Last && r.Handler:
+		text += ", fails its checks or drains"
+	case in.Last:
+		text += ", fails its checks"
+	}
+	return text
+}
+
+func orAll(s string) string {
+	if s == "" {
+		return "all"
+	}
+	return s
+}

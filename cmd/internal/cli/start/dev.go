@@ -1,0 +1,110 @@
+package start
+
+import (
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"holon/cmd/internal/cli/cmdutil"
+	"holon/cmd/internal/develop/dev"
+	"holon/cmd/internal/node/ports"
+	"holon/cmd/internal/node/telemetry"
+	"holon/cmd/internal/program"
+	"holon/cmd/internal/settings"
+	"holon/cmd/internal/terminal/exit"
+	"holon/configs"
+	"holon/modules"
+)
+
+func NewDev(e program.Environment) *cobra.Command {
+	var split, plan bool
+	ofRun := NewRun(e).Flags()
+	c := &cobra.Command{
+		Use: "dev [PACKAGE]", Short: "run the program from its source, and rebuild and restart it at each change",
+		Long: "dev builds and runs the program, and does so again when you save a Go file, an embedded file, go.mod or the configuration. It\n" +
+			"generates the code of a changed contract first. The port of the API stays open, so requests wait during a restart. If a build\n" +
+			"fails, dev shows the errors and the last good build keeps serving.\n\n" +
+			"PACKAGE is the main package; by default that of this binary, or the current folder. dev takes the flags and settings of run.",
+		Example: "  go run . dev\n  go run . dev --split               a process for each module",
+		Args:    cobra.MaximumNArgs(1),
+		RunE: func(c *cobra.Command, args []string) error {
+			s, err := settings.LoadSettings(c, e)
+			if err == nil && len(s.Placed) == 0 && slices.Contains(s.Config.Modules, configs.None) {
+				return exit.Misuse(c, "dev needs modules to run: for a node that waits for holon move, use run -m none")
+			}
+			if plan && err == nil {
+				return dev.PlanOf(s).Print(e.Out)
+			}
+			// The source may have other modules than this binary, and a file can be mended while dev waits. A wrong flag cannot.
+			if wrong, ok := errors.AsType[*configs.Error](err); plan || ok && wrong.Origin.Layer == configs.FromFlag && wrong.Key != "modules" {
+				return err
+			}
+			o := dev.Options{Name: e.Program.Name, Package: strings.Join(args, ""), Split: split, Flags: typedFlags(c, ofRun), Env: e.Env, Out: e.Out, Err: e.Err}
+			if err != nil {
+				s = nil
+			}
+			return runDev(c, e, s, o)
+		},
+	}
+	c.Flags().AddFlagSet(ofRun)
+	c.Flags().BoolVar(&split, "split", false, "run each module in a process of its own, on loopback")
+	c.Flags().BoolVar(&plan, "plan", false, "print what this binary would run, for a running dev")
+	_ = c.Flags().MarkHidden("plan") // it is defined in the line above
+	return c
+}
+
+// typedFlags returns those of some flags that the user has typed.
+func typedFlags(c *cobra.Command, among *pflag.FlagSet) dev.Flags {
+	flags := make(dev.Flags)
+	c.Flags().Visit(func(f *pflag.Flag) {
+		switch list, isList := f.Value.(pflag.SliceValue); {
+		case among.Lookup(f.Name) == nil:
+		case isList:
+			flags[f.Name] = strings.Join(list.GetSlice(), ",")
+		default:
+			flags[f.Name] = f.Value.String()
+		}
+	})
+	return flags
+}
+
+// runDev completes the options. The settings are nil if this binary refuses them.
+func runDev(c *cobra.Command, e program.Environment, s *settings.Settings, o dev.Options) (err error) {
+	for name := range o.Flags {
+		if _, set := dev.SetBySplit[name]; o.Split && (set || name == "token") {
+			return exit.Misuse(c, fmt.Sprintf("--split makes a cluster of its own on loopback, so it does not take --%s", name))
+		}
+	}
+	if o.Dir, err = os.Getwd(); err != nil {
+		return fmt.Errorf("find the working directory: %w", err)
+	}
+	if o.Cache, err = os.UserCacheDir(); err != nil {
+		return exit.Errorf("set HOME or XDG_CACHE_HOME", "find a folder for the binary: %v", err)
+	}
+	o.Cache = filepath.Join(o.Cache, "holon-dev")
+	o.Configs = []string{"holon.yaml", o.Flags["config"], program.Lookup(e.Env, "HOLON_CONFIG")}
+	ctx, stop := cmdutil.UntilSignal(c.Context())
+	defer stop()
+	var log *slog.Logger
+	if s != nil {
+		if log, _, err = telemetry.NewLogger(e, s.Config.Log); err != nil {
+			return err
+		}
+		o.First = dev.PlanOf(s)
+	}
+	o.Listen = func(addr string) (net.Listener, error) {
+		if addr == o.First.HTTP { // as run does, which takes the next port if the default is in use
+			return (&ports.Opener{Settings: s, Ports: new(modules.Ports), Log: log}).OpenPort(ctx, "http", addr)
+		}
+		return new(net.ListenConfig).Listen(ctx, "tcp", addr)
+	}
+	return dev.Run(ctx, o)
+}

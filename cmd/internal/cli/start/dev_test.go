@@ -1,0 +1,21 @@
+package start
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"holon/cmd/internal/develop/dev"
+	"holon/cmd/internal/program"
+)
+
+func TestDevPassesTheFlagsOfRun(t *testing.T) {
+	t.Parallel()
+	e := program.Environment{Program: tested}
+	c, run := NewDev(e), NewRun(e)
+	require.NoError(t, c.ParseFlags([]string{"--split", "-m", "user", "-m", "order", "--strict", "--new-store", "user,order"}))
+	require.Equal(t, dev.Flags{"modules": "user,order", "strict": "true", "new-store": "user,order"}, typedFlags(c, run.Flags()))
+	for name := range dev.SetBySplit {
+		require.NotNil(t, run.Flags().Lookup(name), name)
+	}
+}

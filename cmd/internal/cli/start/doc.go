@@ -1,0 +1,2 @@
+// Package start has the commands that start a program: run, dev, new and demo.
+package start

@@ -1,0 +1,45 @@
+package start
+
+import (
+	"context"
+
+	"github.com/spf13/cobra"
+
+	"holon/cmd/internal/develop/chaos/inject"
+	"holon/cmd/internal/process/fleet"
+	"holon/cmd/internal/program"
+)
+
+// NewFleetNode is what demo and chaos run their nodes with: holon run, until the standard input ends, which it does with its parent.
+func NewFleetNode(e program.Environment) *cobra.Command {
+	var withLinks bool
+	var faults string
+	c := &cobra.Command{
+		Use: fleet.NodeCommand, Hidden: true,
+		RunE: func(c *cobra.Command, args []string) (err error) {
+			if faults != "" {
+				if e.Program.Modules, err = inject.Wrap(e.Program.Modules, faults); err != nil {
+					return err
+				}
+			}
+			ctx, stop := context.WithCancel(c.Context())
+			defer stop()
+			links := fleet.NewLinks()
+			defer links.Close()
+			go func() { // it ends with the process
+				defer stop()
+				links.Follow(e.In)
+			}()
+			if withLinks {
+				e.Links = links
+			}
+			run := NewRun(e)
+			run.SetArgs(args)
+			run.SilenceErrors, run.SilenceUsage = true, true
+			return run.ExecuteContext(ctx)
+		},
+	}
+	c.Flags().BoolVar(&withLinks, "links", false, "delay and cut the links to other nodes, as the standard input says")
+	c.Flags().StringVar(&faults, inject.Flag, "", "a seed, and the faults that act inside the node")
+	return c
+}

@@ -1,0 +1,77 @@
+package start
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"holon/cmd/internal/datadir/moves"
+	"holon/cmd/internal/node"
+	"holon/cmd/internal/program"
+	"holon/cmd/internal/settings"
+	"holon/cmd/internal/terminal/exit"
+	"holon/configs"
+)
+
+func NewRun(e program.Environment) *cobra.Command {
+	var newStores []string
+	var token, devConsole string
+	c := &cobra.Command{
+		Use:   "run",
+		Short: "run a node with all modules, or with those of --modules",
+		Long: "run runs a node until a signal. The flags set the settings of the node. A module's settings (holon config reference) come from the\n" +
+			"file or the environment, such as HOLON_USER_TOKEN_TTL for user.token_ttl.",
+		Example: "  holon run                          everything, here\n" +
+			"  holon run -m gateway,registry      only these modules\n" +
+			"  holon run -m none --join HOST      no module, until holon move brings one",
+		Args: cobra.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error {
+			s, err := settings.LoadSettings(c, e)
+			if err != nil {
+				return err
+			}
+			if s.NewStores, err = placedStores(c, s, newStores); err != nil {
+				return err
+			}
+			if s.Token = token; token == "" {
+				if s.Token, err = s.TokenOfEnvironment(); err != nil {
+					return err
+				}
+			}
+			if err := settings.CheckBrokers(s); err != nil {
+				return err
+			}
+			s.DevConsole, s.Links = devConsole, e.Links
+			return node.RunNode(c.Context(), s, e)
+		},
+	}
+	configs.AddFlags(c.Flags())
+	// No setting: it is for the one start after which the data dir remembers the new store.
+	c.Flags().StringSliceVar(&newStores, "new-store", nil,
+		"modules that may start although their old data is missing here, with the present data or none, or that take over another program's schema (only as a flag)")
+	c.Flags().StringVar(&token, "token", "",
+		"token to join a cluster at the first start here (holon token create prints it; "+settings.TokenVariable+" or "+settings.TokenVariable+"_FILE hides it from other users)")
+	c.Flags().StringVar(&devConsole, "dev-console", "", "folder with the files of the console, to work on them without building")
+	_ = c.Flags().MarkHidden("dev-console") // it is defined in the line above
+	return c
+}
+
+// placedStores checks the modules of --new-store.
+func placedStores(c *cobra.Command, s *settings.Settings, names []string) ([]string, error) {
+	if len(names) == 0 {
+		return nil, nil
+	}
+	records, err := moves.Read(s.Config.Data.Dir)
+	if err != nil {
+		return nil, err
+	}
+	for _, name := range names {
+		if !slices.Contains(s.Placed, name) && !records.Came(name) {
+			return nil, exit.Misuse(c, fmt.Sprintf("--new-store %s: this node runs %s", name, cmp.Or(strings.Join(s.Placed, ", "), "no module")))
+		}
+	}
+	return names, nil
+}

@@ -1,0 +1,90 @@
+package tools
+
+import (
+	"context"
+	"math/rand/v2"
+	"os"
+	"os/signal"
+	"strings"
+	"syscall"
+
+	"github.com/spf13/cobra"
+
+	"holon/cmd/internal/cli/cmdutil"
+	"holon/cmd/internal/develop/chaos"
+	"holon/cmd/internal/process/fleet"
+	"holon/cmd/internal/program"
+	"holon/cmd/internal/terminal"
+	"holon/cmd/internal/terminal/exit"
+)
+
+// maxDrawnSeed keeps a seed that nobody has named short enough to type.
+const maxDrawnSeed = 1_000_000
+
+func NewChaos(e program.Environment) *cobra.Command {
+	o := chaos.Options{Program: e.Program, Env: e.Env, Log: e.Err}
+	if !strings.Contains(os.Args[0], "go-build") { // nobody can type the path of what go run has built
+		o.Binary = os.Args[0]
+	}
+	var format terminal.Format
+	c := &cobra.Command{
+		Use: "chaos [flags] [-- COMMAND]", Short: "run your tests against the program split over processes, while nodes and links fail",
+		Long: "chaos starts the program as several nodes in a temporary folder, and runs COMMAND with the gateway's address in $CHAOS_URL.\n" +
+			"Meanwhile it kills, freezes and restarts nodes, delays and cuts the links between them, and repeats and reorders events, in an\n" +
+			"order that the seed decides. Then it waits for events, runs the check, and reports which routes failed under which fault.\n" +
+			"If the command or the check fails, further runs name the fault that causes it. Without COMMAND, the customers of holon demo buy.\n\n" +
+			"The nodes use no configured database, broker or backup, unless you name it. Your modules still call what their own settings name.\n" +
+			"The exit code is 0 without findings, 1 with findings, and 69 if the run could not be made or has proved nothing.",
+		Example: "  holon chaos\n  holon chaos --for 2m --check ./check.sh -- ./load.sh\n" +
+			"  holon chaos --apart order --faults kill,repeat --seed 7 -- go test -count=1 ./e2e",
+		RunE: func(c *cobra.Command, args []string) error {
+			if len(args) > 0 && c.ArgsLenAtDash() != 0 {
+				return exit.Misuse(c, "put -- before the command: holon chaos [flags] -- COMMAND")
+			}
+			if o.Command = args; !c.Flags().Changed("seed") {
+				o.Seed = rand.Uint64N(maxDrawnSeed)
+			}
+			return runChaos(c, o, format)
+		},
+	}
+	f := c.Flags()
+	f.Uint64Var(&o.Seed, "seed", 0, "decides the order and the length of the faults (default: a random one)")
+	f.DurationVar(&o.For, "for", 0, "run COMMAND again and again for this time (default: once, or 1m without COMMAND)")
+	f.StringArrayVar(&o.Apart, "apart", nil, program.ApartHelp)
+	f.StringSliceVar(&o.Faults, "faults", nil, "kill, restart, freeze, cut, delay, repeat, reorder, each also with a target as in kill:order; or none (default: all)")
+	f.DurationVar(&o.RTT, "rtt", 0, "round-trip time between nodes for the whole run")
+	f.StringVar(&o.Check, "check", "", "shell command that checks the data at the end, after all events are delivered")
+	f.StringSliceVar(&o.Optional, "optional", nil, "modules whose absence must fail no route of another module")
+	f.StringVar(&o.Settings.File, "config", "", fleet.FileHelp)
+	f.StringArrayVar(&o.Settings.Set, "set", nil, fleet.SetHelp)
+	f.StringSliceVar(&o.Settings.Use, "use", nil, fleet.UseHelp)
+	f.BoolVar(&o.Narrow, "narrow", true, "look for the cause of a failure with further runs")
+	format.AddTo(c)
+	return c
+}
+
+func runChaos(c *cobra.Command, o chaos.Options, format terminal.Format) error {
+	ctx, cancel := context.WithCancel(c.Context())
+	defer cancel()
+	defer cmdutil.OnExitSignal(cancel, cancel)()
+	// The command inherits this. It runs in the background, where a question on the terminal would stop it for ever; now the read fails.
+	signal.Ignore(syscall.SIGTTIN, syscall.SIGTTOU)
+	report, err := chaos.Run(ctx, o)
+	if report != nil {
+		show := func() error { return report.Print(c.OutOrStdout()) }
+		if format == "json" {
+			show = func() error { return terminal.PrintJSON(c, report) }
+		}
+		if err := show(); err != nil {
+			return err
+		}
+	}
+	switch {
+	case ctx.Err() != nil:
+		return &exit.Error{Code: exit.Interrupted, Text: "chaos was interrupted"}
+	case err == nil && len(report.Findings) > 0:
+		return exit.Errorf("", "chaos has %s", terminal.Counted(len(report.Findings), "finding", "findings"))
+	default:
+		return err
+	}
+}

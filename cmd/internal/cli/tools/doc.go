@@ -1,0 +1,2 @@
+// Package tools has the remaining commands: chaos, openapi, mcp, man and version.
+package tools

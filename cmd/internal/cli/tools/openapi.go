@@ -1,0 +1,36 @@
+package tools
+
+import (
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"holon/cmd/internal/node"
+	"holon/cmd/internal/program"
+	"holon/cmd/internal/settings"
+	"holon/cmd/internal/terminal/exit"
+	"holon/configs"
+)
+
+func NewOpenAPI(e program.Environment) *cobra.Command {
+	c := &cobra.Command{
+		Use: "openapi", Short: "print the OpenAPI 3.1 document of the public API", Args: cobra.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error {
+			s, err := settings.LoadSettings(c, e)
+			if err != nil {
+				return err
+			}
+			api, err := node.Inspect(s)
+			if err != nil {
+				return err
+			}
+			if api == nil {
+				return exit.Errorf("holon openapi --modules all", "the modules %v have no public API: the gateway is not among them", s.Placed)
+			}
+			_, err = fmt.Fprintf(c.OutOrStdout(), "%s\n", api.Document())
+			return err
+		},
+	}
+	configs.AddFlags(c.Flags())
+	return c
+}
