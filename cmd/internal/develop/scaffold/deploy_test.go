@@ -187,7 +187,7 @@ func TestWhatTheDockerfileBuilds(t *testing.T) {
 // TestDeployPage holds that the page has the commands of the README, which other tests run.
 func TestDeployPage(t *testing.T) {
 	t.Parallel()
-	page := textOf(t, "../../../docs/deploy.md")
+	page := textOf(t, "../../../../docs/deploy.md")
 	commands := commandsIn(textOf(t, deployIn(t, "shop"), "deploy/README.md"), "")
 	require.NotEmpty(t, commands)
 	for _, command := range commands {

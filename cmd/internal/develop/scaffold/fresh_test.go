@@ -93,7 +93,7 @@ func TestNewThingsThatCannotBe(t *testing.T) {
 	_, err = Program(Params{Dir: filepath.Join(dir, "a shop"), Module: "note"})
 	require.ErrorContains(t, err, "--path")
 	for text, ok := range map[string]bool{
-		"git.example.com/team/holon@v1.2.0": true, "git.example.com:8443/holon.git@main": true, "../../..": true,
+		"git.example.com/team/holon@v1.2.0": true, "git.example.com:8443/holon.git@main": true, "../../../..": true,
 		"git.example.com/team/holon": false, "holon@v1.0.0": false, "https://git.example.com/holon@v1": false, "/": false,
 	} {
 		_, err := ReadSource(text)
