@@ -76,7 +76,7 @@ func TestRestoreVerb(t *testing.T) {
 	require.Contains(t, try(exit.Usage, "backup", "--data-dir", dir), "needs --to DIR")
 	require.Contains(t, try(exit.OK, "backup", "--to", to, "--data-dir", dir), "verified; writes paused for")
 	require.Contains(t, try(exit.Failed, "backup", "--to", to, "--data-dir", dir), "it is not empty")
-	require.Contains(t, try(exit.Taken, "restore", "--from", to, "--data-dir", dir), "stop node n1")
+	require.Contains(t, try(exit.InUse, "restore", "--from", to, "--data-dir", dir), "stop node n1")
 	node.Stop() // which moves the journal into the file
 	node = start(t, dir)
 	ada.url = node.URL

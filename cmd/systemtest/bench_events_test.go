@@ -46,7 +46,7 @@ func measureBacklog(b *testing.B, front, order *process, nodes []*process) {
 	id := ada.register("ada@example.com")
 	steer := steering(b, order)
 	var reply struct{}
-	require.NoError(b, steer.Change(b.Context(), "/drain", admin.DrainRequest{}, &reply))
+	require.NoError(b, steer.Post(b.Context(), "/drain", admin.DrainRequest{}, &reply))
 	script, err := filepath.Abs(filepath.Join("testdata", "wrk", "orders.lua"))
 	require.NoError(b, err)
 	wrk := exec.CommandContext(b.Context(), "wrk", "-t1", "-c64", fmt.Sprintf("-d%ds", backlogSeconds), "-s", script, front.URL)
@@ -63,7 +63,7 @@ func measureBacklog(b *testing.B, front, order *process, nodes []*process) {
 	}, 10*time.Second, 200*time.Millisecond)
 
 	before, began := cpuOfAll(b, nodes), time.Now()
-	require.NoError(b, steer.Change(b.Context(), "/undrain", admin.UndrainRequest{}, &reply))
+	require.NoError(b, steer.Post(b.Context(), "/undrain", admin.UndrainRequest{}, &reply))
 	// To ask for the backlog would be to count it, again and again, which takes longer than to hand it over.
 	require.Eventually(b, func() bool { return ada.orders(id) == events }, time.Minute, 10*time.Millisecond)
 	took, cpu := time.Since(began), cpuOfAll(b, nodes)-before
@@ -75,7 +75,7 @@ func measureBacklog(b *testing.B, front, order *process, nodes []*process) {
 }
 
 // steering is a node with the token that lets it be steered.
-func steering(b *testing.B, p *process) admin.Target {
+func steering(b *testing.B, p *process) admin.Client {
 	b.Helper()
 	recorded, err := admin.RecordedNodes(tested, p.Dir)
 	require.NoError(b, err)
@@ -85,7 +85,7 @@ func steering(b *testing.B, p *process) admin.Target {
 		}
 	}
 	require.Fail(b, "the node is not recorded")
-	return admin.Target{}
+	return admin.Client{}
 }
 
 // orders is how many orders user knows of somebody.
@@ -99,10 +99,10 @@ func (p *person) orders(id string) int {
 }
 
 // openOf is how many events a node has yet to hand over.
-func openOf(b *testing.B, n admin.Target) (open int) {
+func openOf(b *testing.B, n admin.Client) (open int) {
 	b.Helper()
 	var backlog admin.BacklogList
-	require.NoError(b, n.Look(b.Context(), "/events/backlog", &backlog))
+	require.NoError(b, n.Get(b.Context(), "/events/backlog", &backlog))
 	for _, s := range backlog.Items {
 		open += s.Open
 	}

@@ -119,7 +119,7 @@ func TestChaosInterruptedDuringAFreeze(t *testing.T) {
 	require.Eventually(t, func() bool {
 		ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
 		defer cancel()
-		return slices.ContainsFunc(nodes, func(n admin.Target) bool { return n.Look(ctx, "/members", &admin.MemberList{}) != nil })
+		return slices.ContainsFunc(nodes, func(n admin.Client) bool { return n.Get(ctx, "/members", &admin.MemberList{}) != nil })
 	}, time.Minute, 50*time.Millisecond)
 
 	d.Signal(os.Interrupt)

@@ -29,7 +29,7 @@ func TestCompactVerb(t *testing.T) {
 		require.Equal(t, code, cli.Run(t.Context(), args, program.Environment{Program: tested, Out: &out, Err: &out}), "%s", &out)
 		return out.String()
 	}
-	require.Contains(t, try(exit.Taken), "stop node n1")
+	require.Contains(t, try(exit.InUse), "stop node n1")
 	node.Stop()
 
 	var done []storage.Compacted

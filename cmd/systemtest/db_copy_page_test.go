@@ -24,12 +24,12 @@ func TestDatabaseCopyAsWritten(t *testing.T) {
 	o.run("--name shop")
 	o.open()
 
-	require.Contains(t, o.enter(exit.Taken, there[1]), "stop node shop")
+	require.Contains(t, o.enter(exit.InUse, there[1]), "stop node shop")
 	require.Contains(t, o.follow(there), "next: holon run --database "+database+"\n")
 
 	o.run("--name replica --database " + database + joined)
 	o.follow(back[:1])
-	require.Contains(t, o.enter(exit.Taken, back[1]), "a running node uses the data of module order")
+	require.Contains(t, o.enter(exit.InUse, back[1]), "a running node uses the data of module order")
 	o.follow([]string{"holon drain replica --exit"})
 	require.Contains(t, o.follow(back[1:]), "next: holon run\n")
 	o.check()

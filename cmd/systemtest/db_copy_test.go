@@ -44,7 +44,7 @@ func TestDatabaseCopy(t *testing.T) {
 	load.awaitOrders(200)
 	load.stop()
 	require.Regexp(t, `(?s)order +orders +\d{3,}\n.*nothing was changed`, try(exit.OK, dir, url, "--check"))
-	require.Contains(t, try(exit.Taken, dir, url), "stop node n1")
+	require.Contains(t, try(exit.InUse, dir, url), "stop node n1")
 	node.Kill() // with events that nobody has yet
 
 	killCopy(t, dir, url)
@@ -56,7 +56,7 @@ func TestDatabaseCopy(t *testing.T) {
 	alone.AwaitOutput("has been on the database server at", "→ holon run --database postgres://")
 
 	node = check("--database", url)
-	require.Contains(t, try(exit.Taken, url, dir), "a running node uses the data of module order")
+	require.Contains(t, try(exit.InUse, url, dir), "a running node uses the data of module order")
 	node.Stop()
 	killCopy(t, url, dir)
 	require.Contains(t, try(exit.OK, url, dir), "the server has the data from before in the schemas order_replaced_")

@@ -93,7 +93,7 @@ func (d *demonstration) nodes() map[string]int {
 func (d *demonstration) noNodes() {
 	d.t.Helper()
 	for pid := range d.pids {
-		require.Eventually(d.t, func() bool { return !admin.Runs(pid) }, 30*time.Second, 10*time.Millisecond, "process %d is left", pid)
+		require.Eventually(d.t, func() bool { return !admin.ProcessExists(pid) }, 30*time.Second, 10*time.Millisecond, "process %d is left", pid)
 	}
 }
 
@@ -102,7 +102,7 @@ func (d *demonstration) nothingLeft() {
 	d.t.Helper()
 	d.Wait()
 	for pid := range d.pids {
-		require.False(d.t, admin.Runs(pid), "process %d is left", pid)
+		require.False(d.t, admin.ProcessExists(pid), "process %d is left", pid)
 	}
 	left, err := os.ReadDir(d.tmp)
 	require.NoError(d.t, err)

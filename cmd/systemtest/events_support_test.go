@@ -122,7 +122,7 @@ func (o *office) open(t *testing.T, config string, args ...string) {
 	require.Eventually(t, func() bool {
 		recorded, err := admin.RecordedNodes(o.program, o.dir)
 		var s admin.NodeStatus
-		if err != nil || len(recorded) == 0 || recorded[0].Look(t.Context(), "/status", &s) != nil || !s.Started() {
+		if err != nil || len(recorded) == 0 || recorded[0].Get(t.Context(), "/status", &s) != nil || !s.Started() {
 			return false
 		}
 		o.url, o.admin, o.gossip, o.key = "http://"+s.Addresses["http"], s.Addresses["admin"], s.Addresses["gossip"], recorded[0].Token
@@ -145,7 +145,7 @@ func (o *office) backlog(right func(admin.BacklogStatus) bool) {
 	o.t.Helper()
 	require.Eventually(o.t, func() bool {
 		var l admin.BacklogList
-		require.NoError(o.t, admin.Target{Name: "n1", Admin: o.admin}.Look(o.t.Context(), "/events/backlog", &l))
+		require.NoError(o.t, admin.Client{Name: "n1", Admin: o.admin}.Get(o.t.Context(), "/events/backlog", &l))
 		return !slices.ContainsFunc(l.Items, func(b admin.BacklogStatus) bool { return !right(b) })
 	}, 10*time.Second, 5*time.Millisecond)
 }

@@ -52,7 +52,7 @@ func freeze(t *testing.T, module string, frozen time.Duration) {
 	second := start(t, restored, "--name", "second", "-m", module, "--join", s.gossip())
 	require.Eventually(t, func() bool { // or an order goes to the frozen node, and nobody knows what became of it
 		var seen admin.MemberList
-		require.NoError(t, admin.Target{Name: "g", Admin: s.gateway.Admin}.Look(t.Context(), "/members", &seen))
+		require.NoError(t, admin.Client{Name: "g", Admin: s.gateway.Admin}.Get(t.Context(), "/members", &seen))
 		return slices.ContainsFunc(seen.Homes, func(h admin.MemberHome) bool { return h.Module == module && h.Node == "second" }) &&
 			!slices.ContainsFunc(seen.Nodes, func(n admin.ClusterNode) bool { return n.Node == module }) // calls follow the view, which lags behind homes
 	}, 10*time.Second, 10*time.Millisecond)
@@ -62,7 +62,7 @@ func freeze(t *testing.T, module string, frozen time.Duration) {
 	load.start()
 	<-time.After(time.Until(woken))
 	old.Signal(syscall.SIGCONT)
-	require.Equal(t, exit.Taken, old.Wait(), "%s", old)
+	require.Equal(t, exit.InUse, old.Wait(), "%s", old)
 	old.AwaitOutput("node second at "+second.NodeAddr()+" now runs module "+module, "events that may be missing there are listed in "+s.dir)
 	old.RequireNoOutput("panic")
 	load.awaitOrders(50)
@@ -104,7 +104,7 @@ func meetCopy(t *testing.T) {
 	heir := run(second)
 	heir.AwaitStarted()
 	old.Signal(syscall.SIGCONT)
-	require.Equal(t, exit.Taken, old.Wait(), "%s", old)
+	require.Equal(t, exit.InUse, old.Wait(), "%s", old)
 	load.awaitOrders(50)
 	load.requireExact(heir)
 }

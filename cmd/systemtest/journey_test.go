@@ -135,10 +135,10 @@ func TestSecondOpener(t *testing.T) {
 	dir := t.TempDir()
 	start(t, dir)
 	second := launch(t, dir, "--name", "n2")
-	require.Equal(t, exit.Taken, second.Wait())
+	require.Equal(t, exit.InUse, second.Wait())
 	second.AwaitOutput("node n1")
 	same := launch(t, dir)
-	require.Equal(t, exit.Taken, same.Wait(), "the name is taken too")
+	require.Equal(t, exit.InUse, same.Wait(), "the name is taken too")
 }
 
 // TestPorts holds that ports nobody asked for step aside and that those asked for do not.

@@ -64,7 +64,7 @@ func (o *ordeal) comeBack(n *site) {
 	o.launch(n)
 	require.Eventually(o.t, func() bool { return n.Exited() || n.CountSoFar("node ready") > 0 }, 30*time.Second, 20*time.Millisecond)
 	if n.Exited() {
-		require.Equal(o.t, exit.Taken, n.Wait())
+		require.Equal(o.t, exit.InUse, n.Wait())
 		n.AwaitOutput("the same with -m gateway")
 		n.flags[slices.Index(n.flags, "-m")+1] = "gateway"
 		o.launch(n)

@@ -54,7 +54,7 @@ func TestFleetFaults(t *testing.T) {
 	sees := func(n *nodefleet.Node) bool {
 		var l admin.MemberList
 		target, _ := n.Target()
-		require.NoError(t, target.Look(t.Context(), "/members", &l))
+		require.NoError(t, target.Get(t.Context(), "/members", &l))
 		return len(slices.DeleteFunc(l.Nodes, func(m admin.ClusterNode) bool { return m.Node == n.Name || m.State != "ready" })) == 1
 	}
 	eventually := func(what string, holds func() bool) {
@@ -97,7 +97,7 @@ func TestFleetFaults(t *testing.T) {
 	pid := pidOf(t, edge)
 	require.NoError(t, edge.Freeze())
 	require.NoError(t, end())
-	require.False(t, admin.Runs(pid))
+	require.False(t, admin.ProcessExists(pid))
 	require.NoDirExists(t, f.Dir)
 }
 

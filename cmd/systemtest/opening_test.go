@@ -42,9 +42,9 @@ func TestLongOpening(t *testing.T) {
 	recorded, err := admin.RecordedNodes(tested, dir)
 	require.NoError(t, err)
 	require.Len(t, recorded, 1)
-	require.Len(t, admin.Alive(t.Context(), recorded), 1, "/livez answers")
+	require.Len(t, admin.RespondingNodes(t.Context(), recorded), 1, "/livez answers")
 	var r admin.Readyz
-	require.NoError(t, recorded[0].Look(t.Context(), "/readyz", &r))
+	require.NoError(t, recorded[0].Get(t.Context(), "/readyz", &r))
 	require.Equal(t, "not ready", r.Status)
 	require.Contains(t, r.Faults["order"], "not open yet: checking references")
 	require.Contains(t, r.Faults["node"], "starting: storage of order, checking references")

@@ -31,7 +31,7 @@ func TestMoveAsWritten(t *testing.T) {
 	o.run("--name gateway -m gateway,registry")
 	o.run(old)
 	o.open()
-	require.Contains(t, o.enter(exit.Taken, "holon backup --move --to /backups/early"), "holon drain old --exit")
+	require.Contains(t, o.enter(exit.InUse, "holon backup --move --to /backups/early"), "holon drain old --exit")
 
 	for _, line := range procedure(t, "cluster.md", "Move it by a backup")[0] {
 		out := o.follow([]string{line})

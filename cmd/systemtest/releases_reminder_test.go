@@ -56,9 +56,9 @@ type planned struct {
 
 func (p *process) planned() (now planned) {
 	p.t.Helper()
-	node := admin.Target{Admin: p.Admin}
-	require.NoError(p.t, node.Look(p.t.Context(), "/events/due", &now.Timers))
-	require.NoError(p.t, node.Look(p.t.Context(), "/schedules", &now.Schedules))
+	node := admin.Client{Admin: p.Admin}
+	require.NoError(p.t, node.Get(p.t.Context(), "/events/due", &now.Timers))
+	require.NoError(p.t, node.Get(p.t.Context(), "/schedules", &now.Schedules))
 	for i := range now.Timers.Items {
 		now.Timers.Items[i].Due = now.Timers.Items[i].Due.UTC()
 	}

@@ -34,7 +34,7 @@ func TestReplacedHomeTellsWhatIsOnlyHere(t *testing.T) {
 	}
 	err := homecheck.ExplainReplaced(t.Context(), taken, []*cluster.TakenError{taken}, dir)
 	text, code := exit.Explain(err)
-	require.Equal(t, exit.Taken, code)
+	require.Equal(t, exit.InUse, code)
 	for _, says := range []string{
 		"node second at 10.0.0.2:7947 now runs module order, in place of this node", "store s2, which replaced the one here at ", "keeps its own data, in ",
 		"Its 1 events that may be missing there", "leave this node stopped", "--new-store order",

@@ -75,7 +75,7 @@ func restartUnderLoad(t *testing.T, load *orderLoad, nodes []*process) {
 	})
 	token, err := os.ReadFile(filepath.Join(node.Dir, admin.NodesDir, node.Name, admin.TokenFile))
 	require.NoError(t, err)
-	operator := admin.Target{Name: node.Name, Admin: node.Admin, Token: strings.TrimSpace(string(token))}
+	operator := admin.Client{Name: node.Name, Admin: node.Admin, Token: strings.TrimSpace(string(token))}
 	var took []float64
 	restarts := 25
 	if testenv.Proving() {
@@ -83,7 +83,7 @@ func restartUnderLoad(t *testing.T, load *orderLoad, nodes []*process) {
 	}
 	for range restarts - 1 {
 		var r admin.Restarted
-		require.NoError(t, operator.ChangeWithin(t.Context(), time.Minute, "/restart", admin.RestartOrder{Module: "order"}, &r), "%s", node)
+		require.NoError(t, operator.PostWithTimeout(t.Context(), time.Minute, "/restart", admin.RestartOrder{Module: "order"}, &r), "%s", node)
 		require.Empty(t, r.StopError)
 		took = append(took, r.TookMS)
 		load.awaitOrders(3)

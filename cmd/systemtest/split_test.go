@@ -184,7 +184,7 @@ func TestTakenNameEndsAStart(t *testing.T) {
 	t.Parallel()
 	s := startSplit(t, t.TempDir())
 	p := launch(t, t.TempDir(), "--name", "user", "-m", "registry", "--join", s.gossip())
-	require.Equal(t, exit.Taken, p.Wait(), "%s", p)
+	require.Equal(t, exit.InUse, p.Wait(), "%s", p)
 	p.AwaitOutput(`a node named "user" already runs at 127.0.0.1:`, "the same with --name user-2")
 	ada := &person{t: t, url: s.gateway.URL}
 	ada.register("ada@example.com")
@@ -210,6 +210,6 @@ func TestOtherDataIsRefused(t *testing.T) {
 	start(t, elsewhere, append(args, "--new-store", "order")...)
 	require.Empty(t, ada.allOrders(), "as was asked for")
 	p = s.launch("order") // and the former data has no home any more
-	require.Equal(t, exit.Taken, p.Wait(), "%s", p)
+	require.Equal(t, exit.InUse, p.Wait(), "%s", p)
 	p.AwaitOutput("module order already runs on node order2 at ")
 }

@@ -153,8 +153,8 @@ func (o OutletStatus) Subscriber() string { return OutletPrefix + o.Name }
 // Drops describes the dropped deliveries, and returns the arguments of the command that sends them again.
 func (o OutletStatus) Drops() (what, replay string) {
 	what = fmt.Sprintf("outlet %s has dropped %s of %s, because its backlog was full (max_backlog)",
-		o.Name, terminal.Counted(int(o.Dropped), "event", "events"), o.Module)
-	return what, fmt.Sprintf("events replay --subscriber %s --since %s --node %s", o.Subscriber(), terminal.Stamp(o.DroppedSince), o.Node)
+		o.Name, terminal.Plural(int(o.Dropped), "event", "events"), o.Module)
+	return what, fmt.Sprintf("events replay --subscriber %s --since %s --node %s", o.Subscriber(), terminal.Timestamp(o.DroppedSince), o.Node)
 }
 
 // Failing reports whether the inlet cannot receive because of an error.

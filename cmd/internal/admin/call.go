@@ -26,13 +26,13 @@ type CallReply struct {
 }
 
 // CallMethod sends an encoded request through the node. Its errors are those of package status, as for any call of a module.
-func (t Target) CallMethod(ctx context.Context, method string, request []byte) ([]byte, error) {
+func (t Client) CallMethod(ctx context.Context, method string, request []byte) ([]byte, error) {
 	if len(request) > MaxCall {
 		return nil, status.New(status.TooLarge, "", "the request of %s has %d bytes, and the limit is %d", method, len(request), MaxCall).
 			With(status.DetailHint, "send the data in several calls")
 	}
 	var out CallReply
-	err := t.Change(ctx, "/call", CallRequest{Method: method, Request: request}, &out)
+	err := t.Post(ctx, "/call", CallRequest{Method: method, Request: request}, &out)
 	failure, explained := errors.AsType[*exit.Error](err)
 	switch {
 	case err != nil && ctx.Err() != nil:

@@ -70,9 +70,9 @@ func VersionOf(p balance.Pull) string {
 
 // RetryCommand is what to type to end a pull.
 func RetryCommand(program string, p balance.Pull) string {
-	line := program + " canary retry " + terminal.Quoted(p.Name)
+	line := program + " canary retry " + terminal.ShellQuote(p.Name)
 	if p.Version != "" {
-		line += " " + terminal.Quoted(p.Version)
+		line += " " + terminal.ShellQuote(p.Version)
 	}
 	return line
 }

@@ -28,8 +28,8 @@ const (
 	maxReply      = 16 << 20
 )
 
-// Target is a node that a verb talks to.
-type Target struct {
+// Client is a node that a verb talks to.
+type Client struct {
 	Name, Admin, Token string
 	// Pid is that of the process as it wrote it down, 0 where it is not known.
 	Pid int
@@ -39,10 +39,10 @@ type Target struct {
 
 // client talks to the admin port alone: no proxy stands before a loopback address, and no node sends elsewhere. It returns
 // the host to ask for too, which a Unix socket has none of.
-func (t Target) client() (c *http.Client, host string) {
+func (t Client) client() (c *http.Client, host string) {
 	transport := &http.Transport{Proxy: nil, DisableKeepAlives: true}
 	c = &http.Client{Transport: transport, CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
-	if !terminal.IsPath(t.Admin) {
+	if !terminal.IsSocketPath(t.Admin) {
 		return c, t.Admin
 	}
 	transport.DialContext = func(ctx context.Context, _, _ string) (net.Conn, error) {
@@ -51,20 +51,20 @@ func (t Target) client() (c *http.Client, host string) {
 	return c, "localhost"
 }
 
-// Look asks the node and decodes its JSON answer. It carries no token: until a node has said who it is, it may be
+// Get asks the node and decodes its JSON answer. It carries no token: until a node has said who it is, it may be
 // anybody who has the port now.
-func (t Target) Look(ctx context.Context, path string, out any) error {
+func (t Client) Get(ctx context.Context, path string, out any) error {
 	_, err := t.Call(ctx, CallTimeout, http.MethodGet, path, nil, out, "")
 	return err
 }
 
-// Change has the node do something.
-func (t Target) Change(ctx context.Context, path string, in, out any) error {
-	return t.ChangeWithin(ctx, workTimeout, path, in, out)
+// Post has the node do something.
+func (t Client) Post(ctx context.Context, path string, in, out any) error {
+	return t.PostWithTimeout(ctx, workTimeout, path, in, out)
 }
 
-// ChangeWithin has the node do something that may take its time.
-func (t Target) ChangeWithin(ctx context.Context, patience time.Duration, path string, in, out any) error {
+// PostWithTimeout has the node do something that may take its time.
+func (t Client) PostWithTimeout(ctx context.Context, patience time.Duration, path string, in, out any) error {
 	code, err := t.Call(ctx, patience, http.MethodPost, path, in, out, t.Token)
 	if err == nil && code != http.StatusOK {
 		return exit.Errorf("", "node %s answered %d: is %s the admin port of a node?", t.Name, code, t.Admin)
@@ -73,7 +73,7 @@ func (t Target) ChangeWithin(ctx context.Context, patience time.Duration, path s
 }
 
 // Call asks the admin port and fills in out. A refusal becomes an error that says what to type next.
-func (t Target) Call(
+func (t Client) Call(
 	ctx context.Context, patience time.Duration, method, path string, in, out any, token string,
 ) (code int, err error) {
 	ctx, cancel := context.WithTimeout(ctx, patience)
@@ -111,11 +111,11 @@ func (t Target) Call(
 			return 0, fmt.Errorf("read the answer of node %s: %w", t.Name, err)
 		}
 		told := &exit.Error{Code: exitOf(p.Code), Text: fmt.Sprintf("node %s: %s", t.Name, p.Detail), Next: p.Hint}
-		return 0, &Refusal{Status: resp.StatusCode, Code: p.Code, Err: told}
+		return 0, &ResponseError{Status: resp.StatusCode, Code: p.Code, Err: told}
 	}
 	if err := json.Unmarshal(raw, out); err != nil {
 		told := exit.Errorf("", "node %s answered %s without JSON: is %s the admin port of a node?", t.Name, resp.Status, t.Admin)
-		return 0, &Refusal{Status: resp.StatusCode, Err: told}
+		return 0, &ResponseError{Status: resp.StatusCode, Err: told}
 	}
 	return resp.StatusCode, nil
 }
@@ -127,7 +127,7 @@ func garbled(body []byte) bool {
 }
 
 // noAnswer says why there is none.
-func (t Target) noAnswer(err error, patience time.Duration) error {
+func (t Client) noAnswer(err error, patience time.Duration) error {
 	switch {
 	case errors.Is(err, context.DeadlineExceeded):
 		return exit.Errorf("look at its log, and try again", "node %s did not answer within %s; it may still be working", t.Name, patience)
@@ -138,8 +138,8 @@ func (t Target) noAnswer(err error, patience time.Duration) error {
 	}
 }
 
-// Agent is what a verb says of itself, for the node's log: the binary, and whose hands it is in.
-func Agent(p program.Program) string {
+// UserAgent is what a verb says of itself, for the node's log: the binary, and whose hands it is in.
+func UserAgent(p program.Program) string {
 	by := p.Name + "/" + p.Version
 	if name := UserName(); name != "" {
 		by += " (" + name + ")"

@@ -21,7 +21,7 @@ func TestMoment(t *testing.T) {
 		"2026-11-23T05:06:07Z":        now,
 		"2026-11-23T05:06:07.000Z":    now,
 		"2026-11-23T06:06:07.5+01:00": now.Add(500 * time.Millisecond),
-		terminal.Stamp(now.Add(time.Millisecond)): now.Add(time.Millisecond),
+		terminal.Timestamp(now.Add(time.Millisecond)): now.Add(time.Millisecond),
 	} {
 		got, err := Moment(text, now)
 		require.NoError(t, err, text)

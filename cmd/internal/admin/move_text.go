@@ -11,7 +11,7 @@ import (
 func (m Move) Progress() string {
 	switch all := m.Copied + m.Left; {
 	case m.Step == MoveCopying && all > 0:
-		return fmt.Sprintf("copied %s of %s (%d%%)", terminal.Size(m.Copied), terminal.Size(all), 100*m.Copied/all)
+		return fmt.Sprintf("copied %s of %s (%d%%)", terminal.FormatBytes(m.Copied), terminal.FormatBytes(all), 100*m.Copied/all)
 	case m.Step == MoveExpected, m.Step == MoveCopying:
 		return "beginning"
 	case m.Step == MoveHolding:

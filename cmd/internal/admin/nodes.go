@@ -31,12 +31,12 @@ const (
 )
 
 // RecordedNodes are the nodes that say they run in a data dir, sorted by name. Some may have been killed.
-func RecordedNodes(p program.Program, dataDir string) ([]Target, error) {
+func RecordedNodes(p program.Program, dataDir string) ([]Client, error) {
 	folders, err := os.ReadDir(filepath.Join(dataDir, NodesDir))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("look for nodes: %w", err)
 	}
-	var out []Target
+	var out []Client
 	for _, f := range folders {
 		path := filepath.Join(dataDir, NodesDir, f.Name())
 		raw, err := os.ReadFile(filepath.Join(path, RecordFile))
@@ -48,13 +48,13 @@ func RecordedNodes(p program.Program, dataDir string) ([]Target, error) {
 		if err != nil {
 			continue
 		}
-		out = append(out, Target{Name: r.Name, Admin: r.Admin, Token: string(token), Pid: r.PID, Agent: Agent(p)})
+		out = append(out, Client{Name: r.Name, Admin: r.Admin, Token: string(token), Pid: r.PID, Agent: UserAgent(p)})
 	}
 	return out, nil
 }
 
-// Alive are those of the nodes that answer under their own name.
-func Alive(ctx context.Context, nodes []Target) []Target {
+// RespondingNodes are those of the nodes that answer under their own name.
+func RespondingNodes(ctx context.Context, nodes []Client) []Client {
 	ctx, cancel := context.WithTimeout(ctx, aliveWithin)
 	defer cancel()
 	answers := make([]bool, len(nodes))
@@ -62,11 +62,11 @@ func Alive(ctx context.Context, nodes []Target) []Target {
 	for i, n := range nodes {
 		wg.Go(func() {
 			var l Livez
-			answers[i] = n.Look(ctx, "/livez", &l) == nil && l.Node == n.Name
+			answers[i] = n.Get(ctx, "/livez", &l) == nil && l.Node == n.Name
 		})
 	}
 	wg.Wait()
-	var out []Target
+	var out []Client
 	for i, n := range nodes {
 		if answers[i] {
 			out = append(out, n)
@@ -78,11 +78,11 @@ func Alive(ctx context.Context, nodes []Target) []Target {
 // aliveWithin is how long a node has to say that it lives.
 const aliveWithin = 2 * time.Second
 
-// Hanging says that a node which answers nobody has not ended either, nil where none is like that. A process that stands
+// UnresponsiveError says that a node which answers nobody has not ended either, nil where none is like that. A process that stands
 // still is no reason to start another in its place.
-func Hanging(recorded []Target) error {
+func UnresponsiveError(recorded []Client) error {
 	for _, n := range recorded {
-		if n.Pid > 0 && n.Pid != os.Getpid() && Runs(n.Pid) {
+		if n.Pid > 0 && n.Pid != os.Getpid() && ProcessExists(n.Pid) {
 			return exit.Errorf("look at its log; kill -QUIT ends it and makes it log what it was doing",
 				"node %s does not answer on %s within %s, and its process %d is still there", n.Name, n.Admin, aliveWithin, n.Pid)
 		}
@@ -90,8 +90,8 @@ func Hanging(recorded []Target) error {
 	return nil
 }
 
-// Runs reports whether there is a process with this id.
-func Runs(pid int) bool {
+// ProcessExists reports whether there is a process with this id.
+func ProcessExists(pid int) bool {
 	err := syscall.Kill(pid, 0)
 	return err == nil || errors.Is(err, syscall.EPERM)
 }

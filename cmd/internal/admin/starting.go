@@ -24,7 +24,7 @@ func StartOf(l MemberList, program, module, dataDir string, isDefault bool) Star
 		join = " --join " + at
 	}
 	if !isDefault {
-		more = " --data-dir " + terminal.Quoted(dataDir)
+		more = " --data-dir " + terminal.ShellQuote(dataDir)
 	}
 	for _, h := range l.Homes {
 		if h.Module != module || h.Here {
@@ -35,7 +35,7 @@ func StartOf(l MemberList, program, module, dataDir string, isDefault bool) Star
 		}
 		return Start{Home: h.Node, Command: program + " run -m " + module + " --name " + h.Node + join + more}
 	}
-	if at != "" && !terminal.Loopback(at) {
+	if at != "" && !terminal.IsLoopback(at) {
 		return Start{Elsewhere: true, Command: program + " token create -m " + module + more}
 	}
 	return Start{Command: program + " run -m " + module + join + more}

@@ -86,7 +86,7 @@ func newOwn(e program.Environment, own program.Command, name string) *cobra.Comm
 			return withHint(own.Run(ctx, program.Session{
 				Args: args, In: e.In, Out: safeOnTerminal(e.Out), Err: safeOnTerminal(e.Err),
 				Connect: func(client any) error { return nodes.connect(ctx, client) },
-				Misuse:  func(message string) error { return exit.Misuse(c, message) },
+				Misuse:  func(message string) error { return exit.UsageError(c, message) },
 			}))
 		},
 	}
@@ -126,8 +126,8 @@ func argsOf(usage string) cobra.PositionalArgs {
 
 // safeOnTerminal leaves files and pipes alone: a command may write CSV or an archive.
 func safeOnTerminal(w io.Writer) io.Writer {
-	if terminal.Terminal(w) {
-		return &terminal.Visible{To: w}
+	if terminal.IsTerminal(w) {
+		return &terminal.SafeWriter{To: w}
 	}
 	return w
 }

@@ -17,7 +17,7 @@ import (
 func TestEveryVerbIsRenamed(t *testing.T) {
 	t.Parallel()
 	for _, c := range newRoot(program.Environment{Program: tested}).Commands() {
-		require.Contains(t, terminal.Verbs, c.Name(), "add it to terminal.Verbs")
+		require.Contains(t, terminal.BuiltInCommands, c.Name(), "add it to terminal.Verbs")
 	}
 }
 

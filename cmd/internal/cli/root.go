@@ -43,7 +43,7 @@ func Run(ctx context.Context, args []string, e program.Environment) int {
 	if _, newer := errors.AsType[*formats.NewerError](err); newer {
 		line += " (this is release " + e.Program.Version + ")"
 	}
-	fmt.Fprintln(&terminal.Visible{To: e.Err}, configs.HideSecrets(line))
+	fmt.Fprintln(&terminal.SafeWriter{To: e.Err}, configs.HideSecrets(line))
 	return code
 }
 
@@ -59,8 +59,8 @@ func newRoot(e program.Environment) *cobra.Command {
 		RunE:    func(c *cobra.Command, _ []string) error { return c.Help() },
 	}
 	root.SetIn(e.In)
-	root.SetOut(&terminal.Visible{To: e.Out, Program: e.Program.Name})
-	root.SetErr(&terminal.Visible{To: e.Err, Program: e.Program.Name})
+	root.SetOut(&terminal.SafeWriter{To: e.Out, Program: e.Program.Name})
+	root.SetErr(&terminal.SafeWriter{To: e.Err, Program: e.Program.Name})
 	root.SetFlagErrorFunc(flagError)
 	root.AddCommand(
 		start.NewRun(e), start.NewDev(e), of(e, "gateway", tools.NewChaos(e)), of(e, "gateway", of(e, "order", of(e, "user", start.NewDemo(e)))), inspect.NewDescribe(e), inspect.NewMembers(e), inspect.NewTop(e), inspect.NewServices(e), inspect.NewConsole(e), of(e, "registry", inspect.NewWhyNotReady(e)), of(e, "registry", inspect.NewRegistry(e)), of(e, "gateway", inspect.NewExplain(e)), operate.NewDrain(e), operate.NewUndrain(e), operate.NewRestart(e), operate.NewMove(e), operate.NewConfig(e), of(e, "gateway", cmdutil.Verbatim(e, tools.NewOpenAPI(e))), cmdutil.Verbatim(e, data.NewEvents(e)), data.NewSchedules(e), of(e, "user", cmdutil.Verbatim(e, accounts.NewUser(e))), of(e, "user", cmdutil.Verbatim(e, accounts.NewAPIKey(e))), operate.NewToken(e), operate.NewCluster(e), of(e, "gateway", operate.NewRoutes(e)), of(e, "gateway", inspect.NewRequests(e)), of(e, "gateway", inspect.NewMeter(e)), operate.NewCanary(e), data.NewBackup(e), data.NewRestore(e), data.NewCompact(e), data.NewDB(e), operate.NewLogLevel(e), inspect.NewHealth(e), tools.NewMCP(e, newRoot), start.NewNew(e), tools.NewMan(e.Program.Name), tools.NewVersion(e.Program), start.NewFleetNode(e),
@@ -98,7 +98,7 @@ func markUsage(c *cobra.Command) {
 	if args := c.Args; args != nil {
 		c.Args = func(c *cobra.Command, given []string) error {
 			if err := args(c, given); err != nil {
-				return exit.Misuse(c, err.Error())
+				return exit.UsageError(c, err.Error())
 			}
 			return nil
 		}
@@ -118,13 +118,13 @@ func flagError(c *cobra.Command, err error) error {
 			text += fmt.Sprintf("  (did you mean --%s?)", near)
 		}
 	}
-	return exit.Misuse(c, text)
+	return exit.UsageError(c, text)
 }
 
 // renameHelp puts the program's name into the help of a command and of those below it.
 func renameHelp(c *cobra.Command, name string) {
-	c.Short, c.Long, c.Example = terminal.Rename(c.Short, name), terminal.Rename(c.Long, name), terminal.Rename(c.Example, name)
-	c.Flags().VisitAll(func(f *pflag.Flag) { f.Usage = terminal.Rename(f.Usage, name) })
+	c.Short, c.Long, c.Example = terminal.ReplaceProgramName(c.Short, name), terminal.ReplaceProgramName(c.Long, name), terminal.ReplaceProgramName(c.Example, name)
+	c.Flags().VisitAll(func(f *pflag.Flag) { f.Usage = terminal.ReplaceProgramName(f.Usage, name) })
 	for _, child := range c.Commands() {
 		renameHelp(child, name)
 	}

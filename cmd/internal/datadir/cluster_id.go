@@ -17,7 +17,7 @@ func (c ClusterID) path() string { return filepath.Join(c.DataDir, clusterFile) 
 
 // Get returns the id, empty when the data dir belongs to no cluster yet.
 func (c ClusterID) Get() (string, error) {
-	raw, err := ReadIfThere(c.path())
+	raw, err := ReadIfExists(c.path())
 	if err != nil {
 		return "", fmt.Errorf("read the cluster's id: %w", err)
 	}

@@ -44,14 +44,14 @@ func explainOwner(err error, path, dir string) error {
 	owner := int(info.Sys().(*syscall.Stat_t).Uid)
 	me := fmt.Sprintf("%d:%d", os.Getuid(), os.Getgid())
 	const where = "   (as root, on the machine of the folder), or use another --data-dir"
-	next := fmt.Sprintf("chown -R %s %s", me, terminal.Quoted(dir)) + where
+	next := fmt.Sprintf("chown -R %s %s", me, terminal.ShellQuote(dir)) + where
 	switch _, unseen := os.Stat(dir); {
 	case errors.Is(unseen, fs.ErrNotExist): // what is above it stays as it is
-		next = fmt.Sprintf("mkdir -p %s && chown %s %s", terminal.Quoted(dir), me, terminal.Quoted(dir)) + where
+		next = fmt.Sprintf("mkdir -p %s && chown %s %s", terminal.ShellQuote(dir), me, terminal.ShellQuote(dir)) + where
 	case unseen != nil:
 		next = "use another --data-dir, in a folder that this user may enter"
 	case owner == os.Getuid():
-		next = "chmod -R u+rwX " + terminal.Quoted(dir) + where
+		next = "chmod -R u+rwX " + terminal.ShellQuote(dir) + where
 	}
 	return &exit.Error{Code: exit.Config, Next: next, Text: fmt.Sprintf(
 		"%s: permission denied. holon runs as user %d, and %s belongs to user %d with mode %s",
@@ -72,7 +72,7 @@ func inTheWay(path string) (string, fs.FileInfo) {
 	}
 }
 
-// NoRoom reports whether an error comes from a full disk.
-func NoRoom(err error) bool {
+// IsDiskFull reports whether an error comes from a full disk.
+func IsDiskFull(err error) bool {
 	return err != nil && (errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) || status.From(err).Code == status.StorageFull)
 }

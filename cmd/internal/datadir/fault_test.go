@@ -17,7 +17,7 @@ func TestFolderThatIsNone(t *testing.T) {
 	t.Parallel()
 	file := filepath.Join(t.TempDir(), "data")
 	require.NoError(t, os.WriteFile(file, nil, 0o600))
-	_, err := Claim(file, "n1")
+	_, err := LockNamedNodeDir(file, "n1")
 	for want, err := range map[string]error{
 		"give a folder as --data-dir": err,
 		"mount a writable volume, or": ExplainFolder(&fs.PathError{Op: "mkdir", Path: "/data/nodes", Err: syscall.EROFS}, "/data"),

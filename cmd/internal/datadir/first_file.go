@@ -15,14 +15,14 @@ import (
 // KeepFirst writes a file unless there is one with something in it, and returns what it has. Of several processes that do so at
 // once one is first: a link is made or it is there already. An empty file, as a power cut may leave one, counts for nothing.
 func KeepFirst(path string, content []byte) (kept []byte, err error) {
-	if kept, err = ReadIfThere(path); len(kept) > 0 || err != nil {
+	if kept, err = ReadIfExists(path); len(kept) > 0 || err != nil {
 		return kept, err
 	}
 	temp := path + "." + rand.Text()
 	err = WriteSynced(temp, content)
 	if err == nil {
 		if err = os.Link(temp, path); err != nil { // there is one, or this disk has no links
-			if kept, _ := ReadIfThere(path); len(kept) == 0 {
+			if kept, _ := ReadIfExists(path); len(kept) == 0 {
 				err = os.Rename(temp, path)
 			} else {
 				err = nil
@@ -41,8 +41,8 @@ func KeepFirst(path string, content []byte) (kept []byte, err error) {
 	return os.ReadFile(path)
 }
 
-// ReadIfThere returns nothing of a file that does not exist.
-func ReadIfThere(path string) ([]byte, error) {
+// ReadIfExists returns nothing of a file that does not exist.
+func ReadIfExists(path string) ([]byte, error) {
 	raw, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil

@@ -16,8 +16,8 @@ import (
 	"holon/transport/formats"
 )
 
-// Folder is a node's own place in the data dir: its lock, the token of its admin port, and where that port is.
-type Folder struct {
+// NodeDir is a node's own place in the data dir: its lock, the token of its admin port, and where that port is.
+type NodeDir struct {
 	Name, Path, Token string
 	lock              *storage.Lock
 }
@@ -28,11 +28,11 @@ const (
 	maxTwins = 100
 )
 
-// ClaimFolder takes the folder of the given name, or of the first free default name when none was given. The prefix of a
+// LockNodeDir takes the folder of the given name, or of the first free default name when none was given. The prefix of a
 // group goes before either, and tells enough of the modules.
-func ClaimFolder(dataDir, prefix, name string, placed []string, everything bool) (*Folder, error) {
+func LockNodeDir(dataDir, prefix, name string, placed []string, everything bool) (*NodeDir, error) {
 	if name != "" {
-		return Claim(dataDir, prefix+name)
+		return LockNamedNodeDir(dataDir, prefix+name)
 	}
 	everything = everything || prefix != ""
 	base, err := UsualName(dataDir, placed, everything)
@@ -44,7 +44,7 @@ func ClaimFolder(dataDir, prefix, name string, placed []string, everything bool)
 		if twin > 1 {
 			name += "-" + strconv.Itoa(twin)
 		}
-		f, err := Claim(dataDir, name)
+		f, err := LockNamedNodeDir(dataDir, name)
 		if _, locked := errors.AsType[*storage.LockedError](err); locked && twin < maxTwins {
 			continue
 		}
@@ -52,9 +52,9 @@ func ClaimFolder(dataDir, prefix, name string, placed []string, everything bool)
 	}
 }
 
-// Claim locks the folder of a name and writes a new admin token. It returns a *storage.LockedError if a running node has the name.
-func Claim(dataDir, name string) (*Folder, error) {
-	f := &Folder{Name: name, Path: filepath.Join(dataDir, admin.NodesDir, name), Token: rand.Text()}
+// LockNamedNodeDir locks the folder of a name and writes a new admin token. It returns a *storage.LockedError if a running node has the name.
+func LockNamedNodeDir(dataDir, name string) (*NodeDir, error) {
+	f := &NodeDir{Name: name, Path: filepath.Join(dataDir, admin.NodesDir, name), Token: rand.Text()}
 	if err := os.MkdirAll(f.Path, 0o700); err != nil {
 		return nil, ExplainFolder(fmt.Errorf("make the node's folder: %w", err), dataDir)
 	}
@@ -98,7 +98,7 @@ func OtherFolders(n modules.Node) (paths []string) {
 }
 
 // Announce writes where the node's admin port is.
-func (f *Folder) Announce(addr string) error {
+func (f *NodeDir) Announce(addr string) error {
 	raw, err := json.Marshal(admin.Record{Name: f.Name, Admin: addr, PID: os.Getpid()})
 	if err != nil {
 		return err
@@ -107,14 +107,14 @@ func (f *Folder) Announce(addr string) error {
 }
 
 // Write replaces a file of the folder.
-func (f *Folder) Write(name string, content []byte) error {
+func (f *NodeDir) Write(name string, content []byte) error {
 	if err := formats.Replace(filepath.Join(f.Path, name), content); err != nil {
 		return fmt.Errorf("write the node's %s: %w", name, err)
 	}
 	return nil
 }
 
-func (f *Folder) removeRecord() error {
+func (f *NodeDir) removeRecord() error {
 	if err := os.Remove(filepath.Join(f.Path, admin.RecordFile)); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return fmt.Errorf("remove the node's record: %w", err)
 	}
@@ -122,7 +122,7 @@ func (f *Folder) removeRecord() error {
 }
 
 // Release gives the folder back. The record goes first: a folder without one has no node.
-func (f *Folder) Release() error {
+func (f *NodeDir) Release() error {
 	return errors.Join(f.removeRecord(), os.Remove(filepath.Join(f.Path, admin.TokenFile)), f.lock.Release())
 }
 

@@ -45,7 +45,7 @@ type banner struct {
 func (b banner) tellReady(e program.Environment, log *slog.Logger) {
 	s := b.settings
 	if telemetry.TextLog(e.Err, s.Config.Log) {
-		b.writeBanner(&terminal.Visible{To: e.Err, Colours: true, Program: e.Program.Name}, telemetry.Colour(e.Err, e.Env))
+		b.writeBanner(&terminal.SafeWriter{To: e.Err, Colours: true, Program: e.Program.Name}, telemetry.Colour(e.Err, e.Env))
 	}
 	log.Info("node ready", "node", b.node.Name, "took", b.took.Round(time.Millisecond).String(),
 		"modules", s.Placed, slog.Group("addresses", attrs(b.node.Ports.All())...), "data_dir", b.node.DataDir, "config", s.File)
@@ -88,21 +88,21 @@ func (b banner) writeBanner(w io.Writer, colour bool) {
 	}
 	api := ports.AddressesOf(addrs, "http")
 	for _, at := range api {
-		row("API", "%s", terminal.Link(b.scheme, at))
+		row("API", "%s", terminal.URL(b.scheme, at))
 	}
 	for _, at := range ports.AddressesOf(addrs, ports.Redirect) {
-		row("Redirect", "%s   (to HTTPS)", terminal.Link("http", at))
+		row("Redirect", "%s   (to HTTPS)", terminal.URL("http", at))
 	}
-	browsable := slices.IndexFunc(api, func(at string) bool { return !terminal.IsPath(at) })
+	browsable := slices.IndexFunc(api, func(at string) bool { return !terminal.IsSocketPath(at) })
 	if browsable >= 0 {
-		row("API docs", "%s/docs", terminal.Link(b.scheme, api[browsable]))
+		row("API docs", "%s/docs", terminal.URL(b.scheme, api[browsable]))
 	}
-	if !terminal.IsPath(addrs["admin"]) {
-		row("Console", "%s", terminal.Link("http", addrs["admin"])+admin.ConsolePath)
+	if !terminal.IsSocketPath(addrs["admin"]) {
+		row("Console", "%s", terminal.URL("http", addrs["admin"])+admin.ConsolePath)
 	}
-	row("Admin", "%s   (/status /readyz /metrics /debug/pprof/)", terminal.Link("http", addrs["admin"]))
+	row("Admin", "%s   (/status /readyz /metrics /debug/pprof/)", terminal.URL("http", addrs["admin"]))
 	if at, ok := addrs["health"]; ok {
-		row("Health", "%s   (/livez /readyz /metrics)", terminal.Link("http", at))
+		row("Health", "%s   (/livez /readyz /metrics)", terminal.URL("http", at))
 	}
 	files, servers := b.dataAt()
 	for i, text := range servers {
@@ -135,7 +135,7 @@ func (b banner) writeBanner(w io.Writer, colour bool) {
 		row("Waits for", "%s   (/readyz answers 503 until then)", what)
 	}
 	if browsable >= 0 {
-		row("Try", "curl -s %s/health", terminal.Link(b.scheme, api[browsable]))
+		row("Try", "curl -s %s/health", terminal.URL(b.scheme, api[browsable]))
 	}
 	_ = t.Flush() // a terminal that is gone
 	fmt.Fprintf(w, "\n  Ctrl-C stops; twice stops at once.\n\n")
@@ -167,12 +167,12 @@ func (b banner) inCluster() string {
 	}
 	switch {
 	case v.Peers() > 0:
-		return fmt.Sprintf("%.8s, with %s", id, terminal.Counted(v.Peers(), "other node", "other nodes"))
+		return fmt.Sprintf("%.8s, with %s", id, terminal.Plural(v.Peers(), "other node", "other nodes"))
 	case len(s.Config.Join) > 0:
 		return "none reached yet; trying " + strings.Join(s.Config.Join, ", ")
 	case b.credentials.Secret:
 		return fmt.Sprintf("%.8s, alone   (others: holon run --join %s, with the same cluster_secret)", id, w.Addr())
-	case !terminal.Loopback(w.Addr()) && !s.Config.InsecureNetwork: // others need proof to join
+	case !terminal.IsLoopback(w.Addr()) && !s.Config.InsecureNetwork: // others need proof to join
 		return fmt.Sprintf("%.8s, alone   (others: holon token create -m MODULES prints what to type there)", id)
 	default:
 		return fmt.Sprintf("%.8s, alone   (others: holon run -m MODULES --join %s)", id, w.Addr())
@@ -221,7 +221,7 @@ func (b banner) dataDir() string {
 func (b banner) security(addrs map[string]string) []string {
 	trusted, scheme := b.credentials.Status(b.settings.Config.InsecureNetwork), b.scheme
 	open := exposed(addrs, scheme, trusted != nil && trusted.Insecure)
-	between := !terminal.Loopback(addrs["node"]) || !terminal.Loopback(addrs["gossip"])
+	between := !terminal.IsLoopback(addrs["node"]) || !terminal.IsLoopback(addrs["gossip"])
 	lines := []string{strings.Join(open, "; ")}
 	switch {
 	case len(open) > 0 && !between:
@@ -254,16 +254,16 @@ func exposed(addrs map[string]string, scheme string, insecure bool) (open []stri
 		how = " is open to everyone, with TLS"
 	}
 	for _, at := range ports.AddressesOf(addrs, "http") {
-		if !terminal.Loopback(at) {
+		if !terminal.IsLoopback(at) {
 			open = append(open, "the API on "+at+how)
 		}
 	}
 	for _, at := range ports.AddressesOf(addrs, "health") {
-		if !terminal.Loopback(at) {
+		if !terminal.IsLoopback(at) {
 			open = append(open, "health and metrics on "+at+" are open to everyone")
 		}
 	}
-	if at := addrs["node"]; insecure && !terminal.Loopback(at) {
+	if at := addrs["node"]; insecure && !terminal.IsLoopback(at) {
 		open = append(open, "anyone who reaches "+at+" controls this node (--insecure-network)")
 	}
 	return open

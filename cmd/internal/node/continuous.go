@@ -49,7 +49,7 @@ func (n *node) topology() json.RawMessage {
 }
 
 // movesOf returns nothing while the records cannot be read. The writer asks again, and a move reports the error.
-func movesOf(book *moves.Book) (out continuous.Moves) {
+func movesOf(book *moves.Journal) (out continuous.Moves) {
 	records, err := book.Records()
 	if err != nil || len(records) == 0 {
 		return out

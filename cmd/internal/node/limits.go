@@ -37,7 +37,7 @@ func LimitsOf(edge web.Limits, s *settings.Settings) []admin.NodeLimit {
 	between := wire.DefaultLimits()
 	for _, l := range []struct{ name, now, reason string }{
 		{"calls of one node", strconv.Itoa(between.Calls) + " in flight", "calls"},
-		{"bytes of calls", terminal.Size(between.Held) + " arriving or worked on", "memory"},
+		{"bytes of calls", terminal.FormatBytes(between.Held) + " arriving or worked on", "memory"},
 		{"connections of nodes", strconv.Itoa(between.Connections), "connections"},
 	} {
 		out = append(out, admin.NodeLimit{Limit: web.Limit{Name: l.name, Now: l.now, Refusal: "not started; the caller tries another node"},

@@ -110,7 +110,7 @@ const insecurePause = time.Minute
 // warnInsecure says so until the cluster is left, where other machines reach the node, and who has no certificate yet.
 func (m *membership) warnInsecure() {
 	at := m.opener.Ports.All()["node"]
-	if terminal.Loopback(at) {
+	if terminal.IsLoopback(at) {
 		return
 	}
 	left, stop := m.network.cluster.Watch()

@@ -114,7 +114,7 @@ func (l *life) live(ctx context.Context) error {
 		if errors.Is(err, errStartAgain) {
 			continue
 		}
-		if done || !datadir.NoRoom(err) {
+		if done || !datadir.IsDiskFull(err) {
 			return err
 		}
 		say.Do(func() {

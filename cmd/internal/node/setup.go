@@ -26,9 +26,9 @@ type basis struct {
 
 	// settings are those of life, and after the step "moves" have the modules that the node really runs.
 	settings *settings.Settings
-	folder   *datadir.Folder
+	folder   *datadir.NodeDir
 	// book has the node's moves, and placement is what they made of -m at the start.
-	book      *moves.Book
+	book      *moves.Journal
 	placement moves.Placement
 	restored  *homecheck.Restored
 	// given are this node's copies of the inherited sockets.
@@ -64,7 +64,7 @@ func (b *basis) followMoves(ctx context.Context) (err error) {
 		return datadir.ExplainFolder(err, s.Config.Data.Dir)
 	}
 	b.placement.Log(b.log)
-	b.settings = s.With(b.placement.Placed)
+	b.settings = s.WithModules(b.placement.Placed)
 	return nil
 }
 
@@ -126,7 +126,7 @@ func (b *basis) inFolder(start func(context.Context) error) func(context.Context
 }
 
 // identity is what the modules may know of the process.
-func identity(s *settings.Settings, f *datadir.Folder) (modules.Node, error) {
+func identity(s *settings.Settings, f *datadir.NodeDir) (modules.Node, error) {
 	boot, err := uuid.NewV7()
 	if err != nil {
 		return modules.Node{}, fmt.Errorf("make a boot id: %w", err)

@@ -84,8 +84,8 @@ type Links interface {
 	Drops(from net.Addr) bool
 }
 
-// Lookup returns the value of an environment variable, empty where there is none.
-func Lookup(env []string, name string) string {
+// Getenv returns the value of an environment variable, empty where there is none.
+func Getenv(env []string, name string) string {
 	for _, e := range env {
 		if value, ok := strings.CutPrefix(e, name+"="); ok {
 			return value

@@ -115,16 +115,16 @@ func (s *Settings) refuseLoopback(m advertise.Machine, seeds []advertise.Seed) e
 // announcesLoopback reports whether other nodes would be told a loopback address for one of the two ports.
 func (s *Settings) announcesLoopback() bool {
 	if host := s.Config.Advertise; host != "" {
-		return terminal.Loopback(net.JoinHostPort(host, "0"))
+		return terminal.IsLoopback(net.JoinHostPort(host, "0"))
 	}
-	return terminal.Loopback(s.Config.Gossip.Addr) || terminal.Loopback(s.Config.Node.Addr)
+	return terminal.IsLoopback(s.Config.Gossip.Addr) || terminal.IsLoopback(s.Config.Node.Addr)
 }
 
 // loopbackSetting returns the key of a setting by which the user has asked for loopback, empty for none.
 func (s *Settings) loopbackSetting() string {
 	c := s.Config
 	for _, set := range [][2]string{{"gossip.addr", c.Gossip.Addr}, {"node.addr", c.Node.Addr}, {"advertise", net.JoinHostPort(c.Advertise, "0")}} {
-		if s.Origin(set[0]).Layer != configs.FromDefault && terminal.Loopback(set[1]) {
+		if s.Origin(set[0]).Layer != configs.FromDefault && terminal.IsLoopback(set[1]) {
 			return set[0]
 		}
 	}

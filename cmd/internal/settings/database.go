@@ -74,7 +74,7 @@ func WarnOfDatabase(s *Settings, log *slog.Logger) {
 
 // AdviseDatabase says what to type when the node cannot use the database.
 func AdviseDatabase(err error, s *Settings) error {
-	address := terminal.Quoted(postgres.Redact(s.Config.Database)) + PrefixFlag(s)
+	address := terminal.ShellQuote(postgres.Redact(s.Config.Database)) + PrefixFlag(s)
 	if _, ok := errors.AsType[*storage.InFileError](err); ok {
 		return &exit.Error{Code: exit.Corrupt, Text: err.Error(), Next: fmt.Sprintf("holon db copy --from %s --to %s   (it moves the data)\n"+
 			"    To begin without it, use another data dir: --data-dir ./holon-data-2", s.Config.Data.Dir, address)}

@@ -25,7 +25,7 @@ const (
 )
 
 // NoteSettings writes down what this release knows, for those before it, beside what later ones did. It stays when the node stops.
-func NoteSettings(f *datadir.Folder, dataDir string, known []string, release string) error {
+func NoteSettings(f *datadir.NodeDir, dataDir string, known []string, release string) error {
 	n := settingsNote{Mark: formats.Mark{Format: settingsFormat, Release: release}, Settings: laterSettings(dataDir, known)}
 	for _, name := range known {
 		n.Settings[name] = release
@@ -38,7 +38,7 @@ func NoteSettings(f *datadir.Folder, dataDir string, known []string, release str
 }
 
 // Noted reports whether a node has started in a folder before, and has come as far as NoteSettings.
-func Noted(f *datadir.Folder) bool {
+func Noted(f *datadir.NodeDir) bool {
 	_, err := os.Stat(filepath.Join(f.Path, SettingsFile))
 	return err == nil
 }

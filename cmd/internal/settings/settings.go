@@ -38,8 +38,8 @@ type Settings struct {
 	Found advertise.Choice
 }
 
-// LoadSettings reads them. With an error of the user's it may still return what was understood, to be shown.
-func LoadSettings(c *cobra.Command, e program.Environment) (*Settings, error) {
+// Load reads them. With an error of the user's it may still return what was understood, to be shown.
+func Load(c *cobra.Command, e program.Environment) (*Settings, error) {
 	flags, file := configs.Typed(c.Flags())
 	return LoadFrom(e.Program, configs.Sources{Flags: flags, Env: e.Env, KnownEnv: []string{AdminVariable, TokenVariable, TokenVariable + "_FILE"}, File: file})
 }
@@ -135,11 +135,11 @@ func (s *Settings) delivery() events.Settings {
 	}
 }
 
-// Everywhere are the settings of a node that runs all modules.
-func (s *Settings) Everywhere() *Settings { return s.With(s.Program.Names()) }
+// WithAllModules are the settings of a node that runs all modules.
+func (s *Settings) WithAllModules() *Settings { return s.WithModules(s.Program.Names()) }
 
-// With returns the settings of a node that runs these modules instead.
-func (s *Settings) With(placed []string) *Settings {
+// WithModules returns the settings of a node that runs these modules instead.
+func (s *Settings) WithModules(placed []string) *Settings {
 	out := *s
 	out.Placed = placed
 	return &out

@@ -5,12 +5,12 @@ import (
 	"strings"
 )
 
-// IsPath reports whether an address is that of a Unix socket, whose file says who may use it.
-func IsPath(at string) bool { return strings.HasPrefix(at, "/") || strings.HasPrefix(at, "@") }
+// IsSocketPath reports whether an address is that of a Unix socket, whose file says who may use it.
+func IsSocketPath(at string) bool { return strings.HasPrefix(at, "/") || strings.HasPrefix(at, "@") }
 
-// Loopback reports whether only this machine reaches an address.
-func Loopback(at string) bool {
-	if IsPath(at) {
+// IsLoopback reports whether only this machine reaches an address.
+func IsLoopback(at string) bool {
+	if IsSocketPath(at) {
 		return true
 	}
 	host, _, err := net.SplitHostPort(at)
@@ -18,9 +18,9 @@ func Loopback(at string) bool {
 	return err == nil && ip != nil && ip.IsLoopback()
 }
 
-// Link is where a person finds what listens at an address.
-func Link(scheme, at string) string {
-	if IsPath(at) {
+// URL is where a person finds what listens at an address.
+func URL(scheme, at string) string {
+	if IsSocketPath(at) {
 		return "unix:" + at
 	}
 	return scheme + "://" + reachable(at)

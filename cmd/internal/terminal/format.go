@@ -7,28 +7,28 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// Format is the flag -o: a table for people, JSON for programs.
-type Format string
+// OutputFormat is the flag -o: a table for people, JSON for programs.
+type OutputFormat string
 
-// AddTo adds the flag to a command.
-func (f *Format) AddTo(c *cobra.Command) {
+// AddFlag adds the flag to a command.
+func (f *OutputFormat) AddFlag(c *cobra.Command) {
 	*f = "table"
 	c.Flags().VarP(f, "output", "o", "table for people or json for programs")
 }
 
 // Set takes one of the two.
-func (f *Format) Set(text string) error {
+func (f *OutputFormat) Set(text string) error {
 	if text != "table" && text != "json" {
 		return fmt.Errorf("unknown format %q: use table or json", text)
 	}
-	*f = Format(text)
+	*f = OutputFormat(text)
 	return nil
 }
 
-func (f *Format) String() string { return string(*f) }
+func (f *OutputFormat) String() string { return string(*f) }
 
 // Type is the word that help shows for the value.
-func (f *Format) Type() string { return "format" }
+func (f *OutputFormat) Type() string { return "format" }
 
 // PrintJSON prints a value for programs.
 func PrintJSON(c *cobra.Command, v any) error {

@@ -9,11 +9,11 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Keys has a terminal hand over each key at once and without showing it, until restore is called. Ctrl-C stays what it is. What is no
+// ReadSingleKeys has a terminal hand over each key at once and without showing it, until restore is called. Ctrl-C stays what it is. What is no
 // terminal is left alone.
-func Keys(in io.Reader) (restore func(), err error) {
+func ReadSingleKeys(in io.Reader) (restore func(), err error) {
 	f, ok := in.(*os.File)
-	if !ok || !Terminal(f) {
+	if !ok || !IsTerminal(f) {
 		return func() {}, nil
 	}
 	// A command in the background would be stopped for reading or changing a terminal that is not its own.

@@ -6,8 +6,8 @@ import (
 	"strings"
 )
 
-// Verbs are the built-in commands. Only before one of them is the word holon known to mean the program.
-var Verbs = strings.Fields(`apikey backup canary chaos cluster compact completion config console db demo describe dev drain events explain fleet-node
+// BuiltInCommands are the built-in commands. Only before one of them is the word holon known to mean the program.
+var BuiltInCommands = strings.Fields(`apikey backup canary chaos cluster compact completion config console db demo describe dev drain events explain fleet-node
 	health help log-level man mcp members meter move new openapi registry requests restart restore routes run schedules services token top undrain
 	user version why-not-ready`)
 
@@ -17,12 +17,12 @@ var (
 	jsonString = regexp.MustCompile(quotedText)
 	// commandLine finds a command to type. It also finds the data that a message repeats, so that Rename passes over it: text in quotes, and
 	// numbered lines of a file.
-	commandLine = regexp.MustCompile(quotedText + `|(?m:^[ >]*\d+ \| .*)|(^|[\s(\x60])holon( (?:` + strings.Join(Verbs, "|") + `)(?:[^\w@/=-]|$))`)
+	commandLine = regexp.MustCompile(quotedText + `|(?m:^[ >]*\d+ \| .*)|(^|[\s(\x60])holon( (?:` + strings.Join(BuiltInCommands, "|") + `)(?:[^\w@/=-]|$))`)
 )
 
-// Rename puts a program's name into the commands that a text tells the user to type. Any other holon stays: it may be the name of a role,
+// ReplaceProgramName puts a program's name into the commands that a text tells the user to type. Any other holon stays: it may be the name of a role,
 // a node or a folder. If the text is a JSON document, each of its strings is renamed as a text.
-func Rename(text, program string) string {
+func ReplaceProgramName(text, program string) string {
 	switch {
 	case program == "" || program == "holon" || !strings.Contains(text, "holon "):
 		return text

@@ -5,8 +5,8 @@ import (
 	"strings"
 )
 
-// Size is an amount of data for people.
-func Size(n int64) string {
+// FormatBytes is an amount of data for people.
+func FormatBytes(n int64) string {
 	const unit = 1024
 	if n < unit {
 		return strconv.FormatInt(n, 10) + " B"
@@ -18,8 +18,8 @@ func Size(n int64) string {
 	return strings.TrimSuffix(strconv.FormatFloat(value, 'f', 1, 64), ".0") + " " + units[:1] + "iB"
 }
 
-// Quoted is a word as a shell takes it.
-func Quoted(word string) string {
+// ShellQuote is a word as a shell takes it.
+func ShellQuote(word string) string {
 	if word != "" && !strings.ContainsAny(word, " \t\n\"'`$&|;<>()*?[]#~!\\{}") {
 		return word
 	}

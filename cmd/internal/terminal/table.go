@@ -65,16 +65,16 @@ func Printable(text string) string {
 // maxCell is how many characters of a reason a list shows.
 const maxCell = 60
 
-// Shortened cuts a text to what a cell shows.
-func Shortened(text string) string {
+// Abbreviate cuts a text to what a cell shows.
+func Abbreviate(text string) string {
 	if utf8.RuneCountInString(text) <= maxCell {
 		return text
 	}
 	return strings.TrimSpace(string([]rune(text)[:maxCell-1])) + "…"
 }
 
-// Stamp is a time as it may be given back to --since.
-func Stamp(at time.Time) string { return at.UTC().Format("2006-01-02T15:04:05.000Z") }
+// Timestamp is a time as it may be given back to --since.
+func Timestamp(at time.Time) string { return at.UTC().Format("2006-01-02T15:04:05.000Z") }
 
 // Dash stands for nothing in a column of figures.
 const Dash = "-"
@@ -87,8 +87,8 @@ func Ago(at, now time.Time) string {
 	return max(now.Sub(at), 0).Round(time.Second).String()
 }
 
-// Counted is a number with its noun.
-func Counted(n int, noun, plural string) string {
+// Plural is a number with its noun.
+func Plural(n int, noun, plural string) string {
 	if n == 1 {
 		return "1 " + noun
 	}

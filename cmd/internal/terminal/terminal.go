@@ -6,8 +6,8 @@ import (
 	"github.com/mattn/go-isatty"
 )
 
-// Terminal reports whether a person is at the other end of what a command reads or writes.
-func Terminal(stream any) bool {
+// IsTerminal reports whether a person is at the other end of what a command reads or writes.
+func IsTerminal(stream any) bool {
 	f, ok := stream.(*os.File)
 	return ok && isatty.IsTerminal(f.Fd())
 }

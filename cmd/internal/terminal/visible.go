@@ -9,9 +9,9 @@ import (
 	"unicode/utf8"
 )
 
-// Visible is a writer for text that has words of others in it: characters that a terminal would obey, or that it does not show, are
+// SafeWriter is a writer for text that has words of others in it: characters that a terminal would obey, or that it does not show, are
 // written as \u009b, which JSON reads as the character again. What holon itself needs goes through: ends of lines and tabs.
-type Visible struct {
+type SafeWriter struct {
 	To io.Writer
 	// Colours lets ESC through, for a writer whose text has been made safe from it.
 	Colours bool
@@ -22,7 +22,7 @@ type Visible struct {
 }
 
 // Write reports what it was given as written, however much longer that has become.
-func (v *Visible) Write(b []byte) (int, error) {
+func (v *SafeWriter) Write(b []byte) (int, error) {
 	text := slices.Concat(v.part, b)
 	v.part = nil
 	out := make([]byte, 0, len(text))
@@ -44,7 +44,7 @@ func (v *Visible) Write(b []byte) (int, error) {
 		text = text[n:]
 	}
 	if v.Program != "" {
-		out = []byte(Rename(string(out), v.Program))
+		out = []byte(ReplaceProgramName(string(out), v.Program))
 	}
 	if _, err := v.To.Write(out); err != nil {
 		return 0, err

@@ -15,7 +15,7 @@ func TestVisible(t *testing.T) {
 	const said, shown = "a\u009b31mb\u202ec\x1b[2J é\u200d漢\n\t\xff", `a\u009b31mb\u202ec\u001b[2J é` + "\u200d漢\n\t\ufffd"
 	for size := range len(said) {
 		var out bytes.Buffer
-		v := &Visible{To: &out}
+		v := &SafeWriter{To: &out}
 		for rest := []byte(said); len(rest) > 0; {
 			n, err := v.Write(rest[:min(size+1, len(rest))])
 			require.NoError(t, err)
@@ -29,7 +29,7 @@ func TestHiddenCharacters(t *testing.T) {
 	t.Parallel()
 	for _, r := range "\r\x7f\u0085\u00ad\u034f\u061c\u180e\u200b\u200f\u2028\u2029\u202e\u2060\u2064\u2066\u206f\u3164\ufeff\ufff9\U000e0041\U000e0100" {
 		var out bytes.Buffer
-		_, err := fmt.Fprintf(&Visible{To: &out}, `"a%cb"`, r)
+		_, err := fmt.Fprintf(&SafeWriter{To: &out}, `"a%cb"`, r)
 		require.NoError(t, err)
 		require.Regexp(t, `^"a(\\u[0-9a-f]{4})+b"$`, out.String())
 		var read string
@@ -57,7 +57,7 @@ func TestNameOfTheProgram(t *testing.T) {
 	} {
 		for name, want := range map[string]string{"shop": shown, "holon": said, "": said} {
 			var out bytes.Buffer
-			_, err := (&Visible{To: &out, Program: name}).Write([]byte(said))
+			_, err := (&SafeWriter{To: &out, Program: name}).Write([]byte(said))
 			require.NoError(t, err)
 			require.Equal(t, want, out.String())
 		}

@@ -19,8 +19,8 @@ func WindowSize(terminal *os.File) (width, height int) {
 // Width is how many columns a line takes. Characters that take two are counted as one.
 func Width(line string) int { return utf8.RuneCountInString(line) }
 
-// Cut shortens a line to a width, 0 for any.
-func Cut(line string, width int) string {
+// TruncateToWidth shortens a line to a width, 0 for any.
+func TruncateToWidth(line string, width int) string {
 	if width <= 0 || Width(line) <= width {
 		return line
 	}

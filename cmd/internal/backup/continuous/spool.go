@@ -65,7 +65,7 @@ func (s *spool) checkRoom(more int64) error {
 	free, err := storage.Free(s.dataDir)
 	if err == nil && free-more < s.minFree+spoolMargin {
 		return fmt.Errorf("%w (%s free, data.min_free is %s): a full copy needs up to the size of the data, so free space in %s",
-			errNoRoom, terminal.Size(free), terminal.Size(s.minFree), s.dataDir)
+			errNoRoom, terminal.FormatBytes(free), terminal.FormatBytes(s.minFree), s.dataDir)
 	}
 	return err
 }

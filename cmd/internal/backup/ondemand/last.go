@@ -12,7 +12,7 @@ import (
 
 const lastBackupFile = "backup.json"
 
-func writeLastBackup(l *admin.LastBackup, f *datadir.Folder) error {
+func writeLastBackup(l *admin.LastBackup, f *datadir.NodeDir) error {
 	raw, err := json.Marshal(l)
 	if err != nil {
 		return err

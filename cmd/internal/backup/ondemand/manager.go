@@ -26,7 +26,7 @@ import (
 // Params are what backups of a running node need.
 type Params struct {
 	Node   modules.Node
-	Folder *datadir.Folder
+	Folder *datadir.NodeDir
 	// Stores returns the node's present stores.
 	Stores func() []*storage.DB
 	// Topology returns the node's topology.Record.

@@ -22,7 +22,7 @@ func TestBackupOfAStoppedModuleNamesTheRemedy(t *testing.T) {
 	closed, err := storage.New(storage.Params{Module: "order", Dir: dir, Migrations: fstest.MapFS{}, Log: log, Metrics: metrics})
 	require.NoError(t, err)
 	m, err := NewManager(Params{
-		Folder: &datadir.Folder{Path: dir}, Stores: func() []*storage.DB { return []*storage.DB{closed} }, Ready: func() bool { return true }, Log: log,
+		Folder: &datadir.NodeDir{Path: dir}, Stores: func() []*storage.DB { return []*storage.DB{closed} }, Ready: func() bool { return true }, Log: log,
 		Topology: func() json.RawMessage { return nil },
 	}, metrics)
 	require.NoError(t, err)

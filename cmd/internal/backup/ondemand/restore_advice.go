@@ -88,7 +88,7 @@ func newStore(err error) string {
 
 // RestoreCommand is what to type to put a backup in the place of damaged data.
 func RestoreCommand(from, dir string, only []string) string {
-	command := fmt.Sprintf("holon restore --from %s --replace --data-dir %s", terminal.Quoted(from), terminal.Quoted(dir))
+	command := fmt.Sprintf("holon restore --from %s --replace --data-dir %s", terminal.ShellQuote(from), terminal.ShellQuote(dir))
 	if len(only) > 0 {
 		command += " --only " + strings.Join(only, ",")
 	}
@@ -104,5 +104,5 @@ func urlOf(where string) string {
 		encode := strings.NewReplacer("%", "%25", "/", "%2F", "@", "%40", "?", "%3F").Replace
 		where = encode(m[1]) + m[2] + encode(m[3])
 	}
-	return terminal.Quoted("postgres://USER@" + where)
+	return terminal.ShellQuote("postgres://USER@" + where)
 }

@@ -42,7 +42,7 @@ func stoppedRefused(err error, of backup.StoppedModules) error {
 	locked, isLocked := errors.AsType[*storage.LockedError](err)
 	switch hint := backupRefused(err).Details[status.DetailHint]; {
 	case isLocked && locked.Owner.Node != "":
-		return &exit.Error{Code: exit.Taken, Text: err.Error(),
+		return &exit.Error{Code: exit.InUse, Text: err.Error(),
 			Next: "stop that node first: holon drain " + locked.Owner.Node + " --exit   (or leave its modules out with --only)"}
 	case hint != "" && !errors.Is(err, storage.ErrCorrupt):
 		return exit.Errorf(hint, "%v", err)

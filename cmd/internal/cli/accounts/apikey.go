@@ -24,7 +24,7 @@ func NewAPIKey(e program.Environment) *cobra.Command {
 
 func newAPIKeyRevoke(e program.Environment) *cobra.Command {
 	at := cmdutil.NodeFinder{AnyNode: true}
-	var output terminal.Format
+	var output terminal.OutputFormat
 	var all bool
 	c := &cobra.Command{
 		Use: "revoke ID", Short: "revoke a key for good",
@@ -67,7 +67,7 @@ func newAPIKeyRevoke(e program.Environment) *cobra.Command {
 	}
 	c.Flags().BoolVar(&all, "all", false, "revoke the keys of all accounts, in place of one ID, and print each")
 	at.AddFlags(c)
-	output.AddTo(c)
+	output.AddFlag(c)
 	return c
 }
 
@@ -80,5 +80,5 @@ func apiKeyID(c *cobra.Command, text string) (string, error) {
 	if id := strings.TrimPrefix(text, user.APIKeyPrefix); user.IsAPIKeyID(id) {
 		return id, nil
 	}
-	return "", exit.Misuse(c, fmt.Sprintf("this is not the ID of a key: an ID has %d lower-case letters and digits; holon apikey ls shows them", user.APIKeyIDLength))
+	return "", exit.UsageError(c, fmt.Sprintf("this is not the ID of a key: an ID has %d lower-case letters and digits; holon apikey ls shows them", user.APIKeyIDLength))
 }

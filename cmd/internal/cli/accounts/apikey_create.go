@@ -19,7 +19,7 @@ import (
 
 func newAPIKeyCreate(e program.Environment) *cobra.Command {
 	at := cmdutil.NodeFinder{AnyNode: true}
-	var output terminal.Format
+	var output terminal.OutputFormat
 	var r user.CreateAPIKeyRequest
 	c := &cobra.Command{
 		Use: "create --owner EMAIL --name NAME --scope SCOPE", Short: "create a key for a program and print it once",
@@ -31,7 +31,7 @@ func newAPIKeyCreate(e program.Environment) *cobra.Command {
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			if r.Email == "" || r.Name == "" || len(r.Scopes) == 0 {
-				return exit.Misuse(c, "create needs --owner EMAIL, --name NAME and at least one --scope, such as module:order")
+				return exit.UsageError(c, "create needs --owner EMAIL, --name NAME and at least one --scope, such as module:order")
 			}
 			c.Flags().Lookup("name").Changed = false // for the settings, whose flag of this name is a node's
 			var made user.CreateAPIKeyReply
@@ -49,7 +49,7 @@ func newAPIKeyCreate(e program.Environment) *cobra.Command {
 	c.Flags().StringSliceVar(&r.Scopes, "scope", nil, fmt.Sprintf("what the key may be used for; up to %d, separated by commas or in several flags", user.MaxScopes))
 	c.Flags().Var((*cmdutil.DaysDuration)(&r.TTL), "ttl", "how long the key is valid, such as 90d or 36h; 0, the default, means without limit")
 	addAllButName(c, &at)
-	output.AddTo(c)
+	output.AddFlag(c)
 	return c
 }
 

@@ -21,7 +21,7 @@ type ApiKeyList struct {
 
 func newAPIKeyList(e program.Environment) *cobra.Command {
 	at := cmdutil.NodeFinder{AnyNode: true}
-	var output terminal.Format
+	var output terminal.OutputFormat
 	var owner string
 	c := &cobra.Command{
 		Use: "ls", Short: "list the keys of one account or of all, with their scopes and expiry",
@@ -41,7 +41,7 @@ func newAPIKeyList(e program.Environment) *cobra.Command {
 	}
 	c.Flags().StringVar(&owner, "owner", "", "only the keys of the account with this address")
 	at.AddFlags(c)
-	output.AddTo(c)
+	output.AddFlag(c)
 	return c
 }
 
@@ -67,9 +67,9 @@ func (l ApiKeyList) writeTo(w io.Writer, program string) error {
 	for _, k := range l.Items {
 		expires := "never"
 		if !k.ExpiresAt.IsZero() {
-			expires = terminal.Stamp(k.ExpiresAt)
+			expires = terminal.Timestamp(k.ExpiresAt)
 		}
-		t.Row(k.ID, k.OwnerEmail, k.Name, strings.Join(k.Scopes, ", "), terminal.Stamp(k.CreatedAt), expires)
+		t.Row(k.ID, k.OwnerEmail, k.Name, strings.Join(k.Scopes, ", "), terminal.Timestamp(k.CreatedAt), expires)
 	}
 	return t.Print(w)
 }

@@ -16,7 +16,7 @@ import (
 
 func newUserList(e program.Environment) *cobra.Command {
 	at := cmdutil.NodeFinder{AnyNode: true}
-	var output terminal.Format
+	var output terminal.OutputFormat
 	var role string
 	c := &cobra.Command{
 		Use: "ls", Short: "list the accounts with their roles, the oldest first", Args: cobra.NoArgs,
@@ -30,7 +30,7 @@ func newUserList(e program.Environment) *cobra.Command {
 				for _, u := range page.Items {
 					if role == "" || slices.Contains(u.Roles, role) {
 						all.Items = append(all.Items, u)
-						table.Row(u.ID, u.Email, cmp.Or(strings.Join(u.Roles, ", "), terminal.Dash), terminal.Stamp(u.CreatedAt))
+						table.Row(u.ID, u.Email, cmp.Or(strings.Join(u.Roles, ", "), terminal.Dash), terminal.Timestamp(u.CreatedAt))
 					}
 				}
 				r.Cursor = page.NextCursor
@@ -43,6 +43,6 @@ func newUserList(e program.Environment) *cobra.Command {
 	}
 	c.Flags().StringVar(&role, "role", "", "only the accounts with this role, such as admin")
 	at.AddFlags(c)
-	output.AddTo(c)
+	output.AddFlag(c)
 	return c
 }

@@ -41,7 +41,7 @@ func addressCommand(e program.Environment, verb, short, done string) *cobra.Comm
 
 func newMailList(e program.Environment) *cobra.Command {
 	t := cmdutil.NodeFinder{AnyNode: true}
-	var output terminal.Format
+	var output terminal.OutputFormat
 	c := &cobra.Command{
 		Use: "mail", Short: "list the mails that wait or were given up, with their last error", Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
@@ -56,7 +56,7 @@ func newMailList(e program.Environment) *cobra.Command {
 		},
 	}
 	t.AddFlags(c)
-	output.AddTo(c)
+	output.AddFlag(c)
 	return c
 }
 
@@ -66,9 +66,9 @@ func printMailQueue(w io.Writer, queue user.MailQueue) error {
 		for _, m := range queue.Items {
 			next := "given up"
 			if !m.NextAt.IsZero() {
-				next = terminal.Stamp(m.NextAt)
+				next = terminal.Timestamp(m.NextAt)
 			}
-			t.Row(string(m.Kind), m.To, terminal.Stamp(m.QueuedAt), strconv.FormatInt(m.Attempts, 10), next, m.Error)
+			t.Row(string(m.Kind), m.To, terminal.Timestamp(m.QueuedAt), strconv.FormatInt(m.Attempts, 10), next, m.Error)
 		}
 		if err := t.Print(w); err != nil {
 			return err

@@ -27,7 +27,7 @@ func newSetPassword(e program.Environment) *cobra.Command {
 			"  read -rs PASSWORD && echo \"$PASSWORD\" | holon user set-password ada@example.com",
 		Args: func(c *cobra.Command, args []string) error {
 			if len(args) > 1 { // the second one may be a password, so it is not repeated
-				return exit.Misuse(c, "set-password takes only an email address: pipe the password in, or pass --password-file")
+				return exit.UsageError(c, "set-password takes only an email address: pipe the password in, or pass --password-file")
 			}
 			return cobra.ExactArgs(1)(c, args)
 		},
@@ -54,22 +54,22 @@ func readPassword(c *cobra.Command, in io.Reader, file string) (string, error) {
 	if file != "" && file != "-" {
 		f, err := os.Open(file)
 		if err != nil {
-			return "", exit.Misuse(c, fmt.Sprintf("cannot read --password-file: %v", err))
+			return "", exit.UsageError(c, fmt.Sprintf("cannot read --password-file: %v", err))
 		}
 		defer func() { _ = f.Close() }() // it only read
 		in = f
 	}
-	if in == nil || terminal.Terminal(in) {
-		return "", exit.Misuse(c, "a terminal would show the password: pipe it in, or pass --password-file")
+	if in == nil || terminal.IsTerminal(in) {
+		return "", exit.UsageError(c, "a terminal would show the password: pipe it in, or pass --password-file")
 	}
 	const most = user.MaxPassword*utf8.UTFMax + len("\r\n")
 	raw, err := io.ReadAll(io.LimitReader(in, int64(most)+1))
 	if err != nil {
-		return "", exit.Misuse(c, fmt.Sprintf("cannot read the password: %v", err))
+		return "", exit.UsageError(c, fmt.Sprintf("cannot read the password: %v", err))
 	}
 	password := strings.TrimSuffix(strings.TrimSuffix(string(raw), "\n"), "\r")
 	if password == "" || len(raw) > most || strings.Contains(password, "\n") || !utf8.ValidString(password) {
-		return "", exit.Misuse(c, fmt.Sprintf("the password must be one line of UTF-8 with %d to %d characters", user.MinPassword, user.MaxPassword))
+		return "", exit.UsageError(c, fmt.Sprintf("the password must be one line of UTF-8 with %d to %d characters", user.MinPassword, user.MaxPassword))
 	}
 	return password, nil
 }

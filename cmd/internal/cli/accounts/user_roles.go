@@ -15,7 +15,7 @@ import (
 
 func newRoles(e program.Environment) *cobra.Command {
 	t := cmdutil.NodeFinder{AnyNode: true}
-	var output terminal.Format
+	var output terminal.OutputFormat
 	var r user.AssignRolesRequest
 	c := &cobra.Command{
 		Use: "roles EMAIL", Short: "show the roles of an account, or add and remove roles that the program declares",
@@ -39,6 +39,6 @@ func newRoles(e program.Environment) *cobra.Command {
 	c.Flags().StringSliceVar(&r.Add, "add", nil, "roles to add, separated by commas or in several flags")
 	c.Flags().StringSliceVar(&r.Remove, "remove", nil, "roles to remove")
 	t.AddFlags(c)
-	output.AddTo(c)
+	output.AddFlag(c)
 	return c
 }

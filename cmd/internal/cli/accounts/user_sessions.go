@@ -15,7 +15,7 @@ import (
 
 func newSessions(e program.Environment) *cobra.Command {
 	t := cmdutil.NodeFinder{AnyNode: true}
-	var output terminal.Format
+	var output terminal.OutputFormat
 	c := &cobra.Command{
 		Use: "sessions EMAIL", Short: "list the sessions of an account, the most recently used first",
 		Args: cobra.ExactArgs(1),
@@ -33,13 +33,13 @@ func newSessions(e program.Environment) *cobra.Command {
 			}
 			table := terminal.NewTable("ID", "SIGNED IN", "LAST USED", "FROM", "EXPIRES")
 			for _, s := range l.Items {
-				table.Row(s.ID, terminal.Stamp(s.CreatedAt), terminal.Stamp(s.UsedAt), cmp.Or(s.Client, "-"), terminal.Stamp(s.ExpiresAt))
+				table.Row(s.ID, terminal.Timestamp(s.CreatedAt), terminal.Timestamp(s.UsedAt), cmp.Or(s.Client, "-"), terminal.Timestamp(s.ExpiresAt))
 			}
 			return table.Print(c.OutOrStdout())
 		},
 	}
 	t.AddFlags(c)
-	output.AddTo(c)
+	output.AddFlag(c)
 	return c
 }
 
@@ -59,9 +59,9 @@ func newSignOut(e program.Environment) *cobra.Command {
 			case r.Everybody && len(args) == 0 && !one:
 				done = "all sessions of all accounts have ended"
 			case r.Everybody || len(args) == 0:
-				return exit.Misuse(c, "sign-out needs either an email address or --everybody alone")
+				return exit.UsageError(c, "sign-out needs either an email address or --everybody alone")
 			case one && r.Session == "":
-				return exit.Misuse(c, "--session is empty: holon user sessions EMAIL shows the IDs")
+				return exit.UsageError(c, "--session is empty: holon user sessions EMAIL shows the IDs")
 			case one:
 				r.Email, done = args[0], "session "+r.Session+" of "+args[0]+" has ended"
 			default:

@@ -25,13 +25,13 @@ type NodeResponse[T any] struct {
 
 // SendToAllNodes sends a request to all nodes of the cluster at once: directly to those that the flags find, and through the first of them
 // to the others. send puts prefix before its path. The answers are sorted by node.
-func SendToAllNodes[T any](c *cobra.Command, e program.Environment, t *NodeFinder, send func(n admin.Target, prefix string, reply *T) error) ([]NodeResponse[T], error) {
+func SendToAllNodes[T any](c *cobra.Command, e program.Environment, t *NodeFinder, send func(n admin.Client, prefix string, reply *T) error) ([]NodeResponse[T], error) {
 	found, err := t.FindAll(c, e, true)
 	if err != nil {
 		return nil, err
 	}
 	var members admin.MemberList
-	if err := found.Nodes[0].Look(c.Context(), "/members", &members); err != nil {
+	if err := found.Nodes[0].Get(c.Context(), "/members", &members); err != nil {
 		return nil, err
 	}
 	names := NodeNames(found.Nodes)
@@ -63,7 +63,7 @@ type MissingNode struct {
 }
 
 func (a NodeResponse[T]) Missing() MissingNode {
-	if r, ok := errors.AsType[*admin.Refusal](a.Err); ok && r.TooOld() {
+	if r, ok := errors.AsType[*admin.ResponseError](a.Err); ok && r.FromOlderRelease() {
 		return MissingNode{Node: a.Node, TooOld: true, Why: "it runs an older release, which does not have this command"}
 	}
 	if e, ok := errors.AsType[*exit.Error](a.Err); ok {

@@ -16,11 +16,11 @@ import (
 )
 
 // ConsoleURL is where a browser finds the console of a node. Unless it is only to look, the address has a code that is good once.
-func ConsoleURL(c *cobra.Command, n admin.Target, look bool) (string, error) {
-	if terminal.IsPath(n.Admin) {
+func ConsoleURL(c *cobra.Command, n admin.Client, look bool) (string, error) {
+	if terminal.IsSocketPath(n.Admin) {
 		return "", exit.Errorf("start the node with a port for it: --admin-addr 127.0.0.1:7948", "the admin port of node %s is a Unix socket, which browsers cannot open", n.Name)
 	}
-	page := terminal.Link("http", n.Admin) + admin.ConsolePath
+	page := terminal.URL("http", n.Admin) + admin.ConsolePath
 	if look {
 		return page, nil
 	}
@@ -29,7 +29,7 @@ func ConsoleURL(c *cobra.Command, n admin.Target, look bool) (string, error) {
 			"the token of node %s is not in this data dir", n.Name)
 	}
 	var code admin.ConsoleCode
-	if err := n.Change(c.Context(), "/console/code", admin.ConsoleCodeRequest{User: admin.UserName()}, &code); err != nil {
+	if err := n.Post(c.Context(), "/console/code", admin.ConsoleCodeRequest{User: admin.UserName()}, &code); err != nil {
 		return "", err
 	}
 	return page + "#" + url.Values{"code": {code.Code}}.Encode(), nil
@@ -40,11 +40,11 @@ func ConsoleURL(c *cobra.Command, n admin.Target, look bool) (string, error) {
 func BrowserOpener(env []string) string {
 	opener := "xdg-open"
 	switch {
-	case program.Lookup(env, "SSH_CONNECTION") != "":
+	case program.Getenv(env, "SSH_CONNECTION") != "":
 		return ""
 	case runtime.GOOS == "darwin":
 		opener = "open"
-	case program.Lookup(env, "DISPLAY") == "" && program.Lookup(env, "WAYLAND_DISPLAY") == "":
+	case program.Getenv(env, "DISPLAY") == "" && program.Getenv(env, "WAYLAND_DISPLAY") == "":
 		return ""
 	}
 	path, err := exec.LookPath(opener)

@@ -22,7 +22,7 @@ type ClusterClient struct {
 	Env    program.Environment
 	Finder *NodeFinder
 	// Found are the nodes that the flags found last. There is at least one.
-	Found []admin.Target
+	Found []admin.Client
 }
 
 func NewClusterClient(c *cobra.Command, e program.Environment, at *NodeFinder) (*ClusterClient, error) {
@@ -39,7 +39,7 @@ func (r *ClusterClient) Refresh() {
 
 // Look reads a path of a node's admin port.
 func (r *ClusterClient) Look(node, path string, out any) error {
-	return r.send(node, func(n admin.Target, prefix string) error {
+	return r.send(node, func(n admin.Client, prefix string) error {
 		_, err := n.Call(r.Cmd.Context(), lookWithin, http.MethodGet, prefix+path, nil, out, "")
 		return err
 	})
@@ -47,18 +47,18 @@ func (r *ClusterClient) Look(node, path string, out any) error {
 
 // Change has a node do something that may be asked for twice.
 func (r *ClusterClient) Change(node, path string, in, out any) error {
-	return r.send(node, func(n admin.Target, prefix string) error {
-		return n.ChangeWithin(r.Cmd.Context(), admin.CallTimeout, prefix+path, in, out)
+	return r.send(node, func(n admin.Client, prefix string) error {
+		return n.PostWithTimeout(r.Cmd.Context(), admin.CallTimeout, prefix+path, in, out)
 	})
 }
 
-func (r *ClusterClient) send(node string, request func(n admin.Target, prefix string) error) (err error) {
+func (r *ClusterClient) send(node string, request func(n admin.Client, prefix string) error) (err error) {
 	if i := slices.Index(NodeNames(r.Found), node); i >= 0 {
 		return request(r.Found[i], "")
 	}
 	for _, n := range r.Found {
 		err = request(n, "/nodes/"+url.PathEscape(node))
-		if _, answered := errors.AsType[*admin.Refusal](err); answered || err == nil {
+		if _, answered := errors.AsType[*admin.ResponseError](err); answered || err == nil {
 			break
 		}
 	}

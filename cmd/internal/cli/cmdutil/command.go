@@ -53,7 +53,7 @@ func RejectUnknownCommand(c *cobra.Command, args []string) error {
 
 // Verbatim is for commands that print what users have written, such as payloads, names and settings: nothing in their output is renamed.
 func Verbatim(e program.Environment, c *cobra.Command) *cobra.Command {
-	c.SetOut(&terminal.Visible{To: e.Out})
+	c.SetOut(&terminal.SafeWriter{To: e.Out})
 	return c
 }
 
@@ -63,5 +63,5 @@ func ExplainError(p program.Program, err error) (string, int) {
 	if rest, ok := strings.CutPrefix(line, "holon: "); ok {
 		line = p.Name + ": " + strings.ReplaceAll(rest, "\nholon: config error", "\n"+p.Name+": config error")
 	}
-	return terminal.Rename(line, p.Name), code
+	return terminal.ReplaceProgramName(line, p.Name), code
 }

@@ -23,7 +23,7 @@ func AddDataDirFlags(c *cobra.Command) {
 func NodeFlagsAsTyped(c *cobra.Command) (line string) {
 	for _, name := range []string{"data-dir", "config", "admin"} {
 		if f := c.Flags().Lookup(name); f != nil && f.Changed {
-			line += " --" + name + " " + terminal.Quoted(f.Value.String())
+			line += " --" + name + " " + terminal.ShellQuote(f.Value.String())
 		}
 	}
 	return line

@@ -36,7 +36,7 @@ func SettingsAfterMoves(c *cobra.Command, s *settings.Settings) *settings.Settin
 	for _, line := range p.Lines() {
 		fmt.Fprintln(c.ErrOrStderr(), c.Root().Name()+":", line)
 	}
-	return s.With(p.Placed)
+	return s.WithModules(p.Placed)
 }
 
 // WatchedTopics returns the topics that a module's Offer and its Surface watch.

@@ -46,10 +46,10 @@ func (t *NodeFinder) AddFlags(c *cobra.Command) {
 
 // Find returns the node to talk to: the one that is named, by a flag before the environment, else the only one that is
 // alive. A looking verb takes any.
-func (t *NodeFinder) Find(c *cobra.Command, e program.Environment, looking bool) (admin.Target, error) {
+func (t *NodeFinder) Find(c *cobra.Command, e program.Environment, looking bool) (admin.Client, error) {
 	all, err := t.FindAll(c, e, looking)
 	if err != nil {
-		return admin.Target{}, err
+		return admin.Client{}, err
 	}
 	if len(all.Nodes) > 1 && (len(t.Modules) > 0 || t.Subscriber != "") {
 		all.Nodes = t.FilterRelevant(c.Context(), all.Nodes)
@@ -62,13 +62,13 @@ func (t *NodeFinder) Find(c *cobra.Command, e program.Environment, looking bool)
 
 // FoundNodes are the nodes that a command may talk to. There is at least one.
 type FoundNodes struct {
-	Nodes   []admin.Target
+	Nodes   []admin.Client
 	DataDir string
 }
 
-func (all FoundNodes) Single() (admin.Target, error) {
+func (all FoundNodes) Single() (admin.Client, error) {
 	if len(all.Nodes) > 1 {
-		return admin.Target{}, all.AmbiguousError()
+		return admin.Client{}, all.AmbiguousError()
 	}
 	return all.Nodes[0], nil
 }
@@ -79,7 +79,7 @@ func (all FoundNodes) AmbiguousError() error {
 
 // FindAll returns the node that is named, or else all that are alive.
 func (t *NodeFinder) FindAll(c *cobra.Command, e program.Environment, looking bool) (FoundNodes, error) {
-	s, err := settings.LoadSettings(c, e)
+	s, err := settings.Load(c, e)
 	if _, wrong := errors.AsType[*configs.Error](err); wrong && looking && s != nil {
 		// What is wrong there is not what was asked about, and a node that runs may be well: its data dir is enough.
 		fmt.Fprintf(e.Err, "%[1]s: the configuration has an error; see: %[1]s config validate\n", e.Program.Name)
@@ -97,10 +97,10 @@ func (t *NodeFinder) FindAll(c *cobra.Command, e program.Environment, looking bo
 	return FoundNodes{nodes, s.Config.Data.Dir}, err
 }
 
-func (t *NodeFinder) findAlive(c *cobra.Command, e program.Environment, s *settings.Settings) ([]admin.Target, error) {
+func (t *NodeFinder) findAlive(c *cobra.Command, e program.Environment, s *settings.Settings) ([]admin.Client, error) {
 	addr := t.AdminAddr
 	if addr == "" && t.NodeName == "" {
-		addr = program.Lookup(e.Env, settings.AdminVariable)
+		addr = program.Getenv(e.Env, settings.AdminVariable)
 	}
 	recorded, err := admin.RecordedNodes(e.Program, s.Config.Data.Dir)
 	if err != nil {
@@ -108,22 +108,22 @@ func (t *NodeFinder) findAlive(c *cobra.Command, e program.Environment, s *setti
 	}
 	if addr != "" {
 		n, err := byAddress(c, e.Program, strings.TrimSuffix(strings.TrimPrefix(addr, "http://"), "/"), recorded)
-		return []admin.Target{n}, err
+		return []admin.Client{n}, err
 	}
 	if t.NodeName != "" {
-		recorded = slices.DeleteFunc(recorded, func(n admin.Target) bool { return n.Name != t.NodeName })
+		recorded = slices.DeleteFunc(recorded, func(n admin.Client) bool { return n.Name != t.NodeName })
 	}
-	nodes := admin.Alive(c.Context(), recorded)
+	nodes := admin.RespondingNodes(c.Context(), recorded)
 	switch {
-	case len(nodes) == 0 && admin.Hanging(recorded) != nil:
-		return nil, admin.Hanging(recorded)
+	case len(nodes) == 0 && admin.UnresponsiveError(recorded) != nil:
+		return nil, admin.UnresponsiveError(recorded)
 	case len(nodes) == 0 && t.NodeName != "":
 		others, err := admin.RecordedNodes(e.Program, s.Config.Data.Dir)
 		if err != nil {
 			return nil, err
 		}
 		next := "holon run --name " + t.NodeName
-		if names := NodeNames(admin.Alive(c.Context(), others)); len(names) > 0 {
+		if names := NodeNames(admin.RespondingNodes(c.Context(), others)); len(names) > 0 {
 			next = "one that runs: --node " + strings.Join(names, ", --node ")
 		}
 		return nil, exit.Errorf(next, "no node %q runs in %s", t.NodeName, s.Config.Data.Dir)
@@ -135,12 +135,12 @@ func (t *NodeFinder) findAlive(c *cobra.Command, e program.Environment, s *setti
 }
 
 // Get finds a node and asks it for what it has at a path of its admin port.
-func (t *NodeFinder) Get(c *cobra.Command, e program.Environment, path string, to any) (admin.Target, error) {
+func (t *NodeFinder) Get(c *cobra.Command, e program.Environment, path string, to any) (admin.Client, error) {
 	n, err := t.Find(c, e, true)
 	if err != nil {
 		return n, err
 	}
-	return n, n.Look(c.Context(), path, to)
+	return n, n.Get(c.Context(), path, to)
 }
 
 // Post finds the node and has it do something.
@@ -149,16 +149,16 @@ func (t *NodeFinder) Post(c *cobra.Command, e program.Environment, path string, 
 	if err != nil {
 		return err
 	}
-	return n.Change(c.Context(), path, order, reply)
+	return n.Post(c.Context(), path, order, reply)
 }
 
 // FilterRelevant are the nodes that run one of the modules or deliver to the subscriber, all of them where none says so. The nodes are asked
 // because the command may not have their configuration, which names the outlets.
-func (t *NodeFinder) FilterRelevant(ctx context.Context, nodes []admin.Target) []admin.Target {
-	var out []admin.Target
+func (t *NodeFinder) FilterRelevant(ctx context.Context, nodes []admin.Client) []admin.Client {
+	var out []admin.Client
 	for _, n := range nodes {
 		var now admin.NodeStatus
-		if n.Look(ctx, "/status", &now) != nil {
+		if n.Get(ctx, "/status", &now) != nil {
 			continue
 		}
 		// A node that cannot count its backlog may have the subscriber.
@@ -174,7 +174,7 @@ func (t *NodeFinder) FilterRelevant(ctx context.Context, nodes []admin.Target) [
 	return out
 }
 
-func NodeNames(nodes []admin.Target) []string {
+func NodeNames(nodes []admin.Client) []string {
 	names := make([]string, len(nodes))
 	for i, n := range nodes {
 		names[i] = n.Name
@@ -183,14 +183,14 @@ func NodeNames(nodes []admin.Target) []string {
 }
 
 // byAddress takes the node at an address; its name tells whether its token lies here.
-func byAddress(c *cobra.Command, p program.Program, addr string, recorded []admin.Target) (admin.Target, error) {
+func byAddress(c *cobra.Command, p program.Program, addr string, recorded []admin.Client) (admin.Client, error) {
 	if err := configs.Address("admin", addr); err != nil {
-		return admin.Target{}, exit.Misuse(c, err.Error())
+		return admin.Client{}, exit.UsageError(c, err.Error())
 	}
-	n := admin.Target{Name: addr, Admin: addr, Agent: admin.Agent(p)}
+	n := admin.Client{Name: addr, Admin: addr, Agent: admin.UserAgent(p)}
 	var l admin.Livez
-	if err := n.Look(c.Context(), "/livez", &l); err != nil {
-		return admin.Target{}, err
+	if err := n.Get(c.Context(), "/livez", &l); err != nil {
+		return admin.Client{}, err
 	}
 	n.Name = l.Node
 	for _, r := range recorded {
@@ -207,7 +207,7 @@ func (t *NodeFinder) StartAdvice(c *cobra.Command, e program.Environment) func(m
 		var l admin.MemberList
 		all, err := t.FindAll(c, e, true)
 		if err == nil {
-			_ = all.Nodes[0].Look(c.Context(), "/members", &l) // without it the advice has no address
+			_ = all.Nodes[0].Get(c.Context(), "/members", &l) // without it the advice has no address
 		}
 		return StartAdvice(c, l, module, all.DataDir)
 	}
@@ -226,7 +226,7 @@ func StartAdvice(c *cobra.Command, l admin.MemberList, module, dataDir string) s
 }
 
 // GetWithToken asks the node as look does, and shows it the token: find has heard from it who it is.
-func GetWithToken(t admin.Target, c *cobra.Command, path string, out any) error {
+func GetWithToken(t admin.Client, c *cobra.Command, path string, out any) error {
 	_, err := t.Call(c.Context(), admin.CallTimeout, http.MethodGet, path, nil, out, t.Token)
 	return err
 }

@@ -20,8 +20,8 @@ type Progress struct {
 }
 
 func NewProgress(e program.Environment, out io.Writer, every int) *Progress {
-	if terminal.Terminal(e.Out) {
-		return &Progress{out: &terminal.Visible{To: e.Out, Colours: true, Program: e.Program.Name}, live: true}
+	if terminal.IsTerminal(e.Out) {
+		return &Progress{out: &terminal.SafeWriter{To: e.Out, Colours: true, Program: e.Program.Name}, live: true}
 	}
 	return &Progress{out: out, every: every}
 }

@@ -32,7 +32,7 @@ type backingUp struct {
 	to            string
 	stopped, move bool
 	only          []string
-	output        terminal.Format
+	output        terminal.OutputFormat
 }
 
 func NewBackup(e program.Environment) *cobra.Command {
@@ -52,11 +52,11 @@ func NewBackup(e program.Environment) *cobra.Command {
 			b.stopped = b.stopped || b.move
 			switch {
 			case b.to == "":
-				return exit.Misuse(c, "backup needs --to DIR, a folder that is not there yet")
+				return exit.UsageError(c, "backup needs --to DIR, a folder that is not there yet")
 			case b.stopped && (b.at.NodeName != "" || b.at.AdminAddr != ""):
-				return exit.Misuse(c, "--node and --admin name a running node: with --stopped or --move, name the modules with --only")
+				return exit.UsageError(c, "--node and --admin name a running node: with --stopped or --move, name the modules with --only")
 			case !b.stopped && len(b.only) > 0:
-				return exit.Misuse(c, "--only needs --stopped or --move: a running node backs up all its modules")
+				return exit.UsageError(c, "--only needs --stopped or --move: a running node backs up all its modules")
 			}
 			if b.to, err = filepath.Abs(b.to); err != nil {
 				return fmt.Errorf("find the folder for the backup: %w", err)
@@ -72,7 +72,7 @@ func NewBackup(e program.Environment) *cobra.Command {
 	c.Flags().BoolVar(&b.move, "move", false, "back up the files of a stopped node, and set them aside: another node is to run the modules")
 	c.Flags().StringSliceVar(&b.only, "only", nil, "with --stopped or --move: only these modules")
 	b.at.AddFlags(c)
-	b.output.AddTo(c)
+	b.output.AddFlag(c)
 	c.AddCommand(newBackupList(e), newBackupVerify(e))
 	return c
 }
@@ -80,13 +80,13 @@ func NewBackup(e program.Environment) *cobra.Command {
 func (b *backingUp) ofRunning(c *cobra.Command, e program.Environment) error {
 	n, err := b.at.Find(c, e, false)
 	if none, ok := errors.AsType[*exit.Error](err); ok && b.at.AdminAddr == "" && strings.HasPrefix(none.Text, "no node ") {
-		return exit.Errorf(none.Next+"\n    To back up the files of a stopped node: holon backup --stopped --to "+terminal.Quoted(b.to), "%v", err)
+		return exit.Errorf(none.Next+"\n    To back up the files of a stopped node: holon backup --stopped --to "+terminal.ShellQuote(b.to), "%v", err)
 	}
 	if err != nil {
 		return err
 	}
 	var now admin.NodeStatus
-	if err := n.Look(c.Context(), "/status", &now); err != nil {
+	if err := n.Get(c.Context(), "/status", &now); err != nil {
 		return err
 	}
 	onServer, dump := dumpOf(now)
@@ -94,7 +94,7 @@ func (b *backingUp) ofRunning(c *cobra.Command, e program.Environment) error {
 		return exit.Errorf(dump, "node %s has no files to back up: a database server keeps the data of %s", now.Node, onServer)
 	}
 	var taken admin.BackupTaken
-	if err := n.ChangeWithin(c.Context(), admin.BackupTimeout, "/backup", admin.BackupOrder{To: b.to}, &taken); err != nil {
+	if err := n.PostWithTimeout(c.Context(), admin.BackupTimeout, "/backup", admin.BackupOrder{To: b.to}, &taken); err != nil {
 		return err
 	}
 	if b.output == "json" {
@@ -112,7 +112,7 @@ func (b *backingUp) ofRunning(c *cobra.Command, e program.Environment) error {
 }
 
 func (b *backingUp) ofStopped(c *cobra.Command, e program.Environment) error {
-	s, err := settings.LoadSettings(c, e)
+	s, err := settings.Load(c, e)
 	if err != nil {
 		return err
 	}
@@ -138,7 +138,7 @@ func (b *backingUp) ofStopped(c *cobra.Command, e program.Environment) error {
 }
 
 func whereAndWhen(b admin.BackupTaken) string {
-	return fmt.Sprintf("%s: %s of %s, as of %s", b.Dir, terminal.Size(b.Bytes()), terminal.Counted(len(b.Stores), "module", "modules"), b.TakenAt.Format(time.RFC3339Nano))
+	return fmt.Sprintf("%s: %s of %s, as of %s", b.Dir, terminal.FormatBytes(b.Bytes()), terminal.Plural(len(b.Stores), "module", "modules"), b.TakenAt.Format(time.RFC3339Nano))
 }
 
 // writeBackup tells what a backup of a data dir holds, and what to do with it.
@@ -149,7 +149,7 @@ func writeBackup(w io.Writer, b admin.BackupTaken, dataDir string) error {
 	writeLeftOut(w, nil, b.Manifest)
 	if b.Aside != "" {
 		fmt.Fprintf(w, "\nno node starts with %s in %s any more. The old files are in %s; delete it when you are sure\n", strings.Join(b.Modules(), ", "), dataDir, b.Aside)
-		_, err := fmt.Fprintf(w, "\nnext, where the new node is to run: holon restore --from %s --data-dir NEW\n", terminal.Quoted(b.Dir))
+		_, err := fmt.Fprintf(w, "\nnext, where the new node is to run: holon restore --from %s --data-dir NEW\n", terminal.ShellQuote(b.Dir))
 		return err
 	}
 	if b.SameDisk {
@@ -174,7 +174,7 @@ func dumpOf(s admin.NodeStatus) (modules, command string) {
 	}
 	// The host may be the folder of a socket, and the name of the database may have a colon.
 	if at := serverAddress.FindStringSubmatch(server); at != nil {
-		server = fmt.Sprintf("-h %s -p %s -d %s", terminal.Quoted(at[1]), at[2], terminal.Quoted(at[3]))
+		server = fmt.Sprintf("-h %s -p %s -d %s", terminal.ShellQuote(at[1]), at[2], terminal.ShellQuote(at[3]))
 	}
 	return strings.Join(names, ", "), fmt.Sprintf("pg_dump %s%s -Fc -f %s.dump", server, schemas, strings.Join(names, "-"))
 }
@@ -189,7 +189,7 @@ func writeStores(w io.Writer, m backup.Manifest) error {
 		for _, n := range s.Rows {
 			rows += n
 		}
-		cells := []string{s.Module, terminal.Size(s.Bytes), strconv.FormatInt(rows, 10)}
+		cells := []string{s.Module, terminal.FormatBytes(s.Bytes), strconv.FormatInt(rows, 10)}
 		for _, what := range []string{"events", "open", "parked", "receipts"} {
 			cells = append(cells, strconv.FormatInt(s.Summary[what], 10))
 		}

@@ -76,7 +76,7 @@ func (b *backupReader) histories(only []string) (*shelf, []*archive.History, err
 		whose = " of node " + strings.Join(slices.Compact(nodes), " or ")
 	}
 	found, err := s.Histories(b.c.Context(), only)
-	list := "holon backup ls --from " + terminal.Quoted(s.address)
+	list := "holon backup ls --from " + terminal.ShellQuote(s.address)
 	switch {
 	case err != nil || len(found) > 0:
 		return s, found, b.refused(err, nil, nil)
@@ -120,7 +120,7 @@ func (b *backupReader) refuseAt() error {
 	if b.at.IsZero() {
 		return nil
 	}
-	return exit.Misuse(b.c, "--at needs a continuous backup, and there is none in "+b.from)
+	return exit.UsageError(b.c, "--at needs a continuous backup, and there is none in "+b.from)
 }
 
 func (b *backupReader) choose(h *archive.History) (*archive.Choice, error) {
@@ -177,7 +177,7 @@ func (b *backupReader) summary(h *archive.History) string {
 	case span.Empty():
 		return what + ": files are missing"
 	}
-	return fmt.Sprintf("%s: %s, from %s to %s (%s ago)", what, terminal.Size(span.Bytes), terminal.Stamp(first), terminal.Stamp(span.Last.At), terminal.Ago(span.Last.At, time.Now()))
+	return fmt.Sprintf("%s: %s, from %s to %s (%s ago)", what, terminal.FormatBytes(span.Bytes), terminal.Timestamp(first), terminal.Timestamp(span.Last.At), terminal.Ago(span.Last.At, time.Now()))
 }
 
 func modulesIn(g *archive.Generation, left map[string]archive.Left) string {

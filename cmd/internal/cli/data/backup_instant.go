@@ -32,7 +32,7 @@ func (f *instantFlag) String() string {
 	if f.IsZero() {
 		return ""
 	}
-	return terminal.Stamp(f.Time)
+	return terminal.Timestamp(f.Time)
 }
 
 func (f *instantFlag) Set(typed string) (err error) {
@@ -106,7 +106,7 @@ func writeChoice(w io.Writer, c *archive.Choice, asked time.Time) {
 	if c == nil {
 		return
 	}
-	switch at := terminal.Stamp(c.Instant.At); {
+	switch at := terminal.Timestamp(c.Instant.At); {
 	case c.Continued != "":
 		fmt.Fprintf(w, "the instant is %s, but generation %s has LATER data: holon backup ls prints its address\n", at, c.Continued)
 	case slices.ContainsFunc(c.Later, func(module string) bool { return slices.Contains(c.Modules, module) }):
@@ -114,9 +114,9 @@ func writeChoice(w io.Writer, c *archive.Choice, asked time.Time) {
 	case asked.IsZero():
 		fmt.Fprintf(w, "the instant is %s, the newest that all modules have\n", at)
 	case c.Newest:
-		fmt.Fprintf(w, "the instant is %s, the newest of all: the backup has no change between then and %s\n", at, terminal.Stamp(asked))
+		fmt.Fprintf(w, "the instant is %s, the newest of all: the backup has no change between then and %s\n", at, terminal.Timestamp(asked))
 	default:
-		fmt.Fprintf(w, "the instant is %s, the last that the backup has up to %s\n", at, terminal.Stamp(asked))
+		fmt.Fprintf(w, "the instant is %s, the last that the backup has up to %s\n", at, terminal.Timestamp(asked))
 	}
 	if c.Newest && c.Unfinished() != "" {
 		fmt.Fprintf(w, "the node has begun a later copy, which is not complete or has lost its %s: %s\n", archive.GenerationFile, c.Unfinished())

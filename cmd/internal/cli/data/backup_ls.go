@@ -20,11 +20,11 @@ import (
 func readsBackup(e program.Environment, c *cobra.Command, b *backupReader, run func() error) *cobra.Command {
 	c.Args = cobra.NoArgs
 	c.RunE = func(c *cobra.Command, _ []string) (err error) {
-		if b.s, err = settings.LoadSettings(c, e); err != nil {
+		if b.s, err = settings.Load(c, e); err != nil {
 			return err
 		}
 		if b.from == "" && b.s.Config.Backup.To == "" {
-			return exit.Misuse(c, "backup.to is not set, so "+c.Name()+" needs --from ADDRESS")
+			return exit.UsageError(c, "backup.to is not set, so "+c.Name()+" needs --from ADDRESS")
 		}
 		b.c = c
 		defer b.close()
@@ -61,7 +61,7 @@ type backupListing struct {
 
 func newBackupList(e program.Environment) *cobra.Command {
 	var b backupReader
-	var output terminal.Format
+	var output terminal.OutputFormat
 	c := readsBackup(e, &cobra.Command{
 		Use: "ls", Short: "list what a continuous backup can restore",
 		Long: "ls lists the generations of all nodes in a continuous backup, with the first and the last instant of each. For each node it\n" +
@@ -73,11 +73,11 @@ func newBackupList(e program.Environment) *cobra.Command {
 		}
 		return listContinuous(&b, output)
 	})
-	output.AddTo(c)
+	output.AddFlag(c)
 	return c
 }
 
-func listFolder(b *backupReader, output terminal.Format) error {
+func listFolder(b *backupReader, output terminal.OutputFormat) error {
 	m, err := backup.Read(b.from)
 	switch {
 	case err != nil:
@@ -85,11 +85,11 @@ func listFolder(b *backupReader, output terminal.Format) error {
 	case output == "json":
 		return terminal.PrintJSON(b.c, backupListing{Address: b.from, Generations: []listedGeneration{}, Folder: &m})
 	}
-	fmt.Fprintf(b.c.OutOrStdout(), "%s is a backup of one instant, %s\n\n", b.from, terminal.Stamp(m.TakenAt))
+	fmt.Fprintf(b.c.OutOrStdout(), "%s is a backup of one instant, %s\n\n", b.from, terminal.Timestamp(m.TakenAt))
 	return writeStores(b.c.OutOrStdout(), m)
 }
 
-func listContinuous(b *backupReader, output terminal.Format) error {
+func listContinuous(b *backupReader, output terminal.OutputFormat) error {
 	s, err := b.catalog()
 	if err != nil {
 		return err
@@ -119,7 +119,7 @@ func listContinuous(b *backupReader, output terminal.Format) error {
 		if row.Error != "" {
 			table.Row(row.Node, g.ID.Name(), terminal.Dash, terminal.Dash, terminal.Dash, modulesIn(g, g.Left)+": "+row.Error)
 		} else {
-			table.Row(row.Node, g.ID.Name(), terminal.Stamp(row.First.At), terminal.Stamp(row.Last.At), terminal.Size(row.Bytes), modulesIn(g, g.Left))
+			table.Row(row.Node, g.ID.Name(), terminal.Timestamp(row.First.At), terminal.Timestamp(row.Last.At), terminal.FormatBytes(row.Bytes), modulesIn(g, g.Left))
 		}
 		l.Generations = append(l.Generations, row)
 	}
@@ -133,9 +133,9 @@ func listContinuous(b *backupReader, output terminal.Format) error {
 		return err
 	}
 	for _, h := range histories {
-		fmt.Fprintf(w, "\n%s\n  holon restore --from %s\n", b.summary(h), terminal.Quoted(addressOf(h, histories)))
+		fmt.Fprintf(w, "\n%s\n  holon restore --from %s\n", b.summary(h), terminal.ShellQuote(addressOf(h, histories)))
 		for _, module := range h.Head().Staying() {
-			fmt.Fprintf(w, "  litestream restore -o %s.db %s\n", module, terminal.Quoted(h.Head().Replica(module).ReplicaURL()))
+			fmt.Fprintf(w, "  litestream restore -o %s.db %s\n", module, terminal.ShellQuote(h.Head().Replica(module).ReplicaURL()))
 		}
 	}
 	if slices.ContainsFunc(histories, func(h *archive.History) bool { return hasNamesake(h, histories) }) {

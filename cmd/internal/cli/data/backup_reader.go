@@ -197,9 +197,9 @@ func (b *backupReader) refused(err error, choice *archive.Choice, only []string)
 
 // retyped is the command as it was typed, with another address and time. It leaves out keys.
 func (b *backupReader) retyped(from string, at time.Time) string {
-	command := b.c.CommandPath() + " --from " + terminal.Quoted(from)
+	command := b.c.CommandPath() + " --from " + terminal.ShellQuote(from)
 	if !at.IsZero() {
-		command += " --at " + terminal.Stamp(at)
+		command += " --at " + terminal.Timestamp(at)
 	}
 	b.c.Flags().Visit(func(f *pflag.Flag) {
 		value := f.Value.String()
@@ -209,7 +209,7 @@ func (b *backupReader) retyped(from string, at time.Time) string {
 		switch {
 		case f.Name == "from" || f.Name == "at" || f.Hidden && !slices.Contains(shownAgain, f.Name):
 		case f.Value.Type() != "bool":
-			command += " --" + f.Name + " " + terminal.Quoted(value)
+			command += " --" + f.Name + " " + terminal.ShellQuote(value)
 		case value == "true":
 			command += " --" + f.Name
 		}
@@ -256,9 +256,9 @@ func showProgress(w io.Writer) archive.Progress {
 			return
 		}
 		if shown = done * 10 / total; done < total {
-			fmt.Fprintf(w, "reading the backup: %d %% of %s\n", shown*10, terminal.Size(total))
+			fmt.Fprintf(w, "reading the backup: %d %% of %s\n", shown*10, terminal.FormatBytes(total))
 		} else {
-			fmt.Fprintf(w, "read all %s; checking the databases\n", terminal.Size(total))
+			fmt.Fprintf(w, "read all %s; checking the databases\n", terminal.FormatBytes(total))
 		}
 	}
 }

@@ -22,7 +22,7 @@ import (
 type verifying struct {
 	reader backupReader
 	maxAge time.Duration
-	output terminal.Format
+	output terminal.OutputFormat
 	// results are for JSON.
 	results []verified
 }
@@ -55,7 +55,7 @@ func newBackupVerify(e program.Environment) *cobra.Command {
 		}
 		return nil
 	})
-	v.output.AddTo(c)
+	v.output.AddFlag(c)
 	return c
 }
 
@@ -86,7 +86,7 @@ func (v *verifying) run() error {
 	}
 	if len(s.others) > 0 && v.output != "json" {
 		fmt.Fprintf(b.c.OutOrStdout(), "\nnot proved: the backups of other nodes (%s)\n  → to prove all, add --from %s\n",
-			strings.Join(s.others, ", "), terminal.Quoted(s.address))
+			strings.Join(s.others, ", "), terminal.ShellQuote(s.address))
 	}
 	return v.conclude(outcomes)
 }
@@ -121,7 +121,7 @@ func (v *verifying) one(address string, h *archive.History) (err error) {
 		switch {
 		case choice != nil && len(choice.Skipped) > 0:
 			return &exit.Error{Code: exit.Corrupt, Next: "check the disk of the backup",
-				Text: fmt.Sprintf("backup %s can be restored, but has %s", address, terminal.Counted(len(choice.Skipped), "damaged file", "damaged files"))}
+				Text: fmt.Sprintf("backup %s can be restored, but has %s", address, terminal.Plural(len(choice.Skipped), "damaged file", "damaged files"))}
 		case v.maxAge > 0 && age > v.maxAge:
 			next := "holon describe shows the node's backup"
 			if choice != nil {

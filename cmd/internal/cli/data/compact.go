@@ -21,7 +21,7 @@ import (
 
 func NewCompact(e program.Environment) *cobra.Command {
 	var only []string
-	var output terminal.Format
+	var output terminal.OutputFormat
 	c := &cobra.Command{
 		Use: "compact", Short: "shrink the database files of a stopped node",
 		Long: "compact rewrites the database files of a stopped node without their free space. Running nodes do so\n" +
@@ -31,7 +31,7 @@ func NewCompact(e program.Environment) *cobra.Command {
 			"  holon compact --only order",
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
-			s, err := settings.LoadSettings(c, e)
+			s, err := settings.Load(c, e)
 			if err != nil {
 				return err
 			}
@@ -42,7 +42,7 @@ func NewCompact(e program.Environment) *cobra.Command {
 			done := make([]storage.Compacted, 0, len(modules))
 			for _, module := range modules {
 				one, err := storage.Compact(c.Context(), s.Config.Data.Dir, module)
-				if datadir.NoRoom(err) {
+				if datadir.IsDiskFull(err) {
 					return exit.Errorf("free some space there, and repeat the command", "%v", err)
 				}
 				if err != nil {
@@ -55,14 +55,14 @@ func NewCompact(e program.Environment) *cobra.Command {
 			}
 			t := terminal.NewTable("MODULE", "BEFORE", "AFTER")
 			for _, one := range done {
-				t.Row(one.Module, terminal.Size(one.Before), terminal.Size(one.After))
+				t.Row(one.Module, terminal.FormatBytes(one.Before), terminal.FormatBytes(one.After))
 			}
 			return t.Print(c.OutOrStdout())
 		},
 	}
 	cmdutil.AddDataDirFlags(c)
 	c.Flags().StringSliceVar(&only, "only", nil, "compact only these modules")
-	output.AddTo(c)
+	output.AddFlag(c)
 	return c
 }
 

@@ -38,7 +38,7 @@ func newDBInit(e program.Environment) *cobra.Command {
 			"  holon run --database postgres://holon@db.example.com/holon",
 		Args: cobra.MaximumNArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
-			s, err := settings.LoadSettings(c, e)
+			s, err := settings.Load(c, e)
 			if err != nil {
 				return err
 			}
@@ -46,36 +46,36 @@ func newDBInit(e program.Environment) *cobra.Command {
 			if len(args) > 0 {
 				url = args[0]
 			} else if url == "" {
-				return exit.Misuse(c, "init needs the address of the database: give it as URL, or set HOLON_DATABASE or HOLON_DATABASE_FILE")
+				return exit.UsageError(c, "init needs the address of the database: give it as URL, or set HOLON_DATABASE or HOLON_DATABASE_FILE")
 			}
 			database, err := postgres.Parse(url)
 			if err != nil {
-				return exit.Misuse(c, err.Error())
+				return exit.UsageError(c, err.Error())
 			}
 			maker := database
 			if admin != "" {
 				if maker, err = postgres.Parse(admin); err != nil {
-					return exit.Misuse(c, "--admin: "+err.Error())
+					return exit.UsageError(c, "--admin: "+err.Error())
 				}
 			}
 			if len(args) > 0 && postgres.HasPassword(url) || postgres.HasPassword(admin) {
 				fmt.Fprintln(c.ErrOrStderr(), "warning: every account of this machine can read the password in the list of processes: write it to ~/.pgpass")
 			}
-			modules, err := node.Storing(s.Everywhere())
+			modules, err := node.Storing(s.WithAllModules())
 			if err != nil {
 				return err
 			}
 			schemas := make([]string, len(modules))
 			for i, module := range modules {
 				if schemas[i], err = (storage.Server{Prefix: s.Config.DatabasePrefix}).Schema(module); err != nil {
-					return exit.Misuse(c, "database_prefix: "+err.Error())
+					return exit.UsageError(c, "database_prefix: "+err.Error())
 				}
 			}
 			made, err := postgres.Prepare(c.Context(), maker, database, schemas)
 			for _, what := range made {
 				fmt.Fprintln(c.OutOrStdout(), "made", what)
 			}
-			address := terminal.Quoted(postgres.Redact(url)) + settings.PrefixFlag(s)
+			address := terminal.ShellQuote(postgres.Redact(url)) + settings.PrefixFlag(s)
 			if err != nil {
 				next := "mend that, and type the same again"
 				if postgres.KindOf(err) == postgres.Refused {

@@ -31,7 +31,7 @@ type copying struct {
 	from, to string
 	only     []string
 	check    bool
-	output   terminal.Format
+	output   terminal.OutputFormat
 
 	// dir has the files or gets them, and url is that of the server.
 	dir, url string
@@ -57,11 +57,11 @@ func newDBCopy(e program.Environment) *cobra.Command {
 			if err := p.read(c); err != nil {
 				return err
 			}
-			s, err := settings.LoadSettings(c, e)
+			s, err := settings.Load(c, e)
 			if err != nil {
 				return err
 			}
-			return p.do(c, s.Everywhere())
+			return p.do(c, s.WithAllModules())
 		},
 	}
 	cmdutil.AddDataDirFlags(c)
@@ -71,7 +71,7 @@ func newDBCopy(e program.Environment) *cobra.Command {
 	c.Flags().StringVar(&p.to, "to", "", "where it goes: the other of the two")
 	c.Flags().StringSliceVar(&p.only, "only", nil, "move the data of these modules alone")
 	c.Flags().BoolVar(&p.check, "check", false, "name what a copy would refuse, and change nothing")
-	p.output.AddTo(c)
+	p.output.AddFlag(c)
 	return c
 }
 
@@ -83,17 +83,17 @@ var isURL = regexp.MustCompile(`://|(?i:password)\s*=|(^|\s)(host|hostaddr|port|
 func (p *copying) read(c *cobra.Command) (err error) {
 	switch {
 	case p.from == "" || p.to == "":
-		return exit.Misuse(c, "copy needs --from and --to: a data dir, and the address of a database")
+		return exit.UsageError(c, "copy needs --from and --to: a data dir, and the address of a database")
 	case isURL(p.from) && isURL(p.to):
-		return exit.Misuse(c, "copy moves data between files and a server; from one server to another pg_dump and pg_restore do it")
+		return exit.UsageError(c, "copy moves data between files and a server; from one server to another pg_dump and pg_restore do it")
 	case !isURL(p.from) && !isURL(p.to):
-		return exit.Misuse(c, "one of --from and --to is the address of a database, such as postgres://user@host/name; to copy files, use backup and restore")
+		return exit.UsageError(c, "one of --from and --to is the address of a database, such as postgres://user@host/name; to copy files, use backup and restore")
 	}
 	if p.dir, p.url = p.from, p.to; isURL(p.from) {
 		p.dir, p.url = p.to, p.from
 	}
 	if p.server, err = postgres.Parse(p.url); err != nil {
-		return exit.Misuse(c, err.Error())
+		return exit.UsageError(c, err.Error())
 	}
 	if postgres.HasPassword(p.url) {
 		fmt.Fprintln(c.ErrOrStderr(), "warning: every account of this machine can read the password in the list of processes: set PGPASSWORD, or write it to ~/.pgpass")
@@ -253,14 +253,14 @@ func (p *copying) printNext(w io.Writer, done []move.Result, s *settings.Setting
 	}
 	next := "holon run"
 	if filepath.Clean(p.dir) != filepath.Clean(s.Config.Data.Dir) {
-		next += " --data-dir " + terminal.Quoted(p.dir)
+		next += " --data-dir " + terminal.ShellQuote(p.dir)
 	}
 	onServer := slices.DeleteFunc(slices.Clone(all), func(module string) bool {
 		_, err := os.Stat(filepath.Join(p.dir, storage.FileOf(module)))
 		return err == nil
 	})
 	if len(onServer) > 0 {
-		next += " --database " + terminal.Quoted(postgres.Redact(p.url)) + settings.PrefixFlag(s)
+		next += " --database " + terminal.ShellQuote(postgres.Redact(p.url)) + settings.PrefixFlag(s)
 	}
 	if len(onServer) > 0 && len(onServer) < len(all) {
 		next += " --database-modules " + strings.Join(onServer, ",")

@@ -26,7 +26,7 @@ func copyRefused(p *copying, err error, s *settings.Settings, module string) err
 	case errors.Is(err, context.Canceled):
 		return exit.Errorf(again, "interrupted")
 	case isRunning:
-		return &exit.Error{Code: exit.Taken, Text: running.Error(), Next: "stop them, and type the same again"}
+		return &exit.Error{Code: exit.InUse, Text: running.Error(), Next: "stop them, and type the same again"}
 	case isThere && exists.Server:
 		return exit.Errorf(fmt.Sprintf(`use another database or --database-prefix. If nobody needs the data there: DROP SCHEMA "%s" CASCADE`, schema), "%v", err)
 	case isThere:
@@ -39,7 +39,7 @@ func copyRefused(p *copying, err error, s *settings.Settings, module string) err
 	case isA[*storage.OtherProgramError](err):
 		return exit.Errorf("copy with that program, or name this program's schemas with --database-prefix", "%v", err)
 	case isA[*storage.NoSchemaError](err), postgres.KindOf(err) == postgres.Refused:
-		return exit.Errorf("holon db init "+terminal.Quoted(postgres.Redact(p.url))+settings.PrefixFlag(s)+" --admin postgres://postgres@HOST", "%v", err)
+		return exit.Errorf("holon db init "+terminal.ShellQuote(postgres.Redact(p.url))+settings.PrefixFlag(s)+" --admin postgres://postgres@HOST", "%v", err)
 	case isA[*move.IncompatibleError](err):
 		return exit.Errorf("mend that, and "+again, "%v", err)
 	case errors.Is(err, move.ErrPendingMigrations):
@@ -48,7 +48,7 @@ func copyRefused(p *copying, err error, s *settings.Settings, module string) err
 		return &exit.Error{Code: exit.Corrupt, Text: err.Error(), Next: "copy with the release that ran last on this data"}
 	case postgres.KindOf(err) == postgres.Unavailable:
 		return exit.Errorf(again, "the database server at %s cannot be reached: %v", p.server.Where(), err)
-	case datadir.NoRoom(err):
+	case datadir.IsDiskFull(err):
 		return exit.Errorf("make room there, and "+again, "%v", err)
 	case module == "" || isA[*storage.LockedError](err):
 		return err

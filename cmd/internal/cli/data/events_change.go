@@ -51,17 +51,17 @@ type changeVerb struct {
 func changing(e program.Environment, v changeVerb) *cobra.Command {
 	var t cmdutil.NodeFinder
 	var o admin.EventOrder
-	var output terminal.Format
+	var output terminal.OutputFormat
 	c := &cobra.Command{
 		Use: v.name + " [ID...]", Short: v.short, Long: v.long, Example: v.example, Args: eventIDs(cobra.ArbitraryArgs),
 		RunE: func(c *cobra.Command, ids []string) error {
 			switch {
 			case len(ids) > 0 && o.ID != "":
-				return exit.Misuse(c, "give ids as arguments or one with --id, not both")
+				return exit.UsageError(c, "give ids as arguments or one with --id, not both")
 			case len(ids) == 0 && !o.Narrows() && !o.All:
-				return exit.Misuse(c, v.name+" needs an ID, a filter such as --subscriber or --state, or --all for everything")
+				return exit.UsageError(c, v.name+" needs an ID, a filter such as --subscriber or --state, or --all for everything")
 			case o.All && (len(ids) > 0 || o.Narrows()):
-				return exit.Misuse(c, "--all is everything; with a filter or an ID, leave it out")
+				return exit.UsageError(c, "--all is everything; with a filter or an ID, leave it out")
 			case len(ids) == 0:
 				ids = []string{o.ID}
 			}
@@ -78,7 +78,7 @@ func changing(e program.Environment, v changeVerb) *cobra.Command {
 		},
 	}
 	t.AddFlags(c)
-	output.AddTo(c)
+	output.AddFlag(c)
 	addSelection(&o.Selection, c, e, &t, "id", "topic", "key", "subscriber", "state", "since", "until")
 	c.Flags().BoolVar(&o.All, "all", false, "all undelivered events of the node's modules")
 	return c
@@ -88,7 +88,7 @@ func (v changeVerb) outcome(subscriber string, count int) string {
 	if count == 0 {
 		return v.none + cmdutil.TextIf(strings.HasPrefix(subscriber, admin.OutletPrefix), v.noneOutlet)
 	}
-	return terminal.Counted(count, "delivery is ", "deliveries are ") + v.done
+	return terminal.Plural(count, "delivery is ", "deliveries are ") + v.done
 }
 
 // firstOf is the first error there is.

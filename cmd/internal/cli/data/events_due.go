@@ -17,7 +17,7 @@ import (
 
 func newEventsDue(e program.Environment) *cobra.Command {
 	var t cmdutil.NodeFinder
-	var output terminal.Format
+	var output terminal.OutputFormat
 	var now, cancel bool
 	var limit int
 	c := &cobra.Command{
@@ -27,7 +27,7 @@ func newEventsDue(e program.Environment) *cobra.Command {
 		Args:    cobra.MaximumNArgs(2),
 		RunE: func(c *cobra.Command, args []string) error {
 			if (now || cancel) && len(args) != 2 {
-				return exit.Misuse(c, "--now and --cancel are for one event: give its TOPIC and KEY")
+				return exit.UsageError(c, "--now and --cancel are for one event: give its TOPIC and KEY")
 			}
 			n, err := t.Find(c, e, !now && !cancel)
 			if err != nil {
@@ -36,7 +36,7 @@ func newEventsDue(e program.Environment) *cobra.Command {
 			args = append(args, "", "")
 			if now || cancel {
 				var done admin.Timer
-				if err := n.Change(c.Context(), "/events/due", admin.TimerOrder{Topic: args[0], Key: args[1], Cancel: cancel}, &done); err != nil {
+				if err := n.Post(c.Context(), "/events/due", admin.TimerOrder{Topic: args[0], Key: args[1], Cancel: cancel}, &done); err != nil {
 					return err
 				}
 				what := "is announced now"
@@ -48,7 +48,7 @@ func newEventsDue(e program.Environment) *cobra.Command {
 			}
 			var l admin.TimerList
 			q := url.Values{"topic": {args[0]}, "key": {args[1]}, "limit": {strconv.Itoa(limit)}}
-			if err := n.Look(c.Context(), "/events/due?"+q.Encode(), &l); err != nil {
+			if err := n.Get(c.Context(), "/events/due?"+q.Encode(), &l); err != nil {
 				return err
 			}
 			if output == "json" {
@@ -60,13 +60,13 @@ func newEventsDue(e program.Environment) *cobra.Command {
 			}
 			table := terminal.NewTable("DUE", "IN", "TOPIC", "KEY")
 			for _, one := range l.Items {
-				table.Row(terminal.Stamp(one.Due), max(time.Until(one.Due), 0).Round(time.Second).String(), one.Topic, one.Key)
+				table.Row(terminal.Timestamp(one.Due), max(time.Until(one.Due), 0).Round(time.Second).String(), one.Topic, one.Key)
 			}
 			return table.Print(c.OutOrStdout())
 		},
 	}
 	t.AddFlags(c)
-	output.AddTo(c)
+	output.AddFlag(c)
 	c.Flags().BoolVar(&now, "now", false, "announce it at once")
 	c.Flags().BoolVar(&cancel, "cancel", false, "never announce it")
 	c.MarkFlagsMutuallyExclusive("now", "cancel")

@@ -21,7 +21,7 @@ import (
 func newEventsList(e program.Environment) *cobra.Command {
 	var t cmdutil.NodeFinder
 	var ask admin.EventsRequest
-	var output terminal.Format
+	var output terminal.OutputFormat
 	c := &cobra.Command{
 		Use: "ls", Short: "list events and where their deliveries stand, newest first",
 		Long: "ls lists the events of all nodes of the cluster, newest first, a line for each subscriber. Without a filter, it first\n" +
@@ -31,7 +31,7 @@ func newEventsList(e program.Environment) *cobra.Command {
 		Args:    cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			if ask.Limit < 1 || ask.Limit > admin.MaxRows {
-				return exit.Misuse(c, fmt.Sprintf("--limit must be from 1 to %d, not %d", admin.MaxRows, ask.Limit))
+				return exit.UsageError(c, fmt.Sprintf("--limit must be from 1 to %d, not %d", admin.MaxRows, ask.Limit))
 			}
 			n, err := t.Find(c, e, true)
 			if err != nil {
@@ -48,7 +48,7 @@ func newEventsList(e program.Environment) *cobra.Command {
 		},
 	}
 	t.AddFlags(c)
-	output.AddTo(c)
+	output.AddFlag(c)
 	addSelection(&ask.Selection, c, e, &t, "id", "topic", "key", "subscriber", "state", "since", "until")
 	c.Flags().Var(&filterFlag{into: &ask.Before, check: checkID}, "before", "only events older than the one with this id: the next page")
 	c.Flags().IntVar(&ask.Limit, "limit", admin.DefaultRows, fmt.Sprintf("how many lines, up to %d", admin.MaxRows))
@@ -56,7 +56,7 @@ func newEventsList(e program.Environment) *cobra.Command {
 }
 
 // listEvents lists the events of all nodes, or of one alone. A node of an earlier release knows only its own.
-func listEvents(n admin.Target, c *cobra.Command, ask admin.EventsRequest, alone bool) (admin.EventList, error) {
+func listEvents(n admin.Client, c *cobra.Command, ask admin.EventsRequest, alone bool) (admin.EventList, error) {
 	l := admin.EventList{Items: []admin.NodeEvent{}}
 	if !alone && cmdutil.GetWithToken(n, c, "/events/cluster?"+ask.Query().Encode(), &l) == nil {
 		return l, nil
@@ -115,7 +115,7 @@ func writeEvents(l admin.EventList, w io.Writer, now time.Time, more string) err
 	default:
 		t := terminal.NewTable(cells("NODE", "TIME", "EVENT", "TOPIC", "KEY", "SUBSCRIBER", "STATE", "REFUSED", "NEXT", "REASON")...)
 		for _, i := range l.Items {
-			t.Row(cells(i.Node, terminal.Stamp(i.Time), i.ID, i.Topic, i.Key, i.To(), string(i.State), strconv.Itoa(i.Attempts), i.Next(now), terminal.Shortened(i.Reason))...)
+			t.Row(cells(i.Node, terminal.Timestamp(i.Time), i.ID, i.Topic, i.Key, i.To(), string(i.State), strconv.Itoa(i.Attempts), i.Next(now), terminal.Abbreviate(i.Reason))...)
 		}
 		if err := t.Print(w); err != nil {
 			return err
@@ -141,7 +141,7 @@ func more(c *cobra.Command, next string) string {
 	line := c.CommandPath()
 	c.Flags().Visit(func(f *pflag.Flag) {
 		if f.Name != "before" {
-			line += " --" + f.Name + " " + terminal.Quoted(f.Value.String())
+			line += " --" + f.Name + " " + terminal.ShellQuote(f.Value.String())
 		}
 	})
 	return line + " --before " + next

@@ -43,7 +43,7 @@ func (ch *eventChange) send(c *cobra.Command, e program.Environment, t *cmdutil.
 		}
 		for i, n := range nodes {
 			var r admin.EventResult
-			if err := n.Change(ctx, ch.path, o, &r); err != nil {
+			if err := n.Post(ctx, ch.path, o, &r); err != nil {
 				if i > 0 {
 					ch.Missing = append(ch.Missing, "the nodes "+strings.Join(cmdutil.NodeNames(nodes[i:]), ", ")+": repeat the command with --node for each")
 				}
@@ -56,30 +56,30 @@ func (ch *eventChange) send(c *cobra.Command, e program.Environment, t *cmdutil.
 }
 
 // choose returns the nodes that get an order, and notes the modules that they leave out.
-func (ch *eventChange) choose(ctx context.Context, all cmdutil.FoundNodes, s admin.Selection) ([]admin.Target, error) {
+func (ch *eventChange) choose(ctx context.Context, all cmdutil.FoundNodes, s admin.Selection) ([]admin.Client, error) {
 	switch {
 	case s.ID != "" && len(all.Nodes) > 1:
-		at := slices.IndexFunc(all.Nodes, func(n admin.Target) bool {
-			return n.Look(ctx, "/events/"+url.PathEscape(s.ID), &admin.EventDocument{}) == nil
+		at := slices.IndexFunc(all.Nodes, func(n admin.Client) bool {
+			return n.Get(ctx, "/events/"+url.PathEscape(s.ID), &admin.EventDocument{}) == nil
 		})
-		return []admin.Target{all.Nodes[max(at, 0)]}, nil // if none has the event, the first one says so
+		return []admin.Client{all.Nodes[max(at, 0)]}, nil // if none has the event, the first one says so
 	case s.ID != "" || s.Subscriber == "":
 		n, err := all.Single()
-		return []admin.Target{n}, err
+		return []admin.Client{n}, err
 	}
 	logs := logsFor(ctx, all.Nodes, s)
 	var cluster admin.EventList
-	if err := logs[0].Look(ctx, "/events/cluster?limit=1", &cluster); err != nil {
+	if err := logs[0].Get(ctx, "/events/cluster?limit=1", &cluster); err != nil {
 		cluster.Missing = []string{"the other nodes: " + err.Error()}
 	}
 	if len(logs) > 1 && slices.ContainsFunc(logs, func(l nodeLogs) bool { return !slices.Contains(cluster.Asked, l.Name) }) {
 		return nil, all.AmbiguousError() // they may be of different clusters
 	}
-	var nodes []admin.Target
+	var nodes []admin.Client
 	var reached []string
 	for _, l := range logs {
 		if ch.everyReplica || !slices.ContainsFunc(l.modules, func(m string) bool { return slices.Contains(reached, m) }) {
-			nodes, reached = append(nodes, l.Target), append(reached, l.modules...)
+			nodes, reached = append(nodes, l.Client), append(reached, l.modules...)
 		}
 	}
 	ch.Missing = cluster.Missing
@@ -93,19 +93,19 @@ func (ch *eventChange) choose(ctx context.Context, all cmdutil.FoundNodes, s adm
 
 // nodeLogs is a node, with those of its modules that announce to a subscriber.
 type nodeLogs struct {
-	admin.Target
+	admin.Client
 	modules []string
 }
 
 // logsFor returns the nodes that may have events for the selection's subscriber, those with the most modules first. If there are none, it
 // returns the first node, which says why.
-func logsFor(ctx context.Context, nodes []admin.Target, s admin.Selection) (logs []nodeLogs) {
+func logsFor(ctx context.Context, nodes []admin.Client, s admin.Selection) (logs []nodeLogs) {
 	for _, n := range nodes {
 		var backlog admin.BacklogList
-		if n.Look(ctx, "/events/backlog", &backlog) != nil {
+		if n.Get(ctx, "/events/backlog", &backlog) != nil {
 			continue // the list of the cluster names it as missing
 		}
-		l := nodeLogs{Target: n}
+		l := nodeLogs{Client: n}
 		for _, b := range backlog.Items {
 			if selects(s, b) {
 				l.modules = append(l.modules, b.Module)
@@ -116,7 +116,7 @@ func logsFor(ctx context.Context, nodes []admin.Target, s admin.Selection) (logs
 		}
 	}
 	if len(logs) == 0 {
-		return []nodeLogs{{Target: nodes[0]}}
+		return []nodeLogs{{Client: nodes[0]}}
 	}
 	slices.SortStableFunc(logs, func(a, b nodeLogs) int { return cmp.Compare(len(b.modules), len(a.modules)) })
 	return logs
@@ -128,7 +128,7 @@ func selects(s admin.Selection, b admin.BacklogStatus) bool {
 }
 
 // tell prints the result: the line, or JSON.
-func (ch *eventChange) tell(c *cobra.Command, output terminal.Format, line string) error {
+func (ch *eventChange) tell(c *cobra.Command, output terminal.OutputFormat, line string) error {
 	if output == "json" {
 		return terminal.PrintJSON(c, ch)
 	}

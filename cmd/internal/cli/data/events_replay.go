@@ -16,7 +16,7 @@ import (
 func newEventsReplay(e program.Environment) *cobra.Command {
 	var t cmdutil.NodeFinder
 	var o admin.EventOrder
-	var output terminal.Format
+	var output terminal.OutputFormat
 	c := &cobra.Command{
 		Use: "replay --subscriber NAME", Short: "deliver old events to one subscriber again",
 		Long: "replay delivers events to a subscriber again: all that the log still has (delivery.keep) and that match the\n" +
@@ -30,12 +30,12 @@ func newEventsReplay(e program.Environment) *cobra.Command {
 			rest.Subscriber = ""
 			switch {
 			case o.Subscriber == "":
-				return exit.Misuse(c, "a replay is for one subscriber: --subscriber NAME, one of "+
+				return exit.UsageError(c, "a replay is for one subscriber: --subscriber NAME, one of "+
 					strings.Join(subscriberNames(c, e, &t), ", "))
 			case !rest.Narrows() && !o.All:
-				return exit.Misuse(c, "replay needs a filter such as --since or --topic, or --all for every event that the log has")
+				return exit.UsageError(c, "replay needs a filter such as --since or --topic, or --all for every event that the log has")
 			case rest.Narrows() && o.All:
-				return exit.Misuse(c, "--all is every event; with a filter, leave it out")
+				return exit.UsageError(c, "--all is every event; with a filter, leave it out")
 			}
 			change := eventChange{path: "/events/replay"}
 			err := change.send(c, e, &t, o)
@@ -44,13 +44,13 @@ func newEventsReplay(e program.Environment) *cobra.Command {
 			}
 			line := "nothing to replay: the log has no matching event for " + o.Subscriber
 			if change.Count > 0 {
-				line = fmt.Sprintf("%s to %s again, as replay %s", terminal.Counted(change.Count, "event goes", "events go"), o.Subscriber, change.Replay)
+				line = fmt.Sprintf("%s to %s again, as replay %s", terminal.Plural(change.Count, "event goes", "events go"), o.Subscriber, change.Replay)
 			}
 			return firstOf(change.tell(c, output, line), err)
 		},
 	}
 	t.AddFlags(c)
-	output.AddTo(c)
+	output.AddFlag(c)
 	addSelection(&o.Selection, c, e, &t, "id", "topic", "key", "subscriber", "since", "until")
 	c.Flags().BoolVar(&o.All, "all", false, "all events of the subscriber's topics that the log has")
 	return c

@@ -20,7 +20,7 @@ import (
 
 func newEventsShow(e program.Environment) *cobra.Command {
 	var t cmdutil.NodeFinder
-	var output terminal.Format
+	var output terminal.OutputFormat
 	c := &cobra.Command{
 		Use: "show ID", Short: "show an event: its payload, its deliveries, and what caused it",
 		Long: "show prints everything about an event. It shows the payload only to users who can read the token in the node's\n" +
@@ -54,12 +54,12 @@ func newEventsShow(e program.Environment) *cobra.Command {
 		},
 	}
 	t.AddFlags(c)
-	output.AddTo(c)
+	output.AddFlag(c)
 	return c
 }
 
 // findEventHolder finds the node that has an event in its log: n, another of the data dir, or one that must be asked on its own machine.
-func findEventHolder(c *cobra.Command, e program.Environment, t *cmdutil.NodeFinder, n admin.Target, id string) (admin.Target, error) {
+func findEventHolder(c *cobra.Command, e program.Environment, t *cmdutil.NodeFinder, n admin.Client, id string) (admin.Client, error) {
 	l, err := listEvents(n, c, admin.EventsRequest{Selection: admin.Selection{ID: id}, Limit: 1}, false)
 	if err != nil || len(l.Items) == 0 || l.Items[0].Node == n.Name {
 		return n, nil //nolint:nilerr // the node itself says what is wrong

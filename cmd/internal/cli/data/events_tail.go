@@ -24,7 +24,7 @@ const tailWait = admin.CallTimeout - admin.CallTimeout/4
 func newEventsTail(e program.Environment) *cobra.Command {
 	var t cmdutil.NodeFinder
 	var s admin.Selection
-	var output terminal.Format
+	var output terminal.OutputFormat
 	var last int
 	c := &cobra.Command{
 		Use: "tail", Short: "follow events as they are committed, until Ctrl-C",
@@ -34,7 +34,7 @@ func newEventsTail(e program.Environment) *cobra.Command {
 		Args:    cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			if last < 0 || last > admin.MaxLast {
-				return exit.Misuse(c, fmt.Sprintf("-n must be from 0 to %d, not %d", admin.MaxLast, last))
+				return exit.UsageError(c, fmt.Sprintf("-n must be from 0 to %d, not %d", admin.MaxLast, last))
 			}
 			t.Subscriber = s.Subscriber
 			n, err := t.Find(c, e, true)
@@ -55,14 +55,14 @@ func newEventsTail(e program.Environment) *cobra.Command {
 		},
 	}
 	t.AddFlags(c)
-	output.AddTo(c)
+	output.AddFlag(c)
 	addSelection(&s, c, e, &t, "topic", "key", "subscriber")
 	c.Flags().IntVarP(&last, "last", "n", 10, fmt.Sprintf("how many past events to print first, up to %d", admin.MaxLast))
 	return c
 }
 
 // follow prints events until the node stops or the command's context ends.
-func follow(t admin.Target, c *cobra.Command, q url.Values, asJSON bool) error {
+func follow(t admin.Client, c *cobra.Command, q url.Values, asJSON bool) error {
 	for first := true; ; first = false {
 		var tail admin.EventTail
 		if err := cmdutil.GetWithToken(t, c, "/events/tail?"+q.Encode(), &tail); err != nil {
@@ -85,6 +85,6 @@ func writeAnnouncement(a admin.Announcement, w io.Writer, asJSON bool) error {
 	if asJSON {
 		return json.NewEncoder(w).Encode(a)
 	}
-	_, err := fmt.Fprintln(w, terminal.Printable(fmt.Sprintf("%s  %s  %-16s  %s  v%d", terminal.Stamp(a.Time), a.ID, a.Topic, a.Key, a.Version)))
+	_, err := fmt.Fprintln(w, terminal.Printable(fmt.Sprintf("%s  %s  %-16s  %s  v%d", terminal.Timestamp(a.Time), a.ID, a.Topic, a.Key, a.Version)))
 	return err
 }

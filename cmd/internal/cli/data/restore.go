@@ -36,7 +36,7 @@ type restoring struct {
 	named           bool
 	replace, dryRun bool
 	redeliver       bool
-	output          terminal.Format
+	output          terminal.OutputFormat
 }
 
 func NewRestore(e program.Environment) *cobra.Command {
@@ -61,12 +61,12 @@ func NewRestore(e program.Environment) *cobra.Command {
 			"  holon restore --at 10m --replace                           go back ten minutes, with the backup at backup.to",
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
-			s, err := settings.LoadSettings(c, e)
+			s, err := settings.Load(c, e)
 			if err != nil {
 				return err
 			}
 			if r.from == "" && s.Config.Backup.To == "" {
-				return exit.Misuse(c, "restore needs --from DIR, the folder of a backup, or --from ADDRESS, that of a continuous backup")
+				return exit.UsageError(c, "restore needs --from DIR, the folder of a backup, or --from ADDRESS, that of a continuous backup")
 			}
 			reader := &backupReader{c: c, s: s, from: r.from, at: r.at}
 			defer reader.close()
@@ -90,7 +90,7 @@ func NewRestore(e program.Environment) *cobra.Command {
 	c.Flags().BoolVar(&r.replace, "replace", false, "replace existing data, which moves to a folder in the data dir")
 	c.Flags().BoolVar(&r.redeliver, "redeliver", false, "deliver the events of an old backup, even if a module that is not restored may handle some of them twice")
 	c.Flags().BoolVar(&r.dryRun, "dry-run", false, "verify the backup, name the subscribers that are ahead of it, and change nothing")
-	r.output.AddTo(c)
+	r.output.AddFlag(c)
 	return c
 }
 

@@ -96,7 +96,7 @@ func (a *subscriberAhead) count(ctx context.Context, from, dataDir, module strin
 func writeLoss(w io.Writer, m backup.Manifest, continuous bool, ahead []subscriberAhead) {
 	switch {
 	case continuous:
-		fmt.Fprintf(w, "\nThe restored data lacks what node %s wrote after %s.\n", m.Node, terminal.Stamp(m.TakenAt))
+		fmt.Fprintf(w, "\nThe restored data lacks what node %s wrote after %s.\n", m.Node, terminal.Timestamp(m.TakenAt))
 	case m.Stopped:
 		fmt.Fprintln(w, "\nThe backup is of a stopped node. If its modules have not run since, it has everything, and no subscriber knows more.")
 	default:
@@ -104,7 +104,7 @@ func writeLoss(w io.Writer, m backup.Manifest, continuous bool, ahead []subscrib
 	}
 	for _, a := range ahead {
 		of := strings.Join(a.Of, ", ")
-		switch events := terminal.Counted(a.Events, "event", "events"); {
+		switch events := terminal.Plural(a.Events, "event", "events"); {
 		case a.Unknown != "":
 			fmt.Fprintf(w, "\n%s may have handled events of %s that the backup does not have. That cannot be checked: %s.\n", a.Subscriber, of, a.Unknown)
 		case a.AtMost:

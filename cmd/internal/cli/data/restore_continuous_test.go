@@ -76,10 +76,10 @@ func TestRestoreToAnInstant(t *testing.T) {
 	w.Rounds(4)
 	r, from := newRestorer(t, "HOLON_BACKUP_TO="+root.String()), "restore --from "+root.String()
 
-	require.Contains(t, r.enter(exit.OK, from+" --dry-run"), "the instant is "+terminal.Stamp(w.At(5))+", the newest that all modules have")
+	require.Contains(t, r.enter(exit.OK, from+" --dry-run"), "the instant is "+terminal.Timestamp(w.At(5))+", the newest that all modules have")
 	require.NoDirExists(t, r.dir)
-	for _, outside := range []string{"2h", terminal.Stamp(time.Now().Add(time.Hour))} {
-		require.Contains(t, r.enter(exit.Failed, from+" --at "+outside), "it reaches from "+terminal.Stamp(w.At(1))+" to "+terminal.Stamp(w.At(5)))
+	for _, outside := range []string{"2h", terminal.Timestamp(time.Now().Add(time.Hour))} {
+		require.Contains(t, r.enter(exit.Failed, from+" --at "+outside), "it reaches from "+terminal.Timestamp(w.At(1))+" to "+terminal.Timestamp(w.At(5)))
 	}
 	require.Contains(t, r.enter(exit.Usage, from+" --at yesterday"), "is not a time")
 	require.Contains(t, r.enter(exit.Failed, from+" --only payment"), "has no backup with payment")
@@ -95,7 +95,7 @@ func TestRestoreToAnInstant(t *testing.T) {
 	require.Equal(t, archive.Note{Mark: note.Mark, StoreID: known, Follows: []archive.ID{w.ID}}, note)
 	require.NotEqual(t, w.Stores["user"], known, "restored data is a new store")
 
-	refused := r.enter(exit.Failed, from+" --only order --at "+terminal.Stamp(w.At(3).Add(time.Millisecond)))
+	refused := r.enter(exit.Failed, from+" --only order --at "+terminal.Timestamp(w.At(3).Add(time.Millisecond)))
 	require.Contains(t, refused, "already holds data")
 	require.Contains(t, r.enter(exit.OK, advised(refused)[0]), "The data of user is from another time")
 	require.Equal(t, []int{4, 2}, []int{r.rows("user"), r.rows("order")})
@@ -104,7 +104,7 @@ func TestRestoreToAnInstant(t *testing.T) {
 		Replaced   string
 		Continuous chosen
 	}
-	require.NoError(t, json.Unmarshal([]byte(r.enter(exit.OK, "restore --replace -o json --at "+terminal.Stamp(w.At(2)))), &done))
+	require.NoError(t, json.Unmarshal([]byte(r.enter(exit.OK, "restore --replace -o json --at "+terminal.Timestamp(w.At(2)))), &done))
 	require.Equal(t, archive.Instant{TXID: 2, At: w.At(2).UTC()}, done.Continuous.Instant)
 	require.Equal(t, []int{1, 1, 4}, []int{r.rows("user"), r.rows("order"), archivetest.Rows(t, done.Replaced, "user")})
 

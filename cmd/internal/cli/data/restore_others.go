@@ -52,7 +52,7 @@ func (o others) check(m backup.Manifest, restored []string, now time.Time) error
 			}
 			return exit.Errorf(next, "the backup has %s of %s that had not reached %s. They may have been handled since then, and would take effect "+
 				"twice: a module remembers what it has handled for delivery.keep and 24h, and the backup is older",
-				terminal.Counted(int(s.Summary["open"]), "delivery", "deliveries"), s.Module, strings.Join(listeners, ", "))
+				terminal.Plural(int(s.Summary["open"]), "delivery", "deliveries"), s.Module, strings.Join(listeners, ", "))
 		}
 	}
 	return nil

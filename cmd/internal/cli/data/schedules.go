@@ -18,7 +18,7 @@ func NewSchedules(e program.Environment) *cobra.Command {
 
 func newSchedulesLs(e program.Environment) *cobra.Command {
 	var t cmdutil.NodeFinder
-	var output terminal.Format
+	var output terminal.OutputFormat
 	c := &cobra.Command{
 		Use: "ls", Short: "list schedules with their next and their last run", Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
@@ -42,7 +42,7 @@ func newSchedulesLs(e program.Environment) *cobra.Command {
 		},
 	}
 	t.AddFlags(c)
-	output.AddTo(c)
+	output.AddFlag(c)
 	return c
 }
 

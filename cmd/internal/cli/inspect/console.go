@@ -38,7 +38,7 @@ func NewConsole(e program.Environment) *cobra.Command {
 				return err
 			}
 			fmt.Fprintf(c.OutOrStdout(), "%s%s\n", address, good)
-			if program.Lookup(e.Env, "SSH_CONNECTION") != "" {
+			if program.Getenv(e.Env, "SSH_CONNECTION") != "" {
 				fmt.Fprintf(c.OutOrStdout(), "  → from your own machine, first: ssh -L %s:%s HOST\n", portOf(n.Admin), n.Admin)
 			}
 			return nil

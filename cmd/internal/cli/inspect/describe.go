@@ -80,7 +80,7 @@ type subscriberDescription struct {
 
 func NewDescribe(e program.Environment) *cobra.Command {
 	var at cmdutil.NodeFinder
-	var output terminal.Format
+	var output terminal.OutputFormat
 	var whole bool
 	c := &cobra.Command{
 		Use: "describe", Short: "show the modules: their health, needs, methods, routes and events",
@@ -92,7 +92,7 @@ func NewDescribe(e program.Environment) *cobra.Command {
 			if whole {
 				return describeCluster(c, e, &at, output)
 			}
-			s, err := settings.LoadSettings(c, e)
+			s, err := settings.Load(c, e)
 			if err != nil {
 				return err
 			}
@@ -121,7 +121,7 @@ func NewDescribe(e program.Environment) *cobra.Command {
 	}
 	at.AddNodeFlags(c)
 	addSettings(c, &whole)
-	output.AddTo(c)
+	output.AddFlag(c)
 	return c
 }
 

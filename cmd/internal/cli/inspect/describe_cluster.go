@@ -29,13 +29,13 @@ func addSettings(c *cobra.Command, whole *bool) {
 }
 
 // describeCluster shows how every node is that a running one knows.
-func describeCluster(c *cobra.Command, e program.Environment, at *cmdutil.NodeFinder, output terminal.Format) error {
+func describeCluster(c *cobra.Command, e program.Environment, at *cmdutil.NodeFinder, output terminal.OutputFormat) error {
 	n, err := at.Find(c, e, true)
 	if err != nil {
 		return err
 	}
 	var l admin.StatusList
-	if err := n.Look(c.Context(), "/cluster", &l); err != nil {
+	if err := n.Get(c.Context(), "/cluster", &l); err != nil {
 		return err
 	}
 	if output == "json" {
@@ -46,7 +46,7 @@ func describeCluster(c *cobra.Command, e program.Environment, at *cmdutil.NodeFi
 
 // writeStatuses writes a block for each node.
 func writeStatuses(l admin.StatusList, w io.Writer, p program.Program) error {
-	fmt.Fprintf(w, "%s, as seen by node %s\n", terminal.Counted(len(l.Nodes), "node", "nodes"), l.Asked)
+	fmt.Fprintf(w, "%s, as seen by node %s\n", terminal.Plural(len(l.Nodes), "node", "nodes"), l.Asked)
 	for _, t := range l.Nowhere {
 		fmt.Fprintf(w, "  !! %s (%s)\n", t.Text, t.Command)
 	}

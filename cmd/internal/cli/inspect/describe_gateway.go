@@ -68,7 +68,7 @@ func gatewayTroubles(s *admin.NodeStatus) (out []string) {
 			}
 		}
 		if through == 0 {
-			out = append(out, fmt.Sprintf("route %s: none of its %s takes requests (holon routes ls)", r.Name, terminal.Counted(len(r.Instances), "instance", "instances")))
+			out = append(out, fmt.Sprintf("route %s: none of its %s takes requests (holon routes ls)", r.Name, terminal.Plural(len(r.Instances), "instance", "instances")))
 		}
 	}
 	for _, i := range s.Gateway.Issuers {

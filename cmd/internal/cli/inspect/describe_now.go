@@ -20,10 +20,10 @@ import (
 
 // presentStatus returns how a running node is: the one that is named, else any of the data dir, nil where none runs there.
 func presentStatus(c *cobra.Command, e program.Environment, t *cmdutil.NodeFinder, s *settings.Settings) (*admin.NodeStatus, error) {
-	if t.AdminAddr == "" && t.NodeName == "" && program.Lookup(e.Env, settings.AdminVariable) == "" {
+	if t.AdminAddr == "" && t.NodeName == "" && program.Getenv(e.Env, settings.AdminVariable) == "" {
 		recorded, err := admin.RecordedNodes(e.Program, s.Config.Data.Dir)
-		if err == nil && len(admin.Alive(c.Context(), recorded)) == 0 {
-			return nil, admin.Hanging(recorded)
+		if err == nil && len(admin.RespondingNodes(c.Context(), recorded)) == 0 {
+			return nil, admin.UnresponsiveError(recorded)
 		}
 		if err != nil {
 			return nil, err
@@ -34,7 +34,7 @@ func presentStatus(c *cobra.Command, e program.Environment, t *cmdutil.NodeFinde
 		return nil, err
 	}
 	var now admin.NodeStatus
-	if err := n.Look(c.Context(), "/status", &now); err != nil {
+	if err := n.Get(c.Context(), "/status", &now); err != nil {
 		return nil, err
 	}
 	return &now, nil
@@ -79,7 +79,7 @@ func moduleInWords(m *admin.ModuleStatus) string {
 			}
 			line += fmt.Sprintf(", data at %s (PostgreSQL; %d of %d writers busy, %d transactions were run again)", at, s.Busy, s.Writers, s.Retries)
 		} else {
-			line += fmt.Sprintf(", %s of data and %s of journal", terminal.Size(m.Store.File), terminal.Size(m.Store.Journal))
+			line += fmt.Sprintf(", %s of data and %s of journal", terminal.FormatBytes(m.Store.File), terminal.FormatBytes(m.Store.Journal))
 		}
 	}
 	if !m.Well {
@@ -101,7 +101,7 @@ func writePresent(w io.Writer, p program.Program, s *admin.NodeStatus, dataDir s
 	}
 	t.Row("  data", s.DataDir)
 	if s.Disk != nil {
-		t.Row("  disk", terminal.Size(s.Disk.Free)+" free")
+		t.Row("  disk", terminal.FormatBytes(s.Disk.Free)+" free")
 	}
 	if s.Backup != nil {
 		t.Row("  backup", fmt.Sprintf("%s ago, in %s", terminal.Ago(s.Backup.TakenAt, now), s.Backup.Dir))

@@ -36,7 +36,7 @@ type explanation struct {
 
 func NewExplain(e program.Environment) *cobra.Command {
 	var at cmdutil.NodeFinder
-	var output terminal.Format
+	var output terminal.OutputFormat
 	var host string
 	c := &cobra.Command{
 		Use: "explain METHOD PATH", Short: "show which route takes a request, which node would get it, and why",
@@ -48,9 +48,9 @@ func NewExplain(e program.Environment) *cobra.Command {
 		RunE: func(c *cobra.Command, args []string) error {
 			method, path, err := requestLine(args[0], args[1])
 			if err != nil {
-				return exit.Misuse(c, err.Error())
+				return exit.UsageError(c, err.Error())
 			}
-			s, err := settings.LoadSettings(c, e)
+			s, err := settings.Load(c, e)
 			if err != nil {
 				return err
 			}
@@ -86,7 +86,7 @@ func NewExplain(e program.Environment) *cobra.Command {
 		},
 	}
 	at.AddFlags(c)
-	output.AddTo(c)
+	output.AddFlag(c)
 	c.Flags().StringVar(&host, "host", "", "host name of the request")
 	return c
 }
@@ -115,20 +115,20 @@ func allRoutes(api *web.API) []web.RouteInfo {
 
 // InspectEverywhere is what a gateway of this binary would have with these settings.
 func InspectEverywhere(s *settings.Settings) (node.Inspected, error) {
-	return node.InspectAll(s.Everywhere())
+	return node.InspectAll(s.WithAllModules())
 }
 
 // fetchCandidates asks a gateway node where it would go, another node where the data dir has none, nobody where nobody runs.
 func fetchCandidates(c *cobra.Command, e program.Environment, t *cmdutil.NodeFinder, s *settings.Settings, module string) (*admin.CandidateList, error) {
 	path := "/candidates?" + url.Values{"module": {module}}.Encode()
-	if t.AdminAddr == "" && t.NodeName == "" && program.Lookup(e.Env, settings.AdminVariable) == "" {
+	if t.AdminAddr == "" && t.NodeName == "" && program.Getenv(e.Env, settings.AdminVariable) == "" {
 		recorded, err := admin.RecordedNodes(e.Program, s.Config.Data.Dir)
 		if err != nil {
 			return nil, err
 		}
-		nodes := admin.Alive(c.Context(), recorded)
+		nodes := admin.RespondingNodes(c.Context(), recorded)
 		if len(nodes) == 0 {
-			return nil, admin.Hanging(recorded)
+			return nil, admin.UnresponsiveError(recorded)
 		}
 		return anyGateway(c.Context(), nodes, path)
 	}
@@ -136,15 +136,15 @@ func fetchCandidates(c *cobra.Command, e program.Environment, t *cmdutil.NodeFin
 	if err != nil {
 		return nil, err
 	}
-	return anyGateway(c.Context(), []admin.Target{n}, path)
+	return anyGateway(c.Context(), []admin.Client{n}, path)
 }
 
 // anyGateway is the answer of the first gateway among the nodes, else of the first node.
-func anyGateway(ctx context.Context, nodes []admin.Target, path string) (*admin.CandidateList, error) {
+func anyGateway(ctx context.Context, nodes []admin.Client, path string) (*admin.CandidateList, error) {
 	var out *admin.CandidateList
 	for _, n := range nodes {
 		var l admin.CandidateList
-		if err := n.Look(ctx, path, &l); err != nil {
+		if err := n.Get(ctx, path, &l); err != nil {
 			return nil, err
 		}
 		if l.Gateway {

@@ -32,13 +32,13 @@ type outsideRoute struct {
 
 // fetchRouteState fills in what a running gateway knows of the route.
 func fetchRouteState(c *cobra.Command, e program.Environment, t *cmdutil.NodeFinder, s *settings.Settings, r *outsideRoute) error {
-	if t.AdminAddr == "" && t.NodeName == "" && program.Lookup(e.Env, settings.AdminVariable) == "" {
+	if t.AdminAddr == "" && t.NodeName == "" && program.Getenv(e.Env, settings.AdminVariable) == "" {
 		recorded, err := admin.RecordedNodes(e.Program, s.Config.Data.Dir)
 		if err != nil {
 			return err
 		}
-		if len(admin.Alive(c.Context(), recorded)) == 0 {
-			return admin.Hanging(recorded)
+		if len(admin.RespondingNodes(c.Context(), recorded)) == 0 {
+			return admin.UnresponsiveError(recorded)
 		}
 	}
 	n, l, err := fetchGatewayRoutes(c, e, t)
@@ -63,12 +63,12 @@ func matchGatewayRoute(c *cobra.Command, e program.Environment, t *cmdutil.NodeF
 }
 
 // fetchGatewayRoutes are those of a gateway that runs.
-func fetchGatewayRoutes(c *cobra.Command, e program.Environment, t *cmdutil.NodeFinder) (n admin.Target, l admin.RouteList, err error) {
+func fetchGatewayRoutes(c *cobra.Command, e program.Environment, t *cmdutil.NodeFinder) (n admin.Client, l admin.RouteList, err error) {
 	t.Modules = []string{"gateway"}
 	if n, err = t.Find(c, e, true); err != nil {
 		return n, l, err
 	}
-	return n, l, n.Look(c.Context(), "/routes", &l)
+	return n, l, n.Get(c.Context(), "/routes", &l)
 }
 
 // routesElsewhere are the routes that a running gateway has and the configuration at hand has not, in words; "" for none, or where

@@ -17,7 +17,7 @@ import (
 
 func NewMembers(e program.Environment) *cobra.Command {
 	var at cmdutil.NodeFinder
-	var output terminal.Format
+	var output terminal.OutputFormat
 	var watch bool
 	c := &cobra.Command{
 		Use: "members", Short: "show the nodes of the cluster, and which node has the data of which module",
@@ -35,7 +35,7 @@ func NewMembers(e program.Environment) *cobra.Command {
 			if output == "json" && watch {
 				return watchMembers(c, e, &at, n, l, true)
 			}
-			l.Moves = openMoves(&cmdutil.ClusterClient{Cmd: c, Env: e, Finder: &at, Found: []admin.Target{n}}, l)
+			l.Moves = openMoves(&cmdutil.ClusterClient{Cmd: c, Env: e, Finder: &at, Found: []admin.Client{n}}, l)
 			if output == "json" {
 				return terminal.PrintJSON(c, l)
 			}
@@ -46,7 +46,7 @@ func NewMembers(e program.Environment) *cobra.Command {
 		},
 	}
 	at.AddFlags(c)
-	output.AddTo(c)
+	output.AddFlag(c)
 	c.Flags().BoolVarP(&watch, "watch", "w", false, "then print a line for each change, until Ctrl-C")
 	return c
 }

@@ -28,7 +28,7 @@ func writeChange(m admin.MemberChange, w io.Writer, asJSON bool) error {
 }
 
 // watchMembers prints what changes until Ctrl-C. When the node that is asked goes away, another of the data dir is asked.
-func watchMembers(c *cobra.Command, e program.Environment, at *cmdutil.NodeFinder, n admin.Target, l admin.MemberList, asJSON bool) error {
+func watchMembers(c *cobra.Command, e program.Environment, at *cmdutil.NodeFinder, n admin.Client, l admin.MemberList, asJSON bool) error {
 	ctx, stop := signal.NotifyContext(c.Context(), os.Interrupt)
 	defer stop()
 	c.SetContext(ctx)
@@ -45,11 +45,11 @@ func watchMembers(c *cobra.Command, e program.Environment, at *cmdutil.NodeFinde
 		case <-tick.C:
 		}
 		var now admin.MemberList
-		err := n.Look(ctx, "/members", &now)
+		err := n.Get(ctx, "/members", &now)
 		if err != nil && at.NodeName == "" {
 			if other, lost := at.Find(c, e, true); lost == nil {
 				n = other
-				err = n.Look(ctx, "/members", &now)
+				err = n.Get(ctx, "/members", &now)
 			}
 		}
 		changes := []admin.MemberChange{{Node: l.Asked, What: "does not answer; still trying"}}

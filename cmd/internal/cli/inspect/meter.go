@@ -22,7 +22,7 @@ import (
 
 func NewMeter(e program.Environment) *cobra.Command {
 	var at cmdutil.NodeFinder
-	var output terminal.Format
+	var output terminal.OutputFormat
 	var apart []string
 	var rtt time.Duration
 	c := &cobra.Command{
@@ -35,20 +35,20 @@ func NewMeter(e program.Environment) *cobra.Command {
 		RunE: func(c *cobra.Command, args []string) error {
 			route := strings.Join(args, " ")
 			if len(apart) > 0 && len(args) > 0 && e.Program.Has(args[0]) { // also the pattern of a module that is an http.Handler
-				return exit.Misuse(c, fmt.Sprintf("%s is a module: join the modules of --apart with commas, or name a route with its method", args[0]))
+				return exit.UsageError(c, fmt.Sprintf("%s is a module: join the modules of --apart with commas, or name a route with its method", args[0]))
 			}
 			n, err := at.Find(c, e, true)
 			if err != nil {
 				return err
 			}
 			var m admin.Meter
-			err = n.Look(c.Context(), "/meter?"+url.Values{"apart": apart, "rtt": {rtt.String()}, "route": {route}}.Encode(), &m)
-			refusal, refused := errors.AsType[*admin.Refusal](err)
+			err = n.Get(c.Context(), "/meter?"+url.Values{"apart": apart, "rtt": {rtt.String()}, "route": {route}}.Encode(), &m)
+			refusal, refused := errors.AsType[*admin.ResponseError](err)
 			switch {
-			case refused && refusal.TooOld():
+			case refused && refusal.FromOlderRelease():
 				return exit.Errorf("upgrade it, or name another node with --node or --admin", "node %s runs an older release, which has no meter", n.Name)
 			case refused && refusal.Code == admin.BadForecast:
-				return exit.Misuse(c, err.Error())
+				return exit.UsageError(c, err.Error())
 			case err != nil:
 				return err
 			case output == "json":
@@ -63,7 +63,7 @@ func NewMeter(e program.Environment) *cobra.Command {
 		},
 	}
 	at.AddFlags(c)
-	output.AddTo(c)
+	output.AddFlag(c)
 	c.Flags().StringArrayVar(&apart, "apart", nil, program.ApartHelp)
 	c.Flags().DurationVar(&rtt, "rtt", admin.DefaultRTT, "round-trip time between nodes in the forecast")
 	return c

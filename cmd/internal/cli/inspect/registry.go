@@ -24,7 +24,7 @@ func NewRegistry(e program.Environment) *cobra.Command {
 
 func newRegistryLs(e program.Environment) *cobra.Command {
 	var at cmdutil.NodeFinder
-	var output terminal.Format
+	var output terminal.OutputFormat
 	c := &cobra.Command{
 		Use: "ls", Short: "list all instances of modules and registered services, with their health", Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
@@ -39,7 +39,7 @@ func newRegistryLs(e program.Environment) *cobra.Command {
 		},
 	}
 	at.AddFlags(c)
-	output.AddTo(c)
+	output.AddFlag(c)
 	return c
 }
 
@@ -74,7 +74,7 @@ func newRegistryRelease(e program.Environment) *cobra.Command {
 				return err
 			}
 			for _, name := range slices.Sorted(maps.Keys(r.Ended)) {
-				fmt.Fprintf(c.OutOrStdout(), "%s ended on node %s\n", terminal.Counted(r.Ended[name], "lease", "leases"), name)
+				fmt.Fprintf(c.OutOrStdout(), "%s ended on node %s\n", terminal.Plural(r.Ended[name], "lease", "leases"), name)
 			}
 			if len(r.Unasked) == 0 {
 				return nil

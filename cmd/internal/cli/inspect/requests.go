@@ -20,7 +20,7 @@ import (
 
 func NewRequests(e program.Environment) *cobra.Command {
 	var at cmdutil.NodeFinder
-	var output terminal.Format
+	var output terminal.OutputFormat
 	var failedOnly, slowOnly, refusedOnly bool
 	var route string
 	var limit int
@@ -35,9 +35,9 @@ func NewRequests(e program.Environment) *cobra.Command {
 			q := url.Values{"limit": {strconv.Itoa(limit)}}
 			switch {
 			case limit < 1 || limit > admin.MaxRows:
-				return exit.Misuse(c, fmt.Sprintf("--limit must be from 1 to %d, not %d", admin.MaxRows, limit))
+				return exit.UsageError(c, fmt.Sprintf("--limit must be from 1 to %d, not %d", admin.MaxRows, limit))
 			case failedOnly && slowOnly, failedOnly && refusedOnly, slowOnly && refusedOnly:
-				return exit.Misuse(c, "--failed, --slow and --refused are kinds of requests; name one, or none for all")
+				return exit.UsageError(c, "--failed, --slow and --refused are kinds of requests; name one, or none for all")
 			case failedOnly:
 				q.Set("kind", web.Failed)
 			case slowOnly:
@@ -76,7 +76,7 @@ func NewRequests(e program.Environment) *cobra.Command {
 		},
 	}
 	at.AddFlags(c)
-	output.AddTo(c)
+	output.AddFlag(c)
 	c.Flags().BoolVar(&failedOnly, "failed", false, "only those that failed")
 	c.Flags().BoolVar(&slowOnly, "slow", false, "only those that were slow and did not fail")
 	c.Flags().BoolVar(&refusedOnly, "refused", false, "only those whose token or API key was refused")
@@ -88,7 +88,7 @@ func NewRequests(e program.Environment) *cobra.Command {
 func writeRequests(w io.Writer, list []web.Request) error {
 	t := terminal.NewTable("TIME", "METHOD", "ROUTE", "STATUS", "CODE", "TOOK", "MOST OF IT IN", "TRACE")
 	for _, r := range list {
-		t.Row(terminal.Stamp(r.Time), r.Method, r.Route, statusText(r.Status), cmdutil.OrDash(r.Code), cmdutil.ShortDuration(r.Took), longest(r), r.TraceID)
+		t.Row(terminal.Timestamp(r.Time), r.Method, r.Route, statusText(r.Status), cmdutil.OrDash(r.Code), cmdutil.ShortDuration(r.Took), longest(r), r.TraceID)
 	}
 	return t.Print(w)
 }
@@ -138,7 +138,7 @@ func writeRequest(w io.Writer, r web.Request) error {
 		return err
 	}
 	if r.MoreCalls > 0 {
-		fmt.Fprintf(w, "and %s\n", terminal.Counted(r.MoreCalls, "more call", "more calls"))
+		fmt.Fprintf(w, "and %s\n", terminal.Plural(r.MoreCalls, "more call", "more calls"))
 	}
 	return nil
 }

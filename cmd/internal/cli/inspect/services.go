@@ -39,7 +39,7 @@ type serviceInstance struct {
 
 func NewServices(e program.Environment) *cobra.Command {
 	var at cmdutil.NodeFinder
-	var output terminal.Format
+	var output terminal.OutputFormat
 	c := &cobra.Command{
 		Use: "services", Short: "show the modules and the nodes they run on",
 		Long: "services shows on which nodes of the cluster each module runs, as a running node sees it. To see which of them gets\n" +
@@ -58,7 +58,7 @@ func NewServices(e program.Environment) *cobra.Command {
 		},
 	}
 	at.AddFlags(c)
-	output.AddTo(c)
+	output.AddFlag(c)
 	return c
 }
 

@@ -20,7 +20,7 @@ import (
 
 func NewTop(e program.Environment) *cobra.Command {
 	var at cmdutil.NodeFinder
-	var output terminal.Format
+	var output terminal.OutputFormat
 	var once bool
 	every := time.Second
 	c := &cobra.Command{
@@ -31,7 +31,7 @@ func NewTop(e program.Environment) *cobra.Command {
 		Args:    cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			if every < time.Second {
-				return exit.Misuse(c, fmt.Sprintf("--interval must be at least 1s, not %s: nodes are asked once a second", every))
+				return exit.UsageError(c, fmt.Sprintf("--interval must be at least 1s, not %s: nodes are asked once a second", every))
 			}
 			ctx, stop := signal.NotifyContext(c.Context(), os.Interrupt)
 			defer stop()
@@ -60,7 +60,7 @@ func NewTop(e program.Environment) *cobra.Command {
 		},
 	}
 	at.AddFlags(c)
-	output.AddTo(c)
+	output.AddFlag(c)
 	c.Flags().DurationVarP(&every, "interval", "n", every, "how long to wait between two screens")
 	c.Flags().BoolVar(&once, "once", false, "print one screen and end")
 	return c
@@ -68,7 +68,7 @@ func NewTop(e program.Environment) *cobra.Command {
 
 // nextPulse waits for its time and asks again. When the node does not answer, another one of the data dir is asked, and the last pulse
 // says so while there is none. It returns an error when the context ends.
-func nextPulse(c *cobra.Command, e program.Environment, at *cmdutil.NodeFinder, n admin.Target, p *admin.Pulse, tick <-chan time.Time) (admin.Target, error) {
+func nextPulse(c *cobra.Command, e program.Environment, at *cmdutil.NodeFinder, n admin.Client, p *admin.Pulse, tick <-chan time.Time) (admin.Client, error) {
 	ctx := c.Context()
 	select {
 	case <-ctx.Done():
@@ -76,11 +76,11 @@ func nextPulse(c *cobra.Command, e program.Environment, at *cmdutil.NodeFinder, 
 	case <-tick:
 	}
 	var now admin.Pulse
-	err := n.Look(ctx, "/pulse", &now)
+	err := n.Get(ctx, "/pulse", &now)
 	if err != nil && at.NodeName == "" && at.AdminAddr == "" {
 		if other, lost := at.Find(c, e, true); lost == nil {
 			n = other
-			err = n.Look(ctx, "/pulse", &now)
+			err = n.Get(ctx, "/pulse", &now)
 		}
 	}
 	if err == nil {
@@ -107,7 +107,7 @@ func topLines(p admin.Pulse, now time.Time, width int) []string {
 		}
 	}
 	out := []string{fmt.Sprintf("cluster %.8s   %s   %s requests/s   %s failed/s   %s",
-		cmdutil.OrDash(p.Cluster), terminal.Counted(nodes, "node", "nodes"), cmdutil.RoundedRate(requests), cmdutil.RoundedRate(failed), now.Format(time.TimeOnly))}
+		cmdutil.OrDash(p.Cluster), terminal.Plural(nodes, "node", "nodes"), cmdutil.RoundedRate(requests), cmdutil.RoundedRate(failed), now.Format(time.TimeOnly))}
 	if len(p.Rows) == 0 { // nothing is known
 		out[0] = fmt.Sprintf("cluster %.8s   %s", cmdutil.OrDash(p.Cluster), now.Format(time.TimeOnly))
 	}
@@ -193,7 +193,7 @@ func topTraffic(lines []admin.PulseLine) []string {
 			mean = cmdutil.ShortDuration(time.Duration(l.Mean * float64(time.Millisecond)))
 		}
 		if l.Kind == admin.LineEvent {
-			waiting = terminal.Counted(l.Open, "event", "events")
+			waiting = terminal.Plural(l.Open, "event", "events")
 		}
 		if l.Parked > 0 {
 			waiting += fmt.Sprintf(", %d parked", l.Parked)

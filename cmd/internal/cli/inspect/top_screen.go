@@ -29,10 +29,10 @@ type screen struct {
 }
 
 func newScreen(to, out io.Writer, program string) *screen {
-	if !terminal.Terminal(to) {
+	if !terminal.IsTerminal(to) {
 		return &screen{out: out}
 	}
-	return &screen{terminal: to.(*os.File), out: &terminal.Visible{To: to, Colours: true, Program: program}}
+	return &screen{terminal: to.(*os.File), out: &terminal.SafeWriter{To: to, Colours: true, Program: program}}
 }
 
 // show draws the lines, cut to the window.
@@ -56,7 +56,7 @@ func (s *screen) show(lines func(width int) []string) error {
 		}
 		b.WriteString("\x1b[H")
 		for _, l := range all {
-			b.WriteString(terminal.Cut(l, width) + "\x1b[K\n")
+			b.WriteString(terminal.TruncateToWidth(l, width) + "\x1b[K\n")
 		}
 		b.WriteString("\x1b[J")
 	}

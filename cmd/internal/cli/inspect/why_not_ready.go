@@ -17,7 +17,7 @@ import (
 
 func NewWhyNotReady(e program.Environment) *cobra.Command {
 	var at cmdutil.NodeFinder
-	var output terminal.Format
+	var output terminal.OutputFormat
 	c := &cobra.Command{
 		Use: "why-not-ready MODULE|SERVICE", Short: "say whether a module or registered service works, and what it or its dependencies lack",
 		Long: "why-not-ready looks at all instances in the cluster of a module or a registered service, and of everything that it\n" +
@@ -47,7 +47,7 @@ func NewWhyNotReady(e program.Environment) *cobra.Command {
 		},
 	}
 	at.AddFlags(c)
-	output.AddTo(c)
+	output.AddFlag(c)
 	return c
 }
 
@@ -84,7 +84,7 @@ func writeStandingAt(s admin.Standing, w io.Writer, indent string) error {
 	default:
 		word = "NOT READY"
 	}
-	count := fmt.Sprintf("%d of %s", s.Healthy, terminal.Counted(s.Instances, "instance works", "instances work"))
+	count := fmt.Sprintf("%d of %s", s.Healthy, terminal.Plural(s.Instances, "instance works", "instances work"))
 	if s.Again {
 		count = "see above"
 	}

@@ -36,7 +36,7 @@ type nodeGuard struct {
 
 func newCanaryLs(e program.Environment) *cobra.Command {
 	var t cmdutil.NodeFinder
-	var output terminal.Format
+	var output terminal.OutputFormat
 	c := &cobra.Command{
 		Use: "ls", Short: "list the versions of guarded routes and modules, and why one was pulled",
 		Long: "ls lists each version of the guarded routes and modules, with its requests and failures. A guard pulls a version that fails\n" +
@@ -44,8 +44,8 @@ func newCanaryLs(e program.Environment) *cobra.Command {
 			"and names those that do not answer.",
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
-			answers, err := cmdutil.SendToAllNodes(c, e, &t, func(n admin.Target, prefix string, l *admin.GuardList) error {
-				return n.Look(c.Context(), prefix+"/canary", l)
+			answers, err := cmdutil.SendToAllNodes(c, e, &t, func(n admin.Client, prefix string, l *admin.GuardList) error {
+				return n.Get(c.Context(), prefix+"/canary", l)
 			})
 			if err != nil {
 				return err
@@ -58,7 +58,7 @@ func newCanaryLs(e program.Environment) *cobra.Command {
 		},
 	}
 	t.AddFlags(c)
-	output.AddTo(c)
+	output.AddFlag(c)
 	return c
 }
 
@@ -113,7 +113,7 @@ type nodePull struct {
 
 func newCanaryRetry(e program.Environment) *cobra.Command {
 	var t cmdutil.NodeFinder
-	var output terminal.Format
+	var output terminal.OutputFormat
 	c := &cobra.Command{
 		Use: "retry NAME [VERSION]", Short: "give a pulled version of a route or module its traffic back",
 		Long: "retry gives a pulled version its traffic back, on every node of the cluster. The guard judges it afresh, and pulls it again if it\n" +
@@ -122,8 +122,8 @@ func newCanaryRetry(e program.Environment) *cobra.Command {
 		Args:    cobra.RangeArgs(1, 2),
 		RunE: func(c *cobra.Command, args []string) error {
 			order := admin.CanaryRetry{Name: args[0], Version: strings.Join(args[1:], "")}
-			answers, err := cmdutil.SendToAllNodes(c, e, &t, func(n admin.Target, prefix string, r *admin.CanaryRetried) error {
-				return n.ChangeWithin(c.Context(), admin.CallTimeout, prefix+"/canary/retry", order, r)
+			answers, err := cmdutil.SendToAllNodes(c, e, &t, func(n admin.Client, prefix string, r *admin.CanaryRetried) error {
+				return n.PostWithTimeout(c.Context(), admin.CallTimeout, prefix+"/canary/retry", order, r)
 			})
 			if err != nil {
 				return err
@@ -144,7 +144,7 @@ func newCanaryRetry(e program.Environment) *cobra.Command {
 		},
 	}
 	t.AddFlags(c)
-	output.AddTo(c)
+	output.AddFlag(c)
 	return c
 }
 
@@ -156,7 +156,7 @@ func canaryRetriedOf(order admin.CanaryRetry, answers []cmdutil.NodeResponse[adm
 	var known bool
 	var failed []string
 	for _, a := range answers {
-		switch refusal, _ := errors.AsType[*admin.Refusal](a.Err); {
+		switch refusal, _ := errors.AsType[*admin.ResponseError](a.Err); {
 		case a.Err == nil:
 			known = true
 			for _, p := range a.Reply.Ended {
@@ -175,7 +175,7 @@ func canaryRetriedOf(order admin.CanaryRetry, answers []cmdutil.NodeResponse[adm
 	switch {
 	case len(failed) > 0:
 		return r, exit.Errorf("holon members shows how the nodes are; then type this command again",
-			"the version may still be pulled on %s: %s", terminal.Counted(len(failed), "node", "nodes"), strings.Join(failed, ", "))
+			"the version may still be pulled on %s: %s", terminal.Plural(len(failed), "node", "nodes"), strings.Join(failed, ", "))
 	case !known:
 		return r, unknown
 	default:

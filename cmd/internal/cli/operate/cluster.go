@@ -36,7 +36,7 @@ func newClusterInit(e program.Environment) *cobra.Command {
 			"by itself. Use init to keep the authority on a machine where no node runs.",
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
-			s, err := settings.LoadSettings(c, e)
+			s, err := settings.Load(c, e)
 			if err != nil {
 				return err
 			}
@@ -79,7 +79,7 @@ func newClusterBundle(e program.Environment) *cobra.Command {
 			"  xargs holon cluster bundle --to bundles < nodes.txt",
 		Args: cobra.MinimumNArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
-			s, err := settings.LoadSettings(c, e)
+			s, err := settings.Load(c, e)
 			if err != nil {
 				return err
 			}
@@ -94,18 +94,18 @@ func newClusterBundle(e program.Environment) *cobra.Command {
 				name, list, _ := strings.Cut(arg, "=")
 				placed, err := named(e.Program, list)
 				if err != nil {
-					return exit.Misuse(c, fmt.Sprintf("%s: %v", arg, err))
+					return exit.UsageError(c, fmt.Sprintf("%s: %v", arg, err))
 				}
 				who, file := trust.Subject{Node: name, Modules: placed, Operator: operator}, name+".pem"
 				if stem, _, many := strings.Cut(name, "*"); many {
-					return exit.Misuse(c, fmt.Sprintf("%s: for all replicas of a group, type --group %s=%s", arg, strings.TrimRight(stem, "-+"), list))
+					return exit.UsageError(c, fmt.Sprintf("%s: for all replicas of a group, type --group %s=%s", arg, strings.TrimRight(stem, "-+"), list))
 				}
 				if groups {
 					who.Node, file = trust.AnyOf(name), name+".group.pem"
 				}
 				b, err := a.Issue(who, time.Now(), time.Duration(ttl))
 				if err != nil {
-					return exit.Misuse(c, fmt.Sprintf("%s: %v", arg, err))
+					return exit.UsageError(c, fmt.Sprintf("%s: %v", arg, err))
 				}
 				text, err := b.Encode()
 				if err == nil {
@@ -146,12 +146,12 @@ func recordBundle(c *cobra.Command, dir string, b *trust.Bundle) {
 }
 
 func newClusterInspect(e program.Environment) *cobra.Command {
-	var output terminal.Format
+	var output terminal.OutputFormat
 	c := &cobra.Command{
 		Use: "inspect [FILE...]", Short: "show which nodes certificates are for, and when they expire",
 		Long: "inspect shows the certificates in bundles, which are files or folders, without their keys. Without a name it shows those of the data dir.",
 		RunE: func(c *cobra.Command, args []string) error {
-			s, err := settings.LoadSettings(c, e)
+			s, err := settings.Load(c, e)
 			if err != nil {
 				return err
 			}
@@ -192,7 +192,7 @@ func newClusterInspect(e program.Environment) *cobra.Command {
 		},
 	}
 	cmdutil.AddDataDirFlags(c)
-	output.AddTo(c)
+	output.AddFlag(c)
 	return c
 }
 

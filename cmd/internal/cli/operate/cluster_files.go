@@ -62,7 +62,7 @@ func lockAuthority(ctx context.Context, dir string) (*storage.Lock, error) {
 		}
 		select {
 		case <-ctx.Done():
-			return nil, &exit.Error{Code: exit.Taken, Text: "another command is replacing the authority: " + err.Error(), Next: "try again when it has ended"}
+			return nil, &exit.Error{Code: exit.InUse, Text: "another command is replacing the authority: " + err.Error(), Next: "try again when it has ended"}
 		case <-time.After(20 * time.Millisecond):
 		}
 	}

@@ -33,7 +33,7 @@ func newClusterRemove(e program.Environment) *cobra.Command {
 		Args: cobra.MinimumNArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			if slices.Contains(args, "") {
-				return exit.Misuse(c, "a name is empty")
+				return exit.UsageError(c, "a name is empty")
 			}
 			dir, err := dirToRotate(c, e, ttl)
 			if err != nil {
@@ -86,7 +86,7 @@ func knownNodesOf(ctx context.Context, p program.Program, dir string) (*knownNod
 	if err != nil {
 		return nil, err
 	}
-	for _, n := range admin.Alive(ctx, recorded) {
+	for _, n := range admin.RespondingNodes(ctx, recorded) {
 		k.ask(ctx, n)
 	}
 	folders, _ := os.ReadDir(filepath.Join(dir, admin.NodesDir)) // RecordedNodes has told what is wrong
@@ -116,9 +116,9 @@ func holderOf(node string) string {
 }
 
 // ask adds what a running node knows: earlier releases kept no record of certificates.
-func (k *knownNodes) ask(ctx context.Context, n admin.Target) {
+func (k *knownNodes) ask(ctx context.Context, n admin.Client) {
 	var members admin.MemberList
-	if n.Look(ctx, "/members", &members) == nil {
+	if n.Get(ctx, "/members", &members) == nil {
 		for _, m := range members.Nodes {
 			k.others[holderOf(m.Node)] = m.Gossip
 		}
@@ -127,7 +127,7 @@ func (k *knownNodes) ask(ctx context.Context, n admin.Target) {
 		}
 	}
 	var now admin.NodeStatus
-	if n.Look(ctx, "/status", &now) == nil && now.Trust != nil && now.Trust.Insecure {
+	if n.Get(ctx, "/status", &now) == nil && now.Trust != nil && now.Trust.Insecure {
 		k.insecure = append(k.insecure, n.Name)
 	}
 }
@@ -178,7 +178,7 @@ func (k *knownNodes) warnings(removed []string) string {
 		if slices.Contains(k.own, name) {
 			fmt.Fprintf(&out, "!! node %s is not locked out while it runs in %s, where it can read the authority's key\n", name, k.dir)
 		}
-		if at := k.others[name]; at != "" && terminal.Loopback(at) {
+		if at := k.others[name]; at != "" && terminal.IsLoopback(at) {
 			fmt.Fprintf(&out, "!! node %s runs on this machine, where processes of the same user need no certificate: stop it\n", name)
 		}
 	}

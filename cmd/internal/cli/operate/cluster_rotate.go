@@ -48,9 +48,9 @@ func newClusterRotate(e program.Environment) *cobra.Command {
 // dirToRotate returns the data dir of a command, which has the key of an authority.
 func dirToRotate(c *cobra.Command, e program.Environment, ttl cmdutil.DaysDuration) (string, error) {
 	if time.Duration(ttl) < shortestTTL {
-		return "", exit.Misuse(c, fmt.Sprintf("--ttl must be %s or more: nodes need some time to get new certificates", shortestTTL))
+		return "", exit.UsageError(c, fmt.Sprintf("--ttl must be %s or more: nodes need some time to get new certificates", shortestTTL))
 	}
-	s, err := settings.LoadSettings(c, e)
+	s, err := settings.Load(c, e)
 	if err != nil {
 		return "", err
 	}

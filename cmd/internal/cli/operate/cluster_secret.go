@@ -42,9 +42,9 @@ func withoutSecret(c *cobra.Command, s *settings.Settings, lacks, instead string
 	}
 	recorded, _ := admin.RecordedNodes(s.Program, s.Config.Data.Dir) // the command tells what is wrong with the data dir
 	with := ""
-	for _, n := range admin.Alive(c.Context(), recorded) {
+	for _, n := range admin.RespondingNodes(c.Context(), recorded) {
 		var now admin.NodeStatus
-		if n.Look(c.Context(), "/status", &now) != nil || now.Trust == nil {
+		if n.Get(c.Context(), "/status", &now) != nil || now.Trust == nil {
 			continue
 		}
 		if !now.Trust.Secret {

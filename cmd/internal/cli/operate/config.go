@@ -32,11 +32,11 @@ type shown struct {
 
 func newConfigShow(e program.Environment) *cobra.Command {
 	var source bool
-	var output terminal.Format
+	var output terminal.OutputFormat
 	c := &cobra.Command{
 		Use: "show", Short: "print all settings; with --source also where each comes from", Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
-			s, wrong := settings.LoadSettings(c, e)
+			s, wrong := settings.Load(c, e)
 			if s == nil {
 				return wrong
 			}
@@ -60,7 +60,7 @@ func newConfigShow(e program.Environment) *cobra.Command {
 		},
 	}
 	configs.AddFlags(c.Flags())
-	output.AddTo(c)
+	output.AddFlag(c)
 	c.Flags().BoolVar(&source, "source", false, "also print where each value comes from")
 	return c
 }
@@ -94,7 +94,7 @@ func newConfigValidate(e program.Environment) *cobra.Command {
 	c := &cobra.Command{
 		Use: "validate", Short: "check the configuration without starting anything", Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
-			s, err := settings.LoadSettings(c, e)
+			s, err := settings.Load(c, e)
 			if err != nil {
 				return err
 			}

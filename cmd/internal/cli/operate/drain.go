@@ -21,7 +21,7 @@ import (
 
 func NewDrain(e program.Environment) *cobra.Command {
 	var at cmdutil.NodeFinder
-	var output terminal.Format
+	var output terminal.OutputFormat
 	var order admin.DrainOrder
 	c := &cobra.Command{
 		Use: "drain [NODE]", Short: "drain a node: it still serves requests but is chosen last, fails /readyz and delivers no events; --exit stops it",
@@ -36,7 +36,7 @@ func NewDrain(e program.Environment) *cobra.Command {
 				return err
 			}
 			var r admin.DrainReply
-			if err := n.ChangeWithin(c.Context(), admin.CallTimeout, "/drain", order, &r); err != nil {
+			if err := n.PostWithTimeout(c.Context(), admin.CallTimeout, "/drain", order, &r); err != nil {
 				return err
 			}
 			if output == "json" {
@@ -51,7 +51,7 @@ func NewDrain(e program.Environment) *cobra.Command {
 		},
 	}
 	at.AddFlags(c)
-	output.AddTo(c)
+	output.AddFlag(c)
 	c.Flags().BoolVar(&order.Exit, "exit", false, "then stop the node, as SIGTERM does")
 	c.Flags().BoolVar(&order.DryRun, "dry-run", false, "only show what would happen")
 	return c
@@ -68,7 +68,7 @@ func NewUndrain(e program.Environment) *cobra.Command {
 				return err
 			}
 			var r admin.UndrainReply
-			if err := n.ChangeWithin(c.Context(), admin.CallTimeout, "/undrain", order, &r); err != nil {
+			if err := n.PostWithTimeout(c.Context(), admin.CallTimeout, "/undrain", order, &r); err != nil {
 				return err
 			}
 			text := "node %s is back in service\n"
@@ -85,24 +85,24 @@ func NewUndrain(e program.Environment) *cobra.Command {
 
 // findNamedNode finds the node to send a changing verb to: the one that is named as an argument where it runs in the data dir,
 // else any there, which has to know the other. away is then that other's name.
-func findNamedNode(c *cobra.Command, e program.Environment, t *cmdutil.NodeFinder, args []string, away *string) (admin.Target, error) {
+func findNamedNode(c *cobra.Command, e program.Environment, t *cmdutil.NodeFinder, args []string, away *string) (admin.Client, error) {
 	if len(args) == 0 {
 		return t.Find(c, e, false)
 	}
 	*away = args[0]
-	s, err := settings.LoadSettings(c, e)
+	s, err := settings.Load(c, e)
 	if err != nil {
-		return admin.Target{}, err
+		return admin.Client{}, err
 	}
 	recorded, err := admin.RecordedNodes(e.Program, s.Config.Data.Dir)
 	if err != nil {
-		return admin.Target{}, err
+		return admin.Client{}, err
 	}
-	named := slices.DeleteFunc(recorded, func(n admin.Target) bool { return n.Name != args[0] })
-	own := admin.Alive(c.Context(), named)
+	named := slices.DeleteFunc(recorded, func(n admin.Client) bool { return n.Name != args[0] })
+	own := admin.RespondingNodes(c.Context(), named)
 	switch {
-	case len(own) == 0 && admin.Hanging(named) != nil:
-		return admin.Target{}, admin.Hanging(named)
+	case len(own) == 0 && admin.UnresponsiveError(named) != nil:
+		return admin.Client{}, admin.UnresponsiveError(named)
 	case len(own) > 0 && t.AdminAddr == "" && t.NodeName == "":
 		return own[0], nil
 	}
@@ -132,9 +132,9 @@ func writeDrained(r admin.DrainReply, w io.Writer, order admin.DrainRequest) err
 		}
 		t.Row("  "+m.Module, text)
 	}
-	t.Row("  in flight", terminal.Counted(r.Requests, "request", "requests")+", "+terminal.Counted(r.Calls, "call", "calls")+" of other nodes")
+	t.Row("  in flight", terminal.Plural(r.Requests, "request", "requests")+", "+terminal.Plural(r.Calls, "call", "calls")+" of other nodes")
 	for _, b := range r.Waiting {
-		t.Row("  waits here", fmt.Sprintf("%s for %s, %d parked", terminal.Counted(b.Open, "event", "events"), b.Subscriber, b.Parked))
+		t.Row("  waits here", fmt.Sprintf("%s for %s, %d parked", terminal.Plural(b.Open, "event", "events"), b.Subscriber, b.Parked))
 	}
 	if err := t.Print(w); err != nil || order.Exit {
 		return err
@@ -160,7 +160,7 @@ func without(r admin.DrainReply, order admin.DrainRequest) string {
 }
 
 // awaitEnd waits until the node has stopped: one of the data dir has then given its folder back, another is seen by nobody.
-func awaitEnd(t admin.Target, c *cobra.Command, r admin.DrainReply, quiet bool) error {
+func awaitEnd(t admin.Client, c *cobra.Command, r admin.DrainReply, quiet bool) error {
 	ctx, cancel := context.WithTimeout(c.Context(), node.StopTimeout+maxGrace)
 	defer cancel()
 	tick := time.NewTicker(100 * time.Millisecond)
@@ -183,12 +183,12 @@ func awaitEnd(t admin.Target, c *cobra.Command, r admin.DrainReply, quiet bool) 
 const maxGrace = 10 * time.Minute
 
 // ended reports whether the node is gone.
-func ended(t admin.Target, ctx context.Context, r admin.DrainReply) bool {
+func ended(t admin.Client, ctx context.Context, r admin.DrainReply) bool {
 	if t.Name == r.Node {
-		return t.Pid > 0 && !admin.Runs(t.Pid) || t.Pid <= 0 && t.Look(ctx, "/livez", &admin.Livez{}) != nil
+		return t.Pid > 0 && !admin.ProcessExists(t.Pid) || t.Pid <= 0 && t.Get(ctx, "/livez", &admin.Livez{}) != nil
 	}
 	var l admin.MemberList
-	if t.Look(ctx, "/members", &l) != nil {
+	if t.Get(ctx, "/members", &l) != nil {
 		return false
 	}
 	m, there := cmdutil.FindMember(l, r.Node)

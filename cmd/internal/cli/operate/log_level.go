@@ -27,10 +27,10 @@ func NewLogLevel(e program.Environment) *cobra.Command {
 				args[0] = strings.ToLower(args[0])
 			}
 			if len(args) == 1 && !admin.IsLevel(args[0]) {
-				return exit.Misuse(c, fmt.Sprintf("unknown log level %q: use debug, info, warn or error", args[0]))
+				return exit.UsageError(c, fmt.Sprintf("unknown log level %q: use debug, info, warn or error", args[0]))
 			}
 			if len(args) == 0 && loan != 0 {
-				return exit.Misuse(c, "--for needs a LEVEL")
+				return exit.UsageError(c, "--for needs a LEVEL")
 			}
 			n, err := at.Find(c, e, len(args) == 0)
 			if err != nil {
@@ -38,9 +38,9 @@ func NewLogLevel(e program.Environment) *cobra.Command {
 			}
 			var s admin.LevelState
 			if len(args) == 0 {
-				err = n.Look(c.Context(), "/log-level", &s)
+				err = n.Get(c.Context(), "/log-level", &s)
 			} else {
-				err = n.Change(c.Context(), "/log-level", admin.LevelChange{Level: args[0], Seconds: loan.Seconds()}, &s)
+				err = n.Post(c.Context(), "/log-level", admin.LevelChange{Level: args[0], Seconds: loan.Seconds()}, &s)
 			}
 			if err != nil {
 				return err

@@ -35,7 +35,7 @@ type moveReport struct {
 
 func NewMove(e program.Environment) *cobra.Command {
 	var at cmdutil.NodeFinder
-	var output terminal.Format
+	var output terminal.OutputFormat
 	var order admin.MoveOrder
 	c := &cobra.Command{
 		Use: "move MODULE --to NODE", Short: "move a module with its data to another running node, while it serves",
@@ -54,7 +54,7 @@ func NewMove(e program.Environment) *cobra.Command {
 		},
 		RunE: func(c *cobra.Command, args []string) error {
 			if order.Module = args[0]; order.To == "" {
-				return exit.Misuse(c, "name the node that is to run "+order.Module+" with --to NODE; holon members lists the nodes")
+				return exit.UsageError(c, "name the node that is to run "+order.Module+" with --to NODE; holon members lists the nodes")
 			}
 			if order.Module == string(contract.Gateway) {
 				return exit.Errorf("start another node with -m gateway, send the clients there, and stop the old gateway",
@@ -72,7 +72,7 @@ func NewMove(e program.Environment) *cobra.Command {
 		},
 	}
 	at.AddFlags(c)
-	output.AddTo(c)
+	output.AddFlag(c)
 	c.Flags().StringVar(&order.To, "to", "", "the `node` that is to run the module")
 	c.Flags().StringVar(&order.From, "from", "", "the `node` that is to give it up, where several run it")
 	c.Flags().BoolVar(&order.DryRun, "dry-run", false, "only check both nodes, and show the size, the expected pause and the calls that will cross the network")
@@ -111,8 +111,8 @@ func completeMove(c *cobra.Command, e program.Environment, at *cmdutil.NodeFinde
 // orderMove sends the order to the first node whose release knows moves.
 func orderMove(nodes *cmdutil.ClusterClient, order admin.MoveOrder) (plan admin.MovePlan, err error) {
 	for _, n := range nodes.Found {
-		err = n.Change(nodes.Cmd.Context(), admin.MovePath, order, &plan)
-		refusal, refused := errors.AsType[*admin.Refusal](err)
+		err = n.Post(nodes.Cmd.Context(), admin.MovePath, order, &plan)
+		refusal, refused := errors.AsType[*admin.ResponseError](err)
 		switch {
 		case err == nil:
 			return plan, nil
@@ -120,7 +120,7 @@ func orderMove(nodes *cmdutil.ClusterClient, order admin.MoveOrder) (plan admin.
 			return plan, exit.Errorf("type the command again: it watches the move if one has begun", "%v", err)
 		case refusal.Code != "":
 			return plan, misspelt(nodes, order, err)
-		case refusal.TooOld():
+		case refusal.FromOlderRelease():
 			err = exit.Errorf("upgrade it, or ask another node with --node or --admin", "node %s runs an older release, which cannot move modules", n.Name)
 		}
 	}
@@ -156,7 +156,7 @@ func misspelt(nodes *cmdutil.ClusterClient, order admin.MoveOrder, refusal error
 		return refusal
 	}
 	if p := nodes.Env.Program; !p.Has(order.Module) && placementOf(l)[order.Module] == nil {
-		return exit.Misuse(nodes.Cmd, fmt.Sprintf("unknown module %q: use %s%s", order.Module, strings.Join(movable(p), ", "), didYouMean(order.Module, p.Names())))
+		return exit.UsageError(nodes.Cmd, fmt.Sprintf("unknown module %q: use %s%s", order.Module, strings.Join(movable(p), ", "), didYouMean(order.Module, p.Names())))
 	}
 	var running []string
 	for _, n := range l.Nodes {
@@ -171,7 +171,7 @@ func misspelt(nodes *cmdutil.ClusterClient, order admin.MoveOrder, refusal error
 		if asked, _ := cmdutil.FindMember(l, l.Asked); strings.Contains(name, ":") {
 			next = "give the node's name, not its address; holon members shows both"
 		} else if name == order.To {
-			next = fmt.Sprintf("start it, or a new node that waits for modules: holon run --name %s -m none --join %s", terminal.Quoted(name), asked.Gossip)
+			next = fmt.Sprintf("start it, or a new node that waits for modules: holon run --name %s -m none --join %s", terminal.ShellQuote(name), asked.Gossip)
 		}
 		return exit.Errorf(next, "no node %q runs in the cluster, which has %s%s", name, strings.Join(running, ", "), didYouMean(name, running))
 	}
@@ -184,7 +184,7 @@ func didYouMean(word string, names []string) string {
 }
 
 // runMove orders the move, and watches it to its end.
-func runMove(nodes *cmdutil.ClusterClient, order admin.MoveOrder, output terminal.Format) error {
+func runMove(nodes *cmdutil.ClusterClient, order admin.MoveOrder, output terminal.OutputFormat) error {
 	// Ctrl-C during the order waits for the answer: only that has the ID of the move to cancel. A second one ends the process.
 	interrupt, stop := signal.NotifyContext(nodes.Cmd.Context(), os.Interrupt)
 	defer stop()
@@ -228,5 +228,5 @@ func beginningOf(p admin.MovePlan) string {
 
 // moveCommand returns the command line of an order, with the flags by which this command has found its node.
 func moveCommand(c *cobra.Command, o admin.MoveOrder) string {
-	return "holon move " + o.Module + " --to " + terminal.Quoted(o.To) + cmdutil.TextIf(o.From != "", " --from "+terminal.Quoted(o.From)) + cmdutil.TextIf(o.Force, " --force") + cmdutil.NodeFlagsAsTyped(c)
+	return "holon move " + o.Module + " --to " + terminal.ShellQuote(o.To) + cmdutil.TextIf(o.From != "", " --from "+terminal.ShellQuote(o.From)) + cmdutil.TextIf(o.Force, " --force") + cmdutil.NodeFlagsAsTyped(c)
 }

@@ -16,7 +16,7 @@ import (
 )
 
 // planMove is the dry run.
-func planMove(nodes *cmdutil.ClusterClient, order admin.MoveOrder, output terminal.Format) error {
+func planMove(nodes *cmdutil.ClusterClient, order admin.MoveOrder, output terminal.OutputFormat) error {
 	plan, err := orderMove(nodes, order)
 	if err != nil {
 		return err
@@ -29,7 +29,7 @@ func planMove(nodes *cmdutil.ClusterClient, order admin.MoveOrder, output termin
 	report.Access = cmdutil.TextIf(plan.Kind == admin.MoveForce, cmdutil.RestoredAccessAdvice(nodes.Cmd, nodes.Env.Program, plan.Module))
 	if len(report.Crossings) > 0 {
 		var p admin.Pulse
-		_ = nodes.Found[0].Look(nodes.Cmd.Context(), "/pulse", &p) // the plan is good without rates
+		_ = nodes.Found[0].Get(nodes.Cmd.Context(), "/pulse", &p) // the plan is good without rates
 		addRates(report.Crossings, p.Lines)
 	}
 	if output == "json" {
@@ -52,7 +52,7 @@ func writePlan(w io.Writer, r moveReport, command, flags string) error {
 		fmt.Fprintf(w, "%s would move from node %s to node %s%s\n", r.Module, r.From, r.To, cmdutil.TextIf(r.Running, "; that move is under way"))
 		t.Row("  data", dataInWords(r.MovePlan))
 		if r.Kind == admin.MoveCopy {
-			t.Row("  room", terminal.Size(r.Room)+" on node "+r.To+", beside data.min_free")
+			t.Row("  room", terminal.FormatBytes(r.Room)+" on node "+r.To+", beside data.min_free")
 		}
 		t.Row("  pause", cmp.Or(cmdutil.TextIf(r.PauseMS > 0, "about "+millis(r.PauseMS)), "none")+cmdutil.TextIf(r.PauseBasis != "", " ("+r.PauseBasis+")"))
 	}
@@ -88,9 +88,9 @@ func writePlan(w io.Writer, r moveReport, command, flags string) error {
 func dataInWords(p admin.MovePlan) string {
 	switch {
 	case p.Kind == admin.MoveCopy:
-		return terminal.Size(p.Bytes) + ", copied while " + p.Module + " serves"
+		return terminal.FormatBytes(p.Bytes) + ", copied while " + p.Module + " serves"
 	case p.Kind == admin.MoveLock:
-		return terminal.Size(p.Bytes) + ", not copied: both nodes have the same data dir"
+		return terminal.FormatBytes(p.Bytes) + ", not copied: both nodes have the same data dir"
 	case p.Engine == "none":
 		return "none"
 	default:

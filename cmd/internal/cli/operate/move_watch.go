@@ -38,7 +38,7 @@ type moveWatch struct {
 	cancelling bool
 }
 
-func newMoveWatch(nodes *cmdutil.ClusterClient, order admin.MoveOrder, plan admin.MovePlan, output terminal.Format) *moveWatch {
+func newMoveWatch(nodes *cmdutil.ClusterClient, order admin.MoveOrder, plan admin.MovePlan, output terminal.OutputFormat) *moveWatch {
 	e, out := nodes.Env, nodes.Cmd.OutOrStdout()
 	if output == "json" { // standard output has the report alone
 		e.Out, out = e.Err, nodes.Cmd.ErrOrStderr()
@@ -194,7 +194,7 @@ func (w *moveWatch) conclude() error {
 	}
 	line := fmt.Sprintf("%s runs on node %s", m.Module, m.To)
 	if m.TookMS > 0 {
-		line += ": " + cmdutil.TextIf(m.Kind == admin.MoveCopy, terminal.Size(w.plan.Bytes)+" ") + "moved in " + millis(m.TookMS)
+		line += ": " + cmdutil.TextIf(m.Kind == admin.MoveCopy, terminal.FormatBytes(w.plan.Bytes)+" ") + "moved in " + millis(m.TookMS)
 	}
 	switch {
 	case m.PauseMS > callsWaitMS:

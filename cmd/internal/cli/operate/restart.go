@@ -16,7 +16,7 @@ import (
 
 func NewRestart(e program.Environment) *cobra.Command {
 	var at cmdutil.NodeFinder
-	var output terminal.Format
+	var output terminal.OutputFormat
 	c := &cobra.Command{
 		Use: "restart MODULE [NODE]", Short: "stop one module and start it again while its node runs",
 		Long: "restart stops a module, closes its data, and runs its constructors and hooks again. It loads no new code or settings.\n" +
@@ -34,7 +34,7 @@ func NewRestart(e program.Environment) *cobra.Command {
 				path = "/nodes/" + url.PathEscape(name) + path
 			}
 			var r admin.Restarted
-			if err := n.ChangeWithin(c.Context(), admin.RestartTimeout, path, admin.RestartOrder{Module: args[0]}, &r); err != nil {
+			if err := n.PostWithTimeout(c.Context(), admin.RestartTimeout, path, admin.RestartOrder{Module: args[0]}, &r); err != nil {
 				return err
 			}
 			if output == "json" {
@@ -50,6 +50,6 @@ func NewRestart(e program.Environment) *cobra.Command {
 		},
 	}
 	at.AddFlags(c)
-	output.AddTo(c)
+	output.AddFlag(c)
 	return c
 }

@@ -26,7 +26,7 @@ func NewRoutes(e program.Environment) *cobra.Command {
 
 func newRoutesLs(e program.Environment) *cobra.Command {
 	t := cmdutil.NodeFinder{Modules: []string{"gateway"}}
-	var output terminal.Format
+	var output terminal.OutputFormat
 	c := &cobra.Command{
 		Use: "ls", Short: "list the routes of a running gateway, and the state of their instances",
 		Long: "ls lists the routes to services and to handlers, and whether each instance of a service takes requests. Its circuit breaker is\n" +
@@ -46,7 +46,7 @@ func newRoutesLs(e program.Environment) *cobra.Command {
 		},
 	}
 	t.AddFlags(c)
-	output.AddTo(c)
+	output.AddFlag(c)
 	return c
 }
 
@@ -55,17 +55,17 @@ func newRoutesValidate(e program.Environment) *cobra.Command {
 		Use: "validate", Short: "check the configured routes together with those of the modules, without changing anything",
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
-			s, err := settings.LoadSettings(c, e)
+			s, err := settings.Load(c, e)
 			if err != nil {
 				return err
 			}
-			if err := node.Validate(c.Context(), s.Everywhere()); err != nil {
+			if err := node.Validate(c.Context(), s.WithAllModules()); err != nil {
 				return &exit.Error{Code: exit.Config, Text: err.Error(), Next: "holon routes validate, when that is fixed"}
 			}
 			gateway := s.Sections["gateway"].(*gatewayfx.Settings)
 			warnOfRoutes(c, gateway.Warnings())
 			n := len(gateway.Routes)
-			_, err = fmt.Fprintf(c.OutOrStdout(), "%s valid: holon routes reload applies them to a running gateway\n", terminal.Counted(n, "route is", "routes are"))
+			_, err = fmt.Fprintf(c.OutOrStdout(), "%s valid: holon routes reload applies them to a running gateway\n", terminal.Plural(n, "route is", "routes are"))
 			return err
 		},
 	}
@@ -75,7 +75,7 @@ func newRoutesValidate(e program.Environment) *cobra.Command {
 
 func newRoutesReload(e program.Environment) *cobra.Command {
 	t := cmdutil.NodeFinder{Modules: []string{"gateway"}}
-	var output terminal.Format
+	var output terminal.OutputFormat
 	c := &cobra.Command{
 		Use: "reload", Short: "apply changed routes and rate limits to a running gateway, all or none",
 		Long: "reload makes a gateway read its configuration again, from the same place as at its start, and apply routes and rate limits\n" +
@@ -95,7 +95,7 @@ func newRoutesReload(e program.Environment) *cobra.Command {
 		},
 	}
 	t.AddFlags(c)
-	output.AddTo(c)
+	output.AddFlag(c)
 	return c
 }
 

@@ -41,7 +41,7 @@ type NewTokenReply struct {
 }
 
 func newTokenCreate(e program.Environment) *cobra.Command {
-	var output terminal.Format
+	var output terminal.OutputFormat
 	ttl, invitation := cmdutil.DaysDuration(defaultTokenTTL), trust.Invitation{Uses: 1}
 	c := &cobra.Command{
 		Use: "create -m MODULES", Short: "create a token for a new node, and print the command to type there",
@@ -52,7 +52,7 @@ func newTokenCreate(e program.Environment) *cobra.Command {
 			"  holon token create -m gateway --uses 18 --ttl 2h        one token for many machines",
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
-			s, err := settings.LoadSettings(c, e)
+			s, err := settings.Load(c, e)
 			if err != nil {
 				return err
 			}
@@ -63,10 +63,10 @@ func newTokenCreate(e program.Environment) *cobra.Command {
 				invitation.Modules = s.Placed
 			}
 			if len(invitation.Modules) == 0 {
-				return exit.Misuse(c, "create needs the modules that the node is to run: -m "+strings.Join(e.Program.Names(), ",")+" or some of them")
+				return exit.UsageError(c, "create needs the modules that the node is to run: -m "+strings.Join(e.Program.Names(), ",")+" or some of them")
 			}
 			if ttl <= 0 || invitation.Uses < 1 {
-				return exit.Misuse(c, "--ttl and --uses must be more than 0")
+				return exit.UsageError(c, "--ttl and --uses must be more than 0")
 			}
 			a, err := signing(s.Config.Data.Dir)
 			if err != nil {
@@ -94,7 +94,7 @@ func newTokenCreate(e program.Environment) *cobra.Command {
 	c.Flags().Var(&ttl, "ttl", "how long the token is valid")
 	c.Flags().IntVar(&invitation.Uses, "uses", 1, "how many nodes may join with it")
 	c.Flags().BoolVar(&invitation.Operator, "operator", false, "let operators of this node control other nodes, and create admins and API keys")
-	output.AddTo(c)
+	output.AddFlag(c)
 	return c
 }
 
@@ -104,9 +104,9 @@ func gossipHere(ctx context.Context, p program.Program, dataDir string) (at stri
 	if err != nil {
 		return ""
 	}
-	for _, n := range admin.Alive(ctx, recorded) {
+	for _, n := range admin.RespondingNodes(ctx, recorded) {
 		var now admin.NodeStatus
-		if n.Look(ctx, "/status", &now) == nil && (at == "" || terminal.Loopback(at)) {
+		if n.Get(ctx, "/status", &now) == nil && (at == "" || terminal.IsLoopback(at)) {
 			at = now.Addresses["gossip"]
 		}
 	}
@@ -127,7 +127,7 @@ func (r *NewTokenReply) write(w io.Writer, program string) error {
 	switch {
 	case join == "":
 		join, note = "ADDRESS-OF-THIS-MACHINE", "No node runs here now: first start one with --listen IP.\n"
-	case terminal.Loopback(r.Join):
+	case terminal.IsLoopback(r.Join):
 		note = "The node here listens on loopback only. Start it with --listen IP, so that other machines can reach it.\n"
 	}
 	modules := strings.Join(r.Modules, ",")

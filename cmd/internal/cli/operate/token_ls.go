@@ -49,7 +49,7 @@ func tokensOf(dir string) ([]trust.TokenInfo, error) {
 
 // tokensHere returns the data dir of a command, and its tokens.
 func tokensHere(c *cobra.Command, e program.Environment) (dir string, tokens []trust.TokenInfo, err error) {
-	s, err := settings.LoadSettings(c, e)
+	s, err := settings.Load(c, e)
 	if err != nil {
 		return "", nil, err
 	}
@@ -61,7 +61,7 @@ func tokensHere(c *cobra.Command, e program.Environment) (dir string, tokens []t
 }
 
 func newTokenList(e program.Environment) *cobra.Command {
-	var output terminal.Format
+	var output terminal.OutputFormat
 	c := &cobra.Command{
 		Use: "ls", Short: "list the tokens with their state, uses and expiry",
 		Long: "ls lists the tokens that were made in this data dir, the oldest first, also those that have ended in the last 30 days.\n" +
@@ -79,7 +79,7 @@ func newTokenList(e program.Environment) *cobra.Command {
 		},
 	}
 	cmdutil.AddDataDirFlags(c)
-	output.AddTo(c)
+	output.AddFlag(c)
 	return c
 }
 
@@ -108,7 +108,7 @@ func (l TokenList) writeTo(w io.Writer) error {
 }
 
 func newTokenRevoke(e program.Environment) *cobra.Command {
-	var output terminal.Format
+	var output terminal.OutputFormat
 	c := &cobra.Command{
 		Use: "revoke ID...", Short: "end tokens now; nodes that have joined with them stay",
 		Long: "revoke ends tokens at once. Name each by the id that holon token ls shows, or by the token itself.\n" +
@@ -133,7 +133,7 @@ func newTokenRevoke(e program.Environment) *cobra.Command {
 			for _, t := range tokens {
 				fmt.Fprintf(&out, "token %s is revoked\n", t.ID)
 				if t.Used > 0 {
-					fmt.Fprintf(&out, "  %s joined with it, and may stay: holon cluster remove NODE locks one out\n", terminal.Counted(t.Used, "node has", "nodes have"))
+					fmt.Fprintf(&out, "  %s joined with it, and may stay: holon cluster remove NODE locks one out\n", terminal.Plural(t.Used, "node has", "nodes have"))
 				}
 			}
 			_, err = io.WriteString(c.OutOrStdout(), out.String())
@@ -141,7 +141,7 @@ func newTokenRevoke(e program.Environment) *cobra.Command {
 		},
 	}
 	cmdutil.AddDataDirFlags(c)
-	output.AddTo(c)
+	output.AddFlag(c)
 	return c
 }
 

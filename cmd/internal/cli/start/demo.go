@@ -41,9 +41,9 @@ func NewDemo(e program.Environment) *cobra.Command {
 		Args:    cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			if rate < 1 || rate > maxDemoRate {
-				return exit.Misuse(c, fmt.Sprintf("--rate must be from 1 to %d, not %d", maxDemoRate, rate))
+				return exit.UsageError(c, fmt.Sprintf("--rate must be from 1 to %d, not %d", maxDemoRate, rate))
 			}
-			restore, err := terminal.Keys(e.In)
+			restore, err := terminal.ReadSingleKeys(e.In)
 			if err != nil {
 				return fmt.Errorf("read keys from the terminal: %w", err)
 			}

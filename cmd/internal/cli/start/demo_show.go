@@ -39,7 +39,7 @@ func (d *showing) welcome(rate int) {
 		nodes = "one node runs all modules"
 		keys = fmt.Sprintf("\n  s  split it, or wait %-14s m  move the modules back", demo.Whole)
 	}
-	d.stage.Say(fmt.Sprintf("\n%s, and customers make %s a second\n", nodes, terminal.Counted(rate, "request", "requests")))
+	d.stage.Say(fmt.Sprintf("\n%s, and customers make %s a second\n", nodes, terminal.Plural(rate, "request", "requests")))
 	d.stage.Print(t)
 	d.openConsole()
 	d.stage.Say(keys + "\n  k  kill a node, as kill -9 does     r  bring it back at once\n  c  open the console                 Ctrl-C  end; nothing is left behind\n")
@@ -123,14 +123,14 @@ func (d *showing) conclude(ctx context.Context) error {
 		return err
 	}
 	d.stage.Say(fmt.Sprintf("%s answered, after %s; %d failed",
-		terminal.Counted(int(now.Answered), "request was", "requests were"), terminal.Counted(int(now.Retried), "retry", "retries"), now.Failed))
+		terminal.Plural(int(now.Answered), "request was", "requests were"), terminal.Plural(int(now.Retried), "retry", "retries"), now.Failed))
 	d.stage.Say(fmt.Sprintf("%s confirmed to customers, and %d counted in their accounts: none lost, none doubled",
-		terminal.Counted(int(now.Orders), "order was", "orders were"), counted))
+		terminal.Plural(int(now.Orders), "order was", "orders were"), counted))
 	if d.splitter != nil {
 		d.stage.Say("the longest wait for an answer was " + cmdutil.ShortDuration(now.Longest))
 	}
 	if now.Failed > 0 {
-		return exit.Errorf("", "%s; the last: %s", terminal.Counted(int(now.Failed), "request failed", "requests failed"), now.Fault)
+		return exit.Errorf("", "%s; the last: %s", terminal.Plural(int(now.Failed), "request failed", "requests failed"), now.Fault)
 	}
 	return nil
 }

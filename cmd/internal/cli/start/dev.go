@@ -36,9 +36,9 @@ func NewDev(e program.Environment) *cobra.Command {
 		Example: "  go run . dev\n  go run . dev --split               a process for each module",
 		Args:    cobra.MaximumNArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
-			s, err := settings.LoadSettings(c, e)
+			s, err := settings.Load(c, e)
 			if err == nil && len(s.Placed) == 0 && slices.Contains(s.Config.Modules, configs.None) {
-				return exit.Misuse(c, "dev needs modules to run: for a node that waits for holon move, use run -m none")
+				return exit.UsageError(c, "dev needs modules to run: for a node that waits for holon move, use run -m none")
 			}
 			if plan && err == nil {
 				return dev.PlanOf(s).Print(e.Out)
@@ -80,7 +80,7 @@ func typedFlags(c *cobra.Command, among *pflag.FlagSet) dev.Flags {
 func runDev(c *cobra.Command, e program.Environment, s *settings.Settings, o dev.Options) (err error) {
 	for name := range o.Flags {
 		if _, set := dev.SetBySplit[name]; o.Split && (set || name == "token") {
-			return exit.Misuse(c, fmt.Sprintf("--split makes a cluster of its own on loopback, so it does not take --%s", name))
+			return exit.UsageError(c, fmt.Sprintf("--split makes a cluster of its own on loopback, so it does not take --%s", name))
 		}
 	}
 	if o.Dir, err = os.Getwd(); err != nil {
@@ -90,7 +90,7 @@ func runDev(c *cobra.Command, e program.Environment, s *settings.Settings, o dev
 		return exit.Errorf("set HOME or XDG_CACHE_HOME", "find a folder for the binary: %v", err)
 	}
 	o.Cache = filepath.Join(o.Cache, "holon-dev")
-	o.Configs = []string{"holon.yaml", o.Flags["config"], program.Lookup(e.Env, "HOLON_CONFIG")}
+	o.Configs = []string{"holon.yaml", o.Flags["config"], program.Getenv(e.Env, "HOLON_CONFIG")}
 	ctx, stop := cmdutil.UntilSignal(c.Context())
 	defer stop()
 	var log *slog.Logger

@@ -30,11 +30,11 @@ func newNewProgram() *cobra.Command {
 		Args: cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			if from == "" {
-				return exit.Misuse(c, "program needs --from: the folder with holon's source, or HOST/PATH@VERSION of its git repository")
+				return exit.UsageError(c, "program needs --from: the folder with holon's source, or HOST/PATH@VERSION of its git repository")
 			}
 			var err error
 			if p.From, err = scaffold.ReadSource(from); err != nil {
-				return exit.Misuse(c, err.Error())
+				return exit.UsageError(c, err.Error())
 			}
 			if p.Dir, err = filepath.Abs(args[0]); err != nil {
 				return err

@@ -60,7 +60,7 @@ func deployed(e program.Environment) ([]scaffold.Deployed, error) {
 	if s == nil {
 		return nil, err
 	}
-	storing, err := node.Storing(s.Everywhere())
+	storing, err := node.Storing(s.WithAllModules())
 	if err != nil {
 		return nil, err
 	}

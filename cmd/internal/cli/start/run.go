@@ -29,7 +29,7 @@ func NewRun(e program.Environment) *cobra.Command {
 			"  holon run -m none --join HOST      no module, until holon move brings one",
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
-			s, err := settings.LoadSettings(c, e)
+			s, err := settings.Load(c, e)
 			if err != nil {
 				return err
 			}
@@ -70,7 +70,7 @@ func placedStores(c *cobra.Command, s *settings.Settings, names []string) ([]str
 	}
 	for _, name := range names {
 		if !slices.Contains(s.Placed, name) && !records.Came(name) {
-			return nil, exit.Misuse(c, fmt.Sprintf("--new-store %s: this node runs %s", name, cmp.Or(strings.Join(s.Placed, ", "), "no module")))
+			return nil, exit.UsageError(c, fmt.Sprintf("--new-store %s: this node runs %s", name, cmp.Or(strings.Join(s.Placed, ", "), "no module")))
 		}
 	}
 	return names, nil

@@ -26,7 +26,7 @@ func NewChaos(e program.Environment) *cobra.Command {
 	if !strings.Contains(os.Args[0], "go-build") { // nobody can type the path of what go run has built
 		o.Binary = os.Args[0]
 	}
-	var format terminal.Format
+	var format terminal.OutputFormat
 	c := &cobra.Command{
 		Use: "chaos [flags] [-- COMMAND]", Short: "run your tests against the program split over processes, while nodes and links fail",
 		Long: "chaos starts the program as several nodes in a temporary folder, and runs COMMAND with the gateway's address in $CHAOS_URL.\n" +
@@ -39,7 +39,7 @@ func NewChaos(e program.Environment) *cobra.Command {
 			"  holon chaos --apart order --faults kill,repeat --seed 7 -- go test -count=1 ./e2e",
 		RunE: func(c *cobra.Command, args []string) error {
 			if len(args) > 0 && c.ArgsLenAtDash() != 0 {
-				return exit.Misuse(c, "put -- before the command: holon chaos [flags] -- COMMAND")
+				return exit.UsageError(c, "put -- before the command: holon chaos [flags] -- COMMAND")
 			}
 			if o.Command = args; !c.Flags().Changed("seed") {
 				o.Seed = rand.Uint64N(maxDrawnSeed)
@@ -59,11 +59,11 @@ func NewChaos(e program.Environment) *cobra.Command {
 	f.StringArrayVar(&o.Settings.Set, "set", nil, fleet.SetHelp)
 	f.StringSliceVar(&o.Settings.Use, "use", nil, fleet.UseHelp)
 	f.BoolVar(&o.Narrow, "narrow", true, "look for the cause of a failure with further runs")
-	format.AddTo(c)
+	format.AddFlag(c)
 	return c
 }
 
-func runChaos(c *cobra.Command, o chaos.Options, format terminal.Format) error {
+func runChaos(c *cobra.Command, o chaos.Options, format terminal.OutputFormat) error {
 	ctx, cancel := context.WithCancel(c.Context())
 	defer cancel()
 	defer cmdutil.OnExitSignal(cancel, cancel)()
@@ -83,7 +83,7 @@ func runChaos(c *cobra.Command, o chaos.Options, format terminal.Format) error {
 	case ctx.Err() != nil:
 		return &exit.Error{Code: exit.Interrupted, Text: "chaos was interrupted"}
 	case err == nil && len(report.Findings) > 0:
-		return exit.Errorf("", "chaos has %s", terminal.Counted(len(report.Findings), "finding", "findings"))
+		return exit.Errorf("", "chaos has %s", terminal.Plural(len(report.Findings), "finding", "findings"))
 	default:
 		return err
 	}

@@ -31,7 +31,7 @@ func NewMCP(e program.Environment, newRoot func(program.Environment) *cobra.Comm
 			if e.In == nil {
 				return exit.Errorf("", "there is no standard input to read an agent's requests from")
 			}
-			if terminal.Terminal(e.In) {
+			if terminal.IsTerminal(e.In) {
 				fmt.Fprintln(c.ErrOrStderr(), "a coding agent starts this command and talks to it; Ctrl-C ends it\n  → docs/agents.md shows how to add it to an agent")
 			}
 			s := mcp.NewServer(&mcp.Implementation{Name: e.Program.Name, Title: e.Program.Name, Version: e.Program.Version},

@@ -163,7 +163,7 @@ func (t tool) run(ctx context.Context, e program.Environment, line []string) *mc
 	found := out.Len() > 0
 	if err != nil {
 		why, _ := cmdutil.ExplainError(e.Program, err)
-		fmt.Fprintln(&terminal.Visible{To: &out}, why)
+		fmt.Fprintln(&terminal.SafeWriter{To: &out}, why)
 	}
 	return answer(bounded(out.String()+errs.String()), err != nil && !found)
 }

@@ -16,7 +16,7 @@ func NewOpenAPI(e program.Environment) *cobra.Command {
 	c := &cobra.Command{
 		Use: "openapi", Short: "print the OpenAPI 3.1 document of the public API", Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
-			s, err := settings.LoadSettings(c, e)
+			s, err := settings.Load(c, e)
 			if err != nil {
 				return err
 			}

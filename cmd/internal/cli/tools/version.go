@@ -21,7 +21,7 @@ type build struct {
 }
 
 func NewVersion(p program.Program) *cobra.Command {
-	var output terminal.Format
+	var output terminal.OutputFormat
 	c := &cobra.Command{
 		Use: "version", Short: "print the version, and the release of holon that it follows", Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
@@ -40,6 +40,6 @@ func NewVersion(p program.Program) *cobra.Command {
 			return err
 		},
 	}
-	output.AddTo(c)
+	output.AddFlag(c)
 	return c
 }

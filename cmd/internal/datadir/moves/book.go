@@ -34,9 +34,9 @@ type onDisk struct {
 	Moves Records `json:"moves"`
 }
 
-// Book is one node's access to the records of its data dir. Each method reads them from the disk, and each change is on the disk when it
+// Journal is one node's access to the records of its data dir. Each method reads them from the disk, and each change is on the disk when it
 // returns. It is safe for concurrent use, also by several processes.
-type Book struct {
+type Journal struct {
 	dir     dataDir
 	self    Node
 	release string
@@ -44,8 +44,8 @@ type Book struct {
 }
 
 // Open returns the book of a node. It touches no file. Release is the program's version.
-func Open(dir string, self Node, release string) *Book {
-	return &Book{dir: dataDir{path: dir}, self: self, release: release}
+func Open(dir string, self Node, release string) *Journal {
+	return &Journal{dir: dataDir{path: dir}, self: self, release: release}
 }
 
 // Read returns the records of all nodes of a data dir, without those that were overruled. It changes nothing.
@@ -59,7 +59,7 @@ func Read(dir string) (Records, error) {
 }
 
 // Records returns this node's records.
-func (b *Book) Records() (Records, error) {
+func (b *Journal) Records() (Records, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	all, err := Read(b.dir.path)
@@ -67,12 +67,12 @@ func (b *Book) Records() (Records, error) {
 }
 
 // SharesDir reports whether another node that is running has this data dir too.
-func (b *Book) SharesDir(node string) bool {
+func (b *Journal) SharesDir(node string) bool {
 	return node != b.self.Name && filepath.IsLocal(node) && datadir.InUse(b.dir.folderOf(node))
 }
 
 // Confirm records that the target has taken what this node has given.
-func (b *Book) Confirm(id string) error {
+func (b *Journal) Confirm(id string) error {
 	return b.update(func(all Records) (Records, error) {
 		for i, r := range all {
 			if r.ID == id && r.State == Given && r.Node.Name == b.self.Name {
@@ -84,13 +84,13 @@ func (b *Book) Confirm(id string) error {
 }
 
 // stamp makes a record this node's.
-func (b *Book) stamp(r Record, state State) Record {
+func (b *Journal) stamp(r Record, state State) Record {
 	r.State, r.Node, r.At = state, b.self, time.Now().UTC()
 	return r
 }
 
 // update changes the records under the lock, and writes them if they differ then.
-func (b *Book) update(change func(Records) (Records, error)) error {
+func (b *Journal) update(change func(Records) (Records, error)) error {
 	return b.locked(func(stored Records) error {
 		all, err := change(b.dir.resolve(stored))
 		if err != nil || len(all)+len(stored) == 0 || reflect.DeepEqual(all, stored) {
@@ -101,7 +101,7 @@ func (b *Book) update(change func(Records) (Records, error)) error {
 }
 
 // locked runs a step with the records as they are on the disk.
-func (b *Book) locked(step func(stored Records) error) (err error) {
+func (b *Journal) locked(step func(stored Records) error) (err error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	lock, err := b.acquire(filepath.Join(b.dir.path, lockFile), lockWithin)
@@ -117,7 +117,7 @@ func (b *Book) locked(step func(stored Records) error) (err error) {
 }
 
 // acquire takes a lock, and waits some time for its holder.
-func (b *Book) acquire(path string, within time.Duration) (*storage.Lock, error) {
+func (b *Journal) acquire(path string, within time.Duration) (*storage.Lock, error) {
 	for over := time.Now().Add(within); ; <-time.After(2 * time.Millisecond) {
 		lock, err := storage.Acquire(path, storage.ThisProcess(b.self.Name))
 		if _, locked := errors.AsType[*storage.LockedError](err); !locked || time.Now().After(over) {
@@ -126,7 +126,7 @@ func (b *Book) acquire(path string, within time.Duration) (*storage.Lock, error)
 	}
 }
 
-func (b *Book) write(all Records) error {
+func (b *Journal) write(all Records) error {
 	text, err := json.MarshalIndent(onDisk{Mark: formats.Mark{Format: format, Release: b.release}, Moves: append(Records{}, all...)}, "", "  ")
 	if err == nil {
 		err = b.dir.replace(filepath.Join(b.dir.path, File), append(text, '\n'))

@@ -16,7 +16,7 @@ import (
 )
 
 // moved returns two data dirs between which order has moved from a to b.
-func moved(t *testing.T) (a, b *Book, move Record) {
+func moved(t *testing.T) (a, b *Journal, move Record) {
 	t.Helper()
 	a, move = source(t)
 	b = Open(t.TempDir(), nodeB, "test")
@@ -25,7 +25,7 @@ func moved(t *testing.T) (a, b *Book, move Record) {
 }
 
 // other returns the book of another node in the same data dir.
-func other(b *Book, name, host string, flags ...string) *Book {
+func other(b *Journal, name, host string, flags ...string) *Journal {
 	return Open(b.dir.path, Node{Name: name, Host: host, Flags: flags}, "test")
 }
 
@@ -55,7 +55,7 @@ func TestOldFlags(t *testing.T) {
 	p = start(t, other(b, "twin", "host-b"))
 	require.Empty(t, p.Placed, "another node of the machine")
 	require.Len(t, p.Stranded, 1)
-	running, err := datadir.Claim(b.dir.path, "b")
+	running, err := datadir.LockNamedNodeDir(b.dir.path, "b")
 	require.NoError(t, err)
 	require.True(t, other(b, "twin", "host-b").SharesDir("b"))
 	require.False(t, a.SharesDir("b"))
@@ -85,7 +85,7 @@ func TestOneDataDir(t *testing.T) {
 	b, c := other(a, "b", "host-a"), other(a, "c", "host-a", "order")
 	placed := func(want ...[]string) {
 		t.Helper()
-		for i, n := range []*Book{a, b} {
+		for i, n := range []*Journal{a, b} {
 			require.ElementsMatch(t, want[i], start(t, n).Placed, n.self.Name)
 		}
 	}
@@ -119,7 +119,7 @@ func TestWithoutFiles(t *testing.T) {
 	require.Empty(t, start(t, b).Placed)
 	hand(t, a, b, move)
 	require.Equal(t, []string{"user"}, start(t, a).Placed)
-	for _, n := range []*Book{b, replica, other(a, "c", "host-a", "order")} {
+	for _, n := range []*Journal{b, replica, other(a, "c", "host-a", "order")} {
 		require.Equal(t, []string{"order"}, start(t, n).Placed, n.self.Name)
 	}
 }
@@ -222,7 +222,7 @@ func TestRefusals(t *testing.T) {
 func TestRestore(t *testing.T) {
 	t.Parallel()
 	a, b, move := moved(t)
-	saved := func(b *Book) (back Records) {
+	saved := func(b *Journal) (back Records) {
 		text, err := json.Marshal(records(t, b))
 		require.NoError(t, err)
 		require.NoError(t, json.Unmarshal(text, &back))

@@ -13,7 +13,7 @@ import (
 
 // afterEachCrash checks each state that a crash during the steps can leave, once the node has started. The outcomes that check returns must
 // come in the order that is wanted.
-func afterEachCrash(t *testing.T, b *Book, steps func(), check func(b *Book, p Placement) string, want ...string) {
+func afterEachCrash(t *testing.T, b *Journal, steps func(), check func(b *Journal, p Placement) string, want ...string) {
 	t.Helper()
 	testenv.SkipIfShort(t)
 	var got []string
@@ -39,7 +39,7 @@ func TestCrashWhileGiving(t *testing.T) {
 	afterEachCrash(t, a, func() {
 		require.NoError(t, a.Give(move))
 		require.NoError(t, a.Confirm(move.ID))
-	}, func(a *Book, p Placement) string {
+	}, func(a *Journal, p Placement) string {
 		r, given := records(t, a).Find(move.ID)
 		if !given {
 			require.Equal(t, program, p.Placed)
@@ -82,7 +82,7 @@ func TestCrashWhileTaking(t *testing.T) {
 		receive(t, a, b, move)
 		require.NoError(t, a.Take(move.ID))
 		require.NoError(t, a.Tidy("order"))
-	}, func(a *Book, p Placement) string {
+	}, func(a *Journal, p Placement) string {
 		r, _ := records(t, a).Find(move.ID)
 		switch r.State {
 		case Taken:
@@ -104,12 +104,12 @@ func TestCrashWhileTaking(t *testing.T) {
 
 func TestCrashWhileAbandoning(t *testing.T) {
 	t.Parallel()
-	for name, abandon := range map[string]func(*Book, string) error{"drop": (*Book).Drop, "keep": (*Book).Keep} {
+	for name, abandon := range map[string]func(*Journal, string) error{"drop": (*Journal).Drop, "keep": (*Journal).Keep} {
 		a, move := source(t)
 		b := Open(t.TempDir(), nodeB, "test")
 		receive(t, b, a, move)
 		want := map[string][]string{"drop": {"gone"}, "keep": {"whole", "gone"}}[name]
-		afterEachCrash(t, b, func() { require.NoError(t, abandon(b, move.ID)) }, func(b *Book, p Placement) string {
+		afterEachCrash(t, b, func() { require.NoError(t, abandon(b, move.ID)) }, func(b *Journal, p Placement) string {
 			require.Empty(t, p.Placed)
 			if len(p.Waiting) > 0 {
 				require.FileExists(t, b.dir.incoming("order"))
@@ -132,10 +132,10 @@ func TestCrashWhileForcing(t *testing.T) {
 			b := Open(t.TempDir(), nodeB, "test")
 			receive(t, b, a, move)
 			require.NoError(t, a.Give(move))
-			forced := map[string]*Book{"source": a, "target": b}[side]
+			forced := map[string]*Journal{"source": a, "target": b}[side]
 			afterEachCrash(t, forced, func() {
 				require.NoError(t, forced.Force(t.Context(), Record{ID: "f1", Module: "order", Kind: Copy}))
-			}, func(n *Book, p Placement) string {
+			}, func(n *Journal, p Placement) string {
 				if !slices.Contains(p.Placed, "order") {
 					spare, err := n.Spare("order")
 					require.NoError(t, err)

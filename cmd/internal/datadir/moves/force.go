@@ -24,7 +24,7 @@ type Spare struct {
 
 // Spare returns the copy from which Force would start a module: the whole one in IncomingDir, else the one in MovedDir. Without one it
 // returns an *exit.Error.
-func (b *Book) Spare(module string) (Spare, error) {
+func (b *Journal) Spare(module string) (Spare, error) {
 	all, err := Read(b.dir.path)
 	if err != nil {
 		return Spare{}, err
@@ -32,7 +32,7 @@ func (b *Book) Spare(module string) (Spare, error) {
 	return b.spare(all, module)
 }
 
-func (b *Book) spare(all Records, module string) (Spare, error) {
+func (b *Journal) spare(all Records, module string) (Spare, error) {
 	s := Spare{Path: b.dir.incoming(module)}
 	var whole bool
 	if s.Move, whole = all.whole(module); !whole {
@@ -52,11 +52,11 @@ func (b *Book) spare(all Records, module string) (Spare, error) {
 }
 
 // HasFile reports whether the data dir has a module's file in its place.
-func (b *Book) HasFile(module string) bool { return exists(b.dir.live(module)) }
+func (b *Journal) HasFile(module string) bool { return exists(b.dir.live(module)) }
 
 // Force records that this node runs a module without the word of a source. For a Copy it puts the Spare in place as a new store, which
 // replaces the one that the cluster remembers, as a restore does. The other kinds change no file.
-func (b *Book) Force(ctx context.Context, move Record) error {
+func (b *Journal) Force(ctx context.Context, move Record) error {
 	move.Forced, move.To = true, b.self.Name
 	move = b.stamp(move, forcing)
 	if err := (Records{move}).check(); err != nil {
@@ -86,7 +86,7 @@ func (b *Book) Force(ctx context.Context, move Record) error {
 var errUnfit = errors.New("cannot be made a new store")
 
 // finishForce does what is left of a Force, and writes the records.
-func (b *Book) finishForce(ctx context.Context, all Records, move Record) (Records, error) {
+func (b *Journal) finishForce(ctx context.Context, all Records, move Record) (Records, error) {
 	storeID, from, err := b.renew(ctx, all, move.Module)
 	if err != nil {
 		all = all.drop(move)
@@ -102,7 +102,7 @@ func (b *Book) finishForce(ctx context.Context, all Records, move Record) (Recor
 }
 
 // renew gives the Spare an id of its own: its store may still be somewhere, with more in it. That also moves a journal into the file.
-func (b *Book) renew(ctx context.Context, all Records, module string) (storeID, path string, err error) {
+func (b *Journal) renew(ctx context.Context, all Records, module string) (storeID, path string, err error) {
 	s, err := b.spare(all, module)
 	if err != nil {
 		return "", "", err

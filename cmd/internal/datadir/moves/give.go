@@ -15,7 +15,7 @@ var ErrUndecided = errors.New("the disk has not confirmed whether the module was
 
 // Give records that this node has given a module away: the point of no return. For a Copy it also moves the module's file to MovedDir. The
 // store is closed, and the caller does not hold its lock. After any other error than ErrUndecided nothing has changed.
-func (b *Book) Give(move Record) error {
+func (b *Journal) Give(move Record) error {
 	move = b.stamp(move, giving)
 	if err := (Records{move}).check(); err != nil {
 		return err
@@ -49,7 +49,7 @@ func (b *Book) Give(move Record) error {
 }
 
 // GiveRestored is Give for a store that was restored and never used. Its copy gets the time of the backup, which Spare reports.
-func (b *Book) GiveRestored(move Record, takenAt time.Time) error {
+func (b *Journal) GiveRestored(move Record, takenAt time.Time) error {
 	if err := b.Give(move); err != nil {
 		return err
 	}
@@ -57,7 +57,7 @@ func (b *Book) GiveRestored(move Record, takenAt time.Time) error {
 }
 
 // prepareGiving makes room for the module's file, and makes sure that the data dir will miss it.
-func (b *Book) prepareGiving(move Record) error {
+func (b *Journal) prepareGiving(move Record) error {
 	d := b.dir
 	if !exists(d.live(move.Module)) {
 		return fmt.Errorf("give module %s away: %s is missing", move.Module, d.live(move.Module))

@@ -12,7 +12,7 @@ import (
 // because a force, a restore or --new-store has replaced that store.
 
 // Tidy removes the copy in MovedDir of a store that has come back. Removing a large file takes time, so Take leaves it.
-func (b *Book) Tidy(module string) error {
+func (b *Journal) Tidy(module string) error {
 	return b.locked(func(stored Records) error { return b.dir.tidy(b.dir.resolve(stored), module) })
 }
 

@@ -45,7 +45,7 @@ func requireOpens(t *testing.T, dir, store string) {
 }
 
 // source returns the book of node a with a store of order, and the record of a move of that to b.
-func source(t *testing.T) (*Book, Record) {
+func source(t *testing.T) (*Journal, Record) {
 	t.Helper()
 	dir := t.TempDir()
 	id, _, err := open(t, dir, false)
@@ -54,7 +54,7 @@ func source(t *testing.T) (*Book, Record) {
 }
 
 // receive copies the file of order from one data dir to another, and records it as whole.
-func receive(t *testing.T, to, from *Book, move Record) {
+func receive(t *testing.T, to, from *Journal, move Record) {
 	t.Helper()
 	pages, err := os.ReadFile(from.dir.live("order"))
 	require.NoError(t, err)
@@ -67,7 +67,7 @@ func receive(t *testing.T, to, from *Book, move Record) {
 }
 
 // hand is a whole move.
-func hand(t *testing.T, from, to *Book, move Record) {
+func hand(t *testing.T, from, to *Journal, move Record) {
 	t.Helper()
 	if move.Kind == Copy {
 		receive(t, to, from, move)
@@ -86,7 +86,7 @@ func back(move Record) Record {
 	return move
 }
 
-func start(t *testing.T, b *Book, newStores ...string) Placement {
+func start(t *testing.T, b *Journal, newStores ...string) Placement {
 	t.Helper()
 	p, err := b.Start(t.Context(), StartParams{Known: program, NewStores: newStores, First: !exists(b.dir.folderOf(b.self.Name)), Log: quiet})
 	require.NoError(t, err)
@@ -94,7 +94,7 @@ func start(t *testing.T, b *Book, newStores ...string) Placement {
 	return p
 }
 
-func records(t *testing.T, b *Book) Records {
+func records(t *testing.T, b *Journal) Records {
 	t.Helper()
 	rs, err := b.Records()
 	require.NoError(t, err)
@@ -102,7 +102,7 @@ func records(t *testing.T, b *Book) Records {
 }
 
 // crashes runs steps, and returns a data dir for each state that a crash could have left, the last one included.
-func crashes(t *testing.T, b *Book, steps func()) (left []*Book) {
+func crashes(t *testing.T, b *Journal, steps func()) (left []*Journal) {
 	t.Helper()
 	b.dir.changed = func() {
 		dir := filepath.Join(t.TempDir(), "data")

@@ -26,7 +26,7 @@ type StartParams struct {
 
 // Start finishes the steps that a crash has interrupted, and returns the modules that this node runs. It writes nothing in a data dir that
 // has never seen a move.
-func (b *Book) Start(ctx context.Context, p StartParams) (Placement, error) {
+func (b *Journal) Start(ctx context.Context, p StartParams) (Placement, error) {
 	d := b.dir
 	if !exists(filepath.Join(d.path, File)) && !exists(filepath.Join(d.path, IncomingDir)) {
 		return Records(nil).Place(b.self, p.Known), nil
@@ -60,7 +60,7 @@ func (b *Book) Start(ctx context.Context, p StartParams) (Placement, error) {
 }
 
 // Preview returns the modules that this node would run if it started now. It changes nothing.
-func (b *Book) Preview(known []string) (Placement, error) {
+func (b *Journal) Preview(known []string) (Placement, error) {
 	all, err := Read(b.dir.path)
 	if former := b.dir.formerName(all, b.self); former != "" && !exists(b.dir.folderOf(b.self.Name)) {
 		all = all.rename(former, b.self.Name)
@@ -70,7 +70,7 @@ func (b *Book) Preview(known []string) (Placement, error) {
 
 // Refuse records that the cluster uses other data of modules that had moved to this node. Its next start leaves them out, unless its
 // flags or --new-store name them. Their files stay.
-func (b *Book) Refuse(modules []string) error {
+func (b *Journal) Refuse(modules []string) error {
 	return b.update(func(all Records) (Records, error) {
 		for i, r := range all {
 			if r.State == Taken && r.Node.Name == b.self.Name && slices.Contains(modules, r.Module) {
@@ -82,7 +82,7 @@ func (b *Book) Refuse(modules []string) error {
 }
 
 // finish does the file operations that are left of each record.
-func (b *Book) finish(ctx context.Context, all Records, log *slog.Logger) (_ Records, err error) {
+func (b *Journal) finish(ctx context.Context, all Records, log *slog.Logger) (_ Records, err error) {
 	d := b.dir
 	for _, r := range all.where(func(r Record) bool { return r.State == forcing }) {
 		// A signal must not make the copy look unfit.
@@ -115,7 +115,7 @@ func (b *Book) finish(ctx context.Context, all Records, log *slog.Logger) (_ Rec
 }
 
 // removePartials removes the copies that were arriving when their node ended.
-func (b *Book) removePartials() error {
+func (b *Journal) removePartials() error {
 	entries, _ := os.ReadDir(filepath.Join(b.dir.path, IncomingDir)) // without the folder there are none
 	for _, e := range entries {
 		module, ok := strings.CutSuffix(e.Name(), storage.FileOf(""))

@@ -13,13 +13,13 @@ import (
 // Incoming is the file into which a module's pages are copied. Until it is closed, no other node of the data dir receives that module.
 type Incoming struct {
 	*os.File
-	book   *Book
+	book   *Journal
 	module string
 	lock   *storage.Lock
 }
 
 // CanReceive returns an *exit.Error if the data dir has data of a module, or a whole copy of it that still waits for its source.
-func (b *Book) CanReceive(module string) error {
+func (b *Journal) CanReceive(module string) error {
 	all, err := Read(b.dir.path)
 	if err != nil {
 		return err
@@ -30,7 +30,7 @@ func (b *Book) CanReceive(module string) error {
 	}
 	// It is that of a node which is not running, or has another name by now.
 	return &exit.Error{
-		Code: exit.Taken, Text: fmt.Sprintf("the data dir of node %s has a whole copy of %s from an earlier move to node %s", b.self.Name, module, r.Node.Name),
+		Code: exit.InUse, Text: fmt.Sprintf("the data dir of node %s has a whole copy of %s from an earlier move to node %s", b.self.Name, module, r.Node.Name),
 		Next: fmt.Sprintf("start or restart node %s, which then ends that move; if nobody needs the copy, delete %s", r.Node.Name, b.dir.incoming(module)),
 	}
 }
@@ -40,9 +40,9 @@ func (rs Records) whole(module string) (Record, bool) {
 	return rs.last(func(r Record) bool { return r.Module == module && r.State == Whole && r.Kind == Copy })
 }
 
-func (b *Book) checkVacant(module string) error {
+func (b *Journal) checkVacant(module string) error {
 	if path := b.dir.ownData(module); path != "" {
-		return &exit.Error{Code: exit.Taken, Text: fmt.Sprintf("node %s has data of %s already, in %s", b.self.Name, module, path),
+		return &exit.Error{Code: exit.InUse, Text: fmt.Sprintf("node %s has data of %s already, in %s", b.self.Name, module, path),
 			Next: fmt.Sprintf("if nobody needs that data, move %s* out of the data dir", b.dir.live(module))}
 	}
 	return nil
@@ -50,7 +50,7 @@ func (b *Book) checkVacant(module string) error {
 
 // Receive makes an empty file for a module in IncomingDir. Errors: those of CanReceive, and *storage.LockedError while another copy of the
 // module arrives.
-func (b *Book) Receive(module string) (*Incoming, error) {
+func (b *Journal) Receive(module string) (*Incoming, error) {
 	if !storage.IsModule(module) {
 		return nil, fmt.Errorf("%q is not a module's name", module)
 	}
@@ -77,7 +77,7 @@ func (b *Book) Receive(module string) (*Incoming, error) {
 	return in, nil
 }
 
-func (b *Book) lockIncoming(module string) (*storage.Lock, error) {
+func (b *Journal) lockIncoming(module string) (*storage.Lock, error) {
 	dir := filepath.Dir(b.dir.incoming(module))
 	if err := b.dir.mkdir(dir); err != nil {
 		return nil, err
@@ -96,7 +96,7 @@ func (in *Incoming) Close() error {
 }
 
 // removePartial removes a copy that no record stands for. The caller holds its lock.
-func (b *Book) removePartial(module string) error {
+func (b *Journal) removePartial(module string) error {
 	stored, err := b.dir.read()
 	if err != nil || len(stored.where(func(r Record) bool {
 		return r.Module == module && (r.State == Whole && r.Kind == Copy || r.State == forcing)
@@ -108,7 +108,7 @@ func (b *Book) removePartial(module string) error {
 
 // Whole records that this node has all it needs to run a module. The Incoming of a Copy is synced by then, and is closed afterwards. The
 // record places no module at a start.
-func (b *Book) Whole(move Record) error {
+func (b *Journal) Whole(move Record) error {
 	move = b.stamp(move, Whole)
 	if err := (Records{move}).check(); err != nil {
 		return err
@@ -123,7 +123,7 @@ func (b *Book) Whole(move Record) error {
 
 // Take records that this node runs the module of a move that was Whole, and puts the file of a Copy in its place. After an error it may be
 // called again. It does nothing for a move that was taken before.
-func (b *Book) Take(id string) error {
+func (b *Journal) Take(id string) error {
 	return b.update(func(all Records) (Records, error) {
 		own := all.Of(b.self.Name)
 		move, ok := own.Find(id)
@@ -143,7 +143,7 @@ func (b *Book) Take(id string) error {
 }
 
 // putInPlace makes a file the module's. The note comes first, so that no release makes an empty store meanwhile.
-func (b *Book) putInPlace(module, from string, note func() error) error {
+func (b *Journal) putInPlace(module, from string, note func() error) error {
 	lock, err := b.acquire(storage.LockFile(b.dir.path, module), 0)
 	if err != nil {
 		return err
@@ -163,12 +163,12 @@ func (b *Book) putInPlace(module, from string, note func() error) error {
 
 // Drop forgets a move that was Whole and removes its copy, because the source serves that store itself. An earlier record of the module
 // counts as before. It does nothing for any other move.
-func (b *Book) Drop(id string) error {
+func (b *Journal) Drop(id string) error {
 	return b.abandon(id, func(move Record) error { return b.dir.removeStore(b.dir.incoming(move.Module)) })
 }
 
 // Keep is Drop for a copy that may be the last of its store, because another store has replaced that one. The copy goes to MovedDir.
-func (b *Book) Keep(id string) error {
+func (b *Journal) Keep(id string) error {
 	return b.abandon(id, func(move Record) error {
 		if err := b.dir.clearMoved(move.Module, move.StoreID); err != nil {
 			return err
@@ -177,7 +177,7 @@ func (b *Book) Keep(id string) error {
 	})
 }
 
-func (b *Book) abandon(id string, dispose func(Record) error) error {
+func (b *Journal) abandon(id string, dispose func(Record) error) error {
 	return b.update(func(all Records) (Records, error) {
 		move, ok := all.Of(b.self.Name).Find(id)
 		if !ok || move.State != Whole {

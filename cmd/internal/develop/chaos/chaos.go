@@ -50,7 +50,7 @@ func Run(ctx context.Context, o Options) (*Report, error) {
 	if notice := first.settings.Notice(); notice != "" {
 		fmt.Fprintln(o.Log, notice)
 	}
-	fmt.Fprintf(o.Log, "seed %d, starting %s: %s\n", o.Seed, terminal.Counted(len(first.nodes), "node", "nodes"), first.nodes)
+	fmt.Fprintf(o.Log, "seed %d, starting %s: %s\n", o.Seed, terminal.Plural(len(first.nodes), "node", "nodes"), first.nodes)
 	report, err := first.make(ctx)
 	if err != nil {
 		return nil, unmade(err)
@@ -136,11 +136,11 @@ func unmade(err error) error {
 
 // commandLine is what a user types for these options.
 func (o Options) commandLine() string {
-	words := []string{terminal.Quoted(cmp.Or(o.Binary, o.Program.Name)), "chaos", "--seed", fmt.Sprint(o.Seed)}
+	words := []string{terminal.ShellQuote(cmp.Or(o.Binary, o.Program.Name)), "chaos", "--seed", fmt.Sprint(o.Seed)}
 	flag := func(name string, values ...string) {
 		for _, value := range values {
 			if value != "" && value != "0s" {
-				words = append(words, "--"+name, terminal.Quoted(configs.HideSecrets(value)))
+				words = append(words, "--"+name, terminal.ShellQuote(configs.HideSecrets(value)))
 			}
 		}
 	}
@@ -157,7 +157,7 @@ func (o Options) commandLine() string {
 		if i == 0 {
 			words = append(words, "--")
 		}
-		words = append(words, terminal.Quoted(configs.HideSecrets(word)))
+		words = append(words, terminal.ShellQuote(configs.HideSecrets(word)))
 	}
 	return strings.Join(words, " ")
 }

@@ -20,7 +20,7 @@ const kept = 200
 
 // failures collects the failed requests of a run from the gateway.
 type failures struct {
-	gateway admin.Target
+	gateway admin.Client
 	// seen has the ids of the requests of the last look.
 	seen map[string]bool
 	all  []failed
@@ -39,7 +39,7 @@ type failed struct {
 // look fetches the requests that have failed since the last look.
 func (f *failures) look(ctx context.Context) error {
 	var list admin.RequestList
-	if err := f.gateway.Look(ctx, fmt.Sprintf("/requests?kind=%s&limit=%d", web.Failed, admin.MaxRows), &list); err != nil {
+	if err := f.gateway.Get(ctx, fmt.Sprintf("/requests?kind=%s&limit=%d", web.Failed, admin.MaxRows), &list); err != nil {
 		return fmt.Errorf("list the failed requests: %w", err)
 	}
 	seen, before := make(map[string]bool, len(list.Items)), len(f.all)

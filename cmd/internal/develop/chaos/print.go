@@ -37,7 +37,7 @@ func (r Report) Print(w io.Writer) error {
 	}
 	findings := []string{"no findings"}
 	if len(r.Findings) > 0 {
-		findings[0] = terminal.Counted(len(r.Findings), "finding:", "findings:")
+		findings[0] = terminal.Plural(len(r.Findings), "finding:", "findings:")
 	} else if r.Unproved {
 		findings[0] = "no result"
 	}

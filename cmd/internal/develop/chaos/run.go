@@ -66,7 +66,7 @@ func (r *run) make(ctx context.Context) (report Report, err error) {
 		}
 	}
 	j := judge{modules: r.Program.Modules, nodes: r.nodes, optional: r.Optional, began: r.began}
-	if err := errors.Join(failed.look(ctx), r.fleet.Edge().Look(ctx, "/meter", &j.meter)); err != nil && !isBroken {
+	if err := errors.Join(failed.look(ctx), r.fleet.Edge().Get(ctx, "/meter", &j.meter)); err != nil && !isBroken {
 		return report, err
 	}
 	j.write(&report, failed.all)
@@ -87,7 +87,7 @@ func (r *run) traffic(ctx context.Context) (t traffic, _ error) {
 	var meter admin.Meter
 	var events admin.EventList
 	err := retry(ctx, func() error { // a gateway under a heavy load may be slow
-		return errors.Join(r.fleet.Edge().Look(ctx, "/meter", &meter), r.fleet.Edge().Look(ctx, "/events/cluster?limit=1", &events))
+		return errors.Join(r.fleet.Edge().Get(ctx, "/meter", &meter), r.fleet.Edge().Get(ctx, "/events/cluster?limit=1", &events))
 	})
 	for _, route := range meter.Routes {
 		t.requests += route.Requests
@@ -238,7 +238,7 @@ func (r *run) strike(ctx, open context.Context, s step) (err error) {
 	return nil
 }
 
-func (r *run) targets() (all []admin.Target) {
+func (r *run) targets() (all []admin.Client) {
 	for _, n := range r.fleet.Nodes {
 		t, _ := n.Target()
 		all = append(all, t)

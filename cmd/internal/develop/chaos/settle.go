@@ -39,14 +39,14 @@ func retry(ctx context.Context, try func() error) error {
 }
 
 // awaitNodes returns when all nodes are ready and see each other.
-func awaitNodes(ctx context.Context, nodes []admin.Target) error {
+func awaitNodes(ctx context.Context, nodes []admin.Client) error {
 	return retry(ctx, func() error { return unready(ctx, nodes) })
 }
 
-func unready(ctx context.Context, nodes []admin.Target) error {
+func unready(ctx context.Context, nodes []admin.Client) error {
 	for _, n := range nodes {
 		var members admin.MemberList
-		if err := n.Look(ctx, "/members", &members); err != nil {
+		if err := n.Get(ctx, "/members", &members); err != nil {
 			return &nodeError{n.Name, fmt.Sprintf("does not answer: %v", err)}
 		}
 		for _, other := range nodes {
@@ -64,7 +64,7 @@ type nodeError struct{ node, what string }
 func (e *nodeError) Error() string { return "node " + e.node + " " + e.what }
 
 // settleEvents waits until all events are delivered, and reports those that are not. nodes begin with the gateway's.
-func settleEvents(ctx context.Context, nodes []admin.Target, r *Report) error {
+func settleEvents(ctx context.Context, nodes []admin.Client, r *Report) error {
 	backlog, err := awaitBacklog(ctx, nodes[0])
 	if err != nil || len(backlog) == 0 {
 		return err
@@ -72,7 +72,7 @@ func settleEvents(ctx context.Context, nodes []admin.Target, r *Report) error {
 	if slices.ContainsFunc(backlog, func(b admin.NodeBacklog) bool { return b.Parked > 0 }) {
 		// The short pauses park events during an outage that the usual pauses outlast. Only an event that fails again is a finding.
 		for _, n := range nodes {
-			if err := n.Change(ctx, "/events/retry", admin.EventOrder{All: true}, &admin.EventResult{}); err != nil {
+			if err := n.Post(ctx, "/events/retry", admin.EventOrder{All: true}, &admin.EventResult{}); err != nil {
 				return fmt.Errorf("retry the parked events of node %s: %w", n.Name, err)
 			}
 		}
@@ -86,7 +86,7 @@ func settleEvents(ctx context.Context, nodes []admin.Target, r *Report) error {
 			ask.State = ""
 		}
 		var list admin.EventList
-		if err := nodes[0].Look(ctx, "/events/cluster?"+ask.Query().Encode(), &list); err != nil {
+		if err := nodes[0].Get(ctx, "/events/cluster?"+ask.Query().Encode(), &list); err != nil {
 			return fmt.Errorf("list the events of %s: %w", b.Subscriber, err)
 		}
 		why := "no error is recorded"
@@ -94,21 +94,21 @@ func settleEvents(ctx context.Context, nodes []admin.Target, r *Report) error {
 			why = fmt.Sprintf("the latest error, on %s: %s", list.Items[at].Topic, list.Items[at].Reason)
 		}
 		if b.Parked > 0 {
-			r.add(eventsParked, b.Subscriber, "%s keeps failing on %s of %s; %s", b.Subscriber, terminal.Counted(b.Parked, "event", "events"), b.Module, why)
+			r.add(eventsParked, b.Subscriber, "%s keeps failing on %s of %s; %s", b.Subscriber, terminal.Plural(b.Parked, "event", "events"), b.Module, why)
 		} else {
 			r.add(backlogStays, b.Subscriber, "%s has not taken %s of %s in %s; %s",
-				b.Subscriber, terminal.Counted(b.Open, "event", "events"), b.Module, recoverWithin, why)
+				b.Subscriber, terminal.Plural(b.Open, "event", "events"), b.Module, recoverWithin, why)
 		}
 	}
 	return nil
 }
 
 // awaitBacklog returns what is parked or open when no event is open, or when the backlog has stopped shrinking.
-func awaitBacklog(ctx context.Context, gateway admin.Target) ([]admin.NodeBacklog, error) {
+func awaitBacklog(ctx context.Context, gateway admin.Client) ([]admin.NodeBacklog, error) {
 	least, shrunk, empty := math.MaxInt, time.Now(), 0
 	for {
 		var list admin.EventList
-		err := gateway.Look(ctx, "/events/cluster?limit=1", &list)
+		err := gateway.Get(ctx, "/events/cluster?limit=1", &list)
 		if err == nil && len(list.Missing) > 0 {
 			err = fmt.Errorf("read the backlog of events: %s", strings.Join(list.Missing, "; "))
 		}

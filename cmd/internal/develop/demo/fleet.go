@@ -108,10 +108,10 @@ func (f *Fleet) watch(ctx context.Context, n *fleet.Node) {
 		}
 		t, ready := n.Target()
 		var s admin.NodeStatus
-		if !ready || t.Look(ctx, "/status", &s) != nil || s.Draining.IsZero() {
+		if !ready || t.Get(ctx, "/status", &s) != nil || s.Draining.IsZero() {
 			continue
 		}
-		if t.Change(ctx, "/drain", admin.DrainOrder{DrainRequest: admin.DrainRequest{Exit: true}}, &admin.DrainReply{}) == nil {
+		if t.Post(ctx, "/drain", admin.DrainOrder{DrainRequest: admin.DrainRequest{Exit: true}}, &admin.DrainReply{}) == nil {
 			f.tell(fmt.Sprintf("node %s drains, as somebody has asked, and stops", n.Name))
 			tick.Stop()
 		}
@@ -125,7 +125,7 @@ func (f *Fleet) Kill() bool { return slices.ContainsFunc(f.Nodes[1:], (*fleet.No
 func (f *Fleet) Return(ctx context.Context) {
 	for _, n := range f.Nodes {
 		if t, ready := n.Target(); ready {
-			if len(admin.Alive(ctx, []admin.Target{t})) > 0 || ctx.Err() != nil {
+			if len(admin.RespondingNodes(ctx, []admin.Client{t})) > 0 || ctx.Err() != nil {
 				continue
 			}
 			if now, _ := n.Target(); now.Pid == t.Pid {

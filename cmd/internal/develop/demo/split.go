@@ -116,7 +116,7 @@ func (s *Splitter) home(ctx context.Context, module string) *fleet.Node {
 	for _, asked := range s.fleet.Nodes {
 		var l admin.MemberList
 		n, ready := asked.Target()
-		if !ready || len(admin.Alive(ctx, []admin.Target{n})) == 0 || n.Look(ctx, "/members", &l) != nil {
+		if !ready || len(admin.RespondingNodes(ctx, []admin.Client{n})) == 0 || n.Get(ctx, "/members", &l) != nil {
 			continue
 		}
 		for _, m := range s.fleet.Nodes {

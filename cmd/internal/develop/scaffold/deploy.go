@@ -111,5 +111,5 @@ func shellPath(first string, more ...string) string {
 	if len(more) > 0 {
 		first = path.Join(first, path.Join(more...))
 	}
-	return terminal.Quoted(first)
+	return terminal.ShellQuote(first)
 }

@@ -17,7 +17,7 @@ import (
 
 // Auth decides who may change something: a request needs the token in the node's folder, or the key of a console.
 type Auth struct {
-	folder *datadir.Folder
+	folder *datadir.NodeDir
 	// program and dataDir are for the hints in refusals.
 	program, dataDir string
 	log              *slog.Logger
@@ -27,7 +27,7 @@ type Auth struct {
 }
 
 // NewAuth returns an Auth that knows no console yet.
-func NewAuth(f *datadir.Folder, program, dataDir string, log *slog.Logger) *Auth {
+func NewAuth(f *datadir.NodeDir, program, dataDir string, log *slog.Logger) *Auth {
 	return &Auth{folder: f, program: program, dataDir: dataDir, log: log, consoles: newConsoleKeys()}
 }
 

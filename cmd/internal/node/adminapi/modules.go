@@ -70,7 +70,7 @@ func whyUnwell(module string, faults map[string]error, lines []events.RelayState
 		}
 		if d.Module == module && d.Low {
 			why = append(why, fmt.Sprintf("business writes have been refused since %s: %s of the disk are free, and %s are needed (data.min_free)",
-				d.Since.UTC().Format(time.RFC3339), terminal.Size(d.Free), terminal.Size(d.Need)))
+				d.Since.UTC().Format(time.RFC3339), terminal.FormatBytes(d.Free), terminal.FormatBytes(d.Need)))
 		}
 	}
 	for _, l := range lines {
@@ -80,7 +80,7 @@ func whyUnwell(module string, faults map[string]error, lines []events.RelayState
 	}
 	for _, b := range s.Events {
 		if b.Module == module && b.Parked > 0 {
-			why = append(why, fmt.Sprintf("%s parked for %s: holon events ls --state parked", terminal.Counted(b.Parked, "of its events is", "of its events are"), b.Subscriber))
+			why = append(why, fmt.Sprintf("%s parked for %s: holon events ls --state parked", terminal.Plural(b.Parked, "of its events is", "of its events are"), b.Subscriber))
 		}
 	}
 	for _, o := range s.Outlets {

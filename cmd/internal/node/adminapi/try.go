@@ -97,7 +97,7 @@ func ownPort(address string) *http.Transport {
 	return &http.Transport{
 		DisableKeepAlives: true,
 		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
-			if terminal.IsPath(address) {
+			if terminal.IsSocketPath(address) {
 				return new(net.Dialer).DialContext(ctx, "unix", address)
 			}
 			return new(net.Dialer).DialContext(ctx, "tcp", address)

@@ -32,7 +32,7 @@ const (
 var ErrStopped = errors.New("stopped by a signal")
 
 // join gets the node its certificate and keeps it.
-func (l *Loader) join(ctx context.Context, f *datadir.Folder, token trust.Token) error {
+func (l *Loader) join(ctx context.Context, f *datadir.NodeDir, token trust.Token) error {
 	s := l.Settings
 	if len(s.Config.Join) == 0 {
 		return &exit.Error{Code: exit.Config, Text: "a token is for joining a cluster, but --join is missing",
@@ -92,9 +92,9 @@ func (l *Loader) join(ctx context.Context, f *datadir.Folder, token trust.Token)
 // key: a node that dies before it has written its certificate down is given it once more.
 const JoiningFile = "joining.pem"
 
-func joiningKey(f *datadir.Folder) (crypto.Signer, error) {
+func joiningKey(f *datadir.NodeDir) (crypto.Signer, error) {
 	path := filepath.Join(f.Path, JoiningFile)
-	text, err := datadir.ReadIfThere(path)
+	text, err := datadir.ReadIfExists(path)
 	if err != nil {
 		return nil, err
 	}
@@ -115,7 +115,7 @@ func joiningKey(f *datadir.Folder) (crypto.Signer, error) {
 	return key, f.Write(JoiningFile, text)
 }
 
-func keepBundle(f *datadir.Folder, b *trust.Bundle) error {
+func keepBundle(f *datadir.NodeDir, b *trust.Bundle) error {
 	text, err := b.Encode()
 	if err != nil {
 		return err
@@ -125,7 +125,7 @@ func keepBundle(f *datadir.Folder, b *trust.Bundle) error {
 
 // warnOfOtherCluster tells of a key that was put back into a data dir which has begun a cluster of its own meanwhile. A data dir that has
 // joined others on its machine has their id and its own authority too, but it remembers them.
-func (l *Loader) warnOfOtherCluster(a *trust.Authority, f *datadir.Folder) {
+func (l *Loader) warnOfOtherCluster(a *trust.Authority, f *datadir.NodeDir) {
 	id, _ := datadir.ClusterID{DataDir: l.Settings.Config.Data.Dir}.Get() // the cluster tells when these cannot be read
 	peers, _ := cluster.LastPeers(f.Path)
 	if id != "" && id != a.Cluster() && len(peers) == 0 && trust.CheckCluster(id) == nil {
@@ -136,7 +136,7 @@ func (l *Loader) warnOfOtherCluster(a *trust.Authority, f *datadir.Folder) {
 
 // renewEnded has a node that was off for long ask for a new certificate before others refuse it. Without one it starts all the same,
 // for it may be the only node left.
-func (l *Loader) renewEnded(ctx context.Context, c Credentials, f *datadir.Folder) {
+func (l *Loader) renewEnded(ctx context.Context, c Credentials, f *datadir.NodeDir) {
 	b, err := c.source.Bundle()
 	if err != nil || time.Now().Before(b.Until) {
 		return
@@ -147,7 +147,7 @@ func (l *Loader) renewEnded(ctx context.Context, c Credentials, f *datadir.Folde
 }
 
 // renew exchanges a certificate at any node that can.
-func renew(ctx context.Context, log *slog.Logger, f *datadir.Folder, b *trust.Bundle, addrs []string) error {
+func renew(ctx context.Context, log *slog.Logger, f *datadir.NodeDir, b *trust.Bundle, addrs []string) error {
 	ctx, cancel := context.WithTimeout(ctx, renewalPatience)
 	defer cancel()
 	next, err := askAll(ctx, log, addrs, func(ctx context.Context, addr string) (*trust.Bundle, error) {
@@ -161,7 +161,7 @@ func renew(ctx context.Context, log *slog.Logger, f *datadir.Folder, b *trust.Bu
 }
 
 // known are the seeds of a node and the nodes that it has seen last.
-func known(s *settings.Settings, f *datadir.Folder) []string {
+func known(s *settings.Settings, f *datadir.NodeDir) []string {
 	last, _ := cluster.LastPeers(f.Path) // the cluster tells when they cannot be read
 	return slices.Concat(s.Config.Join, last)
 }

@@ -28,7 +28,7 @@ func AuthorityPath(dataDir string) string {
 // ReadAuthority returns the one that the nodes of a data dir share, nil where there is none yet.
 func ReadAuthority(dataDir string) (*trust.Authority, error) {
 	path := AuthorityPath(dataDir)
-	text, err := datadir.ReadIfThere(path)
+	text, err := datadir.ReadIfExists(path)
 	if err != nil || len(text) == 0 {
 		return nil, err
 	}

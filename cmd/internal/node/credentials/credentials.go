@@ -74,7 +74,7 @@ type Loader struct {
 
 // Load finds those of a node, in this order: the cluster secret or the bundle of the settings, the one that it was given when it joined, a
 // token, and the authority of its data dir, which is made for the first node there.
-func (l *Loader) Load(ctx context.Context, f *datadir.Folder) (Credentials, error) {
+func (l *Loader) Load(ctx context.Context, f *datadir.NodeDir) (Credentials, error) {
 	s := l.Settings
 	if s.Config.ClusterSecret != "" {
 		return l.fromSecret(f.Name)
@@ -83,7 +83,7 @@ func (l *Loader) Load(ctx context.Context, f *datadir.Folder) (Credentials, erro
 		return l.fromBundle(f.Name)
 	}
 	own := filepath.Join(f.Path, BundleFile)
-	there, err := datadir.ReadIfThere(own)
+	there, err := datadir.ReadIfExists(own)
 	if err != nil {
 		return Credentials{}, err
 	}
@@ -206,7 +206,7 @@ func (l *Loader) fits(source trust.Source, node string) error {
 			return l.needsToken(node, ": the one that it has is for %s", listed(b.Modules))
 		}
 	}
-	if c := l.Settings.Config; !b.HasGossipKey() && !terminal.Loopback(c.Gossip.Addr) && !c.InsecureNetwork {
+	if c := l.Settings.Config; !b.HasGossipKey() && !terminal.IsLoopback(c.Gossip.Addr) && !c.InsecureNetwork {
 		return &exit.Error{Code: exit.Config, Text: "the bundle has no gossip key, so nodes on other machines ignore the gossip of this node",
 			Next: "put the output of holon cluster secret into a file, the same on all nodes, and name it with --gossip-key-file"}
 	}

@@ -22,17 +22,17 @@ const (
 )
 
 // ClaimOwnFolder takes the folder of the name that the node is told, else one that it had under another host name, else a default one.
-func ClaimOwnFolder(s *settings.Settings, prefix, name string) (*datadir.Folder, error) {
+func ClaimOwnFolder(s *settings.Settings, prefix, name string) (*datadir.NodeDir, error) {
 	everything := len(s.Placed) == len(s.Program.Modules)
 	if name == "" {
 		for _, former := range formerNames(s, everything) {
-			f, err := datadir.Claim(s.Config.Data.Dir, former)
+			f, err := datadir.LockNamedNodeDir(s.Config.Data.Dir, former)
 			if _, locked := errors.AsType[*storage.LockedError](err); !locked {
 				return f, err
 			}
 		}
 	}
-	return datadir.ClaimFolder(s.Config.Data.Dir, prefix, name, s.Placed, everything)
+	return datadir.LockNodeDir(s.Config.Data.Dir, prefix, name, s.Placed, everything)
 }
 
 // formerNames are the nodes of the data dir whose certificate this node may go on with: a container gets a new host name when it is made

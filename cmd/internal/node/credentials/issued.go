@@ -57,7 +57,7 @@ func RecordIssued(dataDir string, one Issued) error {
 
 // ReadIssued returns the last line of each node, by name. Nodes that only a token remembers count too.
 func ReadIssued(dataDir string) (map[string]Issued, error) {
-	text, err := datadir.ReadIfThere(issuedPath(dataDir))
+	text, err := datadir.ReadIfExists(issuedPath(dataDir))
 	if err != nil {
 		return nil, err
 	}

@@ -29,7 +29,7 @@ func running(dir string, placed ...string) *settings.Settings {
 
 func load(t *testing.T, s *settings.Settings, name string) Credentials {
 	t.Helper()
-	f, err := datadir.Claim(s.Config.Data.Dir, name)
+	f, err := datadir.LockNamedNodeDir(s.Config.Data.Dir, name)
 	require.NoError(t, err)
 	defer func() { require.NoError(t, f.Release()) }()
 	c, err := (&Loader{Settings: s, Flags: s.Placed, Log: slog.New(slog.DiscardHandler)}).Load(t.Context(), f)
@@ -45,7 +45,7 @@ func joined(t *testing.T) string {
 	require.NoError(t, err)
 	b, err := a.Issue(trust.Subject{Node: "b", Modules: []string{"order"}}, time.Now(), time.Hour)
 	require.NoError(t, err)
-	f, err := datadir.Claim(dir, "b")
+	f, err := datadir.LockNamedNodeDir(dir, "b")
 	require.NoError(t, err)
 	require.NoError(t, keepBundle(f, b))
 	require.NoError(t, f.Write(flagsFile, nil))

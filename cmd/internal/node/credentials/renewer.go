@@ -29,7 +29,7 @@ const (
 type Renewer struct {
 	Credentials Credentials
 	Settings    *settings.Settings
-	Folder      *datadir.Folder
+	Folder      *datadir.NodeDir
 	Cluster     *cluster.Cluster
 	// Outdated reports whether the cluster has a newer authority than this node.
 	Outdated func() bool

@@ -70,7 +70,7 @@ func TestFormerNames(t *testing.T) {
 	a, err := trust.NewAuthority("shop")
 	require.NoError(t, err)
 	for name, module := range map[string]string{"earlier": "order", "noted": "order", "other": "user"} {
-		f := &datadir.Folder{Path: filepath.Join(dir, admin.NodesDir, name)}
+		f := &datadir.NodeDir{Path: filepath.Join(dir, admin.NodesDir, name)}
 		require.NoError(t, os.MkdirAll(f.Path, 0o700))
 		b, err := a.Issue(trust.Subject{Node: name, Modules: []string{module}}, time.Now(), time.Hour)
 		require.NoError(t, err)

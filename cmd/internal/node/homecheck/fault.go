@@ -16,14 +16,14 @@ import (
 // ClusterFault gives what keeps a node from its place in the cluster its exit code and what to type next.
 func ClusterFault(err error) error {
 	if taken, ok := errors.AsType[*cluster.TakenError](err); ok {
-		return &exit.Error{Code: exit.Taken, Text: err.Error(),
+		return &exit.Error{Code: exit.InUse, Text: err.Error(),
 			Next: fmt.Sprintf("stop node %s, or run this node without module %s", taken.Winner.Node, taken.Module)}
 	}
 	if double, ok := errors.AsType[*cluster.DuplicateNodeError](err); ok {
-		return &exit.Error{Code: exit.Taken, Text: err.Error(), Next: "the same with --name " + double.Node + "-2"}
+		return &exit.Error{Code: exit.InUse, Text: err.Error(), Next: "the same with --name " + double.Node + "-2"}
 	}
 	if superseded, ok := errors.AsType[*cluster.SupersededError](err); ok {
-		return &exit.Error{Code: exit.Taken, Text: err.Error(), Next: "nothing to do; to run both, give one another name: --name " + superseded.Node + "-2"}
+		return &exit.Error{Code: exit.InUse, Text: err.Error(), Next: "nothing to do; to run both, give one another name: --name " + superseded.Node + "-2"}
 	}
 	if _, ok := errors.AsType[*cluster.ClusterIDConflictError](err); ok {
 		return &exit.Error{Code: exit.Config, Text: err.Error(), Next: "run with a data dir of this cluster (--data-dir), or join the other (--join)"}
@@ -79,7 +79,7 @@ func (r *refusedStores) advise(err error, placed []string) error {
 		if len(rest) > 0 {
 			next = "run only the other modules here: the same with -m " + strings.Join(rest, ",")
 		}
-		return &exit.Error{Code: exit.Taken, Text: err.Error(), Next: next + "\n    The data here lacks what was written there. " + ondemand.MoveAdvice}
+		return &exit.Error{Code: exit.InUse, Text: err.Error(), Next: next + "\n    The data here lacks what was written there. " + ondemand.MoveAdvice}
 	}
 	slices.Sort(r.other)
 	return &exit.Error{Code: exit.Corrupt, Text: err.Error(), Next: "start the node that has that data, or restore a backup of it here. " +

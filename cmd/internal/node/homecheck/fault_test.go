@@ -15,7 +15,7 @@ func TestRefusedNodeSaysHowToMove(t *testing.T) {
 	var refused refusedStores
 	err := refused.note("order", &cluster.TakenError{Module: "order", Winner: cluster.Home{Node: "old"}})
 	text, code := exit.Explain(refused.advise(err, []string{"order"}))
-	require.Equal(t, exit.Taken, code)
+	require.Equal(t, exit.InUse, code)
 	require.Contains(t, text, "stop node old first\n    The data here lacks what was written there.")
 	require.Contains(t, text, "holon backup --move")
 }

@@ -36,7 +36,7 @@ func ExplainReplaced(ctx context.Context, fault error, lost []*cluster.TakenErro
 		text[i], modules[i], nodes[i] = replaced(ctx, taken, dataDir), taken.Module, taken.Winner.Node
 	}
 	slices.Sort(nodes)
-	return &exit.Error{Code: exit.Taken, Text: strings.Join(text, "\n"), Next: fmt.Sprintf(
+	return &exit.Error{Code: exit.InUse, Text: strings.Join(text, "\n"), Next: fmt.Sprintf(
 		"leave this node stopped, or run it without %[1]s (--modules). To use this node's data instead, stop %[2]s and start here with "+
 			"--new-store %[1]s: what was written there is lost then", strings.Join(modules, ","), strings.Join(slices.Compact(nodes), ", "))}
 }

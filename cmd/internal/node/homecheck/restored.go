@@ -79,7 +79,7 @@ func (r *Restored) replaces(d *storage.DB) func(cluster.Home) bool {
 
 // RecordMoves records the moves that the backups did not know of, as if this node had given the modules away just now. Taken has the node
 // that runs each refused module. It reports whether there were any moves: the node can then start without them. The stores must be closed.
-func (r *Restored) RecordMoves(book *moves.Book, self string, taken map[string]string) (found bool, err error) {
+func (r *Restored) RecordMoves(book *moves.Journal, self string, taken map[string]string) (found bool, err error) {
 	for _, module := range slices.Sorted(maps.Keys(r.Origins)) {
 		o, to := r.Origins[module], taken[module]
 		if to == "" || o.Named || o.Replaces(to) {

@@ -24,7 +24,7 @@ func pullTroubles(nodes []beat, a Advice) (out []admin.PulseTrouble) {
 		what := admin.VersionOf(p)
 		where := by[what][0]
 		if more := len(by[what]) - 1; more > 0 {
-			where += " and " + terminal.Counted(more, "other", "others")
+			where += " and " + terminal.Plural(more, "other", "others")
 		}
 		out = append(out, admin.PulseTrouble{
 			Text: fmt.Sprintf("%s is pulled on node %s (%s)", what, where, p.Why), Since: p.At, Command: admin.RetryCommand(a.Program, p),

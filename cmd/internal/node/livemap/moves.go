@@ -29,7 +29,7 @@ func underWay(moves []admin.Move) (out []string) {
 func moveTroubles(moves []admin.Move, a Advice) (out []admin.PulseTrouble) {
 	for _, m := range moves {
 		if m.Error != "" {
-			out = append(out, admin.PulseTrouble{Text: terminal.Rename(m.Advice(), a.Program)})
+			out = append(out, admin.PulseTrouble{Text: terminal.ReplaceProgramName(m.Advice(), a.Program)})
 		}
 	}
 	return out
@@ -40,7 +40,7 @@ func AdviseMoving(troubles []admin.PulseTrouble, moves []admin.Move, a Advice) {
 	for _, m := range moves {
 		for i, t := range troubles {
 			if t.Text == m.Module+runsNowhere {
-				troubles[i].Command = a.Program + " move " + m.Module + " --to " + terminal.Quoted(m.To)
+				troubles[i].Command = a.Program + " move " + m.Module + " --to " + terminal.ShellQuote(m.To)
 			}
 		}
 	}

@@ -38,7 +38,7 @@ func troublesOf(all []modules.Module, had map[string]time.Time, nodes []beat, li
 	for _, l := range lines {
 		if l.Parked > 0 {
 			out = append(out, admin.PulseTrouble{
-				Text:    fmt.Sprintf("%s parked for %s", terminal.Counted(l.Parked, "event is", "events are"), l.Subscriber),
+				Text:    fmt.Sprintf("%s parked for %s", terminal.Plural(l.Parked, "event is", "events are"), l.Subscriber),
 				Command: a.Program + " events ls --state parked --subscriber " + l.Subscriber,
 			})
 		}

@@ -147,7 +147,7 @@ func (a *adoption) plan(ctx context.Context, plan *admin.MovePlan, waiting moves
 	spare, err := p.Book.Spare(module)
 	plan.Bytes = spare.Bytes
 	plan.Warnings = []string{fmt.Sprintf("%s starts from %s (%s, written at %s) as a new store. What another node has written to %s since then is lost, "+
-		"and that node cannot serve its data again.", module, spare.Path, terminal.Size(spare.Bytes), spare.At.Format(time.RFC3339), module)}
+		"and that node cannot serve its data again.", module, spare.Path, terminal.FormatBytes(spare.Bytes), spare.At.Format(time.RFC3339), module)}
 	if a.order.DryRun && home != "" && home != p.Node.Name { // afterwards the cluster refuses that node's data
 		plan.Warnings = slices.Insert(plan.Warnings, 0, "To lose less, start node "+home+" instead; "+a.restoreAdvice(ctx, home)+".")
 	}
@@ -174,7 +174,7 @@ func (a *adoption) restoreAdvice(ctx context.Context, home string) string {
 		return "if its disk is lost, restore a backup of that node, if there is one from after the move"
 	}
 	return fmt.Sprintf("if its disk is lost, restore its backup, whose last change is from %s (%s ago): holon restore --from %s --data-dir NEW",
-		at.Format(time.RFC3339), terminal.Ago(at, time.Now()), terminal.Quoted(address))
+		at.Format(time.RFC3339), terminal.Ago(at, time.Now()), terminal.ShellQuote(address))
 }
 
 // needsForce lists the ways to get the module back, the one that loses least first.

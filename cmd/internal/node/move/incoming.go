@@ -76,7 +76,7 @@ func room(dir string, minFree int64) (int64, error) {
 func checkRoom(dir string, need, minFree int64) error {
 	has, err := room(dir, minFree)
 	if err == nil && need > has {
-		err = fmt.Errorf("%w: the copy needs %s more, and %s is free beside data.min_free (%s)", errNoRoom, terminal.Size(need), terminal.Size(has), terminal.Size(minFree))
+		err = fmt.Errorf("%w: the copy needs %s more, and %s is free beside data.min_free (%s)", errNoRoom, terminal.FormatBytes(need), terminal.FormatBytes(has), terminal.FormatBytes(minFree))
 	}
 	return err
 }

@@ -51,7 +51,7 @@ func TestMoveThereAndBack(t *testing.T) {
 func TestOneDataDirCopiesNothing(t *testing.T) {
 	inWorld(t, true, func(t *testing.T, w *world) {
 		dir := w.node("a").dir
-		f, err := datadir.Claim(dir, "a")
+		f, err := datadir.LockNamedNodeDir(dir, "a")
 		require.NoError(t, err)
 		defer func() { require.NoError(t, f.Release()) }()
 		w.boot("c", dir)

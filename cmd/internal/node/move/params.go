@@ -18,7 +18,7 @@ type Params struct {
 	// MinFree is how many bytes a copy leaves free on its disk.
 	MinFree int64
 	Modules Modules
-	Book    *moves.Book
+	Book    *moves.Journal
 	Journal *Journal
 	Peers   admin.MovePeers
 	// Reserve keeps restarts and other moves from a module.

@@ -80,7 +80,7 @@ func (p *pause) catchUp(ctx context.Context) (release func(), err error) {
 			least, leastAt = left, time.Now()
 		case left > p.little() && time.Since(leastAt) > p.p.Limits.Converge:
 			return nil, refuse("move again when it has less to do, or over a faster network",
-				"module %s changes faster than it can be copied: %s were left at best in %s", p.record.Module, terminal.Size(least), p.p.Limits.Converge)
+				"module %s changes faster than it can be copied: %s were left at best in %s", p.record.Module, terminal.FormatBytes(least), p.p.Limits.Converge)
 		case left <= p.little() && synced:
 			if release, ok := p.p.HoldBackups(); ok {
 				return release, nil

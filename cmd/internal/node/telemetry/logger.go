@@ -26,7 +26,7 @@ func NewLogger(e program.Environment, l configs.Log) (*slog.Logger, *LogLevel, e
 	if err := level.UnmarshalText([]byte(l.Level)); err != nil {
 		return nil, nil, err
 	}
-	shown := &terminal.Visible{To: w, Colours: Colour(w, e.Env)}
+	shown := &terminal.SafeWriter{To: w, Colours: Colour(w, e.Env)}
 	renamed := func(replace replacer) replacer {
 		return func(groups []string, a slog.Attr) slog.Attr { return replace(groups, advising(a, e.Program.Name)) }
 	}
@@ -45,7 +45,7 @@ func advising(a slog.Attr, program string) slog.Attr {
 	switch a.Key {
 	case slog.MessageKey, "hint", "err", "warning", "what", "why":
 		said := textOf(a)
-		if renamed := terminal.Rename(said, program); renamed != said {
+		if renamed := terminal.ReplaceProgramName(said, program); renamed != said {
 			a.Value = slog.StringValue(renamed)
 		}
 	}
@@ -96,13 +96,13 @@ func inert(groups []string, a slog.Attr) slog.Attr {
 
 // TextLog reports whether the log is for people.
 func TextLog(w io.Writer, l configs.Log) bool {
-	return l.Format == "text" || l.Format == "auto" && terminal.Terminal(w)
+	return l.Format == "text" || l.Format == "auto" && terminal.IsTerminal(w)
 }
 
 // Colour follows no-color.org and leaves pipes alone.
 func Colour(w io.Writer, env []string) bool {
 	set := func(e string) bool { return len(e) > len("NO_COLOR=") && e[:len("NO_COLOR=")] == "NO_COLOR=" }
-	return terminal.Terminal(w) && !slices.ContainsFunc(env, set)
+	return terminal.IsTerminal(w) && !slices.ContainsFunc(env, set)
 }
 
 // traced adds the trace of the context to every line, so that a problem's trace_id finds its log.

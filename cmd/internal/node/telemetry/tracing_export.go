@@ -68,7 +68,7 @@ const shortestHidden = 8
 func headerHider(env []string) *strings.Replacer {
 	var pairs []string
 	for _, variable := range otlp("HEADERS") {
-		for entry := range strings.SplitSeq(program.Lookup(env, variable), ",") {
+		for entry := range strings.SplitSeq(program.Getenv(env, variable), ",") {
 			_, value, _ := strings.Cut(entry, "=")
 			value, _ = url.PathUnescape(value) // or it is not sent
 			for _, word := range slices.DeleteFunc(strings.Fields(value), func(w string) bool { return len(w) < shortestHidden }) {

@@ -25,7 +25,7 @@ func (v *variables) warn(format string, args ...any) {
 // first returns the first of some variables that has a value.
 func (v *variables) first(names ...string) (name, value string) {
 	for _, name := range names {
-		if value := strings.TrimSpace(program.Lookup(v.env, name)); value != "" {
+		if value := strings.TrimSpace(program.Getenv(v.env, name)); value != "" {
 			return name, value
 		}
 	}

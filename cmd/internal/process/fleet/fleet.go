@@ -143,7 +143,7 @@ func (f *Fleet) Close() error {
 func (f *Fleet) URL() string { return f.options.Settings.scheme + "://" + f.Nodes[0].Address("http") }
 
 // Edge is the node with the gateway, as a command finds it.
-func (f *Fleet) Edge() admin.Target {
+func (f *Fleet) Edge() admin.Client {
 	n, _ := f.Nodes[0].Target()
 	return n
 }

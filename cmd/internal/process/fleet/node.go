@@ -40,7 +40,7 @@ type Node struct {
 	process *nodeProcess
 	// addresses are those of the latest start, by the name of the port. The map is replaced, never changed.
 	addresses map[string]string
-	target    admin.Target
+	target    admin.Client
 }
 
 // nodeProcess is one run of a node.
@@ -73,7 +73,7 @@ func (n *Node) Start(ctx context.Context) error {
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
-		if p.ProcessState.ExitCode() != exit.Taken || attempt == starts {
+		if p.ProcessState.ExitCode() != exit.InUse || attempt == starts {
 			return exit.Errorf("", "node %s %s; its log ends with:\n%s", n.Name, how, n.logEnd())
 		}
 		n.fleet.mu.Lock()
@@ -155,9 +155,9 @@ func (n *Node) await(ctx context.Context, p *nodeProcess) string {
 func (n *Node) found(ctx context.Context, p *nodeProcess) bool {
 	f := n.fleet
 	recorded, _ := admin.RecordedNodes(f.options.Program, n.dataDir) // none after an error
-	at := slices.IndexFunc(recorded, func(t admin.Target) bool { return t.Name == n.Name && t.Pid == p.Process.Pid })
+	at := slices.IndexFunc(recorded, func(t admin.Client) bool { return t.Name == n.Name && t.Pid == p.Process.Pid })
 	var s admin.NodeStatus
-	if at < 0 || recorded[at].Look(ctx, "/status", &s) != nil || !s.Started() {
+	if at < 0 || recorded[at].Get(ctx, "/status", &s) != nil || !s.Started() {
 		return false
 	}
 	f.mu.Lock()
@@ -178,7 +178,7 @@ func (n *Node) logEnd() string {
 }
 
 // Target returns the node as a command finds it, and whether it has started and not ended since. A frozen node counts as ready.
-func (n *Node) Target() (t admin.Target, ready bool) {
+func (n *Node) Target() (t admin.Client, ready bool) {
 	n.fleet.mu.Lock()
 	defer n.fleet.mu.Unlock()
 	return n.target, n.process != nil && n.process.ready && !n.process.doomed

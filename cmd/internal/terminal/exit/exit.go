@@ -17,7 +17,7 @@ const (
 	Failed  = 1
 	Usage   = 64
 	Corrupt = 65
-	Taken   = 75
+	InUse   = 75
 	Config  = 78
 	// Unavailable and Interrupted are those of holon chaos, whose Failed means findings.
 	Unavailable = 69
@@ -61,7 +61,7 @@ func Explain(err error) (string, int) {
 	case isForeign:
 		code, next = Corrupt, "put the module's own file there, or use another data dir: --data-dir ./holon-data-2"
 	case isLocked:
-		code = Taken
+		code = InUse
 		next = "stop that process, or use another data dir: --data-dir ./holon-data-2"
 		if locked.Owner.Node != "" {
 			next = fmt.Sprintf("stop node %s, or use another data dir: --data-dir ./holon-data-2", locked.Owner.Node)

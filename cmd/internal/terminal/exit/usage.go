@@ -6,7 +6,7 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// Misuse returns the error for arguments that a command does not take.
-func Misuse(c *cobra.Command, text string) error {
+// UsageError returns the error for arguments that a command does not take.
+func UsageError(c *cobra.Command, text string) error {
 	return &Error{Code: Usage, Text: strings.TrimSpace(text), Next: c.CommandPath() + " --help"}
 }
