@@ -1,13 +1,18 @@
 package accounts
 
 import (
+	"cmp"
 	"fmt"
+	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
 	"holon/cmd/internal/cli/cmdutil"
 	"holon/cmd/internal/program"
+	"holon/cmd/internal/terminal"
 	"holon/modules/user"
+	"holon/transport/contract"
 )
 
 func NewUser(e program.Environment) *cobra.Command {
@@ -16,39 +21,36 @@ func NewUser(e program.Environment) *cobra.Command {
 		newSendReset(e), newVerifyEmail(e), newMailList(e))
 }
 
-func newPromote(e program.Environment) *cobra.Command {
-	t := cmdutil.NodeFinder{AnyNode: true}
+func newUserList(e program.Environment) *cobra.Command {
+	at := cmdutil.NodeFinder{AnyNode: true}
+	var output terminal.OutputFormat
+	var role string
 	c := &cobra.Command{
-		Use: "promote EMAIL", Short: "make the account with this email address an admin, from its next sign-in on",
-		Args: cobra.ExactArgs(1),
-		RunE: func(c *cobra.Command, args []string) error {
-			var u user.User
-			if err := t.Post(c, e, "/user/promote", user.PromoteRequest{Email: args[0]}, &u); err != nil {
-				return err
+		Use: "ls", Short: "list the accounts with their roles, the oldest first", Args: cobra.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error {
+			all, table := user.Page{Items: []user.User{}}, terminal.NewTable("ID", "EMAIL", "ROLES", "CREATED")
+			for r, more := (user.ListRequest{Limit: contract.MaxPageLimit}), true; more; more = r.Cursor != "" {
+				var page user.Page
+				if err := at.Post(c, e, "/user/list", r, &page); err != nil {
+					return err
+				}
+				for _, u := range page.Items {
+					if role == "" || slices.Contains(u.Roles, role) {
+						all.Items = append(all.Items, u)
+						table.Row(u.ID, u.Email, cmp.Or(strings.Join(u.Roles, ", "), terminal.Dash), terminal.Timestamp(u.CreatedAt))
+					}
+				}
+				r.Cursor = page.NextCursor
 			}
-			_, err := fmt.Fprintf(c.OutOrStdout(), "%s (%s) is an admin from the next sign-in on\n", u.Email, u.ID)
-			return err
+			if output == "json" {
+				return terminal.PrintJSON(c, all)
+			}
+			return table.Print(c.OutOrStdout())
 		},
 	}
-	t.AddFlags(c)
-	return c
-}
-
-func newDemote(e program.Environment) *cobra.Command {
-	t := cmdutil.NodeFinder{AnyNode: true}
-	c := &cobra.Command{
-		Use: "demote EMAIL", Short: "take the admin role from an account; it takes effect everywhere within 5 s",
-		Args: cobra.ExactArgs(1),
-		RunE: func(c *cobra.Command, args []string) error {
-			var u user.User
-			if err := t.Post(c, e, "/user/demote", user.DemoteRequest{Email: args[0]}, &u); err != nil {
-				return err
-			}
-			_, err := fmt.Fprintf(c.OutOrStdout(), "%s (%s) is no longer an admin; this takes effect everywhere within 5 s\n", u.Email, u.ID)
-			return err
-		},
-	}
-	t.AddFlags(c)
+	c.Flags().StringVar(&role, "role", "", "only the accounts with this role, such as admin")
+	at.AddFlags(c)
+	output.AddFlag(c)
 	return c
 }
 
@@ -68,6 +70,24 @@ func newRotateKeys(e program.Environment) *cobra.Command {
 				}
 			}
 			return nil
+		},
+	}
+	t.AddFlags(c)
+	return c
+}
+
+// addressCommand runs a verb on the account with an address. done is a format for that address and the account's id.
+func addressCommand(e program.Environment, verb, short, done string) *cobra.Command {
+	t := cmdutil.NodeFinder{AnyNode: true}
+	c := &cobra.Command{
+		Use: verb + " EMAIL", Short: short, Args: cobra.ExactArgs(1),
+		RunE: func(c *cobra.Command, args []string) error {
+			var u user.User
+			if err := t.Post(c, e, "/user/"+verb, user.AddressRequest{Email: args[0]}, &u); err != nil {
+				return err
+			}
+			_, err := fmt.Fprintf(c.OutOrStdout(), done, u.Email, u.ID)
+			return err
 		},
 	}
 	t.AddFlags(c)

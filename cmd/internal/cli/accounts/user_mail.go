@@ -21,24 +21,6 @@ func newVerifyEmail(e program.Environment) *cobra.Command {
 	return addressCommand(e, "verify", "mark the address of an account verified, and allow reset links to it", "%s (%s) is verified\n")
 }
 
-// addressCommand runs a verb on the account with an address. done is a format for that address and the account's id.
-func addressCommand(e program.Environment, verb, short, done string) *cobra.Command {
-	t := cmdutil.NodeFinder{AnyNode: true}
-	c := &cobra.Command{
-		Use: verb + " EMAIL", Short: short, Args: cobra.ExactArgs(1),
-		RunE: func(c *cobra.Command, args []string) error {
-			var u user.User
-			if err := t.Post(c, e, "/user/"+verb, user.AddressRequest{Email: args[0]}, &u); err != nil {
-				return err
-			}
-			_, err := fmt.Fprintf(c.OutOrStdout(), done, u.Email, u.ID)
-			return err
-		},
-	}
-	t.AddFlags(c)
-	return c
-}
-
 func newMailList(e program.Environment) *cobra.Command {
 	t := cmdutil.NodeFinder{AnyNode: true}
 	var output terminal.OutputFormat

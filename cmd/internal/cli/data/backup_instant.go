@@ -1,7 +1,6 @@
 package data
 
 import (
-	"cmp"
 	"fmt"
 	"io"
 	"maps"
@@ -13,10 +12,8 @@ import (
 
 	"holon/cmd/internal/admin"
 	"holon/cmd/internal/backup/continuous/archive"
-	"holon/cmd/internal/datadir"
 	"holon/cmd/internal/terminal"
 	"holon/modules/storage/backup"
-	"holon/transport/trust"
 )
 
 // instantFlag is --at. The zero time means the newest instant.
@@ -137,17 +134,4 @@ func writeChoice(w io.Writer, c *archive.Choice, asked time.Time) {
 	for _, file := range c.Skipped {
 		fmt.Fprintf(w, "other files made up for a damaged one; check the disk of the backup: %s\n", file)
 	}
-}
-
-// writeClusterAdvice warns that the restored node would not be in its cluster. A backup has no certificates.
-func writeClusterAdvice(w io.Writer, c *archive.Choice, m backup.Manifest, dataDir string) {
-	memo, _ := memoOf(c, m) // the restore has reported that
-	id, err := datadir.ClusterID{DataDir: dataDir}.Get()
-	if err != nil || memo.Cluster == "" || memo.Cluster == trust.SecretCluster || memo.Cluster == id {
-		return
-	}
-	fmt.Fprintf(w, "\nThe backup's node was in cluster %s, but data dir %s belongs to %s.\n", memo.Cluster, dataDir, cmp.Or(id, "none"))
-	fmt.Fprintln(w, "If it was the only node, or had joined over loopback without a token, start it with the name and the flags that it had.\n"+
-		"Otherwise do not start it yet: the nodes that still run would refuse it. The first node needs the copy of the\n"+
-		"cluster's key, and any other a new token or its bundle. See \"Bring a lost node back\" in the manual of the continuous backup.")
 }

@@ -8,32 +8,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"holon/cmd/internal/backup/continuous/archive"
-	"holon/cmd/internal/cli/cmdutil"
 	"holon/cmd/internal/program"
-	"holon/cmd/internal/settings"
 	"holon/cmd/internal/terminal"
-	"holon/cmd/internal/terminal/exit"
 	"holon/modules/storage/backup"
 )
-
-// readsBackup makes c a command that reads the backup that --from or backup.to names.
-func readsBackup(e program.Environment, c *cobra.Command, b *backupReader, run func() error) *cobra.Command {
-	c.Args = cobra.NoArgs
-	c.RunE = func(c *cobra.Command, _ []string) (err error) {
-		if b.s, err = settings.Load(c, e); err != nil {
-			return err
-		}
-		if b.from == "" && b.s.Config.Backup.To == "" {
-			return exit.UsageError(c, "backup.to is not set, so "+c.Name()+" needs --from ADDRESS")
-		}
-		b.c = c
-		defer b.close()
-		return run()
-	}
-	cmdutil.AddDataDirFlags(c)
-	c.Flags().StringVar(&b.from, "from", "", "address of a continuous backup, or folder of a backup (default backup.to)")
-	return c
-}
 
 // listedGeneration is a row of holon backup ls.
 type listedGeneration struct {

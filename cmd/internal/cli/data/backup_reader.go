@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"os"
 	"os/signal"
+	"path"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -21,6 +22,7 @@ import (
 	"holon/cmd/internal/backup/continuous/target"
 	"holon/cmd/internal/backup/ondemand"
 	"holon/cmd/internal/cli/cmdutil"
+	"holon/cmd/internal/program"
 	"holon/cmd/internal/settings"
 	"holon/cmd/internal/terminal"
 	"holon/cmd/internal/terminal/exit"
@@ -39,6 +41,25 @@ type backupReader struct {
 	opened []*target.Target
 }
 
+// readsBackup makes c a command that reads the backup that --from or backup.to names.
+func readsBackup(e program.Environment, c *cobra.Command, b *backupReader, run func() error) *cobra.Command {
+	c.Args = cobra.NoArgs
+	c.RunE = func(c *cobra.Command, _ []string) (err error) {
+		if b.s, err = settings.Load(c, e); err != nil {
+			return err
+		}
+		if b.from == "" && b.s.Config.Backup.To == "" {
+			return exit.UsageError(c, "backup.to is not set, so "+c.Name()+" needs --from ADDRESS")
+		}
+		b.c = c
+		defer b.close()
+		return run()
+	}
+	cmdutil.AddDataDirFlags(c)
+	c.Flags().StringVar(&b.from, "from", "", "address of a continuous backup, or folder of a backup (default backup.to)")
+	return c
+}
+
 func (b *backupReader) open(address string) (*target.Target, error) {
 	t, err := settings.BackupTarget(b.s, address)
 	if err == nil {
@@ -53,25 +74,150 @@ func (b *backupReader) close() {
 	}
 }
 
-var errInterrupted = exit.Errorf("", "the command was interrupted, and has removed its copy of the data")
+// isFolderBackup reports whether --from is to be read as the folder of holon backup. A folder that cannot be read counts as one.
+func (b *backupReader) isFolderBackup() bool {
+	if b.from == "" || strings.Contains(b.from, "://") || strings.HasPrefix(strings.ToLower(b.from), "s3:") {
+		return false
+	}
+	if !b.lacksManifest() {
+		return true
+	}
+	if abs, err := filepath.Abs(b.from); err == nil && (archive.IsGeneration(abs) || abs == b.s.Config.Backup.To) {
+		return false
+	}
+	for _, pattern := range []string{archive.GenerationFile, "*Z-*", "*/*Z-*"} {
+		found, _ := fs.Glob(os.DirFS(b.from), pattern) // the patterns are valid
+		if slices.ContainsFunc(found, func(name string) bool { return name == archive.GenerationFile || archive.IsGeneration(name) }) {
+			return false
+		}
+	}
+	return true
+}
 
-// tidily runs work that has a copy of the data to remove. Ctrl-C, SIGTERM and a closed terminal cancel its context, and a closed
-// pipe does not end the process.
-func tidily(ctx context.Context, work func(context.Context) error) error {
-	ctx, stop := cmdutil.UntilSignal(ctx)
-	defer stop()
-	if !signal.Ignored(syscall.SIGHUP) { // nohup ignores it
-		ctx, stop = signal.NotifyContext(ctx, syscall.SIGHUP)
-		defer stop()
+func (b *backupReader) lacksManifest() bool {
+	_, err := os.Stat(filepath.Join(b.from, "manifest.json"))
+	return b.from != "" && errors.Is(err, fs.ErrNotExist)
+}
+
+func (b *backupReader) refuseAt() error {
+	if b.at.IsZero() {
+		return nil
 	}
-	pipes := make(chan os.Signal, 1)
-	signal.Notify(pipes, syscall.SIGPIPE)
-	defer signal.Stop(pipes)
-	err := work(ctx)
-	if err != nil && ctx.Err() != nil && !isA[*storage.UnfinishedRestoreError](err) && !isA[*backup.PriorRestoreFinishedError](err) {
-		return errInterrupted
+	return exit.UsageError(b.c, "--at needs a continuous backup, and there is none in "+b.from)
+}
+
+// shelf is a continuous backup as a command has found it.
+type shelf struct {
+	*archive.Catalog
+	address string
+	// own are the generations that have the data of this data dir. They are known only without --from.
+	own []archive.ID
+	// others are the nodes whose backups were left out, because no --from names them.
+	others []string
+}
+
+// owns reports whether a history is that of the data dir.
+func (s *shelf) owns(h *archive.History) bool {
+	return slices.ContainsFunc(h.Generations, func(g *archive.Generation) bool { return slices.Contains(s.own, g.ID) })
+}
+
+// catalog lists the continuous backup.
+func (b *backupReader) catalog() (*shelf, error) {
+	t, err := b.open(b.from)
+	if err != nil {
+		return nil, err
 	}
-	return err
+	c, err := archive.Open(b.c.Context(), t, b.open)
+	if err != nil {
+		return nil, exit.Errorf("check the address and the settings backup.s3.*: holon config show", "%v", err)
+	}
+	s := &shelf{Catalog: c, address: t.String()}
+	if b.from == "" {
+		for _, module := range b.s.Program.Names() {
+			note, _ := archive.ReadNote(b.s.Config.Data.Dir, module) // without it the command knows less, and asks
+			if note.Generation != "" {
+				s.own = append(s.own, note.Generation)
+			} else {
+				s.own = append(s.own, note.Follows...)
+			}
+		}
+	}
+	return s, nil
+}
+
+// histories returns at least one history. Without --from, they are those of the node that the settings or the data dir name.
+func (b *backupReader) histories(only []string) (*shelf, []*archive.History, error) {
+	s, err := b.catalog()
+	if err != nil {
+		return nil, nil, err
+	}
+	var nodes []string
+	for _, id := range s.own {
+		nodes = append(nodes, id.Node())
+	}
+	if name := b.s.Config.Name; b.from == "" && len(nodes) == 0 && name != "" {
+		nodes = []string{name}
+	}
+	whose := ""
+	if slices.Sort(nodes); len(nodes) > 0 {
+		for _, g := range s.Generations {
+			if node := g.ID.Node(); !slices.Contains(nodes, node) && !slices.Contains(s.others, node) {
+				s.others = append(s.others, node)
+			}
+		}
+		s.KeepNodes(nodes...)
+		whose = " of node " + strings.Join(slices.Compact(nodes), " or ")
+	}
+	found, err := s.Histories(b.c.Context(), only)
+	list := "holon backup ls --from " + terminal.ShellQuote(s.address)
+	switch {
+	case err != nil || len(found) > 0:
+		return s, found, b.refused(err, nil, nil)
+	case len(s.Generations) > 0:
+		return nil, nil, exit.Errorf(list, "%s has no backup%s with %s", s.address, whose, strings.Join(only, " and "))
+	case len(s.Unfinished) > 0:
+		return nil, nil, exit.Errorf("if the node runs, wait: holon describe shows its backup", "%s has no backup%s yet: the first copy is not complete, or %s is missing in %s",
+			s.address, whose, archive.GenerationFile, s.Unfinished[len(s.Unfinished)-1])
+	}
+	return nil, nil, exit.Errorf("check the address: it is backup.to, with or without /NODE", "%s has no backup%s", s.address, whose)
+}
+
+// chooseForRestore returns the instant to restore, or nil for the folder of holon backup. It does not choose between histories.
+func (b *backupReader) chooseForRestore(only []string, replace bool) (*archive.Choice, error) {
+	if b.isFolderBackup() {
+		return nil, b.refuseAt()
+	}
+	s, found, err := b.histories(only)
+	switch {
+	case err != nil:
+		return nil, err
+	case len(found) > 1:
+		return nil, b.askWhich(fmt.Sprintf("%s has %d backups, and restore does not choose between them", s.address, len(found)), found)
+	case b.from == "" && replace && !s.owns(found[0]):
+		return nil, b.askWhich(fmt.Sprintf("the backup in %s is not of the data in %s, so --replace needs --from", s.address, b.s.Config.Data.Dir), found)
+	}
+	choice, err := b.choose(found[0])
+	if err != nil {
+		return nil, err
+	}
+	for _, module := range choice.Later {
+		node := choice.Generation.Left[module].To
+		if address := choice.BackupOf(node, module); address != "" && slices.Contains(only, module) {
+			return nil, exit.Errorf(b.retyped(address, b.at.Time), "%s was on node %s at that time, and this backup has only older data of it", module, node)
+		}
+	}
+	return choice, nil
+}
+
+func (b *backupReader) choose(h *archive.History) (*archive.Choice, error) {
+	choice, err := h.Choose(b.c.Context(), b.at.Time)
+	if err == nil && (choice.Newest || choice.Continued != "") && b.at.After(time.Now()) { // a typing error, or another time zone than was meant
+		err = h.OutOfRange(b.c.Context(), b.at.Time)
+	}
+	if left, ok := errors.AsType[*archive.LeftError](err); ok && b.at.IsZero() {
+		return left.Choice, nil // the node's move records can still be restored
+	}
+	return choice, b.refused(err, nil, nil)
 }
 
 // prove checks a backup in full, and calls use with the folder of its files. A continuous one is restored to a temporary folder.
@@ -100,55 +246,6 @@ func (b *backupReader) prove(choice *archive.Choice, use func(folder string, m b
 		}
 		return use(dir, m)
 	})
-}
-
-// feed sets where a restore gets its files, and has review see them before they are used. Named says that --only was given.
-func (b *backupReader) feed(p *backup.RestoreParams, named bool, review func(folder string, m backup.Manifest) error) (*archive.Choice, error) {
-	if left, ok := b.interrupted(p.Only); ok {
-		p.From, p.Only = left.From, left.Modules
-		p.Fetch = func(context.Context, string) (backup.Manifest, error) {
-			return backup.Manifest{}, errors.New("another command has finished the interrupted restore meanwhile")
-		}
-		return nil, nil
-	}
-	choice, err := b.chooseForRestore(p.Only, p.Replace)
-	if err != nil {
-		return nil, err
-	}
-	if choice == nil {
-		m, err := backup.Read(b.from)
-		if err != nil {
-			return nil, b.refused(err, nil, p.Only)
-		}
-		if p.Memo, err = encodeMemo(nil, m, named); err != nil {
-			return nil, b.refused(&backup.DamagedError{Dir: b.from, Err: err}, nil, p.Only)
-		}
-		return nil, review(b.from, m)
-	}
-	p.From, p.Only = choice.Generation.Address(), choice.Modules
-	p.Fetch = func(ctx context.Context, dir string) (backup.Manifest, error) {
-		m, err := choice.Fetch(ctx, dir, showProgress(b.c.ErrOrStderr()))
-		if err != nil {
-			return backup.Manifest{}, err
-		}
-		return m, review(dir, m)
-	}
-	if p.Memo, err = encodeMemo(choice, backup.Manifest{}, named); err != nil {
-		return nil, b.refused(&backup.DamagedError{Dir: p.From, Err: err}, choice, nil)
-	}
-	return choice, nil
-}
-
-// interrupted returns the plan of an unfinished restore from this continuous backup. Finishing it does not read the backup, which
-// may have moved on, or be away.
-func (b *backupReader) interrupted(only []string) (left storage.Swap, ok bool) {
-	plan, err := os.ReadFile(storage.SwapFile(b.s.Config.Data.Dir))
-	if err != nil || formats.Decode("", plan, storage.SwapFormat, &left) != nil || !archive.IsGeneration(left.From) {
-		return left, false // Restore reports what it cannot read
-	}
-	t, err := b.open(b.from)
-	return left, err == nil && strings.HasPrefix(left.From+"/", t.String()+"/") &&
-		(len(only) == 0 || slices.Equal(slices.Compact(slices.Sorted(slices.Values(only))), left.Modules))
 }
 
 // refused adds the command to type next. It returns nil for nil.
@@ -195,6 +292,18 @@ func (b *backupReader) refused(err error, choice *archive.Choice, only []string)
 	return err
 }
 
+// askWhich lists histories, each with the command that names it.
+func (b *backupReader) askWhich(why string, found []*archive.History) error {
+	next := "type the command of the one that you mean:"
+	for _, h := range found {
+		next += fmt.Sprintf("\n\n    %s\n      %s", b.summary(h), b.retyped(addressOf(h, found), b.at.Time))
+	}
+	if slices.ContainsFunc(found, func(h *archive.History) bool { return hasNamesake(h, found) }) {
+		next += "\n\n    " + namesakeAdvice
+	}
+	return exit.Errorf(next, "%s", why)
+}
+
 // retyped is the command as it was typed, with another address and time. It leaves out keys.
 func (b *backupReader) retyped(from string, at time.Time) string {
 	command := b.c.CommandPath() + " --from " + terminal.ShellQuote(from)
@@ -220,29 +329,69 @@ func (b *backupReader) retyped(from string, at time.Time) string {
 // shownAgain are the hidden flags that matter for reading a backup and are not secret.
 var shownAgain = []string{"backup-s3-endpoint", "backup-s3-region", "backup-s3-insecure", "ca-file"}
 
-// isFolderBackup reports whether --from is to be read as the folder of holon backup. A folder that cannot be read counts as one.
-func (b *backupReader) isFolderBackup() bool {
-	if b.from == "" || strings.Contains(b.from, "://") || strings.HasPrefix(strings.ToLower(b.from), "s3:") {
-		return false
+// summary has what tells one history from another.
+func (b *backupReader) summary(h *archive.History) string {
+	head := h.Head()
+	span, err := head.Span(b.c.Context())
+	var first time.Time
+	if err == nil {
+		first, _, err = h.Range(b.c.Context())
 	}
-	if !b.lacksManifest() {
-		return true
+	what := fmt.Sprintf("node %s with %s", head.ID.Node(), modulesIn(head, h.Left(head)))
+	switch {
+	case err != nil:
+		return fmt.Sprintf("%s: %v", what, err)
+	case span.Empty():
+		return what + ": files are missing"
 	}
-	if abs, err := filepath.Abs(b.from); err == nil && (archive.IsGeneration(abs) || abs == b.s.Config.Backup.To) {
-		return false
-	}
-	for _, pattern := range []string{archive.GenerationFile, "*Z-*", "*/*Z-*"} {
-		found, _ := fs.Glob(os.DirFS(b.from), pattern) // the patterns are valid
-		if slices.ContainsFunc(found, func(name string) bool { return name == archive.GenerationFile || archive.IsGeneration(name) }) {
-			return false
-		}
-	}
-	return true
+	return fmt.Sprintf("%s: %s, from %s to %s (%s ago)", what, terminal.FormatBytes(span.Bytes), terminal.Timestamp(first), terminal.Timestamp(span.Last.At), terminal.Ago(span.Last.At, time.Now()))
 }
 
-func (b *backupReader) lacksManifest() bool {
-	_, err := os.Stat(filepath.Join(b.from, "manifest.json"))
-	return b.from != "" && errors.Is(err, fs.ErrNotExist)
+const namesakeAdvice = "A node that starts on an empty disk begins a backup of its own, under the same name. After a loss you want the one that ends at the loss,\n" +
+	"    which is older and larger as a rule. holon never deletes the other: delete its generations yourself when you are sure."
+
+func hasNamesake(h *archive.History, all []*archive.History) bool {
+	return slices.ContainsFunc(all, func(other *archive.History) bool { return other != h && other.Head().ID.Node() == h.Head().ID.Node() })
+}
+
+// addressOf returns the shortest --from that names only this history.
+func addressOf(h *archive.History, all []*archive.History) string {
+	address := h.Head().Address()
+	if hasNamesake(h, all) || !strings.HasSuffix(address, string(h.Head().ID)) {
+		return address
+	}
+	return strings.TrimSuffix(address, "/"+path.Base(address))
+}
+
+func modulesIn(g *archive.Generation, left map[string]archive.Left) string {
+	names := g.Modules()
+	for i, module := range names {
+		if l, ok := left[module]; ok {
+			names[i] += " (moved to " + l.To + ")"
+		}
+	}
+	return strings.Join(names, ", ")
+}
+
+var errInterrupted = exit.Errorf("", "the command was interrupted, and has removed its copy of the data")
+
+// tidily runs work that has a copy of the data to remove. Ctrl-C, SIGTERM and a closed terminal cancel its context, and a closed
+// pipe does not end the process.
+func tidily(ctx context.Context, work func(context.Context) error) error {
+	ctx, stop := cmdutil.UntilSignal(ctx)
+	defer stop()
+	if !signal.Ignored(syscall.SIGHUP) { // nohup ignores it
+		ctx, stop = signal.NotifyContext(ctx, syscall.SIGHUP)
+		defer stop()
+	}
+	pipes := make(chan os.Signal, 1)
+	signal.Notify(pipes, syscall.SIGPIPE)
+	defer signal.Stop(pipes)
+	err := work(ctx)
+	if err != nil && ctx.Err() != nil && !isA[*storage.UnfinishedRestoreError](err) && !isA[*backup.PriorRestoreFinishedError](err) {
+		return errInterrupted
+	}
+	return err
 }
 
 // progressFrom is the size of a download from which its progress is shown.
@@ -261,4 +410,9 @@ func showProgress(w io.Writer) archive.Progress {
 			fmt.Fprintf(w, "read all %s; checking the databases\n", terminal.FormatBytes(total))
 		}
 	}
+}
+
+func isA[E error](err error) bool {
+	_, ok := errors.AsType[E](err)
+	return ok
 }

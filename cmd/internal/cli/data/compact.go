@@ -1,12 +1,6 @@
 package data
 
 import (
-	"context"
-	"errors"
-	"os"
-	"slices"
-	"strings"
-
 	"github.com/spf13/cobra"
 
 	"holon/cmd/internal/backup/ondemand"
@@ -64,43 +58,4 @@ func NewCompact(e program.Environment) *cobra.Command {
 	c.Flags().StringSliceVar(&only, "only", nil, "compact only these modules")
 	output.AddFlag(c)
 	return c
-}
-
-// storedIn returns the modules that have data in a data dir, or those of them that are asked for. verb is the command that asks.
-func storedIn(ctx context.Context, dir string, only []string, verb string) ([]string, error) {
-	entries, err := os.ReadDir(dir)
-	if err != nil {
-		return nil, exit.Errorf("name the folder that has the data with --data-dir", "look for data: %v", err)
-	}
-	var stored []string
-	for _, e := range entries {
-		if module, ok := strings.CutSuffix(e.Name(), storage.FileOf("")); ok && storage.IsModule(module) && !isCopy(ctx, dir, module) {
-			stored = append(stored, module)
-		}
-	}
-	if err := refuseMoved(dir, only); err != nil {
-		return nil, err
-	}
-	if len(stored) == 0 {
-		return nil, exit.Errorf("name the folder that has the data with --data-dir", "no module has data in %s", dir)
-	}
-	for _, module := range only {
-		if !slices.Contains(stored, module) {
-			return nil, exit.Errorf(verb+" --only "+strings.Join(stored, ","), "module %q has no data in %s", module, dir)
-		}
-	}
-	if len(only) > 0 {
-		return only, nil
-	}
-	return stored, nil
-}
-
-// isCopy reports whether a file with a dash in its name, such as order-old.db, holds something other than a module of that name.
-func isCopy(ctx context.Context, dir, name string) bool {
-	if !strings.Contains(name, "-") {
-		return false
-	}
-	err := storage.Peek(ctx, dir, name, func(context.Context, storage.DBTX) error { return nil })
-	_, foreign := errors.AsType[*storage.ForeignError](err)
-	return foreign
 }

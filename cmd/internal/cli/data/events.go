@@ -1,10 +1,20 @@
 package data
 
 import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"time"
+
+	"github.com/google/uuid"
 	"github.com/spf13/cobra"
 
+	"holon/cmd/internal/admin"
 	"holon/cmd/internal/cli/cmdutil"
 	"holon/cmd/internal/program"
+	"holon/transport/events"
 )
 
 func NewEvents(e program.Environment) *cobra.Command {
@@ -15,4 +25,149 @@ func NewEvents(e program.Environment) *cobra.Command {
 		Example: "  holon events ls --state parked              what is stuck, and why\n" +
 			"  holon events retry --subscriber user.orders once the cause is gone",
 	}, newEventsList(e), newEventsShow(e), newEventsTail(e), newEventsDue(e), newEventsRetry(e), newEventsReplay(e), newEventsDrop(e))
+}
+
+// filterHelp says what each field of a selection does as a flag.
+var filterHelp = []struct{ name, help string }{
+	{"id", "only the event with this id"},
+	{"topic", "only events of this topic, such as order.created"},
+	{"key", "only events with this key: the id of an order or a user"},
+	{"subscriber", "only deliveries to this subscriber, such as user.orders or outlet.NAME"},
+	{"state", "only deliveries that are waiting, retrying, parked or delivered"},
+	{"since", "only events from this time on: RFC 3339, or an age such as 90s, 2h or 3d"},
+	{"until", "only events before this time, given in the same way"},
+}
+
+// addSelection makes flags of the fields with these names.
+func addSelection(s *admin.Selection, c *cobra.Command, e program.Environment, t *cmdutil.NodeFinder, names ...string) {
+	fields := s.Fields()
+	for _, f := range filterHelp {
+		for _, name := range names {
+			if f.name == name {
+				c.Flags().Var(&filterFlag{into: fields[name], check: filterChecks[name]}, name, f.help)
+			}
+		}
+	}
+	complete(c, "state", states())
+	complete(c, "topic", topicNames(e.Program))
+	if c.Flags().Lookup("subscriber") != nil {
+		_ = c.RegisterFlagCompletionFunc("subscriber", func(c *cobra.Command, _ []string, _ string) ([]string, cobra.ShellCompDirective) { // the flag is there
+			return subscriberNames(c, e, t), cobra.ShellCompDirectiveNoFileComp
+		})
+	}
+}
+
+// filterFlag is a field of a selection on the command line.
+type filterFlag struct {
+	into  *string
+	check func(string) error
+}
+
+func (f *filterFlag) Set(text string) error {
+	if text == "" {
+		return errors.New("the value is empty")
+	}
+	if f.check != nil {
+		if err := f.check(text); err != nil {
+			return err
+		}
+	}
+	*f.into = text
+	return nil
+}
+
+func (f *filterFlag) String() string {
+	if f.into == nil {
+		return ""
+	}
+	return *f.into
+}
+
+// Type is the word that help shows for the value.
+func (f *filterFlag) Type() string { return "string" }
+
+// filterChecks find slips before a node is asked. Of names only the node knows which there are.
+var filterChecks = map[string]func(string) error{
+	"id":    checkID,
+	"since": checkMoment,
+	"until": checkMoment,
+}
+
+func checkID(text string) error {
+	if id, err := uuid.Parse(text); err != nil || id.String() != text {
+		return fmt.Errorf("%.64q is not the ID of an event", text)
+	}
+	return nil
+}
+
+func checkMoment(text string) error {
+	_, err := admin.Moment(text, time.Now())
+	return err
+}
+
+// complete has the shell complete a flag's value, where the command has the flag.
+func complete(c *cobra.Command, flag string, values []string) {
+	if c.Flags().Lookup(flag) != nil {
+		_ = c.RegisterFlagCompletionFunc(flag, cobra.FixedCompletions(values, cobra.ShellCompDirectiveNoFileComp)) // the flag is there
+	}
+}
+
+func states() []string {
+	var out []string
+	for _, s := range events.States() {
+		out = append(out, string(s))
+	}
+	return out
+}
+
+func topicNames(p program.Program) []string {
+	var out []string
+	for _, m := range p.Modules {
+		for _, t := range m.Contract.Topics {
+			out = append(out, t.Info().Name)
+		}
+	}
+	return out
+}
+
+// namesTimeout is how long a completion waits for the nodes.
+const namesTimeout = 2 * time.Second
+
+// subscriberNames returns the program's subscribers, and those of the running nodes if one answers, such as outlets. They are sorted.
+func subscriberNames(c *cobra.Command, e program.Environment, t *cmdutil.NodeFinder) []string {
+	var out []string
+	for _, m := range e.Program.Modules {
+		for _, s := range m.Subscribers {
+			out = append(out, s.Name)
+		}
+	}
+	whole := c.Context()
+	ctx, cancel := context.WithTimeout(whole, namesTimeout)
+	defer cancel()
+	c.SetContext(ctx)
+	defer c.SetContext(whole)
+	e.Err = io.Discard // a warning would land in the middle of the command line
+	var l admin.EventList
+	if _, err := t.Get(c, e, "/events/cluster?limit=1", &l); err == nil {
+		for _, b := range l.Backlog {
+			out = append(out, b.Subscriber)
+		}
+	}
+	slices.Sort(out)
+	return slices.Compact(out)
+}
+
+// eventIDs takes arguments that are ids of events, as many as count says.
+func eventIDs(count cobra.PositionalArgs) cobra.PositionalArgs {
+	return func(c *cobra.Command, args []string) error {
+		if err := count(c, args); err != nil {
+			return err
+		}
+		for _, id := range args {
+			if err := checkID(id); err != nil {
+				return err
+			}
+		}
+		return nil
+	}
 }

@@ -72,21 +72,6 @@ func findEventHolder(c *cobra.Command, e program.Environment, t *cmdutil.NodeFin
 	return n, nil
 }
 
-// eventIDs takes arguments that are ids of events, as many as count says.
-func eventIDs(count cobra.PositionalArgs) cobra.PositionalArgs {
-	return func(c *cobra.Command, args []string) error {
-		if err := count(c, args); err != nil {
-			return err
-		}
-		for _, id := range args {
-			if err := checkID(id); err != nil {
-				return err
-			}
-		}
-		return nil
-	}
-}
-
 // inletCause begins the cause of an event that an inlet has announced. The rest names the inlet and the message.
 const inletCause = "inlet "
 

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -16,6 +17,7 @@ import (
 	"holon/cmd/internal/admin"
 	"holon/cmd/internal/backup/continuous/archive"
 	"holon/cmd/internal/cli/cmdutil"
+	"holon/cmd/internal/datadir/moves"
 	"holon/cmd/internal/node/telemetry"
 	"holon/cmd/internal/program"
 	"holon/cmd/internal/settings"
@@ -25,6 +27,7 @@ import (
 	"holon/modules/storage"
 	"holon/modules/storage/backup"
 	"holon/modules/storage/eventlog"
+	"holon/transport/formats"
 )
 
 // restoring is a restore as it was typed.
@@ -133,24 +136,6 @@ func (r *restoring) report(c *cobra.Command, s *settings.Settings, choice *archi
 	return nil
 }
 
-// modules are those that are restored.
-func (r *restoring) modules(m backup.Manifest) []string {
-	if len(r.only) > 0 {
-		return r.only
-	}
-	return m.Modules()
-}
-
-// known refuses --only with modules that the backup does not have.
-func (r *restoring) known(m backup.Manifest) error {
-	for _, name := range r.only {
-		if !slices.Contains(m.Modules(), name) {
-			return exit.Errorf("--only "+strings.Join(m.Modules(), ","), "backup %s has no module %q", r.from, name)
-		}
-	}
-	return nil
-}
-
 func (r *restoring) do(c *cobra.Command, s *settings.Settings, reader *backupReader, log *slog.Logger) error {
 	dir, now := s.Config.Data.Dir, time.Now()
 	var ahead []subscriberAhead
@@ -211,6 +196,55 @@ func (r *restoring) do(c *cobra.Command, s *settings.Settings, reader *backupRea
 	return nil
 }
 
+// feed sets where a restore gets its files, and has review see them before they are used. Named says that --only was given.
+func (b *backupReader) feed(p *backup.RestoreParams, named bool, review func(folder string, m backup.Manifest) error) (*archive.Choice, error) {
+	if left, ok := b.interrupted(p.Only); ok {
+		p.From, p.Only = left.From, left.Modules
+		p.Fetch = func(context.Context, string) (backup.Manifest, error) {
+			return backup.Manifest{}, errors.New("another command has finished the interrupted restore meanwhile")
+		}
+		return nil, nil
+	}
+	choice, err := b.chooseForRestore(p.Only, p.Replace)
+	if err != nil {
+		return nil, err
+	}
+	if choice == nil {
+		m, err := backup.Read(b.from)
+		if err != nil {
+			return nil, b.refused(err, nil, p.Only)
+		}
+		if p.Memo, err = encodeMemo(nil, m, named); err != nil {
+			return nil, b.refused(&backup.DamagedError{Dir: b.from, Err: err}, nil, p.Only)
+		}
+		return nil, review(b.from, m)
+	}
+	p.From, p.Only = choice.Generation.Address(), choice.Modules
+	p.Fetch = func(ctx context.Context, dir string) (backup.Manifest, error) {
+		m, err := choice.Fetch(ctx, dir, showProgress(b.c.ErrOrStderr()))
+		if err != nil {
+			return backup.Manifest{}, err
+		}
+		return m, review(dir, m)
+	}
+	if p.Memo, err = encodeMemo(choice, backup.Manifest{}, named); err != nil {
+		return nil, b.refused(&backup.DamagedError{Dir: p.From, Err: err}, choice, nil)
+	}
+	return choice, nil
+}
+
+// interrupted returns the plan of an unfinished restore from this continuous backup. Finishing it does not read the backup, which
+// may have moved on, or be away.
+func (b *backupReader) interrupted(only []string) (left storage.Swap, ok bool) {
+	plan, err := os.ReadFile(storage.SwapFile(b.s.Config.Data.Dir))
+	if err != nil || formats.Decode("", plan, storage.SwapFormat, &left) != nil || !archive.IsGeneration(left.From) {
+		return left, false // Restore reports what it cannot read
+	}
+	t, err := b.open(b.from)
+	return left, err == nil && strings.HasPrefix(left.From+"/", t.String()+"/") &&
+		(len(only) == 0 || slices.Equal(slices.Compact(slices.Sorted(slices.Values(only))), left.Modules))
+}
+
 // recordsOnly restores a node whose modules have all moved away. Without its move records it would start them with empty stores.
 func (r *restoring) recordsOnly(c *cobra.Command, p backup.RestoreParams, choice *archive.Choice) error {
 	if !r.dryRun {
@@ -231,9 +265,54 @@ func (r *restoring) recordsOnly(c *cobra.Command, p backup.RestoreParams, choice
 	return nil
 }
 
-func isA[E error](err error) bool {
-	_, ok := errors.AsType[E](err)
-	return ok
+// modules are those that are restored.
+func (r *restoring) modules(m backup.Manifest) []string {
+	if len(r.only) > 0 {
+		return r.only
+	}
+	return m.Modules()
+}
+
+// known refuses --only with modules that the backup does not have.
+func (r *restoring) known(m backup.Manifest) error {
+	for _, name := range r.only {
+		if !slices.Contains(m.Modules(), name) {
+			return exit.Errorf("--only "+strings.Join(m.Modules(), ","), "backup %s has no module %q", r.from, name)
+		}
+	}
+	return nil
+}
+
+// withoutMovedSince returns the modules of a backup folder without those that have left a data dir since it was taken, and says so. It
+// returns nil if none has left, or all.
+func withoutMovedSince(c *cobra.Command, dir, from string) []string {
+	// The restore reports both errors.
+	m, _ := backup.Read(from)
+	records, _ := moves.Read(dir)
+	var lines string
+	staying := slices.DeleteFunc(m.Modules(), func(module string) bool {
+		r, away := records.Away(module)
+		if away = away && r.At.After(m.TakenAt); away {
+			lines += fmt.Sprintf("%s: %s, after this backup, and is left out. --only %s takes the older data\n", c.Root().Name(), r.Departure(), module)
+		}
+		return away
+	})
+	if lines == "" || len(staying) == 0 {
+		return nil
+	}
+	fmt.Fprint(c.ErrOrStderr(), lines)
+	return staying
+}
+
+// warnOfMoved warns of a restore that brings back modules which have left a data dir. Their other node may have newer data.
+func warnOfMoved(c *cobra.Command, dir string, restored []string) {
+	records, _ := moves.Read(dir) // the restore reports that
+	for _, module := range restored {
+		if r, away := records.Away(module); away {
+			fmt.Fprintf(c.ErrOrStderr(), "%s: warning: %s. To replace the data there with the restored %s, stop node %s before you start this one.\n"+
+				"  If %[3]s is to stay there, leave it out: with --only now, or with -m at the start\n", c.Root().Name(), r.Departure(), module, r.To)
+		}
+	}
 }
 
 func writeRestored(w io.Writer, done backup.RestoreResult, from string, choice *archive.Choice, asked time.Time, dir string) error {

@@ -1,50 +1,317 @@
 package data
 
 import (
+	"context"
+	"encoding/json"
+	"errors"
+	"os"
+	"os/signal"
+	"path/filepath"
+	"regexp"
+	"slices"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
-	"holon/cmd/internal/admin"
+	"holon/cmd/internal/backup/continuous/archive"
+	"holon/cmd/internal/backup/continuous/archive/archivetest"
+	"holon/cmd/internal/backup/continuous/target/targettest"
+	"holon/cmd/internal/datadir/moves"
+	"holon/cmd/internal/program"
+	"holon/cmd/internal/terminal"
+	"holon/cmd/internal/terminal/exit"
+	"holon/modules"
+	"holon/modules/modulestest/testenv"
+	"holon/modules/storage"
+	"holon/modules/storage/backup"
 )
 
-func TestParseInstant(t *testing.T) {
+// restorer types commands for one data dir.
+type restorer struct {
+	t   *testing.T
+	dir string
+	env []string
+}
+
+func newRestorer(t *testing.T, env ...string) restorer {
+	t.Helper()
+	return restorer{t: t, dir: filepath.Join(t.TempDir(), "data"), env: env}
+}
+
+// enter expects an exit code, and returns all that was printed.
+func (r restorer) enter(code int, line string) string {
+	r.t.Helper()
+	var out strings.Builder
+	args := append(strings.Fields(strings.TrimPrefix(line, "holon ")), "--config", "none", "--data-dir", r.dir)
+	require.Equal(r.t, code, runCommand(r.t.Context(), args, program.Environment{Program: tested, Out: &out, Err: &out, Env: r.env}), "%s\n%s", line, &out)
+	return out.String()
+}
+
+func (r restorer) rows(module string) int { return archivetest.Rows(r.t, r.dir, module) }
+
+var advisedCommand = regexp.MustCompile(`(?m)holon restore --from .*?(   \(|$)`)
+
+// advised returns the restore commands in an error.
+func advised(printed string) (commands []string) {
+	for _, c := range advisedCommand.FindAllString(printed, -1) {
+		commands = append(commands, strings.TrimSuffix(c, "   ("))
+	}
+	return commands
+}
+
+var anHourAgo = time.Now().Add(-time.Hour).Truncate(time.Second)
+
+func shopStores(t *testing.T) []*archivetest.Store {
+	t.Helper()
+	return []*archivetest.Store{archivetest.NewStore(t, "user"), archivetest.NewStore(t, "order")}
+}
+
+func TestRestoreToAnInstant(t *testing.T) {
+	testenv.SkipIfShort(t)
+	testenv.SkipIfRace(t)
 	t.Parallel()
-	now := time.Date(2026, 12, 26, 18, 0, 5, 0, time.FixedZone("CET", 3600))
-	for typed, ago := range map[string]time.Duration{
-		"2026-12-26 17:00:05": time.Hour, "2026-12-26T17:00:05": time.Hour, "2026-12-26 17:00:04.5": time.Hour + 500*time.Millisecond, "2026-12-26 18:00": 5 * time.Second,
-		"2026-12-26T17:00:05Z": 0, "2026-12-26 17:00:05+01:00": time.Hour, "90s": 90 * time.Second, "2d": 48 * time.Hour,
-	} {
-		at, err := parseInstant(typed, now)
+	root := targettest.Folder(t)
+	w := archivetest.Begin(t, root, "shop", anHourAgo, nil, shopStores(t)...)
+	w.Rounds(4)
+	r, from := newRestorer(t, "HOLON_BACKUP_TO="+root.String()), "restore --from "+root.String()
+
+	require.Contains(t, r.enter(exit.OK, from+" --dry-run"), "the instant is "+terminal.Timestamp(w.At(5))+", the newest that all modules have")
+	require.NoDirExists(t, r.dir)
+	for _, outside := range []string{"2h", terminal.Timestamp(time.Now().Add(time.Hour))} {
+		require.Contains(t, r.enter(exit.Failed, from+" --at "+outside), "it reaches from "+terminal.Timestamp(w.At(1))+" to "+terminal.Timestamp(w.At(5)))
+	}
+	require.Contains(t, r.enter(exit.Usage, from+" --at yesterday"), "is not a time")
+	require.Contains(t, r.enter(exit.Failed, from+" --only payment"), "has no backup with payment")
+	require.Contains(t, r.enter(exit.Failed, "restore --replace"), "--replace needs --from", "the data dir is not known to be of that node")
+
+	require.Contains(t, r.enter(exit.OK, "restore --at 1m"), "the backup has no change between then and")
+	require.Equal(t, []int{4, 4}, []int{r.rows("user"), r.rows("order")})
+	require.NoDirExists(t, storage.RestoreDir(r.dir))
+	note, err := archive.ReadNote(r.dir, "user")
+	require.NoError(t, err)
+	known, err := storage.RecordedStoreID(r.dir, "user")
+	require.NoError(t, err)
+	require.Equal(t, archive.Note{Mark: note.Mark, StoreID: known, Follows: []archive.ID{w.ID}}, note)
+	require.NotEqual(t, w.Stores["user"], known, "restored data is a new store")
+
+	refused := r.enter(exit.Failed, from+" --only order --at "+terminal.Timestamp(w.At(3).Add(time.Millisecond)))
+	require.Contains(t, refused, "already holds data")
+	require.Contains(t, r.enter(exit.OK, advised(refused)[0]), "The data of user is from another time")
+	require.Equal(t, []int{4, 2}, []int{r.rows("user"), r.rows("order")})
+
+	var done struct {
+		Replaced   string
+		Continuous chosen
+	}
+	require.NoError(t, json.Unmarshal([]byte(r.enter(exit.OK, "restore --replace -o json --at "+terminal.Timestamp(w.At(2)))), &done))
+	require.Equal(t, archive.Instant{TXID: 2, At: w.At(2).UTC()}, done.Continuous.Instant)
+	require.Equal(t, []int{1, 1, 4}, []int{r.rows("user"), r.rows("order"), archivetest.Rows(t, done.Replaced, "user")})
+
+	require.NoError(t, os.Truncate(w.Path("order", 0, 4, 4), 150))
+	refused = r.enter(exit.Corrupt, from+" --replace")
+	require.Contains(t, refused, "of module order at level 0")
+	require.Equal(t, 1, r.rows("user"), "nothing has changed")
+	r.enter(exit.OK, advised(refused)[0])
+	require.Equal(t, []int{2, 2}, []int{r.rows("user"), r.rows("order")})
+}
+
+func TestRestoreDoesNotGuess(t *testing.T) {
+	testenv.SkipIfShort(t)
+	testenv.SkipIfRace(t)
+	t.Parallel()
+	root := targettest.Folder(t)
+	for i, node := range []string{"b", "shop", "shop"} {
+		archivetest.Begin(t, root, node, anHourAgo.Add(time.Duration(i)*time.Minute), nil, archivetest.NewStore(t, "user")).Rounds(3 - i)
+	}
+	r := newRestorer(t)
+	refused := r.enter(exit.Failed, "restore --replace --from "+root.String())
+	require.Contains(t, refused, "A node that starts on an empty disk")
+	require.Len(t, advised(refused), 3, refused)
+	for i, command := range advised(refused) {
+		r.enter(exit.OK, command)
+		require.Equal(t, 3-i, r.rows("user"))
+	}
+	require.Len(t, advised(r.enter(exit.Failed, "restore --from "+root.Sub("shop").String())), 2)
+	require.Len(t, advised(r.enter(exit.OK, "backup ls --from "+root.String())), 3)
+	require.Equal(t, 3, strings.Count(r.enter(exit.OK, "backup verify --from "+root.String()), " is good"))
+
+	named := newRestorer(t, "HOLON_BACKUP_TO="+root.String(), "HOLON_NAME=b")
+	named.enter(exit.OK, "restore")
+	require.Equal(t, 3, named.rows("user"))
+	named.env = named.env[:1]
+	proof := named.enter(exit.OK, "backup verify")
+	require.Equal(t, 1, strings.Count(proof, " is good"), "only that of the data dir")
+	require.Contains(t, proof, "not proved: the backups of other nodes (shop)\n  → to prove all, add --from "+root.String())
+	require.Contains(t, newRestorer(t, named.env[0], "HOLON_NAME=c").enter(exit.Failed, "restore"), "has no backup of node c")
+}
+
+func TestRestoreKnowsWhatHasMoved(t *testing.T) {
+	testenv.SkipIfShort(t)
+	testenv.SkipIfRace(t)
+	t.Parallel()
+	for _, kind := range []moves.Kind{moves.Copy, moves.Lock, "unrecorded"} {
+		root := targettest.Folder(t)
+		w := archivetest.Begin(t, root, "a", anHourAgo, nil, shopStores(t)...)
+		self := moves.Node{Name: "a", Flags: []string{"order", "user"}}
+		records := moves.Records{{ID: "m1", Module: "registry", To: "a", Kind: moves.NoFiles, State: moves.Taken, Node: self, At: w.At(1)}}
+		if kind != "unrecorded" {
+			records = append(records, moves.Record{ID: "m2", Module: "order", To: "b", StoreID: w.Stores["order"], Kind: kind, State: moves.Given, Node: self, At: w.At(1)})
+		}
+		saved, err := json.Marshal(records)
 		require.NoError(t, err)
-		require.Equal(t, ago, now.Sub(at), typed)
-	}
-	for _, typed := range []string{"", "17:00", "2026-12-26", "-1h", "0001-01-01T00:00:00Z"} {
-		_, err := parseInstant(typed, now)
-		require.ErrorContains(t, err, "is not a time", typed)
+		require.NoError(t, errors.Join(w.MarkLeft(t.Context(), "order", "b", w.At(1)), w.RecordMoves(t.Context(), saved, nil, w.At(1))))
+		r := newRestorer(t)
+		placed := func() []string {
+			records, err := moves.Read(r.dir)
+			require.NoError(t, err)
+			return records.Place(self, tested.Names()).Placed
+		}
+
+		require.Contains(t, r.enter(exit.OK, "restore --from "+root.String()), "not in it: order, which has moved to node b. That node has NO backup")
+		require.Equal(t, []string{"registry", "user"}, placed(), kind)
+
+		from := root.String() + " --only order"
+		if kind == moves.Lock { // the other kind of backup
+			other := newRestorer(t)
+			other.enter(exit.OK, "restore --from "+from)
+			from = filepath.Join(t.TempDir(), "order")
+			other.enter(exit.OK, "backup --stopped --to "+from)
+		}
+		r.enter(exit.OK, "restore --from "+from)
+		require.Equal(t, []string{"order", "registry", "user"}, placed(), kind)
 	}
 }
 
-func TestProgressOfALargeRestore(t *testing.T) {
+func TestRestoreOfANodeWhoseModulesHaveAllLeft(t *testing.T) {
+	testenv.SkipIfShort(t)
 	t.Parallel()
-	var out strings.Builder
-	showProgress(&out)(1, progressFrom-1)
-	require.Empty(t, out.String())
-	show := showProgress(&out)
-	for done := range int64(1025) {
-		show(done<<20, 1<<30)
-	}
-	require.Equal(t, 11, strings.Count(out.String(), "\n"))
-	require.Contains(t, out.String(), "reading the backup: 90 % of 1 GiB\nread all 1 GiB")
+	root := targettest.Folder(t)
+	w := archivetest.Begin(t, root, "a", anHourAgo, nil, archivetest.NewStore(t, "order"))
+	require.NoError(t, w.MarkLeft(t.Context(), "order", "b", w.At(1)))
+	r := newRestorer(t)
+	require.Contains(t, r.enter(exit.Failed, "backup verify --from "+root.String()), "all modules have left node a")
+	require.Contains(t, r.enter(exit.OK, "restore --dry-run --from "+root.String()), "nothing has changed")
+	require.NoFileExists(t, filepath.Join(r.dir, moves.File))
+	require.Contains(t, r.enter(exit.OK, "restore --from "+root.String()), "not in it: order, which has moved to node b")
+	records, err := moves.Read(r.dir)
+	require.NoError(t, err)
+	require.Equal(t, []string{"gateway"}, records.Place(moves.Node{Name: "a", Flags: []string{"gateway", "order"}}, tested.Names()).Placed)
 }
 
-func TestRestoreWarnsOfBrokers(t *testing.T) {
+// TestRestoreOfAFolderNamesItsCluster holds that the operator is warned before the node begins a second cluster with the old data.
+func TestRestoreOfAFolderNamesItsCluster(t *testing.T) {
+	testenv.SkipIfShort(t)
 	t.Parallel()
+	root, to := targettest.Folder(t), filepath.Join(t.TempDir(), "backup")
+	archivetest.Begin(t, root, "a", anHourAgo, nil, archivetest.NewStore(t, "order"))
+	lost := newRestorer(t)
+	lost.enter(exit.OK, "restore --from "+root.String())
+	require.NoError(t, os.WriteFile(filepath.Join(lost.dir, "cluster.id"), []byte("c0ffee\n"), 0o600))
+	lost.enter(exit.OK, "backup --stopped --to "+to)
+	require.Contains(t, newRestorer(t).enter(exit.OK, "restore --from "+to), "was in cluster c0ffee")
+	require.NotContains(t, lost.enter(exit.OK, "restore --replace --from "+to), "was in cluster")
+}
+
+// TestRestoreIsFinishedWithoutTheBackup interrupts a restore at its last step.
+func TestRestoreIsFinishedWithoutTheBackup(t *testing.T) {
+	testenv.SkipIfShort(t)
+	t.Parallel()
+	root := targettest.Folder(t)
+	w := archivetest.Begin(t, root, "shop", anHourAgo, nil, shopStores(t)...)
+	w.Rounds(2)
+	r := newRestorer(t)
+	obstacle := filepath.Join(r.dir, "user.backup", "file")
+	require.NoError(t, os.MkdirAll(obstacle, 0o700))
+	require.NoError(t, os.MkdirAll(storage.RestoreDir(r.dir), 0o700))
+	require.NoError(t, os.WriteFile(filepath.Join(storage.RestoreDir(r.dir), "user.db.tmp"), []byte("left by kill -9"), 0o600))
+	command := "restore --at 1m --from " + root.String()
+	require.Contains(t, r.enter(exit.Corrupt, command), "repeat the command")
+	_, err := backup.Restore(t.Context(), backup.RestoreParams{From: "other", DataDir: r.dir, Only: []string{"user"}, Placed: updateRecords(r.dir, ""),
+		Fetch: func(context.Context, string) (backup.Manifest, error) { return backup.Manifest{}, nil }})
+	require.True(t, isA[*storage.UnfinishedRestoreError](err), "no other restore goes ahead: %v", err)
+
+	require.NoError(t, errors.Join(os.RemoveAll(filepath.Dir(obstacle)), os.RemoveAll(root.String())))
+	require.Contains(t, r.enter(exit.OK, command), "finished the interrupted restore")
+	require.Equal(t, 2, r.rows("user"))
+	note, err := archive.ReadNote(r.dir, "user")
+	require.NoError(t, err)
+	require.Equal(t, []archive.ID{w.ID}, note.Follows)
+}
+
+// TestCtrlCLeavesNoCopy is not parallel: the signal reaches the whole process.
+func TestCtrlCLeavesNoCopy(t *testing.T) {
+	for _, s := range []syscall.Signal{syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP} {
+		if signal.Ignored(s) {
+			continue
+		}
+		dir := t.TempDir()
+		err := tidily(t.Context(), func(ctx context.Context) error {
+			_, err := backup.Restore(ctx, backup.RestoreParams{From: "far", DataDir: dir, Only: []string{"user"},
+				Fetch: func(ctx context.Context, stage string) (backup.Manifest, error) {
+					require.NoError(t, os.WriteFile(filepath.Join(stage, "user.db.tmp"), nil, 0o600))
+					require.NoError(t, errors.Join(syscall.Kill(os.Getpid(), syscall.SIGPIPE), syscall.Kill(os.Getpid(), s)))
+					<-ctx.Done()
+					return backup.Manifest{}, ctx.Err()
+				}})
+			return err
+		})
+		require.ErrorIs(t, err, errInterrupted)
+		require.NoDirExists(t, storage.RestoreDir(dir))
+	}
+}
+
+func TestVerifyExitCodes(t *testing.T) {
+	testenv.SkipIfShort(t)
+	testenv.SkipIfRace(t)
+	t.Parallel()
+	root, r := targettest.Folder(t), newRestorer(t)
+	verify := "backup verify --from " + root.String()
+	require.Contains(t, r.enter(exit.Usage, "backup verify"), "backup.to is not set")
+	require.Contains(t, newRestorer(t, "HOLON_BACKUP_TO="+root.String()).enter(exit.Failed, "backup verify"), "has no backup")
+	require.Contains(t, r.enter(exit.Corrupt, verify), "has no backup: there is no manifest.json in it")
+
+	w := archivetest.Begin(t, root, "shop", anHourAgo, nil, shopStores(t)...)
+	w.Rounds(2)
+	w.Compact("user")
+	require.Regexp(t, `(?s)is good: node shop as of .*, (59m|1h).* ago.*MODULE +SIZE +ROWS.*\norder .*\nuser `, r.enter(exit.OK, verify+" --max-age 2h"))
+	require.Contains(t, r.enter(exit.Failed, verify+" --max-age 30m"), "--max-age is 30m")
+	require.Contains(t, r.enter(exit.OK, "backup ls --from "+root.String()), "litestream restore -o user.db "+w.Replica("user").ReplicaURL())
+
+	unfinished := filepath.Join(root.String(), string(archive.NewID("shop", time.Now())))
+	require.NoError(t, os.MkdirAll(filepath.Join(unfinished, "user"), 0o700))
+	require.Contains(t, r.enter(exit.OK, "restore --from "+root.String()), "has lost its generation.json: "+unfinished)
+	folder := filepath.Join(t.TempDir(), "monday")
+	r.enter(exit.OK, "backup --stopped --to "+folder)
+	require.Contains(t, r.enter(exit.OK, "backup verify --max-age 30m --from "+folder), "is good: a stopped node")
+	require.Contains(t, r.enter(exit.OK, "backup ls --from "+folder), "is a backup of one instant")
+	require.Contains(t, r.enter(exit.Usage, "backup verify --at 1m --from "+folder), "--at needs a continuous backup")
+	require.NoError(t, os.Truncate(filepath.Join(folder, "user.db"), 4096))
+	r.enter(exit.Corrupt, "backup verify --from "+folder)
+
+	require.NoError(t, os.Truncate(w.Path("user", 1, 2, 3), 150))
+	require.Contains(t, r.enter(exit.Corrupt, verify), "can be restored, but has 1 damaged file")
+	w.Delete("order", 2, 2)
+	require.Contains(t, r.enter(exit.Corrupt, verify+" -o json"), `"good": false`)
+}
+
+func TestRestoreAdvisesOnAccess(t *testing.T) {
+	testenv.SkipIfShort(t)
+	testenv.SkipIfRace(t)
+	t.Parallel()
+	root := targettest.Folder(t)
+	archivetest.Begin(t, root, "shop", anHourAgo, nil, shopStores(t)...)
+	r, restore := newRestorer(t), "restore --replace --from "+root.String()
+	for _, flags := range []string{" --dry-run", " --dry-run -o json", "", " --only user -o json"} {
+		require.Contains(t, r.enter(exit.OK, restore+flags), "holon user sign-out --everybody --data-dir "+r.dir, flags)
+	}
+	require.NotContains(t, r.enter(exit.OK, restore+" --only order"), "sign-out")
+
+	other := program.Program{Name: "shop", Modules: slices.DeleteFunc(slices.Clone(tested.Modules), func(m modules.Module) bool { return m.Name != "registry" })}
 	var out strings.Builder
-	writeBrokersAhead(&out, admin.Brokers{
-		Outlets: []admin.OutletStatus{{Name: "warehouse", Module: "order"}}, Inlets: []admin.InletStatus{{Name: "bank", Module: "order"}},
-	}, time.Date(2026, 12, 1, 0, 0, 0, 0, time.UTC))
-	require.Regexp(t, `(?s)Outlet warehouse .* after 2026-12-01T00:00:00Z.*Inlet bank .*deliver them again`, out.String())
+	args := append(strings.Fields(restore), "--dry-run", "--config", "none", "--data-dir", r.dir)
+	require.Equal(t, exit.OK, runCommand(t.Context(), args, program.Environment{Program: other, Out: &out, Err: &out}), "%s", &out)
+	require.NotContains(t, out.String(), "sign-out", "the program has no user module")
 }

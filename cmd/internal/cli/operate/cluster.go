@@ -3,30 +3,40 @@ package operate
 import (
 	"errors"
 	"fmt"
-	"log/slog"
+	"io/fs"
 	"os"
-	"path/filepath"
-	"slices"
-	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 
 	"holon/cmd/internal/admin"
 	"holon/cmd/internal/cli/cmdutil"
+	"holon/cmd/internal/datadir"
 	"holon/cmd/internal/node/credentials"
 	"holon/cmd/internal/program"
 	"holon/cmd/internal/settings"
-	"holon/cmd/internal/terminal"
 	"holon/cmd/internal/terminal/exit"
-	"holon/configs"
-	"holon/transport/formats"
+	"holon/modules/storage"
 	"holon/transport/trust"
 )
 
 func NewCluster(e program.Environment) *cobra.Command {
 	return cmdutil.Group(&cobra.Command{Use: "cluster", Short: "create the secret or the certificates by which nodes trust each other"},
 		newClusterSecret(), newClusterInit(e), newClusterBundle(e), newClusterInspect(e), newClusterRotate(e), newClusterRemove(e))
+}
+
+func newClusterSecret() *cobra.Command {
+	return &cobra.Command{
+		Use: "secret", Short: "print a new random secret, for cluster_secret",
+		Long: "secret prints 256 random bits as text, and stores nothing. Nodes that have it as HOLON_CLUSTER_SECRET, or in the file that\n" +
+			"HOLON_CLUSTER_SECRET_FILE names, form a cluster with mutual TLS. Anyone who has it controls that cluster.",
+		Example: "  holon cluster secret > cluster.secret\n" +
+			"  HOLON_CLUSTER_SECRET_FILE=cluster.secret holon run",
+		Args: cobra.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error {
+			_, err := fmt.Fprintln(c.OutOrStdout(), trust.NewSecret())
+			return err
+		},
+	}
 }
 
 func newClusterInit(e program.Environment) *cobra.Command {
@@ -64,153 +74,36 @@ func newClusterInit(e program.Environment) *cobra.Command {
 	return c
 }
 
-func newClusterBundle(e program.Environment) *cobra.Command {
-	var to string
-	var operator, groups bool
-	ttl := cmdutil.DaysDuration(trust.Lifetime)
-	c := &cobra.Command{
-		Use: "bundle NAME=MODULES...", Short: "write a file with the certificate and key of a node or a group, for --bundle",
-		Long: "bundle writes a file NAME.pem for each node, with its certificate and key. Copy a file to its\n" +
-			"node, and start the node with --bundle FILE; its name comes from the file. Replace the file before the certificate expires: the node\n" +
-			"reads the new one while it runs.\n\n" +
-			"With --group each NAME is a group, and all its replicas use the one file NAME.group.pem. Each replica is named NAME+HOST.",
-		Example: "  holon cluster bundle order-1=order gw-1=gateway,registry --to bundles\n" +
-			"  holon cluster bundle --group order=order gateway=gateway,registry --to bundles\n" +
-			"  xargs holon cluster bundle --to bundles < nodes.txt",
-		Args: cobra.MinimumNArgs(1),
-		RunE: func(c *cobra.Command, args []string) error {
-			s, err := settings.Load(c, e)
-			if err != nil {
-				return err
-			}
-			if err := withoutSecret(c, s, "takes no bundles", ownCertificates); err != nil {
-				return err
-			}
-			a, err := signing(s.Config.Data.Dir)
-			if err != nil {
-				return err
-			}
-			for _, arg := range args {
-				name, list, _ := strings.Cut(arg, "=")
-				placed, err := named(e.Program, list)
-				if err != nil {
-					return exit.UsageError(c, fmt.Sprintf("%s: %v", arg, err))
-				}
-				who, file := trust.Subject{Node: name, Modules: placed, Operator: operator}, name+".pem"
-				if stem, _, many := strings.Cut(name, "*"); many {
-					return exit.UsageError(c, fmt.Sprintf("%s: for all replicas of a group, type --group %s=%s", arg, strings.TrimRight(stem, "-+"), list))
-				}
-				if groups {
-					who.Node, file = trust.AnyOf(name), name+".group.pem"
-				}
-				b, err := a.Issue(who, time.Now(), time.Duration(ttl))
-				if err != nil {
-					return exit.UsageError(c, fmt.Sprintf("%s: %v", arg, err))
-				}
-				text, err := b.Encode()
-				if err == nil {
-					err = os.MkdirAll(to, 0o700)
-				}
-				path := filepath.Join(to, file)
-				if err == nil {
-					err = formats.Replace(path, text)
-				}
-				if err != nil {
-					return fmt.Errorf("write the bundle of %s: %w", name, err)
-				}
-				recordBundle(c, s.Config.Data.Dir, b)
-				if _, err := fmt.Fprintf(c.OutOrStdout(), "%s  for %s until %s\n", path, strings.Join(placed, ", "), b.Until.Format(time.RFC3339)); err != nil {
-					return err
-				}
-			}
-			return nil
-		},
-	}
-	cmdutil.AddDataDirFlags(c)
-	c.Flags().StringVar(&to, "to", ".", "folder for the files")
-	c.Flags().BoolVar(&groups, "group", false, "the names are groups: one file serves any number of replicas")
-	c.Flags().Var(&ttl, "ttl", "how long the certificates are valid")
-	c.Flags().BoolVar(&operator, "operator", false, "let operators of these nodes control other nodes, and create admins and API keys")
-	return c
-}
+// What to do in a cluster with a secret, instead of a command for an authority.
+const (
+	joinBySecret    = "start the new node with the same HOLON_CLUSTER_SECRET, and with --join"
+	ownCertificates = "give each node the same secret; to move to certificates, type this without the secret, in a data dir of its own"
+	rotateSecret    = "add a new secret (holon cluster secret) to cluster_secret on all nodes that are to stay; when all have it, drop the old one.\n" +
+		"    A node that has only the old secret is then locked out"
+)
 
-// recordBundle only warns when it fails: the authority may be on a disk that is read-only.
-func recordBundle(c *cobra.Command, dir string, b *trust.Bundle) {
-	err := credentials.RecordIssued(dir, credentials.Issued{Node: b.Node, How: credentials.IssuedAsBundle, Until: b.Until})
-	if err == nil {
-		err = giveToOwner(dir)
+// withoutSecret refuses a command that has no effect where nodes use a cluster secret. A shell may lack the variable that the nodes of
+// its data dir have, so those are asked too.
+func withoutSecret(c *cobra.Command, s *settings.Settings, lacks, instead string) error {
+	if s.Config.ClusterSecret != "" {
+		return exit.Errorf(instead, "cluster_secret is set (%s), and a cluster with a secret %s", s.Origin("cluster_secret"), lacks)
 	}
-	if err != nil {
-		fmt.Fprintf(c.ErrOrStderr(), "!! %v; holon cluster remove %s may need --force\n", err, b.Node)
-	}
-}
-
-func newClusterInspect(e program.Environment) *cobra.Command {
-	var output terminal.OutputFormat
-	c := &cobra.Command{
-		Use: "inspect [FILE...]", Short: "show which nodes certificates are for, and when they expire",
-		Long: "inspect shows the certificates in bundles, which are files or folders, without their keys. Without a name it shows those of the data dir.",
-		RunE: func(c *cobra.Command, args []string) error {
-			s, err := settings.Load(c, e)
-			if err != nil {
-				return err
-			}
-			if len(args) == 0 {
-				if err := withoutSecret(c, s, "has no certificate files", "holon members lists the nodes that have the secret"); err != nil {
-					return err
-				}
-				if args, err = bundlesIn(s.Config.Data.Dir); err != nil {
-					return err
-				}
-			}
-			found := make([]bundleLook, 0, len(args))
-			for _, path := range args {
-				one, err := lookInto(path)
-				if err != nil {
-					return &exit.Error{Code: exit.Failed, Text: err.Error()}
-				}
-				found = append(found, one)
-			}
-			if output == "json" {
-				return terminal.PrintJSON(c, found)
-			}
-			t := terminal.NewTable("FILE", "CLUSTER", "NODE", "MODULES", "UNTIL")
-			for _, b := range found {
-				node, until := b.Node, b.Until.Format(time.RFC3339)
-				if node == "" {
-					node, until = "(authority)", ""
-				}
-				if b.Group != "" {
-					node += " (group)"
-				}
-				if b.Operator {
-					node += " (operator)"
-				}
-				t.Row(b.File, b.Cluster, node, strings.Join(b.Modules, ", "), until)
-			}
-			return t.Print(c.OutOrStdout())
-		},
-	}
-	cmdutil.AddDataDirFlags(c)
-	output.AddFlag(c)
-	return c
-}
-
-// named reads a list of modules.
-func named(p program.Program, list string) ([]string, error) {
-	names := strings.FieldsFunc(list, func(r rune) bool { return r == ',' || r == ' ' })
-	if len(names) == 0 {
-		return nil, errors.New("name the modules that the node runs, as in order-1=order")
-	}
-	if slices.Equal(names, []string{configs.All}) {
-		return p.Names(), nil
-	}
-	for _, name := range names {
-		if !slices.Contains(p.Names(), name) {
-			return nil, fmt.Errorf("unknown module %q (known are %s)", name, strings.Join(p.Names(), ", "))
+	recorded, _ := admin.RecordedNodes(s.Program, s.Config.Data.Dir) // the command tells what is wrong with the data dir
+	with := ""
+	for _, n := range admin.RespondingNodes(c.Context(), recorded) {
+		var now admin.NodeStatus
+		if n.Get(c.Context(), "/status", &now) != nil || now.Trust == nil {
+			continue
 		}
+		if !now.Trust.Secret {
+			return nil // it uses the data dir's authority
+		}
+		with = n.Name
 	}
-	return names, nil
+	if with == "" {
+		return nil
+	}
+	return exit.Errorf(instead, "node %s runs with cluster_secret, and a cluster with a secret %s", with, lacks)
 }
 
 // signing returns the authority of a data dir for a verb that needs its key.
@@ -225,49 +118,27 @@ func signing(dataDir string) (*trust.Authority, error) {
 	return a, err
 }
 
-// bundleLook is what inspect tells of a certificate.
-type bundleLook struct {
-	File    string `json:"file"`
-	Cluster string `json:"cluster"`
-	// Node is empty for an authority, and such as "order+*" for a Group.
-	Node     string    `json:"node,omitempty"`
-	Group    string    `json:"group,omitempty"`
-	Modules  []string  `json:"modules,omitempty"`
-	Operator bool      `json:"operator,omitempty"`
-	From     time.Time `json:"from,omitzero"`
-	Until    time.Time `json:"until,omitzero"`
-}
-
-// bundlesIn are the files with certificates of a data dir.
-func bundlesIn(dataDir string) ([]string, error) {
-	found, err := filepath.Glob(filepath.Join(dataDir, admin.NodesDir, "*", credentials.BundleFile))
+// giveToOwner gives the owner of a data dir what root has written beside the authority. A node that runs as that user could not read it.
+func giveToOwner(dir string) error {
+	heir, err := storage.FileOwnerOf(dir)
+	if err != nil || heir == (storage.FileOwner{}) {
+		return err
+	}
+	root, err := os.OpenRoot(dir) // no link leads out of it
 	if err != nil {
-		return nil, err
+		return err
 	}
-	if _, err := os.Stat(credentials.AuthorityPath(dataDir)); err == nil {
-		found = append(found, credentials.AuthorityPath(dataDir))
-	}
-	if len(found) == 0 {
-		return nil, exit.Errorf("start a node with: holon run   (or name another data dir with --data-dir)", "%s has no certificates", dataDir)
-	}
-	return found, nil
-}
-
-func lookInto(path string) (bundleLook, error) {
-	if text, err := os.ReadFile(path); err == nil {
-		if a, err := trust.ParseAuthority(text); a != nil {
-			return bundleLook{File: path, Cluster: a.Cluster()}, nil
-		} else if errors.Is(err, trust.ErrNoKey) {
-			return bundleLook{File: path, Cluster: trust.ClusterOf(text)}, nil
+	defer func() { _ = root.Close() }() // it only read
+	return fs.WalkDir(root.FS(), datadir.AuthorityDir, func(path string, d fs.DirEntry, err error) error {
+		if err == nil && (d.IsDir() || d.Type().IsRegular()) {
+			var f *os.File
+			if f, err = root.Open(path); err == nil {
+				err = errors.Join(heir.Give(f), f.Close())
+			}
 		}
-	}
-	source, err := trust.File(path, slog.New(slog.DiscardHandler))
-	if err != nil {
-		return bundleLook{}, err
-	}
-	b, err := source.Bundle()
-	if err != nil {
-		return bundleLook{}, err
-	}
-	return bundleLook{File: path, Cluster: b.Cluster, Node: b.Node, Group: b.Group(), Modules: b.Modules, Operator: b.Operator, From: b.From, Until: b.Until}, nil
+		if errors.Is(err, fs.ErrNotExist) { // a temporary file of another command
+			return nil
+		}
+		return err
+	})
 }

@@ -1,8 +1,11 @@
 package operate
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"maps"
+	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -10,10 +13,13 @@ import (
 	"github.com/spf13/cobra"
 
 	"holon/cmd/internal/cli/cmdutil"
+	"holon/cmd/internal/datadir"
 	"holon/cmd/internal/node/credentials"
 	"holon/cmd/internal/program"
 	"holon/cmd/internal/settings"
 	"holon/cmd/internal/terminal/exit"
+	"holon/modules/storage"
+	"holon/transport/formats"
 	"holon/transport/trust"
 )
 
@@ -112,4 +118,55 @@ func succeed(c *cobra.Command, dir string, ttl cmdutil.DaysDuration, removed []s
 	}
 	_, err = fmt.Fprintf(c.OutOrStdout(), "%sReplace your copy of %s.\n", &out, credentials.AuthorityPath(dir))
 	return err
+}
+
+// authorityWait is how long a command waits for others that replace the authority.
+const authorityWait = 30 * time.Second
+
+// replaceAuthority puts the next authority into a data dir, and returns it with the time at which all former ones end.
+func replaceAuthority(ctx context.Context, dir string, ttl time.Duration, removed []string) (_ *trust.Authority, until time.Time, err error) {
+	lock, err := lockAuthority(ctx, dir) // or one of two removals at once would be lost
+	if err != nil {
+		return nil, until, err
+	}
+	defer func() { err = errors.Join(err, lock.Release()) }()
+	a, err := signing(dir)
+	if err != nil {
+		return nil, until, err
+	}
+	now := time.Now()
+	next, err := a.Next(now, now.Add(ttl), removed...)
+	if err != nil {
+		return nil, until, err
+	}
+	text, err := next.Encode()
+	if err == nil {
+		err = formats.Replace(credentials.AuthorityPath(dir), text)
+	}
+	if err == nil {
+		err = storage.SyncDir(filepath.Join(dir, datadir.AuthorityDir))
+	}
+	if err != nil {
+		return nil, until, fmt.Errorf("write the authority: %w", err)
+	}
+	for _, name := range removed {
+		err = errors.Join(err, credentials.RecordIssued(dir, credentials.Issued{Node: name, How: credentials.IssuedNoMore}))
+	}
+	return next, now.Add(ttl), errors.Join(err, giveToOwner(dir))
+}
+
+func lockAuthority(ctx context.Context, dir string) (*storage.Lock, error) {
+	ctx, cancel := context.WithTimeout(ctx, authorityWait)
+	defer cancel()
+	for {
+		lock, err := storage.Acquire(filepath.Join(dir, datadir.AuthorityDir, "lock"), storage.ThisProcess(""))
+		if _, locked := errors.AsType[*storage.LockedError](err); !locked {
+			return lock, err
+		}
+		select {
+		case <-ctx.Done():
+			return nil, &exit.Error{Code: exit.InUse, Text: "another command is replacing the authority: " + err.Error(), Next: "try again when it has ended"}
+		case <-time.After(20 * time.Millisecond):
+		}
+	}
 }

@@ -10,8 +10,10 @@ import (
 
 	"holon/cmd/internal/backup/continuous/archive"
 	"holon/cmd/internal/backup/topology"
+	"holon/cmd/internal/datadir"
 	"holon/cmd/internal/datadir/moves"
 	"holon/modules/storage/backup"
+	"holon/transport/trust"
 )
 
 // restoreMemo is what a backup brings back beside the databases. It is part of the plan of a restore, so the command that finishes an
@@ -123,4 +125,17 @@ func backupOfMoved(c *archive.Choice, module, to string) string {
 		return "If that node is lost too, restore its backup: " + address
 	}
 	return "That node has NO backup of it at this address"
+}
+
+// writeClusterAdvice warns that the restored node would not be in its cluster. A backup has no certificates.
+func writeClusterAdvice(w io.Writer, c *archive.Choice, m backup.Manifest, dataDir string) {
+	memo, _ := memoOf(c, m) // the restore has reported that
+	id, err := datadir.ClusterID{DataDir: dataDir}.Get()
+	if err != nil || memo.Cluster == "" || memo.Cluster == trust.SecretCluster || memo.Cluster == id {
+		return
+	}
+	fmt.Fprintf(w, "\nThe backup's node was in cluster %s, but data dir %s belongs to %s.\n", memo.Cluster, dataDir, cmp.Or(id, "none"))
+	fmt.Fprintln(w, "If it was the only node, or had joined over loopback without a token, start it with the name and the flags that it had.\n"+
+		"Otherwise do not start it yet: the nodes that still run would refuse it. The first node needs the copy of the\n"+
+		"cluster's key, and any other a new token or its bundle. See \"Bring a lost node back\" in the manual of the continuous backup.")
 }

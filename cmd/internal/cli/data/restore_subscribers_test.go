@@ -9,6 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"holon/cmd/internal/admin"
 	"holon/cmd/internal/terminal/exit"
 	"holon/modules/storage/backup"
 )
@@ -72,4 +73,13 @@ func TestOthersKnowMore(t *testing.T) {
 	require.NoError(t, check(taken(old, 0, 0), "order"), "nothing is handed over again")
 	require.NoError(t, check(taken(keep, 3, 0), "order"), "receipts are still there")
 	require.NoError(t, check(taken(old, 3, 0), "order", "user"), "receipts came along")
+}
+
+func TestRestoreWarnsOfBrokers(t *testing.T) {
+	t.Parallel()
+	var out strings.Builder
+	writeBrokersAhead(&out, admin.Brokers{
+		Outlets: []admin.OutletStatus{{Name: "warehouse", Module: "order"}}, Inlets: []admin.InletStatus{{Name: "bank", Module: "order"}},
+	}, time.Date(2026, 12, 1, 0, 0, 0, 0, time.UTC))
+	require.Regexp(t, `(?s)Outlet warehouse .* after 2026-12-01T00:00:00Z.*Inlet bank .*deliver them again`, out.String())
 }

@@ -1,0 +1,272 @@
+package data
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net/url"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"holon/cmd/internal/admin"
+	"holon/cmd/internal/cli/cmdutil"
+	"holon/cmd/internal/program"
+	"holon/cmd/internal/terminal"
+	"holon/cmd/internal/terminal/exit"
+	"holon/transport/contract"
+)
+
+func newEventsRetry(e program.Environment) *cobra.Command {
+	return changing(e, changeVerb{
+		name: "retry", path: "/events/retry",
+		short: "retry failed deliveries at once, and reset their attempt count",
+		long: "retry tries deliveries that are retrying or parked again at once, and resets their attempt count. It does not touch events that\n" +
+			"have taken effect: use replay for those.",
+		example:      "  holon events retry --subscriber user.orders --state parked\n  holon events retry 01a206c4-8c9c-70b2-9f2f-0d8a3d8f6b7e",
+		none:         "nothing to retry: no matching delivery is retrying or parked",
+		noneOutlet:   "; if the outlet was pausing, it tries again now",
+		done:         "due at once",
+		everyReplica: true, // each has its own pause
+	})
+}
+
+func newEventsDrop(e program.Environment) *cobra.Command {
+	return changing(e, changeVerb{
+		name: "drop", path: "/events/drop",
+		short: "remove undelivered events for a subscriber: it never gets them, except by a replay",
+		long: "drop removes deliveries that are waiting, retrying or parked. Their subscribers do not get these events, so their data\n" +
+			"may stay wrong. The events stay in the log, listed as delivered, and a replay can still deliver\n" +
+			"them while the log keeps them. drop does not ask for confirmation; look first, with holon events ls and the same filters.",
+		example: "  holon events drop --subscriber user.orders --state parked\n  holon events drop 01a206c4-8c9c-70b2-9f2f-0d8a3d8f6b7e",
+		none:    "nothing to drop: all matching events are delivered",
+		done:    "dropped",
+	})
+}
+
+// changeVerb is a verb that changes the deliveries a filter takes.
+type changeVerb struct {
+	name, path, short, long, example string
+	// none says that there was nothing to do, done what was done. noneOutlet follows none if the subscriber is an outlet.
+	none, noneOutlet, done string
+	everyReplica           bool
+}
+
+func changing(e program.Environment, v changeVerb) *cobra.Command {
+	var t cmdutil.NodeFinder
+	var o admin.EventOrder
+	var output terminal.OutputFormat
+	c := &cobra.Command{
+		Use: v.name + " [ID...]", Short: v.short, Long: v.long, Example: v.example, Args: eventIDs(cobra.ArbitraryArgs),
+		RunE: func(c *cobra.Command, ids []string) error {
+			switch {
+			case len(ids) > 0 && o.ID != "":
+				return exit.UsageError(c, "give ids as arguments or one with --id, not both")
+			case len(ids) == 0 && !o.Narrows() && !o.All:
+				return exit.UsageError(c, v.name+" needs an ID, a filter such as --subscriber or --state, or --all for everything")
+			case o.All && (len(ids) > 0 || o.Narrows()):
+				return exit.UsageError(c, "--all is everything; with a filter or an ID, leave it out")
+			case len(ids) == 0:
+				ids = []string{o.ID}
+			}
+			var orders []admin.EventOrder
+			for _, o.ID = range slices.Compact(slices.Sorted(slices.Values(ids))) {
+				orders = append(orders, o)
+			}
+			change := eventChange{path: v.path, everyReplica: v.everyReplica}
+			err := change.send(c, e, &t, orders...)
+			if err != nil && change.Count == 0 {
+				return err
+			}
+			return firstOf(change.tell(c, output, v.outcome(o.Subscriber, change.Count)), err)
+		},
+	}
+	t.AddFlags(c)
+	output.AddFlag(c)
+	addSelection(&o.Selection, c, e, &t, "id", "topic", "key", "subscriber", "state", "since", "until")
+	c.Flags().BoolVar(&o.All, "all", false, "all undelivered events of the node's modules")
+	return c
+}
+
+func (v changeVerb) outcome(subscriber string, count int) string {
+	if count == 0 {
+		return v.none + cmdutil.TextIf(strings.HasPrefix(subscriber, admin.OutletPrefix), v.noneOutlet)
+	}
+	return terminal.Plural(count, "delivery is ", "deliveries are ") + v.done
+}
+
+func newEventsReplay(e program.Environment) *cobra.Command {
+	var t cmdutil.NodeFinder
+	var o admin.EventOrder
+	var output terminal.OutputFormat
+	c := &cobra.Command{
+		Use: "replay --subscriber NAME", Short: "deliver old events to one subscriber again",
+		Long: "replay delivers events to a subscriber again: all that the log still has (delivery.keep) and that match the\n" +
+			"filters, including those that have taken effect. The deliveries carry the id of the replay, so each event has one effect for\n" +
+			"each replay. `holon describe` shows which subscribers allow replays; every outlet does. Replayed events\n" +
+			"appear in the backlog, but do not count for delivery.max_backlog.",
+		Example: "  holon events replay --subscriber user.orders --since 2h\n  holon events replay --subscriber user.orders --all",
+		Args:    cobra.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error {
+			rest := o.Selection
+			rest.Subscriber = ""
+			switch {
+			case o.Subscriber == "":
+				return exit.UsageError(c, "a replay is for one subscriber: --subscriber NAME, one of "+
+					strings.Join(subscriberNames(c, e, &t), ", "))
+			case !rest.Narrows() && !o.All:
+				return exit.UsageError(c, "replay needs a filter such as --since or --topic, or --all for every event that the log has")
+			case rest.Narrows() && o.All:
+				return exit.UsageError(c, "--all is every event; with a filter, leave it out")
+			}
+			change := eventChange{path: "/events/replay"}
+			err := change.send(c, e, &t, o)
+			if err != nil && change.Count == 0 {
+				return err
+			}
+			line := "nothing to replay: the log has no matching event for " + o.Subscriber
+			if change.Count > 0 {
+				line = fmt.Sprintf("%s to %s again, as replay %s", terminal.Plural(change.Count, "event goes", "events go"), o.Subscriber, change.Replay)
+			}
+			return firstOf(change.tell(c, output, line), err)
+		},
+	}
+	t.AddFlags(c)
+	output.AddFlag(c)
+	addSelection(&o.Selection, c, e, &t, "id", "topic", "key", "subscriber", "since", "until")
+	c.Flags().BoolVar(&o.All, "all", false, "all events of the subscriber's topics that the log has")
+	return c
+}
+
+// eventChange is a retry, a drop or a replay. Each module has a log of its own, so the events for one subscriber may be on several nodes.
+type eventChange struct {
+	path string
+	// everyReplica sends the order to all replicas of a module. Otherwise one gets it, as they share the log.
+	everyReplica bool
+
+	// EventResult has the sum of all nodes. Each node gives its replay an id, and commas separate those.
+	admin.EventResult
+	// Missing says which events the change has not reached.
+	Missing []string `json:"missing,omitempty"`
+}
+
+// send has the nodes that the command can reach carry out the orders. After an error, the result has what was done before.
+func (ch *eventChange) send(c *cobra.Command, e program.Environment, t *cmdutil.NodeFinder, orders ...admin.EventOrder) error {
+	ctx := c.Context()
+	all, err := t.FindAll(c, e, false)
+	if err != nil {
+		return err
+	}
+	for _, o := range orders {
+		nodes, err := ch.choose(ctx, all, o.Selection)
+		if err != nil {
+			return err
+		}
+		for i, n := range nodes {
+			var r admin.EventResult
+			if err := n.Post(ctx, ch.path, o, &r); err != nil {
+				if i > 0 {
+					ch.Missing = append(ch.Missing, "the nodes "+strings.Join(cmdutil.NodeNames(nodes[i:]), ", ")+": repeat the command with --node for each")
+				}
+				return err
+			}
+			ch.Count, ch.Replay = ch.Count+r.Count, strings.Trim(ch.Replay+","+r.Replay, ",")
+		}
+	}
+	return nil
+}
+
+// choose returns the nodes that get an order, and notes the modules that they leave out.
+func (ch *eventChange) choose(ctx context.Context, all cmdutil.FoundNodes, s admin.Selection) ([]admin.Client, error) {
+	switch {
+	case s.ID != "" && len(all.Nodes) > 1:
+		at := slices.IndexFunc(all.Nodes, func(n admin.Client) bool {
+			return n.Get(ctx, "/events/"+url.PathEscape(s.ID), &admin.EventDocument{}) == nil
+		})
+		return []admin.Client{all.Nodes[max(at, 0)]}, nil // if none has the event, the first one says so
+	case s.ID != "" || s.Subscriber == "":
+		n, err := all.Single()
+		return []admin.Client{n}, err
+	}
+	logs := logsFor(ctx, all.Nodes, s)
+	var cluster admin.EventList
+	if err := logs[0].Get(ctx, "/events/cluster?limit=1", &cluster); err != nil {
+		cluster.Missing = []string{"the other nodes: " + err.Error()}
+	}
+	if len(logs) > 1 && slices.ContainsFunc(logs, func(l nodeLogs) bool { return !slices.Contains(cluster.Asked, l.Name) }) {
+		return nil, all.AmbiguousError() // they may be of different clusters
+	}
+	var nodes []admin.Client
+	var reached []string
+	for _, l := range logs {
+		if ch.everyReplica || !slices.ContainsFunc(l.modules, func(m string) bool { return slices.Contains(reached, m) }) {
+			nodes, reached = append(nodes, l.Client), append(reached, l.modules...)
+		}
+	}
+	ch.Missing = cluster.Missing
+	for _, b := range cluster.Backlog {
+		if selects(s, b.BacklogStatus) && !slices.Contains(reached, b.Module) {
+			ch.Missing = append(ch.Missing, fmt.Sprintf("module %s: repeat the command on node %[2]s, with --node %[2]s", b.Module, b.Node))
+		}
+	}
+	return nodes, nil
+}
+
+// nodeLogs is a node, with those of its modules that announce to a subscriber.
+type nodeLogs struct {
+	admin.Client
+	modules []string
+}
+
+// logsFor returns the nodes that may have events for the selection's subscriber, those with the most modules first. If there are none, it
+// returns the first node, which says why.
+func logsFor(ctx context.Context, nodes []admin.Client, s admin.Selection) (logs []nodeLogs) {
+	for _, n := range nodes {
+		var backlog admin.BacklogList
+		if n.Get(ctx, "/events/backlog", &backlog) != nil {
+			continue // the list of the cluster names it as missing
+		}
+		l := nodeLogs{Client: n}
+		for _, b := range backlog.Items {
+			if selects(s, b) {
+				l.modules = append(l.modules, b.Module)
+			}
+		}
+		if len(l.modules) > 0 {
+			logs = append(logs, l)
+		}
+	}
+	if len(logs) == 0 {
+		return []nodeLogs{{Client: nodes[0]}}
+	}
+	slices.SortStableFunc(logs, func(a, b nodeLogs) int { return cmp.Compare(len(b.modules), len(a.modules)) })
+	return logs
+}
+
+// selects reports whether the selection's subscriber and topic take events of this backlog.
+func selects(s admin.Selection, b admin.BacklogStatus) bool {
+	return b.Subscriber == s.Subscriber && (s.Topic == "" || contract.TopicInfo{Name: s.Topic}.Module() == b.Module)
+}
+
+// tell prints the result: the line, or JSON.
+func (ch *eventChange) tell(c *cobra.Command, output terminal.OutputFormat, line string) error {
+	if output == "json" {
+		return terminal.PrintJSON(c, ch)
+	}
+	_, err := fmt.Fprintln(c.OutOrStdout(), line)
+	for _, missing := range ch.Missing {
+		fmt.Fprintln(c.ErrOrStderr(), "!! not done for", terminal.Printable(missing))
+	}
+	return err
+}
+
+// firstOf is the first error there is.
+func firstOf(errs ...error) error {
+	for _, err := range errs {
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,254 @@
+package data
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"holon/cmd/internal/admin"
+	"holon/cmd/internal/backup/ondemand"
+	"holon/cmd/internal/program"
+	"holon/cmd/internal/terminal"
+	"holon/cmd/internal/terminal/exit"
+	"holon/modules/storage"
+	"holon/modules/storage/backup"
+	"holon/modules/storage/eventlog"
+	"holon/transport/contract"
+)
+
+// others are the modules whose data a restore leaves as it is, here or on other nodes: they know more than those it
+// restores.
+type others struct {
+	program program.Program
+	modules []string
+	// keep is how long events that were delivered are kept.
+	keep time.Duration
+}
+
+// othersThan returns those that are not to be restored. Which of them are anywhere nobody knows while the node is stopped.
+func othersThan(p program.Program, restored []string, keep time.Duration) others {
+	o := others{program: p, keep: keep}
+	for _, m := range p.Modules {
+		if !slices.Contains(restored, m.Name) {
+			o.modules = append(o.modules, m.Name)
+		}
+	}
+	return o
+}
+
+// receiptsBeyond is how much longer receipts are kept than events.
+const receiptsBeyond = 24 * time.Hour
+
+// check refuses deliveries that would be handled twice: the restored ones are handed over again, and subscribers that
+// stay as they are have forgotten by now that they had handled them.
+func (o others) check(m backup.Manifest, restored []string, now time.Time) error {
+	if now.Sub(m.TakenAt) < o.keep+receiptsBeyond {
+		return nil
+	}
+	for _, s := range m.Stores {
+		if slices.Contains(restored, s.Module) && s.Summary["open"] > 0 && len(heard(o.program, s.Module, o.modules)) > 0 {
+			listeners := heard(o.program, s.Module, o.modules)
+			next := "restore all modules together: leave out --only"
+			if slices.ContainsFunc(listeners, func(l string) bool { return !slices.Contains(m.Modules(), l) }) {
+				next = "restore the other modules too, on their nodes, from backups of that time; then this one with --redeliver"
+			}
+			return exit.Errorf(next, "the backup has %s of %s that had not reached %s. They may have been handled since then, and would take effect "+
+				"twice: a module remembers what it has handled for delivery.keep and 24h, and the backup is older",
+				terminal.Plural(int(s.Summary["open"]), "delivery", "deliveries"), s.Module, strings.Join(listeners, ", "))
+		}
+	}
+	return nil
+}
+
+// subscriberAhead is a subscriber that has handled events which a backup does not have, or may have.
+type subscriberAhead struct {
+	Subscriber string `json:"subscriber"`
+	// Of are the restored modules that it listens to.
+	Of []string `json:"of"`
+	// Events is how many they are. AtMost says that events of other modules may be among them.
+	Events int  `json:"events,omitempty"`
+	AtMost bool `json:"at_most,omitempty"`
+	// Unknown is why they could not be counted.
+	Unknown string `json:"unknown,omitempty"`
+	// Corrected says that holon takes their effects back. Restored says that the subscriber's own data goes back with the backup.
+	Corrected bool `json:"corrected"`
+	Restored  bool `json:"restored,omitempty"`
+}
+
+// ahead finds the subscribers that know more of the restored modules than the backup in a folder does, as far as the data dir tells.
+// Those that are restored too and allow replays are left out: all their effects are in the data that goes back.
+func (o others) ahead(ctx context.Context, from string, m backup.Manifest, dataDir string, now time.Time) (found []subscriberAhead) {
+	for _, module := range o.program.Modules {
+		for _, s := range module.Subscribers {
+			a := subscriberAhead{Subscriber: s.Name, Corrected: s.Forgets, Restored: !slices.Contains(o.modules, module.Name)}
+			sources := sourcesOf(s)
+			a.Of = slices.DeleteFunc(slices.Clone(sources), func(source string) bool {
+				return source == module.Name || slices.Contains(o.modules, source) || !slices.Contains(m.Modules(), source)
+			})
+			if len(a.Of) == 0 || a.Restored && s.Replayable {
+				continue
+			}
+			a.AtMost = len(sources) > 1
+			switch err := a.count(ctx, from, dataDir, module.Name); {
+			case errors.Is(err, fs.ErrNotExist):
+				a.Unknown = fmt.Sprintf("%s has no file of %s; its data may be on another node or on a database server", dataDir, module.Name)
+			case err != nil:
+				a.Unknown = err.Error()
+			case now.Sub(m.TakenAt) >= o.keep+receiptsBeyond:
+				a.Events, a.Unknown = 0, "it does not remember for so long which events it has handled"
+			case a.Events == 0:
+				continue
+			}
+			found = append(found, a)
+		}
+	}
+	return found
+}
+
+// count looks into the file of the subscriber's module for events that are newer than the last one in the backup.
+func (a *subscriberAhead) count(ctx context.Context, from, dataDir, module string) error {
+	ends := make([]string, len(a.Of))
+	for i, source := range a.Of {
+		err := storage.View(ctx, filepath.Join(from, storage.FileOf(source)), source, func(ctx context.Context, db storage.DBTX) (err error) {
+			ends[i], err = eventlog.LastEventID(ctx, db)
+			return err
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return storage.Peek(ctx, dataDir, module, func(ctx context.Context, db storage.DBTX) (err error) {
+		a.Events, err = eventlog.HandledAfter(ctx, db, a.Subscriber, slices.Min(ends))
+		return err
+	})
+}
+
+// writeCatchUp says how those that were restored and those that stayed come to know the same. Subscribers that forget are compared with
+// the module that they listen to when the nodes run. Others hear again by a replay what they had heard since: it goes back to the oldest
+// event that had not been delivered then, and a minute more, as handlers that allow replays go by versions.
+func (o others) writeCatchUp(w io.Writer, m backup.Manifest, restored []string, now time.Time) {
+	since := m.TakenAt
+	for _, s := range m.Stores {
+		if oldest, ok := s.Summary["oldest_open_us"]; ok && time.UnixMicro(oldest).Before(since) {
+			since = time.UnixMicro(oldest)
+		}
+	}
+	since = since.Add(-time.Minute).UTC()
+	var stayed, compared, replays []string
+	behind := false // a restored module has forgotten what it had heard of one that stayed
+	for _, module := range o.program.Modules {
+		for _, s := range module.Subscribers {
+			here := slices.Contains(restored, module.Name)
+			sources := restored
+			if here {
+				sources = o.modules
+			}
+			sources = slices.DeleteFunc(slices.Clone(sources), func(source string) bool { return !listensTo(s, source) })
+			switch {
+			case len(sources) == 0:
+				continue
+			case s.Forgets:
+				compared = append(compared, s.Name)
+			case !here:
+				continue
+			case s.Replayable:
+				replays = append(replays, fmt.Sprintf("  holon events replay --subscriber %s --since %s", s.Name, since.Format(time.RFC3339)))
+			default:
+				replays = append(replays, "  "+s.Name+": no replay is possible, as its effects would happen again")
+			}
+			if behind = behind || here; here {
+				stayed = append(stayed, sources...)
+			} else {
+				stayed = append(stayed, module.Name)
+			}
+		}
+	}
+	if len(stayed) > 0 {
+		slices.Sort(stayed)
+		fmt.Fprintf(w, "\nThe data of %s is from another time than the backup.\n", strings.Join(slices.Compact(stayed), ", "))
+	}
+	if len(compared) > 0 {
+		fmt.Fprintf(w, "When the nodes run, holon compares what these subscribers have handled with the other modules, and corrects it: %s. The log says what it found.\n", strings.Join(compared, ", "))
+	}
+	if len(replays) > 0 {
+		fmt.Fprintf(w, "When the node runs, replay the events that these subscribers had handled since the backup:\n%s\n", strings.Join(replays, "\n"))
+	}
+	if oldest := now.Add(-o.keep); behind && since.Before(oldest) {
+		fmt.Fprintf(w, "Delivered events are kept for %s: those from %s to %s are gone, and their effects are missing.\n",
+			o.keep, since.Format(time.RFC3339), oldest.UTC().Format(time.RFC3339))
+	}
+}
+
+// writeLoss says what a restore loses, and who has acted on it.
+func writeLoss(w io.Writer, m backup.Manifest, continuous bool, ahead []subscriberAhead) {
+	switch {
+	case continuous:
+		fmt.Fprintf(w, "\nThe restored data lacks what node %s wrote after %s.\n", m.Node, terminal.Timestamp(m.TakenAt))
+	case m.Stopped:
+		fmt.Fprintln(w, "\nThe backup is of a stopped node. If its modules have not run since, it has everything, and no subscriber knows more.")
+	default:
+		fmt.Fprintf(w, "\nThe backup is of a running node: it lacks what node %s wrote after %s.\n%s\n", m.Node, m.TakenAt.Format(time.RFC3339), ondemand.MoveAdvice)
+	}
+	for _, a := range ahead {
+		of := strings.Join(a.Of, ", ")
+		switch events := terminal.Plural(a.Events, "event", "events"); {
+		case a.Unknown != "":
+			fmt.Fprintf(w, "\n%s may have handled events of %s that the backup does not have. That cannot be checked: %s.\n", a.Subscriber, of, a.Unknown)
+		case a.AtMost:
+			fmt.Fprintf(w, "\n%s has handled up to %s of %s that the backup does not have.\n", a.Subscriber, events, of)
+		default:
+			fmt.Fprintf(w, "\n%s has handled %s of %s that the backup does not have.\n", a.Subscriber, events, of)
+		}
+		switch {
+		case a.Corrected:
+			fmt.Fprintln(w, "  It will be corrected when the nodes run. It forgets the events, but does not undo actions such as cancelling orders.")
+		case a.Restored:
+			fmt.Fprintln(w, "  Its own data goes back with the backup. What it did outside of holon CANNOT be corrected: check that yourself.")
+		default:
+			fmt.Fprintln(w, "  It CANNOT be corrected: the effects of such events stay, in its data and outside of holon. Check them yourself.")
+		}
+	}
+}
+
+// writeBrokersAhead says what a restore means for the other side of outlets and inlets, which holon cannot compare with the backup.
+func writeBrokersAhead(w io.Writer, b admin.Brokers, takenAt time.Time) {
+	at := takenAt.Format(time.RFC3339)
+	for _, o := range b.Outlets {
+		fmt.Fprintf(w, "\nOutlet %s may have sent events of %s after %s, which the backup does not have.\n"+
+			"  They CANNOT be taken back: tell their consumers. Events that were waiting then are sent again, with the same ids.\n", o.Name, o.Module, at)
+	}
+	for _, in := range b.Inlets {
+		fmt.Fprintf(w, "\nInlet %s may have acknowledged messages for %s after %s, which the backup does not have.\n"+
+			"  Have the sender or the broker deliver them again. The inlet skips those that the backup has.\n", in.Name, in.Module, at)
+	}
+}
+
+// heard returns those of the listeners that listen to what the module announces.
+func heard(p program.Program, module string, listeners []string) (names []string) {
+	for _, m := range p.Modules {
+		if slices.Contains(listeners, m.Name) && slices.ContainsFunc(m.Subscribers, func(s contract.Subscriber) bool { return listensTo(s, module) }) {
+			names = append(names, m.Name)
+		}
+	}
+	return names
+}
+
+func listensTo(s contract.Subscriber, module string) bool {
+	return slices.ContainsFunc(s.Topics, func(t contract.AnyTopic) bool { return t.Info().Module() == module })
+}
+
+// sourcesOf returns the modules that a subscriber listens to.
+func sourcesOf(s contract.Subscriber) (modules []string) {
+	for _, t := range s.Topics {
+		if m := t.Info().Module(); !slices.Contains(modules, m) {
+			modules = append(modules, m)
+		}
+	}
+	return modules
+}

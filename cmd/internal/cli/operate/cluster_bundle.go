@@ -1,0 +1,221 @@
+package operate
+
+import (
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"holon/cmd/internal/admin"
+	"holon/cmd/internal/cli/cmdutil"
+	"holon/cmd/internal/node/credentials"
+	"holon/cmd/internal/program"
+	"holon/cmd/internal/settings"
+	"holon/cmd/internal/terminal"
+	"holon/cmd/internal/terminal/exit"
+	"holon/configs"
+	"holon/transport/formats"
+	"holon/transport/trust"
+)
+
+func newClusterBundle(e program.Environment) *cobra.Command {
+	var to string
+	var operator, groups bool
+	ttl := cmdutil.DaysDuration(trust.Lifetime)
+	c := &cobra.Command{
+		Use: "bundle NAME=MODULES...", Short: "write a file with the certificate and key of a node or a group, for --bundle",
+		Long: "bundle writes a file NAME.pem for each node, with its certificate and key. Copy a file to its\n" +
+			"node, and start the node with --bundle FILE; its name comes from the file. Replace the file before the certificate expires: the node\n" +
+			"reads the new one while it runs.\n\n" +
+			"With --group each NAME is a group, and all its replicas use the one file NAME.group.pem. Each replica is named NAME+HOST.",
+		Example: "  holon cluster bundle order-1=order gw-1=gateway,registry --to bundles\n" +
+			"  holon cluster bundle --group order=order gateway=gateway,registry --to bundles\n" +
+			"  xargs holon cluster bundle --to bundles < nodes.txt",
+		Args: cobra.MinimumNArgs(1),
+		RunE: func(c *cobra.Command, args []string) error {
+			s, err := settings.Load(c, e)
+			if err != nil {
+				return err
+			}
+			if err := withoutSecret(c, s, "takes no bundles", ownCertificates); err != nil {
+				return err
+			}
+			a, err := signing(s.Config.Data.Dir)
+			if err != nil {
+				return err
+			}
+			for _, arg := range args {
+				name, list, _ := strings.Cut(arg, "=")
+				placed, err := named(e.Program, list)
+				if err != nil {
+					return exit.UsageError(c, fmt.Sprintf("%s: %v", arg, err))
+				}
+				who, file := trust.Subject{Node: name, Modules: placed, Operator: operator}, name+".pem"
+				if stem, _, many := strings.Cut(name, "*"); many {
+					return exit.UsageError(c, fmt.Sprintf("%s: for all replicas of a group, type --group %s=%s", arg, strings.TrimRight(stem, "-+"), list))
+				}
+				if groups {
+					who.Node, file = trust.AnyOf(name), name+".group.pem"
+				}
+				b, err := a.Issue(who, time.Now(), time.Duration(ttl))
+				if err != nil {
+					return exit.UsageError(c, fmt.Sprintf("%s: %v", arg, err))
+				}
+				text, err := b.Encode()
+				if err == nil {
+					err = os.MkdirAll(to, 0o700)
+				}
+				path := filepath.Join(to, file)
+				if err == nil {
+					err = formats.Replace(path, text)
+				}
+				if err != nil {
+					return fmt.Errorf("write the bundle of %s: %w", name, err)
+				}
+				recordBundle(c, s.Config.Data.Dir, b)
+				if _, err := fmt.Fprintf(c.OutOrStdout(), "%s  for %s until %s\n", path, strings.Join(placed, ", "), b.Until.Format(time.RFC3339)); err != nil {
+					return err
+				}
+			}
+			return nil
+		},
+	}
+	cmdutil.AddDataDirFlags(c)
+	c.Flags().StringVar(&to, "to", ".", "folder for the files")
+	c.Flags().BoolVar(&groups, "group", false, "the names are groups: one file serves any number of replicas")
+	c.Flags().Var(&ttl, "ttl", "how long the certificates are valid")
+	c.Flags().BoolVar(&operator, "operator", false, "let operators of these nodes control other nodes, and create admins and API keys")
+	return c
+}
+
+// named reads a list of modules.
+func named(p program.Program, list string) ([]string, error) {
+	names := strings.FieldsFunc(list, func(r rune) bool { return r == ',' || r == ' ' })
+	if len(names) == 0 {
+		return nil, errors.New("name the modules that the node runs, as in order-1=order")
+	}
+	if slices.Equal(names, []string{configs.All}) {
+		return p.Names(), nil
+	}
+	for _, name := range names {
+		if !slices.Contains(p.Names(), name) {
+			return nil, fmt.Errorf("unknown module %q (known are %s)", name, strings.Join(p.Names(), ", "))
+		}
+	}
+	return names, nil
+}
+
+// recordBundle only warns when it fails: the authority may be on a disk that is read-only.
+func recordBundle(c *cobra.Command, dir string, b *trust.Bundle) {
+	err := credentials.RecordIssued(dir, credentials.Issued{Node: b.Node, How: credentials.IssuedAsBundle, Until: b.Until})
+	if err == nil {
+		err = giveToOwner(dir)
+	}
+	if err != nil {
+		fmt.Fprintf(c.ErrOrStderr(), "!! %v; holon cluster remove %s may need --force\n", err, b.Node)
+	}
+}
+
+// bundleLook is what inspect tells of a certificate.
+type bundleLook struct {
+	File    string `json:"file"`
+	Cluster string `json:"cluster"`
+	// Node is empty for an authority, and such as "order+*" for a Group.
+	Node     string    `json:"node,omitempty"`
+	Group    string    `json:"group,omitempty"`
+	Modules  []string  `json:"modules,omitempty"`
+	Operator bool      `json:"operator,omitempty"`
+	From     time.Time `json:"from,omitzero"`
+	Until    time.Time `json:"until,omitzero"`
+}
+
+func newClusterInspect(e program.Environment) *cobra.Command {
+	var output terminal.OutputFormat
+	c := &cobra.Command{
+		Use: "inspect [FILE...]", Short: "show which nodes certificates are for, and when they expire",
+		Long: "inspect shows the certificates in bundles, which are files or folders, without their keys. Without a name it shows those of the data dir.",
+		RunE: func(c *cobra.Command, args []string) error {
+			s, err := settings.Load(c, e)
+			if err != nil {
+				return err
+			}
+			if len(args) == 0 {
+				if err := withoutSecret(c, s, "has no certificate files", "holon members lists the nodes that have the secret"); err != nil {
+					return err
+				}
+				if args, err = bundlesIn(s.Config.Data.Dir); err != nil {
+					return err
+				}
+			}
+			found := make([]bundleLook, 0, len(args))
+			for _, path := range args {
+				one, err := lookInto(path)
+				if err != nil {
+					return &exit.Error{Code: exit.Failed, Text: err.Error()}
+				}
+				found = append(found, one)
+			}
+			if output == "json" {
+				return terminal.PrintJSON(c, found)
+			}
+			t := terminal.NewTable("FILE", "CLUSTER", "NODE", "MODULES", "UNTIL")
+			for _, b := range found {
+				node, until := b.Node, b.Until.Format(time.RFC3339)
+				if node == "" {
+					node, until = "(authority)", ""
+				}
+				if b.Group != "" {
+					node += " (group)"
+				}
+				if b.Operator {
+					node += " (operator)"
+				}
+				t.Row(b.File, b.Cluster, node, strings.Join(b.Modules, ", "), until)
+			}
+			return t.Print(c.OutOrStdout())
+		},
+	}
+	cmdutil.AddDataDirFlags(c)
+	output.AddFlag(c)
+	return c
+}
+
+// bundlesIn are the files with certificates of a data dir.
+func bundlesIn(dataDir string) ([]string, error) {
+	found, err := filepath.Glob(filepath.Join(dataDir, admin.NodesDir, "*", credentials.BundleFile))
+	if err != nil {
+		return nil, err
+	}
+	if _, err := os.Stat(credentials.AuthorityPath(dataDir)); err == nil {
+		found = append(found, credentials.AuthorityPath(dataDir))
+	}
+	if len(found) == 0 {
+		return nil, exit.Errorf("start a node with: holon run   (or name another data dir with --data-dir)", "%s has no certificates", dataDir)
+	}
+	return found, nil
+}
+
+func lookInto(path string) (bundleLook, error) {
+	if text, err := os.ReadFile(path); err == nil {
+		if a, err := trust.ParseAuthority(text); a != nil {
+			return bundleLook{File: path, Cluster: a.Cluster()}, nil
+		} else if errors.Is(err, trust.ErrNoKey) {
+			return bundleLook{File: path, Cluster: trust.ClusterOf(text)}, nil
+		}
+	}
+	source, err := trust.File(path, slog.New(slog.DiscardHandler))
+	if err != nil {
+		return bundleLook{}, err
+	}
+	b, err := source.Bundle()
+	if err != nil {
+		return bundleLook{}, err
+	}
+	return bundleLook{File: path, Cluster: b.Cluster, Node: b.Node, Group: b.Group(), Modules: b.Modules, Operator: b.Operator, From: b.From, Until: b.Until}, nil
+}
