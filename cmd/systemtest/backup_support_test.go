@@ -33,7 +33,7 @@ func (p *process) backup() *admin.ContinuousBackup {
 	p.t.Helper()
 	var s admin.NodeStatus
 	p.Get("/status", &s)
-	return s.Continuous
+	return s.ContinuousBackup
 }
 
 // backedUp waits until the continuous backup has all that the node has committed so far. Under load its lag may never be zero.
@@ -44,7 +44,7 @@ func (p *process) backedUp() {
 		var s admin.NodeStatus
 		waited := time.Since(began)
 		err := admin.Client{Admin: p.Admin}.Get(p.t.Context(), "/status", &s)
-		b := s.Continuous
-		return err == nil && b != nil && b.Generation != "" && b.Lag() <= waited && len(b.Unsaved) == 0
+		b := s.ContinuousBackup
+		return err == nil && b != nil && b.Generation != "" && b.Lag() <= waited && len(b.UnsavedModules) == 0
 	}, time.Minute, 10*time.Millisecond, "the backup does not catch up: %s", p)
 }

@@ -29,7 +29,7 @@ func TestBackupUnderLoad(t *testing.T) {
 	load := startLoad(t, loadOptions{perSecond: flatOut, maxClients: clients, signUps: 3}, node.URL)
 	var lost loss
 	var to string
-	var taken admin.BackupTaken
+	var taken admin.BackupReply
 	for n := range backups {
 		load.awaitOrders(clients)
 		to = filepath.Join(t.TempDir(), fmt.Sprint("backup", n))

@@ -167,7 +167,7 @@ func (s *backupSide) load(b *testing.B, tokens []string, pace, length time.Durat
 	for done := false; !done; { // all nodes wait and are asked alike, since asking costs CPU too
 		<-time.After(time.Second)
 		state := s.node.backup()
-		done = state == nil || state.LagSeconds == 0 && len(state.Unsaved) == 0
+		done = state == nil || state.LagSeconds == 0 && len(state.UnsavedModules) == 0
 		require.True(b, state == nil || state.Fault == "", "%+v", state)
 	}
 	s.orders += int(placed.Load())

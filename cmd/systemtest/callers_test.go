@@ -49,7 +49,7 @@ func TestTheSameIsAllowedEverywhere(t *testing.T) {
 	t.Parallel()
 	callers := []contract.Caller{contract.Node, "", "stranger"}
 	var methods []contract.Info
-	for _, c := range admin.ContractsOf(tested) {
+	for _, c := range admin.AllContracts(tested) {
 		callers = append(callers, contract.Caller(c.Module))
 		methods = append(methods, c.Infos()...)
 	}
@@ -112,12 +112,12 @@ func askInside(t *testing.T, c contract.Caller) (refused map[string]bool) {
 			note(journal)
 		}
 	}
-	others := admin.NewFellows(link)
+	others := admin.NewPeers(link)
 	for _, ask := range []func(context.Context){
 		func(ctx context.Context) { _, _ = others.Status(ctx, "", admin.StatusRequest{}) },
-		func(ctx context.Context) { _, _ = others.Pulse(ctx, "", admin.PulseRequest{}) },
-		func(ctx context.Context) { _, _ = others.Desk(ctx, "", admin.DeskRequest{}) },
-		func(ctx context.Context) { _, _ = others.Command(ctx, "", admin.DeskRequest{}) },
+		func(ctx context.Context) { _, _ = others.Pulse(ctx, "", admin.CountersRequest{}) },
+		func(ctx context.Context) { _, _ = others.Desk(ctx, "", admin.ForwardedRequest{}) },
+		func(ctx context.Context) { _, _ = others.Command(ctx, "", admin.ForwardedRequest{}) },
 		func(ctx context.Context) { _, _ = others.Drain(ctx, "", admin.DrainRequest{}) },
 		func(ctx context.Context) { _, _ = others.Undrain(ctx, "", admin.UndrainRequest{}) },
 	} {

@@ -147,7 +147,7 @@ func (s *backedShop) awaitCatchUp() {
 	s.load.awaitOrders(10)
 	since := time.Now()
 	s.awaitBackup("the backup does not catch up", func(b *admin.ContinuousBackup) bool {
-		return len(b.Unsaved) == 0 && b.Fault == "" && b.Lag() < time.Since(since)-10*time.Millisecond
+		return len(b.UnsavedModules) == 0 && b.Fault == "" && b.Lag() < time.Since(since)-10*time.Millisecond
 	})
 }
 
@@ -161,7 +161,7 @@ func (s *backedShop) loseDisk() {
 	killing := during(s.node.Kill)
 	s.load.stop()
 	s.load.requireNone("failures before the kill", func(r loadResponse) bool { return r.failed() && r.ended.Before(killing.began) })
-	require.Empty(t, shown.Unsaved)
+	require.Empty(t, shown.UnsavedModules)
 	require.NoError(t, os.RemoveAll(s.dir))
 
 	said := runWithEnv(t, s.env, "restore", "-o", "json", "--config", "none", "--data-dir", s.dir)

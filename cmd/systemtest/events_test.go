@@ -81,7 +81,7 @@ func TestReplayedEvents(t *testing.T) {
 	o.settled()
 	require.Equal(t, string(before), string(o.ask(200, "GET", "/users/"+id, "").raw))
 
-	var r admin.EventResult
+	var r admin.EventChangeReply
 	require.NoError(t, json.Unmarshal([]byte(o.verb(0, "events", "replay", "--subscriber", "clerk.books", "--since", "1h", "-o", "json")), &r))
 	require.Equal(t, 3, r.Count)
 	require.Len(t, r.Replay, 36)
@@ -138,7 +138,7 @@ func TestEventToken(t *testing.T) {
 	require.Len(t, page.Items, 3)
 	id := page.Items[0].ID
 	for token, sees := range map[string]bool{"": false, "wrong": false, o.key: true} {
-		var d admin.EventDocument
+		var d admin.EventDetails
 		o.get(200, token, "/events/"+id, &d)
 		require.Equal(t, sees, len(d.Data) > 0)
 		require.Equal(t, sees, d.DataWithheld == "")

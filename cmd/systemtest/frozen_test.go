@@ -54,7 +54,7 @@ func freeze(t *testing.T, module string, frozen time.Duration) {
 		var seen admin.MemberList
 		require.NoError(t, admin.Client{Name: "g", Admin: s.gateway.Admin}.Get(t.Context(), "/members", &seen))
 		return slices.ContainsFunc(seen.Homes, func(h admin.MemberHome) bool { return h.Module == module && h.Node == "second" }) &&
-			!slices.ContainsFunc(seen.Nodes, func(n admin.ClusterNode) bool { return n.Node == module }) // calls follow the view, which lags behind homes
+			!slices.ContainsFunc(seen.Nodes, func(n admin.Member) bool { return n.Node == module }) // calls follow the view, which lags behind homes
 	}, 10*time.Second, 10*time.Millisecond)
 
 	load.requireOrder()

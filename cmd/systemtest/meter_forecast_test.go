@@ -54,15 +54,15 @@ func compareForecast(t *testing.T, before, after admin.Meter) int {
 	var measured, costs []time.Duration
 	for _, r := range routes {
 		split := after.Routes[slices.IndexFunc(after.Routes, func(o admin.MeterRoute) bool { return o.Route == r.Route })]
-		require.Equal(t, [2]int{r.Calls.Median, r.InARow.Median}, [2]int{split.Calls.Median, split.InARow.Median}, r.Route)
-		measured, costs = append(measured, split.Took), append(costs, (split.Took-r.Took)/time.Duration(r.InARow.Median)-before.RTT)
+		require.Equal(t, [2]int{r.Calls.Median, r.SequentialCalls.Median}, [2]int{split.Calls.Median, split.SequentialCalls.Median}, r.Route)
+		measured, costs = append(measured, split.Took), append(costs, (split.Took-r.Took)/time.Duration(r.SequentialCalls.Median)-before.RTT)
 	}
 	slices.Sort(costs)
 	cost := costs[len(costs)/2]
-	t.Logf("a call to another node costs %s beside the round trip; the meter assumes %s", cost, before.Crossing)
+	t.Logf("a call to another node costs %s beside the round trip; the meter assumes %s", cost, before.RemoteCallOverhead)
 	for i, r := range routes {
-		t.Logf("%-30s %2d calls, %2d in a row: %s, forecast %s, measured %s", r.Route, r.Calls.Median, r.InARow.Median, r.Took, r.Forecast, measured[i])
-		require.InEpsilon(t, measured[i], r.Forecast+time.Duration(r.InARow.Median)*(cost-before.Crossing), 0.2, r.Route)
+		t.Logf("%-30s %2d calls, %2d in a row: %s, forecast %s, measured %s", r.Route, r.Calls.Median, r.SequentialCalls.Median, r.Took, r.Forecast, measured[i])
+		require.InEpsilon(t, measured[i], r.Forecast+time.Duration(r.SequentialCalls.Median)*(cost-before.RemoteCallOverhead), 0.2, r.Route)
 	}
 	return len(routes)
 }

@@ -64,7 +64,7 @@ func TestMeter(t *testing.T) {
 	require.Equal(t, []string{"n1", "n3"}, m.Gateways)
 	got := make(map[string][3]int)
 	for _, r := range m.Routes {
-		got[r.Route] = [3]int{int(r.Requests), r.Calls.Median, r.InARow.Median}
+		got[r.Route] = [3]int{int(r.Requests), r.Calls.Median, r.SequentialCalls.Median}
 		require.Less(t, r.Forecast, r.Took, "%s gets its network time back", r.Route)
 	}
 	require.Equal(t, map[string][3]int{

@@ -139,12 +139,12 @@ func (m *machine) sees(folder, node string, want ...string) {
 
 // membersOf asks the admin port of a node that runs in a folder, in the network of this thread.
 func membersOf(folder, node string) (raw []byte, err error) {
-	var r admin.Record
+	var r admin.NodeRecord
 	if raw, err = os.ReadFile(filepath.Join(folder, "holon-data", admin.NodesDir, node, admin.RecordFile)); err == nil {
 		err = json.Unmarshal(raw, &r)
 	}
 	if err == nil {
-		_, raw, err = onThisThread(r.Admin, "GET", "/members", "", "")
+		_, raw, err = onThisThread(r.AdminAddr, "GET", "/members", "", "")
 	}
 	return raw, err
 }

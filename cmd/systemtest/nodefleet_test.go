@@ -55,7 +55,7 @@ func TestFleetFaults(t *testing.T) {
 		var l admin.MemberList
 		target, _ := n.Target()
 		require.NoError(t, target.Get(t.Context(), "/members", &l))
-		return len(slices.DeleteFunc(l.Nodes, func(m admin.ClusterNode) bool { return m.Node == n.Name || m.State != "ready" })) == 1
+		return len(slices.DeleteFunc(l.Nodes, func(m admin.Member) bool { return m.Node == n.Name || m.State != "ready" })) == 1
 	}
 	eventually := func(what string, holds func() bool) {
 		t.Helper()

@@ -43,7 +43,7 @@ func TestLongOpening(t *testing.T) {
 	require.NoError(t, err)
 	require.Len(t, recorded, 1)
 	require.Len(t, admin.RespondingNodes(t.Context(), recorded), 1, "/livez answers")
-	var r admin.Readyz
+	var r admin.ReadinessReply
 	require.NoError(t, recorded[0].Get(t.Context(), "/readyz", &r))
 	require.Equal(t, "not ready", r.Status)
 	require.Contains(t, r.Faults["order"], "not open yet: checking references")

@@ -240,7 +240,7 @@ func TestOwnCommands(t *testing.T) {
 		_, err := node.CallMethod(t.Context(), method, []byte{0xa0})
 		require.Equal(t, reason, status.From(err).Reason)
 	}
-	for request, code := range map[string]status.Code{"\xff": status.Malformed, strings.Repeat("x", admin.MaxCall+1): status.TooLarge} {
+	for request, code := range map[string]status.Code{"\xff": status.Malformed, strings.Repeat("x", admin.MaxCallBytes+1): status.TooLarge} {
 		_, err := node.CallMethod(t.Context(), "voice.shout", []byte(request))
 		require.Equal(t, code, status.CodeOf(err))
 	}

@@ -19,17 +19,17 @@ import (
 	"holon/modules/modulestest/testenv"
 )
 
-func (p *process) pulse() admin.Pulse {
+func (p *process) pulse() admin.LiveMap {
 	p.t.Helper()
-	var now admin.Pulse
+	var now admin.LiveMap
 	p.Get("/pulse", &now)
 	return now
 }
 
 // awaits returns the first pulse that is as wanted.
-func (p *process) awaits(what string, wanted func(admin.Pulse) bool) admin.Pulse {
+func (p *process) awaits(what string, wanted func(admin.LiveMap) bool) admin.LiveMap {
 	p.t.Helper()
-	var now admin.Pulse
+	var now admin.LiveMap
 	require.Eventually(p.t, func() bool {
 		now = p.pulse()
 		return wanted(now)
@@ -37,20 +37,20 @@ func (p *process) awaits(what string, wanted func(admin.Pulse) bool) admin.Pulse
 	return now
 }
 
-func rowIn(p admin.Pulse, id string) admin.PulseRow {
-	at := slices.IndexFunc(p.Rows, func(r admin.PulseRow) bool { return r.ID == id })
+func rowIn(p admin.LiveMap, id string) admin.MapRow {
+	at := slices.IndexFunc(p.Rows, func(r admin.MapRow) bool { return r.ID == id })
 	if at < 0 {
-		return admin.PulseRow{}
+		return admin.MapRow{}
 	}
 	return p.Rows[at]
 }
 
-func lineIn(p admin.Pulse, from, to string) admin.PulseLine {
-	at := slices.IndexFunc(p.Lines, func(l admin.PulseLine) bool { return l.From == from && l.To == to })
+func lineIn(p admin.LiveMap, from, to string) admin.MapEdge {
+	at := slices.IndexFunc(p.Edges, func(l admin.MapEdge) bool { return l.From == from && l.To == to })
 	if at < 0 {
-		return admin.PulseLine{}
+		return admin.MapEdge{}
 	}
-	return p.Lines[at]
+	return p.Edges[at]
 }
 
 // TestPulseIsTheSameWhereverModulesRun puts the same load on one process and on three: there are the same lines, each with the same part of the
@@ -73,20 +73,20 @@ func TestPulseIsTheSameWhereverModulesRun(t *testing.T) {
 				"event order→user.orders":    .5,
 				"event user→order.customers": 0,
 			}
-			now := node.awaits("not the lines of the load", func(now admin.Pulse) bool {
+			now := node.awaits("not the lines of the load", func(now admin.LiveMap) bool {
 				// If the first order overtakes the event about its account, order asks user once. The line of that call stays, idle.
-				lines := slices.DeleteFunc(slices.Clone(now.Lines), func(l admin.PulseLine) bool {
-					return l.Kind == admin.LineCall && module(l.From) == "order" && module(l.To) == "user" && l.PerSecond == 0
+				lines := slices.DeleteFunc(slices.Clone(now.Edges), func(l admin.MapEdge) bool {
+					return l.Kind == admin.EdgeCall && module(l.From) == "order" && module(l.To) == "user" && l.PerSecond == 0
 				})
 				requests := 0.0
 				for _, l := range lines {
-					if l.Kind == admin.LineHTTP {
+					if l.Kind == admin.EdgeHTTP {
 						requests += l.PerSecond
 					}
 				}
 				for _, l := range lines {
 					to := module(l.To)
-					if l.Kind == admin.LineEvent {
+					if l.Kind == admin.EdgeEvent {
 						to = l.Subscriber
 					}
 					part, has := want[fmt.Sprintf("%s %s→%s", l.Kind, module(l.From), to)]
@@ -96,13 +96,13 @@ func TestPulseIsTheSameWhereverModulesRun(t *testing.T) {
 				}
 				return len(lines) == len(want)
 			})
-			for _, l := range now.Lines {
-				if l.Kind != admin.LineHTTP {
+			for _, l := range now.Edges {
+				if l.Kind != admin.EdgeHTTP {
 					require.Equal(t, place, l.Place, "%+v", l)
 				}
-				require.Zero(t, l.Failed, "%+v", l)
+				require.Zero(t, l.FailedPerSecond, "%+v", l)
 			}
-			require.Empty(t, now.Troubles)
+			require.Empty(t, now.Problems)
 			load.stop()
 			load.requireNoFailures()
 		})
@@ -116,27 +116,27 @@ func TestPulseOfAKilledNode(t *testing.T) {
 	t.Parallel()
 	s := startSplit(t, t.TempDir())
 	load := startLoad(t, loadOptions{}, s.gateway.URL)
-	s.gateway.awaits("no orders", func(now admin.Pulse) bool { return lineIn(now, "g/gateway", "order/order").PerSecond > 0 })
+	s.gateway.awaits("no orders", func(now admin.LiveMap) bool { return lineIn(now, "g/gateway", "order/order").PerSecond > 0 })
 	s.order.Kill()
 
-	now := s.gateway.awaits("nobody waits for order", func(now admin.Pulse) bool {
+	now := s.gateway.awaits("nobody waits for order", func(now admin.LiveMap) bool {
 		l := lineIn(now, "g/gateway", "order/order")
-		return rowIn(now, "order").State == admin.StateSilent && l.Waiting > 0 && l.PerSecond == l.Failed
+		return rowIn(now, "order").State == admin.StateUnresponsive && l.Waiting > 0 && l.PerSecond == l.FailedPerSecond
 	})
-	require.Contains(t, now.Troubles[0].Text, "node order does not answer")
-	now = s.gateway.awaits("order is not lost", func(now admin.Pulse) bool { return rowIn(now, "order").State == admin.StateLost })
-	require.Equal(t, []admin.PulseModule{{Name: "order", State: admin.StateLost, Home: true}}, rowIn(now, "order").Modules)
-	require.Equal(t, "order runs nowhere", now.Troubles[0].Text)
-	require.Contains(t, now.Troubles[0].Command, "holon run -m order --name order --join "+s.gossip()+" --data-dir "+s.dir)
+	require.Contains(t, now.Problems[0].Text, "node order does not answer")
+	now = s.gateway.awaits("order is not lost", func(now admin.LiveMap) bool { return rowIn(now, "order").State == admin.StateLost })
+	require.Equal(t, []admin.MapModule{{Name: "order", State: admin.StateLost, Home: true}}, rowIn(now, "order").Modules)
+	require.Equal(t, "order runs nowhere", now.Problems[0].Text)
+	require.Contains(t, now.Problems[0].Command, "holon run -m order --name order --join "+s.gossip()+" --data-dir "+s.dir)
 	for i := range 3 {
 		(&person{t: t, url: s.gateway.URL}).register(fmt.Sprintf("eve%d@example.com", i))
-		s.gateway.awaits("the backlog does not grow", func(now admin.Pulse) bool { return lineIn(now, "user/user", "order/order").Open == i+1 })
+		s.gateway.awaits("the backlog does not grow", func(now admin.LiveMap) bool { return lineIn(now, "user/user", "order/order").Open == i+1 })
 	}
 
 	start(t, s.dir, "--name", "another", "-m", "order", "--join", s.gossip())
-	now = s.gateway.awaits("another node does not do its work", func(now admin.Pulse) bool {
+	now = s.gateway.awaits("another node does not do its work", func(now admin.LiveMap) bool {
 		l := lineIn(now, "g/gateway", "another/order")
-		return l.PerSecond > 0 && l.Waiting == 0 && l.Failed == 0 && len(now.Troubles) == 0 &&
+		return l.PerSecond > 0 && l.Waiting == 0 && l.FailedPerSecond == 0 && len(now.Problems) == 0 &&
 			lineIn(now, "user/user", "another/order").Open == 0
 	})
 	require.Equal(t, "ready", rowIn(now, "another").State)
@@ -155,7 +155,7 @@ func TestPulseOfAHandler(t *testing.T) {
 			ada := &person{t: t, url: gateway.URL}
 			ada.register("ada@example.com")
 			to := fmt.Sprintf("n%d/market", len(groups))
-			now := gateway.awaits("no requests to the market", func(now admin.Pulse) bool {
+			now := gateway.awaits("no requests to the market", func(now admin.LiveMap) bool {
 				ada.ask(200, "GET", "/market/items", "")
 				return lineIn(now, "n1/gateway", to).PerSecond > 0
 			})
@@ -199,7 +199,7 @@ func TestPulseFeeds(t *testing.T) {
 		require.True(t, lines.Scan())
 		data, isData := strings.CutPrefix(lines.Text(), "data: ")
 		require.True(t, isData, lines.Text())
-		var now admin.Pulse
+		var now admin.LiveMap
 		require.NoError(t, json.Unmarshal([]byte(data), &now))
 		require.Equal(t, "n1", now.Rows[0].ID)
 	}

@@ -82,13 +82,13 @@ func restartUnderLoad(t *testing.T, load *orderLoad, nodes []*process) {
 		restarts = 100
 	}
 	for range restarts - 1 {
-		var r admin.Restarted
-		require.NoError(t, operator.PostWithTimeout(t.Context(), time.Minute, "/restart", admin.RestartOrder{Module: "order"}, &r), "%s", node)
+		var r admin.RestartReply
+		require.NoError(t, operator.PostWithTimeout(t.Context(), time.Minute, "/restart", admin.RestartRequest{Module: "order"}, &r), "%s", node)
 		require.Empty(t, r.StopError)
 		took = append(took, r.TookMS)
 		load.awaitOrders(3)
 	}
-	var last admin.Restarted
+	var last admin.RestartReply
 	out := runBinary(t, binary, "restart", "order", node.Name, "-o", "json", "--config", "none", "--data-dir", node.Dir, "--node", nodes[0].Name)
 	require.NoError(t, json.Unmarshal(out, &last))
 	require.Equal(t, node.Name, last.Node, "another node passes the command on")

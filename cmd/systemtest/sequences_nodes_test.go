@@ -124,7 +124,7 @@ func (n *sequenceNodes) disagreement(homes map[string]string) error {
 		if err := (admin.Client{Admin: node.Admin}).Get(n.t.Context(), "/members", &members); err != nil {
 			return err
 		}
-		seen := slices.DeleteFunc(members.Nodes, func(other admin.ClusterNode) bool { return other.State == admin.StateLost })
+		seen := slices.DeleteFunc(members.Nodes, func(other admin.Member) bool { return other.State == admin.StateLost })
 		if len(seen) != len(n.running) {
 			return fmt.Errorf("node %s sees the nodes %v", name, seen)
 		}

@@ -6,19 +6,19 @@ import (
 	"holon/modules/storage/backup"
 )
 
-// BackupOrder is what the verb asks of a node, BackupTaken what it answers.
-type BackupOrder struct {
+// BackupRequest is what the verb asks of a node, BackupReply what it answers.
+type BackupRequest struct {
 	// To is an absolute path on the node's machine.
 	To string `json:"to"`
 }
 
-// BackupTaken is what the node answers when the backup is whole.
-type BackupTaken struct {
+// BackupReply is what the node answers when the backup is whole.
+type BackupReply struct {
 	Dir string `json:"dir"`
 	// SameDisk says that the backup is lost with the disk of the data.
 	SameDisk bool `json:"same_disk"`
-	// Aside is the folder that has the modules' files after a backup for a move.
-	Aside string `json:"aside,omitempty"`
+	// MovedFilesDir is the folder that has the modules' files after a backup for a move.
+	MovedFilesDir string `json:"aside,omitempty"`
 	backup.Manifest
 }
 
@@ -34,9 +34,9 @@ type BackupFault struct {
 	Dir    string    `json:"dir"`
 	At     time.Time `json:"at"`
 	Reason string    `json:"reason"`
-	// Damaged is the module whose store was found damaged by it.
-	Damaged string `json:"damaged,omitempty"`
+	// DamagedModule is the module whose store was found damaged by it.
+	DamagedModule string `json:"damaged,omitempty"`
 }
 
-// DataCorrupt is the code of the problem that a store is damaged.
-const DataCorrupt = "data_corrupt"
+// CodeDataCorrupt is the code of the problem that a store is damaged.
+const CodeDataCorrupt = "data_corrupt"

@@ -13,7 +13,7 @@ import (
 	"holon/transport/contract"
 )
 
-// Brokers are the outlets and inlets of one node, or of several after [Brokers.Merge]. A node of an earlier release reports none.
+// Brokers are the outlets and inlets of one node, or of several after [SelectBrokers.Merge]. A node of an earlier release reports none.
 type Brokers struct {
 	Outlets []OutletStatus `json:"outlets,omitempty"`
 	Inlets  []InletStatus  `json:"inlets,omitempty"`
@@ -70,8 +70,8 @@ var inletStates = []string{"standby", "paused", "connecting", "receiving", inlet
 
 const inletFailing = "failing"
 
-// BrokersOf returns the configured outlets and inlets that run with the modules of these names, without any state.
-func BrokersOf(p modules.Placement, names []string) (b Brokers) {
+// ConfiguredBrokers returns the configured outlets and inlets that run with the modules of these names, without any state.
+func ConfiguredBrokers(p modules.Placement, names []string) (b Brokers) {
 	for _, module := range names {
 		for _, o := range p.Outlets {
 			topics := slices.DeleteFunc(slices.Clone(o.Topics), func(t string) bool { return contract.TopicInfo{Name: t}.Module() != module })
@@ -150,8 +150,8 @@ func (b *Brokers) sort() {
 // Subscriber returns the name that --subscriber takes for the outlet.
 func (o OutletStatus) Subscriber() string { return OutletPrefix + o.Name }
 
-// Drops describes the dropped deliveries, and returns the arguments of the command that sends them again.
-func (o OutletStatus) Drops() (what, replay string) {
+// DescribeDropped describes the dropped deliveries, and returns the arguments of the command that sends them again.
+func (o OutletStatus) DescribeDropped() (what, replay string) {
 	what = fmt.Sprintf("outlet %s has dropped %s of %s, because its backlog was full (max_backlog)",
 		o.Name, terminal.Plural(int(o.Dropped), "event", "events"), o.Module)
 	return what, fmt.Sprintf("events replay --subscriber %s --since %s --node %s", o.Subscriber(), terminal.Timestamp(o.DroppedSince), o.Node)
@@ -160,5 +160,5 @@ func (o OutletStatus) Drops() (what, replay string) {
 // Failing reports whether the inlet cannot receive because of an error.
 func (in InletStatus) Failing() bool { return in.State == inletFailing }
 
-// Messages returns how many messages the inlet has acknowledged.
-func (in InletStatus) Messages() int64 { return in.Stored + in.Repeated + in.Parked + in.Ignored }
+// AckedCount returns how many messages the inlet has acknowledged.
+func (in InletStatus) AckedCount() int64 { return in.Stored + in.Repeated + in.Parked + in.Ignored }

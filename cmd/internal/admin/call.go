@@ -9,8 +9,8 @@ import (
 	"holon/transport/wire"
 )
 
-// MaxCall is the size of the largest encoded request of a command, in bytes: what one node can pass to another.
-const MaxCall = wire.MaxMessage
+// MaxCallBytes is the size of the largest encoded request of a command, in bytes: what one node can pass to another.
+const MaxCallBytes = wire.MaxMessage
 
 // CallRequest asks a node to call a module's method as the caller "node".
 type CallRequest struct {
@@ -27,8 +27,8 @@ type CallReply struct {
 
 // CallMethod sends an encoded request through the node. Its errors are those of package status, as for any call of a module.
 func (t Client) CallMethod(ctx context.Context, method string, request []byte) ([]byte, error) {
-	if len(request) > MaxCall {
-		return nil, status.New(status.TooLarge, "", "the request of %s has %d bytes, and the limit is %d", method, len(request), MaxCall).
+	if len(request) > MaxCallBytes {
+		return nil, status.New(status.TooLarge, "", "the request of %s has %d bytes, and the limit is %d", method, len(request), MaxCallBytes).
 			With(status.DetailHint, "send the data in several calls")
 	}
 	var out CallReply

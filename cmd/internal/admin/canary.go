@@ -14,22 +14,22 @@ type GuardList struct {
 	Items []balance.GuardState `json:"items"`
 }
 
-// CanaryRetry is what POST /canary/retry takes. An empty Version means all that are pulled.
-type CanaryRetry struct {
+// CanaryRetryRequest is what POST /canary/retry takes. An empty Version means all that are pulled.
+type CanaryRetryRequest struct {
 	Name    string `json:"name"`
 	Version string `json:"version,omitempty"`
 }
 
-// CanaryRetried is its answer: the pulls that it has ended.
-type CanaryRetried struct {
-	Ended Pulls `json:"ended"`
+// CanaryRetryReply is its answer: the pulls that it has ended.
+type CanaryRetryReply struct {
+	EndedPulls PulledVersions `json:"ended"`
 }
 
-// Pulls are versions that a node's guards have taken the traffic from.
-type Pulls []balance.Pull
+// PulledVersions are versions that a node's guards have taken the traffic from.
+type PulledVersions []balance.Pull
 
-// PullsOf returns the versions that are pulled now.
-func PullsOf(guards []balance.GuardState) (out Pulls) {
+// CurrentPulls returns the versions that are pulled now.
+func CurrentPulls(guards []balance.GuardState) (out PulledVersions) {
 	for _, g := range guards {
 		for _, v := range g.Versions {
 			if !v.Pulled.IsZero() {
@@ -40,13 +40,13 @@ func PullsOf(guards []balance.GuardState) (out Pulls) {
 	return out
 }
 
-// OfModule returns those of a module.
-func (all Pulls) OfModule(name string) Pulls {
+// ForModule returns those of a module.
+func (all PulledVersions) ForModule(name string) PulledVersions {
 	return slices.DeleteFunc(slices.Clone(all), func(p balance.Pull) bool { return p.Kind != balance.KindModule || p.Name != name })
 }
 
-// OfRoute returns those of a route, and of the handler module that it goes to.
-func (all Pulls) OfRoute(r gateway.RouteState) Pulls {
+// ForRoute returns those of a route, and of the handler module that it goes to.
+func (all PulledVersions) ForRoute(r gateway.RouteState) PulledVersions {
 	return slices.DeleteFunc(slices.Clone(all), func(p balance.Pull) bool {
 		if p.Kind == balance.KindModule {
 			return !r.Handler || p.Name != r.Service
@@ -55,13 +55,13 @@ func (all Pulls) OfRoute(r gateway.RouteState) Pulls {
 	})
 }
 
-// Has reports whether a version is among them.
-func (all Pulls) Has(version string) bool {
+// HasVersion reports whether a version is among them.
+func (all PulledVersions) HasVersion(version string) bool {
 	return slices.ContainsFunc(all, func(p balance.Pull) bool { return p.Version == version })
 }
 
-// VersionOf names the version of a pull in a sentence.
-func VersionOf(p balance.Pull) string {
+// DescribePulledVersion names the version of a pull in a sentence.
+func DescribePulledVersion(p balance.Pull) string {
 	if p.Version == "" {
 		return fmt.Sprintf("the unnamed version of %s %s", p.Kind, p.Name)
 	}

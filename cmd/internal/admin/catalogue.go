@@ -8,14 +8,16 @@ import (
 	"holon/modules/registry"
 )
 
-// Why walks through the graph. What depends on itself is walked through once.
-func (l Catalogue) Why(name string) Standing { return l.walk(name, make(map[string]bool)) }
+// DependencyTree walks through the graph. What depends on itself is walked through once.
+func (l Catalogue) DependencyTree(name string) DependencyStatus {
+	return l.walk(name, make(map[string]bool))
+}
 
 // walk goes below a name. Seen are those it has been at, and whether they are ready, as far as that is known.
-func (l Catalogue) walk(name string, seen map[string]bool) Standing {
-	s := l.Alone(name)
+func (l Catalogue) walk(name string, seen map[string]bool) DependencyStatus {
+	s := l.OwnStatus(name)
 	if ready, again := seen[name]; again {
-		s.Ready, s.Again = ready, true
+		s.Ready, s.AlreadyListed = ready, true
 		return s
 	}
 	seen[name] = s.Ready
@@ -32,14 +34,14 @@ func (l Catalogue) walk(name string, seen map[string]bool) Standing {
 	return s
 }
 
-// Alone is how it stands by itself.
-func (l Catalogue) Alone(name string) Standing {
-	s := Standing{Name: name}
+// OwnStatus is how it stands by itself.
+func (l Catalogue) OwnStatus(name string) DependencyStatus {
+	s := DependencyStatus{Name: name}
 	i := slices.IndexFunc(l.Services, func(x registry.Listing) bool { return x.Name == name })
 	if i < 0 {
-		s.Troubles = []string{"no instance of it is running"}
+		s.Problems = []string{"no instance of it is running"}
 		if near := configs.Nearest(name, l.names()); near != "" {
-			s.Troubles[0] += "  (did you mean " + near + "?)"
+			s.Problems[0] += "  (did you mean " + near + "?)"
 		}
 		return s
 	}
@@ -49,8 +51,8 @@ func (l Catalogue) Alone(name string) Standing {
 		if in.Healthy() {
 			s.Healthy++
 		}
-		if text := troubleOf(in); text != "" && len(s.Troubles) < maxTroubles {
-			s.Troubles = append(s.Troubles, text)
+		if text := troubleOf(in); text != "" && len(s.Problems) < maxTroubles {
+			s.Problems = append(s.Problems, text)
 		}
 	}
 	s.Ready = s.Healthy > 0
@@ -70,8 +72,8 @@ type Catalogue struct {
 	Graph    []registry.Vertex  `json:"graph"`
 }
 
-// Standing is how a module or service stands, with all that it depends on.
-type Standing struct {
+// DependencyStatus is how a module or service stands, with all that it depends on.
+type DependencyStatus struct {
 	Name string `json:"name"`
 	Kind string `json:"kind,omitempty"`
 	// Ready says that it has an instance that works, and that all it depends on is ready.
@@ -79,10 +81,10 @@ type Standing struct {
 	// Healthy of its Instances get requests. Troubles say what is wrong with it or with some of them.
 	Instances int      `json:"instances"`
 	Healthy   int      `json:"healthy"`
-	Troubles  []string `json:"troubles,omitempty"`
-	// Again says that it stands above already, with what it depends on.
-	Again bool       `json:"again,omitempty"`
-	Needs []Standing `json:"needs,omitempty"`
+	Problems  []string `json:"troubles,omitempty"`
+	// AlreadyListed says that it stands above already, with what it depends on.
+	AlreadyListed bool               `json:"again,omitempty"`
+	Needs         []DependencyStatus `json:"needs,omitempty"`
 }
 
 // maxTroubles is how many instances are named that do not work.

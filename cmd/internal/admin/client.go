@@ -19,13 +19,13 @@ import (
 	"holon/transport/web"
 )
 
-// CallTimeout bounds a verb's question to a node, workTimeout what it has the node do, and BackupTimeout a backup: copying
+// RequestTimeout bounds a verb's question to a node, workTimeout what it has the node do, and BackupTimeout a backup: copying
 // and verifying some hundred gigabytes takes a while. maxReply bounds what is read of the answer, in bytes.
 const (
-	CallTimeout   = 10 * time.Second
-	workTimeout   = 10 * time.Minute
-	BackupTimeout = 24 * time.Hour
-	maxReply      = 16 << 20
+	RequestTimeout = 10 * time.Second
+	workTimeout    = 10 * time.Minute
+	BackupTimeout  = 24 * time.Hour
+	maxReply       = 16 << 20
 )
 
 // Client is a node that a verb talks to.
@@ -54,7 +54,7 @@ func (t Client) client() (c *http.Client, host string) {
 // Get asks the node and decodes its JSON answer. It carries no token: until a node has said who it is, it may be
 // anybody who has the port now.
 func (t Client) Get(ctx context.Context, path string, out any) error {
-	_, err := t.Call(ctx, CallTimeout, http.MethodGet, path, nil, out, "")
+	_, err := t.Do(ctx, RequestTimeout, http.MethodGet, path, nil, out, "")
 	return err
 }
 
@@ -65,15 +65,15 @@ func (t Client) Post(ctx context.Context, path string, in, out any) error {
 
 // PostWithTimeout has the node do something that may take its time.
 func (t Client) PostWithTimeout(ctx context.Context, patience time.Duration, path string, in, out any) error {
-	code, err := t.Call(ctx, patience, http.MethodPost, path, in, out, t.Token)
+	code, err := t.Do(ctx, patience, http.MethodPost, path, in, out, t.Token)
 	if err == nil && code != http.StatusOK {
 		return exit.Errorf("", "node %s answered %d: is %s the admin port of a node?", t.Name, code, t.Admin)
 	}
 	return err
 }
 
-// Call asks the admin port and fills in out. A refusal becomes an error that says what to type next.
-func (t Client) Call(
+// Do asks the admin port and fills in out. A refusal becomes an error that says what to type next.
+func (t Client) Do(
 	ctx context.Context, patience time.Duration, method, path string, in, out any, token string,
 ) (code int, err error) {
 	ctx, cancel := context.WithTimeout(ctx, patience)
@@ -158,7 +158,7 @@ func UserName() string {
 
 // exitOf is the exit code for a problem that a node answers with.
 func exitOf(code string) int {
-	if code == DataCorrupt {
+	if code == CodeDataCorrupt {
 		return exit.Corrupt
 	}
 	return exit.Failed

@@ -14,8 +14,8 @@ type ConsoleCodeRequest struct {
 
 // ConsoleCode is good once, until then.
 type ConsoleCode struct {
-	Code  string    `json:"code"`
-	Until time.Time `json:"until"`
+	Code      string    `json:"code"`
+	ExpiresAt time.Time `json:"until"`
 }
 
 // ConsoleKeyRequest changes a code for a key.
@@ -26,7 +26,7 @@ type ConsoleKeyRequest struct {
 // ConsoleKey is what a page sends as a Bearer token to the admin port, in place of the node's token. It ends then, or with the
 // node's process.
 type ConsoleKey struct {
-	Key   string    `json:"key"`
-	User  string    `json:"user"`
-	Until time.Time `json:"until"`
+	Key       string    `json:"key"`
+	User      string    `json:"user"`
+	ExpiresAt time.Time `json:"until"`
 }

@@ -1,18 +1,18 @@
 package admin
 
-// DeskRequest has a node answer a request to its admin port that another node has got.
-type DeskRequest struct {
+// ForwardedRequest has a node answer a request to its admin port that another node has got.
+type ForwardedRequest struct {
 	Method string `json:"method"`
 	Path   string `json:"path"`
 	Query  string `json:"query,omitempty"`
 	Body   []byte `json:"body,omitempty"`
-	// By is who asks, as they say themselves, for the node's log.
-	By string `json:"by,omitempty"`
+	// Requester is who asks, as they say themselves, for the node's log.
+	Requester string `json:"by,omitempty"`
 }
 
-// DeskReply is the answer, an error or not.
-type DeskReply struct {
-	Status int    `json:"status"`
-	Type   string `json:"type"`
-	Body   []byte `json:"body"`
+// ForwardedReply is the answer, an error or not.
+type ForwardedReply struct {
+	Status      int    `json:"status"`
+	ContentType string `json:"type"`
+	Body        []byte `json:"body"`
 }

@@ -21,14 +21,14 @@ type DrainReply struct {
 	// Requests and Calls are those in flight, of clients and of other nodes.
 	Requests int `json:"requests"`
 	Calls    int `json:"calls"`
-	// Waiting is what the node has yet to hand over.
-	Waiting []BacklogStatus `json:"waiting"`
+	// Backlog is what the node has yet to hand over.
+	Backlog []BacklogStatus `json:"waiting"`
 }
 
 // DrainModule is a module of the node, and the other nodes where it is ready.
 type DrainModule struct {
-	Module string   `json:"module"`
-	Others []string `json:"others"`
+	Module     string   `json:"module"`
+	OtherNodes []string `json:"others"`
 	// NeededBy are the modules and services that call it, where nobody else could answer them.
 	NeededBy []string `json:"needed_by,omitempty"`
 }
@@ -39,12 +39,12 @@ type UndrainRequest struct{}
 // UndrainReply is the answer to it.
 type UndrainReply struct {
 	Node string `json:"node"`
-	// Was reports whether the node was draining.
-	Was bool `json:"was"`
+	// WasDraining reports whether the node was draining.
+	WasDraining bool `json:"was"`
 }
 
-// DrainOrder is what the verbs drain and undrain send: to this node, or to another that this one knows.
-type DrainOrder struct {
+// DrainNodeRequest is what the verbs drain and undrain send: to this node, or to another that this one knows.
+type DrainNodeRequest struct {
 	Node string `json:"node,omitempty"`
 	DrainRequest
 }

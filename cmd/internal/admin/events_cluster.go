@@ -15,21 +15,21 @@ type EventsRequest struct {
 	Limit  int    `json:"limit"`
 }
 
-// ReadEventsRequest reads one from a query.
-func ReadEventsRequest(q url.Values) (EventsRequest, error) {
+// ParseEventsRequest reads one from a query.
+func ParseEventsRequest(q url.Values) (EventsRequest, error) {
 	var r EventsRequest
 	var limit string
 	fields := r.Fields()
 	fields["before"], fields["limit"] = &r.Before, &limit
-	if err := ReadQuery(q, fields); err != nil {
+	if err := ParseQuery(q, fields); err != nil {
 		return r, err
 	}
 	var err error
-	r.Limit, err = ReadNumber("limit", limit, DefaultRows, 1, MaxRows)
+	r.Limit, err = ParseIntParam("limit", limit, DefaultRows, 1, MaxRows)
 	return r, err
 }
 
-// Query is the request as ReadEventsRequest reads it.
+// Query is the request as ParseEventsRequest reads it.
 func (r EventsRequest) Query() url.Values {
 	q := r.Selection.Query()
 	q.Set("limit", strconv.Itoa(r.Limit))
@@ -39,12 +39,12 @@ func (r EventsRequest) Query() url.Values {
 	return q
 }
 
-// Everything reports whether this is the first page of all events. Such a page comes with the backlog.
-func (r EventsRequest) Everything() bool { return !r.Narrows() && r.Before == "" }
+// IncludesBacklog reports whether this is the first page of all events. Such a page comes with the backlog.
+func (r EventsRequest) IncludesBacklog() bool { return !r.HasFilter() && r.Before == "" }
 
-// Brokers returns those of b that come with the page: all with the backlog, and else the outlet that the request names.
-func (r EventsRequest) Brokers(b Brokers) Brokers {
-	if r.Everything() {
+// SelectBrokers returns those of b that come with the page: all with the backlog, and else the outlet that the request names.
+func (r EventsRequest) SelectBrokers(b Brokers) Brokers {
+	if r.IncludesBacklog() {
 		return b
 	}
 	return Brokers{Outlets: slices.DeleteFunc(slices.Clone(b.Outlets), func(o OutletStatus) bool { return o.Subscriber() != r.Subscriber })}
@@ -65,9 +65,9 @@ type EventList struct {
 	Items []NodeEvent `json:"items"`
 	// Next goes into before for the next page; it is empty on the last one.
 	Next string `json:"next"`
-	// Asked are the nodes whose events these are, Missing says whose events are not among them, and why.
-	Asked   []string `json:"asked"`
-	Missing []string `json:"missing,omitempty"`
+	// RespondingNodes are the nodes whose events these are, Missing says whose events are not among them, and why.
+	RespondingNodes []string `json:"asked"`
+	Missing         []string `json:"missing,omitempty"`
 }
 
 // NodeBacklog is a backlog and the node that has it.
@@ -84,7 +84,7 @@ type NodeEvent struct {
 
 // Add puts the reply of a node into the list. Call Cut after the last one.
 func (l *EventList) Add(node string, r EventsReply) {
-	l.Asked = append(l.Asked, node)
+	l.RespondingNodes = append(l.RespondingNodes, node)
 	l.Merge(r.Brokers)
 	// Nodes that share a module's data have the same events.
 	for _, b := range r.Backlog {
@@ -104,9 +104,9 @@ func (l *EventList) Add(node string, r EventsReply) {
 	l.Next = max(l.Next, r.Next)
 }
 
-// Cut sorts the rows, newest event first, and leaves one page of them.
-func (l *EventList) Cut(limit int) {
-	slices.Sort(l.Asked)
+// SortAndTrim sorts the rows, newest event first, and leaves one page of them.
+func (l *EventList) SortAndTrim(limit int) {
+	slices.Sort(l.RespondingNodes)
 	slices.SortStableFunc(l.Backlog, func(a, b NodeBacklog) int { return strings.Compare(a.Module, b.Module) })
 	slices.SortStableFunc(l.Items, func(a, b NodeEvent) int { return strings.Compare(b.ID, a.ID) })
 	cut := min(limit, len(l.Items))

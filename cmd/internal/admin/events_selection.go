@@ -35,17 +35,17 @@ func (s *Selection) Fields() map[string]*string {
 	}
 }
 
-// Narrows reports whether the selection is less than everything.
-func (s Selection) Narrows() bool { return s != Selection{} }
+// HasFilter reports whether the selection is less than everything.
+func (s Selection) HasFilter() bool { return s != Selection{} }
 
 // Filter is the selection as the office takes it. Invalid when a time is none.
 func (s Selection) Filter(now time.Time) (events.Filter, error) {
 	f := events.Filter{ID: s.ID, Topic: s.Topic, Key: s.Key, Subscriber: s.Subscriber, State: events.State(s.State)}
 	var err error
-	if f.Since, err = Moment(s.Since, now); err != nil {
+	if f.Since, err = ParseTimeOrAge(s.Since, now); err != nil {
 		return f, status.New(status.Invalid, "", "since: %v", err)
 	}
-	if f.Until, err = Moment(s.Until, now); err != nil {
+	if f.Until, err = ParseTimeOrAge(s.Until, now); err != nil {
 		return f, status.New(status.Invalid, "", "until: %v", err)
 	}
 	return f, nil
@@ -62,8 +62,8 @@ func (s Selection) Query() url.Values {
 	return q
 }
 
-// ReadQuery fills in fields from a query and refuses what is none of them: a filter that is misspelt filters nothing.
-func ReadQuery(q url.Values, fields map[string]*string) error {
+// ParseQuery fills in fields from a query and refuses what is none of them: a filter that is misspelt filters nothing.
+func ParseQuery(q url.Values, fields map[string]*string) error {
 	for name, values := range q {
 		into, ok := fields[name]
 		if !ok {
@@ -78,8 +78,8 @@ func ReadQuery(q url.Values, fields map[string]*string) error {
 	return nil
 }
 
-// ReadNumber reads a parameter that is a number between least and most, or not there.
-func ReadNumber(name, text string, otherwise, least, most int) (int, error) {
+// ParseIntParam reads a parameter that is a number between least and most, or not there.
+func ParseIntParam(name, text string, otherwise, least, most int) (int, error) {
 	if text == "" {
 		return otherwise, nil
 	}
@@ -90,8 +90,8 @@ func ReadNumber(name, text string, otherwise, least, most int) (int, error) {
 	return n, nil
 }
 
-// Moment reads a point in time: RFC 3339, or how long before now, such as 90s, 2h or 3d. Without text it is zero.
-func Moment(text string, now time.Time) (time.Time, error) {
+// ParseTimeOrAge reads a point in time: RFC 3339, or how long before now, such as 90s, 2h or 3d. Without text it is zero.
+func ParseTimeOrAge(text string, now time.Time) (time.Time, error) {
 	if text == "" {
 		return time.Time{}, nil
 	}

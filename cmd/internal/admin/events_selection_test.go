@@ -23,12 +23,12 @@ func TestMoment(t *testing.T) {
 		"2026-11-23T06:06:07.5+01:00": now.Add(500 * time.Millisecond),
 		terminal.Timestamp(now.Add(time.Millisecond)): now.Add(time.Millisecond),
 	} {
-		got, err := Moment(text, now)
+		got, err := ParseTimeOrAge(text, now)
 		require.NoError(t, err, text)
 		require.True(t, want.Equal(got), "%s: %s", text, got)
 	}
 	for _, text := range []string{"yesterday", "2h ago", "-2h", "-1d", "1.5d", "d", "99999999d", "2026-11-23", "7"} {
-		_, err := Moment(text, now)
+		_, err := ParseTimeOrAge(text, now)
 		require.ErrorContains(t, err, "is not a time", text)
 	}
 }

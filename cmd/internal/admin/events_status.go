@@ -47,14 +47,14 @@ type DeliveryStatus struct {
 	Reason   string    `json:"reason,omitempty"`
 }
 
-// Announcement is an event with its payload, for whoever may see that.
-type Announcement struct {
+// EventWithPayload is an event with its payload, for whoever may see that.
+type EventWithPayload struct {
 	events.Event
 	Data json.RawMessage `json:"data,omitempty"`
 }
 
-// Payload returns an event's data as JSON. An inlet stores a bad message as text, which becomes a JSON string.
-func Payload(data []byte) json.RawMessage {
+// PayloadJSON returns an event's data as JSON. An inlet stores a bad message as text, which becomes a JSON string.
+func PayloadJSON(data []byte) json.RawMessage {
 	if len(data) == 0 || json.Valid(data) {
 		return data
 	}
@@ -62,18 +62,18 @@ func Payload(data []byte) json.RawMessage {
 	return quoted
 }
 
-// EventDocument is one event and all that is known of it.
-type EventDocument struct {
-	Announcement
+// EventDetails is one event and all that is known of it.
+type EventDetails struct {
+	EventWithPayload
 	DataWithheld string           `json:"data_withheld,omitempty"`
 	Deliveries   []DeliveryStatus `json:"deliveries"`
 }
 
 // EventTail is what has happened since a cursor, oldest first, and the cursor for the next call.
 type EventTail struct {
-	Items        []Announcement `json:"items"`
-	Cursor       string         `json:"cursor"`
-	DataWithheld string         `json:"data_withheld,omitempty"`
+	Items        []EventWithPayload `json:"items"`
+	Cursor       string             `json:"cursor"`
+	DataWithheld string             `json:"data_withheld,omitempty"`
 }
 
 // BacklogStatus is what a subscriber has yet to get from one module.
@@ -92,33 +92,33 @@ type BacklogList struct {
 	Brokers
 }
 
-// RowOf is an entry of the log as a list shows it.
-func RowOf(e events.Entry) EventRow {
+// NewEventRow is an entry of the log as a list shows it.
+func NewEventRow(e events.Entry) EventRow {
 	head := EventHead{
 		ID: e.Event.ID, Topic: e.Event.Topic, Key: e.Event.Key, Version: e.Event.Version,
 		Schema: e.Event.Schema, Time: e.Event.Time, Trace: e.Event.Trace, Cause: e.Event.Cause,
 	}
-	return EventRow{EventHead: head, DeliveryStatus: DeliveryOf(e)}
+	return EventRow{EventHead: head, DeliveryStatus: NewDeliveryStatus(e)}
 }
 
-// DeliveryOf is what became of an event for one subscriber.
-func DeliveryOf(e events.Entry) DeliveryStatus {
+// NewDeliveryStatus is what became of an event for one subscriber.
+func NewDeliveryStatus(e events.Entry) DeliveryStatus {
 	return DeliveryStatus{
 		Subscriber: e.Subscriber, State: e.State, Replay: e.Replay, Attempts: e.Attempts, Due: e.Due, Reason: e.Reason,
 	}
 }
 
-// BacklogOf asks the office how much of what waits where.
-func BacklogOf(ctx context.Context, office *events.Admin) ([]BacklogStatus, error) {
+// ReadBacklog asks the office how much of what waits where.
+func ReadBacklog(ctx context.Context, office *events.Admin) ([]BacklogStatus, error) {
 	backlog, err := office.Backlog(ctx)
 	if err != nil {
 		return nil, err
 	}
-	return StatusOf(backlog), nil
+	return BacklogStatuses(backlog), nil
 }
 
-// StatusOf is the backlog of a node's modules as /status shows it.
-func StatusOf(backlog []events.ModuleBacklog) []BacklogStatus {
+// BacklogStatuses is the backlog of a node's modules as /status shows it.
+func BacklogStatuses(backlog []events.ModuleBacklog) []BacklogStatus {
 	out := make([]BacklogStatus, len(backlog))
 	for i, b := range backlog {
 		out[i] = BacklogStatus{Module: b.Module, Subscriber: b.Subscriber, Open: b.Open, Oldest: b.Oldest, Parked: b.Parked}
@@ -126,14 +126,14 @@ func StatusOf(backlog []events.ModuleBacklog) []BacklogStatus {
 	return out
 }
 
-// EventOrder is what a changing verb is to be done to. To mean everything one must say so.
-type EventOrder struct {
+// EventChangeRequest is what a changing verb is to be done to. To mean everything one must say so.
+type EventChangeRequest struct {
 	Selection
 	All bool `json:"all,omitempty"`
 }
 
-// EventResult says to how many deliveries it was done.
-type EventResult struct {
+// EventChangeReply says to how many deliveries it was done.
+type EventChangeReply struct {
 	Count int `json:"count"`
 	// Replay is the id that the deliveries of a replay carry.
 	Replay string `json:"replay,omitempty"`
@@ -141,13 +141,13 @@ type EventResult struct {
 
 // How many rows a page of events has, and at most; and how many of the past can be followed up at most.
 const (
-	DefaultRows = 50
-	MaxRows     = 1000
-	MaxLast     = 200
+	DefaultRows    = 50
+	MaxRows        = 1000
+	MaxTailHistory = 200
 )
 
-// Next is when a delivery is tried again.
-func (d DeliveryStatus) Next(now time.Time) string {
+// FormatNextAttempt is when a delivery is tried again.
+func (d DeliveryStatus) FormatNextAttempt(now time.Time) string {
 	switch {
 	case d.Due.IsZero():
 		return terminal.Dash
@@ -158,8 +158,8 @@ func (d DeliveryStatus) Next(now time.Time) string {
 	}
 }
 
-// To names the delivery's subscriber, and its replay where it has one.
-func (d DeliveryStatus) To() string {
+// FormatSubscriber names the delivery's subscriber, and its replay where it has one.
+func (d DeliveryStatus) FormatSubscriber() string {
 	switch {
 	case d.Subscriber == "":
 		return terminal.Dash

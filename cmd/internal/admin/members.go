@@ -6,10 +6,10 @@ import (
 
 // MemberList is what GET /members answers and `holon members -o json` prints: the cluster as one node sees it.
 type MemberList struct {
-	// Asked is the node that answers, Cluster its cluster's id.
-	Asked   string        `json:"asked"`
-	Cluster string        `json:"cluster"`
-	Nodes   []ClusterNode `json:"nodes"`
+	// ServedBy is the node that answers, Cluster its cluster's id.
+	ServedBy string   `json:"asked"`
+	Cluster  string   `json:"cluster"`
+	Nodes    []Member `json:"nodes"`
 	// Homes say which node has the data of which module, or had it last.
 	Homes []MemberHome `json:"homes"`
 	// Moves are those that have not ended. The command asks each node for them.
@@ -19,8 +19,8 @@ type MemberList struct {
 	JoinFault string   `json:"join_fault,omitempty"`
 }
 
-// ClusterNode is a node. Lost ones went all at once, and may still be there.
-type ClusterNode struct {
+// Member is a node. Lost ones went all at once, and may still be there.
+type Member struct {
 	Node    string         `json:"node"`
 	Boot    string         `json:"boot"`
 	State   string         `json:"state"`
@@ -43,8 +43,8 @@ type MemberHome struct {
 	Module string `json:"module"`
 	Store  string `json:"store"`
 	Node   string `json:"node"`
-	// Here says that the node is in the view.
-	Here bool `json:"here"`
+	// NodePresent says that the node is in the view.
+	NodePresent bool `json:"here"`
 	// Starting says that a newer run of that node is starting.
 	Starting bool `json:"starting,omitempty"`
 }
@@ -54,7 +54,7 @@ const StateLost = "lost"
 
 // MemberChange is one thing that became different.
 type MemberChange struct {
-	Time time.Time `json:"time"`
-	Node string    `json:"node"`
-	What string    `json:"what"`
+	Time        time.Time `json:"time"`
+	Node        string    `json:"node"`
+	Description string    `json:"what"`
 }

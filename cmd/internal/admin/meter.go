@@ -8,8 +8,8 @@ const (
 	MaxRTT     = 10 * time.Second
 )
 
-// BadForecast is the code of the problem for a placement or a round-trip time that is not valid.
-const BadForecast = "bad_forecast"
+// CodeBadForecast is the code of the problem for a placement or a round-trip time that is not valid.
+const CodeBadForecast = "bad_forecast"
 
 // Meter is what GET /meter answers and `holon meter -o json` prints: what the latest requests of each route have called, on all gateways.
 //
@@ -19,21 +19,21 @@ type Meter struct {
 	// Placement has the modules of each node in the forecast, the gateway's node first.
 	Placement [][]string `json:"placement"`
 	// RTT is the round-trip time between these nodes, and Crossing what a call to another node costs beside it.
-	RTT      time.Duration `json:"rtt_ns"`
-	Crossing time.Duration `json:"crossing_ns"`
+	RTT                time.Duration `json:"rtt_ns"`
+	RemoteCallOverhead time.Duration `json:"crossing_ns"`
 	// Gateways are the nodes whose requests are included, and Missing those that did not answer.
-	Gateways []string       `json:"gateways"`
-	Missing  []MeterMissing `json:"missing,omitempty"`
+	Gateways []string              `json:"gateways"`
+	Missing  []MeterMissingGateway `json:"missing,omitempty"`
 	// Routes are sorted by path and method.
 	Routes []MeterRoute `json:"routes"`
 	Loops  []MeterLoop  `json:"loops"`
 	Cycles []MeterCycle `json:"cycles"`
 }
 
-// MeterMissing is a gateway whose requests are left out.
-type MeterMissing struct {
-	Node string `json:"node"`
-	Why  string `json:"why"`
+// MeterMissingGateway is a gateway whose requests are left out.
+type MeterMissingGateway struct {
+	Node   string `json:"node"`
+	Reason string `json:"why"`
 }
 
 // MeterRoute is what the requests of one route call. Where some were answered with a status below 400, the figures are of those alone.
@@ -45,13 +45,13 @@ type MeterRoute struct {
 	// Requests counts all requests since the gateways started. Failing says that every measured one failed.
 	Requests uint64 `json:"requests"`
 	Failing  bool   `json:"failing,omitempty"`
-	// Calls counts the calls between modules of a request, and InARow the longest chain of calls that wait for each other.
-	Calls  MeterCount `json:"calls"`
-	InARow MeterCount `json:"in_a_row"`
+	// Calls counts the calls between modules of a request, and SequentialCalls the longest chain of calls that wait for each other.
+	Calls           MeterCount `json:"calls"`
+	SequentialCalls MeterCount `json:"in_a_row"`
 	// Needs are the modules that the route calls, sorted by name.
 	Needs []MeterNeed `json:"needs"`
-	// Unseen are the modules that did not report their own calls, because they run an older release.
-	Unseen []string `json:"unseen,omitempty"`
+	// UnreportedModules are the modules that did not report their own calls, because they run an older release.
+	UnreportedModules []string `json:"unseen,omitempty"`
 	// Took is the median time now, and Forecast the median with the placement.
 	Took     time.Duration `json:"took_ns"`
 	Forecast time.Duration `json:"forecast_ns"`
@@ -62,7 +62,7 @@ type MeterRoute struct {
 // MeterCount is the median of the latest requests, and the most of any request.
 type MeterCount struct {
 	Median int `json:"median"`
-	Most   int `json:"most"`
+	Max    int `json:"most"`
 }
 
 // How much a route needs a module.
@@ -80,8 +80,8 @@ type MeterNeed struct {
 	Module string `json:"module"`
 	// When is NeedAlways, NeedSometimes or NeedOptional.
 	When string `json:"when"`
-	// By are the calls that bring the module in.
-	By []MeterEdge `json:"by"`
+	// Calls are the calls that bring the module in.
+	Calls []MeterEdge `json:"by"`
 }
 
 // MeterEdge says that a module calls a method.
@@ -132,7 +132,7 @@ type MeterCall struct {
 	// Parallel says that the call does not wait for the one before it.
 	Parallel bool `json:"parallel,omitempty"`
 	// Remote says that the call went to another node, and Crosses that it would with the placement.
-	Remote  bool   `json:"remote,omitempty"`
-	Crosses bool   `json:"crosses,omitempty"`
-	Site    string `json:"site,omitempty"`
+	Remote           bool   `json:"remote,omitempty"`
+	RemoteInForecast bool   `json:"crosses,omitempty"`
+	Site             string `json:"site,omitempty"`
 }

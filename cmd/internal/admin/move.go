@@ -2,19 +2,19 @@ package admin
 
 import "time"
 
-// The paths of a move on the admin port. A command posts a MoveOrder to any node, which finds the source, has the target expect the module
+// The paths of a move on the admin port. A command posts a MoveRequest to any node, which finds the source, has the target expect the module
 // and has the source start. It then reads the progress at /nodes/SOURCE + MovesPath until the move has ended.
 const (
-	// MovePath takes a MoveOrder and returns the MovePlan. A refusal is a problem with a hint.
+	// MovePath takes a MoveRequest and returns the MovePlan. A refusal is a problem with a hint.
 	MovePath = "/move"
 	// MovesPath returns a node's []Move, newest first: those that have not ended, and the last one of each module since the node started.
 	MovesPath = "/moves"
-	// MoveCancelPath takes a MoveCancel at the source, and returns the Move once it has ended or is past the hand-over.
+	// MoveCancelPath takes a MoveCancelRequest at the source, and returns the Move once it has ended or is past the hand-over.
 	MoveCancelPath = "/move/cancel"
 )
 
-// MoveOrder asks for a module to move to another node. While that very move runs, the order returns its plan again.
-type MoveOrder struct {
+// MoveRequest asks for a module to move to another node. While that very move runs, the order returns its plan again.
+type MoveRequest struct {
 	Module string `json:"module"`
 	To     string `json:"to"`
 	// From is needed only where several nodes run the module.
@@ -25,8 +25,8 @@ type MoveOrder struct {
 	Force bool `json:"force,omitempty"`
 }
 
-// MoveCancel gives a move up, if its hand-over has not begun.
-type MoveCancel struct {
+// MoveCancelRequest gives a move up, if its hand-over has not begun.
+type MoveCancelRequest struct {
 	ID string `json:"id"`
 }
 
@@ -54,8 +54,8 @@ type MovePlan struct {
 	// Engine is "file", "none", or the address of the database server.
 	Engine string `json:"engine"`
 	// Bytes is the size of the file. Room is what the target's disk has free beside data.min_free.
-	Bytes int64 `json:"bytes"`
-	Room  int64 `json:"room_bytes"`
+	Bytes     int64 `json:"bytes"`
+	FreeBytes int64 `json:"room_bytes"`
 	// PauseMS is how long calls are expected to wait, and PauseBasis says in a phrase what the figure is made of.
 	PauseMS    float64 `json:"expected_pause_ms"`
 	PauseBasis string  `json:"expected_pause_basis"`
@@ -70,15 +70,15 @@ type MoveStep string
 
 // The steps of a move, in their order. It may go back from MoveHolding to MoveCopying.
 const (
-	MoveExpected  MoveStep = "expected"  // target: it waits for the source
-	MoveCopying   MoveStep = "copying"   // the module serves
-	MoveHolding   MoveStep = "holding"   // source: calls wait, the module stops, the last pages are sent
-	MoveWhole     MoveStep = "whole"     // target: it has all data, and waits to hear whether the source has given the module
-	MoveGiven     MoveStep = "given"     // source: it has handed over, and waits for the target to confirm
-	MoveStarting  MoveStep = "starting"  // target: it has taken the module, and starts it
-	MoveDone      MoveStep = "done"      // the module serves on the target
-	MoveCancelled MoveStep = "cancelled" // nothing has changed
-	MoveFailed    MoveStep = "failed"    // Error says why, and Home where the module is
+	MoveExpected     MoveStep = "expected"  // target: it waits for the source
+	MoveCopying      MoveStep = "copying"   // the module serves
+	MoveHolding      MoveStep = "holding"   // source: calls wait, the module stops, the last pages are sent
+	MoveCopyComplete MoveStep = "whole"     // target: it has all data, and waits to hear whether the source has given the module
+	MoveHandedOver   MoveStep = "given"     // source: it has handed over, and waits for the target to confirm
+	MoveStarting     MoveStep = "starting"  // target: it has taken the module, and starts it
+	MoveDone         MoveStep = "done"      // the module serves on the target
+	MoveCancelled    MoveStep = "cancelled" // nothing has changed
+	MoveFailed       MoveStep = "failed"    // Error says why, and Home where the module is
 )
 
 // Ended reports whether no step follows.
@@ -86,24 +86,24 @@ func (s MoveStep) Ended() bool { return s == MoveDone || s == MoveCancelled || s
 
 // Move is a move as its source or its target knows it.
 type Move struct {
-	ID     string    `json:"id"`
-	Module string    `json:"module"`
-	From   string    `json:"from"`
-	To     string    `json:"to"`
-	Kind   MoveKind  `json:"kind"`
-	Step   MoveStep  `json:"step"`
-	Began  time.Time `json:"began"`
-	// Copied is how many bytes the target has got, and Left how many wait. Pages that change are copied again, so the sum may grow.
-	Copied int64 `json:"copied_bytes"`
-	Left   int64 `json:"left_bytes"`
+	ID        string    `json:"id"`
+	Module    string    `json:"module"`
+	From      string    `json:"from"`
+	To        string    `json:"to"`
+	Kind      MoveKind  `json:"kind"`
+	Step      MoveStep  `json:"step"`
+	StartedAt time.Time `json:"began"`
+	// CopiedBytes is how many bytes the target has got, and Left how many wait. Pages that change are copied again, so the sum may grow.
+	CopiedBytes    int64 `json:"copied_bytes"`
+	RemainingBytes int64 `json:"left_bytes"`
 	// PauseMS is how long calls had to wait at most, from the hold until the module served again. TookMS is the time of the whole move.
 	PauseMS float64 `json:"pause_ms,omitempty"`
 	TookMS  float64 `json:"took_ms,omitempty"`
 	// Home is the node that has the module after the move has ended.
 	Home string `json:"home,omitempty"`
-	// Kept is the file that the source has kept of the module.
-	Kept string `json:"kept,omitempty"`
+	// KeptFile is the file that the source has kept of the module.
+	KeptFile string `json:"kept,omitempty"`
 	// Error is why the move has failed, or why it cannot go on just now. Next says how to go on.
 	Error string `json:"error,omitempty"`
-	Next  string `json:"next,omitempty"`
+	Hint  string `json:"next,omitempty"`
 }

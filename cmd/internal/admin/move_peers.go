@@ -10,27 +10,27 @@ import (
 // The methods between the two nodes of a move. Neither need be an operator: the target takes only the messages that an operator has told it
 // to expect, and only from the node that was named.
 var (
-	SendMove = contract.Method[MoveMessage, MoveAck]{Name: "node.move", Idempotent: true, Looks: true, Callers: []contract.Caller{contract.Node}}
-	AskMove  = contract.Method[MoveQuery, MoveAnswer]{Name: "node.moved", Idempotent: true, Looks: true, Callers: []contract.Caller{contract.Node}}
+	MethodMoveMessage = contract.Method[MoveMessage, MoveAck]{Name: "node.move", Idempotent: true, Looks: true, Callers: []contract.Caller{contract.Node}}
+	MethodMoveQuery   = contract.Method[MoveQuery, MoveQueryReply]{Name: "node.moved", Idempotent: true, Looks: true, Callers: []contract.Caller{contract.Node}}
 )
 
 // MovePeers calls those methods on other nodes.
 type MovePeers struct {
 	Send func(ctx context.Context, node string, m MoveMessage) (MoveAck, error)
-	Ask  func(ctx context.Context, node string, q MoveQuery) (MoveAnswer, error)
+	Ask  func(ctx context.Context, node string, q MoveQuery) (MoveQueryReply, error)
 }
 
 // NewMovePeers binds the methods to a link.
 func NewMovePeers(l rpc.Link) MovePeers {
-	return MovePeers{Send: rpc.BindAt(l, SendMove), Ask: rpc.BindAt(l, AskMove)}
+	return MovePeers{Send: rpc.BindAt(l, MethodMoveMessage), Ask: rpc.BindAt(l, MethodMoveQuery)}
 }
 
-// The paths at which the node that got a MoveOrder reaches the source and the target, as an operator.
+// The paths at which the node that got a MoveRequest reaches the source and the target, as an operator.
 const (
-	MoveOfferPath  = "/move/offer"  // source: MoveOrder, returns MoveOffer
+	MoveOfferPath  = "/move/offer"  // source: MoveRequest, returns MoveOffer
 	MoveExpectPath = "/move/expect" // target: MoveExpectation, returns MovePlan
 	MoveBeginPath  = "/move/begin"  // source: MovePlan, returns it
-	MoveAdoptPath  = "/move/adopt"  // target, where there is no source: MoveOrder, returns MovePlan
+	MoveAdoptPath  = "/move/adopt"  // target, where there is no source: MoveRequest, returns MovePlan
 )
 
 // MoveOffer is what the source says of a module, for the target to check.
@@ -68,11 +68,11 @@ type MoveMessageKind string
 
 // The kinds of a MoveMessage.
 const (
-	MessagePages  MoveMessageKind = "pages"  // write these pages
-	MessageSync   MoveMessageKind = "sync"   // write and sync them: the hold may follow
-	MessageLast   MoveMessageKind = "last"   // write them, and record that the copy is whole
-	MessageGiven  MoveMessageKind = "given"  // the module is yours
-	MessageCancel MoveMessageKind = "cancel" // the source keeps the module
+	MessagePages    MoveMessageKind = "pages"  // write these pages
+	MessageSync     MoveMessageKind = "sync"   // write and sync them: the hold may follow
+	MessageLast     MoveMessageKind = "last"   // write them, and record that the copy is whole
+	MessageHandOver MoveMessageKind = "given"  // the module is yours
+	MessageCancel   MoveMessageKind = "cancel" // the source keeps the module
 )
 
 // MoveMessage goes from the source to the target. It may arrive late, or twice.
@@ -83,12 +83,12 @@ type MoveMessage struct {
 	// Seq numbers the messages of the first three kinds from 1.
 	Seq int64 `json:"seq,omitempty"`
 	// Pages is the size of the file. Data has the pages with these Numbers, one after the other.
-	PageSize int      `json:"page_size,omitempty"`
-	Pages    uint32   `json:"pages,omitempty"`
-	Numbers  []uint32 `json:"numbers,omitempty"`
-	Data     []byte   `json:"data,omitempty"`
-	// Left is how many bytes still wait at the source.
-	Left int64 `json:"left,omitempty"`
+	PageSize    int      `json:"page_size,omitempty"`
+	PageCount   uint32   `json:"pages,omitempty"`
+	PageNumbers []uint32 `json:"numbers,omitempty"`
+	Data        []byte   `json:"data,omitempty"`
+	// RemainingBytes is how many bytes still wait at the source.
+	RemainingBytes int64 `json:"left,omitempty"`
 }
 
 // MoveAck answers a MoveMessage. Its fields are for a message that makes the target start the module.
@@ -105,13 +105,13 @@ type MoveQuery struct {
 	Module string `json:"module"`
 }
 
-// MoveAnswer has at most one of its flags set. A node that knows neither the move nor the module sets none.
-type MoveAnswer struct {
+// MoveQueryReply has at most one of its flags set. A node that knows neither the move nor the module sets none.
+type MoveQueryReply struct {
 	// Pending says that the node leads the move and has not decided yet.
 	Pending bool `json:"pending,omitempty"`
-	// Given says that the node has recorded the hand-over.
-	Given bool `json:"given,omitempty"`
-	// Has says that the node has not given the module in this move and runs it, with the store of StoreID.
-	Has     bool   `json:"has,omitempty"`
-	StoreID string `json:"store_id,omitempty"`
+	// HandedOver says that the node has recorded the hand-over.
+	HandedOver bool `json:"given,omitempty"`
+	// RunsModule says that the node has not given the module in this move and runs it, with the store of StoreID.
+	RunsModule bool   `json:"has,omitempty"`
+	StoreID    string `json:"store_id,omitempty"`
 }

@@ -16,11 +16,11 @@ import (
 	"holon/cmd/internal/terminal/exit"
 )
 
-// Record is what a folder says of the node that holds it.
-type Record struct {
-	Name  string `json:"name"`
-	Admin string `json:"admin"`
-	PID   int    `json:"pid"`
+// NodeRecord is what a folder says of the node that holds it.
+type NodeRecord struct {
+	Name      string `json:"name"`
+	AdminAddr string `json:"admin"`
+	PID       int    `json:"pid"`
 }
 
 // NodesDir is the folder of a data dir that has one for each of its nodes, with these files in it.
@@ -40,7 +40,7 @@ func RecordedNodes(p program.Program, dataDir string) ([]Client, error) {
 	for _, f := range folders {
 		path := filepath.Join(dataDir, NodesDir, f.Name())
 		raw, err := os.ReadFile(filepath.Join(path, RecordFile))
-		var r Record
+		var r NodeRecord
 		if err != nil || json.Unmarshal(raw, &r) != nil {
 			continue // not started, or stopped meanwhile
 		}
@@ -48,7 +48,7 @@ func RecordedNodes(p program.Program, dataDir string) ([]Client, error) {
 		if err != nil {
 			continue
 		}
-		out = append(out, Client{Name: r.Name, Admin: r.Admin, Token: string(token), Pid: r.PID, Agent: UserAgent(p)})
+		out = append(out, Client{Name: r.Name, Admin: r.AdminAddr, Token: string(token), Pid: r.PID, Agent: UserAgent(p)})
 	}
 	return out, nil
 }
@@ -61,7 +61,7 @@ func RespondingNodes(ctx context.Context, nodes []Client) []Client {
 	var wg sync.WaitGroup
 	for i, n := range nodes {
 		wg.Go(func() {
-			var l Livez
+			var l LivenessReply
 			answers[i] = n.Get(ctx, "/livez", &l) == nil && l.Node == n.Name
 		})
 	}

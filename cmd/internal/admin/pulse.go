@@ -5,22 +5,22 @@ import (
 	"time"
 )
 
-// PulseRequest asks a node what it has counted since its start.
-type PulseRequest struct{}
+// CountersRequest asks a node what it has counted since its start.
+type CountersRequest struct{}
 
-// NodePulse is what a node has counted since its start. Who asks twice knows what happened in between.
-type NodePulse struct {
+// NodeCounters is what a node has counted since its start. Who asks twice knows what happened in between.
+type NodeCounters struct {
 	Boot string `json:"boot"`
-	// Up is for how long the node has counted.
-	Up time.Duration `json:"up"`
+	// Uptime is for how long the node has counted.
+	Uptime time.Duration `json:"up"`
 	// Requests are those of clients, Errors their answers with a status from 500 on; both are 0 where no gateway runs.
-	Requests uint64          `json:"requests,omitempty"`
-	Errors   uint64          `json:"errors,omitempty"`
-	Calls    []CallCount     `json:"calls,omitempty"`
-	Reached  []InstanceCount `json:"reached,omitempty"`
-	Events   []EventCount    `json:"events,omitempty"`
-	Pulled   Pulls           `json:"pulled,omitempty"`
-	Moves    []Move          `json:"moves,omitempty"`
+	Requests    uint64          `json:"requests,omitempty"`
+	Errors      uint64          `json:"errors,omitempty"`
+	Calls       []CallCount     `json:"calls,omitempty"`
+	RemoteCalls []InstanceCount `json:"reached,omitempty"`
+	Events      []EventCount    `json:"events,omitempty"`
+	Pulled      PulledVersions  `json:"pulled,omitempty"`
+	Moves       []Move          `json:"moves,omitempty"`
 	Brokers
 }
 
@@ -54,50 +54,50 @@ type EventCount struct {
 	Oldest     time.Time `json:"oldest,omitzero"`
 }
 
-// Pulse is what GET /pulse answers and `holon top -o json` prints: what runs where, and what goes between. Its size does not grow with
+// LiveMap is what GET /pulse answers and `holon top -o json` prints: what runs where, and what goes between. Its size does not grow with
 // the cluster.
-type Pulse struct {
-	// Asked is the node that answers, Version its release, Cluster its cluster's id.
-	Asked   string `json:"asked"`
-	Version string `json:"version"`
-	Cluster string `json:"cluster"`
-	// Every is how often a feed looks for news, in milliseconds.
-	Every int64 `json:"every_ms"`
+type LiveMap struct {
+	// ServedBy is the node that answers, Version its release, Cluster its cluster's id.
+	ServedBy string `json:"asked"`
+	Version  string `json:"version"`
+	Cluster  string `json:"cluster"`
+	// IntervalMS is how often a feed looks for news, in milliseconds.
+	IntervalMS int64 `json:"every_ms"`
 	// Modules are all of the program, callers before those they call.
-	Modules  []string       `json:"modules"`
-	Troubles []PulseTrouble `json:"troubles,omitempty"`
+	Modules  []string         `json:"modules"`
+	Problems []ClusterProblem `json:"troubles,omitempty"`
 	// Moves has a sentence for each move that is under way. One that cannot go on is among the Troubles.
-	Moves []string    `json:"moves,omitempty"`
-	Rows  []PulseRow  `json:"rows"`
-	Lines []PulseLine `json:"lines"`
+	Moves []string  `json:"moves,omitempty"`
+	Rows  []MapRow  `json:"rows"`
+	Edges []MapEdge `json:"lines"`
 	Brokers
 }
 
-// PulseTrouble is something that somebody should mend, and the command that does.
-type PulseTrouble struct {
+// ClusterProblem is something that somebody should mend, and the command that does.
+type ClusterProblem struct {
 	Text    string    `json:"text"`
 	Since   time.Time `json:"since,omitzero"`
 	Command string    `json:"command,omitempty"`
 }
 
-// PulseRow is a node, or several that have the same modules.
-type PulseRow struct {
+// MapRow is a node, or several that have the same modules.
+type MapRow struct {
 	// ID is the name of a node. One of several nodes has a blank in it, which no name has.
 	ID    string `json:"id"`
 	Nodes int    `json:"nodes"`
-	// State is that of the cluster (starting, ready, draining), StateSilent or StateLost. Since says when those two began.
+	// State is that of the cluster (starting, ready, draining), StateUnresponsive or StateLost. Since says when those two began.
 	State string    `json:"state"`
 	Since time.Time `json:"since,omitzero"`
-	// Why says why nothing is known of the node's calls.
-	Why     string        `json:"why,omitempty"`
-	Modules []PulseModule `json:"modules"`
+	// NoDataReason says why nothing is known of the node's calls.
+	NoDataReason string      `json:"why,omitempty"`
+	Modules      []MapModule `json:"modules"`
 }
 
-// StateSilent is the state of a node that is in the cluster and did not answer.
-const StateSilent = "silent"
+// StateUnresponsive is the state of a node that is in the cluster and did not answer.
+const StateUnresponsive = "silent"
 
-// PulseModule is a module on a node. Home says that its data is there.
-type PulseModule struct {
+// MapModule is a module on a node. Home says that its data is there.
+type MapModule struct {
 	Name  string `json:"name"`
 	State string `json:"state"`
 	Home  bool   `json:"home,omitempty"`
@@ -105,14 +105,14 @@ type PulseModule struct {
 
 // The kinds of lines: requests of clients, calls between modules, and events.
 const (
-	LineHTTP  = "http"
-	LineCall  = "call"
-	LineEvent = "event"
+	EdgeHTTP  = "http"
+	EdgeCall  = "call"
+	EdgeEvent = "event"
 )
 
-// PulseLine is what goes from one module to another. From and To are "<row>/<module>"; the row is empty where the module runs nowhere.
+// MapEdge is what goes from one module to another. From and To are "<row>/<module>"; the row is empty where the module runs nowhere.
 // The end at an outlet is "/outlet.NAME", and that at an inlet "/inlet.NAME".
-type PulseLine struct {
+type MapEdge struct {
 	Kind string `json:"kind"`
 	From string `json:"from"`
 	To   string `json:"to"`
@@ -121,20 +121,20 @@ type PulseLine struct {
 	// Place is "remote" for what crosses the network, else "local".
 	Place     string  `json:"place"`
 	PerSecond float64 `json:"per_second"`
-	// Failed are those that nobody answered as they should; what was refused for a good reason is not among them.
-	Failed float64 `json:"failed_per_second"`
-	// Mean is how long one takes, 0 where there were none.
-	Mean float64 `json:"mean_ms"`
+	// FailedPerSecond are those that nobody answered as they should; what was refused for a good reason is not among them.
+	FailedPerSecond float64 `json:"failed_per_second"`
+	// MeanMS is how long one takes, 0 where there were none.
+	MeanMS float64 `json:"mean_ms"`
 	// Waiting are calls that wait for an instance that can be reached.
 	Waiting int `json:"waiting"`
 	// Open are events that were not delivered yet, Parked those that will not be by themselves; Oldest is the age of the oldest open one.
-	Open   int     `json:"open"`
-	Parked int     `json:"parked"`
-	Oldest float64 `json:"oldest_seconds"`
+	Open          int     `json:"open"`
+	Parked        int     `json:"parked"`
+	OldestSeconds float64 `json:"oldest_seconds"`
 }
 
 // MarshalJSON writes what a line of its kind has.
-func (l PulseLine) MarshalJSON() ([]byte, error) {
+func (l MapEdge) MarshalJSON() ([]byte, error) {
 	type ends struct {
 		Kind       string  `json:"kind"`
 		From       string  `json:"from,omitempty"`
@@ -145,24 +145,24 @@ func (l PulseLine) MarshalJSON() ([]byte, error) {
 	}
 	e := ends{l.Kind, l.From, l.To, l.Subscriber, l.Place, l.PerSecond}
 	switch l.Kind {
-	case LineHTTP:
+	case EdgeHTTP:
 		return json.Marshal(struct {
 			ends
 			Failed float64 `json:"failed_per_second"`
-		}{e, l.Failed})
-	case LineEvent:
+		}{e, l.FailedPerSecond})
+	case EdgeEvent:
 		return json.Marshal(struct {
 			ends
 			Open   int     `json:"open"`
 			Parked int     `json:"parked"`
 			Oldest float64 `json:"oldest_seconds"`
-		}{e, l.Open, l.Parked, l.Oldest})
+		}{e, l.Open, l.Parked, l.OldestSeconds})
 	default:
 		return json.Marshal(struct {
 			ends
 			Failed  float64 `json:"failed_per_second"`
 			Mean    float64 `json:"mean_ms"`
 			Waiting int     `json:"waiting"`
-		}{e, l.Failed, l.Mean, l.Waiting})
+		}{e, l.FailedPerSecond, l.MeanMS, l.Waiting})
 	}
 }

@@ -16,10 +16,10 @@ type ResponseError struct {
 func (r *ResponseError) Error() string { return r.Err.Error() }
 func (r *ResponseError) Unwrap() error { return r.Err }
 
-// DeskPaths begins the error of a node that another has asked for an unknown path. Every release says it in these words.
-const DeskPaths = "nodes answer each other for"
+// NotForwardablePrefix begins the error of a node that another has asked for an unknown path. Every release says it in these words.
+const NotForwardablePrefix = "nodes answer each other for"
 
 // FromOlderRelease reports whether the node does not know the path that it was asked for.
 func (r *ResponseError) FromOlderRelease() bool {
-	return r.Status == http.StatusNotImplemented || r.Status == http.StatusNotFound && (r.Code == "" || strings.Contains(r.Error(), DeskPaths))
+	return r.Status == http.StatusNotImplemented || r.Status == http.StatusNotFound && (r.Code == "" || strings.Contains(r.Error(), NotForwardablePrefix))
 }

@@ -2,13 +2,13 @@ package admin
 
 import "time"
 
-// RestartOrder names the module that a node is to restart.
-type RestartOrder struct {
+// RestartRequest names the module that a node is to restart.
+type RestartRequest struct {
 	Module string `json:"module"`
 }
 
-// Restarted is the reply once the module serves again.
-type Restarted struct {
+// RestartReply is the reply once the module serves again.
+type RestartReply struct {
 	Node   string  `json:"node"`
 	Module string  `json:"module"`
 	TookMS float64 `json:"took_ms"`

@@ -9,7 +9,7 @@ type RouteList struct {
 	Items  []gateway.RouteState `json:"items"`
 	Crowds []gateway.Crowd      `json:"crowds"`
 	// Pulled are the versions that the guards of the gateway's node have pulled.
-	Pulled Pulls `json:"pulled,omitempty"`
+	Pulled PulledVersions `json:"pulled,omitempty"`
 }
 
 // RouteMatch is what GET /routes/match answers. Route is nil where no route to a service or a handler takes the request.

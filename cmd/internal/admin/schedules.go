@@ -7,7 +7,7 @@ type ScheduleList struct {
 	Items []schedule.State `json:"items"`
 }
 
-// ScheduleOrder has a schedule run now.
-type ScheduleOrder struct {
+// RunScheduleRequest has a schedule run now.
+type RunScheduleRequest struct {
 	Name string `json:"name"`
 }

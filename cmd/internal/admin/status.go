@@ -21,14 +21,14 @@ type NodeStatus struct {
 	Faults map[string]string `json:"faults,omitempty"`
 	// WaitsFor is what a node that has started still needs of other nodes. It is among the Faults too.
 	WaitsFor string `json:"waits_for,omitempty"`
-	// Draining is since when the node steps back, as an operator asked (holon drain).
-	Draining  time.Time         `json:"draining_since,omitzero"`
-	Addresses map[string]string `json:"addresses"`
+	// DrainingSince is since when the node steps back, as an operator asked (holon drain).
+	DrainingSince time.Time         `json:"draining_since,omitzero"`
+	Addresses     map[string]string `json:"addresses"`
 	// Trust is what the node proves itself with to others.
-	Trust   *TrustStatus `json:"trust,omitempty"`
-	DataDir string       `json:"data_dir"`
-	Config  string       `json:"config,omitempty"`
-	Log     LevelState   `json:"log"`
+	Trust   *TrustStatus   `json:"trust,omitempty"`
+	DataDir string         `json:"data_dir"`
+	Config  string         `json:"config,omitempty"`
+	Log     LogLevelStatus `json:"log"`
 	// Traces is where traces are sent, empty when they are off.
 	Traces  string         `json:"traces,omitempty"`
 	Modules []ModuleStatus `json:"modules"`
@@ -45,16 +45,16 @@ type NodeStatus struct {
 	BackupFault *BackupFault  `json:"backup_fault,omitempty"`
 	Process     ProcessStatus `json:"process"`
 	Limits      []NodeLimit   `json:"limits,omitempty"`
-	// Continuous is there where backup.to is set.
-	Continuous *ContinuousBackup `json:"continuous_backup,omitempty"`
+	// ContinuousBackup is there where backup.to is set.
+	ContinuousBackup *ContinuousBackup `json:"continuous_backup,omitempty"`
 	// TokenWarnings are about long-lived tokens of the data dir that end soon.
 	TokenWarnings []string `json:"token_warnings,omitempty"`
 	// Pulled are the versions of routes and modules that the node's guards have pulled.
-	Pulled Pulls `json:"pulled,omitempty"`
+	Pulled PulledVersions `json:"pulled,omitempty"`
 	// Moves are the moves to and from this node that have not ended.
 	Moves []Move `json:"moves,omitempty"`
-	// Moved are the differences between the node's modules and its flags.
-	Moved []Moved `json:"moved,omitempty"`
+	// MovedModules are the differences between the node's modules and its flags.
+	MovedModules []MovedModule `json:"moved,omitempty"`
 	// ClockJump is how far the clock has jumped while the node ran, as long as nothing is forgotten by it.
 	ClockJump string `json:"clock_jump,omitempty"`
 }
@@ -70,8 +70,8 @@ type GatewayStatus struct {
 
 // TrustStatus is a node's certificate.
 type TrustStatus struct {
-	Cluster string    `json:"cluster"`
-	Until   time.Time `json:"until"`
+	Cluster   string    `json:"cluster"`
+	ExpiresAt time.Time `json:"until"`
 	// Operator says that the node may command others, Authority that its data dir has the key that signs certificates.
 	Operator  bool `json:"operator"`
 	Authority bool `json:"authority"`
@@ -86,37 +86,37 @@ type ModuleStatus struct {
 	Name  string        `json:"name"`
 	State modules.State `json:"state"`
 	Since time.Time     `json:"since"`
-	// Well says that nothing is known to be wrong; Why is what is.
-	Well  bool         `json:"well"`
-	Why   []string     `json:"why,omitempty"`
-	Store *StoreStatus `json:"store,omitempty"`
+	// Healthy says that nothing is known to be wrong; Why is what is.
+	Healthy  bool         `json:"well"`
+	Problems []string     `json:"why,omitempty"`
+	Store    *StoreStatus `json:"store,omitempty"`
 	// Schedules are the module's scheduled work, Later the events that it announces at a time.
 	Schedules []schedule.State `json:"schedules,omitempty"`
-	Later     *LaterStatus     `json:"later,omitempty"`
+	Timers    *TimerStatus     `json:"later,omitempty"`
 }
 
-// LaterStatus is how many events wait for their time, events.MaxTimersCounted for that many or more, and when the next one is due.
-type LaterStatus struct {
+// TimerStatus is how many events wait for their time, events.MaxTimersCounted for that many or more, and when the next one is due.
+type TimerStatus struct {
 	Waiting int       `json:"waiting"`
 	Next    time.Time `json:"next"`
 }
 
 // StoreStatus is a module's database: its sizes on disk in bytes, and how many writes wait.
 type StoreStatus struct {
-	ID      string `json:"id"`
-	File    int64  `json:"file_bytes"`
-	Journal int64  `json:"journal_bytes"`
-	Queued  int    `json:"queued_writes"`
-	// Server is there where a database server keeps the data.
-	Server *ServerStatus `json:"server,omitempty"`
+	ID           string `json:"id"`
+	FileBytes    int64  `json:"file_bytes"`
+	JournalBytes int64  `json:"journal_bytes"`
+	QueuedWrites int    `json:"queued_writes"`
+	// Postgres is there where a database server keeps the data.
+	Postgres *PostgresStatus `json:"server,omitempty"`
 	// Problems name the columns of a file that are not portable, and what to write instead.
 	Problems []string `json:"problems,omitempty"`
 }
 
-// ServerStatus is how a node stands with a database server: where it is, how many transactions run at once at most and now, and how many
+// PostgresStatus is how a node stands with a database server: where it is, how many transactions run at once at most and now, and how many
 // were run again because another one had come first.
-type ServerStatus struct {
-	At string `json:"at"`
+type PostgresStatus struct {
+	Address string `json:"at"`
 	// Schema is empty in the answer of a release that always names it after the module.
 	Schema  string `json:"schema,omitempty"`
 	Writers int    `json:"writers"`
@@ -137,10 +137,10 @@ type DiskStatus struct {
 type ProcessStatus struct {
 	Requests    int `json:"requests"`
 	Connections int `json:"connections"`
-	// Full says that all public connections are in use, and new ones wait.
-	Full       bool  `json:"full,omitempty"`
-	Goroutines int   `json:"goroutines"`
-	Heap       int64 `json:"heap_bytes"`
+	// ConnectionsFull says that all public connections are in use, and new ones wait.
+	ConnectionsFull bool  `json:"full,omitempty"`
+	Goroutines      int   `json:"goroutines"`
+	Heap            int64 `json:"heap_bytes"`
 	// HeapLimit is where the collector works harder (GOMEMLIMIT), 0 for none.
 	HeapLimit int64  `json:"heap_limit_bytes,omitempty"`
 	MaxFiles  uint64 `json:"open_files_limit,omitempty"`

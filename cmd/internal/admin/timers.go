@@ -14,8 +14,8 @@ type Timer struct {
 	Due   time.Time `json:"due"`
 }
 
-// TimerOrder has a timer go off at once, or never.
-type TimerOrder struct {
+// TimerRequest has a timer go off at once, or never.
+type TimerRequest struct {
 	Topic  string `json:"topic"`
 	Key    string `json:"key"`
 	Cancel bool   `json:"cancel,omitempty"`

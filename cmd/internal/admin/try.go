@@ -20,8 +20,8 @@ type TryReply struct {
 	Status  int         `json:"status"`
 	Headers http.Header `json:"headers"`
 	Body    string      `json:"body"`
-	// Cut says that the answer was longer, or did not end.
-	Cut bool `json:"cut,omitempty"`
+	// Truncated says that the answer was longer, or did not end.
+	Truncated bool `json:"cut,omitempty"`
 	// Request is nil where the gateway did not look at it: what is no valid HTTP is refused before.
 	Request *web.Request `json:"request,omitempty"`
 }

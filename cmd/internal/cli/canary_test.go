@@ -21,8 +21,8 @@ func TestCanaryNamesTheNodesThatItMisses(t *testing.T) {
 	t.Parallel()
 	mux := http.NewServeMux()
 	for path, reply := range map[string]any{
-		"/livez":   admin.Livez{Node: "a"},
-		"/members": admin.MemberList{Nodes: []admin.ClusterNode{{Node: "a"}, {Node: "away"}, {Node: "old"}}},
+		"/livez":   admin.LivenessReply{Node: "a"},
+		"/members": admin.MemberList{Nodes: []admin.Member{{Node: "a"}, {Node: "away"}, {Node: "old"}}},
 	} {
 		mux.HandleFunc(path, func(w http.ResponseWriter, _ *http.Request) { _ = json.NewEncoder(w).Encode(reply) })
 	}

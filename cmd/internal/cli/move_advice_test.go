@@ -21,7 +21,7 @@ func TestForcedMoveAdvisesOnAccess(t *testing.T) {
 	shop := tested
 	shop.Name = "shop"
 	for _, plan := range []admin.MovePlan{{Module: "user", Kind: admin.MoveForce}, {Module: "order", Kind: admin.MoveForce}, {Module: "user", Kind: admin.MoveStart}} {
-		answers := map[string]any{"/livez": admin.Livez{Node: "edge"}, "/members": admin.MemberList{Nodes: []admin.ClusterNode{{Node: "a", State: "ready"}}, Asked: "edge"}, admin.MovePath: plan}
+		answers := map[string]any{"/livez": admin.LivenessReply{Node: "edge"}, "/members": admin.MemberList{Nodes: []admin.Member{{Node: "a", State: "ready"}}, ServedBy: "edge"}, admin.MovePath: plan}
 		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { _ = json.NewEncoder(w).Encode(answers[r.URL.Path]) }))
 		t.Cleanup(server.Close)
 		found := " --data-dir " + t.TempDir() + " --config none --admin " + server.Listener.Addr().String()

@@ -99,7 +99,7 @@ func OtherFolders(n modules.Node) (paths []string) {
 
 // Announce writes where the node's admin port is.
 func (f *NodeDir) Announce(addr string) error {
-	raw, err := json.Marshal(admin.Record{Name: f.Name, Admin: addr, PID: os.Getpid()})
+	raw, err := json.Marshal(admin.NodeRecord{Name: f.Name, AdminAddr: addr, PID: os.Getpid()})
 	if err != nil {
 		return err
 	}

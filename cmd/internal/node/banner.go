@@ -143,7 +143,7 @@ func (b banner) writeBanner(w io.Writer, colour bool) {
 
 // brokers describes each outlet and inlet of the node in a line.
 func (b banner) brokers() (outlets, inlets []string) {
-	all := admin.BrokersOf(b.settings.Placement(), b.settings.Placed)
+	all := admin.ConfiguredBrokers(b.settings.Placement(), b.settings.Placed)
 	var topics []string
 	for i, o := range all.Outlets { // it has an entry for each module
 		if topics = append(topics, o.Topics...); i+1 == len(all.Outlets) || all.Outlets[i+1].Name != o.Name {
@@ -240,7 +240,7 @@ func (b banner) security(addrs map[string]string) []string {
 	if trusted.Secret {
 		return append(lines, "nodes identify themselves (mutual TLS) by cluster_secret; whoever has it controls the cluster")
 	}
-	lines = append(lines, "nodes identify themselves (mutual TLS); this node's certificate is valid until "+trusted.Until.Format("2 January 2006"))
+	lines = append(lines, "nodes identify themselves (mutual TLS); this node's certificate is valid until "+trusted.ExpiresAt.Format("2 January 2006"))
 	if trusted.Authority {
 		lines = append(lines, "keep a copy of "+credentials.AuthorityPath(b.dataDir())+": it signs the certificates of this cluster")
 	}

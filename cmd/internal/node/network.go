@@ -70,7 +70,7 @@ func newNetwork(
 		return nil, err
 	}
 	w.mesh, err = mesh.New(mesh.Params{
-		Name: n.Name, Boot: n.Boot, Release: n.Version, Contracts: admin.ContractsOf(s.Program), Trust: w.door, Log: log, Metrics: r,
+		Name: n.Name, Boot: n.Boot, Release: n.Version, Contracts: admin.AllContracts(s.Program), Trust: w.door, Log: log, Metrics: r,
 		Cluster:   func() string { return w.cluster.View().Cluster },
 		Instancer: func(module string) sd.Instancer { return w.cluster.Instancer(module) }, Version: w.version, Guards: guards,
 	})

@@ -23,14 +23,14 @@ func (n *node) status(ctx context.Context) admin.NodeStatus {
 	faults := n.state.Faults(ctx)
 	out := admin.NodeStatus{
 		Node: n.identity.Name, Version: n.identity.Version, Boot: n.identity.Boot,
-		Uptime: n.state.Uptime().Round(time.Second).String(), Ready: len(faults) == 0, Faults: inWords(faults), Draining: n.state.DrainingSince(),
+		Uptime: n.state.Uptime().Round(time.Second).String(), Ready: len(faults) == 0, Faults: inWords(faults), DrainingSince: n.state.DrainingSince(),
 		Addresses: n.identity.Ports.All(), DataDir: n.identity.DataDir, Config: n.settings.File, Log: n.level.State(),
-		Traces: n.traces.Where, Process: processStatus(n.public.Server()), Pulled: admin.PullsOf(n.graph.Guards.States()),
+		Traces: n.traces.Where, Process: processStatus(n.public.Server()), Pulled: admin.CurrentPulls(n.graph.Guards.States()),
 	}
 	out.Backup, out.BackupFault = n.backups.Last()
 	out.Modules, out.Moves = []admin.ModuleStatus{}, n.moves.Journal.Unfinished()
-	out.Moved = movedOf(n.life.settings.Placed, n.graph.Host.Placed(), n.placement, n.moves.Journal.All(), n.identity.Name)
-	out.Continuous = n.continuous.Status()
+	out.MovedModules = movedOf(n.life.settings.Placed, n.graph.Host.Placed(), n.placement, n.moves.Journal.All(), n.identity.Name)
+	out.ContinuousBackup = n.continuous.Status()
 	if !out.Ready && !n.state.SendsAway() {
 		out.WaitsFor = n.state.Awaited()
 	}
@@ -56,7 +56,7 @@ func (n *node) status(ctx context.Context) admin.NodeStatus {
 
 // movedOf returns how the modules of the node self differ from its flags. The other node is that of the module's latest move, or else that
 // of its record at the start, so no disk is asked.
-func movedOf(flags, placed []string, start moves.Placement, latest []admin.Move, self string) (out []admin.Moved) {
+func movedOf(flags, placed []string, start moves.Placement, latest []admin.Move, self string) (out []admin.MovedModule) {
 	for _, module := range slices.Concat(placed, flags) {
 		r, _ := slices.Concat(start.Came, start.Left).Last(module)
 		if i := slices.IndexFunc(latest, func(m admin.Move) bool { return m.Module == module }); i >= 0 {
@@ -64,13 +64,13 @@ func movedOf(flags, placed []string, start moves.Placement, latest []admin.Move,
 		}
 		switch runs, named := slices.Contains(placed, module), slices.Contains(flags, module); {
 		case runs && !named && r.To == self && r.From != self:
-			out = append(out, admin.Moved{Module: module, From: r.From})
+			out = append(out, admin.MovedModule{Module: module, From: r.From})
 		case runs && !named:
-			out = append(out, admin.Moved{Module: module})
+			out = append(out, admin.MovedModule{Module: module})
 		case named && !runs && r.To == self: // its way back has not succeeded
-			out = append(out, admin.Moved{Module: module, To: r.From})
+			out = append(out, admin.MovedModule{Module: module, To: r.From})
 		case named && !runs:
-			out = append(out, admin.Moved{Module: module, To: r.To})
+			out = append(out, admin.MovedModule{Module: module, To: r.To})
 		}
 	}
 	return out
@@ -101,7 +101,7 @@ func processStatus(public *web.Server) admin.ProcessStatus {
 	}
 	if public != nil {
 		out.Requests, out.Connections = public.InFlight(), public.Connections()
-		out.Full = public.Full()
+		out.ConnectionsFull = public.Full()
 	}
 	return out
 }

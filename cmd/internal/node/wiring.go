@@ -36,7 +36,7 @@ func (n *node) wire(ctx context.Context) error {
 	if err := assemble(s, n.identity, n.log, fx.Supply(n.credentials, n.restored), n.traces.Option(), networked(), operator, fx.Populate(g)); err != nil {
 		return err
 	}
-	w, fellows := g.Network, admin.NewFellows(g.Calls.For(contract.Node))
+	w, fellows := g.Network, admin.NewPeers(g.Calls.For(contract.Node))
 	if err := w.mesh.Attach(g.Calls, g.Handlers, w.gatewayConns); err != nil {
 		return err
 	}
@@ -104,7 +104,7 @@ func (n *node) moduleFiles() int {
 }
 
 // adminAPI gives each handler of the admin API what it needs.
-func (n *node) adminAPI(fellows admin.Fellows, probes *adminapi.ProbeHandler) *adminapi.API {
+func (n *node) adminAPI(fellows admin.Peers, probes *adminapi.ProbeHandler) *adminapi.API {
 	s, g, w, name := n.settings, n.graph, n.graph.Network, n.identity.Name
 	auth := adminapi.NewAuth(n.folder, s.Program.Name, n.identity.DataDir, n.log)
 	nodes := &adminapi.ClusterHandler{

@@ -42,7 +42,7 @@ func TestCrashDuringFirstCopy(t *testing.T) {
 		n.start("order", "user")
 		n.write()
 		committed := time.Now()
-		n.eventually("the copy fails", func() bool { s := n.w.Status(); return s.Fault != "" && len(s.Unsaved) == 0 })
+		n.eventually("the copy fails", func() bool { s := n.w.Status(); return s.Fault != "" && len(s.UnsavedModules) == 0 })
 		require.GreaterOrEqual(t, n.w.Status().Lag(), time.Since(committed).Truncate(time.Millisecond))
 		n.kill()
 		require.Len(t, n.folders(), 2)
@@ -72,7 +72,7 @@ func TestRetention(t *testing.T) {
 	var ids []archive.ID
 	for len(ids) < 3 {
 		n.write()
-		require.Empty(t, slices.DeleteFunc(n.w.Status().Unsaved, func(string) bool { return len(ids) == 0 }))
+		require.Empty(t, slices.DeleteFunc(n.w.Status().UnsavedModules, func(string) bool { return len(ids) == 0 }))
 		ids = slices.Compact(append(ids, n.caughtUp()))
 	}
 	n.stop()
@@ -161,7 +161,7 @@ func TestCopiedDataDir(t *testing.T) {
 			n.write()
 			own := n.caughtUp()
 			n.requireWhole(own, "order", "user")
-			require.Equal(t, string(shared), n.w.Status().Rival)
+			require.Equal(t, string(shared), n.w.Status().ConflictingGeneration)
 			require.Empty(t, n.generation(own).Follows)
 			require.Equal(t, before, n.files(shared, "user", 0), "the loser writes no module's file")
 		})
@@ -261,7 +261,7 @@ func TestStoppedModuleIsNamed(t *testing.T) {
 	n.requireWhole(id, "order")
 	n.open("user")
 	n.eventually("it says why", func() bool { return strings.Contains(n.w.Status().Fault, "holon restart order") })
-	require.Equal(t, []string{"user"}, n.w.Status().Unsaved)
+	require.Equal(t, []string{"user"}, n.w.Status().UnsavedModules)
 	n.open("order")
 	n.requireWhole(n.caughtUp(), "order", "user")
 }

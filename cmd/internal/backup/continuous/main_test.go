@@ -191,7 +191,7 @@ func (n *testNode) caughtUp() (id archive.ID) {
 	n.eventually("the backup catches up", func() bool {
 		s := n.w.Status()
 		id = archive.ID(s.Generation)
-		return id != "" && s.LagSeconds == 0 && len(s.Unsaved) == 0 && !s.Copying && s.Fault == ""
+		return id != "" && s.LagSeconds == 0 && len(s.UnsavedModules) == 0 && !s.Copying && s.Fault == ""
 	})
 	return id
 }

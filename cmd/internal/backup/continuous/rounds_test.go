@@ -140,7 +140,7 @@ func TestHangingTargetHoldsNothing(t *testing.T) {
 	n.write()
 	n.close("user")
 	n.w.Left("user", "b")
-	require.Equal(t, []string{"order"}, n.w.Status().Unsaved)
+	require.Equal(t, []string{"order"}, n.w.Status().UnsavedModules)
 	require.True(t, math.IsInf(n.metric("holon_backup_lag_seconds"), 1))
 	n.close("order")
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Millisecond)

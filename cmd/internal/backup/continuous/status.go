@@ -20,13 +20,13 @@ func (w *Writer) Status() *admin.ContinuousBackup {
 	if w == nil {
 		return nil
 	}
-	out := &admin.ContinuousBackup{To: w.Target.String(), EverySeconds: w.Every.Seconds(), SameDisk: w.sameDisk.Load()}
+	out := &admin.ContinuousBackup{To: w.Target.String(), IntervalSeconds: w.Every.Seconds(), SameDisk: w.sameDisk.Load()}
 	if since, err := w.faults.present(); err != nil {
 		out.Fault, out.FaultSince = err.Error(), since.UTC().Truncate(time.Second)
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	out.Modules, out.Copying, out.Rival = slices.Sorted(maps.Keys(w.stores)), w.next != nil, string(w.rival)
+	out.Modules, out.Copying, out.ConflictingGeneration = slices.Sorted(maps.Keys(w.stores)), w.next != nil, string(w.rival)
 	var lacking time.Time
 	if w.current != nil {
 		out.Generation, lacking = string(w.current.g.ID), w.current.lacking()
@@ -41,7 +41,7 @@ func (w *Writer) Status() *admin.ContinuousBackup {
 		if at, saved := w.saved[module]; saved {
 			lacking = earlier(lacking, at)
 		} else {
-			out.Unsaved = append(out.Unsaved, module)
+			out.UnsavedModules = append(out.UnsavedModules, module)
 		}
 	}
 	if !lacking.IsZero() {
@@ -80,7 +80,7 @@ func (w *Writer) register(r prometheus.Registerer) error {
 		Help: "Age of the oldest commit that a restore from the continuous backup would lack. +Inf while a module has no copy there.",
 	}, func() float64 {
 		s := w.Status()
-		if len(s.Unsaved) > 0 {
+		if len(s.UnsavedModules) > 0 {
 			return math.Inf(1)
 		}
 		return s.LagSeconds

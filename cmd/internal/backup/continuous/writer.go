@@ -237,9 +237,9 @@ func (w *Writer) Stop(ctx context.Context) {
 	}
 	w.cancel(nil)
 	w.helpers.Wait()
-	if s := w.Status(); len(s.Unsaved) > 0 || s.LagSeconds > 0 {
+	if s := w.Status(); len(s.UnsavedModules) > 0 || s.LagSeconds > 0 {
 		w.Log.Warn("the continuous backup lacks the last changes; they are in the data dir, and the next start sends them",
-			"to", s.To, "lag", s.Lag().String(), "unsaved", s.Unsaved, "err", s.Fault)
+			"to", s.To, "lag", s.Lag().String(), "unsaved", s.UnsavedModules, "err", s.Fault)
 	}
 }
 

@@ -82,7 +82,7 @@ func (d *Manager) Last() (*admin.LastBackup, *admin.BackupFault) {
 func (d *Manager) Hold() (release func(), ok bool) { return d.steady.Unlock, d.steady.TryLock() }
 
 // Take is the verb.
-func (d *Manager) Take(ctx context.Context, o admin.BackupOrder) (any, error) {
+func (d *Manager) Take(ctx context.Context, o admin.BackupRequest) (any, error) {
 	d.steady.RLock()
 	defer d.steady.RUnlock()
 	stores := slices.DeleteFunc(slices.Clone(d.Stores()), (*storage.DB).Shared)
@@ -112,7 +112,7 @@ func (d *Manager) Take(ctx context.Context, o admin.BackupOrder) (any, error) {
 	if err := writeLastBackup(last, d.Folder); err != nil {
 		d.Log.Warn("the backup is valid, but its folder could not be recorded", "err", err)
 	}
-	return admin.BackupTaken{Dir: o.To, SameDisk: sameDisk(o.To, d.Node.DataDir), Manifest: m}, nil
+	return admin.BackupReply{Dir: o.To, SameDisk: sameDisk(o.To, d.Node.DataDir), Manifest: m}, nil
 }
 
 // sameDisk reports whether two folders are on one file system, as far as that can be seen.
@@ -131,7 +131,7 @@ func (d *Manager) note(ctx context.Context, to string, err error) error {
 	f := &admin.BackupFault{Dir: to, At: time.Now().UTC().Truncate(time.Second), Reason: err.Error()}
 	level := slog.LevelWarn
 	if damaged, ok := errors.AsType[*storage.CorruptError](err); ok {
-		level, f.Damaged = slog.LevelError, damaged.Module
+		level, f.DamagedModule = slog.LevelError, damaged.Module
 	}
 	d.fault.Store(f)
 	d.Log.Log(ctx, level, "backup failed", "to", to, "err", err)
@@ -185,7 +185,7 @@ func backupRefused(err error) *status.Error {
 	case locked:
 		code = status.Conflict
 	case errors.Is(err, storage.ErrCorrupt):
-		reason, hint = admin.DataCorrupt, "an earlier backup may be valid: check it with holon restore --dry-run --from and its folder"
+		reason, hint = admin.CodeDataCorrupt, "an earlier backup may be valid: check it with holon restore --dry-run --from and its folder"
 	case status.From(err).Reason == "storage_closed":
 		code, hint = status.Unavailable, "holon health says why that module is stopped, and holon restart MODULE starts it"
 	case errors.Is(err, context.Canceled):

@@ -22,20 +22,20 @@ import (
 const MoveAdvice = "To move a module without loss, use holon move, or stop its node first and restore a backup taken with: holon backup --move"
 
 // BackUpStopped backs up modules that no node runs, in this process. Its errors say what to type next.
-func BackUpStopped(ctx context.Context, s *settings.Settings, of backup.StoppedModules, to string, log *slog.Logger) (admin.BackupTaken, error) {
+func BackUpStopped(ctx context.Context, s *settings.Settings, of backup.StoppedModules, to string, log *slog.Logger) (admin.BackupReply, error) {
 	m, aside, err := backup.TakeStopped(ctx, backup.Params{
 		To: to, Version: s.Program.Version, Reserve: int64(s.Config.Data.MinFree), Summary: eventlog.Summary, Log: log,
 		Topology: topology.Capture(of.DataDir, log),
 	}, of)
 	if err != nil {
-		return admin.BackupTaken{}, stoppedRefused(err, of)
+		return admin.BackupReply{}, stoppedRefused(err, of)
 	}
 	if !of.Move {
 		if err := noteStoppedBackup(of.DataDir, admin.LastBackup{Dir: to, TakenAt: m.TakenAt, Modules: m.Modules()}); err != nil {
 			log.Warn("the backup is valid, but its folder could not be recorded", "err", err)
 		}
 	}
-	return admin.BackupTaken{Dir: to, SameDisk: sameDisk(to, of.DataDir), Aside: aside, Manifest: m}, nil
+	return admin.BackupReply{Dir: to, SameDisk: sameDisk(to, of.DataDir), MovedFilesDir: aside, Manifest: m}, nil
 }
 
 func stoppedRefused(err error, of backup.StoppedModules) error {

@@ -40,7 +40,7 @@ func (r *ClusterClient) Refresh() {
 // Look reads a path of a node's admin port.
 func (r *ClusterClient) Look(node, path string, out any) error {
 	return r.send(node, func(n admin.Client, prefix string) error {
-		_, err := n.Call(r.Cmd.Context(), lookWithin, http.MethodGet, prefix+path, nil, out, "")
+		_, err := n.Do(r.Cmd.Context(), lookWithin, http.MethodGet, prefix+path, nil, out, "")
 		return err
 	})
 }
@@ -48,7 +48,7 @@ func (r *ClusterClient) Look(node, path string, out any) error {
 // Change has a node do something that may be asked for twice.
 func (r *ClusterClient) Change(node, path string, in, out any) error {
 	return r.send(node, func(n admin.Client, prefix string) error {
-		return n.PostWithTimeout(r.Cmd.Context(), admin.CallTimeout, prefix+path, in, out)
+		return n.PostWithTimeout(r.Cmd.Context(), admin.RequestTimeout, prefix+path, in, out)
 	})
 }
 

@@ -80,12 +80,12 @@ func ScheduleOutcome(s schedule.State) string {
 }
 
 // WritePulledVersions says when and why a node has pulled versions, and what to type next.
-func WritePulledVersions(w io.Writer, node string, all admin.Pulls) {
+func WritePulledVersions(w io.Writer, node string, all admin.PulledVersions) {
 	for _, p := range all {
 		fmt.Fprintf(w, "\nnode %s pulled %s\n  → when it is fixed: %s\n", node, terminal.Printable(PulledVersionText(p)), terminal.Printable(admin.RetryCommand("holon", p)))
 	}
 }
 
 func PulledVersionText(p balance.Pull) string {
-	return fmt.Sprintf("%s at %s: %s", admin.VersionOf(p), p.At.UTC().Format(time.RFC3339), p.Why)
+	return fmt.Sprintf("%s at %s: %s", admin.DescribePulledVersion(p), p.At.UTC().Format(time.RFC3339), p.Why)
 }

@@ -188,7 +188,7 @@ func byAddress(c *cobra.Command, p program.Program, addr string, recorded []admi
 		return admin.Client{}, exit.UsageError(c, err.Error())
 	}
 	n := admin.Client{Name: addr, Admin: addr, Agent: admin.UserAgent(p)}
-	var l admin.Livez
+	var l admin.LivenessReply
 	if err := n.Get(c.Context(), "/livez", &l); err != nil {
 		return admin.Client{}, err
 	}
@@ -215,7 +215,7 @@ func (t *NodeFinder) StartAdvice(c *cobra.Command, e program.Environment) func(m
 
 // StartAdvice is the command that starts a module which no node runs, with the addresses of the cluster that l shows.
 func StartAdvice(c *cobra.Command, l admin.MemberList, module, dataDir string) string {
-	switch start := admin.StartOf(l, c.Root().Name(), module, dataDir, !c.Flags().Changed("data-dir")); {
+	switch start := admin.AdviseStart(l, c.Root().Name(), module, dataDir, !c.Flags().Changed("data-dir")); {
 	case start.Home != "":
 		return fmt.Sprintf("start node %s again, which has its data: %s", start.Home, start.Command)
 	case start.Elsewhere:
@@ -227,15 +227,15 @@ func StartAdvice(c *cobra.Command, l admin.MemberList, module, dataDir string) s
 
 // GetWithToken asks the node as look does, and shows it the token: find has heard from it who it is.
 func GetWithToken(t admin.Client, c *cobra.Command, path string, out any) error {
-	_, err := t.Call(c.Context(), admin.CallTimeout, http.MethodGet, path, nil, out, t.Token)
+	_, err := t.Do(c.Context(), admin.RequestTimeout, http.MethodGet, path, nil, out, t.Token)
 	return err
 }
 
-func FindMember(l admin.MemberList, name string) (admin.ClusterNode, bool) {
+func FindMember(l admin.MemberList, name string) (admin.Member, bool) {
 	for _, m := range l.Nodes {
 		if m.Node == name {
 			return m, true
 		}
 	}
-	return admin.ClusterNode{}, false
+	return admin.Member{}, false
 }

@@ -90,11 +90,11 @@ func (b *backingUp) ofRunning(c *cobra.Command, e program.Environment) error {
 		return err
 	}
 	onServer, dump := dumpOf(now)
-	if dump != "" && !slices.ContainsFunc(now.Modules, func(m admin.ModuleStatus) bool { return m.Store != nil && m.Store.Server == nil }) {
+	if dump != "" && !slices.ContainsFunc(now.Modules, func(m admin.ModuleStatus) bool { return m.Store != nil && m.Store.Postgres == nil }) {
 		return exit.Errorf(dump, "node %s has no files to back up: a database server keeps the data of %s", now.Node, onServer)
 	}
-	var taken admin.BackupTaken
-	if err := n.PostWithTimeout(c.Context(), admin.BackupTimeout, "/backup", admin.BackupOrder{To: b.to}, &taken); err != nil {
+	var taken admin.BackupReply
+	if err := n.PostWithTimeout(c.Context(), admin.BackupTimeout, "/backup", admin.BackupRequest{To: b.to}, &taken); err != nil {
 		return err
 	}
 	if b.output == "json" {
@@ -137,18 +137,18 @@ func (b *backingUp) ofStopped(c *cobra.Command, e program.Environment) error {
 	return writeBackup(w, taken, dir)
 }
 
-func whereAndWhen(b admin.BackupTaken) string {
+func whereAndWhen(b admin.BackupReply) string {
 	return fmt.Sprintf("%s: %s of %s, as of %s", b.Dir, terminal.FormatBytes(b.Bytes()), terminal.Plural(len(b.Stores), "module", "modules"), b.TakenAt.Format(time.RFC3339Nano))
 }
 
 // writeBackup tells what a backup of a data dir holds, and what to do with it.
-func writeBackup(w io.Writer, b admin.BackupTaken, dataDir string) error {
+func writeBackup(w io.Writer, b admin.BackupReply, dataDir string) error {
 	if err := writeStores(w, b.Manifest); err != nil {
 		return err
 	}
 	writeLeftOut(w, nil, b.Manifest)
-	if b.Aside != "" {
-		fmt.Fprintf(w, "\nno node starts with %s in %s any more. The old files are in %s; delete it when you are sure\n", strings.Join(b.Modules(), ", "), dataDir, b.Aside)
+	if b.MovedFilesDir != "" {
+		fmt.Fprintf(w, "\nno node starts with %s in %s any more. The old files are in %s; delete it when you are sure\n", strings.Join(b.Modules(), ", "), dataDir, b.MovedFilesDir)
 		_, err := fmt.Fprintf(w, "\nnext, where the new node is to run: holon restore --from %s --data-dir NEW\n", terminal.ShellQuote(b.Dir))
 		return err
 	}
@@ -165,8 +165,8 @@ func dumpOf(s admin.NodeStatus) (modules, command string) {
 	var names []string
 	var server, schemas string
 	for _, m := range s.Modules {
-		if m.Store != nil && m.Store.Server != nil {
-			names, server, schemas = append(names, m.Name), m.Store.Server.At, schemas+` -n '"`+cmp.Or(m.Store.Server.Schema, m.Name)+`"'`
+		if m.Store != nil && m.Store.Postgres != nil {
+			names, server, schemas = append(names, m.Name), m.Store.Postgres.Address, schemas+` -n '"`+cmp.Or(m.Store.Postgres.Schema, m.Name)+`"'`
 		}
 	}
 	if len(names) == 0 {

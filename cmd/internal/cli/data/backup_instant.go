@@ -45,7 +45,7 @@ func parseInstant(typed string, now time.Time) (time.Time, error) {
 			return at, nil
 		}
 	}
-	if at, err := admin.Moment(typed, now); err == nil && !at.IsZero() {
+	if at, err := admin.ParseTimeOrAge(typed, now); err == nil && !at.IsZero() {
 		return at, nil
 	}
 	return time.Time{}, fmt.Errorf("%.64q is not a time: use 2026-11-23T05:06:07Z, the local time \"2026-11-23 05:06:07\", or an age such as 90s, 2h or 3d", typed)

@@ -101,7 +101,7 @@ func checkID(text string) error {
 }
 
 func checkMoment(text string) error {
-	_, err := admin.Moment(text, time.Now())
+	_, err := admin.ParseTimeOrAge(text, time.Now())
 	return err
 }
 

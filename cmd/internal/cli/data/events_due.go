@@ -36,7 +36,7 @@ func newEventsDue(e program.Environment) *cobra.Command {
 			args = append(args, "", "")
 			if now || cancel {
 				var done admin.Timer
-				if err := n.Post(c.Context(), "/events/due", admin.TimerOrder{Topic: args[0], Key: args[1], Cancel: cancel}, &done); err != nil {
+				if err := n.Post(c.Context(), "/events/due", admin.TimerRequest{Topic: args[0], Key: args[1], Cancel: cancel}, &done); err != nil {
 					return err
 				}
 				what := "is announced now"

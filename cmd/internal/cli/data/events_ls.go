@@ -65,12 +65,12 @@ func listEvents(n admin.Client, c *cobra.Command, ask admin.EventsRequest, alone
 	if err := cmdutil.GetWithToken(n, c, "/events?"+ask.Query().Encode(), &own.EventPage); err != nil {
 		return l, err
 	}
-	if ask.Everything() || strings.HasPrefix(ask.Subscriber, admin.OutletPrefix) {
+	if ask.IncludesBacklog() || strings.HasPrefix(ask.Subscriber, admin.OutletPrefix) {
 		var b admin.BacklogList
 		if err := cmdutil.GetWithToken(n, c, "/events/backlog", &b); err != nil {
 			return l, err
 		}
-		if own.Brokers = ask.Brokers(b.Brokers); ask.Everything() {
+		if own.Brokers = ask.SelectBrokers(b.Brokers); ask.IncludesBacklog() {
 			own.Backlog = b.Items
 		}
 	}
@@ -79,9 +79,9 @@ func listEvents(n admin.Client, c *cobra.Command, ask admin.EventsRequest, alone
 }
 
 func writeEvents(l admin.EventList, w io.Writer, now time.Time, more string) error {
-	of, one := "node "+strings.Join(l.Asked, ""), len(l.Asked) == 1
+	of, one := "node "+strings.Join(l.RespondingNodes, ""), len(l.RespondingNodes) == 1
 	if !one {
-		of = "the nodes " + strings.Join(l.Asked, ", ")
+		of = "the nodes " + strings.Join(l.RespondingNodes, ", ")
 	}
 	// cells has the node in the second column, where there are several.
 	cells := func(node string, rest ...string) []string {
@@ -108,14 +108,14 @@ func writeEvents(l admin.EventList, w io.Writer, now time.Time, more string) err
 		return err
 	}
 	switch {
-	case len(l.Asked) == 0:
+	case len(l.RespondingNodes) == 0:
 		fmt.Fprintln(w, "no node could list its events")
 	case len(l.Items) == 0:
 		fmt.Fprintf(w, "no such events in the logs of %s\n", of)
 	default:
 		t := terminal.NewTable(cells("NODE", "TIME", "EVENT", "TOPIC", "KEY", "SUBSCRIBER", "STATE", "REFUSED", "NEXT", "REASON")...)
 		for _, i := range l.Items {
-			t.Row(cells(i.Node, terminal.Timestamp(i.Time), i.ID, i.Topic, i.Key, i.To(), string(i.State), strconv.Itoa(i.Attempts), i.Next(now), terminal.Abbreviate(i.Reason))...)
+			t.Row(cells(i.Node, terminal.Timestamp(i.Time), i.ID, i.Topic, i.Key, i.FormatSubscriber(), string(i.State), strconv.Itoa(i.Attempts), i.FormatNextAttempt(now), terminal.Abbreviate(i.Reason))...)
 		}
 		if err := t.Print(w); err != nil {
 			return err
@@ -156,7 +156,7 @@ func outletTroubles(outlets []admin.OutletStatus, now time.Time) string {
 			fmt.Fprintf(w, "  !! outlet %s cannot send the events of %s (for %s%s): %s\n", o.Name, o.Module, terminal.Ago(o.Since, now), next, terminal.Printable(o.Reason))
 		}
 		if o.Dropped > 0 {
-			what, replay := o.Drops()
+			what, replay := o.DescribeDropped()
 			fmt.Fprintf(w, "  !! %s\n     → holon %s\n", what, replay)
 		}
 	}

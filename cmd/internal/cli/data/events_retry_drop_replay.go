@@ -55,7 +55,7 @@ type changeVerb struct {
 
 func changing(e program.Environment, v changeVerb) *cobra.Command {
 	var t cmdutil.NodeFinder
-	var o admin.EventOrder
+	var o admin.EventChangeRequest
 	var output terminal.OutputFormat
 	c := &cobra.Command{
 		Use: v.name + " [ID...]", Short: v.short, Long: v.long, Example: v.example, Args: eventIDs(cobra.ArbitraryArgs),
@@ -63,14 +63,14 @@ func changing(e program.Environment, v changeVerb) *cobra.Command {
 			switch {
 			case len(ids) > 0 && o.ID != "":
 				return exit.UsageError(c, "give ids as arguments or one with --id, not both")
-			case len(ids) == 0 && !o.Narrows() && !o.All:
+			case len(ids) == 0 && !o.HasFilter() && !o.All:
 				return exit.UsageError(c, v.name+" needs an ID, a filter such as --subscriber or --state, or --all for everything")
-			case o.All && (len(ids) > 0 || o.Narrows()):
+			case o.All && (len(ids) > 0 || o.HasFilter()):
 				return exit.UsageError(c, "--all is everything; with a filter or an ID, leave it out")
 			case len(ids) == 0:
 				ids = []string{o.ID}
 			}
-			var orders []admin.EventOrder
+			var orders []admin.EventChangeRequest
 			for _, o.ID = range slices.Compact(slices.Sorted(slices.Values(ids))) {
 				orders = append(orders, o)
 			}
@@ -98,7 +98,7 @@ func (v changeVerb) outcome(subscriber string, count int) string {
 
 func newEventsReplay(e program.Environment) *cobra.Command {
 	var t cmdutil.NodeFinder
-	var o admin.EventOrder
+	var o admin.EventChangeRequest
 	var output terminal.OutputFormat
 	c := &cobra.Command{
 		Use: "replay --subscriber NAME", Short: "deliver old events to one subscriber again",
@@ -115,9 +115,9 @@ func newEventsReplay(e program.Environment) *cobra.Command {
 			case o.Subscriber == "":
 				return exit.UsageError(c, "a replay is for one subscriber: --subscriber NAME, one of "+
 					strings.Join(subscriberNames(c, e, &t), ", "))
-			case !rest.Narrows() && !o.All:
+			case !rest.HasFilter() && !o.All:
 				return exit.UsageError(c, "replay needs a filter such as --since or --topic, or --all for every event that the log has")
-			case rest.Narrows() && o.All:
+			case rest.HasFilter() && o.All:
 				return exit.UsageError(c, "--all is every event; with a filter, leave it out")
 			}
 			change := eventChange{path: "/events/replay"}
@@ -145,14 +145,14 @@ type eventChange struct {
 	// everyReplica sends the order to all replicas of a module. Otherwise one gets it, as they share the log.
 	everyReplica bool
 
-	// EventResult has the sum of all nodes. Each node gives its replay an id, and commas separate those.
-	admin.EventResult
+	// EventChangeReply has the sum of all nodes. Each node gives its replay an id, and commas separate those.
+	admin.EventChangeReply
 	// Missing says which events the change has not reached.
 	Missing []string `json:"missing,omitempty"`
 }
 
 // send has the nodes that the command can reach carry out the orders. After an error, the result has what was done before.
-func (ch *eventChange) send(c *cobra.Command, e program.Environment, t *cmdutil.NodeFinder, orders ...admin.EventOrder) error {
+func (ch *eventChange) send(c *cobra.Command, e program.Environment, t *cmdutil.NodeFinder, orders ...admin.EventChangeRequest) error {
 	ctx := c.Context()
 	all, err := t.FindAll(c, e, false)
 	if err != nil {
@@ -164,7 +164,7 @@ func (ch *eventChange) send(c *cobra.Command, e program.Environment, t *cmdutil.
 			return err
 		}
 		for i, n := range nodes {
-			var r admin.EventResult
+			var r admin.EventChangeReply
 			if err := n.Post(ctx, ch.path, o, &r); err != nil {
 				if i > 0 {
 					ch.Missing = append(ch.Missing, "the nodes "+strings.Join(cmdutil.NodeNames(nodes[i:]), ", ")+": repeat the command with --node for each")
@@ -182,7 +182,7 @@ func (ch *eventChange) choose(ctx context.Context, all cmdutil.FoundNodes, s adm
 	switch {
 	case s.ID != "" && len(all.Nodes) > 1:
 		at := slices.IndexFunc(all.Nodes, func(n admin.Client) bool {
-			return n.Get(ctx, "/events/"+url.PathEscape(s.ID), &admin.EventDocument{}) == nil
+			return n.Get(ctx, "/events/"+url.PathEscape(s.ID), &admin.EventDetails{}) == nil
 		})
 		return []admin.Client{all.Nodes[max(at, 0)]}, nil // if none has the event, the first one says so
 	case s.ID != "" || s.Subscriber == "":
@@ -194,7 +194,7 @@ func (ch *eventChange) choose(ctx context.Context, all cmdutil.FoundNodes, s adm
 	if err := logs[0].Get(ctx, "/events/cluster?limit=1", &cluster); err != nil {
 		cluster.Missing = []string{"the other nodes: " + err.Error()}
 	}
-	if len(logs) > 1 && slices.ContainsFunc(logs, func(l nodeLogs) bool { return !slices.Contains(cluster.Asked, l.Name) }) {
+	if len(logs) > 1 && slices.ContainsFunc(logs, func(l nodeLogs) bool { return !slices.Contains(cluster.RespondingNodes, l.Name) }) {
 		return nil, all.AmbiguousError() // they may be of different clusters
 	}
 	var nodes []admin.Client

@@ -36,7 +36,7 @@ func newEventsShow(e program.Environment) *cobra.Command {
 					return err
 				}
 			}
-			var d, cause admin.EventDocument
+			var d, cause admin.EventDetails
 			if err := cmdutil.GetWithToken(n, c, "/events/"+args[0], &d); err != nil {
 				return err
 			}
@@ -44,7 +44,7 @@ func newEventsShow(e program.Environment) *cobra.Command {
 				return terminal.PrintJSON(c, d)
 			}
 			if checkID(d.Cause) == nil && cmdutil.GetWithToken(n, c, "/events/"+d.Cause, &cause) != nil {
-				cause = admin.EventDocument{} // it is forgotten by now, or in the log of another node
+				cause = admin.EventDetails{} // it is forgotten by now, or in the log of another node
 			}
 			hint := giveDataDir
 			if e.Withhold {
@@ -76,7 +76,7 @@ func findEventHolder(c *cobra.Command, e program.Environment, t *cmdutil.NodeFin
 const inletCause = "inlet "
 
 // writeEvent prints an event. hint says what to do where its payload is withheld.
-func writeEvent(d admin.EventDocument, w io.Writer, cause admin.EventDocument, hint string, now time.Time) error {
+func writeEvent(d admin.EventDetails, w io.Writer, cause admin.EventDetails, hint string, now time.Time) error {
 	t := terminal.NewTable()
 	t.Row("event", d.ID)
 	t.Row("topic", fmt.Sprintf("%s  (schema %d)", d.Topic, d.Schema))
@@ -107,7 +107,7 @@ func writeEvent(d admin.EventDocument, w io.Writer, cause admin.EventDocument, h
 		if subscriber == "" {
 			subscriber = "(none)"
 		}
-		t.Row(subscriber, string(s.State), strconv.Itoa(s.Attempts), s.Next(now), replay, s.Reason)
+		t.Row(subscriber, string(s.State), strconv.Itoa(s.Attempts), s.FormatNextAttempt(now), replay, s.Reason)
 	}
 	if err := t.Print(w); err != nil {
 		return err

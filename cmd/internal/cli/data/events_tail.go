@@ -19,7 +19,7 @@ import (
 )
 
 // tailWait is how long one request of tail waits; a request as a whole has CallTimeout.
-const tailWait = admin.CallTimeout - admin.CallTimeout/4
+const tailWait = admin.RequestTimeout - admin.RequestTimeout/4
 
 func newEventsTail(e program.Environment) *cobra.Command {
 	var t cmdutil.NodeFinder
@@ -33,8 +33,8 @@ func newEventsTail(e program.Environment) *cobra.Command {
 		Example: "  holon events tail --topic order.created\n  holon events tail -n 0 -o json",
 		Args:    cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
-			if last < 0 || last > admin.MaxLast {
-				return exit.UsageError(c, fmt.Sprintf("-n must be from 0 to %d, not %d", admin.MaxLast, last))
+			if last < 0 || last > admin.MaxTailHistory {
+				return exit.UsageError(c, fmt.Sprintf("-n must be from 0 to %d, not %d", admin.MaxTailHistory, last))
 			}
 			t.Subscriber = s.Subscriber
 			n, err := t.Find(c, e, true)
@@ -57,7 +57,7 @@ func newEventsTail(e program.Environment) *cobra.Command {
 	t.AddFlags(c)
 	output.AddFlag(c)
 	addSelection(&s, c, e, &t, "topic", "key", "subscriber")
-	c.Flags().IntVarP(&last, "last", "n", 10, fmt.Sprintf("how many past events to print first, up to %d", admin.MaxLast))
+	c.Flags().IntVarP(&last, "last", "n", 10, fmt.Sprintf("how many past events to print first, up to %d", admin.MaxTailHistory))
 	return c
 }
 
@@ -81,7 +81,7 @@ func follow(t admin.Client, c *cobra.Command, q url.Values, asJSON bool) error {
 	}
 }
 
-func writeAnnouncement(a admin.Announcement, w io.Writer, asJSON bool) error {
+func writeAnnouncement(a admin.EventWithPayload, w io.Writer, asJSON bool) error {
 	if asJSON {
 		return json.NewEncoder(w).Encode(a)
 	}

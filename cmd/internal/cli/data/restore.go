@@ -130,7 +130,7 @@ func (r *restoring) report(c *cobra.Command, s *settings.Settings, choice *archi
 		return err
 	}
 	writeLoss(w, m, choice != nil, ahead)
-	writeBrokersAhead(w, admin.BrokersOf(s.Placement(), r.modules(m)), m.TakenAt)
+	writeBrokersAhead(w, admin.ConfiguredBrokers(s.Placement(), r.modules(m)), m.TakenAt)
 	stayed.writeCatchUp(w, m, r.modules(m), now)
 	fmt.Fprintln(w, cmdutil.RestoredAccessAdvice(c, s.Program, r.modules(m)...)+"\nThis was a dry run: nothing has changed.")
 	return nil
@@ -189,7 +189,7 @@ func (r *restoring) do(c *cobra.Command, s *settings.Settings, reader *backupRea
 		return err
 	}
 	writeLoss(w, done.Manifest, p.Fetch != nil, ahead)
-	writeBrokersAhead(w, admin.BrokersOf(s.Placement(), restored), done.Manifest.TakenAt)
+	writeBrokersAhead(w, admin.ConfiguredBrokers(s.Placement(), restored), done.Manifest.TakenAt)
 	othersThan(s.Program, restored, s.Config.Delivery.Keep).writeCatchUp(w, done.Manifest, restored, now)
 	fmt.Fprint(w, cmdutil.RestoredAccessAdvice(c, s.Program, restored...))
 	writeClusterAdvice(w, choice, done.Manifest, dir)

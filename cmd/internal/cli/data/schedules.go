@@ -51,8 +51,8 @@ func newSchedulesRun(e program.Environment) *cobra.Command {
 	c := &cobra.Command{
 		Use: "run SCHEDULE", Short: "run scheduled work now; its next run stays as planned", Args: cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
-			var done admin.ScheduleOrder
-			if err := t.Post(c, e, "/schedules/run", admin.ScheduleOrder{Name: args[0]}, &done); err != nil {
+			var done admin.RunScheduleRequest
+			if err := t.Post(c, e, "/schedules/run", admin.RunScheduleRequest{Name: args[0]}, &done); err != nil {
 				return err
 			}
 			_, err := fmt.Fprintf(c.OutOrStdout(), "%s has started; holon schedules ls shows the result\n", done.Name)

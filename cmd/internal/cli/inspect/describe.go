@@ -225,7 +225,7 @@ func topics(m modules.Module, p program.Program, outlets []admin.OutletStatus) [
 // brokersOf returns a module's outlets and inlets: those of the node that runs it, or else those of the settings.
 func brokersOf(module string, s *settings.Settings, now *admin.NodeStatus) admin.Brokers {
 	if ModuleOn(now, module) == nil {
-		return admin.BrokersOf(s.Placement(), []string{module})
+		return admin.ConfiguredBrokers(s.Placement(), []string{module})
 	}
 	return admin.Brokers{
 		Outlets: slices.DeleteFunc(slices.Clone(now.Outlets), func(o admin.OutletStatus) bool { return o.Module != module }),

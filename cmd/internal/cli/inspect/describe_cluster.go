@@ -34,7 +34,7 @@ func describeCluster(c *cobra.Command, e program.Environment, at *cmdutil.NodeFi
 	if err != nil {
 		return err
 	}
-	var l admin.StatusList
+	var l admin.ClusterStatus
 	if err := n.Get(c.Context(), "/cluster", &l); err != nil {
 		return err
 	}
@@ -45,9 +45,9 @@ func describeCluster(c *cobra.Command, e program.Environment, at *cmdutil.NodeFi
 }
 
 // writeStatuses writes a block for each node.
-func writeStatuses(l admin.StatusList, w io.Writer, p program.Program) error {
-	fmt.Fprintf(w, "%s, as seen by node %s\n", terminal.Plural(len(l.Nodes), "node", "nodes"), l.Asked)
-	for _, t := range l.Nowhere {
+func writeStatuses(l admin.ClusterStatus, w io.Writer, p program.Program) error {
+	fmt.Fprintf(w, "%s, as seen by node %s\n", terminal.Plural(len(l.Nodes), "node", "nodes"), l.ServedBy)
+	for _, t := range l.MissingModules {
 		fmt.Fprintf(w, "  !! %s (%s)\n", t.Text, t.Command)
 	}
 	for _, warning := range l.Warnings {
@@ -78,7 +78,7 @@ func writeBrief(s *admin.NodeStatus, w io.Writer, p program.Program) error {
 		return err
 	}
 	for _, m := range s.Modules {
-		for _, why := range m.Why {
+		for _, why := range m.Problems {
 			if why != s.Faults[m.Name] { // those are among the troubles
 				fmt.Fprintf(w, "  !! %s: %s\n", m.Name, terminal.Printable(why))
 			}

@@ -13,12 +13,12 @@ func continuousInWords(s *admin.NodeStatus) []string {
 	var onServer []string
 	inFiles := false
 	for _, m := range s.Modules {
-		if m.Store != nil && m.Store.Server != nil {
+		if m.Store != nil && m.Store.Postgres != nil {
 			onServer = append(onServer, m.Name)
 		}
-		inFiles = inFiles || m.Store != nil && m.Store.Server == nil
+		inFiles = inFiles || m.Store != nil && m.Store.Postgres == nil
 	}
-	c := s.Continuous
+	c := s.ContinuousBackup
 	if c == nil {
 		if inFiles {
 			return []string{"off (backup.to)"}
@@ -46,8 +46,8 @@ func continuousInWords(s *admin.NodeStatus) []string {
 
 func lossInWords(c *admin.ContinuousBackup) string {
 	var lost []string
-	if len(c.Unsaved) > 0 {
-		lost = append(lost, "ALL DATA of "+strings.Join(c.Unsaved, ", ")+" (the node knows no copy there yet)")
+	if len(c.UnsavedModules) > 0 {
+		lost = append(lost, "ALL DATA of "+strings.Join(c.UnsavedModules, ", ")+" (the node knows no copy there yet)")
 	}
 	if lag := c.Lag(); lag >= time.Minute {
 		lost = append(lost, "the changes of the last "+(lag+time.Second-1).Truncate(time.Second).String())
@@ -70,12 +70,12 @@ func continuousTroubles(c *admin.ContinuousBackup) (out []string) {
 	case c.Fault != "":
 		out = append(out, fmt.Sprintf("the continuous backup has been failing since %s: %s; would be lost now: %s",
 			c.FaultSince.Format(time.RFC3339), c.Fault, lossInWords(c)))
-	case len(c.Unsaved) > 0 || c.LagSeconds > c.EverySeconds+lateBackup.Seconds():
+	case len(c.UnsavedModules) > 0 || c.LagSeconds > c.IntervalSeconds+lateBackup.Seconds():
 		out = append(out, "the continuous backup is behind; would be lost now: "+lossInWords(c))
 	}
-	if c.Rival != "" {
+	if c.ConflictingGeneration != "" {
 		out = append(out, fmt.Sprintf("another node with this name has written to %s in %s, so this one has begun a generation of its own: "+
-			"give a copy of a data dir another backup.to, or none", c.Rival, c.To))
+			"give a copy of a data dir another backup.to, or none", c.ConflictingGeneration, c.To))
 	}
 	return out
 }

@@ -72,17 +72,17 @@ func moduleInWords(m *admin.ModuleStatus) string {
 	}
 	line := fmt.Sprintf("  %s since %s", m.State, m.Since.UTC().Format(time.RFC3339))
 	if m.Store != nil {
-		if s := m.Store.Server; s != nil {
-			at := s.At
+		if s := m.Store.Postgres; s != nil {
+			at := s.Address
 			if s.Schema != "" && s.Schema != m.Name {
 				at += " in schema " + s.Schema
 			}
 			line += fmt.Sprintf(", data at %s (PostgreSQL; %d of %d writers busy, %d transactions were run again)", at, s.Busy, s.Writers, s.Retries)
 		} else {
-			line += fmt.Sprintf(", %s of data and %s of journal", terminal.FormatBytes(m.Store.File), terminal.FormatBytes(m.Store.Journal))
+			line += fmt.Sprintf(", %s of data and %s of journal", terminal.FormatBytes(m.Store.FileBytes), terminal.FormatBytes(m.Store.JournalBytes))
 		}
 	}
-	if !m.Well {
+	if !m.Healthy {
 		line += "  NOT WELL"
 	}
 	return line
@@ -105,7 +105,7 @@ func writePresent(w io.Writer, p program.Program, s *admin.NodeStatus, dataDir s
 	}
 	if s.Backup != nil {
 		t.Row("  backup", fmt.Sprintf("%s ago, in %s", terminal.Ago(s.Backup.TakenAt, now), s.Backup.Dir))
-	} else if s.Continuous == nil {
+	} else if s.ContinuousBackup == nil {
 		t.Row("  backup", "never by this node")
 	}
 	for i, line := range continuousInWords(s) {
@@ -131,19 +131,19 @@ func writePresent(w io.Writer, p program.Program, s *admin.NodeStatus, dataDir s
 func addMoves(t *terminal.Table, s *admin.NodeStatus) {
 	for _, m := range s.Moves {
 		if m.Error == "" {
-			t.Row("  move", m.Sentence())
+			t.Row("  move", m.Describe())
 		}
 	}
-	for _, m := range s.Moved {
-		t.Row("  moved", m.Sentence())
+	for _, m := range s.MovedModules {
+		t.Row("  moved", m.Describe())
 	}
 }
 
 // stateInWords is how the node stands, in a word or two.
 func stateInWords(s *admin.NodeStatus) string {
 	switch {
-	case !s.Draining.IsZero():
-		return "DRAINING since " + s.Draining.Format(time.RFC3339)
+	case !s.DrainingSince.IsZero():
+		return "DRAINING since " + s.DrainingSince.Format(time.RFC3339)
 	case !s.Ready:
 		return "NOT READY"
 	default:
@@ -159,16 +159,16 @@ func troublesOf(s *admin.NodeStatus, p program.Program) []string {
 	}
 	for _, m := range s.Moves {
 		if m.Error != "" {
-			out = append(out, m.Advice())
+			out = append(out, m.DescribeWithHint())
 		}
 	}
 	if f := s.BackupFault; f != nil {
 		out = append(out, fmt.Sprintf("the last backup to %s failed at %s: %s", f.Dir, f.At.Format(time.RFC3339), f.Reason))
 	}
-	if s.Process.Full {
+	if s.Process.ConnectionsFull {
 		out = append(out, fmt.Sprintf("all %d public connections are in use, and new ones wait (gateway.max_connections)", s.Process.Connections))
 	}
-	out = slices.Concat(out, continuousTroubles(s.Continuous), gatewayTroubles(s), registryTroubles(s), s.TokenWarnings)
+	out = slices.Concat(out, continuousTroubles(s.ContinuousBackup), gatewayTroubles(s), registryTroubles(s), s.TokenWarnings)
 	for _, pull := range s.Pulled {
 		out = append(out, fmt.Sprintf("the node pulled %s (when it is fixed: %s)", cmdutil.PulledVersionText(pull), admin.RetryCommand("holon", pull)))
 	}
@@ -186,9 +186,9 @@ func tracesInWords(s *admin.NodeStatus) string {
 }
 
 // levelInWords is a level and, where it is borrowed, until when.
-func levelInWords(l admin.LevelState) string {
+func levelInWords(l admin.LogLevelStatus) string {
 	if l.Until == nil {
 		return l.Level
 	}
-	return fmt.Sprintf("%s until %s, then %s", l.Level, l.Until.Format(time.RFC3339), l.Then)
+	return fmt.Sprintf("%s until %s, then %s", l.Level, l.Until.Format(time.RFC3339), l.RevertsTo)
 }

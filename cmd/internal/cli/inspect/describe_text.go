@@ -23,7 +23,7 @@ func writeDescriptions(w io.Writer, list []description) error {
 		version := cmp.Or(d.Version, strconv.Itoa(d.Major))
 		fmt.Fprintf(w, "%s v%s%s%s\n  %s\n", d.Name, version, here, moduleInWords(d.Now), d.About)
 		if d.Now != nil {
-			for _, why := range d.Now.Why {
+			for _, why := range d.Now.Problems {
 				fmt.Fprintf(w, "  !! %s\n", terminal.Printable(why))
 			}
 		}
@@ -93,13 +93,13 @@ func writeComing(w io.Writer, m *admin.ModuleStatus) {
 		}
 		fmt.Fprintf(w, "  schedule\t%s\t%s\tnext %s, %s\n", s.Name, strings.TrimSpace(s.Cron+" "+s.Zone), cmdutil.TimeOrDash(s.Next), terminal.Printable(last))
 	}
-	if l := m.Later; l != nil {
+	if l := m.Timers; l != nil {
 		fmt.Fprintf(w, "  later\t%d%s\t\tnext %s\n", l.Waiting, plural(l), cmdutil.TimeOrDash(l.Next))
 	}
 }
 
 // plural is what follows the number of events that come later.
-func plural(l *admin.LaterStatus) string {
+func plural(l *admin.TimerStatus) string {
 	switch l.Waiting {
 	case 1:
 		return " event"

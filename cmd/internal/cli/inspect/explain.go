@@ -147,7 +147,7 @@ func anyGateway(ctx context.Context, nodes []admin.Client, path string) (*admin.
 		if err := n.Get(ctx, path, &l); err != nil {
 			return nil, err
 		}
-		if l.Gateway {
+		if l.RunsGateway {
 			return &l, nil
 		}
 		if out == nil {
@@ -196,7 +196,7 @@ func (x explanation) writeTo(w io.Writer, dataDir string, now time.Time, run fun
 
 func writeCandidates(l admin.CandidateList, w io.Writer, now time.Time, run func(module string) string) error {
 	by := "a gateway"
-	if !l.Gateway {
+	if !l.RunsGateway {
 		by = "not a gateway: name one with --node or --admin"
 	}
 	fmt.Fprintf(w, "\nnodes for calls of %s v%d, as node %s (%s) sees it\n", l.Module, l.Major, l.Node, by)
@@ -207,10 +207,10 @@ func writeCandidates(l admin.CandidateList, w io.Writer, now time.Time, run func
 	t := terminal.NewTable("  NODE", "PLACE", "ADDRESS", "STATE", "IN FLIGHT", "EJECTED FOR", "TAKEN", "WHY")
 	for _, c := range l.Candidates {
 		ejected := terminal.Dash
-		if c.Ejected.After(now) {
-			ejected = c.Ejected.Sub(now).Round(time.Second).String()
+		if c.EjectedUntil.After(now) {
+			ejected = c.EjectedUntil.Sub(now).Round(time.Second).String()
 		}
-		t.Row("  "+c.Node, c.Place, c.Address, c.State, strconv.Itoa(c.InFlight), ejected, c.Verdict, cmdutil.OrDash(strings.Join(c.Why, "; ")))
+		t.Row("  "+c.Node, c.Place, c.Address, c.State, strconv.Itoa(c.InFlight), ejected, c.Verdict, cmdutil.OrDash(strings.Join(c.Reasons, "; ")))
 	}
 	return t.Print(w)
 }

@@ -27,7 +27,7 @@ type outsideRoute struct {
 	// Stale says that the gateway has no route of that name, or another one: its configuration was changed and not reloaded.
 	Stale bool `json:"stale,omitempty"`
 	// Pulled are the versions that the gateway has pulled.
-	Pulled admin.Pulls `json:"pulled,omitempty"`
+	Pulled admin.PulledVersions `json:"pulled,omitempty"`
 }
 
 // fetchRouteState fills in what a running gateway knows of the route.
@@ -48,7 +48,7 @@ func fetchRouteState(c *cobra.Command, e program.Environment, t *cmdutil.NodeFin
 	r.Node, r.Stale = n.Name, true
 	for _, running := range l.Items {
 		if running.Name == r.Name && running.Path == r.Path {
-			r.RouteState, r.Stale, r.Pulled = running, false, l.Pulled.OfRoute(running)
+			r.RouteState, r.Stale, r.Pulled = running, false, l.Pulled.ForRoute(running)
 		}
 	}
 	return nil

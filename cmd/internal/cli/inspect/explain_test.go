@@ -48,9 +48,9 @@ func TestExplanationInWords(t *testing.T) {
 	now := time.Unix(1000, 0)
 	x := explanation{routed: routed{Method: "POST", Path: "/orders", Module: "order", Route: &routeDescription{Method: "POST", Path: "/orders", Keyed: true}}}
 	x.describe(tested)
-	x.To = &admin.CandidateList{Node: "g", Gateway: true, Module: "order", Major: 1, Candidates: []admin.Candidate{
-		{Node: "n2", Place: "remote", Address: "127.0.0.1:1", State: "ready", InFlight: 2, Verdict: admin.TakenFirst},
-		{Node: "n3", Place: "remote", Address: "127.0.0.1:2", State: "ready", Ejected: now.Add(4 * time.Second), Verdict: admin.TakenLast, Why: []string{"it is ejected: calls to it failed"}},
+	x.To = &admin.CandidateList{Node: "g", RunsGateway: true, Module: "order", Major: 1, Candidates: []admin.Candidate{
+		{Node: "n2", Place: "remote", Address: "127.0.0.1:1", State: "ready", InFlight: 2, Verdict: admin.VerdictFirst},
+		{Node: "n3", Place: "remote", Address: "127.0.0.1:2", State: "ready", EjectedUntil: now.Add(4 * time.Second), Verdict: admin.VerdictLast, Reasons: []string{"it is ejected: calls to it failed"}},
 	}}
 	var out strings.Builder
 	require.NoError(t, x.writeTo(&out, "data", now, nil))

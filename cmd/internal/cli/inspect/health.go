@@ -18,7 +18,7 @@ func NewHealth(e program.Environment) *cobra.Command {
 	c := &cobra.Command{
 		Use: "health", Short: "ask a node whether it is ready; exit 0 when it is", Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
-			var r admin.Readyz
+			var r admin.ReadinessReply
 			n, err := t.Get(c, e, "/readyz", &r)
 			if err != nil {
 				return err

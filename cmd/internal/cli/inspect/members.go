@@ -62,13 +62,13 @@ func openMoves(nodes *cmdutil.ClusterClient, l admin.MemberList) (all []admin.Mo
 	}
 	asking.Wait()
 	for i, n := range l.Nodes {
-		all = admin.OpenMoves(all, n.Node, reported[i])
+		all = admin.MergeOpenMoves(all, n.Node, reported[i])
 	}
 	return all
 }
 
 func writeMembers(l admin.MemberList, w io.Writer, now time.Time) error {
-	fmt.Fprintf(w, "cluster %s as node %s sees it\n\n", cmdutil.OrDash(l.Cluster), l.Asked)
+	fmt.Fprintf(w, "cluster %s as node %s sees it\n\n", cmdutil.OrDash(l.Cluster), l.ServedBy)
 	t := terminal.NewTable("NODE", "STATE", "MODULES", "ADDRESS", "GOSSIP", "VERSION", "UP")
 	for _, m := range l.Nodes {
 		t.Row(m.Node, m.State, modulesOf(m), cmdutil.OrDash(m.Address), cmdutil.OrDash(m.Gossip), m.Version, terminal.Ago(m.Started, now))
@@ -87,7 +87,7 @@ func writeMembers(l admin.MemberList, w io.Writer, now time.Time) error {
 		}
 	}
 	for _, m := range l.Moves {
-		fmt.Fprintf(w, "\n%s%s\n", cmdutil.TextIf(m.Error != "", "!! "), terminal.Printable(m.Advice()))
+		fmt.Fprintf(w, "\n%s%s\n", cmdutil.TextIf(m.Error != "", "!! "), terminal.Printable(m.DescribeWithHint()))
 	}
 	if l.JoinFault != "" {
 		fmt.Fprintf(w, "\n!! joining %s has not worked yet; the node keeps trying: %s\n", strings.Join(l.Seeds, ", "), terminal.Printable(l.JoinFault))
@@ -96,7 +96,7 @@ func writeMembers(l admin.MemberList, w io.Writer, now time.Time) error {
 }
 
 // modulesOf are those of the node, each with its state where that is not the node's.
-func modulesOf(m admin.ClusterNode) string {
+func modulesOf(m admin.Member) string {
 	names := make([]string, len(m.Modules))
 	for i, module := range m.Modules {
 		if names[i] = module.Name; m.State != admin.StateLost && m.State != "draining" && module.State != m.State {
@@ -108,7 +108,7 @@ func modulesOf(m admin.ClusterNode) string {
 
 func homeInWords(h admin.MemberHome) string {
 	switch {
-	case h.Here:
+	case h.NodePresent:
 		return h.Node
 	case h.Starting:
 		return h.Node + " (starting)"

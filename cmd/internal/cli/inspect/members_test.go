@@ -11,8 +11,8 @@ import (
 )
 
 // seenNode is a node of a list, with one module in the node's own state.
-func seenNode(name, state, module string) admin.ClusterNode {
-	return admin.ClusterNode{
+func seenNode(name, state, module string) admin.Member {
+	return admin.Member{
 		Node: name, Boot: "b1", State: state, Address: "127.0.0.1:7947", Gossip: "127.0.0.1:7946", Version: "1.0",
 		Started: time.Unix(1000, 0).UTC(), Modules: []admin.MemberModule{{Name: module, Major: 1, State: state}},
 	}
@@ -23,8 +23,8 @@ func TestMembersAsATable(t *testing.T) {
 	slow := seenNode("n2", "ready", "user")
 	slow.Modules[0].State = "starting"
 	l := admin.MemberList{
-		Asked: "n1", Cluster: "c1", Nodes: []admin.ClusterNode{seenNode("n1", "ready", "order"), slow, seenNode("n3", "lost", "gate\x1bway")},
-		Homes: []admin.MemberHome{{Module: "order", Store: "01a208f4-0000-7000-8000-00000badcafe", Node: "n1", Here: true, Starting: false}, {Module: "user", Store: "s", Node: "n9", Here: false, Starting: false}},
+		ServedBy: "n1", Cluster: "c1", Nodes: []admin.Member{seenNode("n1", "ready", "order"), slow, seenNode("n3", "lost", "gate\x1bway")},
+		Homes: []admin.MemberHome{{Module: "order", Store: "01a208f4-0000-7000-8000-00000badcafe", Node: "n1", NodePresent: true, Starting: false}, {Module: "user", Store: "s", Node: "n9", NodePresent: false, Starting: false}},
 		Seeds: []string{"10.0.0.1:7946"}, JoinFault: "connection refused",
 	}
 	var out strings.Builder
@@ -48,7 +48,7 @@ func TestServicesAsATable(t *testing.T) {
 	t.Parallel()
 	newer := seenNode("n2", "draining", "order")
 	newer.Modules[0] = admin.MemberModule{Name: "order", Major: 2, State: "ready"}
-	l := admin.MemberList{Asked: "n1", Nodes: []admin.ClusterNode{seenNode("n1", "ready", "order"), newer}}
+	l := admin.MemberList{ServedBy: "n1", Nodes: []admin.Member{seenNode("n1", "ready", "order"), newer}}
 	var out strings.Builder
 	require.NoError(t, servicesOf(l, []string{"order", "user"}).writeTo(&out))
 	require.Equal(t, `as node n1 sees it
@@ -62,39 +62,39 @@ user     -      nobody  -       -               -
 
 func TestWhatBecomesDifferent(t *testing.T) {
 	t.Parallel()
-	other := func(change func(*admin.ClusterNode)) admin.ClusterNode {
+	other := func(change func(*admin.Member)) admin.Member {
 		n := seenNode("n2", "ready", "user")
 		n.Modules = append([]admin.MemberModule{}, n.Modules...)
 		change(&n)
 		return n
 	}
-	same := func(*admin.ClusterNode) {}
+	same := func(*admin.Member) {}
 	for name, row := range map[string]struct {
-		before, after []admin.ClusterNode
+		before, after []admin.Member
 		want          []string
 	}{
-		"nothing": {[]admin.ClusterNode{other(same)}, []admin.ClusterNode{other(same)}, nil},
-		"joined":  {nil, []admin.ClusterNode{other(same)}, []string{"n2 joined, ready: user on 127.0.0.1:7947"}},
-		"a crash": {[]admin.ClusterNode{other(same)}, nil, []string{"n2 gone (was ready)"}},
-		"a stop":  {[]admin.ClusterNode{other(func(n *admin.ClusterNode) { n.State = "draining" })}, nil, []string{"n2 left"}},
-		"a restart": {[]admin.ClusterNode{other(same)}, []admin.ClusterNode{other(func(n *admin.ClusterNode) { n.Boot = "b2" })},
+		"nothing": {[]admin.Member{other(same)}, []admin.Member{other(same)}, nil},
+		"joined":  {nil, []admin.Member{other(same)}, []string{"n2 joined, ready: user on 127.0.0.1:7947"}},
+		"a crash": {[]admin.Member{other(same)}, nil, []string{"n2 gone (was ready)"}},
+		"a stop":  {[]admin.Member{other(func(n *admin.Member) { n.State = "draining" })}, nil, []string{"n2 left"}},
+		"a restart": {[]admin.Member{other(same)}, []admin.Member{other(func(n *admin.Member) { n.Boot = "b2" })},
 			[]string{"n2 started again, ready: user on 127.0.0.1:7947"}},
-		"a state": {[]admin.ClusterNode{other(same)}, []admin.ClusterNode{other(func(n *admin.ClusterNode) { n.State = "draining" })},
+		"a state": {[]admin.Member{other(same)}, []admin.Member{other(func(n *admin.Member) { n.State = "draining" })},
 			[]string{"n2 draining (was ready)"}},
-		"a module's state": {[]admin.ClusterNode{other(func(n *admin.ClusterNode) { n.Modules[0].State = "starting" })}, []admin.ClusterNode{other(same)},
+		"a module's state": {[]admin.Member{other(func(n *admin.Member) { n.Modules[0].State = "starting" })}, []admin.Member{other(same)},
 			[]string{"n2 runs user (was user (starting))"}},
-		"an address": {[]admin.ClusterNode{other(same)}, []admin.ClusterNode{other(func(n *admin.ClusterNode) { n.Address = "127.0.0.1:1" })},
+		"an address": {[]admin.Member{other(same)}, []admin.Member{other(func(n *admin.Member) { n.Address = "127.0.0.1:1" })},
 			[]string{"n2 takes calls on 127.0.0.1:1 (was 127.0.0.1:7947)"}},
 	} {
 		var got []string
 		for _, change := range changesOf((admin.MemberList{Nodes: row.before}), admin.MemberList{Nodes: row.after}) {
-			got = append(got, change.Node+" "+change.What)
+			got = append(got, change.Node+" "+change.Description)
 		}
 		require.Equal(t, row.want, got, name)
 	}
-	before := admin.MemberList{Asked: "n1", Homes: []admin.MemberHome{{Module: "user", Node: "n1"}}}
-	after := admin.MemberList{Asked: "n2", Homes: []admin.MemberHome{{Module: "user", Node: "n2"}, {Module: "order", Node: "n2"}}}
+	before := admin.MemberList{ServedBy: "n1", Homes: []admin.MemberHome{{Module: "user", Node: "n1"}}}
+	after := admin.MemberList{ServedBy: "n2", Homes: []admin.MemberHome{{Module: "user", Node: "n2"}, {Module: "order", Node: "n2"}}}
 	require.Equal(t, []admin.MemberChange{
-		{Node: "n2", What: "is asked now, instead of n1"}, {Node: "n2", What: "is the home of user (was n1)"},
+		{Node: "n2", Description: "is asked now, instead of n1"}, {Node: "n2", Description: "is the home of user (was n1)"},
 	}, changesOf(before, after))
 }

@@ -23,7 +23,7 @@ func writeChange(m admin.MemberChange, w io.Writer, asJSON bool) error {
 	if asJSON {
 		return json.NewEncoder(w).Encode(m)
 	}
-	_, err := fmt.Fprintln(w, terminal.Printable(fmt.Sprintf("%s  %s  %s", m.Time.Local().Format(time.TimeOnly), m.Node, m.What)))
+	_, err := fmt.Fprintln(w, terminal.Printable(fmt.Sprintf("%s  %s  %s", m.Time.Local().Format(time.TimeOnly), m.Node, m.Description)))
 	return err
 }
 
@@ -52,7 +52,7 @@ func watchMembers(c *cobra.Command, e program.Environment, at *cmdutil.NodeFinde
 				err = n.Get(ctx, "/members", &now)
 			}
 		}
-		changes := []admin.MemberChange{{Node: l.Asked, What: "does not answer; still trying"}}
+		changes := []admin.MemberChange{{Node: l.ServedBy, Description: "does not answer; still trying"}}
 		switch {
 		case ctx.Err() != nil:
 			return nil
@@ -76,10 +76,10 @@ func watchMembers(c *cobra.Command, e program.Environment, at *cmdutil.NodeFinde
 func changesOf(l admin.MemberList, now admin.MemberList) []admin.MemberChange {
 	var out []admin.MemberChange
 	tell := func(node, format string, args ...any) {
-		out = append(out, admin.MemberChange{Node: node, What: fmt.Sprintf(format, args...)})
+		out = append(out, admin.MemberChange{Node: node, Description: fmt.Sprintf(format, args...)})
 	}
-	if l.Asked != now.Asked {
-		tell(now.Asked, "is asked now, instead of %s", l.Asked)
+	if l.ServedBy != now.ServedBy {
+		tell(now.ServedBy, "is asked now, instead of %s", l.ServedBy)
 	}
 	for _, after := range now.Nodes {
 		before, known := cmdutil.FindMember(l, after.Node)

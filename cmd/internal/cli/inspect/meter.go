@@ -47,7 +47,7 @@ func NewMeter(e program.Environment) *cobra.Command {
 			switch {
 			case refused && refusal.FromOlderRelease():
 				return exit.Errorf("upgrade it, or name another node with --node or --admin", "node %s runs an older release, which has no meter", n.Name)
-			case refused && refusal.Code == admin.BadForecast:
+			case refused && refusal.Code == admin.CodeBadForecast:
 				return exit.UsageError(c, err.Error())
 			case err != nil:
 				return err
@@ -71,7 +71,7 @@ func NewMeter(e program.Environment) *cobra.Command {
 
 func writeMeter(w io.Writer, m admin.Meter, trees bool) error {
 	for _, g := range m.Missing {
-		cmdutil.WriteMissingNodes(w, []cmdutil.MissingNode{{Node: g.Node, Why: g.Why}})
+		cmdutil.WriteMissingNodes(w, []cmdutil.MissingNode{{Node: g.Node, Why: g.Reason}})
 	}
 	if len(m.Routes) == 0 {
 		if len(m.Missing) == 0 {
@@ -85,7 +85,7 @@ func writeMeter(w io.Writer, m admin.Meter, trees bool) error {
 		if r.Failing {
 			requests += " failed"
 		}
-		t.Row(r.Route, requests, countText(r.Calls), countText(r.InARow), cmdutil.ShortDuration(r.Took), cmdutil.ShortDuration(r.Forecast), needsText(r.Needs))
+		t.Row(r.Route, requests, countText(r.Calls), countText(r.SequentialCalls), cmdutil.ShortDuration(r.Took), cmdutil.ShortDuration(r.Forecast), needsText(r.Needs))
 	}
 	if err := t.Print(w); err != nil {
 		return err
@@ -96,8 +96,8 @@ func writeMeter(w io.Writer, m admin.Meter, trees bool) error {
 	}
 	fmt.Fprintf(w, "\nforecast for %s, with a round trip of %s between nodes\n", strings.Join(nodes, " | "), m.RTT)
 	for _, r := range m.Routes {
-		if len(r.Unseen) > 0 {
-			fmt.Fprintf(w, "!! %s may make more calls: an older release of %s did not report its own\n", r.Route, strings.Join(r.Unseen, ", "))
+		if len(r.UnreportedModules) > 0 {
+			fmt.Fprintf(w, "!! %s may make more calls: an older release of %s did not report its own\n", r.Route, strings.Join(r.UnreportedModules, ", "))
 		}
 		if trees {
 			if err := writeTree(w, r); err != nil {
@@ -115,8 +115,8 @@ func writeMeter(w io.Writer, m admin.Meter, trees bool) error {
 }
 
 func countText(n admin.MeterCount) string {
-	if n.Most > n.Median {
-		return fmt.Sprintf("%d (max %d)", n.Median, n.Most)
+	if n.Max > n.Median {
+		return fmt.Sprintf("%d (max %d)", n.Median, n.Max)
 	}
 	return strconv.Itoa(n.Median)
 }
@@ -152,7 +152,7 @@ func writeTree(w io.Writer, r admin.MeterRoute) error {
 		if c.Parallel {
 			name += " (parallel)"
 		}
-		t.Row(name, c.Caller, cmdutil.ShortDuration(c.Took), c.Code, place[c.Remote], place[c.Crosses], bar(c.Start, c.Took, last.Start+last.Took), c.Site)
+		t.Row(name, c.Caller, cmdutil.ShortDuration(c.Took), c.Code, place[c.Remote], place[c.RemoteInForecast], bar(c.Start, c.Took, last.Start+last.Took), c.Site)
 	}
 	return t.Print(w)
 }

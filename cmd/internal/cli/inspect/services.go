@@ -71,7 +71,7 @@ func servicesOf(l admin.MemberList, known []string) serviceList {
 	for _, m := range l.Nodes {
 		for _, module := range m.Modules {
 			in := serviceInstance{Node: m.Node, Boot: m.Boot, Address: m.Address, Major: module.Major, State: module.State, Place: "remote"}
-			if in.Node == l.Asked {
+			if in.Node == l.ServedBy {
 				in.Place = "local"
 			}
 			// A node's word about itself is about all of its modules, unless that is that it is ready.
@@ -81,7 +81,7 @@ func servicesOf(l admin.MemberList, known []string) serviceList {
 			found[module.Name] = append(found[module.Name], in)
 		}
 	}
-	out := serviceList{Asked: l.Asked, Services: []service{}}
+	out := serviceList{Asked: l.ServedBy, Services: []service{}}
 	for name, instances := range found {
 		out.Services = append(out.Services, service{name, instances})
 	}

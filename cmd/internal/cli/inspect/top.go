@@ -35,7 +35,7 @@ func NewTop(e program.Environment) *cobra.Command {
 			}
 			ctx, stop := signal.NotifyContext(c.Context(), os.Interrupt)
 			defer stop()
-			var p admin.Pulse
+			var p admin.LiveMap
 			n, err := at.Get(c, e, "/pulse", &p)
 			if err != nil {
 				return err
@@ -68,14 +68,14 @@ func NewTop(e program.Environment) *cobra.Command {
 
 // nextPulse waits for its time and asks again. When the node does not answer, another one of the data dir is asked, and the last pulse
 // says so while there is none. It returns an error when the context ends.
-func nextPulse(c *cobra.Command, e program.Environment, at *cmdutil.NodeFinder, n admin.Client, p *admin.Pulse, tick <-chan time.Time) (admin.Client, error) {
+func nextPulse(c *cobra.Command, e program.Environment, at *cmdutil.NodeFinder, n admin.Client, p *admin.LiveMap, tick <-chan time.Time) (admin.Client, error) {
 	ctx := c.Context()
 	select {
 	case <-ctx.Done():
 		return n, ctx.Err()
 	case <-tick:
 	}
-	var now admin.Pulse
+	var now admin.LiveMap
 	err := n.Get(ctx, "/pulse", &now)
 	if err != nil && at.NodeName == "" && at.AdminAddr == "" {
 		if other, lost := at.Find(c, e, true); lost == nil {
@@ -86,24 +86,24 @@ func nextPulse(c *cobra.Command, e program.Environment, at *cmdutil.NodeFinder, 
 	if err == nil {
 		*p = now
 	} else {
-		p.Rows, p.Lines, p.Moves = []admin.PulseRow{}, []admin.PulseLine{}, nil // they would look as if they were of now
-		p.Troubles = []admin.PulseTrouble{{Text: "node " + n.Name + " does not answer; still trying"}}
+		p.Rows, p.Edges, p.Moves = []admin.MapRow{}, []admin.MapEdge{}, nil // they would look as if they were of now
+		p.Problems = []admin.ClusterProblem{{Text: "node " + n.Name + " does not answer; still trying"}}
 	}
 	return n, ctx.Err()
 }
 
 // topLines are a screen: what there is in all, what is wrong, the nodes, and what goes between their modules. The last two stand beside
 // each other where the width, 0 for any, has room.
-func topLines(p admin.Pulse, now time.Time, width int) []string {
+func topLines(p admin.LiveMap, now time.Time, width int) []string {
 	nodes, requests, failed := 0, 0.0, 0.0
 	for _, r := range p.Rows {
 		if r.State != admin.StateLost {
 			nodes += r.Nodes
 		}
 	}
-	for _, l := range p.Lines {
-		if l.Kind == admin.LineHTTP {
-			requests, failed = requests+l.PerSecond, failed+l.Failed
+	for _, l := range p.Edges {
+		if l.Kind == admin.EdgeHTTP {
+			requests, failed = requests+l.PerSecond, failed+l.FailedPerSecond
 		}
 	}
 	out := []string{fmt.Sprintf("cluster %.8s   %s   %s requests/s   %s failed/s   %s",
@@ -111,7 +111,7 @@ func topLines(p admin.Pulse, now time.Time, width int) []string {
 	if len(p.Rows) == 0 { // nothing is known
 		out[0] = fmt.Sprintf("cluster %.8s   %s", cmdutil.OrDash(p.Cluster), now.Format(time.TimeOnly))
 	}
-	for _, t := range p.Troubles {
+	for _, t := range p.Problems {
 		line := "! " + t.Text
 		if !t.Since.IsZero() {
 			line += " (" + terminal.Ago(t.Since, now) + ")"
@@ -125,7 +125,7 @@ func topLines(p admin.Pulse, now time.Time, width int) []string {
 		out = append(out, folded(terminal.Printable(m), width)...)
 	}
 	out = append(out, "")
-	left, right := topNodes(p.Rows, now), topTraffic(p.Lines)
+	left, right := topNodes(p.Rows, now), topTraffic(p.Edges)
 	if len(right) < 2 {
 		return append(out, left...)
 	}
@@ -135,7 +135,7 @@ func topLines(p admin.Pulse, now time.Time, width int) []string {
 	return append(append(append(out, left...), ""), right...)
 }
 
-func topNodes(rows []admin.PulseRow, now time.Time) []string {
+func topNodes(rows []admin.MapRow, now time.Time) []string {
 	t := terminal.NewTable("NODE", "STATE", "MODULES")
 	for _, r := range rows {
 		name, state := r.ID, r.State
@@ -145,8 +145,8 @@ func topNodes(rows []admin.PulseRow, now time.Time) []string {
 		if !r.Since.IsZero() {
 			state += " " + terminal.Ago(r.Since, now)
 		}
-		if r.Why != "" {
-			state += ", " + r.Why
+		if r.NoDataReason != "" {
+			state += ", " + r.NoDataReason
 		}
 		names := make([]string, len(r.Modules))
 		for i, m := range r.Modules {
@@ -163,42 +163,42 @@ func topNodes(rows []admin.PulseRow, now time.Time) []string {
 type flow struct{ from, to, place string }
 
 // topTraffic sums up the lines of all nodes by module.
-func topTraffic(lines []admin.PulseLine) []string {
+func topTraffic(lines []admin.MapEdge) []string {
 	var order []flow
-	sums := make(map[flow]*admin.PulseLine)
+	sums := make(map[flow]*admin.MapEdge)
 	for _, l := range lines {
-		if l.Kind == admin.LineHTTP {
+		if l.Kind == admin.EdgeHTTP {
 			continue
 		}
 		f := flow{cmdutil.ModuleOfEndpoint(l.From), "→ " + cmdutil.ModuleOfEndpoint(l.To), l.Place}
-		if l.Kind == admin.LineEvent {
+		if l.Kind == admin.EdgeEvent {
 			f.to = "⇢ " + cmp.Or(l.Subscriber, cmdutil.ModuleOfEndpoint(l.To)) // an inlet's line has no subscriber
 		}
 		sum := sums[f]
 		if sum == nil {
-			sum = &admin.PulseLine{Kind: l.Kind}
+			sum = &admin.MapEdge{Kind: l.Kind}
 			sums[f], order = sum, append(order, f)
 		}
 		if all := sum.PerSecond + l.PerSecond; all > 0 {
-			sum.Mean = (sum.Mean*sum.PerSecond + l.Mean*l.PerSecond) / all
+			sum.MeanMS = (sum.MeanMS*sum.PerSecond + l.MeanMS*l.PerSecond) / all
 		}
-		sum.PerSecond, sum.Failed = sum.PerSecond+l.PerSecond, sum.Failed+l.Failed
+		sum.PerSecond, sum.FailedPerSecond = sum.PerSecond+l.PerSecond, sum.FailedPerSecond+l.FailedPerSecond
 		sum.Waiting, sum.Open, sum.Parked = sum.Waiting+l.Waiting, sum.Open+l.Open, sum.Parked+l.Parked
 	}
 	t := terminal.NewTable("FROM → TO", "PLACE", "RATE", "FAILED", "MEAN", "WAITING")
 	for _, f := range order {
 		l := sums[f]
 		mean, waiting := terminal.Dash, fmt.Sprint(l.Waiting)
-		if l.Mean > 0 {
-			mean = cmdutil.ShortDuration(time.Duration(l.Mean * float64(time.Millisecond)))
+		if l.MeanMS > 0 {
+			mean = cmdutil.ShortDuration(time.Duration(l.MeanMS * float64(time.Millisecond)))
 		}
-		if l.Kind == admin.LineEvent {
+		if l.Kind == admin.EdgeEvent {
 			waiting = terminal.Plural(l.Open, "event", "events")
 		}
 		if l.Parked > 0 {
 			waiting += fmt.Sprintf(", %d parked", l.Parked)
 		}
-		t.Row(f.from+" "+f.to, f.place, cmdutil.PerSecond(l.PerSecond), cmdutil.PerSecond(l.Failed), mean, waiting)
+		t.Row(f.from+" "+f.to, f.place, cmdutil.PerSecond(l.PerSecond), cmdutil.PerSecond(l.FailedPerSecond), mean, waiting)
 	}
 	return t.Lines()
 }

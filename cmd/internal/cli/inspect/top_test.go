@@ -13,20 +13,20 @@ import (
 func TestTopLines(t *testing.T) {
 	t.Parallel()
 	now := time.Date(2026, 12, 17, 17, 48, 3, 0, time.UTC)
-	p := admin.Pulse{
-		Asked: "edge", Cluster: "byyqdh7jmore",
-		Troubles: []admin.PulseTrouble{{Text: "order runs nowhere", Since: now.Add(-3 * time.Second), Command: "holon run -m order --name b --join 127.0.0.1:7946"}},
-		Rows: []admin.PulseRow{
-			{ID: "b", Nodes: 1, State: "lost", Since: now.Add(-3 * time.Second), Modules: []admin.PulseModule{{Name: "order", State: "lost", Home: true}}},
-			{ID: "c", Nodes: 1, State: "ready", Modules: []admin.PulseModule{{Name: "user", State: "failing"}}},
-			{ID: "gateway nodes", Nodes: 2, State: "ready", Why: "older release", Modules: []admin.PulseModule{{Name: "gateway", State: "ready"}}},
+	p := admin.LiveMap{
+		ServedBy: "edge", Cluster: "byyqdh7jmore",
+		Problems: []admin.ClusterProblem{{Text: "order runs nowhere", Since: now.Add(-3 * time.Second), Command: "holon run -m order --name b --join 127.0.0.1:7946"}},
+		Rows: []admin.MapRow{
+			{ID: "b", Nodes: 1, State: "lost", Since: now.Add(-3 * time.Second), Modules: []admin.MapModule{{Name: "order", State: "lost", Home: true}}},
+			{ID: "c", Nodes: 1, State: "ready", Modules: []admin.MapModule{{Name: "user", State: "failing"}}},
+			{ID: "gateway nodes", Nodes: 2, State: "ready", NoDataReason: "older release", Modules: []admin.MapModule{{Name: "gateway", State: "ready"}}},
 		},
-		Lines: []admin.PulseLine{
-			{Kind: "http", To: "edge/gateway", PerSecond: 41, Failed: 0.2},
+		Edges: []admin.MapEdge{
+			{Kind: "http", To: "edge/gateway", PerSecond: 41, FailedPerSecond: 0.2},
 			{Kind: "event", From: "c/user", To: "b/order", Subscriber: "order.customers", Place: "remote", Open: 52, Parked: 1},
-			{Kind: "call", From: "edge/gateway", To: "b/order", Place: "remote", PerSecond: 0.2, Failed: 0.2, Mean: 4000, Waiting: 12},
-			{Kind: "call", From: "edge/gateway", To: "c/user", Place: "remote", PerSecond: 10, Mean: 2},
-			{Kind: "call", From: "edge/gateway", To: "d/user", Place: "remote", PerSecond: 30, Mean: 4},
+			{Kind: "call", From: "edge/gateway", To: "b/order", Place: "remote", PerSecond: 0.2, FailedPerSecond: 0.2, MeanMS: 4000, Waiting: 12},
+			{Kind: "call", From: "edge/gateway", To: "c/user", Place: "remote", PerSecond: 10, MeanMS: 2},
+			{Kind: "call", From: "edge/gateway", To: "d/user", Place: "remote", PerSecond: 30, MeanMS: 4},
 		},
 	}
 	head := `cluster byyqdh7j   3 nodes   41 requests/s   0.2 failed/s   17:48:03
@@ -50,10 +50,10 @@ gateway → order         remote  0.2/s  0.2/s   4s     12
 gateway → user          remote  40/s   0       3.5ms  0`, strings.Join(topLines(p, now, 80), "\n"))
 
 	require.Equal(t, []string{"! order runs nowhere (3s)   holon run -m order", "  --name b --join 127.0.0.1:7946"}, topLines(p, now, 50)[1:3])
-	p.Lines[0].PerSecond = 21_500.3
+	p.Edges[0].PerSecond = 21_500.3
 	require.Contains(t, topLines(p, now, 0)[0], " 21500 requests/s")
-	require.Equal(t, "cluster -   17:48:03", topLines(admin.Pulse{}, now, 0)[0], "no figures while no node answers")
+	require.Equal(t, "cluster -   17:48:03", topLines(admin.LiveMap{}, now, 0)[0], "no figures while no node answers")
 
-	alone := admin.Pulse{Cluster: "", Rows: []admin.PulseRow{{ID: "a", Nodes: 1, State: "ready"}}}
+	alone := admin.LiveMap{Cluster: "", Rows: []admin.MapRow{{ID: "a", Nodes: 1, State: "ready"}}}
 	require.Equal(t, "cluster -   1 node   0 requests/s   0 failed/s   17:48:03\n\nNODE  STATE  MODULES\na     ready  -", strings.Join(topLines(alone, now, 80), "\n"))
 }

@@ -29,7 +29,7 @@ func NewWhyNotReady(e program.Environment) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			why := l.Why(args[0])
+			why := l.DependencyTree(args[0])
 			if output == "json" {
 				err = terminal.PrintJSON(c, why)
 			} else {
@@ -52,9 +52,9 @@ func NewWhyNotReady(e program.Environment) *cobra.Command {
 }
 
 // firstMissing is the first thing that does not work of all that this one depends on, or the thing itself.
-func firstMissing(s admin.Standing) admin.Standing {
+func firstMissing(s admin.DependencyStatus) admin.DependencyStatus {
 	for _, need := range s.Needs {
-		if !need.Ready && !need.Again {
+		if !need.Ready && !need.AlreadyListed {
 			return firstMissing(need)
 		}
 	}
@@ -62,7 +62,7 @@ func firstMissing(s admin.Standing) admin.Standing {
 }
 
 // nextFor is what to do about something that does not work. How a module is started, run knows.
-func nextFor(s admin.Standing, p program.Program, run func(module string) string) string {
+func nextFor(s admin.DependencyStatus, p program.Program, run func(module string) string) string {
 	switch {
 	case s.Instances > 0:
 		return "look at the log of what does not work"
@@ -73,9 +73,9 @@ func nextFor(s admin.Standing, p program.Program, run func(module string) string
 	}
 }
 
-func writeStanding(s admin.Standing, w io.Writer) error { return writeStandingAt(s, w, "") }
+func writeStanding(s admin.DependencyStatus, w io.Writer) error { return writeStandingAt(s, w, "") }
 
-func writeStandingAt(s admin.Standing, w io.Writer, indent string) error {
+func writeStandingAt(s admin.DependencyStatus, w io.Writer, indent string) error {
 	word := "ready"
 	switch {
 	case s.Ready:
@@ -85,13 +85,13 @@ func writeStandingAt(s admin.Standing, w io.Writer, indent string) error {
 		word = "NOT READY"
 	}
 	count := fmt.Sprintf("%d of %s", s.Healthy, terminal.Plural(s.Instances, "instance works", "instances work"))
-	if s.Again {
+	if s.AlreadyListed {
 		count = "see above"
 	}
-	if _, err := fmt.Fprintf(w, "%s%s is %s: %s\n", indent, terminal.Printable(s.Name), word, count); err != nil || s.Again {
+	if _, err := fmt.Fprintf(w, "%s%s is %s: %s\n", indent, terminal.Printable(s.Name), word, count); err != nil || s.AlreadyListed {
 		return err
 	}
-	for _, t := range s.Troubles {
+	for _, t := range s.Problems {
 		fmt.Fprintf(w, "%s  - %s\n", indent, terminal.Printable(t))
 	}
 	if len(s.Needs) > 0 {
@@ -105,7 +105,7 @@ func writeStandingAt(s admin.Standing, w io.Writer, indent string) error {
 	return nil
 }
 
-func names(all []admin.Standing) (out []string) {
+func names(all []admin.DependencyStatus) (out []string) {
 	for _, s := range all {
 		out = append(out, s.Name)
 	}

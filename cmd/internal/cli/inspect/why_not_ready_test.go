@@ -29,7 +29,7 @@ func TestWhyNotReady(t *testing.T) {
 			{Name: "price", DependsOn: []string{"order"}}, {Name: "stock", DependsOn: []string{}},
 		},
 	}
-	why := l.Why("cart")
+	why := l.DependencyTree("cart")
 	var out bytes.Buffer
 	require.NoError(t, writeStanding(why, &out))
 	require.Equal(t, `cart is ready, but not all that it needs: 1 of 2 instances work
@@ -49,10 +49,10 @@ func TestWhyNotReady(t *testing.T) {
 	require.Equal(t, "stock", firstMissing(why).Name)
 	run := func(module string) string { return "run " + module }
 	require.Equal(t, "look at the log of what does not work", nextFor(firstMissing(why), tested, run))
-	require.Equal(t, "register an instance: PUT /registry/services/price/instances/ID on the gateway", nextFor(l.Alone("price"), tested, run))
-	require.Equal(t, "run user", nextFor(l.Alone("user"), tested, run))
-	require.Contains(t, l.Alone("stok").Troubles[0], "did you mean stock?")
-	require.True(t, admin.Catalogue{Services: l.Services}.Why("cart").Ready)
+	require.Equal(t, "register an instance: PUT /registry/services/price/instances/ID on the gateway", nextFor(l.OwnStatus("price"), tested, run))
+	require.Equal(t, "run user", nextFor(l.OwnStatus("user"), tested, run))
+	require.Contains(t, l.OwnStatus("stok").Problems[0], "did you mean stock?")
+	require.True(t, admin.Catalogue{Services: l.Services}.DependencyTree("cart").Ready)
 }
 
 // TestRunIt names real addresses, and the node that has the data.
@@ -60,7 +60,7 @@ func TestRunIt(t *testing.T) {
 	t.Parallel()
 	c := NewWhyNotReady(program.Environment{Program: tested})
 	require.Equal(t, "run it: why-not-ready run -m order", cmdutil.StartAdvice(c, admin.MemberList{}, "order", ""))
-	near := admin.MemberList{Asked: "n1", Nodes: []admin.ClusterNode{seenNode("n1", "ready", "user")}}
+	near := admin.MemberList{ServedBy: "n1", Nodes: []admin.Member{seenNode("n1", "ready", "user")}}
 	require.Equal(t, "run it: why-not-ready run -m order --join 127.0.0.1:7946", cmdutil.StartAdvice(c, near, "order", ""))
 	near.Homes = []admin.MemberHome{{Module: "order", Node: "n2"}}
 	dir := t.TempDir()

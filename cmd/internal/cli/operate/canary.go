@@ -95,7 +95,7 @@ func (l canaryList) writeTo(w io.Writer) error {
 		return err
 	}
 	for _, g := range l.Items {
-		cmdutil.WritePulledVersions(w, g.Node, admin.PullsOf([]balance.GuardState{g.GuardState}))
+		cmdutil.WritePulledVersions(w, g.Node, admin.CurrentPulls([]balance.GuardState{g.GuardState}))
 	}
 	return nil
 }
@@ -121,9 +121,9 @@ func newCanaryRetry(e program.Environment) *cobra.Command {
 		Example: "  holon canary retry shop 1.1.0",
 		Args:    cobra.RangeArgs(1, 2),
 		RunE: func(c *cobra.Command, args []string) error {
-			order := admin.CanaryRetry{Name: args[0], Version: strings.Join(args[1:], "")}
-			answers, err := cmdutil.SendToAllNodes(c, e, &t, func(n admin.Client, prefix string, r *admin.CanaryRetried) error {
-				return n.PostWithTimeout(c.Context(), admin.CallTimeout, prefix+"/canary/retry", order, r)
+			order := admin.CanaryRetryRequest{Name: args[0], Version: strings.Join(args[1:], "")}
+			answers, err := cmdutil.SendToAllNodes(c, e, &t, func(n admin.Client, prefix string, r *admin.CanaryRetryReply) error {
+				return n.PostWithTimeout(c.Context(), admin.RequestTimeout, prefix+"/canary/retry", order, r)
 			})
 			if err != nil {
 				return err
@@ -134,7 +134,7 @@ func newCanaryRetry(e program.Environment) *cobra.Command {
 			}
 			w := c.OutOrStdout()
 			for _, p := range r.Ended {
-				fmt.Fprintf(w, "node %s sends requests to %s again\n", p.Node, terminal.Printable(admin.VersionOf(p.Pull)))
+				fmt.Fprintf(w, "node %s sends requests to %s again\n", p.Node, terminal.Printable(admin.DescribePulledVersion(p.Pull)))
 			}
 			if len(r.Ended) == 0 && failure == nil {
 				fmt.Fprintf(w, "no node has pulled %s, so nothing has changed\n", terminal.Printable(cmp.Or(cmdutil.TextIf(order.Version != "", "version "+order.Version), "a version")+" of "+order.Name))
@@ -150,7 +150,7 @@ func newCanaryRetry(e program.Environment) *cobra.Command {
 
 // canaryRetriedOf sums the answers up. Not every node has every guard and version, so an unknown one fails only if no node knows it.
 // A node of an older release has no guards, and is no failure.
-func canaryRetriedOf(order admin.CanaryRetry, answers []cmdutil.NodeResponse[admin.CanaryRetried]) (canaryRetried, error) {
+func canaryRetriedOf(order admin.CanaryRetryRequest, answers []cmdutil.NodeResponse[admin.CanaryRetryReply]) (canaryRetried, error) {
 	r := canaryRetried{Ended: []nodePull{}}
 	unknown := exit.Errorf("holon canary ls", "no node guards a route or module named %q", order.Name)
 	var known bool
@@ -159,7 +159,7 @@ func canaryRetriedOf(order admin.CanaryRetry, answers []cmdutil.NodeResponse[adm
 		switch refusal, _ := errors.AsType[*admin.ResponseError](a.Err); {
 		case a.Err == nil:
 			known = true
-			for _, p := range a.Reply.Ended {
+			for _, p := range a.Reply.EndedPulls {
 				r.Ended = append(r.Ended, nodePull{a.Node, p})
 			}
 		case refusal != nil && refusal.Code == "no_such_guard":

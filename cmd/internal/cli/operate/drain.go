@@ -22,7 +22,7 @@ import (
 func NewDrain(e program.Environment) *cobra.Command {
 	var at cmdutil.NodeFinder
 	var output terminal.OutputFormat
-	var order admin.DrainOrder
+	var order admin.DrainNodeRequest
 	c := &cobra.Command{
 		Use: "drain [NODE]", Short: "drain a node: it still serves requests but is chosen last, fails /readyz and delivers no events; --exit stops it",
 		Long: "drain prepares a node to stop: other nodes choose it last, /readyz answers 503, and it delivers no more events. It still serves\n" +
@@ -36,7 +36,7 @@ func NewDrain(e program.Environment) *cobra.Command {
 				return err
 			}
 			var r admin.DrainReply
-			if err := n.PostWithTimeout(c.Context(), admin.CallTimeout, "/drain", order, &r); err != nil {
+			if err := n.PostWithTimeout(c.Context(), admin.RequestTimeout, "/drain", order, &r); err != nil {
 				return err
 			}
 			if output == "json" {
@@ -59,7 +59,7 @@ func NewDrain(e program.Environment) *cobra.Command {
 
 func NewUndrain(e program.Environment) *cobra.Command {
 	var at cmdutil.NodeFinder
-	var order admin.DrainOrder
+	var order admin.DrainNodeRequest
 	c := &cobra.Command{
 		Use: "undrain [NODE]", Short: "end the drain of a node", Args: cobra.MaximumNArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
@@ -68,11 +68,11 @@ func NewUndrain(e program.Environment) *cobra.Command {
 				return err
 			}
 			var r admin.UndrainReply
-			if err := n.PostWithTimeout(c.Context(), admin.CallTimeout, "/undrain", order, &r); err != nil {
+			if err := n.PostWithTimeout(c.Context(), admin.RequestTimeout, "/undrain", order, &r); err != nil {
 				return err
 			}
 			text := "node %s is back in service\n"
-			if !r.Was {
+			if !r.WasDraining {
 				text = "node %s was not draining\n"
 			}
 			_, err = fmt.Fprintf(c.OutOrStdout(), text, r.Node)
@@ -122,8 +122,8 @@ func writeDrained(r admin.DrainReply, w io.Writer, order admin.DrainRequest) err
 	}
 	t := terminal.NewTable()
 	for _, m := range r.Modules {
-		if len(m.Others) > 0 {
-			t.Row("  "+m.Module, "goes on with "+strings.Join(m.Others, ", "))
+		if len(m.OtherNodes) > 0 {
+			t.Row("  "+m.Module, "goes on with "+strings.Join(m.OtherNodes, ", "))
 			continue
 		}
 		text := "runs ready nowhere else: " + without(r, order)
@@ -133,7 +133,7 @@ func writeDrained(r admin.DrainReply, w io.Writer, order admin.DrainRequest) err
 		t.Row("  "+m.Module, text)
 	}
 	t.Row("  in flight", terminal.Plural(r.Requests, "request", "requests")+", "+terminal.Plural(r.Calls, "call", "calls")+" of other nodes")
-	for _, b := range r.Waiting {
+	for _, b := range r.Backlog {
 		t.Row("  waits here", fmt.Sprintf("%s for %s, %d parked", terminal.Plural(b.Open, "event", "events"), b.Subscriber, b.Parked))
 	}
 	if err := t.Print(w); err != nil || order.Exit {
@@ -185,7 +185,7 @@ const maxGrace = 10 * time.Minute
 // ended reports whether the node is gone.
 func ended(t admin.Client, ctx context.Context, r admin.DrainReply) bool {
 	if t.Name == r.Node {
-		return t.Pid > 0 && !admin.ProcessExists(t.Pid) || t.Pid <= 0 && t.Get(ctx, "/livez", &admin.Livez{}) != nil
+		return t.Pid > 0 && !admin.ProcessExists(t.Pid) || t.Pid <= 0 && t.Get(ctx, "/livez", &admin.LivenessReply{}) != nil
 	}
 	var l admin.MemberList
 	if t.Get(ctx, "/members", &l) != nil {

@@ -21,12 +21,12 @@ func NewLogLevel(e program.Environment) *cobra.Command {
 		Long: "log-level changes what a running node logs, until it stops or for the time in --for. Without a LEVEL it shows\n" +
 			"the current level. Levels are debug, info, warn and error.",
 		Example: "  holon log-level debug --for 10m",
-		Args:    cobra.MaximumNArgs(1), ValidArgs: admin.Levels,
+		Args:    cobra.MaximumNArgs(1), ValidArgs: admin.LogLevels,
 		RunE: func(c *cobra.Command, args []string) error {
 			if len(args) == 1 {
 				args[0] = strings.ToLower(args[0])
 			}
-			if len(args) == 1 && !admin.IsLevel(args[0]) {
+			if len(args) == 1 && !admin.IsLogLevel(args[0]) {
 				return exit.UsageError(c, fmt.Sprintf("unknown log level %q: use debug, info, warn or error", args[0]))
 			}
 			if len(args) == 0 && loan != 0 {
@@ -36,18 +36,18 @@ func NewLogLevel(e program.Environment) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			var s admin.LevelState
+			var s admin.LogLevelStatus
 			if len(args) == 0 {
 				err = n.Get(c.Context(), "/log-level", &s)
 			} else {
-				err = n.Post(c.Context(), "/log-level", admin.LevelChange{Level: args[0], Seconds: loan.Seconds()}, &s)
+				err = n.Post(c.Context(), "/log-level", admin.LogLevelRequest{Level: args[0], Seconds: loan.Seconds()}, &s)
 			}
 			if err != nil {
 				return err
 			}
 			text := fmt.Sprintf("node %s logs at %s", n.Name, s.Level)
 			if s.Until != nil {
-				text += fmt.Sprintf(" until %s, then at %s", s.Until.Local().Format(time.TimeOnly), s.Then)
+				text += fmt.Sprintf(" until %s, then at %s", s.Until.Local().Format(time.TimeOnly), s.RevertsTo)
 			}
 			fmt.Fprintln(c.OutOrStdout(), text)
 			return nil

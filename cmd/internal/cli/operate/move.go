@@ -36,7 +36,7 @@ type moveReport struct {
 func NewMove(e program.Environment) *cobra.Command {
 	var at cmdutil.NodeFinder
 	var output terminal.OutputFormat
-	var order admin.MoveOrder
+	var order admin.MoveRequest
 	c := &cobra.Command{
 		Use: "move MODULE --to NODE", Short: "move a module with its data to another running node, while it serves",
 		Long: "move copies a module's data, events, timers and schedules to another node while the module serves. It then holds calls for a\n" +
@@ -109,7 +109,7 @@ func completeMove(c *cobra.Command, e program.Environment, at *cmdutil.NodeFinde
 }
 
 // orderMove sends the order to the first node whose release knows moves.
-func orderMove(nodes *cmdutil.ClusterClient, order admin.MoveOrder) (plan admin.MovePlan, err error) {
+func orderMove(nodes *cmdutil.ClusterClient, order admin.MoveRequest) (plan admin.MovePlan, err error) {
 	for _, n := range nodes.Found {
 		err = n.Post(nodes.Cmd.Context(), admin.MovePath, order, &plan)
 		refusal, refused := errors.AsType[*admin.ResponseError](err)
@@ -150,7 +150,7 @@ func awaitStart(nodes *cmdutil.ClusterClient, name string) {
 }
 
 // misspelt replaces a refusal by what was probably meant, if the order has a name that the cluster does not know.
-func misspelt(nodes *cmdutil.ClusterClient, order admin.MoveOrder, refusal error) error {
+func misspelt(nodes *cmdutil.ClusterClient, order admin.MoveRequest, refusal error) error {
 	l, err := nodes.Members()
 	if err != nil {
 		return refusal
@@ -168,7 +168,7 @@ func misspelt(nodes *cmdutil.ClusterClient, order admin.MoveOrder, refusal error
 			continue
 		}
 		next := "holon members"
-		if asked, _ := cmdutil.FindMember(l, l.Asked); strings.Contains(name, ":") {
+		if asked, _ := cmdutil.FindMember(l, l.ServedBy); strings.Contains(name, ":") {
 			next = "give the node's name, not its address; holon members shows both"
 		} else if name == order.To {
 			next = fmt.Sprintf("start it, or a new node that waits for modules: holon run --name %s -m none --join %s", terminal.ShellQuote(name), asked.Gossip)
@@ -184,7 +184,7 @@ func didYouMean(word string, names []string) string {
 }
 
 // runMove orders the move, and watches it to its end.
-func runMove(nodes *cmdutil.ClusterClient, order admin.MoveOrder, output terminal.OutputFormat) error {
+func runMove(nodes *cmdutil.ClusterClient, order admin.MoveRequest, output terminal.OutputFormat) error {
 	// Ctrl-C during the order waits for the answer: only that has the ID of the move to cancel. A second one ends the process.
 	interrupt, stop := signal.NotifyContext(nodes.Cmd.Context(), os.Interrupt)
 	defer stop()
@@ -227,6 +227,6 @@ func beginningOf(p admin.MovePlan) string {
 }
 
 // moveCommand returns the command line of an order, with the flags by which this command has found its node.
-func moveCommand(c *cobra.Command, o admin.MoveOrder) string {
+func moveCommand(c *cobra.Command, o admin.MoveRequest) string {
 	return "holon move " + o.Module + " --to " + terminal.ShellQuote(o.To) + cmdutil.TextIf(o.From != "", " --from "+terminal.ShellQuote(o.From)) + cmdutil.TextIf(o.Force, " --force") + cmdutil.NodeFlagsAsTyped(c)
 }

@@ -16,7 +16,7 @@ import (
 )
 
 // planMove is the dry run.
-func planMove(nodes *cmdutil.ClusterClient, order admin.MoveOrder, output terminal.OutputFormat) error {
+func planMove(nodes *cmdutil.ClusterClient, order admin.MoveRequest, output terminal.OutputFormat) error {
 	plan, err := orderMove(nodes, order)
 	if err != nil {
 		return err
@@ -28,9 +28,9 @@ func planMove(nodes *cmdutil.ClusterClient, order admin.MoveOrder, output termin
 	report := moveReport{MovePlan: plan, DryRun: true, Crossings: crossingsOf(nodes.Env.Program.Modules, placementOf(l), plan)}
 	report.Access = cmdutil.TextIf(plan.Kind == admin.MoveForce, cmdutil.RestoredAccessAdvice(nodes.Cmd, nodes.Env.Program, plan.Module))
 	if len(report.Crossings) > 0 {
-		var p admin.Pulse
+		var p admin.LiveMap
 		_ = nodes.Found[0].Get(nodes.Cmd.Context(), "/pulse", &p) // the plan is good without rates
-		addRates(report.Crossings, p.Lines)
+		addRates(report.Crossings, p.Edges)
 	}
 	if output == "json" {
 		return terminal.PrintJSON(nodes.Cmd, report)
@@ -52,7 +52,7 @@ func writePlan(w io.Writer, r moveReport, command, flags string) error {
 		fmt.Fprintf(w, "%s would move from node %s to node %s%s\n", r.Module, r.From, r.To, cmdutil.TextIf(r.Running, "; that move is under way"))
 		t.Row("  data", dataInWords(r.MovePlan))
 		if r.Kind == admin.MoveCopy {
-			t.Row("  room", terminal.FormatBytes(r.Room)+" on node "+r.To+", beside data.min_free")
+			t.Row("  room", terminal.FormatBytes(r.FreeBytes)+" on node "+r.To+", beside data.min_free")
 		}
 		t.Row("  pause", cmp.Or(cmdutil.TextIf(r.PauseMS > 0, "about "+millis(r.PauseMS)), "none")+cmdutil.TextIf(r.PauseBasis != "", " ("+r.PauseBasis+")"))
 	}
@@ -71,7 +71,7 @@ func writePlan(w io.Writer, r moveReport, command, flags string) error {
 		case x.Before:
 			after = "still crosses the network"
 		}
-		arrow := map[string]string{admin.LineCall: " → ", admin.LineEvent: " ⇢ "}[x.Kind]
+		arrow := map[string]string{admin.EdgeCall: " → ", admin.EdgeEvent: " ⇢ "}[x.Kind]
 		t.Row(x.From+arrow+cmp.Or(x.Subscriber, x.To), x.Kind+"s", cmp.Or(cmdutil.TextIf(x.PerSecond > 0, cmdutil.PerSecond(x.PerSecond)), terminal.Dash), after)
 	}
 	if len(r.Crossings) > 0 {
@@ -134,7 +134,7 @@ func (p placement) crosses(x crossing) bool {
 	if len(from) == 0 || len(to) == 0 {
 		return false
 	}
-	watched := x.Kind == admin.LineEvent && x.Subscriber == ""
+	watched := x.Kind == admin.EdgeEvent && x.Subscriber == ""
 	return watched && len(to) > 1 || slices.ContainsFunc(from, func(node string) bool { return !slices.Contains(to, node) })
 }
 
@@ -164,15 +164,15 @@ func trafficOf(all []modules.Module) (out []crossing) {
 	}
 	hears := func(module, subscriber string, topics []string) {
 		for _, topic := range topics {
-			out = append(out, crossing{Kind: admin.LineEvent, From: owners[topic], To: module, Subscriber: subscriber})
+			out = append(out, crossing{Kind: admin.EdgeEvent, From: owners[topic], To: module, Subscriber: subscriber})
 		}
 	}
 	for _, m := range all {
 		if m.Surface != nil || m.HTTP != nil {
-			out = append(out, crossing{Kind: admin.LineCall, From: gateway, To: m.Name})
+			out = append(out, crossing{Kind: admin.EdgeCall, From: gateway, To: m.Name})
 		}
 		for _, called := range slices.Concat(m.Needs, m.Uses) {
-			out = append(out, crossing{Kind: admin.LineCall, From: m.Name, To: called})
+			out = append(out, crossing{Kind: admin.EdgeCall, From: m.Name, To: called})
 		}
 		for _, s := range slices.SortedFunc(slices.Values(m.Subscribers), func(a, b contract.Subscriber) int { return strings.Compare(a.Name, b.Name) }) {
 			hears(m.Name, s.Name, cmdutil.TopicNames(s.Topics))
@@ -185,7 +185,7 @@ func trafficOf(all []modules.Module) (out []crossing) {
 }
 
 // addRates sums up the lines of the pulse that belong to each crossing.
-func addRates(all []crossing, lines []admin.PulseLine) {
+func addRates(all []crossing, lines []admin.MapEdge) {
 	for i, x := range all {
 		for _, l := range lines {
 			if l.Kind == x.Kind && cmdutil.ModuleOfEndpoint(l.From) == x.From && cmdutil.ModuleOfEndpoint(l.To) == x.To && l.Subscriber == x.Subscriber {

@@ -18,30 +18,30 @@ import (
 
 func runningOn(nodes map[string]string) (l admin.MemberList) {
 	for name, modules := range nodes {
-		n := admin.ClusterNode{Node: name, State: "ready"}
+		n := admin.Member{Node: name, State: "ready"}
 		for m := range strings.FieldsSeq(modules) {
 			n.Modules = append(n.Modules, admin.MemberModule{Name: m, State: "ready"})
 		}
 		l.Nodes = append(l.Nodes, n)
 	}
-	l.Asked = "edge"
+	l.ServedBy = "edge"
 	return l
 }
 
 func TestPlanOfAMove(t *testing.T) {
 	t.Parallel()
 	plan := admin.MovePlan{
-		Module: "order", From: "a", To: "b", Kind: admin.MoveCopy, Bytes: 3 << 20, Room: 2 << 30, PauseMS: 40, PauseBasis: "two round trips",
+		Module: "order", From: "a", To: "b", Kind: admin.MoveCopy, Bytes: 3 << 20, FreeBytes: 2 << 30, PauseMS: 40, PauseBasis: "two round trips",
 		Warnings: []string{"A setting differs."},
 	}
 	crossings := func(nodes map[string]string) []crossing {
 		return crossingsOf(tested.Modules, placementOf(runningOn(nodes)), plan)
 	}
 	r := moveReport{MovePlan: plan, Crossings: crossings(map[string]string{"a": "gateway order", "b": "user"})}
-	addRates(r.Crossings, []admin.PulseLine{
-		{Kind: admin.LineCall, From: "a/gateway", To: "a/order", PerSecond: 20},
-		{Kind: admin.LineCall, From: "a/gateway", To: "b/user", PerSecond: 7},
-		{Kind: admin.LineEvent, From: "a/order", To: "b/user", Subscriber: "user.orders", PerSecond: 9.5},
+	addRates(r.Crossings, []admin.MapEdge{
+		{Kind: admin.EdgeCall, From: "a/gateway", To: "a/order", PerSecond: 20},
+		{Kind: admin.EdgeCall, From: "a/gateway", To: "b/user", PerSecond: 7},
+		{Kind: admin.EdgeEvent, From: "a/order", To: "b/user", Subscriber: "user.orders", PerSecond: 9.5},
 	})
 	var out strings.Builder
 	require.NoError(t, writePlan(&out, r, "holon move order --to b", " --admin 127.0.0.1:1"))
@@ -62,7 +62,7 @@ nothing has changed
   → holon move order --to b
 `, out.String())
 
-	require.Equal(t, []crossing{{Kind: admin.LineCall, From: "gateway", To: "order", Before: true, After: true}},
+	require.Equal(t, []crossing{{Kind: admin.EdgeCall, From: "gateway", To: "order", Before: true, After: true}},
 		crossings(map[string]string{"a": "gateway order", "b": "gateway"}), "one of two gateways is always elsewhere, and user runs nowhere")
 }
 
@@ -79,17 +79,17 @@ func TestWatchOfAMove(t *testing.T) {
 		says      []string
 	}{
 		"done": {
-			a:    admin.Move{Step: admin.MoveDone, TookMS: 1500, PauseMS: 42, Kept: "/data/moved/order.db"},
+			a:    admin.Move{Step: admin.MoveDone, TookMS: 1500, PauseMS: 42, KeptFile: "/data/moved/order.db"},
 			says: []string{"order runs on node b: 1 MiB moved in 1.5s, and calls waited 42ms at most", "/data/moved/order.db", "back: holon move order --to a"},
 		},
 		"cancelled": {a: admin.Move{Step: admin.MoveCancelled}, interrupt: true, code: 1, says: []string{"Nothing has changed: order stays on node a"}},
 		"too late":  {a: admin.Move{Step: admin.MoveDone}, interrupt: true, says: []string{"too late to cancel", "order runs on node b"}},
 		"the target is away after the hand-over": {
-			a: admin.Move{Step: admin.MoveGiven, Error: "node b does not answer", Next: "start node b"}, code: 1,
+			a: admin.Move{Step: admin.MoveHandedOver, Error: "node b does not answer", Hint: "start node b"}, code: 1,
 			says: []string{"node b does not answer. As node edge sees it, no node serves order\n  → start node b"},
 		},
 		"the source dies during the copy":   {b: admin.Move{Step: admin.MoveCopying}, code: 1, says: []string{"it has not handed order over", "start node a again"}},
-		"the source dies at the hand-over":  {b: admin.Move{Step: admin.MoveWhole}, code: 1, says: []string{"cannot tell", "holon move order --to b --force"}},
+		"the source dies at the hand-over":  {b: admin.Move{Step: admin.MoveCopyComplete}, code: 1, says: []string{"cannot tell", "holon move order --to b --force"}},
 		"the source dies after it":          {b: admin.Move{Step: admin.MoveDone}, says: []string{"order runs on node b"}},
 		"both are cut off":                  {runs: "a", code: 1, says: []string{"no news from node b", "order runs on a"}},
 		"the source restarts and keeps it":  {a: admin.Move{Step: forgotten}, runs: "a", code: 1, says: []string{"restarted before the hand-over. Nothing has changed"}},
@@ -101,7 +101,7 @@ func TestWatchOfAMove(t *testing.T) {
 			answer := func(path string, v any) {
 				mux.HandleFunc(path, func(w http.ResponseWriter, _ *http.Request) { _ = json.NewEncoder(w).Encode(v) })
 			}
-			answer("/livez", admin.Livez{Node: "edge"})
+			answer("/livez", admin.LivenessReply{Node: "edge"})
 			answer("/members", runningOn(map[string]string{c.runs: cmdutil.TextIf(c.runs != "", "order")}))
 			for node, m := range map[string]admin.Move{"a": c.a, "b": c.b} {
 				m.ID, m.Module, m.From, m.To, m.Kind = cmdutil.TextIf(m.Step != forgotten, "7"), "order", "a", "b", admin.MoveCopy
@@ -121,7 +121,7 @@ func TestWatchOfAMove(t *testing.T) {
 			require.NoError(t, command.ParseFlags([]string{"--config=none", "--data-dir=" + t.TempDir()}))
 			nodes, err := cmdutil.NewClusterClient(command, e, &cmdutil.NodeFinder{AdminAddr: server.Listener.Addr().String()})
 			require.NoError(t, err)
-			w := newMoveWatch(nodes, admin.MoveOrder{Module: "order", To: "b"}, admin.MovePlan{ID: "7", Module: "order", From: "a", To: "b", Kind: admin.MoveCopy, Bytes: 1 << 20}, "table")
+			w := newMoveWatch(nodes, admin.MoveRequest{Module: "order", To: "b"}, admin.MovePlan{ID: "7", Module: "order", From: "a", To: "b", Kind: admin.MoveCopy, Bytes: 1 << 20}, "table")
 			w.patience = 0
 			interrupts := make(chan struct{})
 			if c.interrupt {

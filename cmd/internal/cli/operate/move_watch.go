@@ -27,7 +27,7 @@ const (
 // moveWatch follows one move to its end. The source knows most; the target is asked while the source does not answer.
 type moveWatch struct {
 	nodes *cmdutil.ClusterClient
-	order admin.MoveOrder
+	order admin.MoveRequest
 	plan  admin.MovePlan
 	stage *cmdutil.Progress
 	// patience is moveStalls.
@@ -38,14 +38,14 @@ type moveWatch struct {
 	cancelling bool
 }
 
-func newMoveWatch(nodes *cmdutil.ClusterClient, order admin.MoveOrder, plan admin.MovePlan, output terminal.OutputFormat) *moveWatch {
+func newMoveWatch(nodes *cmdutil.ClusterClient, order admin.MoveRequest, plan admin.MovePlan, output terminal.OutputFormat) *moveWatch {
 	e, out := nodes.Env, nodes.Cmd.OutOrStdout()
 	if output == "json" { // standard output has the report alone
 		e.Out, out = e.Err, nodes.Cmd.ErrOrStderr()
 	}
 	return &moveWatch{
 		nodes: nodes, order: order, plan: plan, stage: cmdutil.NewProgress(e, out, moveLineEvery), patience: moveStalls,
-		last: admin.Move{ID: plan.ID, Module: plan.Module, From: plan.From, To: plan.To, Kind: plan.Kind, Step: admin.MoveExpected, Left: plan.Bytes},
+		last: admin.Move{ID: plan.ID, Module: plan.Module, From: plan.From, To: plan.To, Kind: plan.Kind, Step: admin.MoveExpected, RemainingBytes: plan.Bytes},
 	}
 }
 
@@ -70,7 +70,7 @@ func (w *moveWatch) watch(interrupt <-chan struct{}) error {
 		switch {
 		case w.last.Step.Ended():
 			return w.conclude()
-		case obstacle == nil || w.last.Copied > before.Copied:
+		case obstacle == nil || w.last.CopiedBytes > before.CopiedBytes:
 			stalled = time.Time{}
 		case stalled.IsZero():
 			stalled = time.Now()
@@ -85,7 +85,7 @@ func (w *moveWatch) watch(interrupt <-chan struct{}) error {
 // cancel asks the source to give the move up. If the source does not answer, the next round asks again.
 func (w *moveWatch) cancel() {
 	var m admin.Move
-	if w.nodes.Change(w.plan.From, admin.MoveCancelPath, admin.MoveCancel{ID: w.plan.ID}, &m) != nil {
+	if w.nodes.Change(w.plan.From, admin.MoveCancelPath, admin.MoveCancelRequest{ID: w.plan.ID}, &m) != nil {
 		return
 	}
 	if w.cancelling = false; m.Step != admin.MoveCancelled && m.Step != admin.MoveFailed {
@@ -124,7 +124,7 @@ func (w *moveWatch) poll() *exit.Error {
 	switch running := placementOf(l)[w.plan.Module]; {
 	case slices.Contains(running, w.plan.From):
 		w.last.Step, w.last.Home, w.last.Error = admin.MoveFailed, w.plan.From, "node "+w.plan.From+" restarted before the hand-over"
-		w.last.Next = ""
+		w.last.Hint = ""
 	case slices.Contains(running, w.plan.To):
 		w.last.Step, w.last.Home = admin.MoveDone, w.plan.To
 	}
@@ -135,19 +135,19 @@ func (w *moveWatch) obstacleOf(m admin.Move) *exit.Error {
 	if m.Error == "" {
 		return nil
 	}
-	return &exit.Error{Text: m.Error, Next: cmp.Or(m.Next, "type the command again to watch")}
+	return &exit.Error{Text: m.Error, Next: cmp.Or(m.Hint, "type the command again to watch")}
 }
 
 // silentSource says what is known while the source does not answer. target is what the target says, if it does.
 func (w *moveWatch) silentSource(target admin.Move) *exit.Error {
-	p, force := w.plan, admin.MoveOrder{Module: w.plan.Module, To: w.plan.To, Force: w.plan.Kind != admin.MoveNoFiles}
+	p, force := w.plan, admin.MoveRequest{Module: w.plan.Module, To: w.plan.To, Force: w.plan.Kind != admin.MoveNoFiles}
 	silent := fmt.Sprintf("node %s does not answer", p.From)
 	restart := fmt.Sprintf("start node %s again, or mend the network, and type the command again", p.From)
 	gone := "\n    only if its machine is gone for good: " + moveCommand(w.nodes.Cmd, force)
 	switch {
-	case w.last.Step == admin.MoveGiven:
+	case w.last.Step == admin.MoveHandedOver:
 		return &exit.Error{Text: fmt.Sprintf("%s, after it has handed %s over to node %s", silent, p.Module, p.To), Next: restart + gone}
-	case target.Step == admin.MoveWhole:
+	case target.Step == admin.MoveCopyComplete:
 		return &exit.Error{Text: fmt.Sprintf("%s, and node %s, which has all data, cannot tell whether it was given %s", silent, p.To, p.Module), Next: restart + gone}
 	case target.ID != "":
 		return &exit.Error{Text: fmt.Sprintf("%s; it has not handed %s over, and keeps it", silent, p.Module), Next: restart}
@@ -172,9 +172,9 @@ func (w *moveWatch) whoServes() string {
 		}
 	}
 	if len(serving) == 0 {
-		return fmt.Sprintf("As node %s sees it, no node serves %s", l.Asked, w.plan.Module)
+		return fmt.Sprintf("As node %s sees it, no node serves %s", l.ServedBy, w.plan.Module)
 	}
-	return fmt.Sprintf("As node %s sees it, %s runs on %s", l.Asked, w.plan.Module, strings.Join(serving, ", "))
+	return fmt.Sprintf("As node %s sees it, %s runs on %s", l.ServedBy, w.plan.Module, strings.Join(serving, ", "))
 }
 
 // conclude tells the end of the move.
@@ -185,9 +185,9 @@ func (w *moveWatch) conclude() error {
 	case m.Step == admin.MoveCancelled:
 		return exit.Errorf("", "the move was cancelled. Nothing has changed: %s stays on node %s", m.Module, m.From)
 	case m.Step == admin.MoveFailed && m.Home == m.From:
-		return exit.Errorf(cmp.Or(m.Next, again), "the move has failed: %s. Nothing has changed: %s stays on node %s", m.Error, m.Module, m.From)
+		return exit.Errorf(cmp.Or(m.Hint, again), "the move has failed: %s. Nothing has changed: %s stays on node %s", m.Error, m.Module, m.From)
 	case m.Step == admin.MoveFailed:
-		return exit.Errorf(cmp.Or(m.Next, "holon describe --cluster"), "the move has failed: %s. %s%s",
+		return exit.Errorf(cmp.Or(m.Hint, "holon describe --cluster"), "the move has failed: %s. %s%s",
 			m.Error, cmdutil.TextIf(m.Home != "", "Node "+m.Home+" has "+m.Module+". "), w.whoServes())
 	case m.Home != "" && m.Home != m.To:
 		return exit.Errorf(again, "%s has left node %s, but runs on node %s now, and not on node %s", m.Module, m.From, m.Home, m.To)
@@ -203,10 +203,10 @@ func (w *moveWatch) conclude() error {
 		line += ", and calls waited " + millis(m.PauseMS) + " at most"
 	}
 	w.stage.Say(line)
-	if m.Kept != "" {
-		w.stage.Say(fmt.Sprintf("  node %s keeps the old copy in %s", m.From, terminal.Printable(m.Kept)))
+	if m.KeptFile != "" {
+		w.stage.Say(fmt.Sprintf("  node %s keeps the old copy in %s", m.From, terminal.Printable(m.KeptFile)))
 	}
-	w.stage.Say("  → to move it back: " + moveCommand(w.nodes.Cmd, admin.MoveOrder{Module: m.Module, To: m.From, From: cmdutil.TextIf(w.order.From != "", m.To)}))
+	w.stage.Say("  → to move it back: " + moveCommand(w.nodes.Cmd, admin.MoveRequest{Module: m.Module, To: m.From, From: cmdutil.TextIf(w.order.From != "", m.To)}))
 	return nil
 }
 

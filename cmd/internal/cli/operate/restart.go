@@ -33,8 +33,8 @@ func NewRestart(e program.Environment) *cobra.Command {
 			if name != "" {
 				path = "/nodes/" + url.PathEscape(name) + path
 			}
-			var r admin.Restarted
-			if err := n.PostWithTimeout(c.Context(), admin.RestartTimeout, path, admin.RestartOrder{Module: args[0]}, &r); err != nil {
+			var r admin.RestartReply
+			if err := n.PostWithTimeout(c.Context(), admin.RestartTimeout, path, admin.RestartRequest{Module: args[0]}, &r); err != nil {
 				return err
 			}
 			if output == "json" {

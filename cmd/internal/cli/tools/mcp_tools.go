@@ -125,7 +125,7 @@ var tools = []tool{
 	{
 		name: "log_level", title: "Change a log level", verb: []string{"log-level"}, acts: true, harmless: true,
 		about: "Change what a node logs, for a time that you must name. At debug every request is in its log.",
-		args:  []argument{{name: "level", about: "what to log from", values: admin.Levels}},
+		args:  []argument{{name: "level", about: "what to log from", values: admin.LogLevels}},
 		flags: []string{"for", "node"}, needed: []string{"level", "for"},
 	},
 	{

@@ -50,7 +50,7 @@ func unready(ctx context.Context, nodes []admin.Client) error {
 			return &nodeError{n.Name, fmt.Sprintf("does not answer: %v", err)}
 		}
 		for _, other := range nodes {
-			if !slices.ContainsFunc(members.Nodes, func(m admin.ClusterNode) bool { return m.Node == other.Name && m.State == "ready" }) {
+			if !slices.ContainsFunc(members.Nodes, func(m admin.Member) bool { return m.Node == other.Name && m.State == "ready" }) {
 				return &nodeError{other.Name, fmt.Sprintf("is not ready after %s, as node %s sees it", recoverWithin, n.Name)}
 			}
 		}
@@ -72,7 +72,7 @@ func settleEvents(ctx context.Context, nodes []admin.Client, r *Report) error {
 	if slices.ContainsFunc(backlog, func(b admin.NodeBacklog) bool { return b.Parked > 0 }) {
 		// The short pauses park events during an outage that the usual pauses outlast. Only an event that fails again is a finding.
 		for _, n := range nodes {
-			if err := n.Post(ctx, "/events/retry", admin.EventOrder{All: true}, &admin.EventResult{}); err != nil {
+			if err := n.Post(ctx, "/events/retry", admin.EventChangeRequest{All: true}, &admin.EventChangeReply{}); err != nil {
 				return fmt.Errorf("retry the parked events of node %s: %w", n.Name, err)
 			}
 		}

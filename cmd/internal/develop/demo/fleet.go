@@ -108,10 +108,10 @@ func (f *Fleet) watch(ctx context.Context, n *fleet.Node) {
 		}
 		t, ready := n.Target()
 		var s admin.NodeStatus
-		if !ready || t.Get(ctx, "/status", &s) != nil || s.Draining.IsZero() {
+		if !ready || t.Get(ctx, "/status", &s) != nil || s.DrainingSince.IsZero() {
 			continue
 		}
-		if t.Post(ctx, "/drain", admin.DrainOrder{DrainRequest: admin.DrainRequest{Exit: true}}, &admin.DrainReply{}) == nil {
+		if t.Post(ctx, "/drain", admin.DrainNodeRequest{DrainRequest: admin.DrainRequest{Exit: true}}, &admin.DrainReply{}) == nil {
 			f.tell(fmt.Sprintf("node %s drains, as somebody has asked, and stops", n.Name))
 			tick.Stop()
 		}

@@ -14,13 +14,13 @@ import (
 type API struct {
 	// Node is the node's name.
 	Node    string
-	Fellows admin.Fellows
+	Fellows admin.Peers
 	Auth    *Auth
 	Log     *slog.Logger
 
 	Status func(context.Context) admin.NodeStatus
-	Counts func() admin.NodePulse
-	Backup func(context.Context, admin.BackupOrder) (any, error)
+	Counts func() admin.NodeCounters
+	Backup func(context.Context, admin.BackupRequest) (any, error)
 	Pulse  *livemap.Monitor
 
 	Probes    *ProbeHandler

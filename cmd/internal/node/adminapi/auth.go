@@ -88,7 +88,7 @@ func (a *Auth) giveKey(w http.ResponseWriter, r *http.Request) {
 		web.WriteProblem(w, r, a.consoleEnded("this address was used already, or is older than a minute: the console shows everything and changes nothing"))
 		return
 	}
-	a.log.Info("console opened", telemetry.AuditKey, "verb", "by", consoleOf(key.User), "until", key.Until)
+	a.log.Info("console opened", telemetry.AuditKey, "verb", "by", consoleOf(key.User), "until", key.ExpiresAt)
 	w.Header().Set("Cache-Control", "no-store")
 	writeJSON(w, http.StatusOK, key)
 }

@@ -21,7 +21,7 @@ type BrokerReporter struct {
 
 // Report returns them with their present state. It reads no disk, because the map calls it every second.
 func (r *BrokerReporter) Report() admin.Brokers {
-	b := admin.BrokersOf(r.Placement, r.Host.Placed())
+	b := admin.ConfiguredBrokers(r.Placement, r.Host.Placed())
 	lines, inlets := r.Host.Events().RelayStates(), r.Host.Inlets()
 	for i := range b.Outlets {
 		o := &b.Outlets[i]

@@ -26,7 +26,7 @@ type CallHandler struct {
 }
 
 // maxCallBody has room for the largest request in base64.
-const maxCallBody = admin.MaxCall/3*4 + maxOrder
+const maxCallBody = admin.MaxCallBytes/3*4 + maxOrder
 
 // serve writes the method and its outcome to the audit log, but not the request, which may hold a password.
 func (h *CallHandler) serve(w http.ResponseWriter, r *http.Request) {

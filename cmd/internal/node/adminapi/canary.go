@@ -15,7 +15,7 @@ func (h *CanaryHandler) listGuards(*http.Request) (any, error) {
 	return admin.GuardList{Items: append([]balance.GuardState{}, h.Guards.States()...)}, nil
 }
 
-func (h *CanaryHandler) retry(_ context.Context, r admin.CanaryRetry) (any, error) {
+func (h *CanaryHandler) retry(_ context.Context, r admin.CanaryRetryRequest) (any, error) {
 	ended, err := h.Guards.Retry(r.Name, r.Version)
-	return admin.CanaryRetried{Ended: append(admin.Pulls{}, ended...)}, err
+	return admin.CanaryRetryReply{EndedPulls: append(admin.PulledVersions{}, ended...)}, err
 }

@@ -17,15 +17,15 @@ import (
 
 // worsen lowers the verdict, never raises it.
 func worsen(c *admin.Candidate, verdict, why string) {
-	c.Why = append(c.Why, why)
-	if c.Verdict != admin.TakenNever {
+	c.Reasons = append(c.Reasons, why)
+	if c.Verdict != admin.VerdictNever {
 		c.Verdict = verdict
 	}
 }
 
 func (h *ClusterHandler) listCandidates(r *http.Request) (any, error) {
 	var module string
-	if err := admin.ReadQuery(r.URL.Query(), map[string]*string{"module": &module}); err != nil {
+	if err := admin.ParseQuery(r.URL.Query(), map[string]*string{"module": &module}); err != nil {
 		return nil, err
 	}
 	p := h.Settings.Program
@@ -35,8 +35,8 @@ func (h *ClusterHandler) listCandidates(r *http.Request) (any, error) {
 	}
 	c := modules.Contracts(p.Modules)[at]
 	out := admin.CandidateList{
-		Node: h.Node, Gateway: h.Settings.Runs(string(contract.Gateway)), Module: module, Major: c.Major, Candidates: []admin.Candidate{},
-		Pulled: admin.PullsOf(h.Guards.States()).OfModule(module),
+		Node: h.Node, RunsGateway: h.Settings.Runs(string(contract.Gateway)), Module: module, Major: c.Major, Candidates: []admin.Candidate{},
+		Pulled: admin.CurrentPulls(h.Guards.States()).ForModule(module),
 	}
 	states, v := h.Instances(module), h.Cluster.View()
 	here := stateOn(v.Self, module) != cluster.Starting && h.Ready()
@@ -46,8 +46,8 @@ func (h *ClusterHandler) listCandidates(r *http.Request) (any, error) {
 			return
 		}
 		one := judge(at, at.Modules[i], at.Name == h.Node, here, c, states)
-		if version := cmp.Or(at.Modules[i].Version, at.Version); at.Name != h.Node && out.Pulled.Has(version) {
-			worsen(&one, admin.TakenLast, "its version "+version+" is pulled")
+		if version := cmp.Or(at.Modules[i].Version, at.Version); at.Name != h.Node && out.Pulled.HasVersion(version) {
+			worsen(&one, admin.VerdictLast, "its version "+version+" is pulled")
 		}
 		if lost {
 			one.State = admin.StateLost
@@ -66,32 +66,32 @@ func (h *ClusterHandler) listCandidates(r *http.Request) (any, error) {
 
 // judge says what this node makes of a module on a node. here says that the module is ready on this one.
 func judge(at cluster.Node, m cluster.ModuleState, own, here bool, c contract.Contract, states []rpc.State) admin.Candidate {
-	out := admin.Candidate{Node: at.Name, Boot: at.Boot, Place: "remote", Address: at.Addr, State: m.State.String(), Verdict: admin.TakenFirst}
+	out := admin.Candidate{Node: at.Name, Boot: at.Boot, Place: "remote", Address: at.Addr, State: m.State.String(), Verdict: admin.VerdictFirst}
 	if at.State != cluster.Ready {
 		out.State = at.State.String()
 	}
 	if own {
 		out.Place = "local"
 		if !here {
-			worsen(&out, admin.TakenNever, "it is starting or stopping here")
+			worsen(&out, admin.VerdictNever, "it is starting or stopping here")
 		}
 		return out
 	}
 	if here {
-		worsen(&out, admin.TakenNever, "the module is ready on this node, so other nodes get no requests")
+		worsen(&out, admin.VerdictNever, "the module is ready on this node, so other nodes get no requests")
 	}
 	i := slices.IndexFunc(states, func(s rpc.State) bool { return s.Instance.Node() == at.Name && s.Instance.Boot() == at.Boot })
 	// Gossip tells the newest major of a node, its connection whether it serves this one too.
 	if m.Major != c.Major && (i < 0 || states[i].Major != c.Major) {
-		worsen(&out, admin.TakenNever, fmt.Sprintf("it runs major version %d, and this node needs %d", m.Major, c.Major))
+		worsen(&out, admin.VerdictNever, fmt.Sprintf("it runs major version %d, and this node needs %d", m.Major, c.Major))
 	}
 	switch out.State {
 	case cluster.Starting.String():
-		worsen(&out, admin.TakenNever, "it is starting")
+		worsen(&out, admin.VerdictNever, "it is starting")
 	case cluster.Draining.String():
-		worsen(&out, admin.TakenLast, "it is draining")
+		worsen(&out, admin.VerdictLast, "it is draining")
 	case cluster.Failing.String():
-		worsen(&out, admin.TakenLast, "its own checks fail")
+		worsen(&out, admin.VerdictLast, "its own checks fail")
 	}
 	if i >= 0 {
 		consider(&out, states[i], c)
@@ -103,8 +103,8 @@ func judge(at cluster.Node, m cluster.ModuleState, own, here bool, c contract.Co
 func consider(c *admin.Candidate, s rpc.State, of contract.Contract) {
 	c.InFlight = s.InFlight
 	if !s.Until.IsZero() {
-		c.Ejected = s.Until.UTC()
-		worsen(c, admin.TakenLast, "it is ejected: calls to it failed")
+		c.EjectedUntil = s.Until.UTC()
+		worsen(c, admin.VerdictLast, "it is ejected: calls to it failed")
 	}
 	if s.Connected {
 		var lacks []string

@@ -18,7 +18,7 @@ import (
 func TestWhatIsMadeOfACandidate(t *testing.T) {
 	t.Parallel()
 	var order contract.Contract
-	for _, c := range admin.ContractsOf(tested) {
+	for _, c := range admin.AllContracts(tested) {
 		if c.Module == "order" {
 			order = c
 		}
@@ -39,21 +39,21 @@ func TestWhatIsMadeOfACandidate(t *testing.T) {
 		verdict   string
 		why       string
 	}{
-		"well":          {verdict: admin.TakenFirst},
-		"here":          {own: true, here: true, verdict: admin.TakenFirst},
-		"not yet here":  {own: true, verdict: admin.TakenNever, why: "it is starting or stopping here"},
-		"another":       {here: true, verdict: admin.TakenNever, why: "the module is ready on this node, so other nodes get no requests"},
-		"node starting": {node: func(n *cluster.Node) { n.State = cluster.Starting }, verdict: admin.TakenNever, why: "it is starting"},
-		"module starting": {module: func(m *cluster.ModuleState) { m.State = cluster.Starting }, verdict: admin.TakenNever,
+		"well":          {verdict: admin.VerdictFirst},
+		"here":          {own: true, here: true, verdict: admin.VerdictFirst},
+		"not yet here":  {own: true, verdict: admin.VerdictNever, why: "it is starting or stopping here"},
+		"another":       {here: true, verdict: admin.VerdictNever, why: "the module is ready on this node, so other nodes get no requests"},
+		"node starting": {node: func(n *cluster.Node) { n.State = cluster.Starting }, verdict: admin.VerdictNever, why: "it is starting"},
+		"module starting": {module: func(m *cluster.ModuleState) { m.State = cluster.Starting }, verdict: admin.VerdictNever,
 			why: "it is starting"},
-		"draining":    {node: func(n *cluster.Node) { n.State = cluster.Draining }, verdict: admin.TakenLast, why: "it is draining"},
-		"other major": {module: func(m *cluster.ModuleState) { m.Major = 9 }, verdict: admin.TakenNever, why: "it runs major version 9, and this node needs 1"},
+		"draining":    {node: func(n *cluster.Node) { n.State = cluster.Draining }, verdict: admin.VerdictLast, why: "it is draining"},
+		"other major": {module: func(m *cluster.ModuleState) { m.Major = 9 }, verdict: admin.VerdictNever, why: "it runs major version 9, and this node needs 1"},
 		"this major beside another": {module: func(m *cluster.ModuleState) { m.Major = 9 },
-			known: func(s *rpc.State) { s.Major = order.Major }, verdict: admin.TakenFirst},
-		"ejected": {known: func(s *rpc.State) { s.Until = until }, verdict: admin.TakenLast, why: "it is ejected: calls to it failed"},
-		"lacks a method": {known: func(s *rpc.State) { s.Methods = methods[1:] }, verdict: admin.TakenFirst,
+			known: func(s *rpc.State) { s.Major = order.Major }, verdict: admin.VerdictFirst},
+		"ejected": {known: func(s *rpc.State) { s.Until = until }, verdict: admin.VerdictLast, why: "it is ejected: calls to it failed"},
+		"lacks a method": {known: func(s *rpc.State) { s.Methods = methods[1:] }, verdict: admin.VerdictFirst,
 			why: "it lacks " + methods[0]},
-		"no connection": {known: func(s *rpc.State) { s.Connected, s.Failed = false, errors.New("refused") }, verdict: admin.TakenFirst,
+		"no connection": {known: func(s *rpc.State) { s.Connected, s.Failed = false, errors.New("refused") }, verdict: admin.VerdictFirst,
 			why: "no connection: refused"},
 	} {
 		n, m, s := node, ready, known
@@ -68,7 +68,7 @@ func TestWhatIsMadeOfACandidate(t *testing.T) {
 		}
 		got := judge(n, m, row.own, row.here, order, []rpc.State{s})
 		require.Equal(t, row.verdict, got.Verdict, name)
-		require.Equal(t, row.why, strings.Join(got.Why, "; "), name)
+		require.Equal(t, row.why, strings.Join(got.Reasons, "; "), name)
 		if !row.own {
 			require.Equal(t, 3, got.InFlight, name)
 		}

@@ -24,7 +24,7 @@ type ClusterHandler struct {
 	Node     string
 	Settings *settings.Settings
 	Cluster  *cluster.Cluster
-	Fellows  admin.Fellows
+	Fellows  admin.Peers
 	// Instances returns what calls have shown of a module's instances on other nodes.
 	Instances func(module string) []rpc.State
 	Guards    *balance.Guards
@@ -32,7 +32,7 @@ type ClusterHandler struct {
 	Ready  func() bool
 	Status func(context.Context) admin.NodeStatus
 	// Nowhere lists the modules that the cluster misses.
-	Nowhere func() []admin.PulseTrouble
+	Nowhere func() []admin.ClusterProblem
 }
 
 // listStatuses asks every node of the view how it is, all at once.
@@ -40,14 +40,14 @@ func (h *ClusterHandler) listStatuses(r *http.Request) (any, error) {
 	ctx, cancel := context.WithTimeout(r.Context(), outlookTimeout)
 	defer cancel()
 	v := h.Cluster.View()
-	out := admin.StatusList{Asked: h.Node, Nowhere: h.Nowhere(), Nodes: make([]admin.NodeOutlook, len(v.Nodes)+len(v.Stale))}
+	out := admin.ClusterStatus{ServedBy: h.Node, MissingModules: h.Nowhere(), Nodes: make([]admin.NodeReport, len(v.Nodes)+len(v.Stale))}
 	var all sync.WaitGroup
 	for i, at := range append(slices.Clone(v.Nodes), v.Stale...) {
 		all.Go(func() { out.Nodes[i] = h.outlook(ctx, at, i >= len(v.Nodes)) })
 	}
 	all.Wait()
-	livemap.AdviseMoving(out.Nowhere, out.OpenMoves(), h.Advice())
-	slices.SortFunc(out.Nodes, func(a, b admin.NodeOutlook) int { return strings.Compare(a.Node, b.Node) })
+	livemap.AdviseMoving(out.MissingModules, out.OpenMoves(), h.Advice())
+	slices.SortFunc(out.Nodes, func(a, b admin.NodeReport) int { return strings.Compare(a.Node, b.Node) })
 	for _, n := range out.Nodes {
 		if n.Status != nil {
 			out.Warnings = append(out.Warnings, h.lackingSettings(n.Status)...)
@@ -59,10 +59,10 @@ func (h *ClusterHandler) listStatuses(r *http.Request) (any, error) {
 // lackingSettings compares the backup and the outlets of a node with those that this node would give the same modules.
 func (h *ClusterHandler) lackingSettings(s *admin.NodeStatus) (warnings []string) {
 	for _, m := range s.Modules {
-		if h.Settings.Config.Backup.To != "" && s.Continuous == nil && m.Store != nil && m.Store.Server == nil {
+		if h.Settings.Config.Backup.To != "" && s.ContinuousBackup == nil && m.Store != nil && m.Store.Postgres == nil {
 			warnings = append(warnings, fmt.Sprintf("%s has no continuous backup: node %s has no backup.to, unlike node %s", m.Name, s.Node, h.Node))
 		}
-		for _, own := range admin.BrokersOf(h.Settings.Placement(), []string{m.Name}).Outlets {
+		for _, own := range admin.ConfiguredBrokers(h.Settings.Placement(), []string{m.Name}).Outlets {
 			if !slices.ContainsFunc(s.Outlets, func(o admin.OutletStatus) bool { return o.Name == own.Name }) {
 				warnings = append(warnings, fmt.Sprintf("%s sends nothing to outlet %s: node %s lacks it, unlike node %s", m.Name, own.Name, s.Node, h.Node))
 			}
@@ -75,8 +75,8 @@ func (h *ClusterHandler) lackingSettings(s *admin.NodeStatus) (warnings []string
 const outlookTimeout = CheckTimeout + time.Second
 
 // outlook is how one node is.
-func (h *ClusterHandler) outlook(ctx context.Context, at cluster.Node, lost bool) admin.NodeOutlook {
-	out := admin.NodeOutlook{Node: at.Name, Address: at.Addr, State: at.State.String()}
+func (h *ClusterHandler) outlook(ctx context.Context, at cluster.Node, lost bool) admin.NodeReport {
+	out := admin.NodeReport{Node: at.Name, Address: at.Addr, State: at.State.String()}
 	if lost {
 		out.State = admin.StateLost
 	}

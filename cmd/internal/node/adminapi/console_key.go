@@ -71,7 +71,7 @@ func (k *consoleKeys) code(_ context.Context, r admin.ConsoleCodeRequest) (any, 
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	code, until := k.codes.issue("", strings.ToValidUTF8(r.User[:min(len(r.User), maxConsoleUser)], ""), consoleCodeLife)
-	return admin.ConsoleCode{Code: code, Until: until}, nil
+	return admin.ConsoleCode{Code: code, ExpiresAt: until}, nil
 }
 
 // key changes a code for a key. The code is then used up.
@@ -84,7 +84,7 @@ func (k *consoleKeys) key(code string) (admin.ConsoleKey, bool) {
 	}
 	delete(k.codes, sha256.Sum256([]byte(code)))
 	key, until := k.keys.issue(consoleKeyPrefix, user, consoleKeyLife)
-	return admin.ConsoleKey{Key: key, User: user, Until: until}, true
+	return admin.ConsoleKey{Key: key, User: user, ExpiresAt: until}, true
 }
 
 // holder returns whose console has a key.

@@ -16,7 +16,7 @@ type DrainHandler struct {
 	State  *lifecycle.State
 	// View is the node's view of the cluster.
 	View    func() *cluster.View
-	Fellows admin.Fellows
+	Fellows admin.Peers
 	// Modules and Registry say what waits here, and who needs a module.
 	Modules  *ModuleReporter
 	Registry *RegistryHandler
@@ -41,7 +41,7 @@ func (d *DrainHandler) drain(ctx context.Context, r admin.DrainRequest) (admin.D
 
 func (d *DrainHandler) undrain(ctx context.Context) (admin.UndrainReply, error) {
 	was := !d.State.DrainingSince().IsZero()
-	return admin.UndrainReply{Node: d.Node.Name, Was: was}, d.State.Turn(ctx, cluster.Ready)
+	return admin.UndrainReply{Node: d.Node.Name, WasDraining: was}, d.State.Turn(ctx, cluster.Ready)
 }
 
 // report says what the node does just now, and who else could.
@@ -49,24 +49,24 @@ func (d *DrainHandler) report(ctx context.Context) admin.DrainReply {
 	ctx, cancel := context.WithTimeout(ctx, CheckTimeout)
 	defer cancel()
 	out := admin.DrainReply{
-		Node: d.Node.Name, Boot: d.Node.Boot, Since: d.State.DrainingSince(), Requests: d.Requests(), Calls: d.Calls(), Waiting: []admin.BacklogStatus{},
+		Node: d.Node.Name, Boot: d.Node.Boot, Since: d.State.DrainingSince(), Requests: d.Requests(), Calls: d.Calls(), Backlog: []admin.BacklogStatus{},
 	}
 	waiting, _ := d.Modules.waiting(ctx, d.Modules.Host.Check(ctx)) // a store that cannot be read is what /status tells of
 	for _, b := range waiting {
 		if b.Open > 0 || b.Parked > 0 {
-			out.Waiting = append(out.Waiting, b)
+			out.Backlog = append(out.Backlog, b)
 		}
 	}
 	v := d.View()
 	needed := d.Registry.neededBy(ctx)
 	for _, name := range d.Placed() {
-		m := admin.DrainModule{Module: name, Others: []string{}}
+		m := admin.DrainModule{Module: name, OtherNodes: []string{}}
 		for _, other := range v.Nodes {
 			if other.Name != d.Node.Name && other.State == cluster.Ready && stateOn(other, name) == cluster.Ready {
-				m.Others = append(m.Others, other.Name)
+				m.OtherNodes = append(m.OtherNodes, other.Name)
 			}
 		}
-		if len(m.Others) == 0 {
+		if len(m.OtherNodes) == 0 {
 			m.NeededBy = needed[name]
 		}
 		out.Modules = append(out.Modules, m)
@@ -80,25 +80,27 @@ func stateOn(n cluster.Node, module string) cluster.State {
 	return m.State
 }
 
-func (d *DrainHandler) drainVerb(ctx context.Context, order admin.DrainOrder) (any, error) {
+func (d *DrainHandler) drainVerb(ctx context.Context, order admin.DrainNodeRequest) (any, error) {
 	if d.isFor(order) {
 		return d.drain(ctx, order.DrainRequest)
 	}
-	ctx, cancel := context.WithTimeout(ctx, admin.FellowTimeout)
+	ctx, cancel := context.WithTimeout(ctx, admin.PeerTimeout)
 	defer cancel()
 	reply, err := d.Fellows.Drain(ctx, order.Node, order.DrainRequest)
 	return reply, aboutNode(err)
 }
 
-func (d *DrainHandler) undrainVerb(ctx context.Context, order admin.DrainOrder) (any, error) {
+func (d *DrainHandler) undrainVerb(ctx context.Context, order admin.DrainNodeRequest) (any, error) {
 	if d.isFor(order) {
 		return d.undrain(ctx)
 	}
-	ctx, cancel := context.WithTimeout(ctx, admin.FellowTimeout)
+	ctx, cancel := context.WithTimeout(ctx, admin.PeerTimeout)
 	defer cancel()
 	reply, err := d.Fellows.Undrain(ctx, order.Node, admin.UndrainRequest{})
 	return reply, aboutNode(err)
 }
 
 // isFor reports whether an order is for this node, and not for another.
-func (d *DrainHandler) isFor(o admin.DrainOrder) bool { return o.Node == "" || o.Node == d.Node.Name }
+func (d *DrainHandler) isFor(o admin.DrainNodeRequest) bool {
+	return o.Node == "" || o.Node == d.Node.Name
+}

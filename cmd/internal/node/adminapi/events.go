@@ -19,7 +19,7 @@ type EventHandler struct {
 	Office  func() *events.Admin
 	Brokers func() admin.Brokers
 	Cluster *cluster.Cluster
-	Fellows admin.Fellows
+	Fellows admin.Peers
 	Auth    *Auth
 	// Ready reports whether the node is neither starting nor stopping.
 	Ready func() bool
@@ -52,7 +52,7 @@ func (d *EventHandler) mountEvents(mux *http.ServeMux) {
 }
 
 func (d *EventHandler) list(r *http.Request) (any, error) {
-	ask, err := admin.ReadEventsRequest(r.URL.Query())
+	ask, err := admin.ParseEventsRequest(r.URL.Query())
 	if err != nil {
 		return nil, err
 	}
@@ -65,12 +65,12 @@ func (d *EventHandler) show(r *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	out := admin.EventDocument{Announcement: admin.Announcement{Event: *e}, Deliveries: []admin.DeliveryStatus{}}
+	out := admin.EventDetails{EventWithPayload: admin.EventWithPayload{Event: *e}, Deliveries: []admin.DeliveryStatus{}}
 	for _, entry := range entries {
-		out.Deliveries = append(out.Deliveries, admin.DeliveryOf(entry))
+		out.Deliveries = append(out.Deliveries, admin.NewDeliveryStatus(entry))
 	}
 	if d.trusts(r) {
-		out.Data = admin.Payload(e.Data)
+		out.Data = admin.PayloadJSON(e.Data)
 	} else {
 		out.DataWithheld = d.withheld()
 	}
@@ -78,6 +78,6 @@ func (d *EventHandler) show(r *http.Request) (any, error) {
 }
 
 func (d *EventHandler) backlog(r *http.Request) (any, error) {
-	items, err := admin.BacklogOf(r.Context(), d.Office())
+	items, err := admin.ReadBacklog(r.Context(), d.Office())
 	return admin.BacklogList{Items: items, Brokers: d.Brokers()}, err
 }

@@ -17,7 +17,7 @@ import (
 // page is a page of the node's own logs.
 func (d *EventHandler) page(ctx context.Context, r admin.EventsRequest) (admin.EventsReply, error) {
 	office := d.Office()
-	out := admin.EventsReply{EventPage: admin.EventPage{Items: []admin.EventRow{}}, Brokers: r.Brokers(d.Brokers())}
+	out := admin.EventsReply{EventPage: admin.EventPage{Items: []admin.EventRow{}}, Brokers: r.SelectBrokers(d.Brokers())}
 	f, err := r.Filter(time.Now())
 	if err != nil {
 		return out, err
@@ -28,7 +28,7 @@ func (d *EventHandler) page(ctx context.Context, r admin.EventsRequest) (admin.E
 		return out, err
 	}
 	for _, e := range entries {
-		out.Items = append(out.Items, admin.RowOf(e))
+		out.Items = append(out.Items, admin.NewEventRow(e))
 	}
 	if len(entries) >= f.Limit {
 		last := entries[len(entries)-1].Event.ID
@@ -41,19 +41,19 @@ func (d *EventHandler) page(ctx context.Context, r admin.EventsRequest) (admin.E
 			out.Next = last
 		}
 	}
-	if r.Everything() {
-		out.Backlog, err = admin.BacklogOf(ctx, office)
+	if r.IncludesBacklog() {
+		out.Backlog, err = admin.ReadBacklog(ctx, office)
 	}
 	return out, err
 }
 
 // clusterEvents puts the logs of all nodes into one page. A node that does not answer is named, and the others are listed.
 func (d *EventHandler) clusterEvents(r *http.Request) (any, error) {
-	ask, err := admin.ReadEventsRequest(r.URL.Query())
+	ask, err := admin.ParseEventsRequest(r.URL.Query())
 	if err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(r.Context(), admin.FellowTimeout)
+	ctx, cancel := context.WithTimeout(r.Context(), admin.PeerTimeout)
 	defer cancel()
 	nodes := d.Cluster.View().Nodes
 	replies, faults := make([]admin.EventsReply, len(nodes)), make([]error, len(nodes))
@@ -80,10 +80,10 @@ func (d *EventHandler) clusterEvents(r *http.Request) (any, error) {
 			list.Missing = append(list.Missing, fmt.Sprintf("node %s: %s", at.Name, status.From(err).Message))
 		}
 	}
-	if len(list.Asked) == 0 && len(list.Missing) == 0 && refusal != nil {
+	if len(list.RespondingNodes) == 0 && len(list.Missing) == 0 && refusal != nil {
 		return nil, refusal
 	}
-	list.Cut(ask.Limit)
+	list.SortAndTrim(ask.Limit)
 	return list, nil
 }
 

@@ -11,10 +11,10 @@ import (
 // due lists events that are to be announced at a time.
 func (d *EventHandler) due(r *http.Request) (any, error) {
 	var topic, key, limit string
-	if err := admin.ReadQuery(r.URL.Query(), map[string]*string{"topic": &topic, "key": &key, "limit": &limit}); err != nil {
+	if err := admin.ParseQuery(r.URL.Query(), map[string]*string{"topic": &topic, "key": &key, "limit": &limit}); err != nil {
 		return nil, err
 	}
-	n, err := admin.ReadNumber("limit", limit, admin.DefaultRows, 1, admin.MaxRows)
+	n, err := admin.ParseIntParam("limit", limit, admin.DefaultRows, 1, admin.MaxRows)
 	if err != nil {
 		return nil, err
 	}
@@ -27,7 +27,7 @@ func (d *EventHandler) due(r *http.Request) (any, error) {
 }
 
 // hasten is the verb that has one of them announced at once, or never.
-func (d *EventHandler) hasten(ctx context.Context, o admin.TimerOrder) (any, error) {
+func (d *EventHandler) hasten(ctx context.Context, o admin.TimerRequest) (any, error) {
 	due := time.Now().UTC()
 	if o.Cancel {
 		due = time.Time{}

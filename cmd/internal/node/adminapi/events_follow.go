@@ -25,7 +25,7 @@ const (
 func (d *EventHandler) tail(r *http.Request) (any, error) {
 	var f events.Filter
 	var cursor, wait, last string
-	err := admin.ReadQuery(r.URL.Query(), map[string]*string{
+	err := admin.ParseQuery(r.URL.Query(), map[string]*string{
 		"topic": &f.Topic, "key": &f.Key, "subscriber": &f.Subscriber, "cursor": &cursor, "wait": &wait, "last": &last,
 	})
 	if err != nil {
@@ -35,11 +35,11 @@ func (d *EventHandler) tail(r *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	f.Limit, err = admin.ReadNumber("last", last, 0, 0, admin.MaxLast)
+	f.Limit, err = admin.ParseIntParam("last", last, 0, 0, admin.MaxTailHistory)
 	if err != nil {
 		return nil, err
 	}
-	out := admin.EventTail{Items: []admin.Announcement{}}
+	out := admin.EventTail{Items: []admin.EventWithPayload{}}
 	full := d.trusts(r)
 	if !full {
 		out.DataWithheld = d.withheld()
@@ -54,9 +54,9 @@ func (d *EventHandler) tail(r *http.Request) (any, error) {
 		return nil, err
 	}
 	for _, e := range found {
-		told := admin.Announcement{Event: e}
+		told := admin.EventWithPayload{Event: e}
 		if full {
-			told.Data = admin.Payload(e.Data)
+			told.Data = admin.PayloadJSON(e.Data)
 		}
 		out.Items = append(out.Items, told)
 	}

@@ -14,7 +14,7 @@ import (
 )
 
 // readOrder refuses what it does not know: a filter that is misspelt would take everything.
-func readOrder(body []byte) (o admin.EventOrder, f events.Filter, err error) {
+func readOrder(body []byte) (o admin.EventChangeRequest, f events.Filter, err error) {
 	d := json.NewDecoder(bytes.NewReader(body))
 	d.DisallowUnknownFields()
 	if err = d.Decode(&o); err == nil {
@@ -49,7 +49,7 @@ func (d *EventHandler) change(
 	if err != nil {
 		return nil, err
 	}
-	if !o.Narrows() && !o.All {
+	if !o.HasFilter() && !o.All {
 		return nil, errEverything(what)
 	}
 	n, err := do(ctx, f)
@@ -60,7 +60,7 @@ func (d *EventHandler) change(
 		return nil, err
 	}
 	d.Log.Info("deliveries changed by an operator", "what", what, "filter", o.Query().Encode(), "deliveries", n)
-	return admin.EventResult{Count: n}, nil
+	return admin.EventChangeReply{Count: n}, nil
 }
 
 func (d *EventHandler) replay(ctx context.Context, body []byte) (any, error) {
@@ -73,7 +73,7 @@ func (d *EventHandler) replay(ctx context.Context, body []byte) (any, error) {
 	}
 	narrowed := o.Selection
 	narrowed.Subscriber = ""
-	if o.Subscriber != "" && !narrowed.Narrows() && !o.All {
+	if o.Subscriber != "" && !narrowed.HasFilter() && !o.All {
 		return nil, errEverything("replay")
 	}
 	n, id, err := d.Office().Replay(ctx, f)
@@ -81,5 +81,5 @@ func (d *EventHandler) replay(ctx context.Context, body []byte) (any, error) {
 		return nil, err
 	}
 	d.Log.Info("deliveries changed by an operator", "what", "replay", "filter", o.Query().Encode(), "deliveries", n, "replay", id)
-	return admin.EventResult{Count: n, Replay: id}, nil
+	return admin.EventChangeReply{Count: n, Replay: id}, nil
 }

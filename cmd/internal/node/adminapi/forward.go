@@ -35,28 +35,28 @@ func (a *API) mountDesks(mux *http.ServeMux) {
 }
 
 // ownDesk answers what another node asks. Trusted requests are made for somebody who may change something there.
-func (a *API) ownDesk(ctx context.Context, r admin.DeskRequest, trusted bool) (admin.DeskReply, error) {
+func (a *API) ownDesk(ctx context.Context, r admin.ForwardedRequest, trusted bool) (admin.ForwardedReply, error) {
 	if r.Method != http.MethodGet && !trusted {
-		return admin.DeskReply{}, status.New(status.PermissionDenied, "", "this may only be read")
+		return admin.ForwardedReply{}, status.New(status.PermissionDenied, "", "this may only be read")
 	}
 	at := url.URL{Scheme: "http", Host: "localhost", Path: r.Path, RawQuery: r.Query}
 	req, err := http.NewRequestWithContext(ctx, r.Method, at.String(), bytes.NewReader(r.Body))
 	if err != nil {
-		return admin.DeskReply{}, status.New(status.Malformed, "", "%.64q is not a path of the admin port", r.Path)
+		return admin.ForwardedReply{}, status.New(status.Malformed, "", "%.64q is not a path of the admin port", r.Path)
 	}
-	req.Header.Set("User-Agent", r.By)
+	req.Header.Set("User-Agent", r.Requester)
 	if trusted {
 		req.Header.Set("Authorization", "Bearer "+a.Auth.folder.Token)
 	}
 	mux := http.NewServeMux()
 	a.mountDesks(mux)
 	if _, known := mux.Handler(req); known == "" {
-		return admin.DeskReply{}, status.New(status.NotFound, "",
-			"%s /requests, /meter/samples, /routes, /canary, /events, /log-level, /restart and /moves, not for %s %.64q", admin.DeskPaths, r.Method, r.Path)
+		return admin.ForwardedReply{}, status.New(status.NotFound, "",
+			"%s /requests, /meter/samples, /routes, /canary, /events, /log-level, /restart and /moves, not for %s %.64q", admin.NotForwardablePrefix, r.Method, r.Path)
 	}
 	answer := &deskAnswer{header: make(http.Header), code: http.StatusOK}
 	mux.ServeHTTP(answer, req)
-	return admin.DeskReply{Status: answer.code, Type: answer.header.Get("Content-Type"), Body: answer.body.Bytes()}, nil
+	return admin.ForwardedReply{Status: answer.code, ContentType: answer.header.Get("Content-Type"), Body: answer.body.Bytes()}, nil
 }
 
 // deskAnswer keeps an answer on its way to another node.
@@ -92,7 +92,7 @@ func (a *API) serveDesk(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	name := r.PathValue("node")
-	ask := admin.DeskRequest{Method: method, Path: "/" + r.PathValue("path"), Query: r.URL.RawQuery, Body: body, By: by}
+	ask := admin.ForwardedRequest{Method: method, Path: "/" + r.PathValue("path"), Query: r.URL.RawQuery, Body: body, Requester: by}
 	reply, err := a.desk(r.Context(), name, ask, trusted)
 	if err != nil {
 		web.WriteProblem(w, r, aboutNode(err))
@@ -101,23 +101,23 @@ func (a *API) serveDesk(w http.ResponseWriter, r *http.Request) {
 	if changes && reply.Status == http.StatusOK && name != a.Node { // whose log has it too
 		a.Log.Info("operator's command done", telemetry.AuditKey, "verb", "verb", strings.TrimPrefix(ask.Path, "/"), "at", name, "order", brief(body), "by", by)
 	}
-	w.Header().Set("Content-Type", reply.Type)
+	w.Header().Set("Content-Type", reply.ContentType)
 	w.WriteHeader(reply.Status)
 	_, _ = w.Write(reply.Body) // the client hung up: nobody is left to tell
 }
 
 // desk has the node of that name answer a request, this one or another.
-func (a *API) desk(ctx context.Context, name string, ask admin.DeskRequest, trusted bool) (admin.DeskReply, error) {
+func (a *API) desk(ctx context.Context, name string, ask admin.ForwardedRequest, trusted bool) (admin.ForwardedReply, error) {
 	if name == a.Node {
 		return a.ownDesk(ctx, ask, trusted)
 	}
-	ask.By += ", by way of node " + a.Node
+	ask.Requester += ", by way of node " + a.Node
 	return a.askDesk(ctx, name, ask, trusted)
 }
 
 // askDesk asks another node. Where this one may not command others, it reads as somebody without a token does.
-func (a *API) askDesk(ctx context.Context, name string, ask admin.DeskRequest, trusted bool) (reply admin.DeskReply, err error) {
-	patience := maxWait + admin.FellowTimeout // a tail waits for news
+func (a *API) askDesk(ctx context.Context, name string, ask admin.ForwardedRequest, trusted bool) (reply admin.ForwardedReply, err error) {
+	patience := maxWait + admin.PeerTimeout // a tail waits for news
 	if ask.Method != http.MethodGet {
 		patience = orderTimeout
 	}
@@ -135,7 +135,7 @@ func (a *API) askDesk(ctx context.Context, name string, ask admin.DeskRequest, t
 // tooOld reports whether another node failed a request because its release does not know the path.
 func tooOld(err error) bool {
 	e := status.From(err)
-	return e != nil && (e.Code == status.Unimplemented || strings.HasPrefix(e.Message, admin.DeskPaths))
+	return e != nil && (e.Code == status.Unimplemented || strings.HasPrefix(e.Message, admin.NotForwardablePrefix))
 }
 
 // aboutNode adds to the failure of a call to another node where its state can be seen.

@@ -39,7 +39,7 @@ func (h *GatewayHandler) listRoutes(*http.Request) (any, error) {
 	if h.Routes == nil {
 		return nil, errNoGateway
 	}
-	return admin.RouteList{Items: h.Routes.List(), Crowds: h.Routes.Crowds(), Pulled: admin.PullsOf(h.Guards.States())}, nil
+	return admin.RouteList{Items: h.Routes.List(), Crowds: h.Routes.Crowds(), Pulled: admin.CurrentPulls(h.Guards.States())}, nil
 }
 
 // matchRoute finds the route that would take a request.
@@ -48,7 +48,7 @@ func (h *GatewayHandler) matchRoute(r *http.Request) (any, error) {
 		return nil, errNoGateway
 	}
 	var method, host, path string
-	if err := admin.ReadQuery(r.URL.Query(), map[string]*string{"method": &method, "host": &host, "path": &path}); err != nil {
+	if err := admin.ParseQuery(r.URL.Query(), map[string]*string{"method": &method, "host": &host, "path": &path}); err != nil {
 		return nil, err
 	}
 	return admin.RouteMatch{Route: h.Routes.Find(method, host, path)}, nil

@@ -18,14 +18,14 @@ type LevelHandler struct{ Level *telemetry.LogLevel }
 const maxLoan = 24 * time.Hour
 
 // changeLevel is the verb.
-func (h *LevelHandler) changeLevel(_ context.Context, r admin.LevelChange) (any, error) {
+func (h *LevelHandler) changeLevel(_ context.Context, r admin.LogLevelRequest) (any, error) {
 	var level slog.Level
 	loan := time.Duration(r.Seconds * float64(time.Second))
 	if r.Seconds > 0 {
 		loan = max(loan, time.Millisecond) // 0 would be for good
 	}
 	switch err := level.UnmarshalText([]byte(r.Level)); {
-	case err != nil || !admin.IsLevel(r.Level):
+	case err != nil || !admin.IsLogLevel(r.Level):
 		return nil, status.New(status.Invalid, "", "unknown log level %q: use debug, info, warn or error", r.Level)
 	case loan < 0 || loan > maxLoan:
 		return nil, status.New(status.Invalid, "", "a level can be set for up to %s", maxLoan)

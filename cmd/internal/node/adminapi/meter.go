@@ -71,7 +71,7 @@ func (a *API) readMeter(r *http.Request) (any, error) {
 		return nil, status.New(status.NotFound, "no_gateway", "no node of the cluster runs the gateway, which measures the requests").
 			With(status.DetailHint, "holon members lists the nodes and their modules")
 	}
-	ctx, cancel := context.WithTimeout(r.Context(), admin.FellowTimeout)
+	ctx, cancel := context.WithTimeout(r.Context(), admin.PeerTimeout)
 	defer cancel()
 	samples, faults := make([][]web.RouteSamples, len(gateways)), make([]error, len(gateways))
 	var all sync.WaitGroup
@@ -83,13 +83,13 @@ func (a *API) readMeter(r *http.Request) (any, error) {
 	measured := slices.Concat(samples...)
 	nodes, err := withCalled(a.Cluster.Settings.Program, measured).Apart(apart)
 	if err != nil {
-		return nil, status.New(status.Invalid, admin.BadForecast, "%v", err)
+		return nil, status.New(status.Invalid, admin.CodeBadForecast, "%v", err)
 	}
 	m := meter.Read(measured, meter.Plan{Nodes: nodes, RTT: rtt}, route != "")
 	m.Gateways = []string{}
 	for i, at := range gateways {
 		if faults[i] != nil {
-			m.Missing = append(m.Missing, admin.MeterMissing{Node: at.Name, Why: faults[i].Error()})
+			m.Missing = append(m.Missing, admin.MeterMissingGateway{Node: at.Name, Reason: faults[i].Error()})
 		} else {
 			m.Gateways = append(m.Gateways, at.Name)
 		}
@@ -103,11 +103,11 @@ func (a *API) readMeter(r *http.Request) (any, error) {
 func meterQuery(q url.Values) (apart []string, rtt time.Duration, route string, err error) {
 	apart, typed := slices.DeleteFunc(q["apart"], func(v string) bool { return v == "" }), ""
 	q.Set("apart", "") // the only parameter that may repeat
-	if err := admin.ReadQuery(q, map[string]*string{"apart": new(string), "rtt": &typed, "route": &route}); err != nil {
+	if err := admin.ParseQuery(q, map[string]*string{"apart": new(string), "rtt": &typed, "route": &route}); err != nil {
 		return nil, 0, "", err
 	}
 	if rtt, err = time.ParseDuration(cmp.Or(typed, admin.DefaultRTT.String())); err != nil || rtt < 0 || rtt > admin.MaxRTT {
-		return nil, 0, "", status.New(status.Invalid, admin.BadForecast, "rtt must be a time from 0s to %s, such as 5ms, not %.64q", admin.MaxRTT, typed)
+		return nil, 0, "", status.New(status.Invalid, admin.CodeBadForecast, "rtt must be a time from 0s to %s, such as 5ms, not %.64q", admin.MaxRTT, typed)
 	}
 	return apart, rtt, route, nil
 }
@@ -123,7 +123,7 @@ func withCalled(p program.Program, samples []web.RouteSamples) program.Program {
 }
 
 func (a *API) samplesOf(ctx context.Context, node string) (samples []web.RouteSamples, err error) {
-	reply, err := a.desk(ctx, node, admin.DeskRequest{Method: http.MethodGet, Path: samplesPath}, false)
+	reply, err := a.desk(ctx, node, admin.ForwardedRequest{Method: http.MethodGet, Path: samplesPath}, false)
 	switch {
 	case tooOld(err):
 		return nil, errors.New("it runs an older release, which has no meter")

@@ -67,8 +67,8 @@ func TestMeterForecast(t *testing.T) {
 		"long loop, now local":    {sample(first, last), 0, 80},
 	} {
 		m := meter.Read([]web.RouteSamples{routeOf("/", c.request)}, meter.Plan{Nodes: [][]string{{"a", "c", "gateway"}, {"b"}}, RTT: 10 * time.Millisecond}, false)
-		require.Equal(t, c.rest*time.Millisecond+c.crossings*(m.RTT+m.Crossing), m.Routes[0].Forecast, name)
-		require.Equal(t, name == "not reported", len(m.Routes[0].Unseen) > 0, name)
+		require.Equal(t, c.rest*time.Millisecond+c.crossings*(m.RTT+m.RemoteCallOverhead), m.Routes[0].Forecast, name)
+		require.Equal(t, name == "not reported", len(m.Routes[0].UnreportedModules) > 0, name)
 	}
 }
 
@@ -82,7 +82,7 @@ func TestMeterNeeds(t *testing.T) {
 	r.Failed[0].Status = 503
 	got := make(map[string]string)
 	for _, n := range meter.Read([]web.RouteSamples{r}, meter.Plan{}, false).Routes[0].Needs {
-		got[n.Module] = n.When + " by " + n.By[0].Caller
+		got[n.Module] = n.When + " by " + n.Calls[0].Caller
 	}
 	require.Equal(t, map[string]string{
 		"a": "always by gateway", "b": "always by a", "rare": "sometimes by a", "tips": "optional by a", "stock": "optional by tips",
@@ -116,7 +116,7 @@ func TestMeterLoopsAndCycles(t *testing.T) {
 	m := meter.Read(routes, meter.Plan{}, false)
 	require.Len(t, m.Loops, 1, "b calls c.get once in each of its calls")
 	require.Equal(t, "in GET /loop, a calls b.get up to 5 times in a row", m.Loops[0].Text)
-	require.Equal(t, admin.MeterCount{Median: 5, Most: 11}, m.Routes[1].Calls)
+	require.Equal(t, admin.MeterCount{Median: 5, Max: 11}, m.Routes[1].Calls)
 	require.Empty(t, m.Cycles)
 
 	back := web.Sample{Status: 200, Tree: contract.Tree{Calls: []contract.Branch{branch("gateway", "c.run", 0, 3, branch("c", "a.get", 1, 2))}}}

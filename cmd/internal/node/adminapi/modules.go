@@ -46,10 +46,10 @@ func (r *ModuleReporter) Report(ctx context.Context, out *admin.NodeStatus, faul
 	}
 	schedules, later := r.comes(ctx, faults)
 	for _, s := range r.Board.All() {
-		m := admin.ModuleStatus{Name: s.Module, State: s.State, Since: s.Since, Why: whyUnwell(s.Module, faults, lines, disks, out)}
-		m.Well = len(m.Why) == 0
+		m := admin.ModuleStatus{Name: s.Module, State: s.State, Since: s.Since, Problems: whyUnwell(s.Module, faults, lines, disks, out)}
+		m.Healthy = len(m.Problems) == 0
 		if !silent(faults[s.Module]) {
-			m.Store, m.Schedules, m.Later = r.storeOf(s.Module), schedules[s.Module], later[s.Module]
+			m.Store, m.Schedules, m.Timers = r.storeOf(s.Module), schedules[s.Module], later[s.Module]
 		}
 		out.Modules = append(out.Modules, m)
 	}
@@ -61,7 +61,7 @@ func whyUnwell(module string, faults map[string]error, lines []events.RelayState
 	if err := faults[module]; err != nil {
 		why = append(why, err.Error())
 	}
-	if f := s.BackupFault; f != nil && f.Damaged == module {
+	if f := s.BackupFault; f != nil && f.DamagedModule == module {
 		why = append(why, fmt.Sprintf("its data is damaged, as the backup of %s found: %s", f.At.Format(time.RFC3339), f.Reason))
 	}
 	for _, d := range disks {
@@ -85,7 +85,7 @@ func whyUnwell(module string, faults map[string]error, lines []events.RelayState
 	}
 	for _, o := range s.Outlets {
 		if o.Module == module && o.Dropped > 0 {
-			what, replay := o.Drops()
+			what, replay := o.DescribeDropped()
 			why = append(why, what+": holon "+replay)
 		}
 	}
@@ -104,10 +104,10 @@ func (r *ModuleReporter) waiting(ctx context.Context, faults map[string]error) (
 	office := r.Host.Events()
 	for _, err := range faults {
 		if silent(err) {
-			return admin.StatusOf(office.LastBacklog()), ""
+			return admin.BacklogStatuses(office.LastBacklog()), ""
 		}
 	}
-	backlog, err := admin.BacklogOf(ctx, office)
+	backlog, err := admin.ReadBacklog(ctx, office)
 	if err != nil {
 		return nil, err.Error()
 	}
@@ -115,8 +115,8 @@ func (r *ModuleReporter) waiting(ctx context.Context, faults map[string]error) (
 }
 
 // comes returns what modules do at a time, by module. Nothing where a store does not answer, which is told elsewhere.
-func (r *ModuleReporter) comes(ctx context.Context, faults map[string]error) (schedules map[string][]schedule.State, later map[string]*admin.LaterStatus) {
-	schedules, later = make(map[string][]schedule.State), make(map[string]*admin.LaterStatus)
+func (r *ModuleReporter) comes(ctx context.Context, faults map[string]error) (schedules map[string][]schedule.State, later map[string]*admin.TimerStatus) {
+	schedules, later = make(map[string][]schedule.State), make(map[string]*admin.TimerStatus)
 	for _, err := range faults {
 		if silent(err) {
 			return schedules, later
@@ -132,7 +132,7 @@ func (r *ModuleReporter) comes(ctx context.Context, faults map[string]error) (sc
 		schedules[module] = append(schedules[module], s)
 	}
 	for _, c := range counts {
-		later[c.Module] = &admin.LaterStatus{Waiting: c.Waiting, Next: c.Next}
+		later[c.Module] = &admin.TimerStatus{Waiting: c.Waiting, Next: c.Next}
 	}
 	return schedules, later
 }
@@ -145,12 +145,12 @@ func (r *ModuleReporter) storeOf(module string) *admin.StoreStatus {
 		return nil
 	}
 	stats := stores[at].Stats()
-	out := &admin.StoreStatus{ID: stores[at].StoreID(), File: stats.File, Journal: stats.Journal, Queued: stats.Queued}
+	out := &admin.StoreStatus{ID: stores[at].StoreID(), FileBytes: stats.File, JournalBytes: stats.Journal, QueuedWrites: stats.Queued}
 	for _, p := range stores[at].Problems() {
 		out.Problems = append(out.Problems, p.String())
 	}
 	if s := stats.Server; s != nil {
-		out.Server = &admin.ServerStatus{At: s.At, Schema: s.Schema, Writers: s.Writers, Busy: s.Busy, Retries: s.Retries}
+		out.Postgres = &admin.PostgresStatus{Address: s.At, Schema: s.Schema, Writers: s.Writers, Busy: s.Busy, Retries: s.Retries}
 	}
 	return out
 }

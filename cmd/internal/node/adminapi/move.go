@@ -33,7 +33,7 @@ func (h *MoveHandler) mountMoves(mux *http.ServeMux, auth *Auth) {
 	mux.HandleFunc("POST "+admin.MoveExpectPath, auth.verbSaying(expectedMove, "move expect", typed(h.Target.Expect)))
 	mux.HandleFunc("POST "+admin.MoveBeginPath, auth.verb("move begin", typed(h.Source.Begin)))
 	mux.HandleFunc("POST "+admin.MoveCancelPath, auth.verb("move cancel", typed(h.Source.Cancel)))
-	mux.HandleFunc("POST "+admin.MoveAdoptPath, auth.verb("move adopt", typed(func(ctx context.Context, o admin.MoveOrder) (admin.MovePlan, error) {
+	mux.HandleFunc("POST "+admin.MoveAdoptPath, auth.verb("move adopt", typed(func(ctx context.Context, o admin.MoveRequest) (admin.MovePlan, error) {
 		return move.Adopt(ctx, h.Source, h.Target, o)
 	})))
 }
@@ -53,7 +53,7 @@ func expectedMove(order []byte) string {
 // serveMove is the verb.
 func (a *API) serveMove(w http.ResponseWriter, r *http.Request) {
 	by, _ := a.Auth.trusted(r)
-	a.Auth.verb("move", typed(func(ctx context.Context, o admin.MoveOrder) (admin.MovePlan, error) {
+	a.Auth.verb("move", typed(func(ctx context.Context, o admin.MoveRequest) (admin.MovePlan, error) {
 		return mover{api: a, by: by, order: o, view: a.Moves.View()}.run(ctx)
 	}))(w, r)
 }
@@ -62,7 +62,7 @@ func (a *API) serveMove(w http.ResponseWriter, r *http.Request) {
 type mover struct {
 	api   *API
 	by    string
-	order admin.MoveOrder
+	order admin.MoveRequest
 	view  *cluster.View
 }
 
@@ -159,7 +159,7 @@ func (m mover) survey(ctx context.Context) []admin.Move {
 	var all sync.WaitGroup
 	for i, n := range m.view.Nodes {
 		all.Go(func() {
-			_ = m.ask(ctx, n.Name, admin.DeskRequest{Method: http.MethodGet, Path: admin.MovesPath}, &lists[i])
+			_ = m.ask(ctx, n.Name, admin.ForwardedRequest{Method: http.MethodGet, Path: admin.MovesPath}, &lists[i])
 		}) // a silent node has none
 	}
 	all.Wait()
@@ -171,7 +171,7 @@ func (m mover) survey(ctx context.Context) []admin.Move {
 // checkNewest refuses a force where the latest move has left all data on another node. It reports whether the target is part of that move.
 func (m mover) checkNewest(all []admin.Move) (waits bool, err error) {
 	o := m.order
-	slices.SortFunc(all, func(a, b admin.Move) int { return b.Began.Compare(a.Began) })
+	slices.SortFunc(all, func(a, b admin.Move) int { return b.StartedAt.Compare(a.StartedAt) })
 	for _, open := range all {
 		switch {
 		case open.Step == admin.MoveCopying || open.Step == admin.MoveHolding:
@@ -179,7 +179,7 @@ func (m mover) checkNewest(all []admin.Move) (waits bool, err error) {
 			return true, nil
 		case open.Kind != admin.MoveNoFiles:
 			node := open.To
-			if open.Step == admin.MoveGiven {
+			if open.Step == admin.MoveHandedOver {
 				node = open.From
 			}
 			return false, refuseMove(fmt.Sprintf("holon move %s --to %s --force; to use an older copy, stop node %s first", o.Module, node, node),
@@ -194,10 +194,10 @@ func (m mover) unfinished(all []admin.Move) (plan admin.MovePlan, err error) {
 	for _, open := range all {
 		switch o := m.order; {
 		case open.To == o.To && (o.From == "" || o.From == open.From):
-			return admin.MovePlan{ID: open.ID, Module: open.Module, From: open.From, To: open.To, Kind: open.Kind, Bytes: open.Copied + open.Left, Running: true}, nil
+			return admin.MovePlan{ID: open.ID, Module: open.Module, From: open.From, To: open.To, Kind: open.Kind, Bytes: open.CopiedBytes + open.RemainingBytes, Running: true}, nil
 		case open.Kind == admin.MoveNoFiles: // other instances may move meanwhile
 		case open.Error != "":
-			err = refuseMove(open.Next, "a move of %s has not ended: %s", o.Module, open.Error)
+			err = refuseMove(open.Hint, "a move of %s has not ended: %s", o.Module, open.Error)
 		default:
 			err = refuseMove("try again when that has ended", "module %s is moving from node %s to node %s", o.Module, open.From, open.To)
 		}
@@ -211,13 +211,13 @@ func (m mover) post(ctx context.Context, node, path string, in, out any) error {
 		return err
 	}
 	return move.UntilKnown(ctx, func() error {
-		return m.ask(ctx, node, admin.DeskRequest{Method: http.MethodPost, Path: path, Body: body}, out)
+		return m.ask(ctx, node, admin.ForwardedRequest{Method: http.MethodPost, Path: path, Body: body}, out)
 	})
 }
 
 // ask makes a request to the admin port of a node, and returns its problem as an error.
-func (m mover) ask(ctx context.Context, node string, r admin.DeskRequest, out any) error {
-	r.By = m.by
+func (m mover) ask(ctx context.Context, node string, r admin.ForwardedRequest, out any) error {
+	r.Requester = m.by
 	reply, err := m.api.desk(ctx, node, r, r.Method != http.MethodGet)
 	if tooOld(err) {
 		return move.TooOld(node)

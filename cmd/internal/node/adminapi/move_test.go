@@ -16,7 +16,7 @@ import (
 
 // orderMove carries out an order among the nodes a, b and c, of which holder has the module. Replies are theirs by node and path, such as
 // "a/moves". It returns what was posted to each.
-func orderMove(t *testing.T, o admin.MoveOrder, holder string, replies map[string]any) (admin.MovePlan, map[string][]byte, error) {
+func orderMove(t *testing.T, o admin.MoveRequest, holder string, replies map[string]any) (admin.MovePlan, map[string][]byte, error) {
 	t.Helper()
 	view, posted := &cluster.View{}, map[string][]byte{}
 	for _, name := range []string{"a", "b", "c"} {
@@ -26,22 +26,22 @@ func orderMove(t *testing.T, o admin.MoveOrder, holder string, replies map[strin
 		}
 		view.Nodes = append(view.Nodes, n)
 	}
-	desk := func(_ context.Context, node string, r admin.DeskRequest) (admin.DeskReply, error) {
+	desk := func(_ context.Context, node string, r admin.ForwardedRequest) (admin.ForwardedReply, error) {
 		if r.Method == http.MethodPost {
 			posted[node+r.Path] = r.Body
 		}
 		body, err := json.Marshal(replies[node+r.Path])
-		return admin.DeskReply{Status: http.StatusOK, Body: body}, err
+		return admin.ForwardedReply{Status: http.StatusOK, Body: body}, err
 	}
 	o.Module = "order"
-	plan, err := mover{api: &API{Node: "edge", Fellows: admin.Fellows{Desk: desk, Command: desk}}, order: o, view: view}.run(t.Context())
+	plan, err := mover{api: &API{Node: "edge", Fellows: admin.Peers{Desk: desk, Command: desk}}, order: o, view: view}.run(t.Context())
 	return plan, posted, err
 }
 
 // TestOnlyTheOrderSaysWhatMoves holds that neither node, which need not be an operator, can give the other one an order by its answer.
 func TestOnlyTheOrderSaysWhatMoves(t *testing.T) {
 	t.Parallel()
-	_, posted, err := orderMove(t, admin.MoveOrder{To: "b"}, "a", map[string]any{
+	_, posted, err := orderMove(t, admin.MoveRequest{To: "b"}, "a", map[string]any{
 		"a" + admin.MoveOfferPath:  admin.MoveOffer{Module: "user", From: "c"},
 		"b" + admin.MoveExpectPath: admin.MovePlan{ID: "other", Module: "user", From: "c", To: "c", Kind: admin.MoveCopy},
 	})
@@ -58,7 +58,7 @@ func TestForce(t *testing.T) {
 	t.Parallel()
 	now := time.Now()
 	open := func(from, to string, step admin.MoveStep, age time.Duration) []admin.Move {
-		return []admin.Move{{ID: from + to, Module: "order", From: from, To: to, Kind: admin.MoveCopy, Step: step, Began: now.Add(-age)}}
+		return []admin.Move{{ID: from + to, Module: "order", From: from, To: to, Kind: admin.MoveCopy, Step: step, StartedAt: now.Add(-age)}}
 	}
 	for name, c := range map[string]struct {
 		holder string
@@ -68,14 +68,14 @@ func TestForce(t *testing.T) {
 	}{
 		"no move waits":                    {want: "forced"},
 		"a second time":                    {holder: "a", want: "nothing"},
-		"it has given the module just now": {holder: "a", a: open("a", "b", admin.MoveGiven, 0), want: "forced"},
+		"it has given the module just now": {holder: "a", a: open("a", "b", admin.MoveHandedOver, 0), want: "forced"},
 		"another node has a part":          {c: open("b", "c", admin.MoveCopying, 0), want: "forced"},
-		"another node has all":             {c: open("b", "c", admin.MoveWhole, 0), want: "node c has a newer copy"},
-		"another node has given it":        {c: open("c", "b", admin.MoveGiven, 0), want: "node c has a newer copy"},
-		"its own move is older":            {a: open("a", "b", admin.MoveGiven, time.Hour), c: open("b", "c", admin.MoveWhole, 0), want: "node c has a newer copy"},
-		"its own move is newer":            {a: open("a", "b", admin.MoveGiven, 0), c: open("b", "c", admin.MoveWhole, time.Hour), want: "forced"},
+		"another node has all":             {c: open("b", "c", admin.MoveCopyComplete, 0), want: "node c has a newer copy"},
+		"another node has given it":        {c: open("c", "b", admin.MoveHandedOver, 0), want: "node c has a newer copy"},
+		"its own move is older":            {a: open("a", "b", admin.MoveHandedOver, time.Hour), c: open("b", "c", admin.MoveCopyComplete, 0), want: "node c has a newer copy"},
+		"its own move is newer":            {a: open("a", "b", admin.MoveHandedOver, 0), c: open("b", "c", admin.MoveCopyComplete, time.Hour), want: "forced"},
 	} {
-		plan, _, err := orderMove(t, admin.MoveOrder{To: "a", Force: true}, c.holder, map[string]any{
+		plan, _, err := orderMove(t, admin.MoveRequest{To: "a", Force: true}, c.holder, map[string]any{
 			"a" + admin.MovesPath: c.a, "c" + admin.MovesPath: c.c, "a" + admin.MoveAdoptPath: admin.MovePlan{Kind: admin.MoveForce},
 		})
 		if strings.HasPrefix(c.want, "node") {

@@ -36,7 +36,7 @@ func NewProbeHandler(node string, faults func(context.Context) map[string]error,
 func (h *ProbeHandler) Handler() *http.ServeMux {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /livez", func(w http.ResponseWriter, _ *http.Request) {
-		writeJSON(w, http.StatusOK, admin.Livez{Status: "alive", Node: h.node})
+		writeJSON(w, http.StatusOK, admin.LivenessReply{Status: "alive", Node: h.node})
 	})
 	mux.HandleFunc("GET /readyz", h.readyz)
 	mux.Handle("GET /metrics", promhttp.HandlerFor(h.gatherer, promhttp.HandlerOpts{}))
@@ -52,10 +52,10 @@ func (h *ProbeHandler) readyz(w http.ResponseWriter, r *http.Request) {
 	faults := h.faults(ctx)
 	h.probes.WithLabelValues(strconv.FormatBool(len(faults) == 0)).Inc()
 	if len(faults) == 0 {
-		writeJSON(w, http.StatusOK, admin.Readyz{Status: "ready"})
+		writeJSON(w, http.StatusOK, admin.ReadinessReply{Status: "ready"})
 		return
 	}
-	out := admin.Readyz{Status: "not ready", Faults: make(map[string]string, len(faults))}
+	out := admin.ReadinessReply{Status: "not ready", Faults: make(map[string]string, len(faults))}
 	for module, err := range faults {
 		out.Faults[module] = err.Error()
 	}

@@ -26,7 +26,7 @@ func (h *RegistryHandler) readCatalogue(r *http.Request) (any, error) {
 	if h.Client == nil {
 		return nil, absent("registry")
 	}
-	ctx, cancel := context.WithTimeout(r.Context(), admin.FellowTimeout)
+	ctx, cancel := context.WithTimeout(r.Context(), admin.PeerTimeout)
 	defer cancel()
 	services := []registry.Listing{}
 	for ask, more := (registry.ListRequest{}), true; more; {

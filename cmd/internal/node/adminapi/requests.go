@@ -16,12 +16,12 @@ func (h *GatewayHandler) listRequests(r *http.Request) (any, error) {
 	}
 	var f web.Filter
 	var limit string
-	err := admin.ReadQuery(r.URL.Query(), map[string]*string{"kind": &f.Kind, "route": &f.Route, "trace_id": &f.TraceID, "limit": &limit})
+	err := admin.ParseQuery(r.URL.Query(), map[string]*string{"kind": &f.Kind, "route": &f.Route, "trace_id": &f.TraceID, "limit": &limit})
 	if err == nil && !slices.Contains([]string{"", web.Failed, web.Slow, web.Refused}, f.Kind) {
 		err = status.New(status.Invalid, "", "kind is %s, %s or %s, not %.64q", web.Failed, web.Slow, web.Refused, f.Kind)
 	}
 	if err == nil {
-		f.Limit, err = admin.ReadNumber("limit", limit, admin.DefaultRows, 1, admin.MaxRows)
+		f.Limit, err = admin.ParseIntParam("limit", limit, admin.DefaultRows, 1, admin.MaxRows)
 	}
 	if err != nil {
 		return nil, err

@@ -49,7 +49,7 @@ func (h *RestartHandler) Stop(context.Context) error {
 	return nil
 }
 
-func (h *RestartHandler) restart(_ context.Context, o admin.RestartOrder) (any, error) {
+func (h *RestartHandler) restart(_ context.Context, o admin.RestartRequest) (any, error) {
 	if err := h.Host.CanRestart(o.Module); err != nil {
 		return nil, err
 	}
@@ -72,7 +72,7 @@ func (h *RestartHandler) restart(_ context.Context, o admin.RestartOrder) (any, 
 	}
 	defer release()
 
-	began, reply := time.Now(), admin.Restarted{Node: h.Node, Module: o.Module}
+	began, reply := time.Now(), admin.RestartReply{Node: h.Node, Module: o.Module}
 	if err := h.Host.StopModules(context.WithoutCancel(h.life), o.Module); err != nil {
 		h.Log.Warn("a module did not stop cleanly", "module", o.Module, "err", err)
 		reply.StopError = err.Error()

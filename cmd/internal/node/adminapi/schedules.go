@@ -23,7 +23,7 @@ func (h *ScheduleHandler) listSchedules(r *http.Request) (any, error) {
 }
 
 // runSchedule is the verb.
-func (h *ScheduleHandler) runSchedule(_ context.Context, o admin.ScheduleOrder) (any, error) {
+func (h *ScheduleHandler) runSchedule(_ context.Context, o admin.RunScheduleRequest) (any, error) {
 	if !h.Host.RunSchedule(o.Name) {
 		return nil, status.New(status.NotFound, "schedule_not_found", "no module of this node has a schedule %q", o.Name).
 			With(status.DetailHint, "holon schedules ls lists them")

@@ -71,7 +71,7 @@ func (h *GatewayHandler) try(ctx context.Context, r admin.TryRequest) (any, erro
 		return nil, notTried(ctx, err)
 	}
 	body, err := io.ReadAll(io.LimitReader(resp.Body, maxTried+1))
-	out := admin.TryReply{Status: resp.StatusCode, Headers: resp.Header, Cut: err != nil || len(body) > maxTried}
+	out := admin.TryReply{Status: resp.StatusCode, Headers: resp.Header, Truncated: err != nil || len(body) > maxTried}
 	out.Body = strings.ToValidUTF8(string(body[:min(len(body), maxTried)]), "\uFFFD")
 	_ = resp.Body.Close() // which ends one that has no end
 	select {

@@ -59,7 +59,7 @@ func (c Credentials) Status(insecure bool) *admin.TrustStatus {
 	if err != nil {
 		return nil
 	}
-	return &admin.TrustStatus{Cluster: b.Cluster, Until: b.Until, Operator: b.Operator, Authority: c.porter != nil, Insecure: insecure, Secret: c.Secret}
+	return &admin.TrustStatus{Cluster: b.Cluster, ExpiresAt: b.Until, Operator: b.Operator, Authority: c.porter != nil, Insecure: insecure, Secret: c.Secret}
 }
 
 // Loader finds the credentials of a node that starts.

@@ -50,7 +50,7 @@ func (c *Claims) compareStores(ctx context.Context, d *storage.DB) error {
 		if !d.Shared() {
 			continue
 		}
-		ctx, cancel := context.WithTimeout(ctx, admin.FellowTimeout)
+		ctx, cancel := context.WithTimeout(ctx, admin.PeerTimeout)
 		status, err := c.Fellows.Status(ctx, at.Name, admin.StatusRequest{})
 		cancel()
 		if err != nil {

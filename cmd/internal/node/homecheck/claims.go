@@ -26,7 +26,7 @@ type Claims struct {
 	Placed  []string
 	Cluster *cluster.Cluster
 	Host    Stores
-	Fellows admin.Fellows
+	Fellows admin.Peers
 	Log     *slog.Logger
 	// Restored are the stores that come from a backup and have not been used since.
 	Restored *Restored

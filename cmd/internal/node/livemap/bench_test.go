@@ -16,13 +16,13 @@ import (
 // BenchmarkPulseOfHundredNodes is a beat of the node that is asked: it reads the answers of a hundred nodes, all of them gateways that have
 // called each of ten nodes with order and user, and draws and encodes the map.
 func BenchmarkPulseOfHundredNodes(b *testing.B) {
-	v, answer := &cluster.View{}, admin.NodePulse{Boot: "1", Requests: 1e6}
+	v, answer := &cluster.View{}, admin.NodeCounters{Boot: "1", Requests: 1e6}
 	for i := range 100 {
 		n := cluster.Node{Name: fmt.Sprintf("n%02d", i), Boot: "1", State: cluster.Ready, Modules: []cluster.ModuleState{{Name: "gateway", State: cluster.Ready}}}
 		if i < 10 {
 			n.Modules = []cluster.ModuleState{{Name: "order", State: cluster.Ready}, {Name: "user", State: cluster.Ready}}
 			for _, m := range n.Modules {
-				answer.Reached = append(answer.Reached, admin.InstanceCount{Module: m.Name, Node: n.Name, Calls: 1e5})
+				answer.RemoteCalls = append(answer.RemoteCalls, admin.InstanceCount{Module: m.Name, Node: n.Name, Calls: 1e5})
 			}
 		}
 		v.Nodes = append(v.Nodes, n)
@@ -35,22 +35,22 @@ func BenchmarkPulseOfHundredNodes(b *testing.B) {
 	began, size := time.Now(), 0
 	b.ReportAllocs()
 	for b.Loop() {
-		answer.Up += time.Second
+		answer.Uptime += time.Second
 		answer.Requests += 1000
 		replies := make(map[string]reply, len(v.Nodes))
 		for _, n := range v.Nodes {
 			raw, err := cbor.Marshal(answer) // as the node itself does
 			require.NoError(b, err)
-			counts := new(admin.NodePulse)
+			counts := new(admin.NodeCounters)
 			require.NoError(b, cbor.Unmarshal(raw, counts))
 			replies[n.Name] = reply{counts: counts}
 		}
-		nodes := all.take(v, nil, replies, began.Add(answer.Up))
-		p := admin.Pulse{Modules: columnsOf(tested.Modules)}
+		nodes := all.take(v, nil, replies, began.Add(answer.Uptime))
+		p := admin.LiveMap{Modules: columnsOf(tested.Modules)}
 		var rows map[string]string
 		p.Rows, rows = rowsOf(nodes)
-		p.Lines = linesOf(nodes, rows, began.Add(answer.Up))
-		p.Troubles = troublesOf(tested.Modules, nil, nodes, p.Lines, Advice{})
+		p.Edges = linesOf(nodes, rows, began.Add(answer.Uptime))
+		p.Problems = troublesOf(tested.Modules, nil, nodes, p.Edges, Advice{})
 		text, err := json.Marshal(p)
 		require.NoError(b, err)
 		size = len(text)

@@ -22,36 +22,36 @@ func brokersOf(nodes []beat) (all admin.Brokers) {
 // brokers draws the lines of the node's outlets, also of idle ones, and those from its inlets. An outlet's counts come with the events.
 func (d *drawing) brokers(n *beat) {
 	for _, o := range n.now.Outlets {
-		d.line(admin.LineEvent, d.chip(n.name, o.Module), d.chip("", o.Subscriber()), o.Subscriber()).remote = true
+		d.line(admin.EdgeEvent, d.chip(n.name, o.Module), d.chip("", o.Subscriber()), o.Subscriber()).remote = true
 	}
 	for _, in := range n.now.Inlets {
 		var before admin.InletStatus
 		if at := slices.IndexFunc(n.before.Inlets, func(o admin.InletStatus) bool { return o.Name == in.Name }); at >= 0 {
 			before = n.before.Inlets[at]
 		}
-		l := d.line(admin.LineEvent, d.chip("", admin.InletPrefix+in.Name), d.chip(n.name, in.Module), "")
+		l := d.line(admin.EdgeEvent, d.chip("", admin.InletPrefix+in.Name), d.chip(n.name, in.Module), "")
 		l.remote = true
-		l.calls += n.perSecond(uint64(in.Messages()), uint64(before.Messages()))
+		l.calls += n.perSecond(uint64(in.AckedCount()), uint64(before.AckedCount()))
 	}
 }
 
 // brokerTroubles names the outlets that wait or have dropped events, and the inlets that fail.
-func brokerTroubles(b admin.Brokers, a Advice) (out []admin.PulseTrouble) {
+func brokerTroubles(b admin.Brokers, a Advice) (out []admin.ClusterProblem) {
 	for _, o := range b.Outlets {
-		waits := admin.PulseTrouble{
+		waits := admin.ClusterProblem{
 			Text: fmt.Sprintf("outlet %s cannot send: %s", o.Name, o.Reason), Since: o.Since, Command: a.Program + " events ls --subscriber " + o.Subscriber(),
 		}
-		if o.Reason != "" && !slices.ContainsFunc(out, func(t admin.PulseTrouble) bool { return t.Command == waits.Command }) { // once for all its modules
+		if o.Reason != "" && !slices.ContainsFunc(out, func(t admin.ClusterProblem) bool { return t.Command == waits.Command }) { // once for all its modules
 			out = append(out, waits)
 		}
 		if o.Dropped > 0 {
-			what, replay := o.Drops()
-			out = append(out, admin.PulseTrouble{Text: what, Command: a.Program + " " + replay})
+			what, replay := o.DescribeDropped()
+			out = append(out, admin.ClusterProblem{Text: what, Command: a.Program + " " + replay})
 		}
 	}
 	for _, in := range b.Inlets {
 		if in.Failing() {
-			out = append(out, admin.PulseTrouble{
+			out = append(out, admin.ClusterProblem{
 				Text: fmt.Sprintf("inlet %s cannot receive on node %s: %s", in.Name, in.Node, in.Reason), Since: in.Since, Command: a.Program + " events ls",
 			})
 		}

@@ -29,8 +29,8 @@ type Counter struct {
 }
 
 // Pulse is what this node has counted since its start. It asks no disk and nobody else: every node may be asked each second.
-func (n *Counter) Pulse() admin.NodePulse {
-	p := admin.NodePulse{Boot: n.Node.Boot, Up: n.Uptime(), Brokers: n.Brokers(), Pulled: admin.PullsOf(n.Guards.States())}
+func (n *Counter) Pulse() admin.NodeCounters {
+	p := admin.NodeCounters{Boot: n.Node.Boot, Uptime: n.Uptime(), Brokers: n.Brokers(), Pulled: admin.CurrentPulls(n.Guards.States())}
 	if n.Moves != nil {
 		p.Moves = n.Moves()
 	}
@@ -47,7 +47,7 @@ func (n *Counter) Pulse() admin.NodePulse {
 		}
 	}
 	for _, l := range n.Calls.Loads() {
-		p.Reached = append(p.Reached, admin.InstanceCount{Module: l.Module, Node: l.Node, Calls: l.Calls})
+		p.RemoteCalls = append(p.RemoteCalls, admin.InstanceCount{Module: l.Module, Node: l.Node, Calls: l.Calls})
 	}
 	n.countHandled(&p)
 	for _, t := range n.Events().Traffic() {
@@ -62,7 +62,7 @@ func (n *Counter) Pulse() admin.NodePulse {
 
 // countHandled adds the requests to modules that are handlers: no caller counts them, but the gateway does. Of those it is known how many
 // went to which node, this one too.
-func (n *Counter) countHandled(p *admin.NodePulse) {
+func (n *Counter) countHandled(p *admin.NodeCounters) {
 	if n.Routes == nil {
 		return
 	}
@@ -73,10 +73,10 @@ func (n *Counter) countHandled(p *admin.NodePulse) {
 		here := h.Requests
 		for node, calls := range h.Elsewhere {
 			here -= min(calls, here)
-			p.Reached = append(p.Reached, admin.InstanceCount{Module: h.Module, Node: node, Calls: calls})
+			p.RemoteCalls = append(p.RemoteCalls, admin.InstanceCount{Module: h.Module, Node: node, Calls: calls})
 		}
 		if here > 0 {
-			p.Reached = append(p.Reached, admin.InstanceCount{Module: h.Module, Node: n.Node.Name, Calls: here})
+			p.RemoteCalls = append(p.RemoteCalls, admin.InstanceCount{Module: h.Module, Node: n.Node.Name, Calls: here})
 		}
 	}
 }

@@ -22,7 +22,7 @@ type drawing struct {
 }
 
 // kinds are in the order in which lines are listed.
-var kinds = []string{admin.LineHTTP, admin.LineCall, admin.LineEvent}
+var kinds = []string{admin.EdgeHTTP, admin.EdgeCall, admin.EdgeEvent}
 
 type lineKey struct{ kind, from, to, subscriber string }
 
@@ -37,7 +37,7 @@ type line struct {
 }
 
 // linesOf draws the lines between the chips.
-func linesOf(nodes []beat, rows map[string]string, now time.Time) []admin.PulseLine {
+func linesOf(nodes []beat, rows map[string]string, now time.Time) []admin.MapEdge {
 	d := drawing{nodes: nodes, rows: rows, lines: make(map[lineKey]*line), backlogs: make(map[[2]string]bool)}
 	for i := range nodes {
 		if n := &nodes[i]; n.now != nil && n.state != admin.StateLost {
@@ -47,31 +47,31 @@ func linesOf(nodes []beat, rows map[string]string, now time.Time) []admin.PulseL
 			d.brokers(n)
 		}
 	}
-	out := make([]admin.PulseLine, 0, len(d.lines))
+	out := make([]admin.MapEdge, 0, len(d.lines))
 	for key, l := range d.lines {
 		out = append(out, l.told(key, now))
 	}
-	slices.SortFunc(out, func(a, b admin.PulseLine) int {
+	slices.SortFunc(out, func(a, b admin.MapEdge) int {
 		return cmp.Or(cmp.Compare(slices.Index(kinds, a.Kind), slices.Index(kinds, b.Kind)), strings.Compare(a.From, b.From), strings.Compare(a.To, b.To), strings.Compare(a.Subscriber, b.Subscriber))
 	})
 	return out
 }
 
-func (l *line) told(key lineKey, now time.Time) admin.PulseLine {
-	out := admin.PulseLine{
-		Kind: key.kind, From: key.from, To: key.to, Subscriber: key.subscriber, PerSecond: tenths(l.calls), Failed: tenths(l.failed),
+func (l *line) told(key lineKey, now time.Time) admin.MapEdge {
+	out := admin.MapEdge{
+		Kind: key.kind, From: key.from, To: key.to, Subscriber: key.subscriber, PerSecond: tenths(l.calls), FailedPerSecond: tenths(l.failed),
 		Waiting: l.waiting, Open: l.open, Parked: l.parked,
 	}
-	if key.kind != admin.LineHTTP {
+	if key.kind != admin.EdgeHTTP {
 		if out.Place = "local"; l.remote {
 			out.Place = "remote"
 		}
 	}
 	if l.calls > 0 {
-		out.Mean = math.Round(100*l.took/l.calls*1e3) / 100
+		out.MeanMS = math.Round(100*l.took/l.calls*1e3) / 100
 	}
 	if !l.oldest.IsZero() {
-		out.Oldest = max(math.Round(now.Sub(l.oldest).Seconds()), 0)
+		out.OldestSeconds = max(math.Round(now.Sub(l.oldest).Seconds()), 0)
 	}
 	return out
 }
@@ -101,14 +101,14 @@ func (d *drawing) requests(n *beat) {
 	if !n.runs(gateway) {
 		return
 	}
-	l := d.line(admin.LineHTTP, "", d.chip(n.name, gateway), "")
+	l := d.line(admin.EdgeHTTP, "", d.chip(n.name, gateway), "")
 	l.calls += n.perSecond(n.now.Requests, n.before.Requests)
 	l.failed += n.perSecond(n.now.Errors, n.before.Errors)
 }
 
 // perSecond is the rate of a counter that was read twice.
 func (b *beat) perSecond(now, before uint64) float64 {
-	span := b.now.Up - b.before.Up
+	span := b.now.Uptime - b.before.Uptime
 	if span <= 0 || now < before {
 		return 0
 	}
@@ -135,7 +135,7 @@ func (d *drawing) calls(n *beat) {
 		}
 		waiting := c.Waiting
 		for i, s := range shares {
-			l := d.line(admin.LineCall, d.chip(n.name, c.Caller), d.chip(s.node, c.Module), "")
+			l := d.line(admin.EdgeCall, d.chip(n.name, c.Caller), d.chip(s.node, c.Module), "")
 			l.remote = l.remote || s.node != n.name
 			calls, failed := n.perSecond(c.Calls, before.Calls), n.perSecond(c.Failed, before.Failed)
 			if !d.answers(s.node) {
@@ -159,7 +159,7 @@ func (d *drawing) runs(node, module string) bool {
 // answers reports whether a node is one that answers.
 func (d *drawing) answers(node string) bool {
 	at := slices.IndexFunc(d.nodes, func(b beat) bool { return b.name == node })
-	return at >= 0 && badness(d.nodes[at].state) < badness(admin.StateSilent)
+	return at >= 0 && badness(d.nodes[at].state) < badness(admin.StateUnresponsive)
 }
 
 // events are the lines from the node's modules to those that listen to them.
@@ -183,7 +183,7 @@ func (d *drawing) events(n *beat) {
 		}
 		backlog := [2]string{e.Module, e.Subscriber}
 		for _, s := range shares {
-			l := d.line(admin.LineEvent, d.chip(n.name, e.Module), d.chip(s.node, module), e.Subscriber)
+			l := d.line(admin.EdgeEvent, d.chip(n.name, e.Module), d.chip(s.node, module), e.Subscriber)
 			l.remote = l.remote || remote
 			l.calls += s.part * n.perSecond(e.Delivered, before.Delivered)
 			if d.backlogs[backlog] || e.Open+e.Parked == 0 {
@@ -208,14 +208,14 @@ type share struct {
 // were none it goes where the module is, or was last; and to a row without a name where that is nowhere.
 func (d *drawing) shares(n *beat, module string) []share {
 	lately, ever := make(map[string]float64), make(map[string]float64)
-	for _, r := range n.now.Reached {
+	for _, r := range n.now.RemoteCalls {
 		if r.Module != module || !d.runs(r.Node, module) {
 			continue
 		}
 		before := uint64(0)
 		same := func(o admin.InstanceCount) bool { return o.Module == r.Module && o.Node == r.Node }
-		if at := slices.IndexFunc(n.before.Reached, same); at >= 0 {
-			before = n.before.Reached[at].Calls
+		if at := slices.IndexFunc(n.before.RemoteCalls, same); at >= 0 {
+			before = n.before.RemoteCalls[at].Calls
 		}
 		ever[r.Node] += float64(r.Calls)
 		if r.Calls > before {

@@ -16,7 +16,7 @@ import (
 
 // picture is a map, with its event for those who follow.
 type picture struct {
-	admin.Pulse
+	admin.LiveMap
 
 	event []byte
 	// rates says that there was an interval to take rates from.
@@ -30,20 +30,20 @@ type beat struct {
 	state   string
 	since   time.Time
 	why     string
-	modules []admin.PulseModule
+	modules []admin.MapModule
 	// now is what the node has counted, before what it had a while ago. Both are nil for a node that tells nothing; both are the same
 	// for one that has not told anything new.
-	now, before *admin.NodePulse
+	now, before *admin.NodeCounters
 }
 
 func (b *beat) runs(module string) bool {
-	return slices.ContainsFunc(b.modules, func(m admin.PulseModule) bool { return m.Name == module })
+	return slices.ContainsFunc(b.modules, func(m admin.MapModule) bool { return m.Name == module })
 }
 
 // well reports whether there is nothing to see at the node.
 func (b *beat) well() bool {
 	return b.state == stateReady && b.why == "" &&
-		!slices.ContainsFunc(b.modules, func(m admin.PulseModule) bool { return m.State != stateReady })
+		!slices.ContainsFunc(b.modules, func(m admin.MapModule) bool { return m.State != stateReady })
 }
 
 const stateReady = "ready"
@@ -109,8 +109,8 @@ const (
 
 // rowsOf gives each node a row. Where there are more than maxRows, nodes that are well share one with those that have the same
 // modules, and the others stand at the top. It returns the row of each node too.
-func rowsOf(nodes []beat) (rows []admin.PulseRow, at map[string]string) {
-	rows, at = []admin.PulseRow{}, make(map[string]string, len(nodes))
+func rowsOf(nodes []beat) (rows []admin.MapRow, at map[string]string) {
+	rows, at = []admin.MapRow{}, make(map[string]string, len(nodes))
 	nodes = slices.SortedFunc(slices.Values(nodes), func(a, b beat) int { return strings.Compare(a.name, b.name) })
 	if len(nodes) <= maxRows {
 		for _, n := range nodes {
@@ -144,7 +144,7 @@ func rowsOf(nodes []beat) (rows []admin.PulseRow, at map[string]string) {
 }
 
 // groupRows gives each group a row, and the smallest ones one together where there are too many.
-func groupRows(groups map[string][]beat, at map[string]string) (rows []admin.PulseRow) {
+func groupRows(groups map[string][]beat, at map[string]string) (rows []admin.MapRow) {
 	names := make([]string, 0, len(groups))
 	for name := range groups {
 		names = append(names, name)
@@ -171,7 +171,7 @@ func groupRows(groups map[string][]beat, at map[string]string) (rows []admin.Pul
 		}
 		rows = append(rows, rowOf(id, group...))
 	}
-	slices.SortFunc(rows, func(a, b admin.PulseRow) int { return strings.Compare(a.ID, b.ID) })
+	slices.SortFunc(rows, func(a, b admin.MapRow) int { return strings.Compare(a.ID, b.ID) })
 	if len(rest) > 0 {
 		rows = append(rows, rowOf(otherNodes, rest...))
 		for _, n := range rest {
@@ -190,15 +190,15 @@ func modulesText(n beat) string {
 }
 
 // rowOf is the row of one node, or of several: it has all of their modules, and the state of the worst.
-func rowOf(id string, nodes ...beat) admin.PulseRow {
+func rowOf(id string, nodes ...beat) admin.MapRow {
 	first := nodes[0]
-	row := admin.PulseRow{ID: id, Nodes: len(nodes), State: first.state, Since: first.since, Why: first.why, Modules: slices.Clone(first.modules)}
+	row := admin.MapRow{ID: id, Nodes: len(nodes), State: first.state, Since: first.since, NoDataReason: first.why, Modules: slices.Clone(first.modules)}
 	for _, n := range nodes[1:] {
 		if badness(n.state) > badness(row.State) {
-			row.State, row.Since, row.Why = n.state, n.since, n.why
+			row.State, row.Since, row.NoDataReason = n.state, n.since, n.why
 		}
 		for _, m := range n.modules {
-			known := slices.IndexFunc(row.Modules, func(o admin.PulseModule) bool { return o.Name == m.Name })
+			known := slices.IndexFunc(row.Modules, func(o admin.MapModule) bool { return o.Name == m.Name })
 			switch {
 			case known < 0:
 				row.Modules = append(row.Modules, m)
@@ -211,12 +211,12 @@ func rowOf(id string, nodes ...beat) admin.PulseRow {
 		}
 	}
 	if row.Modules == nil {
-		row.Modules = []admin.PulseModule{}
+		row.Modules = []admin.MapModule{}
 	}
 	return row
 }
 
 // badness orders states, the worst last.
 func badness(state string) int {
-	return slices.Index([]string{stateReady, "starting", "draining", "failing", admin.StateSilent, admin.StateLost}, state)
+	return slices.Index([]string{stateReady, "starting", "draining", "failing", admin.StateUnresponsive, admin.StateLost}, state)
 }

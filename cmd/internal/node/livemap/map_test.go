@@ -39,7 +39,7 @@ func TestColumns(t *testing.T) {
 func on(name, state string, names ...string) beat {
 	b := beat{name: name, state: state}
 	for _, m := range names {
-		b.modules = append(b.modules, admin.PulseModule{Name: m, State: state})
+		b.modules = append(b.modules, admin.MapModule{Name: m, State: state})
 	}
 	return b
 }
@@ -109,8 +109,8 @@ func TestRows(t *testing.T) {
 }
 
 // counted is a node that has counted for ten seconds more than it had before.
-func counted(b beat, before, now admin.NodePulse) beat {
-	before.Up, now.Up = time.Minute, time.Minute+10*time.Second
+func counted(b beat, before, now admin.NodeCounters) beat {
+	before.Uptime, now.Uptime = time.Minute, time.Minute+10*time.Second
 	b.before, b.now = &before, &now
 	return b
 }
@@ -130,68 +130,68 @@ func TestLines(t *testing.T) {
 	edge := on("edge", "ready", "gateway")
 	for name, row := range map[string]struct {
 		nodes []beat
-		want  []admin.PulseLine
+		want  []admin.MapEdge
 	}{
 		"requests": {
-			[]beat{counted(edge, admin.NodePulse{Requests: 100, Errors: 3}, admin.NodePulse{Requests: 510, Errors: 8})},
-			[]admin.PulseLine{{Kind: "http", To: "edge/gateway", PerSecond: 41, Failed: 0.5}},
+			[]beat{counted(edge, admin.NodeCounters{Requests: 100, Errors: 3}, admin.NodeCounters{Requests: 510, Errors: 8})},
+			[]admin.MapEdge{{Kind: "http", To: "edge/gateway", PerSecond: 41, FailedPerSecond: 0.5}},
 		},
-		"a node without a gateway has none": {[]beat{counted(on("a", "ready", "user"), admin.NodePulse{}, admin.NodePulse{})}, nil},
+		"a node without a gateway has none": {[]beat{counted(on("a", "ready", "user"), admin.NodeCounters{}, admin.NodeCounters{})}, nil},
 		"calls go where they went of late": {
 			[]beat{
-				counted(edge, admin.NodePulse{Calls: calls(100), Reached: to(100, 0)}, admin.NodePulse{Calls: calls(500), Reached: to(200, 300)}),
+				counted(edge, admin.NodeCounters{Calls: calls(100), RemoteCalls: to(100, 0)}, admin.NodeCounters{Calls: calls(500), RemoteCalls: to(200, 300)}),
 				on("o1", "ready", "order"), on("o2", "ready", "order"),
 			},
-			[]admin.PulseLine{
+			[]admin.MapEdge{
 				{Kind: "http", To: "edge/gateway"},
-				{Kind: "call", From: "edge/gateway", To: "o1/order", Place: "remote", PerSecond: 10, Mean: 2},
-				{Kind: "call", From: "edge/gateway", To: "o2/order", Place: "remote", PerSecond: 30, Mean: 2},
+				{Kind: "call", From: "edge/gateway", To: "o1/order", Place: "remote", PerSecond: 10, MeanMS: 2},
+				{Kind: "call", From: "edge/gateway", To: "o2/order", Place: "remote", PerSecond: 30, MeanMS: 2},
 			},
 		},
 		"without any of late the line stays": {
-			[]beat{counted(edge, admin.NodePulse{Calls: calls(100), Reached: to(100)}, admin.NodePulse{Calls: calls(100), Reached: to(100)}), on("o1", "ready", "order")},
-			[]admin.PulseLine{{Kind: "http", To: "edge/gateway"}, {Kind: "call", From: "edge/gateway", To: "o1/order", Place: "remote"}},
+			[]beat{counted(edge, admin.NodeCounters{Calls: calls(100), RemoteCalls: to(100)}, admin.NodeCounters{Calls: calls(100), RemoteCalls: to(100)}), on("o1", "ready", "order")},
+			[]admin.MapEdge{{Kind: "http", To: "edge/gateway"}, {Kind: "call", From: "edge/gateway", To: "o1/order", Place: "remote"}},
 		},
 		"calls wait for a node that is lost": {
 			[]beat{
-				counted(edge, admin.NodePulse{}, admin.NodePulse{Calls: []admin.CallCount{{Caller: "gateway", Module: "order", Remote: true, Calls: 10, Failed: 5, Waiting: 12}}}),
+				counted(edge, admin.NodeCounters{}, admin.NodeCounters{Calls: []admin.CallCount{{Caller: "gateway", Module: "order", Remote: true, Calls: 10, Failed: 5, Waiting: 12}}}),
 				on("o1", "lost", "order"),
 			},
-			[]admin.PulseLine{
+			[]admin.MapEdge{
 				{Kind: "http", To: "edge/gateway"},
-				{Kind: "call", From: "edge/gateway", To: "o1/order", Place: "remote", PerSecond: 0.5, Failed: 0.5, Waiting: 12},
+				{Kind: "call", From: "edge/gateway", To: "o1/order", Place: "remote", PerSecond: 0.5, FailedPerSecond: 0.5, Waiting: 12},
 			},
 		},
 		"and for one that nobody has seen": {
-			[]beat{counted(edge, admin.NodePulse{}, admin.NodePulse{Calls: []admin.CallCount{{Caller: "gateway", Module: "order", Remote: true, Waiting: 2}}})},
-			[]admin.PulseLine{{Kind: "http", To: "edge/gateway"}, {Kind: "call", From: "edge/gateway", To: "/order", Place: "remote", Waiting: 2}},
+			[]beat{counted(edge, admin.NodeCounters{}, admin.NodeCounters{Calls: []admin.CallCount{{Caller: "gateway", Module: "order", Remote: true, Waiting: 2}}})},
+			[]admin.MapEdge{{Kind: "http", To: "edge/gateway"}, {Kind: "call", From: "edge/gateway", To: "/order", Place: "remote", Waiting: 2}},
 		},
 		"events": {
 			[]beat{
 				counted(on("o1", "ready", "order"),
-					admin.NodePulse{Events: []admin.EventCount{{Module: "order", Subscriber: "user.orders", Delivered: 20}}},
-					admin.NodePulse{Events: []admin.EventCount{{Module: "order", Subscriber: "user.orders", Delivered: 141, Open: 52, Parked: 1, Oldest: now.Add(-4 * time.Second)}}}),
+					admin.NodeCounters{Events: []admin.EventCount{{Module: "order", Subscriber: "user.orders", Delivered: 20}}},
+					admin.NodeCounters{Events: []admin.EventCount{{Module: "order", Subscriber: "user.orders", Delivered: 141, Open: 52, Parked: 1, Oldest: now.Add(-4 * time.Second)}}}),
 				on("c", "ready", "user"),
 			},
-			[]admin.PulseLine{{Kind: "event", From: "o1/order", To: "c/user", Subscriber: "user.orders", Place: "remote", PerSecond: 12.1, Open: 52, Parked: 1, Oldest: 4}},
+			[]admin.MapEdge{{Kind: "event", From: "o1/order", To: "c/user", Subscriber: "user.orders", Place: "remote", PerSecond: 12.1, Open: 52, Parked: 1, OldestSeconds: 4}},
 		},
 		"lines follow a module that has moved away": {
 			[]beat{
-				counted(on("edge", "ready", "gateway", "user"), admin.NodePulse{Calls: []admin.CallCount{{Caller: "gateway", Module: "order", Calls: 50}}}, admin.NodePulse{
-					Calls:   append(calls(100), admin.CallCount{Caller: "gateway", Module: "order", Calls: 150, Took: 200 * time.Millisecond}, admin.CallCount{Caller: "order", Module: "user", Calls: 7}),
-					Reached: to(100), Events: []admin.EventCount{{Module: "order", Subscriber: "user.orders", Delivered: 20}},
+				counted(on("edge", "ready", "gateway", "user"), admin.NodeCounters{Calls: []admin.CallCount{{Caller: "gateway", Module: "order", Calls: 50}}}, admin.NodeCounters{
+					Calls:       append(calls(100), admin.CallCount{Caller: "gateway", Module: "order", Calls: 150, Took: 200 * time.Millisecond}, admin.CallCount{Caller: "order", Module: "user", Calls: 7}),
+					RemoteCalls: to(100), Events: []admin.EventCount{{Module: "order", Subscriber: "user.orders", Delivered: 20}},
 				}),
 				on("o1", "ready", "order"),
 			},
-			[]admin.PulseLine{{Kind: "http", To: "edge/gateway"}, {Kind: "call", From: "edge/gateway", To: "o1/order", Place: "remote", PerSecond: 20, Mean: 2}},
+			[]admin.MapEdge{{Kind: "http", To: "edge/gateway"}, {Kind: "call", From: "edge/gateway", To: "o1/order", Place: "remote", PerSecond: 20, MeanMS: 2}},
 		},
 		"and one that has come back": {
-			[]beat{counted(on("edge", "ready", "gateway", "order"), admin.NodePulse{}, admin.NodePulse{Calls: calls(100), Reached: to(100)}), on("o1", "ready")},
-			[]admin.PulseLine{{Kind: "http", To: "edge/gateway"}, {Kind: "call", From: "edge/gateway", To: "edge/order", Place: "local", PerSecond: 10, Mean: 2}},
+			[]beat{counted(on("edge", "ready", "gateway", "order"), admin.NodeCounters{}, admin.NodeCounters{Calls: calls(100), RemoteCalls: to(100)}), on("o1", "ready")},
+			[]admin.MapEdge{{Kind: "http", To: "edge/gateway"}, {Kind: "call", From: "edge/gateway", To: "edge/order", Place: "local", PerSecond: 10, MeanMS: 2}},
 		},
 		"a node that was started again has no rates yet": {
-			[]beat{counted(edge, admin.NodePulse{Requests: 900}, admin.NodePulse{Requests: 10})},
-			[]admin.PulseLine{{Kind: "http", To: "edge/gateway"}},
+			[]beat{counted(edge, admin.NodeCounters{Requests: 900}, admin.NodeCounters{Requests: 10})},
+			[]admin.MapEdge{{Kind: "http", To: "edge/gateway"}},
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

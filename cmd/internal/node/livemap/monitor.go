@@ -39,8 +39,8 @@ type Monitor struct {
 	Modules []modules.Module
 	Cluster *cluster.Cluster
 	// Own returns the counts of this node, Ask those of another.
-	Own    func() admin.NodePulse
-	Ask    func(ctx context.Context, node string, r admin.PulseRequest) (admin.NodePulse, error)
+	Own    func() admin.NodeCounters
+	Ask    func(ctx context.Context, node string, r admin.CountersRequest) (admin.NodeCounters, error)
 	Advice Advice
 	Log    *slog.Logger
 
@@ -83,7 +83,7 @@ func (d *Monitor) Start(ctx context.Context) error {
 }
 
 // Nowhere lists the modules that are missing, without asking other nodes.
-func (d *Monitor) Nowhere() []admin.PulseTrouble {
+func (d *Monitor) Nowhere() []admin.ClusterProblem {
 	nodes := new(seen).take(d.Cluster.View(), d.Cluster.Homes(), nil, time.Now().UTC())
 	return nowhere(d.Modules, d.roster.had(), nodes, nil, d.Advice)
 }
@@ -149,13 +149,13 @@ func (d *Monitor) run(ctx context.Context) {
 		p := d.draw(ctx, &all)
 		p.rates = !first
 		d.show(p)
-		timer.Reset(max(time.Duration(p.Every)*time.Millisecond-time.Since(began), 0))
+		timer.Reset(max(time.Duration(p.IntervalMS)*time.Millisecond-time.Since(began), 0))
 	}
 }
 
 // show has a picture seen by those who follow, unless it is the one before.
 func (d *Monitor) show(p *picture) {
-	text, err := json.Marshal(p.Pulse)
+	text, err := json.Marshal(p.LiveMap)
 	if err != nil {
 		d.Log.Error("could not encode the pulse", "err", err)
 		return
@@ -176,21 +176,21 @@ func (d *Monitor) draw(ctx context.Context, all *seen) *picture {
 	replies := d.ask(ctx, v)
 	now := time.Now().UTC()
 	nodes := all.take(v, homes, replies, now)
-	p := &picture{Pulse: admin.Pulse{
-		Asked: d.Node.Name, Version: d.Node.Version, Cluster: v.Cluster, Every: pulseEvery.Milliseconds(), Modules: columnsOf(d.Modules),
+	p := &picture{LiveMap: admin.LiveMap{
+		ServedBy: d.Node.Name, Version: d.Node.Version, Cluster: v.Cluster, IntervalMS: pulseEvery.Milliseconds(), Modules: columnsOf(d.Modules),
 	}}
 	if len(v.Nodes) >= manyNodes {
-		p.Every = pulseMany.Milliseconds()
+		p.IntervalMS = pulseMany.Milliseconds()
 	}
 	var rows map[string]string
 	p.Rows, rows = rowsOf(nodes)
-	p.Lines = linesOf(nodes, rows, now)
+	p.Edges = linesOf(nodes, rows, now)
 	p.Brokers = brokersOf(nodes)
 	moves := movesOf(nodes)
 	p.Moves = underWay(moves)
-	p.Troubles = slices.Concat(troublesOf(d.Modules, d.roster.had(), nodes, p.Lines, d.Advice),
+	p.Problems = slices.Concat(troublesOf(d.Modules, d.roster.had(), nodes, p.Edges, d.Advice),
 		moveTroubles(moves, d.Advice), pullTroubles(nodes, d.Advice), brokerTroubles(p.Brokers, d.Advice))
-	AdviseMoving(p.Troubles, moves, d.Advice)
+	AdviseMoving(p.Problems, moves, d.Advice)
 	return p
 }
 
@@ -208,7 +208,7 @@ func (d *Monitor) ask(ctx context.Context, v *cluster.View) map[string]reply {
 			continue
 		}
 		all.Go(func() {
-			counts, err := d.Ask(ctx, at.Name, admin.PulseRequest{})
+			counts, err := d.Ask(ctx, at.Name, admin.CountersRequest{})
 			replies[i] = replyOf(counts, err)
 		})
 	}
@@ -228,7 +228,7 @@ func (d *Monitor) ServeMap(r *http.Request) (any, error) {
 			return nil, err
 		}
 		if p != nil && p.rates {
-			return p.Pulse, nil
+			return p.LiveMap, nil
 		}
 		select {
 		case <-turned:

@@ -17,7 +17,7 @@ type seen struct{ nodes map[string]*watchedNode }
 type watchedNode struct {
 	cluster.Node
 	// counts are its last answers, the newest at the end.
-	counts []*admin.NodePulse
+	counts []*admin.NodeCounters
 	// since is when it fell silent or was lost, zero where it is neither.
 	since time.Time
 	lost  bool
@@ -28,12 +28,12 @@ type watchedNode struct {
 
 // reply is what came of asking a node: what it has counted, or why that is not known. Silent says that it did not answer at all.
 type reply struct {
-	counts *admin.NodePulse
+	counts *admin.NodeCounters
 	silent bool
 	why    string
 }
 
-func replyOf(counts admin.NodePulse, err error) reply {
+func replyOf(counts admin.NodeCounters, err error) reply {
 	switch {
 	case err == nil:
 		return reply{counts: &counts}
@@ -151,13 +151,13 @@ func (w *watchedNode) beat(homes []cluster.Home) beat {
 	case w.lost:
 		b.state, b.why = admin.StateLost, ""
 	case !w.since.IsZero():
-		b.state = admin.StateSilent
+		b.state = admin.StateUnresponsive
 	}
 	for _, m := range w.Modules {
 		if m.Name == admin.NodeContract.Module || strings.HasPrefix(m.Name, "#") { // which this program does not know
 			continue
 		}
-		one := admin.PulseModule{Name: m.Name, State: m.State.String()}
+		one := admin.MapModule{Name: m.Name, State: m.State.String()}
 		if w.lost {
 			one.State = admin.StateLost
 		} else if w.State != cluster.Ready {

@@ -32,7 +32,7 @@ func TestSeen(t *testing.T) {
 		now, up = now.Add(after), up+after
 		replies := make(map[string]reply)
 		for _, n := range nodes {
-			if replies[n.Name] = (reply{counts: &admin.NodePulse{Boot: n.Boot, Up: up}}); n.Name == silent {
+			if replies[n.Name] = (reply{counts: &admin.NodeCounters{Boot: n.Boot, Uptime: up}}); n.Name == silent {
 				replies[n.Name] = reply{silent: true}
 			}
 		}
@@ -71,7 +71,7 @@ func TestCountsOfAnotherBoot(t *testing.T) {
 	var all seen
 	count := func(boot string, up time.Duration, requests uint64) beat {
 		v := &cluster.View{Nodes: []cluster.Node{{Name: "a", Boot: boot, State: cluster.Ready}}}
-		return all.take(v, nil, map[string]reply{"a": {counts: &admin.NodePulse{Boot: boot, Up: up, Requests: requests}}}, time.Time{})[0]
+		return all.take(v, nil, map[string]reply{"a": {counts: &admin.NodeCounters{Boot: boot, Uptime: up, Requests: requests}}}, time.Time{})[0]
 	}
 	for i := range 6 {
 		b := count("1", time.Duration(i)*time.Second, uint64(i))

@@ -21,34 +21,34 @@ func TestTroubles(t *testing.T) {
 	silent.since = since
 	failing := on("b", "ready", "order")
 	failing.modules[0].State = "failing"
-	orderNowhere := admin.PulseTrouble{Text: "order runs nowhere", Since: since, Command: "holon run -m order"}
+	orderNowhere := admin.ClusterProblem{Text: "order runs nowhere", Since: since, Command: "holon run -m order"}
 	for name, row := range map[string]struct {
 		nodes []beat
-		lines []admin.PulseLine
-		want  []admin.PulseTrouble
+		lines []admin.MapEdge
+		want  []admin.ClusterProblem
 	}{
 		"all is well":               {nodes: []beat{on("a", "ready", "gateway", "order", "user")}},
 		"nobody misses order":       {nodes: []beat{on("a", "ready", "gateway", "user")}},
-		"order was lost":            {nodes: []beat{on("a", "ready", "gateway", "user"), lost}, want: []admin.PulseTrouble{orderNowhere}},
+		"order was lost":            {nodes: []beat{on("a", "ready", "gateway", "user"), lost}, want: []admin.ClusterProblem{orderNowhere}},
 		"and runs elsewhere":        {nodes: []beat{on("a", "ready", "gateway", "user", "order"), lost}},
 		"and is starting elsewhere": {nodes: []beat{on("a", "ready", "gateway", "user"), on("c", "starting", "order"), lost}},
-		"the gateway needs user":    {nodes: []beat{on("a", "ready", "gateway")}, want: []admin.PulseTrouble{{Text: "user runs nowhere", Command: "holon run -m user"}}},
+		"the gateway needs user":    {nodes: []beat{on("a", "ready", "gateway")}, want: []admin.ClusterProblem{{Text: "user runs nowhere", Command: "holon run -m user"}}},
 		"calls wait for order": {
-			nodes: []beat{on("a", "ready", "gateway", "user")}, lines: []admin.PulseLine{{Kind: "call", To: "/order", Waiting: 2}},
-			want: []admin.PulseTrouble{{Text: "order runs nowhere", Command: "holon run -m order"}},
+			nodes: []beat{on("a", "ready", "gateway", "user")}, lines: []admin.MapEdge{{Kind: "call", To: "/order", Waiting: 2}},
+			want: []admin.ClusterProblem{{Text: "order runs nowhere", Command: "holon run -m order"}},
 		},
 		"a node is silent": {
 			nodes: []beat{on("a", "ready", "gateway", "user"), silent},
-			want:  []admin.PulseTrouble{{Text: "node b does not answer", Since: since, Command: "holon members"}},
+			want:  []admin.ClusterProblem{{Text: "node b does not answer", Since: since, Command: "holon members"}},
 		},
 		"a module fails": {
 			nodes: []beat{on("a", "ready", "gateway", "user"), failing},
-			want:  []admin.PulseTrouble{{Text: "order is failing on node b", Command: "holon describe --cluster"}},
+			want:  []admin.ClusterProblem{{Text: "order is failing on node b", Command: "holon describe --cluster"}},
 		},
 		"events are parked": {
 			nodes: []beat{on("a", "ready", "gateway", "user", "order")},
-			lines: []admin.PulseLine{{Kind: "event", To: "a/user", Subscriber: "user.orders", Parked: 2}},
-			want:  []admin.PulseTrouble{{Text: "2 events are parked for user.orders", Command: "holon events ls --state parked --subscriber user.orders"}},
+			lines: []admin.MapEdge{{Kind: "event", To: "a/user", Subscriber: "user.orders", Parked: 2}},
+			want:  []admin.ClusterProblem{{Text: "2 events are parked for user.orders", Command: "holon events ls --state parked --subscriber user.orders"}},
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -64,7 +64,7 @@ func TestModulesThatRunNowhere(t *testing.T) {
 	gateway, site, worker := modules.Module{Name: "gateway"}, modules.Module{Name: "site", HTTP: new(modules.HTTP)}, modules.Module{Name: "worker"}
 	advice := Advice{Start: func(module string) string { return "run " + module }}
 	all := []modules.Module{gateway, site, worker}
-	require.Equal(t, []admin.PulseTrouble{{Text: "gateway runs nowhere", Command: "run gateway"}}, nowhere(all, nil, []beat{on("a", "ready", "site")}, nil, advice))
+	require.Equal(t, []admin.ClusterProblem{{Text: "gateway runs nowhere", Command: "run gateway"}}, nowhere(all, nil, []beat{on("a", "ready", "site")}, nil, advice))
 	require.Empty(t, nowhere(all, nil, []beat{on("a", "ready", "worker")}, nil, advice), "nothing that runs has routes")
 	require.Empty(t, nowhere(all[1:], nil, []beat{on("a", "ready", "site")}, nil, advice), "the program has no gateway")
 
@@ -73,7 +73,7 @@ func TestModulesThatRunNowhere(t *testing.T) {
 	for hour, running := range []string{"worker", "gateway", "gateway"} {
 		r.note(&cluster.View{Nodes: []cluster.Node{{Modules: []cluster.ModuleState{{Name: running}}}}}, began.Add(time.Duration(hour)*time.Hour))
 	}
-	require.Equal(t, []admin.PulseTrouble{{Text: "worker runs nowhere", Since: began.Add(time.Hour), Command: "run worker"}},
+	require.Equal(t, []admin.ClusterProblem{{Text: "worker runs nowhere", Since: began.Add(time.Hour), Command: "run worker"}},
 		nowhere(all, r.had(), []beat{on("a", "ready", "gateway")}, nil, advice), "it ended while nobody looked")
 	require.Empty(t, nowhere(all, r.had(), []beat{on("a", "ready", "gateway", "worker")}, nil, advice))
 }

@@ -17,7 +17,7 @@ import (
 
 // Read analyses the samples of all gateways.
 func Read(samples []web.RouteSamples, p Plan, trees bool) admin.Meter {
-	m := admin.Meter{Placement: p.Nodes, RTT: p.RTT, Crossing: crossing, Routes: []admin.MeterRoute{}, Loops: []admin.MeterLoop{}}
+	m := admin.Meter{Placement: p.Nodes, RTT: p.RTT, RemoteCallOverhead: crossing, Routes: []admin.MeterRoute{}, Loops: []admin.MeterLoop{}}
 	calls := make(graph)
 	for _, r := range merge(samples) {
 		route := summarize(r, p)
@@ -79,12 +79,12 @@ func summarize(r web.RouteSamples, p Plan) admin.MeterRoute {
 	all := append(slices.Clip(latest), r.Largest)
 	count := func(of func(contract.Tree) int) (n admin.MeterCount) {
 		for _, s := range all {
-			n.Most = max(n.Most, of(s.Tree))
+			n.Max = max(n.Max, of(s.Tree))
 		}
 		n.Median = median(latest, func(s web.Sample) int { return of(s.Tree) })
 		return n
 	}
-	out.Calls, out.InARow = count(contract.Tree.Count), count(contract.Tree.Depth)
+	out.Calls, out.SequentialCalls = count(contract.Tree.Count), count(contract.Tree.Depth)
 	out.Took = median(latest, func(s web.Sample) time.Duration { return s.Took })
 	out.Forecast = median(latest, func(s web.Sample) time.Duration { return max(s.Took+p.added(s.Tree), 0) })
 
@@ -97,7 +97,7 @@ func summarize(r web.RouteSamples, p Plan) admin.MeterRoute {
 			return true
 		})
 	}
-	out.Unseen = slices.Sorted(maps.Keys(unseen))
+	out.UnreportedModules = slices.Sorted(maps.Keys(unseen))
 	if good(r.Largest) {
 		latest = all
 	}
@@ -151,7 +151,7 @@ func lines(out []admin.MeterCall, t contract.Tree, level int, offset time.Durati
 		row = len(out)
 		out = append(out, admin.MeterCall{
 			Level: level, MeterEdge: edgeOf(b), Times: 1 + b.Again, Start: offset + b.Start, Took: b.Took, Code: b.Code,
-			Parallel: parallel, Remote: b.Place == "remote", Crosses: p.crosses(b), Site: b.Site,
+			Parallel: parallel, Remote: b.Place == "remote", RemoteInForecast: p.crosses(b), Site: b.Site,
 		})
 		out = lines(out, b.Inside, level+1, offset+b.Start+(b.Took-b.Served)/2, p)
 	}

@@ -42,7 +42,7 @@ func needs(samples, failed []web.Sample) []admin.MeterNeed {
 	}
 	out := []admin.MeterNeed{}
 	for _, module := range slices.Sorted(maps.Keys(by)) {
-		n := admin.MeterNeed{Module: module, When: admin.NeedSometimes, By: slices.SortedFunc(maps.Keys(by[module]), byName)}
+		n := admin.MeterNeed{Module: module, When: admin.NeedSometimes, Calls: slices.SortedFunc(maps.Keys(by[module]), byName)}
 		switch neededIn[module] {
 		case 0:
 			n.When = admin.NeedOptional

@@ -13,7 +13,7 @@ import (
 )
 
 // Adopt starts a module that no other node has, on the node of s and t. One with a file needs o.Force, and starts from the copy that is here.
-func Adopt(ctx context.Context, s *Source, t *Target, o admin.MoveOrder) (admin.MovePlan, error) {
+func Adopt(ctx context.Context, s *Source, t *Target, o admin.MoveRequest) (admin.MovePlan, error) {
 	p := t.p
 	life, leave, err := t.workers.enter(p.Node.Name)
 	if err != nil {
@@ -34,7 +34,7 @@ func Adopt(ctx context.Context, s *Source, t *Target, o admin.MoveOrder) (admin.
 // adoption is one call of Adopt.
 type adoption struct {
 	p     *Params
-	order admin.MoveOrder
+	order admin.MoveRequest
 	// arrival and departure are the move of the module that has not ended here, if there is one.
 	arrival   *arrival
 	departure *departure

@@ -39,9 +39,9 @@ var (
 func newArrival(life context.Context, p *Params, r moves.Record, bytes int64, release func()) *arrival {
 	a := &arrival{p: p, record: r, release: release, life: life, done: make(chan struct{})}
 	a.undecided, a.decide = context.WithCancelCause(life)
-	m, whole := moveOf(r, admin.MoveWhole), r.State == moves.Whole
+	m, whole := moveOf(r, admin.MoveCopyComplete), r.State == moves.Whole
 	if !whole {
-		m.Step, m.Left = admin.MoveExpected, bytes
+		m.Step, m.RemainingBytes = admin.MoveExpected, bytes
 	}
 	a.progress = p.Journal.begin(m)
 	a.receiver = &receiver{p: p, record: r, progress: a.progress, whole: whole, heard: time.Now()}
@@ -64,7 +64,7 @@ func (a *arrival) receive(ctx context.Context, m admin.MoveMessage) (admin.MoveA
 		a.decide(errNotGiven)
 		a.await(ctx)
 		return admin.MoveAck{}, nil
-	case admin.MessageGiven:
+	case admin.MessageHandOver:
 		if whole, _, _ := a.receiver.state(); !whole {
 			return admin.MoveAck{}, noSuchMove(a.p.Node.Name, m.Module)
 		}
@@ -97,7 +97,7 @@ func (a *arrival) confirmation(ctx context.Context) (admin.MoveAck, error) {
 	case ended:
 		return admin.MoveAck{}, status.New(status.Unavailable, "node_not_ready", "node %s is stopping", a.p.Node.Name)
 	case m.Error != "":
-		return admin.MoveAck{}, refuse(m.Next, "%s", m.Error)
+		return admin.MoveAck{}, refuse(m.Hint, "%s", m.Error)
 	default:
 		return admin.MoveAck{Starting: true}, nil
 	}
@@ -165,7 +165,7 @@ func (a *arrival) inquire(ctx context.Context) {
 	switch {
 	case ctx.Err() != nil:
 	case answer.Pending && whole:
-		a.progress.reach(admin.MoveWhole)
+		a.progress.reach(admin.MoveCopyComplete)
 	case answer.Pending:
 	case !whole:
 		why := errNotGiven
@@ -175,11 +175,11 @@ func (a *arrival) inquire(ctx context.Context) {
 		if (err == nil || silent >= a.p.Limits.Forsaken) && a.receiver.close(why) {
 			a.decide(why)
 		}
-	case answer.Given:
+	case answer.HandedOver:
 		a.decide(errGiven)
-	case answer.Has && (answer.StoreID == r.StoreID || r.Kind != moves.Copy):
+	case answer.RunsModule && (answer.StoreID == r.StoreID || r.Kind != moves.Copy):
 		a.decide(errNotGiven)
-	case answer.Has:
+	case answer.RunsModule:
 		a.decide(errReplaced)
 	default:
 		why := "it knows neither the move nor the module"
@@ -191,33 +191,33 @@ func (a *arrival) inquire(ctx context.Context) {
 }
 
 // ask asks the source. If that cannot tell, the home of the module's file can: the source under a new name, or a later one.
-func (a *arrival) ask(ctx context.Context) (admin.MoveAnswer, error) {
+func (a *arrival) ask(ctx context.Context) (admin.MoveQueryReply, error) {
 	r := a.record
-	at := func(node string) (admin.MoveAnswer, error) {
+	at := func(node string) (admin.MoveQueryReply, error) {
 		ctx, cancel := context.WithTimeout(ctx, a.p.Limits.Call)
 		defer cancel()
 		return a.p.Peers.Ask(ctx, node, admin.MoveQuery{ID: r.ID, Module: r.Module})
 	}
 	answer, err := at(r.From)
-	if answer != (admin.MoveAnswer{}) {
+	if answer != (admin.MoveQueryReply{}) {
 		return answer, nil
 	}
 	home, serves := a.p.Modules.Elsewhere(r.Module)
 	if r.Kind == moves.NoFiles && err == nil { // the source has moved it elsewhere since
-		return admin.MoveAnswer{Has: serves}, nil
+		return admin.MoveQueryReply{RunsModule: serves}, nil
 	}
 	if serves && home != r.From && r.Kind != moves.NoFiles {
-		if answer, _ = at(home); answer != (admin.MoveAnswer{}) {
+		if answer, _ = at(home); answer != (admin.MoveQueryReply{}) {
 			return answer, nil
 		}
 	}
-	return admin.MoveAnswer{}, err
+	return admin.MoveQueryReply{}, err
 }
 
 // answered reports whether a node can say what has become of the move.
 func (a *arrival) answered(ctx context.Context) bool {
 	answer, _ := a.ask(ctx) // without one it is the zero value
-	return answer != admin.MoveAnswer{}
+	return answer != admin.MoveQueryReply{}
 }
 
 // take makes this node the module's home. It keeps trying while that cannot be recorded.
@@ -237,7 +237,7 @@ func (a *arrival) take() {
 		if err == nil {
 			break
 		}
-		if answer, _ := a.ask(a.life); answer.Has { // by --force
+		if answer, _ := a.ask(a.life); answer.RunsModule { // by --force
 			a.drop(errReplaced, p.Book.Keep)
 			return
 		}

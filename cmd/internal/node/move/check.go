@@ -75,7 +75,7 @@ func plan(ctx context.Context, p *Params, o admin.MoveOffer) (admin.MovePlan, er
 		err = checkEngine(ctx, p, o, own)
 	}
 	if err == nil {
-		out.Room, err = room(p.Node.DataDir, p.MinFree)
+		out.FreeBytes, err = room(p.Node.DataDir, p.MinFree)
 	}
 	if err != nil {
 		return out, err

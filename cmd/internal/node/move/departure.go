@@ -40,11 +40,11 @@ func newDeparture(life context.Context, p *Params, plan admin.MovePlan, r moves.
 	d := &departure{p: p, plan: plan, record: r, release: release, decided: make(chan struct{}), done: make(chan struct{})}
 	d.life, d.stopTelling = context.WithCancelCause(life)
 	d.cancellable, d.cancel = context.WithCancelCause(context.WithoutCancel(life))
-	m := moveOf(r, admin.MoveGiven)
+	m := moveOf(r, admin.MoveHandedOver)
 	if r.State == moves.Given {
 		close(d.decided)
 	} else if m.Step = admin.MoveCopying; r.Kind == moves.Copy {
-		m.Left = plan.Bytes
+		m.RemainingBytes = plan.Bytes
 	}
 	d.progress = p.Journal.begin(m)
 	return d
@@ -121,7 +121,7 @@ func (d *departure) give() error {
 		return err
 	}
 	d.progress.audit("given")
-	d.progress.reach(admin.MoveGiven)
+	d.progress.reach(admin.MoveHandedOver)
 	if r.Kind != moves.NoFiles {
 		d.p.Modules.Release(ctx, r.Module, r.To)
 	}
@@ -155,14 +155,14 @@ func (d *departure) confirm() {
 	r, began := d.record, time.Now()
 	if r.Kind == moves.Copy {
 		d.progress.update(func(m *admin.Move) {
-			m.Kept = filepath.Join(d.p.Node.DataDir, moves.MovedDir, storage.FileOf(r.Module))
+			m.KeptFile = filepath.Join(d.p.Node.DataDir, moves.MovedDir, storage.FileOf(r.Module))
 		})
 	}
 	// The first attempt outlasts a stop of the node, because calls wait.
 	ctx, steady := context.WithoutCancel(d.life), context.WithoutCancel(d.life)
 	for first := true; ctx.Err() == nil; ctx, first = d.life, false {
 		call, cancel := context.WithTimeout(ctx, d.p.Limits.Call)
-		ack, err := d.p.Peers.Send(call, r.To, admin.MoveMessage{ID: r.ID, Module: r.Module, Kind: admin.MessageGiven})
+		ack, err := d.p.Peers.Send(call, r.To, admin.MoveMessage{ID: r.ID, Module: r.Module, Kind: admin.MessageHandOver})
 		cancel()
 		d.notePause()
 		if first || err == nil {
@@ -172,7 +172,7 @@ func (d *departure) confirm() {
 		home, serves := d.p.Modules.Elsewhere(r.Module)
 		switch {
 		case err == nil && ack.Starting:
-			d.progress.reach(admin.MoveGiven)
+			d.progress.reach(admin.MoveHandedOver)
 		case err == nil:
 			d.finish(r.To, ack.StartError)
 			return

@@ -59,7 +59,7 @@ func TestACutAtAnyStepLeavesOneHome(t *testing.T) {
 		w.at(step, func() { w.setCut(true) })
 		m := w.move("a", "b")
 		if !m.Step.Ended() {
-			require.Contains(t, m.Next, "holon move order --to a --force")
+			require.Contains(t, m.Hint, "holon move order --to a --force")
 		}
 		w.setCut(false)
 		w.settled(homeAfter(step, "a:sent"))
@@ -77,10 +77,10 @@ func TestBothNodesCrash(t *testing.T) {
 		restartA = w.crash("a:given")
 		w.move("a", "b")
 		restartA()
-		require.Equal(t, admin.MoveGiven, w.later("a").Step)
+		require.Equal(t, admin.MoveHandedOver, w.later("a").Step)
 		w.node("a").stop()
 		restartB()
-		require.Contains(t, w.later("b").Next, "holon move order --to b --force")
+		require.Contains(t, w.later("b").Hint, "holon move order --to b --force")
 		w.boot("a", w.node("a").dir)
 		w.settled("b")
 	})
@@ -108,7 +108,7 @@ func TestATargetThatIsNeverToldAsks(t *testing.T) {
 	testenv.SkipIfShort(t)
 	inWorld(t, true, func(t *testing.T, w *world) {
 		w.setFate(func(m admin.MoveMessage) fate {
-			if m.Kind == admin.MessageGiven {
+			if m.Kind == admin.MessageHandOver {
 				return lost
 			}
 			return delivered
@@ -136,7 +136,7 @@ func TestLateMessagesChangeNothing(t *testing.T) {
 		w.at("a:held", func() { w.setCut(true) })
 		w.at("a:failed", func() { replay(w.sent[:len(w.sent)-1]) })
 		require.Contains(t, w.move("a", "b").Error, "did not confirm the last pages within 1.5s")
-		require.Equal(t, admin.MoveWhole, w.later("b").Step)
+		require.Equal(t, admin.MoveCopyComplete, w.later("b").Step)
 		w.setCut(false)
 		w.setFate(nil)
 		w.settled("a")
@@ -178,7 +178,7 @@ func TestCancelAndStop(t *testing.T) {
 				w.at(c.step, func() {
 					switch name[:4] {
 					case "canc":
-						go func() { _, _ = a.source.Cancel(t.Context(), admin.MoveCancel{ID: "move-1"}) }()
+						go func() { _, _ = a.source.Cancel(t.Context(), admin.MoveCancelRequest{ID: "move-1"}) }()
 					case "stop":
 						go a.source.Stop()
 					case "drai":

@@ -30,15 +30,15 @@ func (in *incoming) write(m admin.MoveMessage) error {
 		return err
 	}
 	pageSize := int64(m.PageSize)
-	total := int64(m.Pages) * pageSize
+	total := int64(m.PageCount) * pageSize
 	if err := checkRoom(filepath.Dir(in.file.Name()), total-in.size, in.minFree); err != nil {
 		return err
 	}
-	for from, to := 0, 1; from < len(m.Numbers); from, to = to, to+1 {
-		for to < len(m.Numbers) && m.Numbers[to] == m.Numbers[to-1]+1 {
+	for from, to := 0, 1; from < len(m.PageNumbers); from, to = to, to+1 {
+		for to < len(m.PageNumbers) && m.PageNumbers[to] == m.PageNumbers[to-1]+1 {
 			to++
 		}
-		run, at := m.Data[from*m.PageSize:to*m.PageSize], int64(m.Numbers[from]-1)*pageSize
+		run, at := m.Data[from*m.PageSize:to*m.PageSize], int64(m.PageNumbers[from]-1)*pageSize
 		if _, err := in.file.WriteAt(run, at); err != nil {
 			return err
 		}
@@ -57,12 +57,12 @@ func (in *incoming) write(m admin.MoveMessage) error {
 
 // checkPages refuses a message whose parts do not fit together.
 func checkPages(m admin.MoveMessage) error {
-	valid := m.PageSize >= 512 && m.PageSize <= 1<<16 && bits.OnesCount(uint(m.PageSize)) == 1 && m.Pages > 0 && len(m.Data) == len(m.Numbers)*m.PageSize
-	for _, n := range m.Numbers {
-		valid = valid && n >= 1 && n <= m.Pages
+	valid := m.PageSize >= 512 && m.PageSize <= 1<<16 && bits.OnesCount(uint(m.PageSize)) == 1 && m.PageCount > 0 && len(m.Data) == len(m.PageNumbers)*m.PageSize
+	for _, n := range m.PageNumbers {
+		valid = valid && n >= 1 && n <= m.PageCount
 	}
 	if !valid {
-		return status.New(status.Malformed, "", "%d bytes are not %d pages of a file with %d pages of %d bytes", len(m.Data), len(m.Numbers), m.Pages, m.PageSize)
+		return status.New(status.Malformed, "", "%d bytes are not %d pages of a file with %d pages of %d bytes", len(m.Data), len(m.PageNumbers), m.PageCount, m.PageSize)
 	}
 	return nil
 }

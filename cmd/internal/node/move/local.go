@@ -62,7 +62,7 @@ func (l *Local) State(module string) (placed, running bool) {
 
 func (l *Local) Settings(module string) map[string]string {
 	prefixes := []string{module + "."}
-	brokers := admin.BrokersOf(l.Config.Placement(), []string{module})
+	brokers := admin.ConfiguredBrokers(l.Config.Placement(), []string{module})
 	for _, o := range brokers.Outlets {
 		prefixes = append(prefixes, "outlets."+o.Name+".")
 	}

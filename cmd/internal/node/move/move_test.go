@@ -34,8 +34,8 @@ func TestMoveThereAndBack(t *testing.T) {
 		m := w.move("a", "b")
 		require.Equal(t, steps, w.steps)
 		require.Equal(t, "b", m.Home)
-		require.GreaterOrEqual(t, m.Copied, plan.Bytes)
-		require.FileExists(t, m.Kept)
+		require.GreaterOrEqual(t, m.CopiedBytes, plan.Bytes)
+		require.FileExists(t, m.KeptFile)
 		for _, l := range w.sent {
 			require.LessOrEqual(t, len(l.Data), batchSize)
 		}
@@ -44,7 +44,7 @@ func TestMoveThereAndBack(t *testing.T) {
 
 		w.move("b", "a")
 		w.settled("a")
-		require.NoFileExists(t, m.Kept)
+		require.NoFileExists(t, m.KeptFile)
 	})
 }
 
@@ -62,7 +62,7 @@ func TestOneDataDirCopiesNothing(t *testing.T) {
 
 		m := w.move("a", "c")
 		require.Equal(t, admin.MoveLock, m.Kind)
-		require.Zero(t, m.Copied)
+		require.Zero(t, m.CopiedBytes)
 		w.settled("c")
 	})
 }
@@ -105,7 +105,7 @@ func TestOnlyTheSourceMaySend(t *testing.T) {
 	inWorld(t, true, func(t *testing.T, w *world) {
 		plan, err := w.expect("a", "b", false)
 		require.NoError(t, err)
-		good := admin.MoveMessage{ID: plan.ID, Module: module, Kind: admin.MessagePages, Seq: 1, PageSize: 512, Pages: 1, Numbers: []uint32{1}, Data: make([]byte, 512)}
+		good := admin.MoveMessage{ID: plan.ID, Module: module, Kind: admin.MessagePages, Seq: 1, PageSize: 512, PageCount: 1, PageNumbers: []uint32{1}, Data: make([]byte, 512)}
 		send := func(peer *trust.Peer, change func(*admin.MoveMessage)) status.Code {
 			m := good
 			change(&m)
@@ -117,8 +117,8 @@ func TestOnlyTheSourceMaySend(t *testing.T) {
 		require.Equal(t, status.PermissionDenied, send(peerOf("c"), func(m *admin.MoveMessage) { m.Kind = admin.MessageCancel }))
 		require.Equal(t, status.PermissionDenied, send(&trust.Peer{Subject: trust.Subject{Node: "a"}}, same))
 		require.Equal(t, status.NotFound, send(peerOf("a"), func(m *admin.MoveMessage) { m.ID = "other" }))
-		require.Equal(t, status.NotFound, send(peerOf("a"), func(m *admin.MoveMessage) { m.Kind = admin.MessageGiven }))
-		require.Equal(t, status.Malformed, send(peerOf("a"), func(m *admin.MoveMessage) { m.Numbers = []uint32{2} }))
+		require.Equal(t, status.NotFound, send(peerOf("a"), func(m *admin.MoveMessage) { m.Kind = admin.MessageHandOver }))
+		require.Equal(t, status.Malformed, send(peerOf("a"), func(m *admin.MoveMessage) { m.PageNumbers = []uint32{2} }))
 		w.settled("a")
 	})
 }
@@ -130,7 +130,7 @@ func TestAFullDiskChangesNothing(t *testing.T) {
 		w.at("b:expect", func() { b.p.MinFree = math.MaxInt64 })
 		m := w.move("a", "b")
 		require.Contains(t, m.Error, "on node b, the disk is too full")
-		require.Contains(t, m.Next, "free some space")
+		require.Contains(t, m.Hint, "free some space")
 		b.p.MinFree = 0
 		w.settled("a")
 
@@ -150,7 +150,7 @@ func TestAFullDiskChangesNothing(t *testing.T) {
 		w.at("b:taking", func() { unblock = block(b) })
 		require.Contains(t, w.move("a", "b").Error, "node b cannot take order")
 		w.setCut(true)
-		_, err := adopt(b, admin.MoveOrder{Force: true})
+		_, err := adopt(b, admin.MoveRequest{Force: true})
 		require.ErrorContains(t, err, "has not ended")
 		w.setCut(false)
 		unblock()
@@ -199,7 +199,7 @@ func TestAModuleThatDoesNotStartMovesBack(t *testing.T) {
 		require.Equal(t, admin.MoveFailed, m.Step)
 		require.Equal(t, "b", m.Home)
 		require.Contains(t, m.Error, "no luck")
-		require.Contains(t, m.Next, "holon move order --to a")
+		require.Contains(t, m.Hint, "holon move order --to a")
 		require.Equal(t, admin.MoveDone, w.move("b", "a").Step)
 		w.settled("a")
 	})
@@ -213,10 +213,10 @@ func TestWithoutFilesAFailedStartChangesNothing(t *testing.T) {
 		w.settled("a")
 
 		w.node("a").stop()
-		_, err := adopt(b, admin.MoveOrder{})
+		_, err := adopt(b, admin.MoveRequest{})
 		require.ErrorContains(t, err, "no luck")
 		b.startFails = nil
-		plan, err := adopt(b, admin.MoveOrder{})
+		plan, err := adopt(b, admin.MoveRequest{})
 		require.NoError(t, err)
 		require.Equal(t, admin.MoveStart, plan.Kind)
 		b.stop()
@@ -225,7 +225,7 @@ func TestWithoutFilesAFailedStartChangesNothing(t *testing.T) {
 	})
 }
 
-func adopt(n *node, o admin.MoveOrder) (admin.MovePlan, error) {
+func adopt(n *node, o admin.MoveRequest) (admin.MovePlan, error) {
 	o.Module, o.To = module, n.name
 	return Adopt(n.w.t.Context(), n.source, n.target, o)
 }
@@ -237,18 +237,18 @@ func TestForceWhenTheOtherNodeIsGone(t *testing.T) {
 		t.Run(step, func(t *testing.T) {
 			inWorld(t, true, func(t *testing.T, w *world) {
 				n := w.node(left)
-				_, err := adopt(w.node("b"), admin.MoveOrder{Force: true})
+				_, err := adopt(w.node("b"), admin.MoveRequest{Force: true})
 				require.ErrorContains(t, err, "node a has module order")
 				w.crash(step)
 				w.move("a", "b")
 
-				_, err = adopt(n, admin.MoveOrder{})
+				_, err = adopt(n, admin.MoveRequest{})
 				require.Contains(t, hintOf(err), "--force")
-				plan, err := adopt(n, admin.MoveOrder{Force: true, DryRun: true})
+				plan, err := adopt(n, admin.MoveRequest{Force: true, DryRun: true})
 				require.NoError(t, err)
 				require.Contains(t, plan.Warnings[0], "as a new store")
 				require.Len(t, n.p.Journal.Unfinished(), 1)
-				_, err = adopt(n, admin.MoveOrder{Force: true})
+				_, err = adopt(n, admin.MoveRequest{Force: true})
 				require.NoError(t, err)
 				w.settled(left)
 			})
@@ -264,7 +264,7 @@ func TestANodeThatReturnsAfterAForceGivesWay(t *testing.T) {
 			inWorld(t, true, func(t *testing.T, w *world) {
 				restart := w.crash(step)
 				w.move("a", "b")
-				_, err := adopt(w.node(left), admin.MoveOrder{Force: true})
+				_, err := adopt(w.node(left), admin.MoveRequest{Force: true})
 				require.NoError(t, err)
 				restart()
 				w.settled(left)

@@ -124,7 +124,7 @@ func (w *workers) stop(node string) {
 
 // moveOf is a record as the journal shows it.
 func moveOf(r moves.Record, step admin.MoveStep) admin.Move {
-	return admin.Move{ID: r.ID, Module: r.Module, From: r.From, To: r.To, Kind: admin.MoveKind(r.Kind), Step: step, Began: r.At}
+	return admin.Move{ID: r.ID, Module: r.Module, From: r.From, To: r.To, Kind: admin.MoveKind(r.Kind), Step: step, StartedAt: r.At}
 }
 
 // forceHint is the way on when the other node of a move does not come back.

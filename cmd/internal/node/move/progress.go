@@ -38,7 +38,9 @@ func (j *Journal) All() []admin.Move {
 	for p := range maps.Values(j.latest) {
 		all = append(all, p.move)
 	}
-	slices.SortFunc(all, func(a, b admin.Move) int { return cmp.Or(b.Began.Compare(a.Began), cmp.Compare(a.Module, b.Module)) })
+	slices.SortFunc(all, func(a, b admin.Move) int {
+		return cmp.Or(b.StartedAt.Compare(a.StartedAt), cmp.Compare(a.Module, b.Module))
+	})
 	return all
 }
 
@@ -71,8 +73,8 @@ func (j *Journal) Collect(ch chan<- prometheus.Metric) {
 func (j *Journal) begin(m admin.Move) *progress {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	if m.Began.IsZero() {
-		m.Began = time.Now().UTC()
+	if m.StartedAt.IsZero() {
+		m.StartedAt = time.Now().UTC()
 	}
 	p := &progress{journal: j, move: m, logger: j.log.With("module", m.Module, "id", m.ID, "from", m.From, "to", m.To)}
 	j.latest[m.Module] = p
@@ -108,13 +110,13 @@ func (p *progress) audit(step string) { p.log(step, telemetry.AuditKey, "move") 
 
 // reach sets the step, and ends a wait.
 func (p *progress) reach(step admin.MoveStep) {
-	p.update(func(m *admin.Move) { m.Step, m.Error, m.Next = step, "", "" })
+	p.update(func(m *admin.Move) { m.Step, m.Error, m.Hint = step, "", "" })
 }
 
 // wait says why the move cannot go on, and what to do. It logs when that advice is new.
 func (p *progress) wait(why, next string) {
 	var known bool
-	p.update(func(m *admin.Move) { known, m.Error, m.Next = m.Next == next, why, next })
+	p.update(func(m *admin.Move) { known, m.Error, m.Hint = m.Hint == next, why, next })
 	if !known {
 		p.logger.Warn("move", "step", "waiting", "why", why, "hint", next)
 	}
@@ -134,7 +136,7 @@ type outcome struct {
 // end logs the outcome, calls release and only then shows the end: whoever sees it may begin the next move.
 func (p *progress) end(o outcome, release func()) {
 	m, why := p.get(), ""
-	took := time.Since(m.Began)
+	took := time.Since(m.StartedAt)
 	attrs := []any{"step", o.line, telemetry.AuditKey, "move", "home", o.home, "took", took.Round(time.Millisecond).String()}
 	if m.PauseMS > 0 {
 		attrs = append(attrs, "pause_ms", m.PauseMS)
@@ -148,7 +150,7 @@ func (p *progress) end(o outcome, release func()) {
 	p.journal.ended.WithLabelValues(m.Module, string(o.step)).Inc()
 	release()
 	p.update(func(m *admin.Move) {
-		m.Step, m.Home, m.Error, m.Next, m.TookMS = o.step, o.home, why, o.next, milliseconds(took)
+		m.Step, m.Home, m.Error, m.Hint, m.TookMS = o.step, o.home, why, o.next, milliseconds(took)
 	})
 }
 

@@ -68,7 +68,7 @@ func (r *receiver) write(life context.Context, m admin.MoveMessage) error {
 		return errors.Join(err, r.p.Book.Drop(r.record.ID)) // the source hears no "whole", and so gives nothing
 	}
 	r.whole = true
-	r.progress.reach(admin.MoveWhole)
+	r.progress.reach(admin.MoveCopyComplete)
 	r.progress.log("whole")
 	r.closeFile()
 	return nil
@@ -86,7 +86,9 @@ func (r *receiver) writePages(m admin.MoveMessage) error {
 	if err := r.in.write(m); err != nil {
 		return err
 	}
-	r.progress.update(func(move *admin.Move) { move.Copied, move.Left = move.Copied+int64(len(m.Data)), m.Left })
+	r.progress.update(func(move *admin.Move) {
+		move.CopiedBytes, move.RemainingBytes = move.CopiedBytes+int64(len(m.Data)), m.RemainingBytes
+	})
 	if first {
 		r.progress.log("receiving")
 	}

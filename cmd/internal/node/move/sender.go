@@ -30,7 +30,7 @@ func newSender(p *Params, progress *progress) *sender {
 }
 
 func (s *sender) add(number uint32, page []byte) error {
-	s.next.Numbers, s.next.Data = append(s.next.Numbers, number), append(s.next.Data, page...)
+	s.next.PageNumbers, s.next.Data = append(s.next.PageNumbers, number), append(s.next.Data, page...)
 	return nil
 }
 
@@ -38,10 +38,10 @@ func (s *sender) add(number uint32, page []byte) error {
 func (s *sender) readChanges(ctx context.Context, f *storage.Follower) (last bool, err error) {
 	err = storage.ReadChanges(ctx, []*storage.Follower{f}, batchSize, func(all []storage.Changes) error {
 		c := all[0]
-		s.next.PageSize, s.next.Pages, last = c.PageSize, c.Pages, c.Closed != ""
+		s.next.PageSize, s.next.PageCount, last = c.PageSize, c.Pages, c.Closed != ""
 		return c.Each(s.add)
 	})
-	s.next.Left, _ = f.Pending()
+	s.next.RemainingBytes, _ = f.Pending()
 	return last, err
 }
 
@@ -83,14 +83,14 @@ func (s *sender) send(ctx context.Context, kind admin.MoveMessageKind) error {
 func (s *sender) sent() {
 	n, first := int64(len(s.next.Data)), false
 	s.progress.update(func(m *admin.Move) {
-		first = m.Copied == 0 && n > 0
-		m.Copied, m.Left = m.Copied+n, s.next.Left
+		first = m.CopiedBytes == 0 && n > 0
+		m.CopiedBytes, m.RemainingBytes = m.CopiedBytes+n, s.next.RemainingBytes
 	})
 	if first {
 		s.progress.log("copying")
 	}
 	s.next.Seq++
-	s.next.Numbers, s.next.Data = s.next.Numbers[:0], s.next.Data[:0]
+	s.next.PageNumbers, s.next.Data = s.next.PageNumbers[:0], s.next.Data[:0]
 }
 
 // sendClosed copies the file of a module that is stopped. It holds the module's lock meanwhile.
@@ -98,10 +98,10 @@ func (s *sender) sendClosed(ctx context.Context, dataDir string) error {
 	return storage.CutStopped(ctx, dataDir, []string{s.next.Module}, func(_ []*storage.DB, cut *storage.Cut) error {
 		return cut.Snapshots[0].Read(ctx, func(ctx context.Context, db storage.DBTX) error {
 			m := &s.next
-			if err := db.QueryRowContext(ctx, "SELECT page_size, page_count FROM pragma_page_size, pragma_page_count").Scan(&m.PageSize, &m.Pages); err != nil {
+			if err := db.QueryRowContext(ctx, "SELECT page_size, page_count FROM pragma_page_size, pragma_page_count").Scan(&m.PageSize, &m.PageCount); err != nil {
 				return err
 			}
-			for n := uint32(1); n <= m.Pages; n++ {
+			for n := uint32(1); n <= m.PageCount; n++ {
 				var page []byte
 				if err := db.QueryRowContext(ctx, "SELECT data FROM sqlite_dbpage WHERE pgno = ?", n).Scan(&page); err != nil {
 					return err
@@ -109,7 +109,7 @@ func (s *sender) sendClosed(ctx context.Context, dataDir string) error {
 				if err := s.add(n, page); err != nil {
 					return err
 				}
-				if m.Left = int64(m.Pages-n) * int64(m.PageSize); len(m.Data) >= batchSize || m.Left == 0 {
+				if m.RemainingBytes = int64(m.PageCount-n) * int64(m.PageSize); len(m.Data) >= batchSize || m.RemainingBytes == 0 {
 					if err := s.send(ctx, admin.MessagePages); err != nil {
 						return err
 					}

@@ -46,7 +46,7 @@ func (s *Source) Start(ctx context.Context) error {
 func (s *Source) Stop() { s.workers.stop(s.p.Node.Name) }
 
 // Offer checks this side of a move, and returns what the target needs to check its own.
-func (s *Source) Offer(ctx context.Context, o admin.MoveOrder) (admin.MoveOffer, error) {
+func (s *Source) Offer(ctx context.Context, o admin.MoveRequest) (admin.MoveOffer, error) {
 	if d := s.departure(o.Module); d != nil && !d.progress.get().Step.Ended() {
 		if d.plan.To != o.To {
 			return admin.MoveOffer{}, refuse("watch or cancel that first: holon move "+o.Module+" --to "+d.plan.To, "module %s is moving to node %s", o.Module, d.plan.To)
@@ -136,7 +136,7 @@ func (s *Source) departure(module string) *departure {
 }
 
 // Cancel gives a move up unless it is past the hand-over, and returns it when one of the two is certain.
-func (s *Source) Cancel(ctx context.Context, c admin.MoveCancel) (admin.Move, error) {
+func (s *Source) Cancel(ctx context.Context, c admin.MoveCancelRequest) (admin.Move, error) {
 	for _, m := range s.p.Journal.All() {
 		d := s.departure(m.Module)
 		if d == nil || d.plan.ID != c.ID {
@@ -154,26 +154,26 @@ func (s *Source) Cancel(ctx context.Context, c admin.MoveCancel) (admin.Move, er
 }
 
 // Answer says what has become of a move. It changes nothing, so any node may ask.
-func (s *Source) Answer(_ context.Context, q admin.MoveQuery) (admin.MoveAnswer, error) {
+func (s *Source) Answer(_ context.Context, q admin.MoveQuery) (admin.MoveQueryReply, error) {
 	_, leave, err := s.workers.enter(s.p.Node.Name) // before that, the cluster has not agreed to the node's stores
 	if err != nil {
-		return admin.MoveAnswer{}, err
+		return admin.MoveQueryReply{}, err
 	}
 	defer leave()
 	// In this order: a move stops being pending only after its record is on disk.
 	if d := s.departure(q.Module); d != nil && d.plan.ID == q.ID && d.pending() {
-		return admin.MoveAnswer{Pending: true}, nil
+		return admin.MoveQueryReply{Pending: true}, nil
 	}
 	records, err := s.p.Book.Records()
 	if err != nil {
-		return admin.MoveAnswer{}, explain(s.p.Node.Name, err)
+		return admin.MoveQueryReply{}, explain(s.p.Node.Name, err)
 	}
 	if r, ok := records.Find(q.ID); ok && r.State == moves.Given {
-		return admin.MoveAnswer{Given: true}, nil
+		return admin.MoveQueryReply{HandedOver: true}, nil
 	}
 	if placed, _ := s.p.Modules.State(q.Module); !placed {
-		return admin.MoveAnswer{}, nil
+		return admin.MoveQueryReply{}, nil
 	}
 	storeID, err := storeIDOf(s.p, q.Module)
-	return admin.MoveAnswer{Has: true, StoreID: storeID}, explain(s.p.Node.Name, err)
+	return admin.MoveQueryReply{RunsModule: true, StoreID: storeID}, explain(s.p.Node.Name, err)
 }

@@ -138,7 +138,7 @@ func (t *Target) Receive(ctx context.Context, peer *trust.Peer, m admin.MoveMess
 		return t.recall(m)
 	}
 	// A source that has given the module and restarted may have a certificate without it.
-	decides := m.Kind == admin.MessageGiven || m.Kind == admin.MessageCancel
+	decides := m.Kind == admin.MessageHandOver || m.Kind == admin.MessageCancel
 	if !peer.Is(a.record.From) || !decides && !peer.Runs(m.Module) {
 		a.progress.logger.Warn("a message of a move was refused: it is not from the source", telemetry.AuditKey, "refusal", "node", peer.Node)
 		return admin.MoveAck{}, status.New(status.PermissionDenied, "caller_unproved", "only node %s may send this move, with a certificate that names %s", a.record.From, m.Module)
@@ -183,7 +183,7 @@ func (t *Target) recall(m admin.MoveMessage) (ack admin.MoveAck, err error) {
 	if err != nil {
 		return ack, explain(t.p.Node.Name, err)
 	}
-	if m.Kind != admin.MessageGiven || !records.Took(m.ID) {
+	if m.Kind != admin.MessageHandOver || !records.Took(m.ID) {
 		return ack, noSuchMove(t.p.Node.Name, m.Module)
 	}
 	if placed, running := t.p.Modules.State(m.Module); placed && !running {

@@ -168,7 +168,7 @@ func peerOf(name string) *trust.Peer {
 func (w *world) peers(from *node) admin.MovePeers {
 	return admin.MovePeers{
 		Send: func(ctx context.Context, to string, m admin.MoveMessage) (admin.MoveAck, error) {
-			m.Numbers, m.Data = slices.Clone(m.Numbers), slices.Clone(m.Data)
+			m.PageNumbers, m.Data = slices.Clone(m.PageNumbers), slices.Clone(m.Data)
 			w.mu.Lock()
 			w.sent = append(w.sent, letter{from.name, to, m})
 			decide, f := w.fate, delivered
@@ -187,13 +187,13 @@ func (w *world) peers(from *node) admin.MovePeers {
 			}
 			return ack, reduced(err)
 		},
-		Ask: func(ctx context.Context, to string, q admin.MoveQuery) (admin.MoveAnswer, error) {
+		Ask: func(ctx context.Context, to string, q admin.MoveQuery) (admin.MoveQueryReply, error) {
 			n := w.reach(from, to)
 			if n == nil {
-				return admin.MoveAnswer{}, noReply(ctx)
+				return admin.MoveQueryReply{}, noReply(ctx)
 			}
 			if time.Since(n.booted) < gossipTakes {
-				return admin.MoveAnswer{}, status.New(status.NotFound, "no_such_node", "unknown node")
+				return admin.MoveQueryReply{}, status.New(status.NotFound, "no_such_node", "unknown node")
 			}
 			answer, err := n.source.Answer(ctx, q)
 			return answer, reduced(err)
@@ -210,7 +210,7 @@ func reduced(err error) error {
 
 // expect does what the node of a command does, up to the target's plan.
 func (w *world) expect(from, to string, dryRun bool) (admin.MovePlan, error) {
-	offer, err := w.node(from).source.Offer(w.t.Context(), admin.MoveOrder{Module: module, To: to})
+	offer, err := w.node(from).source.Offer(w.t.Context(), admin.MoveRequest{Module: module, To: to})
 	if err != nil {
 		return admin.MovePlan{}, err
 	}

@@ -22,7 +22,7 @@ import (
 func NewLogger(e program.Environment, l configs.Log) (*slog.Logger, *LogLevel, error) {
 	var log *slog.Logger
 	w := e.Err
-	level := &LogLevel{ended: func(own slog.Level) { log.Warn("log level is back to its old value", "level", admin.LevelName(own)) }}
+	level := &LogLevel{ended: func(own slog.Level) { log.Warn("log level is back to its old value", "level", admin.LogLevelName(own)) }}
 	if err := level.UnmarshalText([]byte(l.Level)); err != nil {
 		return nil, nil, err
 	}

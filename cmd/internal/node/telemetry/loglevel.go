@@ -65,13 +65,13 @@ func (l *LogLevel) Settle() {
 }
 
 // State returns the level, and when a temporary one ends.
-func (l *LogLevel) State() admin.LevelState {
+func (l *LogLevel) State() admin.LogLevelStatus {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	s := admin.LevelState{Level: admin.LevelName(l.Level())}
+	s := admin.LogLevelStatus{Level: admin.LogLevelName(l.Level())}
 	if l.back != nil {
 		until := l.until
-		s.Until, s.Then = &until, admin.LevelName(l.own)
+		s.Until, s.RevertsTo = &until, admin.LogLevelName(l.own)
 	}
 	return s
 }

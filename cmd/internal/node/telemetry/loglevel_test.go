@@ -21,7 +21,7 @@ func TestLoanOfALevel(t *testing.T) {
 		}
 		l.Change(slog.LevelDebug, time.Minute)
 		require.Equal(t, "debug", after(59*time.Second))
-		require.Equal(t, "warn", l.State().Then)
+		require.Equal(t, "warn", l.State().RevertsTo)
 		require.Equal(t, "warn", after(time.Second))
 
 		l.Change(slog.LevelDebug, time.Minute)
