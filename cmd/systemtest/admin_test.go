@@ -72,7 +72,7 @@ func TestHealthPort(t *testing.T) {
 	t.Parallel()
 	node := start(t, t.TempDir(), "--health-addr", "127.0.0.1:0")
 	var s admin.NodeStatus
-	require.NoError(t, admin.Client{Name: "n1", Admin: node.Admin}.Get(t.Context(), "/status", &s))
+	require.NoError(t, admin.Client{Name: "n1", AdminAddr: node.Admin}.Get(t.Context(), "/status", &s))
 	probe := &person{t: t, url: "http://" + s.Addresses["health"]}
 	for _, path := range []string{"/livez", "/readyz", "/metrics"} {
 		probe.ask(200, "GET", path, "")

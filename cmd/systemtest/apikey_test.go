@@ -125,7 +125,7 @@ func TestAPIKeysOfAUserElsewhere(t *testing.T) {
 	dir := t.TempDir()
 	door := start(t, dir, "--name", "door", "-m", "gateway")
 	var now admin.NodeStatus
-	require.NoError(t, admin.Client{Name: "door", Admin: door.Admin}.Get(t.Context(), "/status", &now))
+	require.NoError(t, admin.Client{Name: "door", AdminAddr: door.Admin}.Get(t.Context(), "/status", &now))
 	accounts := start(t, t.TempDir(), "--name", "accounts", "-m", "user", "--join", now.Addresses["gossip"])
 	ada := &person{t: t, url: door.URL}
 	require.Eventually(t, func() bool {

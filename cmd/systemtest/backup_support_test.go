@@ -43,7 +43,7 @@ func (p *process) backedUp() {
 	require.Eventually(p.t, func() bool {
 		var s admin.NodeStatus
 		waited := time.Since(began)
-		err := admin.Client{Admin: p.Admin}.Get(p.t.Context(), "/status", &s)
+		err := admin.Client{AdminAddr: p.Admin}.Get(p.t.Context(), "/status", &s)
 		b := s.ContinuousBackup
 		return err == nil && b != nil && b.Generation != "" && b.Lag() <= waited && len(b.UnsavedModules) == 0
 	}, time.Minute, 10*time.Millisecond, "the backup does not catch up: %s", p)

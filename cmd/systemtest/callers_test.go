@@ -115,9 +115,9 @@ func askInside(t *testing.T, c contract.Caller) (refused map[string]bool) {
 	others := admin.NewPeers(link)
 	for _, ask := range []func(context.Context){
 		func(ctx context.Context) { _, _ = others.Status(ctx, "", admin.StatusRequest{}) },
-		func(ctx context.Context) { _, _ = others.Pulse(ctx, "", admin.CountersRequest{}) },
-		func(ctx context.Context) { _, _ = others.Desk(ctx, "", admin.ForwardedRequest{}) },
-		func(ctx context.Context) { _, _ = others.Command(ctx, "", admin.ForwardedRequest{}) },
+		func(ctx context.Context) { _, _ = others.Counters(ctx, "", admin.CountersRequest{}) },
+		func(ctx context.Context) { _, _ = others.ForwardRead(ctx, "", admin.ForwardedRequest{}) },
+		func(ctx context.Context) { _, _ = others.ForwardCommand(ctx, "", admin.ForwardedRequest{}) },
 		func(ctx context.Context) { _, _ = others.Drain(ctx, "", admin.DrainRequest{}) },
 		func(ctx context.Context) { _, _ = others.Undrain(ctx, "", admin.UndrainRequest{}) },
 	} {

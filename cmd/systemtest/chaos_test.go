@@ -126,6 +126,6 @@ func TestChaosInterruptedDuringAFreeze(t *testing.T) {
 	require.Equal(t, exit.Interrupted, d.Wait(), "%s", d)
 	require.Empty(t, stdout.String())
 	d.noNodes() // the command's child is an orphan, which the system reaps in its own time
-	d.pids[nodes[0].Pid], d.pids[nodes[1].Pid] = true, true
+	d.pids[nodes[0].PID], d.pids[nodes[1].PID] = true, true
 	d.nothingLeft()
 }

@@ -83,7 +83,7 @@ func (d *demonstration) nodes() map[string]int {
 		recorded, err := admin.RecordedNodes(tested, filepath.Join(d.dir(), own))
 		require.NoError(d.t, err)
 		for _, n := range recorded {
-			out[n.Name], d.pids[n.Pid] = n.Pid, true
+			out[n.Name], d.pids[n.PID] = n.PID, true
 		}
 	}
 	return out

@@ -25,7 +25,7 @@ func TestDesksOfOtherNodes(t *testing.T) {
 	s.order.AwaitDelivered()
 	at := func(p *process) *person { return &person{t: t, url: "http://" + p.Admin} }
 	var page admin.EventPage
-	require.NoError(t, admin.Client{Admin: s.order.Admin}.Get(t.Context(), "/events?limit=1", &page))
+	require.NoError(t, admin.Client{AdminAddr: s.order.Admin}.Get(t.Context(), "/events?limit=1", &page))
 	event := page.Items[0].ID
 
 	for _, path := range []string{"/events", "/events/backlog", "/events?topic=order.created&limit=1", "/events/" + event, "/log-level", "/events/due"} {

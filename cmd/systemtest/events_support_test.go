@@ -145,7 +145,7 @@ func (o *office) backlog(right func(admin.BacklogStatus) bool) {
 	o.t.Helper()
 	require.Eventually(o.t, func() bool {
 		var l admin.BacklogList
-		require.NoError(o.t, admin.Client{Name: "n1", Admin: o.admin}.Get(o.t.Context(), "/events/backlog", &l))
+		require.NoError(o.t, admin.Client{Name: "n1", AdminAddr: o.admin}.Get(o.t.Context(), "/events/backlog", &l))
 		return !slices.ContainsFunc(l.Items, func(b admin.BacklogStatus) bool { return !right(b) })
 	}, 10*time.Second, 5*time.Millisecond)
 }

@@ -311,7 +311,7 @@ func TestWaitingEvents(t *testing.T) {
 	id := ada.register("ada@example.com")
 	ada.ask(200, "PATCH", "/users/"+id, `{"name":"Ada"}`)
 	var s admin.NodeStatus
-	require.NoError(t, admin.Client{Name: "n1", Admin: alone.Admin}.Get(t.Context(), "/status", &s))
+	require.NoError(t, admin.Client{Name: "n1", AdminAddr: alone.Admin}.Get(t.Context(), "/status", &s))
 	require.Len(t, s.Events, 1)
 	require.WithinDuration(t, time.Now(), s.Events[0].Oldest, time.Minute)
 	s.Events[0].Oldest = time.Time{}
@@ -333,7 +333,7 @@ func TestWaitingEvents(t *testing.T) {
 	whole := start(t, dir)
 	require.Eventually(t, func() bool {
 		var s admin.NodeStatus
-		require.NoError(t, admin.Client{Name: "n1", Admin: whole.Admin}.Get(t.Context(), "/status", &s))
+		require.NoError(t, admin.Client{Name: "n1", AdminAddr: whole.Admin}.Get(t.Context(), "/status", &s))
 		for _, b := range s.Events {
 			if b.Open > 0 {
 				return false

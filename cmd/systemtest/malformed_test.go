@@ -31,7 +31,7 @@ func TestMalformedRequests(t *testing.T) {
 	node := start(t, t.TempDir())
 	ada := &person{t: t, url: node.URL}
 	ada.register("ada@example.com")
-	n := admin.Client{Name: node.Name, Admin: node.Admin}
+	n := admin.Client{Name: node.Name, AdminAddr: node.Admin}
 	addr := &person{t: t, url: "http://" + node.Admin}
 	routes := []string{"GET /users", "GET /users/1", "POST /users", "PATCH /users/1", "POST /sessions", "POST /orders", "GET /orders", "POST /orders/1/cancel",
 		"GET /registry/services", "GET /openapi.json", "GET /docs", "GET /nowhere"}

@@ -79,7 +79,7 @@ func splitWithDelay(t *testing.T, path string, rtt time.Duration) (url, node str
 	found := chaos.AwaitMatch(`split at (http\S+) in (.+)\n`)
 	nodes, err := admin.RecordedNodes(tested, found[2])
 	require.NoError(t, err)
-	return found[1], nodes[0].Admin
+	return found[1], nodes[0].AdminAddr
 }
 
 func useShapes(p *person) func() {

@@ -43,7 +43,7 @@ func TestMeter(t *testing.T) {
 	second := startBinary(t, path, dir, "-m", "gateway", "--name", "n3", "--join", status.Addresses["gossip"])
 	require.Eventually(t, func() bool {
 		var m admin.Meter
-		return admin.Client{Admin: asked.Admin}.Get(t.Context(), "/meter", &m) == nil && len(m.Gateways) == 2
+		return admin.Client{AdminAddr: asked.Admin}.Get(t.Context(), "/meter", &m) == nil && len(m.Gateways) == 2
 	}, time.Minute, 10*time.Millisecond, "gossip tells n2 that n3 is ready")
 	verb := func(code int, args ...string) string {
 		t.Helper()

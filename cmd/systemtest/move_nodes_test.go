@@ -151,7 +151,7 @@ func (s *sites) move(module string, to *site) {
 
 // status is empty for a node that is down.
 func (n *site) status() (now admin.NodeStatus) {
-	_ = admin.Client{Admin: n.Admin}.Get(n.t.Context(), "/status", &now) // an error leaves it empty
+	_ = admin.Client{AdminAddr: n.Admin}.Get(n.t.Context(), "/status", &now) // an error leaves it empty
 	return now
 }
 
@@ -190,7 +190,7 @@ func (s *sites) disagreement(module string, running []string) error {
 			return fmt.Errorf("%s is at step %s: %s", n.Name, moves[0].Step, moves[0].Error)
 		}
 		var seen admin.MemberList
-		if err := (admin.Client{Admin: n.Admin}).Get(s.t.Context(), "/members", &seen); err != nil {
+		if err := (admin.Client{AdminAddr: n.Admin}).Get(s.t.Context(), "/members", &seen); err != nil {
 			return err
 		}
 		if len(seen.Nodes) != len(s.all) {

@@ -41,7 +41,7 @@ func pidOf(t *testing.T, n *nodefleet.Node) int {
 	t.Helper()
 	target, ready := n.Target()
 	require.True(t, ready, "node %s", n.Name)
-	return target.Pid
+	return target.PID
 }
 
 // TestFleetFaults gives the nodes a file and variables with which they would not start, and then does everything to them that a fleet can.

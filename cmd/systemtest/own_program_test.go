@@ -235,7 +235,7 @@ func TestOwnCommands(t *testing.T) {
 	require.NotContains(t, audit, "hunter2")
 
 	// The node checks by itself what the command's client has checked.
-	node := admin.Client{Admin: edge.Admin, Token: read(edge.Dir, admin.NodesDir, "n1", admin.TokenFile)}
+	node := admin.Client{AdminAddr: edge.Admin, Token: read(edge.Dir, admin.NodesDir, "n1", admin.TokenFile)}
 	for method, reason := range map[string]string{"voice.whisper": "caller_not_allowed", "node.status": "no_such_method"} {
 		_, err := node.CallMethod(t.Context(), method, []byte{0xa0})
 		require.Equal(t, reason, status.From(err).Reason)

@@ -56,7 +56,7 @@ type planned struct {
 
 func (p *process) planned() (now planned) {
 	p.t.Helper()
-	node := admin.Client{Admin: p.Admin}
+	node := admin.Client{AdminAddr: p.Admin}
 	require.NoError(p.t, node.Get(p.t.Context(), "/events/due", &now.Timers))
 	require.NoError(p.t, node.Get(p.t.Context(), "/schedules", &now.Schedules))
 	for i := range now.Timers.Items {

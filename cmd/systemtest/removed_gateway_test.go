@@ -36,7 +36,7 @@ func TestRemovedGatewayLosesHandlers(t *testing.T) {
 	door, err := trust.NewPeerAuth(source, false)
 	require.NoError(t, err)
 	var market admin.NodeStatus
-	require.NoError(t, admin.Client{Admin: nodes[1].Admin}.Get(t.Context(), "/status", &market))
+	require.NoError(t, admin.Client{AdminAddr: nodes[1].Admin}.Get(t.Context(), "/status", &market))
 	c, err := adapter.Dial(door.Dial(new(net.Dialer).DialContext), time.Minute)(t.Context(), "tcp", market.Addresses["node"])
 	require.NoError(t, err)
 	defer func() { _ = c.Close() }() // the node has closed it

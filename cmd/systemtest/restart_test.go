@@ -75,7 +75,7 @@ func restartUnderLoad(t *testing.T, load *orderLoad, nodes []*process) {
 	})
 	token, err := os.ReadFile(filepath.Join(node.Dir, admin.NodesDir, node.Name, admin.TokenFile))
 	require.NoError(t, err)
-	operator := admin.Client{Name: node.Name, Admin: node.Admin, Token: strings.TrimSpace(string(token))}
+	operator := admin.Client{Name: node.Name, AdminAddr: node.Admin, Token: strings.TrimSpace(string(token))}
 	var took []float64
 	restarts := 25
 	if testenv.Proving() {

@@ -121,7 +121,7 @@ func (n *sequenceNodes) requireRunning() {
 func (n *sequenceNodes) disagreement(homes map[string]string) error {
 	for name, node := range n.running {
 		var members admin.MemberList
-		if err := (admin.Client{Admin: node.Admin}).Get(n.t.Context(), "/members", &members); err != nil {
+		if err := (admin.Client{AdminAddr: node.Admin}).Get(n.t.Context(), "/members", &members); err != nil {
 			return err
 		}
 		seen := slices.DeleteFunc(members.Nodes, func(other admin.Member) bool { return other.State == admin.StateLost })

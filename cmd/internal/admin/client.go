@@ -30,11 +30,11 @@ const (
 
 // Client is a node that a verb talks to.
 type Client struct {
-	Name, Admin, Token string
-	// Pid is that of the process as it wrote it down, 0 where it is not known.
-	Pid int
-	// Agent is what the verb says of itself.
-	Agent string
+	Name, AdminAddr, Token string
+	// PID is that of the process as it wrote it down, 0 where it is not known.
+	PID int
+	// UserAgent is what the verb says of itself.
+	UserAgent string
 }
 
 // client talks to the admin port alone: no proxy stands before a loopback address, and no node sends elsewhere. It returns
@@ -42,11 +42,11 @@ type Client struct {
 func (t Client) client() (c *http.Client, host string) {
 	transport := &http.Transport{Proxy: nil, DisableKeepAlives: true}
 	c = &http.Client{Transport: transport, CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
-	if !terminal.IsSocketPath(t.Admin) {
-		return c, t.Admin
+	if !terminal.IsSocketPath(t.AdminAddr) {
+		return c, t.AdminAddr
 	}
 	transport.DialContext = func(ctx context.Context, _, _ string) (net.Conn, error) {
-		return (&net.Dialer{}).DialContext(ctx, "unix", t.Admin)
+		return (&net.Dialer{}).DialContext(ctx, "unix", t.AdminAddr)
 	}
 	return c, "localhost"
 }
@@ -67,7 +67,7 @@ func (t Client) Post(ctx context.Context, path string, in, out any) error {
 func (t Client) PostWithTimeout(ctx context.Context, patience time.Duration, path string, in, out any) error {
 	code, err := t.Do(ctx, patience, http.MethodPost, path, in, out, t.Token)
 	if err == nil && code != http.StatusOK {
-		return exit.Errorf("", "node %s answered %d: is %s the admin port of a node?", t.Name, code, t.Admin)
+		return exit.Errorf("", "node %s answered %d: is %s the admin port of a node?", t.Name, code, t.AdminAddr)
 	}
 	return err
 }
@@ -90,9 +90,9 @@ func (t Client) Do(
 	client, host := t.client()
 	r, err := http.NewRequestWithContext(ctx, method, "http://"+host+path, &body)
 	if err != nil {
-		return 0, exit.Errorf("give its host and port, such as --admin 127.0.0.1:7948", "%q is not the address of a node: %v", t.Admin, err)
+		return 0, exit.Errorf("give its host and port, such as --admin 127.0.0.1:7948", "%q is not the address of a node: %v", t.AdminAddr, err)
 	}
-	r.Header.Set("User-Agent", t.Agent)
+	r.Header.Set("User-Agent", t.UserAgent)
 	if token != "" {
 		r.Header.Set("Authorization", "Bearer "+token)
 	}
@@ -114,7 +114,7 @@ func (t Client) Do(
 		return 0, &ResponseError{Status: resp.StatusCode, Code: p.Code, Err: told}
 	}
 	if err := json.Unmarshal(raw, out); err != nil {
-		told := exit.Errorf("", "node %s answered %s without JSON: is %s the admin port of a node?", t.Name, resp.Status, t.Admin)
+		told := exit.Errorf("", "node %s answered %s without JSON: is %s the admin port of a node?", t.Name, resp.Status, t.AdminAddr)
 		return 0, &ResponseError{Status: resp.StatusCode, Err: told}
 	}
 	return resp.StatusCode, nil

@@ -16,13 +16,13 @@ var (
 
 // MovePeers calls those methods on other nodes.
 type MovePeers struct {
-	Send func(ctx context.Context, node string, m MoveMessage) (MoveAck, error)
-	Ask  func(ctx context.Context, node string, q MoveQuery) (MoveQueryReply, error)
+	Send  func(ctx context.Context, node string, m MoveMessage) (MoveAck, error)
+	Query func(ctx context.Context, node string, q MoveQuery) (MoveQueryReply, error)
 }
 
 // NewMovePeers binds the methods to a link.
 func NewMovePeers(l rpc.Link) MovePeers {
-	return MovePeers{Send: rpc.BindAt(l, MethodMoveMessage), Ask: rpc.BindAt(l, MethodMoveQuery)}
+	return MovePeers{Send: rpc.BindAt(l, MethodMoveMessage), Query: rpc.BindAt(l, MethodMoveQuery)}
 }
 
 // The paths at which the node that got a MoveRequest reaches the source and the target, as an operator.

@@ -31,21 +31,21 @@ type StatusRequest struct{}
 
 // Peers are the other nodes as this one administers them.
 type Peers struct {
-	Status func(ctx context.Context, node string, r StatusRequest) (NodeStatus, error)
-	Pulse  func(ctx context.Context, node string, r CountersRequest) (NodeCounters, error)
-	Events func(ctx context.Context, node string, r EventsRequest) (EventsReply, error)
-	// Desk reads what the admin port of a node has, Command does what it can for somebody who may change something.
-	Desk    func(ctx context.Context, node string, r ForwardedRequest) (ForwardedReply, error)
-	Command func(ctx context.Context, node string, r ForwardedRequest) (ForwardedReply, error)
-	Drain   func(ctx context.Context, node string, r DrainRequest) (DrainReply, error)
-	Undrain func(ctx context.Context, node string, r UndrainRequest) (UndrainReply, error)
+	Status   func(ctx context.Context, node string, r StatusRequest) (NodeStatus, error)
+	Counters func(ctx context.Context, node string, r CountersRequest) (NodeCounters, error)
+	Events   func(ctx context.Context, node string, r EventsRequest) (EventsReply, error)
+	// ForwardRead reads what the admin port of a node has, Command does what it can for somebody who may change something.
+	ForwardRead    func(ctx context.Context, node string, r ForwardedRequest) (ForwardedReply, error)
+	ForwardCommand func(ctx context.Context, node string, r ForwardedRequest) (ForwardedReply, error)
+	Drain          func(ctx context.Context, node string, r DrainRequest) (DrainReply, error)
+	Undrain        func(ctx context.Context, node string, r UndrainRequest) (UndrainReply, error)
 }
 
 // NewPeers returns the other nodes, asked through a link.
 func NewPeers(l rpc.Link) Peers {
 	return Peers{
-		Status: rpc.BindAt(l, MethodStatus), Pulse: rpc.BindAt(l, MethodCounters), Events: rpc.BindAt(l, MethodEvents),
-		Desk: rpc.BindAt(l, MethodForwardRead), Command: rpc.BindAt(l, MethodForwardCommand),
+		Status: rpc.BindAt(l, MethodStatus), Counters: rpc.BindAt(l, MethodCounters), Events: rpc.BindAt(l, MethodEvents),
+		ForwardRead: rpc.BindAt(l, MethodForwardRead), ForwardCommand: rpc.BindAt(l, MethodForwardCommand),
 		Drain: rpc.BindAt(l, MethodDrain), Undrain: rpc.BindAt(l, MethodUndrain),
 	}
 }

@@ -48,7 +48,7 @@ func RecordedNodes(p program.Program, dataDir string) ([]Client, error) {
 		if err != nil {
 			continue
 		}
-		out = append(out, Client{Name: r.Name, Admin: r.AdminAddr, Token: string(token), Pid: r.PID, Agent: UserAgent(p)})
+		out = append(out, Client{Name: r.Name, AdminAddr: r.AdminAddr, Token: string(token), PID: r.PID, UserAgent: UserAgent(p)})
 	}
 	return out, nil
 }
@@ -82,9 +82,9 @@ const aliveWithin = 2 * time.Second
 // still is no reason to start another in its place.
 func UnresponsiveError(recorded []Client) error {
 	for _, n := range recorded {
-		if n.Pid > 0 && n.Pid != os.Getpid() && ProcessExists(n.Pid) {
+		if n.PID > 0 && n.PID != os.Getpid() && ProcessExists(n.PID) {
 			return exit.Errorf("look at its log; kill -QUIT ends it and makes it log what it was doing",
-				"node %s does not answer on %s within %s, and its process %d is still there", n.Name, n.Admin, aliveWithin, n.Pid)
+				"node %s does not answer on %s within %s, and its process %d is still there", n.Name, n.AdminAddr, aliveWithin, n.PID)
 		}
 	}
 	return nil

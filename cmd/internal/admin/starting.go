@@ -10,8 +10,8 @@ import (
 // StartAdvice is how to start a module that no node runs.
 type StartAdvice struct {
 	// Command does it. Elsewhere says that it prints what to type on another machine.
-	Command   string
-	Elsewhere bool
+	Command        string
+	OnOtherMachine bool
 	// Home is the node that has the module's data, "" for none.
 	Home string
 }
@@ -36,7 +36,7 @@ func AdviseStart(l MemberList, program, module, dataDir string, isDefault bool) 
 		return StartAdvice{Home: h.Node, Command: program + " run -m " + module + " --name " + h.Node + join + more}
 	}
 	if at != "" && !terminal.IsLoopback(at) {
-		return StartAdvice{Elsewhere: true, Command: program + " token create -m " + module + more}
+		return StartAdvice{OnOtherMachine: true, Command: program + " token create -m " + module + more}
 	}
 	return StartAdvice{Command: program + " run -m " + module + join + more}
 }

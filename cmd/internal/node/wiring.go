@@ -117,7 +117,7 @@ func (n *node) adminAPI(fellows admin.Peers, probes *adminapi.ProbeHandler) *adm
 		Moves: n.moves.Journal.Unfinished,
 	}
 	monitor := &livemap.Monitor{
-		Node: n.identity, Modules: s.Program.Modules, Cluster: w.cluster, Own: counter.Pulse, Ask: fellows.Pulse, Advice: nodes.Advice(), Log: n.log,
+		Node: n.identity, Modules: s.Program.Modules, Cluster: w.cluster, Own: counter.Pulse, Ask: fellows.Counters, Advice: nodes.Advice(), Log: n.log,
 	}
 	nodes.Nowhere = monitor.Nowhere
 	return &adminapi.API{

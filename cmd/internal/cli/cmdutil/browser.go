@@ -17,15 +17,15 @@ import (
 
 // ConsoleURL is where a browser finds the console of a node. Unless it is only to look, the address has a code that is good once.
 func ConsoleURL(c *cobra.Command, n admin.Client, look bool) (string, error) {
-	if terminal.IsSocketPath(n.Admin) {
+	if terminal.IsSocketPath(n.AdminAddr) {
 		return "", exit.Errorf("start the node with a port for it: --admin-addr 127.0.0.1:7948", "the admin port of node %s is a Unix socket, which browsers cannot open", n.Name)
 	}
-	page := terminal.URL("http", n.Admin) + admin.ConsolePath
+	page := terminal.URL("http", n.AdminAddr) + admin.ConsolePath
 	if look {
 		return page, nil
 	}
 	if n.Token == "" {
-		return "", exit.Errorf("name its data dir with --data-dir, or only look: holon console --look --admin "+n.Admin,
+		return "", exit.Errorf("name its data dir with --data-dir, or only look: holon console --look --admin "+n.AdminAddr,
 			"the token of node %s is not in this data dir", n.Name)
 	}
 	var code admin.ConsoleCode

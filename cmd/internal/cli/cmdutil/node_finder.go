@@ -187,7 +187,7 @@ func byAddress(c *cobra.Command, p program.Program, addr string, recorded []admi
 	if err := configs.Address("admin", addr); err != nil {
 		return admin.Client{}, exit.UsageError(c, err.Error())
 	}
-	n := admin.Client{Name: addr, Admin: addr, Agent: admin.UserAgent(p)}
+	n := admin.Client{Name: addr, AdminAddr: addr, UserAgent: admin.UserAgent(p)}
 	var l admin.LivenessReply
 	if err := n.Get(c.Context(), "/livez", &l); err != nil {
 		return admin.Client{}, err
@@ -218,7 +218,7 @@ func StartAdvice(c *cobra.Command, l admin.MemberList, module, dataDir string) s
 	switch start := admin.AdviseStart(l, c.Root().Name(), module, dataDir, !c.Flags().Changed("data-dir")); {
 	case start.Home != "":
 		return fmt.Sprintf("start node %s again, which has its data: %s", start.Home, start.Command)
-	case start.Elsewhere:
+	case start.OnOtherMachine:
 		return start.Command + "   (prints what to type on the machine that is to run it)"
 	default:
 		return "run it: " + start.Command

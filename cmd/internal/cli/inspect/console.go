@@ -39,7 +39,7 @@ func NewConsole(e program.Environment) *cobra.Command {
 			}
 			fmt.Fprintf(c.OutOrStdout(), "%s%s\n", address, good)
 			if program.Getenv(e.Env, "SSH_CONNECTION") != "" {
-				fmt.Fprintf(c.OutOrStdout(), "  → from your own machine, first: ssh -L %s:%s HOST\n", portOf(n.Admin), n.Admin)
+				fmt.Fprintf(c.OutOrStdout(), "  → from your own machine, first: ssh -L %s:%s HOST\n", portOf(n.AdminAddr), n.AdminAddr)
 			}
 			return nil
 		},

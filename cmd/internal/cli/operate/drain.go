@@ -185,7 +185,7 @@ const maxGrace = 10 * time.Minute
 // ended reports whether the node is gone.
 func ended(t admin.Client, ctx context.Context, r admin.DrainReply) bool {
 	if t.Name == r.Node {
-		return t.Pid > 0 && !admin.ProcessExists(t.Pid) || t.Pid <= 0 && t.Get(ctx, "/livez", &admin.LivenessReply{}) != nil
+		return t.PID > 0 && !admin.ProcessExists(t.PID) || t.PID <= 0 && t.Get(ctx, "/livez", &admin.LivenessReply{}) != nil
 	}
 	var l admin.MemberList
 	if t.Get(ctx, "/members", &l) != nil {

@@ -248,6 +248,6 @@ func TestParkedEvents(t *testing.T) {
 	}))
 	defer node.Close()
 	var r Report
-	require.NoError(t, settleEvents(t.Context(), []admin.Client{{Admin: node.Listener.Addr().String()}}, &r))
+	require.NoError(t, settleEvents(t.Context(), []admin.Client{{AdminAddr: node.Listener.Addr().String()}}, &r))
 	require.Equal(t, []Finding{{eventsParked, "payment.charges", "payment.charges keeps failing on 2 events of order; the latest error, on order.created: no card"}}, r.Findings)
 }

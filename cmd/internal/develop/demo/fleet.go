@@ -128,7 +128,7 @@ func (f *Fleet) Return(ctx context.Context) {
 			if len(admin.RespondingNodes(ctx, []admin.Client{t})) > 0 || ctx.Err() != nil {
 				continue
 			}
-			if now, _ := n.Target(); now.Pid == t.Pid {
+			if now, _ := n.Target(); now.PID == t.PID {
 				n.Kill()
 			}
 		}

@@ -124,12 +124,12 @@ func (a *API) askDesk(ctx context.Context, name string, ask admin.ForwardedReque
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
 	if trusted {
-		reply, err = a.Fellows.Command(ctx, name, ask)
+		reply, err = a.Fellows.ForwardCommand(ctx, name, ask)
 		if ask.Method != http.MethodGet || status.CodeOf(err) != status.PermissionDenied {
 			return reply, err
 		}
 	}
-	return a.Fellows.Desk(ctx, name, ask)
+	return a.Fellows.ForwardRead(ctx, name, ask)
 }
 
 // tooOld reports whether another node failed a request because its release does not know the path.

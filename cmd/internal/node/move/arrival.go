@@ -196,7 +196,7 @@ func (a *arrival) ask(ctx context.Context) (admin.MoveQueryReply, error) {
 	at := func(node string) (admin.MoveQueryReply, error) {
 		ctx, cancel := context.WithTimeout(ctx, a.p.Limits.Call)
 		defer cancel()
-		return a.p.Peers.Ask(ctx, node, admin.MoveQuery{ID: r.ID, Module: r.Module})
+		return a.p.Peers.Query(ctx, node, admin.MoveQuery{ID: r.ID, Module: r.Module})
 	}
 	answer, err := at(r.From)
 	if answer != (admin.MoveQueryReply{}) {

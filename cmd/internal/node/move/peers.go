@@ -32,7 +32,7 @@ func timeCall(ctx context.Context, p *Params, node string) (float64, error) {
 	var began time.Time
 	err := UntilKnown(ctx, func() error {
 		began = time.Now()
-		_, err := p.Peers.Ask(ctx, node, admin.MoveQuery{})
+		_, err := p.Peers.Query(ctx, node, admin.MoveQuery{})
 		return err
 	})
 	switch {

@@ -187,7 +187,7 @@ func (w *world) peers(from *node) admin.MovePeers {
 			}
 			return ack, reduced(err)
 		},
-		Ask: func(ctx context.Context, to string, q admin.MoveQuery) (admin.MoveQueryReply, error) {
+		Query: func(ctx context.Context, to string, q admin.MoveQuery) (admin.MoveQueryReply, error) {
 			n := w.reach(from, to)
 			if n == nil {
 				return admin.MoveQueryReply{}, noReply(ctx)

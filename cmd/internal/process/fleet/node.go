@@ -155,7 +155,7 @@ func (n *Node) await(ctx context.Context, p *nodeProcess) string {
 func (n *Node) found(ctx context.Context, p *nodeProcess) bool {
 	f := n.fleet
 	recorded, _ := admin.RecordedNodes(f.options.Program, n.dataDir) // none after an error
-	at := slices.IndexFunc(recorded, func(t admin.Client) bool { return t.Name == n.Name && t.Pid == p.Process.Pid })
+	at := slices.IndexFunc(recorded, func(t admin.Client) bool { return t.Name == n.Name && t.PID == p.Process.Pid })
 	var s admin.NodeStatus
 	if at < 0 || recorded[at].Get(ctx, "/status", &s) != nil || !s.Started() {
 		return false
