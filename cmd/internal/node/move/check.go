@@ -109,7 +109,8 @@ func plan(ctx context.Context, p *Params, o admin.MoveOffer) (admin.MovePlan, er
 	if o.Stopped {
 		out.Warnings = append(out.Warnings, fmt.Sprintf("The module is stopped on node %s. Node %s will start it.", o.From, out.To))
 	}
-	return out, estimate(&out, o, p.Node.DataDir, migrations != "")
+	estimate(&out, o, p.Node.DataDir, migrations != "")
+	return out, nil
 }
 
 // checkEngine refuses a target that would not have the source's data.
@@ -183,40 +184,41 @@ const (
 )
 
 // estimate fills in the expected pause.
-func estimate(out *admin.MovePlan, o admin.MoveOffer, dataDir string, migrates bool) error {
+func estimate(out *admin.MovePlan, o admin.MoveOffer, dataDir string, migrates bool) {
 	switch {
 	case out.Kind == admin.MoveNoFiles:
 		out.PauseBasis = "the module starts on the target before it stops on the source"
-		return nil
+		return
 	case o.Stopped:
 		out.PauseBasis = "the module is stopped, so no call waits for the move"
-		return nil
+		return
 	}
-	syncMS, err := timeSync(dataDir)
+	syncMS := timeSync(dataDir)
 	out.PauseMS = 10 * math.Ceil((restartMS+sourceSyncs*o.SyncMS+targetSyncs*syncMS+pauseCalls*o.CallMS)/10)
 	out.PauseBasis = fmt.Sprintf("a sync takes %.1f ms on %s and %.1f ms on %s, and a call between them %.1f ms; running calls and a busy machine add to it",
 		o.SyncMS, o.From, syncMS, out.To, o.CallMS)
 	if migrates {
 		out.PauseBasis += ", and so do the migrations"
 	}
-	return err
 }
 
-// timeSync returns how long a small write takes to reach the disk of dir, in milliseconds: the median of three.
-func timeSync(dir string) (float64, error) {
+// timeSync returns how long a small write takes to reach the disk of dir, in milliseconds: the median of three. It returns 0 if the
+// write fails, for example on a full disk. The result only serves an estimate, so a failure must not stop a move.
+func timeSync(dir string) float64 {
 	f, err := os.CreateTemp(dir, ".sync-*")
 	if err != nil {
-		return 0, err
+		return 0
 	}
-	err = os.Remove(f.Name())
+	defer func() { _ = f.Close() }()
+	_ = os.Remove(f.Name())
 	var times [3]time.Duration
-	for i := 0; i < len(times) && err == nil; i++ {
+	for i := range times {
 		began := time.Now()
-		if _, err = f.Write(make([]byte, 4096)); err == nil {
-			err = f.Sync()
+		if _, err := f.Write(make([]byte, 4096)); err != nil || f.Sync() != nil {
+			return 0
 		}
 		times[i] = time.Since(began)
 	}
 	slices.Sort(times[:])
-	return milliseconds(times[1]), errors.Join(err, f.Close())
+	return milliseconds(times[1])
 }

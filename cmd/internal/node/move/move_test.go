@@ -1,6 +1,7 @@
 package move
 
 import (
+	"context"
 	"errors"
 	"math"
 	"os"
@@ -154,6 +155,30 @@ func TestAFullDiskChangesNothing(t *testing.T) {
 		require.ErrorContains(t, err, "has not ended")
 		w.setCut(false)
 		unblock()
+		w.settled("b")
+	})
+}
+
+// TestFailedSyncProbeDoesNotStopAMove makes the probe for the expected pause fail on both nodes, as it does on a full disk.
+func TestFailedSyncProbeDoesNotStopAMove(t *testing.T) {
+	inWorld(t, true, func(t *testing.T, w *world) {
+		a, b := w.node("a"), w.node("b")
+		notAFolder := filepath.Join(t.TempDir(), "file")
+		require.NoError(t, os.WriteFile(notAFolder, nil, 0o600))
+		b.p.Node.DataDir = notAFolder
+		// The source needs its data dir for the checks, which come before its call to the target. The probe follows that call.
+		query := a.p.Peers.Ask
+		a.p.Peers.Ask = func(ctx context.Context, to string, q admin.MoveQuery) (admin.MoveAnswer, error) {
+			a.p.Node.DataDir = notAFolder
+			return query(ctx, to, q)
+		}
+		plan, err := w.expect("a", "b", false)
+		require.NoError(t, err)
+		require.Positive(t, plan.PauseMS)
+
+		a.p.Node.DataDir = a.dir
+		_, err = a.source.Begin(t.Context(), plan)
+		require.NoError(t, err)
 		w.settled("b")
 	})
 }

@@ -68,7 +68,7 @@ func (s *Source) Offer(ctx context.Context, o admin.MoveRequest) (admin.MoveOffe
 			return offer, err
 		}
 	}
-	offer.SyncMS, _ = timeSync(s.p.Node.DataDir) // it only estimates the pause, and a full disk is a reason to move
+	offer.SyncMS = timeSync(s.p.Node.DataDir)
 	return offer, nil
 }
 
