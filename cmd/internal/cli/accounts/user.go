@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -65,7 +66,7 @@ func newRotateKeys(e program.Environment) *cobra.Command {
 				return err
 			}
 			for _, k := range set.Keys {
-				if _, err := fmt.Fprintf(c.OutOrStdout(), "%-8s  %s  since %s\n", k.State, k.ID, k.CreatedAt.Format("2006-01-02T15:04:05Z07:00")); err != nil {
+				if _, err := fmt.Fprintf(c.OutOrStdout(), "%-8s  %s  since %s\n", k.State, k.ID, k.CreatedAt.Format(time.RFC3339)); err != nil {
 					return err
 				}
 			}

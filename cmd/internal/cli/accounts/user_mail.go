@@ -56,10 +56,7 @@ func printMailQueue(w io.Writer, queue user.MailQueue) error {
 			return err
 		}
 	}
-	var more string
-	if queue.Waiting+queue.GivenUp > int64(len(queue.Items)) {
-		more = fmt.Sprintf("; the newest %d are listed", len(queue.Items))
-	}
+	more := cmdutil.TextIf(queue.Waiting+queue.GivenUp > int64(len(queue.Items)), fmt.Sprintf("; the newest %d are listed", len(queue.Items)))
 	_, err := fmt.Fprintf(w, "%d waiting, %d given up%s\n", queue.Waiting, queue.GivenUp, more)
 	return err
 }

@@ -14,39 +14,13 @@ import (
 )
 
 func newPromote(e program.Environment) *cobra.Command {
-	t := cmdutil.NodeFinder{AnyNode: true}
-	c := &cobra.Command{
-		Use: "promote EMAIL", Short: "make the account with this email address an admin, from its next sign-in on",
-		Args: cobra.ExactArgs(1),
-		RunE: func(c *cobra.Command, args []string) error {
-			var u user.User
-			if err := t.Post(c, e, "/user/promote", user.PromoteRequest{Email: args[0]}, &u); err != nil {
-				return err
-			}
-			_, err := fmt.Fprintf(c.OutOrStdout(), "%s (%s) is an admin from the next sign-in on\n", u.Email, u.ID)
-			return err
-		},
-	}
-	t.AddFlags(c)
-	return c
+	return addressCommand(e, "promote", "make the account with this email address an admin, from its next sign-in on",
+		"%s (%s) is an admin from the next sign-in on\n")
 }
 
 func newDemote(e program.Environment) *cobra.Command {
-	t := cmdutil.NodeFinder{AnyNode: true}
-	c := &cobra.Command{
-		Use: "demote EMAIL", Short: "take the admin role from an account; it takes effect everywhere within 5 s",
-		Args: cobra.ExactArgs(1),
-		RunE: func(c *cobra.Command, args []string) error {
-			var u user.User
-			if err := t.Post(c, e, "/user/demote", user.DemoteRequest{Email: args[0]}, &u); err != nil {
-				return err
-			}
-			_, err := fmt.Fprintf(c.OutOrStdout(), "%s (%s) is no longer an admin; this takes effect everywhere within 5 s\n", u.Email, u.ID)
-			return err
-		},
-	}
-	t.AddFlags(c)
-	return c
+	return addressCommand(e, "demote", "take the admin role from an account; it takes effect everywhere within 5 s",
+		"%s (%s) is no longer an admin; this takes effect everywhere within 5 s\n")
 }
 
 func newRoles(e program.Environment) *cobra.Command {

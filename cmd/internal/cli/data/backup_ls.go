@@ -59,7 +59,7 @@ func listFolder(b *backupReader, output terminal.OutputFormat) error {
 	m, err := backup.Read(b.from)
 	switch {
 	case err != nil:
-		return b.refused(err, nil, nil)
+		return b.refused(err, nil)
 	case output == "json":
 		return terminal.PrintJSON(b.c, backupListing{Address: b.from, Generations: []listedGeneration{}, Folder: &m})
 	}

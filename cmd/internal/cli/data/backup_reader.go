@@ -38,6 +38,7 @@ type backupReader struct {
 	// from is empty for backup.to.
 	from   string
 	at     instantFlag
+	only   []string
 	opened []*target.Target
 }
 
@@ -146,7 +147,7 @@ func (b *backupReader) catalog() (*shelf, error) {
 }
 
 // histories returns at least one history. Without --from, they are those of the node that the settings or the data dir name.
-func (b *backupReader) histories(only []string) (*shelf, []*archive.History, error) {
+func (b *backupReader) histories() (*shelf, []*archive.History, error) {
 	s, err := b.catalog()
 	if err != nil {
 		return nil, nil, err
@@ -168,13 +169,13 @@ func (b *backupReader) histories(only []string) (*shelf, []*archive.History, err
 		s.KeepNodes(nodes...)
 		whose = " of node " + strings.Join(slices.Compact(nodes), " or ")
 	}
-	found, err := s.Histories(b.c.Context(), only)
+	found, err := s.Histories(b.c.Context(), b.only)
 	list := "holon backup ls --from " + terminal.ShellQuote(s.address)
 	switch {
 	case err != nil || len(found) > 0:
-		return s, found, b.refused(err, nil, nil)
+		return s, found, b.refused(err, nil)
 	case len(s.Generations) > 0:
-		return nil, nil, exit.Errorf(list, "%s has no backup%s with %s", s.address, whose, strings.Join(only, " and "))
+		return nil, nil, exit.Errorf(list, "%s has no backup%s with %s", s.address, whose, strings.Join(b.only, " and "))
 	case len(s.Unfinished) > 0:
 		return nil, nil, exit.Errorf("if the node runs, wait: holon describe shows its backup", "%s has no backup%s yet: the first copy is not complete, or %s is missing in %s",
 			s.address, whose, archive.GenerationFile, s.Unfinished[len(s.Unfinished)-1])
@@ -183,11 +184,11 @@ func (b *backupReader) histories(only []string) (*shelf, []*archive.History, err
 }
 
 // chooseForRestore returns the instant to restore, or nil for the folder of holon backup. It does not choose between histories.
-func (b *backupReader) chooseForRestore(only []string, replace bool) (*archive.Choice, error) {
+func (b *backupReader) chooseForRestore(replace bool) (*archive.Choice, error) {
 	if b.isFolderBackup() {
 		return nil, b.refuseAt()
 	}
-	s, found, err := b.histories(only)
+	s, found, err := b.histories()
 	switch {
 	case err != nil:
 		return nil, err
@@ -202,7 +203,7 @@ func (b *backupReader) chooseForRestore(only []string, replace bool) (*archive.C
 	}
 	for _, module := range choice.Later {
 		node := choice.Generation.Left[module].To
-		if address := choice.BackupOf(node, module); address != "" && slices.Contains(only, module) {
+		if address := choice.BackupOf(node, module); address != "" && slices.Contains(b.only, module) {
 			return nil, exit.Errorf(b.retyped(address, b.at.Time), "%s was on node %s at that time, and this backup has only older data of it", module, node)
 		}
 	}
@@ -217,7 +218,7 @@ func (b *backupReader) choose(h *archive.History) (*archive.Choice, error) {
 	if left, ok := errors.AsType[*archive.LeftError](err); ok && b.at.IsZero() {
 		return left.Choice, nil // the node's move records can still be restored
 	}
-	return choice, b.refused(err, nil, nil)
+	return choice, b.refused(err, nil)
 }
 
 // prove checks a backup in full, and calls use with the folder of its files. A continuous one is restored to a temporary folder.
@@ -225,12 +226,12 @@ func (b *backupReader) prove(choice *archive.Choice, use func(folder string, m b
 	if choice == nil {
 		m, err := backup.Verify(b.c.Context(), b.from)
 		if err != nil {
-			return b.refused(err, nil, nil)
+			return b.refused(err, nil)
 		}
 		return use(b.from, m)
 	}
 	if len(choice.Modules) == 0 {
-		return b.refused(&archive.LeftError{Choice: choice}, choice, nil)
+		return b.refused(&archive.LeftError{Choice: choice}, choice)
 	}
 	return tidily(b.c.Context(), func(ctx context.Context) (err error) {
 		dir, err := os.MkdirTemp("", "holon-verify-")
@@ -242,29 +243,29 @@ func (b *backupReader) prove(choice *archive.Choice, use func(folder string, m b
 		if isA[*backup.NoSpaceError](err) || errors.Is(err, syscall.ENOSPC) {
 			return exit.Errorf("set TMPDIR to a folder with more room", "%v", err)
 		} else if err != nil {
-			return b.refused(err, choice, nil)
+			return b.refused(err, choice)
 		}
 		return use(dir, m)
 	})
 }
 
 // refused adds the command to type next. It returns nil for nil.
-func (b *backupReader) refused(err error, choice *archive.Choice, only []string) error {
+func (b *backupReader) refused(err error, choice *archive.Choice) error {
 	if finished, ok := errors.AsType[*backup.PriorRestoreFinishedError](err); ok {
-		text, code := exit.Explain(b.refused(finished.Err, choice, only))
+		text, code := exit.Explain(b.refused(finished.Err, choice))
 		_, next, _ := strings.Cut(text, "\n  → ")
 		return &exit.Error{Code: code, Text: err.Error(), Next: next}
 	}
 	const moved = "   (it moves them to a folder in the data dir)"
 	damaged, isDamaged := errors.AsType[*archive.DamagedError](err)
 	unreadable, isUnreadable := errors.AsType[*archive.UnreadableError](err)
-	switch e := err; {
-	case isA[*formats.NewerError](e), isA[*storage.NewerStoreError](e):
+	switch {
+	case isA[*formats.NewerError](err), isA[*storage.NewerStoreError](err):
 		return err // explain knows what to do
-	case isA[*backup.ExistsError](e) && choice != nil:
+	case isA[*backup.ExistsError](err) && choice != nil:
 		return exit.Errorf(b.retyped(choice.Generation.Address(), b.at.Time)+" --replace"+moved, "%v", err)
-	case isA[*backup.ExistsError](e):
-		return exit.Errorf(ondemand.RestoreCommand(b.from, b.s.Config.Data.Dir, only)+moved, "%v", err)
+	case isA[*backup.ExistsError](err):
+		return exit.Errorf(ondemand.RestoreCommand(b.from, b.s.Config.Data.Dir, b.only)+moved, "%v", err)
 	case isDamaged && !damaged.Earlier.IsZero():
 		return &exit.Error{Code: exit.Corrupt, Text: err.Error(), Next: fmt.Sprintf("%s   (the newest instant whose files are whole, %s ago)",
 			b.retyped(damaged.Address, damaged.Earlier), terminal.Ago(damaged.Earlier, time.Now()))}
@@ -273,20 +274,20 @@ func (b *backupReader) refused(err error, choice *archive.Choice, only []string)
 	case isUnreadable:
 		return &exit.Error{Code: exit.Corrupt, Text: err.Error() + "; it may be the newest of node " + unreadable.ID.Node(),
 			Next: "name another node or generation with --from; holon backup ls lists them"}
-	case isA[*backup.DamagedError](e) && choice != nil:
+	case isA[*backup.DamagedError](err) && choice != nil:
 		return &exit.Error{Code: exit.Corrupt, Text: err.Error(), Next: "try an earlier instant with --at; holon backup ls shows the range"}
-	case isA[*backup.DamagedError](e) && b.lacksManifest():
+	case isA[*backup.DamagedError](err) && b.lacksManifest():
 		return &exit.Error{Code: exit.Corrupt, Text: b.from + " has no backup: there is no manifest.json in it, and no generation of a continuous backup",
 			Next: "check the address, and that its disk is mounted: --from is backup.to, or a folder that holon backup has made"}
-	case isA[*backup.DamagedError](e):
+	case isA[*backup.DamagedError](err):
 		return &exit.Error{Code: exit.Corrupt, Text: err.Error(), Next: "verify another backup: holon restore --dry-run --from, with its folder"}
-	case isA[*storage.UnfinishedRestoreError](e):
+	case isA[*storage.UnfinishedRestoreError](err):
 		return &exit.Error{Code: exit.Corrupt, Text: err.Error(), Next: "repeat the command: it continues where it stopped"}
-	case isA[*backup.NoSpaceError](e), errors.Is(e, syscall.ENOSPC):
+	case isA[*backup.NoSpaceError](err), errors.Is(err, syscall.ENOSPC):
 		return exit.Errorf("free some space there, and repeat the command", "%v", err)
-	case isA[*archive.RangeError](e):
+	case isA[*archive.RangeError](err):
 		return exit.Errorf("give a time in that range with --at, or leave it out for the newest instant; holon backup ls lists other generations", "%v", err)
-	case isA[*archive.LeftError](e):
+	case isA[*archive.LeftError](err):
 		return exit.Errorf("restore the backups of those nodes; or take the older data of a module from this one with holon restore --only MODULE", "%v", err)
 	}
 	return err
@@ -415,4 +416,16 @@ func showProgress(w io.Writer) archive.Progress {
 func isA[E error](err error) bool {
 	_, ok := errors.AsType[E](err)
 	return ok
+}
+
+// interrupted returns the plan of an unfinished restore from this continuous backup. Finishing it does not read the backup, which
+// may have moved on, or be away.
+func (b *backupReader) interrupted() (left storage.Swap, ok bool) {
+	plan, err := os.ReadFile(storage.SwapFile(b.s.Config.Data.Dir))
+	if err != nil || formats.Decode("", plan, storage.SwapFormat, &left) != nil || !archive.IsGeneration(left.From) {
+		return left, false // Restore reports what it cannot read
+	}
+	t, err := b.open(b.from)
+	return left, err == nil && strings.HasPrefix(left.From+"/", t.String()+"/") &&
+		(len(b.only) == 0 || slices.Equal(slices.Compact(slices.Sorted(slices.Values(b.only))), left.Modules))
 }

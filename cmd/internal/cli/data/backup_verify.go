@@ -67,7 +67,7 @@ func (v *verifying) run() error {
 		}
 		return v.conclude([]error{v.one(b.from, nil)})
 	}
-	s, found, err := b.histories(nil)
+	s, found, err := b.histories()
 	if err != nil {
 		return err
 	}

@@ -17,12 +17,7 @@ import (
 )
 
 func NewDB(e program.Environment) *cobra.Command {
-	c := &cobra.Command{
-		Use: "db", Short: "keep the modules' data on a PostgreSQL server", Args: cmdutil.RejectUnknownCommand,
-		RunE: func(c *cobra.Command, _ []string) error { return c.Help() },
-	}
-	c.AddCommand(newDBInit(e), newDBCopy(e))
-	return c
+	return cmdutil.Group(&cobra.Command{Use: "db", Short: "keep the modules' data on a PostgreSQL server"}, newDBInit(e), newDBCopy(e))
 }
 
 func newDBInit(e program.Environment) *cobra.Command {

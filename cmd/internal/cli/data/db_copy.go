@@ -121,7 +121,7 @@ func (p *copying) do(c *cobra.Command, s *settings.Settings) (err error) {
 	if _, err := os.Stat(p.dir); err != nil && p.toServer() {
 		return exit.Errorf("name the folder that has the data with --from", "look for data: %v", err)
 	}
-	if modules, err = withoutMoved(c, p, modules); err != nil {
+	if modules, err = p.withoutMoved(c, modules); err != nil {
 		return err
 	}
 	mover, err := move.NewCopier(move.Params{
@@ -132,7 +132,7 @@ func (p *copying) do(c *cobra.Command, s *settings.Settings) (err error) {
 		Tell: func(what string) { fmt.Fprintln(c.ErrOrStderr(), what) },
 	})
 	if err != nil {
-		return copyRefused(p, err, s, "")
+		return p.copyRefused(err, s, "")
 	}
 	defer func() { err = errors.Join(err, mover.Close()) }()
 	check, one := mover.CheckCopyToPostgres, mover.CopyToPostgres
@@ -153,7 +153,7 @@ func (p *copying) do(c *cobra.Command, s *settings.Settings) (err error) {
 			err = moves.Restore(p.dir, s.Program.Version, nil, []string{module})
 		}
 		if err != nil {
-			return errors.Join(copyRefused(p, err, s, module), p.print(c, done))
+			return errors.Join(p.copyRefused(err, s, module), p.print(c, done))
 		}
 		done = append(done, r)
 	}
@@ -182,7 +182,7 @@ func (p *copying) checkAll(ctx context.Context, check func(context.Context, stri
 		case isA[*move.IncompatibleError](err):
 			unlike = append(unlike, err)
 		case p.check || ctx.Err() != nil || postgres.KindOf(err) == postgres.Unavailable:
-			return nil, copyRefused(p, err, s, module)
+			return nil, p.copyRefused(err, s, module)
 		}
 	}
 	if len(unlike) > 0 {
@@ -272,7 +272,7 @@ func (p *copying) printNext(w io.Writer, done []move.Result, s *settings.Setting
 }
 
 // withoutMoved leaves the modules out of a copy to a server whose data has left the data dir, and says so.
-func withoutMoved(c *cobra.Command, p *copying, modules []string) ([]string, error) {
+func (p *copying) withoutMoved(c *cobra.Command, modules []string) ([]string, error) {
 	if !p.toServer() {
 		return modules, nil
 	}
@@ -290,7 +290,7 @@ func withoutMoved(c *cobra.Command, p *copying, modules []string) ([]string, err
 }
 
 // copyRefused adds the command to type next to an error of db copy.
-func copyRefused(p *copying, err error, s *settings.Settings, module string) error {
+func (p *copying) copyRefused(err error, s *settings.Settings, module string) error {
 	running, isRunning := errors.AsType[*move.RunningError](err)
 	exists, isThere := errors.AsType[*move.ExistsError](err)
 	differ, isDifferent := errors.AsType[*move.MismatchError](err)

@@ -28,33 +28,30 @@ func NewEvents(e program.Environment) *cobra.Command {
 }
 
 // filterHelp says what each field of a selection does as a flag.
-var filterHelp = []struct{ name, help string }{
-	{"id", "only the event with this id"},
-	{"topic", "only events of this topic, such as order.created"},
-	{"key", "only events with this key: the id of an order or a user"},
-	{"subscriber", "only deliveries to this subscriber, such as user.orders or outlet.NAME"},
-	{"state", "only deliveries that are waiting, retrying, parked or delivered"},
-	{"since", "only events from this time on: RFC 3339, or an age such as 90s, 2h or 3d"},
-	{"until", "only events before this time, given in the same way"},
+var filterHelp = map[string]struct {
+	help  string
+	check func(string) error
+}{
+	"id":         {"only the event with this id", checkID},
+	"topic":      {"only events of this topic, such as order.created", nil},
+	"key":        {"only events with this key: the id of an order or a user", nil},
+	"subscriber": {"only deliveries to this subscriber, such as user.orders or outlet.NAME", nil},
+	"state":      {"only deliveries that are waiting, retrying, parked or delivered", nil},
+	"since":      {"only events from this time on: RFC 3339, or an age such as 90s, 2h or 3d", checkMoment},
+	"until":      {"only events before this time, given in the same way", checkMoment},
 }
 
 // addSelection makes flags of the fields with these names.
 func addSelection(s *admin.Selection, c *cobra.Command, e program.Environment, t *cmdutil.NodeFinder, names ...string) {
-	fields := s.Fields()
-	for _, f := range filterHelp {
-		for _, name := range names {
-			if f.name == name {
-				c.Flags().Var(&filterFlag{into: fields[name], check: filterChecks[name]}, name, f.help)
-			}
-		}
+	for _, name := range names {
+		c.Flags().Var(&filterFlag{into: s.Fields()[name], check: filterHelp[name].check}, name, filterHelp[name].help)
 	}
-	complete(c, "state", states())
-	complete(c, "topic", topicNames(e.Program))
-	if c.Flags().Lookup("subscriber") != nil {
-		_ = c.RegisterFlagCompletionFunc("subscriber", func(c *cobra.Command, _ []string, _ string) ([]string, cobra.ShellCompDirective) { // the flag is there
-			return subscriberNames(c, e, t), cobra.ShellCompDirectiveNoFileComp
-		})
-	}
+	// These fail only for a flag that the command does not have.
+	_ = c.RegisterFlagCompletionFunc("state", cobra.FixedCompletions(states(), cobra.ShellCompDirectiveNoFileComp))
+	_ = c.RegisterFlagCompletionFunc("topic", cobra.FixedCompletions(topicNames(e.Program), cobra.ShellCompDirectiveNoFileComp))
+	_ = c.RegisterFlagCompletionFunc("subscriber", func(c *cobra.Command, _ []string, _ string) ([]string, cobra.ShellCompDirective) {
+		return subscriberNames(c, e, t), cobra.ShellCompDirectiveNoFileComp
+	})
 }
 
 // filterFlag is a field of a selection on the command line.
@@ -76,22 +73,10 @@ func (f *filterFlag) Set(text string) error {
 	return nil
 }
 
-func (f *filterFlag) String() string {
-	if f.into == nil {
-		return ""
-	}
-	return *f.into
-}
+func (f *filterFlag) String() string { return *f.into }
 
 // Type is the word that help shows for the value.
 func (f *filterFlag) Type() string { return "string" }
-
-// filterChecks find slips before a node is asked. Of names only the node knows which there are.
-var filterChecks = map[string]func(string) error{
-	"id":    checkID,
-	"since": checkMoment,
-	"until": checkMoment,
-}
 
 func checkID(text string) error {
 	if id, err := uuid.Parse(text); err != nil || id.String() != text {
@@ -105,23 +90,14 @@ func checkMoment(text string) error {
 	return err
 }
 
-// complete has the shell complete a flag's value, where the command has the flag.
-func complete(c *cobra.Command, flag string, values []string) {
-	if c.Flags().Lookup(flag) != nil {
-		_ = c.RegisterFlagCompletionFunc(flag, cobra.FixedCompletions(values, cobra.ShellCompDirectiveNoFileComp)) // the flag is there
-	}
-}
-
-func states() []string {
-	var out []string
+func states() (out []string) {
 	for _, s := range events.States() {
 		out = append(out, string(s))
 	}
 	return out
 }
 
-func topicNames(p program.Program) []string {
-	var out []string
+func topicNames(p program.Program) (out []string) {
 	for _, m := range p.Modules {
 		for _, t := range m.Contract.Topics {
 			out = append(out, t.Info().Name)

@@ -20,7 +20,7 @@ import (
 
 func newEventsRetry(e program.Environment) *cobra.Command {
 	return changing(e, changeVerb{
-		name: "retry", path: "/events/retry",
+		name:  "retry",
 		short: "retry failed deliveries at once, and reset their attempt count",
 		long: "retry tries deliveries that are retrying or parked again at once, and resets their attempt count. It does not touch events that\n" +
 			"have taken effect: use replay for those.",
@@ -34,7 +34,7 @@ func newEventsRetry(e program.Environment) *cobra.Command {
 
 func newEventsDrop(e program.Environment) *cobra.Command {
 	return changing(e, changeVerb{
-		name: "drop", path: "/events/drop",
+		name:  "drop",
 		short: "remove undelivered events for a subscriber: it never gets them, except by a replay",
 		long: "drop removes deliveries that are waiting, retrying or parked. Their subscribers do not get these events, so their data\n" +
 			"may stay wrong. The events stay in the log, listed as delivered, and a replay can still deliver\n" +
@@ -47,7 +47,7 @@ func newEventsDrop(e program.Environment) *cobra.Command {
 
 // changeVerb is a verb that changes the deliveries a filter takes.
 type changeVerb struct {
-	name, path, short, long, example string
+	name, short, long, example string
 	// none says that there was nothing to do, done what was done. noneOutlet follows none if the subscriber is an outlet.
 	none, noneOutlet, done string
 	everyReplica           bool
@@ -74,12 +74,9 @@ func changing(e program.Environment, v changeVerb) *cobra.Command {
 			for _, o.ID = range slices.Compact(slices.Sorted(slices.Values(ids))) {
 				orders = append(orders, o)
 			}
-			change := eventChange{path: v.path, everyReplica: v.everyReplica}
+			change := eventChange{path: "/events/" + v.name, everyReplica: v.everyReplica}
 			err := change.send(c, e, &t, orders...)
-			if err != nil && change.Count == 0 {
-				return err
-			}
-			return firstOf(change.tell(c, output, v.outcome(o.Subscriber, change.Count)), err)
+			return change.tell(c, output, v.outcome(o.Subscriber, change.Count), err)
 		},
 	}
 	t.AddFlags(c)
@@ -122,14 +119,11 @@ func newEventsReplay(e program.Environment) *cobra.Command {
 			}
 			change := eventChange{path: "/events/replay"}
 			err := change.send(c, e, &t, o)
-			if err != nil && change.Count == 0 {
-				return err
-			}
 			line := "nothing to replay: the log has no matching event for " + o.Subscriber
 			if change.Count > 0 {
 				line = fmt.Sprintf("%s to %s again, as replay %s", terminal.Plural(change.Count, "event goes", "events go"), o.Subscriber, change.Replay)
 			}
-			return firstOf(change.tell(c, output, line), err)
+			return change.tell(c, output, line, err)
 		},
 	}
 	t.AddFlags(c)
@@ -250,23 +244,16 @@ func selects(s admin.Selection, b admin.BacklogStatus) bool {
 }
 
 // tell prints the result: the line, or JSON.
-func (ch *eventChange) tell(c *cobra.Command, output terminal.OutputFormat, line string) error {
+func (ch *eventChange) tell(c *cobra.Command, output terminal.OutputFormat, line string, sendErr error) error {
+	if sendErr != nil && ch.Count == 0 {
+		return sendErr
+	}
 	if output == "json" {
-		return terminal.PrintJSON(c, ch)
+		return cmp.Or(terminal.PrintJSON(c, ch), sendErr)
 	}
 	_, err := fmt.Fprintln(c.OutOrStdout(), line)
 	for _, missing := range ch.Missing {
 		fmt.Fprintln(c.ErrOrStderr(), "!! not done for", terminal.Printable(missing))
 	}
-	return err
-}
-
-// firstOf is the first error there is.
-func firstOf(errs ...error) error {
-	for _, err := range errs {
-		if err != nil {
-			return err
-		}
-	}
-	return nil
+	return cmp.Or(err, sendErr)
 }

@@ -2,6 +2,7 @@ package data
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -99,15 +100,7 @@ func writeEvent(d admin.EventDetails, w io.Writer, cause admin.EventDetails, hin
 	fmt.Fprintln(w)
 	t = terminal.NewTable("SUBSCRIBER", "STATE", "REFUSED", "NEXT", "REPLAY", "REASON")
 	for _, s := range d.Deliveries {
-		replay := s.Replay
-		if replay == "" {
-			replay = terminal.Dash
-		}
-		subscriber := s.Subscriber
-		if subscriber == "" {
-			subscriber = "(none)"
-		}
-		t.Row(subscriber, string(s.State), strconv.Itoa(s.Attempts), s.FormatNextAttempt(now), replay, s.Reason)
+		t.Row(cmp.Or(s.Subscriber, "(none)"), string(s.State), strconv.Itoa(s.Attempts), s.FormatNextAttempt(now), cmdutil.OrDash(s.Replay), s.Reason)
 	}
 	if err := t.Print(w); err != nil {
 		return err

@@ -5,8 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"log/slog"
-	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -20,22 +18,18 @@ import (
 	"holon/cmd/internal/datadir/moves"
 	"holon/cmd/internal/node/telemetry"
 	"holon/cmd/internal/program"
-	"holon/cmd/internal/settings"
 	"holon/cmd/internal/terminal"
 	"holon/cmd/internal/terminal/exit"
 	"holon/configs"
 	"holon/modules/storage"
 	"holon/modules/storage/backup"
 	"holon/modules/storage/eventlog"
-	"holon/transport/formats"
 )
 
 // restoring is a restore as it was typed.
 type restoring struct {
-	from string
-	at   instantFlag
-	// only are the modules to restore, none for all. named says that they come from --only.
-	only            []string
+	reader backupReader
+	// named says that the modules to restore come from --only.
 	named           bool
 	replace, dryRun bool
 	redeliver       bool
@@ -44,7 +38,7 @@ type restoring struct {
 
 func NewRestore(e program.Environment) *cobra.Command {
 	var r restoring
-	c := &cobra.Command{
+	c := readsBackup(e, &cobra.Command{
 		Use: "restore --from ADDRESS", Short: "restore a backup into the data dir of a stopped node",
 		Long: "restore verifies a backup and copies it into a data dir whose nodes are stopped. It replaces existing data only with\n" +
 			"--replace, and deletes none of it: the old files move to a folder replaced-<time> in the data dir.\n\n" +
@@ -62,34 +56,9 @@ func NewRestore(e program.Environment) *cobra.Command {
 			"  holon restore --from /backups/2026-11-23-0300 --dry-run    verify it, show what is lost, and change nothing\n" +
 			"  holon restore --from s3://bucket/holon/shop                the newest instant of node shop\n" +
 			"  holon restore --at 10m --replace                           go back ten minutes, with the backup at backup.to",
-		Args: cobra.NoArgs,
-		RunE: func(c *cobra.Command, _ []string) error {
-			s, err := settings.Load(c, e)
-			if err != nil {
-				return err
-			}
-			if r.from == "" && s.Config.Backup.To == "" {
-				return exit.UsageError(c, "restore needs --from DIR, the folder of a backup, or --from ADDRESS, that of a continuous backup")
-			}
-			reader := &backupReader{c: c, s: s, from: r.from, at: r.at}
-			defer reader.close()
-			if r.named = len(r.only) > 0; !r.named && reader.isFolderBackup() {
-				r.only = withoutMovedSince(c, s.Config.Data.Dir, r.from)
-			}
-			if r.dryRun {
-				return r.verify(c, s, reader)
-			}
-			log, _, err := telemetry.NewLogger(e, configs.Log{Level: "warn", Format: s.Config.Log.Format})
-			if err != nil {
-				return err
-			}
-			return r.do(c, s, reader, log)
-		},
-	}
-	cmdutil.AddDataDirFlags(c)
-	c.Flags().StringVar(&r.from, "from", "", "folder of a backup, or address of a continuous backup (default backup.to)")
-	r.at.addTo(c)
-	c.Flags().StringSliceVar(&r.only, "only", nil, "restore only these modules; the others keep their present data")
+	}, &r.reader, func() error { return r.run(e) })
+	r.reader.at.addTo(c)
+	c.Flags().StringSliceVar(&r.reader.only, "only", nil, "restore only these modules; the others keep their present data")
 	c.Flags().BoolVar(&r.replace, "replace", false, "replace existing data, which moves to a folder in the data dir")
 	c.Flags().BoolVar(&r.redeliver, "redeliver", false, "deliver the events of an old backup, even if a module that is not restored may handle some of them twice")
 	c.Flags().BoolVar(&r.dryRun, "dry-run", false, "verify the backup, name the subscribers that are ahead of it, and change nothing")
@@ -97,125 +66,119 @@ func NewRestore(e program.Environment) *cobra.Command {
 	return c
 }
 
-func (r *restoring) verify(c *cobra.Command, s *settings.Settings, reader *backupReader) error {
-	choice, err := reader.chooseForRestore(r.only, r.replace)
+func (r *restoring) run(e program.Environment) error {
+	b := &r.reader
+	if r.named = len(b.only) > 0; !r.named && b.isFolderBackup() {
+		b.only = withoutMovedSince(b.c, b.s.Config.Data.Dir, b.from)
+	}
+	if !r.dryRun {
+		return r.do(e)
+	}
+	choice, err := b.chooseForRestore(r.replace)
 	if err != nil {
 		return err
 	}
 	if choice != nil && len(choice.Modules) == 0 {
-		return r.recordsOnly(c, backup.RestoreParams{DataDir: s.Config.Data.Dir}, choice)
+		return r.recordsOnly(backup.RestoreParams{DataDir: b.s.Config.Data.Dir}, choice)
 	}
-	return reader.prove(choice, func(folder string, m backup.Manifest) error { return r.report(c, s, choice, folder, m) })
+	return b.prove(choice, func(folder string, m backup.Manifest) error { return r.report(choice, folder, m) })
 }
 
 // report says what a restore of a verified backup would do. The backup's files are in folder.
-func (r *restoring) report(c *cobra.Command, s *settings.Settings, choice *archive.Choice, folder string, m backup.Manifest) error {
-	if err := r.known(m); err != nil {
+func (r *restoring) report(choice *archive.Choice, folder string, m backup.Manifest) error {
+	b, now := &r.reader, time.Now()
+	ahead, err := r.review(folder, m, now)
+	if err != nil {
 		return err
 	}
-	warnOfMoved(c, s.Config.Data.Dir, r.modules(m))
-	now := time.Now()
-	stayed := othersThan(s.Program, r.modules(m), s.Config.Delivery.Keep)
-	ahead := stayed.ahead(c.Context(), folder, m, s.Config.Data.Dir, now)
+	effects := r.effects(choice, m, ahead)
 	if r.output == "json" {
-		return terminal.PrintJSON(c, struct {
+		return terminal.PrintJSON(b.c, struct {
 			backup.Manifest
-			Ahead      []subscriberAhead `json:"subscribers_ahead,omitempty"`
-			Continuous *chosen           `json:"continuous,omitempty"`
-			Access     string            `json:"access_advice,omitempty"`
-		}{m, ahead, chosenOf(choice), cmdutil.RestoredAccessAdvice(c, s.Program, r.modules(m)...)})
+			restoreEffects
+		}{m, effects})
 	}
-	w := c.OutOrStdout()
-	if err := writeGood(w, r.from, choice, m, r.at.Time); err != nil {
+	w := b.c.OutOrStdout()
+	if err := writeGood(w, b.from, choice, m, b.at.Time); err != nil {
 		return err
 	}
-	writeLoss(w, m, choice != nil, ahead)
-	writeBrokersAhead(w, admin.ConfiguredBrokers(s.Placement(), r.modules(m)), m.TakenAt)
-	stayed.writeCatchUp(w, m, r.modules(m), now)
-	fmt.Fprintln(w, cmdutil.RestoredAccessAdvice(c, s.Program, r.modules(m)...)+"\nThis was a dry run: nothing has changed.")
+	r.writeEffects(w, effects, m, choice != nil, now)
+	fmt.Fprintln(w, "\nThis was a dry run: nothing has changed.")
 	return nil
 }
 
-func (r *restoring) do(c *cobra.Command, s *settings.Settings, reader *backupReader, log *slog.Logger) error {
-	dir, now := s.Config.Data.Dir, time.Now()
-	var ahead []subscriberAhead
-	// review runs while the files are still there that are to be replaced.
-	review := func(folder string, m backup.Manifest) error {
-		if err := r.known(m); err != nil {
-			return err
-		}
-		stayed := othersThan(s.Program, r.modules(m), s.Config.Delivery.Keep)
-		if err := stayed.check(m, r.modules(m), now); err != nil && !r.redeliver {
-			return err
-		}
-		ahead = stayed.ahead(c.Context(), folder, m, dir, now)
-		warnOfMoved(c, dir, r.modules(m))
-		return nil
+func (r *restoring) do(e program.Environment) error {
+	b := &r.reader
+	log, _, err := telemetry.NewLogger(e, configs.Log{Level: "warn", Format: b.s.Config.Log.Format})
+	if err != nil {
+		return err
 	}
+	dir, now := b.s.Config.Data.Dir, time.Now()
 	p := backup.RestoreParams{
-		From: r.from, DataDir: dir, Only: r.only, Replace: r.replace, Log: log, Placed: updateRecords(dir, s.Program.Version),
+		From: b.from, DataDir: dir, Only: b.only, Replace: r.replace, Log: log, Placed: updateRecords(dir, b.s.Program.Version),
 		Prepare: func(ctx context.Context, _ string, db storage.DBTX) (map[string]int64, error) {
 			return eventlog.PrepareRestoredLog(ctx, db, now)
 		},
 	}
-	choice, err := reader.feed(&p, r.named, review)
+	var ahead []subscriberAhead
+	choice, err := r.feed(&p, func(folder string, m backup.Manifest) (err error) {
+		ahead, err = r.review(folder, m, now)
+		return err
+	})
 	if err != nil {
 		return err
 	}
 	if choice != nil && len(choice.Modules) == 0 {
-		return r.recordsOnly(c, p, choice)
+		return r.recordsOnly(p, choice)
 	}
 	var done backup.RestoreResult
-	err = tidily(c.Context(), func(ctx context.Context) (err error) {
+	err = tidily(b.c.Context(), func(ctx context.Context) (err error) {
 		done, err = backup.Restore(ctx, p)
 		return err
 	})
 	if err != nil {
-		return reader.refused(err, choice, r.only)
+		return b.refused(err, choice)
 	}
 	if done.Finished {
 		choice = nil // the interrupted restore has chosen
 	}
+	effects := r.effects(choice, done.Manifest, ahead)
 	if r.output == "json" {
-		return terminal.PrintJSON(c, struct {
+		return terminal.PrintJSON(b.c, struct {
 			backup.RestoreResult
-			Ahead      []subscriberAhead `json:"subscribers_ahead,omitempty"`
-			Continuous *chosen           `json:"continuous,omitempty"`
-			Access     string            `json:"access_advice,omitempty"`
-		}{done, ahead, chosenOf(choice), cmdutil.RestoredAccessAdvice(c, s.Program, r.modules(done.Manifest)...)})
+			restoreEffects
+		}{done, effects})
 	}
-	w, restored := c.OutOrStdout(), r.modules(done.Manifest)
-	if err := writeRestored(w, done, p.From, choice, r.at.Time, dir); err != nil {
+	w := b.c.OutOrStdout()
+	if err := writeRestored(w, done, p.From, choice, b.at.Time, dir); err != nil {
 		return err
 	}
-	writeLoss(w, done.Manifest, p.Fetch != nil, ahead)
-	writeBrokersAhead(w, admin.ConfiguredBrokers(s.Placement(), restored), done.Manifest.TakenAt)
-	othersThan(s.Program, restored, s.Config.Delivery.Keep).writeCatchUp(w, done.Manifest, restored, now)
-	fmt.Fprint(w, cmdutil.RestoredAccessAdvice(c, s.Program, restored...))
+	r.writeEffects(w, effects, done.Manifest, p.Fetch != nil, now)
 	writeClusterAdvice(w, choice, done.Manifest, dir)
 	return nil
 }
 
-// feed sets where a restore gets its files, and has review see them before they are used. Named says that --only was given.
-func (b *backupReader) feed(p *backup.RestoreParams, named bool, review func(folder string, m backup.Manifest) error) (*archive.Choice, error) {
-	if left, ok := b.interrupted(p.Only); ok {
+// feed sets where a restore gets its files, and has review see them before they are used.
+func (r *restoring) feed(p *backup.RestoreParams, review func(folder string, m backup.Manifest) error) (*archive.Choice, error) {
+	b := &r.reader
+	if left, ok := b.interrupted(); ok {
 		p.From, p.Only = left.From, left.Modules
 		p.Fetch = func(context.Context, string) (backup.Manifest, error) {
 			return backup.Manifest{}, errors.New("another command has finished the interrupted restore meanwhile")
 		}
 		return nil, nil
 	}
-	choice, err := b.chooseForRestore(p.Only, p.Replace)
+	choice, err := b.chooseForRestore(p.Replace)
 	if err != nil {
 		return nil, err
 	}
 	if choice == nil {
 		m, err := backup.Read(b.from)
 		if err != nil {
-			return nil, b.refused(err, nil, p.Only)
+			return nil, b.refused(err, nil)
 		}
-		if p.Memo, err = encodeMemo(nil, m, named); err != nil {
-			return nil, b.refused(&backup.DamagedError{Dir: b.from, Err: err}, nil, p.Only)
+		if p.Memo, err = encodeMemo(nil, m, r.named); err != nil {
+			return nil, b.refused(&backup.DamagedError{Dir: b.from, Err: err}, nil)
 		}
 		return nil, review(b.from, m)
 	}
@@ -227,26 +190,49 @@ func (b *backupReader) feed(p *backup.RestoreParams, named bool, review func(fol
 		}
 		return m, review(dir, m)
 	}
-	if p.Memo, err = encodeMemo(choice, backup.Manifest{}, named); err != nil {
-		return nil, b.refused(&backup.DamagedError{Dir: p.From, Err: err}, choice, nil)
+	if p.Memo, err = encodeMemo(choice, backup.Manifest{}, r.named); err != nil {
+		return nil, b.refused(&backup.DamagedError{Dir: p.From, Err: err}, choice)
 	}
 	return choice, nil
 }
 
-// interrupted returns the plan of an unfinished restore from this continuous backup. Finishing it does not read the backup, which
-// may have moved on, or be away.
-func (b *backupReader) interrupted(only []string) (left storage.Swap, ok bool) {
-	plan, err := os.ReadFile(storage.SwapFile(b.s.Config.Data.Dir))
-	if err != nil || formats.Decode("", plan, storage.SwapFormat, &left) != nil || !archive.IsGeneration(left.From) {
-		return left, false // Restore reports what it cannot read
+// review runs while the files are still there that are to be replaced.
+func (r *restoring) review(folder string, m backup.Manifest, now time.Time) ([]subscriberAhead, error) {
+	b, restored := &r.reader, r.modules(m)
+	for _, name := range b.only {
+		if !slices.Contains(m.Modules(), name) {
+			return nil, exit.Errorf("--only "+strings.Join(m.Modules(), ","), "backup %s has no module %q", b.from, name)
+		}
 	}
-	t, err := b.open(b.from)
-	return left, err == nil && strings.HasPrefix(left.From+"/", t.String()+"/") &&
-		(len(only) == 0 || slices.Equal(slices.Compact(slices.Sorted(slices.Values(only))), left.Modules))
+	stayed := othersThan(b.s.Program, restored, b.s.Config.Delivery.Keep)
+	if err := stayed.check(m, restored, now); err != nil && !r.redeliver && !r.dryRun {
+		return nil, err
+	}
+	warnOfMoved(b.c, b.s.Config.Data.Dir, restored)
+	return stayed.ahead(b.c.Context(), folder, m, b.s.Config.Data.Dir, now), nil
+}
+
+type restoreEffects struct {
+	Ahead      []subscriberAhead `json:"subscribers_ahead,omitempty"`
+	Continuous *chosen           `json:"continuous,omitempty"`
+	Access     string            `json:"access_advice,omitempty"`
+}
+
+func (r *restoring) effects(choice *archive.Choice, m backup.Manifest, ahead []subscriberAhead) restoreEffects {
+	return restoreEffects{ahead, chosenOf(choice), cmdutil.RestoredAccessAdvice(r.reader.c, r.reader.s.Program, r.modules(m)...)}
+}
+
+func (r *restoring) writeEffects(w io.Writer, effects restoreEffects, m backup.Manifest, continuous bool, now time.Time) {
+	s, restored := r.reader.s, r.modules(m)
+	writeLoss(w, m, continuous, effects.Ahead)
+	writeBrokersAhead(w, admin.ConfiguredBrokers(s.Placement(), restored), m.TakenAt)
+	othersThan(s.Program, restored, s.Config.Delivery.Keep).writeCatchUp(w, m, restored, now)
+	fmt.Fprint(w, effects.Access)
 }
 
 // recordsOnly restores a node whose modules have all moved away. Without its move records it would start them with empty stores.
-func (r *restoring) recordsOnly(c *cobra.Command, p backup.RestoreParams, choice *archive.Choice) error {
+func (r *restoring) recordsOnly(p backup.RestoreParams, choice *archive.Choice) error {
+	c := r.reader.c
 	if !r.dryRun {
 		if err := storage.MkdirAllSynced(p.DataDir); err != nil {
 			return fmt.Errorf("make the data dir: %w", err)
@@ -267,20 +253,10 @@ func (r *restoring) recordsOnly(c *cobra.Command, p backup.RestoreParams, choice
 
 // modules are those that are restored.
 func (r *restoring) modules(m backup.Manifest) []string {
-	if len(r.only) > 0 {
-		return r.only
+	if len(r.reader.only) > 0 {
+		return r.reader.only
 	}
 	return m.Modules()
-}
-
-// known refuses --only with modules that the backup does not have.
-func (r *restoring) known(m backup.Manifest) error {
-	for _, name := range r.only {
-		if !slices.Contains(m.Modules(), name) {
-			return exit.Errorf("--only "+strings.Join(m.Modules(), ","), "backup %s has no module %q", r.from, name)
-		}
-	}
-	return nil
 }
 
 // withoutMovedSince returns the modules of a backup folder without those that have left a data dir since it was taken, and says so. It

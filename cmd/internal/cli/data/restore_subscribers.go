@@ -33,13 +33,7 @@ type others struct {
 
 // othersThan returns those that are not to be restored. Which of them are anywhere nobody knows while the node is stopped.
 func othersThan(p program.Program, restored []string, keep time.Duration) others {
-	o := others{program: p, keep: keep}
-	for _, m := range p.Modules {
-		if !slices.Contains(restored, m.Name) {
-			o.modules = append(o.modules, m.Name)
-		}
-	}
-	return o
+	return others{program: p, keep: keep, modules: slices.DeleteFunc(p.Names(), func(name string) bool { return slices.Contains(restored, name) })}
 }
 
 // receiptsBeyond is how much longer receipts are kept than events.
@@ -52,8 +46,8 @@ func (o others) check(m backup.Manifest, restored []string, now time.Time) error
 		return nil
 	}
 	for _, s := range m.Stores {
-		if slices.Contains(restored, s.Module) && s.Summary["open"] > 0 && len(heard(o.program, s.Module, o.modules)) > 0 {
-			listeners := heard(o.program, s.Module, o.modules)
+		listeners := o.heard(s.Module)
+		if slices.Contains(restored, s.Module) && s.Summary["open"] > 0 && len(listeners) > 0 {
 			next := "restore all modules together: leave out --only"
 			if slices.ContainsFunc(listeners, func(l string) bool { return !slices.Contains(m.Modules(), l) }) {
 				next = "restore the other modules too, on their nodes, from backups of that time; then this one with --redeliver"
@@ -230,9 +224,9 @@ func writeBrokersAhead(w io.Writer, b admin.Brokers, takenAt time.Time) {
 }
 
 // heard returns those of the listeners that listen to what the module announces.
-func heard(p program.Program, module string, listeners []string) (names []string) {
-	for _, m := range p.Modules {
-		if slices.Contains(listeners, m.Name) && slices.ContainsFunc(m.Subscribers, func(s contract.Subscriber) bool { return listensTo(s, module) }) {
+func (o others) heard(module string) (names []string) {
+	for _, m := range o.program.Modules {
+		if slices.Contains(o.modules, m.Name) && slices.ContainsFunc(m.Subscribers, func(s contract.Subscriber) bool { return listensTo(s, module) }) {
 			names = append(names, m.Name)
 		}
 	}

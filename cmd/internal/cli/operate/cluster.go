@@ -1,6 +1,7 @@
 package operate
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -46,11 +47,8 @@ func newClusterInit(e program.Environment) *cobra.Command {
 			"by itself. Use init to keep the authority on a machine where no node runs.",
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
-			s, err := settings.Load(c, e)
+			s, err := loadWithoutSecret(c, e, "needs no authority", ownCertificates)
 			if err != nil {
-				return err
-			}
-			if err := withoutSecret(c, s, "needs no authority", ownCertificates); err != nil {
 				return err
 			}
 			dir := s.Config.Data.Dir
@@ -82,28 +80,45 @@ const (
 		"    A node that has only the old secret is then locked out"
 )
 
+func loadWithoutSecret(c *cobra.Command, e program.Environment, lacks, instead string) (*settings.Settings, error) {
+	s, err := settings.Load(c, e)
+	if err != nil {
+		return nil, err
+	}
+	return s, withoutSecret(c, s, lacks, instead)
+}
+
 // withoutSecret refuses a command that has no effect where nodes use a cluster secret. A shell may lack the variable that the nodes of
 // its data dir have, so those are asked too.
 func withoutSecret(c *cobra.Command, s *settings.Settings, lacks, instead string) error {
 	if s.Config.ClusterSecret != "" {
 		return exit.Errorf(instead, "cluster_secret is set (%s), and a cluster with a secret %s", s.Origin("cluster_secret"), lacks)
 	}
-	recorded, _ := admin.RecordedNodes(s.Program, s.Config.Data.Dir) // the command tells what is wrong with the data dir
-	with := ""
-	for _, n := range admin.RespondingNodes(c.Context(), recorded) {
-		var now admin.NodeStatus
-		if n.Get(c.Context(), "/status", &now) != nil || now.Trust == nil {
-			continue
-		}
-		if !now.Trust.Secret {
+	var secretNode string
+	for _, status := range nodeStatuses(c.Context(), s.Program, s.Config.Data.Dir) {
+		switch {
+		case status.Trust == nil:
+		case !status.Trust.Secret:
 			return nil // it uses the data dir's authority
+		default:
+			secretNode = status.Node
 		}
-		with = n.Name
 	}
-	if with == "" {
+	if secretNode == "" {
 		return nil
 	}
-	return exit.Errorf(instead, "node %s runs with cluster_secret, and a cluster with a secret %s", with, lacks)
+	return exit.Errorf(instead, "node %s runs with cluster_secret, and a cluster with a secret %s", secretNode, lacks)
+}
+
+func nodeStatuses(ctx context.Context, p program.Program, dataDir string) (statuses []admin.NodeStatus) {
+	recorded, _ := admin.RecordedNodes(p, dataDir) // the command tells what is wrong with the data dir
+	for _, n := range admin.RespondingNodes(ctx, recorded) {
+		var status admin.NodeStatus
+		if n.Get(ctx, "/status", &status) == nil {
+			statuses = append(statuses, status)
+		}
+	}
+	return statuses
 }
 
 // signing returns the authority of a data dir for a verb that needs its key.

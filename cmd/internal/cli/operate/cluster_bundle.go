@@ -39,11 +39,8 @@ func newClusterBundle(e program.Environment) *cobra.Command {
 			"  xargs holon cluster bundle --to bundles < nodes.txt",
 		Args: cobra.MinimumNArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
-			s, err := settings.Load(c, e)
+			s, err := loadWithoutSecret(c, e, "takes no bundles", ownCertificates)
 			if err != nil {
-				return err
-			}
-			if err := withoutSecret(c, s, "takes no bundles", ownCertificates); err != nil {
 				return err
 			}
 			a, err := signing(s.Config.Data.Dir)

@@ -16,11 +16,11 @@ import (
 	"holon/cmd/internal/datadir"
 	"holon/cmd/internal/node/credentials"
 	"holon/cmd/internal/program"
-	"holon/cmd/internal/settings"
 	"holon/cmd/internal/terminal/exit"
 	"holon/modules/storage"
 	"holon/transport/formats"
 	"holon/transport/trust"
+	"holon/transport/wake"
 )
 
 // rotationTTL is for how long nodes with a certificate of the former authority are believed, removalTTL when one of them is to go.
@@ -56,11 +56,8 @@ func dirToRotate(c *cobra.Command, e program.Environment, ttl cmdutil.DaysDurati
 	if time.Duration(ttl) < shortestTTL {
 		return "", exit.UsageError(c, fmt.Sprintf("--ttl must be %s or more: nodes need some time to get new certificates", shortestTTL))
 	}
-	s, err := settings.Load(c, e)
+	s, err := loadWithoutSecret(c, e, "has no authority to replace", rotateSecret)
 	if err != nil {
-		return "", err
-	}
-	if err := withoutSecret(c, s, "has no authority to replace", rotateSecret); err != nil {
 		return "", err
 	}
 	_, err = signing(s.Config.Data.Dir)
@@ -163,10 +160,8 @@ func lockAuthority(ctx context.Context, dir string) (*storage.Lock, error) {
 		if _, locked := errors.AsType[*storage.LockedError](err); !locked {
 			return lock, err
 		}
-		select {
-		case <-ctx.Done():
+		if wake.Sleep(ctx, 20*time.Millisecond) != nil {
 			return nil, &exit.Error{Code: exit.InUse, Text: "another command is replacing the authority: " + err.Error(), Next: "try again when it has ended"}
-		case <-time.After(20 * time.Millisecond):
 		}
 	}
 }

@@ -50,11 +50,7 @@ func newConfigShow(e program.Environment) *cobra.Command {
 			}
 			t := tabwriter.NewWriter(c.OutOrStdout(), 0, 0, 2, ' ', 0)
 			for _, entry := range s.Entries() {
-				if source {
-					fmt.Fprintf(t, "%s\t%s\t%s\n", entry.Key, entry.Value, entry.Source)
-				} else {
-					fmt.Fprintf(t, "%s\t%s\n", entry.Key, entry.Value)
-				}
+				fmt.Fprintf(t, "%s\t%s%s\n", entry.Key, entry.Value, cmdutil.TextIf(source, "\t"+entry.Source))
 			}
 			return errors.Join(t.Flush(), wrong)
 		},

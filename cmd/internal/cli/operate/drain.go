@@ -17,6 +17,7 @@ import (
 	"holon/cmd/internal/settings"
 	"holon/cmd/internal/terminal"
 	"holon/cmd/internal/terminal/exit"
+	"holon/transport/wake"
 )
 
 func NewDrain(e program.Environment) *cobra.Command {
@@ -126,9 +127,9 @@ func writeDrained(r admin.DrainReply, w io.Writer, order admin.DrainRequest) err
 			t.Row("  "+m.Module, "goes on with "+strings.Join(m.OtherNodes, ", "))
 			continue
 		}
-		text := "runs ready nowhere else: " + without(r, order)
+		text := "runs ready nowhere else: " + without(order)
 		if len(m.NeededBy) > 0 {
-			text += "; " + strings.Join(m.NeededBy, ", ") + " " + map[bool]string{true: "needs", false: "need"}[len(m.NeededBy) == 1] + " it"
+			text += "; " + strings.Join(m.NeededBy, ", ") + " need" + cmdutil.TextIf(len(m.NeededBy) == 1, "s") + " it"
 		}
 		t.Row("  "+m.Module, text)
 	}
@@ -148,7 +149,7 @@ func writeDrained(r admin.DrainReply, w io.Writer, order admin.DrainRequest) err
 }
 
 // without is what it means that nobody else runs a module of the node.
-func without(r admin.DrainReply, order admin.DrainRequest) string {
+func without(order admin.DrainRequest) string {
 	switch {
 	case order.Exit && order.DryRun:
 		return "it would be unavailable until this node, or another, runs it again"
@@ -163,13 +164,9 @@ func without(r admin.DrainReply, order admin.DrainRequest) string {
 func awaitEnd(t admin.Client, c *cobra.Command, r admin.DrainReply, quiet bool) error {
 	ctx, cancel := context.WithTimeout(c.Context(), node.StopTimeout+maxGrace)
 	defer cancel()
-	tick := time.NewTicker(100 * time.Millisecond)
-	defer tick.Stop()
-	for !ended(t, ctx, r) {
-		select {
-		case <-ctx.Done():
+	for !ended(ctx, t, r) {
+		if wake.Sleep(ctx, 100*time.Millisecond) != nil {
 			return exit.Errorf("look at its log", "node %s has not stopped within %s", r.Node, node.StopTimeout+maxGrace)
-		case <-tick.C:
 		}
 	}
 	if quiet {
@@ -183,7 +180,7 @@ func awaitEnd(t admin.Client, c *cobra.Command, r admin.DrainReply, quiet bool) 
 const maxGrace = 10 * time.Minute
 
 // ended reports whether the node is gone.
-func ended(t admin.Client, ctx context.Context, r admin.DrainReply) bool {
+func ended(ctx context.Context, t admin.Client, r admin.DrainReply) bool {
 	if t.Name == r.Node {
 		return t.PID > 0 && !admin.ProcessExists(t.PID) || t.PID <= 0 && t.Get(ctx, "/livez", &admin.LivenessReply{}) != nil
 	}

@@ -19,6 +19,7 @@ import (
 	"holon/cmd/internal/terminal/exit"
 	"holon/configs"
 	"holon/transport/contract"
+	"holon/transport/wake"
 )
 
 // moveReport is what `holon move -o json` prints.
@@ -141,10 +142,8 @@ func awaitStart(nodes *cmdutil.ClusterClient, name string) {
 		if joining := err == nil && n.Node == "" && time.Since(began) < joinWithin; !joining && n.State != "starting" {
 			return // the order reports a node that is unknown or does not answer
 		}
-		select {
-		case <-ctx.Done():
+		if wake.Sleep(ctx, movePoll) != nil {
 			return
-		case <-time.After(movePoll):
 		}
 	}
 }

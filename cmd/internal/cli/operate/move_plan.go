@@ -6,7 +6,6 @@ import (
 	"io"
 	"maps"
 	"slices"
-	"strings"
 
 	"holon/cmd/internal/admin"
 	"holon/cmd/internal/cli/cmdutil"
@@ -174,7 +173,7 @@ func trafficOf(all []modules.Module) (out []crossing) {
 		for _, called := range slices.Concat(m.Needs, m.Uses) {
 			out = append(out, crossing{Kind: admin.EdgeCall, From: m.Name, To: called})
 		}
-		for _, s := range slices.SortedFunc(slices.Values(m.Subscribers), func(a, b contract.Subscriber) int { return strings.Compare(a.Name, b.Name) }) {
+		for _, s := range m.Subscribers {
 			hears(m.Name, s.Name, cmdutil.TopicNames(s.Topics))
 		}
 		offer, surface := cmdutil.WatchedTopics(m)

@@ -1,8 +1,10 @@
 package operate
 
 import (
+	"cmp"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"time"
 
@@ -106,14 +108,9 @@ func warnOfRoutes(c *cobra.Command, warnings []string) {
 }
 
 func writeDiff(w io.Writer, d gatewayfx.Diff) error {
-	for _, line := range []struct {
-		sign  string
-		names []string
-	}{{"+", d.Added}, {"-", d.Removed}, {"~", d.Changed}} {
-		for _, name := range line.names {
-			if _, err := fmt.Fprintf(w, "%s %s\n", line.sign, name); err != nil {
-				return err
-			}
+	for i, names := range [][]string{d.Added, d.Removed, d.Changed} {
+		for _, name := range names {
+			fmt.Fprintf(w, "%c %s\n", "+-~"[i], name)
 		}
 	}
 	_, err := fmt.Fprintf(w, "%d added, %d removed, %d changed, %d unchanged\n", len(d.Added), len(d.Removed), len(d.Changed), d.Same)
@@ -127,23 +124,23 @@ func writeRoutes(l admin.RouteList, w io.Writer, now time.Time) error {
 	}
 	t := terminal.NewTable("ROUTE", "METHODS", "HOSTS", "PATH", "WHO MAY", "GOES TO", "BREAKER", "FAILURES", "IN FLIGHT", "RETRIED")
 	for _, r := range l.Items {
-		methods, hosts := strings.Join(r.Methods, ","), strings.Join(r.Hosts, ",")
+		methods, hosts := cmp.Or(strings.Join(r.Methods, ","), "all"), cmp.Or(strings.Join(r.Hosts, ","), "all")
 		if r.GRPC {
 			methods = "gRPC"
 		}
 		if r.Module != "" {
-			t.Row(r.Name, orAll(methods), orAll(hosts), r.Path, r.Auth, "module "+r.Module, terminal.Dash, terminal.Dash, terminal.Dash, terminal.Dash)
+			t.Row(r.Name, methods, hosts, r.Path, r.Auth, "module "+r.Module, terminal.Dash, terminal.Dash, terminal.Dash, terminal.Dash)
 			continue
 		}
 		who := r.Auth
 		if len(r.Roles)+len(r.Scopes) > 0 {
-			who = strings.Join(append(append([]string{}, r.Roles...), r.Scopes...), ",")
+			who = strings.Join(slices.Concat(r.Roles, r.Scopes), ",")
 		}
 		if len(r.Instances) == 0 {
-			t.Row(r.Name, orAll(methods), orAll(hosts), r.Path, who, strings.TrimSpace("nobody: "+r.Why), terminal.Dash, terminal.Dash, terminal.Dash, fmt.Sprint(r.Retried))
+			t.Row(r.Name, methods, hosts, r.Path, who, strings.TrimSpace("nobody: "+r.Why), terminal.Dash, terminal.Dash, terminal.Dash, fmt.Sprint(r.Retried))
 		}
 		for i, in := range r.Instances {
-			row := []string{r.Name, orAll(methods), orAll(hosts), r.Path, who}
+			row := []string{r.Name, methods, hosts, r.Path, who}
 			if i > 0 {
 				row = []string{"", "", "", "", ""}
 			}
@@ -167,11 +164,4 @@ func through(r gatewayfx.RouteState, in gatewayfx.Instance, now time.Time) strin
 		text += ", fails its checks"
 	}
 	return text
-}
-
-func orAll(s string) string {
-	if s == "" {
-		return "all"
-	}
-	return s
 }

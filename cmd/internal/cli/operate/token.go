@@ -1,6 +1,7 @@
 package operate
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -11,11 +12,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"holon/cmd/internal/admin"
 	"holon/cmd/internal/cli/cmdutil"
 	"holon/cmd/internal/node/credentials"
 	"holon/cmd/internal/program"
-	"holon/cmd/internal/settings"
 	"holon/cmd/internal/terminal"
 	"holon/cmd/internal/terminal/exit"
 	"holon/transport/contract"
@@ -52,11 +51,8 @@ func newTokenCreate(e program.Environment) *cobra.Command {
 			"  holon token create -m gateway --uses 18 --ttl 2h        one token for many machines",
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
-			s, err := settings.Load(c, e)
+			s, err := loadWithoutSecret(c, e, "needs no tokens", joinBySecret)
 			if err != nil {
-				return err
-			}
-			if err := withoutSecret(c, s, "needs no tokens", joinBySecret); err != nil {
 				return err
 			}
 			if c.Flags().Lookup("modules").Changed {
@@ -100,14 +96,9 @@ func newTokenCreate(e program.Environment) *cobra.Command {
 
 // gossipHere is where a node of a data dir is found by others: one that other machines reach, if there is any; empty where none runs.
 func gossipHere(ctx context.Context, p program.Program, dataDir string) (at string) {
-	recorded, err := admin.RecordedNodes(p, dataDir)
-	if err != nil {
-		return ""
-	}
-	for _, n := range admin.RespondingNodes(ctx, recorded) {
-		var now admin.NodeStatus
-		if n.Get(ctx, "/status", &now) == nil && (at == "" || terminal.IsLoopback(at)) {
-			at = now.Addresses["gossip"]
+	for _, status := range nodeStatuses(ctx, p, dataDir) {
+		if at == "" || terminal.IsLoopback(at) {
+			at = status.Addresses["gossip"]
 		}
 	}
 	return at
@@ -131,10 +122,8 @@ func (r *NewTokenReply) write(w io.Writer, program string) error {
 		note = "The node here listens on loopback only. Start it with --listen IP, so that other machines can reach it.\n"
 	}
 	modules := strings.Join(r.Modules, ",")
-	waiting := "" // before the command, which scripts take from the end
-	if !slices.Contains(r.Modules, string(contract.Gateway)) {
-		waiting = "With -m none it waits for " + program + " move. "
-	}
+	// before the command, which scripts take from the end
+	waiting := cmdutil.TextIf(!slices.Contains(r.Modules, string(contract.Gateway)), "With -m none it waits for "+program+" move. ")
 	_, err := fmt.Fprintf(w, "%s with %s may join, %s, until %s. %sOn its machine:\n  %s run -m %s --listen auto --join %s --token %s\n%s",
 		nodes, strings.Join(r.Modules, ", "), used, r.Until.Format(time.RFC3339), waiting, program, modules, join, r.Token, note)
 	return err
@@ -171,11 +160,8 @@ func tokensOf(dir string) ([]trust.TokenInfo, error) {
 
 // tokensHere returns the data dir of a command, and its tokens.
 func tokensHere(c *cobra.Command, e program.Environment) (dir string, tokens []trust.TokenInfo, err error) {
-	s, err := settings.Load(c, e)
+	s, err := loadWithoutSecret(c, e, "needs no tokens", joinBySecret)
 	if err != nil {
-		return "", nil, err
-	}
-	if err := withoutSecret(c, s, "needs no tokens", joinBySecret); err != nil {
 		return "", nil, err
 	}
 	tokens, err = tokensOf(s.Config.Data.Dir)
@@ -212,10 +198,7 @@ func (l TokenList) writeTo(w io.Writer) error {
 	}
 	table, warnings := terminal.NewTable("ID", "STATE", "MODULES", "OPERATOR", "USED", "CREATED", "UNTIL"), ""
 	for _, t := range l.Items {
-		operator := "no"
-		if t.Operator {
-			operator = "yes"
-		}
+		operator := cmp.Or(cmdutil.TextIf(t.Operator, "yes"), "no")
 		table.Row(t.ID, t.State, strings.Join(t.Modules, ","), operator, fmt.Sprintf("%d of %d", t.Used, t.Uses),
 			t.Created.UTC().Format(time.RFC3339), t.Until.UTC().Format(time.RFC3339))
 		if t.Warning != "" {
