@@ -167,8 +167,8 @@ func TestFailedSyncProbeDoesNotStopAMove(t *testing.T) {
 		require.NoError(t, os.WriteFile(notAFolder, nil, 0o600))
 		b.p.Node.DataDir = notAFolder
 		// The source needs its data dir for the checks, which come before its call to the target. The probe follows that call.
-		query := a.p.Peers.Ask
-		a.p.Peers.Ask = func(ctx context.Context, to string, q admin.MoveQuery) (admin.MoveAnswer, error) {
+		query := a.p.Peers.Query
+		a.p.Peers.Query = func(ctx context.Context, to string, q admin.MoveQuery) (admin.MoveQueryReply, error) {
 			a.p.Node.DataDir = notAFolder
 			return query(ctx, to, q)
 		}
