@@ -1,6 +1,7 @@
 package moves
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -9,8 +10,10 @@ import (
 	"slices"
 
 	"holon/cmd/internal/admin"
+	"holon/cmd/internal/datadir"
 	"holon/modules/storage"
 	"holon/modules/storage/backup"
+	"holon/transport/formats"
 )
 
 // The folders of a data dir for files that no module opens.
@@ -203,4 +206,92 @@ func (d dataDir) ownData(module string) string {
 		}
 	}
 	return ""
+}
+
+func (d dataDir) read() (Records, error) {
+	path := filepath.Join(d.path, File)
+	text, err := os.ReadFile(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	var file onDisk
+	if err == nil {
+		err = formats.Decode("it", text, format, &file)
+	}
+	if err == nil {
+		err = file.Moves.check()
+	}
+	if err != nil {
+		return nil, fmt.Errorf("read %s, which says what modules have moved to or from this data dir: %w", path, err)
+	}
+	return file.Moves, nil
+}
+
+// formerName returns the name under which a node has made its records before its host name changed, as that of a container does when it is
+// made anew on its volume. That is a node with the same flags on another host, which is not running. It returns "" for none.
+func (d dataDir) formerName(all Records, self Node) string {
+	if len(all.Of(self.Name)) > 0 {
+		return ""
+	}
+	r, _ := all.last(func(r Record) bool {
+		return r.Node.Host != "" && r.Node.Host != self.Host && slices.Equal(r.Node.Flags, self.Flags) && !datadir.InUse(d.folderOf(r.Node.Name))
+	})
+	return r.Node.Name
+}
+
+func (d dataDir) tidy(all Records, module string) error {
+	r, back := all.last(func(r Record) bool { return r.Module == module && r.State == Taken && r.Kind == Copy })
+	if !back || !exists(d.live(module)) || d.keepsOther(module, r.StoreID) {
+		return nil
+	}
+	return d.removeStore(d.moved(module))
+}
+
+// clearMoved makes room in MovedDir for a copy of a store. The copy of another store goes to a folder of replaced files.
+func (d dataDir) clearMoved(module, storeID string) error {
+	moved := d.moved(module)
+	if err := d.mkdir(filepath.Dir(moved)); err != nil {
+		return err
+	}
+	if !d.keepsOther(module, storeID) {
+		return d.removeStore(moved)
+	}
+	aside, err := storage.MakeReplacedDir(d.path)
+	if err != nil {
+		return err
+	}
+	return d.moveStore(moved, filepath.Join(d.path, aside, storage.FileOf(module)))
+}
+
+// keepsOther reports whether MovedDir has a file of a module that is not known to be a copy of that store.
+func (d dataDir) keepsOther(module, storeID string) bool {
+	if !exists(d.moved(module)) {
+		return false
+	}
+	var kept string
+	err := storage.View(context.Background(), d.moved(module), module, func(ctx context.Context, db storage.DBTX) error {
+		return db.QueryRowContext(ctx, "SELECT store_id FROM holon_store").Scan(&kept)
+	})
+	return err != nil || kept != storeID
+}
+
+// anchor makes a relative link absolute, so that it leads to the same file from another folder.
+func (d dataDir) anchor(path string) error {
+	if to, err := os.Readlink(path); err != nil || filepath.IsAbs(to) {
+		return nil // it is no link, or needs no change
+	}
+	full, err := filepath.Abs(path)
+	if err == nil {
+		full, err = filepath.EvalSymlinks(full)
+	}
+	if err == nil {
+		err = d.remove(path + ".new")
+	}
+	if err == nil {
+		err = os.Symlink(full, path+".new")
+	}
+	if err != nil {
+		return err
+	}
+	return d.rename(path+".new", path)
 }

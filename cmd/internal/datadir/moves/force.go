@@ -51,9 +51,6 @@ func (b *Journal) spare(all Records, module string) (Spare, error) {
 	return s, nil
 }
 
-// HasFile reports whether the data dir has a module's file in its place.
-func (b *Journal) HasFile(module string) bool { return exists(b.dir.live(module)) }
-
 // Force records that this node runs a module without the word of a source. For a Copy it puts the Spare in place as a new store, which
 // replaces the one that the cluster remembers, as a restore does. The other kinds change no file.
 func (b *Journal) Force(ctx context.Context, move Record) error {

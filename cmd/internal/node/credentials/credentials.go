@@ -1,13 +1,8 @@
 package credentials
 
 import (
-	"context"
-	"errors"
+	"cmp"
 	"fmt"
-	"log/slog"
-	"net"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 
@@ -16,7 +11,6 @@ import (
 	"holon/cmd/internal/datadir"
 	"holon/cmd/internal/program"
 	"holon/cmd/internal/settings"
-	"holon/cmd/internal/terminal"
 	"holon/cmd/internal/terminal/exit"
 	"holon/transport/trust"
 )
@@ -62,153 +56,86 @@ func (c Credentials) Status(insecure bool) *admin.TrustStatus {
 	return &admin.TrustStatus{Cluster: b.Cluster, ExpiresAt: b.Until, Operator: b.Operator, Authority: c.porter != nil, Insecure: insecure, Secret: c.Secret}
 }
 
-// Loader finds the credentials of a node that starts.
-type Loader struct {
-	Settings *settings.Settings
-	// Flags are the modules of -m, before moves have corrected them.
-	Flags []string
-	Log   *slog.Logger
-	// Signals end the wait for a certificate.
-	Signals <-chan os.Signal
-}
-
-// Load finds those of a node, in this order: the cluster secret or the bundle of the settings, the one that it was given when it joined, a
-// token, and the authority of its data dir, which is made for the first node there.
-func (l *Loader) Load(ctx context.Context, f *datadir.NodeDir) (Credentials, error) {
-	s := l.Settings
-	if s.Config.ClusterSecret != "" {
-		return l.fromSecret(f.Name)
-	}
-	if s.Config.Bundle != "" {
-		return l.fromBundle(f.Name)
-	}
-	own := filepath.Join(f.Path, BundleFile)
-	there, err := datadir.ReadIfExists(own)
+// Allows returns nil if the node's certificate names a module, and otherwise an *exit.Error that says how to get one that does.
+func (c Credentials) Allows(module string) error {
+	b, err := c.source.Bundle()
 	if err != nil {
-		return Credentials{}, err
+		return fmt.Errorf("read the node's certificate: %w", err)
 	}
-	if len(there) > 0 {
-		source, err := trust.File(own, l.Log)
-		if err == nil {
-			err = l.fits(source, f.Name)
-		}
-		if err == nil || s.Token == "" {
-			c := Credentials{source: source, own: own}
-			if err == nil {
-				l.renewEnded(ctx, c, f)
-			}
-			return c, err
-		}
+	if slices.Contains(b.Modules, module) {
+		return nil
 	}
-	if token, err := l.needed(s.Token); err != nil {
-		return Credentials{}, err
-	} else if token != nil {
-		if err := l.join(ctx, f, *token); err != nil {
-			return Credentials{}, err
-		}
-		source, err := trust.File(own, l.Log)
-		return Credentials{source: source, own: own}, err
+	wider := slices.Sorted(slices.Values(append(slices.Clone(b.Modules), module)))
+	switch {
+	case c.porter != nil || c.Secret:
+		return lacksModule(b, module, "start a node with -m "+module)
+	case c.own == "":
+		return lacksModule(b, module, bundleCommand(b, wider)+"   (or ask whoever makes its bundle), and restart the node with the new bundle")
 	}
-	a, err := l.authority(f.Name)
-	if err != nil {
-		return Credentials{}, err
+	command := tokenCommand(wider)
+	if b.Operator {
+		command += " --operator"
 	}
-	l.warnOfOtherCluster(a, f)
-	return l.signer(a, f.Name), nil
+	// Without its certificate, a container that was made anew would take another name, and leave out the modules that have moved to it.
+	return lacksModule(b, module, fmt.Sprintf("where the cluster was started: %s\n"+
+		"    then stop node %s, remove %s on its machine, and start it with its old -m, --name %[2]s, --join and that token", command, b.Node, c.own))
 }
 
-// signer returns the credentials of a node whose data dir has the key of the authority.
-func (l *Loader) signer(a *trust.Authority, node string) Credentials {
-	dir := l.Settings.Config.Data.Dir
-	present := presentAuthority(dir, a, l.Log)
-	porter := trust.NewCertIssuer(present, InvitationsOf(dir), l.Log)
-	porter.OnAdmit(func(who trust.Subject) {
-		if err := RecordIssued(dir, Issued{Node: who.Node, How: IssuedOnRequest}); err != nil { // a full disk must not let certificates expire
-			l.Log.Warn("certificate not recorded: holon cluster remove may need --force for that node", "err", err)
-		}
-	})
-	return Credentials{source: trust.IssuedBy(present, trust.Subject{Node: node, Modules: selfSigned(l.Settings), Operator: true}), porter: porter}
+func lacksModule(b *trust.Bundle, module, next string) error {
+	holder := "node " + b.Node
+	if group := b.Group(); group != "" {
+		holder = "group " + group
+	}
+	return &exit.Error{Code: exit.Config, Text: fmt.Sprintf("the certificate of %s is for %s, and not for the module %s", holder, listed(b.Modules), module), Next: next}
 }
 
-// needed returns the token that the node was started with, nil where it has none or is of that cluster already.
-func (l *Loader) needed(text string) (*trust.Token, error) {
-	if text == "" {
-		return nil, nil //nolint:nilnil // as it says
-	}
-	token, err := trust.ParseToken(text)
-	if err != nil {
-		return nil, &exit.Error{Code: exit.Config, Text: err.Error(), Next: "holon token create, where the cluster was started"}
-	}
-	a, err := ReadAuthority(l.Settings.Config.Data.Dir)
-	if errors.Is(err, trust.ErrNoKey) || err == nil && (a == nil || !token.IsIssuedBy(a)) {
-		return &token, nil
-	}
-	return nil, err
+// tokenCommand creates a token for a node with these modules. For a node without any, the operator names those that may move to it.
+func tokenCommand(modules []string) string {
+	return "holon token create -m " + cmp.Or(strings.Join(modules, ","), "MODULES")
 }
 
-// InvitationsOf are the tokens that were made in a data dir.
-func InvitationsOf(dataDir string) trust.Invitations {
-	return trust.InvitationsIn(filepath.Join(dataDir, datadir.AuthorityDir, "tokens"))
+// bundleCommand prints a bundle for the holder of another one.
+func bundleCommand(b *trust.Bundle, modules []string) string {
+	holder := b.Node
+	if group := b.Group(); group != "" {
+		holder = "--group " + group
+	}
+	return fmt.Sprintf("holon cluster bundle %s=%s", holder, strings.Join(modules, ","))
 }
 
-// authority returns that of the data dir, or says what a node needs that cannot have one.
-func (l *Loader) authority(node string) (*trust.Authority, error) {
-	s := l.Settings
-	a, err := ReadAuthority(s.Config.Data.Dir)
-	switch elsewhere, only := joinsElsewhere(s); {
-	case errors.Is(err, trust.ErrNoKey):
-		return nil, l.needsToken(node, ", because other nodes of %s have joined a cluster", s.Config.Data.Dir)
-	case a != nil || err != nil:
-		return a, err
-	case only && !s.Config.InsecureNetwork:
-		return nil, l.needsToken(node, ": the nodes of %s require proof that it belongs to their cluster (the first node of a cluster starts without --join)", elsewhere)
+func listed(modules []string) string { return cmp.Or(strings.Join(modules, ", "), "no module") }
+
+// ClusterID returns where the node has its id from. With --insecure-network it may be joining nodes that know only the id they have.
+func (c Credentials) ClusterID(s *settings.Settings) cluster.IDStore {
+	kept := datadir.ClusterID{DataDir: s.Config.Data.Dir}
+	switch {
+	case s.Config.InsecureNetwork:
+		return kept
+	case c.Secret:
+		return secretID{}
+	case c.cluster != "" && len(c.cluster) <= maxClusterID:
+		return certifiedID{kept, c.cluster}
 	}
-	return FoundAuthority(s.Config.Data.Dir, len(s.Config.Join) > 0)
+	return kept
 }
 
-// needsToken tells how to get one.
-func (l *Loader) needsToken(node, why string, args ...any) error {
-	return &exit.Error{Code: exit.Config, Text: fmt.Sprintf("node %s needs a certificate", node) + fmt.Sprintf(why, args...),
-		Next: "where the cluster was started: " + tokenCommand(l.Settings.Placed) + "   (it prints what to type here)\n" +
-			"    or give all nodes the same HOLON_CLUSTER_SECRET: holon cluster secret prints one"}
+// secretID is the id of a node with a cluster secret. The data dir keeps its own, for the day that it runs without one again.
+type secretID struct{}
+
+func (secretID) Get() (string, error) { return trust.SecretCluster, nil }
+
+func (secretID) Adopt(string) (string, error) { return trust.SecretCluster, nil }
+
+// maxClusterID is the longest id that gossip carries, in bytes. Nodes make one of their own where the certificate has a longer one.
+const maxClusterID = 40
+
+// certifiedID is the id of the data dir, and until that has one the id in the node's certificate. So no replica has to be the first.
+type certifiedID struct {
+	datadir.ClusterID
+	certified string
 }
 
-// joinsElsewhere returns the first seed, and whether all are where nobody is believed without a certificate.
-func joinsElsewhere(s *settings.Settings) (first string, only bool) {
-	for _, seed := range s.Config.Join {
-		host, _, err := net.SplitHostPort(cluster.SeedAddr(seed))
-		if err != nil || strings.EqualFold(host, "localhost") || net.ParseIP(host).IsLoopback() {
-			return "", false
-		}
-	}
-	if len(s.Config.Join) == 0 {
-		return "", false
-	}
-	return s.Config.Join[0], true
-}
-
-// fits holds a bundle against what the node is to be.
-func (l *Loader) fits(source trust.Source, node string) error {
-	b, err := source.Bundle()
-	if err != nil {
-		return err
-	}
-	if !b.Covers(node) {
-		return &exit.Error{Code: exit.Config, Text: fmt.Sprintf("the certificate is for node %s, and this one is %s", b.Node, node),
-			Next: "leave --name out, or get a certificate for that name"}
-	}
-	for _, m := range l.Settings.Placed {
-		switch {
-		case slices.Contains(b.Modules, m):
-		case l.Settings.Config.Bundle != "":
-			return l.needsBundle(b, m)
-		default:
-			return l.needsToken(node, ": the one that it has is for %s", listed(b.Modules))
-		}
-	}
-	if c := l.Settings.Config; !b.HasGossipKey() && !terminal.IsLoopback(c.Gossip.Addr) && !c.InsecureNetwork {
-		return &exit.Error{Code: exit.Config, Text: "the bundle has no gossip key, so nodes on other machines ignore the gossip of this node",
-			Next: "put the output of holon cluster secret into a file, the same on all nodes, and name it with --gossip-key-file"}
-	}
-	return nil
+func (c certifiedID) Get() (string, error) {
+	id, err := c.ClusterID.Get()
+	return cmp.Or(id, c.certified), err
 }

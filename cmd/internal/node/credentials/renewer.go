@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"net"
 	"slices"
 	"sync"
 	"time"
@@ -12,6 +13,7 @@ import (
 
 	"holon/cluster"
 	"holon/cmd/internal/datadir"
+	"holon/cmd/internal/node/telemetry"
 	"holon/cmd/internal/settings"
 	"holon/transport/trust"
 )
@@ -130,4 +132,49 @@ func (r *Renewer) lookAtTokens() {
 	if r.Credentials.porter != nil {
 		r.tokens.look(r.Settings.Config.Data.Dir, r.Log, time.Now())
 	}
+}
+
+// renew exchanges a certificate at any node that can.
+func renew(ctx context.Context, log *slog.Logger, f *datadir.NodeDir, b *trust.Bundle, addrs []string) error {
+	ctx, cancel := context.WithTimeout(ctx, renewalPatience)
+	defer cancel()
+	next, err := askAll(ctx, log, addrs, func(ctx context.Context, addr string) (*trust.Bundle, error) {
+		return b.Renew(ctx, new(net.Dialer).DialContext, addr)
+	})
+	if err != nil {
+		return err
+	}
+	log.Info("certificate renewed", telemetry.AuditKey, "renewal", "node", next.Node, "until", next.Until)
+	return keepBundle(f, next)
+}
+
+// known are the seeds of a node and the nodes that it has seen last.
+func known(s *settings.Settings, f *datadir.NodeDir) []string {
+	last, _ := cluster.LastPeers(f.Path) // the cluster tells when they cannot be read
+	return slices.Concat(s.Config.Join, last)
+}
+
+// certificateMetrics are the times of the certificate that the node would show to another node now.
+type certificateMetrics struct{ source trust.Source }
+
+var (
+	certificateStart = prometheus.NewDesc("holon_node_certificate_start_timestamp_seconds", "When the node's certificate became valid.", nil, nil)
+	certificateEnd   = prometheus.NewDesc("holon_node_certificate_end_timestamp_seconds",
+		"When the node's certificate expires; 0 while the node cannot get one.", nil, nil)
+)
+
+// Describe is for the registry.
+func (certificateMetrics) Describe(to chan<- *prometheus.Desc) {
+	to <- certificateStart
+	to <- certificateEnd
+}
+
+// Collect asks the source, which renews or reloads the certificate if that is due.
+func (c certificateMetrics) Collect(to chan<- prometheus.Metric) {
+	var start, end int64
+	if b, err := c.source.Bundle(); err == nil {
+		start, end = b.From.Unix(), b.Until.Unix()
+	}
+	to <- prometheus.MustNewConstMetric(certificateStart, prometheus.GaugeValue, float64(start))
+	to <- prometheus.MustNewConstMetric(certificateEnd, prometheus.GaugeValue, float64(end))
 }

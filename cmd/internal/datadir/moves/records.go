@@ -1,8 +1,12 @@
 package moves
 
 import (
+	"fmt"
+	"path/filepath"
 	"slices"
 	"time"
+
+	"holon/modules/storage"
 )
 
 // Kind says how a module's data gets to the other node.
@@ -166,4 +170,41 @@ func (rs Records) decide(move Record, state State) (out Records) {
 	}
 	move.Took = move.Took[max(len(move.Took)-maxTook, 0):]
 	return append(out, move)
+}
+
+// whole returns the record of the whole copy of a module in IncomingDir.
+func (rs Records) whole(module string) (Record, bool) {
+	return rs.last(func(r Record) bool { return r.Module == module && r.State == Whole && r.Kind == Copy })
+}
+
+// check refuses records that no release has written. Their names become paths.
+func (rs Records) check() error {
+	for _, r := range rs {
+		switch {
+		case !storage.IsModule(r.Module):
+			return fmt.Errorf("%q is not a module's name", r.Module)
+		case r.ID == "" || !filepath.IsLocal(r.Node.Name):
+			return fmt.Errorf("a move of %s has no ID or no node", r.Module)
+		case !slices.Contains([]Kind{Copy, Lock, NoFiles}, r.Kind):
+			return fmt.Errorf("a move of %s has the unknown kind %q", r.Module, r.Kind)
+		case !slices.Contains([]State{Whole, Taken, Given, giving, forcing}, r.State):
+			return fmt.Errorf("a move of %s has the unknown state %q", r.Module, r.State)
+		case r.Kind == Copy && r.StoreID == "" && !r.Forced:
+			return fmt.Errorf("a move of %s names no store", r.Module)
+		}
+	}
+	return nil
+}
+
+// rename gives a node another name in all records.
+func (rs Records) rename(from, to string) Records {
+	rs = slices.Clone(rs)
+	for i := range rs {
+		for _, name := range []*string{&rs[i].Node.Name, &rs[i].From, &rs[i].To} {
+			if *name == from {
+				*name = to
+			}
+		}
+	}
+	return rs
 }

@@ -4,12 +4,14 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"syscall"
 
 	"holon/cmd/internal/terminal"
 	"holon/cmd/internal/terminal/exit"
+	"holon/modules/storage"
 	"holon/transport/status"
 )
 
@@ -75,4 +77,12 @@ func inTheWay(path string) (string, fs.FileInfo) {
 // IsDiskFull reports whether an error comes from a full disk.
 func IsDiskFull(err error) bool {
 	return err != nil && (errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) || status.From(err).Code == status.StorageFull)
+}
+
+// WarnOfNetwork says what may happen to data on a disk of another machine.
+func WarnOfNetwork(log *slog.Logger, dataDir string) {
+	if kind := storage.NetworkOf(dataDir); kind != "" {
+		log.Warn("the data dir is on a network disk or share: data may be damaged if its locks or syncs do not work, and the node stops working while it is unreachable",
+			"data_dir", dataDir, "kind", kind, "hint", "use a disk of this machine for --data-dir, and the share for backups")
+	}
 }

@@ -2,6 +2,7 @@ package credentials
 
 import (
 	"errors"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"slices"
@@ -14,6 +15,26 @@ import (
 	"holon/modules/storage"
 	"holon/transport/trust"
 )
+
+// ToldName returns the name that a node is told, by its settings or by its bundle, empty for none. With the bundle of a group, the name
+// that the node is told or derives comes after the prefix.
+func ToldName(s *settings.Settings) (name, prefix string, err error) {
+	if s.Config.Bundle == "" {
+		return s.Config.Name, "", nil
+	}
+	source, err := trust.File(s.Config.Bundle, slog.New(slog.DiscardHandler))
+	if err != nil {
+		return "", "", badBundle(err)
+	}
+	b, err := source.Bundle()
+	if err != nil {
+		return "", "", err
+	}
+	if s.Config.Name != "" || b.Group() != "" {
+		return s.Config.Name, b.NamePrefix(), nil
+	}
+	return b.Node, "", nil
+}
 
 // The folder of a node that has joined with a token has the id of that token in joinedFile, and the modules of its -m in flagsFile.
 const (

@@ -5,10 +5,101 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"time"
 
 	"holon/cmd/internal/terminal/exit"
 	"holon/modules/storage"
 )
+
+// ErrUndecided says that the disk failed at the point of no return. The source must neither serve the module nor tell the target: its next
+// start finds out what the disk has kept.
+var ErrUndecided = errors.New("the disk has not confirmed whether the module was given")
+
+// Give records that this node has given a module away: the point of no return. For a Copy it also moves the module's file to MovedDir. The
+// store is closed, and the caller does not hold its lock. After any other error than ErrUndecided nothing has changed.
+func (b *Journal) Give(move Record) error {
+	move = b.stamp(move, giving)
+	if err := (Records{move}).check(); err != nil {
+		return err
+	}
+	return b.locked(func(stored Records) error {
+		all := b.dir.resolve(stored)
+		if move.Kind != Copy {
+			return undecided(b.write(all.decide(move, Given)))
+		}
+		lock, err := b.acquire(storage.LockFile(b.dir.path, move.Module), 0)
+		if err != nil {
+			return err
+		}
+		defer func() { _ = lock.Release() }() // closing its file frees it in any case
+		if err := b.prepareGiving(move); err != nil {
+			return err
+		}
+		if err := b.write(append(all, move)); err != nil {
+			return err
+		}
+		live, moved := b.dir.live(move.Module), b.dir.moved(move.Module)
+		if err := b.dir.rename(live, moved); err != nil {
+			return undecided(fmt.Errorf("set the data of %s aside: %w", move.Module, err))
+		}
+		// It is given. Whoever reads the intent sees that, and the next start does what fails here.
+		if b.dir.moveStore(live, moved) == nil {
+			_ = b.write(all.decide(move, Given))
+		}
+		return nil
+	})
+}
+
+// GiveRestored is Give for a store that was restored and never used. Its copy gets the time of the backup, which Spare reports.
+func (b *Journal) GiveRestored(move Record, takenAt time.Time) error {
+	if err := b.Give(move); err != nil {
+		return err
+	}
+	return os.Chtimes(b.dir.moved(move.Module), takenAt, takenAt)
+}
+
+// prepareGiving makes room for the module's file, and makes sure that the data dir will miss it.
+func (b *Journal) prepareGiving(move Record) error {
+	d := b.dir
+	if !exists(d.live(move.Module)) {
+		return fmt.Errorf("give module %s away: %s is missing", move.Module, d.live(move.Module))
+	}
+	noted, err := storage.RecordedStoreID(d.path, move.Module)
+	switch {
+	case err != nil:
+		return err
+	case noted == "": // a full disk has kept the node from noting it
+		err = d.note(move.Module, move.StoreID)
+	case noted != move.StoreID:
+		err = fmt.Errorf("give module %s away: the data dir has store %s, and not %s", move.Module, noted, move.StoreID)
+	}
+	if err == nil {
+		err = d.anchor(d.live(move.Module))
+	}
+	if err != nil {
+		return err
+	}
+	return d.clearMoved(move.Module, move.StoreID)
+}
+
+func undecided(err error) error {
+	if errors.Is(err, errUnsynced) {
+		return fmt.Errorf("%w: %w", ErrUndecided, err)
+	}
+	return err
+}
+
+// Confirm records that the target has taken what this node has given.
+func (b *Journal) Confirm(id string) error {
+	return b.update(func(all Records) (Records, error) {
+		for i, r := range all {
+			if r.ID == id && r.State == Given && r.Node.Name == b.self.Name {
+				all[i].Confirmed = true
+			}
+		}
+		return all, nil
+	})
+}
 
 // Incoming is the file into which a module's pages are copied. Until it is closed, no other node of the data dir receives that module.
 type Incoming struct {
@@ -33,11 +124,6 @@ func (b *Journal) CanReceive(module string) error {
 		Code: exit.InUse, Text: fmt.Sprintf("the data dir of node %s has a whole copy of %s from an earlier move to node %s", b.self.Name, module, r.Node.Name),
 		Next: fmt.Sprintf("start or restart node %s, which then ends that move; if nobody needs the copy, delete %s", r.Node.Name, b.dir.incoming(module)),
 	}
-}
-
-// whole returns the record of the whole copy of a module in IncomingDir.
-func (rs Records) whole(module string) (Record, bool) {
-	return rs.last(func(r Record) bool { return r.Module == module && r.State == Whole && r.Kind == Copy })
 }
 
 func (b *Journal) checkVacant(module string) error {
@@ -190,4 +276,12 @@ func (b *Journal) abandon(id string, dispose func(Record) error) error {
 		}
 		return all.drop(move), nil
 	})
+}
+
+// A copy in MovedDir is removed only for a later copy of the same store. One of another store may be the last that has some writes,
+// because a force, a restore or --new-store has replaced that store.
+
+// Tidy removes the copy in MovedDir of a store that has come back. Removing a large file takes time, so Take leaves it.
+func (b *Journal) Tidy(module string) error {
+	return b.locked(func(stored Records) error { return b.dir.tidy(b.dir.resolve(stored), module) })
 }

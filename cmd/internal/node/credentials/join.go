@@ -5,18 +5,14 @@ import (
 	"crypto"
 	"errors"
 	"fmt"
-	"log/slog"
 	"net"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"time"
 
-	"holon/cluster"
 	"holon/cmd/internal/datadir"
 	"holon/cmd/internal/node/telemetry"
-	"holon/cmd/internal/settings"
 	"holon/cmd/internal/terminal/exit"
 	"holon/transport/trust"
 )
@@ -121,47 +117,4 @@ func keepBundle(f *datadir.NodeDir, b *trust.Bundle) error {
 		return err
 	}
 	return f.Write(BundleFile, text)
-}
-
-// warnOfOtherCluster tells of a key that was put back into a data dir which has begun a cluster of its own meanwhile. A data dir that has
-// joined others on its machine has their id and its own authority too, but it remembers them.
-func (l *Loader) warnOfOtherCluster(a *trust.Authority, f *datadir.NodeDir) {
-	id, _ := datadir.ClusterID{DataDir: l.Settings.Config.Data.Dir}.Get() // the cluster tells when these cannot be read
-	peers, _ := cluster.LastPeers(f.Path)
-	if id != "" && id != a.Cluster() && len(peers) == 0 && trust.CheckCluster(id) == nil {
-		l.Log.Warn("the authority and the data dir belong to different clusters", "authority", a.Cluster(), "data_dir", id,
-			"hint", "to restore the first node of a cluster, put the copy of its folder "+datadir.AuthorityDir+" into an empty data dir")
-	}
-}
-
-// renewEnded has a node that was off for long ask for a new certificate before others refuse it. Without one it starts all the same,
-// for it may be the only node left.
-func (l *Loader) renewEnded(ctx context.Context, c Credentials, f *datadir.NodeDir) {
-	b, err := c.source.Bundle()
-	if err != nil || time.Now().Before(b.Until) {
-		return
-	}
-	if err := renew(ctx, l.Log, f, b, known(l.Settings, f)); err != nil {
-		l.Log.Warn("this node's certificate has expired, and there is no new one yet", "ended", b.Until, "err", err)
-	}
-}
-
-// renew exchanges a certificate at any node that can.
-func renew(ctx context.Context, log *slog.Logger, f *datadir.NodeDir, b *trust.Bundle, addrs []string) error {
-	ctx, cancel := context.WithTimeout(ctx, renewalPatience)
-	defer cancel()
-	next, err := askAll(ctx, log, addrs, func(ctx context.Context, addr string) (*trust.Bundle, error) {
-		return b.Renew(ctx, new(net.Dialer).DialContext, addr)
-	})
-	if err != nil {
-		return err
-	}
-	log.Info("certificate renewed", telemetry.AuditKey, "renewal", "node", next.Node, "until", next.Until)
-	return keepBundle(f, next)
-}
-
-// known are the seeds of a node and the nodes that it has seen last.
-func known(s *settings.Settings, f *datadir.NodeDir) []string {
-	last, _ := cluster.LastPeers(f.Path) // the cluster tells when they cannot be read
-	return slices.Concat(s.Config.Join, last)
 }

@@ -5,11 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"math"
-	"os"
 	"slices"
 	"strings"
-	"time"
 
 	"holon/cmd/internal/admin"
 	"holon/modules/storage"
@@ -176,49 +173,51 @@ func compareMigrations(o, own admin.MoveOffer, to string) (newer string, err err
 	return strings.Join(parts, ", "), nil
 }
 
-// What a pause consists of: syncs on each disk, calls between the nodes, and the stop and the start of a module in milliseconds. The syncs
-// were counted with strace, and restartMS is the processor time that module order takes.
-const (
-	sourceSyncs, targetSyncs, pauseCalls = 10, 16, 4
-	restartMS                            = 40
-)
-
-// estimate fills in the expected pause.
-func estimate(out *admin.MovePlan, o admin.MoveOffer, dataDir string, migrates bool) {
-	switch {
-	case out.Kind == admin.MoveNoFiles:
-		out.PauseBasis = "the module starts on the target before it stops on the source"
-		return
-	case o.Stopped:
-		out.PauseBasis = "the module is stopped, so no call waits for the move"
-		return
+// compareSettings returns warnings about what changes for a module because node to has other settings than the source.
+func compareSettings(source, target admin.MoveOffer, to string) (warnings []string) {
+	var keys []string
+	targetKeys := slices.Collect(maps.Keys(target.Settings))
+	for _, key := range differing(source.Settings, target.Settings) {
+		section, rest, _ := strings.Cut(key, ".")
+		name, _, _ := strings.Cut(rest, ".")
+		effect := map[string]string{"outlets": "be sent to", "inlets": "be received from"}[section]
+		if effect == "" || slices.ContainsFunc(targetKeys, func(k string) bool { return strings.HasPrefix(k, section+"."+name+".") }) {
+			keys = append(keys, key)
+			continue
+		}
+		lacks := fmt.Sprintf("Node %s has no %s %s. Nothing will %s it until you add it there.", to, strings.TrimSuffix(section, "s"), name, effect)
+		warnings = slices.Compact(append(warnings, lacks))
 	}
-	syncMS := timeSync(dataDir)
-	out.PauseMS = 10 * math.Ceil((restartMS+sourceSyncs*o.SyncMS+targetSyncs*syncMS+pauseCalls*o.CallMS)/10)
-	out.PauseBasis = fmt.Sprintf("a sync takes %.1f ms on %s and %.1f ms on %s, and a call between them %.1f ms; running calls and a busy machine add to it",
-		o.SyncMS, o.From, syncMS, out.To, o.CallMS)
-	if migrates {
-		out.PauseBasis += ", and so do the migrations"
+	for _, key := range differing(source.NodeSettings, target.NodeSettings) {
+		isBackup := strings.HasPrefix(key, "backup.")
+		switch {
+		case source.NodeSettings == nil: // release 0.3 sends none
+		case isBackup && (source.Engine != engineFile || source.NodeSettings["backup.to"] == ""):
+		case !isBackup || target.NodeSettings["backup.to"] != "":
+			keys = append(keys, key)
+		case key == "backup.to":
+			warnings = append(warnings, fmt.Sprintf("Node %s has no backup.to, so %s will have NO continuous backup. What node %s has saved of it "+
+				"expires after backup.keep.", to, source.Module, source.From))
+		}
 	}
+	if len(keys) > 0 {
+		warnings = append(warnings, fmt.Sprintf("These settings differ, and those of node %s will count: %s.", to, strings.Join(keys, ", ")))
+	}
+	if source.BackedUp && source.Engine == engineFile && !target.BackedUp {
+		warnings = append(warnings, fmt.Sprintf("holon backup of node %s will no longer include %s. Back up node %s too.", source.From, source.Module, to))
+	}
+	return warnings
 }
 
-// timeSync returns how long a small write takes to reach the disk of dir, in milliseconds: the median of three. It returns 0 if the
-// write fails, for example on a full disk. The result only serves an estimate, so a failure must not stop a move.
-func timeSync(dir string) float64 {
-	f, err := os.CreateTemp(dir, ".sync-*")
-	if err != nil {
-		return 0
-	}
-	defer func() { _ = f.Close() }()
-	_ = os.Remove(f.Name())
-	var times [3]time.Duration
-	for i := range times {
-		began := time.Now()
-		if _, err := f.Write(make([]byte, 4096)); err != nil || f.Sync() != nil {
-			return 0
+// differing returns the keys that only one of two maps has, or both with different values.
+func differing(a, b map[string]string) (keys []string) {
+	for _, m := range []map[string]string{a, b} {
+		for key := range m {
+			if a[key] != b[key] {
+				keys = append(keys, key)
+			}
 		}
-		times[i] = time.Since(began)
 	}
-	slices.Sort(times[:])
-	return milliseconds(times[1])
+	slices.Sort(keys)
+	return slices.Compact(keys)
 }

@@ -114,3 +114,8 @@ func AuditToken(dataDir, what, id string) error {
 	line.Add(telemetry.AuditKey, "token", "id", id, "user", by)
 	return errors.Join(slog.NewJSONHandler(f, nil).Handle(context.Background(), line), f.Sync(), f.Close())
 }
+
+// InvitationsOf are the tokens that were made in a data dir.
+func InvitationsOf(dataDir string) trust.Invitations {
+	return trust.InvitationsIn(filepath.Join(dataDir, datadir.AuthorityDir, "tokens"))
+}

@@ -50,17 +50,6 @@ func checkSecret(s *settings.Settings) error {
 	return nil
 }
 
-// fromSecret returns the credentials of a node with a cluster secret. It is an operator: with the secret it could make itself one.
-func (l *Loader) fromSecret(node string) (Credentials, error) {
-	s := l.Settings
-	if s.Origin(secretKey).Layer == configs.FromFlag {
-		l.Log.Warn("every user of this machine can read the cluster secret in the process list", "hint", "set HOLON_CLUSTER_SECRET or HOLON_CLUSTER_SECRET_FILE instead")
-	}
-	read := following(s.Origin(secretKey).File, s.Config.ClusterSecret)
-	source, err := trust.FromSecrets(read, trust.Subject{Node: node, Modules: selfSigned(s), Operator: true}, l.Log)
-	return Credentials{source: source, Secret: true}, err
-}
-
 // following returns what gives the present text of a file, which was first when the node started. It goes by the content, as a new
 // secret has the size of the old one and may have its time. Without a path the text stays, and so it does for a pipe, which has no
 // more to give and could block whoever opens it. Calls must not overlap.
@@ -77,4 +66,23 @@ func following(path, first string) func() (string, error) {
 		}
 		return text, err
 	}
+}
+
+// gossipKeys returns the text of gossip.key_file, empty where that is not set.
+func gossipKeys(s *settings.Settings) (string, error) {
+	if s.Config.Gossip.KeyFile == "" {
+		return "", nil
+	}
+	what := fmt.Sprintf("gossip.key_file (%s)", s.Origin("gossip.key_file"))
+	if s.Config.Bundle == "" {
+		return "", &exit.Error{Code: exit.Config, Text: what + " is set without bundle", Next: "leave it out: a node without --bundle gets its gossip key with its certificate"}
+	}
+	keys, err := configs.ReadSecretFile(s.Config.Gossip.KeyFile)
+	if err == nil {
+		err = trust.CheckSecrets(keys)
+	}
+	if err != nil {
+		return "", &exit.Error{Code: exit.Config, Text: fmt.Sprintf("%s: %v", what, err), Next: newSecret}
+	}
+	return keys, nil
 }
