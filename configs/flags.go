@@ -23,7 +23,7 @@ func AddFlags(fs *pflag.FlagSet) {
 		}
 	}
 	fs.Var(new(flagFile), "config", fmt.Sprintf(
-		"file of settings; none reads no file (%s, default ./%s, then the user's, then the system's)", configEnv, fileName))
+		"configuration file; none reads no file (%s, default ./%[2]s, then ~/.config/holon/%[2]s, then /etc/holon/%[2]s)", configEnv, fileName))
 }
 
 // Typed returns the flags of AddFlags that the user typed, by key, and the file of --config, empty if not given.

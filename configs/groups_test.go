@@ -105,7 +105,7 @@ func TestReferenceOfListsOfGroups(t *testing.T) {
 	text, err := configs.Reference(configs.Section{Key: "fleet", Into: &fleet{}})
 	require.NoError(t, err)
 	require.Contains(t, text, `  # the ships
-  # in a file only; a list whose items have
+  # a list, which only the file can set; each item has these settings:
   #   name: ""
   #     painted on the bow
   #   wait: 6h

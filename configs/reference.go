@@ -5,8 +5,8 @@ import (
 	"strings"
 )
 
-const referenceHead = `# Every setting of a node, with its default, commented out: this file changes nothing. It is generated.
-# A setting is taken from the first of these that names it: flag, HOLON_* variable, file, default.
+const referenceHead = `# Every setting of a node, with its default. This file is generated, and changes nothing until you uncomment a setting.
+# A flag overrides a HOLON_* variable, which overrides the file, which overrides the default.
 `
 
 // Reference writes a documented file of every setting with its default, the core's first. Each Into is read as it is,
@@ -24,8 +24,8 @@ func Reference(sections ...Section) (string, error) {
 		return "", err
 	}
 	for _, n := range st.named {
-		fmt.Fprintf(&b, "\n# %s\n# replace %s: %s\n# each has exactly one of the groups %s\n#%s:",
-			n.Help, anyName, nameRule, strings.Join(n.kindNames(), ", "), n.key)
+		fmt.Fprintf(&b, "\n# %s\n# replace %s: %s\n# each %s needs exactly one of the groups %s\n#%s:",
+			n.Help, anyName, nameRule, anyName, strings.Join(n.kindNames(), ", "), n.key)
 		if err := n.sample.document(&b, []string{n.key}); err != nil {
 			return "", err
 		}
@@ -55,7 +55,7 @@ func (st *settings) document(b *strings.Builder, open []string) error {
 		open = groups
 		margin := strings.Repeat("  ", len(groups))
 		if isGroups(l.value.Type()) {
-			fmt.Fprintf(b, "%s# %s\n%s# in a file only; a list whose items have\n", margin, l.help, margin)
+			fmt.Fprintf(b, "%s# %s\n%s# a list, which only the file can set; each item has these settings:\n", margin, l.help, margin)
 			if err := l.describe(b, margin); err != nil {
 				return err
 			}

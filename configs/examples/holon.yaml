@@ -1,149 +1,149 @@
-# Every setting of a node, with its default, commented out: this file changes nothing. It is generated.
-# A setting is taken from the first of these that names it: flag, HOLON_* variable, file, default.
+# Every setting of a node, with its default. This file is generated, and changes nothing until you uncomment a setting.
+# A flag overrides a HOLON_* variable, which overrides the file, which overrides the default.
 
-# modules this node runs, as a comma or YAML list; all means every one, and none waits for holon move
+# modules that this node runs; a comma or YAML list; all means every module, and none means that the node waits for holon move
 # --modules, HOLON_MODULES
 #modules: all
 
-# name of this node in the cluster; empty derives one from the host and the modules
+# name of this node in the cluster; empty derives a name from the host and the modules
 # --name, HOLON_NAME
 #name: ""
 
-# nodes of the cluster to join, as host or host:port of their gossip, as a comma or YAML list; empty starts a new cluster
+# other nodes through which to join the cluster; a comma or YAML list of their gossip addresses, as host or host:port; empty starts a new cluster
 # --join, HOLON_JOIN
 #join: []
 
-# start with new data files also when no node of join answers; for the first node of a cluster whose nodes all have the same join
+# start without waiting for other nodes; otherwise a node with new data files waits until a node in join responds, and a restored node waits up to 15 s for its peers; use it for the first node if all nodes have the same join
 # --start-alone, HOLON_START_ALONE
 #start_alone: false
 
-# name of the cluster for people; the start-up block shows it instead of the id
+# display name of the cluster; the start-up output shows it instead of the cluster's ID
 # --cluster, HOLON_CLUSTER
 #cluster: ""
 
-# where nodes of other machines reach this one: auto, an IP address, an interface, a network such as 10.0.0.0/8, or a host name; empty means auto if join names another machine, else loopback
+# address at which nodes on other machines reach this node; auto, an IP address, an interface, a network such as 10.0.0.0/8, or a host name; empty means auto if join names another machine, and loopback otherwise
 # --listen, HOLON_LISTEN
 #listen: ""
 
-# file with this node's certificate and key and the cluster's authority, or a folder with tls.crt, tls.key, ca.crt and gossip.key; empty means those that the data dir has
+# this node's certificate bundle; a file with its certificate, its key and the cluster's authority, or a folder with tls.crt, tls.key, ca.crt and gossip.key; empty means the credentials in the data dir
 # --bundle, HOLON_BUNDLE
 #bundle: ""
 
-# random secret that all nodes share instead of tokens or bundles; holon cluster secret prints one; during a rotation several, separated by commas or lines
+# random secret that all nodes share, instead of join tokens or bundles; holon cluster secret prints one; during a rotation, give several, separated by commas or lines
 # --cluster-secret, HOLON_CLUSTER_SECRET, HOLON_CLUSTER_SECRET_FILE
 #cluster_secret: ""
 
-# host or IP address by which other nodes reach this one; empty means that of gossip.addr and node.addr
+# host or IP address that other nodes use to reach this node; empty means the hosts of gossip.addr and node.addr
 # --advertise, HOLON_ADVERTISE
 #advertise: ""
 
-# accept nodes without a certificate too, over unencrypted connections; only for networks where every machine is trusted
+# also accept nodes without a certificate, over unencrypted connections; use it only if you trust every machine in the network
 # --insecure-network, HOLON_INSECURE_NETWORK
 #insecure_network: false
 
-# encode calls inside this process too and run each write function twice, to find what would break between two nodes or on a database server
+# find code that would fail on several nodes or on PostgreSQL; it encodes calls within this process too, and runs each write function twice
 # --strict, HOLON_STRICT
 #strict: false
 
-# PEM file of your own certificate authorities, for HTTPS to services, health checks and issuers of tokens; those of the system are trusted too
+# PEM file with your own certificate authorities; used for HTTPS to services, health checks and token issuers; the system's authorities are trusted too
 # --ca-file, HOLON_CA_FILE
 #ca_file: ""
 
-# how long a stopping node still serves while /readyz says 503, for a load balancer to notice; up to 10m
+# how long a stopping node keeps serving, so that a load balancer can notice; /readyz returns 503 meanwhile; up to 10m
 # --lb-grace, HOLON_LB_GRACE
 #lb_grace: 0s
 
-# modules of which a version that fails clearly more than another loses this node's calls, as a comma or YAML list; see holon canary ls
+# modules with a canary guard; this node stops calling a version of them that fails clearly more often than another; a comma or YAML list; see holon canary ls
 # --guarded-modules, HOLON_GUARDED_MODULES
 #guarded_modules: []
 
-# use the variables PORT and DATABASE_URL of a hosting platform where http.addr and database are not set; if you set it to false, there is no warning of them
+# use a hosting platform's variables PORT and DATABASE_URL; they apply if http.addr and database are not set; an explicit false also silences the warning that they are ignored
 # --platform-variables, HOLON_PLATFORM_VARIABLES
 #platform_variables: false
 
 http:
-  # where the public API listens, on nodes that run the gateway
+  # address of the public API; used only on nodes that run the gateway
   # --http-addr, HOLON_HTTP_ADDR
   #addr: 127.0.0.1:8080
 
   redirect:
-    # where a gateway with TLS redirects plain HTTP to HTTPS, usually :80; empty means off
+    # address at which a gateway with TLS redirects HTTP to HTTPS; usually :80; empty means off
     # --http-redirect-addr, HOLON_HTTP_REDIRECT_ADDR
     #addr: ""
 
 gossip:
-  # gossip address, where other nodes find this one, TCP and UDP; --join names its port
+  # gossip address, at which other nodes find this node; TCP and UDP; the other nodes name this port in --join
   # --gossip-addr, HOLON_GOSSIP_ADDR
   #addr: 127.0.0.1:7946
-  # file with the key that seals gossip, for a bundle without one; holon cluster secret prints one; during a rotation several, one on each line
+  # file with the key that encrypts gossip; needed if the bundle has none; holon cluster secret prints one; during a rotation, put one key on each line
   # --gossip-key-file, HOLON_GOSSIP_KEY_FILE
   #key_file: ""
-  # port that NAT forwards to gossip.addr, TCP and UDP; 0 means the same port
+  # gossip port that other nodes use if this node is behind NAT; TCP and UDP; 0 means the port of gossip.addr
   # --gossip-advertise-port, HOLON_GOSSIP_ADVERTISE_PORT
   #advertise_port: 0
 
 node:
-  # where other nodes reach the modules of this one
+  # address for calls and events from other nodes
   # --node-addr, HOLON_NODE_ADDR
   #addr: 127.0.0.1:7947
-  # port that NAT forwards to node.addr; 0 means the same port
+  # port that other nodes use for calls if this node is behind NAT; 0 means the port of node.addr
   # --node-advertise-port, HOLON_NODE_ADVERTISE_PORT
   #advertise_port: 0
 
 admin:
-  # admin port, for commands and monitoring of this node; loopback only
+  # address for commands and monitoring of this node; loopback only
   # --admin-addr, HOLON_ADMIN_ADDR
   #addr: 127.0.0.1:7948
 
 health:
-  # where probes from other hosts reach /livez, /readyz and /metrics; empty means off
+  # address at which other hosts can probe /livez, /readyz and /metrics; empty means off
   # --health-addr, HOLON_HEALTH_ADDR
   #addr: ""
 
-# PostgreSQL server that keeps the modules' data, as postgres://user@host:5432/name, so that each may run on any number of nodes; empty keeps it in the data folder
+# PostgreSQL server for the modules' data, as postgres://user@host:5432/name; with it, a module can run on any number of nodes; empty means SQLite files in the data dir
 # --database, HOLON_DATABASE, HOLON_DATABASE_FILE
 #database: ""
 
-# modules whose data that server keeps, as a comma or YAML list; the others keep theirs in the data folder; empty means all
+# modules that store their data on PostgreSQL; a comma or YAML list; the others use SQLite files in the data dir; empty means all modules
 # --database-modules, HOLON_DATABASE_MODULES
 #database_modules: []
 
-# most connections to that server, for all modules of this node together; at least 2; 0 means a sixth of what the server allows, from 4 to 16
+# maximum number of connections from this node to PostgreSQL; all modules share them; at least 2; 0 means a sixth of the server's limit, but from 4 to 16
 # --database-connections, HOLON_DATABASE_CONNECTIONS
 #database_connections: 0
 
-# what the names of the modules' schemas begin with, such as shop_, so that several programs can use one database
+# prefix of the modules' PostgreSQL schemas, such as shop_; it lets several programs share one database
 # --database-prefix, HOLON_DATABASE_PREFIX
 #database_prefix: ""
 
-# how long one statement may run on that server, except in migrations; 1s to 1h
+# time limit for one statement on PostgreSQL; migrations are exempt; 1s to 1h
 # --database-timeout, HOLON_DATABASE_TIMEOUT
 #database_timeout: 15s
 
 data:
-  # folder that holds the data, shared by the nodes of one machine
+  # folder for the data; the nodes of one machine share it
   # --data-dir, HOLON_DATA_DIR
   #dir: ./holon-data
-  # free space on the disk below which business writes are refused, so that what is confirmed can still be finished; 0 means off
+  # minimum free space on the data dir's disk; below it business writes are refused, so that accepted work can still finish; 0 means off
   # --data-min-free, HOLON_DATA_MIN_FREE
   #min_free: 128MiB
 
 backup:
-  # where the continuous backup of the data files goes: a folder that exists, or s3://bucket/prefix; the same on all nodes; empty means off
+  # target of the continuous backup of the SQLite files; an existing folder, or s3://bucket/prefix; use the same on all nodes; empty means off
   # --backup-to, HOLON_BACKUP_TO
   #to: ""
-  # how often changes are sent to backup.to; 100ms to 1h
+  # how often the continuous backup sends changes; 100ms to 1h
   # --backup-every, HOLON_BACKUP_EVERY
   #every: 500ms
-  # how far back in time a restore from backup.to can go; 1h to 8760h
+  # how far back in time the continuous backup can restore; 1h to 8760h
   # --backup-keep, HOLON_BACKUP_KEEP
   #keep: 72h
 
   s3:
-    # URL of the S3 server, such as https://s3.example.com; empty means AWS_ENDPOINT_URL_S3 or AWS_ENDPOINT_URL, else AWS itself
+    # URL of the S3 server, such as https://s3.example.com; empty means AWS_ENDPOINT_URL_S3 or AWS_ENDPOINT_URL, and without these AWS itself
     # --backup-s3-endpoint, HOLON_BACKUP_S3_ENDPOINT
     #endpoint: ""
-    # region of the bucket; empty means AWS_REGION or AWS_DEFAULT_REGION, else us-east-1 if there is an endpoint
+    # region of the S3 bucket; empty means AWS_REGION or AWS_DEFAULT_REGION, and without these us-east-1 if an endpoint is set
     # --backup-s3-region, HOLON_BACKUP_S3_REGION
     #region: ""
     # access key ID for S3; empty means AWS_ACCESS_KEY_ID
@@ -152,322 +152,322 @@ backup:
     # secret access key for S3; empty means AWS_SECRET_ACCESS_KEY, with AWS_SESSION_TOKEN if that is set
     # --backup-s3-secret-key, HOLON_BACKUP_S3_SECRET_KEY, HOLON_BACKUP_S3_SECRET_KEY_FILE
     #secret_key: ""
-    # allow the backup to go without TLS to an S3 server that is not loopback
+    # allow the backup to use an S3 server without TLS; not needed for a server on loopback
     # --backup-s3-insecure, HOLON_BACKUP_S3_INSECURE
     #insecure: false
 
 delivery:
-  # pauses before a failed event is tried again, each ±20 %; after the last it is parked; an empty value parks it at once
+  # delays between the attempts to deliver an event; each varies by up to 20 %; if the last attempt fails, the event is parked; empty parks it at the first failure
   # --delivery-retry, HOLON_DELIVERY_RETRY
   #retry: "1s, 5s, 30s, 2m, 10m"
-  # how long the handler of an event may hold its transaction, and how long its preparation may take unless the subscriber declares a Timeout; 1s to 10m
+  # time limit for an event handler's transaction; it also limits the handler's preparation, unless the subscriber declares a Timeout; 1s to 10m
   # --delivery-timeout, HOLON_DELIVERY_TIMEOUT
   #timeout: 30s
-  # how long delivered events are kept, to be listed and replayed; 1h to 8760h
+  # how long delivered events are kept for listing and replay; 1h to 8760h
   # --delivery-keep, HOLON_DELIVERY_KEEP
   #keep: 168h
-  # undelivered events of one module, counted for each subscriber, above which it refuses business writes; 1000 or more
+  # maximum number of undelivered events of one module; an event counts once for each subscriber; above the limit the module refuses business writes; 1000 or more
   # --delivery-max-backlog, HOLON_DELIVERY_MAX_BACKLOG
   #max_backlog: 1000000
-  # ids of events to park instead of delivering them, as a comma or YAML list: the way past a handler that never returns
+  # IDs of events to park instead of delivering them; use it to get past a handler that never returns; a comma or YAML list
   # --delivery-park, HOLON_DELIVERY_PARK
   #park: []
 
 log:
-  # lowest level to log: debug, info, warn or error
+  # lowest level to log; debug, info, warn or error
   # --log-level, HOLON_LOG_LEVEL
   #level: info
-  # log format: text, json, or auto for text on a terminal and json elsewhere
+  # log format; text, json or auto; auto means text on a terminal and json elsewhere
   # --log-format, HOLON_LOG_FORMAT
   #format: auto
 
 gateway:
-  # deadline of a request whose route names none; it travels with every call
+  # time limit for a request whose route has none of its own; it includes all calls made for the request
   # HOLON_GATEWAY_REQUEST_TIMEOUT
   #request_timeout: 10s
-  # how long a request's headers may take to arrive
+  # time limit for receiving the headers of a request
   # HOLON_GATEWAY_READ_HEADER_TIMEOUT
   #read_header_timeout: 5s
-  # when an unused connection is closed; longer than the load balancer's
+  # how long an idle client connection stays open; set it higher than the load balancer's idle timeout
   # HOLON_GATEWAY_IDLE_TIMEOUT
   #idle_timeout: 1m15s
-  # size of all headers of a request together
+  # maximum total size of the headers of a request
   # HOLON_GATEWAY_MAX_HEADER_SIZE
   #max_header_size: 32KiB
-  # number of headers of a request
+  # maximum number of headers in a request
   # HOLON_GATEWAY_MAX_HEADER_FIELDS
   #max_header_fields: 100
-  # length of a request's target
+  # maximum length of a request's path and query
   # HOLON_GATEWAY_MAX_URL
   #max_url: 8KiB
-  # size of a request's body
+  # maximum size of a request body
   # HOLON_GATEWAY_MAX_BODY
   #max_body: 1MiB
-  # size of a request's body to a module that is an http.Handler and has no MaxBody; max_body, where that is more
+  # maximum size of a request body for a module that is a plain http.Handler; the module's MaxBody overrides it; max_body applies if it is larger
   # HOLON_GATEWAY_MAX_UPLOAD
   #max_upload: 32MiB
-  # open connections; a further one takes the place of an idle one, or waits
+  # maximum number of open client connections; a further connection replaces an idle one, or waits
   # HOLON_GATEWAY_MAX_CONNECTIONS
   #max_connections: 10000
-  # open connections of one client address; further ones are closed; 0 means no limit
+  # maximum number of open connections from one client address; further connections are closed; 0 means no limit
   # HOLON_GATEWAY_MAX_CONNECTIONS_PER_ADDRESS
   #max_connections_per_address: 0
-  # where clients may use HTTP/2: tls (over TLS), always (also without TLS, with prior knowledge) or never
+  # where clients may use HTTP/2; tls (only over TLS), always (also without TLS, with prior knowledge) or never
   # HOLON_GATEWAY_HTTP2
   #http2: tls
-  # open requests of one HTTP/2 connection; further ones wait in the client
+  # maximum number of concurrent requests on one HTTP/2 connection; further requests wait in the client
   # HOLON_GATEWAY_MAX_STREAMS
   #max_streams: 128
-  # requests that take longer are shown by holon requests, with where their time went; 0 keeps none; failed ones are always kept
+  # duration above which a request counts as slow; holon requests lists slow requests with their timings; 0 records none; failed requests are always recorded
   # HOLON_GATEWAY_SLOW_REQUEST
   #slow_request: 500ms
-  # how often the public keys of tokens are asked for; at most 30s
+  # how often the gateway fetches the public keys that verify access tokens; at most 30s
   # HOLON_GATEWAY_KEY_REFRESH
   #key_refresh: 15s
-  # number of checked tokens to remember, roughly
+  # approximate number of verified tokens to cache
   # HOLON_GATEWAY_TOKEN_CACHE
   #token_cache: 10000
-  # how often the public keys of outside issuers are asked for
+  # how often the gateway fetches the public keys of external issuers
   # HOLON_GATEWAY_ISSUER_REFRESH
   #issuer_refresh: 5m
-  # other issuers whose tokens are accepted
-  # in a file only; a list whose items have
+  # external issuers whose tokens the gateway accepts
+  # a list, which only the file can set; each item has these settings:
   #   name: ""
-  #     its name, which stands before its subjects (NAME|subject); unique and not holon
+  #     name of the issuer; it is the prefix of its subjects (NAME|subject); must be unique, and not holon
   #   issuer: ""
-  #     what its tokens say in iss, exactly
+  #     exact value of the claim iss in the issuer's tokens
   #   audience: ""
-  #     what its tokens say in aud when they are for this service
+  #     value of the claim aud in tokens that are meant for this program
   #   audience_claim: aud
-  #     claim that names the audience, where it is not aud: client_id for Amazon Cognito, azp for Keycloak without an audience mapper
+  #     claim that holds the audience, if it is not aud; client_id for Amazon Cognito, azp for Keycloak without an audience mapper
   #   jwks: ""
-  #     https address of its public keys (JWKS)
+  #     https URL of the issuer's public keys (JWKS)
   #   insecure_jwks: false
-  #     whether jwks may be an http address: anyone on the network path can then replace the keys
+  #     allow an http URL in jwks; anyone on the network path can then replace the keys
   #   algorithms: [EdDSA, ES256, RS256]
-  #     algorithms that it signs with: EdDSA, ES256, ES384, RS256, PS256; others are refused
+  #     accepted signature algorithms; any of EdDSA, ES256, ES384, RS256 and PS256
   #   roles_claim: roles
-  #     claim of its tokens that has roles: a text, a list, or the keys of an object; realm_access.roles is roles in realm_access
+  #     claim that holds the roles, as a string, a list or the keys of an object; a dot selects a nested claim, as in realm_access.roles
   #   roles: []
-  #     roles that are accepted from it; empty means none
+  #     roles that are accepted from this issuer; empty means none
   #   scopes_claim: scope
-  #     claim of its tokens that has scopes, a text with blanks between or a list
+  #     claim that holds the scopes, as a list or separated by spaces
   #   max_lifetime: 24h
-  #     longest accepted lifetime of its tokens, 1m to 744h
+  #     longest accepted lifetime of a token; 1m to 744h
   #issuers: []
 
   tls:
-    # PEM file of the public port's certificate and those above it; a new one is taken up by itself; without it, and without acme.hosts, there is no TLS
+    # PEM file with the certificate chain of the public port; a renewed file is loaded automatically; TLS is off if both this and acme.hosts are empty
     # HOLON_GATEWAY_TLS_CERT_FILE
     #cert_file: ""
-    # PEM file of its key
+    # PEM file with the private key of that certificate
     # HOLON_GATEWAY_TLS_KEY_FILE
     #key_file: ""
 
   acme:
-    # host names that get a certificate by themselves, with the proof tls-alpn-01; those that tls.cert_file is for keep that one
+    # host names to get certificates for automatically; the challenge is tls-alpn-01; a host that tls.cert_file covers keeps that certificate
     # HOLON_GATEWAY_ACME_HOSTS
     #hosts: []
-    # true accepts the issuer's terms of service, which it requires
+    # accept the terms of service of the ACME issuer; the issuer requires this
     # HOLON_GATEWAY_ACME_ACCEPT_TERMS
     #accept_terms: false
-    # email address for messages of the issuer; empty means none
+    # email address for notices from the ACME issuer; empty means none
     # HOLON_GATEWAY_ACME_EMAIL
     #email: ""
-    # address of the issuer's ACME directory; if the system does not trust its certificate, name its authority in the node's ca_file
+    # URL of the issuer's ACME directory; if the system does not trust its certificate, add its authority to the node's ca_file
     # HOLON_GATEWAY_ACME_DIRECTORY
     #directory: https://acme-v02.api.letsencrypt.org/directory
     # key ID for external account binding, if the issuer requires it
     # HOLON_GATEWAY_ACME_EAB_KEY_ID
     #eab_key_id: ""
-    # HMAC key for external account binding, in base64url as the issuer shows it
+    # HMAC key for external account binding; in base64url, as the issuer shows it
     # HOLON_GATEWAY_ACME_EAB_HMAC_KEY
     #eab_hmac_key: ""
-    # file with that HMAC key; it is read at the start
+    # file with the HMAC key for external account binding; it is read at the start
     # HOLON_GATEWAY_ACME_EAB_HMAC_KEY_FILE
     #eab_hmac_key_file: ""
 
-  # networks of proxies in front of this gateway, whose X-Forwarded headers are trusted; unix means clients of its Unix socket
+  # networks of the proxies whose X-Forwarded headers the gateway trusts; unix means the clients of its Unix socket
   # HOLON_GATEWAY_TRUSTED_PROXIES
   #trusted_proxies: []
 
   cors:
-    # origins that may, exactly as browsers send them; none means that no other may
+    # origins that may use the route from a browser, exactly as browsers send them; empty allows no other origin
     # HOLON_GATEWAY_CORS_ORIGINS
     #origins: []
-    # methods that they may use; none means those of the route
+    # methods that these origins may use; empty means the route's methods
     # HOLON_GATEWAY_CORS_METHODS
     #methods: []
-    # headers that they may send; none means those that modules take, such as Authorization and Content-Type
+    # request headers that these origins may send; empty means the headers that modules accept, such as Authorization and Content-Type
     # HOLON_GATEWAY_CORS_HEADERS
     #headers: []
-    # headers of answers that they may read; none means those of the gateway and its modules, such as Retry-After
+    # response headers that these origins may read; empty means the headers of the gateway and its modules, such as Retry-After
     # HOLON_GATEWAY_CORS_EXPOSE
     #expose: []
-    # whether they may send cookies and tokens of their own
+    # allow these origins to send cookies and other credentials
     # HOLON_GATEWAY_CORS_CREDENTIALS
     #credentials: false
-    # how long a browser may remember what it was told
+    # how long a browser may cache the response to a preflight request
     # HOLON_GATEWAY_CORS_MAX_AGE
     #max_age: 10m
 
-  # number of clients that rate limits can count at a time, 32 bytes each; beyond that, the least active ones are forgotten
+  # maximum number of clients that rate limits track at once; each takes 32 bytes; beyond it the least active clients are forgotten
   # HOLON_GATEWAY_MAX_CLIENTS
   #max_clients: 100000
-  # where overload is answered with 503, the less important requests first: services, node (services and this node), all (also each module) or none
+  # what the gateway protects from overload by refusing requests with 503; services, node (services and this node), all (also each module) or none; less important requests are refused first
   # HOLON_GATEWAY_SHED
   #shed: node
-  # rate limits of clients; each gateway allows its share
-  # in a file only; a list whose items have
+  # rate limits for clients; with several gateways, each allows its share
+  # a list, which only the file can set; each item has these settings:
   #   name: ""
-  #     its name, which routes refer to and clients see
+  #     name of the rate limit; routes refer to it, and clients see it
   #   requests: 0
-  #     how many requests a client may make in the time, on average
+  #     average number of requests that a client may make in each period
   #   per: 1m
-  #     the time
+  #     length of the period
   #   burst: 0
-  #     how many requests may come at once after a pause; 0 means as many as requests
+  #     number of requests that a client may make at once after a pause; 0 means the value of requests
   #   for: []
-  #     what it applies to: module:NAME, route:ID, service:NAME, write, read, anonymous; none means everything. The first that matches a request counts
+  #     requests that the limit applies to; module:NAME, route:ID, service:NAME, write, read or anonymous; empty means all; a request counts against the first limit that matches
   #   by: client
-  #     which requests are counted together: client means by API key, else by user, else by address; address means by address
+  #     how requests are grouped for counting; client means by API key, else by user, else by address; address means always by address
   #rate_limits: []
   # routes to services that are not modules
-  # in a file only; a list whose items have
+  # a list, which only the file can set; each item has these settings:
   #   name: ""
-  #     its name in metrics, scopes (service:NAME) and every listing; unique
+  #     name of the route; used in metrics, listings and scopes (service:NAME); must be unique
   #   hosts: []
-  #     host names it is for, *.example.com for all below; none means any host
+  #     host names that the route matches; *.example.com matches all subdomains; empty means any host
   #   path: ""
-  #     pattern in the form of Go's ServeMux, such as /shop/{rest...}; the more specific of two wins
+  #     path pattern, as for Go's ServeMux, such as /shop/{rest...}; if two routes match, the more specific one wins
   #   methods: []
-  #     methods it takes, GET with HEAD; none means all
+  #     HTTP methods that the route matches; GET includes HEAD; empty means all
   #   service: ""
-  #     who serves it, in the place of upstreams: a module, by its public routes, or a service whose instances lease (see the registry)
+  #     module or registered service that serves the route, instead of upstreams; a module serves it through its public routes
   #   upstreams: []
-  #     where the service runs
+  #     addresses of the service's instances
   #   #   url: ""
-  #   #     http://host:port of it, by default port 80, or 443 with https; h2c:// is http:// for a route with grpc; a path is put before that of requests
+  #   #     URL of the instance, as http://host:port; the default port is 80, or 443 for https; on a route with grpc, h2c:// means http://; a path is prepended to each request's path
   #   #   version: ""
-  #   #     its version, as semver has it
+  #   #     semantic version of the instance
   #   #   check.http: ""
-  #   #     path on the upstream that answers 2xx when all is well
+  #   #     path to request as the health check; the upstream is healthy if it responds with 2xx
   #   #   check.tcp: false
-  #   #     whether a connection is enough, in the place of http
+  #   #     only check that a TCP connection can be opened, instead of http
   #   #   check.grpc: false
-  #   #     whether to ask grpc.health.v1, in the place of http
+  #   #     check with grpc.health.v1, instead of http
   #   #   check.grpc_service: ""
-  #   #     service that a grpc check asks about; empty means the whole server
+  #   #     service name for the grpc check; empty means the whole server
   #   #   check.every: 10s
-  #   #     time between two checks
+  #   #     interval between checks
   #   #   check.rise: 2
-  #   #     after how many passed checks in a row it gets requests again
+  #   #     number of passed checks in a row after which an upstream gets requests again
   #   #   check.fall: 3
-  #   #     after how many failed checks in a row it is chosen last
+  #   #     number of failed checks in a row after which an upstream is chosen last
   #   version: ""
-  #     which versions serve: latest, an exact one or a constraint such as ^1.2; empty means any
+  #     versions that get requests; latest, an exact version, or a constraint such as ^1.2; empty means any
   #   weights: []
-  #     how requests are shared among versions; one that is not named gets none
+  #     each version's share of the requests; a version that is not listed gets none
   #   #   version: ""
-  #   #     version
+  #   #     version that the weight applies to
   #   #   weight: 0
-  #   #     share, beside the sum of all; 0 gets no requests
+  #   #     share of the requests, relative to the sum of all weights; 0 means no requests
   #   guard: false
-  #     whether a version that fails clearly more than another loses its requests; see holon canary ls
+  #     stop sending requests to a version that fails clearly more often than another; see holon canary ls
   #   idle_timeout: 1s
-  #     after what time a connection to the service that is not in use is given up; well before the service closes it. A service that says less (Keep-Alive: timeout=…) is heeded; 0 keeps none
+  #     how long an idle connection to the service stays open; set it well below the service's own limit; a shorter Keep-Alive: timeout=… from the service wins; 0 keeps no idle connections
   #   strip: ""
-  #     beginning that is cut from the path before it is sent on; the upstream is told of it in X-Forwarded-Prefix
+  #     prefix to remove from the path before forwarding; the upstream gets it in X-Forwarded-Prefix
   #   rewrite: ""
-  #     path that is sent on, with {names} of the pattern; not together with strip
+  #     path to forward instead of the request's; it may use the {names} of the pattern; cannot be combined with strip
   #   encoded_slashes: false
-  #     whether the service means %2F in a path, as RabbitMQ, GitLab and npm do; it gets it as it was sent
+  #     forward %2F in a path unchanged; RabbitMQ, GitLab and npm need this
   #   raw_paths: false
-  #     whether the service also gets paths with //, backslashes, ;/ or twice-encoded slashes, as they were sent; includes encoded_slashes
+  #     forward paths with //, backslashes, ;/ or twice-encoded slashes unchanged; includes encoded_slashes
   #   pass_headers: []
-  #     headers that reach the service although a client could forge them, such as X-HTTP-Method-Override, X-User or X-Real-IP
+  #     headers to forward although a client could forge them, such as X-HTTP-Method-Override, X-User or X-Real-IP
   #   keep_redirects: false
-  #     whether Location, Content-Location and Refresh stay as the service wrote them, instead of being changed to the gateway's paths
+  #     leave the headers Location, Content-Location and Refresh unchanged; otherwise they are rewritten to the gateway's paths
   #   keep_host: false
-  #     whether the upstream gets the client's Host instead of its own
+  #     forward the client's Host header; otherwise the upstream gets its own host name
   #   timeout: 10s
-  #     how long the service may be silent, from the end of the request until its answer begins and within the answer
+  #     how long the service may be silent; it applies from the end of the request to the start of the response, and to each pause in the response
   #   max_body: 1MiB
-  #     size of a request's body
+  #     maximum size of a request body
   #   streams: false
-  #     whether bodies are passed on as they arrive, without a time limit: uploads, server-sent events
+  #     forward bodies as they arrive, without a time limit; for uploads and server-sent events
   #   upgrade: false
-  #     whether a client may change to a WebSocket
+  #     allow clients to upgrade to a WebSocket
   #   grpc: false
-  #     whether the service speaks gRPC: calls go to it by HTTP/2 and may stream, without max_body and until their own deadline
+  #     treat the service as a gRPC server; calls use HTTP/2, may stream, are not limited by max_body, and run until their own deadline
   #   auth: any
-  #     who may use it: none means everyone, any means clients with a valid token or API key
+  #     who may use the route; none means everyone, and any means clients with a valid token or API key
   #   roles: []
-  #     roles of which one is needed
+  #     roles that give access; a client needs one of them
   #   scopes: []
-  #     scopes of which all are needed
+  #     scopes that the route requires; a client needs all of them
   #   forward_token: false
-  #     whether the upstream gets the client's Authorization header where the gateway has used it
+  #     forward the client's Authorization header even if the gateway has used it
   #   rate_limit: ""
-  #     name of one of gateway.rate_limits; empty takes the first that is for this route
+  #     name of the rate limit to apply, from gateway.rate_limits; empty means the first that matches this route
   #   priority: auto
-  #     priority under overload: critical, write, read, anonymous, or auto, which depends on method and client
+  #     priority under overload; critical, write, read, anonymous or auto; auto depends on the method and the client
   #   retry.methods: [GET, HEAD, OPTIONS]
-  #     methods that may be repeated
+  #     HTTP methods that may be retried
   #   retry.keys: false
-  #     whether the service handles a request with an Idempotency-Key only once, so that it may be repeated
+  #     also retry requests with an Idempotency-Key; set it only if the service handles each key once
   #   retry.off: false
-  #     whether requests that an upstream may have received are never repeated
+  #     never retry a request that an upstream may have received
   #   cors.origins: []
-  #     origins that may, exactly as browsers send them; none means that no other may
+  #     origins that may use the route from a browser, exactly as browsers send them; empty allows no other origin
   #   cors.methods: []
-  #     methods that they may use; none means those of the route
+  #     methods that these origins may use; empty means the route's methods
   #   cors.headers: []
-  #     headers that they may send; none means those that modules take, such as Authorization and Content-Type
+  #     request headers that these origins may send; empty means the headers that modules accept, such as Authorization and Content-Type
   #   cors.expose: []
-  #     headers of answers that they may read; none means those of the gateway and its modules, such as Retry-After
+  #     response headers that these origins may read; empty means the headers of the gateway and its modules, such as Retry-After
   #   cors.credentials: false
-  #     whether they may send cookies and tokens of their own
+  #     allow these origins to send cookies and other credentials
   #   cors.max_age: 10m
-  #     how long a browser may remember what it was told
+  #     how long a browser may cache the response to a preflight request
   #routes: []
 
 registry:
-  # how many service instances may be registered; one owner may use at most fifteen sixteenths
+  # maximum number of registered service instances; one owner may use at most fifteen sixteenths of them
   # HOLON_REGISTRY_MAX_LEASES
   #max_leases: 65536
-  # if at least this many instances of an owner stop sending heartbeats at once, and these are more than half, the registry keeps them
+  # threshold of the protection against mass expiry; if at least this many of an owner's instances, and more than half of them, stop sending heartbeats at once, the registry keeps them
   # HOLON_REGISTRY_GUARD_MIN
   #guard_min: 10
-  # whether everyone may read the registry over HTTP; false leaves that to admins and API keys for the registry; set it on the nodes of the gateway and of the registry
+  # allow everyone to read the registry over HTTP; false allows only admins and API keys for the registry; set it on the nodes of the gateway and of the registry
   # HOLON_REGISTRY_ANONYMOUS_READ
   #anonymous_read: true
 
 user:
-  # how long an access token is good; 1m to 24h
+  # how long an access token is valid; 1m to 24h
   # HOLON_USER_TOKEN_TTL
   #token_ttl: 1h
-  # how long a session lasts after the sign-in, however often it is refreshed; token_ttl to 8760h
+  # maximum lifetime of a session, however often it is refreshed; from token_ttl to 8760h
   # HOLON_USER_SESSION_TTL
   #session_ttl: 720h
-  # how long a session lasts without a refresh; token_ttl to 8760h
+  # how long a session lasts without a refresh; from token_ttl to 8760h
   # HOLON_USER_SESSION_IDLE
   #session_idle: 336h
-  # how long a signing key is published before it may sign; always longer than gateways take to ask
+  # how long a new signing key is published before it is used; gateways fetch it in this time; 45s to 24h
   # HOLON_USER_KEY_LEAD
   #key_lead: 1m
-  # passwords hashed at once, each in 19 MiB; 0 means one for every core
+  # maximum number of passwords hashed at once; each takes 19 MiB; 0 means one for each core
   # HOLON_USER_HASHES
   #hashes: 0
-  # wrong passwords that an account takes before each further one has to wait a minute; 0 sets no bound
+  # number of wrong passwords after which an account allows only one attempt a minute; 0 means no limit
   # HOLON_USER_GUESSES
   #guesses: 10
 
   mail:
-    # SMTP server as host:port; if empty, a node on loopback writes mails into its data dir, and any other sends none
+    # SMTP server, as host:port; if empty, a node on loopback writes mails into its data dir, and any other node sends none
     # HOLON_USER_MAIL_SMTP
     #smtp: ""
-    # starttls, implicit or none; auto means implicit for port 465, none for a server on loopback, and else starttls
+    # encryption of the SMTP connection; starttls, implicit, none or auto; auto means implicit for port 465, none for a server on loopback, and starttls otherwise
     # HOLON_USER_MAIL_TLS
     #tls: auto
     # user name at the SMTP server; empty means no authentication
@@ -482,34 +482,34 @@ user:
     # public address of the gateway, such as https://shop.example.com; links in mails begin with it
     # HOLON_USER_MAIL_URL
     #url: ""
-    # URL of your own page for reset links; empty means the built-in page below url
+    # URL of your own page for password reset links; empty means the built-in page below url
     # HOLON_USER_MAIL_RESET_PAGE
     #reset_page: ""
     # URL of your own page for verification links; empty means the built-in page below url
     # HOLON_USER_MAIL_VERIFY_PAGE
     #verify_page: ""
-    # optional sends a verification link on request; send also sends one to each new address; require also refuses sign-in until it is used
+    # how email addresses are verified; optional sends a link on request, send also sends one to each new address, and require also refuses sign-in until the link is used
     # HOLON_USER_MAIL_VERIFY
     #verify: optional
-    # how long a reset link works; 1m to 24h
+    # how long a password reset link is valid; 1m to 24h
     # HOLON_USER_MAIL_RESET_TTL
     #reset_ttl: 10m
-    # how long a verification link works; 1m to 168h
+    # how long a verification link is valid; 1m to 168h
     # HOLON_USER_MAIL_VERIFY_TTL
     #verify_ttl: 24h
 
 # outlets send public topics to a broker or a webhook
 # replace NAME: a name is up to 40 lower-case letters and digits, and begins with a letter
-# each has exactly one of the groups eventbridge, kafka, rabbitmq, webhook
+# each NAME needs exactly one of the groups eventbridge, kafka, rabbitmq, webhook
 #outlets:
   #NAME:
-    # public topics to send, as a comma or YAML list; "*" means all, and order.* those of one module
+    # public topics to send; a comma or YAML list; "*" means all, and order.* means all of the module order
     # HOLON_OUTLETS_NAME_TOPICS
     #topics: []
-    # URI reference that the attribute source of each event begins with; the module follows, as in holon/order
+    # prefix of each event's CloudEvents source, as a URI reference; the module's name is appended, as in holon/order
     # HOLON_OUTLETS_NAME_SOURCE
     #source: holon
-    # undelivered events that each module keeps for the outlet; beyond it the oldest are dropped; 1000 or more
+    # maximum number of undelivered events that each module keeps for this outlet; beyond it the oldest are dropped; 1000 or more
     # HOLON_OUTLETS_NAME_MAX_BACKLOG
     #max_backlog: 1000000
 
@@ -517,51 +517,51 @@ user:
       # name or ARN of the event bus
       # HOLON_OUTLETS_NAME_EVENTBRIDGE_BUS
       #bus: ""
-      # AWS region; empty means that of the bus's ARN, of AWS_REGION or of the profile
+      # AWS region; empty means the region of the bus's ARN, of AWS_REGION or of the profile
       # HOLON_OUTLETS_NAME_EVENTBRIDGE_REGION
       #region: ""
-      # URL of the API, such as a VPC endpoint; empty means that of the region
+      # URL of the API, such as a VPC endpoint; empty means the region's default
       # HOLON_OUTLETS_NAME_EVENTBRIDGE_ENDPOINT
       #endpoint: ""
-      # id of an access key; empty means the AWS SDK's default credentials
+      # access key ID; empty means the AWS SDK's default credentials
       # HOLON_OUTLETS_NAME_EVENTBRIDGE_ACCESS_KEY_ID
       #access_key_id: ""
-      # file with the id of the access key
+      # file with the access key ID
       # HOLON_OUTLETS_NAME_EVENTBRIDGE_ACCESS_KEY_ID_FILE
       #access_key_id_file: ""
-      # secret of the access key
+      # secret access key
       # HOLON_OUTLETS_NAME_EVENTBRIDGE_SECRET_ACCESS_KEY
       #secret_access_key: ""
-      # file with the secret of the access key
+      # file with the secret access key
       # HOLON_OUTLETS_NAME_EVENTBRIDGE_SECRET_ACCESS_KEY_FILE
       #secret_access_key_file: ""
-      # token of a temporary access key
+      # session token of a temporary access key
       # HOLON_OUTLETS_NAME_EVENTBRIDGE_SESSION_TOKEN
       #session_token: ""
       # file with the session token
       # HOLON_OUTLETS_NAME_EVENTBRIDGE_SESSION_TOKEN_FILE
       #session_token_file: ""
-      # how often to check that the bus exists, as EventBridge drops events for a missing one; 0s means never
+      # how often to check that the bus exists; EventBridge drops events for a missing bus; 0s means never
       # HOLON_OUTLETS_NAME_EVENTBRIDGE_CHECK_BUS_EVERY
       #check_bus_every: 30s
-      # most calls at once from each module of a node; a call has up to 10 events
+      # maximum number of concurrent calls from each module of a node; a call carries up to 10 events
       # HOLON_OUTLETS_NAME_EVENTBRIDGE_CONCURRENCY
       #concurrency: 8
-      # how long a call may take
+      # time limit for one call
       # HOLON_OUTLETS_NAME_EVENTBRIDGE_TIMEOUT
       #timeout: 10s
-      # allow credentials to go without TLS to a host that is not loopback
+      # allow sending credentials without TLS; not needed for a host on loopback
       # HOLON_OUTLETS_NAME_EVENTBRIDGE_INSECURE
       #insecure: false
 
       #tls:
-        # PEM file of the authorities that sign the broker's certificate; empty means those of the system and of the node's ca_file
+        # PEM file with the authorities that sign the broker's certificate; empty means the system's authorities and the node's ca_file
         # HOLON_OUTLETS_NAME_EVENTBRIDGE_TLS_CA_FILE
         #ca_file: ""
-        # PEM file of a client certificate, if the broker asks for one
+        # PEM file with a client certificate, if the broker requires one
         # HOLON_OUTLETS_NAME_EVENTBRIDGE_TLS_CERT_FILE
         #cert_file: ""
-        # PEM file of the client certificate's key
+        # PEM file with the private key of the client certificate
         # HOLON_OUTLETS_NAME_EVENTBRIDGE_TLS_KEY_FILE
         #key_file: ""
         # name that the broker's certificate must have; empty means the host that is dialled
@@ -569,33 +569,33 @@ user:
         #server_name: ""
 
     #kafka:
-      # host:port of one or more brokers of the cluster
+      # addresses of one or more Kafka brokers, as host:port
       # HOLON_OUTLETS_NAME_KAFKA_BROKERS
       #brokers: []
-      # Kafka topic to write to; {topic} in it stands for the event's topic, as in shop.{topic}
+      # Kafka topic to write to; {topic} is replaced by the event's topic, as in shop.{topic}
       # HOLON_OUTLETS_NAME_KAFKA_TOPIC
       #topic: ""
-      # binary puts the CloudEvents attributes into headers, and structured puts them into the body
+      # where the CloudEvents attributes go; binary puts them into headers, and structured into the body
       # HOLON_OUTLETS_NAME_KAFKA_MODE
       #mode: binary
-      # none, gzip, snappy, lz4 or zstd
+      # compression of the records; none, gzip, snappy, lz4 or zstd
       # HOLON_OUTLETS_NAME_KAFKA_COMPRESSION
       #compression: none
-      # largest batch of records before compression; an event that is larger is parked
+      # maximum size of a batch of records before compression; a larger event is parked
       # HOLON_OUTLETS_NAME_KAFKA_MAX_BYTES
       #max_bytes: 1MiB
-      # connect with TLS; a setting under tls implies it, and so do credentials for a host that is not loopback
+      # connect with TLS; implied by any setting under tls, and by credentials for a host that is not loopback
       # HOLON_OUTLETS_NAME_KAFKA_USE_TLS
       #use_tls: false
 
       #tls:
-        # PEM file of the authorities that sign the broker's certificate; empty means those of the system and of the node's ca_file
+        # PEM file with the authorities that sign the broker's certificate; empty means the system's authorities and the node's ca_file
         # HOLON_OUTLETS_NAME_KAFKA_TLS_CA_FILE
         #ca_file: ""
-        # PEM file of a client certificate, if the broker asks for one
+        # PEM file with a client certificate, if the broker requires one
         # HOLON_OUTLETS_NAME_KAFKA_TLS_CERT_FILE
         #cert_file: ""
-        # PEM file of the client certificate's key
+        # PEM file with the private key of the client certificate
         # HOLON_OUTLETS_NAME_KAFKA_TLS_KEY_FILE
         #key_file: ""
         # name that the broker's certificate must have; empty means the host that is dialled
@@ -603,7 +603,7 @@ user:
         #server_name: ""
 
       #sasl:
-        # plain, scram-sha-256 or scram-sha-512; empty means no SASL
+        # SASL mechanism; plain, scram-sha-256 or scram-sha-512; empty means no SASL
         # HOLON_OUTLETS_NAME_KAFKA_SASL_MECHANISM
         #mechanism: ""
         # user to log in as
@@ -612,25 +612,25 @@ user:
         # the user's password
         # HOLON_OUTLETS_NAME_KAFKA_SASL_PASSWORD
         #password: ""
-        # file that has the password; it is read for each new connection
+        # file with the password; it is read for each new connection
         # HOLON_OUTLETS_NAME_KAFKA_SASL_PASSWORD_FILE
         #password_file: ""
 
-      # allow credentials to go without TLS to a host that is not loopback
+      # allow sending credentials without TLS; not needed for a host on loopback
       # HOLON_OUTLETS_NAME_KAFKA_INSECURE
       #insecure: false
       # create the topic if it does not exist
       # HOLON_OUTLETS_NAME_KAFKA_CREATE
       #create: false
-      # partitions of a topic that is created; 0 means the broker's default
+      # number of partitions if the topic is created; 0 means the broker's default
       # HOLON_OUTLETS_NAME_KAFKA_PARTITIONS
       #partitions: 0
-      # copies of each partition of a topic that is created; 0 means the broker's default
+      # number of copies of each partition if the topic is created; 0 means the broker's default
       # HOLON_OUTLETS_NAME_KAFKA_REPLICATION_FACTOR
       #replication_factor: 0
 
     #rabbitmq:
-      # amqps://HOST[:PORT][/VHOST], or amqp:// for a connection without TLS
+      # URL of the broker, as amqps://HOST[:PORT][/VHOST]; amqp:// connects without TLS
       # HOLON_OUTLETS_NAME_RABBITMQ_URL
       #url: ""
       # user to log in as; empty means that the client certificate names the user
@@ -639,51 +639,51 @@ user:
       # password of the user
       # HOLON_OUTLETS_NAME_RABBITMQ_PASSWORD
       #password: ""
-      # file that has the password; it is read for each connection
+      # file with the password; it is read for each new connection
       # HOLON_OUTLETS_NAME_RABBITMQ_PASSWORD_FILE
       #password_file: ""
 
       #tls:
-        # PEM file of the authorities that sign the broker's certificate; empty means those of the system and of the node's ca_file
+        # PEM file with the authorities that sign the broker's certificate; empty means the system's authorities and the node's ca_file
         # HOLON_OUTLETS_NAME_RABBITMQ_TLS_CA_FILE
         #ca_file: ""
-        # PEM file of a client certificate, if the broker asks for one
+        # PEM file with a client certificate, if the broker requires one
         # HOLON_OUTLETS_NAME_RABBITMQ_TLS_CERT_FILE
         #cert_file: ""
-        # PEM file of the client certificate's key
+        # PEM file with the private key of the client certificate
         # HOLON_OUTLETS_NAME_RABBITMQ_TLS_KEY_FILE
         #key_file: ""
         # name that the broker's certificate must have; empty means the host that is dialled
         # HOLON_OUTLETS_NAME_RABBITMQ_TLS_SERVER_NAME
         #server_name: ""
 
-      # allow credentials to go without TLS to a host that is not loopback
+      # allow sending credentials without TLS; not needed for a host on loopback
       # HOLON_OUTLETS_NAME_RABBITMQ_INSECURE
       #insecure: false
       # exchange to publish to; empty means the default exchange, which sends to the queue that routing_key names
       # HOLON_OUTLETS_NAME_RABBITMQ_EXCHANGE
       #exchange: ""
-      # routing key of the messages, in which {topic} and {key} stand for those of the event
+      # routing key of the messages; {topic} and {key} are replaced by the event's topic and key
       # HOLON_OUTLETS_NAME_RABBITMQ_ROUTING_KEY
       #routing_key: "{topic}"
-      # binary puts the CloudEvents attributes into headers, and structured puts them into the body
+      # where the CloudEvents attributes go; binary puts them into headers, and structured into the body
       # HOLON_OUTLETS_NAME_RABBITMQ_MODE
       #mode: binary
       # create the exchange if it is missing; for the default exchange, create the queue
       # HOLON_OUTLETS_NAME_RABBITMQ_CREATE
       #create: false
-      # type of the exchange that create makes, such as topic, fanout or x-consistent-hash
+      # type of the exchange if it is created, such as topic, fanout or x-consistent-hash
       # HOLON_OUTLETS_NAME_RABBITMQ_EXCHANGE_TYPE
       #exchange_type: topic
 
     #webhook:
-      # where each event is posted; it is masked, as its path or query may be a secret
+      # URL that each event is posted to; it is masked in output, because its path or query may be a secret
       # HOLON_OUTLETS_NAME_WEBHOOK_URL
       #url: ""
       # file with the URL
       # HOLON_OUTLETS_NAME_WEBHOOK_URL_FILE
       #url_file: ""
-      # whsec_ and base64, which signs the requests; several, separated by commas, all sign
+      # secret that signs the requests, as whsec_ followed by base64; if you give several, separated by commas, each adds a signature
       # HOLON_OUTLETS_NAME_WEBHOOK_SECRET
       #secret: ""
       # file with the secret, or with one secret on each line
@@ -695,50 +695,50 @@ user:
       # file with the value of the Authorization header
       # HOLON_OUTLETS_NAME_WEBHOOK_AUTHORIZATION_FILE
       #authorization_file: ""
-      # binary puts the CloudEvents attributes into headers, and structured puts them into the body
+      # where the CloudEvents attributes go; binary puts them into headers, and structured into the body
       # HOLON_OUTLETS_NAME_WEBHOOK_MODE
       #mode: structured
-      # most requests at once from each module of a node
+      # maximum number of concurrent requests from each module of a node
       # HOLON_OUTLETS_NAME_WEBHOOK_CONCURRENCY
       #concurrency: 8
-      # how long a request may take
+      # time limit for one request
       # HOLON_OUTLETS_NAME_WEBHOOK_TIMEOUT
       #timeout: 15s
       # use the proxy that HTTPS_PROXY, HTTP_PROXY and NO_PROXY name
       # HOLON_OUTLETS_NAME_WEBHOOK_PROXY
       #proxy: false
-      # allow credentials to go without TLS to a host that is not loopback
+      # allow sending credentials without TLS; not needed for a host on loopback
       # HOLON_OUTLETS_NAME_WEBHOOK_INSECURE
       #insecure: false
 
       #tls:
-        # PEM file of the authorities that sign the broker's certificate; empty means those of the system and of the node's ca_file
+        # PEM file with the authorities that sign the broker's certificate; empty means the system's authorities and the node's ca_file
         # HOLON_OUTLETS_NAME_WEBHOOK_TLS_CA_FILE
         #ca_file: ""
-        # PEM file of a client certificate, if the broker asks for one
+        # PEM file with a client certificate, if the broker requires one
         # HOLON_OUTLETS_NAME_WEBHOOK_TLS_CERT_FILE
         #cert_file: ""
-        # PEM file of the client certificate's key
+        # PEM file with the private key of the client certificate
         # HOLON_OUTLETS_NAME_WEBHOOK_TLS_KEY_FILE
         #key_file: ""
         # name that the broker's certificate must have; empty means the host that is dialled
         # HOLON_OUTLETS_NAME_WEBHOOK_TLS_SERVER_NAME
         #server_name: ""
 
-# inlets announce the messages of a broker or a webhook as events of a module
+# inlets publish the messages of a broker or a webhook as events of a module
 # replace NAME: a name is up to 40 lower-case letters and digits, and begins with a letter
-# each has exactly one of the groups kafka, rabbitmq, webhook
+# each NAME needs exactly one of the groups kafka, rabbitmq, webhook
 #inlets:
   #NAME:
-    # inbound topic that gets every message whose type is not in types; empty parks those messages
+    # inbound topic for messages whose type is not listed in types; empty parks those messages
     # HOLON_INLETS_NAME_TOPIC
     #topic: ""
-    # topics for CloudEvents types, as a comma or YAML list of TYPE=TOPIC; TYPE=ignore acknowledges a message and drops it
+    # inbound topic for each CloudEvents type; a comma or YAML list of TYPE=TOPIC; TYPE=ignore acknowledges a message and drops it
     # HOLON_INLETS_NAME_TYPES
     #types: []
 
     #kafka:
-      # host:port of one or more brokers of the cluster
+      # addresses of one or more Kafka brokers, as host:port
       # HOLON_INLETS_NAME_KAFKA_BROKERS
       #brokers: []
       # Kafka topic to read
@@ -747,24 +747,24 @@ user:
       # consumer group; give each inlet and each installation its own
       # HOLON_INLETS_NAME_KAFKA_GROUP
       #group: ""
-      # where the inlet begins in a partition that is new to it and to its group: earliest or latest
+      # where to start reading a partition that is new to the inlet and its group; earliest or latest
       # HOLON_INLETS_NAME_KAFKA_START
       #start: earliest
-      # how long the broker waits for a node that has died before it moves the node's partitions
+      # how long the broker waits for a dead node before it reassigns the node's partitions
       # HOLON_INLETS_NAME_KAFKA_SESSION_TIMEOUT
       #session_timeout: 10s
-      # connect with TLS; a setting under tls implies it, and so do credentials for a host that is not loopback
+      # connect with TLS; implied by any setting under tls, and by credentials for a host that is not loopback
       # HOLON_INLETS_NAME_KAFKA_USE_TLS
       #use_tls: false
 
       #tls:
-        # PEM file of the authorities that sign the broker's certificate; empty means those of the system and of the node's ca_file
+        # PEM file with the authorities that sign the broker's certificate; empty means the system's authorities and the node's ca_file
         # HOLON_INLETS_NAME_KAFKA_TLS_CA_FILE
         #ca_file: ""
-        # PEM file of a client certificate, if the broker asks for one
+        # PEM file with a client certificate, if the broker requires one
         # HOLON_INLETS_NAME_KAFKA_TLS_CERT_FILE
         #cert_file: ""
-        # PEM file of the client certificate's key
+        # PEM file with the private key of the client certificate
         # HOLON_INLETS_NAME_KAFKA_TLS_KEY_FILE
         #key_file: ""
         # name that the broker's certificate must have; empty means the host that is dialled
@@ -772,7 +772,7 @@ user:
         #server_name: ""
 
       #sasl:
-        # plain, scram-sha-256 or scram-sha-512; empty means no SASL
+        # SASL mechanism; plain, scram-sha-256 or scram-sha-512; empty means no SASL
         # HOLON_INLETS_NAME_KAFKA_SASL_MECHANISM
         #mechanism: ""
         # user to log in as
@@ -781,25 +781,25 @@ user:
         # the user's password
         # HOLON_INLETS_NAME_KAFKA_SASL_PASSWORD
         #password: ""
-        # file that has the password; it is read for each new connection
+        # file with the password; it is read for each new connection
         # HOLON_INLETS_NAME_KAFKA_SASL_PASSWORD_FILE
         #password_file: ""
 
-      # allow credentials to go without TLS to a host that is not loopback
+      # allow sending credentials without TLS; not needed for a host on loopback
       # HOLON_INLETS_NAME_KAFKA_INSECURE
       #insecure: false
       # create the topic if it does not exist
       # HOLON_INLETS_NAME_KAFKA_CREATE
       #create: false
-      # partitions of a topic that is created; 0 means the broker's default
+      # number of partitions if the topic is created; 0 means the broker's default
       # HOLON_INLETS_NAME_KAFKA_PARTITIONS
       #partitions: 0
-      # copies of each partition of a topic that is created; 0 means the broker's default
+      # number of copies of each partition if the topic is created; 0 means the broker's default
       # HOLON_INLETS_NAME_KAFKA_REPLICATION_FACTOR
       #replication_factor: 0
 
     #rabbitmq:
-      # amqps://HOST[:PORT][/VHOST], or amqp:// for a connection without TLS
+      # URL of the broker, as amqps://HOST[:PORT][/VHOST]; amqp:// connects without TLS
       # HOLON_INLETS_NAME_RABBITMQ_URL
       #url: ""
       # user to log in as; empty means that the client certificate names the user
@@ -808,25 +808,25 @@ user:
       # password of the user
       # HOLON_INLETS_NAME_RABBITMQ_PASSWORD
       #password: ""
-      # file that has the password; it is read for each connection
+      # file with the password; it is read for each new connection
       # HOLON_INLETS_NAME_RABBITMQ_PASSWORD_FILE
       #password_file: ""
 
       #tls:
-        # PEM file of the authorities that sign the broker's certificate; empty means those of the system and of the node's ca_file
+        # PEM file with the authorities that sign the broker's certificate; empty means the system's authorities and the node's ca_file
         # HOLON_INLETS_NAME_RABBITMQ_TLS_CA_FILE
         #ca_file: ""
-        # PEM file of a client certificate, if the broker asks for one
+        # PEM file with a client certificate, if the broker requires one
         # HOLON_INLETS_NAME_RABBITMQ_TLS_CERT_FILE
         #cert_file: ""
-        # PEM file of the client certificate's key
+        # PEM file with the private key of the client certificate
         # HOLON_INLETS_NAME_RABBITMQ_TLS_KEY_FILE
         #key_file: ""
         # name that the broker's certificate must have; empty means the host that is dialled
         # HOLON_INLETS_NAME_RABBITMQ_TLS_SERVER_NAME
         #server_name: ""
 
-      # allow credentials to go without TLS to a host that is not loopback
+      # allow sending credentials without TLS; not needed for a host on loopback
       # HOLON_INLETS_NAME_RABBITMQ_INSECURE
       #insecure: false
       # queue to read; it must have no other consumer
@@ -838,17 +838,17 @@ user:
       # create the queue if it is missing, as a quorum queue with a single active consumer, and add the bindings
       # HOLON_INLETS_NAME_RABBITMQ_CREATE
       #create: false
-      # bindings that create adds to the queue, each as EXCHANGE=ROUTING_KEY
+      # bindings to add to the queue if create is set; each as EXCHANGE=ROUTING_KEY
       # HOLON_INLETS_NAME_RABBITMQ_BINDINGS
       #bindings: []
 
     #webhook:
-      # whsec_ and base64, which the sender signs with; of several, separated by commas, any one will do
+      # secret that the sender signs with, as whsec_ followed by base64; if you give several, separated by commas, any of them is accepted
       # HOLON_INLETS_NAME_WEBHOOK_SECRET
       #secret: ""
       # file with the secret, or with one secret on each line
       # HOLON_INLETS_NAME_WEBHOOK_SECRET_FILE
       #secret_file: ""
-      # take CloudEvents in binary mode, although the signature does not cover their ce- headers
+      # accept CloudEvents in binary mode; the signature does not cover their ce- headers
       # HOLON_INLETS_NAME_WEBHOOK_TRUST_HEADERS
       #trust_headers: false

@@ -1,6 +1,6 @@
 # who delivers goods
 # replace NAME: a name is up to 40 lower-case letters and digits, and begins with a letter
-# each has exactly one of the groups rail, van
+# each NAME needs exactly one of the groups rail, van
 #suppliers:
   #NAME:
     # what is delivered

@@ -32,9 +32,9 @@ func Secret(name, value, file string) (string, error) {
 // TLS holds the certificate settings for connecting to a broker. The built-in brokers have them under the key "tls". To support
 // another broker, add a field of this type to its settings.
 type TLS struct {
-	CAFile     string `yaml:"ca_file" help:"PEM file of the authorities that sign the broker's certificate; empty means those of the system and of the node's ca_file"`
-	CertFile   string `yaml:"cert_file" help:"PEM file of a client certificate, if the broker asks for one"`
-	KeyFile    string `yaml:"key_file" help:"PEM file of the client certificate's key"`
+	CAFile     string `yaml:"ca_file" help:"PEM file with the authorities that sign the broker's certificate; empty means the system's authorities and the node's ca_file"`
+	CertFile   string `yaml:"cert_file" help:"PEM file with a client certificate, if the broker requires one"`
+	KeyFile    string `yaml:"key_file" help:"PEM file with the private key of the client certificate"`
 	ServerName string `yaml:"server_name" help:"name that the broker's certificate must have; empty means the host that is dialled"`
 }
 

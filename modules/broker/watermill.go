@@ -69,13 +69,13 @@ type watermillTargetSettings struct {
 	URL          string `yaml:"url" help:"address of the broker, without credentials"`
 	User         string `yaml:"user" like:"username" help:"user to log in as"`
 	Password     string `yaml:"password" secret:"optional" help:"password or token"`
-	PasswordFile string `yaml:"password_file" help:"file that has the password; it is read for each new client"`
-	UseTLS       bool   `yaml:"use_tls" help:"connect with TLS; a setting under tls implies it, and so do credentials for a host that is not loopback"`
+	PasswordFile string `yaml:"password_file" help:"file with the password; it is read for each new client"`
+	UseTLS       bool   `yaml:"use_tls" help:"connect with TLS; implied by any setting under tls, and by credentials for a host that is not loopback"`
 	TLS          TLS    `yaml:"tls"`
-	Insecure     bool   `yaml:"insecure" help:"allow credentials to go without TLS to a host that is not loopback"`
-	Topic        string `yaml:"topic" help:"the broker's topic to publish to; {topic} in it stands for the event's topic"`
+	Insecure     bool   `yaml:"insecure" help:"allow sending credentials without TLS; not needed for a host on loopback"`
+	Topic        string `yaml:"topic" help:"the broker's topic to publish to; {topic} is replaced by the event's topic"`
 	Create       bool   `yaml:"create" help:"let the client create what is missing at the broker, if the program supports that"`
-	Mode         Mode   `yaml:"mode" help:"structured puts the CloudEvents attributes into the payload, and binary puts them into the metadata"`
+	Mode         Mode   `yaml:"mode" help:"where the CloudEvents attributes go; structured puts them into the payload, and binary into the metadata"`
 
 	newPublisher func(context.Context, WatermillConfig) (message.Publisher, error)
 }
@@ -95,10 +95,10 @@ type watermillSourceSettings struct {
 	URL          string `yaml:"url" help:"address of the broker, without credentials"`
 	User         string `yaml:"user" like:"username" help:"user to log in as"`
 	Password     string `yaml:"password" secret:"optional" help:"password or token"`
-	PasswordFile string `yaml:"password_file" help:"file that has the password; it is read for each new client"`
-	UseTLS       bool   `yaml:"use_tls" help:"connect with TLS; a setting under tls implies it, and so do credentials for a host that is not loopback"`
+	PasswordFile string `yaml:"password_file" help:"file with the password; it is read for each new client"`
+	UseTLS       bool   `yaml:"use_tls" help:"connect with TLS; implied by any setting under tls, and by credentials for a host that is not loopback"`
 	TLS          TLS    `yaml:"tls"`
-	Insecure     bool   `yaml:"insecure" help:"allow credentials to go without TLS to a host that is not loopback"`
+	Insecure     bool   `yaml:"insecure" help:"allow sending credentials without TLS; not needed for a host on loopback"`
 	Topic        string `yaml:"topic" help:"the broker's topic to subscribe to"`
 	Create       bool   `yaml:"create" help:"let the client create what is missing at the broker, if the program supports that"`
 	Group        string `yaml:"group" help:"consumer group or durable subscription, if the broker has those"`

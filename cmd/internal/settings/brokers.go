@@ -41,7 +41,7 @@ func (b *Brokers) sections(p program.Program) (sections []configs.Section, absen
 		},
 	}
 	inlets := &configs.Named{
-		Help: "inlets announce the messages of a broker or a webhook as events of a module", Kinds: map[string]func() any{},
+		Help: "inlets publish the messages of a broker or a webhook as events of a module", Kinds: map[string]func() any{},
 		Common: func() any { return &inletSettings{all: p.Modules} },
 		Add: func(name string, common any, kind configs.Section) {
 			in := common.(*inletSettings).inlet(name, kind.Key)

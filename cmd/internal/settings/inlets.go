@@ -14,8 +14,8 @@ import (
 
 // inletSettings are the settings that inlets of all kinds have.
 type inletSettings struct {
-	Topic string   `yaml:"topic" like:"topics,to" help:"inbound topic that gets every message whose type is not in types; empty parks those messages"`
-	Types []string `yaml:"types" help:"topics for CloudEvents types, as a comma or YAML list of TYPE=TOPIC; TYPE=ignore acknowledges a message and drops it"`
+	Topic string   `yaml:"topic" like:"topics,to" help:"inbound topic for messages whose type is not listed in types; empty parks those messages"`
+	Types []string `yaml:"types" help:"inbound topic for each CloudEvents type; a comma or YAML list of TYPE=TOPIC; TYPE=ignore acknowledges a message and drops it"`
 
 	all []modules.Module
 }

@@ -14,9 +14,9 @@ import (
 
 // outletSettings are the settings that outlets of all kinds have.
 type outletSettings struct {
-	Topics     []string `yaml:"topics" like:"topic,events" help:"public topics to send, as a comma or YAML list; \"*\" means all, and order.* those of one module"`
-	Source     string   `yaml:"source" help:"URI reference that the attribute source of each event begins with; the module follows, as in holon/order"`
-	MaxBacklog int      `yaml:"max_backlog" help:"undelivered events that each module keeps for the outlet; beyond it the oldest are dropped; 1000 or more"`
+	Topics     []string `yaml:"topics" like:"topic,events" help:"public topics to send; a comma or YAML list; \"*\" means all, and order.* means all of the module order"`
+	Source     string   `yaml:"source" help:"prefix of each event's CloudEvents source, as a URI reference; the module's name is appended, as in holon/order"`
+	MaxBacklog int      `yaml:"max_backlog" help:"maximum number of undelivered events that each module keeps for this outlet; beyond it the oldest are dropped; 1000 or more"`
 
 	all []modules.Module
 }

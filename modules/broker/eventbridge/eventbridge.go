@@ -38,18 +38,18 @@ func Kind() broker.Kind {
 // targetSettings holds the settings for sending events to Amazon EventBridge.
 type targetSettings struct {
 	Bus                 string        `yaml:"bus" help:"name or ARN of the event bus"`
-	Region              string        `yaml:"region" help:"AWS region; empty means that of the bus's ARN, of AWS_REGION or of the profile"`
-	Endpoint            string        `yaml:"endpoint" help:"URL of the API, such as a VPC endpoint; empty means that of the region"`
-	AccessKeyID         string        `yaml:"access_key_id" secret:"optional" help:"id of an access key; empty means the AWS SDK's default credentials"`
-	AccessKeyIDFile     string        `yaml:"access_key_id_file" help:"file with the id of the access key"`
-	SecretAccessKey     string        `yaml:"secret_access_key" secret:"optional" help:"secret of the access key"`
-	SecretAccessKeyFile string        `yaml:"secret_access_key_file" help:"file with the secret of the access key"`
-	SessionToken        string        `yaml:"session_token" secret:"optional" help:"token of a temporary access key"`
+	Region              string        `yaml:"region" help:"AWS region; empty means the region of the bus's ARN, of AWS_REGION or of the profile"`
+	Endpoint            string        `yaml:"endpoint" help:"URL of the API, such as a VPC endpoint; empty means the region's default"`
+	AccessKeyID         string        `yaml:"access_key_id" secret:"optional" help:"access key ID; empty means the AWS SDK's default credentials"`
+	AccessKeyIDFile     string        `yaml:"access_key_id_file" help:"file with the access key ID"`
+	SecretAccessKey     string        `yaml:"secret_access_key" secret:"optional" help:"secret access key"`
+	SecretAccessKeyFile string        `yaml:"secret_access_key_file" help:"file with the secret access key"`
+	SessionToken        string        `yaml:"session_token" secret:"optional" help:"session token of a temporary access key"`
 	SessionTokenFile    string        `yaml:"session_token_file" help:"file with the session token"`
-	CheckBusEvery       time.Duration `yaml:"check_bus_every" help:"how often to check that the bus exists, as EventBridge drops events for a missing one; 0s means never"`
-	Concurrency         int           `yaml:"concurrency" help:"most calls at once from each module of a node; a call has up to 10 events"`
-	Timeout             time.Duration `yaml:"timeout" help:"how long a call may take"`
-	Insecure            bool          `yaml:"insecure" help:"allow credentials to go without TLS to a host that is not loopback"`
+	CheckBusEvery       time.Duration `yaml:"check_bus_every" help:"how often to check that the bus exists; EventBridge drops events for a missing bus; 0s means never"`
+	Concurrency         int           `yaml:"concurrency" help:"maximum number of concurrent calls from each module of a node; a call carries up to 10 events"`
+	Timeout             time.Duration `yaml:"timeout" help:"time limit for one call"`
+	Insecure            bool          `yaml:"insecure" help:"allow sending credentials without TLS; not needed for a host on loopback"`
 	TLS                 broker.TLS    `yaml:"tls" help:"certificates for the endpoint"`
 }
 

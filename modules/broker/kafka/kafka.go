@@ -49,18 +49,18 @@ var compressionCodecs = map[string]kgo.CompressionCodec{
 
 // targetSettings holds the settings for sending events to Kafka.
 type targetSettings struct {
-	Brokers     []string      `yaml:"brokers" help:"host:port of one or more brokers of the cluster"`
-	Topic       string        `yaml:"topic" help:"Kafka topic to write to; {topic} in it stands for the event's topic, as in shop.{topic}"`
-	Mode        broker.Mode   `yaml:"mode" help:"binary puts the CloudEvents attributes into headers, and structured puts them into the body"`
-	Compression string        `yaml:"compression" help:"none, gzip, snappy, lz4 or zstd"`
-	MaxBytes    configs.Bytes `yaml:"max_bytes" help:"largest batch of records before compression; an event that is larger is parked"`
-	UseTLS      bool          `yaml:"use_tls" help:"connect with TLS; a setting under tls implies it, and so do credentials for a host that is not loopback"`
+	Brokers     []string      `yaml:"brokers" help:"addresses of one or more Kafka brokers, as host:port"`
+	Topic       string        `yaml:"topic" help:"Kafka topic to write to; {topic} is replaced by the event's topic, as in shop.{topic}"`
+	Mode        broker.Mode   `yaml:"mode" help:"where the CloudEvents attributes go; binary puts them into headers, and structured into the body"`
+	Compression string        `yaml:"compression" help:"compression of the records; none, gzip, snappy, lz4 or zstd"`
+	MaxBytes    configs.Bytes `yaml:"max_bytes" help:"maximum size of a batch of records before compression; a larger event is parked"`
+	UseTLS      bool          `yaml:"use_tls" help:"connect with TLS; implied by any setting under tls, and by credentials for a host that is not loopback"`
 	TLS         broker.TLS    `yaml:"tls"`
 	SASL        saslSettings  `yaml:"sasl"`
-	Insecure    bool          `yaml:"insecure" help:"allow credentials to go without TLS to a host that is not loopback"`
+	Insecure    bool          `yaml:"insecure" help:"allow sending credentials without TLS; not needed for a host on loopback"`
 	Create      bool          `yaml:"create" help:"create the topic if it does not exist"`
-	Partitions  int           `yaml:"partitions" help:"partitions of a topic that is created; 0 means the broker's default"`
-	Replicas    int           `yaml:"replication_factor" like:"replicas" help:"copies of each partition of a topic that is created; 0 means the broker's default"`
+	Partitions  int           `yaml:"partitions" help:"number of partitions if the topic is created; 0 means the broker's default"`
+	Replicas    int           `yaml:"replication_factor" like:"replicas" help:"number of copies of each partition if the topic is created; 0 means the broker's default"`
 }
 
 func (t *targetSettings) cluster() clusterSettings {
@@ -84,18 +84,18 @@ func (t *targetSettings) Validate() error {
 
 // sourceSettings holds the settings for receiving messages from Kafka.
 type sourceSettings struct {
-	Brokers        []string      `yaml:"brokers" help:"host:port of one or more brokers of the cluster"`
+	Brokers        []string      `yaml:"brokers" help:"addresses of one or more Kafka brokers, as host:port"`
 	Topic          string        `yaml:"topic" help:"Kafka topic to read"`
 	Group          string        `yaml:"group" help:"consumer group; give each inlet and each installation its own"`
-	Start          string        `yaml:"start" help:"where the inlet begins in a partition that is new to it and to its group: earliest or latest"`
-	SessionTimeout time.Duration `yaml:"session_timeout" help:"how long the broker waits for a node that has died before it moves the node's partitions"`
-	UseTLS         bool          `yaml:"use_tls" help:"connect with TLS; a setting under tls implies it, and so do credentials for a host that is not loopback"`
+	Start          string        `yaml:"start" help:"where to start reading a partition that is new to the inlet and its group; earliest or latest"`
+	SessionTimeout time.Duration `yaml:"session_timeout" help:"how long the broker waits for a dead node before it reassigns the node's partitions"`
+	UseTLS         bool          `yaml:"use_tls" help:"connect with TLS; implied by any setting under tls, and by credentials for a host that is not loopback"`
 	TLS            broker.TLS    `yaml:"tls"`
 	SASL           saslSettings  `yaml:"sasl"`
-	Insecure       bool          `yaml:"insecure" help:"allow credentials to go without TLS to a host that is not loopback"`
+	Insecure       bool          `yaml:"insecure" help:"allow sending credentials without TLS; not needed for a host on loopback"`
 	Create         bool          `yaml:"create" help:"create the topic if it does not exist"`
-	Partitions     int           `yaml:"partitions" help:"partitions of a topic that is created; 0 means the broker's default"`
-	Replicas       int           `yaml:"replication_factor" like:"replicas" help:"copies of each partition of a topic that is created; 0 means the broker's default"`
+	Partitions     int           `yaml:"partitions" help:"number of partitions if the topic is created; 0 means the broker's default"`
+	Replicas       int           `yaml:"replication_factor" like:"replicas" help:"number of copies of each partition if the topic is created; 0 means the broker's default"`
 }
 
 func (s *sourceSettings) cluster() clusterSettings {

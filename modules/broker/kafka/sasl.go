@@ -15,10 +15,10 @@ import (
 
 // saslSettings holds the login settings under the key sasl.
 type saslSettings struct {
-	Mechanism    string `yaml:"mechanism" help:"plain, scram-sha-256 or scram-sha-512; empty means no SASL"`
+	Mechanism    string `yaml:"mechanism" help:"SASL mechanism; plain, scram-sha-256 or scram-sha-512; empty means no SASL"`
 	User         string `yaml:"user" like:"username" help:"user to log in as"`
 	Password     string `yaml:"password" secret:"optional" help:"the user's password"`
-	PasswordFile string `yaml:"password_file" help:"file that has the password; it is read for each new connection"`
+	PasswordFile string `yaml:"password_file" help:"file with the password; it is read for each new connection"`
 }
 
 func (s saslSettings) enabled() bool { return s != saslSettings{} }

@@ -33,17 +33,17 @@ const maxNameBytes = 255
 
 // targetSettings holds the settings for sending events to RabbitMQ.
 type targetSettings struct {
-	URL          string      `yaml:"url" help:"amqps://HOST[:PORT][/VHOST], or amqp:// for a connection without TLS"`
+	URL          string      `yaml:"url" help:"URL of the broker, as amqps://HOST[:PORT][/VHOST]; amqp:// connects without TLS"`
 	User         string      `yaml:"user" like:"username" help:"user to log in as; empty means that the client certificate names the user"`
 	Password     string      `yaml:"password" secret:"optional" help:"password of the user"`
-	PasswordFile string      `yaml:"password_file" help:"file that has the password; it is read for each connection"`
+	PasswordFile string      `yaml:"password_file" help:"file with the password; it is read for each new connection"`
 	TLS          broker.TLS  `yaml:"tls"`
-	Insecure     bool        `yaml:"insecure" help:"allow credentials to go without TLS to a host that is not loopback"`
+	Insecure     bool        `yaml:"insecure" help:"allow sending credentials without TLS; not needed for a host on loopback"`
 	Exchange     string      `yaml:"exchange" help:"exchange to publish to; empty means the default exchange, which sends to the queue that routing_key names"`
-	RoutingKey   string      `yaml:"routing_key" help:"routing key of the messages, in which {topic} and {key} stand for those of the event"`
-	Mode         broker.Mode `yaml:"mode" help:"binary puts the CloudEvents attributes into headers, and structured puts them into the body"`
+	RoutingKey   string      `yaml:"routing_key" help:"routing key of the messages; {topic} and {key} are replaced by the event's topic and key"`
+	Mode         broker.Mode `yaml:"mode" help:"where the CloudEvents attributes go; binary puts them into headers, and structured into the body"`
 	Create       bool        `yaml:"create" help:"create the exchange if it is missing; for the default exchange, create the queue"`
-	ExchangeType string      `yaml:"exchange_type" help:"type of the exchange that create makes, such as topic, fanout or x-consistent-hash"`
+	ExchangeType string      `yaml:"exchange_type" help:"type of the exchange if it is created, such as topic, fanout or x-consistent-hash"`
 }
 
 func (t *targetSettings) server() serverSettings {
@@ -77,16 +77,16 @@ func (t *targetSettings) destination() string {
 
 // sourceSettings holds the settings for receiving messages from RabbitMQ.
 type sourceSettings struct {
-	URL          string     `yaml:"url" help:"amqps://HOST[:PORT][/VHOST], or amqp:// for a connection without TLS"`
+	URL          string     `yaml:"url" help:"URL of the broker, as amqps://HOST[:PORT][/VHOST]; amqp:// connects without TLS"`
 	User         string     `yaml:"user" like:"username" help:"user to log in as; empty means that the client certificate names the user"`
 	Password     string     `yaml:"password" secret:"optional" help:"password of the user"`
-	PasswordFile string     `yaml:"password_file" help:"file that has the password; it is read for each connection"`
+	PasswordFile string     `yaml:"password_file" help:"file with the password; it is read for each new connection"`
 	TLS          broker.TLS `yaml:"tls"`
-	Insecure     bool       `yaml:"insecure" help:"allow credentials to go without TLS to a host that is not loopback"`
+	Insecure     bool       `yaml:"insecure" help:"allow sending credentials without TLS; not needed for a host on loopback"`
 	Queue        string     `yaml:"queue" help:"queue to read; it must have no other consumer"`
 	Prefetch     int        `yaml:"prefetch" help:"how many messages RabbitMQ sends before it waits for an acknowledgement"`
 	Create       bool       `yaml:"create" help:"create the queue if it is missing, as a quorum queue with a single active consumer, and add the bindings"`
-	Bindings     []string   `yaml:"bindings" help:"bindings that create adds to the queue, each as EXCHANGE=ROUTING_KEY"`
+	Bindings     []string   `yaml:"bindings" help:"bindings to add to the queue if create is set; each as EXCHANGE=ROUTING_KEY"`
 }
 
 func (s *sourceSettings) server() serverSettings {

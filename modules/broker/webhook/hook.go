@@ -16,9 +16,9 @@ import (
 
 // incomingWebhookSettings holds the settings for receiving webhooks.
 type incomingWebhookSettings struct {
-	Secret       string `yaml:"secret" secret:"optional" help:"whsec_ and base64, which the sender signs with; of several, separated by commas, any one will do"`
+	Secret       string `yaml:"secret" secret:"optional" help:"secret that the sender signs with, as whsec_ followed by base64; if you give several, separated by commas, any of them is accepted"`
 	SecretFile   string `yaml:"secret_file" help:"file with the secret, or with one secret on each line"`
-	TrustHeaders bool   `yaml:"trust_headers" help:"take CloudEvents in binary mode, although the signature does not cover their ce- headers"`
+	TrustHeaders bool   `yaml:"trust_headers" help:"accept CloudEvents in binary mode; the signature does not cover their ce- headers"`
 }
 
 func (h *incomingWebhookSettings) Validate() error { return validateSecret(h.Secret) }

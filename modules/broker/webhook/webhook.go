@@ -33,17 +33,17 @@ func Kind() broker.Kind {
 
 // targetSettings holds the settings for sending events as webhooks.
 type targetSettings struct {
-	URL               string        `yaml:"url" secret:"optional" help:"where each event is posted; it is masked, as its path or query may be a secret"`
+	URL               string        `yaml:"url" secret:"optional" help:"URL that each event is posted to; it is masked in output, because its path or query may be a secret"`
 	URLFile           string        `yaml:"url_file" help:"file with the URL"`
-	Secret            string        `yaml:"secret" secret:"optional" help:"whsec_ and base64, which signs the requests; several, separated by commas, all sign"`
+	Secret            string        `yaml:"secret" secret:"optional" help:"secret that signs the requests, as whsec_ followed by base64; if you give several, separated by commas, each adds a signature"`
 	SecretFile        string        `yaml:"secret_file" help:"file with the secret, or with one secret on each line"`
 	Authorization     string        `yaml:"authorization" secret:"optional" help:"value of an Authorization header, such as Bearer and a token"`
 	AuthorizationFile string        `yaml:"authorization_file" help:"file with the value of the Authorization header"`
-	Mode              broker.Mode   `yaml:"mode" help:"binary puts the CloudEvents attributes into headers, and structured puts them into the body"`
-	Concurrency       int           `yaml:"concurrency" help:"most requests at once from each module of a node"`
-	Timeout           time.Duration `yaml:"timeout" help:"how long a request may take"`
+	Mode              broker.Mode   `yaml:"mode" help:"where the CloudEvents attributes go; binary puts them into headers, and structured into the body"`
+	Concurrency       int           `yaml:"concurrency" help:"maximum number of concurrent requests from each module of a node"`
+	Timeout           time.Duration `yaml:"timeout" help:"time limit for one request"`
 	Proxy             bool          `yaml:"proxy" help:"use the proxy that HTTPS_PROXY, HTTP_PROXY and NO_PROXY name"`
-	Insecure          bool          `yaml:"insecure" help:"allow credentials to go without TLS to a host that is not loopback"`
+	Insecure          bool          `yaml:"insecure" help:"allow sending credentials without TLS; not needed for a host on loopback"`
 	TLS               broker.TLS    `yaml:"tls" help:"certificates for https"`
 }
 

@@ -17,14 +17,14 @@ import (
 
 // ACME configures the hosts for which the gateway obtains certificates automatically.
 type ACME struct {
-	Hosts       []string `yaml:"hosts" help:"host names that get a certificate by themselves, with the proof tls-alpn-01; those that tls.cert_file is for keep that one"`
-	AcceptTerms bool     `yaml:"accept_terms" help:"true accepts the issuer's terms of service, which it requires"`
-	Email       string   `yaml:"email" help:"email address for messages of the issuer; empty means none"`
-	Directory   string   `yaml:"directory" help:"address of the issuer's ACME directory; if the system does not trust its certificate, name its authority in the node's ca_file"`
+	Hosts       []string `yaml:"hosts" help:"host names to get certificates for automatically; the challenge is tls-alpn-01; a host that tls.cert_file covers keeps that certificate"`
+	AcceptTerms bool     `yaml:"accept_terms" help:"accept the terms of service of the ACME issuer; the issuer requires this"`
+	Email       string   `yaml:"email" help:"email address for notices from the ACME issuer; empty means none"`
+	Directory   string   `yaml:"directory" help:"URL of the issuer's ACME directory; if the system does not trust its certificate, add its authority to the node's ca_file"`
 
 	EABKeyID       string `yaml:"eab_key_id" help:"key ID for external account binding, if the issuer requires it"`
-	EABHMACKey     string `yaml:"eab_hmac_key" secret:"optional" help:"HMAC key for external account binding, in base64url as the issuer shows it"`
-	EABHMACKeyFile string `yaml:"eab_hmac_key_file" help:"file with that HMAC key; it is read at the start"`
+	EABHMACKey     string `yaml:"eab_hmac_key" secret:"optional" help:"HMAC key for external account binding; in base64url, as the issuer shows it"`
+	EABHMACKeyFile string `yaml:"eab_hmac_key_file" help:"file with the HMAC key for external account binding; it is read at the start"`
 }
 
 // externalAccountBinding returns the credentials that link the ACME account to the operator's account at the certificate authority. It

@@ -17,30 +17,30 @@ import (
 
 // Settings is the section `gateway` of the configuration.
 type Settings struct {
-	RequestTimeout           time.Duration `yaml:"request_timeout" help:"deadline of a request whose route names none; it travels with every call"`
-	ReadHeaderTimeout        time.Duration `yaml:"read_header_timeout" help:"how long a request's headers may take to arrive"`
-	IdleTimeout              time.Duration `yaml:"idle_timeout" help:"when an unused connection is closed; longer than the load balancer's"`
-	MaxHeaderSize            configs.Bytes `yaml:"max_header_size" help:"size of all headers of a request together"`
-	MaxHeaderFields          int           `yaml:"max_header_fields" help:"number of headers of a request"`
-	MaxURL                   configs.Bytes `yaml:"max_url" help:"length of a request's target"`
-	MaxBody                  configs.Bytes `yaml:"max_body" help:"size of a request's body"`
-	MaxUpload                configs.Bytes `yaml:"max_upload" help:"size of a request's body to a module that is an http.Handler and has no MaxBody; max_body, where that is more"`
-	MaxConnections           int           `yaml:"max_connections" help:"open connections; a further one takes the place of an idle one, or waits"`
-	MaxConnectionsPerAddress int           `yaml:"max_connections_per_address" help:"open connections of one client address; further ones are closed; 0 means no limit"`
-	HTTP2                    string        `yaml:"http2" help:"where clients may use HTTP/2: tls (over TLS), always (also without TLS, with prior knowledge) or never"`
-	MaxStreams               int           `yaml:"max_streams" help:"open requests of one HTTP/2 connection; further ones wait in the client"`
-	SlowRequest              time.Duration `yaml:"slow_request" help:"requests that take longer are shown by holon requests, with where their time went; 0 keeps none; failed ones are always kept"`
-	KeyRefresh               time.Duration `yaml:"key_refresh" help:"how often the public keys of tokens are asked for; at most 30s"`
-	TokenCache               int           `yaml:"token_cache" help:"number of checked tokens to remember, roughly"`
-	IssuerRefresh            time.Duration `yaml:"issuer_refresh" help:"how often the public keys of outside issuers are asked for"`
-	Issuers                  []Issuer      `yaml:"issuers" help:"other issuers whose tokens are accepted"`
+	RequestTimeout           time.Duration `yaml:"request_timeout" help:"time limit for a request whose route has none of its own; it includes all calls made for the request"`
+	ReadHeaderTimeout        time.Duration `yaml:"read_header_timeout" help:"time limit for receiving the headers of a request"`
+	IdleTimeout              time.Duration `yaml:"idle_timeout" help:"how long an idle client connection stays open; set it higher than the load balancer's idle timeout"`
+	MaxHeaderSize            configs.Bytes `yaml:"max_header_size" help:"maximum total size of the headers of a request"`
+	MaxHeaderFields          int           `yaml:"max_header_fields" help:"maximum number of headers in a request"`
+	MaxURL                   configs.Bytes `yaml:"max_url" help:"maximum length of a request's path and query"`
+	MaxBody                  configs.Bytes `yaml:"max_body" help:"maximum size of a request body"`
+	MaxUpload                configs.Bytes `yaml:"max_upload" help:"maximum size of a request body for a module that is a plain http.Handler; the module's MaxBody overrides it; max_body applies if it is larger"`
+	MaxConnections           int           `yaml:"max_connections" help:"maximum number of open client connections; a further connection replaces an idle one, or waits"`
+	MaxConnectionsPerAddress int           `yaml:"max_connections_per_address" help:"maximum number of open connections from one client address; further connections are closed; 0 means no limit"`
+	HTTP2                    string        `yaml:"http2" help:"where clients may use HTTP/2; tls (only over TLS), always (also without TLS, with prior knowledge) or never"`
+	MaxStreams               int           `yaml:"max_streams" help:"maximum number of concurrent requests on one HTTP/2 connection; further requests wait in the client"`
+	SlowRequest              time.Duration `yaml:"slow_request" help:"duration above which a request counts as slow; holon requests lists slow requests with their timings; 0 records none; failed requests are always recorded"`
+	KeyRefresh               time.Duration `yaml:"key_refresh" help:"how often the gateway fetches the public keys that verify access tokens; at most 30s"`
+	TokenCache               int           `yaml:"token_cache" help:"approximate number of verified tokens to cache"`
+	IssuerRefresh            time.Duration `yaml:"issuer_refresh" help:"how often the gateway fetches the public keys of external issuers"`
+	Issuers                  []Issuer      `yaml:"issuers" help:"external issuers whose tokens the gateway accepts"`
 	TLS                      TLS           `yaml:"tls"`
 	ACME                     ACME          `yaml:"acme"`
-	TrustedProxies           []string      `yaml:"trusted_proxies" help:"networks of proxies in front of this gateway, whose X-Forwarded headers are trusted; unix means clients of its Unix socket"`
+	TrustedProxies           []string      `yaml:"trusted_proxies" help:"networks of the proxies whose X-Forwarded headers the gateway trusts; unix means the clients of its Unix socket"`
 	CORS                     routes.CORS   `yaml:"cors"`
-	MaxClients               int           `yaml:"max_clients" help:"number of clients that rate limits can count at a time, 32 bytes each; beyond that, the least active ones are forgotten"`
-	Shed                     string        `yaml:"shed" help:"where overload is answered with 503, the less important requests first: services, node (services and this node), all (also each module) or none"`
-	RateLimits               []RateLimit   `yaml:"rate_limits" help:"rate limits of clients; each gateway allows its share"`
+	MaxClients               int           `yaml:"max_clients" help:"maximum number of clients that rate limits track at once; each takes 32 bytes; beyond it the least active clients are forgotten"`
+	Shed                     string        `yaml:"shed" help:"what the gateway protects from overload by refusing requests with 503; services, node (services and this node), all (also each module) or none; less important requests are refused first"`
+	RateLimits               []RateLimit   `yaml:"rate_limits" help:"rate limits for clients; with several gateways, each allows its share"`
 	Routes                   []Route       `yaml:"routes" help:"routes to services that are not modules"`
 }
 
@@ -52,8 +52,8 @@ type Issuer = auth.Issuer
 
 // TLS names the files of the public port's certificate.
 type TLS struct {
-	CertFile string `yaml:"cert_file" help:"PEM file of the public port's certificate and those above it; a new one is taken up by itself; without it, and without acme.hosts, there is no TLS"`
-	KeyFile  string `yaml:"key_file" help:"PEM file of its key"`
+	CertFile string `yaml:"cert_file" help:"PEM file with the certificate chain of the public port; a renewed file is loaded automatically; TLS is off if both this and acme.hosts are empty"`
+	KeyFile  string `yaml:"key_file" help:"PEM file with the private key of that certificate"`
 }
 
 func defaults() *Settings {
@@ -161,12 +161,12 @@ func (s *Settings) Warnings() (all []string) {
 
 // RateLimit is one entry of the setting gateway.rate_limits. It limits how many requests each client may make in a period.
 type RateLimit struct {
-	Name     string        `yaml:"name" help:"its name, which routes refer to and clients see"`
-	Requests int           `yaml:"requests" help:"how many requests a client may make in the time, on average"`
-	Per      time.Duration `yaml:"per" help:"the time"`
-	Burst    int           `yaml:"burst" help:"how many requests may come at once after a pause; 0 means as many as requests"`
-	For      []string      `yaml:"for" help:"what it applies to: module:NAME, route:ID, service:NAME, write, read, anonymous; none means everything. The first that matches a request counts"`
-	By       string        `yaml:"by" help:"which requests are counted together: client means by API key, else by user, else by address; address means by address"`
+	Name     string        `yaml:"name" help:"name of the rate limit; routes refer to it, and clients see it"`
+	Requests int           `yaml:"requests" help:"average number of requests that a client may make in each period"`
+	Per      time.Duration `yaml:"per" help:"length of the period"`
+	Burst    int           `yaml:"burst" help:"number of requests that a client may make at once after a pause; 0 means the value of requests"`
+	For      []string      `yaml:"for" help:"requests that the limit applies to; module:NAME, route:ID, service:NAME, write, read or anonymous; empty means all; a request counts against the first limit that matches"`
+	By       string        `yaml:"by" help:"how requests are grouped for counting; client means by API key, else by user, else by address; address means always by address"`
 }
 
 // Defaults sets the default values, before the configuration is read.

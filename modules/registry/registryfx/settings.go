@@ -9,10 +9,10 @@ import (
 
 // Settings are the module's section of the configuration.
 type Settings struct {
-	MaxLeases int `yaml:"max_leases" help:"how many service instances may be registered; one owner may use at most fifteen sixteenths"`
-	GuardMin  int `yaml:"guard_min" help:"if at least this many instances of an owner stop sending heartbeats at once, and these are more than half, the registry keeps them"`
+	MaxLeases int `yaml:"max_leases" help:"maximum number of registered service instances; one owner may use at most fifteen sixteenths of them"`
+	GuardMin  int `yaml:"guard_min" help:"threshold of the protection against mass expiry; if at least this many of an owner's instances, and more than half of them, stop sending heartbeats at once, the registry keeps them"`
 
-	AnonymousRead bool `yaml:"anonymous_read" help:"whether everyone may read the registry over HTTP; false leaves that to admins and API keys for the registry; set it on the nodes of the gateway and of the registry"`
+	AnonymousRead bool `yaml:"anonymous_read" help:"allow everyone to read the registry over HTTP; false allows only admins and API keys for the registry; set it on the nodes of the gateway and of the registry"`
 }
 
 func defaultSettings() *Settings {

@@ -16,17 +16,17 @@ import (
 
 // MailSettings is the section `user.mail` of the configuration.
 type MailSettings struct {
-	SMTP       string        `yaml:"smtp" help:"SMTP server as host:port; if empty, a node on loopback writes mails into its data dir, and any other sends none"`
-	TLS        string        `yaml:"tls" help:"starttls, implicit or none; auto means implicit for port 465, none for a server on loopback, and else starttls"`
+	SMTP       string        `yaml:"smtp" help:"SMTP server, as host:port; if empty, a node on loopback writes mails into its data dir, and any other node sends none"`
+	TLS        string        `yaml:"tls" help:"encryption of the SMTP connection; starttls, implicit, none or auto; auto means implicit for port 465, none for a server on loopback, and starttls otherwise"`
 	Username   string        `yaml:"username" help:"user name at the SMTP server; empty means no authentication"`
 	Password   string        `yaml:"password" secret:"optional" help:"password at the SMTP server"`
 	From       string        `yaml:"from" help:"sender of mails, such as Shop <shop@example.com>"`
 	URL        string        `yaml:"url" help:"public address of the gateway, such as https://shop.example.com; links in mails begin with it"`
-	ResetPage  string        `yaml:"reset_page" help:"URL of your own page for reset links; empty means the built-in page below url"`
+	ResetPage  string        `yaml:"reset_page" help:"URL of your own page for password reset links; empty means the built-in page below url"`
 	VerifyPage string        `yaml:"verify_page" help:"URL of your own page for verification links; empty means the built-in page below url"`
-	Verify     string        `yaml:"verify" help:"optional sends a verification link on request; send also sends one to each new address; require also refuses sign-in until it is used"`
-	ResetTTL   time.Duration `yaml:"reset_ttl" help:"how long a reset link works; 1m to 24h"`
-	VerifyTTL  time.Duration `yaml:"verify_ttl" help:"how long a verification link works; 1m to 168h"`
+	Verify     string        `yaml:"verify" help:"how email addresses are verified; optional sends a link on request, send also sends one to each new address, and require also refuses sign-in until the link is used"`
+	ResetTTL   time.Duration `yaml:"reset_ttl" help:"how long a password reset link is valid; 1m to 24h"`
+	VerifyTTL  time.Duration `yaml:"verify_ttl" help:"how long a verification link is valid; 1m to 168h"`
 }
 
 // These are the allowed values of MailSettings.Verify, and the default value of MailSettings.TLS.

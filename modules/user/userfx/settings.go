@@ -14,12 +14,12 @@ import (
 
 // Settings is the section `user` of the configuration.
 type Settings struct {
-	TokenTTL    time.Duration `yaml:"token_ttl" help:"how long an access token is good; 1m to 24h"`
-	SessionTTL  time.Duration `yaml:"session_ttl" help:"how long a session lasts after the sign-in, however often it is refreshed; token_ttl to 8760h"`
-	SessionIdle time.Duration `yaml:"session_idle" help:"how long a session lasts without a refresh; token_ttl to 8760h"`
-	KeyLead     time.Duration `yaml:"key_lead" help:"how long a signing key is published before it may sign; always longer than gateways take to ask"`
-	Hashes      int           `yaml:"hashes" help:"passwords hashed at once, each in 19 MiB; 0 means one for every core"`
-	Guesses     int           `yaml:"guesses" help:"wrong passwords that an account takes before each further one has to wait a minute; 0 sets no bound"`
+	TokenTTL    time.Duration `yaml:"token_ttl" help:"how long an access token is valid; 1m to 24h"`
+	SessionTTL  time.Duration `yaml:"session_ttl" help:"maximum lifetime of a session, however often it is refreshed; from token_ttl to 8760h"`
+	SessionIdle time.Duration `yaml:"session_idle" help:"how long a session lasts without a refresh; from token_ttl to 8760h"`
+	KeyLead     time.Duration `yaml:"key_lead" help:"how long a new signing key is published before it is used; gateways fetch it in this time; 45s to 24h"`
+	Hashes      int           `yaml:"hashes" help:"maximum number of passwords hashed at once; each takes 19 MiB; 0 means one for each core"`
+	Guesses     int           `yaml:"guesses" help:"number of wrong passwords after which an account allows only one attempt a minute; 0 means no limit"`
 
 	Mail MailSettings `yaml:"mail"`
 }

@@ -24,18 +24,18 @@ const (
 type Issuer struct {
 	// Name is the gateway's name for the issuer, and prefixes the IDs of the issuer's users. For example, the user ada of the issuer
 	// acme becomes "acme|ada".
-	Name     string `yaml:"name" help:"its name, which stands before its subjects (NAME|subject); unique and not holon"`
-	Issuer   string `yaml:"issuer" help:"what its tokens say in iss, exactly"`
-	Audience string `yaml:"audience" help:"what its tokens say in aud when they are for this service"`
+	Name     string `yaml:"name" help:"name of the issuer; it is the prefix of its subjects (NAME|subject); must be unique, and not holon"`
+	Issuer   string `yaml:"issuer" help:"exact value of the claim iss in the issuer's tokens"`
+	Audience string `yaml:"audience" help:"value of the claim aud in tokens that are meant for this program"`
 	// AudienceClaim names the claim with the audience, for issuers whose access tokens have no aud. Empty means aud.
-	AudienceClaim string        `yaml:"audience_claim" help:"claim that names the audience, where it is not aud: client_id for Amazon Cognito, azp for Keycloak without an audience mapper"`
-	JWKS          string        `yaml:"jwks" help:"https address of its public keys (JWKS)"`
-	InsecureJWKS  bool          `yaml:"insecure_jwks" help:"whether jwks may be an http address: anyone on the network path can then replace the keys"`
-	Algorithms    []string      `yaml:"algorithms" help:"algorithms that it signs with: EdDSA, ES256, ES384, RS256, PS256; others are refused"`
-	RolesClaim    string        `yaml:"roles_claim" help:"claim of its tokens that has roles: a text, a list, or the keys of an object; realm_access.roles is roles in realm_access"`
-	Roles         []string      `yaml:"roles" help:"roles that are accepted from it; empty means none"`
-	ScopesClaim   string        `yaml:"scopes_claim" help:"claim of its tokens that has scopes, a text with blanks between or a list"`
-	MaxLifetime   time.Duration `yaml:"max_lifetime" help:"longest accepted lifetime of its tokens, 1m to 744h"`
+	AudienceClaim string        `yaml:"audience_claim" help:"claim that holds the audience, if it is not aud; client_id for Amazon Cognito, azp for Keycloak without an audience mapper"`
+	JWKS          string        `yaml:"jwks" help:"https URL of the issuer's public keys (JWKS)"`
+	InsecureJWKS  bool          `yaml:"insecure_jwks" help:"allow an http URL in jwks; anyone on the network path can then replace the keys"`
+	Algorithms    []string      `yaml:"algorithms" help:"accepted signature algorithms; any of EdDSA, ES256, ES384, RS256 and PS256"`
+	RolesClaim    string        `yaml:"roles_claim" help:"claim that holds the roles, as a string, a list or the keys of an object; a dot selects a nested claim, as in realm_access.roles"`
+	Roles         []string      `yaml:"roles" help:"roles that are accepted from this issuer; empty means none"`
+	ScopesClaim   string        `yaml:"scopes_claim" help:"claim that holds the scopes, as a list or separated by spaces"`
+	MaxLifetime   time.Duration `yaml:"max_lifetime" help:"longest accepted lifetime of a token; 1m to 744h"`
 }
 
 // Defaults sets the default values, before the configuration is read.

@@ -15,62 +15,62 @@ import (
 
 // Route is one item of gateway.routes. It defines which requests match, where they go, and which rules apply to them.
 type Route struct {
-	Name    string   `yaml:"name" help:"its name in metrics, scopes (service:NAME) and every listing; unique"`
-	Hosts   []string `yaml:"hosts" help:"host names it is for, *.example.com for all below; none means any host"`
-	Path    string   `yaml:"path" help:"pattern in the form of Go's ServeMux, such as /shop/{rest...}; the more specific of two wins"`
-	Methods []string `yaml:"methods" help:"methods it takes, GET with HEAD; none means all"`
+	Name    string   `yaml:"name" help:"name of the route; used in metrics, listings and scopes (service:NAME); must be unique"`
+	Hosts   []string `yaml:"hosts" help:"host names that the route matches; *.example.com matches all subdomains; empty means any host"`
+	Path    string   `yaml:"path" help:"path pattern, as for Go's ServeMux, such as /shop/{rest...}; if two routes match, the more specific one wins"`
+	Methods []string `yaml:"methods" help:"HTTP methods that the route matches; GET includes HEAD; empty means all"`
 
-	Service   string     `yaml:"service" help:"who serves it, in the place of upstreams: a module, by its public routes, or a service whose instances lease (see the registry)"`
-	Upstreams []Upstream `yaml:"upstreams" help:"where the service runs"`
-	Version   string     `yaml:"version" help:"which versions serve: latest, an exact one or a constraint such as ^1.2; empty means any"`
-	Weights   []Weight   `yaml:"weights" help:"how requests are shared among versions; one that is not named gets none"`
-	Guard     bool       `yaml:"guard" help:"whether a version that fails clearly more than another loses its requests; see holon canary ls"`
+	Service   string     `yaml:"service" help:"module or registered service that serves the route, instead of upstreams; a module serves it through its public routes"`
+	Upstreams []Upstream `yaml:"upstreams" help:"addresses of the service's instances"`
+	Version   string     `yaml:"version" help:"versions that get requests; latest, an exact version, or a constraint such as ^1.2; empty means any"`
+	Weights   []Weight   `yaml:"weights" help:"each version's share of the requests; a version that is not listed gets none"`
+	Guard     bool       `yaml:"guard" help:"stop sending requests to a version that fails clearly more often than another; see holon canary ls"`
 
-	IdleTimeout time.Duration `yaml:"idle_timeout" help:"after what time a connection to the service that is not in use is given up; well before the service closes it. A service that says less (Keep-Alive: timeout=…) is heeded; 0 keeps none"`
+	IdleTimeout time.Duration `yaml:"idle_timeout" help:"how long an idle connection to the service stays open; set it well below the service's own limit; a shorter Keep-Alive: timeout=… from the service wins; 0 keeps no idle connections"`
 
-	Strip   string `yaml:"strip" help:"beginning that is cut from the path before it is sent on; the upstream is told of it in X-Forwarded-Prefix"`
-	Rewrite string `yaml:"rewrite" help:"path that is sent on, with {names} of the pattern; not together with strip"`
+	Strip   string `yaml:"strip" help:"prefix to remove from the path before forwarding; the upstream gets it in X-Forwarded-Prefix"`
+	Rewrite string `yaml:"rewrite" help:"path to forward instead of the request's; it may use the {names} of the pattern; cannot be combined with strip"`
 	// EncodedSlashes allows %2F in paths. It is rejected by default, because some servers treat it as a separator.
-	EncodedSlashes bool     `yaml:"encoded_slashes" help:"whether the service means %2F in a path, as RabbitMQ, GitLab and npm do; it gets it as it was sent"`
-	RawPaths       bool     `yaml:"raw_paths" help:"whether the service also gets paths with //, backslashes, ;/ or twice-encoded slashes, as they were sent; includes encoded_slashes"`
-	PassHeaders    []string `yaml:"pass_headers" help:"headers that reach the service although a client could forge them, such as X-HTTP-Method-Override, X-User or X-Real-IP"`
-	KeepRedirects  bool     `yaml:"keep_redirects" help:"whether Location, Content-Location and Refresh stay as the service wrote them, instead of being changed to the gateway's paths"`
+	EncodedSlashes bool     `yaml:"encoded_slashes" help:"forward %2F in a path unchanged; RabbitMQ, GitLab and npm need this"`
+	RawPaths       bool     `yaml:"raw_paths" help:"forward paths with //, backslashes, ;/ or twice-encoded slashes unchanged; includes encoded_slashes"`
+	PassHeaders    []string `yaml:"pass_headers" help:"headers to forward although a client could forge them, such as X-HTTP-Method-Override, X-User or X-Real-IP"`
+	KeepRedirects  bool     `yaml:"keep_redirects" help:"leave the headers Location, Content-Location and Refresh unchanged; otherwise they are rewritten to the gateway's paths"`
 	// KeepHost forwards the client's Host header. By default the upstream receives its own host name.
-	KeepHost bool `yaml:"keep_host" help:"whether the upstream gets the client's Host instead of its own"`
+	KeepHost bool `yaml:"keep_host" help:"forward the client's Host header; otherwise the upstream gets its own host name"`
 
-	Timeout time.Duration `yaml:"timeout" help:"how long the service may be silent, from the end of the request until its answer begins and within the answer"`
-	MaxBody configs.Bytes `yaml:"max_body" help:"size of a request's body"`
-	Streams bool          `yaml:"streams" help:"whether bodies are passed on as they arrive, without a time limit: uploads, server-sent events"`
-	Upgrade bool          `yaml:"upgrade" help:"whether a client may change to a WebSocket"`
-	GRPC    bool          `yaml:"grpc" help:"whether the service speaks gRPC: calls go to it by HTTP/2 and may stream, without max_body and until their own deadline"`
+	Timeout time.Duration `yaml:"timeout" help:"how long the service may be silent; it applies from the end of the request to the start of the response, and to each pause in the response"`
+	MaxBody configs.Bytes `yaml:"max_body" help:"maximum size of a request body"`
+	Streams bool          `yaml:"streams" help:"forward bodies as they arrive, without a time limit; for uploads and server-sent events"`
+	Upgrade bool          `yaml:"upgrade" help:"allow clients to upgrade to a WebSocket"`
+	GRPC    bool          `yaml:"grpc" help:"treat the service as a gRPC server; calls use HTTP/2, may stream, are not limited by max_body, and run until their own deadline"`
 
-	Auth         string   `yaml:"auth" help:"who may use it: none means everyone, any means clients with a valid token or API key"`
-	Roles        []string `yaml:"roles" help:"roles of which one is needed"`
-	Scopes       []string `yaml:"scopes" help:"scopes of which all are needed"`
-	ForwardToken bool     `yaml:"forward_token" help:"whether the upstream gets the client's Authorization header where the gateway has used it"`
+	Auth         string   `yaml:"auth" help:"who may use the route; none means everyone, and any means clients with a valid token or API key"`
+	Roles        []string `yaml:"roles" help:"roles that give access; a client needs one of them"`
+	Scopes       []string `yaml:"scopes" help:"scopes that the route requires; a client needs all of them"`
+	ForwardToken bool     `yaml:"forward_token" help:"forward the client's Authorization header even if the gateway has used it"`
 
-	RateLimit string `yaml:"rate_limit" help:"name of one of gateway.rate_limits; empty takes the first that is for this route"`
-	Priority  string `yaml:"priority" help:"priority under overload: critical, write, read, anonymous, or auto, which depends on method and client"`
+	RateLimit string `yaml:"rate_limit" help:"name of the rate limit to apply, from gateway.rate_limits; empty means the first that matches this route"`
+	Priority  string `yaml:"priority" help:"priority under overload; critical, write, read, anonymous or auto; auto depends on the method and the client"`
 	Retry     Retry  `yaml:"retry"`
 	CORS      CORS   `yaml:"cors"`
 }
 
 // Upstream is one instance of a proxied service.
 type Upstream struct {
-	URL     string `yaml:"url" help:"http://host:port of it, by default port 80, or 443 with https; h2c:// is http:// for a route with grpc; a path is put before that of requests"`
-	Version string `yaml:"version" help:"its version, as semver has it"`
+	URL     string `yaml:"url" help:"URL of the instance, as http://host:port; the default port is 80, or 443 for https; on a route with grpc, h2c:// means http://; a path is prepended to each request's path"`
+	Version string `yaml:"version" help:"semantic version of the instance"`
 	Check   Check  `yaml:"check" like:"health,health_check,healthcheck"`
 }
 
 // Check configures the health check of an upstream. Without HTTP, TCP or GRPC, the upstream is not checked.
 type Check struct {
-	HTTP        string        `yaml:"http" help:"path on the upstream that answers 2xx when all is well"`
-	TCP         bool          `yaml:"tcp" help:"whether a connection is enough, in the place of http"`
-	GRPC        bool          `yaml:"grpc" help:"whether to ask grpc.health.v1, in the place of http"`
-	GRPCService string        `yaml:"grpc_service" help:"service that a grpc check asks about; empty means the whole server"`
-	Every       time.Duration `yaml:"every" help:"time between two checks"`
-	Rise        int           `yaml:"rise" help:"after how many passed checks in a row it gets requests again"`
-	Fall        int           `yaml:"fall" help:"after how many failed checks in a row it is chosen last"`
+	HTTP        string        `yaml:"http" help:"path to request as the health check; the upstream is healthy if it responds with 2xx"`
+	TCP         bool          `yaml:"tcp" help:"only check that a TCP connection can be opened, instead of http"`
+	GRPC        bool          `yaml:"grpc" help:"check with grpc.health.v1, instead of http"`
+	GRPCService string        `yaml:"grpc_service" help:"service name for the grpc check; empty means the whole server"`
+	Every       time.Duration `yaml:"every" help:"interval between checks"`
+	Rise        int           `yaml:"rise" help:"number of passed checks in a row after which an upstream gets requests again"`
+	Fall        int           `yaml:"fall" help:"number of failed checks in a row after which an upstream is chosen last"`
 }
 
 // defaultCheck has the default timing of a health check, and enables none.
@@ -81,26 +81,26 @@ func (u *Upstream) Defaults() { u.Check = defaultCheck }
 
 // Weight is the share of a route's requests that one version receives.
 type Weight struct {
-	Version string `yaml:"version" help:"version"`
-	Weight  int    `yaml:"weight" help:"share, beside the sum of all; 0 gets no requests"`
+	Version string `yaml:"version" help:"version that the weight applies to"`
+	Weight  int    `yaml:"weight" help:"share of the requests, relative to the sum of all weights; 0 means no requests"`
 }
 
 // Retry configures which failed requests the gateway may resend to another upstream, at the risk that they are processed twice. A
 // request that reached no upstream is always sent again.
 type Retry struct {
-	Methods []string `yaml:"methods" help:"methods that may be repeated"`
-	Keys    bool     `yaml:"keys" help:"whether the service handles a request with an Idempotency-Key only once, so that it may be repeated"`
-	Off     bool     `yaml:"off" help:"whether requests that an upstream may have received are never repeated"`
+	Methods []string `yaml:"methods" help:"HTTP methods that may be retried"`
+	Keys    bool     `yaml:"keys" help:"also retry requests with an Idempotency-Key; set it only if the service handles each key once"`
+	Off     bool     `yaml:"off" help:"never retry a request that an upstream may have received"`
 }
 
 // CORS configures which cross-origin requests browsers may make.
 type CORS struct {
-	Origins     []string      `yaml:"origins" help:"origins that may, exactly as browsers send them; none means that no other may"`
-	Methods     []string      `yaml:"methods" help:"methods that they may use; none means those of the route"`
-	Headers     []string      `yaml:"headers" help:"headers that they may send; none means those that modules take, such as Authorization and Content-Type"`
-	Expose      []string      `yaml:"expose" help:"headers of answers that they may read; none means those of the gateway and its modules, such as Retry-After"`
-	Credentials bool          `yaml:"credentials" help:"whether they may send cookies and tokens of their own"`
-	MaxAge      time.Duration `yaml:"max_age" help:"how long a browser may remember what it was told"`
+	Origins     []string      `yaml:"origins" help:"origins that may use the route from a browser, exactly as browsers send them; empty allows no other origin"`
+	Methods     []string      `yaml:"methods" help:"methods that these origins may use; empty means the route's methods"`
+	Headers     []string      `yaml:"headers" help:"request headers that these origins may send; empty means the headers that modules accept, such as Authorization and Content-Type"`
+	Expose      []string      `yaml:"expose" help:"response headers that these origins may read; empty means the headers of the gateway and its modules, such as Retry-After"`
+	Credentials bool          `yaml:"credentials" help:"allow these origins to send cookies and other credentials"`
+	MaxAge      time.Duration `yaml:"max_age" help:"how long a browser may cache the response to a preflight request"`
 }
 
 // Defaults sets the default values, before the configuration is read.
