@@ -10,12 +10,14 @@ import (
 	"net"
 	"net/http"
 	"os/user"
+	"strings"
 	"syscall"
 	"time"
 
 	"holon/cmd/internal/program"
 	"holon/cmd/internal/terminal"
 	"holon/cmd/internal/terminal/exit"
+	"holon/transport/status"
 	"holon/transport/web"
 )
 
@@ -37,20 +39,6 @@ type Client struct {
 	UserAgent string
 }
 
-// client talks to the admin port alone: no proxy stands before a loopback address, and no node sends elsewhere. It returns
-// the host to ask for too, which a Unix socket has none of.
-func (t Client) client() (c *http.Client, host string) {
-	transport := &http.Transport{Proxy: nil, DisableKeepAlives: true}
-	c = &http.Client{Transport: transport, CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
-	if !terminal.IsSocketPath(t.AdminAddr) {
-		return c, t.AdminAddr
-	}
-	transport.DialContext = func(ctx context.Context, _, _ string) (net.Conn, error) {
-		return (&net.Dialer{}).DialContext(ctx, "unix", t.AdminAddr)
-	}
-	return c, "localhost"
-}
-
 // Get asks the node and decodes its JSON answer. It carries no token: until a node has said who it is, it may be
 // anybody who has the port now.
 func (t Client) Get(ctx context.Context, path string, out any) error {
@@ -70,6 +58,28 @@ func (t Client) PostWithTimeout(ctx context.Context, patience time.Duration, pat
 		return exit.Errorf("", "node %s answered %d: is %s the admin port of a node?", t.Name, code, t.AdminAddr)
 	}
 	return err
+}
+
+// CallMethod sends an encoded request through the node. Its errors are those of package status, as for any call of a module.
+func (t Client) CallMethod(ctx context.Context, method string, request []byte) ([]byte, error) {
+	if len(request) > MaxCallBytes {
+		return nil, status.New(status.TooLarge, "", "the request of %s has %d bytes, and the limit is %d", method, len(request), MaxCallBytes).
+			With(status.DetailHint, "send the data in several calls")
+	}
+	var out CallReply
+	err := t.Post(ctx, "/call", CallRequest{Method: method, Request: request}, &out)
+	failure, explained := errors.AsType[*exit.Error](err)
+	switch {
+	case err != nil && ctx.Err() != nil:
+		return nil, ctx.Err()
+	case explained:
+		return nil, status.New(status.Unavailable, "node_unavailable", "%s", failure.Text).With(status.DetailHint, failure.Next)
+	case err != nil:
+		return nil, status.New(status.Unavailable, "node_unavailable", "%v", err)
+	case out.Error != nil:
+		return nil, out.Error
+	}
+	return out.Reply, nil
 }
 
 // Do asks the admin port and fills in out. A refusal becomes an error that says what to type next.
@@ -120,6 +130,20 @@ func (t Client) Do(
 	return resp.StatusCode, nil
 }
 
+// client talks to the admin port alone: no proxy stands before a loopback address, and no node sends elsewhere. It returns
+// the host to ask for too, which a Unix socket has none of.
+func (t Client) client() (c *http.Client, host string) {
+	transport := &http.Transport{Proxy: nil, DisableKeepAlives: true}
+	c = &http.Client{Transport: transport, CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
+	if !terminal.IsSocketPath(t.AdminAddr) {
+		return c, t.AdminAddr
+	}
+	transport.DialContext = func(ctx context.Context, _, _ string) (net.Conn, error) {
+		return (&net.Dialer{}).DialContext(ctx, "unix", t.AdminAddr)
+	}
+	return c, "localhost"
+}
+
 // garbled reports whether JSON was made of text that is not UTF-8. The encoder writes \ufffd for what it cannot read, and that character
 // itself as it is.
 func garbled(body []byte) bool {
@@ -138,6 +162,31 @@ func (t Client) noAnswer(err error, patience time.Duration) error {
 	}
 }
 
+// exitOf is the exit code for a problem that a node answers with.
+func exitOf(code string) int {
+	if code == CodeDataCorrupt {
+		return exit.Corrupt
+	}
+	return exit.Failed
+}
+
+// ResponseError is a node's answer that is an error, for commands that tell one kind from another.
+type ResponseError struct {
+	Status int
+	// Code is that of the problem, and empty for an answer that is not JSON.
+	Code string
+	Err  error
+}
+
+func (r *ResponseError) Error() string { return r.Err.Error() }
+
+func (r *ResponseError) Unwrap() error { return r.Err }
+
+// FromOlderRelease reports whether the node does not know the path that it was asked for.
+func (r *ResponseError) FromOlderRelease() bool {
+	return r.Status == http.StatusNotImplemented || r.Status == http.StatusNotFound && (r.Code == "" || strings.Contains(r.Error(), NotForwardablePrefix))
+}
+
 // UserAgent is what a verb says of itself, for the node's log: the binary, and whose hands it is in.
 func UserAgent(p program.Program) string {
 	by := p.Name + "/" + p.Version
@@ -154,12 +203,4 @@ func UserName() string {
 		return ""
 	}
 	return u.Username
-}
-
-// exitOf is the exit code for a problem that a node answers with.
-func exitOf(code string) int {
-	if code == CodeDataCorrupt {
-		return exit.Corrupt
-	}
-	return exit.Failed
 }

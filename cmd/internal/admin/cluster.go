@@ -1,5 +1,70 @@
 package admin
 
+import (
+	"os"
+	"path/filepath"
+	"time"
+
+	"github.com/google/uuid"
+
+	"holon/cmd/internal/terminal"
+)
+
+// MemberList is what GET /members answers and `holon members -o json` prints: the cluster as one node sees it.
+type MemberList struct {
+	// ServedBy is the node that answers, Cluster its cluster's id.
+	ServedBy string   `json:"asked"`
+	Cluster  string   `json:"cluster"`
+	Nodes    []Member `json:"nodes"`
+	// Homes say which node has the data of which module, or had it last.
+	Homes []MemberHome `json:"homes"`
+	// Moves are those that have not ended. The command asks each node for them.
+	Moves []Move `json:"moves,omitempty"`
+	// Seeds are where the node was told to join; JoinFault is why that has come to nothing so far.
+	Seeds     []string `json:"seeds,omitempty"`
+	JoinFault string   `json:"join_fault,omitempty"`
+}
+
+// Member is a node. Lost ones went all at once, and may still be there.
+type Member struct {
+	Node    string         `json:"node"`
+	Boot    string         `json:"boot"`
+	State   string         `json:"state"`
+	Modules []MemberModule `json:"modules"`
+	Address string         `json:"address"`
+	Gossip  string         `json:"gossip"`
+	Version string         `json:"version"`
+	Started time.Time      `json:"started,omitzero"`
+}
+
+// MemberModule is a module that a node runs.
+type MemberModule struct {
+	Name  string `json:"name"`
+	Major int    `json:"major"`
+	State string `json:"state"`
+}
+
+// MemberHome says where the data of a module is.
+type MemberHome struct {
+	Module string `json:"module"`
+	Store  string `json:"store"`
+	Node   string `json:"node"`
+	// NodePresent says that the node is in the view.
+	NodePresent bool `json:"here"`
+	// Starting says that a newer run of that node is starting.
+	Starting bool `json:"starting,omitempty"`
+}
+
+// StateLost is the state of a node that went together with all others: it may be this node that is cut off.
+const StateLost = "lost"
+
+// MemberChange is one thing that became different.
+type MemberChange struct {
+	Time        time.Time `json:"time"`
+	Node        string    `json:"node"`
+	Description string    `json:"what"`
+}
+
 // ClusterStatus is what GET /cluster answers and `holon describe --cluster -o json` prints: how every node is.
 type ClusterStatus struct {
 	ServedBy string       `json:"asked"`
@@ -10,6 +75,16 @@ type ClusterStatus struct {
 	Warnings []string `json:"warnings,omitempty"`
 }
 
+// MergeOpenMoves returns the moves of all nodes that have not ended.
+func (l ClusterStatus) OpenMoves() (all []Move) {
+	for _, n := range l.Nodes {
+		if n.Status != nil {
+			all = MergeOpenMoves(all, n.Node, n.Status.Moves)
+		}
+	}
+	return all
+}
+
 // NodeReport is a node as it tells itself, or as others see it and why it could not be asked.
 type NodeReport struct {
 	Node    string      `json:"node"`
@@ -17,4 +92,57 @@ type NodeReport struct {
 	State   string      `json:"state"`
 	Status  *NodeStatus `json:"status,omitempty"`
 	Fault   string      `json:"fault,omitempty"`
+}
+
+// StartAdvice is how to start a module that no node runs.
+type StartAdvice struct {
+	// Command does it. Elsewhere says that it prints what to type on another machine.
+	Command        string
+	OnOtherMachine bool
+	// Home is the node that has the module's data, "" for none.
+	Home string
+}
+
+// AdviseStart returns it for a module, with the addresses of the cluster that l shows. DataDir is that of the node that was asked, and
+// isDefault says that commands find it without a flag.
+func AdviseStart(l MemberList, program, module, dataDir string, isDefault bool) StartAdvice {
+	join, more, at := "", "", gossipOf(l)
+	if at != "" {
+		join = " --join " + at
+	}
+	if !isDefault {
+		more = " --data-dir " + terminal.ShellQuote(dataDir)
+	}
+	for _, h := range l.Homes {
+		if h.Module != module || h.NodePresent {
+			continue
+		}
+		if _, err := os.Stat(filepath.Join(dataDir, NodesDir, h.Node)); err != nil { // the node has another data dir
+			more = " --data-dir DIR   # that of node " + h.Node + "; if it is lost, restore that node's backup into DIR first"
+		}
+		return StartAdvice{Home: h.Node, Command: program + " run -m " + module + " --name " + h.Node + join + more}
+	}
+	if at != "" && !terminal.IsLoopback(at) {
+		return StartAdvice{OnOtherMachine: true, Command: program + " token create -m " + module + more}
+	}
+	return StartAdvice{Command: program + " run -m " + module + join + more}
+}
+
+// gossipOf is where the node that was asked can be joined.
+func gossipOf(l MemberList) string {
+	for _, n := range l.Nodes {
+		if n.Node == l.ServedBy {
+			return n.Gossip
+		}
+	}
+	return ""
+}
+
+// BootTime is when a process was started: its boot id is made then and has the time in it.
+func BootTime(boot string) time.Time {
+	id, err := uuid.Parse(boot)
+	if err != nil || id.Version() != 7 {
+		return time.Time{}
+	}
+	return time.Unix(id.Time().UnixTime()).UTC()
 }

@@ -121,7 +121,7 @@ func (n *node) adminAPI(fellows admin.Peers, probes *adminapi.ProbeHandler) *adm
 	}
 	nodes.Nowhere = monitor.Nowhere
 	return &adminapi.API{
-		Node: name, Fellows: fellows, Auth: auth, Log: n.log,
+		Node: name, Fellows: fellows, Auth: auth,
 		Status: n.status, Counts: counter.Pulse, Backup: n.backups.Take, Pulse: monitor,
 		Probes:  probes,
 		Console: &adminapi.ConsoleHandler{Program: s.Program.Name, Dir: s.DevConsole, View: w.cluster.View},
@@ -134,14 +134,16 @@ func (n *node) adminAPI(fellows admin.Peers, probes *adminapi.ProbeHandler) *adm
 		},
 		Events: &adminapi.EventHandler{
 			Node: name, Modules: s.Program.Modules, Office: g.Host.Events, Brokers: n.modules.Brokers,
-			Cluster: w.cluster, Fellows: fellows, Auth: auth, Ready: n.state.Ready, Log: n.log,
+			Cluster: w.cluster, Fellows: fellows, Auth: auth,
 		},
-		Gateway:   &adminapi.GatewayHandler{Settings: s, API: g.API, Routes: g.Routes, Recorder: g.Recorder, Guards: g.Guards, Public: n.public, Ready: n.state.Ready, Log: n.log},
-		Level:     &adminapi.LevelHandler{Level: n.level},
-		Moves:     n.moves,
-		Registry:  services,
-		Restart:   &adminapi.RestartHandler{Node: name, Host: g.Host, Runs: n.runs, Ready: n.state.Ready, HoldBackups: n.backups.Hold, Log: n.log},
-		Schedules: &adminapi.ScheduleHandler{Host: g.Host},
-		Users:     &adminapi.UserHandler{Users: g.Operator.users, Accounts: g.Operator.accounts, Mail: g.Operator.mail},
+		EventTail:    &adminapi.EventTailHandler{Modules: s.Program.Modules, Office: g.Host.Events, Brokers: n.modules.Brokers, Auth: auth, Ready: n.state.Ready},
+		EventChanges: &adminapi.EventChangeHandler{Office: g.Host.Events, Log: n.log},
+		Gateway:      &adminapi.GatewayHandler{Settings: s, API: g.API, Routes: g.Routes, Recorder: g.Recorder, Guards: g.Guards, Public: n.public, Ready: n.state.Ready, Log: n.log},
+		Level:        &adminapi.LevelHandler{Level: n.level},
+		Moves:        n.moves,
+		Registry:     services,
+		Restart:      &adminapi.RestartHandler{Node: name, Host: g.Host, Runs: n.runs, Ready: n.state.Ready, HoldBackups: n.backups.Hold, Log: n.log},
+		Schedules:    &adminapi.ScheduleHandler{Host: g.Host},
+		Users:        &adminapi.UserHandler{Users: g.Operator.users, Accounts: g.Operator.accounts, Mail: g.Operator.mail},
 	}
 }

@@ -1,16 +1,22 @@
 package adminapi
 
 import (
+	"bytes"
+	"context"
 	"crypto/subtle"
-	"encoding/json"
 	"io"
 	"log/slog"
+	"net"
 	"net/http"
+	"net/netip"
+	"path/filepath"
 	"strings"
+	"unicode/utf8"
 
 	"holon/cmd/internal/admin"
 	"holon/cmd/internal/datadir"
 	"holon/cmd/internal/node/telemetry"
+	"holon/transport/adapter"
 	"holon/transport/status"
 	"holon/transport/web"
 )
@@ -31,9 +37,53 @@ func NewAuth(f *datadir.NodeDir, program, dataDir string, log *slog.Logger) *Aut
 	return &Auth{folder: f, program: program, dataDir: dataDir, log: log, consoles: newConsoleKeys()}
 }
 
-func bearer(r *http.Request) string {
-	token, _ := strings.CutPrefix(r.Header.Get("Authorization"), "Bearer ")
-	return token
+// verb puts a verb on the admin port, for whoever can read the node's token and for their consoles, and writes down that it was used,
+// and by whom as they say themselves.
+func (a *Auth) verb(name string, do func(context.Context, []byte) (any, error)) http.HandlerFunc {
+	return a.verbSaying(brief, name, do)
+}
+
+// verbSaying is verb for an order that must not stand in the log as it is; say tells what may.
+func (a *Auth) verbSaying(say func(order []byte) string, name string, do func(context.Context, []byte) (any, error)) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		by, ok := a.admit(w, r, name)
+		if !ok {
+			return
+		}
+		body, err := io.ReadAll(io.LimitReader(r.Body, maxOrder))
+		if err != nil {
+			web.WriteProblem(w, r, status.New(status.Malformed, "", "the body could not be read"))
+			return
+		}
+		if !utf8.Valid(body) {
+			web.WriteProblem(w, r, status.New(status.Malformed, "not_utf8", "the body is not valid UTF-8")) // else other text would be kept
+			return
+		}
+		reply, err := do(r.Context(), body)
+		if err != nil {
+			web.WriteProblem(w, r, err)
+			return
+		}
+		a.log.Info("operator's command done", telemetry.AuditKey, "verb", "verb", name, "order", say(body), "by", by)
+		writeJSON(w, http.StatusOK, reply)
+	}
+}
+
+// maxLogged is how much of an order goes into the log, in bytes. None holds a secret.
+const maxLogged = 512
+
+func brief(order []byte) string {
+	order = bytes.TrimSpace(order)
+	return string(order[:min(len(order), maxLogged)])
+}
+
+// admit returns who sent a verb. If the request lacks the token, it refuses it and writes that to the audit log.
+func (a *Auth) admit(w http.ResponseWriter, r *http.Request, name string) (by string, ok bool) {
+	if by, ok = a.trusted(r); !ok {
+		a.log.Warn("operator's command refused: wrong token", telemetry.AuditKey, "refusal", "verb", name, "by", by)
+		web.WriteProblem(w, r, a.untrusted(r))
+	}
+	return by, ok
 }
 
 // trusted reports whether a request comes from somebody who can read the node's token, or from a console that they opened, and who
@@ -62,41 +112,56 @@ func (a *Auth) untrusted(r *http.Request) error {
 	}
 }
 
-// mountConsoleKeys adds the console's way in. A key makes no code, so that no console lives for ever.
-func (a *Auth) mountConsoleKeys(mux *http.ServeMux) {
-	code := a.verb("console", ordered(a.consoles.code))
-	mux.HandleFunc("POST /console/code", func(w http.ResponseWriter, r *http.Request) {
-		if strings.HasPrefix(bearer(r), consoleKeyPrefix) {
-			web.WriteProblem(w, r, a.consoleEnded("a console cannot let in another one"))
-			return
+// payloadRefusal returns why the sender of a request may not see the payloads of events, or "" if they may.
+func (a *Auth) payloadRefusal(r *http.Request) string {
+	if _, ok := a.trusted(r); ok {
+		return ""
+	}
+	return "payloads are shown only to users who can read the token in " + absolute(a.folder.Path)
+}
+
+func bearer(r *http.Request) string {
+	token, _ := strings.CutPrefix(r.Header.Get("Authorization"), "Bearer ")
+	return token
+}
+
+// absolute is a folder as it can be named from everywhere on the machine.
+func absolute(dir string) string {
+	if abs, err := filepath.Abs(dir); err == nil {
+		return abs
+	}
+	return dir
+}
+
+// localOnly refuses what a web page could make the browser of whoever sits here ask: requests under another name than
+// this host's, which is how a page's own name is made to resolve to 127.0.0.1, and those that a browser says come from
+// another site. It refuses what a gateway sends too, which a lease can give the address of another node's admin port.
+func localOnly(h http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		site := r.Header.Get("Sec-Fetch-Site")
+		switch {
+		case !local(r.Host):
+			web.WriteProblem(w, r, status.New(status.PermissionDenied, "foreign_host",
+				"the admin port answers only to a loopback address, not to %.64q", r.Host).
+				With(status.DetailHint, "from another machine: ssh -L 7948:127.0.0.1:7948 HOST, then http://127.0.0.1:7948"+admin.ConsolePath))
+		case site != "" && site != "none" && site != "same-origin" && !opensConsole(r):
+			web.WriteProblem(w, r, status.New(status.PermissionDenied, "foreign_site", "the admin port refuses requests from web pages"))
+		case strings.Contains(strings.Join(r.Header["Via"], ","), adapter.ViaMarker):
+			web.WriteProblem(w, r, status.New(status.PermissionDenied, "by_gateway", "the admin port refuses requests that come through a gateway"))
+		default:
+			h.ServeHTTP(w, r)
 		}
-		code(w, r)
 	})
-	mux.HandleFunc("POST /console/key", a.giveKey)
 }
 
-// giveKey asks for no token: the code is the proof.
-func (a *Auth) giveKey(w http.ResponseWriter, r *http.Request) {
-	var ask admin.ConsoleKeyRequest
-	if err := json.NewDecoder(io.LimitReader(r.Body, maxOrder)).Decode(&ask); err != nil {
-		web.WriteProblem(w, r, status.New(status.Malformed, "", "the body is not JSON: %v", err))
-		return
+func local(hostport string) bool {
+	host, _, err := net.SplitHostPort(hostport)
+	if err != nil {
+		host = strings.TrimSuffix(strings.TrimPrefix(hostport, "["), "]")
 	}
-	key, ok := a.consoles.key(ask.Code)
-	if !ok {
-		a.log.Warn("console refused: its code was used, is older than a minute, or was never made", telemetry.AuditKey, "refusal", "by", r.UserAgent())
-		web.WriteProblem(w, r, a.consoleEnded("this address was used already, or is older than a minute: the console shows everything and changes nothing"))
-		return
+	if strings.EqualFold(host, "localhost") {
+		return true
 	}
-	a.log.Info("console opened", telemetry.AuditKey, "verb", "by", consoleOf(key.User), "until", key.ExpiresAt)
-	w.Header().Set("Cache-Control", "no-store")
-	writeJSON(w, http.StatusOK, key)
+	a, err := netip.ParseAddr(host)
+	return err == nil && a.IsLoopback()
 }
-
-// consoleEnded refuses a console, and says how to open one that may change something.
-func (a *Auth) consoleEnded(why string) error {
-	return status.New(status.Unauthenticated, "console_key", "%s", why).
-		With(status.DetailHint, "in a terminal on this machine: "+a.program+" console")
-}
-
-func consoleOf(user string) string { return "console of " + user }

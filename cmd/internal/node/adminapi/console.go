@@ -2,21 +2,30 @@ package adminapi
 
 import (
 	"bytes"
+	"context"
+	"crypto/rand"
 	"crypto/sha256"
 	"encoding/hex"
+	"encoding/json"
 	"fmt"
 	"hash/fnv"
 	"html"
+	"io"
 	"io/fs"
+	"maps"
 	"net/http"
 	"os"
 	"path"
 	"strings"
+	"sync"
 	"time"
 
 	"holon/cluster"
 	"holon/cmd/internal/admin"
 	"holon/cmd/internal/node/console"
+	"holon/cmd/internal/node/telemetry"
+	"holon/transport/status"
+	"holon/transport/web"
 )
 
 // ConsoleHandler serves the files of the console.
@@ -92,22 +101,130 @@ func (c *ConsoleHandler) consoleIcon(w http.ResponseWriter, _ *http.Request) {
 		`<circle cx="16" cy="16" r="13"/><circle cx="16" cy="16" r="4"/></g></svg>`, h.Sum32()%360)
 }
 
-// listPaths tells a program what there is, and shows a browser the console.
-func listPaths(w http.ResponseWriter, r *http.Request) {
-	w.Header().Set("Vary", "Accept")
-	if strings.Contains(r.Header.Get("Accept"), "text/html") {
-		http.Redirect(w, r, admin.ConsolePath, http.StatusFound)
-		return
-	}
-	writeJSON(w, http.StatusOK, []string{
-		"/console/", "/status", "/members", "/candidates", "/cluster", "/pulse", "/requests", "/meter", "/routes", "/canary", "/catalogue", "/events", "/schedules",
-		"/log-level", "/livez", "/readyz", "/metrics", "/debug/pprof/",
-	})
-}
-
 // opensConsole reports whether somebody follows a link to the console. A link may open the page: it holds nothing, and what it shows
 // it asks for by itself.
 func opensConsole(r *http.Request) bool {
 	return r.Method == http.MethodGet && r.URL.Path == admin.ConsolePath &&
 		r.Header.Get("Sec-Fetch-Mode") == "navigate" && r.Header.Get("Sec-Fetch-Dest") == "document"
+}
+
+// mountConsoleKeys adds the console's way in. A key makes no code, so that no console lives for ever.
+func (a *Auth) mountConsoleKeys(mux *http.ServeMux) {
+	code := a.verb("console", ordered(a.consoles.code))
+	mux.HandleFunc("POST /console/code", func(w http.ResponseWriter, r *http.Request) {
+		if strings.HasPrefix(bearer(r), consoleKeyPrefix) {
+			web.WriteProblem(w, r, a.consoleEnded("a console cannot let in another one"))
+			return
+		}
+		code(w, r)
+	})
+	mux.HandleFunc("POST /console/key", a.giveKey)
+}
+
+// giveKey asks for no token: the code is the proof.
+func (a *Auth) giveKey(w http.ResponseWriter, r *http.Request) {
+	var ask admin.ConsoleKeyRequest
+	if err := json.NewDecoder(io.LimitReader(r.Body, maxOrder)).Decode(&ask); err != nil {
+		web.WriteProblem(w, r, status.New(status.Malformed, "", "the body is not JSON: %v", err))
+		return
+	}
+	key, ok := a.consoles.key(ask.Code)
+	if !ok {
+		a.log.Warn("console refused: its code was used, is older than a minute, or was never made", telemetry.AuditKey, "refusal", "by", r.UserAgent())
+		web.WriteProblem(w, r, a.consoleEnded("this address was used already, or is older than a minute: the console shows everything and changes nothing"))
+		return
+	}
+	a.log.Info("console opened", telemetry.AuditKey, "verb", "by", consoleOf(key.User), "until", key.ExpiresAt)
+	w.Header().Set("Cache-Control", "no-store")
+	writeJSON(w, http.StatusOK, key)
+}
+
+// consoleEnded refuses a console, and says how to open one that may change something.
+func (a *Auth) consoleEnded(why string) error {
+	return status.New(status.Unauthenticated, "console_key", "%s", why).
+		With(status.DetailHint, "in a terminal on this machine: "+a.program+" console")
+}
+
+func consoleOf(user string) string { return "console of " + user }
+
+// A browser's command line and history are read by others, so an address only carries a code, and the page keeps the key that it gets
+// for it.
+const (
+	consoleCodeLife = time.Minute
+	consoleKeyLife  = 12 * time.Hour
+	// maxPasses bounds the codes, and the keys, that are good at a time.
+	maxPasses = 100
+	// maxConsoleUser is how much is kept of a user's name, in bytes.
+	maxConsoleUser = 64
+	// consoleKeyPrefix tells a console whose key has ended from a command with a wrong token.
+	consoleKeyPrefix = "console-"
+)
+
+// consoleKeys is how a console may do what a command may: whoever can read the node's token makes a code, and the page changes it for a
+// key. All of it is in memory, and ends with the process.
+type consoleKeys struct {
+	mu          sync.Mutex
+	codes, keys passes
+}
+
+// passes are kept by their hash, so that looking one up takes the same time however much of it was guessed.
+type passes map[[sha256.Size]byte]pass
+
+// pass is good for somebody until then.
+type pass struct {
+	user  string
+	until time.Time
+}
+
+func newConsoleKeys() *consoleKeys { return &consoleKeys{codes: passes{}, keys: passes{}} }
+
+// issue makes a secret. The one that would end first gives way when there are too many.
+func (p passes) issue(prefix, user string, life time.Duration) (secret string, until time.Time) {
+	now := time.Now()
+	maps.DeleteFunc(p, func(_ [sha256.Size]byte, old pass) bool { return !old.until.After(now) })
+	if len(p) >= maxPasses {
+		var first [sha256.Size]byte
+		for hash, old := range p {
+			if p[first].until.IsZero() || old.until.Before(p[first].until) {
+				first = hash
+			}
+		}
+		delete(p, first)
+	}
+	secret, until = prefix+rand.Text(), now.Add(life)
+	p[sha256.Sum256([]byte(secret))] = pass{user: user, until: until}
+	return secret, until
+}
+
+func (p passes) find(secret string) (user string, ok bool) {
+	found, ok := p[sha256.Sum256([]byte(secret))]
+	return found.user, ok && found.until.After(time.Now())
+}
+
+// code makes a code for a user.
+func (k *consoleKeys) code(_ context.Context, r admin.ConsoleCodeRequest) (any, error) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	code, until := k.codes.issue("", strings.ToValidUTF8(r.User[:min(len(r.User), maxConsoleUser)], ""), consoleCodeLife)
+	return admin.ConsoleCode{Code: code, ExpiresAt: until}, nil
+}
+
+// key changes a code for a key. The code is then used up.
+func (k *consoleKeys) key(code string) (admin.ConsoleKey, bool) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	user, ok := k.codes.find(code)
+	if !ok {
+		return admin.ConsoleKey{}, false
+	}
+	delete(k.codes, sha256.Sum256([]byte(code)))
+	key, until := k.keys.issue(consoleKeyPrefix, user, consoleKeyLife)
+	return admin.ConsoleKey{Key: key, User: user, ExpiresAt: until}, true
+}
+
+// holder returns whose console has a key.
+func (k *consoleKeys) holder(key string) (user string, ok bool) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.keys.find(key)
 }

@@ -74,12 +74,6 @@ func (d *DrainHandler) report(ctx context.Context) admin.DrainReply {
 	return out
 }
 
-// stateOn is the state of a module on a node, Starting where it is not there.
-func stateOn(n cluster.Node, module string) cluster.State {
-	m, _ := n.Module(module)
-	return m.State
-}
-
 func (d *DrainHandler) drainVerb(ctx context.Context, order admin.DrainNodeRequest) (any, error) {
 	if d.isFor(order) {
 		return d.drain(ctx, order.DrainRequest)

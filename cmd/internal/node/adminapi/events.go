@@ -1,16 +1,22 @@
 package adminapi
 
 import (
-	"log/slog"
+	"context"
+	"fmt"
 	"net/http"
+	"slices"
+	"sync"
+	"time"
 
 	"holon/cluster"
 	"holon/cmd/internal/admin"
 	"holon/modules"
+	"holon/transport/contract"
 	"holon/transport/events"
+	"holon/transport/status"
 )
 
-// EventHandler lists and changes the events of a node, and lists those of the cluster.
+// EventHandler lists the events of a node, and lists those of the cluster.
 type EventHandler struct {
 	// Node is the node's name.
 	Node    string
@@ -21,34 +27,6 @@ type EventHandler struct {
 	Cluster *cluster.Cluster
 	Fellows admin.Peers
 	Auth    *Auth
-	// Ready reports whether the node is neither starting nor stopping.
-	Ready func() bool
-	Log   *slog.Logger
-}
-
-// trusts reports whether a request may see payloads.
-func (d *EventHandler) trusts(r *http.Request) bool {
-	_, ok := d.Auth.trusted(r)
-	return ok
-}
-
-// withheld stands in the place of a payload that whoever asks may not see.
-func (d *EventHandler) withheld() string {
-	return "payloads are shown only to users who can read the token in " + absolute(d.Auth.folder.Path)
-}
-
-// mountEvents adds the handler's paths. Changing ones are verbs of the operator like all others.
-func (d *EventHandler) mountEvents(mux *http.ServeMux) {
-	mux.HandleFunc("GET /events", told(d.list))
-	mux.HandleFunc("GET /events/cluster", told(d.clusterEvents))
-	mux.HandleFunc("GET /events/backlog", told(d.backlog))
-	mux.HandleFunc("GET /events/tail", told(d.tail))
-	mux.HandleFunc("GET /events/due", told(d.due))
-	mux.HandleFunc("POST /events/due", d.Auth.verb("events due", ordered(d.hasten)))
-	mux.HandleFunc("GET /events/{id}", told(d.show))
-	mux.HandleFunc("POST /events/retry", d.Auth.verb("events retry", d.retry))
-	mux.HandleFunc("POST /events/replay", d.Auth.verb("events replay", d.replay))
-	mux.HandleFunc("POST /events/drop", d.Auth.verb("events drop", d.drop))
 }
 
 func (d *EventHandler) list(r *http.Request) (any, error) {
@@ -69,10 +47,8 @@ func (d *EventHandler) show(r *http.Request) (any, error) {
 	for _, entry := range entries {
 		out.Deliveries = append(out.Deliveries, admin.NewDeliveryStatus(entry))
 	}
-	if d.trusts(r) {
+	if out.DataWithheld = d.Auth.payloadRefusal(r); out.DataWithheld == "" {
 		out.Data = admin.PayloadJSON(e.Data)
-	} else {
-		out.DataWithheld = d.withheld()
 	}
 	return out, nil
 }
@@ -80,4 +56,117 @@ func (d *EventHandler) show(r *http.Request) (any, error) {
 func (d *EventHandler) backlog(r *http.Request) (any, error) {
 	items, err := admin.ReadBacklog(r.Context(), d.Office())
 	return admin.BacklogList{Items: items, Brokers: d.Brokers()}, err
+}
+
+// page is a page of the node's own logs.
+func (d *EventHandler) page(ctx context.Context, r admin.EventsRequest) (admin.EventsReply, error) {
+	office := d.Office()
+	out := admin.EventsReply{EventPage: admin.EventPage{Items: []admin.EventRow{}}, Brokers: r.SelectBrokers(d.Brokers())}
+	f, err := r.Filter(time.Now())
+	if err != nil {
+		return out, err
+	}
+	f.Before, f.Limit = r.Before, r.Limit
+	entries, err := office.List(ctx, f)
+	if err != nil {
+		return out, err
+	}
+	for _, e := range entries {
+		out.Items = append(out.Items, admin.NewEventRow(e))
+	}
+	if len(entries) >= f.Limit {
+		last := entries[len(entries)-1].Event.ID
+		f.Before, f.Limit = last, 1
+		more, err := office.List(ctx, f)
+		if err != nil {
+			return out, err
+		}
+		if len(more) > 0 {
+			out.Next = last
+		}
+	}
+	if r.IncludesBacklog() {
+		out.Backlog, err = admin.ReadBacklog(ctx, office)
+	}
+	return out, err
+}
+
+// clusterEvents puts the logs of all nodes into one page. A node that does not answer is named, and the others are listed.
+func (d *EventHandler) clusterEvents(r *http.Request) (any, error) {
+	ask, err := admin.ParseEventsRequest(r.URL.Query())
+	if err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithTimeout(r.Context(), admin.PeerTimeout)
+	defer cancel()
+	nodes := d.Cluster.View().Nodes
+	replies, faults := make([]admin.EventsReply, len(nodes)), make([]error, len(nodes))
+	var all sync.WaitGroup
+	for i, at := range nodes {
+		all.Go(func() {
+			if at.Name == d.Node {
+				replies[i], faults[i] = d.page(ctx, ask)
+			} else {
+				replies[i], faults[i] = d.Fellows.Events(ctx, at.Name, ask)
+			}
+		})
+	}
+	all.Wait()
+	list := admin.EventList{Items: []admin.NodeEvent{}, Missing: d.eventsAway(nodes, ask.Topic)}
+	var refusal error
+	for i, at := range nodes {
+		switch err := faults[i]; {
+		case err == nil:
+			list.Add(at.Name, replies[i])
+		case status.CodeOf(err) == status.Invalid:
+			refusal = err // a name that this node does not have; another may
+		default:
+			list.Missing = append(list.Missing, fmt.Sprintf("node %s: %s", at.Name, status.From(err).Message))
+		}
+	}
+	if len(list.RespondingNodes) == 0 && len(list.Missing) == 0 && refusal != nil {
+		return nil, refusal
+	}
+	list.SortAndTrim(ask.Limit)
+	return list, nil
+}
+
+// eventsAway names the modules that announce events, or the one that announces a topic, whose data is on a node that is not among these.
+func (d *EventHandler) eventsAway(nodes []cluster.Node, topic string) []string {
+	var out []string
+	for _, h := range d.Cluster.Homes() {
+		here := slices.ContainsFunc(nodes, func(at cluster.Node) bool { return at.Name == h.Node })
+		if !here && d.announces(h.Module, topic) {
+			out = append(out, fmt.Sprintf("module %s: its data is on node %s, which does not run now", h.Module, h.Node))
+		}
+	}
+	slices.Sort(out)
+	return out
+}
+
+func (d *EventHandler) announces(module, topic string) bool {
+	for _, m := range d.Modules {
+		if m.Name == module {
+			return slices.ContainsFunc(m.Contract.Topics, func(t contract.AnyTopic) bool { return topic == "" || t.Info().Name == topic })
+		}
+	}
+	return false
+}
+
+// due lists events that are to be announced at a time.
+func (d *EventHandler) due(r *http.Request) (any, error) {
+	var topic, key, limit string
+	if err := admin.ParseQuery(r.URL.Query(), map[string]*string{"topic": &topic, "key": &key, "limit": &limit}); err != nil {
+		return nil, err
+	}
+	n, err := admin.ParseIntParam("limit", limit, admin.DefaultRows, 1, admin.MaxRows)
+	if err != nil {
+		return nil, err
+	}
+	found, err := d.Office().Timers(r.Context(), topic, key, n)
+	list := admin.TimerList{Items: make([]admin.Timer, len(found))}
+	for i, t := range found {
+		list.Items[i] = admin.Timer{Topic: t.Topic, Key: t.Key, Due: t.Due}
+	}
+	return list, err
 }

@@ -15,27 +15,85 @@ import (
 	"holon/transport/web"
 )
 
-// What a node knows alone, its requests, routes, events and the level of its log, can be asked of every node of the cluster: at /nodes/NODE/
-// stand the same paths as on that node's own admin port, with the same protection.
+// forwarder passes an admin request to the node that it is meant for, and serves the requests that other nodes pass to this one.
+type forwarder struct {
+	node  string
+	peers admin.Peers
+	auth  *Auth
+	// routes has only the routes that may be forwarded.
+	routes *http.ServeMux
+}
 
-// mountDesks adds what other nodes may ask on behalf of their operators. Nothing else is ever answered to them in this way.
-func (a *API) mountDesks(mux *http.ServeMux) {
-	mux.HandleFunc("GET /requests", told(a.Gateway.listRequests))
-	mux.HandleFunc("GET "+samplesPath, a.Gateway.serveSamples)
-	mux.HandleFunc("GET /routes", told(a.Gateway.listRoutes))
-	mux.HandleFunc("GET /routes/match", told(a.Gateway.matchRoute))
-	mux.HandleFunc("POST /routes/reload", a.Auth.verb("routes reload", a.Gateway.reloadVerb))
-	mux.HandleFunc("GET /canary", told(a.Canary.listGuards))
-	mux.HandleFunc("POST /canary/retry", a.Auth.verb("canary retry", ordered(a.Canary.retry)))
-	mux.HandleFunc("GET /log-level", a.Level.showLevel)
-	mux.HandleFunc("POST /log-level", a.Auth.verb("log-level", ordered(a.Level.changeLevel)))
-	mux.HandleFunc("POST /restart", a.Auth.verb("restart", ordered(a.Restart.restart)))
-	a.Events.mountEvents(mux)
-	a.Moves.mountMoves(mux, a.Auth)
+func (a *API) newForwarder() *forwarder {
+	routes := http.NewServeMux()
+	a.mountDesks(routes)
+	return &forwarder{node: a.Node, peers: a.Fellows, auth: a.Auth, routes: routes}
+}
+
+// orderTimeout is how long another node has for what it is to do, which may be about many events.
+const orderTimeout = 10 * time.Minute
+
+// serveDesk passes a request on to the node that its path names.
+func (f *forwarder) serveDesk(w http.ResponseWriter, r *http.Request) {
+	by, trusted := f.auth.trusted(r)
+	method := r.Method
+	if method == http.MethodHead {
+		method = http.MethodGet // net/http leaves the body out
+	}
+	changes := method != http.MethodGet
+	if changes && !trusted {
+		f.auth.log.Warn("operator's command refused: wrong token", telemetry.AuditKey, "refusal", "verb", r.URL.Path, "by", by)
+		web.WriteProblem(w, r, f.auth.untrusted(r))
+		return
+	}
+	body, err := io.ReadAll(io.LimitReader(r.Body, maxOrder))
+	if err != nil {
+		web.WriteProblem(w, r, status.New(status.Malformed, "", "the body could not be read"))
+		return
+	}
+	name := r.PathValue("node")
+	ask := admin.ForwardedRequest{Method: method, Path: "/" + r.PathValue("path"), Query: r.URL.RawQuery, Body: body, Requester: by}
+	reply, err := f.desk(r.Context(), name, ask, trusted)
+	if err != nil {
+		web.WriteProblem(w, r, aboutNode(err))
+		return
+	}
+	if changes && reply.Status == http.StatusOK && name != f.node { // whose log has it too
+		f.auth.log.Info("operator's command done", telemetry.AuditKey, "verb", "verb", strings.TrimPrefix(ask.Path, "/"), "at", name, "order", brief(body), "by", by)
+	}
+	w.Header().Set("Content-Type", reply.ContentType)
+	w.WriteHeader(reply.Status)
+	_, _ = w.Write(reply.Body) // the client hung up: nobody is left to tell
+}
+
+// desk has the node of that name answer a request, this one or another.
+func (f *forwarder) desk(ctx context.Context, name string, ask admin.ForwardedRequest, trusted bool) (admin.ForwardedReply, error) {
+	if name == f.node {
+		return f.ownDesk(ctx, ask, trusted)
+	}
+	ask.Requester += ", by way of node " + f.node
+	return f.askDesk(ctx, name, ask, trusted)
+}
+
+// askDesk asks another node. Where this one may not command others, it reads as somebody without a token does.
+func (f *forwarder) askDesk(ctx context.Context, name string, ask admin.ForwardedRequest, trusted bool) (reply admin.ForwardedReply, err error) {
+	patience := maxWait + admin.PeerTimeout // a tail waits for news
+	if ask.Method != http.MethodGet {
+		patience = orderTimeout
+	}
+	ctx, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
+	if trusted {
+		reply, err = f.peers.ForwardCommand(ctx, name, ask)
+		if ask.Method != http.MethodGet || status.CodeOf(err) != status.PermissionDenied {
+			return reply, err
+		}
+	}
+	return f.peers.ForwardRead(ctx, name, ask)
 }
 
 // ownDesk answers what another node asks. Trusted requests are made for somebody who may change something there.
-func (a *API) ownDesk(ctx context.Context, r admin.ForwardedRequest, trusted bool) (admin.ForwardedReply, error) {
+func (f *forwarder) ownDesk(ctx context.Context, r admin.ForwardedRequest, trusted bool) (admin.ForwardedReply, error) {
 	if r.Method != http.MethodGet && !trusted {
 		return admin.ForwardedReply{}, status.New(status.PermissionDenied, "", "this may only be read")
 	}
@@ -46,16 +104,14 @@ func (a *API) ownDesk(ctx context.Context, r admin.ForwardedRequest, trusted boo
 	}
 	req.Header.Set("User-Agent", r.Requester)
 	if trusted {
-		req.Header.Set("Authorization", "Bearer "+a.Auth.folder.Token)
+		req.Header.Set("Authorization", "Bearer "+f.auth.folder.Token)
 	}
-	mux := http.NewServeMux()
-	a.mountDesks(mux)
-	if _, known := mux.Handler(req); known == "" {
+	if _, known := f.routes.Handler(req); known == "" {
 		return admin.ForwardedReply{}, status.New(status.NotFound, "",
 			"%s /requests, /meter/samples, /routes, /canary, /events, /log-level, /restart and /moves, not for %s %.64q", admin.NotForwardablePrefix, r.Method, r.Path)
 	}
 	answer := &deskAnswer{header: make(http.Header), code: http.StatusOK}
-	mux.ServeHTTP(answer, req)
+	f.routes.ServeHTTP(answer, req)
 	return admin.ForwardedReply{Status: answer.code, ContentType: answer.header.Get("Content-Type"), Body: answer.body.Bytes()}, nil
 }
 
@@ -66,71 +122,11 @@ type deskAnswer struct {
 	body   bytes.Buffer
 }
 
-func (a *deskAnswer) Header() http.Header         { return a.header }
-func (a *deskAnswer) WriteHeader(code int)        { a.code = code }
+func (a *deskAnswer) Header() http.Header { return a.header }
+
+func (a *deskAnswer) WriteHeader(code int) { a.code = code }
+
 func (a *deskAnswer) Write(p []byte) (int, error) { return a.body.Write(p) }
-
-// orderTimeout is how long another node has for what it is to do, which may be about many events.
-const orderTimeout = 10 * time.Minute
-
-// serveDesk passes a request on to the node that its path names.
-func (a *API) serveDesk(w http.ResponseWriter, r *http.Request) {
-	by, trusted := a.Auth.trusted(r)
-	method := r.Method
-	if method == http.MethodHead {
-		method = http.MethodGet // net/http leaves the body out
-	}
-	changes := method != http.MethodGet
-	if changes && !trusted {
-		a.Log.Warn("operator's command refused: wrong token", telemetry.AuditKey, "refusal", "verb", r.URL.Path, "by", by)
-		web.WriteProblem(w, r, a.Auth.untrusted(r))
-		return
-	}
-	body, err := io.ReadAll(io.LimitReader(r.Body, maxOrder))
-	if err != nil {
-		web.WriteProblem(w, r, status.New(status.Malformed, "", "the body could not be read"))
-		return
-	}
-	name := r.PathValue("node")
-	ask := admin.ForwardedRequest{Method: method, Path: "/" + r.PathValue("path"), Query: r.URL.RawQuery, Body: body, Requester: by}
-	reply, err := a.desk(r.Context(), name, ask, trusted)
-	if err != nil {
-		web.WriteProblem(w, r, aboutNode(err))
-		return
-	}
-	if changes && reply.Status == http.StatusOK && name != a.Node { // whose log has it too
-		a.Log.Info("operator's command done", telemetry.AuditKey, "verb", "verb", strings.TrimPrefix(ask.Path, "/"), "at", name, "order", brief(body), "by", by)
-	}
-	w.Header().Set("Content-Type", reply.ContentType)
-	w.WriteHeader(reply.Status)
-	_, _ = w.Write(reply.Body) // the client hung up: nobody is left to tell
-}
-
-// desk has the node of that name answer a request, this one or another.
-func (a *API) desk(ctx context.Context, name string, ask admin.ForwardedRequest, trusted bool) (admin.ForwardedReply, error) {
-	if name == a.Node {
-		return a.ownDesk(ctx, ask, trusted)
-	}
-	ask.Requester += ", by way of node " + a.Node
-	return a.askDesk(ctx, name, ask, trusted)
-}
-
-// askDesk asks another node. Where this one may not command others, it reads as somebody without a token does.
-func (a *API) askDesk(ctx context.Context, name string, ask admin.ForwardedRequest, trusted bool) (reply admin.ForwardedReply, err error) {
-	patience := maxWait + admin.PeerTimeout // a tail waits for news
-	if ask.Method != http.MethodGet {
-		patience = orderTimeout
-	}
-	ctx, cancel := context.WithTimeout(ctx, patience)
-	defer cancel()
-	if trusted {
-		reply, err = a.Fellows.ForwardCommand(ctx, name, ask)
-		if ask.Method != http.MethodGet || status.CodeOf(err) != status.PermissionDenied {
-			return reply, err
-		}
-	}
-	return a.Fellows.ForwardRead(ctx, name, ask)
-}
 
 // tooOld reports whether another node failed a request because its release does not know the path.
 func tooOld(err error) bool {

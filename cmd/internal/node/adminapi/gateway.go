@@ -2,15 +2,25 @@ package adminapi
 
 import (
 	"context"
+	"crypto/rand"
+	"crypto/tls"
+	"encoding/hex"
+	"encoding/json"
 	"errors"
+	"io"
 	"log/slog"
+	"net"
 	"net/http"
+	"net/url"
+	"slices"
 	"strings"
 	"sync"
+	"time"
 
 	"holon/cmd/internal/admin"
 	"holon/cmd/internal/node/ports"
 	"holon/cmd/internal/settings"
+	"holon/cmd/internal/terminal"
 	"holon/modules/gateway/gatewayfx"
 	"holon/transport/balance"
 	"holon/transport/status"
@@ -85,4 +95,121 @@ func (h *GatewayHandler) HangUp() {
 	if _, err := h.reloadRoutes(); err != nil {
 		h.Log.Warn("routes not reloaded", "err", err)
 	}
+}
+
+// listRequests tells of the failed, the slow and the refused requests of the last minutes, newest first.
+func (h *GatewayHandler) listRequests(r *http.Request) (any, error) {
+	if h.Recorder == nil {
+		return nil, status.New(status.NotFound, "", "this node runs no gateway, so it gets no requests")
+	}
+	var f web.Filter
+	var limit string
+	err := admin.ParseQuery(r.URL.Query(), map[string]*string{"kind": &f.Kind, "route": &f.Route, "trace_id": &f.TraceID, "limit": &limit})
+	if err == nil && !slices.Contains([]string{"", web.Failed, web.Slow, web.Refused}, f.Kind) {
+		err = status.New(status.Invalid, "", "kind is %s, %s or %s, not %.64q", web.Failed, web.Slow, web.Refused, f.Kind)
+	}
+	if err == nil {
+		f.Limit, err = admin.ParseIntParam("limit", limit, admin.DefaultRows, 1, admin.MaxRows)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return admin.RequestList{Items: append([]web.Request{}, h.Recorder.List(f)...)}, nil
+}
+
+const (
+	// maxTried is how much of an answer is shown, in bytes.
+	maxTried = 256 << 10
+	// recordedWithin is how long after the answer the gateway may take to write down what it knows of the request.
+	recordedWithin = 2 * time.Second
+)
+
+// triedOrder is what the log says of a request that was tried: its headers may hold a token, and its body a password.
+func triedOrder(order []byte) string {
+	var r admin.TryRequest
+	_ = json.Unmarshal(order, &r) // it was done, so it could be read
+	path, _, _ := strings.Cut(r.Path, "?")
+	return brief([]byte(r.Method + " " + path))
+}
+
+// try sends a request through this node's own public port, so that it meets all that a client's does.
+func (h *GatewayHandler) try(ctx context.Context, r admin.TryRequest) (any, error) {
+	if h.Recorder == nil {
+		return nil, status.New(status.NotFound, "no_gateway", "this node runs no gateway, so it gets no requests").
+			With(status.DetailHint, "open the console of a node that runs one: "+h.Settings.Program.Name+" console --node NAME")
+	}
+	address := h.Public.Addr()
+	if !h.Ready() || address == "" {
+		return nil, status.New(status.Unavailable, "node_not_ready", "the node is starting or stopping")
+	}
+	to, err := url.ParseRequestURI(r.Path)
+	if err != nil || to.IsAbs() || to.Host != "" {
+		return nil, status.New(status.Invalid, "", "path must begin with a slash, such as /orders, not %.64q", r.Path)
+	}
+	to.Scheme, to.Host = h.Public.Scheme(), "localhost"
+	ctx, cancel := context.WithTimeout(ctx, h.Public.Limits().RequestTimeout+recordedWithin)
+	defer cancel()
+	req, err := http.NewRequestWithContext(ctx, r.Method, to.String(), strings.NewReader(r.Body))
+	if err != nil {
+		return nil, status.New(status.Invalid, "", "%v", err)
+	}
+	for name, value := range r.Headers {
+		req.Header.Set(name, value)
+		if http.CanonicalHeaderKey(name) == "Host" {
+			req.Host = value
+		}
+	}
+	traceID := traceOf(req.Header)
+	came, stop := h.Recorder.Await(traceID)
+	defer stop()
+	client := http.Client{Transport: ownPort(address), CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
+	defer client.CloseIdleConnections()
+	resp, err := client.Do(req)
+	if err != nil {
+		return nil, notTried(ctx, err)
+	}
+	body, err := io.ReadAll(io.LimitReader(resp.Body, maxTried+1))
+	out := admin.TryReply{Status: resp.StatusCode, Headers: resp.Header, Truncated: err != nil || len(body) > maxTried}
+	out.Body = strings.ToValidUTF8(string(body[:min(len(body), maxTried)]), "\uFFFD")
+	_ = resp.Body.Close() // which ends one that has no end
+	select {
+	case kept := <-came:
+		out.Request = &kept
+	case <-time.After(recordedWithin):
+	case <-ctx.Done():
+	}
+	return out, nil
+}
+
+// traceOf gives a request a trace of its own, by which it is known again.
+func traceOf(h http.Header) (traceID string) {
+	var ids [24]byte
+	_, _ = rand.Read(ids[:]) // it never fails
+	traceID = hex.EncodeToString(ids[:16])
+	h.Set("Traceparent", "00-"+traceID+"-"+hex.EncodeToString(ids[16:])+"-01")
+	return traceID
+}
+
+// ownPort connects to this process alone, whatever a request says.
+func ownPort(address string) *http.Transport {
+	return &http.Transport{
+		DisableKeepAlives: true,
+		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
+			if terminal.IsSocketPath(address) {
+				return new(net.Dialer).DialContext(ctx, "unix", address)
+			}
+			return new(net.Dialer).DialContext(ctx, "tcp", address)
+		},
+		TLSClientConfig: &tls.Config{InsecureSkipVerify: true}, //nolint:gosec // it is this process, under no name that a certificate has
+	}
+}
+
+func notTried(ctx context.Context, err error) error {
+	if ctx.Err() != nil {
+		return status.New(status.DeadlineExceeded, "", "there was no answer in time")
+	}
+	if u, ok := errors.AsType[*url.Error](err); ok {
+		err = u.Err
+	}
+	return status.New(status.Invalid, "", "the request could not be sent: %v", err)
 }

@@ -58,13 +58,20 @@ func encodeSamples(routes []web.RouteSamples, room int) []byte {
 	return fmt.Appendf(nil, "[%s]", bytes.Join(encoded, []byte(",")))
 }
 
+// meterHandler collects the sampled requests of all gateways, and has package meter analyse them.
+type meterHandler struct {
+	program program.Program
+	view    func() *cluster.View
+	forward *forwarder
+}
+
 // readMeter analyses the requests of all gateways. One that does not answer is named, and the others are shown.
-func (a *API) readMeter(r *http.Request) (any, error) {
+func (h *meterHandler) readMeter(r *http.Request) (any, error) {
 	apart, rtt, route, err := meterQuery(r.URL.Query())
 	if err != nil {
 		return nil, err
 	}
-	gateways := slices.DeleteFunc(slices.Clone(a.Cluster.Cluster.View().Nodes), func(n cluster.Node) bool {
+	gateways := slices.DeleteFunc(slices.Clone(h.view().Nodes), func(n cluster.Node) bool {
 		return !slices.ContainsFunc(n.Modules, func(m cluster.ModuleState) bool { return m.Name == "gateway" })
 	})
 	if len(gateways) == 0 {
@@ -76,12 +83,12 @@ func (a *API) readMeter(r *http.Request) (any, error) {
 	samples, faults := make([][]web.RouteSamples, len(gateways)), make([]error, len(gateways))
 	var all sync.WaitGroup
 	for i, at := range gateways {
-		all.Go(func() { samples[i], faults[i] = a.samplesOf(ctx, at.Name) })
+		all.Go(func() { samples[i], faults[i] = h.samplesOf(ctx, at.Name) })
 	}
 	all.Wait()
 
 	measured := slices.Concat(samples...)
-	nodes, err := withCalled(a.Cluster.Settings.Program, measured).Apart(apart)
+	nodes, err := withCalled(h.program, measured).Apart(apart)
 	if err != nil {
 		return nil, status.New(status.Invalid, admin.CodeBadForecast, "%v", err)
 	}
@@ -122,8 +129,8 @@ func withCalled(p program.Program, samples []web.RouteSamples) program.Program {
 	return p
 }
 
-func (a *API) samplesOf(ctx context.Context, node string) (samples []web.RouteSamples, err error) {
-	reply, err := a.desk(ctx, node, admin.ForwardedRequest{Method: http.MethodGet, Path: samplesPath}, false)
+func (h *meterHandler) samplesOf(ctx context.Context, node string) (samples []web.RouteSamples, err error) {
+	reply, err := h.forward.desk(ctx, node, admin.ForwardedRequest{Method: http.MethodGet, Path: samplesPath}, false)
 	switch {
 	case tooOld(err):
 		return nil, errors.New("it runs an older release, which has no meter")

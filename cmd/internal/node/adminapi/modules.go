@@ -2,155 +2,180 @@ package adminapi
 
 import (
 	"context"
-	"errors"
-	"fmt"
+	"encoding/json"
 	"log/slog"
+	"net/http"
+	"reflect"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"holon/cmd/internal/admin"
-	"holon/cmd/internal/terminal"
+	"holon/cmd/internal/node/lifecycle"
+	"holon/cmd/internal/node/telemetry"
 	"holon/modules"
-	"holon/modules/storage"
 	"holon/modules/storage/schedule"
-	"holon/transport/events"
+	"holon/transport/contract"
+	"holon/transport/rpc"
+	"holon/transport/status"
+	"holon/transport/web"
 )
 
-// ModuleReporter describes a node's modules, with their stores and events.
-type ModuleReporter struct {
+// RestartHandler restarts one module of a running node at a time, between Start and Stop.
+type RestartHandler struct {
+	// Node is the node's name.
+	Node string
 	Host interface {
-		Check(context.Context) map[string]error
-		Events() *events.Admin
-		Schedules(context.Context) ([]schedule.State, error)
-		Stores() []*storage.DB
+		CanRestart(module string) error
+		StopModules(ctx context.Context, names ...string) error
 	}
-	Brokers func() admin.Brokers
-	Board   *modules.StatusTable
-	Log     *slog.Logger
+	Runs *lifecycle.ModuleControl
+	// Ready reports whether the node is neither starting nor stopping.
+	Ready func() bool
+	// HoldBackups keeps backups from starting until release is called. It fails while one runs.
+	HoldBackups func() (release func(), ok bool)
+	Log         *slog.Logger
+
+	// busy is held during a restart.
+	busy sync.Mutex
+	// life ends with the node, not with a request: a client that hangs up must not leave a module stopped.
+	life context.Context
+	end  context.CancelFunc
 }
 
-// Report adds the modules, their events and their disk to a status. Faults are those of the node's readiness.
-func (r *ModuleReporter) Report(ctx context.Context, out *admin.NodeStatus, faults map[string]error) {
-	office := r.Host.Events()
-	lines, disks := office.RelayStates(), office.Disks()
-	out.Events, out.EventsFault = r.waiting(ctx, faults)
-	out.Brokers = r.Brokers()
-	disks = slices.DeleteFunc(disks, func(d events.DiskState) bool { return d.Elsewhere })
-	// One data dir, one disk. A module that has not started has not looked at it.
-	if at := slices.IndexFunc(disks, func(d events.DiskState) bool { return !d.Looked.IsZero() && d.Free+d.Need > 0 }); at >= 0 {
-		out.Disk = &admin.DiskStatus{Free: disks[at].Free, MinFree: disks[at].MinFree, Low: disks[at].Low, Since: disks[at].Since}
-	}
-	if jump := office.ClockJump(); jump.By != 0 {
-		out.ClockJump = jump.By.Round(time.Second).String()
-	}
-	schedules, later := r.comes(ctx, faults)
-	for _, s := range r.Board.All() {
-		m := admin.ModuleStatus{Name: s.Module, State: s.State, Since: s.Since, Problems: whyUnwell(s.Module, faults, lines, disks, out)}
-		m.Healthy = len(m.Problems) == 0
-		if !silent(faults[s.Module]) {
-			m.Store, m.Schedules, m.Timers = r.storeOf(s.Module), schedules[s.Module], later[s.Module]
-		}
-		out.Modules = append(out.Modules, m)
-	}
+// Start allows restarts.
+func (h *RestartHandler) Start(ctx context.Context) error {
+	h.busy.Lock()
+	defer h.busy.Unlock()
+	h.life, h.end = context.WithCancel(context.WithoutCancel(ctx))
+	return nil
 }
 
-// whyUnwell says what is wrong with a module.
-func whyUnwell(module string, faults map[string]error, lines []events.RelayState, disks []events.DiskState, s *admin.NodeStatus) []string {
-	var why []string
-	if err := faults[module]; err != nil {
-		why = append(why, err.Error())
-	}
-	if f := s.BackupFault; f != nil && f.DamagedModule == module {
-		why = append(why, fmt.Sprintf("its data is damaged, as the backup of %s found: %s", f.At.Format(time.RFC3339), f.Reason))
-	}
-	for _, d := range disks {
-		if d.Module == module && !d.SilentSince.IsZero() {
-			why = append(why, fmt.Sprintf("the disk has not responded since %s", d.SilentSince.UTC().Format(time.RFC3339)))
-		}
-		if d.Module == module && d.Low {
-			why = append(why, fmt.Sprintf("business writes have been refused since %s: %s of the disk are free, and %s are needed (data.min_free)",
-				d.Since.UTC().Format(time.RFC3339), terminal.FormatBytes(d.Free), terminal.FormatBytes(d.Need)))
-		}
-	}
-	for _, l := range lines {
-		if l.Module == module && l.Resting {
-			why = append(why, fmt.Sprintf("its events have been waiting for %s since %s: %s", l.Subscriber, l.Since.UTC().Format(time.RFC3339), l.Reason))
-		}
-	}
-	for _, b := range s.Events {
-		if b.Module == module && b.Parked > 0 {
-			why = append(why, fmt.Sprintf("%s parked for %s: holon events ls --state parked", terminal.Plural(b.Parked, "of its events is", "of its events are"), b.Subscriber))
-		}
-	}
-	for _, o := range s.Outlets {
-		if o.Module == module && o.Dropped > 0 {
-			what, replay := o.DescribeDropped()
-			why = append(why, what+": holon "+replay)
-		}
-	}
-	for _, in := range s.Inlets {
-		if in.Module == module && in.Failing() {
-			why = append(why, fmt.Sprintf("inlet %s has been failing since %s: %s", in.Name, in.Since.UTC().Format(time.RFC3339), in.Reason))
-		}
-	}
-	return why
+// Stop cancels the start of a module that is under way, and waits for it.
+func (h *RestartHandler) Stop(context.Context) error {
+	h.end()
+	h.busy.Lock()
+	defer h.busy.Unlock()
+	return nil
 }
 
-func silent(err error) bool { return errors.Is(err, modules.ErrStorageTimeout) }
-
-// waiting counts what waits for whom, and where a store does not answer says what was counted last.
-func (r *ModuleReporter) waiting(ctx context.Context, faults map[string]error) (backlog []admin.BacklogStatus, fault string) {
-	office := r.Host.Events()
-	for _, err := range faults {
-		if silent(err) {
-			return admin.BacklogStatuses(office.LastBacklog()), ""
-		}
+func (h *RestartHandler) restart(_ context.Context, o admin.RestartRequest) (any, error) {
+	if err := h.Host.CanRestart(o.Module); err != nil {
+		return nil, err
 	}
-	backlog, err := admin.ReadBacklog(ctx, office)
+	if !h.busy.TryLock() {
+		return nil, status.New(status.Conflict, "node_busy", "node %s is restarting a module: try again when that has ended", h.Node)
+	}
+	defer h.busy.Unlock()
+	unreserve, err := h.Runs.Reserve(o.Module, "restarting")
 	if err != nil {
-		return nil, err.Error()
+		return nil, err
 	}
-	return backlog, ""
+	defer unreserve()
+	notReady := status.New(status.Unavailable, "node_not_ready", "node %s is starting or stopping", h.Node)
+	if !h.Ready() {
+		return nil, notReady
+	}
+	release, ok := h.HoldBackups()
+	if !ok {
+		return nil, status.New(status.Conflict, "node_busy", "node %s is taking a backup: try again when that has ended", h.Node)
+	}
+	defer release()
+
+	began, reply := time.Now(), admin.RestartReply{Node: h.Node, Module: o.Module}
+	if err := h.Host.StopModules(context.WithoutCancel(h.life), o.Module); err != nil {
+		h.Log.Warn("a module did not stop cleanly", "module", o.Module, "err", err)
+		reply.StopError = err.Error()
+	}
+	switch err := h.Runs.Start(h.life, o.Module); {
+	case h.life.Err() != nil:
+		return nil, notReady
+	case err != nil:
+		h.Log.Error("a module did not start again, and stays stopped", "module", o.Module, "err", err)
+		return nil, status.New(status.Unavailable, "module_stopped", "module %s did not start again, and stays stopped: %v", o.Module, err).
+			With(status.DetailHint, "mend the cause, then: holon restart "+o.Module+" "+h.Node)
+	}
+	reply.TookMS = float64(time.Since(began).Microseconds()) / 1000
+	return reply, nil
 }
 
-// comes returns what modules do at a time, by module. Nothing where a store does not answer, which is told elsewhere.
-func (r *ModuleReporter) comes(ctx context.Context, faults map[string]error) (schedules map[string][]schedule.State, later map[string]*admin.TimerStatus) {
-	schedules, later = make(map[string][]schedule.State), make(map[string]*admin.TimerStatus)
-	for _, err := range faults {
-		if silent(err) {
-			return schedules, later
+// ScheduleHandler lists and runs the schedules of a node's modules.
+type ScheduleHandler struct {
+	Host interface {
+		Schedules(context.Context) ([]schedule.State, error)
+		RunSchedule(name string) bool
+	}
+}
+
+func (h *ScheduleHandler) listSchedules(r *http.Request) (any, error) {
+	all, err := h.Host.Schedules(r.Context())
+	return admin.ScheduleList{Items: all}, err
+}
+
+// runSchedule is the verb.
+func (h *ScheduleHandler) runSchedule(_ context.Context, o admin.RunScheduleRequest) (any, error) {
+	if !h.Host.RunSchedule(o.Name) {
+		return nil, status.New(status.NotFound, "schedule_not_found", "no module of this node has a schedule %q", o.Name).
+			With(status.DetailHint, "holon schedules ls lists them")
+	}
+	return o, nil
+}
+
+// CallHandler calls the methods of modules for a program's own commands.
+type CallHandler struct {
+	Modules []modules.Module
+	// Link is that of the caller "node".
+	Link rpc.Link
+	Auth *Auth
+}
+
+// maxCallBody has room for the largest request in base64.
+const maxCallBody = admin.MaxCallBytes/3*4 + maxOrder
+
+// serve writes the method and its outcome to the audit log, but not the request, which may hold a password.
+func (h *CallHandler) serve(w http.ResponseWriter, r *http.Request) {
+	by, ok := h.Auth.admit(w, r, "call")
+	if !ok {
+		return
+	}
+	if strings.HasPrefix(bearer(r), consoleKeyPrefix) { // it lies in a browser, and no page needs what a program's commands can do
+		web.WriteProblem(w, r, status.New(status.PermissionDenied, "", "a console cannot call the methods of modules").
+			With(status.DetailHint, "type the program's command in a terminal"))
+		return
+	}
+	var in admin.CallRequest
+	if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxCallBody)).Decode(&in); err != nil {
+		web.WriteProblem(w, r, status.New(status.Malformed, "", "the body is not a call in JSON: %v", err))
+		return
+	}
+	reply, err := h.call(r.Context(), in)
+	failure, attrs := status.WithoutCause(err), []any{telemetry.AuditKey, "verb", "verb", "call", "order", brief([]byte(in.Method)), "by", by}
+	if failure != nil {
+		h.Auth.log.Info("operator's command failed", append(attrs, "code", failure.Name())...)
+	} else {
+		h.Auth.log.Info("operator's command done", attrs...)
+	}
+	writeJSON(w, http.StatusOK, admin.CallReply{Reply: reply, Error: failure})
+}
+
+// call looks only in the contracts of modules: the dispatcher also has the methods by which nodes command each other.
+func (h *CallHandler) call(ctx context.Context, in admin.CallRequest) ([]byte, error) {
+	for _, m := range h.Modules {
+		if slices.ContainsFunc(m.Contract.Infos(), func(i contract.Info) bool { return i.Name == in.Method }) {
+			h.bind(m.Client)
+			h.bind(m.BaseClient)
+			return h.Link.CallEncoded(ctx, in.Method, in.Request)
 		}
 	}
-	all, err := r.Host.Schedules(ctx)
-	counts, uncounted := r.Host.Events().TimerCounts(ctx)
-	if err := errors.Join(err, uncounted); err != nil {
-		r.Log.DebugContext(ctx, "what is scheduled cannot be read", "err", err)
-	}
-	for _, s := range all {
-		module, _, _ := strings.Cut(s.Name, ".")
-		schedules[module] = append(schedules[module], s)
-	}
-	for _, c := range counts {
-		later[c.Module] = &admin.TimerStatus{Waiting: c.Waiting, Next: c.Next}
-	}
-	return schedules, later
+	return nil, status.New(status.Unimplemented, "no_such_method", "the node's program has no method %.64q", in.Method).
+		With(status.DetailHint, "run the command with the same binary as the node")
 }
 
-// storeOf is how a module's database is, nil for a module without one.
-func (r *ModuleReporter) storeOf(module string) *admin.StoreStatus {
-	stores := r.Host.Stores()
-	at := slices.IndexFunc(stores, func(d *storage.DB) bool { return d.Module() == module })
-	if at < 0 {
-		return nil
+// bind makes a client, so that the dispatcher knows the methods of a module that runs on another node.
+func (h *CallHandler) bind(constructor any) {
+	link := reflect.ValueOf(h.Link)
+	if f := reflect.ValueOf(constructor); f.Kind() == reflect.Func && f.Type().NumIn() == 1 && f.Type().In(0) == link.Type() {
+		f.Call([]reflect.Value{link})
 	}
-	stats := stores[at].Stats()
-	out := &admin.StoreStatus{ID: stores[at].StoreID(), FileBytes: stats.File, JournalBytes: stats.Journal, QueuedWrites: stats.Queued}
-	for _, p := range stores[at].Problems() {
-		out.Problems = append(out.Problems, p.String())
-	}
-	if s := stats.Server; s != nil {
-		out.Postgres = &admin.PostgresStatus{Address: s.At, Schema: s.Schema, Writers: s.Writers, Busy: s.Busy, Retries: s.Retries}
-	}
-	return out
 }

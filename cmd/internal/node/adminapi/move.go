@@ -38,11 +38,6 @@ func (h *MoveHandler) mountMoves(mux *http.ServeMux, auth *Auth) {
 	})))
 }
 
-// typed is ordered for a function whose reply has a type.
-func typed[Order, Reply any](do func(context.Context, Order) (Reply, error)) func(context.Context, []byte) (any, error) {
-	return ordered(func(ctx context.Context, o Order) (any, error) { return do(ctx, o) })
-}
-
 // expectedMove is what the log says of an expectation, which also has settings.
 func expectedMove(order []byte) string {
 	var e admin.MoveExpectation
@@ -51,19 +46,21 @@ func expectedMove(order []byte) string {
 }
 
 // serveMove is the verb.
-func (a *API) serveMove(w http.ResponseWriter, r *http.Request) {
-	by, _ := a.Auth.trusted(r)
-	a.Auth.verb("move", typed(func(ctx context.Context, o admin.MoveRequest) (admin.MovePlan, error) {
-		return mover{api: a, by: by, order: o, view: a.Moves.View()}.run(ctx)
-	}))(w, r)
+func (h *MoveHandler) serveMove(auth *Auth, forward *forwarder) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		by, _ := auth.trusted(r)
+		auth.verb("move", typed(func(ctx context.Context, o admin.MoveRequest) (admin.MovePlan, error) {
+			return mover{forward: forward, by: by, order: o, view: h.View()}.run(ctx)
+		}))(w, r)
+	}
 }
 
 // mover carries out a MoveOrder: it finds the source, and brings it together with the target. It has no part in the move after that.
 type mover struct {
-	api   *API
-	by    string
-	order admin.MoveRequest
-	view  *cluster.View
+	forward *forwarder
+	by      string
+	order   admin.MoveRequest
+	view    *cluster.View
 }
 
 func refuseMove(next, format string, args ...any) error {
@@ -218,7 +215,7 @@ func (m mover) post(ctx context.Context, node, path string, in, out any) error {
 // ask makes a request to the admin port of a node, and returns its problem as an error.
 func (m mover) ask(ctx context.Context, node string, r admin.ForwardedRequest, out any) error {
 	r.Requester = m.by
-	reply, err := m.api.desk(ctx, node, r, r.Method != http.MethodGet)
+	reply, err := m.forward.desk(ctx, node, r, r.Method != http.MethodGet)
 	if tooOld(err) {
 		return move.TooOld(node)
 	}

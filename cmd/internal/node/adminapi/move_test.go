@@ -34,7 +34,7 @@ func orderMove(t *testing.T, o admin.MoveRequest, holder string, replies map[str
 		return admin.ForwardedReply{Status: http.StatusOK, Body: body}, err
 	}
 	o.Module = "order"
-	plan, err := mover{api: &API{Node: "edge", Fellows: admin.Peers{ForwardRead: desk, ForwardCommand: desk}}, order: o, view: view}.run(t.Context())
+	plan, err := mover{forward: &forwarder{node: "edge", peers: admin.Peers{ForwardRead: desk, ForwardCommand: desk}}, order: o, view: view}.run(t.Context())
 	return plan, posted, err
 }
 

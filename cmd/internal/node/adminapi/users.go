@@ -67,3 +67,28 @@ func asVerb[S, Req, Resp any](users S, do func(S, context.Context, Req) (Resp, e
 		return do(users, ctx, r)
 	}
 }
+
+// mountAccounts adds the paths for the passwords, sessions and roles of accounts. Those that only read are verbs too: they show addresses.
+func mountAccounts(mux *http.ServeMux, auth *Auth, accounts user.Operators) {
+	directory, _ := accounts.(user.Directory) // asVerb refuses nil
+	mux.HandleFunc("POST /user/list", auth.verb("user ls", asVerb(directory, user.Directory.ListAccounts)))
+	mux.HandleFunc("POST /user/set-password", auth.verbSaying(withoutPassword, "user set-password", asVerb(accounts, user.Operators.AssignPassword)))
+	mux.HandleFunc("POST /user/sessions", auth.verb("user sessions", asVerb(accounts, user.Operators.FindSessions)))
+	mux.HandleFunc("POST /user/sign-out", auth.verb("user sign-out", asVerb(accounts, user.Operators.SignOut)))
+	mux.HandleFunc("POST /user/roles", auth.verb("user roles", asVerb(accounts, user.Operators.AssignRoles)))
+}
+
+// withoutPassword is what the audit log gets of a request to set a password.
+func withoutPassword(order []byte) string {
+	var r user.FindRequest
+	_ = json.Unmarshal(order, &r) // the verb has read it
+	said, _ := json.Marshal(r)
+	return brief(said)
+}
+
+// mountMail adds the paths for addresses and mail. Listing is a verb like the others: it shows addresses.
+func mountMail(mux *http.ServeMux, auth *Auth, mail user.MailAdmin) {
+	mux.HandleFunc("POST /user/send-reset", auth.verb("user send-reset", asVerb(mail, user.MailAdmin.SendReset)))
+	mux.HandleFunc("POST /user/verify", auth.verb("user verify", asVerb(mail, user.MailAdmin.MarkVerified)))
+	mux.HandleFunc("POST /user/mail", auth.verb("user mail", asVerb(mail, user.MailAdmin.ListMail)))
+}

@@ -2,6 +2,7 @@ package adminapi
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"net/http"
 	"slices"
@@ -10,18 +11,11 @@ import (
 	"holon/cluster"
 	"holon/cmd/internal/admin"
 	"holon/modules"
+	"holon/transport/balance"
 	"holon/transport/contract"
 	"holon/transport/rpc"
 	"holon/transport/status"
 )
-
-// worsen lowers the verdict, never raises it.
-func worsen(c *admin.Candidate, verdict, why string) {
-	c.Reasons = append(c.Reasons, why)
-	if c.Verdict != admin.VerdictNever {
-		c.Verdict = verdict
-	}
-}
 
 func (h *ClusterHandler) listCandidates(r *http.Request) (any, error) {
 	var module string
@@ -119,4 +113,24 @@ func consider(c *admin.Candidate, s rpc.State, of contract.Contract) {
 	} else if s.Failed != nil {
 		worsen(c, c.Verdict, "no connection: "+s.Failed.Error())
 	}
+}
+
+// worsen lowers the verdict, never raises it.
+func worsen(c *admin.Candidate, verdict, why string) {
+	c.Reasons = append(c.Reasons, why)
+	if c.Verdict != admin.VerdictNever {
+		c.Verdict = verdict
+	}
+}
+
+// CanaryHandler shows the canary guards of this node, and ends their pulls.
+type CanaryHandler struct{ Guards *balance.Guards }
+
+func (h *CanaryHandler) listGuards(*http.Request) (any, error) {
+	return admin.GuardList{Items: append([]balance.GuardState{}, h.Guards.States()...)}, nil
+}
+
+func (h *CanaryHandler) retry(_ context.Context, r admin.CanaryRetryRequest) (any, error) {
+	ended, err := h.Guards.Retry(r.Name, r.Version)
+	return admin.CanaryRetryReply{EndedPulls: append(admin.PulledVersions{}, ended...)}, err
 }

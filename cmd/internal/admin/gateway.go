@@ -3,8 +3,27 @@ package admin
 import (
 	"net/http"
 
+	"holon/modules/gateway"
 	"holon/transport/web"
 )
+
+// RouteList is what GET /routes answers and `holon routes ls -o json` prints.
+type RouteList struct {
+	Items  []gateway.RouteState `json:"items"`
+	Crowds []gateway.Crowd      `json:"crowds"`
+	// Pulled are the versions that the guards of the gateway's node have pulled.
+	Pulled PulledVersions `json:"pulled,omitempty"`
+}
+
+// RouteMatch is what GET /routes/match answers. Route is nil where no route to a service or a handler takes the request.
+type RouteMatch struct {
+	Route *gateway.RouteState `json:"route"`
+}
+
+// RequestList is what GET /requests answers and `holon requests -o json` prints.
+type RequestList struct {
+	Items []web.Request `json:"items"`
+}
 
 // TryRequest is a request that a node sends to its own public port, for somebody who wants to see where its time goes.
 type TryRequest struct {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"holon/cmd/internal/admin"
+	"holon/modules"
 	"holon/transport/events"
 	"holon/transport/status"
 )
@@ -20,9 +21,20 @@ const (
 	tailBatch = 16
 )
 
+// EventTailHandler serves /events/tail, with which a client follows new events by long polling.
+type EventTailHandler struct {
+	Modules []modules.Module
+	// Office is called for each request, because its result changes when a module restarts.
+	Office  func() *events.Admin
+	Brokers func() admin.Brokers
+	Auth    *Auth
+	// Ready reports whether the node is neither starting nor stopping.
+	Ready func() bool
+}
+
 // tail tells what has happened since the cursor, and waits for it when nothing has. Without a cursor it tells the last
 // events and where they end.
-func (d *EventHandler) tail(r *http.Request) (any, error) {
+func (d *EventTailHandler) tail(r *http.Request) (any, error) {
 	var f events.Filter
 	var cursor, wait, last string
 	err := admin.ParseQuery(r.URL.Query(), map[string]*string{
@@ -39,11 +51,8 @@ func (d *EventHandler) tail(r *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	out := admin.EventTail{Items: []admin.EventWithPayload{}}
-	full := d.trusts(r)
-	if !full {
-		out.DataWithheld = d.withheld()
-	}
+	out := admin.EventTail{Items: []admin.EventWithPayload{}, DataWithheld: d.Auth.payloadRefusal(r)}
+	full := out.DataWithheld == ""
 	var found []events.Event
 	if cursor == "" {
 		found, out.Cursor, err = d.past(r.Context(), f, full)
@@ -75,7 +84,7 @@ func readWait(text string) (time.Duration, error) {
 }
 
 // next returns events after the cursor that the filter's topic, key and subscriber take, when there are some or the time is up.
-func (d *EventHandler) next(ctx context.Context, f events.Filter, cursor string, patience time.Duration) ([]events.Event, string, error) {
+func (d *EventTailHandler) next(ctx context.Context, f events.Filter, cursor string, patience time.Duration) ([]events.Event, string, error) {
 	heard := d.topicsOf(f.Subscriber)
 	for until := time.Now().Add(patience); ; {
 		if !d.Ready() {
@@ -96,7 +105,7 @@ func (d *EventHandler) next(ctx context.Context, f events.Filter, cursor string,
 }
 
 // topicsOf returns the topics that a module's subscriber or an outlet gets.
-func (d *EventHandler) topicsOf(subscriber string) (topics []string) {
+func (d *EventTailHandler) topicsOf(subscriber string) (topics []string) {
 	for _, m := range d.Modules {
 		for _, s := range m.Subscribers {
 			for _, t := range s.Topics {
@@ -115,7 +124,7 @@ func (d *EventHandler) topicsOf(subscriber string) (topics []string) {
 }
 
 // past returns the last f.Limit events that f takes, oldest first, and the cursor behind them.
-func (d *EventHandler) past(ctx context.Context, f events.Filter, full bool) ([]events.Event, string, error) {
+func (d *EventTailHandler) past(ctx context.Context, f events.Filter, full bool) ([]events.Event, string, error) {
 	newest, cursor, err := d.Office().Tail(ctx, "", 1, 0)
 	if err != nil {
 		return nil, "", err

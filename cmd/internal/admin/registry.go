@@ -8,6 +8,27 @@ import (
 	"holon/modules/registry"
 )
 
+// Catalogue is what GET /catalogue answers: all that a registry node of the cluster knows.
+type Catalogue struct {
+	Services []registry.Listing `json:"services"`
+	Graph    []registry.Vertex  `json:"graph"`
+}
+
+// DependencyStatus is how a module or service stands, with all that it depends on.
+type DependencyStatus struct {
+	Name string `json:"name"`
+	Kind string `json:"kind,omitempty"`
+	// Ready says that it has an instance that works, and that all it depends on is ready.
+	Ready bool `json:"ready"`
+	// Healthy of its Instances get requests. Troubles say what is wrong with it or with some of them.
+	Instances int      `json:"instances"`
+	Healthy   int      `json:"healthy"`
+	Problems  []string `json:"troubles,omitempty"`
+	// AlreadyListed says that it stands above already, with what it depends on.
+	AlreadyListed bool               `json:"again,omitempty"`
+	Needs         []DependencyStatus `json:"needs,omitempty"`
+}
+
 // DependencyTree walks through the graph. What depends on itself is walked through once.
 func (l Catalogue) DependencyTree(name string) DependencyStatus {
 	return l.walk(name, make(map[string]bool))
@@ -33,6 +54,9 @@ func (l Catalogue) walk(name string, seen map[string]bool) DependencyStatus {
 	}
 	return s
 }
+
+// maxTroubles is how many instances are named that do not work.
+const maxTroubles = 5
 
 // OwnStatus is how it stands by itself.
 func (l Catalogue) OwnStatus(name string) DependencyStatus {
@@ -65,30 +89,6 @@ func (l Catalogue) names() (all []string) {
 	}
 	return all
 }
-
-// Catalogue is what GET /catalogue answers: all that a registry node of the cluster knows.
-type Catalogue struct {
-	Services []registry.Listing `json:"services"`
-	Graph    []registry.Vertex  `json:"graph"`
-}
-
-// DependencyStatus is how a module or service stands, with all that it depends on.
-type DependencyStatus struct {
-	Name string `json:"name"`
-	Kind string `json:"kind,omitempty"`
-	// Ready says that it has an instance that works, and that all it depends on is ready.
-	Ready bool `json:"ready"`
-	// Healthy of its Instances get requests. Troubles say what is wrong with it or with some of them.
-	Instances int      `json:"instances"`
-	Healthy   int      `json:"healthy"`
-	Problems  []string `json:"troubles,omitempty"`
-	// AlreadyListed says that it stands above already, with what it depends on.
-	AlreadyListed bool               `json:"again,omitempty"`
-	Needs         []DependencyStatus `json:"needs,omitempty"`
-}
-
-// maxTroubles is how many instances are named that do not work.
-const maxTroubles = 5
 
 // troubleOf says what is wrong with an instance, "" for nothing.
 func troubleOf(in registry.Instance) string {

@@ -16,3 +16,6 @@ type ForwardedReply struct {
 	ContentType string `json:"type"`
 	Body        []byte `json:"body"`
 }
+
+// NotForwardablePrefix begins the error of a node that another has asked for an unknown path. Every release says it in these words.
+const NotForwardablePrefix = "nodes answer each other for"

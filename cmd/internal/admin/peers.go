@@ -10,6 +10,10 @@ import (
 	"holon/transport/rpc"
 )
 
+var NodeContract = contract.Contract{Module: string(contract.Node), Major: 1, Methods: []contract.Described{
+	MethodStatus, MethodCounters, MethodEvents, MethodDrain, MethodUndrain, MethodForwardRead, MethodForwardCommand, MethodMoveMessage, MethodMoveQuery,
+}}
+
 // What nodes ask of each other on behalf of their operators goes over the same wire as calls. It is no service: every node
 // offers it, and nothing that lists services shows it.
 var (
@@ -22,12 +26,11 @@ var (
 	MethodUndrain        = contract.Method[UndrainRequest, UndrainReply]{Name: "node.undrain", Idempotent: true, Callers: []contract.Caller{contract.Node}}
 )
 
-var NodeContract = contract.Contract{Module: string(contract.Node), Major: 1, Methods: []contract.Described{
-	MethodStatus, MethodCounters, MethodEvents, MethodDrain, MethodUndrain, MethodForwardRead, MethodForwardCommand, MethodMoveMessage, MethodMoveQuery,
-}}
-
 // StatusRequest asks for what /status tells.
 type StatusRequest struct{}
+
+// PeerTimeout bounds a question to another node.
+const PeerTimeout = 5 * time.Second
 
 // Peers are the other nodes as this one administers them.
 type Peers struct {
@@ -49,9 +52,6 @@ func NewPeers(l rpc.Link) Peers {
 		Drain: rpc.BindAt(l, MethodDrain), Undrain: rpc.BindAt(l, MethodUndrain),
 	}
 }
-
-// PeerTimeout bounds a question to another node.
-const PeerTimeout = 5 * time.Second
 
 // AllContracts are those of all that a node may offer to others.
 func AllContracts(p program.Program) []contract.Contract {

@@ -1,0 +1,57 @@
+package admin
+
+import (
+	"fmt"
+	"maps"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"holon/configs"
+	"holon/transport/status"
+)
+
+// ParseQuery fills in fields from a query and refuses what is none of them: a filter that is misspelt filters nothing.
+func ParseQuery(q url.Values, fields map[string]*string) error {
+	for name, values := range q {
+		into, ok := fields[name]
+		if !ok {
+			return status.New(status.Invalid, "", "unknown parameter %q: use %s", name,
+				strings.Join(slices.Sorted(maps.Keys(fields)), ", "))
+		}
+		if len(values) > 1 {
+			return status.New(status.Invalid, "", "parameter %q is given %d times", name, len(values))
+		}
+		*into = values[0]
+	}
+	return nil
+}
+
+// ParseIntParam reads a parameter that is a number between least and most, or not there.
+func ParseIntParam(name, text string, otherwise, least, most int) (int, error) {
+	if text == "" {
+		return otherwise, nil
+	}
+	n, err := strconv.Atoi(text)
+	if err != nil || n < least || n > most {
+		return 0, status.New(status.Invalid, "", "%s must be a number from %d to %d, not %.64q", name, least, most, text)
+	}
+	return n, nil
+}
+
+// ParseTimeOrAge reads a point in time: RFC 3339, or how long before now, such as 90s, 2h or 3d. Without text it is zero.
+func ParseTimeOrAge(text string, now time.Time) (time.Time, error) {
+	if text == "" {
+		return time.Time{}, nil
+	}
+	if at, err := time.Parse(time.RFC3339, text); err == nil {
+		return at, nil
+	}
+	ago, err := configs.ParseDuration(text)
+	if err != nil || ago < 0 {
+		return time.Time{}, fmt.Errorf("%.64q is not a time: use 2026-11-23T05:06:07Z, or an age such as 90s, 2h or 3d", text)
+	}
+	return now.Add(-ago), nil
+}

@@ -1,0 +1,211 @@
+package adminapi
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net/http"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promhttp"
+
+	"holon/cmd/internal/admin"
+	"holon/cmd/internal/terminal"
+	"holon/modules"
+	"holon/modules/storage"
+	"holon/modules/storage/schedule"
+	"holon/transport/events"
+)
+
+// ModuleReporter describes a node's modules, with their stores and events.
+type ModuleReporter struct {
+	Host interface {
+		Check(context.Context) map[string]error
+		Events() *events.Admin
+		Schedules(context.Context) ([]schedule.State, error)
+		Stores() []*storage.DB
+	}
+	Brokers func() admin.Brokers
+	Board   *modules.StatusTable
+	Log     *slog.Logger
+}
+
+// Report adds the modules, their events and their disk to a status. Faults are those of the node's readiness.
+func (r *ModuleReporter) Report(ctx context.Context, out *admin.NodeStatus, faults map[string]error) {
+	office := r.Host.Events()
+	lines, disks := office.RelayStates(), office.Disks()
+	out.Events, out.EventsFault = r.waiting(ctx, faults)
+	out.Brokers = r.Brokers()
+	disks = slices.DeleteFunc(disks, func(d events.DiskState) bool { return d.Elsewhere })
+	// One data dir, one disk. A module that has not started has not looked at it.
+	if at := slices.IndexFunc(disks, func(d events.DiskState) bool { return !d.Looked.IsZero() && d.Free+d.Need > 0 }); at >= 0 {
+		out.Disk = &admin.DiskStatus{Free: disks[at].Free, MinFree: disks[at].MinFree, Low: disks[at].Low, Since: disks[at].Since}
+	}
+	if jump := office.ClockJump(); jump.By != 0 {
+		out.ClockJump = jump.By.Round(time.Second).String()
+	}
+	schedules, later := r.comes(ctx, faults)
+	for _, s := range r.Board.All() {
+		m := admin.ModuleStatus{Name: s.Module, State: s.State, Since: s.Since, Problems: whyUnwell(s.Module, faults, lines, disks, out)}
+		m.Healthy = len(m.Problems) == 0
+		if !silent(faults[s.Module]) {
+			m.Store, m.Schedules, m.Timers = r.storeOf(s.Module), schedules[s.Module], later[s.Module]
+		}
+		out.Modules = append(out.Modules, m)
+	}
+}
+
+// whyUnwell says what is wrong with a module.
+func whyUnwell(module string, faults map[string]error, lines []events.RelayState, disks []events.DiskState, s *admin.NodeStatus) []string {
+	var why []string
+	if err := faults[module]; err != nil {
+		why = append(why, err.Error())
+	}
+	if f := s.BackupFault; f != nil && f.DamagedModule == module {
+		why = append(why, fmt.Sprintf("its data is damaged, as the backup of %s found: %s", f.At.Format(time.RFC3339), f.Reason))
+	}
+	for _, d := range disks {
+		if d.Module == module && !d.SilentSince.IsZero() {
+			why = append(why, fmt.Sprintf("the disk has not responded since %s", d.SilentSince.UTC().Format(time.RFC3339)))
+		}
+		if d.Module == module && d.Low {
+			why = append(why, fmt.Sprintf("business writes have been refused since %s: %s of the disk are free, and %s are needed (data.min_free)",
+				d.Since.UTC().Format(time.RFC3339), terminal.FormatBytes(d.Free), terminal.FormatBytes(d.Need)))
+		}
+	}
+	for _, l := range lines {
+		if l.Module == module && l.Resting {
+			why = append(why, fmt.Sprintf("its events have been waiting for %s since %s: %s", l.Subscriber, l.Since.UTC().Format(time.RFC3339), l.Reason))
+		}
+	}
+	for _, b := range s.Events {
+		if b.Module == module && b.Parked > 0 {
+			why = append(why, fmt.Sprintf("%s parked for %s: holon events ls --state parked", terminal.Plural(b.Parked, "of its events is", "of its events are"), b.Subscriber))
+		}
+	}
+	for _, o := range s.Outlets {
+		if o.Module == module && o.Dropped > 0 {
+			what, replay := o.DescribeDropped()
+			why = append(why, what+": holon "+replay)
+		}
+	}
+	for _, in := range s.Inlets {
+		if in.Module == module && in.Failing() {
+			why = append(why, fmt.Sprintf("inlet %s has been failing since %s: %s", in.Name, in.Since.UTC().Format(time.RFC3339), in.Reason))
+		}
+	}
+	return why
+}
+
+func silent(err error) bool { return errors.Is(err, modules.ErrStorageTimeout) }
+
+// waiting counts what waits for whom, and where a store does not answer says what was counted last.
+func (r *ModuleReporter) waiting(ctx context.Context, faults map[string]error) (backlog []admin.BacklogStatus, fault string) {
+	office := r.Host.Events()
+	for _, err := range faults {
+		if silent(err) {
+			return admin.BacklogStatuses(office.LastBacklog()), ""
+		}
+	}
+	backlog, err := admin.ReadBacklog(ctx, office)
+	if err != nil {
+		return nil, err.Error()
+	}
+	return backlog, ""
+}
+
+// comes returns what modules do at a time, by module. Nothing where a store does not answer, which is told elsewhere.
+func (r *ModuleReporter) comes(ctx context.Context, faults map[string]error) (schedules map[string][]schedule.State, later map[string]*admin.TimerStatus) {
+	schedules, later = make(map[string][]schedule.State), make(map[string]*admin.TimerStatus)
+	for _, err := range faults {
+		if silent(err) {
+			return schedules, later
+		}
+	}
+	all, err := r.Host.Schedules(ctx)
+	counts, uncounted := r.Host.Events().TimerCounts(ctx)
+	if err := errors.Join(err, uncounted); err != nil {
+		r.Log.DebugContext(ctx, "what is scheduled cannot be read", "err", err)
+	}
+	for _, s := range all {
+		module, _, _ := strings.Cut(s.Name, ".")
+		schedules[module] = append(schedules[module], s)
+	}
+	for _, c := range counts {
+		later[c.Module] = &admin.TimerStatus{Waiting: c.Waiting, Next: c.Next}
+	}
+	return schedules, later
+}
+
+// storeOf is how a module's database is, nil for a module without one.
+func (r *ModuleReporter) storeOf(module string) *admin.StoreStatus {
+	stores := r.Host.Stores()
+	at := slices.IndexFunc(stores, func(d *storage.DB) bool { return d.Module() == module })
+	if at < 0 {
+		return nil
+	}
+	stats := stores[at].Stats()
+	out := &admin.StoreStatus{ID: stores[at].StoreID(), FileBytes: stats.File, JournalBytes: stats.Journal, QueuedWrites: stats.Queued}
+	for _, p := range stores[at].Problems() {
+		out.Problems = append(out.Problems, p.String())
+	}
+	if s := stats.Server; s != nil {
+		out.Postgres = &admin.PostgresStatus{Address: s.At, Schema: s.Schema, Writers: s.Writers, Busy: s.Busy, Retries: s.Retries}
+	}
+	return out
+}
+
+// ProbeHandler answers liveness and readiness probes and serves the metrics.
+type ProbeHandler struct {
+	node     string
+	faults   func(context.Context) map[string]error
+	gatherer prometheus.Gatherer
+	// probes counts the answers of /readyz.
+	probes *prometheus.CounterVec
+}
+
+// NewProbeHandler registers the metric of /readyz. Faults returns what keeps the node from being ready.
+func NewProbeHandler(node string, faults func(context.Context) map[string]error, from prometheus.Gatherer, to prometheus.Registerer) (*ProbeHandler, error) {
+	// A gauge would have to check the stores at each scrape, and so take the connections whose use the same scrape reports.
+	probes := prometheus.NewCounterVec(prometheus.CounterOpts{
+		Name: "holon_readiness_checks_total", Help: "Answers of /readyz, by whether the node was ready (true, false).",
+	}, []string{"ready"})
+	probes.WithLabelValues("true")
+	probes.WithLabelValues("false")
+	return &ProbeHandler{node: node, faults: faults, gatherer: from, probes: probes}, to.Register(probes)
+}
+
+// Handler is what probes from other hosts may see.
+func (h *ProbeHandler) Handler() *http.ServeMux {
+	mux := http.NewServeMux()
+	mux.HandleFunc("GET /livez", func(w http.ResponseWriter, _ *http.Request) {
+		writeJSON(w, http.StatusOK, admin.LivenessReply{Status: "alive", Node: h.node})
+	})
+	mux.HandleFunc("GET /readyz", h.readyz)
+	mux.Handle("GET /metrics", promhttp.HandlerFor(h.gatherer, promhttp.HandlerOpts{}))
+	return mux
+}
+
+// CheckTimeout bounds how long readiness may take to find out.
+const CheckTimeout = 2 * time.Second
+
+func (h *ProbeHandler) readyz(w http.ResponseWriter, r *http.Request) {
+	ctx, cancel := context.WithTimeout(r.Context(), CheckTimeout)
+	defer cancel()
+	faults := h.faults(ctx)
+	h.probes.WithLabelValues(strconv.FormatBool(len(faults) == 0)).Inc()
+	if len(faults) == 0 {
+		writeJSON(w, http.StatusOK, admin.ReadinessReply{Status: "ready"})
+		return
+	}
+	out := admin.ReadinessReply{Status: "not ready", Faults: make(map[string]string, len(faults))}
+	for module, err := range faults {
+		out.Faults[module] = err.Error()
+	}
+	writeJSON(w, http.StatusServiceUnavailable, out)
+}
