@@ -2,21 +2,29 @@ package node
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"go.uber.org/fx"
 
+	"holon/cluster"
 	"holon/cmd/internal/admin"
+	"holon/cmd/internal/backup/continuous"
 	"holon/cmd/internal/backup/ondemand"
+	"holon/cmd/internal/backup/topology"
+	"holon/cmd/internal/datadir/moves"
 	"holon/cmd/internal/node/adminapi"
 	"holon/cmd/internal/node/credentials"
 	"holon/cmd/internal/node/homecheck"
 	"holon/cmd/internal/node/lifecycle"
 	"holon/cmd/internal/node/livemap"
+	"holon/cmd/internal/node/move"
 	"holon/cmd/internal/node/ports"
 	"holon/cmd/internal/node/telemetry"
+	"holon/cmd/internal/settings"
 	"holon/modules"
 	"holon/modules/storage"
 	"holon/transport/contract"
@@ -146,4 +154,92 @@ func (n *node) adminAPI(fellows admin.Peers, probes *adminapi.ProbeHandler) *adm
 		Schedules:    &adminapi.ScheduleHandler{Host: g.Host},
 		Users:        &adminapi.UserHandler{Users: g.Operator.users, Accounts: g.Operator.accounts, Mail: g.Operator.mail},
 	}
+}
+
+// newMoves makes the two sides of the moves to and from this node.
+func (n *node) newMoves() (*adminapi.MoveHandler, error) {
+	s, g, members := n.settings, n.graph, n.graph.Network.cluster
+	p := &move.Params{
+		Node: n.identity, MinFree: int64(s.Config.Data.MinFree), Book: n.book, Journal: move.NewJournal(n.log),
+		Peers: admin.NewMovePeers(g.Calls.For(contract.Node)), Reserve: n.runs.Reserve, HoldBackups: n.backups.Hold, Limits: move.DefaultLimits,
+		NewestBackup: n.continuous.NewestBackup, NodeSettings: map[string]string{},
+		BackedUp: func() bool { last, _ := n.backups.Last(); return last != nil },
+		Modules: &move.Local{
+			Config: s, Host: g.Host, Board: g.Board, Cluster: members, Readiness: n.state, Runs: n.runs,
+			Allows: n.credentials.Allows, Left: n.continuous.Left, Log: n.log,
+			Announcement: func(module string) cluster.Module {
+				all := s.Program.Modules
+				return placedModule(all[slices.IndexFunc(all, func(m modules.Module) bool { return m.Name == module })], n.identity)
+			},
+		},
+	}
+	for _, e := range s.Entries() {
+		if strings.HasPrefix(e.Key, "delivery.") || e.Key == "backup.every" || e.Key == "backup.keep" {
+			p.NodeSettings[e.Key] = e.Value
+		}
+	}
+	p.NodeSettings["backup.to"] = s.Config.Backup.To
+	if err := g.Metrics.Register(p.Journal); err != nil {
+		return nil, fmt.Errorf("register metrics of moves: %w", err)
+	}
+	return &adminapi.MoveHandler{Source: move.NewSource(p), Target: move.NewTarget(p), Journal: p.Journal, View: members.View}, nil
+}
+
+// newContinuous returns the writer of the continuous backup, nil if that is off.
+func (n *node) newContinuous() (*continuous.Writer, error) {
+	s, cluster, host := n.settings, n.graph.Network.cluster, n.graph.Host
+	to, err := settings.BackupTarget(s, "")
+	if to == nil {
+		return nil, err
+	}
+	w, err := continuous.New(continuous.Params{
+		Node: n.identity.Name, Release: n.identity.Version, DataDir: s.Config.Data.Dir, Target: to,
+		Every: s.Config.Backup.Every, Keep: s.Config.Backup.Keep, MinFree: int64(s.Config.Data.MinFree),
+		Cluster: func() string { return cluster.View().Cluster },
+		Replaced: func() bool {
+			_ = cluster.CheckHome("") // a node that has stood still asks its peers first
+			return len(cluster.LostHomes()) > 0
+		},
+		ClockJumped: func() bool { return host.Events().ClockJump().By != 0 },
+		Moves:       func() continuous.Moves { return movesOf(n.book) },
+		Topology:    n.topology,
+		Log:         n.log,
+	}, n.graph.Metrics)
+	if err != nil {
+		return nil, fmt.Errorf("register metrics of the continuous backup: %w", err)
+	}
+	return w, nil
+}
+
+// topology returns what a backup of this node records beside the databases.
+func (n *node) topology() json.RawMessage {
+	var peers []string
+	for _, peer := range n.graph.Network.cluster.View().Nodes {
+		if peer.Name != n.identity.Name {
+			peers = append(peers, peer.Gossip)
+		}
+	}
+	return topology.Capture(n.identity.DataDir, n.log, peers...)
+}
+
+// movesOf returns nothing while the records cannot be read. The writer asks again, and a move reports the error.
+func movesOf(book *moves.Journal) (out continuous.Moves) {
+	records, err := book.Records()
+	if err != nil || len(records) == 0 {
+		return out
+	}
+	out.Records, _ = json.Marshal(records) // they have only plain fields
+	out.Given = map[string]string{}
+	for _, r := range records {
+		if r.State == moves.Given && r.Kind != moves.NoFiles {
+			out.Given[r.Module] = r.To
+		}
+	}
+	return out
+}
+
+// stopContinuous never fails a stop: the data dir has all that the target lacks.
+func (n *node) stopContinuous(ctx context.Context) error {
+	_ = within(ctx, func() error { n.continuous.Stop(ctx); return nil })
+	return nil
 }

@@ -2,15 +2,13 @@ package lifecycle
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"log/slog"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"holon/cluster"
+	"holon/cmd/internal/admin"
 	"holon/cmd/internal/settings"
 	"holon/modules/gateway/gatewayfx"
 	"holon/transport/adapter"
@@ -88,81 +86,77 @@ func (s *State) Stage() string {
 // SendsAway reports whether clients are to go to other nodes, though this one may still serve them.
 func (s *State) SendsAway() bool { return !s.ready.Load() || !s.DrainingSince().IsZero() }
 
-// Faults is empty when the node can do its work, else what keeps it from it, by module.
-func (s *State) Faults(ctx context.Context) map[string]error {
-	faults := s.Host.Check(ctx)
-	if !s.ready.Load() {
-		faults["node"] = errors.New("the node is " + s.Stage())
-	} else if since := s.DrainingSince(); !since.IsZero() {
-		faults["node"] = fmt.Errorf("the node is draining since %s (holon undrain %s)", since.Format(time.RFC3339), s.Node)
-	} else if what := s.Awaited(); what != "" {
-		faults["node"] = fmt.Errorf("the node waits for %s: %s", what, s.joinState())
-	}
-	return faults
-}
-
-// joinState says what has come of --join.
-func (s *State) joinState() string {
-	w, seeds := s.Cluster, strings.Join(s.Settings.Config.Join, ", ")
-	switch err := w.JoinError(); {
-	case w.Joined():
-		return fmt.Sprintf("it has joined %d of the nodes at %s (holon members; check --join, and the secret or certificate)", w.View().Peers(), seeds)
-	case err != nil:
-		return fmt.Sprintf("it has not joined %s: %v", seeds, err)
-	default:
-		return "it has not joined " + seeds + " yet"
-	}
-}
-
-// Awaited says what a node with seeds needs of other nodes before it can serve, empty for nothing. Once it has had that, it needs nothing
-// for good: if the loss of a module made its callers unready, a load balancer would have no node left for the other routes.
-func (s *State) Awaited() string {
-	if s.able.Load() {
-		return ""
-	}
-	if !s.ready.Load() {
-		return "its own start"
-	}
-	w := s.Cluster
-	at := prospects{all: s.Settings.Program.Modules, placed: s.Host.Placed(), looking: !w.Joined() && !w.JoinAttempted(), joined: w.Joined(), view: w.View()}
-	at.patient = time.Since(s.started)-s.took < patienceForPeers
-	if r := s.Routes; r != nil {
-		at.routes, at.keys = r.List(), r.HasKeys()
-	}
-	what := ""
-	if w.HasSeeds() {
-		what = at.awaited()
-	}
-	if what == "" {
-		s.able.Store(true)
-	}
-	return what
-}
-
-const (
-	// patienceForPeers is how long a node that could serve something waits for the rest that is on its way.
-	patienceForPeers = 10 * time.Second
-	// lookEvery is how often a node that waits looks again, and tellWaitAfter when it first logs that.
-	lookEvery, tellWaitAfter = 100 * time.Millisecond, 3 * time.Second
-)
-
-// watchReadiness notes when the node becomes able to serve, whether or not a probe asks then, and logs a wait that lasts.
-func (s *State) watchReadiness(ctx context.Context) {
-	tick := time.NewTicker(lookEvery)
-	defer tick.Stop()
-	began, next := time.Now(), tellWaitAfter
-	for what := s.Awaited(); what != ""; what = s.Awaited() {
-		if time.Since(began) > next && s.ready.Load() {
-			s.Log.Warn("not ready: this node cannot serve yet", "waits_for", what, "cluster", s.joinState())
-			next += min(2*next, 10*time.Minute)
-		}
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			return
+// AnnounceReady tells everybody, at last.
+func (s *State) AnnounceReady(context.Context) error {
+	s.Handlers.StartChecks(s.tellHealth)
+	s.healthMu.Lock()
+	defer s.healthMu.Unlock()
+	faults := s.Handlers.Faults()
+	for _, name := range append(s.Host.Placed(), admin.NodeContract.Module) {
+		if err := s.Cluster.SetModule(name, stateFor(faults[name])); err != nil {
+			return err
 		}
 	}
-	if next > tellWaitAfter {
-		s.Log.Info("this node can serve now", "waited", time.Since(began).Round(time.Second).String())
+	s.Cluster.SetState(cluster.Ready)
+	s.took = time.Since(s.started)
+	s.ready.Store(true)
+	ctx, cancel := context.WithCancel(context.Background())
+	s.stopWatching = cancel
+	s.watching.Go(func() { s.watchReadiness(ctx) })
+	return nil
+}
+
+// tellHealth tells everybody of a module whose health has turned. Before the node is ready it tells of all at once.
+func (s *State) tellHealth(module string, fault error) {
+	s.tell(module, func() cluster.State { return stateFor(fault) })
+}
+
+// AnnounceModule tells everybody that a module is away between two runs, or serves again.
+func (s *State) AnnounceModule(module string, serves bool) {
+	s.tell(module, func() cluster.State {
+		if !serves {
+			return cluster.Starting
+		}
+		return stateFor(s.Handlers.Faults()[module])
+	})
+}
+
+func (s *State) tell(module string, state func() cluster.State) {
+	s.healthMu.Lock()
+	defer s.healthMu.Unlock()
+	if s.ready.Load() {
+		if err := s.Cluster.SetModule(module, state()); err != nil {
+			s.Log.Error("could not publish a module's health", "module", module, "err", err)
+		}
 	}
+}
+
+// stateFor is the state of a module that serves.
+func stateFor(fault error) cluster.State {
+	if fault != nil {
+		return cluster.Failing
+	}
+	return cluster.Ready
+}
+
+// AnnounceStopping has /readyz and /health?ready=true say so, and every answer tell its client to come back on another
+// connection; it gives a load balancer the time to notice, while everything still works.
+func (s *State) AnnounceStopping(ctx context.Context) error {
+	s.ready.Store(false)
+	s.OnStopping()
+	s.stopWatching()
+	s.watching.Wait()
+	grace, w := s.Settings.Config.LBGrace, s.Cluster
+	if w.SetState(cluster.Draining); w.View().Peers() > 0 {
+		started := time.Now()
+		if err := w.Announce(ctx); err != nil {
+			s.Log.Warn("some nodes may not know that this one stops", "err", err) // they are told when they call
+		}
+		grace -= time.Since(started)
+	}
+	select {
+	case <-time.After(grace):
+	case <-ctx.Done():
+	}
+	return nil
 }

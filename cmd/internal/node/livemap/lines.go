@@ -106,15 +106,6 @@ func (d *drawing) requests(n *beat) {
 	l.failed += n.perSecond(n.now.Errors, n.before.Errors)
 }
 
-// perSecond is the rate of a counter that was read twice.
-func (b *beat) perSecond(now, before uint64) float64 {
-	span := b.now.Uptime - b.before.Uptime
-	if span <= 0 || now < before {
-		return 0
-	}
-	return float64(now-before) / span.Seconds()
-}
-
 // calls are the lines from the node's modules to those that they call. It is known how many calls a module made, and how many went to
 // which node from all of them: each has its part of both.
 func (d *drawing) calls(n *beat) {
@@ -257,4 +248,20 @@ func parts(of map[string]float64) []share {
 	}
 	slices.SortFunc(out, func(a, b share) int { return strings.Compare(a.node, b.node) })
 	return out
+}
+
+// brokers draws the lines of the node's outlets, also of idle ones, and those from its inlets. An outlet's counts come with the events.
+func (d *drawing) brokers(n *beat) {
+	for _, o := range n.now.Outlets {
+		d.line(admin.EdgeEvent, d.chip(n.name, o.Module), d.chip("", o.Subscriber()), o.Subscriber()).remote = true
+	}
+	for _, in := range n.now.Inlets {
+		var before admin.InletStatus
+		if at := slices.IndexFunc(n.before.Inlets, func(o admin.InletStatus) bool { return o.Name == in.Name }); at >= 0 {
+			before = n.before.Inlets[at]
+		}
+		l := d.line(admin.EdgeEvent, d.chip("", admin.InletPrefix+in.Name), d.chip(n.name, in.Module), "")
+		l.remote = true
+		l.calls += n.perSecond(uint64(in.AckedCount()), uint64(before.AckedCount()))
+	}
 }

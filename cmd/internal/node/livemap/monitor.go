@@ -292,3 +292,15 @@ func (d *Monitor) leave() {
 	defer d.mu.Unlock()
 	d.feeds--
 }
+
+// The map shows the modules of a program as columns, the nodes as rows, and what goes between modules as lines. Everything here is
+// computed from what is given, so that whoever looks sees the same picture.
+
+// picture is a map, with its event for those who follow.
+type picture struct {
+	admin.LiveMap
+
+	event []byte
+	// rates says that there was an interval to take rates from.
+	rates bool
+}

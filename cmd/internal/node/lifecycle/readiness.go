@@ -1,8 +1,12 @@
 package lifecycle
 
 import (
+	"context"
+	"errors"
+	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"holon/cluster"
 	"holon/cmd/internal/admin"
@@ -10,6 +14,85 @@ import (
 	"holon/modules/gateway/gatewayfx"
 	"holon/transport/contract"
 )
+
+// Faults is empty when the node can do its work, else what keeps it from it, by module.
+func (s *State) Faults(ctx context.Context) map[string]error {
+	faults := s.Host.Check(ctx)
+	if !s.ready.Load() {
+		faults["node"] = errors.New("the node is " + s.Stage())
+	} else if since := s.DrainingSince(); !since.IsZero() {
+		faults["node"] = fmt.Errorf("the node is draining since %s (holon undrain %s)", since.Format(time.RFC3339), s.Node)
+	} else if what := s.Awaited(); what != "" {
+		faults["node"] = fmt.Errorf("the node waits for %s: %s", what, s.joinState())
+	}
+	return faults
+}
+
+// joinState says what has come of --join.
+func (s *State) joinState() string {
+	w, seeds := s.Cluster, strings.Join(s.Settings.Config.Join, ", ")
+	switch err := w.JoinError(); {
+	case w.Joined():
+		return fmt.Sprintf("it has joined %d of the nodes at %s (holon members; check --join, and the secret or certificate)", w.View().Peers(), seeds)
+	case err != nil:
+		return fmt.Sprintf("it has not joined %s: %v", seeds, err)
+	default:
+		return "it has not joined " + seeds + " yet"
+	}
+}
+
+// Awaited says what a node with seeds needs of other nodes before it can serve, empty for nothing. Once it has had that, it needs nothing
+// for good: if the loss of a module made its callers unready, a load balancer would have no node left for the other routes.
+func (s *State) Awaited() string {
+	if s.able.Load() {
+		return ""
+	}
+	if !s.ready.Load() {
+		return "its own start"
+	}
+	w := s.Cluster
+	at := prospects{all: s.Settings.Program.Modules, placed: s.Host.Placed(), looking: !w.Joined() && !w.JoinAttempted(), joined: w.Joined(), view: w.View()}
+	at.patient = time.Since(s.started)-s.took < patienceForPeers
+	if r := s.Routes; r != nil {
+		at.routes, at.keys = r.List(), r.HasKeys()
+	}
+	what := ""
+	if w.HasSeeds() {
+		what = at.awaited()
+	}
+	if what == "" {
+		s.able.Store(true)
+	}
+	return what
+}
+
+const (
+	// patienceForPeers is how long a node that could serve something waits for the rest that is on its way.
+	patienceForPeers = 10 * time.Second
+	// lookEvery is how often a node that waits looks again, and tellWaitAfter when it first logs that.
+	lookEvery, tellWaitAfter = 100 * time.Millisecond, 3 * time.Second
+)
+
+// watchReadiness notes when the node becomes able to serve, whether or not a probe asks then, and logs a wait that lasts.
+func (s *State) watchReadiness(ctx context.Context) {
+	tick := time.NewTicker(lookEvery)
+	defer tick.Stop()
+	began, next := time.Now(), tellWaitAfter
+	for what := s.Awaited(); what != ""; what = s.Awaited() {
+		if time.Since(began) > next && s.ready.Load() {
+			s.Log.Warn("not ready: this node cannot serve yet", "waits_for", what, "cluster", s.joinState())
+			next += min(2*next, 10*time.Minute)
+		}
+		select {
+		case <-tick.C:
+		case <-ctx.Done():
+			return
+		}
+	}
+	if next > tellWaitAfter {
+		s.Log.Info("this node can serve now", "waited", time.Since(began).Round(time.Second).String())
+	}
+}
 
 // prospects are what decides whether a node with seeds can serve.
 type prospects struct {

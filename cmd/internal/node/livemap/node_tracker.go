@@ -1,14 +1,55 @@
 package livemap
 
 import (
+	"maps"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"holon/cluster"
 	"holon/cmd/internal/admin"
 	"holon/transport/status"
 )
+
+// beat is what is known of a node at one moment.
+type beat struct {
+	name string
+	// state, since, why and modules are those of its row.
+	state   string
+	since   time.Time
+	why     string
+	modules []admin.MapModule
+	// now is what the node has counted, before what it had a while ago. Both are nil for a node that tells nothing; both are the same
+	// for one that has not told anything new.
+	now, before *admin.NodeCounters
+}
+
+func (b *beat) runs(module string) bool {
+	return slices.ContainsFunc(b.modules, func(m admin.MapModule) bool { return m.Name == module })
+}
+
+// well reports whether there is nothing to see at the node.
+func (b *beat) well() bool {
+	return b.state == stateReady && b.why == "" &&
+		!slices.ContainsFunc(b.modules, func(m admin.MapModule) bool { return m.State != stateReady })
+}
+
+// perSecond is the rate of a counter that was read twice.
+func (b *beat) perSecond(now, before uint64) float64 {
+	span := b.now.Uptime - b.before.Uptime
+	if span <= 0 || now < before {
+		return 0
+	}
+	return float64(now-before) / span.Seconds()
+}
+
+const stateReady = "ready"
+
+// badness orders states, the worst last.
+func badness(state string) int {
+	return slices.Index([]string{stateReady, "starting", "draining", "failing", admin.StateUnresponsive, admin.StateLost}, state)
+}
 
 // seen is what somebody who watches the cluster remembers of its nodes: what they have counted a moment ago, and those that went.
 type seen struct{ nodes map[string]*watchedNode }
@@ -170,4 +211,36 @@ func (w *watchedNode) beat(homes []cluster.Home) beat {
 		b.before, b.now = w.counts[0], w.counts[len(w.counts)-1]
 	}
 	return b
+}
+
+// roster remembers the modules that the cluster has had since this node started, also while nobody looks at the map.
+type roster struct {
+	mu sync.Mutex
+	// ended is when each module lost its last instance, zero while it has one.
+	ended map[string]time.Time
+}
+
+// note takes a new view of the cluster.
+func (r *roster) note(v *cluster.View, now time.Time) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	next := make(map[string]time.Time, len(r.ended))
+	for module, since := range r.ended {
+		if next[module] = since; since.IsZero() {
+			next[module] = now
+		}
+	}
+	for _, n := range v.Nodes {
+		for _, m := range n.Modules {
+			next[m.Name] = time.Time{}
+		}
+	}
+	r.ended = next
+}
+
+// had returns those modules, each with the time since which it runs nowhere.
+func (r *roster) had() map[string]time.Time {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return maps.Clone(r.ended)
 }

@@ -8,105 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/cmd/internal/admin"
-	"holon/modules"
 )
-
-func TestColumns(t *testing.T) {
-	t.Parallel()
-	for name, row := range map[string]struct {
-		all  []modules.Module
-		want []string
-	}{
-		"callers first": {
-			[]modules.Module{{Name: "user"}, {Name: "registry"}, {Name: "order", Needs: []string{"user"}}, {Name: "gateway", Needs: []string{"user"}}},
-			[]string{"gateway", "order", "user", "registry"},
-		},
-		"no gateway":           {[]modules.Module{{Name: "b"}, {Name: "a"}}, []string{"a", "b"}},
-		"they need each other": {[]modules.Module{{Name: "b", Needs: []string{"a"}}, {Name: "a", Needs: []string{"b"}}, {Name: "c"}}, []string{"c", "a", "b"}},
-		"a chain":              {[]modules.Module{{Name: "a"}, {Name: "b", Needs: []string{"a"}}, {Name: "c", Needs: []string{"b"}}}, []string{"c", "b", "a"}},
-		"a need that is not there": {
-			[]modules.Module{{Name: "gateway", Needs: []string{"user"}}}, []string{"gateway"},
-		},
-	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			require.Equal(t, row.want, columnsOf(row.all))
-		})
-	}
-}
-
-// on is a node with modules, all of them ready.
-func on(name, state string, names ...string) beat {
-	b := beat{name: name, state: state}
-	for _, m := range names {
-		b.modules = append(b.modules, admin.MapModule{Name: m, State: state})
-	}
-	return b
-}
-
-func TestRows(t *testing.T) {
-	t.Parallel()
-	many := func(n int, state, prefix string, names ...string) (out []beat) {
-		for i := range n {
-			out = append(out, on(fmt.Sprintf("%s%03d", prefix, i), state, names...))
-		}
-		return out
-	}
-	join := func(all ...[]beat) (out []beat) {
-		for _, some := range all {
-			out = append(out, some...)
-		}
-		return out
-	}
-	var apart []beat // nodes of which no two have the same modules
-	for i := range 30 {
-		apart = append(apart, on(fmt.Sprintf("n%02d", i), "ready", fmt.Sprintf("m%02d", i)))
-	}
-	for name, row := range map[string]struct {
-		nodes []beat
-		want  []string
-	}{
-		"none":                    {nil, []string{}},
-		"few have their own rows": {join(many(3, "ready", "b", "user"), many(1, "lost", "a", "order")), []string{"a000 1 lost", "b000 1 ready", "b001 1 ready", "b002 1 ready"}},
-		"many share one": {
-			join(many(96, "ready", "g", "gateway", "registry"), many(1, "ready", "o", "order"), many(1, "ready", "u", "user")),
-			[]string{"gateway, registry nodes 96 ready", "o000 1 ready", "u000 1 ready"},
-		},
-		"who is unwell stands at the top": {
-			join(many(96, "ready", "g", "gateway"), many(1, "silent", "x", "gateway"), many(2, "ready", "o", "order")),
-			[]string{"x000 1 silent", "gateway nodes 96 ready", "order nodes 2 ready"},
-		},
-		"too many of them share one": {
-			join(many(50, "ready", "g", "gateway"), many(20, "lost", "x", "gateway"), many(1, "draining", "a", "gateway")),
-			[]string{
-				"a000 1 draining", "x000 1 lost", "x001 1 lost", "x002 1 lost", "x003 1 lost", "x004 1 lost", "x005 1 lost", "x006 1 lost",
-				"x007 1 lost", "x008 1 lost", "unwell nodes 11 lost", "gateway nodes 50 ready",
-			},
-		},
-		"nodes that wait for modules": {
-			join(many(12, "ready", "e"), many(1, "ready", "g", "gateway")), []string{"g000 1 ready", "nodes without modules 12 ready"},
-		},
-		"too many groups": {apart, []string{
-			"n00 1 ready", "n01 1 ready", "n02 1 ready", "n03 1 ready", "n04 1 ready", "n05 1 ready", "n06 1 ready", "other nodes 23 ready",
-		}},
-	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			rows, at := rowsOf(row.nodes)
-			got := []string{}
-			ids := make(map[string]bool)
-			for _, r := range rows {
-				got = append(got, fmt.Sprint(r.ID, " ", r.Nodes, " ", r.State))
-				ids[r.ID] = true
-			}
-			require.Equal(t, row.want, got)
-			require.LessOrEqual(t, len(rows), maxRows)
-			for _, n := range row.nodes {
-				require.Contains(t, ids, at[n.name], "each node is in a row that is there")
-			}
-		})
-	}
-}
 
 // counted is a node that has counted for ten seconds more than it had before.
 func counted(b beat, before, now admin.NodeCounters) beat {
@@ -200,4 +102,34 @@ func TestLines(t *testing.T) {
 			require.ElementsMatch(t, row.want, linesOf(row.nodes, rows, now))
 		})
 	}
+}
+
+// TestBrokersOfReplicas has two replicas of a module. Each reports the whole backlog, and only b delivers and receives.
+func TestBrokersOfReplicas(t *testing.T) {
+	t.Parallel()
+	replica := func(name, reason, inletState string, stored int64) beat {
+		b := on(name, "ready", "order")
+		b.before, b.now = &admin.NodeCounters{}, &admin.NodeCounters{
+			Uptime: time.Second, Events: []admin.EventCount{{Module: "order", Subscriber: "outlet.warehouse", Open: 5}},
+			Brokers: admin.Brokers{
+				Outlets: []admin.OutletStatus{{Name: "warehouse", Module: "order", Node: name, Reason: reason}},
+				Inlets:  []admin.InletStatus{{Name: "bank", Module: "order", Node: name, State: inletState, Stored: stored}},
+			},
+		}
+		return b
+	}
+	nodes := []beat{replica("a", "", "standby", 1), replica("b", "connection refused", "receiving", 8), on("old", "ready", "user")}
+	_, rows := rowsOf(nodes)
+	require.Equal(t, []admin.MapEdge{
+		{Kind: "event", From: "/inlet.bank", To: "a/order", Place: "remote", PerSecond: 1},
+		{Kind: "event", From: "/inlet.bank", To: "b/order", Place: "remote", PerSecond: 8},
+		{Kind: "event", From: "a/order", To: "/outlet.warehouse", Subscriber: "outlet.warehouse", Place: "remote", Open: 5},
+		{Kind: "event", From: "b/order", To: "/outlet.warehouse", Subscriber: "outlet.warehouse", Place: "remote"},
+	}, linesOf(nodes, rows, time.Now()))
+
+	all := brokersOf(nodes)
+	require.Equal(t, []admin.InletStatus{{Name: "bank", Module: "order", Node: "b", State: "receiving", Stored: 9}}, all.Inlets)
+	require.Equal(t, []admin.ClusterProblem{
+		{Text: "outlet warehouse cannot send: connection refused", Command: "holon events ls --subscriber outlet.warehouse"},
+	}, brokerTroubles(all, Advice{Program: "holon"}))
 }

@@ -4,49 +4,11 @@ import (
 	"cmp"
 	"slices"
 	"strings"
-	"time"
 
 	"holon/cmd/internal/admin"
 	"holon/modules"
 	"holon/transport/contract"
 )
-
-// The map shows the modules of a program as columns, the nodes as rows, and what goes between modules as lines. Everything here is
-// computed from what is given, so that whoever looks sees the same picture.
-
-// picture is a map, with its event for those who follow.
-type picture struct {
-	admin.LiveMap
-
-	event []byte
-	// rates says that there was an interval to take rates from.
-	rates bool
-}
-
-// beat is what is known of a node at one moment.
-type beat struct {
-	name string
-	// state, since, why and modules are those of its row.
-	state   string
-	since   time.Time
-	why     string
-	modules []admin.MapModule
-	// now is what the node has counted, before what it had a while ago. Both are nil for a node that tells nothing; both are the same
-	// for one that has not told anything new.
-	now, before *admin.NodeCounters
-}
-
-func (b *beat) runs(module string) bool {
-	return slices.ContainsFunc(b.modules, func(m admin.MapModule) bool { return m.Name == module })
-}
-
-// well reports whether there is nothing to see at the node.
-func (b *beat) well() bool {
-	return b.state == stateReady && b.why == "" &&
-		!slices.ContainsFunc(b.modules, func(m admin.MapModule) bool { return m.State != stateReady })
-}
-
-const stateReady = "ready"
 
 // columnsOf puts the gateway first, and then each module before those that it needs. What needs nothing of each other goes by name.
 func columnsOf(all []modules.Module) []string {
@@ -214,9 +176,4 @@ func rowOf(id string, nodes ...beat) admin.MapRow {
 		row.Modules = []admin.MapModule{}
 	}
 	return row
-}
-
-// badness orders states, the worst last.
-func badness(state string) int {
-	return slices.Index([]string{stateReady, "starting", "draining", "failing", admin.StateUnresponsive, admin.StateLost}, state)
 }

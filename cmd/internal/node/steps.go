@@ -205,7 +205,8 @@ func while(do func() error, say func(), pause func(said int) time.Duration) erro
 }
 
 // steadily is for a stop, which ends within a minute, and slower for a start, which may take hours.
-func steadily(int) time.Duration    { return time.Second }
+func steadily(int) time.Duration { return time.Second }
+
 func slower(said int) time.Duration { return min(time.Second<<min(said, 6), time.Minute) }
 
 // OnceWithin is the time in which signals are taken for one: a Ctrl-C reaches a process from the terminal and again
