@@ -35,7 +35,7 @@ type Invocation struct {
 }
 
 // UsageError returns an error for a wrong argument or flag. The program prints it, points to the command's help and exits with 64.
-func (in *Invocation) UsageError(message string) error { return in.session.Misuse(message) }
+func (in *Invocation) UsageError(message string) error { return in.session.UsageError(message) }
 
 // Client finds a running node and returns the client of one of the program's modules. S is any interface of the module's contract:
 //

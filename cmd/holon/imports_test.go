@@ -344,7 +344,7 @@ func TestEveryContractIsWrittenDown(t *testing.T) {
 func TestEveryModuleFits(t *testing.T) {
 	t.Parallel()
 	shipped := program.Program{Name: "holon", Version: "0.1.0-dev", Modules: all()}
-	for _, placed := range append(shipped.Names(), configs.All) {
+	for _, placed := range append(shipped.ModuleNames(), configs.All) {
 		s, err := settings.LoadFrom(shipped, configs.Sources{File: "none", Env: []string{"HOLON_MODULES=" + placed}})
 		require.NoError(t, err, placed)
 		_, err = node.InspectAll(s)

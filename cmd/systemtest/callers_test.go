@@ -153,7 +153,7 @@ func askers(t *testing.T, dataDir string) []asker {
 		require.NoError(t, err)
 		out = append(out, asker{from: from + " with " + b.Modules[0], Subject: b.Subject, dial: door.Dial(d.DialContext)})
 	}
-	for _, name := range tested.Names() {
+	for _, name := range tested.ModuleNames() {
 		add("a process of the data dir", trust.Issued(authority, trust.Subject{Node: name, Modules: []string{name}, Operator: true}), &here)
 		for from, flag := range map[string]string{"another machine": "--operator=false", "another machine that commands": "--operator"} {
 			bundles := t.TempDir()

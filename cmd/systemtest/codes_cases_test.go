@@ -298,7 +298,7 @@ func (c *census) badRequests(p people) {
 // away asks for modules that no node serves.
 func (c *census) away(node *modulestest.Node, p people) {
 	c.t.Helper()
-	for _, module := range tested.Names() {
+	for _, module := range tested.ModuleNames() {
 		if module != "gateway" {
 			node.Withdraw(module)
 		}

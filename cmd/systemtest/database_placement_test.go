@@ -50,7 +50,7 @@ func TestPlacementsOnADatabase(t *testing.T) {
 	if testenv.Proving() {
 		all = append(all, placement{groups: [][]string{whole, whole, whole}})
 		all = append(all, placement{groups: [][]string{{"gateway", "registry"}, {"user"}, {"user"}, {"order"}}, some: "user"})
-		for _, groups := range groupings(tested.Names()) {
+		for _, groups := range groupings(tested.ModuleNames()) {
 			all = append(all, placement{groups: groups})
 		}
 	}

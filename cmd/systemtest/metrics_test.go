@@ -146,7 +146,7 @@ func TestMetricsOfTheNode(t *testing.T) {
 	require.NoError(t, err)
 	bundle := filepath.Join(dir, "n1.pem")
 	issue := func(lasts time.Duration) *trust.Bundle {
-		b, err := authority.Issue(trust.Subject{Node: "n1", Modules: tested.Names()}, time.Now(), lasts)
+		b, err := authority.Issue(trust.Subject{Node: "n1", Modules: tested.ModuleNames()}, time.Now(), lasts)
 		require.NoError(t, err)
 		text, err := b.Encode()
 		require.NoError(t, err)

@@ -33,7 +33,7 @@ func TestApart(t *testing.T) {
 		"gateway":             "not the gateway",
 		"order,":              `unknown module ""`,
 	} {
-		require.Contains(t, fmt.Sprint(tested.Apart(strings.Fields(flags))), want, flags)
+		require.Contains(t, fmt.Sprint(tested.GroupModules(strings.Fields(flags))), want, flags)
 	}
 }
 
@@ -90,7 +90,7 @@ user:
 		require.Contains(t, got, c.want)
 	}
 
-	user := &p.Modules[slices.Index(p.Names(), "user")]
+	user := &p.Modules[slices.Index(p.ModuleNames(), "user")]
 	defaults := user.Settings
 	user.Settings = func() any {
 		s := defaults().(*userfx.Settings)

@@ -25,7 +25,7 @@ func startNodeFleet(t *testing.T, o nodefleet.Options, from nodefleet.Sources, a
 	testenv.SkipIfRace(t)
 	var err error
 	o.Program, o.Env = tested, append(nodetest.CleanEnv(), o.Env...)
-	o.Placement, err = tested.Apart(apart)
+	o.Placement, err = tested.GroupModules(apart)
 	require.NoError(t, err)
 	o.Settings, err = nodefleet.LoadSettings(tested, from)
 	require.NoError(t, err)

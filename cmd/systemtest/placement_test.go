@@ -54,7 +54,7 @@ func nameOf(groups [][]string) string {
 // TestPlacements goes one journey in each of the 15 ways to group the four modules on nodes, and in each it is the same.
 func TestPlacements(t *testing.T) {
 	testenv.SkipIfShort(t)
-	all := groupings(tested.Names())
+	all := groupings(tested.ModuleNames())
 	require.Len(t, all, 15)
 	if testenv.Race { // the others are no other code
 		all = [][][]string{all[0], all[len(all)-1]}

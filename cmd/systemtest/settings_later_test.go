@@ -20,7 +20,7 @@ func TestGoingBackWithLaterSettings(t *testing.T) {
 	testenv.SkipIfRace(t)
 	t.Parallel()
 	dir, file := t.TempDir(), filepath.Join(t.TempDir(), "holon.yaml")
-	later := filepath.Join(dir, admin.NodesDir, "n1", settings.SettingsFile)
+	later := filepath.Join(dir, admin.NodesDir, "n1", settings.KnownSettingsFile)
 	require.NoError(t, os.MkdirAll(filepath.Dir(later), 0o700))
 	require.NoError(t, os.WriteFile(later, []byte(`{"format":1,"release":"0.9.0","settings":{"http.zone":"0.9.0","http.addr":"0.9.0"}}`), 0o600))
 	require.NoError(t, os.WriteFile(file, []byte("http:\n  zone: eu\n"), 0o600))

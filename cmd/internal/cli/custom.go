@@ -85,8 +85,8 @@ func newOwn(e program.Environment, own program.Command, name string) *cobra.Comm
 			defer stop()
 			return withHint(own.Run(ctx, program.Session{
 				Args: args, In: e.In, Out: safeOnTerminal(e.Out), Err: safeOnTerminal(e.Err),
-				Connect: func(client any) error { return nodes.connect(ctx, client) },
-				Misuse:  func(message string) error { return exit.UsageError(c, message) },
+				Connect:    func(client any) error { return nodes.connect(ctx, client) },
+				UsageError: func(message string) error { return exit.UsageError(c, message) },
 			}))
 		},
 	}

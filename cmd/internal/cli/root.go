@@ -51,7 +51,7 @@ func newRoot(e program.Environment) *cobra.Command {
 	root := &cobra.Command{
 		Use:   e.Program.Name,
 		Short: "run modules in one process, or split them over several nodes",
-		Long: e.Program.Name + " runs the modules " + strings.Join(e.Program.Names(), ", ") + " in one process on embedded storage.\n" +
+		Long: e.Program.Name + " runs the modules " + strings.Join(e.Program.ModuleNames(), ", ") + " in one process on embedded storage.\n" +
 			"Start everything here with: holon run",
 		SilenceErrors: true, SilenceUsage: true,
 		Version: e.Program.Version,
@@ -80,14 +80,14 @@ func newRoot(e program.Environment) *cobra.Command {
 
 // of hides a command, and has it say why it cannot work, where the program lacks the module that it asks.
 func of(e program.Environment, module string, c *cobra.Command) *cobra.Command {
-	if e.Program.Has(module) {
+	if e.Program.HasModule(module) {
 		return c
 	}
 	c.Hidden = true
 	for _, one := range append(c.Commands(), c) {
 		one.Args = nil
 		one.RunE = func(c *cobra.Command, _ []string) error {
-			return exit.Errorf("", "%s asks the module %s, which this program does not have (it has %s)", c.CommandPath(), module, strings.Join(e.Program.Names(), ", "))
+			return exit.Errorf("", "%s asks the module %s, which this program does not have (it has %s)", c.CommandPath(), module, strings.Join(e.Program.ModuleNames(), ", "))
 		}
 	}
 	return c

@@ -116,8 +116,8 @@ func (b banner) writeBanner(w io.Writer, colour bool) {
 		row([]string{"Security", ""}[min(i, 1)], "%s", text)
 	}
 	row("Node", "%s   (calls on %s, gossip on %s)", b.node.Name, addrs["node"], addrs["gossip"])
-	if found := b.settings.Found; found.Addr.IsValid() {
-		row("Address", "%s   (%s)", found.Addr, found.Why)
+	if found := b.settings.ChosenAddress; found.Addr.IsValid() {
+		row("Address", "%s   (%s)", found.Addr, found.Reason)
 	}
 	row("Modules", "%s", cmp.Or(strings.Join(b.settings.Placed, " "), "none   (holon move MODULE --to "+b.node.Name+" brings one here)"))
 	for i, text := range b.moved {

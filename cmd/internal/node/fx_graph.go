@@ -76,7 +76,7 @@ type operator struct {
 
 // operatorPart gives the operator's verbs the clients they need, under the name of the node. A program may lack their modules.
 func operatorPart(p program.Program) (fx.Option, error) {
-	needs := slices.DeleteFunc([]string{"registry", "user"}, func(name string) bool { return !p.Has(name) })
+	needs := slices.DeleteFunc([]string{"registry", "user"}, func(name string) bool { return !p.HasModule(name) })
 	type clients struct {
 		fx.In
 

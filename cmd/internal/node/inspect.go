@@ -47,13 +47,13 @@ func Validate(ctx context.Context, s *settings.Settings) error {
 	if err := credentials.CheckTrust(s); err != nil {
 		return err
 	}
-	if _, err := settings.RootsOf(s); err != nil {
+	if _, err := settings.LoadRootCAs(s); err != nil {
 		return err
 	}
 	if err := settings.CheckBackup(ctx, s); err != nil {
 		return err
 	}
-	if _, err := settings.DatabaseOf(s); err != nil {
+	if _, err := settings.DatabaseLookup(s); err != nil {
 		return err
 	}
 	found, err := InspectAll(s)

@@ -94,7 +94,7 @@ func (m *membership) join(ctx context.Context) error {
 	w.remote.Start()
 	m.watching.Go(m.watchFaults)
 	m.watching.Go(m.watchView)
-	for _, module := range s.Program.Names() {
+	for _, module := range s.Program.ModuleNames() {
 		m.watching.Go(func() { m.wakeEvents(module) })
 	}
 	if m.settings.Config.InsecureNetwork {

@@ -81,7 +81,7 @@ func newNetwork(
 	p := cluster.Params{
 		Trust: w.door,
 		Node:  n.Name, Boot: n.Boot, Version: n.Version, Advertise: s.AdvertisedGossip(), StartAlone: s.Config.StartAlone, Nearby: ports.Nearby(s),
-		Seeds: s.Config.Join, Known: append(s.Program.Names(), admin.NodeContract.Module), Folder: n.Dir, Others: datadir.OtherFolders(n), ID: own.ClusterID(s), Probe: w.mesh.Probe, Log: log, Metrics: metrics,
+		Seeds: s.Config.Join, Known: append(s.Program.ModuleNames(), admin.NodeContract.Module), Folder: n.Dir, Others: datadir.OtherFolders(n), ID: own.ClusterID(s), Probe: w.mesh.Probe, Log: log, Metrics: metrics,
 		// First, for the first ones are those that releases see which know of no pages.
 		Modules: []cluster.Module{{Name: admin.NodeContract.Module, Major: admin.NodeContract.Major}},
 	}

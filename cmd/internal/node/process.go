@@ -81,9 +81,9 @@ type life struct {
 // awaitAddress gives the settings the node's address. It waits for a name that DNS does not have yet, until a signal.
 func (l *life) awaitAddress(ctx context.Context) (stopped bool, err error) {
 	s, say := l.settings, rate.Sometimes{First: 1, Interval: 30 * time.Second}
-	for err = s.FindAddress(ctx); errors.Is(err, advertise.ErrNotYet); err = s.FindAddress(ctx) {
+	for err = s.FindAddress(ctx); errors.Is(err, advertise.ErrNameNotResolved); err = s.FindAddress(ctx) {
 		say.Do(func() {
-			l.log.Warn("waiting for DNS to have the name that this node listens on", "err", err, "hint", settings.ListenAdvice)
+			l.log.Warn("waiting for DNS to have the name that this node listens on", "err", err, "hint", settings.ListenHint)
 		})
 		select {
 		case <-time.After(time.Second):
@@ -93,12 +93,12 @@ func (l *life) awaitAddress(ctx context.Context) (stopped bool, err error) {
 			return true, nil
 		}
 	}
-	switch found := s.Found; {
-	case len(found.Others) > 0:
-		l.log.Warn("chose one of several addresses for this node", "addr", found.Addr.String(), "why", found.Why, "others", advertise.List(found.Others),
-			"hint", settings.ListenAdvice)
+	switch found := s.ChosenAddress; {
+	case len(found.Alternatives) > 0:
+		l.log.Warn("chose one of several addresses for this node", "addr", found.Addr.String(), "why", found.Reason, "others", advertise.FormatAddrs(found.Alternatives),
+			"hint", settings.ListenHint)
 	case found.Addr.IsValid():
-		l.log.Info("found this node's address", "addr", found.Addr.String(), "why", found.Why)
+		l.log.Info("found this node's address", "addr", found.Addr.String(), "why", found.Reason)
 	}
 	return false, err
 }

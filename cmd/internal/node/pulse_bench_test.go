@@ -42,7 +42,7 @@ func calledNode(tb testing.TB) *livemap.Counter {
 	err = assemble(s, modules.Node{Name: "a", Boot: "1", DataDir: tb.TempDir()}, slog.New(slog.DiscardHandler), fx.Populate(&n.Calls, &host, &n.API, &n.Routes))
 	require.NoError(tb, err)
 	n.Events = host.Events
-	for _, caller := range tested.Names() {
+	for _, caller := range tested.ModuleNames() {
 		for _, m := range tested.Modules {
 			if m.Client != nil {
 				callAll(tb.Context(), m.Client, n.Calls.For(contract.Caller(caller)))

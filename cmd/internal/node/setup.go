@@ -58,8 +58,8 @@ func (b *basis) closeAudit(context.Context) error { return b.audit.Close() }
 // followMoves finishes the moves that a crash has interrupted, and corrects -m by those that were made.
 func (b *basis) followMoves(ctx context.Context) (err error) {
 	s := b.settings
-	b.book = moves.Open(s.Config.Data.Dir, s.Mover(b.folder.Name), s.Program.Version)
-	b.placement, err = b.book.Start(ctx, moves.StartParams{Known: s.Program.Names(), NewStores: s.NewStores, First: !settings.Noted(b.folder), Log: b.log})
+	b.book = moves.Open(s.Config.Data.Dir, s.MoveIdentity(b.folder.Name), s.Program.Version)
+	b.placement, err = b.book.Start(ctx, moves.StartParams{Known: s.Program.ModuleNames(), NewStores: s.NewStores, First: !settings.HasStartedBefore(b.folder), Log: b.log})
 	if err != nil {
 		return datadir.ExplainFolder(err, s.Config.Data.Dir)
 	}
@@ -94,7 +94,7 @@ func (b *basis) leaveOut(fault error, modules []string) error {
 
 func (b *basis) noteSettings(context.Context) error {
 	s := b.settings
-	return settings.NoteSettings(b.folder, s.Config.Data.Dir, s.Known(), s.Program.Version)
+	return settings.RecordKnownSettings(b.folder, s.Config.Data.Dir, s.Known(), s.Program.Version)
 }
 
 func (b *basis) copySockets(context.Context) (err error) {
@@ -109,7 +109,7 @@ func (b *basis) identify(ctx context.Context) (err error) {
 		return err
 	}
 	if b.identity, err = identity(b.settings, b.folder); err == nil {
-		settings.WarnOfDatabase(b.settings, b.log)
+		settings.LogDatabaseWarnings(b.settings, b.log)
 	}
 	return err
 }
@@ -131,11 +131,11 @@ func identity(s *settings.Settings, f *datadir.NodeDir) (modules.Node, error) {
 	if err != nil {
 		return modules.Node{}, fmt.Errorf("make a boot id: %w", err)
 	}
-	roots, err := settings.RootsOf(s)
+	roots, err := settings.LoadRootCAs(s)
 	if err != nil {
 		return modules.Node{}, err
 	}
-	server, err := settings.DatabaseOf(s)
+	server, err := settings.DatabaseLookup(s)
 	if err != nil {
 		return modules.Node{}, err
 	}

@@ -231,5 +231,5 @@ func (n *node) explainReplaced(ctx context.Context, fault error) error {
 
 // adviseStart adds what to type next to the error of a start that could not use its data.
 func adviseStart(err error, s *settings.Settings, stores []*storage.DB) error {
-	return ondemand.AdviseRestore(ondemand.AdviseMoved(settings.AdviseDatabase(err, s), s), s.Config.Data.Dir, modulesOf(stores))
+	return ondemand.AdviseRestore(ondemand.AdviseMoved(settings.ExplainDatabaseError(err, s), s), s.Config.Data.Dir, modulesOf(stores))
 }

@@ -132,7 +132,7 @@ func (n *node) adminAPI(fellows admin.Peers, probes *adminapi.ProbeHandler) *adm
 		Node: name, Fellows: fellows, Auth: auth,
 		Status: n.status, Counts: counter.Pulse, Backup: n.backups.Take, Pulse: monitor,
 		Probes:  probes,
-		Console: &adminapi.ConsoleHandler{Program: s.Program.Name, Dir: s.DevConsole, View: w.cluster.View},
+		Console: &adminapi.ConsoleHandler{Program: s.Program.Name, Dir: s.DevConsoleDir, View: w.cluster.View},
 		Calls:   &adminapi.CallHandler{Modules: s.Program.Modules, Link: g.Calls.For(contract.Node), Auth: auth},
 		Canary:  &adminapi.CanaryHandler{Guards: g.Guards},
 		Cluster: nodes,
@@ -188,7 +188,7 @@ func (n *node) newMoves() (*adminapi.MoveHandler, error) {
 // newContinuous returns the writer of the continuous backup, nil if that is off.
 func (n *node) newContinuous() (*continuous.Writer, error) {
 	s, cluster, host := n.settings, n.graph.Network.cluster, n.graph.Host
-	to, err := settings.BackupTarget(s, "")
+	to, err := settings.OpenBackupTarget(s, "")
 	if to == nil {
 		return nil, err
 	}

@@ -6,18 +6,18 @@ import (
 	"strings"
 )
 
-// ApartHelp is the help text of the flag --apart.
-const ApartHelp = "modules of one node, such as order or user,payment; repeat it for more nodes. Other modules stay with the gateway, and none keeps all there " +
+// ApartFlagHelp is the help text of the flag --apart.
+const ApartFlagHelp = "modules of one node, such as order or user,payment; repeat it for more nodes. Other modules stay with the gateway, and none keeps all there " +
 	"(default: a node for each module)"
 
-// Apart returns the modules of each node, sorted, for the values of the flag --apart. The gateway's node comes first, and has the modules
+// GroupModules returns the modules of each node, sorted, for the values of the flag --apart. The gateway's node comes first, and has the modules
 // that no flag names. Without flags each module has its own node, but the registry stays with the gateway. The value none puts all on one node.
-func (p Program) Apart(flags []string) (nodes [][]string, err error) {
-	rest := p.Names()
+func (p Program) GroupModules(flags []string) (nodes [][]string, err error) {
+	rest := p.ModuleNames()
 	switch {
 	case len(flags) == 0:
-		flags = slices.DeleteFunc(p.Names(), func(name string) bool { return name == "gateway" || name == "registry" })
-	case slices.Equal(flags, []string{"none"}) && !p.Has("none"):
+		flags = slices.DeleteFunc(p.ModuleNames(), func(name string) bool { return name == "gateway" || name == "registry" })
+	case slices.Equal(flags, []string{"none"}) && !p.HasModule("none"):
 		flags = nil
 	}
 	for _, flag := range flags {
@@ -26,8 +26,8 @@ func (p Program) Apart(flags []string) (nodes [][]string, err error) {
 			name = strings.TrimSpace(name)
 			at := slices.Index(rest, name)
 			switch {
-			case !p.Has(name):
-				return nil, fmt.Errorf("--apart %q: unknown module %q; the modules are %s", flag, name, strings.Join(p.Names(), ", "))
+			case !p.HasModule(name):
+				return nil, fmt.Errorf("--apart %q: unknown module %q; the modules are %s", flag, name, strings.Join(p.ModuleNames(), ", "))
 			case name == "gateway":
 				return nil, fmt.Errorf("--apart %q: name the modules that leave the gateway's node, not the gateway; all others stay with it", flag)
 			case at < 0:

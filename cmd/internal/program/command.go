@@ -20,6 +20,6 @@ type Session struct {
 	Out, Err io.Writer
 	// Connect sets the variable that client points to, whose type is an interface of a module's contract.
 	Connect func(client any) error
-	// Misuse returns a usage error.
-	Misuse func(message string) error
+	// UsageError returns a usage error.
+	UsageError func(message string) error
 }

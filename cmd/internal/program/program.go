@@ -26,11 +26,11 @@ type Program struct {
 	Brokers []broker.Kind
 }
 
-// Names are those of the modules, sorted.
-func (p Program) Names() []string { return modules.Names(p.Modules) }
+// ModuleNames are those of the modules, sorted.
+func (p Program) ModuleNames() []string { return modules.Names(p.Modules) }
 
-// Has reports whether a module of this name is among them.
-func (p Program) Has(module string) bool { return slices.Contains(p.Names(), module) }
+// HasModule reports whether a module of this name is among them.
+func (p Program) HasModule(module string) bool { return slices.Contains(p.ModuleNames(), module) }
 
 // version is set at link time by the Dockerfile of holon new deploy, whose build has no repository.
 var version string
@@ -67,8 +67,8 @@ type Environment struct {
 	In       io.Reader
 	Out, Err io.Writer
 	Env      []string
-	// Withhold has commands look as somebody who may not read the token of a node: they are shown no payloads.
-	Withhold bool
+	// HidePayloads has commands look as somebody who may not read the token of a node: they are shown no payloads.
+	HidePayloads bool
 	// OwnsProcess says that the program is alone in its process, so that a node may set the globals of slog, log and otel, and export the
 	// default metrics. Tests run several nodes in one process.
 	OwnsProcess bool

@@ -18,7 +18,7 @@ import (
 	"holon/configs"
 )
 
-const ListenAdvice = "name the interface, network or address that the other nodes reach: --listen eth0, --listen 10.0.0.0/8 or --listen 10.0.0.5"
+const ListenHint = "name the interface, network or address that the other nodes reach: --listen eth0, --listen 10.0.0.0/8 or --listen 10.0.0.5"
 
 // FindAddress fills in gossip.addr, node.addr and advertise where they depend on the machine. It may ask DNS, so only what starts a node or
 // shows its settings calls it.
@@ -29,7 +29,7 @@ func (s *Settings) FindAddress(ctx context.Context) error {
 	if !open && (len(c.Join) == 0 || !s.announcesLoopback()) {
 		return nil
 	}
-	m, err := advertise.This()
+	m, err := advertise.ThisMachine()
 	if err != nil && open {
 		return &exit.Error{Code: exit.Config, Text: err.Error(), Next: "name the IP address: --listen 10.0.0.5"}
 	}
@@ -57,13 +57,13 @@ func (s *Settings) listenAsTold(ctx context.Context, m advertise.Machine, seeds 
 	if notIP == nil {
 		listen = advertise.Auto
 	}
-	switch s.Found, err = m.Choose(ctx, listen, seeds); {
-	case errors.Is(err, advertise.ErrNotYet):
+	switch s.ChosenAddress, err = m.Choose(ctx, listen, seeds); {
+	case errors.Is(err, advertise.ErrNameNotResolved):
 		return fmt.Errorf("listen is %s: %w", listen, err)
 	case err != nil:
-		return &exit.Error{Code: exit.Config, Text: fmt.Sprintf("listen is %s (%s), but %v", s.Config.Listen, s.Origin("listen"), err), Next: ListenAdvice}
+		return &exit.Error{Code: exit.Config, Text: fmt.Sprintf("listen is %s (%s), but %v", s.Config.Listen, s.Origin("listen"), err), Next: ListenHint}
 	}
-	s.ListenOn(cmp.Or(wildcard, s.Found.Addr), s.Found.Addr)
+	s.ListenOn(cmp.Or(wildcard, s.ChosenAddress.Addr), s.ChosenAddress.Addr)
 	return nil
 }
 
@@ -80,17 +80,17 @@ func (s *Settings) leaveLoopback(ctx context.Context, m advertise.Machine, seeds
 	found, err := m.Choose(ctx, advertise.Auto, seeds)
 	for _, addr := range []string{s.Config.Node.Addr, s.Config.Gossip.Addr} {
 		if at, bad := netip.ParseAddrPort(addr); bad == nil && !at.Addr().IsLoopback() {
-			found, err = advertise.Choice{Addr: at.Addr(), Why: "the node's other port is there"}, nil
+			found, err = advertise.Choice{Addr: at.Addr(), Reason: "the node's other port is there"}, nil
 		}
 	}
 	switch {
 	case err == nil:
-		s.Found = found
+		s.ChosenAddress = found
 		s.ListenOn(found.Addr, found.Addr)
 	case errors.Is(err, advertise.ErrIsolated) && !slices.ContainsFunc(seeds, func(seed advertise.Seed) bool { return len(seed.Addrs) > 0 }):
 		// The names may turn out to be loopback, and nothing else could work here.
 	case !slices.ContainsFunc(seeds, func(seed advertise.Seed) bool { return slices.ContainsFunc(seed.Addrs, m.Has) }):
-		return &exit.Error{Code: exit.Config, Text: fmt.Sprintf("this node needs an address that seed %s can reach, but %v", seeds[0].Host, err), Next: ListenAdvice}
+		return &exit.Error{Code: exit.Config, Text: fmt.Sprintf("this node needs an address that seed %s can reach, but %v", seeds[0].Host, err), Next: ListenHint}
 	}
 	return nil
 }

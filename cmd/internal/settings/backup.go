@@ -10,9 +10,9 @@ import (
 	"holon/configs"
 )
 
-// BackupTarget opens the target of a continuous backup with the settings' keys and authorities. An empty address means backup.to; if that
+// OpenBackupTarget opens the target of a continuous backup with the settings' keys and authorities. An empty address means backup.to; if that
 // is empty too, the target is nil. It only checks: a target that is away is not an error here. The caller closes the target.
-func BackupTarget(s *Settings, address string) (*target.Target, error) {
+func OpenBackupTarget(s *Settings, address string) (*target.Target, error) {
 	origin := ""
 	if address == "" {
 		address, origin = s.Config.Backup.To, fmt.Sprintf(" (backup.to from %s)", s.Origin("backup.to"))
@@ -20,7 +20,7 @@ func BackupTarget(s *Settings, address string) (*target.Target, error) {
 	if address == "" {
 		return nil, nil
 	}
-	roots, err := RootsOf(s)
+	roots, err := LoadRootCAs(s)
 	if err != nil {
 		return nil, err
 	}
@@ -34,7 +34,7 @@ func BackupTarget(s *Settings, address string) (*target.Target, error) {
 
 // CheckBackup refuses a bad backup.to, and adds to s.Warnings what is likely a mistake. It sends no request.
 func CheckBackup(ctx context.Context, s *Settings) error {
-	t, err := BackupTarget(s, "")
+	t, err := OpenBackupTarget(s, "")
 	if t == nil {
 		return err
 	}

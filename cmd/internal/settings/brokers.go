@@ -76,7 +76,7 @@ func (b *Brokers) sections(p program.Program) (sections []configs.Section, absen
 		}
 		if len(named.Kinds) > 0 {
 			sections = append(sections, configs.Section{Key: key, Into: named})
-		} else if !p.Has(key) {
+		} else if !p.HasModule(key) {
 			absent[key] = "add a kind of broker for " + key + " to its cmd.Program, such as Brokers: []broker.Kind{kafka.Kind()}"
 		}
 	}
@@ -88,7 +88,7 @@ func (b *Brokers) sections(p program.Program) (sections []configs.Section, absen
 // warnings returns what is valid and likely a mistake. Another program of the cluster may have the gateway.
 func (b *Brokers) warnings(p program.Program) (warnings []string) {
 	for _, in := range b.Inlets {
-		if in.Hook != nil && !p.Has("gateway") {
+		if in.Hook != nil && !p.HasModule("gateway") {
 			warnings = append(warnings, "inlet "+in.Name+" gets its messages through the gateway, and this program has none: add gatewayfx.Module()")
 		}
 	}
@@ -130,7 +130,7 @@ func CheckBrokers(s *Settings) error {
 	if len(s.Outlets)+len(s.Inlets) == 0 {
 		return nil
 	}
-	roots, err := RootsOf(s)
+	roots, err := LoadRootCAs(s)
 	if err != nil {
 		return err
 	}

@@ -15,8 +15,8 @@ import (
 	"holon/modules/storage/postgres"
 )
 
-// DatabaseOf returns where the settings have modules keep their data, nil where all have files.
-func DatabaseOf(s *Settings) (func(module string) *storage.Server, error) {
+// DatabaseLookup returns where the settings have modules keep their data, nil where all have files.
+func DatabaseLookup(s *Settings) (func(module string) *storage.Server, error) {
 	if s.Config.Database == "" {
 		return nil, nil
 	}
@@ -25,9 +25,9 @@ func DatabaseOf(s *Settings) (func(module string) *storage.Server, error) {
 		return nil, &exit.Error{Code: exit.Config, Text: fmt.Sprintf("database: %v (from %s)", err, s.Origin("database"))}
 	}
 	for _, name := range s.Config.DatabaseModules {
-		if !s.Program.Has(name) {
+		if !s.Program.HasModule(name) {
 			return nil, &exit.Error{Code: exit.Config, Text: fmt.Sprintf("database_modules: there is no module %q; the modules are %s", name,
-				strings.Join(s.Program.Names(), ", "))}
+				strings.Join(s.Program.ModuleNames(), ", "))}
 		}
 	}
 	server := storage.Server{
@@ -47,16 +47,16 @@ func DatabaseOf(s *Settings) (func(module string) *storage.Server, error) {
 	}, nil
 }
 
-// PrefixFlag is what a command in a hint needs to find the schemas of these settings: a space and a flag, or nothing.
-func PrefixFlag(s *Settings) string {
+// DatabasePrefixFlag is what a command in a hint needs to find the schemas of these settings: a space and a flag, or nothing.
+func DatabasePrefixFlag(s *Settings) string {
 	if s.Config.DatabasePrefix == "" {
 		return ""
 	}
 	return " --database-prefix " + s.Config.DatabasePrefix
 }
 
-// WarnOfDatabase tells of what others could read or change on the way to the server.
-func WarnOfDatabase(s *Settings, log *slog.Logger) {
+// LogDatabaseWarnings tells of what others could read or change on the way to the server.
+func LogDatabaseWarnings(s *Settings, log *slog.Logger) {
 	if s.Config.Database == "" {
 		return
 	}
@@ -72,9 +72,9 @@ func WarnOfDatabase(s *Settings, log *slog.Logger) {
 	}
 }
 
-// AdviseDatabase says what to type when the node cannot use the database.
-func AdviseDatabase(err error, s *Settings) error {
-	address := terminal.ShellQuote(postgres.Redact(s.Config.Database)) + PrefixFlag(s)
+// ExplainDatabaseError says what to type when the node cannot use the database.
+func ExplainDatabaseError(err error, s *Settings) error {
+	address := terminal.ShellQuote(postgres.Redact(s.Config.Database)) + DatabasePrefixFlag(s)
 	if _, ok := errors.AsType[*storage.InFileError](err); ok {
 		return &exit.Error{Code: exit.Corrupt, Text: err.Error(), Next: fmt.Sprintf("holon db copy --from %s --to %s   (it moves the data)\n"+
 			"    To begin without it, use another data dir: --data-dir ./holon-data-2", s.Config.Data.Dir, address)}

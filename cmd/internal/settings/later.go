@@ -19,13 +19,13 @@ type settingsNote struct {
 }
 
 const (
-	// SettingsFile lies in the node's folder.
-	SettingsFile   = "settings.json"
-	settingsFormat = 1
+	// KnownSettingsFile lies in the node's folder.
+	KnownSettingsFile = "settings.json"
+	settingsFormat    = 1
 )
 
-// NoteSettings writes down what this release knows, for those before it, beside what later ones did. It stays when the node stops.
-func NoteSettings(f *datadir.NodeDir, dataDir string, known []string, release string) error {
+// RecordKnownSettings writes down what this release knows, for those before it, beside what later ones did. It stays when the node stops.
+func RecordKnownSettings(f *datadir.NodeDir, dataDir string, known []string, release string) error {
 	n := settingsNote{Mark: formats.Mark{Format: settingsFormat, Release: release}, Settings: laterSettings(dataDir, known)}
 	for _, name := range known {
 		n.Settings[name] = release
@@ -34,12 +34,12 @@ func NoteSettings(f *datadir.NodeDir, dataDir string, known []string, release st
 	if err != nil {
 		return err
 	}
-	return f.Write(SettingsFile, raw)
+	return f.Write(KnownSettingsFile, raw)
 }
 
-// Noted reports whether a node has started in a folder before, and has come as far as NoteSettings.
-func Noted(f *datadir.NodeDir) bool {
-	_, err := os.Stat(filepath.Join(f.Path, SettingsFile))
+// HasStartedBefore reports whether a node has started in a folder before, and has come as far as RecordKnownSettings.
+func HasStartedBefore(f *datadir.NodeDir) bool {
+	_, err := os.Stat(filepath.Join(f.Path, KnownSettingsFile))
 	return err == nil
 }
 
@@ -47,7 +47,7 @@ func Noted(f *datadir.NodeDir) bool {
 // that cannot be read says nothing: the settings are refused then, as any unknown ones.
 func laterSettings(dataDir string, known []string) map[string]string {
 	later := map[string]string{}
-	notes, _ := filepath.Glob(filepath.Join(dataDir, admin.NodesDir, "*", SettingsFile)) // it fails only for a bad pattern
+	notes, _ := filepath.Glob(filepath.Join(dataDir, admin.NodesDir, "*", KnownSettingsFile)) // it fails only for a bad pattern
 	for _, path := range notes {
 		raw, err := os.ReadFile(path)
 		var n settingsNote

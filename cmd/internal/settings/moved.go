@@ -6,8 +6,8 @@ import (
 	"holon/cmd/internal/datadir/moves"
 )
 
-// Mover is the node of a name with these settings, as the records of moves know it.
-func (s *Settings) Mover(name string) moves.Node {
+// MoveIdentity is the node of a name with these settings, as the records of moves know it.
+func (s *Settings) MoveIdentity(name string) moves.Node {
 	host, _ := os.Hostname() // without one the node is known by its name alone
 	return moves.Node{Name: name, Host: host, Flags: s.Placed}
 }

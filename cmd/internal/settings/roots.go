@@ -9,9 +9,9 @@ import (
 	"holon/cmd/internal/terminal/exit"
 )
 
-// RootsOf are the authorities whose certificates services outside may have: the system's and those of ca_file. It is nil for the
+// LoadRootCAs are the authorities whose certificates services outside may have: the system's and those of ca_file. It is nil for the
 // system's alone.
-func RootsOf(s *Settings) (*x509.CertPool, error) {
+func LoadRootCAs(s *Settings) (*x509.CertPool, error) {
 	file := s.Config.CAFile
 	if file == "" {
 		return nil, nil

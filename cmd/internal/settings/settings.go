@@ -28,14 +28,14 @@ type Settings struct {
 	Sources configs.Sources
 	// NewStores are placed modules whose store may be another than the data dir remembers, this time.
 	NewStores []string
-	// Token lets the node join a cluster at its first start.
-	Token string
-	// DevConsole is a folder that has the console's files while somebody works on them, "" for those of the binary.
-	DevConsole string
+	// JoinToken lets the node join a cluster at its first start.
+	JoinToken string
+	// DevConsoleDir is a folder that has the console's files while somebody works on them, "" for those of the binary.
+	DevConsoleDir string
 	// Links are those of program.Environment.
 	Links program.Links
-	// Found is the address that FindAddress has chosen. It is zero where the settings name the address.
-	Found advertise.Choice
+	// ChosenAddress is the address that FindAddress has chosen. It is zero where the settings name the address.
+	ChosenAddress advertise.Choice
 }
 
 // Load reads them. With an error of the user's it may still return what was understood, to be shown.
@@ -64,7 +64,7 @@ func loadExactly(p program.Program, s configs.Sources) (*Settings, error) {
 		return nil, err
 	}
 	s.Absent = absent
-	loaded, err := configs.Load(s, p.Names(), sections...)
+	loaded, err := configs.Load(s, p.ModuleNames(), sections...)
 	if loaded == nil {
 		return nil, err
 	}
@@ -76,8 +76,8 @@ func loadExactly(p program.Program, s configs.Sources) (*Settings, error) {
 	out.Placed = slices.Sorted(slices.Values(loaded.Config.Modules))
 	switch {
 	case slices.Equal(out.Placed, []string{configs.All}):
-		out.Placed = p.Names()
-	case slices.Equal(out.Placed, []string{configs.None}) && !p.Has(configs.None):
+		out.Placed = p.ModuleNames()
+	case slices.Equal(out.Placed, []string{configs.None}) && !p.HasModule(configs.None):
 		out.Placed = []string{}
 	}
 	out.Warnings = append(out.Warnings, out.guardWarnings()...)
@@ -108,11 +108,11 @@ func Reference(p program.Program) (string, error) {
 	return configs.Reference(sections...)
 }
 
-// TokenOfEnvironment returns the token that a variable has or names the file of, "" for none.
-func (s *Settings) TokenOfEnvironment() (string, error) { return s.Sources.Secret(TokenVariable) }
+// JoinTokenFromEnv returns the token that a variable has or names the file of, "" for none.
+func (s *Settings) JoinTokenFromEnv() (string, error) { return s.Sources.Secret(TokenVariable) }
 
-// FromFile reports whether a file has set anything.
-func (s *Settings) FromFile() bool {
+// HasFileSettings reports whether a file has set anything.
+func (s *Settings) HasFileSettings() bool {
 	return slices.ContainsFunc(s.Entries(), func(e configs.Entry) bool { return strings.HasPrefix(e.Source, "file ") })
 }
 
@@ -136,7 +136,7 @@ func (s *Settings) delivery() events.Settings {
 }
 
 // WithAllModules are the settings of a node that runs all modules.
-func (s *Settings) WithAllModules() *Settings { return s.WithModules(s.Program.Names()) }
+func (s *Settings) WithAllModules() *Settings { return s.WithModules(s.Program.ModuleNames()) }
 
 // WithModules returns the settings of a node that runs these modules instead.
 func (s *Settings) WithModules(placed []string) *Settings {

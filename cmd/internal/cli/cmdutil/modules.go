@@ -26,7 +26,7 @@ func SettingsAfterMoves(c *cobra.Command, s *settings.Settings) *settings.Settin
 	if name == "" {
 		name, _ = datadir.UsualName(dir, s.Placed, prefix != "" || len(s.Placed) == len(s.Program.Modules))
 	}
-	p, err := moves.Open(dir, s.Mover(prefix+name), s.Program.Version).Preview(s.Program.Names())
+	p, err := moves.Open(dir, s.MoveIdentity(prefix+name), s.Program.Version).Preview(s.Program.ModuleNames())
 	if err != nil {
 		if !errors.Is(err, fs.ErrPermission) && !errors.Is(err, syscall.ENOTDIR) {
 			fmt.Fprintln(c.ErrOrStderr(), c.Root().Name()+": warning:", err)

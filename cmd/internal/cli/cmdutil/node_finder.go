@@ -89,7 +89,7 @@ func (t *NodeFinder) FindAll(c *cobra.Command, e program.Environment, looking bo
 		return FoundNodes{}, err
 	}
 	nodes, err := t.findAlive(c, e, s)
-	if e.Withhold {
+	if e.HidePayloads {
 		for i := range nodes {
 			nodes[i].Token = ""
 		}

@@ -62,7 +62,7 @@ func readsBackup(e program.Environment, c *cobra.Command, b *backupReader, run f
 }
 
 func (b *backupReader) open(address string) (*target.Target, error) {
-	t, err := settings.BackupTarget(b.s, address)
+	t, err := settings.OpenBackupTarget(b.s, address)
 	if err == nil {
 		b.opened = append(b.opened, t)
 	}
@@ -134,7 +134,7 @@ func (b *backupReader) catalog() (*shelf, error) {
 	}
 	s := &shelf{Catalog: c, address: t.String()}
 	if b.from == "" {
-		for _, module := range b.s.Program.Names() {
+		for _, module := range b.s.Program.ModuleNames() {
 			note, _ := archive.ReadNote(b.s.Config.Data.Dir, module) // without it the command knows less, and asks
 			if note.Generation != "" {
 				s.own = append(s.own, note.Generation)

@@ -70,7 +70,7 @@ func newDBInit(e program.Environment) *cobra.Command {
 			for _, what := range made {
 				fmt.Fprintln(c.OutOrStdout(), "made", what)
 			}
-			address := terminal.ShellQuote(postgres.Redact(url)) + settings.PrefixFlag(s)
+			address := terminal.ShellQuote(postgres.Redact(url)) + settings.DatabasePrefixFlag(s)
 			if err != nil {
 				next := "mend that, and type the same again"
 				if postgres.KindOf(err) == postgres.Refused {
@@ -80,7 +80,7 @@ func newDBInit(e program.Environment) *cobra.Command {
 			}
 			next := "holon run --database " + address
 			if len(args) == 0 {
-				next = "holon run" + settings.PrefixFlag(s)
+				next = "holon run" + settings.DatabasePrefixFlag(s)
 			}
 			fmt.Fprintf(c.OutOrStdout(), "the database is ready for %s\nnext: %s\n", strings.Join(modules, ", "), next)
 			return nil

@@ -262,7 +262,7 @@ func (p *copying) printNext(w io.Writer, done []move.Result, s *settings.Setting
 		return err == nil
 	})
 	if len(onServer) > 0 {
-		next += " --database " + terminal.ShellQuote(postgres.Redact(p.url)) + settings.PrefixFlag(s)
+		next += " --database " + terminal.ShellQuote(postgres.Redact(p.url)) + settings.DatabasePrefixFlag(s)
 	}
 	if len(onServer) > 0 && len(onServer) < len(all) {
 		next += " --database-modules " + strings.Join(onServer, ",")
@@ -313,7 +313,7 @@ func (p *copying) copyRefused(err error, s *settings.Settings, module string) er
 	case isA[*storage.OtherProgramError](err):
 		return exit.Errorf("copy with that program, or name this program's schemas with --database-prefix", "%v", err)
 	case isA[*storage.NoSchemaError](err), postgres.KindOf(err) == postgres.Refused:
-		return exit.Errorf("holon db init "+terminal.ShellQuote(postgres.Redact(p.url))+settings.PrefixFlag(s)+" --admin postgres://postgres@HOST", "%v", err)
+		return exit.Errorf("holon db init "+terminal.ShellQuote(postgres.Redact(p.url))+settings.DatabasePrefixFlag(s)+" --admin postgres://postgres@HOST", "%v", err)
 	case isA[*move.IncompatibleError](err):
 		return exit.Errorf("mend that, and "+again, "%v", err)
 	case errors.Is(err, move.ErrPendingMigrations):

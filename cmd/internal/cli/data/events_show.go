@@ -48,7 +48,7 @@ func newEventsShow(e program.Environment) *cobra.Command {
 				cause = admin.EventDetails{} // it is forgotten by now, or in the log of another node
 			}
 			hint := giveDataDir
-			if e.Withhold {
+			if e.HidePayloads {
 				d.DataWithheld, hint = "payloads are not shown to agents", "ask the user, if you need it"
 			}
 			return writeEvent(d, c.OutOrStdout(), cause, hint, time.Now())

@@ -33,7 +33,7 @@ type others struct {
 
 // othersThan returns those that are not to be restored. Which of them are anywhere nobody knows while the node is stopped.
 func othersThan(p program.Program, restored []string, keep time.Duration) others {
-	return others{program: p, keep: keep, modules: slices.DeleteFunc(p.Names(), func(name string) bool { return slices.Contains(restored, name) })}
+	return others{program: p, keep: keep, modules: slices.DeleteFunc(p.ModuleNames(), func(name string) bool { return slices.Contains(restored, name) })}
 }
 
 // receiptsBeyond is how much longer receipts are kept than events.

@@ -167,7 +167,7 @@ func TestRestoreKnowsWhatHasMoved(t *testing.T) {
 		placed := func() []string {
 			records, err := moves.Read(r.dir)
 			require.NoError(t, err)
-			return records.Place(self, tested.Names()).Placed
+			return records.Place(self, tested.ModuleNames()).Placed
 		}
 
 		require.Contains(t, r.enter(exit.OK, "restore --from "+root.String()), "not in it: order, which has moved to node b. That node has NO backup")
@@ -198,7 +198,7 @@ func TestRestoreOfANodeWhoseModulesHaveAllLeft(t *testing.T) {
 	require.Contains(t, r.enter(exit.OK, "restore --from "+root.String()), "not in it: order, which has moved to node b")
 	records, err := moves.Read(r.dir)
 	require.NoError(t, err)
-	require.Equal(t, []string{"gateway"}, records.Place(moves.Node{Name: "a", Flags: []string{"gateway", "order"}}, tested.Names()).Placed)
+	require.Equal(t, []string{"gateway"}, records.Place(moves.Node{Name: "a", Flags: []string{"gateway", "order"}}, tested.ModuleNames()).Placed)
 }
 
 // TestRestoreOfAFolderNamesItsCluster holds that the operator is warned before the node begins a second cluster with the old data.

@@ -43,7 +43,7 @@ func presentStatus(c *cobra.Command, e program.Environment, t *cmdutil.NodeFinde
 // placedOn are the modules that the node runs, and strangers those of them that this binary does not have.
 func placedOn(s *admin.NodeStatus, p program.Program) (known, strangers []string) {
 	for _, m := range s.Modules {
-		if slices.Contains(p.Names(), m.Name) {
+		if slices.Contains(p.ModuleNames(), m.Name) {
 			known = append(known, m.Name)
 		} else {
 			strangers = append(strangers, m.Name)

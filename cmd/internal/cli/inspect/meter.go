@@ -34,7 +34,7 @@ func NewMeter(e program.Environment) *cobra.Command {
 		Args:    cobra.MaximumNArgs(2), // a route without quotes is two
 		RunE: func(c *cobra.Command, args []string) error {
 			route := strings.Join(args, " ")
-			if len(apart) > 0 && len(args) > 0 && e.Program.Has(args[0]) { // also the pattern of a module that is an http.Handler
+			if len(apart) > 0 && len(args) > 0 && e.Program.HasModule(args[0]) { // also the pattern of a module that is an http.Handler
 				return exit.UsageError(c, fmt.Sprintf("%s is a module: join the modules of --apart with commas, or name a route with its method", args[0]))
 			}
 			n, err := at.Find(c, e, true)
@@ -64,7 +64,7 @@ func NewMeter(e program.Environment) *cobra.Command {
 	}
 	at.AddFlags(c)
 	output.AddFlag(c)
-	c.Flags().StringArrayVar(&apart, "apart", nil, program.ApartHelp)
+	c.Flags().StringArrayVar(&apart, "apart", nil, program.ApartFlagHelp)
 	c.Flags().DurationVar(&rtt, "rtt", admin.DefaultRTT, "round-trip time between nodes in the forecast")
 	return c
 }

@@ -50,7 +50,7 @@ func NewServices(e program.Environment) *cobra.Command {
 			if _, err := at.Get(c, e, "/members", &l); err != nil {
 				return err
 			}
-			s := servicesOf(l, e.Program.Names())
+			s := servicesOf(l, e.Program.ModuleNames())
 			if output == "json" {
 				return terminal.PrintJSON(c, s)
 			}

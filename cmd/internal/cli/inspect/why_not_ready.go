@@ -66,7 +66,7 @@ func nextFor(s admin.DependencyStatus, p program.Program, run func(module string
 	switch {
 	case s.Instances > 0:
 		return "look at the log of what does not work"
-	case slices.Contains(p.Names(), s.Name):
+	case slices.Contains(p.ModuleNames(), s.Name):
 		return run(s.Name)
 	default:
 		return "register an instance: PUT /registry/services/" + s.Name + "/instances/ID on the gateway"

@@ -98,11 +98,11 @@ func named(p program.Program, list string) ([]string, error) {
 		return nil, errors.New("name the modules that the node runs, as in order-1=order")
 	}
 	if slices.Equal(names, []string{configs.All}) {
-		return p.Names(), nil
+		return p.ModuleNames(), nil
 	}
 	for _, name := range names {
-		if !slices.Contains(p.Names(), name) {
-			return nil, fmt.Errorf("unknown module %q (known are %s)", name, strings.Join(p.Names(), ", "))
+		if !slices.Contains(p.ModuleNames(), name) {
+			return nil, fmt.Errorf("unknown module %q (known are %s)", name, strings.Join(p.ModuleNames(), ", "))
 		}
 	}
 	return names, nil

@@ -67,8 +67,8 @@ func tellAddress(c *cobra.Command, s *settings.Settings) {
 	switch err := s.FindAddress(c.Context()); {
 	case err != nil:
 		fmt.Fprintln(c.ErrOrStderr(), c.Root().Name()+": warning:", err)
-	case s.Found.Addr.IsValid():
-		fmt.Fprintf(c.ErrOrStderr(), "%s: the node's address here is %s (%s)\n", c.Root().Name(), s.Found.Addr, s.Found.Why)
+	case s.ChosenAddress.Addr.IsValid():
+		fmt.Fprintf(c.ErrOrStderr(), "%s: the node's address here is %s (%s)\n", c.Root().Name(), s.ChosenAddress.Addr, s.ChosenAddress.Reason)
 	}
 }
 
@@ -94,7 +94,7 @@ func newConfigValidate(e program.Environment) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if s.Token, err = s.TokenOfEnvironment(); err != nil {
+			if s.JoinToken, err = s.JoinTokenFromEnv(); err != nil {
 				return err
 			}
 			s = cmdutil.SettingsAfterMoves(c, s)

@@ -84,7 +84,7 @@ func NewMove(e program.Environment) *cobra.Command {
 
 // movable returns the program's modules but the gateway, whose address clients know.
 func movable(p program.Program) []string {
-	return slices.DeleteFunc(p.Names(), func(name string) bool { return name == string(contract.Gateway) })
+	return slices.DeleteFunc(p.ModuleNames(), func(name string) bool { return name == string(contract.Gateway) })
 }
 
 // completeMove completes the module, the nodes that run it for --from, and the others for --to.
@@ -154,8 +154,8 @@ func misspelt(nodes *cmdutil.ClusterClient, order admin.MoveRequest, refusal err
 	if err != nil {
 		return refusal
 	}
-	if p := nodes.Env.Program; !p.Has(order.Module) && placementOf(l)[order.Module] == nil {
-		return exit.UsageError(nodes.Cmd, fmt.Sprintf("unknown module %q: use %s%s", order.Module, strings.Join(movable(p), ", "), didYouMean(order.Module, p.Names())))
+	if p := nodes.Env.Program; !p.HasModule(order.Module) && placementOf(l)[order.Module] == nil {
+		return exit.UsageError(nodes.Cmd, fmt.Sprintf("unknown module %q: use %s%s", order.Module, strings.Join(movable(p), ", "), didYouMean(order.Module, p.ModuleNames())))
 	}
 	var running []string
 	for _, n := range l.Nodes {

@@ -59,7 +59,7 @@ func newTokenCreate(e program.Environment) *cobra.Command {
 				invitation.Modules = s.Placed
 			}
 			if len(invitation.Modules) == 0 {
-				return exit.UsageError(c, "create needs the modules that the node is to run: -m "+strings.Join(e.Program.Names(), ",")+" or some of them")
+				return exit.UsageError(c, "create needs the modules that the node is to run: -m "+strings.Join(e.Program.ModuleNames(), ",")+" or some of them")
 			}
 			if ttl <= 0 || invitation.Uses < 1 {
 				return exit.UsageError(c, "--ttl and --uses must be more than 0")

@@ -36,15 +36,15 @@ func NewRun(e program.Environment) *cobra.Command {
 			if s.NewStores, err = placedStores(c, s, newStores); err != nil {
 				return err
 			}
-			if s.Token = token; token == "" {
-				if s.Token, err = s.TokenOfEnvironment(); err != nil {
+			if s.JoinToken = token; token == "" {
+				if s.JoinToken, err = s.JoinTokenFromEnv(); err != nil {
 					return err
 				}
 			}
 			if err := settings.CheckBrokers(s); err != nil {
 				return err
 			}
-			s.DevConsole, s.Links = devConsole, e.Links
+			s.DevConsoleDir, s.Links = devConsole, e.Links
 			return node.RunNode(c.Context(), s, e)
 		},
 	}

@@ -50,7 +50,7 @@ func NewChaos(e program.Environment) *cobra.Command {
 	f := c.Flags()
 	f.Uint64Var(&o.Seed, "seed", 0, "decides the order and the length of the faults (default: a random one)")
 	f.DurationVar(&o.For, "for", 0, "run COMMAND again and again for this time (default: once, or 1m without COMMAND)")
-	f.StringArrayVar(&o.Apart, "apart", nil, program.ApartHelp)
+	f.StringArrayVar(&o.Apart, "apart", nil, program.ApartFlagHelp)
 	f.StringSliceVar(&o.Faults, "faults", nil, "kill, restart, freeze, cut, delay, repeat, reorder, each also with a target as in kill:order; or none (default: all)")
 	f.DurationVar(&o.RTT, "rtt", 0, "round-trip time between nodes for the whole run")
 	f.StringVar(&o.Check, "check", "", "shell command that checks the data at the end, after all events are delivered")

@@ -23,7 +23,7 @@ const maxToolAnswer = 24 << 10
 
 // AddFlags offers the tool. at are the flags that say which node is meant.
 func (t tool) addTo(s *mcp.Server, e program.Environment, at []string) {
-	e.Withhold = !t.acts
+	e.HidePayloads = !t.acts
 	destroys := t.acts && !t.harmless
 	near := false // it asks nodes, and nobody else
 	s.AddTool(&mcp.Tool{

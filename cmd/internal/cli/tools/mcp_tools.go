@@ -36,7 +36,7 @@ type argument struct {
 // toolsOf are those that an agent gets. None loses anything for good: dropping events, stopping nodes and restoring data is for people.
 func toolsOf(p program.Program, act bool) []tool {
 	return slices.DeleteFunc(slices.Clone(tools), func(t tool) bool {
-		return t.acts && !act || t.module != "" && !p.Has(t.module)
+		return t.acts && !act || t.module != "" && !p.HasModule(t.module)
 	})
 }
 

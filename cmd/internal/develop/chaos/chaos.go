@@ -88,23 +88,23 @@ func prepare(o Options) (r *run, err error) {
 	if o.For < 0 || o.RTT < 0 || o.RTT > time.Second {
 		return nil, misuse(errors.New("--for must not be negative, and --rtt must be from 0 to 1s"))
 	}
-	if at := slices.IndexFunc(o.Optional, func(m string) bool { return !o.Program.Has(m) }); at >= 0 {
-		return nil, misuse(fmt.Errorf("--optional %q: unknown module; the modules are %s", o.Optional[at], strings.Join(o.Program.Names(), ", ")))
+	if at := slices.IndexFunc(o.Optional, func(m string) bool { return !o.Program.HasModule(m) }); at >= 0 {
+		return nil, misuse(fmt.Errorf("--optional %q: unknown module; the modules are %s", o.Optional[at], strings.Join(o.Program.ModuleNames(), ", ")))
 	}
 	switch {
-	case !o.Program.Has("gateway"):
+	case !o.Program.HasModule("gateway"):
 		return nil, misuse(errors.New("this program has no gateway module, and chaos needs it to send requests and to record failures"))
 	case len(o.Command) > 0:
 		if _, err := exec.LookPath(o.Command[0]); err != nil {
 			return nil, misuse(fmt.Errorf("cannot run the command: %w; write ./NAME for a file in this folder, and sh -c 'LINE' for a line of shell", err))
 		}
-	case !o.Program.Has("user") || !o.Program.Has("order"):
+	case !o.Program.HasModule("user") || !o.Program.HasModule("order"):
 		return nil, needsCommand("they need the modules user and order")
 	case o.For == 0:
 		o.For = customersFor
 	}
 	r = &run{Options: o, warnings: o.Log}
-	if r.nodes, err = o.Program.Apart(o.Apart); err != nil {
+	if r.nodes, err = o.Program.GroupModules(o.Apart); err != nil {
 		return nil, misuse(err)
 	}
 	if r.faults, err = r.nodes.choose(o.Program.Modules, o.Faults); err != nil {

@@ -35,7 +35,7 @@ func NewMonolith(e program.Environment, tell func(string)) (*Fleet, error) {
 
 // edgeOf returns the modules that stay with the gateway.
 func edgeOf(p program.Program) []string {
-	if p.Has("registry") {
+	if p.HasModule("registry") {
 		return []string{"gateway", "registry"}
 	}
 	return []string{"gateway"}

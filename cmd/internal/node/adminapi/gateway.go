@@ -74,7 +74,7 @@ func (h *GatewayHandler) reloadRoutes() (any, error) {
 	h.reloading.Lock() // one of two is the last, and all of it
 	defer h.reloading.Unlock()
 	s, err := settings.LoadFrom(h.Settings.Program, h.Settings.Sources)
-	if err == nil && h.Settings.FromFile() && !s.FromFile() {
+	if err == nil && h.Settings.HasFileSettings() && !s.HasFileSettings() {
 		err = errors.New("the configuration file is missing or empty, but had settings when the node started: perhaps it is being written now")
 	}
 	if err == nil {

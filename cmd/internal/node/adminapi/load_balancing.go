@@ -25,7 +25,7 @@ func (h *ClusterHandler) listCandidates(r *http.Request) (any, error) {
 	p := h.Settings.Program
 	at := slices.IndexFunc(modules.Contracts(p.Modules), func(c contract.Contract) bool { return c.Module == module })
 	if at < 0 {
-		return nil, status.New(status.NotFound, "", "unknown module %q; this node knows %s", module, strings.Join(p.Names(), ", "))
+		return nil, status.New(status.NotFound, "", "unknown module %q; this node knows %s", module, strings.Join(p.ModuleNames(), ", "))
 	}
 	c := modules.Contracts(p.Modules)[at]
 	out := admin.CandidateList{

@@ -88,7 +88,7 @@ func (h *meterHandler) readMeter(r *http.Request) (any, error) {
 	all.Wait()
 
 	measured := slices.Concat(samples...)
-	nodes, err := withCalled(h.program, measured).Apart(apart)
+	nodes, err := withCalled(h.program, measured).GroupModules(apart)
 	if err != nil {
 		return nil, status.New(status.Invalid, admin.CodeBadForecast, "%v", err)
 	}
@@ -122,7 +122,7 @@ func meterQuery(q url.Values) (apart []string, rtt time.Duration, route string, 
 // withCalled adds the modules that requests have called on nodes of another release, so that a placement has them too.
 func withCalled(p program.Program, samples []web.RouteSamples) program.Program {
 	for _, name := range meter.Modules(samples) {
-		if !p.Has(name) {
+		if !p.HasModule(name) {
 			p.Modules = append(slices.Clip(p.Modules), modules.Module{Name: name})
 		}
 	}

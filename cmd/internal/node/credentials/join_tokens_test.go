@@ -81,8 +81,8 @@ func TestFormerNames(t *testing.T) {
 	}
 	s := &settings.Settings{Loaded: &configs.Loaded{Config: configs.Config{Data: configs.Data{Dir: dir}}}, Placed: []string{"order"}}
 	require.Equal(t, []string{"earlier", "noted"}, formerNames(s, false))
-	s.Token = token
+	s.JoinToken = token
 	require.Equal(t, []string{"noted"}, formerNames(s, false))
-	s.Token = a.NewToken().String()
+	s.JoinToken = a.NewToken().String()
 	require.Empty(t, formerNames(s, false))
 }

@@ -52,7 +52,7 @@ func (l *Loader) Load(ctx context.Context, f *datadir.NodeDir) (Credentials, err
 		if err == nil {
 			err = l.fits(source, f.Name)
 		}
-		if err == nil || s.Token == "" {
+		if err == nil || s.JoinToken == "" {
 			c := Credentials{source: source, own: own}
 			if err == nil {
 				l.renewEnded(ctx, c, f)
@@ -60,7 +60,7 @@ func (l *Loader) Load(ctx context.Context, f *datadir.NodeDir) (Credentials, err
 			return c, err
 		}
 	}
-	if token, err := l.needed(s.Token); err != nil {
+	if token, err := l.needed(s.JoinToken); err != nil {
 		return Credentials{}, err
 	} else if token != nil {
 		if err := l.join(ctx, f, *token); err != nil {
@@ -132,7 +132,7 @@ func (l *Loader) signer(a *trust.Authority, node string) Credentials {
 
 // selfSigned returns the modules for the certificate of a node that can sign any: all that may move to it. The gateway does not move.
 func selfSigned(s *settings.Settings) []string {
-	return slices.DeleteFunc(slices.Clone(s.Program.Names()), func(m string) bool { return m == string(contract.Gateway) && !s.Runs(m) })
+	return slices.DeleteFunc(slices.Clone(s.Program.ModuleNames()), func(m string) bool { return m == string(contract.Gateway) && !s.Runs(m) })
 }
 
 // needed returns the token that the node was started with, nil where it has none or is of that cluster already.

@@ -64,7 +64,7 @@ func formerNames(s *settings.Settings, everything bool) (names []string) {
 		return nil
 	}
 	usual, _ := datadir.UsualName(s.Config.Data.Dir, s.Placed, everything) // ClaimFolder tells what is wrong
-	token, _ := trust.ParseToken(s.Token)                                  // and the loader
+	token, _ := trust.ParseToken(s.JoinToken)                              // and the loader
 	nodes := filepath.Join(s.Config.Data.Dir, admin.NodesDir)
 	entries, _ := os.ReadDir(nodes)
 	for _, e := range entries {
@@ -77,7 +77,7 @@ func formerNames(s *settings.Settings, everything bool) (names []string) {
 			return nil
 		}
 		joined, _ := os.ReadFile(filepath.Join(nodes, e.Name(), joinedFile))
-		sameToken := s.Token == "" || strings.TrimSpace(string(joined)) == token.ID()
+		sameToken := s.JoinToken == "" || strings.TrimSpace(string(joined)) == token.ID()
 		if sameToken && sameModules(s, b) {
 			names = append(names, b.Node)
 		}
@@ -93,5 +93,5 @@ func sameModules(s *settings.Settings, b *trust.Bundle) bool {
 		former.Flags = strings.Fields(string(text))
 	}
 	records, _ := moves.Read(dir) // the start tells when they cannot be read
-	return slices.Equal(former.Flags, s.Placed) || slices.Equal(records.Place(former, s.Program.Names()).Placed, s.Placed)
+	return slices.Equal(former.Flags, s.Placed) || slices.Equal(records.Place(former, s.Program.ModuleNames()).Placed, s.Placed)
 }

@@ -41,7 +41,7 @@ func checkSecret(s *settings.Settings) error {
 	switch {
 	case s.Config.Bundle != "":
 		return both("bundle (" + s.Origin("bundle").String() + ")")
-	case s.Token != "":
+	case s.JoinToken != "":
 		return both("a token (--token or " + settings.TokenVariable + ")")
 	}
 	if err := trust.CheckSecrets(s.Config.ClusterSecret); err != nil {

@@ -31,7 +31,7 @@ func (s *Settings) read(p program.Program, path string, used []string) error {
 	var unwanted []string
 	for _, e := range original.Entries() {
 		key, _, _ := strings.Cut(e.Key, ".")
-		if (e.Flag != "" || !p.Has(key)) && !slices.Contains(harmless, key) && !slices.Contains(used, key) {
+		if (e.Flag != "" || !p.HasModule(key)) && !slices.Contains(harmless, key) && !slices.Contains(used, key) {
 			unwanted = append(unwanted, key)
 		}
 	}

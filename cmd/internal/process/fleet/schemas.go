@@ -57,7 +57,7 @@ func (s *schemas) drop() error {
 		return nil
 	}
 	var names []string
-	for _, module := range s.program.Names() {
+	for _, module := range s.program.ModuleNames() {
 		names = append(names, pgx.Identifier{s.prefix + module}.Sanitize())
 	}
 	statement := "DROP SCHEMA IF EXISTS " + strings.Join(names, ", ") + " CASCADE"

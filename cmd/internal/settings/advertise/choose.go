@@ -14,14 +14,14 @@ const Auto = "auto"
 
 // Choice is an address and the reason for it.
 type Choice struct {
-	Addr netip.Addr
-	Why  string
-	// Others are the addresses that might have been right as well. Only a guess has any.
-	Others []Assigned
+	Addr   netip.Addr
+	Reason string
+	// Alternatives are the addresses that might have been right as well. Only a guess has any.
+	Alternatives []InterfaceAddr
 }
 
-// ErrNotYet marks the failure to resolve a name that DNS may get later.
-var ErrNotYet = errors.New("DNS does not have the name")
+// ErrNameNotResolved marks the failure to resolve a name that DNS may get later.
+var ErrNameNotResolved = errors.New("DNS does not have the name")
 
 // ErrIsolated says that no other machine can reach this one.
 var ErrIsolated = errors.New("this machine has only loopback and link-local addresses")
@@ -32,13 +32,13 @@ func (m Machine) Choose(ctx context.Context, listen string, seeds []Seed) (Choic
 		return m.auto(seeds)
 	}
 	if network, err := netip.ParsePrefix(listen); err == nil {
-		in := m.where(func(a Assigned) bool { return network.Contains(a.Addr) })
+		in := m.where(func(a InterfaceAddr) bool { return network.Contains(a.Addr) })
 		if len(in) == 0 {
 			return Choice{}, fmt.Errorf("this machine has no address in %s; %s", listen, m.has())
 		}
 		return m.among(in, seeds, "this machine's address in "+listen), nil
 	}
-	if on := m.where(func(a Assigned) bool { return a.Interface == listen }); len(on) > 0 {
+	if on := m.where(func(a InterfaceAddr) bool { return a.Interface == listen }); len(on) > 0 {
 		return m.among(on, seeds, "the address of interface "+listen), nil
 	}
 	return m.named(ctx, listen, seeds)
@@ -49,12 +49,12 @@ func (m Machine) named(ctx context.Context, name string, seeds []Seed) (Choice, 
 	addrs, err := m.resolve(ctx, name)
 	switch {
 	case err != nil && strings.Contains(name, "."):
-		return Choice{}, fmt.Errorf("%w: %w", ErrNotYet, err)
+		return Choice{}, fmt.Errorf("%w: %w", ErrNameNotResolved, err)
 	case err != nil:
 		return Choice{}, fmt.Errorf("%s is neither a known host name nor an interface with an address; %s", name, m.has())
 	}
 	// Many machines have their own name in /etc/hosts as 127.0.1.1.
-	own := m.where(func(a Assigned) bool {
+	own := m.where(func(a InterfaceAddr) bool {
 		return slices.Contains(addrs, a.Addr) && (!a.Addr.IsLoopback() || strings.EqualFold(name, "localhost"))
 	})
 	if len(own) == 0 {
@@ -75,32 +75,32 @@ func (m Machine) auto(seeds []Seed) (Choice, error) {
 	if len(usable) == 0 {
 		return Choice{}, ErrIsolated
 	}
-	apart := func(from Assigned) []Assigned {
-		return slices.DeleteFunc(slices.Clone(usable), func(a Assigned) bool { return a.Interface == from.Interface })
+	apart := func(from InterfaceAddr) []InterfaceAddr {
+		return slices.DeleteFunc(slices.Clone(usable), func(a InterfaceAddr) bool { return a.Interface == from.Interface })
 	}
 	for _, to := range anywhere {
 		from, _ := m.Route(to)
-		if i := slices.IndexFunc(usable, func(a Assigned) bool { return a.Addr == from }); i >= 0 {
-			return Choice{Addr: from, Why: "the default route is on " + usable[i].Interface, Others: apart(usable[i])}, nil
+		if i := slices.IndexFunc(usable, func(a InterfaceAddr) bool { return a.Addr == from }); i >= 0 {
+			return Choice{Addr: from, Reason: "the default route is on " + usable[i].Interface, Alternatives: apart(usable[i])}, nil
 		}
 	}
 	if len(apart(usable[0])) > 0 {
 		return Choice{}, fmt.Errorf("no route to a seed and no default route says which network the nodes are in; %s", m.has())
 	}
-	return Choice{Addr: usable[0].Addr, Why: usable[0].Interface + " is the only interface to other machines"}, nil
+	return Choice{Addr: usable[0].Addr, Reason: usable[0].Interface + " is the only interface to other machines"}, nil
 }
 
 // towards returns the candidate that a seed names, or else the one that packets to a seed come from.
-func (m Machine) towards(seeds []Seed, candidates []Assigned) (c Choice, ok bool) {
+func (m Machine) towards(seeds []Seed, candidates []InterfaceAddr) (c Choice, ok bool) {
 	for _, s := range seeds {
 		for _, to := range s.Addrs {
 			from, _ := m.Route(to)
-			switch i := slices.IndexFunc(candidates, func(a Assigned) bool { return a.Addr == to || a.Addr == from }); {
+			switch i := slices.IndexFunc(candidates, func(a InterfaceAddr) bool { return a.Addr == to || a.Addr == from }); {
 			case i < 0 || to.IsLoopback():
 			case m.Has(to) && candidates[i].Addr == to:
-				return Choice{Addr: to, Why: fmt.Sprintf("seed %s names this address of %s", s.Host, candidates[i].Interface)}, true
+				return Choice{Addr: to, Reason: fmt.Sprintf("seed %s names this address of %s", s.Host, candidates[i].Interface)}, true
 			case !ok:
-				c, ok = Choice{Addr: from, Why: fmt.Sprintf("the route to seed %s is on %s", s.Host, candidates[i].Interface)}, true
+				c, ok = Choice{Addr: from, Reason: fmt.Sprintf("the route to seed %s is on %s", s.Host, candidates[i].Interface)}, true
 			}
 		}
 	}
@@ -108,32 +108,32 @@ func (m Machine) towards(seeds []Seed, candidates []Assigned) (c Choice, ok bool
 }
 
 // among chooses one of the addresses that the user has narrowed the choice to.
-func (m Machine) among(candidates []Assigned, seeds []Seed, why string) Choice {
+func (m Machine) among(candidates []InterfaceAddr, seeds []Seed, why string) Choice {
 	if c, ok := m.towards(seeds, candidates); ok {
-		return Choice{Addr: c.Addr, Why: why}
+		return Choice{Addr: c.Addr, Reason: why}
 	}
 	first := candidates[0]
-	others := slices.DeleteFunc(candidates, func(a Assigned) bool { return a.Interface == first.Interface })
-	return Choice{Addr: first.Addr, Why: why, Others: others}
+	others := slices.DeleteFunc(candidates, func(a InterfaceAddr) bool { return a.Interface == first.Interface })
+	return Choice{Addr: first.Addr, Reason: why, Alternatives: others}
 }
 
 // where returns the addresses that match, the best first: global before link-local and loopback, IPv4 before IPv6. Link-local IPv6
 // addresses are left out, because gossip cannot carry their zone.
-func (m Machine) where(match func(Assigned) bool) []Assigned {
-	found := slices.DeleteFunc(slices.Clone(m.Addrs), func(a Assigned) bool { return !match(a) || a.Addr.Is6() && a.Addr.IsLinkLocalUnicast() })
-	rank := func(a Assigned) int {
+func (m Machine) where(match func(InterfaceAddr) bool) []InterfaceAddr {
+	found := slices.DeleteFunc(slices.Clone(m.Addrs), func(a InterfaceAddr) bool { return !match(a) || a.Addr.Is6() && a.Addr.IsLinkLocalUnicast() })
+	rank := func(a InterfaceAddr) int {
 		if !a.Addr.IsGlobalUnicast() {
 			return 1000 + a.Addr.BitLen()
 		}
 		return a.Addr.BitLen()
 	}
-	slices.SortStableFunc(found, func(a, b Assigned) int { return rank(a) - rank(b) })
+	slices.SortStableFunc(found, func(a, b InterfaceAddr) int { return rank(a) - rank(b) })
 	return found
 }
 
 // usable are the addresses that other machines may reach. Private ones count.
-func (m Machine) usable() []Assigned {
-	return m.where(func(a Assigned) bool { return a.Addr.IsGlobalUnicast() })
+func (m Machine) usable() []InterfaceAddr {
+	return m.where(func(a InterfaceAddr) bool { return a.Addr.IsGlobalUnicast() })
 }
 
 // has lists them for an error.
@@ -141,11 +141,11 @@ func (m Machine) has() string {
 	if len(m.usable()) == 0 {
 		return "it has only loopback and link-local addresses"
 	}
-	return "this machine has " + List(m.usable())
+	return "this machine has " + FormatAddrs(m.usable())
 }
 
-// List writes addresses for a message.
-func List(addrs []Assigned) string {
+// FormatAddrs writes addresses for a message.
+func FormatAddrs(addrs []InterfaceAddr) string {
 	texts := make([]string, len(addrs))
 	for i, a := range addrs {
 		texts[i] = a.String()

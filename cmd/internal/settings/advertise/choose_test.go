@@ -20,7 +20,7 @@ func machine(addrs ...string) advertise.Machine {
 	for _, text := range append([]string{"lo 127.0.0.1/8"}, addrs...) {
 		name, prefix, _ := strings.Cut(strings.TrimSuffix(text, "!"), " ")
 		p := netip.MustParsePrefix(prefix)
-		m.Addrs, networks = append(m.Addrs, advertise.Assigned{Interface: name, Addr: p.Addr()}), append(networks, p)
+		m.Addrs, networks = append(m.Addrs, advertise.InterfaceAddr{Interface: name, Addr: p.Addr()}), append(networks, p)
 		if strings.HasSuffix(text, "!") {
 			outward = p.Addr()
 		}
@@ -81,7 +81,7 @@ func TestChoose(t *testing.T) {
 		"a host name":                 {on: compose, listen: "box", want: "172.19.0.2"},
 		"a name for loopback":         {on: compose, listen: "debian", fails: "resolves to 127.0.1.1"},
 		"a name of another machine":   {on: compose, listen: "peers", fails: "resolves to 172.19.0.9"},
-		"a name that comes later":     {on: compose, listen: "pod.peers", fails: advertise.ErrNotYet.Error()},
+		"a name that comes later":     {on: compose, listen: "pod.peers", fails: advertise.ErrNameNotResolved.Error()},
 	} {
 		t.Run(name, func(t *testing.T) {
 			got, err := c.on.Choose(t.Context(), c.listen, c.on.Resolve(t.Context(), strings.Fields(c.seed)))
@@ -90,8 +90,8 @@ func TestChoose(t *testing.T) {
 				return
 			}
 			require.NoError(t, err)
-			require.Equal(t, c.want, got.Addr.String(), got.Why)
-			require.Equal(t, c.others, advertise.List(got.Others))
+			require.Equal(t, c.want, got.Addr.String(), got.Reason)
+			require.Equal(t, c.others, advertise.FormatAddrs(got.Alternatives))
 		})
 	}
 }

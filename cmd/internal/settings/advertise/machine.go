@@ -15,23 +15,23 @@ import (
 // Machine is what there is to choose from.
 type Machine struct {
 	// Addrs are those of the interfaces that are up, in the order of the system.
-	Addrs []Assigned
+	Addrs []InterfaceAddr
 	// Route returns the source address of packets to an address, and false where there is no route.
 	Route func(to netip.Addr) (netip.Addr, bool)
 	// Lookup resolves a name.
 	Lookup func(ctx context.Context, host string) ([]netip.Addr, error)
 }
 
-// Assigned is an address of an interface.
-type Assigned struct {
+// InterfaceAddr is an address of an interface.
+type InterfaceAddr struct {
 	Interface string
 	Addr      netip.Addr
 }
 
-func (a Assigned) String() string { return fmt.Sprintf("%s on %s", a.Addr, a.Interface) }
+func (a InterfaceAddr) String() string { return fmt.Sprintf("%s on %s", a.Addr, a.Interface) }
 
-// This returns the machine that the process runs on.
-func This() (Machine, error) {
+// ThisMachine returns the machine that the process runs on.
+func ThisMachine() (Machine, error) {
 	m := Machine{Route: route, Lookup: func(ctx context.Context, host string) ([]netip.Addr, error) {
 		return net.DefaultResolver.LookupNetIP(ctx, "ip", host)
 	}}
@@ -46,7 +46,7 @@ func This() (Machine, error) {
 		}
 		for _, a := range addrs {
 			if p, err := netip.ParsePrefix(a.String()); err == nil {
-				m.Addrs = append(m.Addrs, Assigned{in.Name, p.Addr()})
+				m.Addrs = append(m.Addrs, InterfaceAddr{in.Name, p.Addr()})
 			}
 		}
 	}
@@ -66,13 +66,13 @@ func route(to netip.Addr) (netip.Addr, bool) {
 
 // IsLocal reports whether an address leads to the machine that the process runs on.
 func IsLocal(ip netip.Addr) bool {
-	m, _ := This() // without its interfaces only loopback is known
+	m, _ := ThisMachine() // without its interfaces only loopback is known
 	return m.Has(ip)
 }
 
 // Has reports whether an address leads to the machine.
 func (m Machine) Has(ip netip.Addr) bool {
-	return ip.IsLoopback() || ip.IsUnspecified() || slices.ContainsFunc(m.Addrs, func(a Assigned) bool { return a.Addr == ip })
+	return ip.IsLoopback() || ip.IsUnspecified() || slices.ContainsFunc(m.Addrs, func(a InterfaceAddr) bool { return a.Addr == ip })
 }
 
 // Seed is a host of --join, with its addresses. It has none while its name does not resolve.
