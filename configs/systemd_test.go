@@ -85,7 +85,7 @@ func TestServiceKnowsTheExitCodesAndTimesOfHolon(t *testing.T) {
 	// A start takes as long as the check of the data does; a stop has an end, and holon must come to say itself what took so
 	// long.
 	require.Equal(t, "infinity", service.one(t, "Service.TimeoutStartSec"))
-	found := constants(t, "node/node.go", `StopTimeout += (\d+) \* time\.Second`)
+	found := constants(t, "node/start_stop.go", `StopTimeout += (\d+) \* time\.Second`)
 	require.Len(t, found, 1)
 	seconds, err := time.ParseDuration(found[0] + "s")
 	require.NoError(t, err)
