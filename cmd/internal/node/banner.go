@@ -40,6 +40,14 @@ type banner struct {
 	moved []string
 }
 
+func newBanner(s *basis, p *parts) banner {
+	return banner{
+		settings: s.settings, node: s.identity, credentials: s.credentials, moved: s.placement.Lines(),
+		cluster: p.graph.Network.cluster, stores: p.graph.Host.Stores(), backup: p.continuous.Status(),
+		scheme: p.public.Scheme(), awaited: p.state.Awaited(), took: p.state.Took(),
+	}
+}
+
 // tellReady says once that the node runs and where: to people in a block, to programs, which read the log as JSON, in
 // one line of it.
 func (b banner) tellReady(e program.Environment, log *slog.Logger) {

@@ -4,8 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"slices"
-	"strings"
 
 	"github.com/google/uuid"
 
@@ -16,13 +16,13 @@ import (
 	"holon/cmd/internal/node/homecheck"
 	"holon/cmd/internal/node/ports"
 	"holon/cmd/internal/settings"
-	"holon/cmd/internal/terminal/exit"
 	"holon/modules"
 )
 
 // basis is what a node has before its graph, which is made of it. Its methods are the first steps of the start.
 type basis struct {
-	*life
+	process *life
+	log     *slog.Logger
 
 	// settings are those of life, and after the step "moves" have the modules that the node really runs.
 	settings *settings.Settings
@@ -49,11 +49,11 @@ func (b *basis) claimFolder(context.Context) error {
 }
 
 func (b *basis) releaseFolder(context.Context) error {
-	return errors.Join(b.folder.Release(), b.dir.Withdraw(b.folder.Name, b.refused))
+	return errors.Join(b.folder.Release(), b.process.dir.Withdraw(b.folder.Name, b.refused))
 }
 
-func (b *basis) openAudit(context.Context) error  { return b.audit.Open(b.folder.Path) }
-func (b *basis) closeAudit(context.Context) error { return b.audit.Close() }
+func (b *basis) openAudit(context.Context) error  { return b.process.audit.Open(b.folder.Path) }
+func (b *basis) closeAudit(context.Context) error { return b.process.audit.Close() }
 
 // followMoves finishes the moves that a crash has interrupted, and corrects -m by those that were made.
 func (b *basis) followMoves(ctx context.Context) (err error) {
@@ -78,27 +78,13 @@ func (b *basis) findRestored(context.Context) error {
 	return err
 }
 
-// leaveOut has the next start go without those of the modules that only a move had placed here: no flag could take them away.
-func (b *basis) leaveOut(fault error, modules []string) error {
-	modules = slices.DeleteFunc(slices.Clone(modules), b.life.settings.Runs)
-	told, ok := errors.AsType[*exit.Error](fault)
-	if len(modules) == 0 || !ok {
-		return fault
-	}
-	if err := b.book.Refuse(modules); err != nil {
-		return errors.Join(fault, err)
-	}
-	told.Next += fmt.Sprintf("\n    %s had moved here. With the same flags, the next start goes without it.", strings.Join(modules, ", "))
-	return fault
-}
-
 func (b *basis) noteSettings(context.Context) error {
 	s := b.settings
 	return settings.RecordKnownSettings(b.folder, s.Config.Data.Dir, s.Known(), s.Program.Version)
 }
 
 func (b *basis) copySockets(context.Context) (err error) {
-	b.given, err = b.sockets.Copy()
+	b.given, err = b.process.sockets.Copy()
 	return err
 }
 
@@ -115,14 +101,9 @@ func (b *basis) identify(ctx context.Context) (err error) {
 }
 
 func (b *basis) loadCredentials(ctx context.Context) (err error) {
-	loader := credentials.Loader{Settings: b.settings, Flags: b.life.settings.Placed, Log: b.log, Signals: b.signals}
+	loader := credentials.Loader{Settings: b.settings, Flags: b.process.settings.Placed, Log: b.log, Signals: b.process.signals}
 	b.credentials, err = loader.Load(ctx, b.folder)
 	return err
-}
-
-// inFolder is a step that may meet files in the data dir that it cannot write to, such as those of a program that root has run.
-func (b *basis) inFolder(start func(context.Context) error) func(context.Context) error {
-	return func(ctx context.Context) error { return datadir.ExplainFolder(start(ctx), b.settings.Config.Data.Dir) }
 }
 
 // identity is what the modules may know of the process.

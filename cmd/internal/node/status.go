@@ -17,40 +17,40 @@ import (
 )
 
 // status looks at everything. Of a disk that does not answer it asks nothing more: whoever looks wants an answer most then.
-func (n *node) status(ctx context.Context) admin.NodeStatus {
+func (p *parts) status(ctx context.Context) admin.NodeStatus {
 	ctx, cancel := context.WithTimeout(ctx, adminapi.CheckTimeout)
 	defer cancel()
-	faults := n.state.Faults(ctx)
+	faults := p.state.Faults(ctx)
 	out := admin.NodeStatus{
-		Node: n.identity.Name, Version: n.identity.Version, Boot: n.identity.Boot,
-		Uptime: n.state.Uptime().Round(time.Second).String(), Ready: len(faults) == 0, Faults: inWords(faults), DrainingSince: n.state.DrainingSince(),
-		Addresses: n.identity.Ports.All(), DataDir: n.identity.DataDir, Config: n.settings.File, Log: n.level.State(),
-		Traces: n.traces.Where, Process: processStatus(n.public.Server()), Pulled: admin.CurrentPulls(n.graph.Guards.States()),
+		Node: p.identity.Name, Version: p.identity.Version, Boot: p.identity.Boot,
+		Uptime: p.state.Uptime().Round(time.Second).String(), Ready: len(faults) == 0, Faults: inWords(faults), DrainingSince: p.state.DrainingSince(),
+		Addresses: p.identity.Ports.All(), DataDir: p.identity.DataDir, Config: p.settings.File, Log: p.setup.process.level.State(),
+		Traces: p.traces.Where, Process: processStatus(p.public.Server()), Pulled: admin.CurrentPulls(p.graph.Guards.States()),
 	}
-	out.Backup, out.BackupFault = n.backups.Last()
-	out.Modules, out.Moves = []admin.ModuleStatus{}, n.moves.Journal.Unfinished()
-	out.MovedModules = movedOf(n.life.settings.Placed, n.graph.Host.Placed(), n.placement, n.moves.Journal.All(), n.identity.Name)
-	out.ContinuousBackup = n.continuous.Status()
-	if !out.Ready && !n.state.SendsAway() {
-		out.WaitsFor = n.state.Awaited()
+	out.Backup, out.BackupFault = p.backups.Last()
+	out.Modules, out.Moves = []admin.ModuleStatus{}, p.moves.Journal.Unfinished()
+	out.MovedModules = movedOf(p.setup.process.settings.Placed, p.graph.Host.Placed(), p.setup.placement, p.moves.Journal.All(), p.identity.Name)
+	out.ContinuousBackup = p.continuous.Status()
+	if !out.Ready && !p.state.SendsAway() {
+		out.WaitsFor = p.state.Awaited()
 	}
-	out.Trust = n.credentials.Status(n.settings.Config.InsecureNetwork)
-	out.TokenWarnings = n.member.renewer.TokenWarnings()
-	if n.graph.API != nil {
-		out.Limits = LimitsOf(n.public.Limits(), n.settings)
+	out.Trust = p.setup.credentials.Status(p.settings.Config.InsecureNetwork)
+	out.TokenWarnings = p.member.renewer.TokenWarnings()
+	if p.graph.API != nil {
+		out.Limits = LimitsOf(p.public.Limits(), p.settings)
 	}
-	if n.graph.Routes != nil {
-		s := admin.GatewayStatus(n.graph.Routes.Status())
+	if p.graph.Routes != nil {
+		s := admin.GatewayStatus(p.graph.Routes.Status())
 		for i, c := range s.Certificates {
 			s.Certificates[i].Fault = configs.HideSecrets(c.Fault) // it names the URL of the issuer
 		}
 		out.Gateway = &s
 	}
-	if local := n.graph.Registry.Load(); local != nil {
+	if local := p.graph.Registry.Load(); local != nil {
 		s := (*local).State()
 		out.Registry = &s
 	}
-	n.modules.Report(ctx, &out, faults)
+	p.modules.Report(ctx, &out, faults)
 	return out
 }
 

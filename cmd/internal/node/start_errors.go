@@ -1,0 +1,52 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"holon/cmd/internal/backup/ondemand"
+	"holon/cmd/internal/datadir"
+	"holon/cmd/internal/node/homecheck"
+	"holon/cmd/internal/settings"
+	"holon/cmd/internal/terminal/exit"
+	"holon/modules/storage"
+)
+
+// adviseStart adds what to type next to the error of a start that could not use its data.
+func adviseStart(err error, s *settings.Settings, stores []*storage.DB) error {
+	return ondemand.AdviseRestore(ondemand.AdviseMoved(settings.ExplainDatabaseError(err, s), s), s.Config.Data.Dir, modulesOf(stores))
+}
+
+// inFolder is a step that may meet files in the data dir that it cannot write to, such as those of a program that root has run.
+func (b *basis) inFolder(start func(context.Context) error) func(context.Context) error {
+	return func(ctx context.Context) error { return datadir.ExplainFolder(start(ctx), b.settings.Config.Data.Dir) }
+}
+
+// explainReplaced gives the fault that stopped the node its reason where others have taken its place.
+func (n *node) explainReplaced(ctx context.Context, fault error) error {
+	if fault == nil {
+		return nil
+	}
+	lost, modules := n.parts.graph.Network.cluster.LostHomes(), slices.Clone(n.setup.refused)
+	for _, taken := range lost {
+		modules = append(modules, taken.Module)
+	}
+	return n.setup.leaveOut(homecheck.ExplainReplaced(context.WithoutCancel(ctx), fault, lost, n.setup.identity.DataDir), modules)
+}
+
+// leaveOut has the next start go without those of the modules that only a move had placed here: no flag could take them away.
+func (b *basis) leaveOut(fault error, modules []string) error {
+	modules = slices.DeleteFunc(slices.Clone(modules), b.process.settings.Runs)
+	told, ok := errors.AsType[*exit.Error](fault)
+	if len(modules) == 0 || !ok {
+		return fault
+	}
+	if err := b.book.Refuse(modules); err != nil {
+		return errors.Join(fault, err)
+	}
+	told.Next += fmt.Sprintf("\n    %s had moved here. With the same flags, the next start goes without it.", strings.Join(modules, ", "))
+	return fault
+}
