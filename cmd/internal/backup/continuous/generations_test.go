@@ -5,7 +5,6 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -28,11 +27,11 @@ func TestCrashDuringFirstCopy(t *testing.T) {
 	n.kill()
 
 	n.tune = func(w *Writer) {
-		w.Keep = -time.Hour // all has expired
-		w.Cluster = func() string {
-			w.mu.Lock()
-			defer w.mu.Unlock()
-			dir := filepath.Join(n.to, string(w.next.g.ID))
+		w.shared.Keep = -time.Hour // all has expired
+		w.shared.Cluster = func() string {
+			w.coverage.mu.Lock()
+			defer w.coverage.mu.Unlock()
+			dir := filepath.Join(n.to, string(w.coverage.next.g.ID))
 			require.NoError(t, os.MkdirAll(dir, 0o700))
 			require.NoError(t, os.WriteFile(filepath.Join(dir, "user"), nil, 0o600))
 			return "c"
@@ -55,38 +54,6 @@ func TestCrashDuringFirstCopy(t *testing.T) {
 	n.requireWhole(id, "order", "user")
 	require.Equal(t, []archive.ID{good}, n.generation(id).Follows)
 	require.Len(t, n.folders(), 2)
-}
-
-// TestRetention lets generations wear out under load. Only those that the node follows go, when they have expired.
-func TestRetention(t *testing.T) {
-	testenv.SkipIfShort(t)
-	t.Parallel()
-	n := newTestNode(t)
-	n.start("order")
-	lost := n.caughtUp()
-	n.stop()
-	require.NoError(t, os.Remove(filepath.Join(n.dir, "order.db"))) // a new store of the same node
-
-	n.tune = func(w *Writer) { w.limits.rounds = 3 }
-	n.start("order")
-	var ids []archive.ID
-	for len(ids) < 3 {
-		n.write()
-		require.Empty(t, slices.DeleteFunc(n.w.Status().UnsavedModules, func(string) bool { return len(ids) == 0 }))
-		ids = slices.Compact(append(ids, n.caughtUp()))
-	}
-	n.stop()
-	require.GreaterOrEqual(t, len(n.folders()), 4)
-	require.Empty(t, n.generation(ids[0]).Follows)
-	require.NoError(t, os.Remove(filepath.Join(n.to, string(ids[0]), archive.GenerationFile))) // as a crash during its deletion
-
-	n.tune = func(w *Writer) { w.Keep = -time.Hour }
-	n.start("order")
-	id := n.caughtUp()
-	n.eventually("old generations go", func() bool { return len(n.folders()) == 2 })
-	n.stop()
-	n.generation(lost)
-	n.requireWhole(id, "order")
 }
 
 func TestModulesComeAndGo(t *testing.T) {
@@ -119,7 +86,7 @@ func TestModulesComeAndGo(t *testing.T) {
 	n.kill() // before it hears that both have left
 	records := json.RawMessage(`[{"id":"1"}]`)
 	n.tune = func(w *Writer) {
-		w.Moves = func() Moves { return Moves{Records: records, Given: map[string]string{"order": "b", "user": "c"}} }
+		w.shared.Moves = func() Moves { return Moves{Records: records, Given: map[string]string{"order": "b", "user": "c"}} }
 	}
 	n.start()
 	n.eventually("both are marked", func() bool { g := n.generation(second); return len(g.Staying()) == 0 && g.Moves != nil })
@@ -182,7 +149,7 @@ func TestNewGeneration(t *testing.T) {
 	}
 	withoutPeriodicChecks := func(n *testNode) {
 		n.stop()
-		n.tune = func(w *Writer) { w.limits.levels[0].rounds, w.limits.check = 1000, time.Hour }
+		n.tune = func(w *Writer) { w.shared.limits.levels[0].rounds, w.shared.limits.check = 1000, time.Hour }
 		n.start("order")
 		n.caughtUp()
 	}
@@ -198,16 +165,16 @@ func TestNewGeneration(t *testing.T) {
 			note, _ := archive.ReadNote(n.dir, "order")
 			note.At = note.At.Add(72 * time.Hour)
 			require.NoError(n.t, archive.WriteNote(n.dir, "order", note))
-			n.tune = func(w *Writer) { w.limits.clockStep, w.limits.age = 100*time.Hour, 100*time.Hour } // a round gets that time
+			n.tune = func(w *Writer) { w.shared.limits.clockStep, w.shared.limits.age = 100*time.Hour, 100*time.Hour } // a round gets that time
 			n.start("order")
 			n.write()
 			n.stop()
-			n.tune = func(w *Writer) { w.ClockJumped = func() bool { return true } }
+			n.tune = func(w *Writer) { w.shared.ClockJumped = func() bool { return true } }
 		}),
 		"disk replaced while only retention looked at it": func(n *testNode, id archive.ID) {
 			withoutPeriodicChecks(n)
 			require.NoError(n.t, os.Rename(filepath.Join(n.to, string(id)), n.to+".old"))
-			n.w.faults.report(taskRetention, errors.New("the disk is away")) // retention would try again in an hour
+			n.w.shared.faults.report(taskRetention, errors.New("the disk is away")) // retention would try again in an hour
 		},
 		"disk replaced by an empty one": func(n *testNode, _ archive.ID) {
 			withoutPeriodicChecks(n)

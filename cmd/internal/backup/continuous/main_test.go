@@ -93,7 +93,7 @@ func (n *testNode) start(modules ...string) {
 		Topology: func() json.RawMessage { return nil },
 	}, n.metrics)
 	require.NoError(n.t, err)
-	n.w.limits = testLimits
+	n.w.shared.limits = testLimits
 	n.tune(n.w)
 	for _, module := range modules {
 		n.open(module)
@@ -132,10 +132,10 @@ func (n *testNode) stop() {
 
 // kill ends the writer wherever it is.
 func (n *testNode) kill() {
-	n.w.cancel(nil)
+	n.w.planner.cancel(nil)
 	n.w.helpers.Wait()
-	n.w.streams.Wait()
-	n.w.Target.Close()
+	n.w.planner.streams.Wait()
+	n.w.shared.Target.Close()
 	n.close(n.modules()...)
 	n.w = nil
 }

@@ -114,6 +114,12 @@ func (r *rounds) hold(since time.Time) {
 	r.held = earlier(r.held, since)
 }
 
+func (r *rounds) abandon(since time.Time) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.abandoned = earlier(r.abandoned, since)
+}
+
 // earlier ignores a zero time.
 func earlier(a, b time.Time) time.Time {
 	if a.IsZero() || !b.IsZero() && b.Before(a) {

@@ -92,7 +92,7 @@ func TestIdleNodeWritesNothing(t *testing.T) {
 func TestFailingTarget(t *testing.T) {
 	t.Parallel()
 	n := newTestNode(t)
-	n.tune = func(w *Writer) { w.limits.levels[0].rounds, w.limits.check = 1000, time.Hour }
+	n.tune = func(w *Writer) { w.shared.limits.levels[0].rounds, w.shared.limits.check = 1000, time.Hour }
 	n.start("order", "user")
 	id := n.caughtUp()
 	unblock := n.block(string(id), "user", "ltx", "0")
@@ -131,9 +131,8 @@ func TestHangingTargetHoldsNothing(t *testing.T) {
 	n.tune = func(w *Writer) {
 		var err error
 		s3 := configs.BackupS3{Endpoint: server.URL, Region: "test", AccessKey: "key", SecretKey: "secret"}
-		w.Target, err = target.Open("s3://bucket/holon", configs.Backup{S3: s3}, nil, nil)
+		w.shared.Target, err = target.Open("s3://bucket/holon", configs.Backup{S3: s3}, nil, nil)
 		require.NoError(t, err)
-		w.history.root = w.Target
 	}
 	n.start("order", "user")
 	<-asked
@@ -193,35 +192,9 @@ func TestSpoolLeavesRoom(t *testing.T) {
 func TestFolderOnTheDataDiskLeavesRoom(t *testing.T) {
 	t.Parallel()
 	n := newTestNode(t)
-	n.tune = func(w *Writer) { w.MinFree = math.MaxInt64 / 2 }
+	n.tune = func(w *Writer) { w.shared.MinFree = math.MaxInt64 / 2 }
 	n.start("order")
 	n.eventually("it says why", func() bool { return strings.Contains(n.w.Status().Fault, "nearly full") })
 	require.True(t, n.w.Status().SameDisk)
 	require.Empty(t, n.folders())
-}
-
-// TestCompactionGoesOnAfterAStop leaves one module's level behind, as a kill between two modules does.
-func TestCompactionGoesOnAfterAStop(t *testing.T) {
-	testenv.SkipIfShort(t)
-	testenv.SkipIfRace(t)
-	t.Parallel()
-	n := newTestNode(t)
-	n.start("order", "user")
-	id := n.caughtUp()
-	unblock := n.block(string(id), "user", "ltx", "1")
-	for len(n.files(id, "user", 0)) < 8 {
-		n.write()
-		n.eventually("the round is written", func() bool { return n.w.Status().LagSeconds == 0 })
-	}
-	n.eventually("it is reported", func() bool {
-		return strings.Contains(n.w.Status().Fault, "compact") && len(n.files(id, "order", 1)) >= 4
-	})
-	n.stop()
-	require.Contains(t, n.files(id, "order", 0)[0], ltx.TXID(2).String(), "order keeps the rounds that user has not merged")
-	unblock()
-	n.start("order", "user")
-	n.eventually("it catches up", func() bool { return len(n.files(id, "user", 2)) > 0 })
-	n.stop()
-	n.requireWhole(id, "order", "user")
-	require.Equal(t, filepath.Base(n.files(id, "order", 2)[0]), filepath.Base(n.files(id, "user", 2)[0]))
 }

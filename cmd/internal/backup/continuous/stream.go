@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"holon/cmd/internal/backup/continuous/archive"
+	"holon/cmd/internal/backup/continuous/target"
 	"holon/modules/storage"
 	"holon/transport/status"
 	"holon/transport/wake"
@@ -29,10 +30,13 @@ const maxCatchUp = 8
 
 // stream writes one generation.
 type stream struct {
-	rounds
+	shared      *shared
+	moves       *moveRecorder
+	retention   *retention
+	onPublished func(*stream)
 
-	w *Writer
-	g *archive.Generation
+	g      *archive.Generation
+	rounds *rounds
 	// cancel ends the stream, for a reason.
 	cancel context.CancelCauseFunc
 	// began is in Unix milliseconds, 0 until it is known.
@@ -54,22 +58,22 @@ func (s *stream) run(ctx context.Context) error {
 	var upkeep sync.WaitGroup
 	defer upkeep.Wait()
 	defer cancel()
-	upkeep.Go(func() { (&compactor{stream: s}).run(ctx, startedAt) })
-	tick := time.NewTicker(s.w.Every)
+	upkeep.Go(func() { (&compactor{shared: s.shared, g: s.g, rounds: s.rounds, cancel: s.cancel}).run(ctx, startedAt) })
+	tick := time.NewTicker(s.shared.Every)
 	defer tick.Stop()
 	for {
-		if !s.lacking().IsZero() {
+		if !s.rounds.lacking().IsZero() {
 			if err := s.round(ctx, taskRounds); err != nil {
 				return err
 			}
 		}
-		s.w.faults.report(taskRounds, nil)
-		if s.dropLeft(); len(s.members) == 0 {
+		s.shared.faults.report(taskRounds, nil)
+		if s.rounds.dropLeft(); len(s.rounds.members) == 0 {
 			return nil
 		}
 		select {
 		case <-tick.C:
-		case <-s.w.stopping:
+		case <-s.shared.stopping:
 			return s.finish(ctx)
 		case <-ctx.Done():
 			return context.Cause(ctx)
@@ -79,7 +83,7 @@ func (s *stream) run(ctx context.Context) error {
 
 // copyAll writes the first rounds of a new generation, and publishes it.
 func (s *stream) copyAll(ctx context.Context) error {
-	if err := s.w.faults.retry(ctx, taskCopy, s.prepare); err != nil {
+	if err := s.shared.faults.retry(ctx, taskCopy, s.prepare); err != nil {
 		return err
 	}
 	for range maxCatchUp {
@@ -87,15 +91,15 @@ func (s *stream) copyAll(ctx context.Context) error {
 		if err := s.round(ctx, taskCopy); err != nil {
 			return err
 		}
-		if time.Since(began) < s.w.Every {
+		if time.Since(began) < s.shared.Every {
 			break
 		}
 	}
-	err := s.w.faults.retry(ctx, taskCopy, func(ctx context.Context) error {
+	err := s.shared.faults.retry(ctx, taskCopy, func(ctx context.Context) error {
 		if err := s.compare(ctx, s.g); err != nil {
 			return err
 		}
-		if s.w.Replaced() {
+		if s.shared.Replaced() {
 			return finalError{errReplaced}
 		}
 		s.visible.Store(true)
@@ -104,35 +108,35 @@ func (s *stream) copyAll(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	planner{s.w}.published(s)
+	s.onPublished(s)
 	return nil
 }
 
 // prepare makes room for the first copy. It fails while the target is away, so that no copy waits on the local disk meanwhile.
 func (s *stream) prepare(ctx context.Context) error {
-	if s.w.Replaced() {
+	if s.shared.Replaced() {
 		return finalError{errReplaced}
 	}
-	if _, err := s.w.Target.List(ctx, string(s.g.ID)); err != nil {
+	if _, err := s.shared.Target.List(ctx, string(s.g.ID)); err != nil {
 		return err
 	}
 	if err := s.lookAtDisk(ctx); err != nil {
 		return err
 	}
-	deleted, err := s.w.history.deleteUnfinished(ctx)
+	deleted, err := s.retention.deleteUnfinished(ctx)
 	if err != nil {
 		return err
 	}
-	s.g.Began, s.g.Cluster, s.g.Moves, s.g.Topology = time.Now().UTC(), s.w.Cluster(), s.w.Moves().Records, s.w.Topology()
+	s.g.Began, s.g.Cluster, s.g.Moves, s.g.Topology = time.Now().UTC(), s.shared.Cluster(), s.shared.Moves().Records, s.shared.Topology()
 	s.began.Store(s.g.Began.UnixMilli())
-	s.g.Follows, err = s.w.notes.begin(s.g.Modules(), s.g.ID, deleted)
+	s.g.Follows, err = s.shared.notes.begin(s.g.Modules(), s.g.ID, deleted)
 	return err
 }
 
 // resume checks that the target has the generation as the last clean stop left it.
 func (s *stream) resume(ctx context.Context) error {
-	return s.w.faults.retry(ctx, taskRounds, func(ctx context.Context) error {
-		g, err := archive.Read(ctx, s.w.Target, s.g.ID)
+	return s.shared.faults.retry(ctx, taskRounds, func(ctx context.Context) error {
+		g, err := archive.Read(ctx, s.shared.Target, s.g.ID)
 		if _, unreadable := errors.AsType[*archive.UnreadableError](err); unreadable || errors.Is(err, fs.ErrNotExist) {
 			return finalError{errLost}
 		} else if err != nil {
@@ -148,20 +152,20 @@ func (s *stream) resume(ctx context.Context) error {
 			return err
 		}
 		s.began.Store(g.Began.UnixMilli())
-		return s.w.notes.update(s.g.Modules(), func(_ string, note *archive.Note) { note.Closed = "" })
+		return s.shared.notes.update(s.g.Modules(), func(_ string, note *archive.Note) { note.Closed = "" })
 	})
 }
 
 func (s *stream) lookAtDisk(ctx context.Context) error {
-	same, err := s.w.Target.SharesDisk(ctx, s.w.DataDir)
-	s.w.sameDisk.Store(same)
+	same, err := s.shared.Target.SharesDisk(ctx, s.shared.DataDir)
+	s.shared.sameDisk.Store(same)
 	return err
 }
 
 // compare checks that the newest instant at the target is the last round.
 func (s *stream) compare(ctx context.Context, g *archive.Generation) error {
 	span, err := g.Span(ctx)
-	switch _, last := s.state(); {
+	switch _, last := s.rounds.state(); {
 	case err != nil:
 		return err
 	case span.Last.TXID > last.TXID:
@@ -174,17 +178,17 @@ func (s *stream) compare(ctx context.Context, g *archive.Generation) error {
 
 // round reads the changes and uploads them, however long that takes.
 func (s *stream) round(ctx context.Context, t task) error {
-	members, last := s.state()
+	members, last := s.rounds.state()
 	if len(members) == 0 {
 		return nil
 	}
 	var rest time.Duration
-	err := s.w.faults.retry(ctx, t, func(ctx context.Context) error {
+	err := s.shared.faults.retry(ctx, t, func(ctx context.Context) error {
 		_ = wake.Sleep(ctx, rest)
 		began := time.Now()
-		err := s.read(ctx, members, last)
+		err := s.rounds.read(ctx, members, last)
 		if err != nil && status.From(err).Code == status.Unavailable { // it has given way to a store that closes or starts
-			err = s.read(ctx, members, last)
+			err = s.rounds.read(ctx, members, last)
 		}
 		if rest = 10 * time.Since(began); errors.Is(err, storage.ErrChangesLost) { // a large read that fails must not take all the CPU
 			return finalError{err}
@@ -194,17 +198,17 @@ func (s *stream) round(ctx context.Context, t task) error {
 	if err != nil {
 		return err
 	}
-	return s.w.faults.retry(ctx, t, func(ctx context.Context) error {
-		if s.w.Replaced() {
+	return s.shared.faults.retry(ctx, t, func(ctx context.Context) error {
+		if s.shared.Replaced() {
 			return finalError{errReplaced}
 		}
 		// Without the mark of a module that has left, a restore would not go beyond that module's last round.
-		err := s.w.history.writeMarks(ctx)
+		err := s.moves.writeMarks(ctx)
 		if err == nil {
-			err = s.w.checkTargetDisk(members)
+			err = s.checkTargetDisk(members)
 		}
 		if err == nil {
-			err = s.upload(ctx, members)
+			err = s.rounds.upload(ctx, members)
 		}
 		for _, m := range members {
 			if full := m.spool.inTheWay(); err != nil && errors.Is(full, errNoRoom) {
@@ -215,14 +219,29 @@ func (s *stream) round(ctx context.Context, t task) error {
 	})
 }
 
+// checkTargetDisk keeps a folder on the disk of the data dir from taking the room that the modules need.
+func (s *stream) checkTargetDisk(members []*member) error {
+	if !s.shared.sameDisk.Load() {
+		return nil
+	}
+	var size int64
+	for _, m := range members {
+		size += m.spool.flushed + int64(len(m.spool.buf))
+	}
+	if errors.Is(members[0].spool.checkRoom(size), errNoRoom) {
+		return fmt.Errorf("%s is on the disk of the data dir, which is nearly full: free space, or set backup.to to another disk", s.shared.Target)
+	}
+	return nil
+}
+
 // finish writes the last pages of the closed stores, and notes where the next start goes on.
 func (s *stream) finish(ctx context.Context) error {
 	if err := s.round(ctx, taskRounds); err != nil {
 		return err
 	}
-	members, last := s.state()
-	return s.w.notes.update(modulesOf(members), func(module string, note *archive.Note) {
-		if m := s.member(module); m != nil && note.Generation == s.g.ID {
+	members, last := s.rounds.state()
+	return s.shared.notes.update(modulesOf(members), func(module string, note *archive.Note) {
+		if m := s.rounds.member(module); m != nil && note.Generation == s.g.ID {
 			note.TXID, note.At, note.Closed = last.TXID, last.At, m.closed
 		}
 	})
@@ -230,16 +249,14 @@ func (s *stream) finish(ctx context.Context) error {
 
 // abandon ends the stream, and has its lag count from that time on at least.
 func (s *stream) abandon(since time.Time) {
-	s.mu.Lock()
-	s.abandoned = earlier(s.abandoned, since)
-	s.mu.Unlock()
+	s.rounds.abandon(since)
 	s.cancel(errOutdated)
 }
 
 // covers reports whether the generation has all these modules.
 func (s *stream) covers(stores map[string]*storage.DB) bool {
 	for module := range stores {
-		if s.member(module) == nil {
+		if s.rounds.member(module) == nil {
 			return false
 		}
 	}
@@ -248,17 +265,26 @@ func (s *stream) covers(stores map[string]*storage.DB) bool {
 
 // worn returns why the generation should be followed by a new one, "" if it should not.
 func (s *stream) worn() string {
-	_, last := s.state()
+	_, last := s.rounds.state()
 	now, began := time.Now(), s.began.Load()
 	switch {
 	case began == 0:
 		return ""
-	case last.At.Sub(now) > s.w.limits.clockStep:
+	case last.At.Sub(now) > s.shared.limits.clockStep:
 		return "the clock was set back"
-	case last.TXID > s.w.limits.rounds:
-		return fmt.Sprintf("the last one has more than %d rounds", s.w.limits.rounds)
-	case last.At.Sub(time.UnixMilli(began)) > s.w.limits.age: // so an idle node keeps its generation
+	case last.TXID > s.shared.limits.rounds:
+		return fmt.Sprintf("the last one has more than %d rounds", s.shared.limits.rounds)
+	case last.At.Sub(time.UnixMilli(began)) > s.shared.limits.age: // so an idle node keeps its generation
 		return "the last one is old"
 	}
 	return ""
+}
+
+// find returns nil, and no error, for a generation that a restore cannot use.
+func find(ctx context.Context, root *target.Target, id archive.ID) (*archive.Generation, error) {
+	g, err := archive.Read(ctx, root, id)
+	if _, unreadable := errors.AsType[*archive.UnreadableError](err); unreadable || errors.Is(err, fs.ErrNotExist) {
+		return nil, nil //nolint:nilnil // as the comment says
+	}
+	return g, err
 }

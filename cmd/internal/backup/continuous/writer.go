@@ -67,101 +67,60 @@ var usualLimits = limits{
 	look:   time.Second, check: 30 * time.Second, checkIdle: 10 * time.Minute, expire: time.Hour,
 }
 
-// Writer writes the continuous backup of one node. A nil Writer is one that is off: its methods do nothing.
-type Writer struct {
+// shared is what all parts of a Writer use.
+type shared struct {
 	Params
 
 	limits  limits
 	notes   *notes
-	history *history
 	faults  *faults
 	written prometheus.Counter
-	// made is before the stores opened.
-	made time.Time
 	// sameDisk says that the target is a folder on the disk of the data dir.
 	sameDisk atomic.Bool
-
 	// news tells of a change of the modules or the streams. stopping is closed for the last round.
 	news     wake.Signal
 	stopping chan struct{}
-	// cancel ends all goroutines. It is nil before Start.
-	cancel           context.CancelCauseFunc
-	streams, helpers sync.WaitGroup
+}
 
-	// changing is held while followers are made, continued or closed. It guards early, and is taken before mu.
-	changing sync.Mutex
-	// early are the followers that can go on from the last clean stop, until Start.
-	early map[string]*storage.Follower
+// await waits for news, for a while at most. It reports false when ctx has ended.
+func (s *shared) await(ctx context.Context, news <-chan struct{}) bool {
+	select {
+	case <-news:
+	case <-time.After(s.limits.look):
+	case <-ctx.Done():
+	}
+	return ctx.Err() == nil
+}
 
-	mu     sync.Mutex
-	stores map[string]*storage.DB
-	// current writes the published generation, and next makes the first copy of a new one. Each may be nil.
-	current, next *stream
-	// saved has a time for the modules that current lacks: an earlier generation has all their commits before it.
-	saved map[string]time.Time
-	// rival is the generation in which this node has met another.
-	rival archive.ID
-	// notBefore is when a full copy may begin after one has failed.
-	notBefore time.Time
+// Writer writes the continuous backup of one node. A nil Writer is one that is off: its methods do nothing.
+type Writer struct {
+	shared    *shared
+	coverage  *coverage
+	planner   *planner
+	moves     *moveRecorder
+	retention *retention
+	helpers   sync.WaitGroup
 }
 
 // New makes a Writer and registers its metrics. It touches no file.
 func New(p Params, r prometheus.Registerer) (*Writer, error) {
-	w := &Writer{
-		Params: p, limits: usualLimits, made: time.Now(), stopping: make(chan struct{}), faults: &faults{log: p.Log},
+	s := &shared{
+		Params: p, limits: usualLimits, stopping: make(chan struct{}), faults: &faults{log: p.Log},
 		notes: &notes{dataDir: p.DataDir, address: p.Target.String(), node: p.Node, log: p.Log, of: map[string]archive.Note{}, gone: map[string]bool{}},
-		early: map[string]*storage.Follower{}, stores: map[string]*storage.DB{}, saved: map[string]time.Time{},
 	}
-	w.limits.age = min(w.limits.age, p.Keep)
-	w.history = &history{root: p.Target, notes: w.notes, faults: w.faults, log: p.Log}
+	s.limits.age = min(s.limits.age, p.Keep)
+	w := &Writer{shared: s, moves: &moveRecorder{shared: s}, retention: &retention{shared: s}}
+	w.coverage = &coverage{shared: s, made: time.Now(), stores: map[string]*storage.DB{}, saved: map[string]time.Time{}}
+	w.planner = &planner{shared: s, coverage: w.coverage, moves: w.moves, retention: w.retention, early: map[string]*storage.Follower{}}
 	return w, w.register(r)
 }
 
 // Follow backs a store up from now on. Call it right after the cluster has agreed that this node is the store's home, for each run of
 // the module. It does not wait for the target.
 func (w *Writer) Follow(ctx context.Context, d *storage.DB) {
-	if w == nil || d.Shared() {
-		return
+	if w != nil && !d.Shared() {
+		w.planner.addStore(ctx, d)
 	}
-	w.changing.Lock()
-	defer w.changing.Unlock()
-	defer w.news.Send()
-	module := d.Module()
-	w.mu.Lock()
-	before, current, next := w.stores[module], w.current, w.next
-	w.stores[module] = d
-	same := before != nil && before.StoreID() == d.StoreID()
-	if !same {
-		delete(w.saved, module)
-	}
-	w.mu.Unlock()
-	if next != nil {
-		next.cancel(errOutdated)
-	}
-	if !same {
-		if note := w.notes.load(module, d.StoreID()); w.cancel == nil && note.Closed != "" && w.notes.own(note) {
-			w.followEarly(ctx, d, note.Closed)
-		}
-	}
-	if current == nil {
-		return
-	}
-	if m := current.member(module); m != nil && (!same || m.follower.Continue(ctx, d) != nil) {
-		current.abandon(time.Now())
-	}
-}
-
-// followEarly keeps a follower if the store's file is as the last clean stop left it.
-func (w *Writer) followEarly(ctx context.Context, d *storage.DB, closed string) {
-	f, err := d.Follow(ctx, closed)
-	if err != nil {
-		return // a new generation tries again, and reports it
-	}
-	if changed, _ := f.Pending(); changed >= d.Stats().File {
-		_ = f.Close() // it has only read
-		return
-	}
-	w.early[d.Module()] = f
 }
 
 // Left ends the backup of a module that has moved to another node, and marks that in the target. It does not wait for the target.
@@ -169,23 +128,11 @@ func (w *Writer) Left(module, to string) {
 	if w == nil {
 		return
 	}
-	defer w.news.Send()
-	m := mark{id: w.notes.leave(module), module: module, to: to, at: time.Now().UTC()}
-	w.history.addMark(m)
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	delete(w.stores, module)
-	delete(w.saved, module)
-	for _, s := range []*stream{w.current, w.next} {
-		if s != nil && s.member(module) != nil {
-			m.id = s.g.ID
-			w.history.addMark(m)
-			if s == w.next {
-				s.cancel(errOutdated)
-			}
-			s.leave(module)
-		}
-	}
+	defer w.shared.news.Send()
+	at := time.Now().UTC()
+	addMark := func(id archive.ID) { w.moves.addMark(mark{id: id, module: module, to: to, at: at}) }
+	addMark(w.shared.notes.leave(module))
+	w.coverage.removeStore(module, addMark)
 }
 
 // Start begins to write, when Follow has had the stores that the node starts with. It does not wait for the target.
@@ -193,20 +140,20 @@ func (w *Writer) Start(ctx context.Context) error {
 	if w == nil {
 		return nil
 	}
-	for module, to := range w.Moves().Given { // a crash may have come before the mark
-		if w.stores[module] == nil {
+	for module, to := range w.shared.Moves().Given { // a crash may have come before the mark
+		if stores, _, _ := w.coverage.snapshot(); stores[module] == nil {
 			w.Left(module, to)
 		}
 	}
-	w.changing.Lock()
-	ctx, w.cancel = context.WithCancelCause(context.WithoutCancel(ctx))
-	p := planner{w}
-	resumed := p.resume(ctx)
-	w.changing.Unlock()
-	p.plan(ctx)
-	w.helpers.Go(func() { p.run(ctx) })
-	w.helpers.Go(func() { upkeep{w}.announce(ctx) })
-	w.helpers.Go(func() { upkeep{w}.expire(ctx, !resumed) })
+	ctx, resumed := w.planner.start(ctx)
+	w.planner.plan(ctx)
+	w.helpers.Go(func() { w.planner.run(ctx) })
+	w.helpers.Go(func() { w.moves.run(ctx) })
+	w.helpers.Go(func() {
+		if resumed || w.shared.faults.retry(ctx, taskRetention, w.coverage.lookBack) == nil {
+			w.retention.run(ctx)
+		}
+	})
 	return nil
 }
 
@@ -215,37 +162,21 @@ func (w *Writer) Stop(ctx context.Context) {
 	if w == nil {
 		return
 	}
-	defer w.Target.Close()
-	w.changing.Lock()
-	close(w.stopping)
-	w.closeEarly()
-	w.mu.Lock()
-	if w.current != nil && w.next != nil && w.current.covers(w.stores) {
-		w.next.cancel(errOutdated)
-	}
-	w.mu.Unlock()
-	w.changing.Unlock()
-	if w.cancel == nil {
+	defer w.shared.Target.Close()
+	if started := w.planner.stop(); !started {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, StopTimeout)
 	defer cancel()
-	defer context.AfterFunc(ctx, func() { w.cancel(nil) })()
-	w.streams.Wait()
-	if !w.Replaced() {
-		_ = w.history.writeMarks(ctx) // the next start writes those that fail
+	defer context.AfterFunc(ctx, func() { w.planner.cancel(nil) })()
+	w.planner.streams.Wait()
+	if !w.shared.Replaced() {
+		_ = w.moves.writeMarks(ctx) // the next start writes those that fail
 	}
-	w.cancel(nil)
+	w.planner.cancel(nil)
 	w.helpers.Wait()
 	if s := w.Status(); len(s.UnsavedModules) > 0 || s.LagSeconds > 0 {
-		w.Log.Warn("the continuous backup lacks the last changes; they are in the data dir, and the next start sends them",
+		w.shared.Log.Warn("the continuous backup lacks the last changes; they are in the data dir, and the next start sends them",
 			"to", s.To, "lag", s.Lag().String(), "unsaved", s.UnsavedModules, "err", s.Fault)
 	}
-}
-
-func (w *Writer) closeEarly() {
-	for _, f := range w.early {
-		_ = f.Close() // it has only read
-	}
-	clear(w.early)
 }

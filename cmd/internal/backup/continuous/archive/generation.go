@@ -164,3 +164,9 @@ func (g *Generation) validate() error {
 	}
 	return nil
 }
+
+func (g *Generation) is(other *Generation) bool { return g.ID == other.ID }
+
+func (g *Generation) has(modules []string) bool {
+	return !slices.ContainsFunc(modules, func(m string) bool { return g.Stores[m] == "" })
+}

@@ -7,51 +7,7 @@ import (
 	"slices"
 	"strings"
 	"time"
-
-	"holon/cmd/internal/backup/continuous/target"
 )
-
-// Catalog is what an address holds, together with the other generations of the same backup.
-type Catalog struct {
-	Listing
-	// around has the generations of all nodes: the address may name only one node, or one generation.
-	around []*Generation
-}
-
-// Open reads the catalog of ADDRESS, ADDRESS/NODE or ADDRESS/NODE/GENERATION. For the last two it calls open with ADDRESS. If
-// that cannot be read, as with keys for only one node's folder, the catalog has only what is below at.
-func Open(ctx context.Context, at *target.Target, open func(address string) (*target.Target, error)) (*Catalog, error) {
-	l, err := Scan(ctx, at)
-	if err != nil {
-		return nil, err
-	}
-	c := &Catalog{Listing: l, around: l.Generations}
-	if len(l.Generations) == 0 {
-		return c, nil
-	}
-	first := l.Generations[0]
-	if address, ok := strings.CutSuffix(first.Address(), "/"+string(first.ID)); ok && address != at.String() {
-		if root, err := open(address); err == nil {
-			if all, err := List(ctx, root); err == nil && slices.ContainsFunc(all, first.is) {
-				c.around = all
-			}
-		}
-	}
-	return c, ctx.Err()
-}
-
-func (g *Generation) is(other *Generation) bool { return g.ID == other.ID }
-
-func (g *Generation) has(modules []string) bool {
-	return !slices.ContainsFunc(modules, func(m string) bool { return g.Stores[m] == "" })
-}
-
-// KeepNodes drops what other nodes have written from the listing.
-func (c *Catalog) KeepNodes(nodes ...string) {
-	c.Generations = slices.DeleteFunc(slices.Clone(c.Generations), func(g *Generation) bool { return !slices.Contains(nodes, g.ID.Node()) })
-	c.Unreadable = slices.DeleteFunc(c.Unreadable, func(u *UnreadableError) bool { return !slices.Contains(nodes, u.ID.Node()) })
-	c.Unfinished = slices.DeleteFunc(c.Unfinished, func(address string) bool { return !slices.Contains(nodes, path.Base(path.Dir(address))) })
-}
 
 // History is the backup of one node's data: a generation that no other one supersedes, and those that it follows.
 type History struct {

@@ -2,14 +2,11 @@ package ondemand
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"log/slog"
-	"path/filepath"
 
 	"holon/cmd/internal/admin"
 	"holon/cmd/internal/backup/topology"
-	"holon/cmd/internal/datadir"
 	"holon/cmd/internal/settings"
 	"holon/cmd/internal/terminal/exit"
 	"holon/modules/storage"
@@ -48,13 +45,4 @@ func stoppedRefused(err error, of backup.StoppedModules) error {
 		return exit.Errorf(hint, "%v", err)
 	}
 	return AdviseRestore(err, of.DataDir, of.Modules)
-}
-
-// noteStoppedBackup records the backup in the data dir, for its owner to read.
-func noteStoppedBackup(dataDir string, l admin.LastBackup) error {
-	raw, err := json.Marshal(l)
-	if err != nil {
-		return err
-	}
-	return datadir.ReplaceForOwner(filepath.Join(dataDir, lastBackupFile), raw)
 }

@@ -70,3 +70,12 @@ func newestBackup(dataDir string, of []string) *admin.LastBackup {
 	}
 	return newest
 }
+
+// noteStoppedBackup records the backup in the data dir, for its owner to read.
+func noteStoppedBackup(dataDir string, l admin.LastBackup) error {
+	raw, err := json.Marshal(l)
+	if err != nil {
+		return err
+	}
+	return datadir.ReplaceForOwner(filepath.Join(dataDir, lastBackupFile), raw)
+}

@@ -2,9 +2,7 @@ package archive
 
 import (
 	"cmp"
-	"context"
 	"slices"
-	"time"
 )
 
 func byAge(a, b ID) int { return cmp.Or(cmp.Compare(a.Name(), b.Name()), cmp.Compare(a, b)) }
@@ -42,25 +40,4 @@ func covered(g *Generation, later []*Generation) bool {
 	return !slices.ContainsFunc(g.Staying(), func(module string) bool {
 		return !slices.ContainsFunc(later, func(l *Generation) bool { return l.Stores[module] != "" })
 	})
-}
-
-// Expired returns the generations that the node which writes g may delete, oldest first. g follows each of them. None has an
-// instant after cutoff, and generations from before cutoff have all their modules: so each moment since cutoff can still be
-// restored. all is what List returned.
-func Expired(ctx context.Context, all []*Generation, g *Generation, cutoff time.Time) (expired []*Generation, err error) {
-	heirsOf := heirs(all)
-	for _, old := range Ancestors(all, g) {
-		later := slices.DeleteFunc(heirsOf[old.ID], func(heir *Generation) bool { return heir.Began.After(cutoff) })
-		if len(later) == 0 || !covered(old, later) {
-			continue
-		}
-		span, err := old.Span(ctx)
-		if err != nil {
-			return nil, err
-		}
-		if !span.Last.At.After(cutoff) {
-			expired = append(expired, old)
-		}
-	}
-	return expired, nil
 }

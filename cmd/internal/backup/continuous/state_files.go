@@ -112,3 +112,13 @@ func (n *notes) disown(id archive.ID) error {
 func without(ids []archive.ID, drop ...archive.ID) []archive.ID {
 	return slices.DeleteFunc(slices.Clone(ids), func(id archive.ID) bool { return slices.Contains(drop, id) })
 }
+
+// noted returns the generations that the notes name as published at this address.
+func (n *notes) noted() (ids []archive.ID) {
+	for _, note := range n.all() {
+		if note.To == n.address && note.Generation != "" && !slices.Contains(ids, note.Generation) {
+			ids = append(ids, note.Generation)
+		}
+	}
+	return ids
+}

@@ -34,7 +34,7 @@ const (
 
 // upload is one file on its way to a bucket.
 type upload struct {
-	*bucket
+	bucket *bucket
 	name   string
 	at     time.Time
 	source io.Reader
@@ -57,7 +57,7 @@ func (b *bucket) create(ctx context.Context, name string, r io.Reader, at time.T
 // next reads the next part, which is empty at the end.
 func (u *upload) next() error {
 	u.part.Reset()
-	if _, err := u.part.ReadFrom(io.LimitReader(u.source, u.partSize)); err != nil {
+	if _, err := u.part.ReadFrom(io.LimitReader(u.source, u.bucket.partSize)); err != nil {
 		return err
 	}
 	if u.part.Len() > 0 || len(u.sums) == 0 {
@@ -78,18 +78,18 @@ func (u *upload) options() minio.PutObjectOptions {
 
 func (u *upload) whole(ctx context.Context) error {
 	put := func(o minio.PutObjectOptions) error {
-		_, err := u.s3.PutObject(ctx, u.bucket.bucket, u.key(u.name), bytes.NewReader(u.part.Bytes()), int64(u.part.Len()), u.partSum(), "", o)
+		_, err := u.bucket.s3.PutObject(ctx, u.bucket.server.bucket, u.bucket.key(u.name), bytes.NewReader(u.part.Bytes()), int64(u.part.Len()), u.partSum(), "", o)
 		return err
 	}
-	if _, err := u.commit(ctx, u.conditions.Load() == conditionsHonored, u.options(), put); err != nil {
+	if _, err := u.commit(ctx, u.bucket.conditions.Load() == conditionsHonored, u.options(), put); err != nil {
 		return err
 	}
-	if u.conditions.Load() == conditionsUnknown { // the same bytes again do no harm, and show whether the server refuses them
+	if u.bucket.conditions.Load() == conditionsUnknown { // the same bytes again do no harm, and show whether the server refuses them
 		switch err := put(ifAbsent(u.options())); {
 		case err == nil:
-			u.conditions.Store(conditionsIgnored)
+			u.bucket.conditions.Store(conditionsIgnored)
 		case statusOf(err) == http.StatusPreconditionFailed:
-			u.conditions.Store(conditionsHonored)
+			u.bucket.conditions.Store(conditionsHonored)
 		}
 	}
 	return nil
@@ -101,28 +101,28 @@ func ifAbsent(o minio.PutObjectOptions) minio.PutObjectOptions {
 }
 
 func (u *upload) inParts(ctx context.Context) error {
-	bucket, key := u.bucket.bucket, u.key(u.name)
-	id, err := u.s3.NewMultipartUpload(ctx, bucket, key, u.options())
+	bucket, key := u.bucket.server.bucket, u.bucket.key(u.name)
+	id, err := u.bucket.s3.NewMultipartUpload(ctx, bucket, key, u.options())
 	if err != nil {
-		return u.explain(err)
+		return u.bucket.explain(err)
 	}
 	sent := false
 	defer func() {
 		if !sent {
 			ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), abortLimit)
 			defer cancel()
-			_ = u.s3.AbortMultipartUpload(ctx, bucket, key, id) // or else removeAll will
+			_ = u.bucket.s3.AbortMultipartUpload(ctx, bucket, key, id) // or else removeAll will
 		}
 	}()
 	var parts []minio.CompletePart
 	for u.part.Len() > 0 {
 		if len(parts) == maxParts {
-			return fmt.Errorf("the file is larger than %d GiB, the most that holon uploads: back up to a folder", u.partSize*maxParts>>30)
+			return fmt.Errorf("the file is larger than %d GiB, the most that holon uploads: back up to a folder", u.bucket.partSize*maxParts>>30)
 		}
-		part, err := u.s3.PutObjectPart(ctx, bucket, key, id, len(parts)+1, bytes.NewReader(u.part.Bytes()), int64(u.part.Len()),
+		part, err := u.bucket.s3.PutObjectPart(ctx, bucket, key, id, len(parts)+1, bytes.NewReader(u.part.Bytes()), int64(u.part.Len()),
 			minio.PutObjectPartOptions{Md5Base64: u.partSum(), DisableContentSha256: true})
 		if err != nil {
-			return u.explain(err)
+			return u.bucket.explain(err)
 		}
 		parts = append(parts, minio.CompletePart{PartNumber: len(parts) + 1, ETag: part.ETag})
 		if err := u.next(); err != nil {
@@ -131,7 +131,7 @@ func (u *upload) inParts(ctx context.Context) error {
 	}
 	// Some servers honor the condition only for a file in one piece.
 	sent, err = u.commit(ctx, false, minio.PutObjectOptions{}, func(o minio.PutObjectOptions) error {
-		_, err := u.s3.CompleteMultipartUpload(ctx, bucket, key, id, parts, o)
+		_, err := u.bucket.s3.CompleteMultipartUpload(ctx, bucket, key, id, parts, o)
 		return err
 	})
 	return err
@@ -144,10 +144,10 @@ func (u *upload) commit(ctx context.Context, trusted bool, o minio.PutObjectOpti
 			return false, err
 		}
 	}
-	if u.conditions.Load() == conditionsIgnored {
+	if u.bucket.conditions.Load() == conditionsIgnored {
 		err = send(o)
 	} else if err = send(ifAbsent(o)); refusesConditions(err) {
-		u.conditions.Store(conditionsIgnored)
+		u.bucket.conditions.Store(conditionsIgnored)
 		return u.commit(ctx, false, o, send)
 	}
 	// The client repeats a request whose response was lost, so the file that is in the way may be this one.
@@ -156,7 +156,7 @@ func (u *upload) commit(ctx context.Context, trusted bool, o minio.PutObjectOpti
 			return false, err
 		}
 	}
-	return err == nil, u.explain(err)
+	return err == nil, u.bucket.explain(err)
 }
 
 func refusesConditions(err error) bool {
@@ -166,22 +166,22 @@ func refusesConditions(err error) bool {
 // compare returns nil if the server has the file with this content, ErrExists if with another, and fs.ErrNotExist if it lacks the file.
 // It reads the content, because an ETag is not the MD5 where the server encrypts.
 func (u *upload) compare(ctx context.Context) error {
-	stored, err := u.read(ctx, u.name, 0, 0)
+	stored, err := u.bucket.read(ctx, u.name, 0, 0)
 	if err != nil {
 		return err
 	}
 	defer func() { _ = stored.Close() }() // it is only read
 	for _, want := range u.sums {
 		sum := md5.New() //nolint:gosec // see the import
-		if _, err := io.Copy(sum, io.LimitReader(stored, u.partSize)); err != nil {
-			return u.explain(err)
+		if _, err := io.Copy(sum, io.LimitReader(stored, u.bucket.partSize)); err != nil {
+			return u.bucket.explain(err)
 		}
 		if !bytes.Equal(sum.Sum(nil), want[:]) {
 			return ErrExists
 		}
 	}
 	if n, err := fill(stored, make([]byte, 1)); n == 0 {
-		return u.explain(err)
+		return u.bucket.explain(err)
 	}
 	return ErrExists
 }

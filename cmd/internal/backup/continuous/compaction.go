@@ -33,7 +33,10 @@ func (l level) end(id ltx.TXID) ltx.TXID { return (id-1)/l.rounds*l.rounds + 1 }
 // compactor merges the rounds of a stream, beside it. The bounds of each file follow from its level, so they are the same for all
 // modules, whenever the node is killed. Files are deleted only when every module has the files that replace them.
 type compactor struct {
-	*stream
+	shared *shared
+	g      *archive.Generation
+	rounds *rounds
+	cancel context.CancelCauseFunc
 
 	// merged is how far all members have each level, as far as this run knows.
 	merged [2]ltx.TXID
@@ -41,20 +44,20 @@ type compactor struct {
 
 // run compacts the generation and checks that the target still has it, until ctx ends. A failure after checkedAt causes a check.
 func (c *compactor) run(ctx context.Context, checkedAt time.Time) {
-	defer c.w.faults.report(taskCompaction, nil)
-	limits, checked := c.w.limits, ltx.TXID(0)
+	defer c.shared.faults.report(taskCompaction, nil)
+	limits, checked := c.shared.limits, ltx.TXID(0)
 	for pause := limits.look; ; {
 		if wake.Sleep(ctx, pause) != nil {
 			return
 		}
-		members, last := c.state()
-		if c.w.Replaced() || len(members) == 0 {
+		members, last := c.rounds.state()
+		if c.shared.Replaced() || len(members) == 0 {
 			return
 		}
 		err := c.compact(ctx, members, last.TXID)
-		failed := c.w.faults.failedSince(checkedAt) // the target may come back empty
+		failed := c.shared.faults.failedSince(checkedAt) // the target may come back empty
 		if age := time.Since(checkedAt); err == nil && (failed || age > limits.checkIdle || age > limits.check && last.TXID != checked) {
-			err = c.w.faults.retry(ctx, taskCompaction, func(ctx context.Context) error {
+			err = c.shared.faults.retry(ctx, taskCompaction, func(ctx context.Context) error {
 				checked, checkedAt = last.TXID, time.Now()
 				return c.check(ctx, members)
 			})
@@ -70,13 +73,13 @@ func (c *compactor) run(ctx context.Context, checkedAt time.Time) {
 		default:
 			pause = limits.look
 		}
-		c.w.faults.report(taskCompaction, err)
+		c.shared.faults.report(taskCompaction, err)
 	}
 }
 
 // check notices that somebody has deleted the generation, or a rule of the bucket has. Uploads would go on succeeding.
 func (c *compactor) check(ctx context.Context, members []*member) error {
-	entries, err := c.w.Target.List(ctx, string(c.g.ID))
+	entries, err := c.shared.Target.List(ctx, string(c.g.ID))
 	if err != nil {
 		return err
 	}
@@ -94,7 +97,7 @@ func (c *compactor) check(ctx context.Context, members []*member) error {
 }
 
 func (c *compactor) compact(ctx context.Context, members []*member, last ltx.TXID) error {
-	for i, l := range c.w.limits.levels {
+	for i, l := range c.shared.limits.levels {
 		if last = l.end(last); last <= max(c.merged[i], 1) {
 			continue
 		}
@@ -130,12 +133,12 @@ func (c *compactor) fill(ctx context.Context, m *member, level int, upTo ltx.TXI
 	if len(have) > 0 { // they are written in order, and the first ones may be merged and deleted
 		done = have[len(have)-1].MaxTXID
 	}
-	for size := c.w.limits.levels[level-1].rounds; done < upTo; done += size {
+	for size := c.shared.limits.levels[level-1].rounds; done < upTo; done += size {
 		file, err := merge(ctx, m.replica, level, done+1, done+size)
 		if err != nil {
 			return err
 		}
-		c.written.Add(float64(file.Size))
+		c.shared.written.Add(float64(file.Size))
 	}
 	return nil
 }

@@ -1,0 +1,113 @@
+package continuous
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"slices"
+	"time"
+
+	"holon/cmd/internal/backup/continuous/archive"
+)
+
+// retention deletes the generations that are not needed any more.
+type retention struct{ shared *shared }
+
+// run applies backup.keep, from time to time and after each new generation.
+func (r *retention) run(ctx context.Context) {
+	var noted []archive.ID
+	for due := time.Now(); ; {
+		news, now := r.shared.news.Next(), r.shared.notes.noted()
+		if slices.Sort(now); (!slices.Equal(noted, now) || time.Now().After(due)) && !r.shared.Replaced() {
+			cutoff := time.Now().Add(-r.shared.Keep)
+			if r.shared.ClockJumped() {
+				cutoff = time.Time{}
+			}
+			err := r.expire(ctx, cutoff)
+			if ctx.Err() != nil {
+				return
+			}
+			if noted, due = now, time.Now().Add(r.shared.limits.expire); err != nil {
+				due = time.Now().Add(r.shared.limits.check)
+			}
+			r.shared.faults.report(taskRetention, err)
+		}
+		if !r.shared.await(ctx, news) {
+			return
+		}
+	}
+}
+
+// expire deletes the generations that no restore to a time after cutoff needs, and marks those whose clock was ahead.
+func (r *retention) expire(ctx context.Context, cutoff time.Time) error {
+	noted := r.shared.notes.noted()
+	if len(noted) == 0 {
+		return nil
+	}
+	found, err := archive.Scan(ctx, r.shared.Target)
+	if err != nil {
+		return err
+	}
+	for _, g := range found.Generations {
+		if !slices.Contains(noted, g.ID) {
+			continue
+		}
+		if err := archive.MarkAhead(ctx, found.Generations, g); err != nil {
+			return err
+		}
+		for _, id := range g.Follows { // a crash has interrupted its deletion
+			if dir := r.shared.Target.Sub(string(id)); slices.Contains(found.Unfinished, dir.String()) {
+				if err := dir.DeleteAll(ctx); err != nil {
+					return err
+				}
+			}
+		}
+		expired, err := archive.Expired(ctx, found.Generations, g, cutoff)
+		if err != nil {
+			return err
+		}
+		for _, old := range expired {
+			if err := r.delete(ctx, old.ID); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// delete hides a generation first, so that no restore finds a part of it.
+func (r *retention) delete(ctx context.Context, id archive.ID) error {
+	dir := r.shared.Target.Sub(string(id))
+	if err := dir.Delete(ctx, archive.GenerationFile); err != nil {
+		return err
+	}
+	if err := dir.DeleteAll(ctx); err != nil {
+		return err
+	}
+	r.shared.Log.Info("deleted a generation of the continuous backup that is older than backup.keep", "generation", string(id))
+	return nil
+}
+
+// deleteUnfinished deletes the first copies that earlier streams have left, and returns them. A target that does not let it delete
+// does not keep the next copy from beginning.
+func (r *retention) deleteUnfinished(ctx context.Context) (deleted []archive.ID, _ error) {
+	var ids []archive.ID
+	for _, note := range r.shared.notes.all() {
+		ids = append(ids, note.Unfinished...)
+	}
+	slices.Sort(ids)
+	for _, id := range slices.Compact(ids) {
+		_, err := archive.Read(ctx, r.shared.Target, id)
+		if _, unreadable := errors.AsType[*archive.UnreadableError](err); unreadable || err == nil {
+			continue
+		} else if !errors.Is(err, fs.ErrNotExist) {
+			return nil, err
+		}
+		if err := r.shared.Target.Sub(string(id)).DeleteAll(ctx); err == nil {
+			deleted = append(deleted, id)
+		} else if ctx.Err() == nil {
+			r.shared.faults.report(taskRetention, err)
+		}
+	}
+	return deleted, nil
+}

@@ -1,0 +1,46 @@
+package continuous
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"holon/cmd/internal/backup/continuous/archive"
+	"holon/modules/modulestest/testenv"
+)
+
+// TestRetention lets generations wear out under load. Only those that the node follows go, when they have expired.
+func TestRetention(t *testing.T) {
+	testenv.SkipIfShort(t)
+	t.Parallel()
+	n := newTestNode(t)
+	n.start("order")
+	lost := n.caughtUp()
+	n.stop()
+	require.NoError(t, os.Remove(filepath.Join(n.dir, "order.db"))) // a new store of the same node
+
+	n.tune = func(w *Writer) { w.shared.limits.rounds = 3 }
+	n.start("order")
+	var ids []archive.ID
+	for len(ids) < 3 {
+		n.write()
+		require.Empty(t, slices.DeleteFunc(n.w.Status().UnsavedModules, func(string) bool { return len(ids) == 0 }))
+		ids = slices.Compact(append(ids, n.caughtUp()))
+	}
+	n.stop()
+	require.GreaterOrEqual(t, len(n.folders()), 4)
+	require.Empty(t, n.generation(ids[0]).Follows)
+	require.NoError(t, os.Remove(filepath.Join(n.to, string(ids[0]), archive.GenerationFile))) // as a crash during its deletion
+
+	n.tune = func(w *Writer) { w.shared.Keep = -time.Hour }
+	n.start("order")
+	id := n.caughtUp()
+	n.eventually("old generations go", func() bool { return len(n.folders()) == 2 })
+	n.stop()
+	n.generation(lost)
+	n.requireWhole(id, "order")
+}
