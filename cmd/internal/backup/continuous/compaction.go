@@ -46,10 +46,7 @@ type compactor struct {
 func (c *compactor) run(ctx context.Context, checkedAt time.Time) {
 	defer c.shared.faults.report(taskCompaction, nil)
 	limits, checked := c.shared.limits, ltx.TXID(0)
-	for pause := limits.look; ; {
-		if wake.Sleep(ctx, pause) != nil {
-			return
-		}
+	for pause := limits.look; wake.Sleep(ctx, pause) == nil; {
 		members, last := c.rounds.state()
 		if c.shared.Replaced() || len(members) == 0 {
 			return
@@ -83,7 +80,7 @@ func (c *compactor) check(ctx context.Context, members []*member) error {
 	if err != nil {
 		return err
 	}
-	if !slices.ContainsFunc(entries, func(e target.Entry) bool { return e.Name == archive.GenerationFile }) {
+	if !archive.HasGenerationFile(entries) {
 		return finalError{errLost}
 	}
 	for _, m := range members {
@@ -199,27 +196,9 @@ func (w *window) OpenLTXFile(ctx context.Context, level int, first, last ltx.TXI
 	if err != nil {
 		return nil, err
 	}
-	return struct {
-		io.Reader
-		io.Closer
-	}{watched{r, &w.readFailed}, r}, nil
+	return archive.WatchReads(r, func(error) { w.readFailed.Store(true) }), nil
 }
 
 func (w *window) WriteLTXFile(ctx context.Context, level int, first, last ltx.TXID, r io.Reader) (*ltx.FileInfo, error) {
-	return w.ReplicaClient.WriteLTXFile(ctx, level, first, last, watched{r, &w.mergeFailed})
-}
-
-// watched notes that a reader has failed.
-type watched struct {
-	io.Reader
-
-	failed *atomic.Bool
-}
-
-func (w watched) Read(p []byte) (int, error) {
-	n, err := w.Reader.Read(p)
-	if err != nil && err != io.EOF { // a wrapped EOF is a failure
-		w.failed.Store(true)
-	}
-	return n, err
+	return w.ReplicaClient.WriteLTXFile(ctx, level, first, last, archive.WatchReads(io.NopCloser(r), func(error) { w.mergeFailed.Store(true) }))
 }

@@ -1,6 +1,7 @@
 package continuous
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -59,14 +60,7 @@ func (f *faults) report(t task, err error) {
 	}
 }
 
-func (f *faults) first() error {
-	for _, err := range f.errs {
-		if err != nil {
-			return err
-		}
-	}
-	return nil
-}
+func (f *faults) first() error { return cmp.Or(f.errs[:]...) }
 
 // present returns what fails now, and since when something has.
 func (f *faults) present() (since time.Time, err error) {
@@ -91,10 +85,7 @@ func (e finalError) Unwrap() error { return e.error }
 // success, because do may be only a part of the task.
 func (f *faults) retry(ctx context.Context, t task, do func(context.Context) error) error {
 	backoff := wake.Backoff{Min: 50 * time.Millisecond, Max: 2 * time.Second}
-	for attempt := 0; ; attempt++ {
-		if ctx.Err() != nil {
-			return context.Cause(ctx)
-		}
+	for attempt := 0; ctx.Err() == nil; attempt++ {
 		err := do(ctx)
 		if _, final := errors.AsType[finalError](err); final || err == nil {
 			return err
@@ -104,4 +95,5 @@ func (f *faults) retry(ctx context.Context, t task, do func(context.Context) err
 			_ = wake.Sleep(ctx, backoff.Delay(attempt))
 		}
 	}
+	return context.Cause(ctx)
 }

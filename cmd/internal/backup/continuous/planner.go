@@ -32,6 +32,7 @@ type planner struct {
 	early map[string]*storage.Follower
 	// notBefore is when a full copy may begin after one has failed.
 	notBefore time.Time
+	stopped   bool
 }
 
 func (p *planner) addStore(ctx context.Context, d *storage.DB) {
@@ -98,6 +99,7 @@ func (p *planner) start(ctx context.Context) (_ context.Context, resumed bool) {
 func (p *planner) stop() (started bool) {
 	p.changing.Lock()
 	defer p.changing.Unlock()
+	p.stopped = true
 	close(p.shared.stopping)
 	closeFollowers(p.early)
 	p.coverage.cancelNeedlessCopy()
@@ -125,27 +127,26 @@ func (p *planner) run(ctx context.Context) {
 func (p *planner) plan(ctx context.Context) {
 	p.changing.Lock()
 	defer p.changing.Unlock()
-	select {
-	case <-p.shared.stopping:
-		return
-	default:
-	}
 	stores, current, next := p.coverage.snapshot()
-	if next != nil || time.Now().Before(p.notBefore) || ctx.Err() != nil {
+	if p.stopped || next != nil || time.Now().Before(p.notBefore) || ctx.Err() != nil {
 		return
 	}
-	why, needed := "no earlier generation can go on", len(stores) > 0 && (current == nil || !current.covers(stores))
+	why, needed := "", true
 	switch {
-	case needed && current != nil:
+	case len(stores) == 0:
+	case current == nil:
+		why = "no earlier generation can go on"
+	case !current.covers(stores):
 		why = "a module has come"
-	case !needed && (current == nil || len(stores) == 0 || current.worn() == ""):
+	default:
+		why, needed = current.worn(), false
+	}
+	if why == "" {
 		p.shared.faults.report(taskCopy, nil)
 		if current == nil {
 			p.shared.faults.report(taskRounds, nil)
 		}
 		return
-	case !needed:
-		why = current.worn()
 	}
 	followers, err := followAll(ctx, stores)
 	if err != nil {

@@ -1,6 +1,7 @@
 package continuous
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,7 +11,6 @@ import (
 
 	"github.com/benbjohnson/litestream"
 	"github.com/prometheus/client_golang/prometheus"
-	"github.com/superfly/ltx"
 
 	"holon/cmd/internal/backup/continuous/archive"
 	"holon/cmd/internal/backup/continuous/target"
@@ -144,7 +144,8 @@ func (r *rounds) read(ctx context.Context, members []*member, last archive.Insta
 		// The time is rounded up, so that a restore to a time has nothing later. It rises even when the clock steps back.
 		next := archive.Instant{TXID: last.TXID + 1, At: time.UnixMilli(max(all[0].At.UnixMilli(), last.At.UnixMilli()) + 1).UTC()}
 		for i, c := range all {
-			if err := r.encode(members[i], c, next); err != nil {
+			members[i].sent = false
+			if err := archive.EncodeRound(&members[i].spool, c, next, r.writer); err != nil {
 				return fmt.Errorf("read the changes of module %s: %w", members[i].module, err)
 			}
 			r.hold(c.Since) // before the follower forgets it
@@ -158,25 +159,6 @@ func (r *rounds) read(ctx context.Context, members []*member, last archive.Insta
 		}
 	}
 	return err
-}
-
-func (r *rounds) encode(m *member, c storage.Changes, at archive.Instant) error {
-	m.sent = false
-	e, err := ltx.NewEncoder(&m.spool)
-	if err != nil {
-		return err
-	}
-	err = e.EncodeHeader(ltx.Header{
-		Version: ltx.Version, Flags: ltx.HeaderFlagNoChecksum, PageSize: uint32(c.PageSize), Commit: c.Pages,
-		MinTXID: at.TXID, MaxTXID: at.TXID, Timestamp: at.At.UnixMilli(), NodeID: r.writer,
-	})
-	if err != nil {
-		return err
-	}
-	if err := c.Each(func(n uint32, page []byte) error { return e.EncodePage(ltx.PageHeader{Pgno: n}, page) }); err != nil {
-		return err
-	}
-	return e.Close()
 }
 
 // upload sends the spools that the target does not have yet, side by side. When it succeeds the round is complete.
@@ -194,8 +176,8 @@ func (r *rounds) upload(ctx context.Context, members []*member) error {
 			all.Go(func() { errs[i] = r.send(ctx, m) })
 		}
 		all.Wait()
-		if i := slices.IndexFunc(errs, func(err error) bool { return err != nil }); i >= 0 {
-			return errs[i]
+		if err := cmp.Or(errs...); err != nil {
+			return err
 		}
 	}
 	r.mu.Lock()
@@ -211,11 +193,7 @@ func (r *rounds) send(ctx context.Context, m *member) error {
 	if m.sent {
 		return nil
 	}
-	level, id := 0, r.spooled.TXID
-	if id == 1 {
-		level = litestream.SnapshotLevel
-	}
-	file, err := m.replica.WriteLTXFile(ctx, level, id, id, m.spool.reader())
+	file, err := archive.WriteRound(ctx, m.replica, r.spooled.TXID, m.spool.reader())
 	switch {
 	case errors.Is(err, target.ErrExists):
 		return finalError{errRival}
@@ -226,12 +204,4 @@ func (r *rounds) send(ctx context.Context, m *member) error {
 	m.spool.reset()
 	m.sent = true
 	return nil
-}
-
-func modulesOf(members []*member) []string {
-	names := make([]string, len(members))
-	for i, m := range members {
-		names[i] = m.module
-	}
-	return names
 }

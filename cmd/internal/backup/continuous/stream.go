@@ -1,6 +1,7 @@
 package continuous
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -136,11 +137,9 @@ func (s *stream) prepare(ctx context.Context) error {
 // resume checks that the target has the generation as the last clean stop left it.
 func (s *stream) resume(ctx context.Context) error {
 	return s.shared.faults.retry(ctx, taskRounds, func(ctx context.Context) error {
-		g, err := archive.Read(ctx, s.shared.Target, s.g.ID)
-		if _, unreadable := errors.AsType[*archive.UnreadableError](err); unreadable || errors.Is(err, fs.ErrNotExist) {
-			return finalError{errLost}
-		} else if err != nil {
-			return err
+		g, err := find(ctx, s.shared.Target, s.g.ID)
+		if g == nil {
+			return cmp.Or[error](err, finalError{errLost})
 		}
 		if !slices.Equal(g.Staying(), s.g.Modules()) {
 			return finalError{errOutdated}
@@ -239,8 +238,8 @@ func (s *stream) finish(ctx context.Context) error {
 	if err := s.round(ctx, taskRounds); err != nil {
 		return err
 	}
-	members, last := s.rounds.state()
-	return s.shared.notes.update(modulesOf(members), func(module string, note *archive.Note) {
+	_, last := s.rounds.state()
+	return s.shared.notes.update(s.g.Modules(), func(module string, note *archive.Note) {
 		if m := s.rounds.member(module); m != nil && note.Generation == s.g.ID {
 			note.TXID, note.At, note.Closed = last.TXID, last.At, m.closed
 		}

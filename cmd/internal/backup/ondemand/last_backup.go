@@ -2,6 +2,7 @@ package ondemand
 
 import (
 	"encoding/json"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"slices"
@@ -12,12 +13,14 @@ import (
 
 const lastBackupFile = "backup.json"
 
-func writeLastBackup(l *admin.LastBackup, f *datadir.NodeDir) error {
-	raw, err := json.Marshal(l)
-	if err != nil {
-		return err
+func writeLastBackup(last *admin.LastBackup, log *slog.Logger, writeFile func(text []byte) error) {
+	text, err := json.Marshal(last)
+	if err == nil {
+		err = writeFile(text)
 	}
-	return f.Write(lastBackupFile, raw)
+	if err != nil {
+		log.Warn("the backup is valid, but its folder could not be recorded", "err", err)
+	}
 }
 
 // readLastBackup returns what a folder says, nil for nothing. That of a node knows its last backup, and the data dir the last one of
@@ -72,10 +75,6 @@ func newestBackup(dataDir string, of []string) *admin.LastBackup {
 }
 
 // noteStoppedBackup records the backup in the data dir, for its owner to read.
-func noteStoppedBackup(dataDir string, l admin.LastBackup) error {
-	raw, err := json.Marshal(l)
-	if err != nil {
-		return err
-	}
-	return datadir.ReplaceForOwner(filepath.Join(dataDir, lastBackupFile), raw)
+func noteStoppedBackup(dataDir string, last *admin.LastBackup, log *slog.Logger) {
+	writeLastBackup(last, log, func(text []byte) error { return datadir.ReplaceForOwner(filepath.Join(dataDir, lastBackupFile), text) })
 }

@@ -112,15 +112,11 @@ func urlOf(where string) string {
 // continuousRestore returns the command that restores these modules from their continuous backup, "" if the data dir knows none that
 // has them all.
 func continuousRestore(dataDir string, modules []string) string {
-	var from string
-	for _, module := range modules {
-		at := continuousAddress(dataDir, module)
-		if at == "" || from != "" && at != from {
-			return ""
-		}
-		from = at
+	if len(modules) == 0 {
+		return ""
 	}
-	if from == "" {
+	from := continuousAddress(dataDir, modules[0])
+	if from == "" || slices.ContainsFunc(modules, func(m string) bool { return continuousAddress(dataDir, m) != from }) {
 		return ""
 	}
 	files, _ := os.ReadDir(dataDir) // the notes were just read there

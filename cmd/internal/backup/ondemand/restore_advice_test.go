@@ -1,6 +1,7 @@
 package ondemand
 
 import (
+	"log/slog"
 	"regexp"
 	"strings"
 	"testing"
@@ -44,6 +45,6 @@ func TestAdviceNamesTheContinuousBackup(t *testing.T) {
 	require.Contains(t, advice("order", "invoice"), "knows none")
 
 	taken := t.TempDir()
-	require.NoError(t, noteStoppedBackup(dir, admin.LastBackup{Dir: taken, Modules: []string{"order", "user"}}))
+	noteStoppedBackup(dir, &admin.LastBackup{Dir: taken, Modules: []string{"order", "user"}}, slog.New(slog.DiscardHandler))
 	require.Regexp(t, "(?s)^holon restore --from s3:.*\n    or: holon restore --from "+regexp.QuoteMeta(taken), advice("order", "user"))
 }

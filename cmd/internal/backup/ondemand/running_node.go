@@ -21,6 +21,7 @@ import (
 	"holon/modules/storage/backup"
 	"holon/modules/storage/eventlog"
 	"holon/transport/status"
+	"holon/transport/wake"
 )
 
 // Params are what backups of a running node need.
@@ -47,20 +48,19 @@ type Manager struct {
 	// fault is why there was no backup when one was tried last, nil after a good one.
 	fault atomic.Pointer[admin.BackupFault]
 
-	// mu guards stopped, after which none begins; under are those that are under way, and end ends them.
-	mu      sync.Mutex
-	stopped bool
-	under   sync.WaitGroup
-	end     chan struct{}
+	running wake.InFlight
+	stopped context.Context
+	stop    context.CancelFunc
 	// steady is read-locked by each backup, and locked while a module's store is replaced.
 	steady sync.RWMutex
 }
 
 // NewManager reads the record of the last backup and registers the metrics.
 func NewManager(p Params, r prometheus.Registerer) (*Manager, error) {
-	d := &Manager{Params: p, end: make(chan struct{}), failed: prometheus.NewCounter(prometheus.CounterOpts{
+	d := &Manager{Params: p, failed: prometheus.NewCounter(prometheus.CounterOpts{
 		Name: "holon_backup_failures_total", Help: "Backups of this node that were begun and not finished.",
 	})}
+	d.stopped, d.stop = context.WithCancel(context.Background())
 	d.last.Store(d.lastBackup())
 	taken := prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 		Name: "holon_backup_taken_timestamp_seconds", Help: "The instant of the last backup of this node, 0 for none.",
@@ -93,12 +93,13 @@ func (d *Manager) Take(ctx context.Context, o admin.BackupRequest) (any, error) 
 		return nil, status.New(status.Invalid, "", "a database server keeps the data of this node's modules: back it up there, with pg_dump")
 	case len(stores) == 0:
 		return nil, status.New(status.Invalid, "", "this node runs no module that keeps data")
+	case !d.Ready() || !d.running.Begin():
+		return nil, status.New(status.Unavailable, "", "the node is starting or stopping")
 	}
-	ctx, done, err := d.begin(ctx)
-	if err != nil {
-		return nil, err
-	}
-	defer done()
+	defer d.running.End()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer context.AfterFunc(d.stopped, cancel)()
 	m, err := backup.Take(ctx, backup.Params{
 		Stores: stores, To: o.To, Node: d.Node.Name, Version: d.Node.Version, Reserve: d.MinFree,
 		Topology: d.Topology(), Summary: eventlog.Summary, Log: d.Log,
@@ -109,9 +110,7 @@ func (d *Manager) Take(ctx context.Context, o admin.BackupRequest) (any, error) 
 	d.fault.Store(nil)
 	last := &admin.LastBackup{Dir: o.To, TakenAt: m.TakenAt, Modules: m.Modules()}
 	d.last.Store(last)
-	if err := writeLastBackup(last, d.Folder); err != nil {
-		d.Log.Warn("the backup is valid, but its folder could not be recorded", "err", err)
-	}
+	writeLastBackup(last, d.Log, func(text []byte) error { return d.Folder.Write(lastBackupFile, text) })
 	return admin.BackupReply{Dir: o.To, SameDisk: sameDisk(o.To, d.Node.DataDir), Manifest: m}, nil
 }
 
@@ -138,35 +137,11 @@ func (d *Manager) note(ctx context.Context, to string, err error) error {
 	return refused
 }
 
-// begin lets a backup begin, and has it end with the request or with the node, whichever ends first. What a backup has
-// written is removed then, which the node waits for.
-func (d *Manager) begin(ctx context.Context) (context.Context, func(), error) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if d.stopped || !d.Ready() {
-		return nil, nil, status.New(status.Unavailable, "", "the node is starting or stopping")
-	}
-	ctx, cancel := context.WithCancel(ctx)
-	d.under.Go(func() {
-		select {
-		case <-d.end:
-			cancel()
-		case <-ctx.Done():
-		}
-	})
-	d.under.Add(1)
-	return ctx, func() { cancel(); d.under.Done() }, nil
-}
-
 // Stop ends backups that are under way, and waits until they have removed what they wrote.
 func (d *Manager) Stop() {
-	d.mu.Lock()
-	if !d.stopped {
-		d.stopped = true
-		close(d.end)
-	}
-	d.mu.Unlock()
-	d.under.Wait()
+	d.running.Close()
+	d.stop()
+	<-d.running.Idle()
 }
 
 // backupRefused gives whoever asked for a backup the reason that there is none: they own the node.
@@ -191,9 +166,7 @@ func backupRefused(err error) *status.Error {
 	case errors.Is(err, context.Canceled):
 		code = status.Canceled
 	default:
-		if known := status.From(err).Code; known != status.Internal {
-			code = known
-		}
+		code = status.From(err).Code
 	}
 	e := status.New(code, reason, "%v", err)
 	if hint != "" {

@@ -28,9 +28,7 @@ func BackUpStopped(ctx context.Context, s *settings.Settings, of backup.StoppedM
 		return admin.BackupReply{}, stoppedRefused(err, of)
 	}
 	if !of.Move {
-		if err := noteStoppedBackup(of.DataDir, admin.LastBackup{Dir: to, TakenAt: m.TakenAt, Modules: m.Modules()}); err != nil {
-			log.Warn("the backup is valid, but its folder could not be recorded", "err", err)
-		}
+		noteStoppedBackup(of.DataDir, &admin.LastBackup{Dir: to, TakenAt: m.TakenAt, Modules: m.Modules()}, log)
 	}
 	return admin.BackupReply{Dir: to, SameDisk: sameDisk(to, of.DataDir), MovedFilesDir: aside, Manifest: m}, nil
 }

@@ -11,7 +11,6 @@ import (
 
 	"holon/cmd/internal/backup/continuous/target"
 	"holon/modules/storage"
-	"holon/transport/formats"
 )
 
 // UnreadableError says that a JSON file of a generation is damaged, or of a later release.
@@ -57,12 +56,12 @@ func Scan(ctx context.Context, at *target.Target) (l Listing, err error) {
 
 // scan looks for generations at most depth folders below dir.
 func (l *Listing) scan(ctx context.Context, dir *target.Target, depth int) error {
-	files, folders, err := entries(ctx, dir)
+	entries, err := dir.List(ctx, "")
 	if err != nil {
 		return err
 	}
-	if slices.Contains(files, GenerationFile) {
-		g, err := read(ctx, dir, files)
+	if HasGenerationFile(entries) {
+		g, err := read(ctx, dir, entries)
 		if unreadable, ok := errors.AsType[*UnreadableError](err); ok {
 			l.Unreadable = append(l.Unreadable, unreadable)
 		} else if err == nil {
@@ -73,14 +72,14 @@ func (l *Listing) scan(ctx context.Context, dir *target.Target, depth int) error
 		return nil
 	}
 	if IsGeneration(dir.String()) {
-		if len(folders) > 0 {
+		if slices.ContainsFunc(entries, func(e target.Entry) bool { return e.Dir }) {
 			l.Unfinished = append(l.Unfinished, dir.String())
 		}
 		return nil
 	}
-	for _, name := range folders {
-		if depth > 1 && name != "lost+found" || depth > 0 && IsGeneration(name) {
-			if err := l.scan(ctx, dir.Sub(name), depth-1); err != nil {
+	for _, e := range entries {
+		if e.Dir && (depth > 1 && e.Name != "lost+found" || depth > 0 && IsGeneration(e.Name)) {
+			if err := l.scan(ctx, dir.Sub(e.Name), depth-1); err != nil {
 				return err
 			}
 		}
@@ -91,52 +90,45 @@ func (l *Listing) scan(ctx context.Context, dir *target.Target, depth int) error
 // Read returns a published generation. The error is fs.ErrNotExist if there is none, and an *UnreadableError for a damaged one.
 func Read(ctx context.Context, root *target.Target, id ID) (*Generation, error) {
 	dir := root.Sub(string(id))
-	files, _, err := entries(ctx, dir)
+	entries, err := dir.List(ctx, "")
 	if err != nil {
 		return nil, err
 	}
-	return read(ctx, dir, files)
+	return read(ctx, dir, entries)
 }
 
 // read reads the JSON files in a generation's folder.
-func read(ctx context.Context, dir *target.Target, files []string) (*Generation, error) {
+func read(ctx context.Context, dir *target.Target, entries []target.Entry) (*Generation, error) {
 	g := &Generation{Left: map[string]Left{}, dir: dir}
-	decode := func(name string, parse func(text []byte) error) error {
-		text, err := dir.ReadAll(ctx, name)
-		if err != nil {
-			return err
-		}
-		if err := parse(text); err != nil {
-			id := ID(path.Base(path.Dir(dir.String())) + "/" + path.Base(dir.String()))
-			return &UnreadableError{ID: id, Address: dir.String(), Err: fmt.Errorf("%s: %w", name, err)}
-		}
-		return nil
-	}
-	if err := decode(GenerationFile, g.parse); err != nil {
+	if err := g.readFile(ctx, GenerationFile, g); err != nil {
 		return nil, err
 	}
+	if err := g.validate(); err != nil { // names in the file become paths
+		return nil, g.unreadable(GenerationFile, err)
+	}
 	newestMoves := ""
-	for _, name := range files {
-		kind, rest, _ := strings.Cut(name, ".")
+	for _, e := range entries {
+		kind, rest, _ := strings.Cut(e.Name, ".")
 		module, isJSON := strings.CutSuffix(rest, ".json")
+		var err error
 		switch {
-		case name == aheadFile:
-			if err := decode(name, func(text []byte) error { return formats.Decode("it", text, Format, &g.ahead) }); err != nil {
-				return nil, err
-			}
+		case e.Dir:
+		case e.Name == aheadFile:
+			err = g.readFile(ctx, e.Name, &g.ahead)
 		case isJSON && kind == "moves":
-			newestMoves = max(newestMoves, name)
+			newestMoves = max(newestMoves, e.Name)
 		case isJSON && kind == "left" && storage.IsModule(module):
 			var left Left
-			if err := decode(name, func(text []byte) error { return formats.Decode("it", text, Format, &left) }); err != nil {
-				return nil, err
-			}
+			err = g.readFile(ctx, e.Name, &left)
 			g.Left[module] = left
+		}
+		if err != nil {
+			return nil, err
 		}
 	}
 	if newestMoves != "" {
 		var m movesFile
-		if err := decode(newestMoves, func(text []byte) error { return formats.Decode("it", text, Format, &m) }); err != nil {
+		if err := g.readFile(ctx, newestMoves, &m); err != nil {
 			return nil, err
 		}
 		g.Moves, g.Topology = m.Moves, m.Topology
@@ -144,16 +136,9 @@ func read(ctx context.Context, dir *target.Target, files []string) (*Generation,
 	return g, nil
 }
 
-func entries(ctx context.Context, dir *target.Target) (files, folders []string, err error) {
-	all, err := dir.List(ctx, "")
-	for _, e := range all {
-		if e.Dir {
-			folders = append(folders, e.Name)
-		} else {
-			files = append(files, e.Name)
-		}
-	}
-	return files, folders, err
+// HasGenerationFile reports whether a folder with these entries is a published generation.
+func HasGenerationFile(entries []target.Entry) bool {
+	return slices.ContainsFunc(entries, func(e target.Entry) bool { return !e.Dir && e.Name == GenerationFile })
 }
 
 // Catalog is what an address holds, together with the other generations of the same backup.

@@ -117,25 +117,29 @@ func check(ctx context.Context, client litestream.ReplicaClient, f *ltx.FileInfo
 		return nil, err
 	}
 	defer func() { _ = r.Close() }() // it is only read
-	watched := &failureNoter{r: r}
-	d := ltx.NewDecoder(bufio.NewReader(watched))
+	d := ltx.NewDecoder(bufio.NewReader(WatchReads(r, func(failure error) { err = failure })))
 	if damage = d.Verify(); damage == nil && (d.Header().MinTXID != f.MinTXID || d.Header().MaxTXID != f.MaxTXID) {
 		damage = fmt.Errorf("it has the transactions %s to %s", d.Header().MinTXID, d.Header().MaxTXID)
 	}
-	return damage, watched.failed
+	return damage, err
 }
 
-type failureNoter struct {
-	r      io.Reader
-	failed error
+// WatchReads returns a reader that calls onFailure when a read from r fails.
+func WatchReads(r io.ReadCloser, onFailure func(error)) io.ReadCloser {
+	return watchedReader{r, onFailure}
 }
 
-func (n *failureNoter) Read(p []byte) (int, error) {
-	count, err := n.r.Read(p)
-	if err != nil && err != io.EOF { // io.Reader returns it unwrapped
-		n.failed = err
+type watchedReader struct {
+	io.ReadCloser
+	onFailure func(error)
+}
+
+func (r watchedReader) Read(p []byte) (int, error) {
+	n, err := r.ReadCloser.Read(p)
+	if err != nil && err != io.EOF { // a wrapped EOF is a failure
+		r.onFailure(err)
 	}
-	return count, err
+	return n, err
 }
 
 // gone reports that a running node has deleted files since they were listed.

@@ -79,13 +79,8 @@ func (c *Choice) avoidDamage(ctx context.Context, failure error) error {
 
 // chooseAgain lists the files again, and keeps the instant if they still have it.
 func (c *Choice) chooseAgain(ctx context.Context) error {
-	for _, module := range c.Modules {
-		if err := c.index.list(ctx, module); err != nil {
-			return err
-		}
-	}
-	if slices.Contains(c.index.common(), c.Instant.TXID) {
-		return nil
+	if err := c.index.listAll(ctx); err != nil || slices.Contains(c.index.common(), c.Instant.TXID) {
+		return err
 	}
 	return c.find(ctx)
 }

@@ -140,12 +140,21 @@ func (g *Generation) create(ctx context.Context, name string, v any) error {
 	return nil
 }
 
-// parse reads generation.json. Names in it become paths, so it checks them.
-func (g *Generation) parse(text []byte) error {
-	if err := formats.Decode("it", text, Format, g); err != nil {
+// readFile decodes one of the generation's JSON files.
+func (g *Generation) readFile(ctx context.Context, name string, into any) error {
+	text, err := g.dir.ReadAll(ctx, name)
+	if err != nil {
 		return err
 	}
-	return g.validate()
+	if err := formats.Decode("it", text, Format, into); err != nil {
+		return g.unreadable(name, err)
+	}
+	return nil
+}
+
+func (g *Generation) unreadable(file string, err error) error {
+	id := ID(path.Base(path.Dir(g.Address())) + "/" + path.Base(g.Address()))
+	return &UnreadableError{ID: id, Address: g.Address(), Err: fmt.Errorf("%s: %w", file, err)}
 }
 
 func (g *Generation) validate() error {

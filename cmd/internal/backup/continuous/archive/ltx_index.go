@@ -30,7 +30,7 @@ type Span struct {
 func (s Span) Empty() bool { return s.Last.TXID == 0 }
 
 // Span returns the instants of the modules that have not left, or of all modules if none has stayed.
-func (g *Generation) Span(ctx context.Context) (Span, error) {
+func (g *Generation) Span(ctx context.Context) (s Span, err error) {
 	modules := g.Staying()
 	if len(modules) == 0 {
 		modules = g.Modules()
@@ -39,7 +39,17 @@ func (g *Generation) Span(ctx context.Context) (Span, error) {
 	if err != nil {
 		return Span{}, err
 	}
-	return x.span(ctx)
+	ids := x.common()
+	if len(ids) == 0 {
+		return Span{}, nil
+	}
+	if s.First, err = x.instant(ctx, ids[0]); err == nil {
+		s.Last, err = x.instant(ctx, ids[len(ids)-1])
+	}
+	if err == nil {
+		s.Bytes, err = x.size(ctx, s.Last.TXID)
+	}
+	return s, err
 }
 
 // index lists the LTX files of some modules of a generation.
@@ -54,12 +64,16 @@ type index struct {
 
 func (g *Generation) index(ctx context.Context, modules []string) (*index, error) {
 	x := &index{g: g, modules: modules, files: map[string][]*ltx.FileInfo{}, damaged: map[string]bool{}}
-	for _, module := range modules {
+	return x, x.listAll(ctx)
+}
+
+func (x *index) listAll(ctx context.Context) error {
+	for _, module := range x.modules {
 		if err := x.list(ctx, module); err != nil {
-			return nil, err
+			return err
 		}
 	}
-	return x, nil
+	return nil
 }
 
 // list reads the levels from the lowest. Compaction writes a file before it deletes those of the level below, so the listing
@@ -137,20 +151,6 @@ func (x *index) instant(ctx context.Context, id ltx.TXID) (_ Instant, err error)
 	return Instant{}, fmt.Errorf("read the time of transaction %s in %s: %w", id, x.g.Address(), err)
 }
 
-func (x *index) span(ctx context.Context) (s Span, err error) {
-	ids := x.common()
-	if len(ids) == 0 {
-		return Span{}, nil
-	}
-	if s.First, err = x.instant(ctx, ids[0]); err == nil {
-		s.Last, err = x.instant(ctx, ids[len(ids)-1])
-	}
-	if err == nil {
-		s.Bytes, err = x.size(ctx, s.Last.TXID)
-	}
-	return s, err
-}
-
 // size returns how large the databases are at a common transaction.
 func (x *index) size(ctx context.Context, id ltx.TXID) (bytes int64, err error) {
 	for _, module := range x.modules {
@@ -184,25 +184,25 @@ func (x *index) search(ctx context.Context, limit time.Time) (found Instant, err
 // missing names a module whose files end too early, and the transaction that it lacks. A crash amid a round leaves some
 // modules one transaction behind the others, but never more. module is empty if nothing is missing.
 func (x *index) missing(ctx context.Context) (module string, id ltx.TXID, err error) {
-	want := map[string]ltx.TXID{}
-	for _, m := range x.modules {
-		for _, other := range x.modules {
-			files := x.files[other]
-			if _, left := x.g.Left[m]; len(files) > 0 && other == m {
-				want[m] = max(want[m], files[len(files)-1].MaxTXID)
-			} else if len(files) > 0 && !left {
-				want[m] = max(want[m], files[len(files)-1].MaxTXID-1)
-			}
+	last, newest := map[string]ltx.TXID{}, ltx.TXID(1)
+	for m, files := range x.files {
+		if len(files) > 0 {
+			last[m] = files[len(files)-1].MaxTXID
+			newest = max(newest, last[m])
 		}
 	}
 	for _, m := range x.modules {
-		if x.reach(m) >= max(want[m], 1) {
+		want := max(last[m], 1)
+		if _, left := x.g.Left[m]; !left {
+			want = max(want, newest-1)
+		}
+		if x.reach(m) >= want {
 			continue
 		}
 		if err := x.list(ctx, m); err != nil { // a running node has written more while the others were listed
 			return "", 0, err
 		}
-		if x.reach(m) < max(want[m], 1) {
+		if x.reach(m) < want {
 			return m, x.reach(m) + 1, nil
 		}
 	}

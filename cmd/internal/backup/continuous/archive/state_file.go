@@ -2,10 +2,7 @@ package archive
 
 import (
 	"encoding/json"
-	"errors"
 	"fmt"
-	"io/fs"
-	"os"
 	"path/filepath"
 	"slices"
 	"time"
@@ -39,11 +36,8 @@ func notePath(dataDir, module string) string { return filepath.Join(dataDir, mod
 // ReadNote returns the note of a module. It is the zero Note if there is none.
 func ReadNote(dataDir, module string) (n Note, err error) {
 	path := notePath(dataDir, module)
-	text, err := os.ReadFile(path)
-	if errors.Is(err, fs.ErrNotExist) {
-		return Note{}, nil
-	}
-	if err == nil {
+	text, err := datadir.ReadIfExists(path)
+	if err == nil && text != nil {
 		err = formats.Decode(path, text, Format, &n)
 	}
 	if err != nil {

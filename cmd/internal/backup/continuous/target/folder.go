@@ -15,6 +15,8 @@ import (
 	"syscall"
 
 	"github.com/benbjohnson/litestream"
+
+	"holon/transport/wake"
 )
 
 // markerName is an empty file at the top of a folder that has been written to. When it goes while a node runs, the disk is no longer
@@ -23,8 +25,8 @@ const markerName = ".holon-backup"
 
 // folder is a target on a disk or a network share.
 type folder struct {
-	root string
-	jobs jobs
+	root      string
+	abandoned wake.InFlight
 	// marked is set once this process has seen the marker.
 	marked atomic.Bool
 	// swept is when leftovers were last removed, in Unix seconds.
@@ -36,7 +38,6 @@ func newFolder(root string) *folder { return &folder{root: root, link: os.Link} 
 
 func (f *folder) address(name string) string { return filepath.Join(f.root, filepath.FromSlash(name)) }
 func (f *folder) levelDir(level int) string  { return litestream.LTXLevelDir("", level) }
-func (f *folder) close()                     { f.jobs.wait() }
 
 func (f *folder) replicaURL(name string) string {
 	return (&url.URL{Scheme: "file", Path: f.address(name)}).String()
@@ -67,7 +68,7 @@ func (f *folder) present() error {
 
 func (f *folder) sharesDisk(ctx context.Context, dir string) (bool, error) {
 	var own, other syscall.Stat_t
-	err := f.jobs.do(ctx, func() error {
+	err := f.do(ctx, func() error {
 		if err := f.present(); err != nil {
 			return err
 		}
@@ -81,7 +82,7 @@ func (f *folder) sharesDisk(ctx context.Context, dir string) (bool, error) {
 
 func (f *folder) list(ctx context.Context, dir, after string) ([]Entry, error) {
 	var entries []Entry
-	err := f.jobs.do(ctx, func() error {
+	err := f.do(ctx, func() error {
 		found, err := os.ReadDir(f.address(dir))
 		if gone := f.present(); gone != nil {
 			return gone
@@ -115,7 +116,7 @@ func (f *folder) list(ctx context.Context, dir, after string) ([]Entry, error) {
 const readChunk = 64 << 10
 
 func (f *folder) read(ctx context.Context, name string, offset, size int64) (io.ReadCloser, error) {
-	r := &fileReader{job: f.jobs.begin(ctx)}
+	r := &fileReader{job: f.begin(ctx)}
 	err := r.job.step(func() (err error) {
 		if r.file, err = os.Open(f.address(name)); err != nil {
 			if gone := f.present(); gone != nil {
@@ -177,7 +178,7 @@ const removeBatch = 100
 
 func (f *folder) remove(ctx context.Context, names []string) error {
 	for batch := range slices.Chunk(names, removeBatch) {
-		err := f.jobs.do(ctx, func() error {
+		err := f.do(ctx, func() error {
 			for _, name := range batch {
 				if err := os.Remove(f.address(name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 					return err
@@ -193,7 +194,7 @@ func (f *folder) remove(ctx context.Context, names []string) error {
 }
 
 func (f *folder) removeAll(ctx context.Context, dir string) error {
-	return explainDisk(f.jobs.do(ctx, func() error {
+	return explainDisk(f.do(ctx, func() error {
 		if err := f.present(); err != nil {
 			return err
 		}

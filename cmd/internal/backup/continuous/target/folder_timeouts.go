@@ -3,9 +3,9 @@ package target
 import (
 	"context"
 	"fmt"
-	"slices"
-	"sync"
 	"time"
+
+	"holon/transport/wake"
 )
 
 // A system call on a network share that hangs cannot be interrupted. So each runs on a goroutine of its own, which the caller can leave behind.
@@ -19,22 +19,16 @@ const (
 
 var errStalled = fmt.Errorf("the folder has not responded for %s: check its disk or its network share", stallLimit)
 
-// jobs are the operations on one folder.
-type jobs struct {
-	mu   sync.Mutex
-	left []chan struct{} // each is closed when its abandoned job has ended
-}
-
 // job is the system calls of one operation, one after the other. It must be ended.
 type job struct {
-	all *jobs
-	ctx context.Context
+	abandoned *wake.InFlight
+	ctx       context.Context
 	// hanging gets the result of the step that was given up, and err is why. No step runs after it.
 	hanging chan error
 	err     error
 }
 
-func (all *jobs) begin(ctx context.Context) *job { return &job{all: all, ctx: ctx} }
+func (f *folder) begin(ctx context.Context) *job { return &job{abandoned: &f.abandoned, ctx: ctx} }
 
 // step runs fn. After an error, fn may still run, and the caller must not touch what fn uses, except in the function given to end.
 func (j *job) step(fn func() error) error {
@@ -43,19 +37,17 @@ func (j *job) step(fn func() error) error {
 		return j.err
 	case j.ctx.Err() != nil:
 		return j.ctx.Err()
-	case len(j.all.abandoned()) >= maxAbandoned:
+	case j.abandoned.Count() >= maxAbandoned:
 		return errStalled
 	}
 	done := make(chan error, 1)
 	go func() { done <- fn() }()
-	stalled := time.NewTimer(stallLimit)
-	defer stalled.Stop()
 	select {
 	case err := <-done:
 		return err
 	case <-j.ctx.Done():
 		j.err = fmt.Errorf("the folder has not responded in time: %w", j.ctx.Err())
-	case <-stalled.C:
+	case <-time.After(stallLimit):
 		j.err = errStalled
 	}
 	j.hanging = done
@@ -80,45 +72,24 @@ func (j *job) end(cleanup func()) {
 		case <-time.After(cleanupLimit):
 		}
 	}
-	j.all.leave(ended)
+	j.abandoned.Begin()
+	go func() {
+		<-ended
+		j.abandoned.End()
+	}()
 }
 
-func (all *jobs) leave(ended chan struct{}) {
-	all.mu.Lock()
-	defer all.mu.Unlock()
-	all.left = append(all.left, ended)
-}
-
-// abandoned returns the jobs that were left behind and still run.
-func (all *jobs) abandoned() []chan struct{} {
-	all.mu.Lock()
-	defer all.mu.Unlock()
-	all.left = slices.DeleteFunc(all.left, func(ended chan struct{}) bool {
-		select {
-		case <-ended:
-			return true
-		default:
-			return false
-		}
-	})
-	return slices.Clone(all.left)
-}
-
-// wait waits for the abandoned jobs, unless the folder hangs.
-func (all *jobs) wait() {
-	limit := time.After(cleanupLimit)
-	for _, ended := range all.abandoned() {
-		select {
-		case <-ended:
-		case <-limit:
-			return
-		}
+// close waits for the abandoned jobs, unless the folder hangs.
+func (f *folder) close() {
+	select {
+	case <-f.abandoned.Idle():
+	case <-time.After(cleanupLimit):
 	}
 }
 
 // do runs a job of one step.
-func (all *jobs) do(ctx context.Context, fn func() error) error {
-	j := all.begin(ctx)
+func (f *folder) do(ctx context.Context, fn func() error) error {
+	j := f.begin(ctx)
 	defer j.end(func() {})
 	return j.step(fn)
 }

@@ -14,6 +14,8 @@ import (
 	"sync"
 	"syscall"
 	"time"
+
+	"holon/modules/storage"
 )
 
 const (
@@ -29,7 +31,7 @@ const (
 var writeChunks = sync.Pool{New: func() any { return new([writeChunk]byte) }}
 
 func (f *folder) create(ctx context.Context, name string, r io.Reader, at time.Time) error {
-	j, d, chunk := f.jobs.begin(ctx), &draft{folder: f}, writeChunks.Get().(*[writeChunk]byte)
+	j, d, chunk := f.begin(ctx), &draft{folder: f}, writeChunks.Get().(*[writeChunk]byte)
 	defer j.end(func() {
 		d.discard()
 		writeChunks.Put(chunk)
@@ -190,12 +192,7 @@ func (d *draft) makeDir(dir string) error {
 }
 
 func syncDir(path string) error {
-	dir, err := os.Open(path)
-	if err != nil {
-		return err
-	}
-	defer func() { _ = dir.Close() }()                                                                // Sync has told
-	if err := dir.Sync(); !errors.Is(err, syscall.EINVAL) && !errors.Is(err, errors.ErrUnsupported) { // some shares cannot sync a folder
+	if err := storage.SyncDir(path); !errors.Is(err, syscall.EINVAL) && !errors.Is(err, errors.ErrUnsupported) { // some shares cannot sync a folder
 		return err
 	}
 	return nil

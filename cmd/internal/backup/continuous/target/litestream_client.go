@@ -5,15 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"log/slog"
 	"path"
-	"slices"
 	"time"
 
 	"github.com/benbjohnson/litestream"
 	"github.com/superfly/ltx"
-	"golang.org/x/sync/errgroup"
 )
 
 // Client returns t as the replica of one database, in the layout that Litestream has for t's kind. Its WriteLTXFile follows the rules
@@ -30,9 +27,11 @@ func (c client) name(level int, minTXID, maxTXID ltx.TXID) string {
 	return path.Join(c.t.backend.levelDir(level), ltx.FormatFilename(minTXID, maxTXID))
 }
 
-// LTXFiles lists a level from seek on. With exact, CreatedAt comes from each file's header, which costs a request a file, but is right
-// also in a backup that was copied. Without, it is the Time of the Entry.
+// LTXFiles lists a level from seek on. CreatedAt is the Time of the Entry.
 func (c client) LTXFiles(ctx context.Context, level int, seek ltx.TXID, exact bool) (ltx.FileIterator, error) {
+	if exact {
+		return nil, errors.ErrUnsupported
+	}
 	after := ""
 	if seek > 0 {
 		after = seek.String() // sorts directly before the names that begin with it
@@ -47,37 +46,7 @@ func (c client) LTXFiles(ctx context.Context, level int, seek ltx.TXID, exact bo
 			files = append(files, &ltx.FileInfo{Level: level, MinTXID: first, MaxTXID: last, Size: e.Size, CreatedAt: e.Time.UTC()})
 		}
 	}
-	if exact {
-		if files, err = c.withExactTimes(ctx, files); err != nil {
-			return nil, err
-		}
-	}
 	return ltx.NewFileInfoSliceIterator(files), nil
-}
-
-// parallelReads is how many headers are read at a time.
-const parallelReads = 16
-
-// withExactTimes leaves out files that were deleted since the listing.
-func (c client) withExactTimes(ctx context.Context, files []*ltx.FileInfo) ([]*ltx.FileInfo, error) {
-	group, ctx := errgroup.WithContext(ctx)
-	group.SetLimit(parallelReads)
-	for i, f := range files {
-		group.Go(func() error {
-			header, err := litestream.FetchLTXHeader(ctx, c, f)
-			switch {
-			case errors.Is(err, fs.ErrNotExist):
-				files[i] = nil
-			case err != nil:
-				return c.t.failed("find the time of", c.name(f.Level, f.MinTXID, f.MaxTXID), err)
-			default:
-				f.CreatedAt = time.UnixMilli(header.Timestamp).UTC()
-			}
-			return nil
-		})
-	}
-	err := group.Wait()
-	return slices.DeleteFunc(files, func(f *ltx.FileInfo) bool { return f == nil }), err
 }
 
 func (c client) OpenLTXFile(ctx context.Context, level int, minTXID, maxTXID ltx.TXID, offset, size int64) (io.ReadCloser, error) {

@@ -146,7 +146,7 @@ func newTransport(roots *x509.CertPool, stall time.Duration) *http.Transport {
 			return watchedConn{conn, stall}, nil
 		},
 		TLSClientConfig:     &tls.Config{RootCAs: roots, MinVersion: tls.VersionTLS12},
-		MaxIdleConnsPerHost: parallelReads,
+		MaxIdleConnsPerHost: 16,
 		IdleConnTimeout:     stall * 2 / 3, // before the deadline of the read that waits on an idle connection
 		DisableCompression:  true,
 	}

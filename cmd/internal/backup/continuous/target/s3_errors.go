@@ -18,8 +18,7 @@ func responseOf(err error) minio.ErrorResponse {
 	return response
 }
 
-func statusOf(err error) int  { return responseOf(err).StatusCode }
-func codeOf(err error) string { return responseOf(err).Code }
+func statusOf(err error) int { return responseOf(err).StatusCode }
 
 // explain says what an error of the S3 client means, and what to do.
 func (s *server) explain(err error) error {

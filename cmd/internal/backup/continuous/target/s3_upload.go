@@ -151,7 +151,7 @@ func (u *upload) commit(ctx context.Context, trusted bool, o minio.PutObjectOpti
 		return u.commit(ctx, false, o, send)
 	}
 	// The client repeats a request whose response was lost, so the file that is in the way may be this one.
-	if status := statusOf(err); status == http.StatusPreconditionFailed || status == http.StatusConflict || codeOf(err) == minio.NoSuchUpload {
+	if status := statusOf(err); status == http.StatusPreconditionFailed || status == http.StatusConflict || responseOf(err).Code == minio.NoSuchUpload {
 		if err := u.compare(ctx); !errors.Is(err, fs.ErrNotExist) {
 			return false, err
 		}
@@ -160,7 +160,7 @@ func (u *upload) commit(ctx context.Context, trusted bool, o minio.PutObjectOpti
 }
 
 func refusesConditions(err error) bool {
-	return statusOf(err) == http.StatusNotImplemented || codeOf(err) == minio.NotImplemented
+	return statusOf(err) == http.StatusNotImplemented || responseOf(err).Code == minio.NotImplemented
 }
 
 // compare returns nil if the server has the file with this content, ErrExists if with another, and fs.ErrNotExist if it lacks the file.

@@ -201,7 +201,7 @@ func TestReplicaClient(t *testing.T) {
 		client := to.Sub("order").Client()
 		writeVersions(t, client)
 		files := func(level int, seek ltx.TXID) []*ltx.FileInfo {
-			all, err := client.LTXFiles(t.Context(), level, seek, true)
+			all, err := client.LTXFiles(t.Context(), level, seek, false)
 			require.NoError(t, err)
 			found, err := ltx.SliceFileIterator(all)
 			require.NoError(t, err)
@@ -209,10 +209,12 @@ func TestReplicaClient(t *testing.T) {
 		}
 		require.Len(t, files(0, 2), 2)
 		require.Len(t, files(0, 3), 1)
-		require.Equal(t, firstCommit.AddDate(100, 0, 0), files(0, 3)[0].CreatedAt)
+		header, err := litestream.FetchLTXHeader(t.Context(), client, files(0, 3)[0])
+		require.NoError(t, err)
+		require.Equal(t, firstCommit.AddDate(100, 0, 0).UnixMilli(), header.Timestamp)
 		require.NoError(t, client.DeleteLTXFiles(t.Context(), files(0, 3)))
 		require.Len(t, files(0, 0), 1)
-		_, err := client.OpenLTXFile(t.Context(), 0, 3, 3, 0, 0)
+		_, err = client.OpenLTXFile(t.Context(), 0, 3, 3, 0, 0)
 		require.ErrorIs(t, err, fs.ErrNotExist)
 	})
 }

@@ -110,24 +110,16 @@ func (w *Writer) RoundOf(n int) {
 
 func (w *Writer) write(n int) {
 	w.t.Helper()
-	level := 0
-	if w.last++; w.last == 1 {
-		level = litestream.SnapshotLevel
-	}
+	w.last++
 	files := make([]bytes.Buffer, n)
 	require.NoError(w.t, storage.ReadChanges(w.t.Context(), w.followers, 0, func(all []storage.Changes) error {
 		for i, c := range all[:n] {
-			e, err := ltx.NewEncoder(&files[i])
-			require.NoError(w.t, err)
-			require.NoError(w.t, e.EncodeHeader(ltx.Header{Version: ltx.Version, Flags: ltx.HeaderFlagNoChecksum, PageSize: uint32(c.PageSize), //nolint:gosec // at most 65536
-				Commit: c.Pages, MinTXID: w.last, MaxTXID: w.last, Timestamp: w.At(w.last).UnixMilli()}))
-			require.NoError(w.t, c.Each(func(number uint32, page []byte) error { return e.EncodePage(ltx.PageHeader{Pgno: number}, page) }))
-			require.NoError(w.t, e.Close())
+			require.NoError(w.t, archive.EncodeRound(&files[i], c, archive.Instant{TXID: w.last, At: w.At(w.last)}, 0))
 		}
 		return nil
 	}))
 	for i, s := range w.stores[:n] {
-		_, err := w.Replica(s.db.Module()).Client().WriteLTXFile(w.t.Context(), level, w.last, w.last, &files[i])
+		_, err := archive.WriteRound(w.t.Context(), w.Replica(s.db.Module()).Client(), w.last, &files[i])
 		require.NoError(w.t, err)
 	}
 }

@@ -83,16 +83,18 @@ func (s *Server) Bucket(t testing.TB) *Bucket {
 // Open returns the bucket as a target, which is closed when the test ends.
 func (b *Bucket) Open(t testing.TB) *target.Target {
 	t.Helper()
-	opened, err := target.Open(b.Address, b.Settings, nil, nil)
-	require.NoError(t, err)
-	t.Cleanup(opened.Close)
-	return opened
+	return open(t, b.Address, b.Settings)
 }
 
 // Folder returns an empty folder as a target, which is closed when the test ends.
 func Folder(t testing.TB) *target.Target {
 	t.Helper()
-	opened, err := target.Open(t.TempDir(), configs.Backup{}, nil, nil)
+	return open(t, t.TempDir(), configs.Backup{})
+}
+
+func open(t testing.TB, address string, settings configs.Backup) *target.Target {
+	t.Helper()
+	opened, err := target.Open(address, settings, nil, nil)
 	require.NoError(t, err)
 	t.Cleanup(opened.Close)
 	return opened

@@ -1,0 +1,39 @@
+package archive
+
+import (
+	"context"
+	"io"
+
+	"github.com/benbjohnson/litestream"
+	"github.com/superfly/ltx"
+
+	"holon/modules/storage"
+)
+
+// EncodeRound writes a module's changed pages to w as the LTX file of one round.
+func EncodeRound(w io.Writer, changes storage.Changes, round Instant, writerID uint64) error {
+	e, err := ltx.NewEncoder(w)
+	if err != nil {
+		return err
+	}
+	err = e.EncodeHeader(ltx.Header{
+		Version: ltx.Version, Flags: ltx.HeaderFlagNoChecksum, PageSize: uint32(changes.PageSize), Commit: changes.Pages,
+		MinTXID: round.TXID, MaxTXID: round.TXID, Timestamp: round.At.UnixMilli(), NodeID: writerID,
+	})
+	if err != nil {
+		return err
+	}
+	if err := changes.Each(func(n uint32, page []byte) error { return e.EncodePage(ltx.PageHeader{Pgno: n}, page) }); err != nil {
+		return err
+	}
+	return e.Close()
+}
+
+// WriteRound stores the LTX file of a round in a module's replica.
+func WriteRound(ctx context.Context, replica litestream.ReplicaClient, id ltx.TXID, file io.Reader) (*ltx.FileInfo, error) {
+	level := 0
+	if id == 1 {
+		level = litestream.SnapshotLevel
+	}
+	return replica.WriteLTXFile(ctx, level, id, id, file)
+}
