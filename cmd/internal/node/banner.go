@@ -94,6 +94,12 @@ func (b banner) writeBanner(w io.Writer, colour bool) {
 	row := func(name, format string, args ...any) {
 		fmt.Fprintf(t, "  %s\t%s\n", name, fmt.Sprintf(format, args...))
 	}
+	rows := func(name string, texts []string) {
+		for _, text := range texts {
+			row(name, "%s", text)
+			name = ""
+		}
+	}
 	api := ports.AddressesOf(addrs, "http")
 	for _, at := range api {
 		row("API", "%s", terminal.URL(b.scheme, at))
@@ -113,24 +119,18 @@ func (b banner) writeBanner(w io.Writer, colour bool) {
 		row("Health", "%s   (/livez /readyz /metrics)", terminal.URL("http", at))
 	}
 	files, servers := b.dataAt()
-	for i, text := range servers {
-		row([]string{"Database", ""}[min(i, 1)], "%s", text)
-	}
+	rows("Database", servers)
 	row("Data", "%s   (%s)", b.dataDir(), files)
 	if b.backup != nil {
 		row("Backup", "%s   (%s)", b.backup.To, b.backedUp(len(servers) > 0))
 	}
-	for i, text := range b.security(addrs) {
-		row([]string{"Security", ""}[min(i, 1)], "%s", text)
-	}
+	rows("Security", b.security(addrs))
 	row("Node", "%s   (calls on %s, gossip on %s)", b.node.Name, addrs["node"], addrs["gossip"])
 	if found := b.settings.ChosenAddress; found.Addr.IsValid() {
 		row("Address", "%s   (%s)", found.Addr, found.Reason)
 	}
 	row("Modules", "%s", cmp.Or(strings.Join(b.settings.Placed, " "), "none   (holon move MODULE --to "+b.node.Name+" brings one here)"))
-	for i, text := range b.moved {
-		row([]string{"Moved", ""}[min(i, 1)], "%s", text)
-	}
+	rows("Moved", b.moved)
 	outlets, inlets := b.brokers()
 	for _, text := range outlets {
 		row("Outlet", "%s", text)
@@ -169,10 +169,7 @@ func (b banner) brokers() (outlets, inlets []string) {
 func (b banner) inCluster() string {
 	w := b.cluster
 	v := w.View()
-	id, s := v.Cluster, b.settings
-	if s.Config.Cluster != "" {
-		id = s.Config.Cluster
-	}
+	id, s := cmp.Or(b.settings.Config.Cluster, v.Cluster), b.settings
 	switch {
 	case v.Peers() > 0:
 		return fmt.Sprintf("%.8s, with %s", id, terminal.Plural(v.Peers(), "other node", "other nodes"))

@@ -22,6 +22,7 @@ import (
 	"holon/transport/balance"
 	"holon/transport/events"
 	"holon/transport/rpc"
+	"holon/transport/wake"
 )
 
 // membership makes a node a member of its cluster: it opens the node port, joins, follows the cluster's changes and leaves.
@@ -92,13 +93,17 @@ func (m *membership) join(ctx context.Context) error {
 		m.opener.Ports.Set("gossip", at)
 	}
 	w.remote.Start()
-	m.watching.Go(m.watchFaults)
-	m.watching.Go(m.watchView)
+	inCluster, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	m.watching.Go(func() { m.watchFaults(inCluster) })
+	m.watching.Go(func() {
+		defer cancel()
+		m.watchView()
+	})
 	for _, module := range s.Program.ModuleNames() {
-		m.watching.Go(func() { m.wakeEvents(module) })
+		m.watching.Go(func() { m.wakeEvents(inCluster, module) })
 	}
-	if m.settings.Config.InsecureNetwork {
-		m.watching.Go(m.warnInsecure)
+	if at := m.opener.Ports.All()["node"]; s.Config.InsecureNetwork && !terminal.IsLoopback(at) {
+		m.watching.Go(func() { m.warnInsecure(inCluster, at) })
 	}
 	m.watching.Go(m.renewer.Run)
 	return nil
@@ -108,26 +113,10 @@ func (m *membership) join(ctx context.Context) error {
 const insecurePause = time.Minute
 
 // warnInsecure says so until the cluster is left, where other machines reach the node, and who has no certificate yet.
-func (m *membership) warnInsecure() {
-	at := m.opener.Ports.All()["node"]
-	if terminal.IsLoopback(at) {
-		return
-	}
-	left, stop := m.network.cluster.Watch()
-	defer stop()
-	tick := time.NewTicker(insecurePause)
-	defer tick.Stop()
-	for {
-		select {
-		case <-tick.C:
-			m.log.Warn("anyone who reaches this node controls it (--insecure-network)", "at", at,
-				"without certificate", m.network.cluster.UncertifiedNodes())
-		case _, open := <-left:
-			if !open {
-				return
-			}
-		}
-	}
+func (m *membership) warnInsecure(ctx context.Context, at string) {
+	wake.Every(ctx, insecurePause, func(context.Context) {
+		m.log.Warn("anyone who reaches this node controls it (--insecure-network)", "at", at, "without certificate", m.network.cluster.UncertifiedNodes())
+	})
 }
 
 // stopCalls ends the calls to other nodes, which nobody here makes any more.
@@ -147,9 +136,7 @@ func (m *membership) leave(ctx context.Context) error {
 }
 
 // watchFaults stops the node when the cluster says that it must not go on, until the cluster is left.
-func (m *membership) watchFaults() {
-	left, stop := m.network.cluster.Watch()
-	defer stop()
+func (m *membership) watchFaults(ctx context.Context) {
 	for {
 		select {
 		case err := <-m.network.cluster.Fault():
@@ -157,19 +144,14 @@ func (m *membership) watchFaults() {
 				m.host.Withdraw(taken.Module) // the node stops in order, and must not answer for it meanwhile
 			}
 			m.fail(homecheck.ClusterFault(err))
-		case _, open := <-left:
-			if !open {
-				return
-			}
+		case <-ctx.Done():
+			return
 		}
 	}
 }
 
 // tellChanges logs who has come and gone.
 func (m *membership) tellChanges(before, v *cluster.View) {
-	if before == nil {
-		before = &cluster.View{}
-	}
 	for _, at := range v.Nodes {
 		was, here := before.Node(at.Name)
 		if at.Name != v.Self.Name && (!here || was.Boot != at.Boot) {
@@ -206,7 +188,7 @@ func (m *membership) warnOfFiles(v *cluster.View, module string) bool {
 func (m *membership) watchView() {
 	changes, stop := m.network.cluster.Watch()
 	defer stop()
-	var last *cluster.View
+	last := new(cluster.View)
 	guarded, hashing := slices.Clone(m.settings.Config.GuardedModules), m.settings.Runs("user")
 	for v := range changes {
 		m.tellChanges(last, v)
@@ -222,9 +204,7 @@ func (m *membership) watchView() {
 
 // wakeEvents delivers the events that wait for a module whenever its instances on other nodes change, until the cluster is left. It follows
 // the instances that calls choose from: the view changes a moment earlier.
-func (m *membership) wakeEvents(module string) {
-	left, stop := m.network.cluster.Watch()
-	defer stop()
+func (m *membership) wakeEvents(ctx context.Context, module string) {
 	_, changed := m.network.remote.Instances(module)
 	m.host.Events().Wake(module)
 	for {
@@ -234,10 +214,8 @@ func (m *membership) wakeEvents(module string) {
 			if now, changed = m.network.remote.Instances(module); len(now) > 0 {
 				m.host.Events().Wake(module)
 			}
-		case _, open := <-left:
-			if !open {
-				return
-			}
+		case <-ctx.Done():
+			return
 		}
 	}
 }

@@ -25,6 +25,7 @@ import (
 	"holon/transport/mesh"
 	"holon/transport/rpc"
 	"holon/transport/trust"
+	"holon/transport/wake"
 )
 
 // network is a node's part in the cluster: who is there, the calls it makes to others and those it answers.
@@ -143,10 +144,8 @@ func (w *network) greetAll(ctx context.Context) {
 		}
 		all.Go(func() {
 			for !w.mesh.Probe(ctx, m.Addr, m.Name, m.Boot) {
-				select {
-				case <-ctx.Done():
+				if wake.Sleep(ctx, time.Second) != nil {
 					return
-				case <-time.After(time.Second):
 				}
 			}
 		})

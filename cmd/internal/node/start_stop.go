@@ -13,6 +13,7 @@ import (
 	"holon/cmd/internal/backup/continuous"
 	"holon/cmd/internal/node/credentials"
 	"holon/cmd/internal/terminal/exit"
+	"holon/transport/wake"
 )
 
 // node is one attempt of a process to run its modules. It connects the parts, and starts and stops them.
@@ -117,7 +118,7 @@ func (n *node) start(ctx context.Context) (stopped bool, err error) {
 
 // wire creates the parts.
 func (n *node) wire(ctx context.Context) error {
-	n.parts = &parts{setup: n.setup, settings: n.setup.settings, identity: n.setup.identity, log: n.log, fail: n.broken, requestStop: n.leaveNow}
+	n.parts = &parts{setup: n.setup, settings: n.setup.settings, identity: n.setup.identity, log: n.log, fail: n.broken, requestStop: func() { wake.Notify(n.asked) }}
 	return n.parts.wire(ctx)
 }
 
@@ -152,14 +153,6 @@ func (n *node) broken(err error) {
 	select {
 	case n.fault <- err:
 	default: // another was first
-	}
-}
-
-// leaveNow has the node stop as a signal does.
-func (n *node) leaveNow() {
-	select {
-	case n.asked <- struct{}{}:
-	default: // somebody was first
 	}
 }
 

@@ -13,6 +13,7 @@ import (
 
 	"holon/cmd/internal/node/lifecycle"
 	"holon/cmd/internal/terminal/exit"
+	"holon/transport/wake"
 )
 
 // step is a part of the boot, with what undoes it and how long that may take.
@@ -127,7 +128,7 @@ func (b *boot) startAll(ctx context.Context, steps []step) error {
 		err := ctx.Err()
 		if err == nil {
 			b.state.SetStage("starting: " + s.name)
-			err = while(func() error { return s.start(ctx) }, b.tellStart, slower)
+			err = while(func() error { return s.start(ctx) }, b.tellStart, wake.Backoff{Min: time.Second, Max: time.Minute})
 		}
 		if _, told := errors.AsType[*exit.Error](err); err != nil && !told { // such an error says enough by itself
 			err = fmt.Errorf("start the %s: %w", s.name, err)
@@ -171,7 +172,7 @@ func (b *boot) undo(ctx context.Context, s step) error {
 			attrs = append(attrs, s.waiting()...)
 		}
 		b.log.Info("stopping: waiting", attrs...)
-	}, steadily)
+	}, wake.Backoff{Min: time.Second, Max: time.Second})
 	b.log.Debug("stopped", "step", s.name, "took", time.Since(started).Round(time.Microsecond))
 	return err
 }
@@ -184,30 +185,18 @@ func (b *boot) tellStart() {
 }
 
 // while has something said, each time after a pause, until do has returned. The pause depends on how often it was said.
-func while(do func() error, say func(), pause func(said int) time.Duration) error {
-	over := make(chan struct{})
+func while(do func() error, say func(), interval wake.Backoff) error {
+	ctx, cancel := context.WithCancel(context.Background())
 	var saying sync.WaitGroup
 	saying.Go(func() {
-		for said := 0; ; said++ {
-			timer := time.NewTimer(pause(said))
-			select {
-			case <-over:
-				timer.Stop()
-				return
-			case <-timer.C:
-				say()
-			}
+		for said := 0; wake.Sleep(ctx, interval.Delay(said)) == nil; said++ {
+			say()
 		}
 	})
 	defer saying.Wait()
-	defer close(over)
+	defer cancel()
 	return do()
 }
-
-// steadily is for a stop, which ends within a minute, and slower for a start, which may take hours.
-func steadily(int) time.Duration { return time.Second }
-
-func slower(said int) time.Duration { return min(time.Second<<min(said, 6), time.Minute) }
 
 // OnceWithin is the time in which signals are taken for one: a Ctrl-C reaches a process from the terminal and again
 // from whatever passes it on.

@@ -10,6 +10,7 @@ import (
 	"holon/cmd/internal/admin"
 	"holon/cmd/internal/terminal/exit"
 	"holon/modules/storage"
+	"holon/transport/wake"
 )
 
 // agreeOnServer refuses a module's data when other nodes have other data of that module: in a file where this node has a server, on a
@@ -26,10 +27,8 @@ func (c *Claims) agreeOnServer(ctx context.Context, d *storage.DB) error {
 		if _, stranger := errors.AsType[*storage.OtherProgramError](err); !stranger || time.Now().After(over) {
 			return err
 		}
-		select {
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-time.After(strangerAfter / 30):
+		if err := wake.Sleep(ctx, strangerAfter/30); err != nil {
+			return err
 		}
 	}
 }
@@ -44,10 +43,12 @@ func (c *Claims) compareStores(ctx context.Context, d *storage.DB) error {
 		if !has || at.Name == c.Node || m.State == cluster.Starting {
 			continue
 		}
-		if m.Shared != d.Shared() {
-			return otherData(d, at, "keeps it in a file", "keeps it on a database server")
-		}
-		if !d.Shared() {
+		switch {
+		case d.Shared() && !m.Shared:
+			return otherData(d, at, "keeps it in a file")
+		case !d.Shared() && m.Shared:
+			return otherData(d, at, "keeps it on a database server")
+		case !d.Shared():
 			continue
 		}
 		ctx, cancel := context.WithTimeout(ctx, admin.PeerTimeout)
@@ -61,7 +62,7 @@ func (c *Claims) compareStores(ctx context.Context, d *storage.DB) error {
 				continue
 			}
 			if theirs.Store.ID != d.StoreID() {
-				return otherData(d, at, "", "has store "+theirs.Store.ID+" in another database")
+				return otherData(d, at, "has store "+theirs.Store.ID+" in another database")
 			}
 			shared = true
 		}
@@ -70,11 +71,7 @@ func (c *Claims) compareStores(ctx context.Context, d *storage.DB) error {
 }
 
 // otherData is the error of two nodes with different data of one module.
-func otherData(d *storage.DB, at cluster.Node, inFile, onServer string) error {
-	how := onServer
-	if d.Shared() && inFile != "" {
-		how = inFile
-	}
+func otherData(d *storage.DB, at cluster.Node, how string) error {
 	return &exit.Error{Code: exit.Corrupt, Text: fmt.Sprintf("node %s at %s has other data of module %s: it %s", at.Name, at.Addr, d.Module(), how),
 		Next: "start all nodes that run " + d.Module() + " with the same --database and --database-prefix, or stop the other one first"}
 }

@@ -13,6 +13,7 @@ import (
 	"holon/modules"
 	"holon/modules/gateway/gatewayfx"
 	"holon/transport/contract"
+	"holon/transport/wake"
 )
 
 // Faults is empty when the node can do its work, else what keeps it from it, by module.
@@ -75,17 +76,13 @@ const (
 
 // watchReadiness notes when the node becomes able to serve, whether or not a probe asks then, and logs a wait that lasts.
 func (s *State) watchReadiness(ctx context.Context) {
-	tick := time.NewTicker(lookEvery)
-	defer tick.Stop()
 	began, next := time.Now(), tellWaitAfter
 	for what := s.Awaited(); what != ""; what = s.Awaited() {
 		if time.Since(began) > next && s.ready.Load() {
 			s.Log.Warn("not ready: this node cannot serve yet", "waits_for", what, "cluster", s.joinState())
 			next += min(2*next, 10*time.Minute)
 		}
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
+		if wake.Sleep(ctx, lookEvery) != nil {
 			return
 		}
 	}

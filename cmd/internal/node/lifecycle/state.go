@@ -12,6 +12,7 @@ import (
 	"holon/cmd/internal/settings"
 	"holon/modules/gateway/gatewayfx"
 	"holon/transport/adapter"
+	"holon/transport/wake"
 )
 
 // Host is what readiness needs of the modules.
@@ -154,9 +155,6 @@ func (s *State) AnnounceStopping(ctx context.Context) error {
 		}
 		grace -= time.Since(started)
 	}
-	select {
-	case <-time.After(grace):
-	case <-ctx.Done():
-	}
+	_ = wake.Sleep(ctx, grace)
 	return nil
 }

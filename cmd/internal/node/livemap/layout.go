@@ -2,6 +2,7 @@ package livemap
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"strings"
 
@@ -12,11 +13,7 @@ import (
 
 // columnsOf puts the gateway first, and then each module before those that it needs. What needs nothing of each other goes by name.
 func columnsOf(all []modules.Module) []string {
-	names := modules.Names(all)
-	slices.SortFunc(names, func(a, b string) int {
-		gateway := string(contract.Gateway)
-		return cmp.Or(-cmp.Compare(btoi(a == gateway), btoi(b == gateway)), strings.Compare(a, b))
-	})
+	names := slices.Sorted(slices.Values(modules.Names(all)))
 	needs := make(map[string][]string, len(all))
 	needed := make(map[string]int, len(all)) // by how many that have no column yet
 	for _, m := range all {
@@ -38,8 +35,9 @@ func columnsOf(all []modules.Module) []string {
 			}
 		}
 	}
+	place(string(contract.Gateway))
 	for _, name := range names {
-		if needed[name] == 0 || name == string(contract.Gateway) {
+		if needed[name] == 0 {
 			place(name)
 		}
 	}
@@ -47,13 +45,6 @@ func columnsOf(all []modules.Module) []string {
 		place(name)
 	}
 	return out
-}
-
-func btoi(yes bool) int {
-	if yes {
-		return 1
-	}
-	return 0
 }
 
 // maxRows is how many rows a map has at most. maxGroups of them are for groups of nodes where there are more.
@@ -76,8 +67,7 @@ func rowsOf(nodes []beat) (rows []admin.MapRow, at map[string]string) {
 	nodes = slices.SortedFunc(slices.Values(nodes), func(a, b beat) int { return strings.Compare(a.name, b.name) })
 	if len(nodes) <= maxRows {
 		for _, n := range nodes {
-			rows = append(rows, rowOf(n.name, n))
-			at[n.name] = n.name
+			rows = append(rows, rowOf(at, n.name, n))
 		}
 		return rows, at
 	}
@@ -93,25 +83,17 @@ func rowsOf(nodes []beat) (rows []admin.MapRow, at map[string]string) {
 	room := maxRows - min(len(groups), maxGroups)
 	for i, n := range unwell {
 		if i >= room-1 && len(unwell) > room {
-			rows = append(rows, rowOf(unwellNodes, unwell[i:]...))
-			for _, n := range unwell[i:] {
-				at[n.name] = unwellNodes
-			}
+			rows = append(rows, rowOf(at, unwellNodes, unwell[i:]...))
 			break
 		}
-		rows = append(rows, rowOf(n.name, n))
-		at[n.name] = n.name
+		rows = append(rows, rowOf(at, n.name, n))
 	}
 	return append(rows, groupRows(groups, at)...), at
 }
 
 // groupRows gives each group a row, and the smallest ones one together where there are too many.
 func groupRows(groups map[string][]beat, at map[string]string) (rows []admin.MapRow) {
-	names := make([]string, 0, len(groups))
-	for name := range groups {
-		names = append(names, name)
-	}
-	slices.SortFunc(names, func(a, b string) int {
+	names := slices.SortedFunc(maps.Keys(groups), func(a, b string) int {
 		return cmp.Or(cmp.Compare(len(groups[b]), len(groups[a])), strings.Compare(a, b))
 	})
 	var rest []beat
@@ -128,17 +110,11 @@ func groupRows(groups map[string][]beat, at map[string]string) (rows []admin.Map
 		case name == "":
 			id = emptyNodes
 		}
-		for _, n := range group {
-			at[n.name] = id
-		}
-		rows = append(rows, rowOf(id, group...))
+		rows = append(rows, rowOf(at, id, group...))
 	}
 	slices.SortFunc(rows, func(a, b admin.MapRow) int { return strings.Compare(a.ID, b.ID) })
 	if len(rest) > 0 {
-		rows = append(rows, rowOf(otherNodes, rest...))
-		for _, n := range rest {
-			at[n.name] = otherNodes
-		}
+		rows = append(rows, rowOf(at, otherNodes, rest...))
 	}
 	return rows
 }
@@ -152,9 +128,12 @@ func modulesText(n beat) string {
 }
 
 // rowOf is the row of one node, or of several: it has all of their modules, and the state of the worst.
-func rowOf(id string, nodes ...beat) admin.MapRow {
+func rowOf(at map[string]string, id string, nodes ...beat) admin.MapRow {
+	for _, n := range nodes {
+		at[n.name] = id
+	}
 	first := nodes[0]
-	row := admin.MapRow{ID: id, Nodes: len(nodes), State: first.state, Since: first.since, NoDataReason: first.why, Modules: slices.Clone(first.modules)}
+	row := admin.MapRow{ID: id, Nodes: len(nodes), State: first.state, Since: first.since, NoDataReason: first.why, Modules: append([]admin.MapModule{}, first.modules...)}
 	for _, n := range nodes[1:] {
 		if badness(n.state) > badness(row.State) {
 			row.State, row.Since, row.NoDataReason = n.state, n.since, n.why
@@ -171,9 +150,6 @@ func rowOf(id string, nodes ...beat) admin.MapRow {
 				row.Modules[known].Home = true
 			}
 		}
-	}
-	if row.Modules == nil {
-		row.Modules = []admin.MapModule{}
 	}
 	return row
 }

@@ -113,13 +113,9 @@ func (d *drawing) calls(n *beat) {
 		if !n.runs(c.Caller) {
 			continue // it has moved away, and its counts stay
 		}
-		before := admin.CallCount{}
-		same := func(o admin.CallCount) bool {
+		before := findOrZero(n.before.Calls, func(o admin.CallCount) bool {
 			return o.Caller == c.Caller && o.Module == c.Module && o.Remote == c.Remote
-		}
-		if at := slices.IndexFunc(n.before.Calls, same); at >= 0 {
-			before = n.before.Calls[at]
-		}
+		})
 		shares := []share{{n.name, 1}}
 		if c.Remote || !n.runs(c.Module) {
 			shares = d.shares(n, c.Module)
@@ -159,11 +155,7 @@ func (d *drawing) events(n *beat) {
 		if !n.runs(e.Module) {
 			continue
 		}
-		before := admin.EventCount{}
-		same := func(o admin.EventCount) bool { return o.Module == e.Module && o.Subscriber == e.Subscriber }
-		if at := slices.IndexFunc(n.before.Events, same); at >= 0 {
-			before = n.before.Events[at]
-		}
+		before := findOrZero(n.before.Events, func(o admin.EventCount) bool { return o.Module == e.Module && o.Subscriber == e.Subscriber })
 		module, _, _ := strings.Cut(e.Subscriber, ".")
 		shares, remote := []share{{n.name, 1}}, !n.runs(module)
 		switch {
@@ -203,11 +195,7 @@ func (d *drawing) shares(n *beat, module string) []share {
 		if r.Module != module || !d.runs(r.Node, module) {
 			continue
 		}
-		before := uint64(0)
-		same := func(o admin.InstanceCount) bool { return o.Module == r.Module && o.Node == r.Node }
-		if at := slices.IndexFunc(n.before.RemoteCalls, same); at >= 0 {
-			before = n.before.RemoteCalls[at].Calls
-		}
+		before := findOrZero(n.before.RemoteCalls, func(o admin.InstanceCount) bool { return o.Module == r.Module && o.Node == r.Node }).Calls
 		ever[r.Node] += float64(r.Calls)
 		if r.Calls > before {
 			lately[r.Node] += float64(r.Calls - before)
@@ -256,12 +244,17 @@ func (d *drawing) brokers(n *beat) {
 		d.line(admin.EdgeEvent, d.chip(n.name, o.Module), d.chip("", o.Subscriber()), o.Subscriber()).remote = true
 	}
 	for _, in := range n.now.Inlets {
-		var before admin.InletStatus
-		if at := slices.IndexFunc(n.before.Inlets, func(o admin.InletStatus) bool { return o.Name == in.Name }); at >= 0 {
-			before = n.before.Inlets[at]
-		}
+		before := findOrZero(n.before.Inlets, func(o admin.InletStatus) bool { return o.Name == in.Name })
 		l := d.line(admin.EdgeEvent, d.chip("", admin.InletPrefix+in.Name), d.chip(n.name, in.Module), "")
 		l.remote = true
 		l.calls += n.perSecond(uint64(in.AckedCount()), uint64(before.AckedCount()))
 	}
+}
+
+// findOrZero returns the first element that matches, or the zero value.
+func findOrZero[T any](list []T, matches func(T) bool) (found T) {
+	if i := slices.IndexFunc(list, matches); i >= 0 {
+		found = list[i]
+	}
+	return found
 }

@@ -46,7 +46,7 @@ type Monitor struct {
 
 	roster roster
 	// unwatch ends what Start began.
-	unwatch context.CancelFunc
+	unwatch func()
 
 	mu     sync.Mutex
 	feeds  int
@@ -61,22 +61,12 @@ type Monitor struct {
 }
 
 // Start begins to note which modules the cluster has, so that one is missed even if nobody looked when it ended.
-func (d *Monitor) Start(ctx context.Context) error {
-	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
-	d.unwatch = cancel
+func (d *Monitor) Start(context.Context) error {
 	views, stop := d.Cluster.Watch()
+	d.unwatch = stop
 	d.running.Go(func() {
-		defer stop()
-		for {
-			select {
-			case v, open := <-views:
-				if !open {
-					return
-				}
-				d.roster.note(v, time.Now().UTC())
-			case <-ctx.Done():
-				return
-			}
+		for v := range views {
+			d.roster.note(v, time.Now().UTC())
 		}
 	})
 	return nil
@@ -134,22 +124,12 @@ func (d *Monitor) Close() {
 // run asks the nodes again and again.
 func (d *Monitor) run(ctx context.Context) {
 	var all seen
-	timer := time.NewTimer(0)
-	defer timer.Stop()
-	for first := true; ; first = false {
-		select {
-		case <-ctx.Done():
-			return
-		case <-timer.C:
-		}
-		if d.over() {
-			return
-		}
+	for first := true; ctx.Err() == nil && !d.over(); first = false {
 		began := time.Now()
 		p := d.draw(ctx, &all)
 		p.rates = !first
 		d.show(p)
-		timer.Reset(max(time.Duration(p.IntervalMS)*time.Millisecond-time.Since(began), 0))
+		_ = wake.Sleep(ctx, time.Duration(p.IntervalMS)*time.Millisecond-time.Since(began))
 	}
 }
 

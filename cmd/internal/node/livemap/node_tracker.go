@@ -100,10 +100,7 @@ func (s *seen) take(v *cluster.View, homes []cluster.Home, replies map[string]re
 	if s.nodes == nil {
 		s.nodes = make(map[string]*watchedNode)
 	}
-	for _, n := range v.Nodes {
-		s.here(n, replies[n.Name], now)
-	}
-	for _, n := range v.Stale {
+	for _, n := range slices.Concat(v.Nodes, v.Stale) {
 		s.here(n, replies[n.Name], now)
 	}
 	s.homes(v, homes)

@@ -2,7 +2,6 @@ package ports
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"log/slog"
 	"net"
@@ -10,7 +9,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"syscall"
 
 	"holon/cluster"
 	"holon/cmd/internal/settings"
@@ -25,20 +23,6 @@ const (
 	portTries   = 100
 	nearbyPorts = 3
 )
-
-// listen opens the address of a setting.
-func listen(ctx context.Context, s *settings.Settings, log *slog.Logger, key, addr string) (ln net.Listener, err error) {
-	var lc net.ListenConfig
-	err = Stepping(s, log, key, addr, func(at string) (taken bool, err error) {
-		if ln, err = lc.Listen(ctx, "tcp", at); err != nil && !errors.Is(err, syscall.EADDRINUSE) {
-			err = &exit.Error{Code: exit.Config, Text: fmt.Sprintf("listen on %s (%s from %s): %v", at, key, s.Origin(key), err),
-				Next: "give another address with " + flagOf(key)}
-			return false, err
-		}
-		return err != nil, err
-	})
-	return ln, err
-}
 
 // Stepping tries the address of a setting. A port that was asked for and is taken is an error that names the flag; one that
 // was not steps to the next free, and never to one on which this node is to find others.
@@ -127,12 +111,4 @@ func steppedLevel(key string) slog.Level {
 }
 
 // flagOf is how a setting is spelled on the command line.
-func flagOf(key string) string {
-	flag := []byte("--" + key)
-	for i, b := range flag {
-		if b == '.' {
-			flag[i] = '-'
-		}
-	}
-	return string(flag)
-}
+func flagOf(key string) string { return "--" + strings.ReplaceAll(key, ".", "-") }

@@ -2,11 +2,14 @@ package ports
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"net"
+	"syscall"
 
 	"holon/cmd/internal/settings"
+	"holon/cmd/internal/terminal/exit"
 	"holon/configs"
 	"holon/modules"
 )
@@ -49,8 +52,15 @@ func (o *Opener) listenFor(ctx context.Context, what, addr string) ([]net.Listen
 }
 
 // OpenPort opens the address of a port's setting.
-func (o *Opener) OpenPort(ctx context.Context, what, addr string) (net.Listener, error) {
-	ln, err := listen(ctx, o.Settings, o.Log, what+".addr", addr)
+func (o *Opener) OpenPort(ctx context.Context, what, addr string) (ln net.Listener, err error) {
+	key := what + ".addr"
+	err = Stepping(o.Settings, o.Log, key, addr, func(at string) (taken bool, err error) {
+		if ln, err = new(net.ListenConfig).Listen(ctx, "tcp", at); err != nil && !errors.Is(err, syscall.EADDRINUSE) {
+			return false, &exit.Error{Code: exit.Config, Text: fmt.Sprintf("listen on %s (%s from %s): %v", at, key, o.Settings.Origin(key), err),
+				Next: "give another address with " + flagOf(key)}
+		}
+		return err != nil, err
+	})
 	if err != nil {
 		return nil, err
 	}

@@ -123,15 +123,10 @@ func (p *Public) Drain(ctx context.Context) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, clientsTimeout)
 	defer cancel()
-	return cutOff(p.opener.Log, p.server.Shutdown(ctx), "clients")
-}
-
-// cutOff tells of requests that went on for longer than a stop waits. That is no fault: a download may take an hour.
-func cutOff(log *slog.Logger, err error, of string) error {
-	if !errors.Is(err, context.DeadlineExceeded) {
+	if err := p.server.Shutdown(ctx); !errors.Is(err, context.DeadlineExceeded) {
 		return err
 	}
-	log.Warn("requests were cut off before they ended", "of", of)
+	p.opener.Log.Warn("requests were cut off before they ended", "of", "clients")
 	return nil
 }
 

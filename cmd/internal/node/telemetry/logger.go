@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
-	"slices"
 	"strings"
 	"time"
 
@@ -101,8 +100,7 @@ func TextLog(w io.Writer, l configs.Log) bool {
 
 // Colour follows no-color.org and leaves pipes alone.
 func Colour(w io.Writer, env []string) bool {
-	set := func(e string) bool { return len(e) > len("NO_COLOR=") && e[:len("NO_COLOR=")] == "NO_COLOR=" }
-	return terminal.IsTerminal(w) && !slices.ContainsFunc(env, set)
+	return terminal.IsTerminal(w) && program.Getenv(env, "NO_COLOR") == ""
 }
 
 // traced adds the trace of the context to every line, so that a problem's trace_id finds its log.
