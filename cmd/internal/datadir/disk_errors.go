@@ -62,16 +62,11 @@ func explainOwner(err error, path, dir string) error {
 
 // inTheWay is a path itself, or what is nearest above it where it is not there or cannot be seen.
 func inTheWay(path string) (string, fs.FileInfo) {
-	for {
-		info, err := os.Stat(path)
-		if err == nil {
-			return path, info
-		}
-		if path == filepath.Dir(path) {
-			return path, nil
-		}
-		path = filepath.Dir(path)
+	info, err := os.Stat(path)
+	if parent := filepath.Dir(path); err != nil && parent != path {
+		return inTheWay(parent)
 	}
+	return path, info
 }
 
 // IsDiskFull reports whether an error comes from a full disk.

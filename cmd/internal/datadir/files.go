@@ -20,13 +20,9 @@ func KeepFirst(path string, content []byte) (kept []byte, err error) {
 	}
 	temp := path + "." + rand.Text()
 	err = WriteSynced(temp, content)
-	if err == nil {
-		if err = os.Link(temp, path); err != nil { // there is one, or this disk has no links
-			if kept, _ := ReadIfExists(path); len(kept) == 0 {
-				err = os.Rename(temp, path)
-			} else {
-				err = nil
-			}
+	if err == nil && os.Link(temp, path) != nil { // there is one, or this disk has no links
+		if kept, _ := ReadIfExists(path); len(kept) == 0 {
+			err = os.Rename(temp, path)
 		}
 	}
 	if gone := os.Remove(temp); err == nil && !errors.Is(gone, fs.ErrNotExist) {

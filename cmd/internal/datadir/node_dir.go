@@ -34,8 +34,7 @@ func LockNodeDir(dataDir, prefix, name string, placed []string, everything bool)
 	if name != "" {
 		return LockNamedNodeDir(dataDir, prefix+name)
 	}
-	everything = everything || prefix != ""
-	base, err := UsualName(dataDir, placed, everything)
+	base, err := UsualName(dataDir, placed, everything || prefix != "")
 	if err != nil {
 		return nil, err
 	}
@@ -85,10 +84,7 @@ func InUse(path string) bool {
 
 // OtherFolders are those of the other nodes that have used the data dir, whether they run or not.
 func OtherFolders(n modules.Node) (paths []string) {
-	entries, err := os.ReadDir(filepath.Dir(n.Dir))
-	if err != nil {
-		return nil // nobody else's, then
-	}
+	entries, _ := os.ReadDir(filepath.Dir(n.Dir)) // a folder that cannot be read counts as empty
 	for _, e := range entries {
 		if path := filepath.Join(filepath.Dir(n.Dir), e.Name()); e.IsDir() && path != filepath.Clean(n.Dir) {
 			paths = append(paths, path)

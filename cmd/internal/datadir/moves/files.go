@@ -22,6 +22,9 @@ const (
 	MovedDir    = "moved"
 )
 
+// storeSuffixes are the endings of a store's files: none for the database file, and then those of its journals.
+var storeSuffixes = append([]string{""}, storage.Suffixes[:]...)
+
 // dataDir does the file operations. What root makes belongs to the owner of the data dir.
 type dataDir struct {
 	path string
@@ -171,18 +174,17 @@ func (d dataDir) remove(path string) error {
 
 // removeStore removes a database file, and then its journals.
 func (d dataDir) removeStore(path string) error {
-	err := d.remove(path)
-	for _, suffix := range storage.Suffixes {
-		if err == nil {
-			err = d.remove(path + suffix)
+	for _, suffix := range storeSuffixes {
+		if err := d.remove(path + suffix); err != nil {
+			return err
 		}
 	}
-	return err
+	return nil
 }
 
 // moveStore moves a database file, and then its journals. Run again, it moves what is left.
 func (d dataDir) moveStore(from, to string) error {
-	for _, suffix := range append([]string{""}, storage.Suffixes[:]...) {
+	for _, suffix := range storeSuffixes {
 		if !exists(from + suffix) {
 			continue
 		}
@@ -196,16 +198,6 @@ func (d dataDir) moveStore(from, to string) error {
 // note has the data dir remember a store that has no more right than any other.
 func (d dataDir) note(module, storeID string) error {
 	return d.done(storage.RecordServerStore(d.path, module, storeID, ""))
-}
-
-// ownData returns a file of a module that is in the data dir, "" for none. A journal alone counts: it would be played into another file.
-func (d dataDir) ownData(module string) string {
-	for _, suffix := range append([]string{""}, storage.Suffixes[:]...) {
-		if path := d.live(module) + suffix; exists(path) {
-			return path
-		}
-	}
-	return ""
 }
 
 func (d dataDir) read() (Records, error) {

@@ -134,14 +134,7 @@ func (b *Journal) Preview(known []string) (Placement, error) {
 // Refuse records that the cluster uses other data of modules that had moved to this node. Its next start leaves them out, unless its
 // flags or --new-store name them. Their files stay.
 func (b *Journal) Refuse(modules []string) error {
-	return b.update(func(all Records) (Records, error) {
-		for i, r := range all {
-			if r.State == Taken && r.Node.Name == b.self.Name && slices.Contains(modules, r.Module) {
-				all[i].Refused = true
-			}
-		}
-		return all, nil
-	})
+	return b.updateOwn(func(r *Record) { r.Refused = r.Refused || r.State == Taken && slices.Contains(modules, r.Module) })
 }
 
 // finish does the file operations that are left of each record.
@@ -203,6 +196,18 @@ func (b *Journal) removePartials() error {
 func (b *Journal) stamp(r Record, state State) Record {
 	r.State, r.Node, r.At = state, b.self, time.Now().UTC()
 	return r
+}
+
+// updateOwn calls change for each record of this node, and writes the result.
+func (b *Journal) updateOwn(change func(*Record)) error {
+	return b.update(func(all Records) (Records, error) {
+		for i := range all {
+			if all[i].Node.Name == b.self.Name {
+				change(&all[i])
+			}
+		}
+		return all, nil
+	})
 }
 
 // update changes the records under the lock, and writes them if they differ then.

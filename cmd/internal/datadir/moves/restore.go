@@ -23,10 +23,8 @@ func Restore(dir, release string, saved Records, restored []string) error {
 			}
 			switch here := b.HasFile(r.Module); {
 			case r.Kind == NoFiles:
-			case r.State == Taken && !here: // the node would make an empty store
-				continue
-			case r.State == Given && r.Kind == Copy && here:
-				continue
+			case r.State == Taken && !here, r.State == Given && r.Kind == Copy && here:
+				continue // the record contradicts the files
 			case r.State == Given && !here && r.StoreID != "":
 				if err := b.dir.note(r.Module, r.StoreID); err != nil { // for releases that know no moves
 					return nil, err

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"holon/cmd/internal/terminal/exit"
@@ -91,14 +92,7 @@ func undecided(err error) error {
 
 // Confirm records that the target has taken what this node has given.
 func (b *Journal) Confirm(id string) error {
-	return b.update(func(all Records) (Records, error) {
-		for i, r := range all {
-			if r.ID == id && r.State == Given && r.Node.Name == b.self.Name {
-				all[i].Confirmed = true
-			}
-		}
-		return all, nil
-	})
+	return b.updateOwn(func(r *Record) { r.Confirmed = r.Confirmed || r.ID == id && r.State == Given })
 }
 
 // Incoming is the file into which a module's pages are copied. Until it is closed, no other node of the data dir receives that module.
@@ -127,9 +121,11 @@ func (b *Journal) CanReceive(module string) error {
 }
 
 func (b *Journal) checkVacant(module string) error {
-	if path := b.dir.ownData(module); path != "" {
-		return &exit.Error{Code: exit.InUse, Text: fmt.Sprintf("node %s has data of %s already, in %s", b.self.Name, module, path),
-			Next: fmt.Sprintf("if nobody needs that data, move %s* out of the data dir", b.dir.live(module))}
+	for _, suffix := range storeSuffixes { // a journal alone counts: it would be played into another file
+		if path := b.dir.live(module) + suffix; exists(path) {
+			return &exit.Error{Code: exit.InUse, Text: fmt.Sprintf("node %s has data of %s already, in %s", b.self.Name, module, path),
+				Next: fmt.Sprintf("if nobody needs that data, move %s* out of the data dir", b.dir.live(module))}
+		}
 	}
 	return nil
 }
@@ -184,9 +180,8 @@ func (in *Incoming) Close() error {
 // removePartial removes a copy that no record stands for. The caller holds its lock.
 func (b *Journal) removePartial(module string) error {
 	stored, err := b.dir.read()
-	if err != nil || len(stored.where(func(r Record) bool {
-		return r.Module == module && (r.State == Whole && r.Kind == Copy || r.State == forcing)
-	})) > 0 {
+	_, whole := stored.whole(module)
+	if err != nil || whole || slices.ContainsFunc(stored, func(r Record) bool { return r.Module == module && r.State == forcing }) {
 		return err
 	}
 	return b.dir.removeStore(b.dir.incoming(module))

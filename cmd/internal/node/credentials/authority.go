@@ -84,7 +84,7 @@ func FoundAuthority(dataDir string, joins bool) (*trust.Authority, error) {
 		return nil, err
 	}
 	if trust.CheckCluster(name) != nil { // there is none, or it was written by hand
-		name = newClusterID()
+		name = strings.ToLower(rand.Text())[:16] // 16 letters and digits, like the IDs that package cluster creates
 	}
 	a, err := trust.NewAuthority(name)
 	if err != nil {
@@ -102,9 +102,6 @@ func FoundAuthority(dataDir string, joins bool) (*trust.Authority, error) {
 	}
 	return a, err
 }
-
-// newClusterID returns 16 letters and digits, as those that nodes make when they meet.
-func newClusterID() string { return strings.ToLower(rand.Text())[:16] }
 
 // keepBeliefs notes in the data dir of a node that has joined whose certificates it has. Its next nodes need a token too.
 func keepBeliefs(dataDir string, b *trust.Bundle) error {

@@ -13,6 +13,7 @@ import (
 
 	"holon/cluster"
 	"holon/transport/trust"
+	"holon/transport/wake"
 )
 
 const (
@@ -62,9 +63,7 @@ func askAll(ctx context.Context, log *slog.Logger, seeds []string, ask askFunc) 
 			return nil, last
 		}
 		log.Info("no certificate yet, trying again", "err", last)
-		select {
-		case <-time.After(askAgain):
-		case <-ctx.Done():
+		if wake.Sleep(ctx, askAgain) != nil {
 			return nil, last
 		}
 	}

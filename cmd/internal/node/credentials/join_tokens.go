@@ -54,17 +54,15 @@ func TokenWarning(t trust.TokenInfo, now time.Time) string {
 
 // tokenWatch knows which tokens of the data dir are about to end. Its zero value is ready.
 type tokenWatch struct {
-	ending atomic.Pointer[[]string]
+	ending atomic.Value
 	// logged is when each token was last warned of in the log.
 	logged map[string]time.Time
 }
 
 // warnings are those of the last look.
 func (w *tokenWatch) warnings() []string {
-	if last := w.ending.Load(); last != nil {
-		return *last
-	}
-	return nil
+	last, _ := w.ending.Load().([]string)
+	return last
 }
 
 // look reads the tokens, and logs each warning once a day. One goroutine calls it.
@@ -91,7 +89,7 @@ func (w *tokenWatch) look(dataDir string, log *slog.Logger, now time.Time) {
 		}
 	}
 	w.logged = logged
-	w.ending.Store(&ending)
+	w.ending.Store(ending)
 }
 
 func (w *tokenWatch) metric() prometheus.Collector {

@@ -48,15 +48,7 @@ func (l *Loader) Load(ctx context.Context, f *datadir.NodeDir) (Credentials, err
 		return Credentials{}, err
 	}
 	if len(there) > 0 {
-		source, err := trust.File(own, l.Log)
-		if err == nil {
-			err = l.fits(source, f.Name)
-		}
-		if err == nil || s.JoinToken == "" {
-			c := Credentials{source: source, own: own}
-			if err == nil {
-				l.renewEnded(ctx, c, f)
-			}
+		if c, err := l.fromNodeDir(ctx, f, own); err == nil || s.JoinToken == "" {
 			return c, err
 		}
 	}
@@ -110,7 +102,25 @@ func (l *Loader) fromBundle(node string) (Credentials, error) {
 	if b.Group() != "" { // others take the id of the nodes that they join, which may differ from their authority's name
 		out.cluster = b.Cluster
 	}
-	return out, l.fits(source, node)
+	return out, l.fits(b, node)
+}
+
+// fromNodeDir returns the credentials that the node received when it joined.
+func (l *Loader) fromNodeDir(ctx context.Context, f *datadir.NodeDir, path string) (Credentials, error) {
+	source, err := trust.File(path, l.Log)
+	if err != nil {
+		return Credentials{}, err
+	}
+	b, err := source.Bundle()
+	if err == nil {
+		err = l.fits(b, f.Name)
+	}
+	if err == nil && !time.Now().Before(b.Until) {
+		if err := renew(ctx, l.Log, f, b, known(l.Settings, f)); err != nil {
+			l.Log.Warn("this node's certificate has expired, and there is no new one yet", "ended", b.Until, "err", err)
+		}
+	}
+	return Credentials{source: source, own: path}, err
 }
 
 func badBundle(err error) error {
@@ -155,37 +165,25 @@ func (l *Loader) needed(text string) (*trust.Token, error) {
 func (l *Loader) authority(node string) (*trust.Authority, error) {
 	s := l.Settings
 	a, err := ReadAuthority(s.Config.Data.Dir)
-	switch elsewhere, only := joinsElsewhere(s); {
+	switch seeds := s.Config.Join; {
 	case errors.Is(err, trust.ErrNoKey):
 		return nil, l.needsToken(node, ", because other nodes of %s have joined a cluster", s.Config.Data.Dir)
 	case a != nil || err != nil:
 		return a, err
-	case only && !s.Config.InsecureNetwork:
-		return nil, l.needsToken(node, ": the nodes of %s require proof that it belongs to their cluster (the first node of a cluster starts without --join)", elsewhere)
+	case len(seeds) > 0 && !slices.ContainsFunc(seeds, isLocalSeed) && !s.Config.InsecureNetwork:
+		return nil, l.needsToken(node, ": the nodes of %s require proof that it belongs to their cluster (the first node of a cluster starts without --join)", seeds[0])
 	}
 	return FoundAuthority(s.Config.Data.Dir, len(s.Config.Join) > 0)
 }
 
-// joinsElsewhere returns the first seed, and whether all are where nobody is believed without a certificate.
-func joinsElsewhere(s *settings.Settings) (first string, only bool) {
-	for _, seed := range s.Config.Join {
-		host, _, err := net.SplitHostPort(cluster.SeedAddr(seed))
-		if err != nil || strings.EqualFold(host, "localhost") || net.ParseIP(host).IsLoopback() {
-			return "", false
-		}
-	}
-	if len(s.Config.Join) == 0 {
-		return "", false
-	}
-	return s.Config.Join[0], true
+// isLocalSeed reports whether a seed is on this machine, or has no valid address.
+func isLocalSeed(seed string) bool {
+	host, _, err := net.SplitHostPort(cluster.SeedAddr(seed))
+	return err != nil || strings.EqualFold(host, "localhost") || net.ParseIP(host).IsLoopback()
 }
 
 // fits holds a bundle against what the node is to be.
-func (l *Loader) fits(source trust.Source, node string) error {
-	b, err := source.Bundle()
-	if err != nil {
-		return err
-	}
+func (l *Loader) fits(b *trust.Bundle, node string) error {
 	if !b.Covers(node) {
 		return &exit.Error{Code: exit.Config, Text: fmt.Sprintf("the certificate is for node %s, and this one is %s", b.Node, node),
 			Next: "leave --name out, or get a certificate for that name"}
@@ -220,18 +218,6 @@ func (l *Loader) needsBundle(b *trust.Bundle, module string) error {
 		next = fmt.Sprintf("run it with -m %s, or %s", settings.ModulesFlag(b.Modules), next)
 	}
 	return lacksModule(b, module, next)
-}
-
-// renewEnded has a node that was off for long ask for a new certificate before others refuse it. Without one it starts all the same,
-// for it may be the only node left.
-func (l *Loader) renewEnded(ctx context.Context, c Credentials, f *datadir.NodeDir) {
-	b, err := c.source.Bundle()
-	if err != nil || time.Now().Before(b.Until) {
-		return
-	}
-	if err := renew(ctx, l.Log, f, b, known(l.Settings, f)); err != nil {
-		l.Log.Warn("this node's certificate has expired, and there is no new one yet", "ended", b.Until, "err", err)
-	}
 }
 
 // warnOfOtherCluster tells of a key that was put back into a data dir which has begun a cluster of its own meanwhile. A data dir that has

@@ -6,7 +6,6 @@ import (
 	"log/slog"
 	"net"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -16,6 +15,7 @@ import (
 	"holon/cmd/internal/node/telemetry"
 	"holon/cmd/internal/settings"
 	"holon/transport/trust"
+	"holon/transport/wake"
 )
 
 const (
@@ -40,11 +40,12 @@ type Renewer struct {
 	Log    *slog.Logger
 
 	tokens tokenWatch
+	tried  time.Time
 }
 
 // Register adds the metrics of the certificate and the tokens.
 func (r *Renewer) Register(to prometheus.Registerer) error {
-	return errors.Join(to.Register(r.tokens.metric()), to.Register(certificateMetrics{r.Credentials.source}))
+	return errors.Join(to.Register(r.tokens.metric()), to.Register(prometheus.CollectorFunc(r.collectCertificateMetrics)))
 }
 
 // TokenWarnings describes the join tokens that are about to end.
@@ -53,36 +54,32 @@ func (r *Renewer) TokenWarnings() []string { return r.tokens.warnings() }
 // Run has this node's certificate renewed in time, or when the cluster has another authority, and sends nodes away that are
 // not believed any more, until the cluster is left.
 func (r *Renewer) Run() {
-	var watching sync.WaitGroup
-	defer watching.Wait()
 	left, stop := r.Cluster.Watch()
 	defer stop()
 	ctx, cancel := context.WithCancel(context.Background())
-	watching.Go(func() {
+	go func() {
 		defer cancel()
 		for range left { // it is closed then
 		}
-	})
-	tick := time.NewTicker(trustPause)
-	defer tick.Stop()
-	for tried := (time.Time{}); ; {
-		r.lookAtTokens()
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-		}
+	}()
+	r.lookAtTokens()
+	wake.Every(ctx, trustPause, func(ctx context.Context) {
 		r.Review(ctx)
-		b, err := r.Credentials.source.Bundle()
-		if err != nil || time.Since(tried) < renewalAgain {
-			continue
-		}
-		due := r.Outdated() || time.Now().After(b.Until) || b.NeedsRenewal(time.Now()) && time.Since(tried) > renewalPause
-		if due && (r.Credentials.own == "" || len(r.others()) > 0) { // one that has just started knows of none
-			tried = time.Now()
-			if r.renewed(ctx, b); r.hasNewAuthority(b) {
-				tried = time.Time{} // another removal may follow at once, and leave little time
-			}
+		r.renewIfDue(ctx)
+		r.lookAtTokens()
+	})
+}
+
+func (r *Renewer) renewIfDue(ctx context.Context) {
+	b, err := r.Credentials.source.Bundle()
+	if err != nil || time.Since(r.tried) < renewalAgain {
+		return
+	}
+	due := r.Outdated() || time.Now().After(b.Until) || b.NeedsRenewal(time.Now()) && time.Since(r.tried) > renewalPause
+	if due && (r.Credentials.own == "" || len(r.others()) > 0) { // one that has just started knows of none
+		r.tried = time.Now()
+		if r.renewed(ctx, b); r.hasNewAuthority(b) {
+			r.tried = time.Time{} // another removal may follow at once, and leave little time
 		}
 	}
 }
@@ -154,25 +151,16 @@ func known(s *settings.Settings, f *datadir.NodeDir) []string {
 	return slices.Concat(s.Config.Join, last)
 }
 
-// certificateMetrics are the times of the certificate that the node would show to another node now.
-type certificateMetrics struct{ source trust.Source }
-
 var (
 	certificateStart = prometheus.NewDesc("holon_node_certificate_start_timestamp_seconds", "When the node's certificate became valid.", nil, nil)
 	certificateEnd   = prometheus.NewDesc("holon_node_certificate_end_timestamp_seconds",
 		"When the node's certificate expires; 0 while the node cannot get one.", nil, nil)
 )
 
-// Describe is for the registry.
-func (certificateMetrics) Describe(to chan<- *prometheus.Desc) {
-	to <- certificateStart
-	to <- certificateEnd
-}
-
-// Collect asks the source, which renews or reloads the certificate if that is due.
-func (c certificateMetrics) Collect(to chan<- prometheus.Metric) {
+// collectCertificateMetrics reports the validity period of the certificate.
+func (r *Renewer) collectCertificateMetrics(to chan<- prometheus.Metric) {
 	var start, end int64
-	if b, err := c.source.Bundle(); err == nil {
+	if b, err := r.Credentials.source.Bundle(); err == nil {
 		start, end = b.From.Unix(), b.Until.Unix()
 	}
 	to <- prometheus.MustNewConstMetric(certificateStart, prometheus.GaugeValue, float64(start))

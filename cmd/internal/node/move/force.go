@@ -15,19 +15,18 @@ import (
 // Adopt starts a module that no other node has, on the node of s and t. One with a file needs o.Force, and starts from the copy that is here.
 func Adopt(ctx context.Context, s *Source, t *Target, o admin.MoveRequest) (admin.MovePlan, error) {
 	p := t.p
-	life, leave, err := t.workers.enter(p.Node.Name)
-	if err != nil {
+	if err := t.workers.enter(); err != nil {
 		return admin.MovePlan{}, err
 	}
-	defer leave()
-	a := adoption{p: p, order: o, arrival: t.arrival(o.Module)}
+	defer t.workers.leave()
+	a := adoption{p: p, order: o, arrival: t.workers.latest(o.Module)}
 	if a.arrival != nil && a.arrival.progress.get().Step.Ended() {
 		a.arrival = nil
 	}
-	if d := s.departure(o.Module); d != nil && !d.progress.get().Step.Ended() {
+	if d := s.workers.latest(o.Module); d != nil && !d.progress.get().Step.Ended() {
 		a.departure = d
 	}
-	plan, err := a.run(ctx, life)
+	plan, err := a.run(ctx, t.workers.life)
 	return plan, explain(p.Node.Name, err)
 }
 

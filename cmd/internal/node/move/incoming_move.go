@@ -135,7 +135,7 @@ func (a *arrival) run() {
 	}
 	verdict := context.Cause(a.undecided)
 	switch partial := a.receiver.close(noSuchMove(a.p.Node.Name, a.record.Module)); {
-	case partial:
+	case partial, errors.Is(verdict, errOverruled):
 		a.drop(verdict, nil)
 	case errors.Is(verdict, errGiven):
 		a.take()
@@ -143,8 +143,6 @@ func (a *arrival) run() {
 		a.drop(verdict, a.p.Book.Drop)
 	case errors.Is(verdict, errReplaced):
 		a.drop(verdict, a.p.Book.Keep)
-	case errors.Is(verdict, errOverruled):
-		a.drop(verdict, nil)
 	default: // the node stops, and its next start goes on
 		a.unprepare()
 	}

@@ -39,9 +39,8 @@ func (l *Local) Steady() error {
 		return refuse("move when it runs", "node %s is starting or stopping", node)
 	case !l.Readiness.DrainingSince().IsZero():
 		return refuse("holon undrain "+node, "node %s is draining", node)
-	default:
-		return nil
 	}
+	return nil
 }
 
 func (l *Local) CanMove(module string) error {

@@ -2,14 +2,12 @@ package move
 
 import (
 	"context"
-	"sync"
 	"time"
 
 	"holon/cmd/internal/admin"
 	"holon/cmd/internal/datadir/moves"
 	"holon/modules"
 	"holon/modules/storage"
-	"holon/transport/status"
 )
 
 // Params are what Source and Target need of their node.
@@ -85,41 +83,6 @@ type Limits struct {
 var DefaultLimits = Limits{
 	Call: 5 * time.Second, Last: 1500 * time.Millisecond, Unreachable: 8 * time.Second, Converge: 30 * time.Second, Forsaken: 20 * time.Second,
 	Poll: 500 * time.Millisecond,
-}
-
-// workers are the goroutines of one side, from the node's start to its stop.
-type workers struct {
-	mu sync.Mutex
-	// life is nil before the start.
-	life context.Context
-	end  context.CancelCauseFunc
-	all  sync.WaitGroup
-}
-
-func (w *workers) start(ctx context.Context) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.life, w.end = context.WithCancelCause(context.WithoutCancel(ctx))
-}
-
-// enter returns the context of the node's life, and makes stop wait until leave is called.
-func (w *workers) enter(node string) (life context.Context, leave func(), err error) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if w.life == nil || w.life.Err() != nil {
-		return nil, nil, status.New(status.Unavailable, "node_not_ready", "node %s is starting or stopping", node)
-	}
-	w.all.Add(1)
-	return w.life, w.all.Done, nil
-}
-
-func (w *workers) stop(node string) {
-	w.mu.Lock()
-	if w.end != nil {
-		w.end(refuse("move again when it runs", "node %s was told to stop", node))
-	}
-	w.mu.Unlock()
-	w.all.Wait()
 }
 
 // moveOf is a record as the journal shows it.

@@ -32,11 +32,10 @@ func describeStore(p *Params, module string) (o admin.MoveOffer, err error) {
 	if o.Migrations, err = db.Versions(); err != nil {
 		return o, err
 	}
+	o.Engine = engineFile
 	if db.Shared() {
 		o.Engine, o.StoreID = p.Node.Server(module).Database.Where(), db.StoreID()
-		return o, nil
 	}
-	o.Engine = engineFile
 	return o, nil
 }
 
@@ -158,17 +157,14 @@ func storeOnServer(ctx context.Context, p *Params, module string) (string, error
 
 // compareMigrations refuses a target that lacks migrations of the source, and names those that only the target has.
 func compareMigrations(o, own admin.MoveOffer, to string) (newer string, err error) {
-	for _, part := range slices.Sorted(maps.Keys(o.Migrations)) {
-		if has, knows := o.Migrations[part], own.Migrations[part]; has > knows {
+	var parts []string
+	for _, part := range differing(o.Migrations, own.Migrations) {
+		has, knows := o.Migrations[part], own.Migrations[part]
+		if has > knows {
 			return "", refuse("upgrade node "+to+" first", "node %s (release %s) knows the migrations of %s up to %d, and node %s (release %s) has run them up to %d",
 				to, own.Release, part, knows, o.From, o.Release, has)
 		}
-	}
-	var parts []string
-	for _, part := range slices.Sorted(maps.Keys(own.Migrations)) {
-		if has, knows := o.Migrations[part], own.Migrations[part]; knows > has {
-			parts = append(parts, fmt.Sprintf("%s from %d to %d", part, has, knows))
-		}
+		parts = append(parts, fmt.Sprintf("%s from %d to %d", part, has, knows))
 	}
 	return strings.Join(parts, ", "), nil
 }
@@ -210,14 +206,8 @@ func compareSettings(source, target admin.MoveOffer, to string) (warnings []stri
 }
 
 // differing returns the keys that only one of two maps has, or both with different values.
-func differing(a, b map[string]string) (keys []string) {
-	for _, m := range []map[string]string{a, b} {
-		for key := range m {
-			if a[key] != b[key] {
-				keys = append(keys, key)
-			}
-		}
-	}
+func differing[V comparable](a, b map[string]V) []string {
+	keys := slices.AppendSeq(slices.Collect(maps.Keys(a)), maps.Keys(b))
 	slices.Sort(keys)
-	return slices.Compact(keys)
+	return slices.DeleteFunc(slices.Compact(keys), func(key string) bool { return a[key] == b[key] })
 }

@@ -3,7 +3,6 @@ package move
 import (
 	"cmp"
 	"log/slog"
-	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -35,7 +34,7 @@ func (j *Journal) All() []admin.Move {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	all := []admin.Move{}
-	for p := range maps.Values(j.latest) {
+	for _, p := range j.latest {
 		all = append(all, p.move)
 	}
 	slices.SortFunc(all, func(a, b admin.Move) int {

@@ -29,9 +29,8 @@ func newSender(p *Params, progress *progress) *sender {
 	return &sender{peers: p.Peers, progress: progress, limits: p.Limits, to: m.To, next: admin.MoveMessage{ID: m.ID, Module: m.Module, Seq: 1}}
 }
 
-func (s *sender) add(number uint32, page []byte) error {
+func (s *sender) add(number uint32, page []byte) {
 	s.next.PageNumbers, s.next.Data = append(s.next.PageNumbers, number), append(s.next.Data, page...)
-	return nil
 }
 
 // readChanges fills the next message from a follower, and reports whether the store is closed and has no more pages.
@@ -39,7 +38,7 @@ func (s *sender) readChanges(ctx context.Context, f *storage.Follower) (last boo
 	err = storage.ReadChanges(ctx, []*storage.Follower{f}, batchSize, func(all []storage.Changes) error {
 		c := all[0]
 		s.next.PageSize, s.next.PageCount, last = c.PageSize, c.Pages, c.Closed != ""
-		return c.Each(s.add)
+		return c.Each(func(number uint32, page []byte) error { s.add(number, page); return nil })
 	})
 	s.next.RemainingBytes, _ = f.Pending()
 	return last, err
@@ -106,9 +105,7 @@ func (s *sender) sendClosed(ctx context.Context, dataDir string) error {
 				if err := db.QueryRowContext(ctx, "SELECT data FROM sqlite_dbpage WHERE pgno = ?", n).Scan(&page); err != nil {
 					return err
 				}
-				if err := s.add(n, page); err != nil {
-					return err
-				}
+				s.add(n, page)
 				if m.RemainingBytes = int64(m.PageCount-n) * int64(m.PageSize); len(m.Data) >= batchSize || m.RemainingBytes == 0 {
 					if err := s.send(ctx, admin.MessagePages); err != nil {
 						return err

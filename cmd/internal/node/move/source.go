@@ -3,7 +3,6 @@ package move
 import (
 	"context"
 	"errors"
-	"sync"
 
 	"holon/cmd/internal/admin"
 	"holon/cmd/internal/datadir/moves"
@@ -13,15 +12,11 @@ import (
 // Source leads the moves of modules away from its node, between Start and Stop.
 type Source struct {
 	p       *Params
-	workers workers
-
-	mu sync.Mutex
-	// departures has the latest one of each module, also when it has ended.
-	departures map[string]*departure
+	workers *workers[departure]
 }
 
 // NewSource returns a source that Start starts.
-func NewSource(p *Params) *Source { return &Source{p: p, departures: make(map[string]*departure)} }
+func NewSource(p *Params) *Source { return &Source{p: p, workers: newWorkers[departure](p.Node.Name)} }
 
 // Start allows moves, and goes on with those whose target has not confirmed.
 func (s *Source) Start(ctx context.Context) error {
@@ -43,11 +38,11 @@ func (s *Source) Start(ctx context.Context) error {
 }
 
 // Stop gives up the moves that have not stopped their module yet, and waits for the hand-over of the others.
-func (s *Source) Stop() { s.workers.stop(s.p.Node.Name) }
+func (s *Source) Stop() { s.workers.stop() }
 
 // Offer checks this side of a move, and returns what the target needs to check its own.
 func (s *Source) Offer(ctx context.Context, o admin.MoveRequest) (admin.MoveOffer, error) {
-	if d := s.departure(o.Module); d != nil && !d.progress.get().Step.Ended() {
+	if d := s.workers.latest(o.Module); d != nil && !d.progress.get().Step.Ended() {
 		if d.plan.To != o.To {
 			return admin.MoveOffer{}, refuse("watch or cancel that first: holon move "+o.Module+" --to "+d.plan.To, "module %s is moving to node %s", o.Module, d.plan.To)
 		}
@@ -101,7 +96,7 @@ func (s *Source) Begin(ctx context.Context, plan admin.MovePlan) (admin.MovePlan
 	if offer.Engine == engineFile {
 		r.StoreID, fits = offer.StoreID, r.Kind == moves.Copy || r.Kind == moves.Lock
 	}
-	if last := s.departure(plan.Module); !fits || plan.ID == "" || plan.To == r.From || last != nil && last.plan.ID == plan.ID {
+	if last := s.workers.latest(plan.Module); !fits || plan.ID == "" || plan.To == r.From || last != nil && last.plan.ID == plan.ID {
 		return plan, status.New(status.Invalid, "", "this is not the plan of a new move of %s from node %s", plan.Module, r.From)
 	}
 	return plan, s.launch(plan, r)
@@ -109,36 +104,23 @@ func (s *Source) Begin(ctx context.Context, plan admin.MovePlan) (admin.MovePlan
 
 // launch runs a move, or what is left of one that was given before a restart.
 func (s *Source) launch(plan admin.MovePlan, r moves.Record) error {
-	life, leave, err := s.workers.enter(s.p.Node.Name)
-	if err != nil {
+	if err := s.workers.enter(); err != nil {
 		return err
 	}
 	release, err := s.p.Reserve(r.Module, "moving")
 	if err != nil {
-		leave()
+		s.workers.leave()
 		return err
 	}
-	d := newDeparture(life, s.p, plan, r, release)
-	s.mu.Lock()
-	s.departures[r.Module] = d
-	s.mu.Unlock()
-	go func() {
-		defer leave()
-		d.run()
-	}()
+	d := newDeparture(s.workers.life, s.p, plan, r, release)
+	s.workers.spawn(r.Module, d, d.run)
 	return nil
-}
-
-func (s *Source) departure(module string) *departure {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.departures[module]
 }
 
 // Cancel gives a move up unless it is past the hand-over, and returns it when one of the two is certain.
 func (s *Source) Cancel(ctx context.Context, c admin.MoveCancelRequest) (admin.Move, error) {
 	for _, m := range s.p.Journal.All() {
-		d := s.departure(m.Module)
+		d := s.workers.latest(m.Module)
 		if d == nil || d.plan.ID != c.ID {
 			continue
 		}
@@ -155,13 +137,12 @@ func (s *Source) Cancel(ctx context.Context, c admin.MoveCancelRequest) (admin.M
 
 // Answer says what has become of a move. It changes nothing, so any node may ask.
 func (s *Source) Answer(_ context.Context, q admin.MoveQuery) (admin.MoveQueryReply, error) {
-	_, leave, err := s.workers.enter(s.p.Node.Name) // before that, the cluster has not agreed to the node's stores
-	if err != nil {
+	if err := s.workers.enter(); err != nil { // before that, the cluster has not agreed to the node's stores
 		return admin.MoveQueryReply{}, err
 	}
-	defer leave()
+	defer s.workers.leave()
 	// In this order: a move stops being pending only after its record is on disk.
-	if d := s.departure(q.Module); d != nil && d.plan.ID == q.ID && d.pending() {
+	if d := s.workers.latest(q.Module); d != nil && d.plan.ID == q.ID && d.pending() {
 		return admin.MoveQueryReply{Pending: true}, nil
 	}
 	records, err := s.p.Book.Records()

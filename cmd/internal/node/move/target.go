@@ -3,7 +3,6 @@ package move
 import (
 	"context"
 	"errors"
-	"sync"
 	"time"
 
 	"holon/cmd/internal/admin"
@@ -16,15 +15,11 @@ import (
 // Target follows the moves of modules to its node, between Start and Stop.
 type Target struct {
 	p       *Params
-	workers workers
-
-	mu sync.Mutex
-	// arrivals has the latest one of each module, also when it has ended.
-	arrivals map[string]*arrival
+	workers *workers[arrival]
 }
 
 // NewTarget returns a target that Start starts.
-func NewTarget(p *Params) *Target { return &Target{p: p, arrivals: make(map[string]*arrival)} }
+func NewTarget(p *Params) *Target { return &Target{p: p, workers: newWorkers[arrival](p.Node.Name)} }
 
 // Start allows moves, and goes on with those that have left a whole copy.
 func (t *Target) Start(ctx context.Context) error {
@@ -49,17 +44,16 @@ func (t *Target) Start(ctx context.Context) error {
 }
 
 // Stop removes partial copies, and cancels the start of a module that is under way. Whole copies stay for the next start.
-func (t *Target) Stop() { t.workers.stop(t.p.Node.Name) }
+func (t *Target) Stop() { t.workers.stop() }
 
 // Expect checks an offer. Unless it is a dry run, the target then accepts the messages of that move from its source.
 func (t *Target) Expect(ctx context.Context, e admin.MoveExpectation) (out admin.MovePlan, err error) {
 	p, o := t.p, e.Offer
-	_, leave, err := t.workers.enter(p.Node.Name)
-	if err != nil {
+	if err := t.workers.enter(); err != nil {
 		return out, err
 	}
-	defer leave()
-	if a := t.arrival(o.Module); a != nil {
+	defer t.workers.leave()
+	if a := t.workers.latest(o.Module); a != nil {
 		if err := a.makeWay(ctx, e.ID == ""); err != nil {
 			return out, err
 		}
@@ -103,37 +97,29 @@ func prepare(ctx context.Context, p *Params, module string) (release func(), err
 }
 
 func (t *Target) launch(r moves.Record, bytes int64, release func()) error {
-	life, leave, err := t.workers.enter(t.p.Node.Name)
-	if err != nil {
+	if err := t.workers.enter(); err != nil {
 		return err
 	}
-	a := newArrival(life, t.p, r, bytes, release)
-	t.mu.Lock()
-	t.arrivals[r.Module] = a
-	t.mu.Unlock()
-	go func() {
-		defer leave()
-		if a.run(); a.taken && a.startError == "" {
-			tidy(t.p, r.Module)
+	a := newArrival(t.workers.life, t.p, r, bytes, release)
+	t.workers.spawn(r.Module, a, func() {
+		if a.run(); !a.taken || a.startError != "" {
+			return
 		}
-	}()
+		// Removing a large file takes time, so it comes after the pause.
+		if err := t.p.Book.Tidy(r.Module); err != nil {
+			t.p.Journal.log.Warn("an old copy of a module was not removed; the next start tries again", "module", r.Module, "err", err)
+		}
+	})
 	return nil
-}
-
-func (t *Target) arrival(module string) *arrival {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return t.arrivals[module]
 }
 
 // Receive handles a message of a source. peer is the node that has sent it, as far as that is proved.
 func (t *Target) Receive(ctx context.Context, peer *trust.Peer, m admin.MoveMessage) (admin.MoveAck, error) {
-	_, leave, err := t.workers.enter(t.p.Node.Name)
-	if err != nil {
+	if err := t.workers.enter(); err != nil {
 		return admin.MoveAck{}, err
 	}
-	defer leave()
-	a := t.arrival(m.Module)
+	defer t.workers.leave()
+	a := t.workers.latest(m.Module)
 	if a == nil || a.record.ID != m.ID {
 		return t.recall(m)
 	}
@@ -152,13 +138,12 @@ func (t *Target) Receive(ctx context.Context, peer *trust.Peer, m admin.MoveMess
 
 // receiveSlowly is for a message that starts a module, which may take longer than a call.
 func (t *Target) receiveSlowly(ctx context.Context, a *arrival, m admin.MoveMessage) (admin.MoveAck, error) {
-	_, leave, err := t.workers.enter(t.p.Node.Name)
-	if err != nil {
+	if err := t.workers.enter(); err != nil {
 		return admin.MoveAck{}, err
 	}
 	failure := make(chan error, 1)
 	go func() {
-		defer leave()
+		defer t.workers.leave()
 		_, err := a.receive(ctx, m)
 		failure <- err
 	}()
@@ -167,13 +152,6 @@ func (t *Target) receiveSlowly(ctx context.Context, a *arrival, m admin.MoveMess
 		return admin.MoveAck{}, explain(t.p.Node.Name, err)
 	case <-time.After(t.p.Limits.Call / 2):
 		return admin.MoveAck{Starting: true}, nil
-	}
-}
-
-// tidy removes the copy that this node has kept of a module that is back. That takes time, so it comes after the pause.
-func tidy(p *Params, module string) {
-	if err := p.Book.Tidy(module); err != nil {
-		p.Journal.log.Warn("an old copy of a module was not removed; the next start tries again", "module", module, "err", err)
 	}
 }
 
