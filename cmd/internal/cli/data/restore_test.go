@@ -315,3 +315,23 @@ func TestRestoreAdvisesOnAccess(t *testing.T) {
 	require.Equal(t, exit.OK, runCommand(t.Context(), args, program.Environment{Program: other, Out: &out, Err: &out}), "%s", &out)
 	require.NotContains(t, out.String(), "sign-out", "the program has no user module")
 }
+
+// TestRestoreOfAModuleThatWasAway restores order to a time at which node b had it. The backup of node a has only older data.
+func TestRestoreOfAModuleThatWasAway(t *testing.T) {
+	testenv.SkipIfShort(t)
+	t.Parallel()
+	root, stores := targettest.Folder(t), shopStores(t)
+	w := archivetest.Begin(t, root, "a", anHourAgo, nil, stores...)
+	require.NoError(t, w.MarkLeft(t.Context(), "order", "b", w.At(2)))
+	w.End()
+	command := "restore --dry-run --only order --at 50m --from " + root.Sub("a").String()
+	require.Contains(t, newRestorer(t).enter(exit.OK, command), "stop node b before you start this one")
+
+	archivetest.Begin(t, root, "a", anHourAgo.Add(30*time.Minute), []archive.ID{w.ID}, stores...).End() // order comes back
+	require.Contains(t, newRestorer(t).enter(exit.OK, command), "EARLIER than the time")
+
+	archivetest.Begin(t, root, "b", w.At(2), nil, stores[1])
+	refused := newRestorer(t).enter(exit.Failed, command)
+	require.Contains(t, refused, "order was on node b at that time")
+	require.Contains(t, advised(refused)[0], root.Sub("b").String())
+}
