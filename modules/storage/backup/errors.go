@@ -36,7 +36,7 @@ type TargetError struct {
 }
 
 // Error names the folder and the reason.
-func (e *TargetError) Error() string { return fmt.Sprintf("no backup to %s: %s", e.Dir, e.Reason) }
+func (e *TargetError) Error() string { return fmt.Sprintf("cannot back up to %s: %s", e.Dir, e.Reason) }
 
 // Unwrap returns the operating system's error.
 func (e *TargetError) Unwrap() error { return e.Err }

@@ -63,7 +63,7 @@ func Take(ctx context.Context, p Params) (m Manifest, err error) {
 	}
 	t, err := createTargetDir(p)
 	if err != nil {
-		return Manifest{}, fmt.Errorf("take a backup: %w", err)
+		return Manifest{}, err
 	}
 	if m, err = writeBackup(ctx, p, t); err == nil {
 		err = t.renameToFinalName(p)

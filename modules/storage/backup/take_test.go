@@ -166,6 +166,11 @@ func TestTakeRefusesItsTarget(t *testing.T) {
 	}
 	require.FileExists(t, letter)
 	require.FileExists(t, kept)
+
+	p, missing := params(t, a), filepath.Join(dir, "no")
+	p.To = filepath.Join(missing, "such")
+	_, refused := backup.Take(t.Context(), p)
+	require.EqualError(t, refused, "cannot back up to "+p.To+": folder "+missing+" does not exist")
 }
 
 func TestTakeIntoAnEmptyFolder(t *testing.T) {

@@ -185,7 +185,7 @@ func checkTargetDir(dir string, stores []*storage.DB) error {
 	parent, err := os.Stat(filepath.Dir(dir))
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		return &TargetError{Dir: dir, Reason: "its parent folder does not exist"}
+		return &TargetError{Dir: dir, Reason: "folder " + filepath.Dir(dir) + " does not exist"}
 	case err != nil && !isPermissionError(err):
 		return &TargetError{Dir: dir, Reason: fmt.Sprintf("its parent folder cannot be used: %v", err), Err: err}
 	case err != nil:
