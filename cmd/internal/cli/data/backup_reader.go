@@ -277,8 +277,8 @@ func (b *backupReader) refused(err error, choice *archive.Choice) error {
 	case isA[*backup.DamagedError](err) && choice != nil:
 		return &exit.Error{Code: exit.Corrupt, Text: err.Error(), Next: "try an earlier instant with --at; holon backup ls shows the range"}
 	case isA[*backup.DamagedError](err) && b.lacksManifest():
-		return &exit.Error{Code: exit.Corrupt, Text: b.from + " has no backup: there is no manifest.json in it, and no generation of a continuous backup",
-			Next: "check the address, and that its disk is mounted: --from is backup.to, or a folder that holon backup has made"}
+		return &exit.Error{Code: exit.Corrupt, Text: b.from + " is not a backup: it has no manifest.json, and no files of a continuous backup",
+			Next: "give --from a folder that holon backup has made, or the address in the setting backup.to; check that its disk is mounted"}
 	case isA[*backup.DamagedError](err):
 		return &exit.Error{Code: exit.Corrupt, Text: err.Error(), Next: "verify another backup: holon restore --dry-run --from, with its folder"}
 	case isA[*storage.UnfinishedRestoreError](err):

@@ -271,7 +271,7 @@ func TestVerifyExitCodes(t *testing.T) {
 	verify := "backup verify --from " + root.String()
 	require.Contains(t, r.enter(exit.Usage, "backup verify"), "backup.to is not set")
 	require.Contains(t, newRestorer(t, "HOLON_BACKUP_TO="+root.String()).enter(exit.Failed, "backup verify"), "has no backup")
-	require.Contains(t, r.enter(exit.Corrupt, verify), "has no backup: there is no manifest.json in it")
+	require.Contains(t, r.enter(exit.Corrupt, verify), root.String()+" is not a backup")
 
 	w := archivetest.Begin(t, root, "shop", anHourAgo, nil, shopStores(t)...)
 	w.Rounds(2)
