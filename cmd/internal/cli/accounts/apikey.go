@@ -13,6 +13,7 @@ import (
 	"holon/cmd/internal/program"
 	"holon/cmd/internal/terminal"
 	"holon/cmd/internal/terminal/exit"
+	"holon/configs"
 	"holon/modules/user"
 	"holon/transport/contract"
 )
@@ -41,6 +42,11 @@ func newAPIKeyCreate(e program.Environment) *cobra.Command {
 		RunE: func(c *cobra.Command, _ []string) error {
 			if r.Email == "" || r.Name == "" || len(r.Scopes) == 0 {
 				return exit.UsageError(c, "create needs --owner EMAIL, --name NAME and at least one --scope, such as module:order")
+			}
+			for _, scope := range r.Scopes { // the user module makes the other checks, but has no list of the program's modules
+				if module := configs.Nearest(scope, e.Program.Names()); module != "" && !strings.Contains(scope, ":") {
+					return exit.Errorf("did you mean module:"+module+"?", "the scope %q is neither * nor kind:name", scope)
+				}
 			}
 			c.Flags().Lookup("name").Changed = false // for the settings, whose flag of this name is a node's
 			var made user.CreateAPIKeyReply
