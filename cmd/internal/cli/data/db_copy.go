@@ -1,6 +1,7 @@
 package data
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -167,7 +168,11 @@ func (p *copying) do(c *cobra.Command, s *settings.Settings) (err error) {
 }
 
 func (p *copying) noData(modules []string) error {
-	return exit.Errorf("holon db copy --help", "%s has no data of %s", postgres.Redact(p.from), strings.Join(modules, ", "))
+	from := p.dir
+	if !p.toServer() {
+		from = postgres.Redact(p.url)
+	}
+	return exit.Errorf("check --from", "%s has no data of %s", from, cmp.Or(strings.Join(modules, ", "), "any module"))
 }
 
 // checkAll names the columns of all modules that cannot be copied, so that no module moves while another has to stay. Before a copy it

@@ -27,3 +27,13 @@ func TestCopyChecksAllModules(t *testing.T) {
 	_, err = (&copying{check: true}).checkAll(t.Context(), check, modules, &settings.Settings{Loaded: &configs.Loaded{}})
 	require.ErrorContains(t, err, move.ErrPendingMigrations.Error())
 }
+
+func TestCopyWithoutDataNamesItsSource(t *testing.T) {
+	t.Parallel()
+	const url = "postgres://holon:secret@127.0.0.1/holon"
+	toServer, toFiles := &copying{from: "old", dir: "old", url: url}, &copying{from: url, dir: "new", url: url}
+	require.EqualError(t, toServer.noData([]string{"order", "user"}), "old has no data of order, user")
+	require.EqualError(t, toServer.noData(nil), "old has no data of any module", "all modules have moved away")
+	require.ErrorContains(t, toFiles.noData([]string{"order"}), "127.0.0.1/holon has no data of order")
+	require.NotContains(t, toFiles.noData(nil).Error(), "secret")
+}
