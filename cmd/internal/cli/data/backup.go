@@ -146,7 +146,8 @@ func writeBackup(w io.Writer, b admin.BackupReply, dataDir string) error {
 	if err := writeStores(w, b.Manifest); err != nil {
 		return err
 	}
-	writeLeftOut(w, nil, b.Manifest)
+	memo, _ := memoOf(nil, b.Manifest) // a restore reports that
+	memo.writeLeftOut(w, nil, b.Manifest)
 	if b.MovedFilesDir != "" {
 		fmt.Fprintf(w, "\nno node starts with %s in %s any more. The old files are in %s; delete it when you are sure\n", strings.Join(b.Modules(), ", "), dataDir, b.MovedFilesDir)
 		_, err := fmt.Fprintf(w, "\nnext, where the new node is to run: holon restore --from %s --data-dir NEW\n", terminal.ShellQuote(b.Dir))

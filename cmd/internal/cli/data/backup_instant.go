@@ -93,7 +93,8 @@ func writeGood(w io.Writer, from string, c *archive.Choice, m backup.Manifest, a
 	}
 	fmt.Fprintf(w, "backup %s is good: %s as of %s, %s ago\n", from, of, m.TakenAt.Format(time.RFC3339), terminal.Ago(m.TakenAt, time.Now()))
 	writeChoice(w, c, asked)
-	writeLeftOut(w, c, m)
+	memo, _ := memoOf(c, m) // a restore reports that
+	memo.writeLeftOut(w, c, m)
 	fmt.Fprintln(w)
 	return writeStores(w, m)
 }

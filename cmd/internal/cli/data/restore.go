@@ -2,6 +2,7 @@ package data
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -34,6 +35,7 @@ type restoring struct {
 	replace, dryRun bool
 	redeliver       bool
 	output          terminal.OutputFormat
+	memo            restoreMemo
 }
 
 func NewRestore(e program.Environment) *cobra.Command {
@@ -79,6 +81,7 @@ func (r *restoring) run(e program.Environment) error {
 		return err
 	}
 	if choice != nil && len(choice.Modules) == 0 {
+		r.memo, _ = memoOf(choice, backup.Manifest{}) // the real restore reports that
 		return r.recordsOnly(backup.RestoreParams{DataDir: b.s.Config.Data.Dir}, choice)
 	}
 	return b.prove(choice, func(folder string, m backup.Manifest) error { return r.report(choice, folder, m) })
@@ -140,7 +143,8 @@ func (r *restoring) do(e program.Environment) error {
 		return b.refused(err, choice)
 	}
 	if done.Finished {
-		choice = nil // the interrupted restore has chosen
+		choice = nil                           // the interrupted restore has chosen
+		r.memo, _ = memoOf(nil, done.Manifest) // that restore has checked it
 	}
 	effects := r.effects(choice, done.Manifest, ahead)
 	if r.output == "json" {
@@ -150,11 +154,11 @@ func (r *restoring) do(e program.Environment) error {
 		}{done, effects})
 	}
 	w := b.c.OutOrStdout()
-	if err := writeRestored(w, done, p.From, choice, b.at.Time, dir); err != nil {
+	if err := r.writeRestored(w, done, p.From, choice); err != nil {
 		return err
 	}
 	r.writeEffects(w, effects, done.Manifest, p.Fetch != nil, now)
-	writeClusterAdvice(w, choice, done.Manifest, dir)
+	r.memo.writeClusterAdvice(w, dir)
 	return nil
 }
 
@@ -177,7 +181,7 @@ func (r *restoring) feed(p *backup.RestoreParams, review func(folder string, m b
 		if err != nil {
 			return nil, b.refused(err, nil)
 		}
-		if p.Memo, err = encodeMemo(nil, m, r.named); err != nil {
+		if p.Memo, err = r.loadMemo(nil, m); err != nil {
 			return nil, b.refused(&backup.DamagedError{Dir: b.from, Err: err}, nil)
 		}
 		return nil, review(b.from, m)
@@ -190,10 +194,19 @@ func (r *restoring) feed(p *backup.RestoreParams, review func(folder string, m b
 		}
 		return m, review(dir, m)
 	}
-	if p.Memo, err = encodeMemo(choice, backup.Manifest{}, r.named); err != nil {
+	if p.Memo, err = r.loadMemo(choice, backup.Manifest{}); err != nil {
 		return nil, b.refused(&backup.DamagedError{Dir: p.From, Err: err}, choice)
 	}
 	return choice, nil
+}
+
+// loadMemo parses the backup's topology into r.memo, and returns it as JSON for the plan of the restore.
+func (r *restoring) loadMemo(choice *archive.Choice, m backup.Manifest) (_ json.RawMessage, err error) {
+	if r.memo, err = memoOf(choice, m); err != nil {
+		return nil, fmt.Errorf("read where its other modules are: %w", err)
+	}
+	r.memo.Named = r.named
+	return json.Marshal(r.memo)
 }
 
 // review runs while the files are still there that are to be replaced.
@@ -245,8 +258,8 @@ func (r *restoring) recordsOnly(p backup.RestoreParams, choice *archive.Choice) 
 		return terminal.PrintJSON(c, map[string]*chosen{"continuous": chosenOf(choice)})
 	}
 	fmt.Fprintf(c.OutOrStdout(), "node %s had no data left, so data dir %s gets only the records of its moves\n", choice.Node(), p.DataDir)
-	writeLeftOut(c.OutOrStdout(), choice, backup.Manifest{})
-	writeClusterAdvice(c.OutOrStdout(), choice, backup.Manifest{}, p.DataDir)
+	r.memo.writeLeftOut(c.OutOrStdout(), choice, backup.Manifest{})
+	r.memo.writeClusterAdvice(c.OutOrStdout(), p.DataDir)
 	fmt.Fprint(c.OutOrStdout(), cmdutil.TextIf(r.dryRun, "\nThis was a dry run: nothing has changed.\n"))
 	return nil
 }
@@ -291,15 +304,15 @@ func warnOfMoved(c *cobra.Command, dir string, restored []string) {
 	}
 }
 
-func writeRestored(w io.Writer, done backup.RestoreResult, from string, choice *archive.Choice, asked time.Time, dir string) error {
-	at := done.Manifest.TakenAt.Format(time.RFC3339)
+func (r *restoring) writeRestored(w io.Writer, done backup.RestoreResult, from string, choice *archive.Choice) error {
+	dir, at := r.reader.s.Config.Data.Dir, done.Manifest.TakenAt.Format(time.RFC3339)
 	if done.Finished {
 		fmt.Fprintf(w, "finished the interrupted restore of %s: data dir %s now has the data of %s\n", from, dir, at)
 	} else {
 		fmt.Fprintf(w, "data dir %s now has the data of %s, from %s\n", dir, at, from)
 	}
-	writeChoice(w, choice, asked)
-	writeLeftOut(w, choice, done.Manifest)
+	writeChoice(w, choice, r.reader.at.Time)
+	r.memo.writeLeftOut(w, choice, done.Manifest)
 	if done.Replaced != "" {
 		names := make([]string, 0, len(done.Stores))
 		for _, s := range done.Stores {

@@ -58,15 +58,6 @@ func memoOf(c *archive.Choice, m backup.Manifest) (memo restoreMemo, err error) 
 	return memo, nil
 }
 
-func encodeMemo(c *archive.Choice, m backup.Manifest, named bool) (json.RawMessage, error) {
-	memo, err := memoOf(c, m)
-	if err != nil {
-		return nil, fmt.Errorf("read where its other modules are: %w", err)
-	}
-	memo.Named = named
-	return json.Marshal(memo)
-}
-
 // updateRecords returns the last step of a restore of either kind. The node's next generation then follows those of the restored
 // and of the replaced data, and its old flags run the right modules.
 func updateRecords(dataDir, release string) func(backup.RestoreResult, json.RawMessage) error {
@@ -98,8 +89,7 @@ func updateRecords(dataDir, release string) func(backup.RestoreResult, json.RawM
 }
 
 // writeLeftOut names the modules that the node once had and that a backup of either kind lacks, and says where to find their data.
-func writeLeftOut(w io.Writer, c *archive.Choice, m backup.Manifest) {
-	memo, _ := memoOf(c, m) // a restore reports that
+func (memo restoreMemo) writeLeftOut(w io.Writer, c *archive.Choice, m backup.Manifest) {
 	for _, module := range memo.LeftOut(m.Modules()) {
 		move, _ := memo.Moves.Last(module)
 		switch server := memo.Stores[module].Server; {
@@ -128,8 +118,7 @@ func backupOfMoved(c *archive.Choice, module, to string) string {
 }
 
 // writeClusterAdvice warns that the restored node would not be in its cluster. A backup has no certificates.
-func writeClusterAdvice(w io.Writer, c *archive.Choice, m backup.Manifest, dataDir string) {
-	memo, _ := memoOf(c, m) // the restore has reported that
+func (memo restoreMemo) writeClusterAdvice(w io.Writer, dataDir string) {
 	id, err := datadir.ClusterID{DataDir: dataDir}.Get()
 	if err != nil || memo.Cluster == "" || memo.Cluster == trust.SecretCluster || memo.Cluster == id {
 		return
