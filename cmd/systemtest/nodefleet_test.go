@@ -80,7 +80,7 @@ func TestFleetFaults(t *testing.T) {
 	eventually("the nodes find each other again", func() bool { return sees(edge) && sees(other) })
 	signIn()
 
-	require.NoError(t, other.Freeze())
+	require.NoError(t, other.Process().Freeze())
 	require.NoError(t, other.Stop(t.Context()), "a frozen node can stop")
 	require.NoError(t, other.Start(t.Context()))
 	require.True(t, other.Kill())
@@ -90,12 +90,12 @@ func TestFleetFaults(t *testing.T) {
 	require.Empty(t, f.Crashes())
 
 	require.NoError(t, syscall.Kill(pidOf(t, other), syscall.SIGKILL))
-	require.Equal(t, "signal: killed", other.Wait())
+	require.Equal(t, "signal: killed", other.Process().Wait().String())
 	require.Len(t, f.Crashes(), 1)
 	require.Equal(t, other.Name, f.Crashes()[0].Node)
 
 	pid := pidOf(t, edge)
-	require.NoError(t, edge.Freeze())
+	require.NoError(t, edge.Process().Freeze())
 	require.NoError(t, end())
 	require.False(t, admin.ProcessExists(pid))
 	require.NoDirExists(t, f.Dir)

@@ -1,4 +1,3 @@
-// Package process runs commands in a process group that does not outlive this process, not even after kill -9.
 package process
 
 import (
@@ -42,21 +41,23 @@ func New(parent, pattern string) (*Group, error) {
 	return &Group{Dir: dir, guard: guard}, nil
 }
 
-// Adopt makes a command start in the group.
-func (g *Group) Adopt(c *exec.Cmd) {
-	c.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pgid: g.guard.Process.Pid}
-	c.WaitDelay = time.Second // a child of the command may hold its output open
+// Command returns a command that starts in the group. When ctx ends, all processes of the group are killed.
+func (g *Group) Command(ctx context.Context, name string, args ...string) *exec.Cmd {
+	cmd := exec.CommandContext(ctx, name, args...)
+	cmd.SysProcAttr, cmd.Cancel = &syscall.SysProcAttr{Setpgid: true, Pgid: g.guard.Process.Pid}, g.kill
+	cmd.WaitDelay = time.Second // a child of the command may hold its output open
+	return cmd
 }
 
 // Terminate sends SIGTERM to all processes of the group. It must not be called after Close, when another group may have the id.
 func (g *Group) Terminate() error { return syscall.Kill(-g.guard.Process.Pid, syscall.SIGTERM) }
 
-// Kill is Terminate with SIGKILL.
-func (g *Group) Kill() error { return syscall.Kill(-g.guard.Process.Pid, syscall.SIGKILL) }
+// kill is Terminate with SIGKILL.
+func (g *Group) kill() error { return syscall.Kill(-g.guard.Process.Pid, syscall.SIGKILL) }
 
 // Close kills what is left of the group, and removes Dir.
 func (g *Group) Close() error {
-	_ = g.Kill()       // it may be empty already
+	_ = g.kill()       // it may be empty already
 	_ = g.guard.Wait() // it was killed
 	if os.RemoveAll(g.Dir) == nil {
 		return nil

@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"holon/cmd/internal/process/nodetest"
 )
 
 // TestImageRuns does what an engine would: it unpacks the image and runs its command on that root, as its user.
@@ -42,21 +44,8 @@ func TestImageRuns(t *testing.T) {
 		return cmd
 	}
 
-	var log bytes.Buffer
-	node := inside(slices.Concat(config.Config.Entrypoint, config.Config.Cmd)...)
-	node.Stdout, node.Stderr = &log, &log
-	require.NoError(t, node.Start())
-	ended := make(chan error, 1)
-	go func() { ended <- node.Wait() }()
-	t.Cleanup(func() { _ = node.Process.Kill() })
-
+	node := nodetest.Spawn(t, inside(slices.Concat(config.Config.Entrypoint, config.Config.Cmd)...))
 	probe := config.Config.Healthcheck.Test[1:]
 	require.Eventually(t, func() bool { return inside(probe...).Run() == nil }, 30*time.Second, 100*time.Millisecond)
-	require.NoError(t, node.Process.Signal(syscall.SIGTERM))
-	select {
-	case err := <-ended:
-		require.NoError(t, err, "%s", &log)
-	case <-time.After(60 * time.Second):
-		require.Fail(t, "SIGTERM does not end it")
-	}
+	node.Stop()
 }

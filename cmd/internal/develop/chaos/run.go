@@ -221,7 +221,7 @@ func (r *run) strike(ctx, open context.Context, s step) (err error) {
 	case kill:
 		a.Kill()
 	case freeze:
-		err = a.Freeze()
+		err = a.Process().Freeze()
 	case cut:
 		r.fleet.Cut(a, b)
 	case delay:
@@ -229,7 +229,8 @@ func (r *run) strike(ctx, open context.Context, s step) (err error) {
 	}
 	sleep(open, time.Until(end))
 	r.fleet.Heal()
-	if err = errors.Join(err, a.Thaw(), ctx.Err()); err == nil && s.kind == kill {
+	_ = a.Process().Thaw() // the process may have been killed
+	if err = errors.Join(err, ctx.Err()); err == nil && s.kind == kill {
 		err = a.Start(ctx)
 	}
 	if err != nil {

@@ -104,7 +104,7 @@ func (f *Fleet) Close() error {
 // keep starts a node again whenever it has ended.
 func (f *Fleet) keep(ctx context.Context, n *fleet.Node) {
 	for f.watch(ctx, n); ctx.Err() == nil; f.watch(ctx, n) {
-		f.tell(fmt.Sprintf("node %s has ended (%s); it comes back in %s, or at once with r", n.Name, n.Wait(), Away))
+		f.tell(fmt.Sprintf("node %s has ended (%s); it comes back in %s, or at once with r", n.Name, n.Process().Wait(), Away))
 		select {
 		case <-ctx.Done():
 			return
@@ -139,7 +139,7 @@ func (f *Fleet) watch(ctx context.Context, n *fleet.Node) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-n.Ended():
+		case <-n.Process().Done():
 			return
 		case <-tick.C:
 		}

@@ -5,10 +5,10 @@ import (
 	"fmt"
 	"os"
 	"slices"
-	"strings"
 	"time"
 
 	"holon/cmd/internal/admin"
+	"holon/cmd/internal/process"
 	"holon/cmd/internal/process/fleet"
 )
 
@@ -135,24 +135,9 @@ func (s *Splitter) move(ctx context.Context, module string, to *fleet.Node) erro
 	if err != nil {
 		return err
 	}
-	out := &indented{tell: s.fleet.tell}
+	out := &process.LineWriter{OnLine: func(line string) { s.fleet.tell("  " + line) }}
 	if err := s.fleet.Run(ctx, []string{binary, "move", module, "--to=" + to.Name}, nil, out, out); err != nil {
 		return fmt.Errorf("the move of %s has failed (%w)", module, err)
 	}
 	return nil
-}
-
-// indented tells each line that is written to it.
-type indented struct {
-	tell func(string)
-	rest string
-}
-
-func (w *indented) Write(b []byte) (int, error) {
-	lines := strings.Split(w.rest+string(b), "\n")
-	for _, line := range lines[:len(lines)-1] {
-		w.tell("  " + line)
-	}
-	w.rest = lines[len(lines)-1]
-	return len(b), nil
 }

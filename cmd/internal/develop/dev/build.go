@@ -161,9 +161,8 @@ func (b *builder) run(ctx context.Context, name string, args ...string) ([]byte,
 	}
 	defer func() { _ = g.Close() }() // its folder is temporary
 	var stderr bytes.Buffer
-	c := exec.CommandContext(ctx, name, args...)
-	c.Dir, c.Env, c.Stderr, c.Cancel = b.dir, append(slices.Clone(b.env), "GOTMPDIR="+g.Dir), &stderr, g.Kill
-	g.Adopt(c)
+	c := g.Command(ctx, name, args...)
+	c.Dir, c.Env, c.Stderr = b.dir, append(slices.Clone(b.env), "GOTMPDIR="+g.Dir), &stderr
 	out, err := c.Output()
 	if _, exited := errors.AsType[*exec.ExitError](err); exited && stderr.Len() > 0 {
 		return nil, &failure{strings.TrimSpace(stderr.String())}

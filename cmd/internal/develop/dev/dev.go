@@ -162,7 +162,7 @@ func (s *session) update(ctx context.Context, config map[string]stamp, began tim
 	}
 	s.fleet.stop()
 	s.plan, s.running, s.serving = plan, nil, false
-	if err := s.fleet.start(ctx, plan, &s.socket); err != nil {
+	if err := s.fleet.start(ctx, plan, s.absolute(plan.DataDir), &s.socket); err != nil {
 		return "the start failed", err
 	}
 	s.running, s.config, s.serving = binary, config, true
@@ -178,7 +178,7 @@ func (s *session) supervise(ctx context.Context) {
 			return
 		case n := <-s.fleet.exits:
 			s.running, s.serving = nil, s.serving && s.Split && !n.public
-			what := fmt.Sprintf("%s has ended (%s)", n.title, n.process.ProcessState)
+			what := fmt.Sprintf("%s has ended (%s)", n.title, n.Wait())
 			if s.serving {
 				s.output.say("%s; it starts again at the next change", what)
 			} else {

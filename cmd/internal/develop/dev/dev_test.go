@@ -23,6 +23,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
 
+	"holon/cmd/internal/process"
 	"holon/modules/modulestest/testenv"
 )
 
@@ -210,15 +211,15 @@ func splitAndKill(t *testing.T, dir string) {
 	require.NoError(t, os.Mkdir(scratch, 0o700))
 	c := exec.Command(os.Args[0])
 	c.Env, c.Stdout, c.Stderr = append(os.Environ(), splitIn+"="+dir, "TMPDIR="+scratch), out, out
-	require.NoError(t, c.Start())
-	kill := sync.OnceFunc(func() { _ = c.Process.Kill(); _ = c.Wait() })
-	defer kill()
+	dev, err := process.Start(c, func(bool) {})
+	require.NoError(t, err)
+	defer dev.Kill()
 	addr := out.await(`listening on (\S+)\n`)
 	out.await(`[bc]       \| the start went wrong\n.*node b did not start.*requests get 503`)
 	out.requireNoneLeft()
 
 	save(t, dir, "holon.yaml", "split")
-	seed := out.await(`changed.*?\na       \| pid [^\n]* --gossip-addr=(127.0.0.1:[1-9]\d+) [^\n]* --join= [^\n]* --log-format=text --modules=a `)
+	seed := "gossip-of-" + out.await(`changed.*?\na       \| pid (\d+) [^\n]* --gossip-addr=127.0.0.1:0 [^\n]* --join= [^\n]* --log-format=text --modules=a `)
 	out.await(`dev: ready`)
 	for _, line := range []string{ // the output of the nodes is copied asynchronously, so it can come after "ready"
 		`\nb       \| pid .* --health-addr= --http-addr=` + addr + ` --join=` + seed + ` .* --new-store=b `,
@@ -231,7 +232,7 @@ func splitAndKill(t *testing.T, dir string) {
 	out.await(`node a has ended \(signal: killed\); it starts again at the next change`)
 	require.Equal(t, "200 two glad split", get(addr))
 
-	kill()
+	dev.Kill()
 	out.requireNoneLeft()
 	require.Eventually(t, func() bool { left, _ := os.ReadDir(scratch); return len(left) == 0 }, time.Minute, 5*time.Millisecond)
 }

@@ -1,18 +1,13 @@
 package dev
 
 import (
+	"cmp"
 	"context"
-	"errors"
 	"fmt"
-	"io"
-	"net"
 	"os"
-	"os/exec"
-	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
-	"syscall"
 	"time"
 
 	"holon/cmd/internal/process"
@@ -25,6 +20,9 @@ var SetBySplit = Flags{
 }
 
 const anyPort = "127.0.0.1:0"
+
+// stopWithin is how long a node has to finish its requests before it is killed. A stream would hold up each restart for much longer.
+const stopWithin = 5 * time.Second
 
 // fleet is the processes of one build.
 type fleet struct {
@@ -39,21 +37,30 @@ type fleet struct {
 	exits chan *node
 }
 
+// node is one process of the program.
+type node struct {
+	*process.Child
+	// title names it in messages.
+	title string
+	// public says that it serves the socket.
+	public bool
+}
+
 // start returns when all nodes are ready. If it fails, none is left.
-func (f *fleet) start(ctx context.Context, p Plan, s *socket) (err error) {
+func (f *fleet) start(ctx context.Context, p Plan, dataDir string, s *socket) (err error) {
 	defer func() {
 		if err != nil {
 			f.stop()
 		}
 	}()
 	f.exits = make(chan *node, len(p.Modules))
-	waves, err := f.layOut(p)
-	if err != nil {
-		return err
-	}
+	waves, seed := f.layOut(p), ""
 	for i, wave := range waves {
 		f.waves = append(f.waves, nil)
 		for _, flags := range wave {
+			if f.Split {
+				flags["join"] = seed // empty for the first node, which founds the cluster
+			}
 			var public *os.File
 			if s.file != nil {
 				flags["http-addr"] = s.addr // a node without the gateway needs it for links in mails
@@ -68,30 +75,31 @@ func (f *fleet) start(ctx context.Context, p Plan, s *socket) (err error) {
 			f.waves[i] = append(f.waves[i], n)
 		}
 		for _, n := range f.waves[i] {
-			if err := n.await(ctx); err != nil {
-				return err
+			status, err := n.AwaitNode(ctx, dataDir, startFinished)
+			if err != nil && ctx.Err() == nil {
+				return fmt.Errorf("%s did not start (%s)", n.title, n.Wait())
+			} else if err != nil {
+				return ctx.Err()
 			}
+			seed = cmp.Or(seed, status.Addresses["gossip"])
 		}
 	}
 	return nil
 }
 
+// startFinished reports whether a node has run all steps of its start. Unlike Started, it ignores a module whose health check fails:
+// the developer may be working on that module, and the other modules should serve meanwhile.
+func startFinished(s process.NodeStatus) bool { return s.Faults["node"] == "" || s.WaitsFor != "" }
+
 // layOut returns the flags of each node, by wave.
-func (f *fleet) layOut(p Plan) (waves [][]Flags, err error) {
+func (f *fleet) layOut(p Plan) (waves [][]Flags) {
 	common := f.Flags.with(Flags{"lb-grace": "0s"}) // no load balancer has to notice a stop
 	if !f.Split {
-		return [][]Flags{{common}}, nil
-	}
-	seed, err := freeGossipPort()
-	if err != nil {
-		return nil, err
+		return [][]Flags{{common}}
 	}
 	last := len(p.Modules) - 1
 	for i, module := range p.Modules {
-		flags := common.with(SetBySplit).with(Flags{"name": module, "modules": module, "join": seed})
-		if i == 0 { // it founds the cluster
-			flags["gossip-addr"], flags["join"] = seed, ""
-		}
+		flags := common.with(SetBySplit).with(Flags{"name": module, "modules": module})
 		if i < last { // the last one has the usual ports
 			flags["admin-addr"], flags["health-addr"] = anyPort, ""
 		}
@@ -106,40 +114,40 @@ func (f *fleet) layOut(p Plan) (waves [][]Flags, err error) {
 		}
 		waves[len(waves)-1] = append(waves[len(waves)-1], flags)
 	}
-	return waves, nil
+	return waves
 }
 
-// freeGossipPort returns an address on loopback that is free for both TCP and UDP.
-func freeGossipPort() (addr string, err error) {
-	var config net.ListenConfig
-	for range 100 {
-		var tcp net.Listener
-		if tcp, err = config.Listen(context.Background(), "tcp", anyPort); err != nil {
-			break
-		}
-		var udp net.PacketConn
-		if udp, err = config.ListenPacket(context.Background(), "udp", tcp.Addr().String()); err == nil {
-			return tcp.Addr().String(), errors.Join(udp.Close(), tcp.Close())
-		}
-		_ = tcp.Close() // nothing was written
-	}
-	return "", fmt.Errorf("find a free port for gossip: %w", err)
-}
-
+// launch starts a node in a process group of its own, so that the node's children end with it. If public is not nil, the node
+// inherits that socket in the way that systemd passes one (sd_listen_fds).
 func (f *fleet) launch(p Plan, flags Flags, public *os.File) (*node, error) {
-	c := exec.CommandContext(context.Background(), f.binary, flags.after("run")...) // stop ends it
+	group, err := process.New("", "holon-dev-")
+	if err != nil {
+		return nil, err
+	}
+	c := group.Command(context.Background(), f.binary, flags.after("run")...) // stop ends it
 	c.Dir, c.Env, c.Stdout, c.Stderr = f.Dir, f.Env, f.Out, f.Err
-	n, flush := &node{title: "the program"}, func() {}
+	n, flush := &node{title: "the program", public: public != nil}, func() {}
 	if f.Split {
 		width := len(slices.MaxFunc(p.Modules, func(a, b string) int { return len(a) - len(b) }))
 		prefix := fmt.Sprintf("%-*s | ", width, flags["name"])
 		out, errs := f.output.prefixed(f.Out, prefix), f.output.prefixed(f.Err, prefix)
-		n.title, c.Stdout, c.Stderr, flush = "node "+flags["name"], out, errs, func() { out.flush(); errs.flush() }
+		n.title, c.Stdout, c.Stderr, flush = "node "+flags["name"], out, errs, func() { out.Flush(); errs.Flush() }
 	}
-	return n, n.launch(c, public, func() {
+	if n.public {
+		c.Env, c.ExtraFiles = append(slices.Clip(c.Env), "LISTEN_FDS=1", "LISTEN_FDNAMES=http"), []*os.File{public}
+		// LISTEN_PID must be the id of the new process, which only that process knows.
+		c.Path, c.Args = "/bin/sh", append([]string{"sh", "-c", `LISTEN_PID=$$ exec "$0" "$@"`}, c.Args...)
+	}
+	n.Child, err = process.Start(c, func(bool) {
+		_ = group.Close() // its folder is temporary
 		flush()
 		f.exits <- n
 	})
+	if err != nil {
+		_ = group.Close() // its folder is temporary
+		return nil, fmt.Errorf("start %s: %w", n.title, err)
+	}
+	return n, nil
 }
 
 // stop returns when all nodes are gone.
@@ -148,7 +156,7 @@ func (f *fleet) stop() {
 		var stopping sync.WaitGroup
 		for _, n := range wave {
 			stopping.Go(func() {
-				if n.stop() {
+				if n.Stop(context.Background(), stopWithin) != nil {
 					f.output.say("%s was killed, because it did not stop within %s", n.title, stopWithin)
 				}
 			})
@@ -156,95 +164,4 @@ func (f *fleet) stop() {
 		stopping.Wait()
 	}
 	f.waves, f.exits = nil, nil
-}
-
-// stopWithin is how long a node has to finish its requests before it is killed. A stream would hold up each restart for much longer.
-const stopWithin = 5 * time.Second
-
-// node is one process of the program. Dev is its service manager: it passes the socket (sd_listen_fds) and hears when the node is ready
-// (sd_notify).
-type node struct {
-	// title names it in messages.
-	title string
-	// public says that it serves the socket.
-	public bool
-
-	process      *exec.Cmd
-	ready, ended chan struct{}
-}
-
-// launch starts a command. The socket may be nil. exited is called when the process and its children are gone.
-func (n *node) launch(c *exec.Cmd, socket *os.File, exited func()) error {
-	g, err := process.New("", "holon-dev-")
-	if err != nil {
-		return err
-	}
-	notices, err := net.ListenUnixgram("unixgram", &net.UnixAddr{Name: filepath.Join(g.Dir, "notify")})
-	if err != nil {
-		_ = g.Close() // its folder is temporary
-		return fmt.Errorf("listen for the start of %s: %w", n.title, err)
-	}
-	c.Env = append(slices.Clone(c.Env), "NOTIFY_SOCKET="+notices.LocalAddr().String())
-	if n.public = socket != nil; n.public {
-		c.Env, c.ExtraFiles = append(c.Env, "LISTEN_FDS=1", "LISTEN_FDNAMES=http"), []*os.File{socket}
-		// LISTEN_PID must be the id of the new process, which only that process knows.
-		c.Path, c.Args = "/bin/sh", append([]string{"sh", "-c", `LISTEN_PID=$$ exec "$0" "$@"`}, c.Args...)
-	}
-	g.Adopt(c)
-	if err := c.Start(); err != nil {
-		_ = notices.Close() // nothing was written
-		_ = g.Close()       // its folder is temporary
-		return fmt.Errorf("start %s: %w", n.title, err)
-	}
-	n.process, n.ready, n.ended = c, make(chan struct{}), make(chan struct{})
-	var listening sync.WaitGroup
-	listening.Go(func() { n.listen(notices) })
-	go func() {
-		defer close(n.ended)
-		_ = c.Wait()        // ProcessState has the outcome
-		_ = notices.Close() // nothing was written
-		listening.Wait()
-		_ = g.Close() // its folder is temporary
-		exited()
-	}()
-	return nil
-}
-
-// listen reads until the end, because a node blocks when its notices are not read.
-func (n *node) listen(notices io.Reader) {
-	ready := sync.OnceFunc(func() { close(n.ready) })
-	for notice := make([]byte, 4096); ; {
-		size, err := notices.Read(notice)
-		if err != nil {
-			return
-		}
-		if slices.Contains(strings.Split(string(notice[:size]), "\n"), "READY=1") {
-			ready()
-		}
-	}
-}
-
-// await returns when the node is ready.
-func (n *node) await(ctx context.Context) error {
-	select {
-	case <-n.ready:
-		return nil
-	case <-n.ended:
-		return fmt.Errorf("%s did not start (%s)", n.title, n.process.ProcessState)
-	case <-ctx.Done():
-		return ctx.Err()
-	}
-}
-
-// stop returns when the process is gone, and reports whether it had to be killed.
-func (n *node) stop() (killed bool) {
-	_ = n.process.Process.Signal(syscall.SIGTERM) // it may have ended already
-	select {
-	case <-n.ended:
-		return false
-	case <-time.After(stopWithin):
-		_ = n.process.Process.Kill() // likewise
-		<-n.ended
-		return true
-	}
 }

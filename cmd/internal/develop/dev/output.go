@@ -1,14 +1,12 @@
 package dev
 
 import (
-	"bytes"
 	"fmt"
 	"io"
 	"sync"
-)
 
-// maxLine is how many bytes of an unfinished line are kept back.
-const maxLine = 1 << 20
+	"holon/cmd/internal/process"
+)
 
 // output keeps the lines of dev and of several nodes from mixing.
 type output struct {
@@ -25,31 +23,7 @@ func (o *output) write(to io.Writer, format string, args ...any) {
 
 func (o *output) say(format string, args ...any) { o.write(o.own, "dev: "+format, args...) }
 
-func (o *output) prefixed(to io.Writer, prefix string) *lines {
-	return &lines{output: o, to: to, prefix: prefix}
-}
-
-// lines writes whole lines, each after a prefix.
-type lines struct {
-	output *output
-	to     io.Writer
-	prefix string
-	rest   []byte
-}
-
-func (l *lines) Write(b []byte) (int, error) {
-	for line := range bytes.Lines(b) {
-		if l.rest = append(l.rest, line...); line[len(line)-1] == '\n' || len(l.rest) > maxLine {
-			l.flush()
-		}
-	}
-	return len(b), nil
-}
-
-// flush writes what there is of a line.
-func (l *lines) flush() {
-	if len(l.rest) > 0 {
-		l.output.write(l.to, "%s%s", l.prefix, bytes.TrimSuffix(l.rest, []byte("\n")))
-		l.rest = l.rest[:0]
-	}
+// prefixed returns a writer that writes whole lines, each after a prefix.
+func (o *output) prefixed(to io.Writer, prefix string) *process.LineWriter {
+	return &process.LineWriter{OnLine: func(line string) { o.write(to, "%s%s", prefix, line) }}
 }

@@ -55,8 +55,6 @@ type Fleet struct {
 	binary  string
 	group   *process.Group
 	schemas schemas
-	// waiting are the goroutines that wait for processes.
-	waiting sync.WaitGroup
 
 	// mu guards what follows, and the state of each node.
 	mu      sync.Mutex
@@ -135,7 +133,6 @@ func (f *Fleet) Close() error {
 	for _, n := range f.Nodes {
 		n.Kill()
 	}
-	f.waiting.Wait()
 	return errors.Join(f.group.Close(), f.schemas.drop())
 }
 
@@ -164,10 +161,9 @@ func (f *Fleet) Run(ctx context.Context, argv, env []string, stdout, stderr io.W
 		return err
 	}
 	defer func() { _ = g.Close() }() // its folder goes with the fleet's
-	c := exec.CommandContext(ctx, argv[0], argv[1:]...)
+	c := g.Command(ctx, argv[0], argv[1:]...)
 	c.Env = slices.Concat(without(f.options.Env, "HOLON_"), f.environment(f.Nodes[0]), env)
 	c.Stdout, c.Stderr, c.Cancel = stdout, stderr, g.Terminate
-	g.Adopt(c)
 	if err := c.Run(); !errors.Is(err, exec.ErrWaitDelay) { // which only says that a child was left
 		return err
 	}

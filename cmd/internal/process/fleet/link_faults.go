@@ -43,7 +43,7 @@ func (f *Fleet) Heal() {
 // steer sends each node its table. The caller holds mu.
 func (f *Fleet) steer() {
 	for _, n := range f.Nodes {
-		if !f.options.Links || n.process == nil {
+		if !f.options.Links || n.child == nil {
 			continue
 		}
 		t := table{Links: make(map[string]link), Others: link{RTT: f.options.RTT}}
@@ -52,6 +52,6 @@ func (f *Fleet) steer() {
 				t.Links[pair[1].addresses["node"]], t.Links[pair[1].addresses["gossip"]] = l, l
 			}
 		}
-		_ = json.NewEncoder(n.process.stdin).Encode(t) // the node may have ended
+		_ = json.NewEncoder(n.stdin).Encode(t) // the node may have ended
 	}
 }

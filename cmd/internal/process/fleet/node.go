@@ -7,21 +7,19 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
-	"syscall"
 	"time"
 
 	"holon/cmd/internal/admin"
+	"holon/cmd/internal/process"
 	"holon/cmd/internal/terminal/exit"
 )
 
 const (
-	// patience is how long a node has to start or stop on a busy machine, and glance how often it is asked whether it has started.
+	// patience is how long a node has to start or stop on a busy machine.
 	patience = time.Minute
-	glance   = 25 * time.Millisecond
 	// starts is how often a node is started if its ports are taken.
 	starts = 3
 	// logTail is how much of a log is shown, in bytes.
@@ -36,21 +34,14 @@ type Node struct {
 	fleet   *Fleet
 	dataDir string
 
-	// process is the latest one, and nil before the first start.
-	process *nodeProcess
+	// child is the node's latest process, and nil before the first start. stdin is its standard input.
+	child *process.Child
+	stdin io.Writer
+	// started is true once child has finished its start.
+	started bool
 	// addresses are those of the latest start, by the name of the port. The map is replaced, never changed.
 	addresses map[string]string
 	target    admin.Client
-}
-
-// nodeProcess is one run of a node.
-type nodeProcess struct {
-	*exec.Cmd
-	stdin io.Writer
-	// ended is closed when ProcessState is set.
-	ended chan struct{}
-	// ready says that it has started, and doomed that it has ended or has been told to.
-	ready, doomed bool
 }
 
 // Start starts the node, unless it runs, and returns when it is ready. It must not be called twice at once.
@@ -58,22 +49,25 @@ func (n *Node) Start(ctx context.Context) error {
 	if _, ready := n.Target(); ready {
 		return nil
 	}
+	if previous := n.Process(); previous != nil {
+		previous.Wait() // for the lock on its data
+	}
 	for attempt := 1; ; attempt++ {
-		n.Wait() // for the lock on its data
-		p, err := n.launch()
+		child, err := n.launch()
 		if err != nil {
 			return fmt.Errorf("start node %s: %w", n.Name, err)
 		}
-		how := n.await(ctx, p)
-		if how == "" {
+		if n.awaitStarted(ctx, child) {
 			return nil
 		}
-		n.Kill() // it may hang
-		n.Wait()
+		how := "is not ready after " + patience.String()
+		if wasRunning := child.Kill(); !wasRunning {
+			how = "ended (" + child.Wait().String() + ")"
+		}
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
-		if p.ProcessState.ExitCode() != exit.InUse || attempt == starts {
+		if child.Wait().ExitCode() != exit.InUse || attempt == starts {
 			return exit.Errorf("", "node %s %s; its log ends with:\n%s", n.Name, how, n.logEnd())
 		}
 		n.fleet.mu.Lock()
@@ -82,7 +76,7 @@ func (n *Node) Start(ctx context.Context) error {
 	}
 }
 
-func (n *Node) launch() (*nodeProcess, error) {
+func (n *Node) launch() (*process.Child, error) {
 	log, err := os.OpenFile(n.logFile(), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
 	if err != nil {
 		return nil, err
@@ -91,28 +85,24 @@ func (n *Node) launch() (*nodeProcess, error) {
 	f := n.fleet
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	p := &nodeProcess{Cmd: exec.CommandContext(context.Background(), f.binary, n.args()...), ended: make(chan struct{})} // Close ends it
-	p.Dir, p.Env, p.Stdout, p.Stderr = f.Dir, append(without(f.options.Env, inherited...), f.environment(n)...), log, log
-	f.group.Adopt(p.Cmd)
-	if p.stdin, err = p.StdinPipe(); err != nil {
+	cmd := f.group.Command(context.Background(), f.binary, n.args()...) // Close ends it
+	cmd.Dir, cmd.Env, cmd.Stdout, cmd.Stderr = f.Dir, append(without(f.options.Env, inherited...), f.environment(n)...), log, log
+	stdin, err := cmd.StdinPipe()
+	if err != nil {
 		return nil, err
 	}
-	if err := p.Start(); err != nil {
-		return nil, err
-	}
-	n.process = p
-	f.steer()
-	f.waiting.Go(func() {
-		defer close(p.ended)
-		_ = p.Wait() // ProcessState has the outcome
+	child, err := process.Start(cmd, func(unexpected bool) {
 		f.mu.Lock()
 		defer f.mu.Unlock()
-		if p.ready && !p.doomed {
-			f.crashes = append(f.crashes, Crash{Node: n.Name, How: p.ProcessState.String(), Log: n.logEnd()})
+		if n.started && unexpected {
+			f.crashes = append(f.crashes, Crash{Node: n.Name, How: cmd.ProcessState.String(), Log: n.logEnd()})
 		}
-		p.doomed = true
 	})
-	return p, nil
+	if err == nil {
+		n.child, n.stdin, n.started = child, stdin, false
+		f.steer()
+	}
+	return child, err
 }
 
 // args are those of the node's process. Ports are free ones at first, and the same again later.
@@ -133,38 +123,23 @@ func (n *Node) args() []string {
 	return args
 }
 
-// await returns "" when the process is ready, or else what became of it.
-func (n *Node) await(ctx context.Context, p *nodeProcess) string {
+// awaitStarted waits for the start of the node's process, and records its addresses. It returns false if the process has exited, or
+// has not started in time.
+func (n *Node) awaitStarted(ctx context.Context, child *process.Child) bool {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
-	tick := time.NewTicker(glance)
-	defer tick.Stop()
-	for !n.found(ctx, p) {
-		select {
-		case <-tick.C:
-		case <-p.ended:
-			return "ended (" + p.ProcessState.String() + ")"
-		case <-ctx.Done():
-			return "is not ready after " + patience.String()
-		}
-	}
-	return ""
-}
-
-// found looks for the node's record, and reports whether the process that wrote it has started.
-func (n *Node) found(ctx context.Context, p *nodeProcess) bool {
 	f := n.fleet
+	status, err := child.AwaitNode(ctx, n.dataDir, process.NodeStatus.Started)
 	recorded, _ := admin.RecordedNodes(f.options.Program, n.dataDir) // none after an error
-	at := slices.IndexFunc(recorded, func(t admin.Client) bool { return t.Name == n.Name && t.PID == p.Process.Pid })
-	var s admin.NodeStatus
-	if at < 0 || recorded[at].Get(ctx, "/status", &s) != nil || !s.Started() {
+	at := slices.IndexFunc(recorded, func(t admin.Client) bool { return t.Name == n.Name })
+	if err != nil || at < 0 {
 		return false
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	n.target, n.addresses, p.ready = recorded[at], s.Addresses, !p.doomed
+	n.target, n.addresses, n.started = recorded[at], status.Addresses, child.Running()
 	f.steer()
-	return p.ready
+	return n.started
 }
 
 func (n *Node) logFile() string { return filepath.Join(n.fleet.Dir, n.Name+".log") }
@@ -181,7 +156,7 @@ func (n *Node) logEnd() string {
 func (n *Node) Target() (t admin.Client, ready bool) {
 	n.fleet.mu.Lock()
 	defer n.fleet.mu.Unlock()
-	return n.target, n.process != nil && n.process.ready && !n.process.doomed
+	return n.target, n.started && n.child.Running()
 }
 
 // Address returns that of a port, such as gossip, and "" before the first start.
@@ -191,77 +166,32 @@ func (n *Node) Address(port string) string {
 	return n.addresses[port]
 }
 
-// Ended returns a channel that is closed when the node's latest process has ended. Start must have succeeded once.
-func (n *Node) Ended() <-chan struct{} { return n.latest().ended }
-
-// Wait waits until the node has no process, and says how the latest one ended.
-func (n *Node) Wait() string {
-	p := n.latest()
-	if p == nil {
-		return "it did not start"
-	}
-	<-p.ended
-	return p.ProcessState.String()
-}
-
-func (n *Node) latest() *nodeProcess {
+// Process returns the node's latest process, which may have exited. It is nil before the first start.
+func (n *Node) Process() *process.Child {
 	n.fleet.mu.Lock()
 	defer n.fleet.mu.Unlock()
-	return n.process
+	return n.child
 }
 
 // Kill ends the node as kill -9 does, and reports whether it ran.
 func (n *Node) Kill() bool {
-	ran, _ := n.signal(syscall.SIGKILL, true) // it may have ended just now
-	return ran
+	child := n.Process()
+	return child != nil && child.Kill()
 }
 
 // Stop sends SIGTERM, and returns when the node has ended. It kills a node that takes a minute. An exit status other than 0 is an error.
+// Start must have succeeded once.
 func (n *Node) Stop(ctx context.Context) error {
-	if ran, err := n.signal(syscall.SIGTERM, true); !ran {
-		return err
+	child := n.Process()
+	if !child.Running() {
+		return nil
 	}
-	_ = n.Thaw() // it may have ended already
-	p := n.latest()
-	defer n.Kill()
-	select {
-	case <-p.ended:
-	case <-ctx.Done():
-		return ctx.Err()
-	case <-time.After(patience):
+	err := child.Stop(ctx, patience)
+	switch state := child.Wait(); {
+	case errors.Is(err, process.ErrStopTimeout):
 		return exit.Errorf("", "node %s did not stop within %s; its log ends with:\n%s", n.Name, patience, n.logEnd())
+	case err == nil && state.ExitCode() != 0:
+		return exit.Errorf("", "node %s did not stop cleanly (%s); its log ends with:\n%s", n.Name, state, n.logEnd())
 	}
-	if !p.ProcessState.Success() {
-		return exit.Errorf("", "node %s did not stop cleanly (%s); its log ends with:\n%s", n.Name, p.ProcessState, n.logEnd())
-	}
-	return nil
-}
-
-// Freeze sends SIGSTOP.
-func (n *Node) Freeze() error {
-	_, err := n.signal(syscall.SIGSTOP, false)
 	return err
-}
-
-// Thaw sends SIGCONT.
-func (n *Node) Thaw() error {
-	_, err := n.signal(syscall.SIGCONT, false)
-	return err
-}
-
-// signal does nothing to a node without a process. ran says that the node had one that was not told to end before.
-func (n *Node) signal(sig syscall.Signal, ends bool) (ran bool, err error) {
-	n.fleet.mu.Lock()
-	defer n.fleet.mu.Unlock()
-	p := n.process
-	if p == nil {
-		return false, nil
-	}
-	if err := p.Process.Signal(sig); errors.Is(err, os.ErrProcessDone) {
-		return false, nil
-	} else if err != nil {
-		return false, fmt.Errorf("signal node %s: %w", n.Name, err)
-	}
-	ran, p.doomed = !p.doomed, p.doomed || ends
-	return ran, nil
 }
