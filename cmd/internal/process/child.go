@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"slices"
+	"strings"
 	"sync/atomic"
 	"syscall"
 	"time"
@@ -119,4 +121,11 @@ func (c *Child) Kill() (wasRunning bool) {
 	_ = c.Cmd.Process.Kill() // the process may have exited already
 	<-c.done
 	return wasRunning
+}
+
+// EnvWithout returns a copy of an environment for a child, without the entries that begin with one of the prefixes.
+func EnvWithout(env []string, prefixes ...string) []string {
+	return slices.DeleteFunc(slices.Clone(env), func(entry string) bool {
+		return slices.ContainsFunc(prefixes, func(prefix string) bool { return strings.HasPrefix(entry, prefix) })
+	})
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"sync"
 	"time"
 
@@ -29,8 +30,8 @@ type showing struct {
 
 func (d *showing) welcome(rate int) {
 	t := terminal.NewTable()
-	for _, line := range d.fleet.Lines() {
-		t.Row("  node "+line[0], line[1])
+	for _, n := range d.fleet.InitialNodes {
+		t.Row("  node "+n.Name, strings.Join(n.Modules, ", "))
 	}
 	t.Row("  API", d.fleet.URL()+"/docs")
 	t.Row("  data, logs", d.fleet.Dir)

@@ -179,9 +179,4 @@ func (n narrowing) name(t *trial) *Cause {
 }
 
 // flagOf is the value of --faults for these faults.
-func flagOf(faults []fault) string {
-	if len(faults) == 0 {
-		return none
-	}
-	return strings.Join(names(faults), ",")
-}
+func flagOf(faults []fault) string { return cmp.Or(strings.Join(names(faults), ","), none) }

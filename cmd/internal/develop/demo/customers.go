@@ -2,12 +2,14 @@ package demo
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"net/http"
+	"slices"
 	"strconv"
 	"sync"
 	"sync/atomic"
@@ -15,6 +17,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"holon/transport/wake"
 	"holon/transport/web"
 )
 
@@ -23,9 +26,14 @@ const (
 	customers = 8
 	// patience is how long one attempt of a request may take: longer than the gateway's own.
 	patience = 15 * time.Second
-	// maxPause bounds how long a client waits before it tries again.
-	maxPause = 5 * time.Second
 	password = "a demo has no secrets"
+)
+
+var (
+	// retryableCodes are the HTTP statuses after which the same request may soon succeed. 0 stands for no response.
+	retryableCodes = []int{0, http.StatusTooManyRequests, http.StatusBadGateway, http.StatusServiceUnavailable, http.StatusGatewayTimeout}
+	// retryBackoff is the delay before a retry if the response has no Retry-After. Its maximum also limits Retry-After.
+	retryBackoff = wake.Backoff{Min: 100 * time.Millisecond, Max: 5 * time.Second}
 )
 
 // Crowd is the customers. They do what a good client does: a request that got no answer, or one that says later, is made again after the
@@ -37,11 +45,9 @@ type Crowd struct {
 	people []*customer
 	buying sync.WaitGroup
 
-	answered, retried, failed, waiting, orders atomic.Int64
-	// longest is the time of the slowest request of Buy, with its retries.
-	longest atomic.Int64
-	// fault is the last answer that no client can do anything about.
-	fault atomic.Pointer[string]
+	// mu guards tally.
+	mu    sync.Mutex
+	tally Tally
 }
 
 // Tally is what has become of the requests so far.
@@ -62,6 +68,8 @@ type Tally struct {
 type customer struct {
 	id, email string
 	token     atomic.Pointer[string]
+	// unreadOrder is the ID of the order that the customer reads next, or empty. Only the goroutine that buys uses it.
+	unreadOrder string
 }
 
 // NewCrowd returns customers of the gateway that url names.
@@ -71,12 +79,16 @@ func NewCrowd(url func() string) *Crowd {
 
 // Tally tells what has become of the requests.
 func (c *Crowd) Tally() Tally {
-	t := Tally{Answered: c.answered.Load(), Retried: c.retried.Load(), Failed: c.failed.Load(), Waiting: c.waiting.Load(), Orders: c.orders.Load()}
-	t.Longest = time.Duration(c.longest.Load())
-	if why := c.fault.Load(); why != nil {
-		t.Fault = *why
-	}
-	return t
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.tally
+}
+
+// record changes the tally under its lock.
+func (c *Crowd) record(change func(*Tally)) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	change(&c.tally)
 }
 
 // Register makes the accounts.
@@ -112,13 +124,12 @@ func (c *Crowd) signIn(ctx context.Context, one *customer) error {
 func (c *Crowd) Buy(ctx, finish context.Context, perSecond int) {
 	pause := time.Second * 2 * customers / time.Duration(perSecond)
 	for i, one := range c.people {
-		var last string
 		turn := pause * time.Duration(2*i) / (2 * customers) // not all at once
 		c.buying.Go(func() {
-			c.steadily(ctx, turn, pause, func() { last = c.buyOrLook(finish, one, last) })
+			c.steadily(ctx, turn, pause, func() error { return c.buyOrLook(finish, one) })
 		})
 		c.buying.Go(func() {
-			c.steadily(ctx, turn+pause/(2*customers), pause, func() { c.count(c.ask(finish, one, http.MethodGet, "/users/"+one.id, nil, &struct{}{})) })
+			c.steadily(ctx, turn+pause/(2*customers), pause, func() error { return c.ask(finish, one, http.MethodGet, "/users/"+one.id, nil, &struct{}{}) })
 		})
 	}
 }
@@ -130,55 +141,38 @@ func (c *Crowd) Wait() {
 }
 
 // steadily makes a request again and again, the first time after wait; what takes longer than the pause is not made up for.
-func (c *Crowd) steadily(ctx context.Context, wait, pause time.Duration, do func()) {
-	select {
-	case <-ctx.Done():
-		return
-	case <-time.After(wait):
-	}
-	tick := time.NewTicker(pause)
-	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-			began := time.Now()
-			do()
-			for took := int64(time.Since(began)); took > c.longest.Load(); {
-				took = max(took, c.longest.Swap(took)) // another customer may have stored more meanwhile
+func (c *Crowd) steadily(ctx context.Context, wait, pause time.Duration, do func() error) {
+	_ = wake.Sleep(ctx, wait) // if ctx has ended, Every returns at once
+	wake.Every(ctx, pause, func(context.Context) {
+		began := time.Now()
+		err := do()
+		c.record(func(t *Tally) {
+			t.Longest = max(t.Longest, time.Since(began))
+			switch {
+			case err == nil:
+				t.Answered++
+			case !errors.Is(err, context.Canceled): // which means that the demo has ended
+				t.Failed, t.Fault = t.Failed+1, err.Error()
 			}
-		}
-	}
+		})
+	})
 }
 
-// buyOrLook places an order, or looks at the last one, and returns the one to look at next.
-func (c *Crowd) buyOrLook(ctx context.Context, one *customer, last string) string {
-	if last != "" {
-		c.count(c.ask(ctx, one, http.MethodGet, "/orders/"+last, nil, &struct{}{}))
-		return ""
+// buyOrLook places an order, or reads the order that the previous call has placed.
+func (c *Crowd) buyOrLook(ctx context.Context, one *customer) error {
+	if id := one.unreadOrder; id != "" {
+		one.unreadOrder = ""
+		return c.ask(ctx, one, http.MethodGet, "/orders/"+id, nil, &struct{}{})
 	}
 	var placed struct{ ID string }
 	err := c.ask(ctx, one, http.MethodPost, "/orders", basket, &placed)
-	if c.count(err); err == nil {
-		c.orders.Add(1)
+	if one.unreadOrder = placed.ID; err == nil {
+		c.record(func(t *Tally) { t.Orders++ })
 	}
-	return placed.ID
+	return err
 }
 
 var basket = map[string]any{"currency": "EUR", "items": []map[string]any{{"sku": "book-1", "quantity": 2, "unit_price": 1999}}}
-
-func (c *Crowd) count(err error) {
-	switch {
-	case err == nil:
-		c.answered.Add(1)
-	case errors.Is(err, context.Canceled): // the demo has ended
-	default:
-		c.failed.Add(1)
-		why := err.Error()
-		c.fault.Store(&why)
-	}
-}
 
 // Counted returns how many orders the accounts say they have. The user module learns of orders from events alone, and counts each once.
 func (c *Crowd) Counted(ctx context.Context) (total int64, err error) {
@@ -206,11 +200,11 @@ func (c *Crowd) ask(ctx context.Context, by *customer, method, path string, body
 	key := uuid.NewString()
 	for attempt := 0; ; attempt++ {
 		if attempt == 1 {
-			c.waiting.Add(1)
-			defer c.waiting.Add(-1)
+			c.record(func(t *Tally) { t.Waiting++ })
+			defer c.record(func(t *Tally) { t.Waiting-- })
 		}
 		if attempt > 0 {
-			c.retried.Add(1)
+			c.record(func(t *Tally) { t.Retried++ })
 		}
 		code, wait, err := c.once(ctx, by, method, path, key, raw, out)
 		switch {
@@ -223,27 +217,12 @@ func (c *Crowd) ask(ctx context.Context, by *customer, method, path string, body
 				return err
 			}
 			continue
-		case !later(code):
+		case !slices.Contains(retryableCodes, code):
 			return err
 		}
-		if wait == 0 {
-			wait = min(100*time.Millisecond<<min(attempt, 10), maxPause)
-		}
-		select {
-		case <-ctx.Done():
+		if wake.Sleep(ctx, min(cmp.Or(wait, retryBackoff.Delay(attempt)), retryBackoff.Max)) != nil {
 			return context.Canceled
-		case <-time.After(min(wait, maxPause)):
 		}
-	}
-}
-
-// later reports whether the same request may well have another answer in a moment. 0 is none at all.
-func later(code int) bool {
-	switch code {
-	case 0, http.StatusTooManyRequests, http.StatusBadGateway, http.StatusServiceUnavailable, http.StatusGatewayTimeout:
-		return true
-	default:
-		return false
 	}
 }
 

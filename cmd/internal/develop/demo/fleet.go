@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -21,10 +20,11 @@ const Away = 10 * time.Second
 // Fleet is a fleet whose nodes come back by themselves.
 type Fleet struct {
 	*fleet.Fleet
-	tell func(string)
+	// InitialNodes are the nodes that Start starts.
+	InitialNodes []*fleet.Node
 
-	// Start starts the first so many nodes, and start starts one more, until Close.
-	first int
+	tell func(string)
+	// start starts one more node, until Close.
 	start func(*fleet.Node) error
 	// back has a node that is away start again at once.
 	back map[*fleet.Node]chan struct{}
@@ -69,7 +69,7 @@ func edgeOf(p program.Program) []string {
 }
 
 func newFleet(nodes *fleet.Fleet, first int, tell func(string)) *Fleet {
-	f := &Fleet{Fleet: nodes, tell: tell, first: first, back: make(map[*fleet.Node]chan struct{}), stop: func() {}}
+	f := &Fleet{Fleet: nodes, tell: tell, InitialNodes: nodes.Nodes[:first], back: make(map[*fleet.Node]chan struct{}), stop: func() {}}
 	for _, n := range f.Nodes {
 		f.back[n] = make(chan struct{}, 1)
 	}
@@ -86,7 +86,7 @@ func (f *Fleet) Start(ctx context.Context) error {
 		}
 		return err
 	}
-	for _, n := range f.Nodes[:f.first] {
+	for _, n := range f.InitialNodes {
 		if err := f.start(n); err != nil {
 			return err
 		}
@@ -169,10 +169,7 @@ func (f *Fleet) Return(ctx context.Context) {
 				n.Kill()
 			}
 		}
-		select {
-		case f.back[n] <- struct{}{}:
-		default:
-		}
+		wake.Notify(f.back[n])
 	}
 }
 
@@ -184,12 +181,4 @@ func (f *Fleet) Mend(ctx context.Context) (stop func()) {
 		wake.Every(ctx, time.Second, f.Return)
 	})
 	return stop
-}
-
-// Lines describe the nodes.
-func (f *Fleet) Lines() (lines [][2]string) {
-	for _, n := range f.Nodes[:f.first] {
-		lines = append(lines, [2]string{n.Name, strings.Join(n.Modules, ", ")})
-	}
-	return lines
 }

@@ -10,6 +10,7 @@ import (
 	"holon/cmd/internal/admin"
 	"holon/cmd/internal/process"
 	"holon/cmd/internal/process/fleet"
+	"holon/transport/wake"
 )
 
 const (
@@ -81,10 +82,8 @@ func (s *Splitter) arrange(ctx context.Context, apart bool) error {
 		if s.home(ctx, module) == to {
 			continue
 		}
-		select {
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-time.After(pause):
+		if err := wake.Sleep(ctx, pause); err != nil {
+			return err
 		}
 		pause = between
 		if apart && !s.started[to] {

@@ -33,6 +33,8 @@ type builder struct {
 	flags []string
 	// binary has the same path in each session, so that go does not link an unchanged program again.
 	binary string
+	// binaryDir is the folder of binary. It is empty until the main package is known.
+	binaryDir string
 }
 
 func newBuilder(ctx context.Context, o Options) (*builder, error) {
@@ -63,8 +65,9 @@ func newBuilder(ctx context.Context, o Options) (*builder, error) {
 		b.flags = append(b.flags, "-ldflags=-s -w")
 	}
 	id := sha256.Sum256([]byte(o.Dir + "\x00" + b.pkg))
-	b.binary = filepath.Join(o.Cache, fmt.Sprintf("%x", id[:8]), name)
-	if err := os.MkdirAll(filepath.Dir(b.binary), 0o700); err != nil {
+	b.binaryDir = filepath.Join(o.Cache, fmt.Sprintf("%x", id[:8]))
+	b.binary = filepath.Join(b.binaryDir, name)
+	if err := os.MkdirAll(b.binaryDir, 0o700); err != nil {
 		return nil, fmt.Errorf("make a folder for the binary: %w", err)
 	}
 	return b, nil
@@ -151,11 +154,7 @@ func (f *failure) Error() string { return f.output }
 // run returns the standard output of a command.
 func (b *builder) run(ctx context.Context, name string, args ...string) ([]byte, error) {
 	// With its temporary files beside the binary, go replaces the binary in one step: a cancelled build cannot leave half of one.
-	parent := ""
-	if b.binary != "" {
-		parent = filepath.Dir(b.binary)
-	}
-	g, err := process.New(parent, "holon-dev-")
+	g, err := process.New(b.binaryDir, "holon-dev-")
 	if err != nil {
 		return nil, err
 	}

@@ -121,10 +121,10 @@ func (s *session) round(ctx context.Context) error {
 // generate returns the sources after the generator has run for each contract that has changed. What the generator writes is among them, so
 // it causes no further round. The generator's failure is no reason to end dev, so it is returned apart from err.
 func (s *session) generate(ctx context.Context) (now sources, failed, err error) {
-	s.watcher.dataDir, s.watcher.configs = s.absolute(s.plan.DataDir), nil
+	s.watcher.dataDir, s.watcher.configs = absolutePath(s.Dir, s.plan.DataDir), nil
 	for _, path := range append(slices.Clone(s.Configs), s.plan.Config) {
 		if path != "" {
-			s.watcher.configs = append(s.watcher.configs, s.absolute(path))
+			s.watcher.configs = append(s.watcher.configs, absolutePath(s.Dir, path))
 		}
 	}
 	for {
@@ -162,7 +162,8 @@ func (s *session) update(ctx context.Context, config map[string]stamp, began tim
 	}
 	s.fleet.stop()
 	s.plan, s.running, s.serving = plan, nil, false
-	if err := s.fleet.start(ctx, plan, s.absolute(plan.DataDir), &s.socket); err != nil {
+	if err := s.fleet.start(ctx, plan, absolutePath(s.Dir, plan.DataDir), &s.socket); err != nil {
+		s.fleet.stop()
 		return "the start failed", err
 	}
 	s.running, s.config, s.serving = binary, config, true
@@ -212,11 +213,12 @@ func (s *session) refuse(why string) {
 	}
 }
 
-func (s *session) absolute(path string) string {
+// absolutePath returns a clean, absolute path. A relative path starts from the folder base.
+func absolutePath(base, path string) string {
 	if filepath.IsAbs(path) {
 		return filepath.Clean(path)
 	}
-	return filepath.Join(s.Dir, path)
+	return filepath.Join(base, path)
 }
 
 // inWords names the first of some files.

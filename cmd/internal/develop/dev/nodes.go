@@ -46,13 +46,8 @@ type node struct {
 	public bool
 }
 
-// start returns when all nodes are ready. If it fails, none is left.
-func (f *fleet) start(ctx context.Context, p Plan, dataDir string, s *socket) (err error) {
-	defer func() {
-		if err != nil {
-			f.stop()
-		}
-	}()
+// start returns when all nodes are ready. If it fails, the caller must call stop.
+func (f *fleet) start(ctx context.Context, p Plan, dataDir string, s *socket) error {
 	f.exits = make(chan *node, len(p.Modules))
 	waves, seed := f.layOut(p), ""
 	for i, wave := range waves {

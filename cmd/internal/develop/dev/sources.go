@@ -99,15 +99,9 @@ func (t *tree) scan(dataDir string, configs []string) sources {
 // roots returns the folders of the modules, with true for the main ones.
 func (t *tree) roots() map[string]bool {
 	roots := make(map[string]bool)
-	local := func(from, path string) string {
-		if !filepath.IsAbs(path) {
-			path = filepath.Join(from, path)
-		}
-		return filepath.Clean(path)
-	}
 	replaced := func(from string, all []*modfile.Replace) {
 		for _, r := range all {
-			if dir := local(from, r.New.Path); r.New.Version == "" && !roots[dir] {
+			if dir := absolutePath(from, r.New.Path); r.New.Version == "" && !roots[dir] {
 				roots[dir] = false
 			}
 		}
@@ -125,7 +119,7 @@ func (t *tree) roots() map[string]bool {
 	raw, _ := os.ReadFile(t.goWork)
 	if work, err := modfile.ParseWork("go.work", raw, nil); err == nil {
 		for _, u := range work.Use {
-			use(local(filepath.Dir(t.goWork), u.Path))
+			use(absolutePath(filepath.Dir(t.goWork), u.Path))
 		}
 		replaced(filepath.Dir(t.goWork), work.Replace)
 	}

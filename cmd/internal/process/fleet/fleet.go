@@ -162,7 +162,7 @@ func (f *Fleet) Run(ctx context.Context, argv, env []string, stdout, stderr io.W
 	}
 	defer func() { _ = g.Close() }() // its folder goes with the fleet's
 	c := g.Command(ctx, argv[0], argv[1:]...)
-	c.Env = slices.Concat(without(f.options.Env, "HOLON_"), f.environment(f.Nodes[0]), env)
+	c.Env = slices.Concat(process.EnvWithout(f.options.Env, "HOLON_"), f.environment(f.Nodes[0]), env)
 	c.Stdout, c.Stderr, c.Cancel = stdout, stderr, g.Terminate
 	if err := c.Run(); !errors.Is(err, exec.ErrWaitDelay) { // which only says that a child was left
 		return err
@@ -178,10 +178,3 @@ func (f *Fleet) environment(n *Node) []string {
 
 // tmp is the TMPDIR of nodes and commands: a process that is killed cannot remove its files.
 func (f *Fleet) tmp() string { return filepath.Join(f.Dir, "tmp") }
-
-// without returns an environment without the entries that begin with one of the prefixes.
-func without(env []string, prefixes ...string) []string {
-	return slices.DeleteFunc(slices.Clone(env), func(entry string) bool {
-		return slices.ContainsFunc(prefixes, func(prefix string) bool { return strings.HasPrefix(entry, prefix) })
-	})
-}

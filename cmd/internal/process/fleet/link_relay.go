@@ -11,6 +11,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"holon/transport/wake"
 )
 
 const (
@@ -26,7 +28,9 @@ const (
 // Links is the side of Delay and Cut inside a node, and implements program.Links. The node that dials a connection delays and holds both
 // of its directions.
 type Links struct {
-	current atomic.Pointer[version]
+	current atomic.Pointer[table]
+	// changed is sent after each change of current.
+	changed wake.Signal
 	// open ends with Close. mu keeps a late dial from starting a relay after that.
 	open    context.Context
 	close   context.CancelFunc
@@ -34,28 +38,23 @@ type Links struct {
 	running sync.WaitGroup
 }
 
-// version is a table, until replaced is closed.
-type version struct {
-	table
-	replaced chan struct{}
-}
-
 // NewLinks returns links without faults.
 func NewLinks() *Links {
 	l := new(Links)
 	l.open, l.close = context.WithCancel(context.Background())
-	l.current.Store(&version{replaced: make(chan struct{})})
+	l.current.Store(new(table))
 	return l
 }
 
 // Follow applies the tables that the fleet sends, until in ends.
 func (l *Links) Follow(in io.Reader) {
 	for tables := json.NewDecoder(in); ; {
-		next := &version{replaced: make(chan struct{})}
-		if tables.Decode(&next.table) != nil {
+		next := new(table)
+		if tables.Decode(next) != nil {
 			return
 		}
-		close(l.current.Swap(next).replaced)
+		l.current.Store(next)
+		l.changed.Send()
 	}
 }
 
@@ -80,12 +79,12 @@ func (l *Links) Drops(from net.Addr) bool { return l.current.Load().to(from.Stri
 // await waits while the link to addr is cut, and returns its round-trip time.
 func (l *Links) await(ctx context.Context, addr string) (rtt time.Duration, ok bool) {
 	for {
-		now := l.current.Load()
-		if to := now.to(addr); !to.Cut {
+		changed := l.changed.Next()
+		if to := l.current.Load().to(addr); !to.Cut {
 			return to.RTT, true
 		}
 		select {
-		case <-now.replaced:
+		case <-changed:
 		case <-ctx.Done():
 			return 0, false
 		}
@@ -108,13 +107,11 @@ func (l *Links) Connect(ctx context.Context, addr string, dial func() (net.Conn,
 	if l.open.Err() != nil {
 		return nil, errors.Join(net.ErrClosed, socket.Close())
 	}
-	out, err := newAlarm()
-	if err != nil {
-		return nil, errors.Join(err, socket.Close())
-	}
-	back, err := newAlarm()
-	if err != nil {
+	out, outErr := newAlarm()
+	back, backErr := newAlarm()
+	if err := errors.Join(outErr, backErr); err != nil {
 		out.close()
+		back.close()
 		return nil, errors.Join(err, socket.Close())
 	}
 	outer, inner := net.Pipe()

@@ -86,7 +86,7 @@ func (n *Node) launch() (*process.Child, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	cmd := f.group.Command(context.Background(), f.binary, n.args()...) // Close ends it
-	cmd.Dir, cmd.Env, cmd.Stdout, cmd.Stderr = f.Dir, append(without(f.options.Env, inherited...), f.environment(n)...), log, log
+	cmd.Dir, cmd.Env, cmd.Stdout, cmd.Stderr = f.Dir, append(process.EnvWithout(f.options.Env, inherited...), f.environment(n)...), log, log
 	stdin, err := cmd.StdinPipe()
 	if err != nil {
 		return nil, err

@@ -105,10 +105,7 @@ func LoadSettings(p program.Program, from Sources) (*Settings, error) {
 	for key, value := range from.Defaults {
 		s.variables[variableOf(key)] = value
 	}
-	if err := s.set(p, from); err != nil {
-		return nil, err
-	}
-	return s, nil
+	return s, s.set(p, from)
 }
 
 // set applies from.Set, and checks the result.

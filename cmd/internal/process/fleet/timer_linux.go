@@ -35,4 +35,5 @@ func (a alarm) sleep(d time.Duration) error {
 	return err
 }
 
+// close may also be called on the result of a failed newAlarm.
 func (a alarm) close() { _ = a.file.Close() } // nothing was written

@@ -16,8 +16,7 @@ import (
 // AwaitOutput waits until the output contains all the texts, and returns the output so far.
 func (n *Node) AwaitOutput(text string, more ...string) string {
 	n.t.Helper()
-	n.AwaitCount(text, 1)
-	for _, text := range more {
+	for _, text := range append([]string{text}, more...) {
 		n.AwaitCount(text, 1)
 	}
 	return n.output.String()

@@ -17,10 +17,11 @@ import (
 	"os"
 	"os/exec"
 	"slices"
-	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"holon/cmd/internal/process"
 )
 
 // Program says how to run a binary.
@@ -34,11 +35,7 @@ type Program struct {
 
 // CleanEnv returns the environment without the settings that developers have for their own nodes. It also drops GOGC, which make sets
 // for the compiler: a node collects garbage as it does in production.
-func CleanEnv() []string {
-	return slices.DeleteFunc(os.Environ(), func(e string) bool {
-		return strings.HasPrefix(e, "HOLON_") || strings.HasPrefix(e, "OTEL_") || strings.HasPrefix(e, "GOGC=")
-	})
-}
+func CleanEnv() []string { return process.EnvWithout(os.Environ(), "HOLON_", "OTEL_", "GOGC=") }
 
 // Command returns a command of the program that has not started.
 func (p Program) Command(args ...string) *exec.Cmd {

@@ -20,6 +20,7 @@ import (
 	"holon/transport/events"
 	"holon/transport/rpc"
 	"holon/transport/status"
+	"holon/transport/wake"
 )
 
 const (
@@ -117,10 +118,7 @@ func delay(seed uint64) message.HandlerMiddleware {
 			}
 			mu.Unlock()
 			if held {
-				select {
-				case <-time.After(pause):
-				case <-m.Context().Done():
-				}
+				_ = wake.Sleep(m.Context(), pause) // the handler sees the end of the context too
 			}
 			return next(m)
 		}
