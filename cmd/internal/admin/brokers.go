@@ -3,6 +3,7 @@ package admin
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -90,12 +91,10 @@ func ConfiguredBrokers(p modules.Placement, names []string) (b Brokers) {
 }
 
 func inletOf(in broker.Inlet) InletStatus {
-	s := InletStatus{Name: in.Name, Module: in.Module, Kind: in.Kind, Topics: []string{in.Topic}}
-	for _, topic := range in.Types {
-		s.Topics = append(s.Topics, topic)
-	}
-	slices.Sort(s.Topics)
-	s.Topics = slices.DeleteFunc(slices.Compact(s.Topics), func(topic string) bool { return topic == "" })
+	topics := append(slices.Collect(maps.Values(in.Types)), in.Topic)
+	slices.Sort(topics)
+	topics = slices.DeleteFunc(slices.Compact(topics), func(topic string) bool { return topic == "" })
+	s := InletStatus{Name: in.Name, Module: in.Module, Kind: in.Kind, Topics: topics}
 	if in.Source != nil {
 		s.From = in.Source.String()
 	} else {

@@ -120,7 +120,10 @@ func (t Client) Do(
 		if err := json.Unmarshal(raw, &p); err != nil {
 			return 0, fmt.Errorf("read the answer of node %s: %w", t.Name, err)
 		}
-		told := &exit.Error{Code: exitOf(p.Code), Text: fmt.Sprintf("node %s: %s", t.Name, p.Detail), Next: p.Hint}
+		told := &exit.Error{Code: exit.Failed, Text: fmt.Sprintf("node %s: %s", t.Name, p.Detail), Next: p.Hint}
+		if p.Code == CodeDataCorrupt {
+			told.Code = exit.Corrupt
+		}
 		return 0, &ResponseError{Status: resp.StatusCode, Code: p.Code, Err: told}
 	}
 	if err := json.Unmarshal(raw, out); err != nil {
@@ -160,14 +163,6 @@ func (t Client) noAnswer(err error, patience time.Duration) error {
 	default:
 		return exit.Errorf("start it with: holon run   (or name another node, such as --admin 127.0.0.1:7948)", "node %s does not answer: %v", t.Name, err)
 	}
-}
-
-// exitOf is the exit code for a problem that a node answers with.
-func exitOf(code string) int {
-	if code == CodeDataCorrupt {
-		return exit.Corrupt
-	}
-	return exit.Failed
 }
 
 // ResponseError is a node's answer that is an error, for commands that tell one kind from another.

@@ -3,6 +3,7 @@ package admin
 import (
 	"os"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"github.com/google/uuid"
@@ -106,8 +107,9 @@ type StartAdvice struct {
 // AdviseStart returns it for a module, with the addresses of the cluster that l shows. DataDir is that of the node that was asked, and
 // isDefault says that commands find it without a flag.
 func AdviseStart(l MemberList, program, module, dataDir string, isDefault bool) StartAdvice {
-	join, more, at := "", "", gossipOf(l)
-	if at != "" {
+	var join, more, at string
+	if i := slices.IndexFunc(l.Nodes, func(n Member) bool { return n.Node == l.ServedBy }); i >= 0 && l.Nodes[i].Gossip != "" {
+		at = l.Nodes[i].Gossip
 		join = " --join " + at
 	}
 	if !isDefault {
@@ -126,16 +128,6 @@ func AdviseStart(l MemberList, program, module, dataDir string, isDefault bool) 
 		return StartAdvice{OnOtherMachine: true, Command: program + " token create -m " + module + more}
 	}
 	return StartAdvice{Command: program + " run -m " + module + join + more}
-}
-
-// gossipOf is where the node that was asked can be joined.
-func gossipOf(l MemberList) string {
-	for _, n := range l.Nodes {
-		if n.Node == l.ServedBy {
-			return n.Gossip
-		}
-	}
-	return ""
 }
 
 // BootTime is when a process was started: its boot id is made then and has the time in it.

@@ -156,16 +156,10 @@ type EventsRequest struct {
 }
 
 // ParseEventsRequest reads one from a query.
-func ParseEventsRequest(q url.Values) (EventsRequest, error) {
-	var r EventsRequest
-	var limit string
+func ParseEventsRequest(q url.Values) (r EventsRequest, err error) {
 	fields := r.Fields()
-	fields["before"], fields["limit"] = &r.Before, &limit
-	if err := ParseQuery(q, fields); err != nil {
-		return r, err
-	}
-	var err error
-	r.Limit, err = ParseIntParam("limit", limit, DefaultRows, 1, MaxRows)
+	fields["before"] = &r.Before
+	r.Limit, err = ParseListQuery(q, fields)
 	return r, err
 }
 
@@ -307,10 +301,7 @@ type BacklogList struct {
 // ReadBacklog asks the office how much of what waits where.
 func ReadBacklog(ctx context.Context, office *events.Admin) ([]BacklogStatus, error) {
 	backlog, err := office.Backlog(ctx)
-	if err != nil {
-		return nil, err
-	}
-	return BacklogStatuses(backlog), nil
+	return BacklogStatuses(backlog), err
 }
 
 // BacklogStatuses is the backlog of a node's modules as /status shows it.

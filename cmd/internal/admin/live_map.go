@@ -135,34 +135,28 @@ type MapEdge struct {
 
 // MarshalJSON writes what a line of its kind has.
 func (l MapEdge) MarshalJSON() ([]byte, error) {
-	type ends struct {
+	out := struct {
 		Kind       string  `json:"kind"`
 		From       string  `json:"from,omitempty"`
 		To         string  `json:"to"`
 		Subscriber string  `json:"subscriber,omitempty"`
 		Place      string  `json:"place,omitempty"`
 		PerSecond  float64 `json:"per_second"`
-	}
-	e := ends{l.Kind, l.From, l.To, l.Subscriber, l.Place, l.PerSecond}
+		// The other fields are nil for a kind that lacks them. A zero is written.
+		Failed  *float64 `json:"failed_per_second,omitempty"`
+		Mean    *float64 `json:"mean_ms,omitempty"`
+		Waiting *int     `json:"waiting,omitempty"`
+		Open    *int     `json:"open,omitempty"`
+		Parked  *int     `json:"parked,omitempty"`
+		Oldest  *float64 `json:"oldest_seconds,omitempty"`
+	}{Kind: l.Kind, From: l.From, To: l.To, Subscriber: l.Subscriber, Place: l.Place, PerSecond: l.PerSecond}
 	switch l.Kind {
 	case EdgeHTTP:
-		return json.Marshal(struct {
-			ends
-			Failed float64 `json:"failed_per_second"`
-		}{e, l.FailedPerSecond})
+		out.Failed = &l.FailedPerSecond
 	case EdgeEvent:
-		return json.Marshal(struct {
-			ends
-			Open   int     `json:"open"`
-			Parked int     `json:"parked"`
-			Oldest float64 `json:"oldest_seconds"`
-		}{e, l.Open, l.Parked, l.OldestSeconds})
+		out.Open, out.Parked, out.Oldest = &l.Open, &l.Parked, &l.OldestSeconds
 	default:
-		return json.Marshal(struct {
-			ends
-			Failed  float64 `json:"failed_per_second"`
-			Mean    float64 `json:"mean_ms"`
-			Waiting int     `json:"waiting"`
-		}{e, l.FailedPerSecond, l.MeanMS, l.Waiting})
+		out.Failed, out.Mean, out.Waiting = &l.FailedPerSecond, &l.MeanMS, &l.Waiting
 	}
+	return json.Marshal(out)
 }

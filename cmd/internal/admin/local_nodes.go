@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync"
 	"syscall"
 	"time"
@@ -57,22 +58,18 @@ func RecordedNodes(p program.Program, dataDir string) ([]Client, error) {
 func RespondingNodes(ctx context.Context, nodes []Client) []Client {
 	ctx, cancel := context.WithTimeout(ctx, aliveWithin)
 	defer cancel()
-	answers := make([]bool, len(nodes))
+	responding := make([]Client, len(nodes))
 	var wg sync.WaitGroup
 	for i, n := range nodes {
 		wg.Go(func() {
 			var l LivenessReply
-			answers[i] = n.Get(ctx, "/livez", &l) == nil && l.Node == n.Name
+			if n.Get(ctx, "/livez", &l) == nil && l.Node == n.Name {
+				responding[i] = n
+			}
 		})
 	}
 	wg.Wait()
-	var out []Client
-	for i, n := range nodes {
-		if answers[i] {
-			out = append(out, n)
-		}
-	}
-	return out
+	return slices.DeleteFunc(responding, func(n Client) bool { return n == Client{} })
 }
 
 // aliveWithin is how long a node has to say that it lives.

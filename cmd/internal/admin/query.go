@@ -29,6 +29,15 @@ func ParseQuery(q url.Values, fields map[string]*string) error {
 	return nil
 }
 
+// ParseListQuery is [ParseQuery] for a list. It also accepts the parameter limit, and returns its value or DefaultRows.
+func ParseListQuery(q url.Values, fields map[string]*string) (limit int, err error) {
+	fields["limit"] = new(string)
+	if err := ParseQuery(q, fields); err != nil {
+		return 0, err
+	}
+	return ParseIntParam("limit", *fields["limit"], DefaultRows, 1, MaxRows)
+}
+
 // ParseIntParam reads a parameter that is a number between least and most, or not there.
 func ParseIntParam(name, text string, otherwise, least, most int) (int, error) {
 	if text == "" {

@@ -64,7 +64,11 @@ func (l Catalogue) OwnStatus(name string) DependencyStatus {
 	i := slices.IndexFunc(l.Services, func(x registry.Listing) bool { return x.Name == name })
 	if i < 0 {
 		s.Problems = []string{"no instance of it is running"}
-		if near := configs.Nearest(name, l.names()); near != "" {
+		var names []string
+		for _, service := range l.Services {
+			names = append(names, service.Name)
+		}
+		if near := configs.Nearest(name, names); near != "" {
 			s.Problems[0] += "  (did you mean " + near + "?)"
 		}
 		return s
@@ -81,13 +85,6 @@ func (l Catalogue) OwnStatus(name string) DependencyStatus {
 	}
 	s.Ready = s.Healthy > 0
 	return s
-}
-
-func (l Catalogue) names() (all []string) {
-	for _, s := range l.Services {
-		all = append(all, s.Name)
-	}
-	return all
 }
 
 // troubleOf says what is wrong with an instance, "" for nothing.

@@ -69,12 +69,7 @@ func (a *API) Handler() http.Handler {
 	mux.HandleFunc("POST "+admin.MovePath, a.Moves.serveMove(a.Auth, forward))
 	mux.HandleFunc("POST /call", a.Calls.serve)
 	mux.HandleFunc("POST /backup", a.Auth.verb("backup", ordered(a.Backup)))
-	mux.HandleFunc("POST /user/promote", a.Auth.verb("user promote", ordered(a.Users.promote)))
-	mux.HandleFunc("POST /user/demote", a.Auth.verb("user demote", ordered(a.Users.demote)))
-	mux.HandleFunc("POST /user/rotate-keys", a.Auth.verb("user rotate-keys", a.Users.rotateKeys))
-	a.Users.mountAPIKeys(mux, a.Auth)
-	mountAccounts(mux, a.Auth, a.Users.Accounts)
-	mountMail(mux, a.Auth, a.Users.Mail)
+	a.Users.mount(mux, a.Auth)
 	a.Auth.mountConsoleKeys(mux)
 	a.mountDesks(mux)
 	mux.HandleFunc("POST /try", a.Auth.verbSaying(triedOrder, "try", ordered(a.Gateway.try)))
@@ -95,7 +90,7 @@ func (a *API) mountDesks(mux *http.ServeMux) {
 	mux.HandleFunc("POST /routes/reload", a.Auth.verb("routes reload", a.Gateway.reloadVerb))
 	mux.HandleFunc("GET /canary", told(a.Canary.listGuards))
 	mux.HandleFunc("POST /canary/retry", a.Auth.verb("canary retry", ordered(a.Canary.retry)))
-	mux.HandleFunc("GET /log-level", a.Level.showLevel)
+	mux.HandleFunc("GET /log-level", told(a.Level.showLevel))
 	mux.HandleFunc("POST /log-level", a.Auth.verb("log-level", ordered(a.Level.changeLevel)))
 	mux.HandleFunc("POST /restart", a.Auth.verb("restart", ordered(a.Restart.restart)))
 	mux.HandleFunc("GET /events", told(a.Events.list))
@@ -117,9 +112,7 @@ func (a *API) OfferNode(calls *rpc.Dispatcher) error {
 	return calls.Register(admin.NodeContract,
 		rpc.Handle(admin.MethodStatus, func(ctx context.Context, _ admin.StatusRequest) (admin.NodeStatus, error) { return a.Status(ctx), nil }),
 		rpc.Handle(admin.MethodCounters, func(context.Context, admin.CountersRequest) (admin.NodeCounters, error) { return a.Counts(), nil }),
-		rpc.Handle(admin.MethodEvents, func(ctx context.Context, r admin.EventsRequest) (admin.EventsReply, error) {
-			return a.Events.page(ctx, r)
-		}),
+		rpc.Handle(admin.MethodEvents, a.Events.page),
 		rpc.Handle(admin.MethodForwardRead, func(ctx context.Context, r admin.ForwardedRequest) (admin.ForwardedReply, error) {
 			return forward.ownDesk(ctx, r, false)
 		}),
@@ -135,9 +128,7 @@ func (a *API) OfferNode(calls *rpc.Dispatcher) error {
 			reply.Calls = max(reply.Calls-1, 0) // this one does not count
 			return reply, err
 		}),
-		rpc.Handle(admin.MethodUndrain, func(ctx context.Context, _ admin.UndrainRequest) (admin.UndrainReply, error) {
-			return a.Drain.undrain(ctx)
-		}))
+		rpc.Handle(admin.MethodUndrain, a.Drain.undrain))
 }
 
 // listPaths tells a program what there is, and shows a browser the console.
@@ -152,6 +143,8 @@ func listPaths(w http.ResponseWriter, r *http.Request) {
 		"/log-level", "/livez", "/readyz", "/metrics", "/debug/pprof/",
 	})
 }
+
+var errNotReady = status.New(status.Unavailable, "node_not_ready", "the node is starting or stopping")
 
 // absent refuses what a module would do that the program does not have.
 func absent(module string) error {

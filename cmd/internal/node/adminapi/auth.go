@@ -2,7 +2,6 @@ package adminapi
 
 import (
 	"bytes"
-	"context"
 	"crypto/subtle"
 	"io"
 	"log/slog"
@@ -39,34 +38,30 @@ func NewAuth(f *datadir.NodeDir, program, dataDir string, log *slog.Logger) *Aut
 
 // verb puts a verb on the admin port, for whoever can read the node's token and for their consoles, and writes down that it was used,
 // and by whom as they say themselves.
-func (a *Auth) verb(name string, do func(context.Context, []byte) (any, error)) http.HandlerFunc {
+func (a *Auth) verb(name string, do commandFunc) http.HandlerFunc {
 	return a.verbSaying(brief, name, do)
 }
 
 // verbSaying is verb for an order that must not stand in the log as it is; say tells what may.
-func (a *Auth) verbSaying(say func(order []byte) string, name string, do func(context.Context, []byte) (any, error)) http.HandlerFunc {
-	return func(w http.ResponseWriter, r *http.Request) {
-		by, ok := a.admit(w, r, name)
+func (a *Auth) verbSaying(say func(order []byte) string, name string, do commandFunc) http.HandlerFunc {
+	return told(func(r *http.Request) (any, error) {
+		by, ok := a.trusted(r)
 		if !ok {
-			return
+			return nil, a.refuse(r, name, by)
 		}
 		body, err := io.ReadAll(io.LimitReader(r.Body, maxOrder))
 		if err != nil {
-			web.WriteProblem(w, r, status.New(status.Malformed, "", "the body could not be read"))
-			return
+			return nil, errUnreadableBody
 		}
 		if !utf8.Valid(body) {
-			web.WriteProblem(w, r, status.New(status.Malformed, "not_utf8", "the body is not valid UTF-8")) // else other text would be kept
-			return
+			return nil, status.New(status.Malformed, "not_utf8", "the body is not valid UTF-8") // else other text would be kept
 		}
 		reply, err := do(r.Context(), body)
-		if err != nil {
-			web.WriteProblem(w, r, err)
-			return
+		if err == nil {
+			a.log.Info("operator's command done", telemetry.AuditKey, "verb", "verb", name, "order", say(body), "by", by)
 		}
-		a.log.Info("operator's command done", telemetry.AuditKey, "verb", "verb", name, "order", say(body), "by", by)
-		writeJSON(w, http.StatusOK, reply)
-	}
+		return reply, err
+	})
 }
 
 // maxLogged is how much of an order goes into the log, in bytes. None holds a secret.
@@ -75,15 +70,6 @@ const maxLogged = 512
 func brief(order []byte) string {
 	order = bytes.TrimSpace(order)
 	return string(order[:min(len(order), maxLogged)])
-}
-
-// admit returns who sent a verb. If the request lacks the token, it refuses it and writes that to the audit log.
-func (a *Auth) admit(w http.ResponseWriter, r *http.Request, name string) (by string, ok bool) {
-	if by, ok = a.trusted(r); !ok {
-		a.log.Warn("operator's command refused: wrong token", telemetry.AuditKey, "refusal", "verb", name, "by", by)
-		web.WriteProblem(w, r, a.untrusted(r))
-	}
-	return by, ok
 }
 
 // trusted reports whether a request comes from somebody who can read the node's token, or from a console that they opened, and who
@@ -99,10 +85,11 @@ func (a *Auth) trusted(r *http.Request) (by string, ok bool) {
 	return r.UserAgent(), false
 }
 
-// untrusted is the refusal of a command, for who sent it.
-func (a *Auth) untrusted(r *http.Request) error {
+// refuse rejects a command that came without a valid token, and writes that to the audit log.
+func (a *Auth) refuse(r *http.Request, name, by string) error {
+	a.log.Warn("operator's command refused: wrong token", telemetry.AuditKey, "refusal", "verb", name, "by", by)
 	switch {
-	case strings.HasPrefix(bearer(r), consoleKeyPrefix):
+	case hasConsoleKey(r):
 		return a.consoleEnded("this console may no longer change anything: its 12 hours are over, or the node has started again")
 	case r.Header.Get("Sec-Fetch-Site") != "": // a browser, which has no token to send
 		return a.consoleEnded("this console may only look")

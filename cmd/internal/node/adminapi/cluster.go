@@ -43,7 +43,7 @@ func (h *ClusterHandler) listStatuses(r *http.Request) (any, error) {
 	v := h.Cluster.View()
 	out := admin.ClusterStatus{ServedBy: h.Node, MissingModules: h.Nowhere(), Nodes: make([]admin.NodeReport, len(v.Nodes)+len(v.Stale))}
 	var all sync.WaitGroup
-	for i, at := range append(slices.Clone(v.Nodes), v.Stale...) {
+	for i, at := range slices.Concat(v.Nodes, v.Stale) {
 		all.Go(func() { out.Nodes[i] = h.outlook(ctx, at, i >= len(v.Nodes)) })
 	}
 	all.Wait()
@@ -81,14 +81,11 @@ func (h *ClusterHandler) outlook(ctx context.Context, at cluster.Node, lost bool
 	if lost {
 		out.State = admin.StateLost
 	}
-	var s admin.NodeStatus
-	var err error
 	if at.Name == h.Node {
-		s = h.Status(ctx)
-	} else {
-		s, err = h.Fellows.Status(ctx, at.Name, admin.StatusRequest{})
+		out.Status = new(h.Status(ctx))
+		return out
 	}
-	switch {
+	switch s, err := h.Fellows.Status(ctx, at.Name, admin.StatusRequest{}); {
 	case err == nil:
 		out.Status = &s
 	case at.State == cluster.Starting:
@@ -152,4 +149,30 @@ func (h *ClusterHandler) Advice() livemap.Advice {
 func stateOn(n cluster.Node, module string) cluster.State {
 	m, _ := n.Module(module)
 	return m.State
+}
+
+// queryNodes calls query for all nodes in parallel. It returns the replies and the errors in the order of the nodes.
+func queryNodes[Reply any](nodes []cluster.Node, query func(cluster.Node) (Reply, error)) ([]Reply, []error) {
+	replies, errs := make([]Reply, len(nodes)), make([]error, len(nodes))
+	var wg sync.WaitGroup
+	for i, node := range nodes {
+		wg.Go(func() { replies[i], errs[i] = query(node) })
+	}
+	wg.Wait()
+	return replies, errs
+}
+
+// nodesWithModule returns the nodes that have the module, whether it is running there or not.
+func nodesWithModule(v *cluster.View, module string) []cluster.Node {
+	return slices.DeleteFunc(slices.Clone(v.Nodes), func(n cluster.Node) bool {
+		_, has := n.Module(module)
+		return !has
+	})
+}
+
+func nodeNames(nodes []cluster.Node) (names []string) {
+	for _, n := range nodes {
+		names = append(names, n.Name)
+	}
+	return names
 }

@@ -16,6 +16,7 @@ import (
 	"net/http"
 	"os"
 	"path"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -40,8 +41,8 @@ type ConsoleHandler struct {
 // mountConsole adds the page that shows the cluster to people. What it shows it asks for by itself, as any other client.
 func (c *ConsoleHandler) mountConsole(mux *http.ServeMux) {
 	files := console.Files()
-	if dir := c.Dir; dir != "" {
-		files = os.DirFS(dir)
+	if c.Dir != "" {
+		files = os.DirFS(c.Dir)
 	}
 	mux.Handle("GET "+admin.ConsolePath, guarded(consoleFiles(files, c.Program)))
 	mux.Handle("GET "+admin.ConsolePath+"icon.svg", guarded(http.HandlerFunc(c.consoleIcon)))
@@ -112,7 +113,7 @@ func opensConsole(r *http.Request) bool {
 func (a *Auth) mountConsoleKeys(mux *http.ServeMux) {
 	code := a.verb("console", ordered(a.consoles.code))
 	mux.HandleFunc("POST /console/code", func(w http.ResponseWriter, r *http.Request) {
-		if strings.HasPrefix(bearer(r), consoleKeyPrefix) {
+		if hasConsoleKey(r) {
 			web.WriteProblem(w, r, a.consoleEnded("a console cannot let in another one"))
 			return
 		}
@@ -144,6 +145,9 @@ func (a *Auth) consoleEnded(why string) error {
 	return status.New(status.Unauthenticated, "console_key", "%s", why).
 		With(status.DetailHint, "in a terminal on this machine: "+a.program+" console")
 }
+
+// hasConsoleKey reports whether a request carries a console key, valid or not.
+func hasConsoleKey(r *http.Request) bool { return strings.HasPrefix(bearer(r), consoleKeyPrefix) }
 
 func consoleOf(user string) string { return "console of " + user }
 
@@ -183,13 +187,8 @@ func (p passes) issue(prefix, user string, life time.Duration) (secret string, u
 	now := time.Now()
 	maps.DeleteFunc(p, func(_ [sha256.Size]byte, old pass) bool { return !old.until.After(now) })
 	if len(p) >= maxPasses {
-		var first [sha256.Size]byte
-		for hash, old := range p {
-			if p[first].until.IsZero() || old.until.Before(p[first].until) {
-				first = hash
-			}
-		}
-		delete(p, first)
+		byExpiry := func(a, b [sha256.Size]byte) int { return p[a].until.Compare(p[b].until) }
+		delete(p, slices.MinFunc(slices.Collect(maps.Keys(p)), byExpiry))
 	}
 	secret, until = prefix+rand.Text(), now.Add(life)
 	p[sha256.Sum256([]byte(secret))] = pass{user: user, until: until}

@@ -2,6 +2,7 @@ package adminapi
 
 import (
 	"context"
+	"slices"
 
 	"holon/cluster"
 	"holon/cmd/internal/admin"
@@ -39,7 +40,7 @@ func (d *DrainHandler) drain(ctx context.Context, r admin.DrainRequest) (admin.D
 	return reply, nil
 }
 
-func (d *DrainHandler) undrain(ctx context.Context) (admin.UndrainReply, error) {
+func (d *DrainHandler) undrain(ctx context.Context, _ admin.UndrainRequest) (admin.UndrainReply, error) {
 	was := !d.State.DrainingSince().IsZero()
 	return admin.UndrainReply{Node: d.Node.Name, WasDraining: was}, d.State.Turn(ctx, cluster.Ready)
 }
@@ -52,11 +53,7 @@ func (d *DrainHandler) report(ctx context.Context) admin.DrainReply {
 		Node: d.Node.Name, Boot: d.Node.Boot, Since: d.State.DrainingSince(), Requests: d.Requests(), Calls: d.Calls(), Backlog: []admin.BacklogStatus{},
 	}
 	waiting, _ := d.Modules.waiting(ctx, d.Modules.Host.Check(ctx)) // a store that cannot be read is what /status tells of
-	for _, b := range waiting {
-		if b.Open > 0 || b.Parked > 0 {
-			out.Backlog = append(out.Backlog, b)
-		}
-	}
+	out.Backlog = append(out.Backlog, slices.DeleteFunc(waiting, func(b admin.BacklogStatus) bool { return b.Open == 0 && b.Parked == 0 })...)
 	v := d.View()
 	needed := d.Registry.neededBy(ctx)
 	for _, name := range d.Placed() {
@@ -86,7 +83,7 @@ func (d *DrainHandler) drainVerb(ctx context.Context, order admin.DrainNodeReque
 
 func (d *DrainHandler) undrainVerb(ctx context.Context, order admin.DrainNodeRequest) (any, error) {
 	if d.isFor(order) {
-		return d.undrain(ctx)
+		return d.undrain(ctx, admin.UndrainRequest{})
 	}
 	ctx, cancel := context.WithTimeout(ctx, admin.PeerTimeout)
 	defer cancel()

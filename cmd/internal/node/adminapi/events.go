@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
-	"sync"
 	"time"
 
 	"holon/cluster"
@@ -100,18 +99,12 @@ func (d *EventHandler) clusterEvents(r *http.Request) (any, error) {
 	ctx, cancel := context.WithTimeout(r.Context(), admin.PeerTimeout)
 	defer cancel()
 	nodes := d.Cluster.View().Nodes
-	replies, faults := make([]admin.EventsReply, len(nodes)), make([]error, len(nodes))
-	var all sync.WaitGroup
-	for i, at := range nodes {
-		all.Go(func() {
-			if at.Name == d.Node {
-				replies[i], faults[i] = d.page(ctx, ask)
-			} else {
-				replies[i], faults[i] = d.Fellows.Events(ctx, at.Name, ask)
-			}
-		})
-	}
-	all.Wait()
+	replies, faults := queryNodes(nodes, func(at cluster.Node) (admin.EventsReply, error) {
+		if at.Name == d.Node {
+			return d.page(ctx, ask)
+		}
+		return d.Fellows.Events(ctx, at.Name, ask)
+	})
 	list := admin.EventList{Items: []admin.NodeEvent{}, Missing: d.eventsAway(nodes, ask.Topic)}
 	var refusal error
 	for i, at := range nodes {
@@ -145,21 +138,16 @@ func (d *EventHandler) eventsAway(nodes []cluster.Node, topic string) []string {
 }
 
 func (d *EventHandler) announces(module, topic string) bool {
-	for _, m := range d.Modules {
-		if m.Name == module {
-			return slices.ContainsFunc(m.Contract.Topics, func(t contract.AnyTopic) bool { return topic == "" || t.Info().Name == topic })
-		}
-	}
-	return false
+	matches := func(t contract.AnyTopic) bool { return topic == "" || t.Info().Name == topic }
+	return slices.ContainsFunc(d.Modules, func(m modules.Module) bool {
+		return m.Name == module && slices.ContainsFunc(m.Contract.Topics, matches)
+	})
 }
 
 // due lists events that are to be announced at a time.
 func (d *EventHandler) due(r *http.Request) (any, error) {
-	var topic, key, limit string
-	if err := admin.ParseQuery(r.URL.Query(), map[string]*string{"topic": &topic, "key": &key, "limit": &limit}); err != nil {
-		return nil, err
-	}
-	n, err := admin.ParseIntParam("limit", limit, admin.DefaultRows, 1, admin.MaxRows)
+	var topic, key string
+	n, err := admin.ParseListQuery(r.URL.Query(), map[string]*string{"topic": &topic, "key": &key})
 	if err != nil {
 		return nil, err
 	}

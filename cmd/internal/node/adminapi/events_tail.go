@@ -1,6 +1,7 @@
 package adminapi
 
 import (
+	"cmp"
 	"context"
 	"net/http"
 	"slices"
@@ -73,10 +74,7 @@ func (d *EventTailHandler) tail(r *http.Request) (any, error) {
 }
 
 func readWait(text string) (time.Duration, error) {
-	if text == "" {
-		return 0, nil
-	}
-	d, err := time.ParseDuration(text)
+	d, err := time.ParseDuration(cmp.Or(text, "0s"))
 	if err != nil || d < 0 {
 		return 0, status.New(status.Invalid, "", "wait must be a duration such as 10s, not %.64q", text)
 	}
@@ -88,7 +86,7 @@ func (d *EventTailHandler) next(ctx context.Context, f events.Filter, cursor str
 	heard := d.topicsOf(f.Subscriber)
 	for until := time.Now().Add(patience); ; {
 		if !d.Ready() {
-			return nil, "", status.New(status.Unavailable, "node_not_ready", "the node is starting or stopping")
+			return nil, "", errNotReady
 		}
 		left := time.Until(until)
 		found, after, err := d.Office().Tail(ctx, cursor, tailBatch, max(0, min(left, glance)))
@@ -152,10 +150,10 @@ func (d *EventTailHandler) past(ctx context.Context, f events.Filter, full bool)
 		f.Before = entries[len(entries)-1].Event.ID
 	}
 	slices.Reverse(found)
+	if !full {
+		return found, cursor, nil
+	}
 	for i := range found {
-		if !full {
-			break
-		}
 		e, _, err := d.Office().Event(ctx, found[i].ID)
 		if err != nil {
 			return nil, "", err

@@ -42,13 +42,12 @@ func (f *forwarder) serveDesk(w http.ResponseWriter, r *http.Request) {
 	}
 	changes := method != http.MethodGet
 	if changes && !trusted {
-		f.auth.log.Warn("operator's command refused: wrong token", telemetry.AuditKey, "refusal", "verb", r.URL.Path, "by", by)
-		web.WriteProblem(w, r, f.auth.untrusted(r))
+		web.WriteProblem(w, r, f.auth.refuse(r, r.URL.Path, by))
 		return
 	}
 	body, err := io.ReadAll(io.LimitReader(r.Body, maxOrder))
 	if err != nil {
-		web.WriteProblem(w, r, status.New(status.Malformed, "", "the body could not be read"))
+		web.WriteProblem(w, r, errUnreadableBody)
 		return
 	}
 	name := r.PathValue("node")
@@ -66,17 +65,13 @@ func (f *forwarder) serveDesk(w http.ResponseWriter, r *http.Request) {
 	_, _ = w.Write(reply.Body) // the client hung up: nobody is left to tell
 }
 
-// desk has the node of that name answer a request, this one or another.
+// desk has the named node serve a request. It may be this node. If the other node refuses this node's commands, a GET is repeated
+// without the token.
 func (f *forwarder) desk(ctx context.Context, name string, ask admin.ForwardedRequest, trusted bool) (admin.ForwardedReply, error) {
 	if name == f.node {
 		return f.ownDesk(ctx, ask, trusted)
 	}
 	ask.Requester += ", by way of node " + f.node
-	return f.askDesk(ctx, name, ask, trusted)
-}
-
-// askDesk asks another node. Where this one may not command others, it reads as somebody without a token does.
-func (f *forwarder) askDesk(ctx context.Context, name string, ask admin.ForwardedRequest, trusted bool) (reply admin.ForwardedReply, err error) {
 	patience := maxWait + admin.PeerTimeout // a tail waits for news
 	if ask.Method != http.MethodGet {
 		patience = orderTimeout
@@ -84,7 +79,7 @@ func (f *forwarder) askDesk(ctx context.Context, name string, ask admin.Forwarde
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
 	if trusted {
-		reply, err = f.peers.ForwardCommand(ctx, name, ask)
+		reply, err := f.peers.ForwardCommand(ctx, name, ask)
 		if ask.Method != http.MethodGet || status.CodeOf(err) != status.PermissionDenied {
 			return reply, err
 		}

@@ -103,17 +103,14 @@ func (h *GatewayHandler) listRequests(r *http.Request) (any, error) {
 		return nil, status.New(status.NotFound, "", "this node runs no gateway, so it gets no requests")
 	}
 	var f web.Filter
-	var limit string
-	err := admin.ParseQuery(r.URL.Query(), map[string]*string{"kind": &f.Kind, "route": &f.Route, "trace_id": &f.TraceID, "limit": &limit})
-	if err == nil && !slices.Contains([]string{"", web.Failed, web.Slow, web.Refused}, f.Kind) {
-		err = status.New(status.Invalid, "", "kind is %s, %s or %s, not %.64q", web.Failed, web.Slow, web.Refused, f.Kind)
-	}
-	if err == nil {
-		f.Limit, err = admin.ParseIntParam("limit", limit, admin.DefaultRows, 1, admin.MaxRows)
-	}
+	limit, err := admin.ParseListQuery(r.URL.Query(), map[string]*string{"kind": &f.Kind, "route": &f.Route, "trace_id": &f.TraceID})
 	if err != nil {
 		return nil, err
 	}
+	if !slices.Contains([]string{"", web.Failed, web.Slow, web.Refused}, f.Kind) {
+		return nil, status.New(status.Invalid, "", "kind is %s, %s or %s, not %.64q", web.Failed, web.Slow, web.Refused, f.Kind)
+	}
+	f.Limit = limit
 	return admin.RequestList{Items: append([]web.Request{}, h.Recorder.List(f)...)}, nil
 }
 
@@ -140,7 +137,7 @@ func (h *GatewayHandler) try(ctx context.Context, r admin.TryRequest) (any, erro
 	}
 	address := h.Public.Addr()
 	if !h.Ready() || address == "" {
-		return nil, status.New(status.Unavailable, "node_not_ready", "the node is starting or stopping")
+		return nil, errNotReady
 	}
 	to, err := url.ParseRequestURI(r.Path)
 	if err != nil || to.IsAbs() || to.Host != "" {

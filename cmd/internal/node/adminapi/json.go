@@ -12,6 +12,8 @@ import (
 // maxOrder bounds the body of an operator's request, in bytes.
 const maxOrder = 64 << 10
 
+var errUnreadableBody = status.New(status.Malformed, "", "the body could not be read")
+
 func writeJSON(w http.ResponseWriter, code int, v any) {
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(code)
@@ -32,18 +34,16 @@ func told(look func(*http.Request) (any, error)) http.HandlerFunc {
 	}
 }
 
+// commandFunc runs a command, given the body of its request, and returns the reply.
+type commandFunc func(ctx context.Context, body []byte) (any, error)
+
 // ordered is a verb whose order is JSON.
-func ordered[Order any](do func(context.Context, Order) (any, error)) func(context.Context, []byte) (any, error) {
+func ordered[Request, Reply any](do func(context.Context, Request) (Reply, error)) commandFunc {
 	return func(ctx context.Context, body []byte) (any, error) {
-		var o Order
+		var o Request
 		if err := json.Unmarshal(body, &o); err != nil {
 			return nil, status.New(status.Malformed, "", "the body is not JSON: %v", err)
 		}
 		return do(ctx, o)
 	}
-}
-
-// typed is ordered for a function whose reply has a type.
-func typed[Order, Reply any](do func(context.Context, Order) (Reply, error)) func(context.Context, []byte) (any, error) {
-	return ordered(func(ctx context.Context, o Order) (any, error) { return do(ctx, o) })
 }

@@ -34,26 +34,20 @@ func (h *ClusterHandler) listCandidates(r *http.Request) (any, error) {
 	}
 	states, v := h.Instances(module), h.Cluster.View()
 	here := stateOn(v.Self, module) != cluster.Starting && h.Ready()
-	add := func(at cluster.Node, lost bool) {
-		i := slices.IndexFunc(at.Modules, func(m cluster.ModuleState) bool { return m.Name == module })
-		if i < 0 {
-			return
+	for i, at := range slices.Concat(v.Nodes, v.Stale) {
+		m, has := at.Module(module)
+		if !has {
+			continue
 		}
-		one := judge(at, at.Modules[i], at.Name == h.Node, here, c, states)
-		if version := cmp.Or(at.Modules[i].Version, at.Version); at.Name != h.Node && out.Pulled.HasVersion(version) {
+		one := judge(at, m, at.Name == h.Node, here, c, states)
+		if version := cmp.Or(m.Version, at.Version); at.Name != h.Node && out.Pulled.HasVersion(version) {
 			worsen(&one, admin.VerdictLast, "its version "+version+" is pulled")
 		}
-		if lost {
+		if i >= len(v.Nodes) {
 			one.State = admin.StateLost
 			worsen(&one, one.Verdict, "it was lost together with all other nodes, and may still be running")
 		}
 		out.Candidates = append(out.Candidates, one)
-	}
-	for _, at := range v.Nodes {
-		add(at, false)
-	}
-	for _, at := range v.Stale {
-		add(at, true)
 	}
 	return out, nil
 }

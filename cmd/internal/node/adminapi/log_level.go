@@ -34,6 +34,4 @@ func (h *LevelHandler) changeLevel(_ context.Context, r admin.LogLevelRequest) (
 	return h.Level.State(), nil
 }
 
-func (h *LevelHandler) showLevel(w http.ResponseWriter, _ *http.Request) {
-	writeJSON(w, http.StatusOK, h.Level.State())
-}
+func (h *LevelHandler) showLevel(*http.Request) (any, error) { return h.Level.State(), nil }

@@ -11,7 +11,6 @@ import (
 	"net/url"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"holon/cluster"
@@ -71,22 +70,14 @@ func (h *meterHandler) readMeter(r *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	gateways := slices.DeleteFunc(slices.Clone(h.view().Nodes), func(n cluster.Node) bool {
-		return !slices.ContainsFunc(n.Modules, func(m cluster.ModuleState) bool { return m.Name == "gateway" })
-	})
+	gateways := nodesWithModule(h.view(), "gateway")
 	if len(gateways) == 0 {
 		return nil, status.New(status.NotFound, "no_gateway", "no node of the cluster runs the gateway, which measures the requests").
 			With(status.DetailHint, "holon members lists the nodes and their modules")
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), admin.PeerTimeout)
 	defer cancel()
-	samples, faults := make([][]web.RouteSamples, len(gateways)), make([]error, len(gateways))
-	var all sync.WaitGroup
-	for i, at := range gateways {
-		all.Go(func() { samples[i], faults[i] = h.samplesOf(ctx, at.Name) })
-	}
-	all.Wait()
-
+	samples, faults := queryNodes(gateways, func(at cluster.Node) ([]web.RouteSamples, error) { return h.samplesOf(ctx, at.Name) })
 	measured := slices.Concat(samples...)
 	nodes, err := withCalled(h.program, measured).GroupModules(apart)
 	if err != nil {

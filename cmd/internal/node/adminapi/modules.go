@@ -7,7 +7,6 @@ import (
 	"net/http"
 	"reflect"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -135,11 +134,12 @@ const maxCallBody = admin.MaxCallBytes/3*4 + maxOrder
 
 // serve writes the method and its outcome to the audit log, but not the request, which may hold a password.
 func (h *CallHandler) serve(w http.ResponseWriter, r *http.Request) {
-	by, ok := h.Auth.admit(w, r, "call")
+	by, ok := h.Auth.trusted(r)
 	if !ok {
+		web.WriteProblem(w, r, h.Auth.refuse(r, "call", by))
 		return
 	}
-	if strings.HasPrefix(bearer(r), consoleKeyPrefix) { // it lies in a browser, and no page needs what a program's commands can do
+	if hasConsoleKey(r) { // it lies in a browser, and no page needs what a program's commands can do
 		web.WriteProblem(w, r, status.New(status.PermissionDenied, "", "a console cannot call the methods of modules").
 			With(status.DetailHint, "type the program's command in a terminal"))
 		return

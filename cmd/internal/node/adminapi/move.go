@@ -8,7 +8,6 @@ import (
 	"net/http"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"holon/cluster"
@@ -29,11 +28,11 @@ type MoveHandler struct {
 // mountMoves adds what a node does as the source or the target of a move.
 func (h *MoveHandler) mountMoves(mux *http.ServeMux, auth *Auth) {
 	mux.HandleFunc("GET "+admin.MovesPath, told(func(*http.Request) (any, error) { return h.Journal.All(), nil }))
-	mux.HandleFunc("POST "+admin.MoveOfferPath, auth.verb("move offer", typed(h.Source.Offer)))
-	mux.HandleFunc("POST "+admin.MoveExpectPath, auth.verbSaying(expectedMove, "move expect", typed(h.Target.Expect)))
-	mux.HandleFunc("POST "+admin.MoveBeginPath, auth.verb("move begin", typed(h.Source.Begin)))
-	mux.HandleFunc("POST "+admin.MoveCancelPath, auth.verb("move cancel", typed(h.Source.Cancel)))
-	mux.HandleFunc("POST "+admin.MoveAdoptPath, auth.verb("move adopt", typed(func(ctx context.Context, o admin.MoveRequest) (admin.MovePlan, error) {
+	mux.HandleFunc("POST "+admin.MoveOfferPath, auth.verb("move offer", ordered(h.Source.Offer)))
+	mux.HandleFunc("POST "+admin.MoveExpectPath, auth.verbSaying(expectedMove, "move expect", ordered(h.Target.Expect)))
+	mux.HandleFunc("POST "+admin.MoveBeginPath, auth.verb("move begin", ordered(h.Source.Begin)))
+	mux.HandleFunc("POST "+admin.MoveCancelPath, auth.verb("move cancel", ordered(h.Source.Cancel)))
+	mux.HandleFunc("POST "+admin.MoveAdoptPath, auth.verb("move adopt", ordered(func(ctx context.Context, o admin.MoveRequest) (admin.MovePlan, error) {
 		return move.Adopt(ctx, h.Source, h.Target, o)
 	})))
 }
@@ -49,7 +48,7 @@ func expectedMove(order []byte) string {
 func (h *MoveHandler) serveMove(auth *Auth, forward *forwarder) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		by, _ := auth.trusted(r)
-		auth.verb("move", typed(func(ctx context.Context, o admin.MoveRequest) (admin.MovePlan, error) {
+		auth.verb("move", ordered(func(ctx context.Context, o admin.MoveRequest) (admin.MovePlan, error) {
 			return mover{forward: forward, by: by, order: o, view: h.View()}.run(ctx)
 		}))(w, r)
 	}
@@ -68,7 +67,7 @@ func refuseMove(next, format string, args ...any) error {
 }
 
 func (m mover) run(ctx context.Context) (plan admin.MovePlan, err error) {
-	o, holders := m.order, m.holders()
+	o, holders := m.order, nodeNames(nodesWithModule(m.view, m.order.Module))
 	if o.Module == "" || o.To == "" || o.From == o.To {
 		return plan, status.New(status.Invalid, "", "a move needs a module, and a node to move to that differs from the one to move from")
 	}
@@ -86,7 +85,8 @@ func (m mover) run(ctx context.Context) (plan admin.MovePlan, err error) {
 	}
 	switch there, has := target.Module(o.Module); {
 	case !known:
-		return plan, m.unknown(o.To)
+		return plan, status.New(status.NotFound, "no_such_node", "unknown node %.64q: the cluster has %s", o.To, strings.Join(nodeNames(m.view.Nodes), ", ")).
+			With(status.DetailHint, "start a node that waits for modules: holon run -m none --join ADDRESS")
 	case len(holders) == 0 || o.Force && (!has || waits):
 		return plan, m.post(ctx, o.To, admin.MoveAdoptPath, o, &plan)
 	case has && !slices.Contains(holders, o.From) && there.State == cluster.Starting:
@@ -103,25 +103,6 @@ func (m mover) run(ctx context.Context) (plan admin.MovePlan, err error) {
 	default:
 		return m.begin(ctx, holders[0])
 	}
-}
-
-// holders returns the nodes that have the module, whether it runs there or not.
-func (m mover) holders() (names []string) {
-	for _, n := range m.view.Nodes {
-		if _, has := n.Module(m.order.Module); has {
-			names = append(names, n.Name)
-		}
-	}
-	return names
-}
-
-func (m mover) unknown(node string) error {
-	var names []string
-	for _, n := range m.view.Nodes {
-		names = append(names, n.Name)
-	}
-	return status.New(status.NotFound, "no_such_node", "unknown node %.64q: the cluster has %s", node, strings.Join(names, ", ")).
-		With(status.DetailHint, "start a node that waits for modules: holon run -m none --join ADDRESS")
 }
 
 // begin has both nodes check the move and, unless it is a dry run, start it.
@@ -152,14 +133,11 @@ const surveyTimeout = 2 * time.Second
 func (m mover) survey(ctx context.Context) []admin.Move {
 	ctx, cancel := context.WithTimeout(ctx, surveyTimeout)
 	defer cancel()
-	lists := make([][]admin.Move, len(m.view.Nodes))
-	var all sync.WaitGroup
-	for i, n := range m.view.Nodes {
-		all.Go(func() {
-			_ = m.ask(ctx, n.Name, admin.ForwardedRequest{Method: http.MethodGet, Path: admin.MovesPath}, &lists[i])
-		}) // a silent node has none
-	}
-	all.Wait()
+	// The errors are dropped: a node that does not respond counts as having no moves.
+	lists, _ := queryNodes(m.view.Nodes, func(n cluster.Node) (moves []admin.Move, err error) {
+		err = m.ask(ctx, n.Name, admin.ForwardedRequest{Method: http.MethodGet, Path: admin.MovesPath}, &moves)
+		return moves, err
+	})
 	return slices.DeleteFunc(slices.Concat(lists...), func(open admin.Move) bool {
 		return open.Module != m.order.Module || open.Step.Ended() || open.Step == admin.MoveExpected
 	})

@@ -2,7 +2,6 @@ package adminapi
 
 import (
 	"context"
-	"maps"
 	"net/http"
 	"slices"
 
@@ -58,25 +57,18 @@ func (h *RegistryHandler) releaseVerb(ctx context.Context, _ []byte) (any, error
 // neededBy says who calls each module: as the registry knows it, and as the modules declare it where no registry answers.
 func (h *RegistryHandler) neededBy(ctx context.Context) map[string][]string {
 	out := make(map[string][]string)
-	if known := h.Client; known != nil {
-		if graph, err := known.Graph(ctx, registry.GraphRequest{}); err == nil {
+	if h.Client != nil {
+		if graph, err := h.Client.Graph(ctx, registry.GraphRequest{}); err == nil {
 			for _, v := range graph.Services {
 				out[v.Name] = v.NeededBy
 			}
 			return out
 		}
 	}
-	by := make(map[string]map[string]bool)
 	for _, m := range h.Modules {
 		for _, need := range m.Needs {
-			if by[need] == nil {
-				by[need] = make(map[string]bool)
-			}
-			by[need][m.Name] = true
+			out[need] = slices.Compact(slices.Sorted(slices.Values(append(out[need], m.Name))))
 		}
-	}
-	for name, names := range by {
-		out[name] = slices.Sorted(maps.Keys(names))
 	}
 	return out
 }

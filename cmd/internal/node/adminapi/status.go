@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"net/http"
 	"slices"
 	"strconv"
@@ -104,13 +105,15 @@ func whyUnwell(module string, faults map[string]error, lines []events.RelayState
 
 func silent(err error) bool { return errors.Is(err, modules.ErrStorageTimeout) }
 
+func anyStorageTimeout(faults map[string]error) bool {
+	return slices.ContainsFunc(slices.Collect(maps.Values(faults)), silent)
+}
+
 // waiting counts what waits for whom, and where a store does not answer says what was counted last.
 func (r *ModuleReporter) waiting(ctx context.Context, faults map[string]error) (backlog []admin.BacklogStatus, fault string) {
 	office := r.Host.Events()
-	for _, err := range faults {
-		if silent(err) {
-			return admin.BacklogStatuses(office.LastBacklog()), ""
-		}
+	if anyStorageTimeout(faults) {
+		return admin.BacklogStatuses(office.LastBacklog()), ""
 	}
 	backlog, err := admin.ReadBacklog(ctx, office)
 	if err != nil {
@@ -122,10 +125,8 @@ func (r *ModuleReporter) waiting(ctx context.Context, faults map[string]error) (
 // comes returns what modules do at a time, by module. Nothing where a store does not answer, which is told elsewhere.
 func (r *ModuleReporter) comes(ctx context.Context, faults map[string]error) (schedules map[string][]schedule.State, later map[string]*admin.TimerStatus) {
 	schedules, later = make(map[string][]schedule.State), make(map[string]*admin.TimerStatus)
-	for _, err := range faults {
-		if silent(err) {
-			return schedules, later
-		}
+	if anyStorageTimeout(faults) {
+		return schedules, later
 	}
 	all, err := r.Host.Schedules(ctx)
 	counts, uncounted := r.Host.Events().TimerCounts(ctx)

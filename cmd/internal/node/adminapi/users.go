@@ -19,6 +19,25 @@ type UserHandler struct {
 	Mail     user.MailAdmin
 }
 
+// mount adds the routes under /user/. Those that only read need the token too, because they show email addresses.
+func (h *UserHandler) mount(mux *http.ServeMux, auth *Auth) {
+	mux.HandleFunc("POST /user/promote", auth.verb("user promote", ordered(h.promote)))
+	mux.HandleFunc("POST /user/demote", auth.verb("user demote", ordered(h.demote)))
+	mux.HandleFunc("POST /user/rotate-keys", auth.verb("user rotate-keys", h.rotateKeys))
+	mux.HandleFunc("POST /user/create-api-key", auth.verb("apikey create", asVerb(h.Users, user.Service.CreateAPIKey)))
+	mux.HandleFunc("POST /user/list-api-keys", auth.verb("apikey ls", asVerb(h.Users, user.Service.ListAPIKeys)))
+	mux.HandleFunc("POST /user/revoke-api-key", auth.verb("apikey revoke", asVerb(h.Users, user.Service.RevokeAPIKey)))
+	directory, _ := h.Accounts.(user.Directory) // asVerb refuses nil
+	mux.HandleFunc("POST /user/list", auth.verb("user ls", asVerb(directory, user.Directory.ListAccounts)))
+	mux.HandleFunc("POST /user/set-password", auth.verbSaying(withoutPassword, "user set-password", asVerb(h.Accounts, user.Operators.AssignPassword)))
+	mux.HandleFunc("POST /user/sessions", auth.verb("user sessions", asVerb(h.Accounts, user.Operators.FindSessions)))
+	mux.HandleFunc("POST /user/sign-out", auth.verb("user sign-out", asVerb(h.Accounts, user.Operators.SignOut)))
+	mux.HandleFunc("POST /user/roles", auth.verb("user roles", asVerb(h.Accounts, user.Operators.AssignRoles)))
+	mux.HandleFunc("POST /user/send-reset", auth.verb("user send-reset", asVerb(h.Mail, user.MailAdmin.SendReset)))
+	mux.HandleFunc("POST /user/verify", auth.verb("user verify", asVerb(h.Mail, user.MailAdmin.MarkVerified)))
+	mux.HandleFunc("POST /user/mail", auth.verb("user mail", asVerb(h.Mail, user.MailAdmin.ListMail)))
+}
+
 func (h *UserHandler) promote(ctx context.Context, r user.PromoteRequest) (any, error) {
 	if h.Users == nil {
 		return nil, absent("user")
@@ -44,16 +63,9 @@ func (h *UserHandler) rotateKeys(ctx context.Context, _ []byte) (any, error) {
 	return h.Users.RotateKeys(ctx, user.RotateKeysRequest{})
 }
 
-// mountAPIKeys adds the paths for API keys. Listing is a verb like the others: it shows addresses.
-func (h *UserHandler) mountAPIKeys(mux *http.ServeMux, auth *Auth) {
-	mux.HandleFunc("POST /user/create-api-key", auth.verb("apikey create", asVerb(h.Users, user.Service.CreateAPIKey)))
-	mux.HandleFunc("POST /user/list-api-keys", auth.verb("apikey ls", asVerb(h.Users, user.Service.ListAPIKeys)))
-	mux.HandleFunc("POST /user/revoke-api-key", auth.verb("apikey revoke", asVerb(h.Users, user.Service.RevokeAPIKey)))
-}
-
 // asVerb takes the request of a method as JSON. A field that it does not know is refused: a lifetime that is misspelt
 // would be for ever.
-func asVerb[S, Req, Resp any](users S, do func(S, context.Context, Req) (Resp, error)) func(context.Context, []byte) (any, error) {
+func asVerb[S, Req, Resp any](users S, do func(S, context.Context, Req) (Resp, error)) commandFunc {
 	return func(ctx context.Context, body []byte) (any, error) {
 		if any(users) == nil {
 			return nil, absent("user")
@@ -68,27 +80,10 @@ func asVerb[S, Req, Resp any](users S, do func(S, context.Context, Req) (Resp, e
 	}
 }
 
-// mountAccounts adds the paths for the passwords, sessions and roles of accounts. Those that only read are verbs too: they show addresses.
-func mountAccounts(mux *http.ServeMux, auth *Auth, accounts user.Operators) {
-	directory, _ := accounts.(user.Directory) // asVerb refuses nil
-	mux.HandleFunc("POST /user/list", auth.verb("user ls", asVerb(directory, user.Directory.ListAccounts)))
-	mux.HandleFunc("POST /user/set-password", auth.verbSaying(withoutPassword, "user set-password", asVerb(accounts, user.Operators.AssignPassword)))
-	mux.HandleFunc("POST /user/sessions", auth.verb("user sessions", asVerb(accounts, user.Operators.FindSessions)))
-	mux.HandleFunc("POST /user/sign-out", auth.verb("user sign-out", asVerb(accounts, user.Operators.SignOut)))
-	mux.HandleFunc("POST /user/roles", auth.verb("user roles", asVerb(accounts, user.Operators.AssignRoles)))
-}
-
 // withoutPassword is what the audit log gets of a request to set a password.
 func withoutPassword(order []byte) string {
 	var r user.FindRequest
 	_ = json.Unmarshal(order, &r) // the verb has read it
 	said, _ := json.Marshal(r)
 	return brief(said)
-}
-
-// mountMail adds the paths for addresses and mail. Listing is a verb like the others: it shows addresses.
-func mountMail(mux *http.ServeMux, auth *Auth, mail user.MailAdmin) {
-	mux.HandleFunc("POST /user/send-reset", auth.verb("user send-reset", asVerb(mail, user.MailAdmin.SendReset)))
-	mux.HandleFunc("POST /user/verify", auth.verb("user verify", asVerb(mail, user.MailAdmin.MarkVerified)))
-	mux.HandleFunc("POST /user/mail", auth.verb("user mail", asVerb(mail, user.MailAdmin.ListMail)))
 }

@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"holon/cmd/internal/admin"
-	"holon/transport/contract"
 	"holon/transport/web"
 )
 
@@ -22,17 +21,14 @@ type link struct {
 }
 
 func (g graph) add(route string, samples []web.Sample) {
-	for _, s := range samples {
-		walk(s.Tree, func(b contract.Branch) bool {
-			from, to := string(b.Caller), b.Module()
-			if g[from] == nil {
-				g[from] = make(map[string]link)
-			}
-			if l := g[from][to]; from != to && !slices.Contains(l.routes, route) {
-				g[from][to] = link{cmp.Or(l.method, b.Method), append(l.routes, route)}
-			}
-			return true
-		})
+	for _, b := range allCalls(samples...) {
+		from, to := string(b.Caller), b.Module()
+		if g[from] == nil {
+			g[from] = make(map[string]link)
+		}
+		if l := g[from][to]; from != to && !slices.Contains(l.routes, route) {
+			g[from][to] = link{cmp.Or(l.method, b.Method), append(l.routes, route)}
+		}
 	}
 }
 

@@ -4,7 +4,6 @@ package meter
 
 import (
 	"cmp"
-	"maps"
 	"net/http"
 	"slices"
 	"strings"
@@ -34,16 +33,11 @@ func Read(samples []web.RouteSamples, p Plan, trees bool) admin.Meter {
 
 // Modules returns the modules that the samples have called, sorted by name.
 func Modules(samples []web.RouteSamples) []string {
-	called := make(map[string]bool)
+	var calls []contract.Branch
 	for _, r := range samples {
-		for _, s := range kept(r) {
-			walk(s.Tree, func(b contract.Branch) bool {
-				called[b.Module()] = true
-				return true
-			})
-		}
+		calls = append(calls, allCalls(kept(r)...)...)
 	}
-	return slices.Sorted(maps.Keys(called))
+	return calledModules(calls)
 }
 
 func kept(r web.RouteSamples) []web.Sample {
@@ -88,16 +82,8 @@ func summarize(r web.RouteSamples, p Plan) admin.MeterRoute {
 	out.Took = median(latest, func(s web.Sample) time.Duration { return s.Took })
 	out.Forecast = median(latest, func(s web.Sample) time.Duration { return max(s.Took+p.added(s.Tree), 0) })
 
-	unseen := make(map[string]bool)
-	for _, s := range latest {
-		walk(s.Tree, func(b contract.Branch) bool {
-			if b.Unseen && b.Code == "ok" { // a node that fails may not respond at all
-				unseen[b.Module()] = true
-			}
-			return true
-		})
-	}
-	out.UnreportedModules = slices.Sorted(maps.Keys(unseen))
+	// Only successful calls count, because a node that fails may not respond at all.
+	out.UnreportedModules = calledModules(slices.DeleteFunc(allCalls(latest...), func(b contract.Branch) bool { return !b.Unseen || b.Code != "ok" }))
 	if good(r.Largest) {
 		latest = all
 	}
@@ -119,13 +105,31 @@ func median[T cmp.Ordered](samples []web.Sample, of func(web.Sample) T) (middle 
 	return values[len(values)/2]
 }
 
-// walk visits the calls of a tree, and those inside a call if visit returns true for it.
-func walk(t contract.Tree, visit func(contract.Branch) bool) {
+// allCalls returns the calls in the trees of the samples, at every depth. Each call is followed by those made inside it.
+func allCalls(samples ...web.Sample) (calls []contract.Branch) {
+	for _, s := range samples {
+		calls = appendCalls(calls, s.Tree, nil)
+	}
+	return calls
+}
+
+// appendCalls appends the calls of a tree, depth first. It leaves out the calls in skip, and all calls inside them.
+func appendCalls(calls []contract.Branch, t contract.Tree, skip map[admin.MeterEdge]bool) []contract.Branch {
 	for _, b := range t.Calls {
-		if visit(b) {
-			walk(b.Inside, visit)
+		if !skip[edgeOf(b)] {
+			calls = appendCalls(append(calls, b), b.Inside, skip)
 		}
 	}
+	return calls
+}
+
+// calledModules returns the modules that the calls go to, sorted and without duplicates.
+func calledModules(calls []contract.Branch) (modules []string) {
+	for _, b := range calls {
+		modules = append(modules, b.Module())
+	}
+	slices.Sort(modules)
+	return slices.Compact(modules)
 }
 
 func edgeOf(b contract.Branch) admin.MeterEdge {

@@ -18,31 +18,19 @@ func needs(samples, failed []web.Sample) []admin.MeterNeed {
 			delete(optional, edge)
 		}
 	}
-	by := make(map[string]map[admin.MeterEdge]bool)
+	by := make(map[string][]admin.MeterEdge)
+	for _, b := range allCalls(samples...) {
+		by[b.Module()] = append(by[b.Module()], edgeOf(b))
+	}
 	neededIn := make(map[string]int) // how many requests needed a module
 	for _, s := range samples {
-		walk(s.Tree, func(b contract.Branch) bool {
-			if by[b.Module()] == nil {
-				by[b.Module()] = make(map[admin.MeterEdge]bool)
-			}
-			by[b.Module()][edgeOf(b)] = true
-			return true
-		})
-		needed := make(map[string]bool)
-		walk(s.Tree, func(b contract.Branch) bool {
-			if optional[edgeOf(b)] {
-				return false // so is all that it calls
-			}
-			needed[b.Module()] = true
-			return true
-		})
-		for module := range needed {
+		for _, module := range calledModules(appendCalls(nil, s.Tree, optional)) {
 			neededIn[module]++
 		}
 	}
 	out := []admin.MeterNeed{}
 	for _, module := range slices.Sorted(maps.Keys(by)) {
-		n := admin.MeterNeed{Module: module, When: admin.NeedSometimes, Calls: slices.SortedFunc(maps.Keys(by[module]), byName)}
+		n := admin.MeterNeed{Module: module, When: admin.NeedSometimes, Calls: slices.Compact(slices.SortedFunc(slices.Values(by[module]), byName))}
 		switch neededIn[module] {
 		case 0:
 			n.When = admin.NeedOptional
@@ -59,15 +47,14 @@ func needs(samples, failed []web.Sample) []admin.MeterNeed {
 func cause(s web.Sample) (chain []admin.MeterEdge) {
 	down := func(b contract.Branch) bool { return b.Unavailable }
 	innermost := make(map[admin.MeterEdge]bool)
-	walk(s.Tree, func(b contract.Branch) bool {
+	for _, b := range allCalls(s) {
 		if down(b) {
 			chain = append(chain, edgeOf(b))
 			if !slices.ContainsFunc(b.Inside.Calls, down) {
 				innermost[edgeOf(b)] = true
 			}
 		}
-		return true
-	})
+	}
 	if len(innermost) > 1 || s.Status < http.StatusInternalServerError {
 		return nil
 	}
@@ -79,10 +66,9 @@ func tolerated(samples []web.Sample) map[admin.MeterEdge]bool {
 	out := make(map[admin.MeterEdge]bool)
 	for _, s := range samples {
 		failed := make(map[admin.MeterEdge]bool) // by the latest attempt
-		walk(s.Tree, func(b contract.Branch) bool {
+		for _, b := range allCalls(s) {
 			failed[edgeOf(b)] = b.Unavailable
-			return true
-		})
+		}
 		for edge := range failed {
 			out[edge] = out[edge] || failed[edge] && good(s)
 		}
