@@ -8,7 +8,6 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -181,20 +180,3 @@ func dumpOf(s admin.NodeStatus) (modules, command string) {
 }
 
 var serverAddress = regexp.MustCompile(`^\[?(.*?)\]?:(\d+)/(.*)$`)
-
-// writeStores lists what a backup holds.
-func writeStores(w io.Writer, m backup.Manifest) error {
-	t := terminal.NewTable("MODULE", "SIZE", "ROWS", "EVENTS", "OPEN", "PARKED", "RECEIPTS", "SHA-256")
-	for _, s := range m.Stores {
-		rows := int64(0)
-		for _, n := range s.Rows {
-			rows += n
-		}
-		cells := []string{s.Module, terminal.FormatBytes(s.Bytes), strconv.FormatInt(rows, 10)}
-		for _, what := range []string{"events", "open", "parked", "receipts"} {
-			cells = append(cells, strconv.FormatInt(s.Summary[what], 10))
-		}
-		t.Row(append(cells, s.SHA256[:12])...)
-	}
-	return t.Print(w)
-}

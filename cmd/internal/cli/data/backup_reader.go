@@ -18,6 +18,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"holon/cmd/internal/admin"
 	"holon/cmd/internal/backup/continuous/archive"
 	"holon/cmd/internal/backup/continuous/target"
 	"holon/cmd/internal/backup/ondemand"
@@ -428,4 +429,39 @@ func (b *backupReader) interrupted() (left storage.Swap, ok bool) {
 	t, err := b.open(b.from)
 	return left, err == nil && strings.HasPrefix(left.From+"/", t.String()+"/") &&
 		(len(b.only) == 0 || slices.Equal(slices.Compact(slices.Sorted(slices.Values(b.only))), left.Modules))
+}
+
+// instantFlag is --at. The zero time means the newest instant.
+type instantFlag struct{ time.Time }
+
+func (f *instantFlag) addTo(c *cobra.Command) {
+	c.Flags().Var(f, "at", "of a continuous backup, take the last instant up to this `time`: RFC 3339, local as \"2026-11-23 05:06:07\", or an age such as 10m")
+}
+
+func (f *instantFlag) Type() string { return "time" }
+
+func (f *instantFlag) String() string {
+	if f.IsZero() {
+		return ""
+	}
+	return terminal.Timestamp(f.Time)
+}
+
+func (f *instantFlag) Set(typed string) (err error) {
+	f.Time, err = parseInstant(typed, time.Now())
+	return err
+}
+
+// parseInstant reads a time as other flags do, and also one without a zone, in that of now.
+func parseInstant(typed string, now time.Time) (time.Time, error) {
+	spaced := strings.Replace(typed, "T", " ", 1)
+	for _, layout := range []string{time.DateTime, "2006-01-02 15:04", time.DateTime + "Z07:00"} {
+		if at, err := time.ParseInLocation(layout, spaced, now.Location()); err == nil && !at.IsZero() {
+			return at, nil
+		}
+	}
+	if at, err := admin.ParseTimeOrAge(typed, now); err == nil && !at.IsZero() {
+		return at, nil
+	}
+	return time.Time{}, fmt.Errorf("%.64q is not a time: use 2026-11-23T05:06:07Z, the local time \"2026-11-23 05:06:07\", or an age such as 90s, 2h or 3d", typed)
 }

@@ -1,11 +1,19 @@
 package data
 
 import (
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"holon/cmd/internal/backup/continuous/archive"
+	"holon/cmd/internal/backup/continuous/archive/archivetest"
+	"holon/cmd/internal/backup/continuous/target/targettest"
+	"holon/cmd/internal/terminal/exit"
+	"holon/modules/modulestest/testenv"
 )
 
 func TestParseInstant(t *testing.T) {
@@ -36,4 +44,38 @@ func TestProgressOfALargeRestore(t *testing.T) {
 	}
 	require.Equal(t, 11, strings.Count(out.String(), "\n"))
 	require.Contains(t, out.String(), "reading the backup: 90 % of 1 GiB\nread all 1 GiB")
+}
+
+func TestVerifyExitCodes(t *testing.T) {
+	testenv.SkipIfShort(t)
+	testenv.SkipIfRace(t)
+	t.Parallel()
+	root, r := targettest.Folder(t), newRestorer(t)
+	verify := "backup verify --from " + root.String()
+	require.Contains(t, r.enter(exit.Usage, "backup verify"), "backup.to is not set")
+	require.Contains(t, newRestorer(t, "HOLON_BACKUP_TO="+root.String()).enter(exit.Failed, "backup verify"), "has no backup")
+	require.Contains(t, r.enter(exit.Corrupt, verify), root.String()+" is not a backup")
+
+	w := archivetest.Begin(t, root, "shop", anHourAgo, nil, shopStores(t)...)
+	w.Rounds(2)
+	w.Compact("user")
+	require.Regexp(t, `(?s)is good: node shop as of .*, (59m|1h).* ago.*MODULE +SIZE +ROWS.*\norder .*\nuser `, r.enter(exit.OK, verify+" --max-age 2h"))
+	require.Contains(t, r.enter(exit.Failed, verify+" --max-age 30m"), "--max-age is 30m")
+	require.Contains(t, r.enter(exit.OK, "backup ls --from "+root.String()), "litestream restore -o user.db "+w.Replica("user").ReplicaURL())
+
+	unfinished := filepath.Join(root.String(), string(archive.NewID("shop", time.Now())))
+	require.NoError(t, os.MkdirAll(filepath.Join(unfinished, "user"), 0o700))
+	require.Contains(t, r.enter(exit.OK, "restore --from "+root.String()), "has lost its generation.json: "+unfinished)
+	folder := filepath.Join(t.TempDir(), "monday")
+	r.enter(exit.OK, "backup --stopped --to "+folder)
+	require.Contains(t, r.enter(exit.OK, "backup verify --max-age 30m --from "+folder), "is good: a stopped node")
+	require.Contains(t, r.enter(exit.OK, "backup ls --from "+folder), "is a backup of one instant")
+	require.Contains(t, r.enter(exit.Usage, "backup verify --at 1m --from "+folder), "--at needs a continuous backup")
+	require.NoError(t, os.Truncate(filepath.Join(folder, "user.db"), 4096))
+	r.enter(exit.Corrupt, "backup verify --from "+folder)
+
+	require.NoError(t, os.Truncate(w.Path("user", 1, 2, 3), 150))
+	require.Contains(t, r.enter(exit.Corrupt, verify), "can be restored, but has 1 damaged file")
+	w.Delete("order", 2, 2)
+	require.Contains(t, r.enter(exit.Corrupt, verify+" -o json"), `"good": false`)
 }

@@ -23,6 +23,7 @@ var tested = programtest.Holon()
 func runCommand(ctx context.Context, args []string, e program.Environment) int {
 	root := &cobra.Command{Use: e.Program.Name, SilenceErrors: true, SilenceUsage: true}
 	root.AddCommand(NewBackup(e), NewRestore(e))
+	root.SetFlagErrorFunc(func(c *cobra.Command, err error) error { return exit.UsageError(c, err.Error()) })
 	root.SetArgs(args)
 	root.SetOut(e.Out)
 	root.SetErr(e.Err)

@@ -5,51 +5,13 @@ import (
 	"io"
 	"maps"
 	"slices"
-	"strings"
+	"strconv"
 	"time"
 
-	"github.com/spf13/cobra"
-
-	"holon/cmd/internal/admin"
 	"holon/cmd/internal/backup/continuous/archive"
 	"holon/cmd/internal/terminal"
 	"holon/modules/storage/backup"
 )
-
-// instantFlag is --at. The zero time means the newest instant.
-type instantFlag struct{ time.Time }
-
-func (f *instantFlag) addTo(c *cobra.Command) {
-	c.Flags().Var(f, "at", "of a continuous backup, take the last instant up to this `time`: RFC 3339, local as \"2026-11-23 05:06:07\", or an age such as 10m")
-}
-
-func (f *instantFlag) Type() string { return "time" }
-
-func (f *instantFlag) String() string {
-	if f.IsZero() {
-		return ""
-	}
-	return terminal.Timestamp(f.Time)
-}
-
-func (f *instantFlag) Set(typed string) (err error) {
-	f.Time, err = parseInstant(typed, time.Now())
-	return err
-}
-
-// parseInstant reads a time as other flags do, and also one without a zone, in that of now.
-func parseInstant(typed string, now time.Time) (time.Time, error) {
-	spaced := strings.Replace(typed, "T", " ", 1)
-	for _, layout := range []string{time.DateTime, "2006-01-02 15:04", time.DateTime + "Z07:00"} {
-		if at, err := time.ParseInLocation(layout, spaced, now.Location()); err == nil && !at.IsZero() {
-			return at, nil
-		}
-	}
-	if at, err := admin.ParseTimeOrAge(typed, now); err == nil && !at.IsZero() {
-		return at, nil
-	}
-	return time.Time{}, fmt.Errorf("%.64q is not a time: use 2026-11-23T05:06:07Z, the local time \"2026-11-23 05:06:07\", or an age such as 90s, 2h or 3d", typed)
-}
 
 // chosen is the instant of a continuous backup in JSON.
 type chosen struct {
@@ -135,4 +97,21 @@ func writeChoice(w io.Writer, c *archive.Choice, asked time.Time) {
 	for _, file := range c.Skipped {
 		fmt.Fprintf(w, "other files made up for a damaged one; check the disk of the backup: %s\n", file)
 	}
+}
+
+// writeStores lists what a backup holds.
+func writeStores(w io.Writer, m backup.Manifest) error {
+	t := terminal.NewTable("MODULE", "SIZE", "ROWS", "EVENTS", "OPEN", "PARKED", "RECEIPTS", "SHA-256")
+	for _, s := range m.Stores {
+		rows := int64(0)
+		for _, n := range s.Rows {
+			rows += n
+		}
+		cells := []string{s.Module, terminal.FormatBytes(s.Bytes), strconv.FormatInt(rows, 10)}
+		for _, what := range []string{"events", "open", "parked", "receipts"} {
+			cells = append(cells, strconv.FormatInt(s.Summary[what], 10))
+		}
+		t.Row(append(cells, s.SHA256[:12])...)
+	}
+	return t.Print(w)
 }
