@@ -44,7 +44,7 @@ func newAPIKeyCreate(e program.Environment) *cobra.Command {
 				return exit.UsageError(c, "create needs --owner EMAIL, --name NAME and at least one --scope, such as module:order")
 			}
 			for _, scope := range r.Scopes { // the user module makes the other checks, but has no list of the program's modules
-				if module := configs.Nearest(scope, e.Program.Names()); module != "" && !strings.Contains(scope, ":") {
+				if module := configs.Nearest(scope, e.Program.ModuleNames()); module != "" && !strings.Contains(scope, ":") {
 					return exit.Errorf("did you mean module:"+module+"?", "the scope %q is neither * nor kind:name", scope)
 				}
 			}
