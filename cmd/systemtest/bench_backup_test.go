@@ -36,7 +36,7 @@ const (
 // x/off-in-all is the ratio of all CPU time, which has the compactions that a median leaves out. The orders of many users
 // cost more than those of one, because each changes other pages of the indexes.
 func BenchmarkBackup(b *testing.B) {
-	server := targettest.OwnServer(b)
+	server := targettest.StartServer(b)
 	seed := b.TempDir()
 	first := binary
 	earlier := os.Getenv(earlierVariable)

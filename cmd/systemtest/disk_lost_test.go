@@ -51,11 +51,11 @@ func TestBackupTargetFails(t *testing.T) {
 		s := openBackedShop(t, append(toBucket(bucket), "HOLON_BACKUP_EVERY=100ms"))
 		s.load.start()
 		s.awaitCatchUp() // a module without a first copy has no lag
-		s.survive(bucket.Away, bucket.Back, "no S3 response from 127.0.0.1")
+		s.survive(bucket.Disconnect, bucket.Reconnect, "no S3 response from 127.0.0.1")
 		if testenv.Proving() {
-			s.survive(bucket.Hang, bucket.Back, "i/o timeout") // after a minute
+			s.survive(bucket.Hang, bucket.Reconnect, "i/o timeout") // after a minute
 		}
-		s.survive(bucket.Hang, bucket.Back, "")
+		s.survive(bucket.Hang, bucket.Reconnect, "")
 		s.loseDisk()
 
 		bucket.Hang()
@@ -63,7 +63,7 @@ func TestBackupTargetFails(t *testing.T) {
 		s.start() // it does not wait for the target
 		s.load.start()
 		s.load.awaitOrders(20)
-		bucket.Back()
+		bucket.Reconnect()
 		s.awaitCatchUp()
 		s.loseDisk()
 	})
@@ -84,7 +84,7 @@ func TestBackupTargetFails(t *testing.T) {
 func TestBackupServerCrashes(t *testing.T) {
 	testenv.LongProof(t)
 	t.Parallel()
-	server := targettest.OwnServer(t)
+	server := targettest.StartServer(t)
 	s := openBackedShop(t, toBucket(server.Bucket(t)))
 	s.load.start()
 	s.awaitCatchUp()

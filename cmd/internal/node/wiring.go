@@ -101,7 +101,7 @@ func (p *parts) wire(ctx context.Context) error {
 	}
 	p.claims = &homecheck.Claims{
 		Node: p.identity.Name, Placed: s.Placed, Cluster: w.cluster, Host: g.Host, Fellows: fellows, Log: p.log,
-		Restored: p.setup.restored, Settled: p.continuous.Follow,
+		Restored: p.setup.restored, Settled: p.continuous.AddStore,
 	}
 	brokers := &adminapi.BrokerReporter{Node: p.identity.Name, Placement: s.Placement(), Host: g.Host}
 	p.modules = &adminapi.ModuleReporter{Host: g.Host, Brokers: brokers.Report, Board: g.Board, Log: p.log}
@@ -191,7 +191,7 @@ func (p *parts) newMoves() (*adminapi.MoveHandler, error) {
 		BackedUp: func() bool { last, _ := p.backups.Last(); return last != nil },
 		Modules: &move.Local{
 			Config: s, Host: g.Host, Board: g.Board, Cluster: members, Readiness: p.state, Runs: p.runs,
-			Allows: p.setup.credentials.Allows, Left: p.continuous.Left, Log: p.log,
+			Allows: p.setup.credentials.Allows, Left: p.continuous.RecordMove, Log: p.log,
 			Announcement: func(module string) cluster.Module {
 				all := s.Program.Modules
 				return placedModule(all[slices.IndexFunc(all, func(m modules.Module) bool { return m.Name == module })], p.identity)
@@ -219,8 +219,8 @@ func (p *parts) newContinuous() (*continuous.Writer, error) {
 	}
 	w, err := continuous.New(continuous.Params{
 		Node: p.identity.Name, Release: p.identity.Version, DataDir: s.Config.Data.Dir, Target: to,
-		Every: s.Config.Backup.Every, Keep: s.Config.Backup.Keep, MinFree: int64(s.Config.Data.MinFree),
-		Cluster: func() string { return cluster.View().Cluster },
+		Interval: s.Config.Backup.Every, Retention: s.Config.Backup.Keep, MinFree: int64(s.Config.Data.MinFree),
+		ClusterID: func() string { return cluster.View().Cluster },
 		Replaced: func() bool {
 			_ = cluster.CheckHome("") // a node that has stood still asks its peers first
 			return len(cluster.LostHomes()) > 0
@@ -254,10 +254,10 @@ func movesOf(book *moves.Journal) (out continuous.Moves) {
 		return out
 	}
 	out.Records, _ = json.Marshal(records) // they have only plain fields
-	out.Given = map[string]string{}
+	out.Destinations = map[string]string{}
 	for _, r := range records {
 		if r.State == moves.Given && r.Kind != moves.NoFiles {
-			out.Given[r.Module] = r.To
+			out.Destinations[r.Module] = r.To
 		}
 	}
 	return out

@@ -19,129 +19,131 @@ import (
 	"holon/transport/wake"
 )
 
-// level is a level of compaction above the single rounds.
-type level struct {
-	// rounds is how many a file of the level holds. It is a multiple of the level below.
-	rounds ltx.TXID
-	// keepBelow is for how many merged rounds the files of the level below stay, so that a restore can go to their instants.
-	keepBelow ltx.TXID
+// compactionLevel is a level of compaction above the single rounds.
+type compactionLevel struct {
+	// roundsPerFile is how many a file of the level holds. It is a multiple of the level below.
+	roundsPerFile ltx.TXID
+	// keepSourceRounds is for how many merged rounds the files of the level below stay, so that a restore can go to their instants.
+	keepSourceRounds ltx.TXID
 }
 
-// end returns the last transaction of the level's last file that transactions up to id fill. Transaction 1 is in no level.
-func (l level) end(id ltx.TXID) ltx.TXID { return (id-1)/l.rounds*l.rounds + 1 }
+// lastFullFileEnd returns the last transaction of the level's last file that transactions up to id fill. Transaction 1 is in no level.
+func (l compactionLevel) lastFullFileEnd(id ltx.TXID) ltx.TXID {
+	return (id-1)/l.roundsPerFile*l.roundsPerFile + 1
+}
 
 // compactor merges the rounds of a stream, beside it. The bounds of each file follow from its level, so they are the same for all
 // modules, whenever the node is killed. Files are deleted only when every module has the files that replace them.
 type compactor struct {
-	shared *shared
-	g      *archive.Generation
-	rounds *rounds
-	cancel context.CancelCauseFunc
+	shared       *sharedState
+	generation   *archive.Generation
+	rounds       *roundWriter
+	cancelStream context.CancelCauseFunc
 
-	// merged is how far all members have each level, as far as this run knows.
-	merged [2]ltx.TXID
+	// mergedUpTo is how far all members have each level, as far as this run knows.
+	mergedUpTo [2]ltx.TXID
 }
 
 // run compacts the generation and checks that the target still has it, until ctx ends. A failure after checkedAt causes a check.
 func (c *compactor) run(ctx context.Context, checkedAt time.Time) {
-	defer c.shared.faults.report(taskCompaction, nil)
-	limits, checked := c.shared.limits, ltx.TXID(0)
-	for pause := limits.look; wake.Sleep(ctx, pause) == nil; {
-		members, last := c.rounds.state()
-		if c.shared.Replaced() || len(members) == 0 {
+	defer c.shared.failures.report(taskCompaction, nil)
+	limits, checkedTXID := c.shared.limits, ltx.TXID(0)
+	for pause := limits.pollInterval; wake.Sleep(ctx, pause) == nil; {
+		replicas, last := c.rounds.snapshot()
+		if c.shared.Replaced() || len(replicas) == 0 {
 			return
 		}
-		err := c.compact(ctx, members, last.TXID)
-		failed := c.shared.faults.failedSince(checkedAt) // the target may come back empty
-		if age := time.Since(checkedAt); err == nil && (failed || age > limits.checkIdle || age > limits.check && last.TXID != checked) {
-			err = c.shared.faults.retry(ctx, taskCompaction, func(ctx context.Context) error {
-				checked, checkedAt = last.TXID, time.Now()
-				return c.check(ctx, members)
+		err := c.compact(ctx, replicas, last.TXID)
+		failed := c.shared.failures.failedSince(checkedAt) // the target may come back empty
+		if age := time.Since(checkedAt); err == nil && (failed || age > limits.idleCheckInterval || age > limits.checkInterval && last.TXID != checkedTXID) {
+			err = c.shared.failures.retry(ctx, taskCompaction, func(ctx context.Context) error {
+				checkedTXID, checkedAt = last.TXID, time.Now()
+				return c.checkGenerationExists(ctx, replicas)
 			})
 		}
 		switch {
 		case ctx.Err() != nil:
 			return
-		case errors.Is(err, errLost), errors.Is(err, errRival):
-			c.cancel(err)
+		case errors.Is(err, errGenerationDamaged), errors.Is(err, errConflictingWriter):
+			c.cancelStream(err)
 			return
 		case err != nil:
-			pause = limits.check
+			pause = limits.checkInterval
 		default:
-			pause = limits.look
+			pause = limits.pollInterval
 		}
-		c.shared.faults.report(taskCompaction, err)
+		c.shared.failures.report(taskCompaction, err)
 	}
 }
 
-// check notices that somebody has deleted the generation, or a rule of the bucket has. Uploads would go on succeeding.
-func (c *compactor) check(ctx context.Context, members []*member) error {
-	entries, err := c.shared.Target.List(ctx, string(c.g.ID))
+// checkGenerationExists notices that somebody has deleted the generation, or a rule of the bucket has. Uploads would go on succeeding.
+func (c *compactor) checkGenerationExists(ctx context.Context, replicas []*moduleReplica) error {
+	entries, err := c.shared.Target.List(ctx, string(c.generation.ID))
 	if err != nil {
 		return err
 	}
 	if !archive.HasGenerationFile(entries) {
-		return finalError{errLost}
+		return permanentError{errGenerationDamaged}
 	}
-	for _, m := range members {
-		if files, err := list(ctx, m.replica, litestream.SnapshotLevel, 0, 1); err != nil {
+	for _, m := range replicas {
+		if files, err := listLTXFiles(ctx, m.client, litestream.SnapshotLevel, 0, 1); err != nil {
 			return err
 		} else if len(files) == 0 {
-			return finalError{errLost}
+			return permanentError{errGenerationDamaged}
 		}
 	}
 	return nil
 }
 
-func (c *compactor) compact(ctx context.Context, members []*member, last ltx.TXID) error {
-	for i, l := range c.shared.limits.levels {
-		if last = l.end(last); last <= max(c.merged[i], 1) {
+func (c *compactor) compact(ctx context.Context, replicas []*moduleReplica, last ltx.TXID) error {
+	for i, l := range c.shared.limits.compactionLevels {
+		if last = l.lastFullFileEnd(last); last <= max(c.mergedUpTo[i], 1) {
 			continue
 		}
-		for _, m := range members {
-			if err := c.fill(ctx, m, i+1, last); err != nil {
+		for _, m := range replicas {
+			if err := c.writeLevel(ctx, m, i+1, last); err != nil {
 				return fmt.Errorf("compact the backup of module %s: %w", m.module, err)
 			}
 		}
-		for _, m := range members {
-			if last <= l.keepBelow {
+		for _, m := range replicas {
+			if last <= l.keepSourceRounds {
 				break
 			}
-			old, err := list(ctx, m.replica, i, 0, l.end(last-l.keepBelow))
+			old, err := listLTXFiles(ctx, m.client, i, 0, l.lastFullFileEnd(last-l.keepSourceRounds))
 			if err == nil && len(old) > 0 {
-				err = m.replica.DeleteLTXFiles(ctx, old)
+				err = m.client.DeleteLTXFiles(ctx, old)
 			}
 			if err != nil {
 				return fmt.Errorf("delete compacted files of module %s: %w", m.module, err)
 			}
 		}
-		c.merged[i] = last
+		c.mergedUpTo[i] = last
 	}
 	return nil
 }
 
-// fill writes the files of a level that a module lacks, up to a transaction.
-func (c *compactor) fill(ctx context.Context, m *member, level int, upTo ltx.TXID) error {
-	done := max(c.merged[level-1], 1)
-	have, err := list(ctx, m.replica, level, done+1, upTo)
+// writeLevel writes the files of a level that a module lacks, up to a transaction.
+func (c *compactor) writeLevel(ctx context.Context, m *moduleReplica, level int, upTo ltx.TXID) error {
+	done := max(c.mergedUpTo[level-1], 1)
+	existing, err := listLTXFiles(ctx, m.client, level, done+1, upTo)
 	if err != nil {
 		return err
 	}
-	if len(have) > 0 { // they are written in order, and the first ones may be merged and deleted
-		done = have[len(have)-1].MaxTXID
+	if len(existing) > 0 { // they are written in order, and the first ones may be merged and deleted
+		done = existing[len(existing)-1].MaxTXID
 	}
-	for size := c.shared.limits.levels[level-1].rounds; done < upTo; done += size {
-		file, err := merge(ctx, m.replica, level, done+1, done+size)
+	for size := c.shared.limits.compactionLevels[level-1].roundsPerFile; done < upTo; done += size {
+		file, err := mergeLTXFiles(ctx, m.client, level, done+1, done+size)
 		if err != nil {
 			return err
 		}
-		c.shared.written.Add(float64(file.Size))
+		c.shared.writtenBytes.Add(float64(file.Size))
 	}
 	return nil
 }
 
-// list returns the files of a level that lie within two transactions.
-func list(ctx context.Context, replica litestream.ReplicaClient, level int, first, last ltx.TXID) ([]*ltx.FileInfo, error) {
+// listLTXFiles returns the files of a level that lie within two transactions.
+func listLTXFiles(ctx context.Context, replica litestream.ReplicaClient, level int, first, last ltx.TXID) ([]*ltx.FileInfo, error) {
 	found, err := replica.LTXFiles(ctx, level, first, false)
 	if err != nil {
 		return nil, err
@@ -150,9 +152,9 @@ func list(ctx context.Context, replica litestream.ReplicaClient, level int, firs
 	return slices.DeleteFunc(files, func(f *ltx.FileInfo) bool { return f.MaxTXID > last }), err
 }
 
-// merge writes one file of a level from the files below it.
-func merge(ctx context.Context, replica litestream.ReplicaClient, level int, first, last ltx.TXID) (*ltx.FileInfo, error) {
-	sources, err := list(ctx, replica, level-1, first, last)
+// mergeLTXFiles writes one file of a level from the files below it.
+func mergeLTXFiles(ctx context.Context, replica litestream.ReplicaClient, level int, first, last ltx.TXID) (*ltx.FileInfo, error) {
+	sources, err := listLTXFiles(ctx, replica, level-1, first, last)
 	if err != nil {
 		return nil, err
 	}
@@ -163,42 +165,42 @@ func merge(ctx context.Context, replica litestream.ReplicaClient, level int, fir
 		}
 	}
 	if next != last+1 {
-		return nil, fmt.Errorf("%w: transaction %s", errLost, next)
+		return nil, fmt.Errorf("%w: transaction %s", errGenerationDamaged, next)
 	}
-	view := &window{ReplicaClient: replica, sources: sources}
-	compactor := litestream.NewCompactor(view, slog.New(slog.DiscardHandler))
+	client := &mergeClient{ReplicaClient: replica, sources: sources}
+	compactor := litestream.NewCompactor(client, slog.New(slog.DiscardHandler))
 	compactor.CacheGetter = func(int) (*ltx.FileInfo, bool) { return &ltx.FileInfo{MaxTXID: first - 1}, true }
 	file, err := compactor.Compact(ctx, level)
 	switch {
 	case errors.Is(err, target.ErrExists):
-		return nil, errRival
-	case err != nil && ctx.Err() == nil && (errors.Is(err, fs.ErrNotExist) || view.mergeFailed.Load() && !view.readFailed.Load()):
-		return nil, fmt.Errorf("%w: %w", errLost, err)
+		return nil, errConflictingWriter
+	case err != nil && ctx.Err() == nil && (errors.Is(err, fs.ErrNotExist) || client.mergeFailed.Load() && !client.readFailed.Load()):
+		return nil, fmt.Errorf("%w: %w", errGenerationDamaged, err)
 	}
 	return file, err
 }
 
-// window shows Litestream's compactor only the sources of one file, since it merges all that it finds. It also tells a damaged source
+// mergeClient shows Litestream's compactor only the sources of one file, since it merges all that it finds. It also tells a damaged source
 // from a target that fails.
-type window struct {
+type mergeClient struct {
 	litestream.ReplicaClient
 
 	sources                 []*ltx.FileInfo
 	readFailed, mergeFailed atomic.Bool
 }
 
-func (w *window) LTXFiles(context.Context, int, ltx.TXID, bool) (ltx.FileIterator, error) {
-	return ltx.NewFileInfoSliceIterator(w.sources), nil
+func (c *mergeClient) LTXFiles(context.Context, int, ltx.TXID, bool) (ltx.FileIterator, error) {
+	return ltx.NewFileInfoSliceIterator(c.sources), nil
 }
 
-func (w *window) OpenLTXFile(ctx context.Context, level int, first, last ltx.TXID, offset, size int64) (io.ReadCloser, error) {
-	r, err := w.ReplicaClient.OpenLTXFile(ctx, level, first, last, offset, size)
+func (c *mergeClient) OpenLTXFile(ctx context.Context, level int, first, last ltx.TXID, offset, size int64) (io.ReadCloser, error) {
+	r, err := c.ReplicaClient.OpenLTXFile(ctx, level, first, last, offset, size)
 	if err != nil {
 		return nil, err
 	}
-	return archive.WatchReads(r, func(error) { w.readFailed.Store(true) }), nil
+	return archive.WatchReads(r, func(error) { c.readFailed.Store(true) }), nil
 }
 
-func (w *window) WriteLTXFile(ctx context.Context, level int, first, last ltx.TXID, r io.Reader) (*ltx.FileInfo, error) {
-	return w.ReplicaClient.WriteLTXFile(ctx, level, first, last, archive.WatchReads(io.NopCloser(r), func(error) { w.mergeFailed.Store(true) }))
+func (c *mergeClient) WriteLTXFile(ctx context.Context, level int, first, last ltx.TXID, r io.Reader) (*ltx.FileInfo, error) {
+	return c.ReplicaClient.WriteLTXFile(ctx, level, first, last, archive.WatchReads(io.NopCloser(r), func(error) { c.mergeFailed.Store(true) }))
 }

@@ -11,15 +11,15 @@ import (
 	"holon/modules/modulestest/testenv"
 )
 
-// TestCompactionGoesOnAfterAStop leaves one module's level behind, as a kill between two modules does.
-func TestCompactionGoesOnAfterAStop(t *testing.T) {
+// TestCompactionResumesAfterAStop leaves one module's level behind, as a kill between two modules does.
+func TestCompactionResumesAfterAStop(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
 	t.Parallel()
 	n := newTestNode(t)
 	n.start("order", "user")
-	id := n.caughtUp()
-	unblock := n.block(string(id), "user", "ltx", "1")
+	id := n.waitUntilCaughtUp()
+	unblock := n.blockWrites(string(id), "user", "ltx", "1")
 	for len(n.files(id, "user", 0)) < 8 {
 		n.write()
 		n.eventually("the round is written", func() bool { return n.w.Status().LagSeconds == 0 })
@@ -33,6 +33,6 @@ func TestCompactionGoesOnAfterAStop(t *testing.T) {
 	n.start("order", "user")
 	n.eventually("it catches up", func() bool { return len(n.files(id, "user", 2)) > 0 })
 	n.stop()
-	n.requireWhole(id, "order", "user")
+	n.requireAllWrites(id, "order", "user")
 	require.Equal(t, filepath.Base(n.files(id, "order", 2)[0]), filepath.Base(n.files(id, "user", 2)[0]))
 }

@@ -23,15 +23,15 @@ func TestCrashDuringFirstCopy(t *testing.T) {
 	n := newTestNode(t)
 	n.start("order", "user")
 	n.write()
-	good := n.caughtUp()
+	good := n.waitUntilCaughtUp()
 	n.kill()
 
-	n.tune = func(w *Writer) {
-		w.shared.Keep = -time.Hour // all has expired
-		w.shared.Cluster = func() string {
+	n.configure = func(w *Writer) {
+		w.shared.Retention = -time.Hour // all has expired
+		w.shared.ClusterID = func() string {
 			w.coverage.mu.Lock()
 			defer w.coverage.mu.Unlock()
-			dir := filepath.Join(n.to, string(w.coverage.next.g.ID))
+			dir := filepath.Join(n.to, string(w.coverage.next.generation.ID))
 			require.NoError(t, os.MkdirAll(dir, 0o700))
 			require.NoError(t, os.WriteFile(filepath.Join(dir, "user"), nil, 0o600))
 			return "c"
@@ -48,10 +48,10 @@ func TestCrashDuringFirstCopy(t *testing.T) {
 		require.Equal(t, 1, n.restore(n.generation(good), "user", 0))
 	}
 
-	n.tune = func(*Writer) {}
+	n.configure = func(*Writer) {}
 	n.start("order", "user")
-	id := n.caughtUp()
-	n.requireWhole(id, "order", "user")
+	id := n.waitUntilCaughtUp()
+	n.requireAllWrites(id, "order", "user")
 	require.Equal(t, []archive.ID{good}, n.generation(id).Follows)
 	require.Len(t, n.folders(), 2)
 }
@@ -60,36 +60,38 @@ func TestModulesComeAndGo(t *testing.T) {
 	t.Parallel()
 	n := newTestNode(t)
 	n.start("order", "user")
-	first := n.caughtUp()
+	first := n.waitUntilCaughtUp()
 
-	unblock := n.block()
+	unblock := n.blockWrites()
 	n.write()
 	n.close("order")
-	n.w.Left("order", "b")
+	n.w.RecordMove("order", "b")
 	n.write()
 	unblock()
-	require.Equal(t, first, n.caughtUp())
-	n.requireWhole(first, "user")
-	require.Equal(t, "b", n.generation(first).Left["order"].To)
+	require.Equal(t, first, n.waitUntilCaughtUp())
+	n.requireAllWrites(first, "user")
+	require.Equal(t, "b", n.generation(first).Departures["order"].To)
 
 	n.stop()
 	n.start("user")
 	n.write()
-	require.Equal(t, first, n.caughtUp())
+	require.Equal(t, first, n.waitUntilCaughtUp())
 
 	n.open("order")
 	n.write()
-	second := n.caughtUp()
-	n.requireWhole(second, "order", "user")
+	second := n.waitUntilCaughtUp()
+	n.requireAllWrites(second, "order", "user")
 	require.Equal(t, []archive.ID{first}, n.generation(second).Follows)
 
 	n.kill() // before it hears that both have left
 	records := json.RawMessage(`[{"id":"1"}]`)
-	n.tune = func(w *Writer) {
-		w.shared.Moves = func() Moves { return Moves{Records: records, Given: map[string]string{"order": "b", "user": "c"}} }
+	n.configure = func(w *Writer) {
+		w.shared.Moves = func() Moves {
+			return Moves{Records: records, Destinations: map[string]string{"order": "b", "user": "c"}}
+		}
 	}
 	n.start()
-	n.eventually("both are marked", func() bool { g := n.generation(second); return len(g.Staying()) == 0 && g.Moves != nil })
+	n.eventually("both are marked", func() bool { g := n.generation(second); return len(g.RemainingModules()) == 0 && g.Moves != nil })
 	require.JSONEq(t, string(records), string(n.generation(second).Moves))
 	require.Zero(t, n.metric("holon_backup_lag_seconds"))
 }
@@ -103,31 +105,31 @@ func TestCopiedDataDir(t *testing.T) {
 			t.Parallel()
 			n := newTestNode(t)
 			n.start("order", "user")
-			shared := n.caughtUp()
+			shared := n.waitUntilCaughtUp()
 			n.stop()
 			if when == "before the start" {
-				ours := map[string]archive.Note{}
+				ours := map[string]archive.ModuleState{}
 				for _, module := range []string{"order", "user"} {
-					ours[module], _ = archive.ReadNote(n.dir, module)
+					ours[module], _ = archive.ReadModuleState(n.dir, module)
 				}
 				n.start("order", "user")
 				n.write()
 				n.stop()
-				for module, note := range ours {
-					theirs, _ := archive.ReadNote(n.dir, module)
-					note.Closed = theirs.Closed
-					require.NoError(t, archive.WriteNote(n.dir, module, note))
+				for module, state := range ours {
+					theirs, _ := archive.ReadModuleState(n.dir, module)
+					state.Closed = theirs.Closed
+					require.NoError(t, archive.WriteModuleState(n.dir, module, state))
 				}
 			}
 			before := n.files(shared, "user", 0)
 			n.start("order", "user")
 			if when == "during the run" {
-				n.caughtUp()
+				n.waitUntilCaughtUp()
 				require.NoError(t, n.generation(shared).Replica("order").Create(t.Context(), "ltx/0/0000000000000002-0000000000000002.ltx", strings.NewReader("theirs")))
 			}
 			n.write()
-			own := n.caughtUp()
-			n.requireWhole(own, "order", "user")
+			own := n.waitUntilCaughtUp()
+			n.requireAllWrites(own, "order", "user")
 			require.Equal(t, string(shared), n.w.Status().ConflictingGeneration)
 			require.Empty(t, n.generation(own).Follows)
 			require.Equal(t, before, n.files(shared, "user", 0), "the loser writes no module's file")
@@ -149,11 +151,13 @@ func TestNewGeneration(t *testing.T) {
 	}
 	withoutPeriodicChecks := func(n *testNode) {
 		n.stop()
-		n.tune = func(w *Writer) { w.shared.limits.levels[0].rounds, w.shared.limits.check = 1000, time.Hour }
+		n.configure = func(w *Writer) {
+			w.shared.limits.compactionLevels[0].roundsPerFile, w.shared.limits.checkInterval = 1000, time.Hour
+		}
 		n.start("order")
-		n.caughtUp()
+		n.waitUntilCaughtUp()
 	}
-	for name, upset := range map[string]func(*testNode, archive.ID){
+	for name, breakGeneration := range map[string]func(*testNode, archive.ID){
 		"another address": whileStopped(func(n *testNode, _ archive.ID) { n.to = n.t.TempDir() }),
 		"emptied while stopped": whileStopped(func(n *testNode, id archive.ID) {
 			require.NoError(n.t, os.RemoveAll(filepath.Join(n.to, string(id))))
@@ -162,19 +166,21 @@ func TestNewGeneration(t *testing.T) {
 			require.NoError(n.t, os.Chtimes(filepath.Join(n.dir, "order.db"), time.Time{}, time.Unix(1, 0)))
 		}),
 		"clock set back": whileStopped(func(n *testNode, _ archive.ID) {
-			note, _ := archive.ReadNote(n.dir, "order")
-			note.At = note.At.Add(72 * time.Hour)
-			require.NoError(n.t, archive.WriteNote(n.dir, "order", note))
-			n.tune = func(w *Writer) { w.shared.limits.clockStep, w.shared.limits.age = 100*time.Hour, 100*time.Hour } // a round gets that time
+			state, _ := archive.ReadModuleState(n.dir, "order")
+			state.At = state.At.Add(72 * time.Hour)
+			require.NoError(n.t, archive.WriteModuleState(n.dir, "order", state))
+			n.configure = func(w *Writer) {
+				w.shared.limits.maxClockSetback, w.shared.limits.maxGenerationAge = 100*time.Hour, 100*time.Hour
+			} // a round gets that time
 			n.start("order")
 			n.write()
 			n.stop()
-			n.tune = func(w *Writer) { w.shared.ClockJumped = func() bool { return true } }
+			n.configure = func(w *Writer) { w.shared.ClockJumped = func() bool { return true } }
 		}),
 		"disk replaced while only retention looked at it": func(n *testNode, id archive.ID) {
 			withoutPeriodicChecks(n)
 			require.NoError(n.t, os.Rename(filepath.Join(n.to, string(id)), n.to+".old"))
-			n.w.shared.faults.report(taskRetention, errors.New("the disk is away")) // retention would try again in an hour
+			n.w.shared.failures.report(taskRetention, errors.New("the disk is away")) // retention would try again in an hour
 		},
 		"disk replaced by an empty one": func(n *testNode, _ archive.ID) {
 			withoutPeriodicChecks(n)
@@ -196,14 +202,14 @@ func TestNewGeneration(t *testing.T) {
 			t.Parallel()
 			n := newTestNode(t)
 			n.start("order")
-			n.caughtUp()
+			n.waitUntilCaughtUp()
 			require.NoError(t, n.change("order", 1, nil))
-			old := n.caughtUp()
-			upset(n, old)
+			old := n.waitUntilCaughtUp()
+			breakGeneration(n, old)
 			require.NoError(t, n.change("order", 1, nil))
 			n.eventually("a new generation begins", func() bool { s := n.w.Status(); return s.Generation != "" && s.Generation != string(old) })
-			id := n.caughtUp()
-			n.requireWhole(id, "order")
+			id := n.waitUntilCaughtUp()
+			n.requireAllWrites(id, "order")
 			require.Equal(t, []archive.ID{old}, n.generation(id).Follows)
 			root := n.target()
 			n.eventually("a restore takes the new one, and does not ask", func() bool {
@@ -221,14 +227,14 @@ func TestStoppedModuleIsNamed(t *testing.T) {
 	t.Parallel()
 	n := newTestNode(t)
 	n.start("order")
-	id := n.caughtUp()
+	id := n.waitUntilCaughtUp()
 	n.write()
 	n.close("order")
-	n.caughtUp()
-	n.requireWhole(id, "order")
+	n.waitUntilCaughtUp()
+	n.requireAllWrites(id, "order")
 	n.open("user")
 	n.eventually("it says why", func() bool { return strings.Contains(n.w.Status().Fault, "holon restart order") })
 	require.Equal(t, []string{"user"}, n.w.Status().UnsavedModules)
 	n.open("order")
-	n.requireWhole(n.caughtUp(), "order", "user")
+	n.requireAllWrites(n.waitUntilCaughtUp(), "order", "user")
 }

@@ -15,43 +15,43 @@ import (
 
 // coverage records which stream has which of the node's stores, and computes the lag from that.
 type coverage struct {
-	shared *shared
-	// made is before the stores opened.
-	made time.Time
+	shared *sharedState
+	// createdAt is before the stores opened.
+	createdAt time.Time
 
 	mu     sync.Mutex
 	stores map[string]*storage.DB
 	// current writes the published generation, and next makes the first copy of a new one. Each may be nil.
 	current, next *stream
-	// saved has a time for the modules that current lacks: an earlier generation has all their commits before it.
-	saved map[string]time.Time
-	// rival is the generation in which this node has met another.
-	rival archive.ID
+	// backedUpUntil has a time for the modules that current lacks: an earlier generation has all their commits before it.
+	backedUpUntil map[string]time.Time
+	// conflictingGeneration is the generation in which this node has met another.
+	conflictingGeneration archive.ID
 }
 
 func (c *coverage) fillStatus(out *admin.ContinuousBackup) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	out.Modules, out.Copying, out.ConflictingGeneration = slices.Sorted(maps.Keys(c.stores)), c.next != nil, string(c.rival)
-	var lacking time.Time
+	out.Modules, out.Copying, out.ConflictingGeneration = slices.Sorted(maps.Keys(c.stores)), c.next != nil, string(c.conflictingGeneration)
+	var missingSince time.Time
 	if c.current != nil {
-		out.Generation, lacking = string(c.current.g.ID), c.current.rounds.lacking()
+		out.Generation, missingSince = string(c.current.generation.ID), c.current.rounds.oldestMissingCommit()
 	}
-	if c.next != nil && c.next.visible.Load() {
-		lacking = earlier(lacking, c.next.rounds.lacking())
+	if c.next != nil && c.next.mayBePublished.Load() {
+		missingSince = earliestNonZero(missingSince, c.next.rounds.oldestMissingCommit())
 	}
 	for _, module := range out.Modules {
-		if c.current != nil && c.current.rounds.member(module) != nil {
+		if c.current != nil && c.current.rounds.findReplica(module) != nil {
 			continue
 		}
-		if at, saved := c.saved[module]; saved {
-			lacking = earlier(lacking, at)
+		if at, backedUp := c.backedUpUntil[module]; backedUp {
+			missingSince = earliestNonZero(missingSince, at)
 		} else {
 			out.UnsavedModules = append(out.UnsavedModules, module)
 		}
 	}
-	if !lacking.IsZero() {
-		out.LagSeconds = float64(time.Since(lacking).Milliseconds()+1) / 1000
+	if !missingSince.IsZero() {
+		out.LagSeconds = float64(time.Since(missingSince).Milliseconds()+1) / 1000
 	}
 }
 
@@ -61,30 +61,30 @@ func (c *coverage) snapshot() (stores map[string]*storage.DB, current, next *str
 	return maps.Clone(c.stores), c.current, c.next
 }
 
-func (c *coverage) addStore(d *storage.DB) (current, next *stream, same bool) {
+func (c *coverage) addStore(db *storage.DB) (current, next *stream, sameStore bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	before := c.stores[d.Module()]
-	c.stores[d.Module()] = d
-	same = before != nil && before.StoreID() == d.StoreID()
-	if !same {
-		delete(c.saved, d.Module())
+	previous := c.stores[db.Module()]
+	c.stores[db.Module()] = db
+	sameStore = previous != nil && previous.StoreID() == db.StoreID()
+	if !sameStore {
+		delete(c.backedUpUntil, db.Module())
 	}
-	return c.current, c.next, same
+	return c.current, c.next, sameStore
 }
 
-func (c *coverage) removeStore(module string, addMark func(archive.ID)) {
+func (c *coverage) removeStore(module string, queueDeparture func(archive.ID)) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	delete(c.stores, module)
-	delete(c.saved, module)
+	delete(c.backedUpUntil, module)
 	for _, s := range []*stream{c.current, c.next} {
-		if s != nil && s.rounds.member(module) != nil {
-			addMark(s.g.ID)
+		if s != nil && s.rounds.findReplica(module) != nil {
+			queueDeparture(s.generation.ID)
 			if s == c.next {
 				s.cancel(errOutdated)
 			}
-			s.rounds.leave(module)
+			s.rounds.setMovedAway(module)
 		}
 	}
 }
@@ -92,7 +92,7 @@ func (c *coverage) removeStore(module string, addMark func(archive.ID)) {
 func (c *coverage) addStream(s *stream, stores map[string]*storage.DB) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if s.visible.Load() {
+	if s.mayBePublished.Load() {
 		c.current = s
 	} else {
 		c.next = s
@@ -111,57 +111,57 @@ func (c *coverage) promote(s *stream) {
 	c.current, c.next = s, nil
 }
 
-func (c *coverage) cancelNeedlessCopy() {
+func (c *coverage) cancelOptionalCopy() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.current != nil && c.next != nil && c.current.covers(c.stores) {
+	if c.current != nil && c.next != nil && c.current.hasAllModules(c.stores) {
 		c.next.cancel(errOutdated)
 	}
 }
 
 // retire remembers how far a stream has come, for the lag.
-func (c *coverage) retire(s *stream, err error) (copying bool) {
+func (c *coverage) retire(s *stream, err error) (wasCopying bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	members, _ := s.rounds.state()
-	lacking, rival := earlier(s.rounds.lacking(), time.Now()), errors.Is(err, errRival)
-	if rival {
-		c.rival = s.g.ID
+	replicas, _ := s.rounds.snapshot()
+	missingSince, conflict := earliestNonZero(s.rounds.oldestMissingCommit(), time.Now()), errors.Is(err, errConflictingWriter)
+	if conflict {
+		c.conflictingGeneration = s.generation.ID
 	}
 	switch s {
 	case c.current:
 		c.current = nil
 		if err == nil { // its stores are closed, and the target has all
-			lacking = time.Time{}
+			missingSince = time.Time{}
 		}
-		for _, m := range members {
-			if d := c.stores[m.module]; rival || errors.Is(err, errLost) || d == nil || d.StoreID() != s.g.Stores[m.module] {
-				delete(c.saved, m.module)
+		for _, m := range replicas {
+			if db := c.stores[m.module]; conflict || errors.Is(err, errGenerationDamaged) || db == nil || db.StoreID() != s.generation.Stores[m.module] {
+				delete(c.backedUpUntil, m.module)
 			} else {
-				c.saved[m.module] = lacking
+				c.backedUpUntil[m.module] = missingSince
 			}
 		}
 	case c.next:
-		if c.next = nil; !s.visible.Load() {
+		if c.next = nil; !s.mayBePublished.Load() {
 			return true
 		}
 		// It may have been published. Then a restore prefers it, and what the current one writes does not count.
-		for module, at := range c.saved {
-			c.saved[module] = earlier(at, lacking)
+		for module, at := range c.backedUpUntil {
+			c.backedUpUntil[module] = earliestNonZero(at, missingSince)
 		}
 		if c.current != nil {
-			c.current.abandon(lacking)
+			c.current.abandon(missingSince)
 		}
 		return true
 	}
 	return false
 }
 
-// lookBack reads the newest instant that the target has of each module, by the generations in the notes.
-func (c *coverage) lookBack(ctx context.Context) error {
-	saved, notes := map[string]time.Time{}, c.shared.notes.all()
-	for _, id := range c.shared.notes.noted() {
-		g, err := find(ctx, c.shared.Target, id)
+// loadEarlierBackups reads the newest instant that the target has of each module, by the generations in the notes.
+func (c *coverage) loadEarlierBackups(ctx context.Context) error {
+	backedUp, states := map[string]time.Time{}, c.shared.states.snapshot()
+	for _, id := range c.shared.states.publishedIDs() {
+		g, err := readUsableGeneration(ctx, c.shared.Target, id)
 		var span archive.Span
 		if g != nil {
 			span, err = g.Span(ctx)
@@ -169,17 +169,17 @@ func (c *coverage) lookBack(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		for module, note := range notes {
-			if !span.Empty() && note.Generation == id && slices.Contains(g.Staying(), module) {
-				saved[module] = span.Last.At.Add(-time.Millisecond) // it was rounded up
+		for module, state := range states {
+			if !span.Empty() && state.Generation == id && slices.Contains(g.RemainingModules(), module) {
+				backedUp[module] = span.Last.At.Add(-time.Millisecond) // it was rounded up
 			}
 		}
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for module, at := range saved {
-		if _, known := c.saved[module]; !known && c.stores[module] != nil && at.Before(c.made) { // else the clock was set back
-			c.saved[module] = at
+	for module, at := range backedUp {
+		if _, known := c.backedUpUntil[module]; !known && c.stores[module] != nil && at.Before(c.createdAt) { // else the clock was set back
+			c.backedUpUntil[module] = at
 		}
 	}
 	return nil

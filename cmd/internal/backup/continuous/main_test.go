@@ -34,8 +34,8 @@ import (
 func TestMain(m *testing.M) { clustertest.VerifyTestMain(m) }
 
 var testLimits = limits{
-	age: time.Hour, rounds: 1000, clockStep: time.Minute, levels: [2]level{{rounds: 2, keepBelow: 4}, {rounds: 6, keepBelow: 6}},
-	look: 5 * time.Millisecond, check: 20 * time.Millisecond, checkIdle: time.Hour, expire: time.Hour,
+	maxGenerationAge: time.Hour, maxGenerationRounds: 1000, maxClockSetback: time.Minute, compactionLevels: [2]compactionLevel{{roundsPerFile: 2, keepSourceRounds: 4}, {roundsPerFile: 6, keepSourceRounds: 6}},
+	pollInterval: 5 * time.Millisecond, checkInterval: 20 * time.Millisecond, idleCheckInterval: time.Hour, retentionInterval: time.Hour,
 }
 
 // rows is what a module's table holds.
@@ -45,24 +45,24 @@ type rows map[int]string
 type testNode struct {
 	t       *testing.T
 	dir, to string
-	// tune changes each writer before it starts.
-	tune     func(*Writer)
-	replaced atomic.Bool
-	log      logLines
-	random   *rand.Rand
+	// configure changes each writer before it starts.
+	configure func(*Writer)
+	replaced  atomic.Bool
+	log       logBuffer
+	random    *rand.Rand
 
 	w       *Writer
 	metrics *prometheus.Registry
 	stores  map[string]*storage.DB
-	// past has the rows of each module after each of its writes.
-	past map[string][]rows
+	// rowHistory has the rows of each module after each of its writes.
+	rowHistory map[string][]rows
 }
 
 func newTestNode(t *testing.T) *testNode {
 	t.Helper()
 	n := &testNode{
-		t: t, dir: t.TempDir(), to: filepath.Join(t.TempDir(), "to"), tune: func(*Writer) {}, random: rand.New(rand.NewPCG(37, 1)),
-		stores: map[string]*storage.DB{}, past: map[string][]rows{},
+		t: t, dir: t.TempDir(), to: filepath.Join(t.TempDir(), "to"), configure: func(*Writer) {}, random: rand.New(rand.NewPCG(37, 1)),
+		stores: map[string]*storage.DB{}, rowHistory: map[string][]rows{},
 	}
 	require.NoError(t, os.Mkdir(n.to, 0o700))
 	t.Cleanup(func() {
@@ -88,13 +88,13 @@ func (n *testNode) start(modules ...string) {
 	var err error
 	n.metrics = prometheus.NewRegistry()
 	n.w, err = New(Params{
-		Node: "a", DataDir: n.dir, Target: n.target(), Every: 5 * time.Millisecond, Keep: time.Hour, Log: slog.New(slog.NewTextHandler(&n.log, nil)),
-		Cluster: func() string { return "c" }, Replaced: n.replaced.Load, ClockJumped: func() bool { return false }, Moves: func() Moves { return Moves{} },
+		Node: "a", DataDir: n.dir, Target: n.target(), Interval: 5 * time.Millisecond, Retention: time.Hour, Log: slog.New(slog.NewTextHandler(&n.log, nil)),
+		ClusterID: func() string { return "c" }, Replaced: n.replaced.Load, ClockJumped: func() bool { return false }, Moves: func() Moves { return Moves{} },
 		Topology: func() json.RawMessage { return nil },
 	}, n.metrics)
 	require.NoError(n.t, err)
 	n.w.shared.limits = testLimits
-	n.tune(n.w)
+	n.configure(n.w)
 	for _, module := range modules {
 		n.open(module)
 	}
@@ -109,10 +109,10 @@ func (n *testNode) open(module string) {
 	require.NoError(n.t, err)
 	storage.SQL(d)
 	require.NoError(n.t, d.Open(n.t.Context()))
-	if n.stores[module] = d; n.past[module] == nil {
-		n.past[module] = []rows{{}}
+	if n.stores[module] = d; n.rowHistory[module] == nil {
+		n.rowHistory[module] = []rows{{}}
 	}
-	n.w.Follow(n.t.Context(), d)
+	n.w.AddStore(n.t.Context(), d)
 }
 
 func (n *testNode) close(modules ...string) {
@@ -132,8 +132,8 @@ func (n *testNode) stop() {
 
 // kill ends the writer wherever it is.
 func (n *testNode) kill() {
-	n.w.planner.cancel(nil)
-	n.w.helpers.Wait()
+	n.w.planner.cancelAll(nil)
+	n.w.workers.Wait()
 	n.w.planner.streams.Wait()
 	n.w.shared.Target.Close()
 	n.close(n.modules()...)
@@ -154,7 +154,7 @@ func (n *testNode) write() {
 }
 
 func (n *testNode) change(module string, count int, outcome error) error {
-	db, next := storage.SQL(n.stores[module]), maps.Clone(n.past[module][len(n.past[module])-1])
+	db, next := storage.SQL(n.stores[module]), maps.Clone(n.rowHistory[module][len(n.rowHistory[module])-1])
 	err := storage.Transact(n.t.Context(), db, func(ctx context.Context) error {
 		exec := func(query string, args ...any) {
 			_, err := db.ExecContext(ctx, query, args...)
@@ -175,7 +175,7 @@ func (n *testNode) change(module string, count int, outcome error) error {
 		return outcome
 	})
 	if err == nil {
-		n.past[module] = append(n.past[module], next)
+		n.rowHistory[module] = append(n.rowHistory[module], next)
 	}
 	return err
 }
@@ -185,8 +185,8 @@ func (n *testNode) eventually(what string, done func() bool) {
 	require.Eventually(n.t, done, 30*time.Second, 2*time.Millisecond, what)
 }
 
-// caughtUp waits until the status says that nothing would be lost, and returns the generation.
-func (n *testNode) caughtUp() (id archive.ID) {
+// waitUntilCaughtUp waits until the status says that nothing would be lost, and returns the generation.
+func (n *testNode) waitUntilCaughtUp() (id archive.ID) {
 	n.t.Helper()
 	n.eventually("the backup catches up", func() bool {
 		s := n.w.Status()
@@ -235,19 +235,19 @@ func (n *testNode) restore(g *archive.Generation, module string, id ltx.TXID) (s
 		}
 		return errors.Join(all.Err(), db.QueryRowContext(ctx, "SELECT count(*) FROM steps").Scan(&steps))
 	}))
-	require.True(n.t, maps.Equal(n.past[module][steps], got), "rows of %s after %d writes, in transaction %s", module, steps, id)
+	require.True(n.t, maps.Equal(n.rowHistory[module][steps], got), "rows of %s after %d writes, in transaction %s", module, steps, id)
 	return steps
 }
 
-// requireWhole checks that the newest instant of a generation has every write.
-func (n *testNode) requireWhole(id archive.ID, modules ...string) {
+// requireAllWrites checks that the newest instant of a generation has every write.
+func (n *testNode) requireAllWrites(id archive.ID, modules ...string) {
 	n.t.Helper()
 	g := n.generation(id)
-	require.Equal(n.t, modules, g.Staying())
+	require.Equal(n.t, modules, g.RemainingModules())
 	span, err := g.Span(n.t.Context())
 	require.NoError(n.t, err)
 	for _, module := range modules {
-		require.Equal(n.t, len(n.past[module])-1, n.restore(g, module, span.Last.TXID), module)
+		require.Equal(n.t, len(n.rowHistory[module])-1, n.restore(g, module, span.Last.TXID), module)
 	}
 }
 
@@ -264,8 +264,8 @@ func (n *testNode) metric(name string) float64 {
 	return 0
 }
 
-// block makes writes below a path of the target fail.
-func (n *testNode) block(path ...string) (unblock func()) {
+// blockWrites makes writes below a path of the target fail.
+func (n *testNode) blockWrites(path ...string) (unblock func()) {
 	n.t.Helper()
 	dir := filepath.Join(append([]string{n.to}, path...)...)
 	aside := filepath.Join(n.t.TempDir(), "aside")
@@ -281,18 +281,18 @@ func (n *testNode) block(path ...string) (unblock func()) {
 	}
 }
 
-type logLines struct {
+type logBuffer struct {
 	mu   sync.Mutex
 	text bytes.Buffer
 }
 
-func (l *logLines) Write(p []byte) (int, error) {
+func (l *logBuffer) Write(p []byte) (int, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.text.Write(p)
 }
 
-func (l *logLines) String() string {
+func (l *logBuffer) String() string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.text.String()

@@ -12,84 +12,84 @@ import (
 
 // moveRecorder records in the target which modules have moved.
 type moveRecorder struct {
-	shared *shared
+	shared *sharedState
 
 	mu sync.Mutex
-	// marks wait to be written.
-	marks []mark
+	// pending wait to be written.
+	pending []departure
 }
 
-// mark says that a module has left a generation.
-type mark struct {
-	id         archive.ID
+// departure says that a module has left a generation.
+type departure struct {
+	generation archive.ID
 	module, to string
 	at         time.Time
 }
 
 // run tells the target of moves.
 func (r *moveRecorder) run(ctx context.Context) {
-	told := map[archive.ID][]byte{}
+	written := map[archive.ID][]byte{}
 	for {
-		news := r.shared.news.Next()
-		err := r.shared.faults.retry(ctx, taskMarks, func(ctx context.Context) error {
+		changed := r.shared.changed.Next()
+		err := r.shared.failures.retry(ctx, taskMoves, func(ctx context.Context) error {
 			if r.shared.Replaced() {
-				return finalError{errReplaced}
+				return permanentError{errReplaced}
 			}
-			if err := r.writeMarks(ctx); err != nil {
+			if err := r.writeDepartures(ctx); err != nil {
 				return err
 			}
 			records := r.shared.Moves().Records
-			for _, id := range r.shared.notes.noted() {
-				if id.Node() != r.shared.Node || len(records) == 0 || bytes.Equal(told[id], records) {
+			for _, id := range r.shared.states.publishedIDs() {
+				if id.Node() != r.shared.Node || len(records) == 0 || bytes.Equal(written[id], records) {
 					continue
 				}
-				if err := r.recordMoves(ctx, id, records); err != nil {
+				if err := r.writeMoveRecords(ctx, id, records); err != nil {
 					return err
 				}
-				told[id] = records
+				written[id] = records
 			}
 			return nil
 		})
 		if err != nil {
 			return
 		}
-		if r.shared.faults.report(taskMarks, nil); !r.shared.await(ctx, news) {
+		if r.shared.failures.report(taskMoves, nil); !r.shared.waitForChange(ctx, changed) {
 			return
 		}
 	}
 }
 
-func (r *moveRecorder) addMark(m mark) {
+func (r *moveRecorder) queueDeparture(d departure) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if m.id != "" && !slices.Contains(r.marks, m) {
-		r.marks = append(r.marks, m)
+	if d.generation != "" && !slices.Contains(r.pending, d) {
+		r.pending = append(r.pending, d)
 	}
 }
 
-// writeMarks returns nil when the target has all marks that were added before.
-func (r *moveRecorder) writeMarks(ctx context.Context) error {
+// writeDepartures returns nil when the target has all marks that were added before.
+func (r *moveRecorder) writeDepartures(ctx context.Context) error {
 	r.mu.Lock()
-	marks := slices.Clone(r.marks)
+	pending := slices.Clone(r.pending)
 	r.mu.Unlock()
-	for _, m := range marks {
-		g, err := find(ctx, r.shared.Target, m.id)
-		if g != nil && slices.Contains(g.Staying(), m.module) {
-			err = g.MarkLeft(ctx, m.module, m.to, m.at)
+	for _, d := range pending {
+		g, err := readUsableGeneration(ctx, r.shared.Target, d.generation)
+		if g != nil && slices.Contains(g.RemainingModules(), d.module) {
+			err = g.RecordDeparture(ctx, d.module, d.to, d.at)
 		}
 		if err != nil {
 			return err
 		}
 		r.mu.Lock()
-		r.marks = slices.DeleteFunc(r.marks, func(other mark) bool { return other == m })
+		r.pending = slices.DeleteFunc(r.pending, func(other departure) bool { return other == d })
 		r.mu.Unlock()
 	}
 	return nil
 }
 
-// recordMoves gives a generation the node's move records, unless it has them.
-func (r *moveRecorder) recordMoves(ctx context.Context, id archive.ID, records []byte) error {
-	g, err := find(ctx, r.shared.Target, id)
+// writeMoveRecords gives a generation the node's move records, unless it has them.
+func (r *moveRecorder) writeMoveRecords(ctx context.Context, id archive.ID, records []byte) error {
+	g, err := readUsableGeneration(ctx, r.shared.Target, id)
 	if g == nil || bytes.Equal(bytes.Join(bytes.Fields(g.Moves), nil), bytes.Join(bytes.Fields(records), nil)) {
 		return err
 	}

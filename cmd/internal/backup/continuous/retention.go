@@ -11,63 +11,63 @@ import (
 )
 
 // retention deletes the generations that are not needed any more.
-type retention struct{ shared *shared }
+type retention struct{ shared *sharedState }
 
 // run applies backup.keep, from time to time and after each new generation.
 func (r *retention) run(ctx context.Context) {
-	var noted []archive.ID
+	var lastPublished []archive.ID
 	for due := time.Now(); ; {
-		news, now := r.shared.news.Next(), r.shared.notes.noted()
-		if slices.Sort(now); (!slices.Equal(noted, now) || time.Now().After(due)) && !r.shared.Replaced() {
-			cutoff := time.Now().Add(-r.shared.Keep)
+		changed, published := r.shared.changed.Next(), r.shared.states.publishedIDs()
+		if slices.Sort(published); (!slices.Equal(lastPublished, published) || time.Now().After(due)) && !r.shared.Replaced() {
+			cutoff := time.Now().Add(-r.shared.Retention)
 			if r.shared.ClockJumped() {
 				cutoff = time.Time{}
 			}
-			err := r.expire(ctx, cutoff)
+			err := r.deleteExpired(ctx, cutoff)
 			if ctx.Err() != nil {
 				return
 			}
-			if noted, due = now, time.Now().Add(r.shared.limits.expire); err != nil {
-				due = time.Now().Add(r.shared.limits.check)
+			if lastPublished, due = published, time.Now().Add(r.shared.limits.retentionInterval); err != nil {
+				due = time.Now().Add(r.shared.limits.checkInterval)
 			}
-			r.shared.faults.report(taskRetention, err)
+			r.shared.failures.report(taskRetention, err)
 		}
-		if !r.shared.await(ctx, news) {
+		if !r.shared.waitForChange(ctx, changed) {
 			return
 		}
 	}
 }
 
-// expire deletes the generations that no restore to a time after cutoff needs, and marks those whose clock was ahead.
-func (r *retention) expire(ctx context.Context, cutoff time.Time) error {
-	noted := r.shared.notes.noted()
-	if len(noted) == 0 {
+// deleteExpired deletes the generations that no restore to a time after cutoff needs, and marks those whose clock was ahead.
+func (r *retention) deleteExpired(ctx context.Context, cutoff time.Time) error {
+	published := r.shared.states.publishedIDs()
+	if len(published) == 0 {
 		return nil
 	}
-	found, err := archive.Scan(ctx, r.shared.Target)
+	listing, err := archive.Scan(ctx, r.shared.Target)
 	if err != nil {
 		return err
 	}
-	for _, g := range found.Generations {
-		if !slices.Contains(noted, g.ID) {
+	for _, g := range listing.Generations {
+		if !slices.Contains(published, g.ID) {
 			continue
 		}
-		if err := archive.MarkAhead(ctx, found.Generations, g); err != nil {
+		if err := archive.RecordClockCorrections(ctx, listing.Generations, g); err != nil {
 			return err
 		}
 		for _, id := range g.Follows { // a crash has interrupted its deletion
-			if dir := r.shared.Target.Sub(string(id)); slices.Contains(found.Unfinished, dir.String()) {
+			if dir := r.shared.Target.Sub(string(id)); slices.Contains(listing.Unfinished, dir.String()) {
 				if err := dir.DeleteAll(ctx); err != nil {
 					return err
 				}
 			}
 		}
-		expired, err := archive.Expired(ctx, found.Generations, g, cutoff)
+		expired, err := archive.Expired(ctx, listing.Generations, g, cutoff)
 		if err != nil {
 			return err
 		}
 		for _, old := range expired {
-			if err := r.delete(ctx, old.ID); err != nil {
+			if err := r.deleteGeneration(ctx, old.ID); err != nil {
 				return err
 			}
 		}
@@ -75,8 +75,8 @@ func (r *retention) expire(ctx context.Context, cutoff time.Time) error {
 	return nil
 }
 
-// delete hides a generation first, so that no restore finds a part of it.
-func (r *retention) delete(ctx context.Context, id archive.ID) error {
+// deleteGeneration hides a generation first, so that no restore finds a part of it.
+func (r *retention) deleteGeneration(ctx context.Context, id archive.ID) error {
 	dir := r.shared.Target.Sub(string(id))
 	if err := dir.Delete(ctx, archive.GenerationFile); err != nil {
 		return err
@@ -92,8 +92,8 @@ func (r *retention) delete(ctx context.Context, id archive.ID) error {
 // does not keep the next copy from beginning.
 func (r *retention) deleteUnfinished(ctx context.Context) (deleted []archive.ID, _ error) {
 	var ids []archive.ID
-	for _, note := range r.shared.notes.all() {
-		ids = append(ids, note.Unfinished...)
+	for _, state := range r.shared.states.snapshot() {
+		ids = append(ids, state.Unfinished...)
 	}
 	slices.Sort(ids)
 	for _, id := range slices.Compact(ids) {
@@ -106,7 +106,7 @@ func (r *retention) deleteUnfinished(ctx context.Context) (deleted []archive.ID,
 		if err := r.shared.Target.Sub(string(id)).DeleteAll(ctx); err == nil {
 			deleted = append(deleted, id)
 		} else if ctx.Err() == nil {
-			r.shared.faults.report(taskRetention, err)
+			r.shared.failures.report(taskRetention, err)
 		}
 	}
 	return deleted, nil

@@ -19,28 +19,28 @@ func TestRetention(t *testing.T) {
 	t.Parallel()
 	n := newTestNode(t)
 	n.start("order")
-	lost := n.caughtUp()
+	lost := n.waitUntilCaughtUp()
 	n.stop()
 	require.NoError(t, os.Remove(filepath.Join(n.dir, "order.db"))) // a new store of the same node
 
-	n.tune = func(w *Writer) { w.shared.limits.rounds = 3 }
+	n.configure = func(w *Writer) { w.shared.limits.maxGenerationRounds = 3 }
 	n.start("order")
 	var ids []archive.ID
 	for len(ids) < 3 {
 		n.write()
 		require.Empty(t, slices.DeleteFunc(n.w.Status().UnsavedModules, func(string) bool { return len(ids) == 0 }))
-		ids = slices.Compact(append(ids, n.caughtUp()))
+		ids = slices.Compact(append(ids, n.waitUntilCaughtUp()))
 	}
 	n.stop()
 	require.GreaterOrEqual(t, len(n.folders()), 4)
 	require.Empty(t, n.generation(ids[0]).Follows)
 	require.NoError(t, os.Remove(filepath.Join(n.to, string(ids[0]), archive.GenerationFile))) // as a crash during its deletion
 
-	n.tune = func(w *Writer) { w.shared.Keep = -time.Hour }
+	n.configure = func(w *Writer) { w.shared.Retention = -time.Hour }
 	n.start("order")
-	id := n.caughtUp()
+	id := n.waitUntilCaughtUp()
 	n.eventually("old generations go", func() bool { return len(n.folders()) == 2 })
 	n.stop()
 	n.generation(lost)
-	n.requireWhole(id, "order")
+	n.requireAllWrites(id, "order")
 }

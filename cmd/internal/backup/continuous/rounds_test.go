@@ -31,7 +31,7 @@ func TestEveryInstantRestores(t *testing.T) {
 	t.Parallel()
 	n := newTestNode(t)
 	n.start("order", "user")
-	id := n.caughtUp()
+	id := n.waitUntilCaughtUp()
 	for step := range 24 {
 		n.write()
 		switch step % 8 {
@@ -44,7 +44,7 @@ func TestEveryInstantRestores(t *testing.T) {
 		}
 		n.write()
 		n.write()
-		require.Equal(t, id, n.caughtUp(), "the generation goes on")
+		require.Equal(t, id, n.waitUntilCaughtUp(), "the generation goes on")
 	}
 	n.eventually("merged rounds are deleted", func() bool {
 		files := n.files(id, "user", 1)
@@ -52,7 +52,7 @@ func TestEveryInstantRestores(t *testing.T) {
 	})
 	n.write()
 	n.stop()
-	n.requireWhole(id, "order", "user")
+	n.requireAllWrites(id, "order", "user")
 	require.NotContains(t, n.log.String(), "WARN")
 	require.NotContains(t, n.files(id, "order", 0)[0], ltx.TXID(2).String())
 
@@ -62,7 +62,7 @@ func TestEveryInstantRestores(t *testing.T) {
 		return err == nil
 	}
 	for _, level := range []int{litestream.SnapshotLevel, 2, 1, 0} {
-		files, err := list(t.Context(), g.Replica("user").Client(), level, 0, math.MaxInt64)
+		files, err := listLTXFiles(t.Context(), g.Replica("user").Client(), level, 0, math.MaxInt64)
 		require.NoError(t, err)
 		for _, f := range files {
 			require.Equal(t, level == litestream.SnapshotLevel, f.MinTXID == 1, "no level repeats the full copy")
@@ -81,7 +81,7 @@ func TestIdleNodeWritesNothing(t *testing.T) {
 	t.Parallel()
 	n := newTestNode(t)
 	n.start("order")
-	n.caughtUp()
+	n.waitUntilCaughtUp()
 	written := n.metric("holon_backup_written_bytes_total")
 	require.NoError(t, n.stores["order"].Check(t.Context()))
 	require.Zero(t, n.metric("holon_backup_lag_seconds"))
@@ -92,10 +92,12 @@ func TestIdleNodeWritesNothing(t *testing.T) {
 func TestFailingTarget(t *testing.T) {
 	t.Parallel()
 	n := newTestNode(t)
-	n.tune = func(w *Writer) { w.shared.limits.levels[0].rounds, w.shared.limits.check = 1000, time.Hour }
+	n.configure = func(w *Writer) {
+		w.shared.limits.compactionLevels[0].roundsPerFile, w.shared.limits.checkInterval = 1000, time.Hour
+	}
 	n.start("order", "user")
-	id := n.caughtUp()
-	unblock := n.block(string(id), "user", "ltx", "0")
+	id := n.waitUntilCaughtUp()
+	unblock := n.blockWrites(string(id), "user", "ltx", "0")
 	require.NoError(t, n.change("user", 1, nil))
 	committed := time.Now()
 	n.eventually("it fails twice", func() bool {
@@ -110,35 +112,35 @@ func TestFailingTarget(t *testing.T) {
 	require.Contains(t, n.w.Status().Fault, "user")
 	require.Len(t, n.files(id, "order", 0), 1, "no module is two rounds ahead")
 	unblock()
-	require.Equal(t, id, n.caughtUp())
-	n.requireWhole(id, "order", "user")
+	require.Equal(t, id, n.waitUntilCaughtUp())
+	n.requireAllWrites(id, "order", "user")
 	require.Equal(t, 1, strings.Count(n.log.String(), "backup fails"))
 	require.Equal(t, 1, strings.Count(n.log.String(), "works again"))
 }
 
-func TestHangingTargetHoldsNothing(t *testing.T) {
+func TestHangingTargetBlocksNothing(t *testing.T) {
 	t.Parallel()
-	asked := make(chan struct{}, 1)
+	requested := make(chan struct{}, 1)
 	server := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 		select {
-		case asked <- struct{}{}:
+		case requested <- struct{}{}:
 		default:
 		}
 		<-r.Context().Done()
 	}))
 	defer server.Close()
 	n := newTestNode(t)
-	n.tune = func(w *Writer) {
+	n.configure = func(w *Writer) {
 		var err error
 		s3 := configs.BackupS3{Endpoint: server.URL, Region: "test", AccessKey: "key", SecretKey: "secret"}
 		w.shared.Target, err = target.Open("s3://bucket/holon", configs.Backup{S3: s3}, nil, nil)
 		require.NoError(t, err)
 	}
 	n.start("order", "user")
-	<-asked
+	<-requested
 	n.write()
 	n.close("user")
-	n.w.Left("user", "b")
+	n.w.RecordMove("user", "b")
 	require.Equal(t, []string{"order"}, n.w.Status().UnsavedModules)
 	require.True(t, math.IsInf(n.metric("holon_backup_lag_seconds"), 1))
 	n.close("order")
@@ -152,7 +154,7 @@ func TestReplacedNodeWritesNothing(t *testing.T) {
 	t.Parallel()
 	n := newTestNode(t)
 	n.start("order")
-	id := n.caughtUp()
+	id := n.waitUntilCaughtUp()
 	n.replaced.Store(true)
 	n.write()
 	n.stop()
@@ -166,33 +168,33 @@ func TestLargeRoundIsSpooledOnDisk(t *testing.T) {
 	t.Parallel()
 	n := newTestNode(t)
 	n.start("order")
-	id := n.caughtUp()
-	noise := make([]byte, 2*spoolMemory+1)
+	id := n.waitUntilCaughtUp()
+	noise := make([]byte, 2*maxSpoolMemory+1)
 	rand.Read(noise)
 	_, err := storage.SQL(n.stores["order"]).ExecContext(t.Context(), "CREATE TABLE large AS SELECT $1 AS noise", noise)
 	require.NoError(t, err)
 	n.write()
 	n.stop()
-	n.requireWhole(id, "order")
+	n.requireAllWrites(id, "order")
 	left, err := os.ReadDir(filepath.Join(n.dir, "tmp"))
 	require.NoError(t, err)
 	require.Empty(t, left)
 }
 
-func TestSpoolLeavesRoom(t *testing.T) {
+func TestSpoolKeepsMinFree(t *testing.T) {
 	t.Parallel()
 	s := spool{dataDir: t.TempDir(), minFree: math.MaxInt64 / 2}
-	_, err := s.Write(make([]byte, spoolMemory))
+	_, err := s.Write(make([]byte, maxSpoolMemory))
 	require.NoError(t, err, "memory needs no room")
-	require.NoError(t, s.inTheWay())
+	require.NoError(t, s.checkDiskUse())
 	_, err = io.WriteString(&s, "x")
-	require.ErrorIs(t, err, errNoRoom)
+	require.ErrorIs(t, err, errNoSpace)
 }
 
-func TestFolderOnTheDataDiskLeavesRoom(t *testing.T) {
+func TestFolderOnTheDataDiskKeepsMinFree(t *testing.T) {
 	t.Parallel()
 	n := newTestNode(t)
-	n.tune = func(w *Writer) { w.shared.MinFree = math.MaxInt64 / 2 }
+	n.configure = func(w *Writer) { w.shared.MinFree = math.MaxInt64 / 2 }
 	n.start("order")
 	n.eventually("it says why", func() bool { return strings.Contains(n.w.Status().Fault, "nearly full") })
 	require.True(t, n.w.Status().SameDisk)

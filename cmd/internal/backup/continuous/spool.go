@@ -13,13 +13,13 @@ import (
 )
 
 const (
-	// spoolMemory is how many bytes of one module's round stay in memory. A larger round goes to the disk.
-	spoolMemory = 4 << 20
-	// spoolMargin is how many bytes a spool leaves free beyond data.min_free, so that it never makes a module refuse writes.
-	spoolMargin = 32 << 20
+	// maxSpoolMemory is how many bytes of one module's round stay in memory. A larger round goes to the disk.
+	maxSpoolMemory = 4 << 20
+	// spoolFreeSpaceMargin is how many bytes a spool leaves free beyond data.min_free, so that it never makes a module refuse writes.
+	spoolFreeSpaceMargin = 32 << 20
 )
 
-var errNoRoom = errors.New("the data dir has no room for the pages that wait for their upload")
+var errNoSpace = errors.New("the data dir has no room for the pages that wait for their upload")
 
 // spool holds one LTX file until it is uploaded. Its buffer serves every round.
 type spool struct {
@@ -28,12 +28,12 @@ type spool struct {
 
 	buf []byte
 	// file has no name, so it goes with the process. It is nil while buf has everything.
-	file    *os.File
-	flushed int64
+	file     *os.File
+	fileSize int64
 }
 
 func (s *spool) Write(p []byte) (int, error) {
-	if len(s.buf)+len(p) > spoolMemory {
+	if len(s.buf)+len(p) > maxSpoolMemory {
 		if err := s.flush(); err != nil {
 			return 0, err
 		}
@@ -43,7 +43,7 @@ func (s *spool) Write(p []byte) (int, error) {
 }
 
 func (s *spool) flush() (err error) {
-	if err := s.checkRoom(int64(len(s.buf))); err != nil {
+	if err := s.checkFreeSpace(int64(len(s.buf))); err != nil {
 		return err
 	}
 	if s.file == nil {
@@ -56,38 +56,38 @@ func (s *spool) flush() (err error) {
 		}
 	}
 	n, err := s.file.Write(s.buf)
-	s.buf, s.flushed = s.buf[:0], s.flushed+int64(n)
+	s.buf, s.fileSize = s.buf[:0], s.fileSize+int64(n)
 	return err
 }
 
-// checkRoom fails with errNoRoom unless the disk can spare so many more bytes.
-func (s *spool) checkRoom(more int64) error {
+// checkFreeSpace fails with errNoSpace unless the disk can spare so many more bytes.
+func (s *spool) checkFreeSpace(extraBytes int64) error {
 	free, err := storage.Free(s.dataDir)
-	if err == nil && free-more < s.minFree+spoolMargin {
+	if err == nil && free-extraBytes < s.minFree+spoolFreeSpaceMargin {
 		return fmt.Errorf("%w (%s free, data.min_free is %s): a full copy needs up to the size of the data, so free space in %s",
-			errNoRoom, terminal.FormatBytes(free), terminal.FormatBytes(s.minFree), s.dataDir)
+			errNoSpace, terminal.FormatBytes(free), terminal.FormatBytes(s.minFree), s.dataDir)
 	}
 	return err
 }
 
-// inTheWay fails with errNoRoom if the spool takes space that the modules are about to need.
-func (s *spool) inTheWay() error {
+// checkDiskUse fails with errNoSpace if the spool takes space that the modules are about to need.
+func (s *spool) checkDiskUse() error {
 	if s.file == nil {
 		return nil
 	}
-	return s.checkRoom(0)
+	return s.checkFreeSpace(0)
 }
 
 func (s *spool) reader() io.Reader {
 	if s.file == nil {
 		return bytes.NewReader(s.buf)
 	}
-	return io.MultiReader(io.NewSectionReader(s.file, 0, s.flushed), bytes.NewReader(s.buf))
+	return io.MultiReader(io.NewSectionReader(s.file, 0, s.fileSize), bytes.NewReader(s.buf))
 }
 
 func (s *spool) reset() {
 	if s.file != nil {
 		_ = s.file.Close() // its content is not needed any more
 	}
-	s.buf, s.file, s.flushed = s.buf[:0], nil, 0
+	s.buf, s.file, s.fileSize = s.buf[:0], nil, 0
 }

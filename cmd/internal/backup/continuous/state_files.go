@@ -10,114 +10,114 @@ import (
 	"holon/cmd/internal/backup/continuous/archive"
 )
 
-// maxUnfinished bounds the unfinished generations in a note, for a target that refuses to delete.
-const maxUnfinished = 100
+// maxUnfinishedGenerations bounds the unfinished generations in a note, for a target that refuses to delete.
+const maxUnfinishedGenerations = 100
 
-// notes are what the data dir remembers of each module's backup.
-type notes struct {
+// stateFiles are what the data dir remembers of each module's backup.
+type stateFiles struct {
 	dataDir, address, node string
 	log                    *slog.Logger
 
-	mu sync.Mutex
-	of map[string]archive.Note
-	// gone are the modules that have left. Their files are not written any more: the new home may have the same data dir.
-	gone map[string]bool
+	mu       sync.Mutex
+	byModule map[string]archive.ModuleState
+	// movedAway are the modules that have left. Their files are not written any more: the new home may have the same data dir.
+	movedAway map[string]bool
 }
 
 // load reads the note of a store that this node is the home of.
-func (n *notes) load(module, storeID string) archive.Note {
-	note := n.read(module)
-	if note.StoreID != storeID { // this data must never replace the backup of the other
-		note = archive.Note{StoreID: storeID}
+func (f *stateFiles) load(module, storeID string) archive.ModuleState {
+	state := f.read(module)
+	if state.StoreID != storeID { // this data must never replace the backup of the other
+		state = archive.ModuleState{StoreID: storeID}
 	}
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	n.of[module], n.gone[module] = note, false
-	return note
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.byModule[module], f.movedAway[module] = state, false
+	return state
 }
 
-func (n *notes) read(module string) archive.Note {
-	note, err := archive.ReadNote(n.dataDir, module)
+func (f *stateFiles) read(module string) archive.ModuleState {
+	state, err := archive.ReadModuleState(f.dataDir, module)
 	if err != nil {
-		n.log.Warn("a note of the continuous backup is unreadable: the node will not delete the module's earlier generations", "err", err)
+		f.log.Warn("a note of the continuous backup is unreadable: the node will not delete the module's earlier generations", "err", err)
 	}
-	return note
+	return state
 }
 
-// leave returns the last generation that this node has published for a module that has moved away, "" for none.
-func (n *notes) leave(module string) archive.ID {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	note, known := n.of[module]
+// setMovedAway returns the last generation that this node has published for a module that has moved away, "" for none.
+func (f *stateFiles) setMovedAway(module string) archive.ID {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	state, known := f.byModule[module]
 	if !known {
-		note = n.read(module)
+		state = f.read(module)
 	}
-	if delete(n.of, module); !n.own(note) {
+	if delete(f.byModule, module); !f.isOwnGeneration(state) {
 		return ""
 	}
-	n.of[module], n.gone[module] = archive.Note{To: note.To, Generation: note.Generation, Follows: note.Follows}, true
-	return note.Generation
+	f.byModule[module], f.movedAway[module] = archive.ModuleState{To: state.To, Generation: state.Generation, Follows: state.Follows}, true
+	return state.Generation
 }
 
-// own reports whether the note's generation is one of this node, at the present address.
-func (n *notes) own(note archive.Note) bool {
-	return note.To == n.address && note.Generation != "" && note.Generation.Node() == n.node
+// isOwnGeneration reports whether the note's generation is one of this node, at the present address.
+func (f *stateFiles) isOwnGeneration(state archive.ModuleState) bool {
+	return state.To == f.address && state.Generation != "" && state.Generation.Node() == f.node
 }
 
 // update changes the notes of these modules, durably.
-func (n *notes) update(modules []string, change func(module string, note *archive.Note)) (err error) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
+func (f *stateFiles) update(modules []string, change func(module string, state *archive.ModuleState)) (err error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
 	for _, module := range modules {
-		if note, known := n.of[module]; known && !n.gone[module] {
-			change(module, &note)
-			n.of[module] = note
-			err = errors.Join(err, archive.WriteNote(n.dataDir, module, note))
+		if state, known := f.byModule[module]; known && !f.movedAway[module] {
+			change(module, &state)
+			f.byModule[module] = state
+			err = errors.Join(err, archive.WriteModuleState(f.dataDir, module, state))
 		}
 	}
 	return err
 }
 
-func (n *notes) all() map[string]archive.Note {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	return maps.Clone(n.of)
+func (f *stateFiles) snapshot() map[string]archive.ModuleState {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return maps.Clone(f.byModule)
 }
 
-// begin records a generation before its first file is written, so that a later run can delete it. It returns what that generation follows.
-func (n *notes) begin(modules []string, id archive.ID, deleted []archive.ID) ([]archive.ID, error) {
-	err := n.update(modules, func(_ string, note *archive.Note) {
-		kept := without(without(note.Unfinished, deleted...), id)
-		note.Unfinished, note.Closed = slices.Concat(kept[max(0, len(kept)-maxUnfinished):], []archive.ID{id}), ""
+// recordUnfinished records a generation before its first file is written, so that a later run can delete it. It returns what that generation follows.
+func (f *stateFiles) recordUnfinished(modules []string, id archive.ID, deleted []archive.ID) ([]archive.ID, error) {
+	err := f.update(modules, func(_ string, state *archive.ModuleState) {
+		unfinished := withoutIDs(withoutIDs(state.Unfinished, deleted...), id)
+		state.Unfinished, state.Closed = slices.Concat(unfinished[max(0, len(unfinished)-maxUnfinishedGenerations):], []archive.ID{id}), ""
 	})
-	return without(archive.Follows(slices.Collect(maps.Values(n.all()))...), id), err
+	return withoutIDs(archive.Predecessors(slices.Collect(maps.Values(f.snapshot()))...), id), err
 }
 
-// published records the generation that has the modules from now on.
-func (n *notes) published(g *archive.Generation) error {
-	return n.update(g.Modules(), func(_ string, note *archive.Note) {
-		*note = archive.Note{StoreID: note.StoreID, To: n.address, Generation: g.ID, Follows: g.Follows}
+// recordPublished records the generation that has the modules from now on.
+func (f *stateFiles) recordPublished(g *archive.Generation) error {
+	return f.update(g.Modules(), func(_ string, state *archive.ModuleState) {
+		*state = archive.ModuleState{StoreID: state.StoreID, To: f.address, Generation: g.ID, Follows: g.Follows}
 	})
 }
 
-// disown forgets a generation that another node writes, so that this one neither replaces nor deletes it.
-func (n *notes) disown(id archive.ID) error {
-	return n.update(slices.Collect(maps.Keys(n.all())), func(_ string, note *archive.Note) {
-		if note.Generation == id {
-			*note = archive.Note{StoreID: note.StoreID, Unfinished: note.Unfinished}
+// forgetGeneration forgets a generation that another node writes, so that this one neither replaces nor deletes it.
+func (f *stateFiles) forgetGeneration(id archive.ID) error {
+	return f.update(slices.Collect(maps.Keys(f.snapshot())), func(_ string, state *archive.ModuleState) {
+		if state.Generation == id {
+			*state = archive.ModuleState{StoreID: state.StoreID, Unfinished: state.Unfinished}
 		}
 	})
 }
 
-func without(ids []archive.ID, drop ...archive.ID) []archive.ID {
+func withoutIDs(ids []archive.ID, drop ...archive.ID) []archive.ID {
 	return slices.DeleteFunc(slices.Clone(ids), func(id archive.ID) bool { return slices.Contains(drop, id) })
 }
 
-// noted returns the generations that the notes name as published at this address.
-func (n *notes) noted() (ids []archive.ID) {
-	for _, note := range n.all() {
-		if note.To == n.address && note.Generation != "" && !slices.Contains(ids, note.Generation) {
-			ids = append(ids, note.Generation)
+// publishedIDs returns the generations that the notes name as published at this address.
+func (f *stateFiles) publishedIDs() (ids []archive.ID) {
+	for _, state := range f.snapshot() {
+		if state.To == f.address && state.Generation != "" && !slices.Contains(ids, state.Generation) {
+			ids = append(ids, state.Generation)
 		}
 	}
 	return ids

@@ -18,8 +18,8 @@ func (w *Writer) Status() *admin.ContinuousBackup {
 	if w == nil {
 		return nil
 	}
-	out := &admin.ContinuousBackup{To: w.shared.Target.String(), IntervalSeconds: w.shared.Every.Seconds(), SameDisk: w.shared.sameDisk.Load()}
-	if since, err := w.shared.faults.present(); err != nil {
+	out := &admin.ContinuousBackup{To: w.shared.Target.String(), IntervalSeconds: w.shared.Interval.Seconds(), SameDisk: w.shared.targetOnDataDisk.Load()}
+	if since, err := w.shared.failures.currentFailure(); err != nil {
 		out.Fault, out.FaultSince = err.Error(), since.UTC().Truncate(time.Second)
 	}
 	w.coverage.fillStatus(out)
@@ -34,7 +34,7 @@ func (w *Writer) NewestBackup(ctx context.Context, node, module string) (address
 	}
 	generations, _ := archive.List(ctx, w.shared.Target.Sub(node))
 	for _, g := range slices.Backward(generations) {
-		if !slices.Contains(g.Staying(), module) {
+		if !slices.Contains(g.RemainingModules(), module) {
 			continue
 		}
 		if span, err := g.Span(ctx); err == nil && !span.Empty() {
@@ -44,11 +44,11 @@ func (w *Writer) NewestBackup(ctx context.Context, node, module string) (address
 	return "", at
 }
 
-func (w *Writer) register(r prometheus.Registerer) error {
-	w.shared.written = prometheus.NewCounter(prometheus.CounterOpts{
+func (w *Writer) registerMetrics(r prometheus.Registerer) error {
+	w.shared.writtenBytes = prometheus.NewCounter(prometheus.CounterOpts{
 		Name: "holon_backup_written_bytes_total", Help: "Bytes that the continuous backup has written to its target, with full copies and compaction.",
 	})
-	w.shared.faults.count = prometheus.NewCounter(prometheus.CounterOpts{
+	w.shared.failures.counter = prometheus.NewCounter(prometheus.CounterOpts{
 		Name: "holon_backup_errors_total", Help: "Failed attempts of the continuous backup to write, compact or delete.",
 	})
 	lag := prometheus.NewGaugeFunc(prometheus.GaugeOpts{
@@ -61,5 +61,5 @@ func (w *Writer) register(r prometheus.Registerer) error {
 		}
 		return s.LagSeconds
 	})
-	return errors.Join(r.Register(w.shared.written), r.Register(w.shared.faults.count), r.Register(lag))
+	return errors.Join(r.Register(w.shared.writtenBytes), r.Register(w.shared.failures.counter), r.Register(lag))
 }

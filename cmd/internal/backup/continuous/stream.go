@@ -19,92 +19,94 @@ import (
 )
 
 var (
-	// errLost says that the generation cannot be restored.
-	errLost = errors.New("files of the generation are missing or damaged in the target")
+	// errGenerationDamaged says that the generation cannot be restored.
+	errGenerationDamaged = errors.New("files of the generation are missing or damaged in the target")
 	// errOutdated ends a stream that has done nothing wrong.
 	errOutdated = errors.New("the generation does not fit the node's modules any more")
 	errReplaced = errors.New("another node has taken the place of this one")
 )
 
-// maxCatchUp is after how many rounds a generation is published although they are still slow.
-const maxCatchUp = 8
+// maxCatchUpRounds is after how many rounds a generation is published although they are still slow.
+const maxCatchUpRounds = 8
 
 // stream writes one generation.
 type stream struct {
-	shared      *shared
+	shared      *sharedState
 	moves       *moveRecorder
 	retention   *retention
 	onPublished func(*stream)
 
-	g      *archive.Generation
-	rounds *rounds
+	generation *archive.Generation
+	rounds     *roundWriter
 	// cancel ends the stream, for a reason.
 	cancel context.CancelCauseFunc
-	// began is in Unix milliseconds, 0 until it is known.
-	began atomic.Int64
-	// visible says that a restore may choose the generation.
-	visible atomic.Bool
+	// beganUnixMilli is in Unix milliseconds, 0 until it is known.
+	beganUnixMilli atomic.Int64
+	// mayBePublished says that a restore may choose the generation.
+	mayBePublished atomic.Bool
 }
 
 // run returns nil when it has written all that there is to write: the node stops, or all modules have left.
 func (s *stream) run(ctx context.Context) error {
-	start, startedAt := s.copyAll, time.Now()
-	if s.visible.Load() {
+	start, startedAt := s.writeFullCopy, time.Now()
+	if s.mayBePublished.Load() {
 		start = s.resume
 	}
 	if err := start(ctx); err != nil {
 		return err
 	}
 	ctx, cancel := context.WithCancel(ctx)
-	var upkeep sync.WaitGroup
-	defer upkeep.Wait()
+	var compaction sync.WaitGroup
+	defer compaction.Wait()
 	defer cancel()
-	upkeep.Go(func() { (&compactor{shared: s.shared, g: s.g, rounds: s.rounds, cancel: s.cancel}).run(ctx, startedAt) })
-	tick := time.NewTicker(s.shared.Every)
+	compaction.Go(func() {
+		(&compactor{shared: s.shared, generation: s.generation, rounds: s.rounds, cancelStream: s.cancel}).run(ctx, startedAt)
+	})
+	tick := time.NewTicker(s.shared.Interval)
 	defer tick.Stop()
 	for {
-		if !s.rounds.lacking().IsZero() {
-			if err := s.round(ctx, taskRounds); err != nil {
+		if !s.rounds.oldestMissingCommit().IsZero() {
+			if err := s.writeRound(ctx, taskRounds); err != nil {
 				return err
 			}
 		}
-		s.shared.faults.report(taskRounds, nil)
-		if s.rounds.dropLeft(); len(s.rounds.members) == 0 {
+		s.shared.failures.report(taskRounds, nil)
+		if s.rounds.closeMovedReplicas(); len(s.rounds.replicas) == 0 {
 			return nil
 		}
 		select {
 		case <-tick.C:
 		case <-s.shared.stopping:
-			return s.finish(ctx)
+			return s.writeLastRound(ctx)
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		}
 	}
 }
 
-// copyAll writes the first rounds of a new generation, and publishes it.
-func (s *stream) copyAll(ctx context.Context) error {
-	if err := s.shared.faults.retry(ctx, taskCopy, s.prepare); err != nil {
+// writeFullCopy writes the first rounds of a new generation, and publishes it.
+func (s *stream) writeFullCopy(ctx context.Context) error {
+	if err := s.shared.failures.retry(ctx, taskFullCopy, s.prepareFullCopy); err != nil {
 		return err
 	}
-	for range maxCatchUp {
+	for range maxCatchUpRounds {
 		began := time.Now()
-		if err := s.round(ctx, taskCopy); err != nil {
+		if err := s.writeRound(ctx, taskFullCopy); err != nil {
 			return err
 		}
-		if time.Since(began) < s.shared.Every {
+		if time.Since(began) < s.shared.Interval {
 			break
 		}
 	}
-	err := s.shared.faults.retry(ctx, taskCopy, func(ctx context.Context) error {
-		if err := s.compare(ctx, s.g); err != nil {
+	err := s.shared.failures.retry(ctx, taskFullCopy, func(ctx context.Context) error {
+		if err := s.checkLastRound(ctx, s.generation); err != nil {
 			return err
 		}
 		if s.shared.Replaced() {
-			return finalError{errReplaced}
+			return permanentError{errReplaced}
 		}
-		s.visible.Store(true)
-		return s.g.Publish(ctx)
+		s.mayBePublished.Store(true)
+		return s.generation.Publish(ctx)
 	})
 	if err != nil {
 		return err
@@ -113,135 +115,135 @@ func (s *stream) copyAll(ctx context.Context) error {
 	return nil
 }
 
-// prepare makes room for the first copy. It fails while the target is away, so that no copy waits on the local disk meanwhile.
-func (s *stream) prepare(ctx context.Context) error {
+// prepareFullCopy makes room for the first copy. It fails while the target is away, so that no copy waits on the local disk meanwhile.
+func (s *stream) prepareFullCopy(ctx context.Context) error {
 	if s.shared.Replaced() {
-		return finalError{errReplaced}
+		return permanentError{errReplaced}
 	}
-	if _, err := s.shared.Target.List(ctx, string(s.g.ID)); err != nil {
+	if _, err := s.shared.Target.List(ctx, string(s.generation.ID)); err != nil {
 		return err
 	}
-	if err := s.lookAtDisk(ctx); err != nil {
+	if err := s.detectSharedDisk(ctx); err != nil {
 		return err
 	}
 	deleted, err := s.retention.deleteUnfinished(ctx)
 	if err != nil {
 		return err
 	}
-	s.g.Began, s.g.Cluster, s.g.Moves, s.g.Topology = time.Now().UTC(), s.shared.Cluster(), s.shared.Moves().Records, s.shared.Topology()
-	s.began.Store(s.g.Began.UnixMilli())
-	s.g.Follows, err = s.shared.notes.begin(s.g.Modules(), s.g.ID, deleted)
+	s.generation.Began, s.generation.Cluster, s.generation.Moves, s.generation.Topology = time.Now().UTC(), s.shared.ClusterID(), s.shared.Moves().Records, s.shared.Topology()
+	s.beganUnixMilli.Store(s.generation.Began.UnixMilli())
+	s.generation.Follows, err = s.shared.states.recordUnfinished(s.generation.Modules(), s.generation.ID, deleted)
 	return err
 }
 
 // resume checks that the target has the generation as the last clean stop left it.
 func (s *stream) resume(ctx context.Context) error {
-	return s.shared.faults.retry(ctx, taskRounds, func(ctx context.Context) error {
-		g, err := find(ctx, s.shared.Target, s.g.ID)
+	return s.shared.failures.retry(ctx, taskRounds, func(ctx context.Context) error {
+		g, err := readUsableGeneration(ctx, s.shared.Target, s.generation.ID)
 		if g == nil {
-			return cmp.Or[error](err, finalError{errLost})
+			return cmp.Or[error](err, permanentError{errGenerationDamaged})
 		}
-		if !slices.Equal(g.Staying(), s.g.Modules()) {
-			return finalError{errOutdated}
+		if !slices.Equal(g.RemainingModules(), s.generation.Modules()) {
+			return permanentError{errOutdated}
 		}
-		if err := s.compare(ctx, g); err != nil {
+		if err := s.checkLastRound(ctx, g); err != nil {
 			return err
 		}
-		if err := s.lookAtDisk(ctx); err != nil {
+		if err := s.detectSharedDisk(ctx); err != nil {
 			return err
 		}
-		s.began.Store(g.Began.UnixMilli())
-		return s.shared.notes.update(s.g.Modules(), func(_ string, note *archive.Note) { note.Closed = "" })
+		s.beganUnixMilli.Store(g.Began.UnixMilli())
+		return s.shared.states.update(s.generation.Modules(), func(_ string, state *archive.ModuleState) { state.Closed = "" })
 	})
 }
 
-func (s *stream) lookAtDisk(ctx context.Context) error {
+func (s *stream) detectSharedDisk(ctx context.Context) error {
 	same, err := s.shared.Target.SharesDisk(ctx, s.shared.DataDir)
-	s.shared.sameDisk.Store(same)
+	s.shared.targetOnDataDisk.Store(same)
 	return err
 }
 
-// compare checks that the newest instant at the target is the last round.
-func (s *stream) compare(ctx context.Context, g *archive.Generation) error {
+// checkLastRound checks that the newest instant at the target is the last round.
+func (s *stream) checkLastRound(ctx context.Context, g *archive.Generation) error {
 	span, err := g.Span(ctx)
-	switch _, last := s.rounds.state(); {
+	switch _, last := s.rounds.snapshot(); {
 	case err != nil:
 		return err
 	case span.Last.TXID > last.TXID:
-		return finalError{errRival}
+		return permanentError{errConflictingWriter}
 	case span.Last.TXID < last.TXID:
-		return finalError{errLost}
+		return permanentError{errGenerationDamaged}
 	}
 	return nil
 }
 
-// round reads the changes and uploads them, however long that takes.
-func (s *stream) round(ctx context.Context, t task) error {
-	members, last := s.rounds.state()
-	if len(members) == 0 {
+// writeRound reads the changes and uploads them, however long that takes.
+func (s *stream) writeRound(ctx context.Context, t task) error {
+	replicas, last := s.rounds.snapshot()
+	if len(replicas) == 0 {
 		return nil
 	}
-	var rest time.Duration
-	err := s.shared.faults.retry(ctx, t, func(ctx context.Context) error {
-		_ = wake.Sleep(ctx, rest)
+	var backoff time.Duration
+	err := s.shared.failures.retry(ctx, t, func(ctx context.Context) error {
+		_ = wake.Sleep(ctx, backoff)
 		began := time.Now()
-		err := s.rounds.read(ctx, members, last)
+		err := s.rounds.spoolChanges(ctx, replicas, last)
 		if err != nil && status.From(err).Code == status.Unavailable { // it has given way to a store that closes or starts
-			err = s.rounds.read(ctx, members, last)
+			err = s.rounds.spoolChanges(ctx, replicas, last)
 		}
-		if rest = 10 * time.Since(began); errors.Is(err, storage.ErrChangesLost) { // a large read that fails must not take all the CPU
-			return finalError{err}
+		if backoff = 10 * time.Since(began); errors.Is(err, storage.ErrChangesLost) { // a large read that fails must not take all the CPU
+			return permanentError{err}
 		}
 		return err
 	})
 	if err != nil {
 		return err
 	}
-	return s.shared.faults.retry(ctx, t, func(ctx context.Context) error {
+	return s.shared.failures.retry(ctx, t, func(ctx context.Context) error {
 		if s.shared.Replaced() {
-			return finalError{errReplaced}
+			return permanentError{errReplaced}
 		}
 		// Without the mark of a module that has left, a restore would not go beyond that module's last round.
-		err := s.moves.writeMarks(ctx)
+		err := s.moves.writeDepartures(ctx)
 		if err == nil {
-			err = s.checkTargetDisk(members)
+			err = s.checkTargetSpace(replicas)
 		}
 		if err == nil {
-			err = s.rounds.upload(ctx, members)
+			err = s.rounds.upload(ctx, replicas)
 		}
-		for _, m := range members {
-			if full := m.spool.inTheWay(); err != nil && errors.Is(full, errNoRoom) {
-				return finalError{errors.Join(err, full)}
+		for _, m := range replicas {
+			if spaceErr := m.spool.checkDiskUse(); err != nil && errors.Is(spaceErr, errNoSpace) {
+				return permanentError{errors.Join(err, spaceErr)}
 			}
 		}
 		return err
 	})
 }
 
-// checkTargetDisk keeps a folder on the disk of the data dir from taking the room that the modules need.
-func (s *stream) checkTargetDisk(members []*member) error {
-	if !s.shared.sameDisk.Load() {
+// checkTargetSpace keeps a folder on the disk of the data dir from taking the room that the modules need.
+func (s *stream) checkTargetSpace(replicas []*moduleReplica) error {
+	if !s.shared.targetOnDataDisk.Load() {
 		return nil
 	}
 	var size int64
-	for _, m := range members {
-		size += m.spool.flushed + int64(len(m.spool.buf))
+	for _, m := range replicas {
+		size += m.spool.fileSize + int64(len(m.spool.buf))
 	}
-	if errors.Is(members[0].spool.checkRoom(size), errNoRoom) {
+	if errors.Is(replicas[0].spool.checkFreeSpace(size), errNoSpace) {
 		return fmt.Errorf("%s is on the disk of the data dir, which is nearly full: free space, or set backup.to to another disk", s.shared.Target)
 	}
 	return nil
 }
 
-// finish writes the last pages of the closed stores, and notes where the next start goes on.
-func (s *stream) finish(ctx context.Context) error {
-	if err := s.round(ctx, taskRounds); err != nil {
+// writeLastRound writes the last pages of the closed stores, and notes where the next start goes on.
+func (s *stream) writeLastRound(ctx context.Context) error {
+	if err := s.writeRound(ctx, taskRounds); err != nil {
 		return err
 	}
-	_, last := s.rounds.state()
-	return s.shared.notes.update(s.g.Modules(), func(module string, note *archive.Note) {
-		if m := s.rounds.member(module); m != nil && note.Generation == s.g.ID {
-			note.TXID, note.At, note.Closed = last.TXID, last.At, m.closed
+	_, last := s.rounds.snapshot()
+	return s.shared.states.update(s.generation.Modules(), func(module string, state *archive.ModuleState) {
+		if m := s.rounds.findReplica(module); m != nil && state.Generation == s.generation.ID {
+			state.TXID, state.At, state.Closed = last.TXID, last.At, m.closedState
 		}
 	})
 }
@@ -252,35 +254,35 @@ func (s *stream) abandon(since time.Time) {
 	s.cancel(errOutdated)
 }
 
-// covers reports whether the generation has all these modules.
-func (s *stream) covers(stores map[string]*storage.DB) bool {
+// hasAllModules reports whether the generation has all these modules.
+func (s *stream) hasAllModules(stores map[string]*storage.DB) bool {
 	for module := range stores {
-		if s.rounds.member(module) == nil {
+		if s.rounds.findReplica(module) == nil {
 			return false
 		}
 	}
 	return true
 }
 
-// worn returns why the generation should be followed by a new one, "" if it should not.
-func (s *stream) worn() string {
-	_, last := s.rounds.state()
-	now, began := time.Now(), s.began.Load()
+// rotationReason returns why the generation should be followed by a new one, "" if it should not.
+func (s *stream) rotationReason() string {
+	_, last := s.rounds.snapshot()
+	now, began := time.Now(), s.beganUnixMilli.Load()
 	switch {
 	case began == 0:
 		return ""
-	case last.At.Sub(now) > s.shared.limits.clockStep:
+	case last.At.Sub(now) > s.shared.limits.maxClockSetback:
 		return "the clock was set back"
-	case last.TXID > s.shared.limits.rounds:
-		return fmt.Sprintf("the last one has more than %d rounds", s.shared.limits.rounds)
-	case last.At.Sub(time.UnixMilli(began)) > s.shared.limits.age: // so an idle node keeps its generation
+	case last.TXID > s.shared.limits.maxGenerationRounds:
+		return fmt.Sprintf("the last one has more than %d rounds", s.shared.limits.maxGenerationRounds)
+	case last.At.Sub(time.UnixMilli(began)) > s.shared.limits.maxGenerationAge: // so an idle node keeps its generation
 		return "the last one is old"
 	}
 	return ""
 }
 
-// find returns nil, and no error, for a generation that a restore cannot use.
-func find(ctx context.Context, root *target.Target, id archive.ID) (*archive.Generation, error) {
+// readUsableGeneration returns nil, and no error, for a generation that a restore cannot use.
+func readUsableGeneration(ctx context.Context, root *target.Target, id archive.ID) (*archive.Generation, error) {
 	g, err := archive.Read(ctx, root, id)
 	if _, unreadable := errors.AsType[*archive.UnreadableError](err); unreadable || errors.Is(err, fs.ErrNotExist) {
 		return nil, nil //nolint:nilnil // as the comment says

@@ -24,12 +24,12 @@ const StopTimeout = 2 * time.Second
 type Params struct {
 	Node, Release, DataDir string
 	Target                 *target.Target
-	// Every is the time between two rounds, and Keep how far back a restore can go.
-	Every, Keep time.Duration
+	// Interval is the time between two rounds, and Keep how far back a restore can go.
+	Interval, Retention time.Duration
 	// MinFree is how many bytes stay free on the disk of the data dir.
 	MinFree int64
-	// Cluster returns the id of the node's cluster.
-	Cluster func() string
+	// ClusterID returns the id of the node's cluster.
+	ClusterID func() string
 	// Replaced reports whether another node has taken the place of this one. Then nothing more is written.
 	Replaced func() bool
 	// ClockJumped reports whether the clock is not to be trusted. Then nothing expires.
@@ -44,49 +44,49 @@ type Params struct {
 type Moves struct {
 	// Records go into the backup, for a restore to put back.
 	Records json.RawMessage
-	// Given has the node that each module has left for.
-	Given map[string]string
+	// Destinations has the node that each module has left for.
+	Destinations map[string]string
 }
 
 // limits are the same on every node. Tests have smaller ones.
 type limits struct {
 	// A generation is followed by a new one at this age, after so many rounds, or when the clock is set back by so much.
-	age       time.Duration
-	rounds    ltx.TXID
-	clockStep time.Duration
-	levels    [2]level
-	// look is the time between two looks at what is due, which cost no request.
-	look time.Duration
-	// check and checkIdle are the times between two checks that the generation is still there, and expire between two runs of retention.
-	check, checkIdle, expire time.Duration
+	maxGenerationAge    time.Duration
+	maxGenerationRounds ltx.TXID
+	maxClockSetback     time.Duration
+	compactionLevels    [2]compactionLevel
+	// pollInterval is the time between two looks at what is due, which cost no request.
+	pollInterval time.Duration
+	// checkInterval and idleCheckInterval are the times between two checks that the generation is still there, and expire between two runs of retention.
+	checkInterval, idleCheckInterval, retentionInterval time.Duration
 }
 
-var usualLimits = limits{
-	age: 24 * time.Hour, rounds: 200_000, clockStep: time.Minute,
-	levels: [2]level{{rounds: 60, keepBelow: 1200}, {rounds: 1200, keepBelow: 7200}},
-	look:   time.Second, check: 30 * time.Second, checkIdle: 10 * time.Minute, expire: time.Hour,
+var defaultLimits = limits{
+	maxGenerationAge: 24 * time.Hour, maxGenerationRounds: 200_000, maxClockSetback: time.Minute,
+	compactionLevels: [2]compactionLevel{{roundsPerFile: 60, keepSourceRounds: 1200}, {roundsPerFile: 1200, keepSourceRounds: 7200}},
+	pollInterval:     time.Second, checkInterval: 30 * time.Second, idleCheckInterval: 10 * time.Minute, retentionInterval: time.Hour,
 }
 
-// shared is what all parts of a Writer use.
-type shared struct {
+// sharedState is what all parts of a Writer use.
+type sharedState struct {
 	Params
 
-	limits  limits
-	notes   *notes
-	faults  *faults
-	written prometheus.Counter
-	// sameDisk says that the target is a folder on the disk of the data dir.
-	sameDisk atomic.Bool
-	// news tells of a change of the modules or the streams. stopping is closed for the last round.
-	news     wake.Signal
+	limits       limits
+	states       *stateFiles
+	failures     *failureTracker
+	writtenBytes prometheus.Counter
+	// targetOnDataDisk says that the target is a folder on the disk of the data dir.
+	targetOnDataDisk atomic.Bool
+	// changed tells of a change of the modules or the streams. stopping is closed for the last round.
+	changed  wake.Signal
 	stopping chan struct{}
 }
 
-// await waits for news, for a while at most. It reports false when ctx has ended.
-func (s *shared) await(ctx context.Context, news <-chan struct{}) bool {
+// waitForChange waits for news, for a while at most. It reports false when ctx has ended.
+func (s *sharedState) waitForChange(ctx context.Context, changed <-chan struct{}) bool {
 	select {
-	case <-news:
-	case <-time.After(s.limits.look):
+	case <-changed:
+	case <-time.After(s.limits.pollInterval):
 	case <-ctx.Done():
 	}
 	return ctx.Err() == nil
@@ -94,45 +94,45 @@ func (s *shared) await(ctx context.Context, news <-chan struct{}) bool {
 
 // Writer writes the continuous backup of one node. A nil Writer is one that is off: its methods do nothing.
 type Writer struct {
-	shared    *shared
+	shared    *sharedState
 	coverage  *coverage
 	planner   *planner
 	moves     *moveRecorder
 	retention *retention
-	helpers   sync.WaitGroup
+	workers   sync.WaitGroup
 }
 
 // New makes a Writer and registers its metrics. It touches no file.
 func New(p Params, r prometheus.Registerer) (*Writer, error) {
-	s := &shared{
-		Params: p, limits: usualLimits, stopping: make(chan struct{}), faults: &faults{log: p.Log},
-		notes: &notes{dataDir: p.DataDir, address: p.Target.String(), node: p.Node, log: p.Log, of: map[string]archive.Note{}, gone: map[string]bool{}},
+	s := &sharedState{
+		Params: p, limits: defaultLimits, stopping: make(chan struct{}), failures: &failureTracker{log: p.Log},
+		states: &stateFiles{dataDir: p.DataDir, address: p.Target.String(), node: p.Node, log: p.Log, byModule: map[string]archive.ModuleState{}, movedAway: map[string]bool{}},
 	}
-	s.limits.age = min(s.limits.age, p.Keep)
+	s.limits.maxGenerationAge = min(s.limits.maxGenerationAge, p.Retention)
 	w := &Writer{shared: s, moves: &moveRecorder{shared: s}, retention: &retention{shared: s}}
-	w.coverage = &coverage{shared: s, made: time.Now(), stores: map[string]*storage.DB{}, saved: map[string]time.Time{}}
-	w.planner = &planner{shared: s, coverage: w.coverage, moves: w.moves, retention: w.retention, early: map[string]*storage.Follower{}}
-	return w, w.register(r)
+	w.coverage = &coverage{shared: s, createdAt: time.Now(), stores: map[string]*storage.DB{}, backedUpUntil: map[string]time.Time{}}
+	w.planner = &planner{shared: s, coverage: w.coverage, moves: w.moves, retention: w.retention, resumableFollowers: map[string]*storage.Follower{}}
+	return w, w.registerMetrics(r)
 }
 
-// Follow backs a store up from now on. Call it right after the cluster has agreed that this node is the store's home, for each run of
+// AddStore backs a store up from now on. Call it right after the cluster has agreed that this node is the store's home, for each run of
 // the module. It does not wait for the target.
-func (w *Writer) Follow(ctx context.Context, d *storage.DB) {
-	if w != nil && !d.Shared() {
-		w.planner.addStore(ctx, d)
+func (w *Writer) AddStore(ctx context.Context, db *storage.DB) {
+	if w != nil && !db.Shared() {
+		w.planner.addStore(ctx, db)
 	}
 }
 
-// Left ends the backup of a module that has moved to another node, and marks that in the target. It does not wait for the target.
-func (w *Writer) Left(module, to string) {
+// RecordMove ends the backup of a module that has moved to another node, and marks that in the target. It does not wait for the target.
+func (w *Writer) RecordMove(module, to string) {
 	if w == nil {
 		return
 	}
-	defer w.shared.news.Send()
+	defer w.shared.changed.Send()
 	at := time.Now().UTC()
-	addMark := func(id archive.ID) { w.moves.addMark(mark{id: id, module: module, to: to, at: at}) }
-	addMark(w.shared.notes.leave(module))
-	w.coverage.removeStore(module, addMark)
+	queueDeparture := func(id archive.ID) { w.moves.queueDeparture(departure{generation: id, module: module, to: to, at: at}) }
+	queueDeparture(w.shared.states.setMovedAway(module))
+	w.coverage.removeStore(module, queueDeparture)
 }
 
 // Start begins to write, when Follow has had the stores that the node starts with. It does not wait for the target.
@@ -140,17 +140,17 @@ func (w *Writer) Start(ctx context.Context) error {
 	if w == nil {
 		return nil
 	}
-	for module, to := range w.shared.Moves().Given { // a crash may have come before the mark
+	for module, to := range w.shared.Moves().Destinations { // a crash may have come before the mark
 		if stores, _, _ := w.coverage.snapshot(); stores[module] == nil {
-			w.Left(module, to)
+			w.RecordMove(module, to)
 		}
 	}
 	ctx, resumed := w.planner.start(ctx)
-	w.planner.plan(ctx)
-	w.helpers.Go(func() { w.planner.run(ctx) })
-	w.helpers.Go(func() { w.moves.run(ctx) })
-	w.helpers.Go(func() {
-		if resumed || w.shared.faults.retry(ctx, taskRetention, w.coverage.lookBack) == nil {
+	w.planner.startGenerationIfDue(ctx)
+	w.workers.Go(func() { w.planner.run(ctx) })
+	w.workers.Go(func() { w.moves.run(ctx) })
+	w.workers.Go(func() {
+		if resumed || w.shared.failures.retry(ctx, taskRetention, w.coverage.loadEarlierBackups) == nil {
 			w.retention.run(ctx)
 		}
 	})
@@ -168,13 +168,13 @@ func (w *Writer) Stop(ctx context.Context) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, StopTimeout)
 	defer cancel()
-	defer context.AfterFunc(ctx, func() { w.planner.cancel(nil) })()
+	defer context.AfterFunc(ctx, func() { w.planner.cancelAll(nil) })()
 	w.planner.streams.Wait()
 	if !w.shared.Replaced() {
-		_ = w.moves.writeMarks(ctx) // the next start writes those that fail
+		_ = w.moves.writeDepartures(ctx) // the next start writes those that fail
 	}
-	w.planner.cancel(nil)
-	w.helpers.Wait()
+	w.planner.cancelAll(nil)
+	w.workers.Wait()
 	if s := w.Status(); len(s.UnsavedModules) > 0 || s.LagSeconds > 0 {
 		w.shared.Log.Warn("the continuous backup lacks the last changes; they are in the data dir, and the next start sends them",
 			"to", s.To, "lag", s.Lag().String(), "unsaved", s.UnsavedModules, "err", s.Fault)

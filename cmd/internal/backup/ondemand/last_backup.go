@@ -34,28 +34,28 @@ func readLastBackup(folder string) *admin.LastBackup {
 	return &l
 }
 
-// lastBackup returns the last backup of this node, running or stopped, nil for none.
-func (d *Manager) lastBackup() *admin.LastBackup {
-	var files []string
-	for _, db := range d.Stores() {
+// loadLastBackup returns the last backup of this node, running or stopped, nil for none.
+func (m *Manager) loadLastBackup() *admin.LastBackup {
+	var sqliteModules []string
+	for _, db := range m.Stores() {
 		if !db.Shared() {
-			files = append(files, db.Module())
+			sqliteModules = append(sqliteModules, db.Module())
 		}
 	}
-	own, stopped := readLastBackup(d.Folder.Path), readLastBackup(d.Node.DataDir)
-	if len(files) > 0 && holdsAll(stopped, files) && (own == nil || stopped.TakenAt.After(own.TakenAt)) {
+	own, stopped := readLastBackup(m.Folder.Path), readLastBackup(m.Node.DataDir)
+	if len(sqliteModules) > 0 && containsModules(stopped, sqliteModules) && (own == nil || stopped.TakenAt.After(own.TakenAt)) {
 		return stopped
 	}
 	return own
 }
 
-func holdsAll(l *admin.LastBackup, modules []string) bool {
+func containsModules(l *admin.LastBackup, modules []string) bool {
 	return l != nil && !slices.ContainsFunc(modules, func(m string) bool { return !slices.Contains(l.Modules, m) })
 }
 
 // newestBackup returns the last backup that was taken in the data dir of all these modules and that is still there,
 // nil for none.
-func newestBackup(dataDir string, of []string) *admin.LastBackup {
+func newestBackup(dataDir string, modules []string) *admin.LastBackup {
 	folders := []string{dataDir}
 	nodes, _ := os.ReadDir(filepath.Join(dataDir, admin.NodesDir)) // where none can be read, none is known
 	for _, f := range nodes {
@@ -64,7 +64,7 @@ func newestBackup(dataDir string, of []string) *admin.LastBackup {
 	var newest *admin.LastBackup
 	for _, folder := range folders {
 		l := readLastBackup(folder)
-		if !holdsAll(l, of) {
+		if !containsModules(l, modules) {
 			continue
 		}
 		if _, err := os.Stat(l.Dir); err == nil && (newest == nil || l.TakenAt.After(newest.TakenAt)) {
@@ -74,7 +74,7 @@ func newestBackup(dataDir string, of []string) *admin.LastBackup {
 	return newest
 }
 
-// noteStoppedBackup records the backup in the data dir, for its owner to read.
-func noteStoppedBackup(dataDir string, last *admin.LastBackup, log *slog.Logger) {
+// recordStoppedBackup records the backup in the data dir, for its owner to read.
+func recordStoppedBackup(dataDir string, last *admin.LastBackup, log *slog.Logger) {
 	writeLastBackup(last, log, func(text []byte) error { return datadir.ReplaceForOwner(filepath.Join(dataDir, lastBackupFile), text) })
 }

@@ -23,24 +23,24 @@ import (
 func AdviseRestore(err error, dir string, stores []string) error {
 	if unfinished, ok := errors.AsType[*storage.UnfinishedRestoreError](err); ok {
 		return &exit.Error{Code: exit.Corrupt, Text: err.Error(),
-			Next: RestoreCommand(unfinished.From, dir, lessThan(unfinished.From, unfinished.Modules)) + "   (this finishes the restore)"}
+			Next: RestoreCommand(unfinished.From, dir, onlyFlagModules(unfinished.From, unfinished.Modules)) + "   (this finishes the restore)"}
 	}
 	if !errors.Is(err, storage.ErrCorrupt) {
 		return err
 	}
 	if lost, ok := errors.AsType[*storage.LostStoreError](err); ok && lost.Server != "" {
-		return &exit.Error{Code: exit.Corrupt, Text: err.Error(), Next: "holon run --database " + urlOf(lost.Server) + "   (with --database-prefix if you use one, and --database-modules if only some modules have their data there)" + newStore(err)}
+		return &exit.Error{Code: exit.Corrupt, Text: err.Error(), Next: "holon run --database " + databaseURL(lost.Server) + "   (with --database-prefix if you use one, and --database-modules if only some modules have their data there)" + newStoreAdvice(err)}
 	}
-	const kept = "\n    The file is unchanged. restore moves it to a folder replaced-<time> in the data dir. --only MODULE restores only one module."
-	var ways []string
-	if command := continuousRestore(dir, stores); command != "" {
-		ways = append(ways, command+"   (the continuous backup; if it has the damage too, go back with --at TIME)")
+	const fileAdvice = "\n    The file is unchanged. restore moves it to a folder replaced-<time> in the data dir. --only MODULE restores only one module."
+	var commands []string
+	if command := continuousRestoreCommand(dir, stores); command != "" {
+		commands = append(commands, command+"   (the continuous backup; if it has the damage too, go back with --at TIME)")
 	}
 	if last := newestBackup(dir, stores); last != nil {
-		ways = append(ways, RestoreCommand(last.Dir, dir, lessThan(last.Dir, stores))+"   (the last backup, as of "+last.TakenAt.Format(time.RFC3339)+")")
+		commands = append(commands, RestoreCommand(last.Dir, dir, onlyFlagModules(last.Dir, stores))+"   (the last backup, as of "+last.TakenAt.Format(time.RFC3339)+")")
 	}
-	next := cmp.Or(strings.Join(ways, "\n    or: "), RestoreCommand("BACKUP", dir, nil)+"   (BACKUP is the folder of a backup; this data dir knows none)")
-	return &exit.Error{Code: exit.Corrupt, Text: err.Error(), Next: next + kept + newStore(err)}
+	next := cmp.Or(strings.Join(commands, "\n    or: "), RestoreCommand("BACKUP", dir, nil)+"   (BACKUP is the folder of a backup; this data dir knows none)")
+	return &exit.Error{Code: exit.Corrupt, Text: err.Error(), Next: next + fileAdvice + newStoreAdvice(err)}
 }
 
 // AdviseMoved says of a missing store that has left with a backup for a move how the node goes on without it.
@@ -49,23 +49,23 @@ func AdviseMoved(err error, s *settings.Settings) error {
 	if !ok || lost.Server != "" {
 		return err
 	}
-	m, aside := backup.FindMovedStore(s.Config.Data.Dir, lost.StoreID)
-	if aside == "" {
+	m, movedFilesDir := backup.FindMovedStore(s.Config.Data.Dir, lost.StoreID)
+	if movedFilesDir == "" {
 		return err
 	}
 	next := "leave this node stopped"
-	if rest := slices.DeleteFunc(slices.Clone(s.Placed), func(p string) bool { return slices.Contains(m.Modules(), p) }); len(rest) > 0 {
-		next = "run only the other modules here: the same with -m " + strings.Join(rest, ",")
+	if remaining := slices.DeleteFunc(slices.Clone(s.Placed), func(p string) bool { return slices.Contains(m.Modules(), p) }); len(remaining) > 0 {
+		next = "run only the other modules here: the same with -m " + strings.Join(remaining, ",")
 	}
 	return &exit.Error{
 		Code: exit.Corrupt,
 		Text: fmt.Sprintf("the data of module %s was moved away from %s at %s, by holon backup --move", lost.Module, s.Config.Data.Dir, m.TakenAt.Format(time.RFC3339)),
-		Next: next + "\n    If no other node has run the module since, you can undo the move: put its files in " + aside + " back into the data dir.",
+		Next: next + "\n    If no other node has run the module since, you can undo the move: put its files in " + movedFilesDir + " back into the data dir.",
 	}
 }
 
-// lessThan returns the modules where the backup has others too, nil where it has just these.
-func lessThan(dir string, modules []string) []string {
+// onlyFlagModules returns the modules where the backup has others too, nil where it has just these.
+func onlyFlagModules(dir string, modules []string) []string {
 	m, err := backup.Read(dir)
 	if err == nil && slices.Equal(m.Modules(), slices.Sorted(slices.Values(modules))) {
 		return nil
@@ -73,8 +73,8 @@ func lessThan(dir string, modules []string) []string {
 	return modules
 }
 
-// newStore is how to go on without the data that is missing, for errors that say so.
-func newStore(err error) string {
+// newStoreAdvice is how to go on without the data that is missing, for errors that say so.
+func newStoreAdvice(err error) string {
 	lost, isLost := errors.AsType[*storage.LostStoreError](err)
 	other, isOther := errors.AsType[*storage.OtherStoreError](err)
 	switch {
@@ -97,21 +97,21 @@ func RestoreCommand(from, dir string, only []string) string {
 	return command
 }
 
-// serverAt splits what postgres.Config.Where returns.
-var serverAt = regexp.MustCompile(`^(.*?)(:\d+/)(.*)$`)
+// databaseAddressPattern splits what postgres.Config.Where returns.
+var databaseAddressPattern = regexp.MustCompile(`^(.*?)(:\d+/)(.*)$`)
 
-// urlOf returns the address of a database for a command. Its host may be a socket.
-func urlOf(where string) string {
-	if m := serverAt.FindStringSubmatch(where); m != nil {
+// databaseURL returns the address of a database for a command. Its host may be a socket.
+func databaseURL(where string) string {
+	if m := databaseAddressPattern.FindStringSubmatch(where); m != nil {
 		encode := strings.NewReplacer("%", "%25", "/", "%2F", "@", "%40", "?", "%3F").Replace
 		where = encode(m[1]) + m[2] + encode(m[3])
 	}
 	return terminal.ShellQuote("postgres://USER@" + where)
 }
 
-// continuousRestore returns the command that restores these modules from their continuous backup, "" if the data dir knows none that
+// continuousRestoreCommand returns the command that restores these modules from their continuous backup, "" if the data dir knows none that
 // has them all.
-func continuousRestore(dataDir string, modules []string) string {
+func continuousRestoreCommand(dataDir string, modules []string) string {
 	if len(modules) == 0 {
 		return ""
 	}
@@ -121,8 +121,8 @@ func continuousRestore(dataDir string, modules []string) string {
 	}
 	files, _ := os.ReadDir(dataDir) // the notes were just read there
 	for _, f := range files {
-		other, isNote := strings.CutSuffix(f.Name(), ".backup")
-		if isNote && storage.IsModule(other) && !slices.Contains(modules, other) && continuousAddress(dataDir, other) == from {
+		other, isStateFile := strings.CutSuffix(f.Name(), ".backup")
+		if isStateFile && storage.IsModule(other) && !slices.Contains(modules, other) && continuousAddress(dataDir, other) == from {
 			return RestoreCommand(from, dataDir, modules)
 		}
 	}
@@ -131,9 +131,9 @@ func continuousRestore(dataDir string, modules []string) string {
 
 // continuousAddress returns ADDRESS/NODE of a module's continuous backup, "" for none.
 func continuousAddress(dataDir, module string) string {
-	note, err := archive.ReadNote(dataDir, module)
-	if err != nil || note.To == "" || note.Generation == "" {
+	state, err := archive.ReadModuleState(dataDir, module)
+	if err != nil || state.To == "" || state.Generation == "" {
 		return ""
 	}
-	return strings.TrimSuffix(note.To, "/") + "/" + note.Generation.Node()
+	return strings.TrimSuffix(state.To, "/") + "/" + state.Generation.Node()
 }

@@ -36,7 +36,7 @@ func TestAdviceNamesTheContinuousBackup(t *testing.T) {
 		return e.Next
 	}
 	for _, module := range []string{"order", "user"} {
-		require.NoError(t, archive.WriteNote(dir, module, archive.Note{To: "s3://bucket/holon", Generation: "a/1"}))
+		require.NoError(t, archive.WriteModuleState(dir, module, archive.ModuleState{To: "s3://bucket/holon", Generation: "a/1"}))
 	}
 	command := "holon restore --from s3://bucket/holon/a --replace --data-dir " + dir
 	require.Contains(t, advice("order", "user"), command+"   (the continuous backup")
@@ -45,6 +45,6 @@ func TestAdviceNamesTheContinuousBackup(t *testing.T) {
 	require.Contains(t, advice("order", "invoice"), "knows none")
 
 	taken := t.TempDir()
-	noteStoppedBackup(dir, &admin.LastBackup{Dir: taken, Modules: []string{"order", "user"}}, slog.New(slog.DiscardHandler))
+	recordStoppedBackup(dir, &admin.LastBackup{Dir: taken, Modules: []string{"order", "user"}}, slog.New(slog.DiscardHandler))
 	require.Regexp(t, "(?s)^holon restore --from s3:.*\n    or: holon restore --from "+regexp.QuoteMeta(taken), advice("order", "user"))
 }

@@ -43,25 +43,25 @@ type Params struct {
 type Manager struct {
 	Params
 
-	last   atomic.Pointer[admin.LastBackup]
-	failed prometheus.Counter
-	// fault is why there was no backup when one was tried last, nil after a good one.
-	fault atomic.Pointer[admin.BackupFault]
+	last     atomic.Pointer[admin.LastBackup]
+	failures prometheus.Counter
+	// lastFailure is why there was no backup when one was tried last, nil after a good one.
+	lastFailure atomic.Pointer[admin.BackupFault]
 
 	running wake.InFlight
 	stopped context.Context
 	stop    context.CancelFunc
-	// steady is read-locked by each backup, and locked while a module's store is replaced.
-	steady sync.RWMutex
+	// storesMu is read-locked by each backup, and locked while a module's store is replaced.
+	storesMu sync.RWMutex
 }
 
 // NewManager reads the record of the last backup and registers the metrics.
 func NewManager(p Params, r prometheus.Registerer) (*Manager, error) {
-	d := &Manager{Params: p, failed: prometheus.NewCounter(prometheus.CounterOpts{
+	d := &Manager{Params: p, failures: prometheus.NewCounter(prometheus.CounterOpts{
 		Name: "holon_backup_failures_total", Help: "Backups of this node that were begun and not finished.",
 	})}
 	d.stopped, d.stop = context.WithCancel(context.Background())
-	d.last.Store(d.lastBackup())
+	d.last.Store(d.loadLastBackup())
 	taken := prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 		Name: "holon_backup_taken_timestamp_seconds", Help: "The instant of the last backup of this node, 0 for none.",
 	}, func() float64 {
@@ -70,48 +70,48 @@ func NewManager(p Params, r prometheus.Registerer) (*Manager, error) {
 		}
 		return 0
 	})
-	return d, errors.Join(r.Register(d.failed), r.Register(taken))
+	return d, errors.Join(r.Register(d.failures), r.Register(taken))
 }
 
 // Last returns the last backup, and why the last attempt failed. Each is nil where there is none.
-func (d *Manager) Last() (*admin.LastBackup, *admin.BackupFault) {
-	return d.last.Load(), d.fault.Load()
+func (m *Manager) Last() (*admin.LastBackup, *admin.BackupFault) {
+	return m.last.Load(), m.lastFailure.Load()
 }
 
 // Hold has new backups wait until release is called. It fails while one runs.
-func (d *Manager) Hold() (release func(), ok bool) { return d.steady.Unlock, d.steady.TryLock() }
+func (m *Manager) Hold() (release func(), ok bool) { return m.storesMu.Unlock, m.storesMu.TryLock() }
 
 // Take is the verb.
-func (d *Manager) Take(ctx context.Context, o admin.BackupRequest) (any, error) {
-	d.steady.RLock()
-	defer d.steady.RUnlock()
-	stores := slices.DeleteFunc(slices.Clone(d.Stores()), (*storage.DB).Shared)
+func (m *Manager) Take(ctx context.Context, req admin.BackupRequest) (any, error) {
+	m.storesMu.RLock()
+	defer m.storesMu.RUnlock()
+	stores := slices.DeleteFunc(slices.Clone(m.Stores()), (*storage.DB).Shared)
 	switch {
-	case !filepath.IsAbs(o.To):
-		return nil, status.New(status.Invalid, "", "to must be an absolute path, not %q", o.To)
-	case len(stores) == 0 && len(d.Stores()) > 0:
+	case !filepath.IsAbs(req.To):
+		return nil, status.New(status.Invalid, "", "to must be an absolute path, not %q", req.To)
+	case len(stores) == 0 && len(m.Stores()) > 0:
 		return nil, status.New(status.Invalid, "", "a database server keeps the data of this node's modules: back it up there, with pg_dump")
 	case len(stores) == 0:
 		return nil, status.New(status.Invalid, "", "this node runs no module that keeps data")
-	case !d.Ready() || !d.running.Begin():
+	case !m.Ready() || !m.running.Begin():
 		return nil, status.New(status.Unavailable, "", "the node is starting or stopping")
 	}
-	defer d.running.End()
+	defer m.running.End()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	defer context.AfterFunc(d.stopped, cancel)()
-	m, err := backup.Take(ctx, backup.Params{
-		Stores: stores, To: o.To, Node: d.Node.Name, Version: d.Node.Version, Reserve: d.MinFree,
-		Topology: d.Topology(), Summary: eventlog.Summary, Log: d.Log,
+	defer context.AfterFunc(m.stopped, cancel)()
+	manifest, err := backup.Take(ctx, backup.Params{
+		Stores: stores, To: req.To, Node: m.Node.Name, Version: m.Node.Version, Reserve: m.MinFree,
+		Topology: m.Topology(), Summary: eventlog.Summary, Log: m.Log,
 	})
 	if err != nil {
-		return nil, d.note(ctx, o.To, err)
+		return nil, m.recordFailure(ctx, req.To, err)
 	}
-	d.fault.Store(nil)
-	last := &admin.LastBackup{Dir: o.To, TakenAt: m.TakenAt, Modules: m.Modules()}
-	d.last.Store(last)
-	writeLastBackup(last, d.Log, func(text []byte) error { return d.Folder.Write(lastBackupFile, text) })
-	return admin.BackupReply{Dir: o.To, SameDisk: sameDisk(o.To, d.Node.DataDir), Manifest: m}, nil
+	m.lastFailure.Store(nil)
+	last := &admin.LastBackup{Dir: req.To, TakenAt: manifest.TakenAt, Modules: manifest.Modules()}
+	m.last.Store(last)
+	writeLastBackup(last, m.Log, func(text []byte) error { return m.Folder.Write(lastBackupFile, text) })
+	return admin.BackupReply{Dir: req.To, SameDisk: sameDisk(req.To, m.Node.DataDir), Manifest: manifest}, nil
 }
 
 // sameDisk reports whether two folders are on one file system, as far as that can be seen.
@@ -120,42 +120,42 @@ func sameDisk(a, b string) bool {
 	return syscall.Stat(a, &one) == nil && syscall.Stat(b, &other) == nil && one.Dev == other.Dev
 }
 
-// note counts, logs and remembers that a backup which was begun came to nothing, and returns what its asker is told.
-func (d *Manager) note(ctx context.Context, to string, err error) error {
-	refused := backupRefused(err)
-	if refused.Code == status.Invalid { // it was never begun
-		return refused
+// recordFailure counts, logs and remembers that a backup which was begun came to nothing, and returns what its asker is told.
+func (m *Manager) recordFailure(ctx context.Context, to string, err error) error {
+	statusErr := toStatusError(err)
+	if statusErr.Code == status.Invalid { // it was never begun
+		return statusErr
 	}
-	d.failed.Inc()
+	m.failures.Inc()
 	f := &admin.BackupFault{Dir: to, At: time.Now().UTC().Truncate(time.Second), Reason: err.Error()}
 	level := slog.LevelWarn
 	if damaged, ok := errors.AsType[*storage.CorruptError](err); ok {
 		level, f.DamagedModule = slog.LevelError, damaged.Module
 	}
-	d.fault.Store(f)
-	d.Log.Log(ctx, level, "backup failed", "to", to, "err", err)
-	return refused
+	m.lastFailure.Store(f)
+	m.Log.Log(ctx, level, "backup failed", "to", to, "err", err)
+	return statusErr
 }
 
 // Stop ends backups that are under way, and waits until they have removed what they wrote.
-func (d *Manager) Stop() {
-	d.running.Close()
-	d.stop()
-	<-d.running.Idle()
+func (m *Manager) Stop() {
+	m.running.Close()
+	m.stop()
+	<-m.running.Idle()
 }
 
-// backupRefused gives whoever asked for a backup the reason that there is none: they own the node.
-func backupRefused(err error) *status.Error {
+// toStatusError gives whoever asked for a backup the reason that there is none: they own the node.
+func toStatusError(err error) *status.Error {
 	code, reason, hint := status.Internal, "", ""
 	target, badTarget := errors.AsType[*backup.TargetError](err)
-	_, noRoom := errors.AsType[*backup.NoSpaceError](err)
+	_, noSpace := errors.AsType[*backup.NoSpaceError](err)
 	_, locked := errors.AsType[*storage.LockedError](err)
 	switch {
 	case badTarget && target.Err != nil:
 		code, hint = status.Invalid, "let it write there, or choose a folder where it may write"
 	case badTarget:
 		code, hint = status.Invalid, "choose a new folder inside an existing one"
-	case noRoom:
+	case noSpace:
 		code, hint = status.StorageFull, "choose another disk; data.min_free stays free on each"
 	case locked:
 		code = status.Conflict

@@ -19,28 +19,28 @@ import (
 const MoveAdvice = "To move a module without loss, use holon move, or stop its node first and restore a backup taken with: holon backup --move"
 
 // BackUpStopped backs up modules that no node runs, in this process. Its errors say what to type next.
-func BackUpStopped(ctx context.Context, s *settings.Settings, of backup.StoppedModules, to string, log *slog.Logger) (admin.BackupReply, error) {
-	m, aside, err := backup.TakeStopped(ctx, backup.Params{
+func BackUpStopped(ctx context.Context, s *settings.Settings, stopped backup.StoppedModules, to string, log *slog.Logger) (admin.BackupReply, error) {
+	m, movedFilesDir, err := backup.TakeStopped(ctx, backup.Params{
 		To: to, Version: s.Program.Version, Reserve: int64(s.Config.Data.MinFree), Summary: eventlog.Summary, Log: log,
-		Topology: topology.Capture(of.DataDir, log),
-	}, of)
+		Topology: topology.Capture(stopped.DataDir, log),
+	}, stopped)
 	if err != nil {
-		return admin.BackupReply{}, stoppedRefused(err, of)
+		return admin.BackupReply{}, explainStoppedError(err, stopped)
 	}
-	if !of.Move {
-		noteStoppedBackup(of.DataDir, &admin.LastBackup{Dir: to, TakenAt: m.TakenAt, Modules: m.Modules()}, log)
+	if !stopped.Move {
+		recordStoppedBackup(stopped.DataDir, &admin.LastBackup{Dir: to, TakenAt: m.TakenAt, Modules: m.Modules()}, log)
 	}
-	return admin.BackupReply{Dir: to, SameDisk: sameDisk(to, of.DataDir), MovedFilesDir: aside, Manifest: m}, nil
+	return admin.BackupReply{Dir: to, SameDisk: sameDisk(to, stopped.DataDir), MovedFilesDir: movedFilesDir, Manifest: m}, nil
 }
 
-func stoppedRefused(err error, of backup.StoppedModules) error {
+func explainStoppedError(err error, stopped backup.StoppedModules) error {
 	locked, isLocked := errors.AsType[*storage.LockedError](err)
-	switch hint := backupRefused(err).Details[status.DetailHint]; {
+	switch hint := toStatusError(err).Details[status.DetailHint]; {
 	case isLocked && locked.Owner.Node != "":
 		return &exit.Error{Code: exit.InUse, Text: err.Error(),
 			Next: "stop that node first: holon drain " + locked.Owner.Node + " --exit   (or leave its modules out with --only)"}
 	case hint != "" && !errors.Is(err, storage.ErrCorrupt):
 		return exit.Errorf(hint, "%v", err)
 	}
-	return AdviseRestore(err, of.DataDir, of.Modules)
+	return AdviseRestore(err, stopped.DataDir, stopped.Modules)
 }

@@ -26,8 +26,8 @@ type Origin struct {
 	// Nodes and Peers are those of the backup's Record.
 	Nodes []string `json:"nodes,omitempty"`
 	Peers []string `json:"peers,omitempty"`
-	// Named says that the operator asked for this module with --only.
-	Named bool `json:"named,omitempty"`
+	// NamedByOperator says that the operator asked for this module with --only.
+	NamedByOperator bool `json:"named,omitempty"`
 }
 
 // Replaces reports whether the store is meant to replace the data that a node has. It is not if the module has moved to that node since the
@@ -66,7 +66,7 @@ func ReadOrigins(dataDir string, modules []string) (map[string]Origin, error) {
 			return nil, fmt.Errorf("read %s, which says what backup module %s comes from: %w; restore the module again", path, module, err)
 		}
 		if len(o.Nodes) > 0 {
-			o.Nodes = append(o.Nodes, nodesOf(dataDir)...)
+			o.Nodes = append(o.Nodes, nodeNames(dataDir)...)
 		}
 		origins[module] = o
 	}

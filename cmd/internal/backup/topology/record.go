@@ -41,7 +41,7 @@ type Store struct {
 // Capture returns the Record of a data dir as JSON. Peers are those of a running node, which saves them only after a delay. A file that
 // cannot be read gets a warning: a backup without its content is better than none.
 func Capture(dataDir string, log *slog.Logger, peers ...string) json.RawMessage {
-	r := Record{Nodes: nodesOf(dataDir), Stores: map[string]Store{}}
+	r := Record{Nodes: nodeNames(dataDir), Stores: map[string]Store{}}
 	r.Cluster, _ = datadir.ClusterID{DataDir: dataDir}.Get() // it only serves the advice after a restore
 	for _, node := range r.Nodes {
 		saved, _ := cluster.LastPeers(filepath.Join(dataDir, admin.NodesDir, node)) // peers only make the restored node join sooner
@@ -50,9 +50,9 @@ func Capture(dataDir string, log *slog.Logger, peers ...string) json.RawMessage 
 	r.Peers = slices.Compact(slices.Sorted(slices.Values(peers)))
 	files, err := os.ReadDir(dataDir)
 	for _, f := range files {
-		if module, isNote := strings.CutSuffix(f.Name(), storage.RecordFileOf("")); isNote && storage.IsModule(module) {
-			id, server, noteErr := storage.RecordedStore(dataDir, module)
-			if err = errors.Join(err, noteErr); id != "" {
+		if module, isStoreRecord := strings.CutSuffix(f.Name(), storage.RecordFileOf("")); isStoreRecord && storage.IsModule(module) {
+			id, server, recordErr := storage.RecordedStore(dataDir, module)
+			if err = errors.Join(err, recordErr); id != "" {
 				r.Stores[module] = Store{ID: id, Server: server}
 			}
 		}
@@ -65,7 +65,7 @@ func Capture(dataDir string, log *slog.Logger, peers ...string) json.RawMessage 
 	return text
 }
 
-func nodesOf(dataDir string) (names []string) {
+func nodeNames(dataDir string) (names []string) {
 	entries, _ := os.ReadDir(filepath.Join(dataDir, admin.NodesDir)) // without the folder there are none
 	for _, e := range entries {
 		names = append(names, e.Name())
@@ -90,15 +90,15 @@ func Parse(text json.RawMessage) (Record, error) {
 	return r, nil
 }
 
-// LeftOut returns the recorded modules that are not among the given ones, in order.
-func (r Record) LeftOut(modules []string) []string {
+// OmittedModules returns the recorded modules that are not among the given ones, in order.
+func (r Record) OmittedModules(modules []string) []string {
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(r.Stores)), func(m string) bool { return slices.Contains(modules, m) })
 }
 
 // Restore puts the record into a data dir whose restored modules are in place. A module that was left out gets a note of its store, unless
 // the data dir has something of it. A node then refuses to start that module with an empty store. Calling Restore twice does no harm.
 func (r Record) Restore(dataDir, release string, restored []string) error {
-	for _, module := range r.LeftOut(restored) {
+	for _, module := range r.OmittedModules(restored) {
 		if exists(filepath.Join(dataDir, storage.RecordFileOf(module))) || exists(filepath.Join(dataDir, storage.FileOf(module))) {
 			continue
 		}

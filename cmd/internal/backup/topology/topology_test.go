@@ -21,7 +21,7 @@ func TestRecordSurvivesARestore(t *testing.T) {
 	require.NoError(t, err)
 	saved, err := Parse(text)
 	require.NoError(t, err)
-	require.Equal(t, []string{"order", "payment", "stock"}, saved.LeftOut([]string{"user"}))
+	require.Equal(t, []string{"order", "payment", "stock"}, saved.OmittedModules([]string{"user"}))
 
 	dir := t.TempDir()
 	require.NoError(t, os.MkdirAll(filepath.Join(dir, admin.NodesDir, "a"), 0o700))
@@ -54,7 +54,7 @@ func TestReadOrigins(t *testing.T) {
 	require.Len(t, origins, 2)
 	require.Equal(t, Origin{
 		Mark: formats.Mark{Format: 1}, StoreID: "user-2", TakenAt: time.Date(2026, 11, 23, 5, 6, 7, 0, time.UTC),
-		Nodes: []string{"a", "renamed"}, Peers: []string{"10.0.0.6:7946"}, Named: true,
+		Nodes: []string{"a", "renamed"}, Peers: []string{"10.0.0.6:7946"}, NamedByOperator: true,
 	}, origins["user"])
 	require.False(t, origins["user"].Replaces("b"))
 	require.True(t, origins["order"].Replaces("b"), "a backup that names no node may be of any")

@@ -84,7 +84,7 @@ func listContinuous(b *backupReader, output terminal.OutputFormat) error {
 	slices.SortStableFunc(s.Generations, func(a, b *archive.Generation) int { return strings.Compare(a.ID.Node(), b.ID.Node()) })
 	table := terminal.NewTable("NODE", "GENERATION", "FROM", "TO", "SIZE", "MODULES")
 	for _, g := range s.Generations {
-		row := listedGeneration{ID: g.ID, Node: g.ID.Node(), Address: g.Address(), Release: g.Release, Replicas: map[string]string{}, Left: destinations(g.Left)}
+		row := listedGeneration{ID: g.ID, Node: g.ID.Node(), Address: g.Address(), Release: g.Release, Replicas: map[string]string{}, Left: destinations(g.Departures)}
 		row.Current = slices.ContainsFunc(histories, func(h *archive.History) bool { return h.Head().ID == g.ID })
 		for _, module := range g.Modules() {
 			row.Replicas[module] = g.Replica(module).ReplicaURL()
@@ -95,9 +95,9 @@ func listContinuous(b *backupReader, output terminal.OutputFormat) error {
 			row.Error = "files are missing"
 		}
 		if row.Error != "" {
-			table.Row(row.Node, g.ID.Name(), terminal.Dash, terminal.Dash, terminal.Dash, modulesIn(g, g.Left)+": "+row.Error)
+			table.Row(row.Node, g.ID.Name(), terminal.Dash, terminal.Dash, terminal.Dash, modulesIn(g, g.Departures)+": "+row.Error)
 		} else {
-			table.Row(row.Node, g.ID.Name(), terminal.Timestamp(row.First.At), terminal.Timestamp(row.Last.At), terminal.FormatBytes(row.Bytes), modulesIn(g, g.Left))
+			table.Row(row.Node, g.ID.Name(), terminal.Timestamp(row.First.At), terminal.Timestamp(row.Last.At), terminal.FormatBytes(row.Bytes), modulesIn(g, g.Departures))
 		}
 		l.Generations = append(l.Generations, row)
 	}
@@ -112,7 +112,7 @@ func listContinuous(b *backupReader, output terminal.OutputFormat) error {
 	}
 	for _, h := range histories {
 		fmt.Fprintf(w, "\n%s\n  holon restore --from %s\n", b.summary(h), terminal.ShellQuote(addressOf(h, histories)))
-		for _, module := range h.Head().Staying() {
+		for _, module := range h.Head().RemainingModules() {
 			fmt.Fprintf(w, "  litestream restore -o %s.db %s\n", module, terminal.ShellQuote(h.Head().Replica(module).ReplicaURL()))
 		}
 	}

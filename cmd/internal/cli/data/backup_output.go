@@ -26,17 +26,17 @@ type chosen struct {
 	Skipped []string          `json:"damaged_files,omitempty"`
 }
 
-func chosenOf(c *archive.Choice) *chosen {
+func chosenOf(c *archive.RestorePoint) *chosen {
 	if c == nil {
 		return nil
 	}
 	return &chosen{
-		Address: c.Generation.Address(), Generation: c.Generation.ID, Instant: c.Instant, Newest: c.Newest, Continued: c.Continued,
-		Left: destinations(c.Left), Later: c.Later, Skipped: c.Skipped,
+		Address: c.Generation.Address(), Generation: c.Generation.ID, Instant: c.Instant, Newest: c.IsNewest, Continued: c.ContinuedIn,
+		Left: destinations(c.Departures), Later: c.ArrivedLater, Skipped: c.SkippedFiles,
 	}
 }
 
-func destinations(left map[string]archive.Left) map[string]string {
+func destinations(left map[string]archive.Departure) map[string]string {
 	to := map[string]string{}
 	for module, l := range left {
 		to[module] = l.To
@@ -45,7 +45,7 @@ func destinations(left map[string]archive.Left) map[string]string {
 }
 
 // writeGood says that a backup of either kind has passed its checks, and what it holds.
-func writeGood(w io.Writer, from string, c *archive.Choice, m backup.Manifest, asked time.Time) error {
+func writeGood(w io.Writer, from string, c *archive.RestorePoint, m backup.Manifest, asked time.Time) error {
 	of := "node " + m.Node
 	if m.Stopped {
 		of = "a stopped node"
@@ -62,39 +62,39 @@ func writeGood(w io.Writer, from string, c *archive.Choice, m backup.Manifest, a
 }
 
 // writeChoice says which instant of a continuous backup was taken, and which modules were on other nodes then. c may be nil.
-func writeChoice(w io.Writer, c *archive.Choice, asked time.Time) {
+func writeChoice(w io.Writer, c *archive.RestorePoint, asked time.Time) {
 	if c == nil {
 		return
 	}
 	switch at := terminal.Timestamp(c.Instant.At); {
-	case c.Continued != "":
-		fmt.Fprintf(w, "the instant is %s, but generation %s has LATER data: holon backup ls prints its address\n", at, c.Continued)
-	case slices.ContainsFunc(c.Later, func(module string) bool { return slices.Contains(c.Modules, module) }):
+	case c.ContinuedIn != "":
+		fmt.Fprintf(w, "the instant is %s, but generation %s has LATER data: holon backup ls prints its address\n", at, c.ContinuedIn)
+	case slices.ContainsFunc(c.ArrivedLater, func(module string) bool { return slices.Contains(c.Modules, module) }):
 		fmt.Fprintf(w, "the instant is %s, which is EARLIER than the time that you asked for\n", at)
 	case asked.IsZero():
 		fmt.Fprintf(w, "the instant is %s, the newest that all modules have\n", at)
-	case c.Newest:
+	case c.IsNewest:
 		fmt.Fprintf(w, "the instant is %s, the newest of all: the backup has no change between then and %s\n", at, terminal.Timestamp(asked))
 	default:
 		fmt.Fprintf(w, "the instant is %s, the last that the backup has up to %s\n", at, terminal.Timestamp(asked))
 	}
-	if c.Newest && c.Unfinished() != "" {
-		fmt.Fprintf(w, "the node has begun a later copy, which is not complete or has lost its %s: %s\n", archive.GenerationFile, c.Unfinished())
+	if c.IsNewest && c.UnfinishedCopy() != "" {
+		fmt.Fprintf(w, "the node has begun a later copy, which is not complete or has lost its %s: %s\n", archive.GenerationFile, c.UnfinishedCopy())
 	}
-	for _, module := range slices.Sorted(maps.Keys(c.Left)) {
+	for _, module := range slices.Sorted(maps.Keys(c.Departures)) {
 		if slices.Contains(c.Modules, module) {
 			fmt.Fprintf(w, "%s has moved to node %s, and this data lacks what it wrote there. To replace that, stop node %[2]s before you start this one\n",
-				module, c.Left[module].To)
+				module, c.Departures[module].To)
 		}
 	}
-	for _, module := range c.Later {
+	for _, module := range c.ArrivedLater {
 		if slices.Contains(c.Modules, module) {
-			fmt.Fprintf(w, "%s moved to node %s after this instant, and came back later. That node's backup has the time between\n", module, c.Generation.Left[module].To)
+			fmt.Fprintf(w, "%s moved to node %s after this instant, and came back later. That node's backup has the time between\n", module, c.Generation.Departures[module].To)
 		} else {
 			fmt.Fprintf(w, "not in it: %s, which came to node %s after this instant. Restore it with --only %s, and a later --at or the backup of the node that had it\n", module, c.Node(), module)
 		}
 	}
-	for _, file := range c.Skipped {
+	for _, file := range c.SkippedFiles {
 		fmt.Fprintf(w, "other files made up for a damaged one; check the disk of the backup: %s\n", file)
 	}
 }

@@ -136,7 +136,7 @@ func (b *backupReader) catalog() (*shelf, error) {
 	s := &shelf{Catalog: c, address: t.String()}
 	if b.from == "" {
 		for _, module := range b.s.Program.ModuleNames() {
-			note, _ := archive.ReadNote(b.s.Config.Data.Dir, module) // without it the command knows less, and asks
+			note, _ := archive.ReadModuleState(b.s.Config.Data.Dir, module) // without it the command knows less, and asks
 			if note.Generation != "" {
 				s.own = append(s.own, note.Generation)
 			} else {
@@ -185,7 +185,7 @@ func (b *backupReader) histories() (*shelf, []*archive.History, error) {
 }
 
 // chooseForRestore returns the instant to restore, or nil for the folder of holon backup. It does not choose between histories.
-func (b *backupReader) chooseForRestore(replace bool) (*archive.Choice, error) {
+func (b *backupReader) chooseForRestore(replace bool) (*archive.RestorePoint, error) {
 	if b.isFolderBackup() {
 		return nil, b.refuseAt()
 	}
@@ -202,28 +202,28 @@ func (b *backupReader) chooseForRestore(replace bool) (*archive.Choice, error) {
 	if err != nil {
 		return nil, err
 	}
-	for _, module := range choice.Later {
-		node := choice.Generation.Left[module].To
-		if address := choice.BackupOf(node, module); address != "" && slices.Contains(b.only, module) {
+	for _, module := range choice.ArrivedLater {
+		node := choice.Generation.Departures[module].To
+		if address := choice.BackupAddress(node, module); address != "" && slices.Contains(b.only, module) {
 			return nil, exit.Errorf(b.retyped(address, b.at.Time), "%s was on node %s at that time, and this backup has only older data of it", module, node)
 		}
 	}
 	return choice, nil
 }
 
-func (b *backupReader) choose(h *archive.History) (*archive.Choice, error) {
-	choice, err := h.Choose(b.c.Context(), b.at.Time)
-	if err == nil && (choice.Newest || choice.Continued != "") && b.at.After(time.Now()) { // a typing error, or another time zone than was meant
-		err = h.OutOfRange(b.c.Context(), b.at.Time)
+func (b *backupReader) choose(h *archive.History) (*archive.RestorePoint, error) {
+	choice, err := h.FindRestorePoint(b.c.Context(), b.at.Time)
+	if err == nil && (choice.IsNewest || choice.ContinuedIn != "") && b.at.After(time.Now()) { // a typing error, or another time zone than was meant
+		err = h.OutOfRangeError(b.c.Context(), b.at.Time)
 	}
-	if left, ok := errors.AsType[*archive.LeftError](err); ok && b.at.IsZero() {
-		return left.Choice, nil // the node's move records can still be restored
+	if left, ok := errors.AsType[*archive.AllModulesMovedError](err); ok && b.at.IsZero() {
+		return left.RestorePoint, nil // the node's move records can still be restored
 	}
 	return choice, b.refused(err, nil)
 }
 
 // prove checks a backup in full, and calls use with the folder of its files. A continuous one is restored to a temporary folder.
-func (b *backupReader) prove(choice *archive.Choice, use func(folder string, m backup.Manifest) error) error {
+func (b *backupReader) prove(choice *archive.RestorePoint, use func(folder string, m backup.Manifest) error) error {
 	if choice == nil {
 		m, err := backup.Verify(b.c.Context(), b.from)
 		if err != nil {
@@ -232,7 +232,7 @@ func (b *backupReader) prove(choice *archive.Choice, use func(folder string, m b
 		return use(b.from, m)
 	}
 	if len(choice.Modules) == 0 {
-		return b.refused(&archive.LeftError{Choice: choice}, choice)
+		return b.refused(&archive.AllModulesMovedError{RestorePoint: choice}, choice)
 	}
 	return tidily(b.c.Context(), func(ctx context.Context) (err error) {
 		dir, err := os.MkdirTemp("", "holon-verify-")
@@ -251,7 +251,7 @@ func (b *backupReader) prove(choice *archive.Choice, use func(folder string, m b
 }
 
 // refused adds the command to type next. It returns nil for nil.
-func (b *backupReader) refused(err error, choice *archive.Choice) error {
+func (b *backupReader) refused(err error, choice *archive.RestorePoint) error {
 	if finished, ok := errors.AsType[*backup.PriorRestoreFinishedError](err); ok {
 		text, code := exit.Explain(b.refused(finished.Err, choice))
 		_, next, _ := strings.Cut(text, "\n  → ")
@@ -267,9 +267,9 @@ func (b *backupReader) refused(err error, choice *archive.Choice) error {
 		return exit.Errorf(b.retyped(choice.Generation.Address(), b.at.Time)+" --replace"+moved, "%v", err)
 	case isA[*backup.ExistsError](err):
 		return exit.Errorf(ondemand.RestoreCommand(b.from, b.s.Config.Data.Dir, b.only)+moved, "%v", err)
-	case isDamaged && !damaged.Earlier.IsZero():
+	case isDamaged && !damaged.LastIntact.IsZero():
 		return &exit.Error{Code: exit.Corrupt, Text: err.Error(), Next: fmt.Sprintf("%s   (the newest instant whose files are whole, %s ago)",
-			b.retyped(damaged.Address, damaged.Earlier), terminal.Ago(damaged.Earlier, time.Now()))}
+			b.retyped(damaged.Address, damaged.LastIntact), terminal.Ago(damaged.LastIntact, time.Now()))}
 	case isDamaged:
 		return &exit.Error{Code: exit.Corrupt, Text: err.Error(), Next: "no earlier instant is whole: use another backup, or leave the damaged module out with holon restore --only"}
 	case isUnreadable:
@@ -288,7 +288,7 @@ func (b *backupReader) refused(err error, choice *archive.Choice) error {
 		return exit.Errorf("free some space there, and repeat the command", "%v", err)
 	case isA[*archive.RangeError](err):
 		return exit.Errorf("give a time in that range with --at, or leave it out for the newest instant; holon backup ls lists other generations", "%v", err)
-	case isA[*archive.LeftError](err):
+	case isA[*archive.AllModulesMovedError](err):
 		return exit.Errorf("restore the backups of those nodes; or take the older data of a module from this one with holon restore --only MODULE", "%v", err)
 	}
 	return err
@@ -337,9 +337,9 @@ func (b *backupReader) summary(h *archive.History) string {
 	span, err := head.Span(b.c.Context())
 	var first time.Time
 	if err == nil {
-		first, _, err = h.Range(b.c.Context())
+		first, _, err = h.TimeRange(b.c.Context())
 	}
-	what := fmt.Sprintf("node %s with %s", head.ID.Node(), modulesIn(head, h.Left(head)))
+	what := fmt.Sprintf("node %s with %s", head.ID.Node(), modulesIn(head, h.Departures(head)))
 	switch {
 	case err != nil:
 		return fmt.Sprintf("%s: %v", what, err)
@@ -365,7 +365,7 @@ func addressOf(h *archive.History, all []*archive.History) string {
 	return strings.TrimSuffix(address, "/"+path.Base(address))
 }
 
-func modulesIn(g *archive.Generation, left map[string]archive.Left) string {
+func modulesIn(g *archive.Generation, left map[string]archive.Departure) string {
 	names := g.Modules()
 	for i, module := range names {
 		if l, ok := left[module]; ok {

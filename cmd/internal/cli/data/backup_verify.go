@@ -101,7 +101,7 @@ func (v *verifying) one(address string, h *archive.History) (err error) {
 		v.results = append(v.results, result)
 	}()
 	began := time.Now() // the time that the check takes does not make the backup old
-	var choice *archive.Choice
+	var choice *archive.RestorePoint
 	if h != nil {
 		if choice, err = b.choose(h); err != nil {
 			return err
@@ -119,9 +119,9 @@ func (v *verifying) one(address string, h *archive.History) (err error) {
 			}
 		}
 		switch {
-		case choice != nil && len(choice.Skipped) > 0:
+		case choice != nil && len(choice.SkippedFiles) > 0:
 			return &exit.Error{Code: exit.Corrupt, Next: "check the disk of the backup",
-				Text: fmt.Sprintf("backup %s can be restored, but has %s", address, terminal.Plural(len(choice.Skipped), "damaged file", "damaged files"))}
+				Text: fmt.Sprintf("backup %s can be restored, but has %s", address, terminal.Plural(len(choice.SkippedFiles), "damaged file", "damaged files"))}
 		case v.maxAge > 0 && age > v.maxAge:
 			next := "holon describe shows the node's backup"
 			if choice != nil {

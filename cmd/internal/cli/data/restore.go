@@ -88,7 +88,7 @@ func (r *restoring) run(e program.Environment) error {
 }
 
 // report says what a restore of a verified backup would do. The backup's files are in folder.
-func (r *restoring) report(choice *archive.Choice, folder string, m backup.Manifest) error {
+func (r *restoring) report(choice *archive.RestorePoint, folder string, m backup.Manifest) error {
 	b, now := &r.reader, time.Now()
 	ahead, err := r.review(folder, m, now)
 	if err != nil {
@@ -163,7 +163,7 @@ func (r *restoring) do(e program.Environment) error {
 }
 
 // feed sets where a restore gets its files, and has review see them before they are used.
-func (r *restoring) feed(p *backup.RestoreParams, review func(folder string, m backup.Manifest) error) (*archive.Choice, error) {
+func (r *restoring) feed(p *backup.RestoreParams, review func(folder string, m backup.Manifest) error) (*archive.RestorePoint, error) {
 	b := &r.reader
 	if left, ok := b.interrupted(); ok {
 		p.From, p.Only = left.From, left.Modules
@@ -201,7 +201,7 @@ func (r *restoring) feed(p *backup.RestoreParams, review func(folder string, m b
 }
 
 // loadMemo parses the backup's topology into r.memo, and returns it as JSON for the plan of the restore.
-func (r *restoring) loadMemo(choice *archive.Choice, m backup.Manifest) (_ json.RawMessage, err error) {
+func (r *restoring) loadMemo(choice *archive.RestorePoint, m backup.Manifest) (_ json.RawMessage, err error) {
 	if r.memo, err = memoOf(choice, m); err != nil {
 		return nil, fmt.Errorf("read where its other modules are: %w", err)
 	}
@@ -231,7 +231,7 @@ type restoreEffects struct {
 	Access     string            `json:"access_advice,omitempty"`
 }
 
-func (r *restoring) effects(choice *archive.Choice, m backup.Manifest, ahead []subscriberAhead) restoreEffects {
+func (r *restoring) effects(choice *archive.RestorePoint, m backup.Manifest, ahead []subscriberAhead) restoreEffects {
 	return restoreEffects{ahead, chosenOf(choice), cmdutil.RestoredAccessAdvice(r.reader.c, r.reader.s.Program, r.modules(m)...)}
 }
 
@@ -244,7 +244,7 @@ func (r *restoring) writeEffects(w io.Writer, effects restoreEffects, m backup.M
 }
 
 // recordsOnly restores a node whose modules have all moved away. Without its move records it would start them with empty stores.
-func (r *restoring) recordsOnly(p backup.RestoreParams, choice *archive.Choice) error {
+func (r *restoring) recordsOnly(p backup.RestoreParams, choice *archive.RestorePoint) error {
 	c := r.reader.c
 	if !r.dryRun {
 		if err := storage.MkdirAllSynced(p.DataDir); err != nil {
@@ -304,7 +304,7 @@ func warnOfMoved(c *cobra.Command, dir string, restored []string) {
 	}
 }
 
-func (r *restoring) writeRestored(w io.Writer, done backup.RestoreResult, from string, choice *archive.Choice) error {
+func (r *restoring) writeRestored(w io.Writer, done backup.RestoreResult, from string, choice *archive.RestorePoint) error {
 	dir, at := r.reader.s.Config.Data.Dir, done.Manifest.TakenAt.Format(time.RFC3339)
 	if done.Finished {
 		fmt.Fprintf(w, "finished the interrupted restore of %s: data dir %s now has the data of %s\n", from, dir, at)

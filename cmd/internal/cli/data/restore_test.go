@@ -90,11 +90,11 @@ func TestRestoreToAnInstant(t *testing.T) {
 	require.Contains(t, r.enter(exit.OK, "restore --at 1m"), "the backup has no change between then and")
 	require.Equal(t, []int{4, 4}, []int{r.rows("user"), r.rows("order")})
 	require.NoDirExists(t, storage.RestoreDir(r.dir))
-	note, err := archive.ReadNote(r.dir, "user")
+	note, err := archive.ReadModuleState(r.dir, "user")
 	require.NoError(t, err)
 	known, err := storage.RecordedStoreID(r.dir, "user")
 	require.NoError(t, err)
-	require.Equal(t, archive.Note{Mark: note.Mark, StoreID: known, Follows: []archive.ID{w.ID}}, note)
+	require.Equal(t, archive.ModuleState{Mark: note.Mark, StoreID: known, Follows: []archive.ID{w.ID}}, note)
 	require.NotEqual(t, w.Stores["user"], known, "restored data is a new store")
 
 	refused := r.enter(exit.Failed, from+" --only order --at "+terminal.Timestamp(w.At(3).Add(time.Millisecond)))
@@ -162,7 +162,7 @@ func TestRestoreKnowsWhatHasMoved(t *testing.T) {
 		}
 		saved, err := json.Marshal(records)
 		require.NoError(t, err)
-		require.NoError(t, errors.Join(w.MarkLeft(t.Context(), "order", "b", w.At(1)), w.RecordMoves(t.Context(), saved, nil, w.At(1))))
+		require.NoError(t, errors.Join(w.RecordDeparture(t.Context(), "order", "b", w.At(1)), w.RecordMoves(t.Context(), saved, nil, w.At(1))))
 		r := newRestorer(t)
 		placed := func() []string {
 			records, err := moves.Read(r.dir)
@@ -190,7 +190,7 @@ func TestRestoreOfANodeWhoseModulesHaveAllLeft(t *testing.T) {
 	t.Parallel()
 	root := targettest.Folder(t)
 	w := archivetest.Begin(t, root, "a", anHourAgo, nil, archivetest.NewStore(t, "order"))
-	require.NoError(t, w.MarkLeft(t.Context(), "order", "b", w.At(1)))
+	require.NoError(t, w.RecordDeparture(t.Context(), "order", "b", w.At(1)))
 	r := newRestorer(t)
 	require.Contains(t, r.enter(exit.Failed, "backup verify --from "+root.String()), "all modules have left node a")
 	require.Contains(t, r.enter(exit.OK, "restore --dry-run --from "+root.String()), "nothing has changed")
@@ -236,7 +236,7 @@ func TestRestoreIsFinishedWithoutTheBackup(t *testing.T) {
 	require.NoError(t, errors.Join(os.RemoveAll(filepath.Dir(obstacle)), os.RemoveAll(root.String())))
 	require.Contains(t, r.enter(exit.OK, command), "finished the interrupted restore")
 	require.Equal(t, 2, r.rows("user"))
-	note, err := archive.ReadNote(r.dir, "user")
+	note, err := archive.ReadModuleState(r.dir, "user")
 	require.NoError(t, err)
 	require.Equal(t, []archive.ID{w.ID}, note.Follows)
 }
@@ -288,12 +288,12 @@ func TestRestoreOfAModuleThatWasAway(t *testing.T) {
 	t.Parallel()
 	root, stores := targettest.Folder(t), shopStores(t)
 	w := archivetest.Begin(t, root, "a", anHourAgo, nil, stores...)
-	require.NoError(t, w.MarkLeft(t.Context(), "order", "b", w.At(2)))
-	w.End()
+	require.NoError(t, w.RecordDeparture(t.Context(), "order", "b", w.At(2)))
+	w.Close()
 	command := "restore --dry-run --only order --at 50m --from " + root.Sub("a").String()
 	require.Contains(t, newRestorer(t).enter(exit.OK, command), "stop node b before you start this one")
 
-	archivetest.Begin(t, root, "a", anHourAgo.Add(30*time.Minute), []archive.ID{w.ID}, stores...).End() // order comes back
+	archivetest.Begin(t, root, "a", anHourAgo.Add(30*time.Minute), []archive.ID{w.ID}, stores...).Close() // order comes back
 	require.Contains(t, newRestorer(t).enter(exit.OK, command), "EARLIER than the time")
 
 	archivetest.Begin(t, root, "b", w.At(2), nil, stores[1])

@@ -27,7 +27,7 @@ type restoreMemo struct {
 }
 
 // memoOf reads a backup of either kind. c is nil for the folder of holon backup, and m is used only then.
-func memoOf(c *archive.Choice, m backup.Manifest) (memo restoreMemo, err error) {
+func memoOf(c *archive.RestorePoint, m backup.Manifest) (memo restoreMemo, err error) {
 	if c == nil {
 		if memo.Record, err = topology.Parse(m.Topology); m.Node != "" {
 			memo.Nodes = append(memo.Nodes, m.Node)
@@ -42,15 +42,15 @@ func memoOf(c *archive.Choice, m backup.Manifest) (memo restoreMemo, err error) 
 		return memo, err
 	}
 	node := moves.Node{Name: c.Node()}
-	memo.Cluster, memo.Follows, memo.Nodes = c.Generation.Cluster, c.Follows(), append(memo.Nodes, node.Name, c.Generation.ID.Node())
-	for module, id := range c.Stores() {
+	memo.Cluster, memo.Follows, memo.Nodes = c.Generation.Cluster, c.Predecessors(), append(memo.Nodes, node.Name, c.Generation.ID.Node())
+	for module, id := range c.StoreIDs() {
 		memo.Stores[module] = cmp.Or(memo.Stores[module], topology.Store{ID: id})
 	}
 	// The node may have died before it had saved the record of a move. Without one, its old flags would name a module that it lacks.
-	for _, module := range slices.Sorted(maps.Keys(c.Left)) {
+	for _, module := range slices.Sorted(maps.Keys(c.Departures)) {
 		if last, ok := memo.Moves.Last(module); !ok || last.State != moves.Given {
 			memo.Moves = append(slices.DeleteFunc(memo.Moves, func(r moves.Record) bool { return r.Module == module }), moves.Record{
-				ID: "restore-" + c.Generation.ID.Name() + "-" + module, Module: module, From: node.Name, To: c.Left[module].To, At: c.Left[module].At,
+				ID: "restore-" + c.Generation.ID.Name() + "-" + module, Module: module, From: node.Name, To: c.Departures[module].To, At: c.Departures[module].At,
 				StoreID: c.Generation.Stores[module], Kind: moves.Copy, State: moves.Given, Confirmed: true, Node: node,
 			})
 		}
@@ -71,16 +71,16 @@ func updateRecords(dataDir, release string) func(backup.RestoreResult, json.RawM
 		var restored []string
 		for _, s := range done.Stores {
 			restored = append(restored, s.Module)
-			origin := topology.Origin{StoreID: s.StoreID, TakenAt: done.Manifest.TakenAt, Nodes: memo.Nodes, Peers: memo.Peers, Named: memo.Named}
+			origin := topology.Origin{StoreID: s.StoreID, TakenAt: done.Manifest.TakenAt, Nodes: memo.Nodes, Peers: memo.Peers, NamedByOperator: memo.Named}
 			if err := origin.Write(dataDir, s.Module); err != nil {
 				return err
 			}
-			before, _ := archive.ReadNote(dataDir, s.Module) // a damaged note is replaced
-			note := archive.Note{StoreID: s.StoreID, Follows: archive.Follows(before, archive.Note{Follows: memo.Follows}), Unfinished: before.Unfinished}
+			before, _ := archive.ReadModuleState(dataDir, s.Module) // a damaged note is replaced
+			note := archive.ModuleState{StoreID: s.StoreID, Follows: archive.Predecessors(before, archive.ModuleState{Follows: memo.Follows}), Unfinished: before.Unfinished}
 			if len(note.Follows) == 0 {
 				continue
 			}
-			if err := archive.WriteNote(dataDir, s.Module, note); err != nil {
+			if err := archive.WriteModuleState(dataDir, s.Module, note); err != nil {
 				return err
 			}
 		}
@@ -89,11 +89,11 @@ func updateRecords(dataDir, release string) func(backup.RestoreResult, json.RawM
 }
 
 // writeLeftOut names the modules that the node once had and that a backup of either kind lacks, and says where to find their data.
-func (memo restoreMemo) writeLeftOut(w io.Writer, c *archive.Choice, m backup.Manifest) {
-	for _, module := range memo.LeftOut(m.Modules()) {
+func (memo restoreMemo) writeLeftOut(w io.Writer, c *archive.RestorePoint, m backup.Manifest) {
+	for _, module := range memo.OmittedModules(m.Modules()) {
 		move, _ := memo.Moves.Last(module)
 		switch server := memo.Stores[module].Server; {
-		case c != nil && (slices.Contains(c.Later, module) || slices.Contains(c.Generation.Staying(), module) && move.State != moves.Given):
+		case c != nil && (slices.Contains(c.ArrivedLater, module) || slices.Contains(c.Generation.RemainingModules(), module) && move.State != moves.Given):
 			// writeChoice has named it, or --only has left it out
 		case server != "":
 			fmt.Fprintf(w, "not in it: %s, whose data is on the database server at %s\n", module, server)
@@ -107,11 +107,11 @@ func (memo restoreMemo) writeLeftOut(w io.Writer, c *archive.Choice, m backup.Ma
 }
 
 // backupOfMoved says what is known of the backup of the node that a module has moved to.
-func backupOfMoved(c *archive.Choice, module, to string) string {
+func backupOfMoved(c *archive.RestorePoint, module, to string) string {
 	if c == nil {
 		return "It needs a backup of that node"
 	}
-	if address := c.BackupOf(to, module); address != "" {
+	if address := c.BackupAddress(to, module); address != "" {
 		return "If that node is lost too, restore its backup: " + address
 	}
 	return "That node has NO backup of it at this address"

@@ -71,7 +71,7 @@ func (r *Restored) dropOutdated(stores []*storage.DB) {
 // another store while the node runs, by a move.
 func (r *Restored) replaces(d *storage.DB) func(cluster.Home) bool {
 	o, ok := r.Origins[d.Module()]
-	if !ok || o.Named || o.StoreID != d.StoreID() {
+	if !ok || o.NamedByOperator || o.StoreID != d.StoreID() {
 		return nil
 	}
 	return func(h cluster.Home) bool { return o.Replaces(h.Node) }
@@ -82,7 +82,7 @@ func (r *Restored) replaces(d *storage.DB) func(cluster.Home) bool {
 func (r *Restored) RecordMoves(book *moves.Journal, self string, taken map[string]string) (found bool, err error) {
 	for _, module := range slices.Sorted(maps.Keys(r.Origins)) {
 		o, to := r.Origins[module], taken[module]
-		if to == "" || o.Named || o.Replaces(to) {
+		if to == "" || o.NamedByOperator || o.Replaces(to) {
 			continue
 		}
 		found = true

@@ -5,10 +5,10 @@ import (
 	"slices"
 )
 
-func byAge(a, b ID) int { return cmp.Or(cmp.Compare(a.Name(), b.Name()), cmp.Compare(a, b)) }
+func compareByAge(a, b ID) int { return cmp.Or(cmp.Compare(a.Name(), b.Name()), cmp.Compare(a, b)) }
 
-// Ancestors returns those of all that g follows, directly or through others, oldest first.
-func Ancestors(all []*Generation, g *Generation) (found []*Generation) {
+// ancestors returns those of all that g follows, directly or through others, oldest first.
+func ancestors(all []*Generation, g *Generation) (found []*Generation) {
 	byID := make(map[ID]*Generation, len(all))
 	for _, other := range all {
 		byID[other.ID] = other
@@ -20,24 +20,24 @@ func Ancestors(all []*Generation, g *Generation) (found []*Generation) {
 			found, next = append(found, earlier), append(next, earlier.Follows...)
 		}
 	}
-	slices.SortFunc(found, func(a, b *Generation) int { return byAge(a.ID, b.ID) })
+	slices.SortFunc(found, func(a, b *Generation) int { return compareByAge(a.ID, b.ID) })
 	return found
 }
 
-// heirs maps each generation to those that follow it.
-func heirs(all []*Generation) map[ID][]*Generation {
-	of := map[ID][]*Generation{}
+// successorsByID maps each generation to those that follow it.
+func successorsByID(all []*Generation) map[ID][]*Generation {
+	successors := map[ID][]*Generation{}
 	for _, g := range all {
-		for _, earlier := range Ancestors(all, g) {
-			of[earlier.ID] = append(of[earlier.ID], g)
+		for _, earlier := range ancestors(all, g) {
+			successors[earlier.ID] = append(successors[earlier.ID], g)
 		}
 	}
-	return of
+	return successors
 }
 
-// covered reports whether each module of g has left it, or is in one of the later generations.
-func covered(g *Generation, later []*Generation) bool {
-	return !slices.ContainsFunc(g.Staying(), func(module string) bool {
+// coveredBy reports whether each module of g has left it, or is in one of the later generations.
+func coveredBy(g *Generation, later []*Generation) bool {
+	return !slices.ContainsFunc(g.RemainingModules(), func(module string) bool {
 		return !slices.ContainsFunc(later, func(l *Generation) bool { return l.Stores[module] != "" })
 	})
 }

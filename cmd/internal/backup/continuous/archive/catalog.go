@@ -43,14 +43,14 @@ func List(ctx context.Context, root *target.Target) ([]*Generation, error) {
 }
 
 // IsGeneration reports whether an address ends with the name of a generation.
-func IsGeneration(address string) bool { return generationName.MatchString(path.Base(address)) }
+func IsGeneration(address string) bool { return generationNamePattern.MatchString(path.Base(address)) }
 
 // Scan lists ADDRESS, ADDRESS/NODE or ADDRESS/NODE/GENERATION.
 func Scan(ctx context.Context, at *target.Target) (l Listing, err error) {
 	if err := l.scan(ctx, at, 2); err != nil {
 		return Listing{}, err
 	}
-	slices.SortFunc(l.Generations, func(a, b *Generation) int { return byAge(a.ID, b.ID) })
+	slices.SortFunc(l.Generations, func(a, b *Generation) int { return compareByAge(a.ID, b.ID) })
 	return l, nil
 }
 
@@ -61,7 +61,7 @@ func (l *Listing) scan(ctx context.Context, dir *target.Target, depth int) error
 		return err
 	}
 	if HasGenerationFile(entries) {
-		g, err := read(ctx, dir, entries)
+		g, err := readGeneration(ctx, dir, entries)
 		if unreadable, ok := errors.AsType[*UnreadableError](err); ok {
 			l.Unreadable = append(l.Unreadable, unreadable)
 		} else if err == nil {
@@ -94,33 +94,33 @@ func Read(ctx context.Context, root *target.Target, id ID) (*Generation, error) 
 	if err != nil {
 		return nil, err
 	}
-	return read(ctx, dir, entries)
+	return readGeneration(ctx, dir, entries)
 }
 
-// read reads the JSON files in a generation's folder.
-func read(ctx context.Context, dir *target.Target, entries []target.Entry) (*Generation, error) {
-	g := &Generation{Left: map[string]Left{}, dir: dir}
+// readGeneration reads the JSON files in a generation's folder.
+func readGeneration(ctx context.Context, dir *target.Target, entries []target.Entry) (*Generation, error) {
+	g := &Generation{Departures: map[string]Departure{}, dir: dir}
 	if err := g.readFile(ctx, GenerationFile, g); err != nil {
 		return nil, err
 	}
 	if err := g.validate(); err != nil { // names in the file become paths
-		return nil, g.unreadable(GenerationFile, err)
+		return nil, g.newUnreadableError(GenerationFile, err)
 	}
 	newestMoves := ""
 	for _, e := range entries {
-		kind, rest, _ := strings.Cut(e.Name, ".")
-		module, isJSON := strings.CutSuffix(rest, ".json")
+		kind, suffix, _ := strings.Cut(e.Name, ".")
+		module, isJSON := strings.CutSuffix(suffix, ".json")
 		var err error
 		switch {
 		case e.Dir:
-		case e.Name == aheadFile:
-			err = g.readFile(ctx, e.Name, &g.ahead)
+		case e.Name == clockCorrectionFile:
+			err = g.readFile(ctx, e.Name, &g.clockCorrection)
 		case isJSON && kind == "moves":
 			newestMoves = max(newestMoves, e.Name)
 		case isJSON && kind == "left" && storage.IsModule(module):
-			var left Left
+			var left Departure
 			err = g.readFile(ctx, e.Name, &left)
-			g.Left[module] = left
+			g.Departures[module] = left
 		}
 		if err != nil {
 			return nil, err
@@ -144,8 +144,8 @@ func HasGenerationFile(entries []target.Entry) bool {
 // Catalog is what an address holds, together with the other generations of the same backup.
 type Catalog struct {
 	Listing
-	// around has the generations of all nodes: the address may name only one node, or one generation.
-	around []*Generation
+	// allGenerations has the generations of all nodes: the address may name only one node, or one generation.
+	allGenerations []*Generation
 }
 
 // Open reads the catalog of ADDRESS, ADDRESS/NODE or ADDRESS/NODE/GENERATION. For the last two it calls open with ADDRESS. If
@@ -155,15 +155,15 @@ func Open(ctx context.Context, at *target.Target, open func(address string) (*ta
 	if err != nil {
 		return nil, err
 	}
-	c := &Catalog{Listing: l, around: l.Generations}
+	c := &Catalog{Listing: l, allGenerations: l.Generations}
 	if len(l.Generations) == 0 {
 		return c, nil
 	}
 	first := l.Generations[0]
 	if address, ok := strings.CutSuffix(first.Address(), "/"+string(first.ID)); ok && address != at.String() {
 		if root, err := open(address); err == nil {
-			if all, err := List(ctx, root); err == nil && slices.ContainsFunc(all, first.is) {
-				c.around = all
+			if all, err := List(ctx, root); err == nil && slices.ContainsFunc(all, first.sameAs) {
+				c.allGenerations = all
 			}
 		}
 	}

@@ -18,100 +18,100 @@ import (
 // DamagedError says that an instant cannot be restored, because a file is missing or damaged.
 type DamagedError struct {
 	Address, Reason string
-	// Earlier is the time of the newest earlier instant whose files are all whole. It is zero if there is none.
-	Earlier time.Time
+	// LastIntact is the time of the newest earlier instant whose files are all whole. It is zero if there is none.
+	LastIntact time.Time
 }
 
 func (e *DamagedError) Error() string {
 	return fmt.Sprintf("backup %s is damaged: %s", e.Address, e.Reason)
 }
 
-// damaged returns a *DamagedError. It reads the files of earlier instants until one has no damage.
-func (c *Choice) damaged(ctx context.Context, reason string) error {
-	e := &DamagedError{Address: c.Generation.Address(), Reason: reason}
-	generations := c.history.Generations
-	for _, g := range generations[slices.IndexFunc(generations, c.Generation.is):] {
-		x, err := c.index, error(nil)
-		if !g.is(c.Generation) {
-			var earlier *Choice
-			if earlier, err = c.history.open(ctx, g, c.limit); err == nil {
+// newDamagedError returns a *DamagedError. It reads the files of earlier instants until one has no damage.
+func (p *RestorePoint) newDamagedError(ctx context.Context, reason string) error {
+	e := &DamagedError{Address: p.Generation.Address(), Reason: reason}
+	generations := p.history.Generations
+	for _, g := range generations[slices.IndexFunc(generations, p.Generation.sameAs):] {
+		x, err := p.index, error(nil)
+		if !g.sameAs(p.Generation) {
+			var earlier *RestorePoint
+			if earlier, err = p.history.newRestorePoint(ctx, g, p.limit); err == nil {
 				x = earlier.index
 			}
 		}
 		if err == nil {
-			e.Earlier, err = x.newestWhole(ctx, c.limit)
+			e.LastIntact, err = x.newestIntactTime(ctx, p.limit)
 		}
 		if err != nil {
 			e.Reason += fmt.Sprintf(" (the search for an earlier instant failed: %v)", err)
 		}
-		if err != nil || !e.Earlier.IsZero() {
+		if err != nil || !e.LastIntact.IsZero() {
 			break
 		}
 	}
 	return e
 }
 
-// unreadable explains why the time of an instant could not be read: all files that have it are damaged, or the target failed.
-func (c *Choice) unreadable(ctx context.Context, err error) error {
+// explainHeaderError explains why the time of an instant could not be read: all files that have it are damaged, or the target failed.
+func (p *RestorePoint) explainHeaderError(ctx context.Context, err error) error {
 	if !errors.Is(err, ltx.ErrInvalidFile) && !errors.Is(err, io.ErrUnexpectedEOF) && !errors.Is(err, io.EOF) {
 		return err
 	}
-	return c.damaged(ctx, err.Error())
+	return p.newDamagedError(ctx, err.Error())
 }
 
-// newestWhole returns the time of the newest instant up to limit whose files pass their checksums, or zero.
-func (x *index) newestWhole(ctx context.Context, limit time.Time) (time.Time, error) {
-	whole := map[string]bool{}
-	for ids := x.common(); len(ids) > 0; {
+// newestIntactTime returns the time of the newest instant up to limit whose files pass their checksums, or zero.
+func (x *ltxIndex) newestIntactTime(ctx context.Context, limit time.Time) (time.Time, error) {
+	intact := map[string]bool{}
+	for ids := x.commonTXIDs(); len(ids) > 0; {
 		id := ids[len(ids)-1]
-		found, err := x.sift(ctx, id, whole)
+		problems, err := x.dropDamagedFiles(ctx, id, intact)
 		if err != nil {
 			return time.Time{}, err
 		}
-		if len(found) == 0 {
-			i, err := x.instant(ctx, id)
+		if len(problems) == 0 {
+			i, err := x.readInstant(ctx, id)
 			if err == nil && !limit.IsZero() && i.At.After(limit) {
-				if i, err = x.search(ctx, limit); err == nil && i.TXID < id {
+				if i, err = x.findInstant(ctx, limit); err == nil && i.TXID < id {
 					ids = slices.DeleteFunc(ids, func(other ltx.TXID) bool { return other > i.TXID })
 					continue
 				}
 			}
 			return i.At, err
 		}
-		ids = slices.DeleteFunc(x.common(), func(other ltx.TXID) bool { return other > id })
+		ids = slices.DeleteFunc(x.commonTXIDs(), func(other ltx.TXID) bool { return other > id })
 	}
 	return time.Time{}, nil
 }
 
-// sift reads the files that a transaction needs, except those known to be whole. It takes the damaged ones out of the index,
+// dropDamagedFiles reads the files that a transaction needs, except those known to be whole. It takes the damaged ones out of the index,
 // and says what is wrong with each. The error is fs.ErrNotExist if a file has gone since it was listed.
-func (x *index) sift(ctx context.Context, id ltx.TXID, whole map[string]bool) (found []string, err error) {
+func (x *ltxIndex) dropDamagedFiles(ctx context.Context, id ltx.TXID, intact map[string]bool) (problems []string, err error) {
 	for _, module := range x.modules {
-		client := x.replica(module, nil)
+		client := x.replicaClient(module, nil)
 		plan, err := litestream.CalcRestorePlan(ctx, client, id, time.Time{}, slog.New(slog.DiscardHandler))
 		if err != nil {
 			return nil, err
 		}
 		for _, f := range plan {
-			name := nameOf(module, f)
-			if whole[name] {
+			name := describeFile(module, f)
+			if intact[name] {
 				continue
 			}
-			damage, err := check(ctx, client, f)
+			damage, err := verifyFile(ctx, client, f)
 			if err != nil {
 				return nil, err
 			}
-			if whole[name] = damage == nil; damage != nil {
-				x.damaged[name], found = true, append(found, fmt.Sprintf("file %s: %v", name, damage))
+			if intact[name] = damage == nil; damage != nil {
+				x.damagedFiles[name], problems = true, append(problems, fmt.Sprintf("file %s: %v", name, damage))
 				x.files[module] = slices.DeleteFunc(slices.Clone(x.files[module]), func(other *ltx.FileInfo) bool { return other == f })
 			}
 		}
 	}
-	return found, nil
+	return problems, nil
 }
 
-// check reads a whole file. It tells damage from a failure of the target.
-func check(ctx context.Context, client litestream.ReplicaClient, f *ltx.FileInfo) (damage, err error) {
+// verifyFile reads a whole file. It tells damage from a failure of the target.
+func verifyFile(ctx context.Context, client litestream.ReplicaClient, f *ltx.FileInfo) (damage, err error) {
 	r, err := client.OpenLTXFile(ctx, f.Level, f.MinTXID, f.MaxTXID, 0, 0)
 	if err != nil {
 		return nil, err
@@ -142,7 +142,7 @@ func (r watchedReader) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// gone reports that a running node has deleted files since they were listed.
-func gone(err error) bool {
+// isDeletedError reports that a running node has deleted files since they were listed.
+func isDeletedError(err error) bool {
 	return errors.Is(err, fs.ErrNotExist) || errors.Is(err, litestream.ErrTxNotAvailable)
 }

@@ -21,29 +21,29 @@ import (
 func TestFormat1(t *testing.T) {
 	t.Parallel()
 	fixture := filepath.Join("testdata", "format-1")
-	c := choose(t, fixture, time.Time{})
+	c := findRestorePoint(t, fixture, time.Time{})
 	require.Equal(t, archive.Instant{TXID: 4, At: monday.Add(3 * time.Second)}, c.Instant)
-	require.Equal(t, map[string]int{"user": 3}, rowsOf(t, c))
-	require.Equal(t, "b", c.Left["order"].To)
+	require.Equal(t, map[string]int{"user": 3}, fetchRowCounts(t, c))
+	require.Equal(t, "b", c.Departures["order"].To)
 	require.Equal(t, "c0ffee", c.Generation.Cluster)
 	require.Len(t, c.Generation.Follows, 1)
-	require.Equal(t, monday.Add(-72*time.Hour), c.Generation.Correct(c.Instant.At))
+	require.Equal(t, monday.Add(-72*time.Hour), c.Generation.CorrectTime(c.Instant.At))
 	require.Contains(t, string(c.Moves()), `"given"`)
-	require.Equal(t, both(2), rowsOf(t, choose(t, fixture, time.Time{}, "order", "user")))
+	require.Equal(t, rowCountsOfBoth(2), fetchRowCounts(t, findRestorePoint(t, fixture, time.Time{}, "order", "user")))
 
 	dir := t.TempDir()
 	theirs := litestream.NewReplicaWithClient(nil, file.NewReplicaClient(c.Generation.Replica("user").String()))
 	require.NoError(t, theirs.Restore(t.Context(), litestream.RestoreOptions{OutputPath: filepath.Join(dir, "user.db")}))
 	require.Equal(t, 3, archivetest.Rows(t, dir, "user"), "Litestream's own client finds all levels")
 
-	note, err := archive.ReadNote(fixture, "user")
+	note, err := archive.ReadModuleState(fixture, "user")
 	require.NoError(t, err)
-	require.Equal(t, archive.Note{Mark: note.Mark, StoreID: c.Generation.Stores["user"], To: "/backups", Generation: c.Generation.ID,
+	require.Equal(t, archive.ModuleState{Mark: note.Mark, StoreID: c.Generation.Stores["user"], To: "/backups", Generation: c.Generation.ID,
 		Follows: c.Generation.Follows, Unfinished: note.Unfinished, TXID: 4, At: c.Instant.At, Closed: "closed"}, note)
-	require.Len(t, archive.Follows(note, note), 3)
+	require.Len(t, archive.Predecessors(note, note), 3)
 
-	require.NoError(t, archive.WriteNote(dir, "user", note))
-	again, err := archive.ReadNote(dir, "user")
+	require.NoError(t, archive.WriteModuleState(dir, "user", note))
+	again, err := archive.ReadModuleState(dir, "user")
 	require.NoError(t, err)
 	require.Equal(t, note, again)
 }

@@ -25,17 +25,17 @@ const Format = 1
 // GenerationFile is written last and deleted first. A folder without it is an unfinished copy.
 const GenerationFile = "generation.json"
 
-// nameTime is the time in a name. Names sort by it.
-const nameTime = "20060102T150405.000Z"
+// nameTimeLayout is the time in a name. Names sort by it.
+const nameTimeLayout = "20060102T150405.000Z"
 
-var generationName = regexp.MustCompile(`^\d{8}T\d{6}\.\d{3}Z-[a-z2-7]{8}$`)
+var generationNamePattern = regexp.MustCompile(`^\d{8}T\d{6}\.\d{3}Z-[a-z2-7]{8}$`)
 
 // ID names a generation below the address: NODE/GENERATION.
 type ID string
 
 // NewID names a generation that a node begins now.
 func NewID(node string, now time.Time) ID {
-	return ID(node + "/" + now.UTC().Format(nameTime) + "-" + strings.ToLower(rand.Text()[:8]))
+	return ID(node + "/" + now.UTC().Format(nameTimeLayout) + "-" + strings.ToLower(rand.Text()[:8]))
 }
 
 // Node is the node that writes the generation.
@@ -62,17 +62,17 @@ type Generation struct {
 	// Topology is the node's topology.Record. It is renewed together with Moves.
 	Topology json.RawMessage `json:"topology,omitempty"`
 
-	// Left has the modules that have moved away.
-	Left map[string]Left `json:"-"`
+	// Departures has the modules that have moved away.
+	Departures map[string]Departure `json:"-"`
 
-	// ahead is zero unless the generation has that mark.
-	ahead ahead
+	// clockCorrection is zero unless the generation has that mark.
+	clockCorrection clockCorrection
 	// dir is the generation's folder.
 	dir *target.Target
 }
 
-// Left marks a module that has moved to another node.
-type Left struct {
+// Departure marks a module that has moved to another node.
+type Departure struct {
 	formats.Mark
 	To string    `json:"to"`
 	At time.Time `json:"at"`
@@ -101,15 +101,15 @@ func (g *Generation) Publish(ctx context.Context) error {
 	if file.Published.IsZero() {
 		file.Published = time.Now()
 	}
-	return g.create(ctx, GenerationFile, file)
+	return g.createFile(ctx, GenerationFile, file)
 }
 
 // Modules returns all modules of the generation, in order.
 func (g *Generation) Modules() []string { return slices.Sorted(maps.Keys(g.Stores)) }
 
-// Staying returns the modules that have not left, in order.
-func (g *Generation) Staying() []string {
-	return slices.DeleteFunc(g.Modules(), func(m string) bool { _, left := g.Left[m]; return left })
+// RemainingModules returns the modules that have not left, in order.
+func (g *Generation) RemainingModules() []string {
+	return slices.DeleteFunc(g.Modules(), func(m string) bool { _, left := g.Departures[m]; return left })
 }
 
 // Replica is the folder of a module, which Litestream reads.
@@ -118,18 +118,18 @@ func (g *Generation) Replica(module string) *target.Target { return g.dir.Sub(mo
 // Address is what --from takes to name this generation.
 func (g *Generation) Address() string { return g.dir.String() }
 
-// MarkLeft records in the target that a module has moved to another node. It may be repeated. It does not change g.
-func (g *Generation) MarkLeft(ctx context.Context, module, to string, at time.Time) error {
-	return g.create(ctx, "left."+module+".json", Left{Mark: g.Mark, To: to, At: at})
+// RecordDeparture records in the target that a module has moved to another node. It may be repeated. It does not change g.
+func (g *Generation) RecordDeparture(ctx context.Context, module, to string, at time.Time) error {
+	return g.createFile(ctx, "left."+module+".json", Departure{Mark: g.Mark, To: to, At: at})
 }
 
 // RecordMoves stores the node's move records after they have changed, with its topology. It does not change g.
 func (g *Generation) RecordMoves(ctx context.Context, moves, topology json.RawMessage, at time.Time) error {
-	return g.create(ctx, "moves."+at.UTC().Format(nameTime)+".json", movesFile{Mark: g.Mark, Moves: moves, Topology: topology})
+	return g.createFile(ctx, "moves."+at.UTC().Format(nameTimeLayout)+".json", movesFile{Mark: g.Mark, Moves: moves, Topology: topology})
 }
 
-// create writes a JSON file. If the file exists, an earlier attempt has written it: the generation's name is random.
-func (g *Generation) create(ctx context.Context, name string, v any) error {
+// createFile writes a JSON file. If the file exists, an earlier attempt has written it: the generation's name is random.
+func (g *Generation) createFile(ctx context.Context, name string, v any) error {
 	text, err := json.MarshalIndent(v, "", "  ")
 	if err != nil {
 		return err
@@ -147,12 +147,12 @@ func (g *Generation) readFile(ctx context.Context, name string, into any) error 
 		return err
 	}
 	if err := formats.Decode("it", text, Format, into); err != nil {
-		return g.unreadable(name, err)
+		return g.newUnreadableError(name, err)
 	}
 	return nil
 }
 
-func (g *Generation) unreadable(file string, err error) error {
+func (g *Generation) newUnreadableError(file string, err error) error {
 	id := ID(path.Base(path.Dir(g.Address())) + "/" + path.Base(g.Address()))
 	return &UnreadableError{ID: id, Address: g.Address(), Err: fmt.Errorf("%s: %w", file, err)}
 }
@@ -161,7 +161,7 @@ func (g *Generation) validate() error {
 	switch node := g.ID.Node(); {
 	case g.Format < 1:
 		return errors.New("it names no format")
-	case !generationName.MatchString(g.ID.Name()) || strings.Contains(node, "/") || node[0] == '.' || string(g.ID) != node+"/"+g.ID.Name():
+	case !generationNamePattern.MatchString(g.ID.Name()) || strings.Contains(node, "/") || node[0] == '.' || string(g.ID) != node+"/"+g.ID.Name():
 		return fmt.Errorf("%q is not the id of a generation", g.ID)
 	case len(g.Stores) == 0:
 		return errors.New("it lists no modules")
@@ -174,8 +174,8 @@ func (g *Generation) validate() error {
 	return nil
 }
 
-func (g *Generation) is(other *Generation) bool { return g.ID == other.ID }
+func (g *Generation) sameAs(other *Generation) bool { return g.ID == other.ID }
 
-func (g *Generation) has(modules []string) bool {
+func (g *Generation) hasModules(modules []string) bool {
 	return !slices.ContainsFunc(modules, func(m string) bool { return g.Stores[m] == "" })
 }

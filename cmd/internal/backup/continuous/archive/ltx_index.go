@@ -31,58 +31,58 @@ func (s Span) Empty() bool { return s.Last.TXID == 0 }
 
 // Span returns the instants of the modules that have not left, or of all modules if none has stayed.
 func (g *Generation) Span(ctx context.Context) (s Span, err error) {
-	modules := g.Staying()
+	modules := g.RemainingModules()
 	if len(modules) == 0 {
 		modules = g.Modules()
 	}
-	x, err := g.index(ctx, modules)
+	x, err := g.newIndex(ctx, modules)
 	if err != nil {
 		return Span{}, err
 	}
-	ids := x.common()
+	ids := x.commonTXIDs()
 	if len(ids) == 0 {
 		return Span{}, nil
 	}
-	if s.First, err = x.instant(ctx, ids[0]); err == nil {
-		s.Last, err = x.instant(ctx, ids[len(ids)-1])
+	if s.First, err = x.readInstant(ctx, ids[0]); err == nil {
+		s.Last, err = x.readInstant(ctx, ids[len(ids)-1])
 	}
 	if err == nil {
-		s.Bytes, err = x.size(ctx, s.Last.TXID)
+		s.Bytes, err = x.databaseBytes(ctx, s.Last.TXID)
 	}
 	return s, err
 }
 
-// index lists the LTX files of some modules of a generation.
-type index struct {
-	g       *Generation
-	modules []string
+// ltxIndex lists the LTX files of some modules of a generation.
+type ltxIndex struct {
+	generation *Generation
+	modules    []string
 	// files are those of each module, by their last transaction.
 	files map[string][]*ltx.FileInfo
-	// damaged are the names of files that are left out of the listing.
-	damaged map[string]bool
+	// damagedFiles are the names of files that are left out of the listing.
+	damagedFiles map[string]bool
 }
 
-func (g *Generation) index(ctx context.Context, modules []string) (*index, error) {
-	x := &index{g: g, modules: modules, files: map[string][]*ltx.FileInfo{}, damaged: map[string]bool{}}
+func (g *Generation) newIndex(ctx context.Context, modules []string) (*ltxIndex, error) {
+	x := &ltxIndex{generation: g, modules: modules, files: map[string][]*ltx.FileInfo{}, damagedFiles: map[string]bool{}}
 	return x, x.listAll(ctx)
 }
 
-func (x *index) listAll(ctx context.Context) error {
+func (x *ltxIndex) listAll(ctx context.Context) error {
 	for _, module := range x.modules {
-		if err := x.list(ctx, module); err != nil {
+		if err := x.listModule(ctx, module); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// list reads the levels from the lowest. Compaction writes a file before it deletes those of the level below, so the listing
+// listModule reads the levels from the lowest. Compaction writes a file before it deletes those of the level below, so the listing
 // of a running node has no gap.
-func (x *index) list(ctx context.Context, module string) error {
+func (x *ltxIndex) listModule(ctx context.Context, module string) error {
 	var files []*ltx.FileInfo
-	client := x.g.Replica(module).Client()
+	client := x.generation.Replica(module).Client()
 	for level := 0; level <= litestream.SnapshotLevel; level++ {
-		found, err := litestream.FindLTXFiles(ctx, client, level, false, func(f *ltx.FileInfo) (bool, error) { return !x.damaged[nameOf(module, f)], nil })
+		found, err := litestream.FindLTXFiles(ctx, client, level, false, func(f *ltx.FileInfo) (bool, error) { return !x.damagedFiles[describeFile(module, f)], nil })
 		if err != nil {
 			return fmt.Errorf("list the backup of module %s: %w", module, err)
 		}
@@ -93,8 +93,8 @@ func (x *index) list(ctx context.Context, module string) error {
 	return nil
 }
 
-// reachable returns a file for each transaction that the module can be restored to, in order.
-func (x *index) reachable(module string) (ends []*ltx.FileInfo) {
+// reachableFiles returns a file for each transaction that the module can be restored to, in order.
+func (x *ltxIndex) reachableFiles(module string) (ends []*ltx.FileInfo) {
 	var last ltx.TXID
 	for _, f := range x.files[module] {
 		if f.MinTXID <= last+1 && f.MaxTXID > last {
@@ -104,12 +104,12 @@ func (x *index) reachable(module string) (ends []*ltx.FileInfo) {
 	return ends
 }
 
-// common returns the transactions that all modules can be restored to, in order.
-func (x *index) common() (ids []ltx.TXID) {
-	have := map[ltx.TXID]int{}
+// commonTXIDs returns the transactions that all modules can be restored to, in order.
+func (x *ltxIndex) commonTXIDs() (ids []ltx.TXID) {
+	moduleCount := map[ltx.TXID]int{}
 	for _, module := range x.modules {
-		for _, f := range x.reachable(module) {
-			if have[f.MaxTXID]++; have[f.MaxTXID] == len(x.modules) {
+		for _, f := range x.reachableFiles(module) {
+			if moduleCount[f.MaxTXID]++; moduleCount[f.MaxTXID] == len(x.modules) {
 				ids = append(ids, f.MaxTXID)
 			}
 		}
@@ -117,19 +117,19 @@ func (x *index) common() (ids []ltx.TXID) {
 	return ids
 }
 
-// nameOf names an LTX file for people.
-func nameOf(module string, f *ltx.FileInfo) string {
+// describeFile names an LTX file for people.
+func describeFile(module string, f *ltx.FileInfo) string {
 	return fmt.Sprintf("%s of module %s at level %d", ltx.FormatFilename(f.MinTXID, f.MaxTXID), module, f.Level)
 }
 
-// header reads the header of a module's file that ends with a transaction.
-func (x *index) header(ctx context.Context, module string, id ltx.TXID) (h ltx.Header, err error) {
+// readHeader reads the header of a module's file that ends with a transaction.
+func (x *ltxIndex) readHeader(ctx context.Context, module string, id ltx.TXID) (h ltx.Header, err error) {
 	err = fs.ErrNotExist
 	for _, f := range slices.Backward(x.files[module]) { // higher levels first: they are kept longer
 		if f.MaxTXID != id {
 			continue
 		}
-		h, err = litestream.FetchLTXHeader(ctx, x.g.Replica(module).Client(), f)
+		h, err = litestream.FetchLTXHeader(ctx, x.generation.Replica(module).Client(), f)
 		if err == nil && (h.Validate() != nil || h.MaxTXID != id) {
 			err = ltx.ErrInvalidFile
 		}
@@ -140,35 +140,35 @@ func (x *index) header(ctx context.Context, module string, id ltx.TXID) (h ltx.H
 	return ltx.Header{}, err
 }
 
-// instant reads the time of a common transaction. The times of the files say nothing: a copy of the backup has new ones.
-func (x *index) instant(ctx context.Context, id ltx.TXID) (_ Instant, err error) {
+// readInstant reads the time of a common transaction. The times of the files say nothing: a copy of the backup has new ones.
+func (x *ltxIndex) readInstant(ctx context.Context, id ltx.TXID) (_ Instant, err error) {
 	for _, module := range x.modules {
 		var h ltx.Header
-		if h, err = x.header(ctx, module, id); err == nil {
+		if h, err = x.readHeader(ctx, module, id); err == nil {
 			return Instant{TXID: id, At: time.UnixMilli(h.Timestamp).UTC()}, nil
 		}
 	}
-	return Instant{}, fmt.Errorf("read the time of transaction %s in %s: %w", id, x.g.Address(), err)
+	return Instant{}, fmt.Errorf("read the time of transaction %s in %s: %w", id, x.generation.Address(), err)
 }
 
-// size returns how large the databases are at a common transaction.
-func (x *index) size(ctx context.Context, id ltx.TXID) (bytes int64, err error) {
+// databaseBytes returns how large the databases are at a common transaction.
+func (x *ltxIndex) databaseBytes(ctx context.Context, id ltx.TXID) (bytes int64, err error) {
 	for _, module := range x.modules {
-		h, err := x.header(ctx, module, id)
+		h, err := x.readHeader(ctx, module, id)
 		if err != nil {
-			return 0, fmt.Errorf("read the size of module %s in %s: %w", module, x.g.Address(), err)
+			return 0, fmt.Errorf("read the size of module %s in %s: %w", module, x.generation.Address(), err)
 		}
 		bytes += int64(h.Commit) * int64(h.PageSize)
 	}
 	return bytes, nil
 }
 
-// search returns the newest common instant that is not after limit, or the newest of all for a zero limit. It is the zero Instant
+// findInstant returns the newest common instant that is not after limit, or the newest of all for a zero limit. It is the zero Instant
 // if there is none. The times ascend, so it reads only a few headers.
-func (x *index) search(ctx context.Context, limit time.Time) (found Instant, err error) {
-	ids := x.common()
+func (x *ltxIndex) findInstant(ctx context.Context, limit time.Time) (found Instant, err error) {
+	ids := x.commonTXIDs()
 	for low, high, probe := 0, len(ids), len(ids)-1; low < high; probe = (low + high) / 2 {
-		i, err := x.instant(ctx, ids[probe])
+		i, err := x.readInstant(ctx, ids[probe])
 		switch {
 		case err != nil:
 			return Instant{}, err
@@ -181,9 +181,9 @@ func (x *index) search(ctx context.Context, limit time.Time) (found Instant, err
 	return found, nil
 }
 
-// missing names a module whose files end too early, and the transaction that it lacks. A crash amid a round leaves some
+// findMissingTXID names a module whose files end too early, and the transaction that it lacks. A crash amid a round leaves some
 // modules one transaction behind the others, but never more. module is empty if nothing is missing.
-func (x *index) missing(ctx context.Context) (module string, id ltx.TXID, err error) {
+func (x *ltxIndex) findMissingTXID(ctx context.Context) (module string, id ltx.TXID, err error) {
 	last, newest := map[string]ltx.TXID{}, ltx.TXID(1)
 	for m, files := range x.files {
 		if len(files) > 0 {
@@ -193,25 +193,25 @@ func (x *index) missing(ctx context.Context) (module string, id ltx.TXID, err er
 	}
 	for _, m := range x.modules {
 		want := max(last[m], 1)
-		if _, left := x.g.Left[m]; !left {
+		if _, left := x.generation.Departures[m]; !left {
 			want = max(want, newest-1)
 		}
-		if x.reach(m) >= want {
+		if x.lastReachableTXID(m) >= want {
 			continue
 		}
-		if err := x.list(ctx, m); err != nil { // a running node has written more while the others were listed
+		if err := x.listModule(ctx, m); err != nil { // a running node has written more while the others were listed
 			return "", 0, err
 		}
-		if x.reach(m) < want {
-			return m, x.reach(m) + 1, nil
+		if x.lastReachableTXID(m) < want {
+			return m, x.lastReachableTXID(m) + 1, nil
 		}
 	}
 	return "", 0, nil
 }
 
-// reach is the last transaction that a module can be restored to.
-func (x *index) reach(module string) ltx.TXID {
-	if ends := x.reachable(module); len(ends) > 0 {
+// lastReachableTXID is the last transaction that a module can be restored to.
+func (x *ltxIndex) lastReachableTXID(module string) ltx.TXID {
+	if ends := x.reachableFiles(module); len(ends) > 0 {
 		return ends[len(ends)-1].MaxTXID
 	}
 	return 0

@@ -38,22 +38,22 @@ func catalog(t *testing.T, address string) *archive.Catalog {
 	return c
 }
 
-func theHistory(t *testing.T, address string, only ...string) *archive.History {
+func onlyHistory(t *testing.T, address string, only ...string) *archive.History {
 	t.Helper()
 	found := histories(t, address, only...)
 	require.Len(t, found, 1)
 	return found[0]
 }
 
-func choose(t *testing.T, address string, limit time.Time, only ...string) *archive.Choice {
+func findRestorePoint(t *testing.T, address string, limit time.Time, only ...string) *archive.RestorePoint {
 	t.Helper()
-	c, err := theHistory(t, address, only...).Choose(t.Context(), limit)
+	c, err := onlyHistory(t, address, only...).FindRestorePoint(t.Context(), limit)
 	require.NoError(t, err)
 	return c
 }
 
-// rowsOf fetches an instant, and counts the rows of each module.
-func rowsOf(t *testing.T, c *archive.Choice) map[string]int {
+// fetchRowCounts fetches an instant, and counts the rows of each module.
+func fetchRowCounts(t *testing.T, c *archive.RestorePoint) map[string]int {
 	t.Helper()
 	dir, rows := t.TempDir(), map[string]int{}
 	m, err := c.Fetch(t.Context(), dir, nil)
@@ -66,9 +66,9 @@ func rowsOf(t *testing.T, c *archive.Choice) map[string]int {
 	return rows
 }
 
-func both(n int) map[string]int { return map[string]int{"order": n, "user": n} }
+func rowCountsOfBoth(n int) map[string]int { return map[string]int{"order": n, "user": n} }
 
-func shop(t *testing.T) []*archivetest.Store {
+func newShopStores(t *testing.T) []*archivetest.Store {
 	t.Helper()
 	return []*archivetest.Store{archivetest.NewStore(t, "order"), archivetest.NewStore(t, "user")}
 }

@@ -19,49 +19,49 @@ import (
 	"holon/modules/storage/backup"
 )
 
-func TestAllModulesComeToOneInstant(t *testing.T) {
+func TestAllModulesRestoreToOneInstant(t *testing.T) {
 	t.Parallel()
 	root := targettest.Folder(t)
-	w := archivetest.Begin(t, root, "shop", monday, nil, shop(t)...)
+	w := archivetest.Begin(t, root, "shop", monday, nil, newShopStores(t)...)
 	w.Rounds(5)
-	w.RoundOf(1) // a crash amid round 7
+	w.PartialRound(1) // a crash amid round 7
 	w.Compact("order")
 
 	copied := filepath.Join(t.TempDir(), "copy") // with the file times of now
 	require.NoError(t, os.CopyFS(copied, os.DirFS(root.String())))
-	newest := choose(t, copied, time.Time{})
+	newest := findRestorePoint(t, copied, time.Time{})
 	require.Equal(t, archive.Instant{TXID: 6, At: w.At(6)}, newest.Instant)
-	require.True(t, newest.Newest)
-	require.Equal(t, both(5), rowsOf(t, newest))
+	require.True(t, newest.IsNewest)
+	require.Equal(t, rowCountsOfBoth(5), fetchRowCounts(t, newest))
 	for id := ltx.TXID(1); id <= 6; id++ {
-		require.Equal(t, id, choose(t, copied, w.At(id)).Instant.TXID)
-		require.Equal(t, id, choose(t, copied, w.At(id+1).Add(-time.Millisecond)).Instant.TXID)
+		require.Equal(t, id, findRestorePoint(t, copied, w.At(id)).Instant.TXID)
+		require.Equal(t, id, findRestorePoint(t, copied, w.At(id+1).Add(-time.Millisecond)).Instant.TXID)
 	}
-	require.Equal(t, both(2), rowsOf(t, choose(t, copied, w.At(3))))
+	require.Equal(t, rowCountsOfBoth(2), fetchRowCounts(t, findRestorePoint(t, copied, w.At(3))))
 
-	_, err := theHistory(t, copied).Choose(t.Context(), monday.Add(-time.Millisecond))
+	_, err := onlyHistory(t, copied).FindRestorePoint(t.Context(), monday.Add(-time.Millisecond))
 	require.EqualError(t, err, "the backup has nothing for 2026-11-23T04:59:59.999Z: it reaches from 2026-11-23T05:00:00.000Z to 2026-11-23T05:00:05.000Z")
 }
 
 func TestReadingWhileTheNodeCompacts(t *testing.T) {
 	t.Parallel()
 	root := targettest.Folder(t)
-	w := archivetest.Begin(t, root, "shop", monday, nil, shop(t)...)
+	w := archivetest.Begin(t, root, "shop", monday, nil, newShopStores(t)...)
 	w.Rounds(3)
-	kept, lost := choose(t, root.String(), time.Time{}), choose(t, root.String(), w.At(3))
+	kept, lost := findRestorePoint(t, root.String(), time.Time{}), findRestorePoint(t, root.String(), w.At(3))
 	w.Compact("order")
 	w.Compact("user")
 	w.Delete("order", 2, 4) // user still has these rounds
 	w.Rounds(1)
-	require.Equal(t, both(3), rowsOf(t, kept), "the instant is in another file now")
-	require.Equal(t, both(0), rowsOf(t, lost), "only the first copy is left before that time")
+	require.Equal(t, rowCountsOfBoth(3), fetchRowCounts(t, kept), "the instant is in another file now")
+	require.Equal(t, rowCountsOfBoth(0), fetchRowCounts(t, lost), "only the first copy is left before that time")
 	require.Equal(t, w.At(1), lost.Instant.At)
 
-	lost = choose(t, root.String(), time.Time{})
+	lost = findRestorePoint(t, root.String(), time.Time{})
 	w.Rounds(1)
 	w.Compact("order")
 	w.Delete("order", 5, 6)
-	require.Equal(t, both(5), rowsOf(t, lost), "the newest instant has moved on")
+	require.Equal(t, rowCountsOfBoth(5), fetchRowCounts(t, lost), "the newest instant has moved on")
 }
 
 func requireDamaged(t *testing.T, err error, reason string, earlier time.Time) {
@@ -69,7 +69,7 @@ func requireDamaged(t *testing.T, err error, reason string, earlier time.Time) {
 	damaged, ok := errors.AsType[*archive.DamagedError](err)
 	require.True(t, ok, "%v", err)
 	require.Contains(t, damaged.Reason, reason)
-	require.Equal(t, earlier, damaged.Earlier)
+	require.Equal(t, earlier, damaged.LastIntact)
 }
 
 func flipBit(t *testing.T, path string, at int) {
@@ -83,15 +83,15 @@ func flipBit(t *testing.T, path string, at int) {
 func TestMissingAndDamagedFiles(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
-	root, stores := targettest.Folder(t), shop(t)
+	root, stores := targettest.Folder(t), newShopStores(t)
 	before := archivetest.Begin(t, root, "shop", monday.Add(-time.Hour), nil, stores...)
-	before.End()
+	before.Close()
 	w := archivetest.Begin(t, root, "shop", monday, []archive.ID{before.ID}, stores...)
 	w.Rounds(2)
 	w.Compact("user")
 	w.Rounds(6)
 	fetch := func(limit time.Time, only ...string) error {
-		c, err := theHistory(t, root.String(), only...).Choose(t.Context(), limit)
+		c, err := onlyHistory(t, root.String(), only...).FindRestorePoint(t.Context(), limit)
 		if err == nil {
 			_, err = c.Fetch(t.Context(), t.TempDir(), nil)
 		}
@@ -99,9 +99,9 @@ func TestMissingAndDamagedFiles(t *testing.T) {
 	}
 
 	flipBit(t, w.Path("user", 1, 2, 3), -1)
-	c := choose(t, root.String(), time.Time{})
-	require.Equal(t, both(8), rowsOf(t, c), "the single rounds make up for the merged file")
-	require.Len(t, c.Skipped, 1)
+	c := findRestorePoint(t, root.String(), time.Time{})
+	require.Equal(t, rowCountsOfBoth(8), fetchRowCounts(t, c), "the single rounds make up for the merged file")
+	require.Len(t, c.SkippedFiles, 1)
 
 	w.Delete("user", 8, 9)
 	requireDamaged(t, fetch(time.Time{}), "module user has no file with transaction 0000000000000008", w.At(7))
@@ -138,16 +138,16 @@ func TestFileCutOffNearItsEnd(t *testing.T) {
 	require.NoError(t, err)
 	for size := info.Size() - 1; size > info.Size()-60; size-- {
 		require.NoError(t, os.Truncate(path, size))
-		_, err := choose(t, root.String(), time.Time{}).Fetch(t.Context(), t.TempDir(), nil)
+		_, err := findRestorePoint(t, root.String(), time.Time{}).Fetch(t.Context(), t.TempDir(), nil)
 		requireDamaged(t, err, "of module user", w.At(1))
 	}
 }
 
-func TestFetchIsPrivateAndTellsItsProgress(t *testing.T) {
+func TestFetchIsPrivateAndReportsProgress(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	var done, total int64
-	_, err := choose(t, filepath.Join("testdata", "format-1"), time.Time{}).Fetch(t.Context(), dir, func(d, all int64) { done, total = d, all })
+	_, err := findRestorePoint(t, filepath.Join("testdata", "format-1"), time.Time{}).Fetch(t.Context(), dir, func(d, all int64) { done, total = d, all })
 	require.NoError(t, err)
 	require.Positive(t, total)
 	require.Equal(t, total, done)
@@ -159,7 +159,7 @@ func TestFetchIsPrivateAndTellsItsProgress(t *testing.T) {
 	require.Equal(t, os.FileMode(0o600), info.Mode())
 }
 
-func TestFetchChecksForRoomFirst(t *testing.T) {
+func TestFetchChecksFreeSpaceFirst(t *testing.T) {
 	t.Parallel()
 	root := targettest.Folder(t)
 	w := archivetest.Begin(t, root, "shop", monday, nil, archivetest.NewStore(t, "user"))
@@ -171,6 +171,6 @@ func TestFetchChecksForRoomFirst(t *testing.T) {
 	_, err = w.Replica("user").Client().WriteLTXFile(t.Context(), 0, 2, 2, &grown)
 	require.NoError(t, err)
 
-	_, err = choose(t, root.String(), time.Time{}).Fetch(t.Context(), t.TempDir(), func(int64, int64) { t.Error("it has begun to read") })
+	_, err = findRestorePoint(t, root.String(), time.Time{}).Fetch(t.Context(), t.TempDir(), func(int64, int64) { t.Error("it has begun to read") })
 	require.ErrorAs(t, err, new(*backup.NoSpaceError))
 }

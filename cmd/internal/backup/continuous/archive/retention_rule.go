@@ -10,10 +10,10 @@ import (
 // instant after cutoff, and generations from before cutoff have all their modules: so each moment since cutoff can still be
 // restored. all is what List returned.
 func Expired(ctx context.Context, all []*Generation, g *Generation, cutoff time.Time) (expired []*Generation, err error) {
-	heirsOf := heirs(all)
-	for _, old := range Ancestors(all, g) {
-		later := slices.DeleteFunc(heirsOf[old.ID], func(heir *Generation) bool { return heir.Began.After(cutoff) })
-		if len(later) == 0 || !covered(old, later) {
+	successors := successorsByID(all)
+	for _, old := range ancestors(all, g) {
+		later := slices.DeleteFunc(successors[old.ID], func(successor *Generation) bool { return successor.Began.After(cutoff) })
+		if len(later) == 0 || !coveredBy(old, later) {
 			continue
 		}
 		span, err := old.Span(ctx)

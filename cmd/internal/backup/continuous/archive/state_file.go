@@ -13,8 +13,8 @@ import (
 	"holon/transport/formats"
 )
 
-// Note is what a data dir remembers of the continuous backup of one module, in MODULE.backup.
-type Note struct {
+// ModuleState is what a data dir remembers of the continuous backup of one module, in MODULE.backup.
+type ModuleState struct {
 	formats.Mark
 	// StoreID is the store that the note is about. It says nothing of another store.
 	StoreID string `json:"store_id"`
@@ -31,26 +31,26 @@ type Note struct {
 	Closed string    `json:"closed,omitempty"`
 }
 
-func notePath(dataDir, module string) string { return filepath.Join(dataDir, module+".backup") }
+func stateFilePath(dataDir, module string) string { return filepath.Join(dataDir, module+".backup") }
 
-// ReadNote returns the note of a module. It is the zero Note if there is none.
-func ReadNote(dataDir, module string) (n Note, err error) {
-	path := notePath(dataDir, module)
+// ReadModuleState returns the note of a module. It is the zero Note if there is none.
+func ReadModuleState(dataDir, module string) (state ModuleState, err error) {
+	path := stateFilePath(dataDir, module)
 	text, err := datadir.ReadIfExists(path)
 	if err == nil && text != nil {
-		err = formats.Decode(path, text, Format, &n)
+		err = formats.Decode(path, text, Format, &state)
 	}
 	if err != nil {
-		return Note{}, fmt.Errorf("read %s: %w", path, err)
+		return ModuleState{}, fmt.Errorf("read %s: %w", path, err)
 	}
-	return n, nil
+	return state, nil
 }
 
-// WriteNote replaces the note of a module, durably. The caller holds the module's lock, or has just released it.
-func WriteNote(dataDir, module string, n Note) error {
-	n.Format = Format
-	path := notePath(dataDir, module)
-	text, err := json.Marshal(n)
+// WriteModuleState replaces the note of a module, durably. The caller holds the module's lock, or has just released it.
+func WriteModuleState(dataDir, module string, state ModuleState) error {
+	state.Format = Format
+	path := stateFilePath(dataDir, module)
+	text, err := json.Marshal(state)
 	if err == nil {
 		err = datadir.ReplaceForOwner(path, text)
 	}
@@ -60,18 +60,18 @@ func WriteNote(dataDir, module string, n Note) error {
 	return nil
 }
 
-// maxFollows bounds Follows. A generation also follows all that those follow, so a list needs only to bridge generations that are
+// maxPredecessors bounds Follows. A generation also follows all that those follow, so a list needs only to bridge generations that are
 // missing in the target.
-const maxFollows = 100
+const maxPredecessors = 100
 
-// Follows returns what a new generation follows, given the notes of its stores. Leave out a note with another StoreID. Unfinished
+// Predecessors returns what a new generation follows, given the notes of its stores. Leave out a note with another StoreID. Unfinished
 // generations count: a crash may have come between Publish and the note.
-func Follows(notes ...Note) (ids []ID) {
-	for _, n := range notes {
-		ids = slices.Concat(ids, []ID{n.Generation}, n.Follows, n.Unfinished)
+func Predecessors(states ...ModuleState) (ids []ID) {
+	for _, state := range states {
+		ids = slices.Concat(ids, []ID{state.Generation}, state.Follows, state.Unfinished)
 	}
 	ids = slices.DeleteFunc(ids, func(id ID) bool { return id == "" })
-	slices.SortFunc(ids, byAge)
+	slices.SortFunc(ids, compareByAge)
 	ids = slices.Compact(ids)
-	return ids[max(0, len(ids)-maxFollows):]
+	return ids[max(0, len(ids)-maxPredecessors):]
 }

@@ -19,19 +19,19 @@ import (
 	"holon/transport/wake"
 )
 
-// markerName is an empty file at the top of a folder that has been written to. When it goes while a node runs, the disk is no longer
+// markerFile is an empty file at the top of a folder that has been written to. When it goes while a node runs, the disk is no longer
 // mounted, and what is written would fill the disk below the mount point.
-const markerName = ".holon-backup"
+const markerFile = ".holon-backup"
 
 // folder is a target on a disk or a network share.
 type folder struct {
 	root      string
 	abandoned wake.InFlight
-	// marked is set once this process has seen the marker.
-	marked atomic.Bool
-	// swept is when leftovers were last removed, in Unix seconds.
-	swept atomic.Int64
-	link  func(oldname, newname string) error
+	// markerSeen is set once this process has seen the marker.
+	markerSeen atomic.Bool
+	// lastSweepUnix is when leftovers were last removed, in Unix seconds.
+	lastSweepUnix atomic.Int64
+	link          func(oldname, newname string) error
 }
 
 func newFolder(root string) *folder { return &folder{root: root, link: os.Link} }
@@ -43,13 +43,13 @@ func (f *folder) replicaURL(name string) string {
 	return (&url.URL{Scheme: "file", Path: f.address(name)}).String()
 }
 
-// present fails if the folder is not there. Its error is never fs.ErrNotExist, which would say that only a file is missing.
-func (f *folder) present() error {
-	marked := f.marked.Load() // first: another write may make the marker at any time
-	_, err := os.Stat(f.address(markerName))
+// checkMounted fails if the folder is not there. Its error is never fs.ErrNotExist, which would say that only a file is missing.
+func (f *folder) checkMounted() error {
+	markerSeen := f.markerSeen.Load() // first: another write may make the marker at any time
+	_, err := os.Stat(f.address(markerFile))
 	switch {
 	case err == nil:
-		f.marked.Store(true)
+		f.markerSeen.Store(true)
 		return nil
 	case errors.Is(err, syscall.ENOTDIR):
 		return fmt.Errorf("%s is not a folder: name a folder", f.root)
@@ -59,17 +59,17 @@ func (f *folder) present() error {
 	if _, err := os.Stat(f.root); err != nil {
 		return fmt.Errorf("the folder %s does not exist: mount its disk, or create it with mkdir", f.root)
 	}
-	if marked {
+	if markerSeen {
 		return fmt.Errorf("the file %s has gone, so the disk may no longer be mounted: mount it again; if the folder was emptied on purpose, "+
-			"create that file with touch", f.address(markerName))
+			"create that file with touch", f.address(markerFile))
 	}
 	return nil
 }
 
 func (f *folder) sharesDisk(ctx context.Context, dir string) (bool, error) {
 	var own, other syscall.Stat_t
-	err := f.do(ctx, func() error {
-		if err := f.present(); err != nil {
+	err := f.runOperation(ctx, func() error {
+		if err := f.checkMounted(); err != nil {
 			return err
 		}
 		for syscall.Stat(dir, &other) != nil && dir != filepath.Dir(dir) {
@@ -77,15 +77,15 @@ func (f *folder) sharesDisk(ctx context.Context, dir string) (bool, error) {
 		}
 		return syscall.Stat(f.root, &own)
 	})
-	return err == nil && own.Dev == other.Dev, explainDisk(err)
+	return err == nil && own.Dev == other.Dev, explainDiskError(err)
 }
 
 func (f *folder) list(ctx context.Context, dir, after string) ([]Entry, error) {
 	var entries []Entry
-	err := f.do(ctx, func() error {
+	err := f.runOperation(ctx, func() error {
 		found, err := os.ReadDir(f.address(dir))
-		if gone := f.present(); gone != nil {
-			return gone
+		if mountErr := f.checkMounted(); mountErr != nil {
+			return mountErr
 		}
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
@@ -107,49 +107,49 @@ func (f *folder) list(ctx context.Context, dir, after string) ([]Entry, error) {
 		return nil
 	})
 	if err != nil {
-		return nil, explainDisk(err)
+		return nil, explainDiskError(err)
 	}
 	return entries, nil
 }
 
-// readChunk is the most that one system call reads. A compaction has a buffer of this size for each of its files.
-const readChunk = 64 << 10
+// readChunkSize is the most that one system call reads. A compaction has a buffer of this size for each of its files.
+const readChunkSize = 64 << 10
 
 func (f *folder) read(ctx context.Context, name string, offset, size int64) (io.ReadCloser, error) {
-	r := &fileReader{job: f.begin(ctx)}
-	err := r.job.step(func() (err error) {
+	r := &fileReader{operation: f.beginOperation(ctx)}
+	err := r.operation.runStep(func() (err error) {
 		if r.file, err = os.Open(f.address(name)); err != nil {
-			if gone := f.present(); gone != nil {
-				return gone
+			if mountErr := f.checkMounted(); mountErr != nil {
+				return mountErr
 			}
 		}
 		return err
 	})
 	if err != nil {
 		_ = r.Close() // it was only opened
-		return nil, explainDisk(err)
+		return nil, explainDiskError(err)
 	}
 	if size <= 0 {
 		size = math.MaxInt64 - offset
 	}
 	r.section = io.NewSectionReader(r.file, offset, size)
-	r.chunk = make([]byte, min(size, readChunk))
+	r.chunk = make([]byte, min(size, readChunkSize))
 	return r, nil
 }
 
 // fileReader reads into a buffer of its own, since a read that was given up may still write to it.
 type fileReader struct {
-	job         *job
-	file        *os.File
-	section     io.Reader
-	chunk, rest []byte
-	closed      bool
+	operation     *operation
+	file          *os.File
+	section       io.Reader
+	chunk, unread []byte
+	closed        bool
 }
 
 func (r *fileReader) Read(p []byte) (int, error) {
-	if len(r.rest) == 0 {
+	if len(r.unread) == 0 {
 		var n int
-		err := r.job.step(func() (err error) {
+		err := r.operation.runStep(func() (err error) {
 			if n, err = r.section.Read(r.chunk); n > 0 {
 				return nil
 			}
@@ -158,52 +158,52 @@ func (r *fileReader) Read(p []byte) (int, error) {
 		if err != nil {
 			return 0, err
 		}
-		r.rest = r.chunk[:n]
+		r.unread = r.chunk[:n]
 	}
-	n := copy(p, r.rest)
-	r.rest = r.rest[n:]
+	n := copy(p, r.unread)
+	r.unread = r.unread[n:]
 	return n, nil
 }
 
 func (r *fileReader) Close() error {
 	if !r.closed {
 		r.closed = true
-		r.job.end(func() { _ = r.file.Close() }) // nothing was written
+		r.operation.end(func() { _ = r.file.Close() }) // nothing was written
 	}
 	return nil
 }
 
-// removeBatch is how many files one step removes.
-const removeBatch = 100
+// removeBatchSize is how many files one step removes.
+const removeBatchSize = 100
 
 func (f *folder) remove(ctx context.Context, names []string) error {
-	for batch := range slices.Chunk(names, removeBatch) {
-		err := f.do(ctx, func() error {
+	for batch := range slices.Chunk(names, removeBatchSize) {
+		err := f.runOperation(ctx, func() error {
 			for _, name := range batch {
 				if err := os.Remove(f.address(name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 					return err
 				}
 			}
-			return f.present()
+			return f.checkMounted()
 		})
 		if err != nil {
-			return explainDisk(err)
+			return explainDiskError(err)
 		}
 	}
 	return nil
 }
 
 func (f *folder) removeAll(ctx context.Context, dir string) error {
-	return explainDisk(f.do(ctx, func() error {
-		if err := f.present(); err != nil {
+	return explainDiskError(f.runOperation(ctx, func() error {
+		if err := f.checkMounted(); err != nil {
 			return err
 		}
 		return os.RemoveAll(f.address(dir))
 	}))
 }
 
-// explainDisk adds what to do about an error of the system.
-func explainDisk(err error) error {
+// explainDiskError adds what to do about an error of the system.
+func explainDiskError(err error) error {
 	errno, ok := errors.AsType[syscall.Errno](err)
 	if !ok {
 		return err

@@ -32,7 +32,7 @@ func modes(t *testing.T, dir string) map[string]fs.FileMode {
 	return found
 }
 
-func TestFolderIsPrivateAndTidy(t *testing.T) {
+func TestFolderIsPrivateAndRemovesLeftovers(t *testing.T) {
 	t.Parallel()
 	to := targettest.Folder(t)
 	for name, age := range map[string]time.Duration{".holon-draft-crashed": time.Hour, ".holon-draft-busy": time.Second, "theirs": time.Hour} {

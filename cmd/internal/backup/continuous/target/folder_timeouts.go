@@ -11,33 +11,35 @@ import (
 // A system call on a network share that hangs cannot be interrupted. So each runs on a goroutine of its own, which the caller can leave behind.
 
 const (
-	// maxAbandoned bounds the goroutines, and so the threads, that a hanging share holds.
-	maxAbandoned = 32
-	// cleanupLimit is how long a caller waits for files to be closed and removed.
-	cleanupLimit = time.Second
+	// maxAbandonedOperations bounds the goroutines, and so the threads, that a hanging share holds.
+	maxAbandonedOperations = 32
+	// cleanupTimeout is how long a caller waits for files to be closed and removed.
+	cleanupTimeout = time.Second
 )
 
-var errStalled = fmt.Errorf("the folder has not responded for %s: check its disk or its network share", stallLimit)
+var errStalled = fmt.Errorf("the folder has not responded for %s: check its disk or its network share", stallTimeout)
 
-// job is the system calls of one operation, one after the other. It must be ended.
-type job struct {
+// operation is the system calls of one operation, one after the other. It must be ended.
+type operation struct {
 	abandoned *wake.InFlight
 	ctx       context.Context
-	// hanging gets the result of the step that was given up, and err is why. No step runs after it.
-	hanging chan error
-	err     error
+	// abandonedResult gets the result of the step that was given up, and err is why. No step runs after it.
+	abandonedResult chan error
+	err             error
 }
 
-func (f *folder) begin(ctx context.Context) *job { return &job{abandoned: &f.abandoned, ctx: ctx} }
+func (f *folder) beginOperation(ctx context.Context) *operation {
+	return &operation{abandoned: &f.abandoned, ctx: ctx}
+}
 
-// step runs fn. After an error, fn may still run, and the caller must not touch what fn uses, except in the function given to end.
-func (j *job) step(fn func() error) error {
+// runStep runs fn. After an error, fn may still run, and the caller must not touch what fn uses, except in the function given to end.
+func (op *operation) runStep(fn func() error) error {
 	switch {
-	case j.err != nil:
-		return j.err
-	case j.ctx.Err() != nil:
-		return j.ctx.Err()
-	case j.abandoned.Count() >= maxAbandoned:
+	case op.err != nil:
+		return op.err
+	case op.ctx.Err() != nil:
+		return op.ctx.Err()
+	case op.abandoned.Count() >= maxAbandonedOperations:
 		return errStalled
 	}
 	done := make(chan error, 1)
@@ -45,37 +47,37 @@ func (j *job) step(fn func() error) error {
 	select {
 	case err := <-done:
 		return err
-	case <-j.ctx.Done():
-		j.err = fmt.Errorf("the folder has not responded in time: %w", j.ctx.Err())
-	case <-time.After(stallLimit):
-		j.err = errStalled
+	case <-op.ctx.Done():
+		op.err = fmt.Errorf("the folder has not responded in time: %w", op.ctx.Err())
+	case <-time.After(stallTimeout):
+		op.err = errStalled
 	}
-	j.hanging = done
-	return j.err
+	op.abandonedResult = done
+	return op.err
 }
 
 // end runs cleanup after the last step has returned. It waits for that only while the folder responds and the context lasts.
-func (j *job) end(cleanup func()) {
+func (op *operation) end(cleanup func()) {
 	ended := make(chan struct{})
 	go func() {
-		if j.hanging != nil {
-			<-j.hanging //nolint:errcheck // the job has failed already
+		if op.abandonedResult != nil {
+			<-op.abandonedResult //nolint:errcheck // the job has failed already
 		}
 		cleanup()
 		close(ended)
 	}()
-	if j.hanging == nil {
+	if op.abandonedResult == nil {
 		select {
 		case <-ended:
 			return
-		case <-j.ctx.Done():
-		case <-time.After(cleanupLimit):
+		case <-op.ctx.Done():
+		case <-time.After(cleanupTimeout):
 		}
 	}
-	j.abandoned.Begin()
+	op.abandoned.Begin()
 	go func() {
 		<-ended
-		j.abandoned.End()
+		op.abandoned.End()
 	}()
 }
 
@@ -83,13 +85,13 @@ func (j *job) end(cleanup func()) {
 func (f *folder) close() {
 	select {
 	case <-f.abandoned.Idle():
-	case <-time.After(cleanupLimit):
+	case <-time.After(cleanupTimeout):
 	}
 }
 
-// do runs a job of one step.
-func (f *folder) do(ctx context.Context, fn func() error) error {
-	j := f.begin(ctx)
+// runOperation runs a job of one step.
+func (f *folder) runOperation(ctx context.Context, fn func() error) error {
+	j := f.beginOperation(ctx)
 	defer j.end(func() {})
-	return j.step(fn)
+	return j.runStep(fn)
 }

@@ -19,43 +19,43 @@ import (
 )
 
 const (
-	// draftPrefix begins the names of files that are being written. They are at the top of the folder, where any node finds what a crash left.
-	draftPrefix = ".holon-draft-"
+	// tempFilePrefix begins the names of files that are being written. They are at the top of the folder, where any node finds what a crash left.
+	tempFilePrefix = ".holon-draft-"
 	// leftoverAge is how long a draft or a lock has not changed when it counts as left by a crash.
-	leftoverAge = 10 * time.Minute
-	writeChunk  = 256 << 10
-	// syncEvery keeps each sync of a large file far below stallLimit.
-	syncEvery = 16 << 20
+	leftoverAge    = 10 * time.Minute
+	writeChunkSize = 256 << 10
+	// syncIntervalBytes keeps each sync of a large file far below stallTimeout.
+	syncIntervalBytes = 16 << 20
 )
 
-var writeChunks = sync.Pool{New: func() any { return new([writeChunk]byte) }}
+var writeChunkPool = sync.Pool{New: func() any { return new([writeChunkSize]byte) }}
 
 func (f *folder) create(ctx context.Context, name string, r io.Reader, at time.Time) error {
-	j, d, chunk := f.begin(ctx), &draft{folder: f}, writeChunks.Get().(*[writeChunk]byte)
-	defer j.end(func() {
-		d.discard()
-		writeChunks.Put(chunk)
+	op, temp, chunk := f.beginOperation(ctx), &tempFile{folder: f}, writeChunkPool.Get().(*[writeChunkSize]byte)
+	defer op.end(func() {
+		temp.discard()
+		writeChunkPool.Put(chunk)
 	})
 	for {
-		n, err := fill(r, chunk[:])
+		n, err := readFull(r, chunk[:])
 		if err != nil {
 			return err
 		}
-		last := n < writeChunk
-		err = j.step(func() error {
-			if err := d.write(chunk[:n]); err != nil || !last {
+		last := n < writeChunkSize
+		err = op.runStep(func() error {
+			if err := temp.write(chunk[:n]); err != nil || !last {
 				return err
 			}
-			return d.publish(f.address(name), at)
+			return temp.publish(f.address(name), at)
 		})
 		if err != nil || last {
-			return explainDisk(err)
+			return explainDiskError(err)
 		}
 	}
 }
 
-// fill reads until p is full or r ends. Unlike io.ReadFull, it does not take a source that was cut off (io.ErrUnexpectedEOF) for a short one.
-func fill(r io.Reader, p []byte) (n int, err error) {
+// readFull reads until p is full or r ends. Unlike io.ReadFull, it does not take a source that was cut off (io.ErrUnexpectedEOF) for a short one.
+func readFull(r io.Reader, p []byte) (n int, err error) {
 	for n < len(p) && err == nil {
 		var more int
 		more, err = r.Read(p[n:])
@@ -67,29 +67,29 @@ func fill(r io.Reader, p []byte) (n int, err error) {
 	return n, err
 }
 
-// draft is a file that does not have its name yet.
-type draft struct {
-	folder   *folder
-	file     *os.File
-	unsynced int
+// tempFile is a file that does not have its name yet.
+type tempFile struct {
+	folder        *folder
+	file          *os.File
+	unsyncedBytes int
 }
 
-func (d *draft) open() (err error) {
-	f := d.folder
-	if err := f.present(); err != nil {
+func (t *tempFile) open() (err error) {
+	f := t.folder
+	if err := f.checkMounted(); err != nil {
 		return err
 	}
-	if !f.marked.Load() {
-		if err := os.WriteFile(f.address(markerName), nil, 0o600); err != nil {
+	if !f.markerSeen.Load() {
+		if err := os.WriteFile(f.address(markerFile), nil, 0o600); err != nil {
 			return err
 		}
-		f.marked.Store(true)
+		f.markerSeen.Store(true)
 	}
-	if now := time.Now(); now.Sub(time.Unix(f.swept.Load(), 0)) > leftoverAge {
-		f.swept.Store(now.Unix())
+	if now := time.Now(); now.Sub(time.Unix(f.lastSweepUnix.Load(), 0)) > leftoverAge {
+		f.lastSweepUnix.Store(now.Unix())
 		removeLeftovers(f.root)
 	}
-	d.file, err = os.OpenFile(f.address(draftPrefix+rand.Text()), os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+	t.file, err = os.OpenFile(f.address(tempFilePrefix+rand.Text()), os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	return err
 }
 
@@ -97,7 +97,7 @@ func (d *draft) open() (err error) {
 func removeLeftovers(dir string) {
 	entries, _ := os.ReadDir(dir)
 	for _, e := range entries {
-		if strings.HasPrefix(e.Name(), draftPrefix) {
+		if strings.HasPrefix(e.Name(), tempFilePrefix) {
 			removeIfOld(filepath.Join(dir, e.Name()))
 		}
 	}
@@ -109,44 +109,44 @@ func removeIfOld(path string) {
 	}
 }
 
-func (d *draft) write(p []byte) error {
-	if d.file == nil {
-		if err := d.open(); err != nil {
+func (t *tempFile) write(p []byte) error {
+	if t.file == nil {
+		if err := t.open(); err != nil {
 			return err
 		}
 	}
-	if _, err := d.file.Write(p); err != nil {
+	if _, err := t.file.Write(p); err != nil {
 		return err
 	}
-	if d.unsynced += len(p); d.unsynced < syncEvery {
+	if t.unsyncedBytes += len(p); t.unsyncedBytes < syncIntervalBytes {
 		return nil
 	}
-	d.unsynced = 0
-	return d.file.Sync()
+	t.unsyncedBytes = 0
+	return t.file.Sync()
 }
 
-func (d *draft) discard() {
-	if d.file != nil {
-		_ = d.file.Close()           // publish has closed it, unless it failed
-		_ = os.Remove(d.file.Name()) // or else removeLeftovers will
+func (t *tempFile) discard() {
+	if t.file != nil {
+		_ = t.file.Close()           // publish has closed it, unless it failed
+		_ = os.Remove(t.file.Name()) // or else removeLeftovers will
 	}
 }
 
 // publish gives the draft its name, durably.
-func (d *draft) publish(path string, at time.Time) error {
-	if err := errors.Join(d.file.Sync(), d.file.Close()); err != nil {
+func (t *tempFile) publish(path string, at time.Time) error {
+	if err := errors.Join(t.file.Sync(), t.file.Close()); err != nil {
 		return err
 	}
 	// After the sync, since NFS sets the time when it flushes. Some shares refuse this; holon's restore reads the time from the content.
-	_ = os.Chtimes(d.file.Name(), at, at)
-	err := d.name(path)
+	_ = os.Chtimes(t.file.Name(), at, at)
+	err := t.linkTo(path)
 	if errors.Is(err, fs.ErrNotExist) {
-		if err = d.makeDir(filepath.Dir(path)); err == nil {
-			err = d.name(path)
+		if err = t.makeDir(filepath.Dir(path)); err == nil {
+			err = t.linkTo(path)
 		}
 	}
 	if errors.Is(err, fs.ErrExist) {
-		err = sameContent(d.file.Name(), path)
+		err = checkSameContent(t.file.Name(), path)
 	}
 	if err != nil {
 		return err
@@ -154,9 +154,9 @@ func (d *draft) publish(path string, at time.Time) error {
 	return syncDir(filepath.Dir(path))
 }
 
-// name fails with fs.ErrExist if the path is taken.
-func (d *draft) name(path string) error {
-	err := d.folder.link(d.file.Name(), path)
+// linkTo fails with fs.ErrExist if the path is taken.
+func (t *tempFile) linkTo(path string) error {
+	err := t.folder.link(t.file.Name(), path)
 	if !errors.Is(err, errors.ErrUnsupported) && !errors.Is(err, syscall.EPERM) {
 		return err
 	}
@@ -174,15 +174,15 @@ func (d *draft) name(path string) error {
 	} else if !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	return os.Rename(d.file.Name(), path)
+	return os.Rename(t.file.Name(), path)
 }
 
 // makeDir creates a folder and its parents, durably, but only below a root that is present.
-func (d *draft) makeDir(dir string) error {
-	if len(dir) <= len(d.folder.root) {
-		return d.folder.present()
+func (t *tempFile) makeDir(dir string) error {
+	if len(dir) <= len(t.folder.root) {
+		return t.folder.checkMounted()
 	}
-	if err := d.makeDir(filepath.Dir(dir)); err != nil {
+	if err := t.makeDir(filepath.Dir(dir)); err != nil {
 		return err
 	}
 	if err := os.Mkdir(dir, 0o700); err != nil && !errors.Is(err, fs.ErrExist) {
@@ -198,8 +198,8 @@ func syncDir(path string) error {
 	return nil
 }
 
-// sameContent returns ErrExists if two files differ.
-func sameContent(a, b string) error {
+// checkSameContent returns ErrExists if two files differ.
+func checkSameContent(a, b string) error {
 	var sums [2][]byte
 	for i, path := range []string{a, b} {
 		file, err := os.Open(path)

@@ -16,24 +16,24 @@ import (
 //
 // A folder must exist when it is used. It is never created, because its absence may mean that a disk is not mounted.
 func Open(address string, settings configs.Backup, env []string, roots *x509.CertPool) (*Target, error) {
-	scheme, rest, isURL := strings.Cut(address, "://")
+	scheme, location, isURL := strings.Cut(address, "://")
 	var b backend
 	var err error
 	switch {
 	case strings.TrimSpace(address) != address || address == "" || strings.ContainsFunc(address, unicode.IsControl):
-		err = errors.New("the address is empty, or has a control character or a space at an end: " + addressForms)
+		err = errors.New("the address is empty, or has a control character or a space at an end: " + addressHint)
 	case !isURL && strings.HasPrefix(strings.ToLower(address), "s3:"):
-		err = errors.New("an S3 address has two slashes after s3: " + addressForms)
+		err = errors.New("an S3 address has two slashes after s3: " + addressHint)
 	case !isURL:
 		b, err = openFolder(address)
-	case strings.EqualFold(scheme, "file") && strings.HasPrefix(rest, "/"):
-		b, err = openFolder(rest)
+	case strings.EqualFold(scheme, "file") && strings.HasPrefix(location, "/"):
+		b, err = openFolder(location)
 	case strings.EqualFold(scheme, "s3"):
-		b, err = openS3(rest, settings.S3, env, roots)
+		b, err = openS3(location, settings.S3, env, roots)
 	case strings.EqualFold(scheme, "http"), strings.EqualFold(scheme, "https"):
 		err = errors.New("the address is the URL of a server: put that in backup.s3.endpoint, and write the address as s3://bucket/prefix")
 	default:
-		err = errors.New("holon does not know this kind of address: " + addressForms)
+		err = errors.New("holon does not know this kind of address: " + addressHint)
 	}
 	if err != nil {
 		return nil, err
@@ -41,13 +41,13 @@ func Open(address string, settings configs.Backup, env []string, roots *x509.Cer
 	return &Target{backend: b}, nil
 }
 
-const addressForms = "write the path of a folder, or s3://bucket/prefix"
+const addressHint = "write the path of a folder, or s3://bucket/prefix"
 
-// unexpanded matches a path that a shell would have expanded.
-var unexpanded = regexp.MustCompile(`^~|\$[{(A-Za-z_]`)
+// shellExpansionPattern matches a path that a shell would have expanded.
+var shellExpansionPattern = regexp.MustCompile(`^~|\$[{(A-Za-z_]`)
 
 func openFolder(dir string) (backend, error) {
-	if unexpanded.MatchString(dir) {
+	if shellExpansionPattern.MatchString(dir) {
 		return nil, errors.New("holon does not expand ~ or variables: write the path out")
 	}
 	root, err := filepath.Abs(dir)

@@ -20,54 +20,54 @@ import (
 	"github.com/minio/minio-go/v7/pkg/credentials"
 )
 
-// attempts is how often the client sends a request that fails for a reason that may pass.
-const attempts = 3
+// maxRequestAttempts is how often the client sends a request that fails for a reason that may pass.
+const maxRequestAttempts = 3
 
 // bucket is a target on an S3 server.
 type bucket struct {
-	server
-	s3        *minio.Core
+	s3Config
+	client    *minio.Core
 	transport *http.Transport
-	// conditions is what the server does with If-None-Match.
-	conditions atomic.Int32
-	partSize   int64
+	// conditionSupport is what the server does with If-None-Match.
+	conditionSupport atomic.Int32
+	partSize         int64
 }
 
-func newBucket(s server) (*bucket, error) {
-	transport := newTransport(s.roots, stallLimit)
-	s3, err := minio.NewCore(s.endpoint.Host, &minio.Options{
-		Creds:  credentials.NewStaticV4(s.accessKey, s.secretKey, s.token), // the client looks for no others
-		Secure: s.endpoint.Scheme == "https", Region: s.region, Transport: transport, MaxRetries: attempts,
+func newBucket(config s3Config) (*bucket, error) {
+	transport := newTransport(config.roots, stallTimeout)
+	s3, err := minio.NewCore(config.endpoint.Host, &minio.Options{
+		Creds:  credentials.NewStaticV4(config.accessKey, config.secretKey, config.token), // the client looks for no others
+		Secure: config.endpoint.Scheme == "https", Region: config.region, Transport: transport, MaxRetries: maxRequestAttempts,
 	})
 	if err != nil {
 		return nil, fmt.Errorf("backup.s3.endpoint: %w", err)
 	}
 	s3.SetS3EnableDualstack(false) // VPC endpoints and firewall rules know the plain names
-	return &bucket{server: s, s3: s3, transport: transport, partSize: partSize}, nil
+	return &bucket{s3Config: config, client: s3, transport: transport, partSize: partSize}, nil
 }
 
 func (b *bucket) key(name string) string     { return path.Join(b.prefix, name) }
-func (b *bucket) address(name string) string { return "s3://" + path.Join(b.bucket, b.key(name)) }
+func (b *bucket) address(name string) string { return "s3://" + path.Join(b.bucketName, b.key(name)) }
 func (b *bucket) levelDir(level int) string  { return fmt.Sprintf("%04x", level) }
 func (b *bucket) close()                     { b.transport.CloseIdleConnections() }
 
 func (b *bucket) replicaURL(name string) string {
-	u := url.URL{Scheme: "s3", Host: b.bucket, Path: "/" + b.key(name), RawQuery: "region=" + b.region}
-	if b.custom {
+	u := url.URL{Scheme: "s3", Host: b.bucketName, Path: "/" + b.key(name), RawQuery: "region=" + b.region}
+	if b.customEndpoint {
 		u.RawQuery = "endpoint=" + b.endpoint.String() + "&" + u.RawQuery
 	}
 	return u.String()
 }
 
-// dirKey begins the keys of all that is in dir.
-func (b *bucket) dirKey(dir string) string { return strings.TrimPrefix(b.key(dir)+"/", "/") }
+// dirPrefix begins the keys of all that is in dir.
+func (b *bucket) dirPrefix(dir string) string { return strings.TrimPrefix(b.key(dir)+"/", "/") }
 
 func (b *bucket) list(ctx context.Context, dir, after string) (entries []Entry, err error) {
-	options := minio.ListObjectsOptions{Prefix: b.dirKey(dir)}
+	options := minio.ListObjectsOptions{Prefix: b.dirPrefix(dir)}
 	if after != "" {
 		options.StartAfter = options.Prefix + after
 	}
-	for object := range b.s3.ListObjectsIter(ctx, b.bucket, options) {
+	for object := range b.client.ListObjectsIter(ctx, b.bucketName, options) {
 		if object.Err != nil {
 			return nil, b.explain(object.Err)
 		}
@@ -85,8 +85,8 @@ func (b *bucket) read(ctx context.Context, name string, offset, size int64) (io.
 	case offset > 0:
 		options.Set("Range", fmt.Sprintf("bytes=%d-", offset))
 	}
-	body, _, _, err := b.s3.GetObject(ctx, b.bucket, b.key(name), options)
-	if statusOf(err) == http.StatusRequestedRangeNotSatisfiable {
+	body, _, _, err := b.client.GetObject(ctx, b.bucketName, b.key(name), options)
+	if httpStatus(err) == http.StatusRequestedRangeNotSatisfiable {
 		return http.NoBody, nil
 	}
 	return body, b.explain(err)
@@ -101,7 +101,7 @@ func (b *bucket) remove(ctx context.Context, names []string) error {
 }
 
 func (b *bucket) removeObjects(ctx context.Context, objects []minio.ObjectInfo) error {
-	results, err := b.s3.RemoveObjectsWithIter(ctx, b.bucket, slices.Values(objects), minio.RemoveObjectsOptions{})
+	results, err := b.client.RemoveObjectsWithIter(ctx, b.bucketName, slices.Values(objects), minio.RemoveObjectsOptions{})
 	if err != nil {
 		return b.explain(err)
 	}
@@ -115,17 +115,17 @@ func (b *bucket) removeObjects(ctx context.Context, objects []minio.ObjectInfo) 
 
 func (b *bucket) removeAll(ctx context.Context, dir string) error {
 	var objects []minio.ObjectInfo
-	for object := range b.s3.ListObjectsIter(ctx, b.bucket, minio.ListObjectsOptions{Prefix: b.dirKey(dir), Recursive: true}) {
+	for object := range b.client.ListObjectsIter(ctx, b.bucketName, minio.ListObjectsOptions{Prefix: b.dirPrefix(dir), Recursive: true}) {
 		if object.Err != nil {
 			return b.explain(object.Err)
 		}
 		objects = append(objects, minio.ObjectInfo{Key: object.Key})
 	}
 	// Parts that a crash left are invisible, but cost money. Not every server lists them, and not every key may.
-	if open, err := b.s3.ListMultipartUploads(ctx, b.bucket, b.dirKey(dir), "", "", "", 1000); err == nil {
+	if open, err := b.client.ListMultipartUploads(ctx, b.bucketName, b.dirPrefix(dir), "", "", "", 1000); err == nil {
 		for _, u := range open.Uploads {
-			if strings.HasPrefix(u.Key, b.dirKey(dir)) {
-				_ = b.s3.AbortMultipartUpload(ctx, b.bucket, u.Key, u.UploadID)
+			if strings.HasPrefix(u.Key, b.dirPrefix(dir)) {
+				_ = b.client.AbortMultipartUpload(ctx, b.bucketName, u.Key, u.UploadID)
 			}
 		}
 	}
@@ -134,8 +134,8 @@ func (b *bucket) removeAll(ctx context.Context, dir string) error {
 
 // newTransport returns a transport whose requests fail when no byte has moved for stall. A limit on a whole request would fail large
 // files on slow links.
-func newTransport(roots *x509.CertPool, stall time.Duration) *http.Transport {
-	dialer := net.Dialer{Timeout: stall / 3}
+func newTransport(roots *x509.CertPool, timeout time.Duration) *http.Transport {
+	dialer := net.Dialer{Timeout: timeout / 3}
 	return &http.Transport{
 		Proxy: http.ProxyFromEnvironment,
 		DialContext: func(ctx context.Context, network, address string) (net.Conn, error) {
@@ -143,30 +143,30 @@ func newTransport(roots *x509.CertPool, stall time.Duration) *http.Transport {
 			if err != nil {
 				return nil, err
 			}
-			return watchedConn{conn, stall}, nil
+			return deadlineConn{conn, timeout}, nil
 		},
 		TLSClientConfig:     &tls.Config{RootCAs: roots, MinVersion: tls.VersionTLS12},
 		MaxIdleConnsPerHost: 16,
-		IdleConnTimeout:     stall * 2 / 3, // before the deadline of the read that waits on an idle connection
+		IdleConnTimeout:     timeout * 2 / 3, // before the deadline of the read that waits on an idle connection
 		DisableCompression:  true,
 	}
 }
 
-// watchedConn moves its deadline with each read and write. A write also extends the read that waits for the response.
-type watchedConn struct {
+// deadlineConn moves its deadline with each read and write. A write also extends the read that waits for the response.
+type deadlineConn struct {
 	net.Conn
-	stall time.Duration
+	timeout time.Duration
 }
 
-func (c watchedConn) Read(p []byte) (int, error) {
-	if err := c.SetReadDeadline(time.Now().Add(c.stall)); err != nil {
+func (c deadlineConn) Read(p []byte) (int, error) {
+	if err := c.SetReadDeadline(time.Now().Add(c.timeout)); err != nil {
 		return 0, err
 	}
 	return c.Conn.Read(p)
 }
 
-func (c watchedConn) Write(p []byte) (int, error) {
-	if err := c.SetDeadline(time.Now().Add(c.stall)); err != nil {
+func (c deadlineConn) Write(p []byte) (int, error) {
+	if err := c.SetDeadline(time.Now().Add(c.timeout)); err != nil {
 		return 0, err
 	}
 	return c.Conn.Write(p)

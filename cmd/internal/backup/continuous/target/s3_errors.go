@@ -13,27 +13,27 @@ import (
 	"github.com/minio/minio-go/v7"
 )
 
-func responseOf(err error) minio.ErrorResponse {
+func errorResponse(err error) minio.ErrorResponse {
 	response, _ := errors.AsType[minio.ErrorResponse](err)
 	return response
 }
 
-func statusOf(err error) int { return responseOf(err).StatusCode }
+func httpStatus(err error) int { return errorResponse(err).StatusCode }
 
 // explain says what an error of the S3 client means, and what to do.
-func (s *server) explain(err error) error {
+func (c *s3Config) explain(err error) error {
 	if err == nil {
 		return nil
 	}
-	if r := responseOf(err); r.Code != "" {
-		return s.explainResponse(r)
+	if r := errorResponse(err); r.Code != "" {
+		return c.explainResponse(r)
 	}
 	if wrapped, ok := errors.AsType[*url.Error](err); ok {
 		err = wrapped.Err
 	}
 	_, untrusted := errors.AsType[*tls.CertificateVerificationError](err)
 	_, plain := errors.AsType[tls.RecordHeaderError](err)
-	switch host := s.endpoint.Host; {
+	switch host := c.endpoint.Host; {
 	case errors.Is(err, context.Canceled):
 		return err
 	case untrusted:
@@ -45,13 +45,13 @@ func (s *server) explain(err error) error {
 	}
 }
 
-func (s *server) explainResponse(r minio.ErrorResponse) error {
+func (c *s3Config) explainResponse(r minio.ErrorResponse) error {
 	var meaning string
 	switch code := r.Code; {
 	case code == minio.NoSuchKey:
 		return fs.ErrNotExist
 	case code == minio.NoSuchBucket:
-		meaning = fmt.Sprintf("%s has no bucket %s: create it, or correct the address", s.endpoint.Host, s.bucket)
+		meaning = fmt.Sprintf("%s has no bucket %s: create it, or correct the address", c.endpoint.Host, c.bucketName)
 	case code == "InvalidAccessKeyId":
 		meaning = "the server does not know the access key: check backup.s3.access_key or AWS_ACCESS_KEY_ID"
 	case code == "SignatureDoesNotMatch":
@@ -60,25 +60,25 @@ func (s *server) explainResponse(r minio.ErrorResponse) error {
 		meaning = "the session token has expired or is wrong: start again with a new AWS_SESSION_TOKEN, or use keys that do not expire"
 	case code == "RequestTimeTooSkewed":
 		meaning = "the clocks of this machine and of the server differ too much: set the clock"
-	case r.Region != "" && r.Region != s.region && regionName.MatchString(r.Region):
-		meaning = fmt.Sprintf("the bucket is in region %s, not %s: set backup.s3.region", r.Region, s.region)
+	case r.Region != "" && r.Region != c.region && regionPattern.MatchString(r.Region):
+		meaning = fmt.Sprintf("the bucket is in region %s, not %s: set backup.s3.region", r.Region, c.region)
 	case code == "AuthorizationHeaderMalformed", code == "InvalidRegion", r.StatusCode == http.StatusMovedPermanently:
-		meaning = fmt.Sprintf("the bucket is not in region %s at %s: check backup.s3.region and backup.s3.endpoint", s.region, s.endpoint.Host)
+		meaning = fmt.Sprintf("the bucket is not in region %s at %s: check backup.s3.region and backup.s3.endpoint", c.region, c.endpoint.Host)
 	case r.StatusCode == http.StatusInsufficientStorage, strings.Contains(code, "Quota"), strings.Contains(code, "StorageFull"):
 		meaning = "the bucket or the server is full: make room, or lower backup.keep"
 	case r.StatusCode == http.StatusForbidden:
 		meaning = "access is denied: the key must be allowed to list the bucket, and to get, put and delete objects below the address"
 	case r.StatusCode >= http.StatusInternalServerError:
-		meaning = fmt.Sprintf("%s has failed with %q: see its log, and whether it has room", s.endpoint.Host, s.safe(r.Message))
+		meaning = fmt.Sprintf("%s has failed with %q: see its log, and whether it has room", c.endpoint.Host, c.sanitize(r.Message))
 	default:
-		meaning = fmt.Sprintf("%s has refused with %q: check the address and backup.s3.endpoint", s.endpoint.Host, s.safe(r.Message))
+		meaning = fmt.Sprintf("%s has refused with %q: check the address and backup.s3.endpoint", c.endpoint.Host, c.sanitize(r.Message))
 	}
-	return fmt.Errorf("%s (HTTP %d, %s)", meaning, r.StatusCode, s.safe(r.Code))
+	return fmt.Errorf("%s (HTTP %d, %s)", meaning, r.StatusCode, c.sanitize(r.Code))
 }
 
-// safe returns a server's text short, on one line and without the keys, which a server may repeat.
-func (s *server) safe(text string) string {
-	for _, secret := range []string{s.token, s.secretKey, s.accessKey} {
+// sanitize returns a server's text short, on one line and without the keys, which a server may repeat.
+func (c *s3Config) sanitize(text string) string {
+	for _, secret := range []string{c.token, c.secretKey, c.accessKey} {
 		if secret != "" {
 			text = strings.ReplaceAll(text, secret, "***")
 		}

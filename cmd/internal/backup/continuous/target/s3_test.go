@@ -28,12 +28,12 @@ func open(t *testing.T, address string, settings configs.BackupS3, roots *x509.C
 	opened, err := target.Open(address, configs.Backup{S3: settings}, nil, roots)
 	require.NoError(t, err)
 	t.Cleanup(opened.Close)
-	opened.SetPartSize(smallestPart)
+	opened.SetPartSize(minPartSize)
 	return opened
 }
 
-// behind returns the bucket as it is behind a proxy that may change, hold or answer requests.
-func behind(t *testing.T, b *targettest.Bucket, handle func(w http.ResponseWriter, r *http.Request, server http.Handler)) *target.Target {
+// openBehindProxy returns the bucket as it is behind a proxy that may change, hold or answer requests.
+func openBehindProxy(t *testing.T, b *targettest.Bucket, handle func(w http.ResponseWriter, r *http.Request, server http.Handler)) *target.Target {
 	t.Helper()
 	endpoint, err := url.Parse(b.Settings.S3.Endpoint)
 	require.NoError(t, err)
@@ -46,16 +46,16 @@ func behind(t *testing.T, b *targettest.Bucket, handle func(w http.ResponseWrite
 	return open(t, b.Address, settings, nil)
 }
 
-func refuse(w http.ResponseWriter, status int, code, more string) {
+func writeS3Error(w http.ResponseWriter, status int, code, more string) {
 	w.WriteHeader(status)
 	fmt.Fprintf(w, "<Error><Code>%s</Code>%s</Error>", code, more)
 }
 
-func TestServerThatHonorsConditionsGetsOneRequestAFile(t *testing.T) {
+func TestServerThatHonorsConditionsGetsOneRequestPerFile(t *testing.T) {
 	b := targettest.S3(t)
 	t.Parallel()
 	var requests atomic.Int32
-	to := behind(t, b, func(w http.ResponseWriter, r *http.Request, server http.Handler) {
+	to := openBehindProxy(t, b, func(w http.ResponseWriter, r *http.Request, server http.Handler) {
 		requests.Add(1)
 		server.ServeHTTP(w, r)
 	})
@@ -72,10 +72,10 @@ func TestServersWithoutConditions(t *testing.T) {
 	for _, refuses := range []bool{false, true} {
 		b := targettest.S3(t)
 		direct := b.Open(t)
-		to := behind(t, b, func(w http.ResponseWriter, r *http.Request, server http.Handler) {
+		to := openBehindProxy(t, b, func(w http.ResponseWriter, r *http.Request, server http.Handler) {
 			if r.Header.Get("If-None-Match") != "" {
 				if refuses {
-					refuse(w, http.StatusNotImplemented, "NotImplemented", "")
+					writeS3Error(w, http.StatusNotImplemented, "NotImplemented", "")
 					return
 				}
 				// The header is signed and cannot be taken out, so the file makes way instead.
@@ -98,15 +98,15 @@ func TestLostResponse(t *testing.T) {
 	b := targettest.S3(t)
 	t.Parallel()
 	var lose atomic.Bool
-	to := behind(t, b, func(w http.ResponseWriter, r *http.Request, server http.Handler) {
+	to := openBehindProxy(t, b, func(w http.ResponseWriter, r *http.Request, server http.Handler) {
 		if r.Header.Get("If-None-Match") != "" && lose.Swap(false) {
 			server.ServeHTTP(httptest.NewRecorder(), r)
 			panic(http.ErrAbortHandler)
 		}
 		server.ServeHTTP(w, r)
 	})
-	for _, size := range []int{10, smallestPart + 10} {
-		content := noise(size)
+	for _, size := range []int{10, minPartSize + 10} {
+		content := randomContent(size)
 		lose.Store(true)
 		require.NoError(t, create(t, to, fmt.Sprint(size), content))
 		require.False(t, lose.Load())
@@ -114,12 +114,12 @@ func TestLostResponse(t *testing.T) {
 	}
 }
 
-func TestUploadThatIsGivenUpIsAborted(t *testing.T) {
+func TestCanceledUploadIsAborted(t *testing.T) {
 	b := targettest.S3(t)
 	t.Parallel()
 	ctx, giveUp := context.WithCancel(t.Context())
 	aborted := make(chan struct{})
-	to := behind(t, b, func(w http.ResponseWriter, r *http.Request, server http.Handler) {
+	to := openBehindProxy(t, b, func(w http.ResponseWriter, r *http.Request, server http.Handler) {
 		switch {
 		case r.URL.Query().Has("partNumber"):
 			giveUp()
@@ -128,9 +128,9 @@ func TestUploadThatIsGivenUpIsAborted(t *testing.T) {
 		}
 		server.ServeHTTP(w, r)
 	})
-	source := strings.NewReader(strings.Repeat("x", 3*smallestPart))
+	source := strings.NewReader(strings.Repeat("x", 3*minPartSize))
 	require.ErrorIs(t, to.Create(ctx, "large", source), context.Canceled)
-	require.Equal(t, 2*smallestPart, source.Len(), "only one part is in memory")
+	require.Equal(t, 2*minPartSize, source.Len(), "only one part is in memory")
 	<-aborted
 }
 
@@ -158,9 +158,9 @@ func TestErrorsOfARealServer(t *testing.T) {
 	to.SetStallLimit(50 * time.Millisecond)
 	b.Hang()
 	require.ErrorContains(t, create(t, to, "a", "x"), "i/o timeout")
-	b.Away()
+	b.Disconnect()
 	allFail(b.Open(t), "no S3 response from 127.0.0.1")
-	b.Back()
+	b.Reconnect()
 	require.NoError(t, create(t, b.Open(t), "a", "x"))
 }
 
@@ -177,7 +177,7 @@ func TestErrorsOfOtherServers(t *testing.T) {
 		"must be allowed to list":               {403, "AccessDenied", ""},
 		`refused with "bad key ***"`:            {400, "Odd", "<Message>bad key\nhunter2</Message>"},
 	} {
-		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { refuse(w, c.status, c.code, c.more) }))
+		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { writeS3Error(w, c.status, c.code, c.more) }))
 		require.ErrorContains(t, create(t, open(t, "s3://bucket", s3(server.URL), nil), "a", "x"), want)
 		server.Close()
 	}

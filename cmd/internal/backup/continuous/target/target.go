@@ -16,8 +16,8 @@ import (
 	"time"
 )
 
-// stallLimit is how long a target may make no progress.
-const stallLimit = 30 * time.Second
+// stallTimeout is how long a target may make no progress.
+const stallTimeout = 30 * time.Second
 
 // ErrExists is the error of Create for a name that has other content.
 var ErrExists = errors.New("a file of this name with other content exists already")
@@ -58,11 +58,11 @@ type Target struct {
 
 // Sub returns the part of t below a path. It shares t's connections.
 func (t *Target) Sub(elem ...string) *Target {
-	return &Target{t.backend, t.below(path.Join(elem...))}
+	return &Target{t.backend, t.fullPath(path.Join(elem...))}
 }
 
-// below never leads out of t, whatever a name read from a backup says.
-func (t *Target) below(name string) string {
+// fullPath never leads out of t, whatever a name read from a backup says.
+func (t *Target) fullPath(name string) string {
 	return path.Join(t.prefix, path.Clean("/" + name)[1:])
 }
 
@@ -91,9 +91,9 @@ func (t *Target) List(ctx context.Context, dir string) ([]Entry, error) {
 }
 
 func (t *Target) listAfter(ctx context.Context, dir, after string) ([]Entry, error) {
-	entries, err := t.backend.list(ctx, t.below(dir), after)
+	entries, err := t.backend.list(ctx, t.fullPath(dir), after)
 	if err != nil {
-		return nil, t.failed("list", dir, err)
+		return nil, t.wrapError("list", dir, err)
 	}
 	entries = slices.DeleteFunc(entries, func(e Entry) bool { return e.Name == "" || e.Name[0] == '.' })
 	slices.SortFunc(entries, func(a, b Entry) int { return strings.Compare(a.Name, b.Name) })
@@ -103,12 +103,12 @@ func (t *Target) listAfter(ctx context.Context, dir, after string) ([]Entry, err
 // Read returns size bytes of a file from offset, or all from there if size is 0. The reader works until ctx ends. The error is
 // fs.ErrNotExist only if the target is there and lacks the file.
 func (t *Target) Read(ctx context.Context, name string, offset, size int64) (io.ReadCloser, error) {
-	r, err := t.backend.read(ctx, t.below(name), offset, size)
-	return r, t.failed("read", name, err)
+	r, err := t.backend.read(ctx, t.fullPath(name), offset, size)
+	return r, t.wrapError("read", name, err)
 }
 
-// maxSmallFile bounds ReadAll.
-const maxSmallFile = 4 << 20
+// maxReadAllBytes bounds ReadAll.
+const maxReadAllBytes = 4 << 20
 
 // ReadAll returns a whole file of at most 4 MiB.
 func (t *Target) ReadAll(ctx context.Context, name string) ([]byte, error) {
@@ -117,17 +117,17 @@ func (t *Target) ReadAll(ctx context.Context, name string) ([]byte, error) {
 		return nil, err
 	}
 	defer func() { _ = r.Close() }() // it is only read
-	content, err := io.ReadAll(io.LimitReader(r, maxSmallFile+1))
-	if len(content) > maxSmallFile {
-		return nil, t.failed("read", name, errors.New("the file is larger than 4 MiB, so holon has not written it"))
+	content, err := io.ReadAll(io.LimitReader(r, maxReadAllBytes+1))
+	if len(content) > maxReadAllBytes {
+		return nil, t.wrapError("read", name, errors.New("the file is larger than 4 MiB, so holon has not written it"))
 	}
-	return content, t.failed("read", name, err)
+	return content, t.wrapError("read", name, err)
 }
 
 // Create stores what r gives as a new file, durably. If the name exists with the same content, Create succeeds: so a call that failed
 // can be repeated with the same bytes. With other content the error is ErrExists. Create does not use r after it has returned.
 func (t *Target) Create(ctx context.Context, name string, r io.Reader) error {
-	return t.failed("write", name, t.backend.create(ctx, t.below(name), r, time.Time{}))
+	return t.wrapError("write", name, t.backend.create(ctx, t.fullPath(name), r, time.Time{}))
 }
 
 // Delete removes files. One that does not exist is not an error.
@@ -137,22 +137,22 @@ func (t *Target) Delete(ctx context.Context, names ...string) error {
 	}
 	full := make([]string, len(names))
 	for i, name := range names {
-		full[i] = t.below(name)
+		full[i] = t.fullPath(name)
 	}
-	return t.failed("delete in", "", t.backend.remove(ctx, full))
+	return t.wrapError("delete in", "", t.backend.remove(ctx, full))
 }
 
 // DeleteAll removes all that is below t, in no certain order. t must come from Sub.
 func (t *Target) DeleteAll(ctx context.Context) error {
 	if t.prefix == "" {
-		return t.failed("delete", "", fs.ErrInvalid)
+		return t.wrapError("delete", "", fs.ErrInvalid)
 	}
-	return t.failed("delete", "", t.backend.removeAll(ctx, t.prefix))
+	return t.wrapError("delete", "", t.backend.removeAll(ctx, t.prefix))
 }
 
-func (t *Target) failed(verb, name string, err error) error {
+func (t *Target) wrapError(operation, name string, err error) error {
 	if err == nil {
 		return nil
 	}
-	return fmt.Errorf("%s %s: %w", verb, t.backend.address(t.below(name)), err)
+	return fmt.Errorf("%s %s: %w", operation, t.backend.address(t.fullPath(name)), err)
 }

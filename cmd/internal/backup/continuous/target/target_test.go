@@ -27,11 +27,11 @@ import (
 	"holon/modules/modulestest/testenv"
 )
 
-// smallestPart is the least that S3 takes.
-const smallestPart = 5 << 20
+// minPartSize is the least that S3 takes.
+const minPartSize = 5 << 20
 
-// eachKind runs a test on each kind of target.
-func eachKind(t *testing.T, test func(*testing.T, *target.Target)) {
+// forEachBackend runs a test on each kind of target.
+func forEachBackend(t *testing.T, test func(*testing.T, *target.Target)) {
 	t.Helper()
 	kinds := map[string]func(*testing.T) *target.Target{
 		"folder": func(t *testing.T) *target.Target { return targettest.Folder(t) },
@@ -42,7 +42,7 @@ func eachKind(t *testing.T, test func(*testing.T, *target.Target)) {
 		},
 		"s3": func(t *testing.T) *target.Target {
 			to := targettest.S3(t).Open(t)
-			to.SetPartSize(smallestPart)
+			to.SetPartSize(minPartSize)
 			return to
 		},
 	}
@@ -85,14 +85,14 @@ func names(t *testing.T, from *target.Target, dir string) string {
 	return strings.Join(all, " ")
 }
 
-func noise(size int) string {
+func randomContent(size int) string {
 	content := make([]byte, size)
 	rand.Read(content)
 	return string(content)
 }
 
 func TestFiles(t *testing.T) {
-	eachKind(t, func(t *testing.T, to *target.Target) {
+	forEachBackend(t, func(t *testing.T, to *target.Target) {
 		require.Empty(t, names(t, to, ""))
 		for name, content := range map[string]string{"a/digits": "0123456789", "a/empty": "", "a/b/c": "c", "ab/d e+f": "d"} {
 			require.NoError(t, create(t, to, name, content))
@@ -119,9 +119,9 @@ func TestFiles(t *testing.T) {
 }
 
 func TestNothingIsOverwritten(t *testing.T) {
-	eachKind(t, func(t *testing.T, to *target.Target) {
-		for _, size := range []int{10, smallestPart, smallestPart + 10} {
-			name, content := fmt.Sprint(size), noise(size)
+	forEachBackend(t, func(t *testing.T, to *target.Target) {
+		for _, size := range []int{10, minPartSize, minPartSize + 10} {
+			name, content := fmt.Sprint(size), randomContent(size)
 			require.NoError(t, create(t, to, name, content))
 			require.NoError(t, create(t, to, name, content), "the same bytes again")
 			require.ErrorIs(t, create(t, to, name, content[:size-1]), target.ErrExists)
@@ -132,7 +132,7 @@ func TestNothingIsOverwritten(t *testing.T) {
 }
 
 func TestOneOfManyWritersWins(t *testing.T) {
-	eachKind(t, func(t *testing.T, to *target.Target) {
+	forEachBackend(t, func(t *testing.T, to *target.Target) {
 		if strings.HasPrefix(to.String(), "s3:") {
 			t.Skip("the server decides this, and seaweedfs 4.09 checks If-None-Match before it locks")
 		}
@@ -150,8 +150,8 @@ func TestOneOfManyWritersWins(t *testing.T) {
 }
 
 func TestSourceThatFailsLeavesNoFile(t *testing.T) {
-	eachKind(t, func(t *testing.T, to *target.Target) {
-		for _, size := range []int{10, smallestPart + 10} {
+	forEachBackend(t, func(t *testing.T, to *target.Target) {
+		for _, size := range []int{10, minPartSize + 10} {
 			cut := io.MultiReader(bytes.NewReader(make([]byte, size)), iotest.ErrReader(io.ErrUnexpectedEOF))
 			require.ErrorIs(t, to.Create(t.Context(), "cut", cut), io.ErrUnexpectedEOF)
 			require.Empty(t, names(t, to, ""))
@@ -197,7 +197,7 @@ func writeVersions(t *testing.T, client litestream.ReplicaClient) {
 }
 
 func TestReplicaClient(t *testing.T) {
-	eachKind(t, func(t *testing.T, to *target.Target) {
+	forEachBackend(t, func(t *testing.T, to *target.Target) {
 		client := to.Sub("order").Client()
 		writeVersions(t, client)
 		files := func(level int, seek ltx.TXID) []*ltx.FileInfo {
@@ -221,7 +221,7 @@ func TestReplicaClient(t *testing.T) {
 
 func TestLitestreamsCommandRestores(t *testing.T) {
 	testenv.LongProof(t) // the command takes minutes to build
-	eachKind(t, func(t *testing.T, to *target.Target) {
+	forEachBackend(t, func(t *testing.T, to *target.Target) {
 		to = to.Sub("node", "order")
 		writeVersions(t, to.Client())
 		// Litestream refuses a time that is outside of those in the listing, which on S3 are the times of the uploads.

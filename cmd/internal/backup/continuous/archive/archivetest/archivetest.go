@@ -57,7 +57,7 @@ type Writer struct {
 	t         testing.TB
 	stores    []*Store
 	followers []*storage.Follower
-	last      ltx.TXID
+	lastTXID  ltx.TXID
 }
 
 // Begin writes and publishes transaction 1 of a generation. A store can be in one Writer at a time: call End before the next.
@@ -70,15 +70,15 @@ func Begin(t testing.TB, root *target.Target, node string, began time.Time, foll
 		require.NoError(t, err)
 		w.followers, g.Stores[s.db.Module()] = append(w.followers, f), s.db.StoreID()
 	}
-	t.Cleanup(w.End)
+	t.Cleanup(w.Close)
 	w.Generation = archive.New(root, g)
 	w.write(len(stores))
 	require.NoError(t, w.Publish(t.Context()))
 	return w
 }
 
-// End lets go of the stores.
-func (w *Writer) End() {
+// Close lets go of the stores.
+func (w *Writer) Close() {
 	for _, f := range w.followers {
 		require.NoError(w.t, f.Close())
 	}
@@ -92,12 +92,12 @@ func (w *Writer) At(id ltx.TXID) time.Time { return w.Began.Add(time.Duration(id
 func (w *Writer) Rounds(n int) {
 	w.t.Helper()
 	for range n {
-		w.RoundOf(len(w.stores))
+		w.PartialRound(len(w.stores))
 	}
 }
 
-// RoundOf is a round of which only the first n stores reach the target.
-func (w *Writer) RoundOf(n int) {
+// PartialRound is a round of which only the first n stores reach the target.
+func (w *Writer) PartialRound(n int) {
 	w.t.Helper()
 	for _, s := range w.stores {
 		require.NoError(w.t, s.sql.Write(w.t.Context(), func(ctx context.Context, db storage.DBTX) error {
@@ -110,16 +110,16 @@ func (w *Writer) RoundOf(n int) {
 
 func (w *Writer) write(n int) {
 	w.t.Helper()
-	w.last++
+	w.lastTXID++
 	files := make([]bytes.Buffer, n)
 	require.NoError(w.t, storage.ReadChanges(w.t.Context(), w.followers, 0, func(all []storage.Changes) error {
 		for i, c := range all[:n] {
-			require.NoError(w.t, archive.EncodeRound(&files[i], c, archive.Instant{TXID: w.last, At: w.At(w.last)}, 0))
+			require.NoError(w.t, archive.EncodeRound(&files[i], c, archive.Instant{TXID: w.lastTXID, At: w.At(w.lastTXID)}, 0))
 		}
 		return nil
 	}))
 	for i, s := range w.stores[:n] {
-		_, err := archive.WriteRound(w.t.Context(), w.Replica(s.db.Module()).Client(), w.last, &files[i])
+		_, err := archive.WriteRound(w.t.Context(), w.Replica(s.db.Module()).Client(), w.lastTXID, &files[i])
 		require.NoError(w.t, err)
 	}
 }

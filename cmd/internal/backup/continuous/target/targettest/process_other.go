@@ -4,4 +4,4 @@ package targettest
 
 import "syscall"
 
-func endWithThread() *syscall.SysProcAttr { return nil }
+func killOnThreadExit() *syscall.SysProcAttr { return nil }

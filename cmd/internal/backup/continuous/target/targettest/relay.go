@@ -18,41 +18,41 @@ type Relay struct {
 
 	mu     sync.Mutex
 	handle func(context.Context, net.Conn)
-	// period ends with the state.
-	period context.Context
-	end    context.CancelFunc
+	// stateCtx ends with the state.
+	stateCtx    context.Context
+	cancelState context.CancelFunc
 }
 
 func newRelay(t testing.TB, server string) *Relay {
 	t.Helper()
 	listener, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
 	require.NoError(t, err)
-	r := &Relay{listener: listener, server: server, end: func() {}}
-	r.Back()
+	r := &Relay{listener: listener, server: server, cancelState: func() {}}
+	r.Reconnect()
 	r.running.Go(r.accept)
 	t.Cleanup(func() {
 		require.NoError(t, listener.Close())
-		r.Away()
+		r.Disconnect()
 		r.running.Wait()
 	})
 	return r
 }
 
-// Away closes each connection at once.
-func (r *Relay) Away() { r.set(func(context.Context, net.Conn) {}) }
+// Disconnect closes each connection at once.
+func (r *Relay) Disconnect() { r.set(func(context.Context, net.Conn) {}) }
 
 // Hang accepts connections, and neither reads nor responds.
-func (r *Relay) Hang() { r.set(func(period context.Context, _ net.Conn) { <-period.Done() }) }
+func (r *Relay) Hang() { r.set(func(ctx context.Context, _ net.Conn) { <-ctx.Done() }) }
 
-// Back connects clients to the server again.
-func (r *Relay) Back() { r.set(r.forward) }
+// Reconnect connects clients to the server again.
+func (r *Relay) Reconnect() { r.set(r.forward) }
 
 func (r *Relay) set(handle func(context.Context, net.Conn)) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.end()
+	r.cancelState()
 	r.handle = handle
-	r.period, r.end = context.WithCancel(context.Background())
+	r.stateCtx, r.cancelState = context.WithCancel(context.Background())
 }
 
 func (r *Relay) accept() {
@@ -62,22 +62,22 @@ func (r *Relay) accept() {
 			return
 		}
 		r.mu.Lock()
-		handle, period := r.handle, r.period
+		handle, ctx := r.handle, r.stateCtx
 		r.mu.Unlock()
 		r.running.Go(func() {
 			defer func() { _ = client.Close() }()
-			handle(period, client)
+			handle(ctx, client)
 		})
 	}
 }
 
-func (r *Relay) forward(period context.Context, client net.Conn) {
-	server, err := new(net.Dialer).DialContext(period, "tcp", r.server)
+func (r *Relay) forward(ctx context.Context, client net.Conn) {
+	server, err := new(net.Dialer).DialContext(ctx, "tcp", r.server)
 	if err != nil {
 		return
 	}
 	defer func() { _ = server.Close() }()
-	open, closed := context.WithCancel(period)
+	open, closed := context.WithCancel(ctx)
 	defer closed()
 	for _, pair := range [][2]net.Conn{{client, server}, {server, client}} {
 		r.running.Go(func() {

@@ -23,15 +23,15 @@ import (
 type Server struct {
 	program, dir string
 	// addr is the S3 port. All ports stay the same across a restart, since seaweedfs stores them.
-	addr    string
-	ports   []string
-	sockets []string
-	process *os.Process
-	ended   chan struct{}
+	addr      string
+	portFlags []string
+	sockets   []string
+	process   *os.Process
+	exited    chan struct{}
 }
 
-// OwnServer starts a server that the test may stop and start again. It skips in make test.
-func OwnServer(t testing.TB) *Server {
+// StartServer starts a server that the test may stop and start again. It skips in make test.
+func StartServer(t testing.TB) *Server {
 	t.Helper()
 	testenv.Proof(t)
 	s := newServer(t)
@@ -41,7 +41,7 @@ func OwnServer(t testing.TB) *Server {
 
 func newServer(t testing.TB) *Server {
 	t.Helper()
-	s := &Server{program: program(t, "weed", installSeaweedfs)}
+	s := &Server{program: findProgram(t, "weed", installSeaweedfs)}
 	var err error
 	for range 3 { // another process may take a port before seaweedfs does
 		s.dir, err = os.MkdirTemp("", "holon-s3-") //nolint:usetesting // a shared server outlives the test that starts it
@@ -59,7 +59,7 @@ func newServer(t testing.TB) *Server {
 }
 
 func (s *Server) choosePorts() error {
-	s.ports, s.sockets = nil, nil
+	s.portFlags, s.sockets = nil, nil
 	for _, part := range []string{"master", "volume", "filer", "s3"} {
 		var ports [2]int
 		for i := range ports {
@@ -71,7 +71,7 @@ func (s *Server) choosePorts() error {
 			ports[i] = l.Addr().(*net.TCPAddr).Port
 		}
 		s.addr = fmt.Sprintf("127.0.0.1:%d", ports[0]) // s3 is the last
-		s.ports = append(s.ports, fmt.Sprintf("-%s.port=%d", part, ports[0]), fmt.Sprintf("-%s.port.grpc=%d", part, ports[1]))
+		s.portFlags = append(s.portFlags, fmt.Sprintf("-%s.port=%d", part, ports[0]), fmt.Sprintf("-%s.port.grpc=%d", part, ports[1]))
 		s.sockets = append(s.sockets, fmt.Sprintf("/tmp/seaweedfs-%s-grpc-%d.sock", part, ports[1])) // no flag moves these
 	}
 	return nil
@@ -91,8 +91,8 @@ func (s *Server) start() error {
 	defer func() { _ = log.Close() }()
 	command := exec.CommandContext(context.Background(), s.program, append([]string{"-logtostderr", "server", "-dir=" + s.dir, "-ip=127.0.0.1", "-ip.bind=127.0.0.1",
 		"-master.telemetry=false", "-master.peers=none", "-master.volumeSizeLimitMB=1024", "-volume.max=100", "-volume.minFreeSpace=0",
-		"-filer.localSocket=filer.sock", "-s3", "-s3.config=s3.json", "-s3.iam=false", "-s3.port.iceberg=0", "-s3.localSocket=s3.sock"}, s.ports...)...)
-	command.Dir, command.Stderr, command.SysProcAttr = s.dir, log, endWithThread()
+		"-filer.localSocket=filer.sock", "-s3", "-s3.config=s3.json", "-s3.iam=false", "-s3.port.iceberg=0", "-s3.localSocket=s3.sock"}, s.portFlags...)...)
+	command.Dir, command.Stderr, command.SysProcAttr = s.dir, log, killOnThreadExit()
 	command.Env = []string{"HOME=" + s.dir, "WEED_MASTER_VOLUME_GROWTH_COPY_1=1", "AWS_EC2_METADATA_DISABLED=true"}
 	started, ended := make(chan error), make(chan struct{})
 	go func() {
@@ -107,16 +107,16 @@ func (s *Server) start() error {
 	if err := <-started; err != nil {
 		return err
 	}
-	s.process, s.ended = command.Process, ended
-	if err := s.await(); err != nil {
-		said, _ := os.ReadFile(log.Name())
-		return fmt.Errorf("start seaweedfs: %w\n%s", err, said[max(0, len(said)-2000):])
+	s.process, s.exited = command.Process, ended
+	if err := s.waitUntilReady(); err != nil {
+		output, _ := os.ReadFile(log.Name())
+		return fmt.Errorf("start seaweedfs: %w\n%s", err, output[max(0, len(output)-2000):])
 	}
 	return nil
 }
 
-// await returns when the server has stored a file.
-func (s *Server) await() error {
+// waitUntilReady returns when the server has stored a file.
+func (s *Server) waitUntilReady() error {
 	transport, err := minio.DefaultTransport(false)
 	if err != nil {
 		return err
@@ -134,7 +134,7 @@ func (s *Server) await() error {
 			return nil
 		}
 		select {
-		case <-s.ended:
+		case <-s.exited:
 			return err
 		case <-ctx.Done():
 			return err
@@ -147,7 +147,7 @@ func (s *Server) await() error {
 func (s *Server) Kill() {
 	if s.process != nil {
 		_ = s.process.Kill() // it may have ended
-		<-s.ended
+		<-s.exited
 		s.process = nil
 	}
 	for _, socket := range s.sockets {

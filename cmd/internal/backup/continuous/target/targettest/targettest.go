@@ -41,8 +41,8 @@ type Bucket struct {
 	*Relay
 }
 
-// shared is the server of all tests that run at the same time.
-var shared struct {
+// sharedServer is the server of all tests that run at the same time.
+var sharedServer struct {
 	sync.Mutex
 	server *Server
 	users  int
@@ -53,20 +53,20 @@ var shared struct {
 func S3(t testing.TB) *Bucket {
 	t.Helper()
 	testenv.Proof(t)
-	shared.Lock()
-	defer shared.Unlock()
-	if shared.users == 0 {
-		shared.server = newServer(t)
+	sharedServer.Lock()
+	defer sharedServer.Unlock()
+	if sharedServer.users == 0 {
+		sharedServer.server = newServer(t)
 	}
-	shared.users++
+	sharedServer.users++
 	t.Cleanup(func() {
-		shared.Lock()
-		defer shared.Unlock()
-		if shared.users--; shared.users == 0 {
-			shared.server.remove()
+		sharedServer.Lock()
+		defer sharedServer.Unlock()
+		if sharedServer.users--; sharedServer.users == 0 {
+			sharedServer.server.remove()
 		}
 	})
-	return shared.server.Bucket(t)
+	return sharedServer.server.Bucket(t)
 }
 
 // Bucket returns another empty place on the server.
@@ -107,7 +107,7 @@ func Litestream(t testing.TB, args ...string) string {
 	for _, arg := range args {
 		require.True(t, !strings.HasPrefix(arg, "s3:") || strings.Contains(arg, "endpoint=http://127.0.0.1:"), "%s would go to AWS", arg)
 	}
-	command := exec.CommandContext(t.Context(), program(t, "litestream", installLitestream), args...)
+	command := exec.CommandContext(t.Context(), findProgram(t, "litestream", installLitestream), args...)
 	command.Env = []string{"HOME=" + t.TempDir(), "AWS_REGION=" + region, "AWS_ACCESS_KEY_ID=" + accessKey, "AWS_SECRET_ACCESS_KEY=" + secretKey,
 		"AWS_EC2_METADATA_DISABLED=true"}
 	out, err := command.CombinedOutput()
@@ -115,8 +115,8 @@ func Litestream(t testing.TB, args ...string) string {
 	return string(out)
 }
 
-// program returns the path of a program. If it is missing the test is skipped, and fails in CI.
-func program(t testing.TB, name, install string) string {
+// findProgram returns the path of a program. If it is missing the test is skipped, and fails in CI.
+func findProgram(t testing.TB, name, install string) string {
 	t.Helper()
 	path, err := exec.LookPath(name)
 	if err != nil {
