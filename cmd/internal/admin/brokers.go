@@ -66,8 +66,8 @@ const (
 	InletPrefix  = "inlet."
 )
 
-// inletStates are in the order in which they stand for an inlet with several replicas: a later one hides an earlier one.
-var inletStates = []string{"standby", "paused", "connecting", "receiving", inletFailing}
+// inletStatesByPriority are in the order in which they stand for an inlet with several replicas: a later one hides an earlier one.
+var inletStatesByPriority = []string{"standby", "paused", "connecting", "receiving", inletFailing}
 
 const inletFailing = "failing"
 
@@ -82,7 +82,7 @@ func ConfiguredBrokers(p modules.Placement, names []string) (b Brokers) {
 		}
 		for _, in := range p.Inlets {
 			if in.Module == module {
-				b.Inlets = append(b.Inlets, inletOf(in))
+				b.Inlets = append(b.Inlets, configuredInlet(in))
 			}
 		}
 	}
@@ -90,7 +90,7 @@ func ConfiguredBrokers(p modules.Placement, names []string) (b Brokers) {
 	return b
 }
 
-func inletOf(in broker.Inlet) InletStatus {
+func configuredInlet(in broker.Inlet) InletStatus {
 	topics := append(slices.Collect(maps.Values(in.Types)), in.Topic)
 	slices.Sort(topics)
 	topics = slices.DeleteFunc(slices.Compact(topics), func(topic string) bool { return topic == "" })
@@ -130,7 +130,7 @@ func (b *Brokers) Merge(other Brokers) {
 			continue
 		}
 		known := &b.Inlets[at]
-		if slices.Index(inletStates, in.State) > slices.Index(inletStates, known.State) {
+		if slices.Index(inletStatesByPriority, in.State) > slices.Index(inletStatesByPriority, known.State) {
 			known.Node, known.State, known.Since, known.Reason = in.Node, in.State, in.Since, in.Reason
 		}
 		known.Stored, known.Repeated = known.Stored+in.Stored, known.Repeated+in.Repeated
@@ -150,10 +150,10 @@ func (b *Brokers) sort() {
 func (o OutletStatus) Subscriber() string { return OutletPrefix + o.Name }
 
 // DescribeDropped describes the dropped deliveries, and returns the arguments of the command that sends them again.
-func (o OutletStatus) DescribeDropped() (what, replay string) {
-	what = fmt.Sprintf("outlet %s has dropped %s of %s, because its backlog was full (max_backlog)",
+func (o OutletStatus) DescribeDropped() (description, replayArgs string) {
+	description = fmt.Sprintf("outlet %s has dropped %s of %s, because its backlog was full (max_backlog)",
 		o.Name, terminal.Plural(int(o.Dropped), "event", "events"), o.Module)
-	return what, fmt.Sprintf("events replay --subscriber %s --since %s --node %s", o.Subscriber(), terminal.Timestamp(o.DroppedSince), o.Node)
+	return description, fmt.Sprintf("events replay --subscriber %s --since %s --node %s", o.Subscriber(), terminal.Timestamp(o.DroppedSince), o.Node)
 }
 
 // Failing reports whether the inlet cannot receive because of an error.

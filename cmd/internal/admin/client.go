@@ -21,13 +21,13 @@ import (
 	"holon/transport/web"
 )
 
-// RequestTimeout bounds a verb's question to a node, workTimeout what it has the node do, and BackupTimeout a backup: copying
-// and verifying some hundred gigabytes takes a while. maxReply bounds what is read of the answer, in bytes.
+// RequestTimeout bounds a verb's question to a node, commandTimeout what it has the node do, and BackupTimeout a backup: copying
+// and verifying some hundred gigabytes takes a while. maxReplyBytes bounds what is read of the answer, in bytes.
 const (
 	RequestTimeout = 10 * time.Second
-	workTimeout    = 10 * time.Minute
+	commandTimeout = 10 * time.Minute
 	BackupTimeout  = 24 * time.Hour
-	maxReply       = 16 << 20
+	maxReplyBytes  = 16 << 20
 )
 
 // Client is a node that a verb talks to.
@@ -41,33 +41,33 @@ type Client struct {
 
 // Get asks the node and decodes its JSON answer. It carries no token: until a node has said who it is, it may be
 // anybody who has the port now.
-func (t Client) Get(ctx context.Context, path string, out any) error {
-	_, err := t.Do(ctx, RequestTimeout, http.MethodGet, path, nil, out, "")
+func (c Client) Get(ctx context.Context, path string, out any) error {
+	_, err := c.Do(ctx, RequestTimeout, http.MethodGet, path, nil, out, "")
 	return err
 }
 
 // Post has the node do something.
-func (t Client) Post(ctx context.Context, path string, in, out any) error {
-	return t.PostWithTimeout(ctx, workTimeout, path, in, out)
+func (c Client) Post(ctx context.Context, path string, in, out any) error {
+	return c.PostWithTimeout(ctx, commandTimeout, path, in, out)
 }
 
 // PostWithTimeout has the node do something that may take its time.
-func (t Client) PostWithTimeout(ctx context.Context, patience time.Duration, path string, in, out any) error {
-	code, err := t.Do(ctx, patience, http.MethodPost, path, in, out, t.Token)
+func (c Client) PostWithTimeout(ctx context.Context, timeout time.Duration, path string, in, out any) error {
+	code, err := c.Do(ctx, timeout, http.MethodPost, path, in, out, c.Token)
 	if err == nil && code != http.StatusOK {
-		return exit.Errorf("", "node %s answered %d: is %s the admin port of a node?", t.Name, code, t.AdminAddr)
+		return exit.Errorf("", "node %s answered %d: is %s the admin port of a node?", c.Name, code, c.AdminAddr)
 	}
 	return err
 }
 
 // CallMethod sends an encoded request through the node. Its errors are those of package status, as for any call of a module.
-func (t Client) CallMethod(ctx context.Context, method string, request []byte) ([]byte, error) {
+func (c Client) CallMethod(ctx context.Context, method string, request []byte) ([]byte, error) {
 	if len(request) > MaxCallBytes {
 		return nil, status.New(status.TooLarge, "", "the request of %s has %d bytes, and the limit is %d", method, len(request), MaxCallBytes).
 			With(status.DetailHint, "send the data in several calls")
 	}
 	var out CallReply
-	err := t.Post(ctx, "/call", CallRequest{Method: method, Request: request}, &out)
+	err := c.Post(ctx, "/call", CallRequest{Method: method, Request: request}, &out)
 	failure, explained := errors.AsType[*exit.Error](err)
 	switch {
 	case err != nil && ctx.Err() != nil:
@@ -83,85 +83,85 @@ func (t Client) CallMethod(ctx context.Context, method string, request []byte) (
 }
 
 // Do asks the admin port and fills in out. A refusal becomes an error that says what to type next.
-func (t Client) Do(
-	ctx context.Context, patience time.Duration, method, path string, in, out any, token string,
+func (c Client) Do(
+	ctx context.Context, timeout time.Duration, method, path string, in, out any, token string,
 ) (code int, err error) {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	var body bytes.Buffer
 	if in != nil {
 		if err := json.NewEncoder(&body).Encode(in); err != nil {
 			return 0, err
 		}
-		if garbled(body.Bytes()) {
+		if hasInvalidUTF8(body.Bytes()) {
 			return 0, &exit.Error{Code: exit.Usage, Text: "the arguments are not valid UTF-8", Next: "use a terminal or a script that uses UTF-8"}
 		}
 	}
-	client, host := t.client()
+	client, host := c.httpClient()
 	r, err := http.NewRequestWithContext(ctx, method, "http://"+host+path, &body)
 	if err != nil {
-		return 0, exit.Errorf("give its host and port, such as --admin 127.0.0.1:7948", "%q is not the address of a node: %v", t.AdminAddr, err)
+		return 0, exit.Errorf("give its host and port, such as --admin 127.0.0.1:7948", "%q is not the address of a node: %v", c.AdminAddr, err)
 	}
-	r.Header.Set("User-Agent", t.UserAgent)
+	r.Header.Set("User-Agent", c.UserAgent)
 	if token != "" {
 		r.Header.Set("Authorization", "Bearer "+token)
 	}
 	resp, err := client.Do(r)
 	if err != nil {
-		return 0, t.noAnswer(err, patience)
+		return 0, c.explainNoResponse(err, timeout)
 	}
 	defer func() { _ = resp.Body.Close() }() // it was read or it does not matter
-	raw, err := io.ReadAll(io.LimitReader(resp.Body, maxReply))
+	raw, err := io.ReadAll(io.LimitReader(resp.Body, maxReplyBytes))
 	if err != nil {
-		return 0, t.noAnswer(err, patience)
+		return 0, c.explainNoResponse(err, timeout)
 	}
 	if resp.Header.Get("Content-Type") == "application/problem+json" {
 		var p web.Problem
 		if err := json.Unmarshal(raw, &p); err != nil {
-			return 0, fmt.Errorf("read the answer of node %s: %w", t.Name, err)
+			return 0, fmt.Errorf("read the answer of node %s: %w", c.Name, err)
 		}
-		told := &exit.Error{Code: exit.Failed, Text: fmt.Sprintf("node %s: %s", t.Name, p.Detail), Next: p.Hint}
+		exitErr := &exit.Error{Code: exit.Failed, Text: fmt.Sprintf("node %s: %s", c.Name, p.Detail), Next: p.Hint}
 		if p.Code == CodeDataCorrupt {
-			told.Code = exit.Corrupt
+			exitErr.Code = exit.Corrupt
 		}
-		return 0, &ResponseError{Status: resp.StatusCode, Code: p.Code, Err: told}
+		return 0, &ResponseError{Status: resp.StatusCode, Code: p.Code, Err: exitErr}
 	}
 	if err := json.Unmarshal(raw, out); err != nil {
-		told := exit.Errorf("", "node %s answered %s without JSON: is %s the admin port of a node?", t.Name, resp.Status, t.AdminAddr)
-		return 0, &ResponseError{Status: resp.StatusCode, Err: told}
+		exitErr := exit.Errorf("", "node %s answered %s without JSON: is %s the admin port of a node?", c.Name, resp.Status, c.AdminAddr)
+		return 0, &ResponseError{Status: resp.StatusCode, Err: exitErr}
 	}
 	return resp.StatusCode, nil
 }
 
-// client talks to the admin port alone: no proxy stands before a loopback address, and no node sends elsewhere. It returns
+// httpClient talks to the admin port alone: no proxy stands before a loopback address, and no node sends elsewhere. It returns
 // the host to ask for too, which a Unix socket has none of.
-func (t Client) client() (c *http.Client, host string) {
+func (c Client) httpClient() (client *http.Client, host string) {
 	transport := &http.Transport{Proxy: nil, DisableKeepAlives: true}
-	c = &http.Client{Transport: transport, CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
-	if !terminal.IsSocketPath(t.AdminAddr) {
-		return c, t.AdminAddr
+	client = &http.Client{Transport: transport, CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
+	if !terminal.IsSocketPath(c.AdminAddr) {
+		return client, c.AdminAddr
 	}
 	transport.DialContext = func(ctx context.Context, _, _ string) (net.Conn, error) {
-		return (&net.Dialer{}).DialContext(ctx, "unix", t.AdminAddr)
+		return (&net.Dialer{}).DialContext(ctx, "unix", c.AdminAddr)
 	}
-	return c, "localhost"
+	return client, "localhost"
 }
 
-// garbled reports whether JSON was made of text that is not UTF-8. The encoder writes \ufffd for what it cannot read, and that character
+// hasInvalidUTF8 reports whether JSON was made of text that is not UTF-8. The encoder writes \ufffd for what it cannot read, and that character
 // itself as it is.
-func garbled(body []byte) bool {
+func hasInvalidUTF8(body []byte) bool {
 	return bytes.Contains(bytes.ReplaceAll(body, []byte(`\\`), nil), []byte(`\ufffd`))
 }
 
-// noAnswer says why there is none.
-func (t Client) noAnswer(err error, patience time.Duration) error {
+// explainNoResponse says why there is none.
+func (c Client) explainNoResponse(err error, timeout time.Duration) error {
 	switch {
 	case errors.Is(err, context.DeadlineExceeded):
-		return exit.Errorf("look at its log, and try again", "node %s did not answer within %s; it may still be working", t.Name, patience)
+		return exit.Errorf("look at its log, and try again", "node %s did not answer within %s; it may still be working", c.Name, timeout)
 	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF), errors.Is(err, syscall.ECONNRESET):
-		return exit.Errorf("look at its log for the reason", "node %s stopped before it answered", t.Name)
+		return exit.Errorf("look at its log for the reason", "node %s stopped before it answered", c.Name)
 	default:
-		return exit.Errorf("start it with: holon run   (or name another node, such as --admin 127.0.0.1:7948)", "node %s does not answer: %v", t.Name, err)
+		return exit.Errorf("start it with: holon run   (or name another node, such as --admin 127.0.0.1:7948)", "node %s does not answer: %v", c.Name, err)
 	}
 }
 
@@ -184,11 +184,11 @@ func (r *ResponseError) FromOlderRelease() bool {
 
 // UserAgent is what a verb says of itself, for the node's log: the binary, and whose hands it is in.
 func UserAgent(p program.Program) string {
-	by := p.Name + "/" + p.Version
+	agent := p.Name + "/" + p.Version
 	if name := UserName(); name != "" {
-		by += " (" + name + ")"
+		agent += " (" + name + ")"
 	}
-	return by
+	return agent
 }
 
 // UserName is whose process this is, empty where the machine does not know.

@@ -77,8 +77,8 @@ type ClusterStatus struct {
 }
 
 // MergeOpenMoves returns the moves of all nodes that have not ended.
-func (l ClusterStatus) OpenMoves() (all []Move) {
-	for _, n := range l.Nodes {
+func (s ClusterStatus) OpenMoves() (all []Move) {
+	for _, n := range s.Nodes {
 		if n.Status != nil {
 			all = MergeOpenMoves(all, n.Node, n.Status.Moves)
 		}
@@ -106,28 +106,28 @@ type StartAdvice struct {
 
 // AdviseStart returns it for a module, with the addresses of the cluster that l shows. DataDir is that of the node that was asked, and
 // isDefault says that commands find it without a flag.
-func AdviseStart(l MemberList, program, module, dataDir string, isDefault bool) StartAdvice {
-	var join, more, at string
-	if i := slices.IndexFunc(l.Nodes, func(n Member) bool { return n.Node == l.ServedBy }); i >= 0 && l.Nodes[i].Gossip != "" {
-		at = l.Nodes[i].Gossip
-		join = " --join " + at
+func AdviseStart(members MemberList, program, module, dataDir string, isDefaultDataDir bool) StartAdvice {
+	var joinFlag, dataDirFlag, gossipAddr string
+	if i := slices.IndexFunc(members.Nodes, func(n Member) bool { return n.Node == members.ServedBy }); i >= 0 && members.Nodes[i].Gossip != "" {
+		gossipAddr = members.Nodes[i].Gossip
+		joinFlag = " --join " + gossipAddr
 	}
-	if !isDefault {
-		more = " --data-dir " + terminal.ShellQuote(dataDir)
+	if !isDefaultDataDir {
+		dataDirFlag = " --data-dir " + terminal.ShellQuote(dataDir)
 	}
-	for _, h := range l.Homes {
+	for _, h := range members.Homes {
 		if h.Module != module || h.NodePresent {
 			continue
 		}
 		if _, err := os.Stat(filepath.Join(dataDir, NodesDir, h.Node)); err != nil { // the node has another data dir
-			more = " --data-dir DIR   # that of node " + h.Node + "; if it is lost, restore that node's backup into DIR first"
+			dataDirFlag = " --data-dir DIR   # that of node " + h.Node + "; if it is lost, restore that node's backup into DIR first"
 		}
-		return StartAdvice{Home: h.Node, Command: program + " run -m " + module + " --name " + h.Node + join + more}
+		return StartAdvice{Home: h.Node, Command: program + " run -m " + module + " --name " + h.Node + joinFlag + dataDirFlag}
 	}
-	if at != "" && !terminal.IsLoopback(at) {
-		return StartAdvice{OnOtherMachine: true, Command: program + " token create -m " + module + more}
+	if gossipAddr != "" && !terminal.IsLoopback(gossipAddr) {
+		return StartAdvice{OnOtherMachine: true, Command: program + " token create -m " + module + dataDirFlag}
 	}
-	return StartAdvice{Command: program + " run -m " + module + join + more}
+	return StartAdvice{Command: program + " run -m " + module + joinFlag + dataDirFlag}
 }
 
 // BootTime is when a process was started: its boot id is made then and has the time in it.

@@ -8,7 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestStartOfABoot(t *testing.T) {
+func TestBootTime(t *testing.T) {
 	t.Parallel()
 	require.WithinDuration(t, time.Now(), BootTime(uuid.Must(uuid.NewV7()).String()), time.Second)
 	require.Zero(t, BootTime("boot"))

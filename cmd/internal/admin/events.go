@@ -299,8 +299,8 @@ type BacklogList struct {
 }
 
 // ReadBacklog asks the office how much of what waits where.
-func ReadBacklog(ctx context.Context, office *events.Admin) ([]BacklogStatus, error) {
-	backlog, err := office.Backlog(ctx)
+func ReadBacklog(ctx context.Context, eventAdmin *events.Admin) ([]BacklogStatus, error) {
+	backlog, err := eventAdmin.Backlog(ctx)
 	return BacklogStatuses(backlog), err
 }
 

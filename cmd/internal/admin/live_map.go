@@ -134,7 +134,7 @@ type MapEdge struct {
 }
 
 // MarshalJSON writes what a line of its kind has.
-func (l MapEdge) MarshalJSON() ([]byte, error) {
+func (e MapEdge) MarshalJSON() ([]byte, error) {
 	out := struct {
 		Kind       string  `json:"kind"`
 		From       string  `json:"from,omitempty"`
@@ -149,14 +149,14 @@ func (l MapEdge) MarshalJSON() ([]byte, error) {
 		Open    *int     `json:"open,omitempty"`
 		Parked  *int     `json:"parked,omitempty"`
 		Oldest  *float64 `json:"oldest_seconds,omitempty"`
-	}{Kind: l.Kind, From: l.From, To: l.To, Subscriber: l.Subscriber, Place: l.Place, PerSecond: l.PerSecond}
-	switch l.Kind {
+	}{Kind: e.Kind, From: e.From, To: e.To, Subscriber: e.Subscriber, Place: e.Place, PerSecond: e.PerSecond}
+	switch e.Kind {
 	case EdgeHTTP:
-		out.Failed = &l.FailedPerSecond
+		out.Failed = &e.FailedPerSecond
 	case EdgeEvent:
-		out.Open, out.Parked, out.Oldest = &l.Open, &l.Parked, &l.OldestSeconds
+		out.Open, out.Parked, out.Oldest = &e.Open, &e.Parked, &e.OldestSeconds
 	default:
-		out.Failed, out.Mean, out.Waiting = &l.FailedPerSecond, &l.MeanMS, &l.Waiting
+		out.Failed, out.Mean, out.Waiting = &e.FailedPerSecond, &e.MeanMS, &e.Waiting
 	}
 	return json.Marshal(out)
 }

@@ -76,13 +76,13 @@ func CurrentPulls(guards []balance.GuardState) (out PulledVersions) {
 }
 
 // ForModule returns those of a module.
-func (all PulledVersions) ForModule(name string) PulledVersions {
-	return slices.DeleteFunc(slices.Clone(all), func(p balance.Pull) bool { return p.Kind != balance.KindModule || p.Name != name })
+func (pulls PulledVersions) ForModule(name string) PulledVersions {
+	return slices.DeleteFunc(slices.Clone(pulls), func(p balance.Pull) bool { return p.Kind != balance.KindModule || p.Name != name })
 }
 
 // ForRoute returns those of a route, and of the handler module that it goes to.
-func (all PulledVersions) ForRoute(r gateway.RouteState) PulledVersions {
-	return slices.DeleteFunc(slices.Clone(all), func(p balance.Pull) bool {
+func (pulls PulledVersions) ForRoute(r gateway.RouteState) PulledVersions {
+	return slices.DeleteFunc(slices.Clone(pulls), func(p balance.Pull) bool {
 		if p.Kind == balance.KindModule {
 			return !r.Handler || p.Name != r.Service
 		}
@@ -91,8 +91,8 @@ func (all PulledVersions) ForRoute(r gateway.RouteState) PulledVersions {
 }
 
 // HasVersion reports whether a version is among them.
-func (all PulledVersions) HasVersion(version string) bool {
-	return slices.ContainsFunc(all, func(p balance.Pull) bool { return p.Version == version })
+func (pulls PulledVersions) HasVersion(version string) bool {
+	return slices.ContainsFunc(pulls, func(p balance.Pull) bool { return p.Version == version })
 }
 
 // DescribePulledVersion names the version of a pull in a sentence.
@@ -105,9 +105,9 @@ func DescribePulledVersion(p balance.Pull) string {
 
 // RetryCommand is what to type to end a pull.
 func RetryCommand(program string, p balance.Pull) string {
-	line := program + " canary retry " + terminal.ShellQuote(p.Name)
+	command := program + " canary retry " + terminal.ShellQuote(p.Name)
 	if p.Version != "" {
-		line += " " + terminal.ShellQuote(p.Version)
+		command += " " + terminal.ShellQuote(p.Version)
 	}
-	return line
+	return command
 }

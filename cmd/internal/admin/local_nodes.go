@@ -56,7 +56,7 @@ func RecordedNodes(p program.Program, dataDir string) ([]Client, error) {
 
 // RespondingNodes are those of the nodes that answer under their own name.
 func RespondingNodes(ctx context.Context, nodes []Client) []Client {
-	ctx, cancel := context.WithTimeout(ctx, aliveWithin)
+	ctx, cancel := context.WithTimeout(ctx, livenessTimeout)
 	defer cancel()
 	responding := make([]Client, len(nodes))
 	var wg sync.WaitGroup
@@ -72,8 +72,8 @@ func RespondingNodes(ctx context.Context, nodes []Client) []Client {
 	return slices.DeleteFunc(responding, func(n Client) bool { return n == Client{} })
 }
 
-// aliveWithin is how long a node has to say that it lives.
-const aliveWithin = 2 * time.Second
+// livenessTimeout is how long a node has to say that it lives.
+const livenessTimeout = 2 * time.Second
 
 // UnresponsiveError says that a node which answers nobody has not ended either, nil where none is like that. A process that stands
 // still is no reason to start another in its place.
@@ -81,7 +81,7 @@ func UnresponsiveError(recorded []Client) error {
 	for _, n := range recorded {
 		if n.PID > 0 && n.PID != os.Getpid() && ProcessExists(n.PID) {
 			return exit.Errorf("look at its log; kill -QUIT ends it and makes it log what it was doing",
-				"node %s does not answer on %s within %s, and its process %d is still there", n.Name, n.AdminAddr, aliveWithin, n.PID)
+				"node %s does not answer on %s within %s, and its process %d is still there", n.Name, n.AdminAddr, livenessTimeout, n.PID)
 		}
 	}
 	return nil

@@ -116,9 +116,9 @@ type Move struct {
 
 // Progress says in a phrase what the move is doing.
 func (m Move) Progress() string {
-	switch all := m.CopiedBytes + m.RemainingBytes; {
-	case m.Step == MoveCopying && all > 0:
-		return fmt.Sprintf("copied %s of %s (%d%%)", terminal.FormatBytes(m.CopiedBytes), terminal.FormatBytes(all), 100*m.CopiedBytes/all)
+	switch total := m.CopiedBytes + m.RemainingBytes; {
+	case m.Step == MoveCopying && total > 0:
+		return fmt.Sprintf("copied %s of %s (%d%%)", terminal.FormatBytes(m.CopiedBytes), terminal.FormatBytes(total), 100*m.CopiedBytes/total)
 	case m.Step == MoveExpected, m.Step == MoveCopying:
 		return "beginning"
 	case m.Step == MoveHolding:

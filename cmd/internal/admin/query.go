@@ -39,13 +39,13 @@ func ParseListQuery(q url.Values, fields map[string]*string) (limit int, err err
 }
 
 // ParseIntParam reads a parameter that is a number between least and most, or not there.
-func ParseIntParam(name, text string, otherwise, least, most int) (int, error) {
+func ParseIntParam(name, text string, defaultValue, minValue, maxValue int) (int, error) {
 	if text == "" {
-		return otherwise, nil
+		return defaultValue, nil
 	}
 	n, err := strconv.Atoi(text)
-	if err != nil || n < least || n > most {
-		return 0, status.New(status.Invalid, "", "%s must be a number from %d to %d, not %.64q", name, least, most, text)
+	if err != nil || n < minValue || n > maxValue {
+		return 0, status.New(status.Invalid, "", "%s must be a number from %d to %d, not %.64q", name, minValue, maxValue, text)
 	}
 	return n, nil
 }

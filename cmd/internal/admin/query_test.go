@@ -9,7 +9,7 @@ import (
 	"holon/cmd/internal/terminal"
 )
 
-func TestMoment(t *testing.T) {
+func TestParseTimeOrAge(t *testing.T) {
 	t.Parallel()
 	now := time.Date(2026, 11, 23, 5, 6, 7, 0, time.UTC)
 	for text, want := range map[string]time.Time{

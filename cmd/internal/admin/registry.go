@@ -30,42 +30,42 @@ type DependencyStatus struct {
 }
 
 // DependencyTree walks through the graph. What depends on itself is walked through once.
-func (l Catalogue) DependencyTree(name string) DependencyStatus {
-	return l.walk(name, make(map[string]bool))
+func (c Catalogue) DependencyTree(name string) DependencyStatus {
+	return c.dependencyTree(name, make(map[string]bool))
 }
 
-// walk goes below a name. Seen are those it has been at, and whether they are ready, as far as that is known.
-func (l Catalogue) walk(name string, seen map[string]bool) DependencyStatus {
-	s := l.OwnStatus(name)
-	if ready, again := seen[name]; again {
+// dependencyTree goes below a name. Seen are those it has been at, and whether they are ready, as far as that is known.
+func (c Catalogue) dependencyTree(name string, readyByName map[string]bool) DependencyStatus {
+	s := c.OwnStatus(name)
+	if ready, visited := readyByName[name]; visited {
 		s.Ready, s.AlreadyListed = ready, true
 		return s
 	}
-	seen[name] = s.Ready
-	defer func() { seen[name] = s.Ready }()
-	i := slices.IndexFunc(l.Graph, func(v registry.Vertex) bool { return v.Name == name })
+	readyByName[name] = s.Ready
+	defer func() { readyByName[name] = s.Ready }()
+	i := slices.IndexFunc(c.Graph, func(v registry.Vertex) bool { return v.Name == name })
 	if i < 0 {
 		return s
 	}
-	for _, need := range l.Graph[i].DependsOn {
-		below := l.walk(need, seen)
-		s.Needs = append(s.Needs, below)
-		s.Ready = s.Ready && below.Ready
+	for _, need := range c.Graph[i].DependsOn {
+		dependency := c.dependencyTree(need, readyByName)
+		s.Needs = append(s.Needs, dependency)
+		s.Ready = s.Ready && dependency.Ready
 	}
 	return s
 }
 
-// maxTroubles is how many instances are named that do not work.
-const maxTroubles = 5
+// maxListedProblems is how many instances are named that do not work.
+const maxListedProblems = 5
 
 // OwnStatus is how it stands by itself.
-func (l Catalogue) OwnStatus(name string) DependencyStatus {
+func (c Catalogue) OwnStatus(name string) DependencyStatus {
 	s := DependencyStatus{Name: name}
-	i := slices.IndexFunc(l.Services, func(x registry.Listing) bool { return x.Name == name })
+	i := slices.IndexFunc(c.Services, func(x registry.Listing) bool { return x.Name == name })
 	if i < 0 {
 		s.Problems = []string{"no instance of it is running"}
 		var names []string
-		for _, service := range l.Services {
+		for _, service := range c.Services {
 			names = append(names, service.Name)
 		}
 		if near := configs.Nearest(name, names); near != "" {
@@ -73,13 +73,13 @@ func (l Catalogue) OwnStatus(name string) DependencyStatus {
 		}
 		return s
 	}
-	for _, in := range l.Services[i].Instances {
+	for _, in := range c.Services[i].Instances {
 		s.Kind = in.Kind
 		s.Instances++
 		if in.Healthy() {
 			s.Healthy++
 		}
-		if text := troubleOf(in); text != "" && len(s.Problems) < maxTroubles {
+		if text := instanceProblem(in); text != "" && len(s.Problems) < maxListedProblems {
 			s.Problems = append(s.Problems, text)
 		}
 	}
@@ -87,17 +87,17 @@ func (l Catalogue) OwnStatus(name string) DependencyStatus {
 	return s
 }
 
-// troubleOf says what is wrong with an instance, "" for nothing.
-func troubleOf(in registry.Instance) string {
-	at := in.ID
+// instanceProblem says what is wrong with an instance, "" for nothing.
+func instanceProblem(in registry.Instance) string {
+	subject := in.ID
 	if in.Node != "" {
-		at = "node " + in.Node
+		subject = "node " + in.Node
 	}
 	switch {
 	case in.Health.Status == registry.Failing:
-		return fmt.Sprintf("%s is failing: %s", at, in.Health.Reason)
+		return fmt.Sprintf("%s is failing: %s", subject, in.Health.Reason)
 	case in.State != "ready":
-		return fmt.Sprintf("%s is %s", at, in.State)
+		return fmt.Sprintf("%s is %s", subject, in.State)
 	default:
 		return ""
 	}

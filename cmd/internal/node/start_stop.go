@@ -87,7 +87,7 @@ func (n *node) start(ctx context.Context) (stopped bool, err error) {
 		{name: "locks", start: n.setup.inFolder(host.ClaimStores), stop: host.CloseStores, budget: time.Second},
 		// Before the storage, which may take minutes to check and to migrate: a probe must find the process alive.
 		{name: "admin port", start: p.admin.Start, stop: p.admin.Stop, budget: time.Second},
-		{name: "pulse", start: p.api.Pulse.Start, stop: stopping(p.api.Pulse.Close), budget: time.Second},
+		{name: "pulse", start: p.api.LiveMap.Start, stop: stopping(p.api.LiveMap.Close), budget: time.Second},
 		{name: "health port", start: p.health.Start, stop: p.health.Stop, budget: time.Second},
 		{name: "storage", start: n.setup.inFolder(host.OpenStores), stop: host.CloseStores, budget: 6 * time.Second},
 		{name: "backups", start: nothing, stop: stopping(p.backups.Stop), budget: 3 * time.Second},
@@ -129,7 +129,7 @@ func (n *node) untilOver(ctx context.Context) (fault error) {
 		case <-ctx.Done():
 			return nil
 		case <-n.process.hangUps:
-			n.parts.api.Gateway.HangUp()
+			n.parts.api.Gateway.ReloadOnSignal()
 		case sig := <-n.process.signals:
 			n.log.Info("stopping; a second signal stops at once", "signal", sig.String(), "within", n.stopTimeout().String())
 			return nil

@@ -104,7 +104,7 @@ func (p *parts) wire(ctx context.Context) error {
 		Restored: p.setup.restored, Settled: p.continuous.AddStore,
 	}
 	brokers := &adminapi.BrokerReporter{Node: p.identity.Name, Placement: s.Placement(), Host: g.Host}
-	p.modules = &adminapi.ModuleReporter{Host: g.Host, Brokers: brokers.Report, Board: g.Board, Log: p.log}
+	p.modules = &adminapi.ModuleReporter{Host: g.Host, Brokers: brokers.Report, Statuses: g.Board, Log: p.log}
 	p.backups, err = ondemand.NewManager(ondemand.Params{
 		Node: p.identity, Folder: p.setup.folder, Stores: g.Host.Stores, Ready: p.state.Ready, MinFree: int64(s.Config.Data.MinFree), Log: p.log,
 		Topology: p.topology,
@@ -124,7 +124,7 @@ func (p *parts) wire(ctx context.Context) error {
 	}
 	p.api = p.adminAPI(fellows, probes)
 	p.admin, p.health = opener.Admin(p.api.Handler(), p.setup.folder.Announce), opener.Health(probes.Handler())
-	return p.api.OfferNode(g.Calls)
+	return p.api.RegisterPeerMethods(g.Calls)
 }
 
 // moduleFiles is how many open files the modules need that the node has now.
@@ -141,7 +141,7 @@ func (p *parts) adminAPI(fellows admin.Peers, probes *adminapi.ProbeHandler) *ad
 	s, g, w, name := p.settings, p.graph, p.graph.Network, p.identity.Name
 	auth := adminapi.NewAuth(p.setup.folder, s.Program.Name, p.identity.DataDir, p.log)
 	nodes := &adminapi.ClusterHandler{
-		Node: name, Settings: s, Cluster: w.cluster, Fellows: fellows, Instances: w.remote.States, Guards: g.Guards,
+		Node: name, Settings: s, Cluster: w.cluster, Peers: fellows, Instances: w.remote.States, Guards: g.Guards,
 		Ready: p.state.Ready, Status: p.status,
 	}
 	services := &adminapi.RegistryHandler{Client: g.Operator.registry, Local: g.Registry.Load, Modules: s.Program.Modules, State: p.state}
@@ -152,30 +152,30 @@ func (p *parts) adminAPI(fellows admin.Peers, probes *adminapi.ProbeHandler) *ad
 	monitor := &livemap.Monitor{
 		Node: p.identity, Modules: s.Program.Modules, Cluster: w.cluster, Own: counter.Pulse, Ask: fellows.Counters, Advice: nodes.Advice(), Log: p.log,
 	}
-	nodes.Nowhere = monitor.Nowhere
+	nodes.MissingModules = monitor.Nowhere
 	return &adminapi.API{
-		Node: name, Fellows: fellows, Auth: auth,
-		Status: p.status, Counts: counter.Pulse, Backup: p.backups.Take, Pulse: monitor,
+		Node: name, Peers: fellows, Auth: auth,
+		Status: p.status, Counters: counter.Pulse, Backup: p.backups.Take, LiveMap: monitor,
 		Probes:  probes,
-		Console: &adminapi.ConsoleHandler{Program: s.Program.Name, Dir: s.DevConsoleDir, View: w.cluster.View},
+		Console: &adminapi.ConsoleHandler{Program: s.Program.Name, DevDir: s.DevConsoleDir, View: w.cluster.View},
 		Calls:   &adminapi.CallHandler{Modules: s.Program.Modules, Link: g.Calls.For(contract.Node), Auth: auth},
 		Canary:  &adminapi.CanaryHandler{Guards: g.Guards},
 		Cluster: nodes,
 		Drain: &adminapi.DrainHandler{
-			Node: p.identity, Placed: g.Host.Placed, State: p.state, View: w.cluster.View, Fellows: fellows, Modules: p.modules, Registry: services,
-			Requests: p.public.InFlight, Calls: w.mesh.InFlight, Exit: p.requestStop,
+			Node: p.identity, PlacedModules: g.Host.Placed, State: p.state, View: w.cluster.View, Peers: fellows, Modules: p.modules, Registry: services,
+			RequestsInFlight: p.public.InFlight, CallsInFlight: w.mesh.InFlight, Exit: p.requestStop,
 		},
 		Events: &adminapi.EventHandler{
-			Node: name, Modules: s.Program.Modules, Office: g.Host.Events, Brokers: p.modules.Brokers,
-			Cluster: w.cluster, Fellows: fellows, Auth: auth,
+			Node: name, Modules: s.Program.Modules, EventAdmin: g.Host.Events, Brokers: p.modules.Brokers,
+			Cluster: w.cluster, Peers: fellows, Auth: auth,
 		},
-		EventTail:    &adminapi.EventTailHandler{Modules: s.Program.Modules, Office: g.Host.Events, Brokers: p.modules.Brokers, Auth: auth, Ready: p.state.Ready},
-		EventChanges: &adminapi.EventChangeHandler{Office: g.Host.Events, Log: p.log},
+		EventTail:    &adminapi.EventTailHandler{Modules: s.Program.Modules, EventAdmin: g.Host.Events, Brokers: p.modules.Brokers, Auth: auth, Ready: p.state.Ready},
+		EventChanges: &adminapi.EventChangeHandler{EventAdmin: g.Host.Events, Log: p.log},
 		Gateway:      &adminapi.GatewayHandler{Settings: s, API: g.API, Routes: g.Routes, Recorder: g.Recorder, Guards: g.Guards, Public: p.public, Ready: p.state.Ready, Log: p.log},
-		Level:        &adminapi.LevelHandler{Level: p.setup.process.level},
+		LogLevel:     &adminapi.LogLevelHandler{Level: p.setup.process.level},
 		Moves:        p.moves,
 		Registry:     services,
-		Restart:      &adminapi.RestartHandler{Node: name, Host: g.Host, Runs: p.runs, Ready: p.state.Ready, HoldBackups: p.backups.Hold, Log: p.log},
+		Restart:      &adminapi.RestartHandler{Node: name, Host: g.Host, Control: p.runs, Ready: p.state.Ready, HoldBackups: p.backups.Hold, Log: p.log},
 		Schedules:    &adminapi.ScheduleHandler{Host: g.Host},
 		Users:        &adminapi.UserHandler{Users: g.Operator.users, Accounts: g.Operator.accounts, Mail: g.Operator.mail},
 	}

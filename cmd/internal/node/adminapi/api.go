@@ -15,14 +15,14 @@ import (
 // API is the admin API of a node. Each handler holds only what its routes need.
 type API struct {
 	// Node is the node's name.
-	Node    string
-	Fellows admin.Peers
-	Auth    *Auth
+	Node  string
+	Peers admin.Peers
+	Auth  *Auth
 
-	Status func(context.Context) admin.NodeStatus
-	Counts func() admin.NodeCounters
-	Backup func(context.Context, admin.BackupRequest) (any, error)
-	Pulse  *livemap.Monitor
+	Status   func(context.Context) admin.NodeStatus
+	Counters func() admin.NodeCounters
+	Backup   func(context.Context, admin.BackupRequest) (any, error)
+	LiveMap  *livemap.Monitor
 
 	Probes       *ProbeHandler
 	Console      *ConsoleHandler
@@ -34,7 +34,7 @@ type API struct {
 	EventTail    *EventTailHandler
 	EventChanges *EventChangeHandler
 	Gateway      *GatewayHandler
-	Level        *LevelHandler
+	LogLevel     *LogLevelHandler
 	Moves        *MoveHandler
 	Registry     *RegistryHandler
 	Restart      *RestartHandler
@@ -47,77 +47,77 @@ func (a *API) Handler() http.Handler {
 	mux, forward := a.Probes.Handler(), a.newForwarder()
 	meter := &meterHandler{program: a.Cluster.Settings.Program, view: a.Cluster.Cluster.View, forward: forward}
 	mux.HandleFunc("GET /{$}", listPaths)
-	a.Console.mountConsole(mux)
+	a.Console.mount(mux)
 	mux.HandleFunc("GET /status", func(w http.ResponseWriter, r *http.Request) { writeJSON(w, http.StatusOK, a.Status(r.Context())) })
 	mux.HandleFunc("GET /debug/pprof/", pprof.Index)
 	mux.HandleFunc("GET /debug/pprof/cmdline", pprof.Cmdline)
 	mux.HandleFunc("GET /debug/pprof/profile", pprof.Profile)
 	mux.HandleFunc("GET /debug/pprof/symbol", pprof.Symbol)
 	mux.HandleFunc("GET /debug/pprof/trace", pprof.Trace)
-	mux.HandleFunc("GET /members", told(a.Cluster.listMembers))
-	mux.HandleFunc("GET /candidates", told(a.Cluster.listCandidates))
-	mux.HandleFunc("GET /cluster", told(a.Cluster.listStatuses))
-	mux.HandleFunc("GET /pulse", told(a.Pulse.ServeMap))
-	mux.HandleFunc("GET /pulse/feed", a.Pulse.ServeFeed)
-	mux.HandleFunc("GET /meter", told(meter.readMeter))
-	mux.HandleFunc("GET /catalogue", told(a.Registry.readCatalogue))
-	mux.HandleFunc("POST /registry/release", a.Auth.verb("registry release", a.Registry.releaseVerb))
-	mux.HandleFunc("GET /schedules", told(a.Schedules.listSchedules))
-	mux.HandleFunc("POST /schedules/run", a.Auth.verb("schedules run", ordered(a.Schedules.runSchedule)))
-	mux.HandleFunc("POST /drain", a.Auth.verb("drain", ordered(a.Drain.drainVerb)))
-	mux.HandleFunc("POST /undrain", a.Auth.verb("undrain", ordered(a.Drain.undrainVerb)))
-	mux.HandleFunc("POST "+admin.MovePath, a.Moves.serveMove(a.Auth, forward))
+	mux.HandleFunc("GET /members", jsonHandler(a.Cluster.listMembers))
+	mux.HandleFunc("GET /candidates", jsonHandler(a.Cluster.listCandidates))
+	mux.HandleFunc("GET /cluster", jsonHandler(a.Cluster.clusterStatus))
+	mux.HandleFunc("GET /pulse", jsonHandler(a.LiveMap.ServeMap))
+	mux.HandleFunc("GET /pulse/feed", a.LiveMap.ServeFeed)
+	mux.HandleFunc("GET /meter", jsonHandler(meter.readMeter))
+	mux.HandleFunc("GET /catalogue", jsonHandler(a.Registry.readCatalogue))
+	mux.HandleFunc("POST /registry/release", a.Auth.command("registry release", a.Registry.releaseLeases))
+	mux.HandleFunc("GET /schedules", jsonHandler(a.Schedules.listSchedules))
+	mux.HandleFunc("POST /schedules/run", a.Auth.command("schedules run", jsonCommand(a.Schedules.runSchedule)))
+	mux.HandleFunc("POST /drain", a.Auth.command("drain", jsonCommand(a.Drain.drainCommand)))
+	mux.HandleFunc("POST /undrain", a.Auth.command("undrain", jsonCommand(a.Drain.undrainCommand)))
+	mux.HandleFunc("POST "+admin.MovePath, a.Moves.coordinatorHandler(a.Auth, forward))
 	mux.HandleFunc("POST /call", a.Calls.serve)
-	mux.HandleFunc("POST /backup", a.Auth.verb("backup", ordered(a.Backup)))
+	mux.HandleFunc("POST /backup", a.Auth.command("backup", jsonCommand(a.Backup)))
 	a.Users.mount(mux, a.Auth)
 	a.Auth.mountConsoleKeys(mux)
-	a.mountDesks(mux)
-	mux.HandleFunc("POST /try", a.Auth.verbSaying(triedOrder, "try", ordered(a.Gateway.try)))
-	mux.HandleFunc("GET /nodes/{node}/{path...}", forward.serveDesk)
-	mux.HandleFunc("POST /nodes/{node}/{path...}", forward.serveDesk)
+	a.mountForwardable(mux)
+	mux.HandleFunc("POST /try", a.Auth.redactedCommand(redactTryRequest, "try", jsonCommand(a.Gateway.try)))
+	mux.HandleFunc("GET /nodes/{node}/{path...}", forward.serveHTTP)
+	mux.HandleFunc("POST /nodes/{node}/{path...}", forward.serveHTTP)
 	return localOnly(mux)
 }
 
 // What a node knows alone, its requests, routes, events and the level of its log, can be asked of every node of the cluster: at /nodes/NODE/
 // stand the same paths as on that node's own admin port, with the same protection.
 
-// mountDesks adds what other nodes may ask on behalf of their operators. Nothing else is ever answered to them in this way.
-func (a *API) mountDesks(mux *http.ServeMux) {
-	mux.HandleFunc("GET /requests", told(a.Gateway.listRequests))
+// mountForwardable adds what other nodes may ask on behalf of their operators. Nothing else is ever answered to them in this way.
+func (a *API) mountForwardable(mux *http.ServeMux) {
+	mux.HandleFunc("GET /requests", jsonHandler(a.Gateway.listRequests))
 	mux.HandleFunc("GET "+samplesPath, a.Gateway.serveSamples)
-	mux.HandleFunc("GET /routes", told(a.Gateway.listRoutes))
-	mux.HandleFunc("GET /routes/match", told(a.Gateway.matchRoute))
-	mux.HandleFunc("POST /routes/reload", a.Auth.verb("routes reload", a.Gateway.reloadVerb))
-	mux.HandleFunc("GET /canary", told(a.Canary.listGuards))
-	mux.HandleFunc("POST /canary/retry", a.Auth.verb("canary retry", ordered(a.Canary.retry)))
-	mux.HandleFunc("GET /log-level", told(a.Level.showLevel))
-	mux.HandleFunc("POST /log-level", a.Auth.verb("log-level", ordered(a.Level.changeLevel)))
-	mux.HandleFunc("POST /restart", a.Auth.verb("restart", ordered(a.Restart.restart)))
-	mux.HandleFunc("GET /events", told(a.Events.list))
-	mux.HandleFunc("GET /events/cluster", told(a.Events.clusterEvents))
-	mux.HandleFunc("GET /events/backlog", told(a.Events.backlog))
-	mux.HandleFunc("GET /events/due", told(a.Events.due))
-	mux.HandleFunc("GET /events/{id}", told(a.Events.show))
-	mux.HandleFunc("GET /events/tail", told(a.EventTail.tail))
-	mux.HandleFunc("POST /events/due", a.Auth.verb("events due", ordered(a.EventChanges.hasten)))
-	mux.HandleFunc("POST /events/retry", a.Auth.verb("events retry", a.EventChanges.retry))
-	mux.HandleFunc("POST /events/replay", a.Auth.verb("events replay", a.EventChanges.replay))
-	mux.HandleFunc("POST /events/drop", a.Auth.verb("events drop", a.EventChanges.drop))
-	a.Moves.mountMoves(mux, a.Auth)
+	mux.HandleFunc("GET /routes", jsonHandler(a.Gateway.listRoutes))
+	mux.HandleFunc("GET /routes/match", jsonHandler(a.Gateway.matchRoute))
+	mux.HandleFunc("POST /routes/reload", a.Auth.command("routes reload", a.Gateway.reloadCommand))
+	mux.HandleFunc("GET /canary", jsonHandler(a.Canary.listGuards))
+	mux.HandleFunc("POST /canary/retry", a.Auth.command("canary retry", jsonCommand(a.Canary.retry)))
+	mux.HandleFunc("GET /log-level", jsonHandler(a.LogLevel.showLevel))
+	mux.HandleFunc("POST /log-level", a.Auth.command("log-level", jsonCommand(a.LogLevel.changeLevel)))
+	mux.HandleFunc("POST /restart", a.Auth.command("restart", jsonCommand(a.Restart.restart)))
+	mux.HandleFunc("GET /events", jsonHandler(a.Events.list))
+	mux.HandleFunc("GET /events/cluster", jsonHandler(a.Events.listCluster))
+	mux.HandleFunc("GET /events/backlog", jsonHandler(a.Events.backlog))
+	mux.HandleFunc("GET /events/due", jsonHandler(a.Events.listTimers))
+	mux.HandleFunc("GET /events/{id}", jsonHandler(a.Events.show))
+	mux.HandleFunc("GET /events/tail", jsonHandler(a.EventTail.tail))
+	mux.HandleFunc("POST /events/due", a.Auth.command("events due", jsonCommand(a.EventChanges.fireOrCancelTimer)))
+	mux.HandleFunc("POST /events/retry", a.Auth.command("events retry", a.EventChanges.retry))
+	mux.HandleFunc("POST /events/replay", a.Auth.command("events replay", a.EventChanges.replay))
+	mux.HandleFunc("POST /events/drop", a.Auth.command("events drop", a.EventChanges.drop))
+	a.Moves.mount(mux, a.Auth)
 }
 
-// OfferNode has the dispatcher answer other nodes, once it serves the node's contract.
-func (a *API) OfferNode(calls *rpc.Dispatcher) error {
+// RegisterPeerMethods has the dispatcher answer other nodes, once it serves the node's contract.
+func (a *API) RegisterPeerMethods(calls *rpc.Dispatcher) error {
 	forward := a.newForwarder()
 	return calls.Register(admin.NodeContract,
 		rpc.Handle(admin.MethodStatus, func(ctx context.Context, _ admin.StatusRequest) (admin.NodeStatus, error) { return a.Status(ctx), nil }),
-		rpc.Handle(admin.MethodCounters, func(context.Context, admin.CountersRequest) (admin.NodeCounters, error) { return a.Counts(), nil }),
-		rpc.Handle(admin.MethodEvents, a.Events.page),
+		rpc.Handle(admin.MethodCounters, func(context.Context, admin.CountersRequest) (admin.NodeCounters, error) { return a.Counters(), nil }),
+		rpc.Handle(admin.MethodEvents, a.Events.localPage),
 		rpc.Handle(admin.MethodForwardRead, func(ctx context.Context, r admin.ForwardedRequest) (admin.ForwardedReply, error) {
-			return forward.ownDesk(ctx, r, false)
+			return forward.serveLocally(ctx, r, false)
 		}),
 		rpc.Handle(admin.MethodForwardCommand, func(ctx context.Context, r admin.ForwardedRequest) (admin.ForwardedReply, error) {
-			return forward.ownDesk(ctx, r, true)
+			return forward.serveLocally(ctx, r, true)
 		}),
 		rpc.Handle(admin.MethodMoveQuery, a.Moves.Source.Answer),
 		rpc.Handle(admin.MethodMoveMessage, func(ctx context.Context, m admin.MoveMessage) (admin.MoveAck, error) {
@@ -146,7 +146,7 @@ func listPaths(w http.ResponseWriter, r *http.Request) {
 
 var errNotReady = status.New(status.Unavailable, "node_not_ready", "the node is starting or stopping")
 
-// absent refuses what a module would do that the program does not have.
-func absent(module string) error {
+// errNoSuchModule refuses what a module would do that the program does not have.
+func errNoSuchModule(module string) error {
 	return status.New(status.NotFound, "no_such_module", "this program has no module %s", module)
 }

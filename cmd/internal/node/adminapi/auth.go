@@ -22,34 +22,34 @@ import (
 
 // Auth decides who may change something: a request needs the token in the node's folder, or the key of a console.
 type Auth struct {
-	folder *datadir.NodeDir
+	nodeDir *datadir.NodeDir
 	// program and dataDir are for the hints in refusals.
 	program, dataDir string
 	log              *slog.Logger
 
-	// consoles are the browsers that may do what a command may.
-	consoles *consoleKeys
+	// consoleKeys are the browsers that may do what a command may.
+	consoleKeys *consoleKeys
 }
 
 // NewAuth returns an Auth that knows no console yet.
 func NewAuth(f *datadir.NodeDir, program, dataDir string, log *slog.Logger) *Auth {
-	return &Auth{folder: f, program: program, dataDir: dataDir, log: log, consoles: newConsoleKeys()}
+	return &Auth{nodeDir: f, program: program, dataDir: dataDir, log: log, consoleKeys: newConsoleKeys()}
 }
 
-// verb puts a verb on the admin port, for whoever can read the node's token and for their consoles, and writes down that it was used,
+// command puts a verb on the admin port, for whoever can read the node's token and for their consoles, and writes down that it was used,
 // and by whom as they say themselves.
-func (a *Auth) verb(name string, do commandFunc) http.HandlerFunc {
-	return a.verbSaying(brief, name, do)
+func (a *Auth) command(name string, do commandFunc) http.HandlerFunc {
+	return a.redactedCommand(truncateForLog, name, do)
 }
 
-// verbSaying is verb for an order that must not stand in the log as it is; say tells what may.
-func (a *Auth) verbSaying(say func(order []byte) string, name string, do commandFunc) http.HandlerFunc {
-	return told(func(r *http.Request) (any, error) {
-		by, ok := a.trusted(r)
+// redactedCommand is verb for an order that must not stand in the log as it is; say tells what may.
+func (a *Auth) redactedCommand(redact func(order []byte) string, name string, do commandFunc) http.HandlerFunc {
+	return jsonHandler(func(r *http.Request) (any, error) {
+		requester, ok := a.authenticate(r)
 		if !ok {
-			return nil, a.refuse(r, name, by)
+			return nil, a.refuseCommand(r, name, requester)
 		}
-		body, err := io.ReadAll(io.LimitReader(r.Body, maxOrder))
+		body, err := io.ReadAll(io.LimitReader(r.Body, maxBodyBytes))
 		if err != nil {
 			return nil, errUnreadableBody
 		}
@@ -58,62 +58,62 @@ func (a *Auth) verbSaying(say func(order []byte) string, name string, do command
 		}
 		reply, err := do(r.Context(), body)
 		if err == nil {
-			a.log.Info("operator's command done", telemetry.AuditKey, "verb", "verb", name, "order", say(body), "by", by)
+			a.log.Info("operator's command done", telemetry.AuditKey, "verb", "verb", name, "order", redact(body), "by", requester)
 		}
 		return reply, err
 	})
 }
 
-// maxLogged is how much of an order goes into the log, in bytes. None holds a secret.
-const maxLogged = 512
+// maxLoggedBytes is how much of an order goes into the log, in bytes. None holds a secret.
+const maxLoggedBytes = 512
 
-func brief(order []byte) string {
-	order = bytes.TrimSpace(order)
-	return string(order[:min(len(order), maxLogged)])
+func truncateForLog(body []byte) string {
+	body = bytes.TrimSpace(body)
+	return string(body[:min(len(body), maxLoggedBytes)])
 }
 
-// trusted reports whether a request comes from somebody who can read the node's token, or from a console that they opened, and who
+// authenticate reports whether a request comes from somebody who can read the node's token, or from a console that they opened, and who
 // that is as they say themselves.
-func (a *Auth) trusted(r *http.Request) (by string, ok bool) {
-	token := bearer(r)
-	if subtle.ConstantTimeCompare([]byte(token), []byte(a.folder.Token)) == 1 {
+func (a *Auth) authenticate(r *http.Request) (requester string, ok bool) {
+	token := bearerToken(r)
+	if subtle.ConstantTimeCompare([]byte(token), []byte(a.nodeDir.Token)) == 1 {
 		return r.UserAgent(), true
 	}
-	if user, ok := a.consoles.holder(token); ok {
-		return consoleOf(user), true
+	if user, ok := a.consoleKeys.keyOwner(token); ok {
+		return consoleRequester(user), true
 	}
 	return r.UserAgent(), false
 }
 
-// refuse rejects a command that came without a valid token, and writes that to the audit log.
-func (a *Auth) refuse(r *http.Request, name, by string) error {
-	a.log.Warn("operator's command refused: wrong token", telemetry.AuditKey, "refusal", "verb", name, "by", by)
+// refuseCommand rejects a command that came without a valid token, and writes that to the audit log.
+func (a *Auth) refuseCommand(r *http.Request, name, requester string) error {
+	a.log.Warn("operator's command refused: wrong token", telemetry.AuditKey, "refusal", "verb", name, "by", requester)
 	switch {
 	case hasConsoleKey(r):
-		return a.consoleEnded("this console may no longer change anything: its 12 hours are over, or the node has started again")
+		return a.consoleRefusal("this console may no longer change anything: its 12 hours are over, or the node has started again")
 	case r.Header.Get("Sec-Fetch-Site") != "": // a browser, which has no token to send
-		return a.consoleEnded("this console may only look")
+		return a.consoleRefusal("this console may only look")
 	default:
 		return status.New(status.Unauthenticated, "", "commands that change something need the token in the node's folder").
-			With(status.DetailHint, "type it on the node's machine with --data-dir "+absolute(a.dataDir)+", as a user who may read that folder")
+			With(status.DetailHint, "type it on the node's machine with --data-dir "+absolutePath(a.dataDir)+", as a user who may read that folder")
 	}
 }
 
 // payloadRefusal returns why the sender of a request may not see the payloads of events, or "" if they may.
 func (a *Auth) payloadRefusal(r *http.Request) string {
-	if _, ok := a.trusted(r); ok {
+	if _, ok := a.authenticate(r); ok {
 		return ""
 	}
-	return "payloads are shown only to users who can read the token in " + absolute(a.folder.Path)
+	return "payloads are shown only to users who can read the token in " + absolutePath(a.nodeDir.Path)
 }
 
-func bearer(r *http.Request) string {
+func bearerToken(r *http.Request) string {
 	token, _ := strings.CutPrefix(r.Header.Get("Authorization"), "Bearer ")
 	return token
 }
 
-// absolute is a folder as it can be named from everywhere on the machine.
-func absolute(dir string) string {
+// absolutePath is a folder as it can be named from everywhere on the machine.
+func absolutePath(dir string) string {
 	if abs, err := filepath.Abs(dir); err == nil {
 		return abs
 	}
@@ -127,11 +127,11 @@ func localOnly(h http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		site := r.Header.Get("Sec-Fetch-Site")
 		switch {
-		case !local(r.Host):
+		case !isLoopbackHost(r.Host):
 			web.WriteProblem(w, r, status.New(status.PermissionDenied, "foreign_host",
 				"the admin port answers only to a loopback address, not to %.64q", r.Host).
 				With(status.DetailHint, "from another machine: ssh -L 7948:127.0.0.1:7948 HOST, then http://127.0.0.1:7948"+admin.ConsolePath))
-		case site != "" && site != "none" && site != "same-origin" && !opensConsole(r):
+		case site != "" && site != "none" && site != "same-origin" && !isConsoleNavigation(r):
 			web.WriteProblem(w, r, status.New(status.PermissionDenied, "foreign_site", "the admin port refuses requests from web pages"))
 		case strings.Contains(strings.Join(r.Header["Via"], ","), adapter.ViaMarker):
 			web.WriteProblem(w, r, status.New(status.PermissionDenied, "by_gateway", "the admin port refuses requests that come through a gateway"))
@@ -141,7 +141,7 @@ func localOnly(h http.Handler) http.Handler {
 	})
 }
 
-func local(hostport string) bool {
+func isLoopbackHost(hostport string) bool {
 	host, _, err := net.SplitHostPort(hostport)
 	if err != nil {
 		host = strings.TrimSuffix(strings.TrimPrefix(hostport, "["), "]")

@@ -22,12 +22,12 @@ type BrokerReporter struct {
 // Report returns them with their present state. It reads no disk, because the map calls it every second.
 func (r *BrokerReporter) Report() admin.Brokers {
 	b := admin.ConfiguredBrokers(r.Placement, r.Host.Placed())
-	lines, inlets := r.Host.Events().RelayStates(), r.Host.Inlets()
+	relays, inlets := r.Host.Events().RelayStates(), r.Host.Inlets()
 	for i := range b.Outlets {
 		o := &b.Outlets[i]
 		o.Node = r.Node
-		if at := slices.IndexFunc(lines, func(l events.RelayState) bool { return l.Module == o.Module && l.Subscriber == o.Subscriber() }); at >= 0 {
-			l := lines[at]
+		if at := slices.IndexFunc(relays, func(l events.RelayState) bool { return l.Module == o.Module && l.Subscriber == o.Subscriber() }); at >= 0 {
+			l := relays[at]
 			o.Since, o.Reason, o.NextAttempt, o.Dropped, o.DroppedSince = l.Since, l.Reason, l.Until, l.Dropped, l.DroppedSince
 		}
 	}

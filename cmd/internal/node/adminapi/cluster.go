@@ -25,40 +25,40 @@ type ClusterHandler struct {
 	Node     string
 	Settings *settings.Settings
 	Cluster  *cluster.Cluster
-	Fellows  admin.Peers
+	Peers    admin.Peers
 	// Instances returns what calls have shown of a module's instances on other nodes.
 	Instances func(module string) []rpc.State
 	Guards    *balance.Guards
 	// Ready and Status are those of this node.
 	Ready  func() bool
 	Status func(context.Context) admin.NodeStatus
-	// Nowhere lists the modules that the cluster misses.
-	Nowhere func() []admin.ClusterProblem
+	// MissingModules lists the modules that the cluster misses.
+	MissingModules func() []admin.ClusterProblem
 }
 
-// listStatuses asks every node of the view how it is, all at once.
-func (h *ClusterHandler) listStatuses(r *http.Request) (any, error) {
-	ctx, cancel := context.WithTimeout(r.Context(), outlookTimeout)
+// clusterStatus asks every node of the view how it is, all at once.
+func (h *ClusterHandler) clusterStatus(r *http.Request) (any, error) {
+	ctx, cancel := context.WithTimeout(r.Context(), nodeStatusTimeout)
 	defer cancel()
 	v := h.Cluster.View()
-	out := admin.ClusterStatus{ServedBy: h.Node, MissingModules: h.Nowhere(), Nodes: make([]admin.NodeReport, len(v.Nodes)+len(v.Stale))}
-	var all sync.WaitGroup
-	for i, at := range slices.Concat(v.Nodes, v.Stale) {
-		all.Go(func() { out.Nodes[i] = h.outlook(ctx, at, i >= len(v.Nodes)) })
+	out := admin.ClusterStatus{ServedBy: h.Node, MissingModules: h.MissingModules(), Nodes: make([]admin.NodeReport, len(v.Nodes)+len(v.Stale))}
+	var wg sync.WaitGroup
+	for i, node := range slices.Concat(v.Nodes, v.Stale) {
+		wg.Go(func() { out.Nodes[i] = h.nodeReport(ctx, node, i >= len(v.Nodes)) })
 	}
-	all.Wait()
+	wg.Wait()
 	livemap.AdviseMoving(out.MissingModules, out.OpenMoves(), h.Advice())
 	slices.SortFunc(out.Nodes, func(a, b admin.NodeReport) int { return strings.Compare(a.Node, b.Node) })
 	for _, n := range out.Nodes {
 		if n.Status != nil {
-			out.Warnings = append(out.Warnings, h.lackingSettings(n.Status)...)
+			out.Warnings = append(out.Warnings, h.missingSettingWarnings(n.Status)...)
 		}
 	}
 	return out, nil
 }
 
-// lackingSettings compares the backup and the outlets of a node with those that this node would give the same modules.
-func (h *ClusterHandler) lackingSettings(s *admin.NodeStatus) (warnings []string) {
+// missingSettingWarnings compares the backup and the outlets of a node with those that this node would give the same modules.
+func (h *ClusterHandler) missingSettingWarnings(s *admin.NodeStatus) (warnings []string) {
 	for _, m := range s.Modules {
 		if h.Settings.Config.Backup.To != "" && s.ContinuousBackup == nil && m.Store != nil && m.Store.Postgres == nil {
 			warnings = append(warnings, fmt.Sprintf("%s has no continuous backup: node %s has no backup.to, unlike node %s", m.Name, s.Node, h.Node))
@@ -72,26 +72,26 @@ func (h *ClusterHandler) lackingSettings(s *admin.NodeStatus) (warnings []string
 	return warnings
 }
 
-// outlookTimeout is how long a node has to say how it is, which takes it CheckTimeout at the most.
-const outlookTimeout = CheckTimeout + time.Second
+// nodeStatusTimeout is how long a node has to say how it is, which takes it CheckTimeout at the most.
+const nodeStatusTimeout = CheckTimeout + time.Second
 
-// outlook is how one node is.
-func (h *ClusterHandler) outlook(ctx context.Context, at cluster.Node, lost bool) admin.NodeReport {
-	out := admin.NodeReport{Node: at.Name, Address: at.Addr, State: at.State.String()}
+// nodeReport is how one node is.
+func (h *ClusterHandler) nodeReport(ctx context.Context, node cluster.Node, lost bool) admin.NodeReport {
+	out := admin.NodeReport{Node: node.Name, Address: node.Addr, State: node.State.String()}
 	if lost {
 		out.State = admin.StateLost
 	}
-	if at.Name == h.Node {
+	if node.Name == h.Node {
 		out.Status = new(h.Status(ctx))
 		return out
 	}
-	switch s, err := h.Fellows.Status(ctx, at.Name, admin.StatusRequest{}); {
+	switch s, err := h.Peers.Status(ctx, node.Name, admin.StatusRequest{}); {
 	case err == nil:
 		out.Status = &s
-	case at.State == cluster.Starting:
+	case node.State == cluster.Starting:
 		out.Fault = "it is starting, and does not answer yet"
 	case status.CodeOf(err) == status.DeadlineExceeded:
-		out.Fault = fmt.Sprintf("no answer on %s within %s", at.Addr, outlookTimeout)
+		out.Fault = fmt.Sprintf("no answer on %s within %s", node.Addr, nodeStatusTimeout)
 	default:
 		out.Fault = status.From(err).Message
 	}
@@ -109,22 +109,22 @@ func (h *ClusterHandler) members() admin.MemberList {
 		out.JoinFault = err.Error()
 	}
 	for _, m := range v.Nodes {
-		out.Nodes = append(out.Nodes, memberOf(m, m.State.String()))
+		out.Nodes = append(out.Nodes, newMember(m, m.State.String()))
 	}
 	for _, m := range v.Stale {
-		out.Nodes = append(out.Nodes, memberOf(m, admin.StateLost))
+		out.Nodes = append(out.Nodes, newMember(m, admin.StateLost))
 	}
 	slices.SortStableFunc(out.Nodes, func(a, b admin.Member) int { return strings.Compare(a.Node, b.Node) })
 	for _, home := range c.Homes() {
-		at, here := v.Node(home.Node)
+		node, inView := v.Node(home.Node)
 		out.Homes = append(out.Homes, admin.MemberHome{Module: home.Module, Store: home.StoreID, Node: home.Node,
-			NodePresent: here && at.Boot == home.Boot, Starting: here && at.Boot != home.Boot && at.State == cluster.Starting})
+			NodePresent: inView && node.Boot == home.Boot, Starting: inView && node.Boot != home.Boot && node.State == cluster.Starting})
 	}
 	slices.SortFunc(out.Homes, func(a, b admin.MemberHome) int { return strings.Compare(a.Module, b.Module) })
 	return out
 }
 
-func memberOf(n cluster.Node, state string) admin.Member {
+func newMember(n cluster.Node, state string) admin.Member {
 	m := admin.Member{
 		Node: n.Name, Boot: n.Boot, State: state, Modules: []admin.MemberModule{}, Address: n.Addr, Gossip: n.Gossip, Version: n.Version,
 		Started: admin.BootTime(n.Boot),
@@ -145,8 +145,8 @@ func (h *ClusterHandler) Advice() livemap.Advice {
 	}}
 }
 
-// stateOn is the state of a module on a node, Starting where it is not there.
-func stateOn(n cluster.Node, module string) cluster.State {
+// moduleState is the state of a module on a node, Starting where it is not there.
+func moduleState(n cluster.Node, module string) cluster.State {
 	m, _ := n.Module(module)
 	return m.State
 }

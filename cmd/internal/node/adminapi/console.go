@@ -32,31 +32,31 @@ import (
 // ConsoleHandler serves the files of the console.
 type ConsoleHandler struct {
 	Program string
-	// Dir has the files while somebody works on them, "" for those of the binary.
-	Dir string
+	// DevDir has the files while somebody works on them, "" for those of the binary.
+	DevDir string
 	// View is the node's view of the cluster.
 	View func() *cluster.View
 }
 
-// mountConsole adds the page that shows the cluster to people. What it shows it asks for by itself, as any other client.
-func (c *ConsoleHandler) mountConsole(mux *http.ServeMux) {
+// mount adds the page that shows the cluster to people. What it shows it asks for by itself, as any other client.
+func (c *ConsoleHandler) mount(mux *http.ServeMux) {
 	files := console.Files()
-	if c.Dir != "" {
-		files = os.DirFS(c.Dir)
+	if c.DevDir != "" {
+		files = os.DirFS(c.DevDir)
 	}
-	mux.Handle("GET "+admin.ConsolePath, guarded(consoleFiles(files, c.Program)))
-	mux.Handle("GET "+admin.ConsolePath+"icon.svg", guarded(http.HandlerFunc(c.consoleIcon)))
+	mux.Handle("GET "+admin.ConsolePath, withSecurityHeaders(consoleFiles(files, c.Program)))
+	mux.Handle("GET "+admin.ConsolePath+"icon.svg", withSecurityHeaders(http.HandlerFunc(c.serveIcon)))
 }
 
-// consolePolicy has the page load and ask for nothing but what this port has. Text that clients wrote never becomes markup.
-const consolePolicy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; " +
+// contentSecurityPolicy has the page load and ask for nothing but what this port has. Text that clients wrote never becomes markup.
+const contentSecurityPolicy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; " +
 	"base-uri 'none'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types lit-html"
 
-// guarded adds the headers that keep other pages away from the console, and the console away from other hosts.
-func guarded(h http.Handler) http.Handler {
+// withSecurityHeaders adds the headers that keep other pages away from the console, and the console away from other hosts.
+func withSecurityHeaders(h http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		for name, value := range map[string]string{
-			"Content-Security-Policy": consolePolicy, "Referrer-Policy": "no-referrer", "X-Content-Type-Options": "nosniff",
+			"Content-Security-Policy": contentSecurityPolicy, "Referrer-Policy": "no-referrer", "X-Content-Type-Options": "nosniff",
 			"Cross-Origin-Opener-Policy": "same-origin", "Cross-Origin-Resource-Policy": "same-origin",
 			"Cache-Control": "no-cache", // a browser asks each time, and gets 304 while nothing has changed
 		} {
@@ -66,8 +66,8 @@ func guarded(h http.Handler) http.Handler {
 	})
 }
 
-// consoleTypes are the media types of the console's files. Those that the machine has on record may differ.
-var consoleTypes = map[string]string{
+// consoleContentTypes are the media types of the console's files. Those that the machine has on record may differ.
+var consoleContentTypes = map[string]string{
 	".html": "text/html; charset=utf-8", ".js": "text/javascript; charset=utf-8", ".css": "text/css; charset=utf-8", "": "text/plain; charset=utf-8",
 }
 
@@ -88,13 +88,13 @@ func consoleFiles(files fs.FS, program string) http.Handler {
 		}
 		sum := sha256.Sum256(text)
 		w.Header().Set("ETag", `"`+hex.EncodeToString(sum[:12])+`"`)
-		w.Header().Set("Content-Type", consoleTypes[path.Ext(name)])
+		w.Header().Set("Content-Type", consoleContentTypes[path.Ext(name)])
 		http.ServeContent(w, r, name, time.Time{}, bytes.NewReader(text))
 	})
 }
 
-// consoleIcon draws the icon in a colour made from the cluster's id, so that the tabs of several clusters can be told apart.
-func (c *ConsoleHandler) consoleIcon(w http.ResponseWriter, _ *http.Request) {
+// serveIcon draws the icon in a colour made from the cluster's id, so that the tabs of several clusters can be told apart.
+func (c *ConsoleHandler) serveIcon(w http.ResponseWriter, _ *http.Request) {
 	h := fnv.New32a()
 	_, _ = h.Write([]byte(c.View().Cluster)) // a hash takes everything
 	w.Header().Set("Content-Type", "image/svg+xml")
@@ -102,64 +102,64 @@ func (c *ConsoleHandler) consoleIcon(w http.ResponseWriter, _ *http.Request) {
 		`<circle cx="16" cy="16" r="13"/><circle cx="16" cy="16" r="4"/></g></svg>`, h.Sum32()%360)
 }
 
-// opensConsole reports whether somebody follows a link to the console. A link may open the page: it holds nothing, and what it shows
+// isConsoleNavigation reports whether somebody follows a link to the console. A link may open the page: it holds nothing, and what it shows
 // it asks for by itself.
-func opensConsole(r *http.Request) bool {
+func isConsoleNavigation(r *http.Request) bool {
 	return r.Method == http.MethodGet && r.URL.Path == admin.ConsolePath &&
 		r.Header.Get("Sec-Fetch-Mode") == "navigate" && r.Header.Get("Sec-Fetch-Dest") == "document"
 }
 
 // mountConsoleKeys adds the console's way in. A key makes no code, so that no console lives for ever.
 func (a *Auth) mountConsoleKeys(mux *http.ServeMux) {
-	code := a.verb("console", ordered(a.consoles.code))
+	code := a.command("console", jsonCommand(a.consoleKeys.issueCode))
 	mux.HandleFunc("POST /console/code", func(w http.ResponseWriter, r *http.Request) {
 		if hasConsoleKey(r) {
-			web.WriteProblem(w, r, a.consoleEnded("a console cannot let in another one"))
+			web.WriteProblem(w, r, a.consoleRefusal("a console cannot let in another one"))
 			return
 		}
 		code(w, r)
 	})
-	mux.HandleFunc("POST /console/key", a.giveKey)
+	mux.HandleFunc("POST /console/key", a.serveConsoleKey)
 }
 
-// giveKey asks for no token: the code is the proof.
-func (a *Auth) giveKey(w http.ResponseWriter, r *http.Request) {
-	var ask admin.ConsoleKeyRequest
-	if err := json.NewDecoder(io.LimitReader(r.Body, maxOrder)).Decode(&ask); err != nil {
+// serveConsoleKey asks for no token: the code is the proof.
+func (a *Auth) serveConsoleKey(w http.ResponseWriter, r *http.Request) {
+	var req admin.ConsoleKeyRequest
+	if err := json.NewDecoder(io.LimitReader(r.Body, maxBodyBytes)).Decode(&req); err != nil {
 		web.WriteProblem(w, r, status.New(status.Malformed, "", "the body is not JSON: %v", err))
 		return
 	}
-	key, ok := a.consoles.key(ask.Code)
+	key, ok := a.consoleKeys.exchangeCode(req.Code)
 	if !ok {
 		a.log.Warn("console refused: its code was used, is older than a minute, or was never made", telemetry.AuditKey, "refusal", "by", r.UserAgent())
-		web.WriteProblem(w, r, a.consoleEnded("this address was used already, or is older than a minute: the console shows everything and changes nothing"))
+		web.WriteProblem(w, r, a.consoleRefusal("this address was used already, or is older than a minute: the console shows everything and changes nothing"))
 		return
 	}
-	a.log.Info("console opened", telemetry.AuditKey, "verb", "by", consoleOf(key.User), "until", key.ExpiresAt)
+	a.log.Info("console opened", telemetry.AuditKey, "verb", "by", consoleRequester(key.User), "until", key.ExpiresAt)
 	w.Header().Set("Cache-Control", "no-store")
 	writeJSON(w, http.StatusOK, key)
 }
 
-// consoleEnded refuses a console, and says how to open one that may change something.
-func (a *Auth) consoleEnded(why string) error {
-	return status.New(status.Unauthenticated, "console_key", "%s", why).
+// consoleRefusal refuses a console, and says how to open one that may change something.
+func (a *Auth) consoleRefusal(reason string) error {
+	return status.New(status.Unauthenticated, "console_key", "%s", reason).
 		With(status.DetailHint, "in a terminal on this machine: "+a.program+" console")
 }
 
 // hasConsoleKey reports whether a request carries a console key, valid or not.
-func hasConsoleKey(r *http.Request) bool { return strings.HasPrefix(bearer(r), consoleKeyPrefix) }
+func hasConsoleKey(r *http.Request) bool { return strings.HasPrefix(bearerToken(r), consoleKeyPrefix) }
 
-func consoleOf(user string) string { return "console of " + user }
+func consoleRequester(user string) string { return "console of " + user }
 
 // A browser's command line and history are read by others, so an address only carries a code, and the page keeps the key that it gets
 // for it.
 const (
-	consoleCodeLife = time.Minute
-	consoleKeyLife  = 12 * time.Hour
-	// maxPasses bounds the codes, and the keys, that are good at a time.
-	maxPasses = 100
-	// maxConsoleUser is how much is kept of a user's name, in bytes.
-	maxConsoleUser = 64
+	consoleCodeTTL = time.Minute
+	consoleKeyTTL  = 12 * time.Hour
+	// maxConsoleSecrets bounds the codes, and the keys, that are good at a time.
+	maxConsoleSecrets = 100
+	// maxConsoleUserBytes is how much is kept of a user's name, in bytes.
+	maxConsoleUserBytes = 64
 	// consoleKeyPrefix tells a console whose key has ended from a command with a wrong token.
 	consoleKeyPrefix = "console-"
 )
@@ -168,48 +168,48 @@ const (
 // key. All of it is in memory, and ends with the process.
 type consoleKeys struct {
 	mu          sync.Mutex
-	codes, keys passes
+	codes, keys secretStore
 }
 
-// passes are kept by their hash, so that looking one up takes the same time however much of it was guessed.
-type passes map[[sha256.Size]byte]pass
+// secretStore are kept by their hash, so that looking one up takes the same time however much of it was guessed.
+type secretStore map[[sha256.Size]byte]issuedSecret
 
-// pass is good for somebody until then.
-type pass struct {
-	user  string
-	until time.Time
+// issuedSecret is good for somebody until then.
+type issuedSecret struct {
+	user      string
+	expiresAt time.Time
 }
 
-func newConsoleKeys() *consoleKeys { return &consoleKeys{codes: passes{}, keys: passes{}} }
+func newConsoleKeys() *consoleKeys { return &consoleKeys{codes: secretStore{}, keys: secretStore{}} }
 
 // issue makes a secret. The one that would end first gives way when there are too many.
-func (p passes) issue(prefix, user string, life time.Duration) (secret string, until time.Time) {
+func (s secretStore) issue(prefix, user string, ttl time.Duration) (secret string, expiresAt time.Time) {
 	now := time.Now()
-	maps.DeleteFunc(p, func(_ [sha256.Size]byte, old pass) bool { return !old.until.After(now) })
-	if len(p) >= maxPasses {
-		byExpiry := func(a, b [sha256.Size]byte) int { return p[a].until.Compare(p[b].until) }
-		delete(p, slices.MinFunc(slices.Collect(maps.Keys(p)), byExpiry))
+	maps.DeleteFunc(s, func(_ [sha256.Size]byte, old issuedSecret) bool { return !old.expiresAt.After(now) })
+	if len(s) >= maxConsoleSecrets {
+		byExpiry := func(a, b [sha256.Size]byte) int { return s[a].expiresAt.Compare(s[b].expiresAt) }
+		delete(s, slices.MinFunc(slices.Collect(maps.Keys(s)), byExpiry))
 	}
-	secret, until = prefix+rand.Text(), now.Add(life)
-	p[sha256.Sum256([]byte(secret))] = pass{user: user, until: until}
-	return secret, until
+	secret, expiresAt = prefix+rand.Text(), now.Add(ttl)
+	s[sha256.Sum256([]byte(secret))] = issuedSecret{user: user, expiresAt: expiresAt}
+	return secret, expiresAt
 }
 
-func (p passes) find(secret string) (user string, ok bool) {
-	found, ok := p[sha256.Sum256([]byte(secret))]
-	return found.user, ok && found.until.After(time.Now())
+func (s secretStore) find(secret string) (user string, ok bool) {
+	found, ok := s[sha256.Sum256([]byte(secret))]
+	return found.user, ok && found.expiresAt.After(time.Now())
 }
 
-// code makes a code for a user.
-func (k *consoleKeys) code(_ context.Context, r admin.ConsoleCodeRequest) (any, error) {
+// issueCode makes a code for a user.
+func (k *consoleKeys) issueCode(_ context.Context, r admin.ConsoleCodeRequest) (any, error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	code, until := k.codes.issue("", strings.ToValidUTF8(r.User[:min(len(r.User), maxConsoleUser)], ""), consoleCodeLife)
+	code, until := k.codes.issue("", strings.ToValidUTF8(r.User[:min(len(r.User), maxConsoleUserBytes)], ""), consoleCodeTTL)
 	return admin.ConsoleCode{Code: code, ExpiresAt: until}, nil
 }
 
-// key changes a code for a key. The code is then used up.
-func (k *consoleKeys) key(code string) (admin.ConsoleKey, bool) {
+// exchangeCode changes a code for a key. The code is then used up.
+func (k *consoleKeys) exchangeCode(code string) (admin.ConsoleKey, bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	user, ok := k.codes.find(code)
@@ -217,12 +217,12 @@ func (k *consoleKeys) key(code string) (admin.ConsoleKey, bool) {
 		return admin.ConsoleKey{}, false
 	}
 	delete(k.codes, sha256.Sum256([]byte(code)))
-	key, until := k.keys.issue(consoleKeyPrefix, user, consoleKeyLife)
+	key, until := k.keys.issue(consoleKeyPrefix, user, consoleKeyTTL)
 	return admin.ConsoleKey{Key: key, User: user, ExpiresAt: until}, true
 }
 
-// holder returns whose console has a key.
-func (k *consoleKeys) holder(key string) (user string, ok bool) {
+// keyOwner returns whose console has a key.
+func (k *consoleKeys) keyOwner(key string) (user string, ok bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return k.keys.find(key)

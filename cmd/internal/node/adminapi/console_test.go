@@ -23,37 +23,37 @@ func TestConsoleNamesItsProgram(t *testing.T) {
 	require.NotContains(t, w.Body.String(), "holon")
 }
 
-func codeFor(t *testing.T, k *consoleKeys, user string) string {
+func issueTestCode(t *testing.T, k *consoleKeys, user string) string {
 	t.Helper()
-	made, err := k.code(t.Context(), admin.ConsoleCodeRequest{User: user})
+	made, err := k.issueCode(t.Context(), admin.ConsoleCodeRequest{User: user})
 	require.NoError(t, err)
 	return made.(admin.ConsoleCode).Code
 }
 
-func TestConsoleCodeIsGoodOnceForOneMinute(t *testing.T) {
+func TestConsoleCodeIsValidOnceForOneMinute(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		k := newConsoleKeys()
-		late, code := codeFor(t, k, "ada"), codeFor(t, k, "ada")
-		_, ok := k.key("")
+		late, code := issueTestCode(t, k, "ada"), issueTestCode(t, k, "ada")
+		_, ok := k.exchangeCode("")
 		require.False(t, ok)
 		<-time.After(59 * time.Second)
-		key, ok := k.key(code)
+		key, ok := k.exchangeCode(code)
 		require.True(t, ok)
 		require.Equal(t, "ada", key.User)
-		_, ok = k.key(code)
+		_, ok = k.exchangeCode(code)
 		require.False(t, ok, "it was used")
 		<-time.After(time.Second)
-		_, ok = k.key(late)
+		_, ok = k.exchangeCode(late)
 		require.False(t, ok, "it is a minute old")
 
-		user, ok := k.holder(key.Key)
+		user, ok := k.keyOwner(key.Key)
 		require.True(t, ok)
 		require.Equal(t, "ada", user)
-		_, ok = k.holder(code)
+		_, ok = k.keyOwner(code)
 		require.False(t, ok, "a code is no key")
 		<-time.After(12 * time.Hour)
-		_, ok = k.holder(key.Key)
+		_, ok = k.keyOwner(key.Key)
 		require.False(t, ok, "12 hours are over")
 	})
 }
@@ -63,18 +63,18 @@ func TestConsoleKeepsAHundredCodes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		k := newConsoleKeys()
 		var codes []string
-		for i := range maxPasses + 2 {
-			codes = append(codes, codeFor(t, k, strconv.Itoa(i)))
+		for i := range maxConsoleSecrets + 2 {
+			codes = append(codes, issueTestCode(t, k, strconv.Itoa(i)))
 			<-time.After(time.Millisecond)
 		}
-		require.Len(t, k.codes, maxPasses)
-		_, ok := k.key(codes[1])
+		require.Len(t, k.codes, maxConsoleSecrets)
+		_, ok := k.exchangeCode(codes[1])
 		require.False(t, ok, "the oldest give way")
-		key, ok := k.key(codes[2])
+		key, ok := k.exchangeCode(codes[2])
 		require.True(t, ok)
 		require.Equal(t, "2", key.User)
 		<-time.After(time.Minute)
-		codeFor(t, k, "later")
+		issueTestCode(t, k, "later")
 		require.Len(t, k.codes, 1, "those that have ended are forgotten")
 	})
 }

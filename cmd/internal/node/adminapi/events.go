@@ -20,25 +20,25 @@ type EventHandler struct {
 	// Node is the node's name.
 	Node    string
 	Modules []modules.Module
-	// Office is asked for each request, because it changes when a module restarts.
-	Office  func() *events.Admin
-	Brokers func() admin.Brokers
-	Cluster *cluster.Cluster
-	Fellows admin.Peers
-	Auth    *Auth
+	// EventAdmin is asked for each request, because it changes when a module restarts.
+	EventAdmin func() *events.Admin
+	Brokers    func() admin.Brokers
+	Cluster    *cluster.Cluster
+	Peers      admin.Peers
+	Auth       *Auth
 }
 
-func (d *EventHandler) list(r *http.Request) (any, error) {
-	ask, err := admin.ParseEventsRequest(r.URL.Query())
+func (h *EventHandler) list(r *http.Request) (any, error) {
+	req, err := admin.ParseEventsRequest(r.URL.Query())
 	if err != nil {
 		return nil, err
 	}
-	reply, err := d.page(r.Context(), ask)
+	reply, err := h.localPage(r.Context(), req)
 	return reply.EventPage, err
 }
 
-func (d *EventHandler) show(r *http.Request) (any, error) {
-	e, entries, err := d.Office().Event(r.Context(), r.PathValue("id"))
+func (h *EventHandler) show(r *http.Request) (any, error) {
+	e, entries, err := h.EventAdmin().Event(r.Context(), r.PathValue("id"))
 	if err != nil {
 		return nil, err
 	}
@@ -46,27 +46,27 @@ func (d *EventHandler) show(r *http.Request) (any, error) {
 	for _, entry := range entries {
 		out.Deliveries = append(out.Deliveries, admin.NewDeliveryStatus(entry))
 	}
-	if out.DataWithheld = d.Auth.payloadRefusal(r); out.DataWithheld == "" {
+	if out.DataWithheld = h.Auth.payloadRefusal(r); out.DataWithheld == "" {
 		out.Data = admin.PayloadJSON(e.Data)
 	}
 	return out, nil
 }
 
-func (d *EventHandler) backlog(r *http.Request) (any, error) {
-	items, err := admin.ReadBacklog(r.Context(), d.Office())
-	return admin.BacklogList{Items: items, Brokers: d.Brokers()}, err
+func (h *EventHandler) backlog(r *http.Request) (any, error) {
+	items, err := admin.ReadBacklog(r.Context(), h.EventAdmin())
+	return admin.BacklogList{Items: items, Brokers: h.Brokers()}, err
 }
 
-// page is a page of the node's own logs.
-func (d *EventHandler) page(ctx context.Context, r admin.EventsRequest) (admin.EventsReply, error) {
-	office := d.Office()
-	out := admin.EventsReply{EventPage: admin.EventPage{Items: []admin.EventRow{}}, Brokers: r.SelectBrokers(d.Brokers())}
+// localPage is a page of the node's own logs.
+func (h *EventHandler) localPage(ctx context.Context, r admin.EventsRequest) (admin.EventsReply, error) {
+	eventAdmin := h.EventAdmin()
+	out := admin.EventsReply{EventPage: admin.EventPage{Items: []admin.EventRow{}}, Brokers: r.SelectBrokers(h.Brokers())}
 	f, err := r.Filter(time.Now())
 	if err != nil {
 		return out, err
 	}
 	f.Before, f.Limit = r.Before, r.Limit
-	entries, err := office.List(ctx, f)
+	entries, err := eventAdmin.List(ctx, f)
 	if err != nil {
 		return out, err
 	}
@@ -76,7 +76,7 @@ func (d *EventHandler) page(ctx context.Context, r admin.EventsRequest) (admin.E
 	if len(entries) >= f.Limit {
 		last := entries[len(entries)-1].Event.ID
 		f.Before, f.Limit = last, 1
-		more, err := office.List(ctx, f)
+		more, err := eventAdmin.List(ctx, f)
 		if err != nil {
 			return out, err
 		}
@@ -85,73 +85,73 @@ func (d *EventHandler) page(ctx context.Context, r admin.EventsRequest) (admin.E
 		}
 	}
 	if r.IncludesBacklog() {
-		out.Backlog, err = admin.ReadBacklog(ctx, office)
+		out.Backlog, err = admin.ReadBacklog(ctx, eventAdmin)
 	}
 	return out, err
 }
 
-// clusterEvents puts the logs of all nodes into one page. A node that does not answer is named, and the others are listed.
-func (d *EventHandler) clusterEvents(r *http.Request) (any, error) {
-	ask, err := admin.ParseEventsRequest(r.URL.Query())
+// listCluster puts the logs of all nodes into one page. A node that does not answer is named, and the others are listed.
+func (h *EventHandler) listCluster(r *http.Request) (any, error) {
+	req, err := admin.ParseEventsRequest(r.URL.Query())
 	if err != nil {
 		return nil, err
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), admin.PeerTimeout)
 	defer cancel()
-	nodes := d.Cluster.View().Nodes
-	replies, faults := queryNodes(nodes, func(at cluster.Node) (admin.EventsReply, error) {
-		if at.Name == d.Node {
-			return d.page(ctx, ask)
+	nodes := h.Cluster.View().Nodes
+	replies, errs := queryNodes(nodes, func(node cluster.Node) (admin.EventsReply, error) {
+		if node.Name == h.Node {
+			return h.localPage(ctx, req)
 		}
-		return d.Fellows.Events(ctx, at.Name, ask)
+		return h.Peers.Events(ctx, node.Name, req)
 	})
-	list := admin.EventList{Items: []admin.NodeEvent{}, Missing: d.eventsAway(nodes, ask.Topic)}
+	list := admin.EventList{Items: []admin.NodeEvent{}, Missing: h.unreachableModules(nodes, req.Topic)}
 	var refusal error
-	for i, at := range nodes {
-		switch err := faults[i]; {
+	for i, node := range nodes {
+		switch err := errs[i]; {
 		case err == nil:
-			list.Add(at.Name, replies[i])
+			list.Add(node.Name, replies[i])
 		case status.CodeOf(err) == status.Invalid:
 			refusal = err // a name that this node does not have; another may
 		default:
-			list.Missing = append(list.Missing, fmt.Sprintf("node %s: %s", at.Name, status.From(err).Message))
+			list.Missing = append(list.Missing, fmt.Sprintf("node %s: %s", node.Name, status.From(err).Message))
 		}
 	}
 	if len(list.RespondingNodes) == 0 && len(list.Missing) == 0 && refusal != nil {
 		return nil, refusal
 	}
-	list.SortAndTrim(ask.Limit)
+	list.SortAndTrim(req.Limit)
 	return list, nil
 }
 
-// eventsAway names the modules that announce events, or the one that announces a topic, whose data is on a node that is not among these.
-func (d *EventHandler) eventsAway(nodes []cluster.Node, topic string) []string {
+// unreachableModules names the modules that announce events, or the one that announces a topic, whose data is on a node that is not among these.
+func (h *EventHandler) unreachableModules(nodes []cluster.Node, topic string) []string {
 	var out []string
-	for _, h := range d.Cluster.Homes() {
-		here := slices.ContainsFunc(nodes, func(at cluster.Node) bool { return at.Name == h.Node })
-		if !here && d.announces(h.Module, topic) {
-			out = append(out, fmt.Sprintf("module %s: its data is on node %s, which does not run now", h.Module, h.Node))
+	for _, home := range h.Cluster.Homes() {
+		inView := slices.ContainsFunc(nodes, func(at cluster.Node) bool { return at.Name == home.Node })
+		if !inView && h.publishes(home.Module, topic) {
+			out = append(out, fmt.Sprintf("module %s: its data is on node %s, which does not run now", home.Module, home.Node))
 		}
 	}
 	slices.Sort(out)
 	return out
 }
 
-func (d *EventHandler) announces(module, topic string) bool {
+func (h *EventHandler) publishes(module, topic string) bool {
 	matches := func(t contract.AnyTopic) bool { return topic == "" || t.Info().Name == topic }
-	return slices.ContainsFunc(d.Modules, func(m modules.Module) bool {
+	return slices.ContainsFunc(h.Modules, func(m modules.Module) bool {
 		return m.Name == module && slices.ContainsFunc(m.Contract.Topics, matches)
 	})
 }
 
-// due lists events that are to be announced at a time.
-func (d *EventHandler) due(r *http.Request) (any, error) {
+// listTimers lists events that are to be announced at a time.
+func (h *EventHandler) listTimers(r *http.Request) (any, error) {
 	var topic, key string
 	n, err := admin.ParseListQuery(r.URL.Query(), map[string]*string{"topic": &topic, "key": &key})
 	if err != nil {
 		return nil, err
 	}
-	found, err := d.Office().Timers(r.Context(), topic, key, n)
+	found, err := h.EventAdmin().Timers(r.Context(), topic, key, n)
 	list := admin.TimerList{Items: make([]admin.Timer, len(found))}
 	for i, t := range found {
 		list.Items[i] = admin.Timer{Topic: t.Topic, Key: t.Key, Due: t.Due}

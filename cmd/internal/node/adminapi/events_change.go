@@ -16,90 +16,90 @@ import (
 
 // EventChangeHandler retries, drops and replays deliveries, and fires or cancels timers.
 type EventChangeHandler struct {
-	// Office is called for each request, because its result changes when a module restarts.
-	Office func() *events.Admin
-	Log    *slog.Logger
+	// EventAdmin is called for each request, because its result changes when a module restarts.
+	EventAdmin func() *events.Admin
+	Log        *slog.Logger
 }
 
-func (d *EventChangeHandler) retry(ctx context.Context, body []byte) (any, error) {
-	return d.change(ctx, "retry", body, d.Office().Retry)
+func (h *EventChangeHandler) retry(ctx context.Context, body []byte) (any, error) {
+	return h.changeDeliveries(ctx, "retry", body, h.EventAdmin().Retry)
 }
 
-func (d *EventChangeHandler) drop(ctx context.Context, body []byte) (any, error) {
-	return d.change(ctx, "drop", body, d.Office().Drop)
+func (h *EventChangeHandler) drop(ctx context.Context, body []byte) (any, error) {
+	return h.changeDeliveries(ctx, "drop", body, h.EventAdmin().Drop)
 }
 
-func (d *EventChangeHandler) change(
-	ctx context.Context, what string, body []byte, do func(context.Context, events.Filter) (int, error),
+func (h *EventChangeHandler) changeDeliveries(
+	ctx context.Context, action string, body []byte, do func(context.Context, events.Filter) (int, error),
 ) (any, error) {
-	o, f, err := readOrder(body)
+	req, f, err := parseChangeRequest(body)
 	if err != nil {
 		return nil, err
 	}
-	if !o.HasFilter() && !o.All {
-		return nil, errEverything(what)
+	if !req.HasFilter() && !req.All {
+		return nil, errFilterMissing(action)
 	}
 	n, err := do(ctx, f)
 	if err == nil && n == 0 && f.ID != "" {
-		_, _, err = d.Office().Event(ctx, f.ID) // nothing to do is an answer, an event that does not exist is a mistake
+		_, _, err = h.EventAdmin().Event(ctx, f.ID) // nothing to do is an answer, an event that does not exist is a mistake
 	}
 	if err != nil {
 		return nil, err
 	}
-	d.Log.Info("deliveries changed by an operator", "what", what, "filter", o.Query().Encode(), "deliveries", n)
+	h.Log.Info("deliveries changed by an operator", "what", action, "filter", req.Query().Encode(), "deliveries", n)
 	return admin.EventChangeReply{Count: n}, nil
 }
 
-func (d *EventChangeHandler) replay(ctx context.Context, body []byte) (any, error) {
-	o, f, err := readOrder(body)
+func (h *EventChangeHandler) replay(ctx context.Context, body []byte) (any, error) {
+	req, f, err := parseChangeRequest(body)
 	if err != nil {
 		return nil, err
 	}
-	if o.State != "" {
+	if req.State != "" {
 		return nil, status.New(status.Invalid, "", "a replay has no filter for the state: events have none")
 	}
-	narrowed := o.Selection
+	narrowed := req.Selection
 	narrowed.Subscriber = ""
-	if o.Subscriber != "" && !narrowed.HasFilter() && !o.All {
-		return nil, errEverything("replay")
+	if req.Subscriber != "" && !narrowed.HasFilter() && !req.All {
+		return nil, errFilterMissing("replay")
 	}
-	n, id, err := d.Office().Replay(ctx, f)
+	n, id, err := h.EventAdmin().Replay(ctx, f)
 	if err != nil {
 		return nil, err
 	}
-	d.Log.Info("deliveries changed by an operator", "what", "replay", "filter", o.Query().Encode(), "deliveries", n, "replay", id)
+	h.Log.Info("deliveries changed by an operator", "what", "replay", "filter", req.Query().Encode(), "deliveries", n, "replay", id)
 	return admin.EventChangeReply{Count: n, Replay: id}, nil
 }
 
-// readOrder refuses what it does not know: a filter that is misspelt would take everything.
-func readOrder(body []byte) (o admin.EventChangeRequest, f events.Filter, err error) {
+// parseChangeRequest refuses what it does not know: a filter that is misspelt would take everything.
+func parseChangeRequest(body []byte) (req admin.EventChangeRequest, f events.Filter, err error) {
 	d := json.NewDecoder(bytes.NewReader(body))
 	d.DisallowUnknownFields()
-	if err = d.Decode(&o); err == nil {
+	if err = d.Decode(&req); err == nil {
 		if _, after := d.Token(); !errors.Is(after, io.EOF) {
 			err = errors.New("there is text after the object")
 		}
 	}
 	if err != nil {
-		return o, f, status.New(status.Malformed, "", "the body is not a valid JSON filter: %v", err)
+		return req, f, status.New(status.Malformed, "", "the body is not a valid JSON filter: %v", err)
 	}
-	f, err = o.Filter(time.Now())
-	return o, f, err
+	f, err = req.Filter(time.Now())
+	return req, f, err
 }
 
-// errEverything refuses an order without any filter.
-func errEverything(what string) error {
-	return status.New(status.Invalid, "filter_missing", "a %s of everything needs \"all\": true", what)
+// errFilterMissing refuses an order without any filter.
+func errFilterMissing(action string) error {
+	return status.New(status.Invalid, "filter_missing", "a %s of everything needs \"all\": true", action)
 }
 
-// hasten is the verb that has one of them announced at once, or never.
-func (d *EventChangeHandler) hasten(ctx context.Context, o admin.TimerRequest) (any, error) {
+// fireOrCancelTimer is the verb that has one of them announced at once, or never.
+func (h *EventChangeHandler) fireOrCancelTimer(ctx context.Context, req admin.TimerRequest) (any, error) {
 	due := time.Now().UTC()
-	if o.Cancel {
+	if req.Cancel {
 		due = time.Time{}
 	}
-	if err := d.Office().MoveTimer(ctx, o.Topic, o.Key, due); err != nil {
+	if err := h.EventAdmin().MoveTimer(ctx, req.Topic, req.Key, due); err != nil {
 		return nil, err
 	}
-	return admin.Timer{Topic: o.Topic, Key: o.Key, Due: due}, nil
+	return admin.Timer{Topic: req.Topic, Key: req.Key, Due: due}, nil
 }

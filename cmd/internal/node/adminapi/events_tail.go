@@ -15,27 +15,27 @@ import (
 
 // What following costs at the most.
 const (
-	// maxWait is how long a request may wait for the next event, and glance how soon it sees that the node stops.
-	maxWait = 25 * time.Second
-	glance  = 250 * time.Millisecond
-	// tailBatch is how many events of each module are told at once.
-	tailBatch = 16
+	// maxTailWait is how long a request may wait for the next event, and glance how soon it sees that the node stops.
+	maxTailWait           = 25 * time.Second
+	readinessPollInterval = 250 * time.Millisecond
+	// tailBatchSize is how many events of each module are told at once.
+	tailBatchSize = 16
 )
 
 // EventTailHandler serves /events/tail, with which a client follows new events by long polling.
 type EventTailHandler struct {
 	Modules []modules.Module
-	// Office is called for each request, because its result changes when a module restarts.
-	Office  func() *events.Admin
-	Brokers func() admin.Brokers
-	Auth    *Auth
+	// EventAdmin is called for each request, because its result changes when a module restarts.
+	EventAdmin func() *events.Admin
+	Brokers    func() admin.Brokers
+	Auth       *Auth
 	// Ready reports whether the node is neither starting nor stopping.
 	Ready func() bool
 }
 
 // tail tells what has happened since the cursor, and waits for it when nothing has. Without a cursor it tells the last
 // events and where they end.
-func (d *EventTailHandler) tail(r *http.Request) (any, error) {
+func (h *EventTailHandler) tail(r *http.Request) (any, error) {
 	var f events.Filter
 	var cursor, wait, last string
 	err := admin.ParseQuery(r.URL.Query(), map[string]*string{
@@ -44,7 +44,7 @@ func (d *EventTailHandler) tail(r *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	patience, err := readWait(wait)
+	timeout, err := parseWait(wait)
 	if err != nil {
 		return nil, err
 	}
@@ -52,49 +52,49 @@ func (d *EventTailHandler) tail(r *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	out := admin.EventTail{Items: []admin.EventWithPayload{}, DataWithheld: d.Auth.payloadRefusal(r)}
-	full := out.DataWithheld == ""
+	out := admin.EventTail{Items: []admin.EventWithPayload{}, DataWithheld: h.Auth.payloadRefusal(r)}
+	withPayloads := out.DataWithheld == ""
 	var found []events.Event
 	if cursor == "" {
-		found, out.Cursor, err = d.past(r.Context(), f, full)
+		found, out.Cursor, err = h.recentEvents(r.Context(), f, withPayloads)
 	} else {
-		found, out.Cursor, err = d.next(r.Context(), f, cursor, patience)
+		found, out.Cursor, err = h.awaitEvents(r.Context(), f, cursor, timeout)
 	}
 	if err != nil {
 		return nil, err
 	}
 	for _, e := range found {
-		told := admin.EventWithPayload{Event: e}
-		if full {
-			told.Data = admin.PayloadJSON(e.Data)
+		item := admin.EventWithPayload{Event: e}
+		if withPayloads {
+			item.Data = admin.PayloadJSON(e.Data)
 		}
-		out.Items = append(out.Items, told)
+		out.Items = append(out.Items, item)
 	}
 	return out, nil
 }
 
-func readWait(text string) (time.Duration, error) {
+func parseWait(text string) (time.Duration, error) {
 	d, err := time.ParseDuration(cmp.Or(text, "0s"))
 	if err != nil || d < 0 {
 		return 0, status.New(status.Invalid, "", "wait must be a duration such as 10s, not %.64q", text)
 	}
-	return min(d, maxWait), nil
+	return min(d, maxTailWait), nil
 }
 
-// next returns events after the cursor that the filter's topic, key and subscriber take, when there are some or the time is up.
-func (d *EventTailHandler) next(ctx context.Context, f events.Filter, cursor string, patience time.Duration) ([]events.Event, string, error) {
-	heard := d.topicsOf(f.Subscriber)
-	for until := time.Now().Add(patience); ; {
-		if !d.Ready() {
+// awaitEvents returns events after the cursor that the filter's topic, key and subscriber take, when there are some or the time is up.
+func (h *EventTailHandler) awaitEvents(ctx context.Context, f events.Filter, cursor string, timeout time.Duration) ([]events.Event, string, error) {
+	topics := h.subscribedTopics(f.Subscriber)
+	for until := time.Now().Add(timeout); ; {
+		if !h.Ready() {
 			return nil, "", errNotReady
 		}
 		left := time.Until(until)
-		found, after, err := d.Office().Tail(ctx, cursor, tailBatch, max(0, min(left, glance)))
+		found, after, err := h.EventAdmin().Tail(ctx, cursor, tailBatchSize, max(0, min(left, readinessPollInterval)))
 		if err != nil {
 			return nil, "", err
 		}
 		found = slices.DeleteFunc(found, func(e events.Event) bool {
-			return f.Topic != "" && e.Topic != f.Topic || f.Key != "" && e.Key != f.Key || f.Subscriber != "" && !slices.Contains(heard, e.Topic)
+			return f.Topic != "" && e.Topic != f.Topic || f.Key != "" && e.Key != f.Key || f.Subscriber != "" && !slices.Contains(topics, e.Topic)
 		})
 		if cursor = after; len(found) > 0 || left <= 0 || ctx.Err() != nil {
 			return found, cursor, nil
@@ -102,9 +102,9 @@ func (d *EventTailHandler) next(ctx context.Context, f events.Filter, cursor str
 	}
 }
 
-// topicsOf returns the topics that a module's subscriber or an outlet gets.
-func (d *EventTailHandler) topicsOf(subscriber string) (topics []string) {
-	for _, m := range d.Modules {
+// subscribedTopics returns the topics that a module's subscriber or an outlet gets.
+func (h *EventTailHandler) subscribedTopics(subscriber string) (topics []string) {
+	for _, m := range h.Modules {
 		for _, s := range m.Subscribers {
 			for _, t := range s.Topics {
 				if s.Name == subscriber {
@@ -113,7 +113,7 @@ func (d *EventTailHandler) topicsOf(subscriber string) (topics []string) {
 			}
 		}
 	}
-	for _, o := range d.Brokers().Outlets {
+	for _, o := range h.Brokers().Outlets {
 		if o.Subscriber() == subscriber {
 			topics = append(topics, o.Topics...)
 		}
@@ -121,9 +121,9 @@ func (d *EventTailHandler) topicsOf(subscriber string) (topics []string) {
 	return topics
 }
 
-// past returns the last f.Limit events that f takes, oldest first, and the cursor behind them.
-func (d *EventTailHandler) past(ctx context.Context, f events.Filter, full bool) ([]events.Event, string, error) {
-	newest, cursor, err := d.Office().Tail(ctx, "", 1, 0)
+// recentEvents returns the last f.Limit events that f takes, oldest first, and the cursor behind them.
+func (h *EventTailHandler) recentEvents(ctx context.Context, f events.Filter, withPayloads bool) ([]events.Event, string, error) {
+	newest, cursor, err := h.EventAdmin().Tail(ctx, "", 1, 0)
 	if err != nil {
 		return nil, "", err
 	}
@@ -134,7 +134,7 @@ func (d *EventTailHandler) past(ctx context.Context, f events.Filter, full bool)
 	var found []events.Event
 	want := f.Limit
 	for f.Limit = max(want, 1); ; { // at least one is asked for, so that a topic that does not exist is refused
-		entries, err := d.Office().List(ctx, f)
+		entries, err := h.EventAdmin().List(ctx, f)
 		if err != nil {
 			return nil, "", err
 		}
@@ -150,11 +150,11 @@ func (d *EventTailHandler) past(ctx context.Context, f events.Filter, full bool)
 		f.Before = entries[len(entries)-1].Event.ID
 	}
 	slices.Reverse(found)
-	if !full {
+	if !withPayloads {
 		return found, cursor, nil
 	}
 	for i := range found {
-		e, _, err := d.Office().Event(ctx, found[i].ID)
+		e, _, err := h.EventAdmin().Event(ctx, found[i].ID)
 		if err != nil {
 			return nil, "", err
 		}

@@ -26,111 +26,111 @@ type forwarder struct {
 
 func (a *API) newForwarder() *forwarder {
 	routes := http.NewServeMux()
-	a.mountDesks(routes)
-	return &forwarder{node: a.Node, peers: a.Fellows, auth: a.Auth, routes: routes}
+	a.mountForwardable(routes)
+	return &forwarder{node: a.Node, peers: a.Peers, auth: a.Auth, routes: routes}
 }
 
-// orderTimeout is how long another node has for what it is to do, which may be about many events.
-const orderTimeout = 10 * time.Minute
+// forwardedCommandTimeout is how long another node has for what it is to do, which may be about many events.
+const forwardedCommandTimeout = 10 * time.Minute
 
-// serveDesk passes a request on to the node that its path names.
-func (f *forwarder) serveDesk(w http.ResponseWriter, r *http.Request) {
-	by, trusted := f.auth.trusted(r)
+// serveHTTP passes a request on to the node that its path names.
+func (f *forwarder) serveHTTP(w http.ResponseWriter, r *http.Request) {
+	requester, trusted := f.auth.authenticate(r)
 	method := r.Method
 	if method == http.MethodHead {
 		method = http.MethodGet // net/http leaves the body out
 	}
 	changes := method != http.MethodGet
 	if changes && !trusted {
-		web.WriteProblem(w, r, f.auth.refuse(r, r.URL.Path, by))
+		web.WriteProblem(w, r, f.auth.refuseCommand(r, r.URL.Path, requester))
 		return
 	}
-	body, err := io.ReadAll(io.LimitReader(r.Body, maxOrder))
+	body, err := io.ReadAll(io.LimitReader(r.Body, maxBodyBytes))
 	if err != nil {
 		web.WriteProblem(w, r, errUnreadableBody)
 		return
 	}
 	name := r.PathValue("node")
-	ask := admin.ForwardedRequest{Method: method, Path: "/" + r.PathValue("path"), Query: r.URL.RawQuery, Body: body, Requester: by}
-	reply, err := f.desk(r.Context(), name, ask, trusted)
+	req := admin.ForwardedRequest{Method: method, Path: "/" + r.PathValue("path"), Query: r.URL.RawQuery, Body: body, Requester: requester}
+	reply, err := f.send(r.Context(), name, req, trusted)
 	if err != nil {
-		web.WriteProblem(w, r, aboutNode(err))
+		web.WriteProblem(w, r, withMembersHint(err))
 		return
 	}
 	if changes && reply.Status == http.StatusOK && name != f.node { // whose log has it too
-		f.auth.log.Info("operator's command done", telemetry.AuditKey, "verb", "verb", strings.TrimPrefix(ask.Path, "/"), "at", name, "order", brief(body), "by", by)
+		f.auth.log.Info("operator's command done", telemetry.AuditKey, "verb", "verb", strings.TrimPrefix(req.Path, "/"), "at", name, "order", truncateForLog(body), "by", requester)
 	}
 	w.Header().Set("Content-Type", reply.ContentType)
 	w.WriteHeader(reply.Status)
 	_, _ = w.Write(reply.Body) // the client hung up: nobody is left to tell
 }
 
-// desk has the named node serve a request. It may be this node. If the other node refuses this node's commands, a GET is repeated
+// send has the named node serve a request. It may be this node. If the other node refuses this node's commands, a GET is repeated
 // without the token.
-func (f *forwarder) desk(ctx context.Context, name string, ask admin.ForwardedRequest, trusted bool) (admin.ForwardedReply, error) {
+func (f *forwarder) send(ctx context.Context, name string, req admin.ForwardedRequest, trusted bool) (admin.ForwardedReply, error) {
 	if name == f.node {
-		return f.ownDesk(ctx, ask, trusted)
+		return f.serveLocally(ctx, req, trusted)
 	}
-	ask.Requester += ", by way of node " + f.node
-	patience := maxWait + admin.PeerTimeout // a tail waits for news
-	if ask.Method != http.MethodGet {
-		patience = orderTimeout
+	req.Requester += ", by way of node " + f.node
+	timeout := maxTailWait + admin.PeerTimeout // a tail waits for news
+	if req.Method != http.MethodGet {
+		timeout = forwardedCommandTimeout
 	}
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	if trusted {
-		reply, err := f.peers.ForwardCommand(ctx, name, ask)
-		if ask.Method != http.MethodGet || status.CodeOf(err) != status.PermissionDenied {
+		reply, err := f.peers.ForwardCommand(ctx, name, req)
+		if req.Method != http.MethodGet || status.CodeOf(err) != status.PermissionDenied {
 			return reply, err
 		}
 	}
-	return f.peers.ForwardRead(ctx, name, ask)
+	return f.peers.ForwardRead(ctx, name, req)
 }
 
-// ownDesk answers what another node asks. Trusted requests are made for somebody who may change something there.
-func (f *forwarder) ownDesk(ctx context.Context, r admin.ForwardedRequest, trusted bool) (admin.ForwardedReply, error) {
+// serveLocally answers what another node asks. Trusted requests are made for somebody who may change something there.
+func (f *forwarder) serveLocally(ctx context.Context, r admin.ForwardedRequest, trusted bool) (admin.ForwardedReply, error) {
 	if r.Method != http.MethodGet && !trusted {
 		return admin.ForwardedReply{}, status.New(status.PermissionDenied, "", "this may only be read")
 	}
-	at := url.URL{Scheme: "http", Host: "localhost", Path: r.Path, RawQuery: r.Query}
-	req, err := http.NewRequestWithContext(ctx, r.Method, at.String(), bytes.NewReader(r.Body))
+	target := url.URL{Scheme: "http", Host: "localhost", Path: r.Path, RawQuery: r.Query}
+	req, err := http.NewRequestWithContext(ctx, r.Method, target.String(), bytes.NewReader(r.Body))
 	if err != nil {
 		return admin.ForwardedReply{}, status.New(status.Malformed, "", "%.64q is not a path of the admin port", r.Path)
 	}
 	req.Header.Set("User-Agent", r.Requester)
 	if trusted {
-		req.Header.Set("Authorization", "Bearer "+f.auth.folder.Token)
+		req.Header.Set("Authorization", "Bearer "+f.auth.nodeDir.Token)
 	}
-	if _, known := f.routes.Handler(req); known == "" {
+	if _, pattern := f.routes.Handler(req); pattern == "" {
 		return admin.ForwardedReply{}, status.New(status.NotFound, "",
 			"%s /requests, /meter/samples, /routes, /canary, /events, /log-level, /restart and /moves, not for %s %.64q", admin.NotForwardablePrefix, r.Method, r.Path)
 	}
-	answer := &deskAnswer{header: make(http.Header), code: http.StatusOK}
-	f.routes.ServeHTTP(answer, req)
-	return admin.ForwardedReply{Status: answer.code, ContentType: answer.header.Get("Content-Type"), Body: answer.body.Bytes()}, nil
+	recorder := &responseRecorder{header: make(http.Header), code: http.StatusOK}
+	f.routes.ServeHTTP(recorder, req)
+	return admin.ForwardedReply{Status: recorder.code, ContentType: recorder.header.Get("Content-Type"), Body: recorder.body.Bytes()}, nil
 }
 
-// deskAnswer keeps an answer on its way to another node.
-type deskAnswer struct {
+// responseRecorder keeps an answer on its way to another node.
+type responseRecorder struct {
 	header http.Header
 	code   int
 	body   bytes.Buffer
 }
 
-func (a *deskAnswer) Header() http.Header { return a.header }
+func (r *responseRecorder) Header() http.Header { return r.header }
 
-func (a *deskAnswer) WriteHeader(code int) { a.code = code }
+func (r *responseRecorder) WriteHeader(code int) { r.code = code }
 
-func (a *deskAnswer) Write(p []byte) (int, error) { return a.body.Write(p) }
+func (r *responseRecorder) Write(p []byte) (int, error) { return r.body.Write(p) }
 
-// tooOld reports whether another node failed a request because its release does not know the path.
-func tooOld(err error) bool {
+// isReleaseTooOld reports whether another node failed a request because its release does not know the path.
+func isReleaseTooOld(err error) bool {
 	e := status.From(err)
 	return e != nil && (e.Code == status.Unimplemented || strings.HasPrefix(e.Message, admin.NotForwardablePrefix))
 }
 
-// aboutNode adds to the failure of a call to another node where its state can be seen.
-func aboutNode(err error) error {
+// withMembersHint adds to the failure of a call to another node where its state can be seen.
+func withMembersHint(err error) error {
 	if err == nil {
 		return nil
 	}

@@ -40,7 +40,7 @@ type GatewayHandler struct {
 	Ready func() bool
 	Log   *slog.Logger
 
-	reloading sync.Mutex
+	reloadMu sync.Mutex
 }
 
 var errNoGateway = status.New(status.NotFound, "no_gateway", "this node runs no gateway, so it has no routes")
@@ -64,15 +64,15 @@ func (h *GatewayHandler) matchRoute(r *http.Request) (any, error) {
 	return admin.RouteMatch{Route: h.Routes.Find(method, host, path)}, nil
 }
 
-// reloadVerb reads the settings anew, from where the node had them at its start, and takes over routes and rate limits.
-func (h *GatewayHandler) reloadVerb(context.Context, []byte) (any, error) { return h.reloadRoutes() }
+// reloadCommand reads the settings anew, from where the node had them at its start, and takes over routes and rate limits.
+func (h *GatewayHandler) reloadCommand(context.Context, []byte) (any, error) { return h.reloadRoutes() }
 
 func (h *GatewayHandler) reloadRoutes() (any, error) {
 	if h.Routes == nil {
 		return nil, errNoGateway
 	}
-	h.reloading.Lock() // one of two is the last, and all of it
-	defer h.reloading.Unlock()
+	h.reloadMu.Lock() // one of two is the last, and all of it
+	defer h.reloadMu.Unlock()
 	s, err := settings.LoadFrom(h.Settings.Program, h.Settings.Sources)
 	if err == nil && h.Settings.HasFileSettings() && !s.HasFileSettings() {
 		err = errors.New("the configuration file is missing or empty, but had settings when the node started: perhaps it is being written now")
@@ -90,8 +90,8 @@ func (h *GatewayHandler) reloadRoutes() (any, error) {
 	return nil, status.New(status.Invalid, "routes_refused", "nothing was changed: %s", strings.TrimSpace(err.Error()))
 }
 
-// HangUp is what SIGHUP does.
-func (h *GatewayHandler) HangUp() {
+// ReloadOnSignal is what SIGHUP does.
+func (h *GatewayHandler) ReloadOnSignal() {
 	if _, err := h.reloadRoutes(); err != nil {
 		h.Log.Warn("routes not reloaded", "err", err)
 	}
@@ -115,18 +115,18 @@ func (h *GatewayHandler) listRequests(r *http.Request) (any, error) {
 }
 
 const (
-	// maxTried is how much of an answer is shown, in bytes.
-	maxTried = 256 << 10
-	// recordedWithin is how long after the answer the gateway may take to write down what it knows of the request.
-	recordedWithin = 2 * time.Second
+	// maxTryBodyBytes is how much of an answer is shown, in bytes.
+	maxTryBodyBytes = 256 << 10
+	// recordTimeout is how long after the answer the gateway may take to write down what it knows of the request.
+	recordTimeout = 2 * time.Second
 )
 
-// triedOrder is what the log says of a request that was tried: its headers may hold a token, and its body a password.
-func triedOrder(order []byte) string {
+// redactTryRequest is what the log says of a request that was tried: its headers may hold a token, and its body a password.
+func redactTryRequest(body []byte) string {
 	var r admin.TryRequest
-	_ = json.Unmarshal(order, &r) // it was done, so it could be read
+	_ = json.Unmarshal(body, &r) // it was done, so it could be read
 	path, _, _ := strings.Cut(r.Path, "?")
-	return brief([]byte(r.Method + " " + path))
+	return truncateForLog([]byte(r.Method + " " + path))
 }
 
 // try sends a request through this node's own public port, so that it meets all that a client's does.
@@ -144,7 +144,7 @@ func (h *GatewayHandler) try(ctx context.Context, r admin.TryRequest) (any, erro
 		return nil, status.New(status.Invalid, "", "path must begin with a slash, such as /orders, not %.64q", r.Path)
 	}
 	to.Scheme, to.Host = h.Public.Scheme(), "localhost"
-	ctx, cancel := context.WithTimeout(ctx, h.Public.Limits().RequestTimeout+recordedWithin)
+	ctx, cancel := context.WithTimeout(ctx, h.Public.Limits().RequestTimeout+recordTimeout)
 	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, r.Method, to.String(), strings.NewReader(r.Body))
 	if err != nil {
@@ -156,30 +156,30 @@ func (h *GatewayHandler) try(ctx context.Context, r admin.TryRequest) (any, erro
 			req.Host = value
 		}
 	}
-	traceID := traceOf(req.Header)
-	came, stop := h.Recorder.Await(traceID)
+	traceID := setNewTraceID(req.Header)
+	recorded, stop := h.Recorder.Await(traceID)
 	defer stop()
-	client := http.Client{Transport: ownPort(address), CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
+	client := http.Client{Transport: ownPortTransport(address), CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
 	defer client.CloseIdleConnections()
 	resp, err := client.Do(req)
 	if err != nil {
-		return nil, notTried(ctx, err)
+		return nil, explainSendError(ctx, err)
 	}
-	body, err := io.ReadAll(io.LimitReader(resp.Body, maxTried+1))
-	out := admin.TryReply{Status: resp.StatusCode, Headers: resp.Header, Truncated: err != nil || len(body) > maxTried}
-	out.Body = strings.ToValidUTF8(string(body[:min(len(body), maxTried)]), "\uFFFD")
+	body, err := io.ReadAll(io.LimitReader(resp.Body, maxTryBodyBytes+1))
+	out := admin.TryReply{Status: resp.StatusCode, Headers: resp.Header, Truncated: err != nil || len(body) > maxTryBodyBytes}
+	out.Body = strings.ToValidUTF8(string(body[:min(len(body), maxTryBodyBytes)]), "\uFFFD")
 	_ = resp.Body.Close() // which ends one that has no end
 	select {
-	case kept := <-came:
-		out.Request = &kept
-	case <-time.After(recordedWithin):
+	case record := <-recorded:
+		out.Request = &record
+	case <-time.After(recordTimeout):
 	case <-ctx.Done():
 	}
 	return out, nil
 }
 
-// traceOf gives a request a trace of its own, by which it is known again.
-func traceOf(h http.Header) (traceID string) {
+// setNewTraceID gives a request a trace of its own, by which it is known again.
+func setNewTraceID(h http.Header) (traceID string) {
 	var ids [24]byte
 	_, _ = rand.Read(ids[:]) // it never fails
 	traceID = hex.EncodeToString(ids[:16])
@@ -187,8 +187,8 @@ func traceOf(h http.Header) (traceID string) {
 	return traceID
 }
 
-// ownPort connects to this process alone, whatever a request says.
-func ownPort(address string) *http.Transport {
+// ownPortTransport connects to this process alone, whatever a request says.
+func ownPortTransport(address string) *http.Transport {
 	return &http.Transport{
 		DisableKeepAlives: true,
 		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
@@ -201,7 +201,7 @@ func ownPort(address string) *http.Transport {
 	}
 }
 
-func notTried(ctx context.Context, err error) error {
+func explainSendError(ctx context.Context, err error) error {
 	if ctx.Err() != nil {
 		return status.New(status.DeadlineExceeded, "", "there was no answer in time")
 	}

@@ -9,8 +9,8 @@ import (
 	"holon/transport/web"
 )
 
-// maxOrder bounds the body of an operator's request, in bytes.
-const maxOrder = 64 << 10
+// maxBodyBytes bounds the body of an operator's request, in bytes.
+const maxBodyBytes = 64 << 10
 
 var errUnreadableBody = status.New(status.Malformed, "", "the body could not be read")
 
@@ -22,10 +22,10 @@ func writeJSON(w http.ResponseWriter, code int, v any) {
 	_ = e.Encode(v) // the client hung up: nobody is left to tell
 }
 
-// told answers with what look finds, as JSON or as a problem.
-func told(look func(*http.Request) (any, error)) http.HandlerFunc {
+// jsonHandler answers with what look finds, as JSON or as a problem.
+func jsonHandler(handle func(*http.Request) (any, error)) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
-		reply, err := look(r)
+		reply, err := handle(r)
 		if err != nil {
 			web.WriteProblem(w, r, err)
 			return
@@ -37,13 +37,13 @@ func told(look func(*http.Request) (any, error)) http.HandlerFunc {
 // commandFunc runs a command, given the body of its request, and returns the reply.
 type commandFunc func(ctx context.Context, body []byte) (any, error)
 
-// ordered is a verb whose order is JSON.
-func ordered[Request, Reply any](do func(context.Context, Request) (Reply, error)) commandFunc {
+// jsonCommand is a verb whose order is JSON.
+func jsonCommand[Request, Reply any](do func(context.Context, Request) (Reply, error)) commandFunc {
 	return func(ctx context.Context, body []byte) (any, error) {
-		var o Request
-		if err := json.Unmarshal(body, &o); err != nil {
+		var request Request
+		if err := json.Unmarshal(body, &request); err != nil {
 			return nil, status.New(status.Malformed, "", "the body is not JSON: %v", err)
 		}
-		return do(ctx, o)
+		return do(ctx, request)
 	}
 }

@@ -33,85 +33,85 @@ func (h *ClusterHandler) listCandidates(r *http.Request) (any, error) {
 		Pulled: admin.CurrentPulls(h.Guards.States()).ForModule(module),
 	}
 	states, v := h.Instances(module), h.Cluster.View()
-	here := stateOn(v.Self, module) != cluster.Starting && h.Ready()
+	readyLocally := moduleState(v.Self, module) != cluster.Starting && h.Ready()
 	for i, at := range slices.Concat(v.Nodes, v.Stale) {
 		m, has := at.Module(module)
 		if !has {
 			continue
 		}
-		one := judge(at, m, at.Name == h.Node, here, c, states)
+		candidate := rateCandidate(at, m, at.Name == h.Node, readyLocally, c, states)
 		if version := cmp.Or(m.Version, at.Version); at.Name != h.Node && out.Pulled.HasVersion(version) {
-			worsen(&one, admin.VerdictLast, "its version "+version+" is pulled")
+			lowerVerdict(&candidate, admin.VerdictLast, "its version "+version+" is pulled")
 		}
 		if i >= len(v.Nodes) {
-			one.State = admin.StateLost
-			worsen(&one, one.Verdict, "it was lost together with all other nodes, and may still be running")
+			candidate.State = admin.StateLost
+			lowerVerdict(&candidate, candidate.Verdict, "it was lost together with all other nodes, and may still be running")
 		}
-		out.Candidates = append(out.Candidates, one)
+		out.Candidates = append(out.Candidates, candidate)
 	}
 	return out, nil
 }
 
-// judge says what this node makes of a module on a node. here says that the module is ready on this one.
-func judge(at cluster.Node, m cluster.ModuleState, own, here bool, c contract.Contract, states []rpc.State) admin.Candidate {
-	out := admin.Candidate{Node: at.Name, Boot: at.Boot, Place: "remote", Address: at.Addr, State: m.State.String(), Verdict: admin.VerdictFirst}
-	if at.State != cluster.Ready {
-		out.State = at.State.String()
+// rateCandidate says what this node makes of a module on a node. here says that the module is ready on this one.
+func rateCandidate(node cluster.Node, m cluster.ModuleState, isLocal, readyLocally bool, c contract.Contract, states []rpc.State) admin.Candidate {
+	out := admin.Candidate{Node: node.Name, Boot: node.Boot, Place: "remote", Address: node.Addr, State: m.State.String(), Verdict: admin.VerdictFirst}
+	if node.State != cluster.Ready {
+		out.State = node.State.String()
 	}
-	if own {
+	if isLocal {
 		out.Place = "local"
-		if !here {
-			worsen(&out, admin.VerdictNever, "it is starting or stopping here")
+		if !readyLocally {
+			lowerVerdict(&out, admin.VerdictNever, "it is starting or stopping here")
 		}
 		return out
 	}
-	if here {
-		worsen(&out, admin.VerdictNever, "the module is ready on this node, so other nodes get no requests")
+	if readyLocally {
+		lowerVerdict(&out, admin.VerdictNever, "the module is ready on this node, so other nodes get no requests")
 	}
-	i := slices.IndexFunc(states, func(s rpc.State) bool { return s.Instance.Node() == at.Name && s.Instance.Boot() == at.Boot })
+	i := slices.IndexFunc(states, func(s rpc.State) bool { return s.Instance.Node() == node.Name && s.Instance.Boot() == node.Boot })
 	// Gossip tells the newest major of a node, its connection whether it serves this one too.
 	if m.Major != c.Major && (i < 0 || states[i].Major != c.Major) {
-		worsen(&out, admin.VerdictNever, fmt.Sprintf("it runs major version %d, and this node needs %d", m.Major, c.Major))
+		lowerVerdict(&out, admin.VerdictNever, fmt.Sprintf("it runs major version %d, and this node needs %d", m.Major, c.Major))
 	}
 	switch out.State {
 	case cluster.Starting.String():
-		worsen(&out, admin.VerdictNever, "it is starting")
+		lowerVerdict(&out, admin.VerdictNever, "it is starting")
 	case cluster.Draining.String():
-		worsen(&out, admin.VerdictLast, "it is draining")
+		lowerVerdict(&out, admin.VerdictLast, "it is draining")
 	case cluster.Failing.String():
-		worsen(&out, admin.VerdictLast, "its own checks fail")
+		lowerVerdict(&out, admin.VerdictLast, "its own checks fail")
 	}
 	if i >= 0 {
-		consider(&out, states[i], c)
+		applyCallState(&out, states[i], c)
 	}
 	return out
 }
 
-// consider takes into account what calls have told of an instance.
-func consider(c *admin.Candidate, s rpc.State, of contract.Contract) {
+// applyCallState takes into account what calls have told of an instance.
+func applyCallState(c *admin.Candidate, s rpc.State, moduleContract contract.Contract) {
 	c.InFlight = s.InFlight
 	if !s.Until.IsZero() {
 		c.EjectedUntil = s.Until.UTC()
-		worsen(c, admin.VerdictLast, "it is ejected: calls to it failed")
+		lowerVerdict(c, admin.VerdictLast, "it is ejected: calls to it failed")
 	}
 	if s.Connected {
-		var lacks []string
-		for _, m := range (contract.Contract{Methods: of.Methods}).Infos() { // former ones are for others
+		var missing []string
+		for _, m := range (contract.Contract{Methods: moduleContract.Methods}).Infos() { // former ones are for others
 			if _, has := slices.BinarySearch(s.Methods, m.Name); !has {
-				lacks = append(lacks, m.Name)
+				missing = append(missing, m.Name)
 			}
 		}
-		if len(lacks) > 0 {
-			worsen(c, c.Verdict, "it lacks "+strings.Join(lacks, ", "))
+		if len(missing) > 0 {
+			lowerVerdict(c, c.Verdict, "it lacks "+strings.Join(missing, ", "))
 		}
 	} else if s.Failed != nil {
-		worsen(c, c.Verdict, "no connection: "+s.Failed.Error())
+		lowerVerdict(c, c.Verdict, "no connection: "+s.Failed.Error())
 	}
 }
 
-// worsen lowers the verdict, never raises it.
-func worsen(c *admin.Candidate, verdict, why string) {
-	c.Reasons = append(c.Reasons, why)
+// lowerVerdict lowers the verdict, never raises it.
+func lowerVerdict(c *admin.Candidate, verdict, reason string) {
+	c.Reasons = append(c.Reasons, reason)
 	if c.Verdict != admin.VerdictNever {
 		c.Verdict = verdict
 	}

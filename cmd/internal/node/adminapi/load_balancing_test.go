@@ -15,10 +15,10 @@ import (
 	"holon/transport/rpc"
 )
 
-func TestWhatIsMadeOfACandidate(t *testing.T) {
+func TestRateCandidate(t *testing.T) {
 	t.Parallel()
 	var order contract.Contract
-	for _, c := range admin.AllContracts(tested) {
+	for _, c := range admin.AllContracts(testProgram) {
 		if c.Module == "order" {
 			order = c
 		}
@@ -66,7 +66,7 @@ func TestWhatIsMadeOfACandidate(t *testing.T) {
 		if row.known != nil {
 			row.known(&s)
 		}
-		got := judge(n, m, row.own, row.here, order, []rpc.State{s})
+		got := rateCandidate(n, m, row.own, row.here, order, []rpc.State{s})
 		require.Equal(t, row.verdict, got.Verdict, name)
 		require.Equal(t, row.why, strings.Join(got.Reasons, "; "), name)
 		if !row.own {

@@ -26,8 +26,8 @@ import (
 // samplesPath is where a gateway hands its trees of calls to the node that reads the meter.
 const samplesPath = "/meter/samples"
 
-// maxSamples is how many bytes fit in a message between nodes, which has them in base64.
-const maxSamples = wire.MaxMessage*3/4 - 1<<10
+// maxSamplesBytes is how many bytes fit in a message between nodes, which has them in base64.
+const maxSamplesBytes = wire.MaxMessage*3/4 - 1<<10
 
 func (h *GatewayHandler) serveSamples(w http.ResponseWriter, r *http.Request) {
 	if h.API == nil {
@@ -35,24 +35,24 @@ func (h *GatewayHandler) serveSamples(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	w.Header().Set("Content-Type", "application/json")
-	_, _ = w.Write(encodeSamples(h.API.Samples(), maxSamples)) // the client hung up: nobody is left to tell
+	_, _ = w.Write(encodeSamples(h.API.Samples(), maxSamplesBytes)) // the client hung up: nobody is left to tell
 }
 
 // encodeSamples gives each route an equal share of the room, and leaves out the older requests that exceed it. Small routes go first, and
 // pass on what they do not need.
-func encodeSamples(routes []web.RouteSamples, room int) []byte {
+func encodeSamples(routes []web.RouteSamples, maxBytes int) []byte {
 	size := func(r web.RouteSamples) int { return (len(r.Good) + len(r.Failed)) * (1 + r.Largest.Tree.Count()) }
 	slices.SortFunc(routes, func(a, b web.RouteSamples) int { return cmp.Compare(size(a), size(b)) })
 	encoded := make([][]byte, len(routes))
 	for i, r := range routes {
 		for {
 			encoded[i], _ = json.Marshal(r) // texts and numbers always encode
-			if len(encoded[i]) < room/(len(routes)-i) || len(r.Good) <= 1 && len(r.Failed) <= 1 {
+			if len(encoded[i]) < maxBytes/(len(routes)-i) || len(r.Good) <= 1 && len(r.Failed) <= 1 {
 				break
 			}
 			r.Good, r.Failed = r.Good[len(r.Good)/2:], r.Failed[len(r.Failed)/2:]
 		}
-		room -= len(encoded[i]) + 1
+		maxBytes -= len(encoded[i]) + 1
 	}
 	return fmt.Appendf(nil, "[%s]", bytes.Join(encoded, []byte(",")))
 }
@@ -66,7 +66,7 @@ type meterHandler struct {
 
 // readMeter analyses the requests of all gateways. One that does not answer is named, and the others are shown.
 func (h *meterHandler) readMeter(r *http.Request) (any, error) {
-	apart, rtt, route, err := meterQuery(r.URL.Query())
+	apart, rtt, route, err := parseMeterQuery(r.URL.Query())
 	if err != nil {
 		return nil, err
 	}
@@ -77,17 +77,17 @@ func (h *meterHandler) readMeter(r *http.Request) (any, error) {
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), admin.PeerTimeout)
 	defer cancel()
-	samples, faults := queryNodes(gateways, func(at cluster.Node) ([]web.RouteSamples, error) { return h.samplesOf(ctx, at.Name) })
+	samples, errs := queryNodes(gateways, func(at cluster.Node) ([]web.RouteSamples, error) { return h.fetchSamples(ctx, at.Name) })
 	measured := slices.Concat(samples...)
-	nodes, err := withCalled(h.program, measured).GroupModules(apart)
+	nodes, err := withCalledModules(h.program, measured).GroupModules(apart)
 	if err != nil {
 		return nil, status.New(status.Invalid, admin.CodeBadForecast, "%v", err)
 	}
-	m := meter.Read(measured, meter.Plan{Nodes: nodes, RTT: rtt}, route != "")
+	m := meter.Analyze(measured, meter.Plan{Nodes: nodes, RTT: rtt}, route != "")
 	m.Gateways = []string{}
 	for i, at := range gateways {
-		if faults[i] != nil {
-			m.Missing = append(m.Missing, admin.MeterMissingGateway{Node: at.Name, Reason: faults[i].Error()})
+		if errs[i] != nil {
+			m.Missing = append(m.Missing, admin.MeterMissingGateway{Node: at.Name, Reason: errs[i].Error()})
 		} else {
 			m.Gateways = append(m.Gateways, at.Name)
 		}
@@ -95,24 +95,24 @@ func (h *meterHandler) readMeter(r *http.Request) (any, error) {
 	if route == "" {
 		return m, nil
 	}
-	return only(m, route)
+	return filterByRoute(m, route)
 }
 
-func meterQuery(q url.Values) (apart []string, rtt time.Duration, route string, err error) {
-	apart, typed := slices.DeleteFunc(q["apart"], func(v string) bool { return v == "" }), ""
+func parseMeterQuery(q url.Values) (apart []string, rtt time.Duration, route string, err error) {
+	apart, rttText := slices.DeleteFunc(q["apart"], func(v string) bool { return v == "" }), ""
 	q.Set("apart", "") // the only parameter that may repeat
-	if err := admin.ParseQuery(q, map[string]*string{"apart": new(string), "rtt": &typed, "route": &route}); err != nil {
+	if err := admin.ParseQuery(q, map[string]*string{"apart": new(string), "rtt": &rttText, "route": &route}); err != nil {
 		return nil, 0, "", err
 	}
-	if rtt, err = time.ParseDuration(cmp.Or(typed, admin.DefaultRTT.String())); err != nil || rtt < 0 || rtt > admin.MaxRTT {
-		return nil, 0, "", status.New(status.Invalid, admin.CodeBadForecast, "rtt must be a time from 0s to %s, such as 5ms, not %.64q", admin.MaxRTT, typed)
+	if rtt, err = time.ParseDuration(cmp.Or(rttText, admin.DefaultRTT.String())); err != nil || rtt < 0 || rtt > admin.MaxRTT {
+		return nil, 0, "", status.New(status.Invalid, admin.CodeBadForecast, "rtt must be a time from 0s to %s, such as 5ms, not %.64q", admin.MaxRTT, rttText)
 	}
 	return apart, rtt, route, nil
 }
 
-// withCalled adds the modules that requests have called on nodes of another release, so that a placement has them too.
-func withCalled(p program.Program, samples []web.RouteSamples) program.Program {
-	for _, name := range meter.Modules(samples) {
+// withCalledModules adds the modules that requests have called on nodes of another release, so that a placement has them too.
+func withCalledModules(p program.Program, samples []web.RouteSamples) program.Program {
+	for _, name := range meter.CalledModules(samples) {
 		if !p.HasModule(name) {
 			p.Modules = append(slices.Clip(p.Modules), modules.Module{Name: name})
 		}
@@ -120,10 +120,10 @@ func withCalled(p program.Program, samples []web.RouteSamples) program.Program {
 	return p
 }
 
-func (h *meterHandler) samplesOf(ctx context.Context, node string) (samples []web.RouteSamples, err error) {
-	reply, err := h.forward.desk(ctx, node, admin.ForwardedRequest{Method: http.MethodGet, Path: samplesPath}, false)
+func (h *meterHandler) fetchSamples(ctx context.Context, node string) (samples []web.RouteSamples, err error) {
+	reply, err := h.forward.send(ctx, node, admin.ForwardedRequest{Method: http.MethodGet, Path: samplesPath}, false)
 	switch {
-	case tooOld(err):
+	case isReleaseTooOld(err):
 		return nil, errors.New("it runs an older release, which has no meter")
 	case err != nil:
 		return nil, errors.New(status.From(err).Message)
@@ -136,12 +136,12 @@ func (h *meterHandler) samplesOf(ctx context.Context, node string) (samples []we
 	return samples, nil
 }
 
-// maxNamed is how many routes the error for an unknown one lists.
-const maxNamed = 12
+// maxRoutesInHint is how many routes the error for an unknown one lists.
+const maxRoutesInHint = 12
 
-// only keeps what is about a route: "METHOD PATTERN", or a pattern with all its methods.
-func only(m admin.Meter, route string) (admin.Meter, error) {
-	named := func(name string) bool {
+// filterByRoute keeps what is about a route: "METHOD PATTERN", or a pattern with all its methods.
+func filterByRoute(m admin.Meter, route string) (admin.Meter, error) {
+	matches := func(name string) bool {
 		_, pattern, _ := strings.Cut(name, " ")
 		return strings.EqualFold(name, route) || pattern == route
 	}
@@ -149,12 +149,12 @@ func only(m admin.Meter, route string) (admin.Meter, error) {
 	for _, r := range m.Routes {
 		known = append(known, r.Route)
 	}
-	if len(known) > maxNamed {
-		known = append(known[:maxNamed], "…")
+	if len(known) > maxRoutesInHint {
+		known = append(known[:maxRoutesInHint], "…")
 	}
-	m.Routes = slices.DeleteFunc(m.Routes, func(r admin.MeterRoute) bool { return !named(r.Route) })
-	m.Loops = slices.DeleteFunc(m.Loops, func(l admin.MeterLoop) bool { return !named(l.Route) })
-	m.Cycles = slices.DeleteFunc(m.Cycles, func(c admin.MeterCycle) bool { return !slices.ContainsFunc(c.Routes, named) })
+	m.Routes = slices.DeleteFunc(m.Routes, func(r admin.MeterRoute) bool { return !matches(r.Route) })
+	m.Loops = slices.DeleteFunc(m.Loops, func(l admin.MeterLoop) bool { return !matches(l.Route) })
+	m.Cycles = slices.DeleteFunc(m.Cycles, func(c admin.MeterCycle) bool { return !slices.ContainsFunc(c.Routes, matches) })
 	if len(m.Routes) == 0 && len(m.Missing) == 0 { // else a missing gateway may have the route
 		return m, status.New(status.NotFound, "not_measured", "the meter has no route named %.64q", route).
 			With(status.DetailHint, "name a route that has had a request: "+cmp.Or(strings.Join(known, ", "), "none has had one yet"))

@@ -40,7 +40,7 @@ func sample(inside ...contract.Branch) web.Sample {
 	return web.Sample{Status: 200, Took: 100 * time.Millisecond, Tree: contract.Tree{Calls: []contract.Branch{branch("gateway", "a.run", 0, 99, inside...)}}}
 }
 
-func routeOf(path string, good ...web.Sample) web.RouteSamples {
+func routeSamples(path string, good ...web.Sample) web.RouteSamples {
 	return web.RouteSamples{Method: "GET", Route: path, Good: good, Largest: good[0]}
 }
 
@@ -66,7 +66,7 @@ func TestMeterForecast(t *testing.T) {
 		"beyond the tree's limit": {sample(counted), 7, 100},
 		"long loop, now local":    {sample(first, last), 0, 80},
 	} {
-		m := meter.Read([]web.RouteSamples{routeOf("/", c.request)}, meter.Plan{Nodes: [][]string{{"a", "c", "gateway"}, {"b"}}, RTT: 10 * time.Millisecond}, false)
+		m := meter.Analyze([]web.RouteSamples{routeSamples("/", c.request)}, meter.Plan{Nodes: [][]string{{"a", "c", "gateway"}, {"b"}}, RTT: 10 * time.Millisecond}, false)
 		require.Equal(t, c.rest*time.Millisecond+c.crossings*(m.RTT+m.RemoteCallOverhead), m.Routes[0].Forecast, name)
 		require.Equal(t, name == "not reported", len(m.Routes[0].UnreportedModules) > 0, name)
 	}
@@ -75,22 +75,22 @@ func TestMeterForecast(t *testing.T) {
 func TestMeterNeeds(t *testing.T) {
 	t.Parallel()
 	retried := []contract.Branch{unavailable(branch("a", "b.get", 0, 1)), branch("a", "b.get", 2, 3)}
-	r := routeOf("/",
+	r := routeSamples("/",
 		sample(append(retried, unavailable(branch("a", "tips.get", 4, 5)))...),
 		sample(branch("a", "b.get", 0, 1), branch("a", "rare.get", 2, 3), branch("a", "tips.get", 4, 7, branch("tips", "stock.get", 1, 2))))
 	r.Failed = []web.Sample{sample(unavailable(branch("a", "b.get", 0, 1)), branch("a", "alarm.ring", 2, 3))}
 	r.Failed[0].Status = 503
 	got := make(map[string]string)
-	for _, n := range meter.Read([]web.RouteSamples{r}, meter.Plan{}, false).Routes[0].Needs {
+	for _, n := range meter.Analyze([]web.RouteSamples{r}, meter.Plan{}, false).Routes[0].Needs {
 		got[n.Module] = n.When + " by " + n.Calls[0].Caller
 	}
 	require.Equal(t, map[string]string{
 		"a": "always by gateway", "b": "always by a", "rare": "sometimes by a", "tips": "optional by a", "stock": "optional by tips",
 	}, got)
 
-	cached := routeOf("/", sample(branch("a", "b.get", 0, 1)), sample(unavailable(branch("a", "b.get", 0, 1))))
+	cached := routeSamples("/", sample(branch("a", "b.get", 0, 1)), sample(unavailable(branch("a", "b.get", 0, 1))))
 	need := func() string {
-		return meter.Read([]web.RouteSamples{cached}, meter.Plan{}, false).Routes[0].Needs[1].When
+		return meter.Analyze([]web.RouteSamples{cached}, meter.Plan{}, false).Routes[0].Needs[1].When
 	}
 	cached.Failed = []web.Sample{sample(unavailable(branch("a", "b.get", 0, 1)), unavailable(branch("a", "c.get", 2, 3)))}
 	cached.Failed[0].Status = 503
@@ -99,7 +99,7 @@ func TestMeterNeeds(t *testing.T) {
 	require.Equal(t, admin.NeedAlways, need(), "one request did without b, but another could not")
 
 	r.Good, r.Largest = nil, r.Failed[0]
-	failing := meter.Read([]web.RouteSamples{r}, meter.Plan{}, false).Routes[0]
+	failing := meter.Analyze([]web.RouteSamples{r}, meter.Plan{}, false).Routes[0]
 	require.True(t, failing.Failing)
 	require.Equal(t, admin.NeedAlways, failing.Needs[2].When)
 }
@@ -110,25 +110,25 @@ func TestMeterLoopsAndCycles(t *testing.T) {
 	for i := range time.Duration(5) {
 		row = append(row, branch("a", "b.get", i, i+1, branch("b", "c.get", 0, 1)))
 	}
-	loop := routeOf("/loop", sample(row[:2]...))
+	loop := routeSamples("/loop", sample(row[:2]...))
 	loop.Largest = sample(row...)
-	routes := []web.RouteSamples{loop, routeOf("/four", sample(row[:4]...)), routeOf("/self", sample(branch("a", "a.get", 0, 1)))}
-	m := meter.Read(routes, meter.Plan{}, false)
+	routes := []web.RouteSamples{loop, routeSamples("/four", sample(row[:4]...)), routeSamples("/self", sample(branch("a", "a.get", 0, 1)))}
+	m := meter.Analyze(routes, meter.Plan{}, false)
 	require.Len(t, m.Loops, 1, "b calls c.get once in each of its calls")
 	require.Equal(t, "in GET /loop, a calls b.get up to 5 times in a row", m.Loops[0].Text)
 	require.Equal(t, admin.MeterCount{Median: 5, Max: 11}, m.Routes[1].Calls)
 	require.Empty(t, m.Cycles)
 
 	back := web.Sample{Status: 200, Tree: contract.Tree{Calls: []contract.Branch{branch("gateway", "c.run", 0, 3, branch("c", "a.get", 1, 2))}}}
-	m = meter.Read(append(routes, routeOf("/back", back)), meter.Plan{}, false)
+	m = meter.Analyze(append(routes, routeSamples("/back", back)), meter.Plan{}, false)
 	require.Len(t, m.Cycles, 1)
 	require.Equal(t, "a → b → c → a: a calls b.get in GET /four, and b calls c.get in GET /four, and c calls a.get in GET /back", m.Cycles[0].Text)
-	m, err := only(m, "/loop")
+	m, err := filterByRoute(m, "/loop")
 	require.NoError(t, err)
 	require.Len(t, m.Cycles, 1, "each route with a call of the ring shows it")
 }
 
-func TestMeterTellsLoopsFromOtherRepeats(t *testing.T) {
+func TestMeterDoesNotCountOtherRepeatsAsLoops(t *testing.T) {
 	t.Parallel()
 	var retries, own, through []contract.Branch
 	for i := range time.Duration(5) {
@@ -136,8 +136,8 @@ func TestMeterTellsLoopsFromOtherRepeats(t *testing.T) {
 		own = append(own, branch("a", "a.item", i, i+1))
 		through = append(through, branch("a", "a.item", i, i+1, branch("a", "b.get", 0, 1)))
 	}
-	m := meter.Read([]web.RouteSamples{
-		routeOf("/retries", sample(retries...)), routeOf("/own", sample(own...)), routeOf("/through", sample(through...)),
+	m := meter.Analyze([]web.RouteSamples{
+		routeSamples("/retries", sample(retries...)), routeSamples("/own", sample(own...)), routeSamples("/through", sample(through...)),
 	}, meter.Plan{}, false)
 	require.Len(t, m.Loops, 1)
 	require.Equal(t, "in GET /through, a calls b.get up to 5 times in a row", m.Loops[0].Text)
@@ -149,7 +149,7 @@ func TestMeterDropsOlderSamples(t *testing.T) {
 	latest := large
 	latest.Status = 201
 	routes := []web.RouteSamples{
-		routeOf("/large", append(slices.Repeat([]web.Sample{large}, 15), latest)...), routeOf("/small", slices.Repeat([]web.Sample{sample()}, 16)...),
+		routeSamples("/large", append(slices.Repeat([]web.Sample{large}, 15), latest)...), routeSamples("/small", slices.Repeat([]web.Sample{sample()}, 16)...),
 	}
 	body := encodeSamples(routes, 80_000)
 	require.Less(t, len(body), 80_000)
@@ -162,7 +162,7 @@ func TestMeterDropsOlderSamples(t *testing.T) {
 func TestMeterPlacesModulesOfOtherReleases(t *testing.T) {
 	t.Parallel()
 	p := program.Program{Modules: []modules.Module{{Name: "gateway"}, {Name: "a"}}}
-	nodes, err := withCalled(p, []web.RouteSamples{routeOf("/", sample(branch("a", "newer.get", 0, 1)))}).GroupModules(nil)
+	nodes, err := withCalledModules(p, []web.RouteSamples{routeSamples("/", sample(branch("a", "newer.get", 0, 1)))}).GroupModules(nil)
 	require.NoError(t, err)
 	require.Equal(t, [][]string{{"gateway"}, {"a"}, {"newer"}}, nodes)
 }

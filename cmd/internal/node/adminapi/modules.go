@@ -29,45 +29,45 @@ type RestartHandler struct {
 		CanRestart(module string) error
 		StopModules(ctx context.Context, names ...string) error
 	}
-	Runs *lifecycle.ModuleControl
+	Control *lifecycle.ModuleControl
 	// Ready reports whether the node is neither starting nor stopping.
 	Ready func() bool
 	// HoldBackups keeps backups from starting until release is called. It fails while one runs.
 	HoldBackups func() (release func(), ok bool)
 	Log         *slog.Logger
 
-	// busy is held during a restart.
-	busy sync.Mutex
-	// life ends with the node, not with a request: a client that hangs up must not leave a module stopped.
-	life context.Context
-	end  context.CancelFunc
+	// restartMu is held during a restart.
+	restartMu sync.Mutex
+	// lifetime ends with the node, not with a request: a client that hangs up must not leave a module stopped.
+	lifetime context.Context
+	cancel   context.CancelFunc
 }
 
 // Start allows restarts.
 func (h *RestartHandler) Start(ctx context.Context) error {
-	h.busy.Lock()
-	defer h.busy.Unlock()
-	h.life, h.end = context.WithCancel(context.WithoutCancel(ctx))
+	h.restartMu.Lock()
+	defer h.restartMu.Unlock()
+	h.lifetime, h.cancel = context.WithCancel(context.WithoutCancel(ctx))
 	return nil
 }
 
 // Stop cancels the start of a module that is under way, and waits for it.
 func (h *RestartHandler) Stop(context.Context) error {
-	h.end()
-	h.busy.Lock()
-	defer h.busy.Unlock()
+	h.cancel()
+	h.restartMu.Lock()
+	defer h.restartMu.Unlock()
 	return nil
 }
 
-func (h *RestartHandler) restart(_ context.Context, o admin.RestartRequest) (any, error) {
-	if err := h.Host.CanRestart(o.Module); err != nil {
+func (h *RestartHandler) restart(_ context.Context, req admin.RestartRequest) (any, error) {
+	if err := h.Host.CanRestart(req.Module); err != nil {
 		return nil, err
 	}
-	if !h.busy.TryLock() {
+	if !h.restartMu.TryLock() {
 		return nil, status.New(status.Conflict, "node_busy", "node %s is restarting a module: try again when that has ended", h.Node)
 	}
-	defer h.busy.Unlock()
-	unreserve, err := h.Runs.Reserve(o.Module, "restarting")
+	defer h.restartMu.Unlock()
+	unreserve, err := h.Control.Reserve(req.Module, "restarting")
 	if err != nil {
 		return nil, err
 	}
@@ -82,18 +82,18 @@ func (h *RestartHandler) restart(_ context.Context, o admin.RestartRequest) (any
 	}
 	defer release()
 
-	began, reply := time.Now(), admin.RestartReply{Node: h.Node, Module: o.Module}
-	if err := h.Host.StopModules(context.WithoutCancel(h.life), o.Module); err != nil {
-		h.Log.Warn("a module did not stop cleanly", "module", o.Module, "err", err)
+	began, reply := time.Now(), admin.RestartReply{Node: h.Node, Module: req.Module}
+	if err := h.Host.StopModules(context.WithoutCancel(h.lifetime), req.Module); err != nil {
+		h.Log.Warn("a module did not stop cleanly", "module", req.Module, "err", err)
 		reply.StopError = err.Error()
 	}
-	switch err := h.Runs.Start(h.life, o.Module); {
-	case h.life.Err() != nil:
+	switch err := h.Control.Start(h.lifetime, req.Module); {
+	case h.lifetime.Err() != nil:
 		return nil, notReady
 	case err != nil:
-		h.Log.Error("a module did not start again, and stays stopped", "module", o.Module, "err", err)
-		return nil, status.New(status.Unavailable, "module_stopped", "module %s did not start again, and stays stopped: %v", o.Module, err).
-			With(status.DetailHint, "mend the cause, then: holon restart "+o.Module+" "+h.Node)
+		h.Log.Error("a module did not start again, and stays stopped", "module", req.Module, "err", err)
+		return nil, status.New(status.Unavailable, "module_stopped", "module %s did not start again, and stays stopped: %v", req.Module, err).
+			With(status.DetailHint, "mend the cause, then: holon restart "+req.Module+" "+h.Node)
 	}
 	reply.TookMS = float64(time.Since(began).Microseconds()) / 1000
 	return reply, nil
@@ -113,12 +113,12 @@ func (h *ScheduleHandler) listSchedules(r *http.Request) (any, error) {
 }
 
 // runSchedule is the verb.
-func (h *ScheduleHandler) runSchedule(_ context.Context, o admin.RunScheduleRequest) (any, error) {
-	if !h.Host.RunSchedule(o.Name) {
-		return nil, status.New(status.NotFound, "schedule_not_found", "no module of this node has a schedule %q", o.Name).
+func (h *ScheduleHandler) runSchedule(_ context.Context, req admin.RunScheduleRequest) (any, error) {
+	if !h.Host.RunSchedule(req.Name) {
+		return nil, status.New(status.NotFound, "schedule_not_found", "no module of this node has a schedule %q", req.Name).
 			With(status.DetailHint, "holon schedules ls lists them")
 	}
-	return o, nil
+	return req, nil
 }
 
 // CallHandler calls the methods of modules for a program's own commands.
@@ -129,14 +129,14 @@ type CallHandler struct {
 	Auth *Auth
 }
 
-// maxCallBody has room for the largest request in base64.
-const maxCallBody = admin.MaxCallBytes/3*4 + maxOrder
+// maxCallBodyBytes has room for the largest request in base64.
+const maxCallBodyBytes = admin.MaxCallBytes/3*4 + maxBodyBytes
 
 // serve writes the method and its outcome to the audit log, but not the request, which may hold a password.
 func (h *CallHandler) serve(w http.ResponseWriter, r *http.Request) {
-	by, ok := h.Auth.trusted(r)
+	requester, ok := h.Auth.authenticate(r)
 	if !ok {
-		web.WriteProblem(w, r, h.Auth.refuse(r, "call", by))
+		web.WriteProblem(w, r, h.Auth.refuseCommand(r, "call", requester))
 		return
 	}
 	if hasConsoleKey(r) { // it lies in a browser, and no page needs what a program's commands can do
@@ -145,12 +145,12 @@ func (h *CallHandler) serve(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	var in admin.CallRequest
-	if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxCallBody)).Decode(&in); err != nil {
+	if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxCallBodyBytes)).Decode(&in); err != nil {
 		web.WriteProblem(w, r, status.New(status.Malformed, "", "the body is not a call in JSON: %v", err))
 		return
 	}
 	reply, err := h.call(r.Context(), in)
-	failure, attrs := status.WithoutCause(err), []any{telemetry.AuditKey, "verb", "verb", "call", "order", brief([]byte(in.Method)), "by", by}
+	failure, attrs := status.WithoutCause(err), []any{telemetry.AuditKey, "verb", "verb", "call", "order", truncateForLog([]byte(in.Method)), "by", requester}
 	if failure != nil {
 		h.Auth.log.Info("operator's command failed", append(attrs, "code", failure.Name())...)
 	} else {
@@ -163,8 +163,8 @@ func (h *CallHandler) serve(w http.ResponseWriter, r *http.Request) {
 func (h *CallHandler) call(ctx context.Context, in admin.CallRequest) ([]byte, error) {
 	for _, m := range h.Modules {
 		if slices.ContainsFunc(m.Contract.Infos(), func(i contract.Info) bool { return i.Name == in.Method }) {
-			h.bind(m.Client)
-			h.bind(m.BaseClient)
+			h.registerMethods(m.Client)
+			h.registerMethods(m.BaseClient)
 			return h.Link.CallEncoded(ctx, in.Method, in.Request)
 		}
 	}
@@ -172,8 +172,8 @@ func (h *CallHandler) call(ctx context.Context, in admin.CallRequest) ([]byte, e
 		With(status.DetailHint, "run the command with the same binary as the node")
 }
 
-// bind makes a client, so that the dispatcher knows the methods of a module that runs on another node.
-func (h *CallHandler) bind(constructor any) {
+// registerMethods makes a client, so that the dispatcher knows the methods of a module that runs on another node.
+func (h *CallHandler) registerMethods(constructor any) {
 	link := reflect.ValueOf(h.Link)
 	if f := reflect.ValueOf(constructor); f.Kind() == reflect.Func && f.Type().NumIn() == 1 && f.Type().In(0) == link.Type() {
 		f.Call([]reflect.Value{link})

@@ -14,9 +14,9 @@ import (
 	"holon/cmd/internal/admin"
 )
 
-// orderMove carries out an order among the nodes a, b and c, of which holder has the module. Replies are theirs by node and path, such as
+// coordinateMove carries out an order among the nodes a, b and c, of which holder has the module. Replies are theirs by node and path, such as
 // "a/moves". It returns what was posted to each.
-func orderMove(t *testing.T, o admin.MoveRequest, holder string, replies map[string]any) (admin.MovePlan, map[string][]byte, error) {
+func coordinateMove(t *testing.T, o admin.MoveRequest, holder string, replies map[string]any) (admin.MovePlan, map[string][]byte, error) {
 	t.Helper()
 	view, posted := &cluster.View{}, map[string][]byte{}
 	for _, name := range []string{"a", "b", "c"} {
@@ -26,7 +26,7 @@ func orderMove(t *testing.T, o admin.MoveRequest, holder string, replies map[str
 		}
 		view.Nodes = append(view.Nodes, n)
 	}
-	desk := func(_ context.Context, node string, r admin.ForwardedRequest) (admin.ForwardedReply, error) {
+	forward := func(_ context.Context, node string, r admin.ForwardedRequest) (admin.ForwardedReply, error) {
 		if r.Method == http.MethodPost {
 			posted[node+r.Path] = r.Body
 		}
@@ -34,14 +34,14 @@ func orderMove(t *testing.T, o admin.MoveRequest, holder string, replies map[str
 		return admin.ForwardedReply{Status: http.StatusOK, Body: body}, err
 	}
 	o.Module = "order"
-	plan, err := mover{forward: &forwarder{node: "edge", peers: admin.Peers{ForwardRead: desk, ForwardCommand: desk}}, order: o, view: view}.run(t.Context())
+	plan, err := moveCoordinator{forward: &forwarder{node: "edge", peers: admin.Peers{ForwardRead: forward, ForwardCommand: forward}}, request: o, view: view}.run(t.Context())
 	return plan, posted, err
 }
 
-// TestOnlyTheOrderSaysWhatMoves holds that neither node, which need not be an operator, can give the other one an order by its answer.
-func TestOnlyTheOrderSaysWhatMoves(t *testing.T) {
+// TestRepliesCannotChangeWhatMoves holds that neither node, which need not be an operator, can give the other one an order by its answer.
+func TestRepliesCannotChangeWhatMoves(t *testing.T) {
 	t.Parallel()
-	_, posted, err := orderMove(t, admin.MoveRequest{To: "b"}, "a", map[string]any{
+	_, posted, err := coordinateMove(t, admin.MoveRequest{To: "b"}, "a", map[string]any{
 		"a" + admin.MoveOfferPath:  admin.MoveOffer{Module: "user", From: "c"},
 		"b" + admin.MoveExpectPath: admin.MovePlan{ID: "other", Module: "user", From: "c", To: "c", Kind: admin.MoveCopy},
 	})
@@ -54,7 +54,7 @@ func TestOnlyTheOrderSaysWhatMoves(t *testing.T) {
 	require.Equal(t, admin.MovePlan{ID: e.ID, Module: "order", From: "a", To: "b", Kind: admin.MoveCopy}, plan)
 }
 
-func TestForce(t *testing.T) {
+func TestForcedMove(t *testing.T) {
 	t.Parallel()
 	now := time.Now()
 	open := func(from, to string, step admin.MoveStep, age time.Duration) []admin.Move {
@@ -75,7 +75,7 @@ func TestForce(t *testing.T) {
 		"its own move is older":            {a: open("a", "b", admin.MoveHandedOver, time.Hour), c: open("b", "c", admin.MoveCopyComplete, 0), want: "node c has a newer copy"},
 		"its own move is newer":            {a: open("a", "b", admin.MoveHandedOver, 0), c: open("b", "c", admin.MoveCopyComplete, time.Hour), want: "forced"},
 	} {
-		plan, _, err := orderMove(t, admin.MoveRequest{To: "a", Force: true}, c.holder, map[string]any{
+		plan, _, err := coordinateMove(t, admin.MoveRequest{To: "a", Force: true}, c.holder, map[string]any{
 			"a" + admin.MovesPath: c.a, "c" + admin.MovesPath: c.c, "a" + admin.MoveAdoptPath: admin.MovePlan{Kind: admin.MoveForce},
 		})
 		if strings.HasPrefix(c.want, "node") {

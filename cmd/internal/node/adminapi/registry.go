@@ -23,13 +23,13 @@ type RegistryHandler struct {
 
 func (h *RegistryHandler) readCatalogue(r *http.Request) (any, error) {
 	if h.Client == nil {
-		return nil, absent("registry")
+		return nil, errNoSuchModule("registry")
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), admin.PeerTimeout)
 	defer cancel()
 	services := []registry.Listing{}
-	for ask, more := (registry.ListRequest{}), true; more; {
-		page, err := h.Client.List(ctx, ask)
+	for req, more := (registry.ListRequest{}), true; more; {
+		page, err := h.Client.List(ctx, req)
 		if err != nil && !h.State.Ready() {
 			return nil, status.New(status.Unavailable, "node_not_ready", "it is %s", h.State.Stage())
 		}
@@ -38,15 +38,15 @@ func (h *RegistryHandler) readCatalogue(r *http.Request) (any, error) {
 		}
 		services = append(services, page.Services...)
 		if more = page.More && len(services) > 0; more {
-			ask.After = services[len(services)-1].Name
+			req.After = services[len(services)-1].Name
 		}
 	}
 	graph, err := h.Client.Graph(ctx, registry.GraphRequest{})
 	return admin.Catalogue{Services: services, Graph: graph.Services}, err
 }
 
-// releaseVerb ends the leases that the guards of all registry nodes keep.
-func (h *RegistryHandler) releaseVerb(ctx context.Context, _ []byte) (any, error) {
+// releaseLeases ends the leases that the guards of all registry nodes keep.
+func (h *RegistryHandler) releaseLeases(ctx context.Context, _ []byte) (any, error) {
 	local := h.Local()
 	if local == nil {
 		return nil, status.New(status.NotFound, "no_registry", "this node runs no registry")

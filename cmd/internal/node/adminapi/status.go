@@ -31,106 +31,106 @@ type ModuleReporter struct {
 		Schedules(context.Context) ([]schedule.State, error)
 		Stores() []*storage.DB
 	}
-	Brokers func() admin.Brokers
-	Board   *modules.StatusTable
-	Log     *slog.Logger
+	Brokers  func() admin.Brokers
+	Statuses *modules.StatusTable
+	Log      *slog.Logger
 }
 
 // Report adds the modules, their events and their disk to a status. Faults are those of the node's readiness.
 func (r *ModuleReporter) Report(ctx context.Context, out *admin.NodeStatus, faults map[string]error) {
-	office := r.Host.Events()
-	lines, disks := office.RelayStates(), office.Disks()
-	out.Events, out.EventsFault = r.waiting(ctx, faults)
+	eventAdmin := r.Host.Events()
+	relays, disks := eventAdmin.RelayStates(), eventAdmin.Disks()
+	out.Events, out.EventsFault = r.backlog(ctx, faults)
 	out.Brokers = r.Brokers()
 	disks = slices.DeleteFunc(disks, func(d events.DiskState) bool { return d.Elsewhere })
 	// One data dir, one disk. A module that has not started has not looked at it.
 	if at := slices.IndexFunc(disks, func(d events.DiskState) bool { return !d.Looked.IsZero() && d.Free+d.Need > 0 }); at >= 0 {
 		out.Disk = &admin.DiskStatus{Free: disks[at].Free, MinFree: disks[at].MinFree, Low: disks[at].Low, Since: disks[at].Since}
 	}
-	if jump := office.ClockJump(); jump.By != 0 {
+	if jump := eventAdmin.ClockJump(); jump.By != 0 {
 		out.ClockJump = jump.By.Round(time.Second).String()
 	}
-	schedules, later := r.comes(ctx, faults)
-	for _, s := range r.Board.All() {
-		m := admin.ModuleStatus{Name: s.Module, State: s.State, Since: s.Since, Problems: whyUnwell(s.Module, faults, lines, disks, out)}
+	schedules, timers := r.schedulesAndTimers(ctx, faults)
+	for _, s := range r.Statuses.All() {
+		m := admin.ModuleStatus{Name: s.Module, State: s.State, Since: s.Since, Problems: moduleProblems(s.Module, faults, relays, disks, out)}
 		m.Healthy = len(m.Problems) == 0
-		if !silent(faults[s.Module]) {
-			m.Store, m.Schedules, m.Timers = r.storeOf(s.Module), schedules[s.Module], later[s.Module]
+		if !isStorageTimeout(faults[s.Module]) {
+			m.Store, m.Schedules, m.Timers = r.storeStatus(s.Module), schedules[s.Module], timers[s.Module]
 		}
 		out.Modules = append(out.Modules, m)
 	}
 }
 
-// whyUnwell says what is wrong with a module.
-func whyUnwell(module string, faults map[string]error, lines []events.RelayState, disks []events.DiskState, s *admin.NodeStatus) []string {
-	var why []string
+// moduleProblems says what is wrong with a module.
+func moduleProblems(module string, faults map[string]error, relays []events.RelayState, disks []events.DiskState, s *admin.NodeStatus) []string {
+	var problems []string
 	if err := faults[module]; err != nil {
-		why = append(why, err.Error())
+		problems = append(problems, err.Error())
 	}
 	if f := s.BackupFault; f != nil && f.DamagedModule == module {
-		why = append(why, fmt.Sprintf("its data is damaged, as the backup of %s found: %s", f.At.Format(time.RFC3339), f.Reason))
+		problems = append(problems, fmt.Sprintf("its data is damaged, as the backup of %s found: %s", f.At.Format(time.RFC3339), f.Reason))
 	}
 	for _, d := range disks {
 		if d.Module == module && !d.SilentSince.IsZero() {
-			why = append(why, fmt.Sprintf("the disk has not responded since %s", d.SilentSince.UTC().Format(time.RFC3339)))
+			problems = append(problems, fmt.Sprintf("the disk has not responded since %s", d.SilentSince.UTC().Format(time.RFC3339)))
 		}
 		if d.Module == module && d.Low {
-			why = append(why, fmt.Sprintf("business writes have been refused since %s: %s of the disk are free, and %s are needed (data.min_free)",
+			problems = append(problems, fmt.Sprintf("business writes have been refused since %s: %s of the disk are free, and %s are needed (data.min_free)",
 				d.Since.UTC().Format(time.RFC3339), terminal.FormatBytes(d.Free), terminal.FormatBytes(d.Need)))
 		}
 	}
-	for _, l := range lines {
+	for _, l := range relays {
 		if l.Module == module && l.Resting {
-			why = append(why, fmt.Sprintf("its events have been waiting for %s since %s: %s", l.Subscriber, l.Since.UTC().Format(time.RFC3339), l.Reason))
+			problems = append(problems, fmt.Sprintf("its events have been waiting for %s since %s: %s", l.Subscriber, l.Since.UTC().Format(time.RFC3339), l.Reason))
 		}
 	}
 	for _, b := range s.Events {
 		if b.Module == module && b.Parked > 0 {
-			why = append(why, fmt.Sprintf("%s parked for %s: holon events ls --state parked", terminal.Plural(b.Parked, "of its events is", "of its events are"), b.Subscriber))
+			problems = append(problems, fmt.Sprintf("%s parked for %s: holon events ls --state parked", terminal.Plural(b.Parked, "of its events is", "of its events are"), b.Subscriber))
 		}
 	}
 	for _, o := range s.Outlets {
 		if o.Module == module && o.Dropped > 0 {
-			what, replay := o.DescribeDropped()
-			why = append(why, what+": holon "+replay)
+			description, replay := o.DescribeDropped()
+			problems = append(problems, description+": holon "+replay)
 		}
 	}
 	for _, in := range s.Inlets {
 		if in.Module == module && in.Failing() {
-			why = append(why, fmt.Sprintf("inlet %s has been failing since %s: %s", in.Name, in.Since.UTC().Format(time.RFC3339), in.Reason))
+			problems = append(problems, fmt.Sprintf("inlet %s has been failing since %s: %s", in.Name, in.Since.UTC().Format(time.RFC3339), in.Reason))
 		}
 	}
-	return why
+	return problems
 }
 
-func silent(err error) bool { return errors.Is(err, modules.ErrStorageTimeout) }
+func isStorageTimeout(err error) bool { return errors.Is(err, modules.ErrStorageTimeout) }
 
 func anyStorageTimeout(faults map[string]error) bool {
-	return slices.ContainsFunc(slices.Collect(maps.Values(faults)), silent)
+	return slices.ContainsFunc(slices.Collect(maps.Values(faults)), isStorageTimeout)
 }
 
-// waiting counts what waits for whom, and where a store does not answer says what was counted last.
-func (r *ModuleReporter) waiting(ctx context.Context, faults map[string]error) (backlog []admin.BacklogStatus, fault string) {
-	office := r.Host.Events()
+// backlog counts what waits for whom, and where a store does not answer says what was counted last.
+func (r *ModuleReporter) backlog(ctx context.Context, faults map[string]error) (backlog []admin.BacklogStatus, fault string) {
+	eventAdmin := r.Host.Events()
 	if anyStorageTimeout(faults) {
-		return admin.BacklogStatuses(office.LastBacklog()), ""
+		return admin.BacklogStatuses(eventAdmin.LastBacklog()), ""
 	}
-	backlog, err := admin.ReadBacklog(ctx, office)
+	backlog, err := admin.ReadBacklog(ctx, eventAdmin)
 	if err != nil {
 		return nil, err.Error()
 	}
 	return backlog, ""
 }
 
-// comes returns what modules do at a time, by module. Nothing where a store does not answer, which is told elsewhere.
-func (r *ModuleReporter) comes(ctx context.Context, faults map[string]error) (schedules map[string][]schedule.State, later map[string]*admin.TimerStatus) {
-	schedules, later = make(map[string][]schedule.State), make(map[string]*admin.TimerStatus)
+// schedulesAndTimers returns what modules do at a time, by module. Nothing where a store does not answer, which is told elsewhere.
+func (r *ModuleReporter) schedulesAndTimers(ctx context.Context, faults map[string]error) (schedules map[string][]schedule.State, timers map[string]*admin.TimerStatus) {
+	schedules, timers = make(map[string][]schedule.State), make(map[string]*admin.TimerStatus)
 	if anyStorageTimeout(faults) {
-		return schedules, later
+		return schedules, timers
 	}
 	all, err := r.Host.Schedules(ctx)
-	counts, uncounted := r.Host.Events().TimerCounts(ctx)
-	if err := errors.Join(err, uncounted); err != nil {
+	counts, countErr := r.Host.Events().TimerCounts(ctx)
+	if err := errors.Join(err, countErr); err != nil {
 		r.Log.DebugContext(ctx, "what is scheduled cannot be read", "err", err)
 	}
 	for _, s := range all {
@@ -138,13 +138,13 @@ func (r *ModuleReporter) comes(ctx context.Context, faults map[string]error) (sc
 		schedules[module] = append(schedules[module], s)
 	}
 	for _, c := range counts {
-		later[c.Module] = &admin.TimerStatus{Waiting: c.Waiting, Next: c.Next}
+		timers[c.Module] = &admin.TimerStatus{Waiting: c.Waiting, Next: c.Next}
 	}
-	return schedules, later
+	return schedules, timers
 }
 
-// storeOf is how a module's database is, nil for a module without one.
-func (r *ModuleReporter) storeOf(module string) *admin.StoreStatus {
+// storeStatus is how a module's database is, nil for a module without one.
+func (r *ModuleReporter) storeStatus(module string) *admin.StoreStatus {
 	stores := r.Host.Stores()
 	at := slices.IndexFunc(stores, func(d *storage.DB) bool { return d.Module() == module })
 	if at < 0 {
@@ -166,19 +166,19 @@ type ProbeHandler struct {
 	node     string
 	faults   func(context.Context) map[string]error
 	gatherer prometheus.Gatherer
-	// probes counts the answers of /readyz.
-	probes *prometheus.CounterVec
+	// readinessChecks counts the answers of /readyz.
+	readinessChecks *prometheus.CounterVec
 }
 
 // NewProbeHandler registers the metric of /readyz. Faults returns what keeps the node from being ready.
-func NewProbeHandler(node string, faults func(context.Context) map[string]error, from prometheus.Gatherer, to prometheus.Registerer) (*ProbeHandler, error) {
+func NewProbeHandler(node string, faults func(context.Context) map[string]error, gatherer prometheus.Gatherer, registerer prometheus.Registerer) (*ProbeHandler, error) {
 	// A gauge would have to check the stores at each scrape, and so take the connections whose use the same scrape reports.
 	probes := prometheus.NewCounterVec(prometheus.CounterOpts{
 		Name: "holon_readiness_checks_total", Help: "Answers of /readyz, by whether the node was ready (true, false).",
 	}, []string{"ready"})
 	probes.WithLabelValues("true")
 	probes.WithLabelValues("false")
-	return &ProbeHandler{node: node, faults: faults, gatherer: from, probes: probes}, to.Register(probes)
+	return &ProbeHandler{node: node, faults: faults, gatherer: gatherer, readinessChecks: probes}, registerer.Register(probes)
 }
 
 // Handler is what probes from other hosts may see.
@@ -199,7 +199,7 @@ func (h *ProbeHandler) readyz(w http.ResponseWriter, r *http.Request) {
 	ctx, cancel := context.WithTimeout(r.Context(), CheckTimeout)
 	defer cancel()
 	faults := h.faults(ctx)
-	h.probes.WithLabelValues(strconv.FormatBool(len(faults) == 0)).Inc()
+	h.readinessChecks.WithLabelValues(strconv.FormatBool(len(faults) == 0)).Inc()
 	if len(faults) == 0 {
 		writeJSON(w, http.StatusOK, admin.ReadinessReply{Status: "ready"})
 		return

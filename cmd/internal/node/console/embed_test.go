@@ -11,12 +11,12 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// maxSize is how large all files that a browser loads may be together, in bytes: they are served as they are, and a page that grows is a
+// maxTotalBytes is how large all files that a browser loads may be together, in bytes: they are served as they are, and a page that grows is a
 // page that waits.
-const maxSize = 113_000
+const maxTotalBytes = 113_000
 
-// published are the vendored files as their makers published them: lit-html 3.3.3, in the npm package of that name.
-var published = map[string]string{
+// vendorChecksums are the vendored files as their makers published them: lit-html 3.3.3, in the npm package of that name.
+var vendorChecksums = map[string]string{
 	"lit-html.js":          "b878e7f95dec8a9b6e9b217faca6b6a11bad82ebc44c0caa77419ed83edd81f2",
 	"directive.js":         "3344c4f41c69cd0701d3937e8f9ef90bd845614bf6456d0b8314b7c51d415b9d",
 	"directive-helpers.js": "f7fb1154b8f72ed2cc08b05eaeed71c99270e9ad2d48620ed24688a1af4c2b62",
@@ -24,49 +24,49 @@ var published = map[string]string{
 	"LICENSE":              "2b66f9390afde29edfe4314daff93f01fb182e1178053e228120178987e5db75",
 }
 
-const vendored = "vendor/lit-html/"
+const vendorDir = "vendor/lit-html/"
 
-func TestFilesAreFewAndSmall(t *testing.T) {
+func TestTotalSizeAndVendorChecksums(t *testing.T) {
 	t.Parallel()
 	size, vendor := 0, 0
-	each(t, func(name, text string) {
-		if name != vendored+"LICENSE" {
+	forEachFile(t, func(name, text string) {
+		if name != vendorDir+"LICENSE" {
 			size += len(text)
 		}
-		if theirs, ok := strings.CutPrefix(name, vendored); ok {
+		if theirs, ok := strings.CutPrefix(name, vendorDir); ok {
 			vendor++
 			sum := sha256.Sum256([]byte(text))
-			require.Equal(t, published[theirs], hex.EncodeToString(sum[:]), name)
+			require.Equal(t, vendorChecksums[theirs], hex.EncodeToString(sum[:]), name)
 		}
 	})
-	require.Less(t, size, maxSize)
-	require.Len(t, published, vendor)
+	require.Less(t, size, maxTotalBytes)
+	require.Len(t, vendorChecksums, vendor)
 }
 
-// forbidden is what would make markup or a program of text, or load something from elsewhere. The policy of the page refuses most of it,
+// unsafePatterns is what would make markup or a program of text, or load something from elsewhere. The policy of the page refuses most of it,
 // but only when it happens.
-var forbidden = regexp.MustCompile(`unsafeHTML|unsafeSVG|innerHTML|outerHTML|insertAdjacentHTML|document\.write|\beval\b|new Function|styleMap| style="|//[a-z0-9-]+\.[a-z]|@import|url\(['"]?[^#'"]`)
+var unsafePatterns = regexp.MustCompile(`unsafeHTML|unsafeSVG|innerHTML|outerHTML|insertAdjacentHTML|document\.write|\beval\b|new Function|styleMap| style="|//[a-z0-9-]+\.[a-z]|@import|url\(['"]?[^#'"]`)
 
-func TestFilesMakeNoMarkupOfText(t *testing.T) {
+func TestFilesHaveNoUnsafePatterns(t *testing.T) {
 	t.Parallel()
-	each(t, func(name, text string) {
-		if !strings.HasPrefix(name, vendored) {
-			require.Empty(t, forbidden.FindAllString(text, -1), name)
+	forEachFile(t, func(name, text string) {
+		if !strings.HasPrefix(name, vendorDir) {
+			require.Empty(t, unsafePatterns.FindAllString(text, -1), name)
 		}
 	})
 	for _, wrong := range []string{`x.innerHTML = y`, `<b style="color: red">`, `import 'https://cdn.example.com/x.js'`, `background: url(x.png)`} {
-		require.Regexp(t, forbidden, wrong)
+		require.Regexp(t, unsafePatterns, wrong)
 	}
 }
 
-func each(t *testing.T, look func(name, text string)) {
+func forEachFile(t *testing.T, check func(name, text string)) {
 	t.Helper()
 	require.NoError(t, fs.WalkDir(Files(), ".", func(name string, d fs.DirEntry, err error) error {
 		if err != nil || d.IsDir() {
 			return err
 		}
 		text, err := fs.ReadFile(Files(), name)
-		look(name, string(text))
+		check(name, string(text))
 		return err
 	}))
 }

@@ -11,28 +11,28 @@ import (
 	"holon/transport/web"
 )
 
-// loopFrom is how many calls of one method within one call count as a loop.
-const loopFrom = 5
+// minLoopCalls is how many calls of one method within one call count as a loop.
+const minLoopCalls = 5
 
-// loops returns the longest loop of each caller and method in the requests of a route.
-func loops(route string, samples []web.Sample) (out []admin.MeterLoop) {
+// findLoops returns the longest loop of each caller and method in the requests of a route.
+func findLoops(route string, samples []web.Sample) (out []admin.MeterLoop) {
 	longest := make(map[admin.MeterEdge]admin.MeterLoop)
 	var search func(contract.Tree)
 	search = func(t contract.Tree) {
-		rows := make(map[admin.MeterEdge][]contract.Branch)
-		for _, b := range outward(t) {
+		callsByEdge := make(map[admin.MeterEdge][]contract.Branch)
+		for _, b := range callsToOtherModules(t) {
 			if !b.Unavailable { // retries are not a loop
-				rows[edgeOf(b)] = append(rows[edgeOf(b)], b)
+				callsByEdge[callEdge(b)] = append(callsByEdge[callEdge(b)], b)
 			}
 			search(b.Inside)
 		}
-		for edge, calls := range rows {
+		for edge, calls := range callsByEdge {
 			l := admin.MeterLoop{Route: route, MeterEdge: edge, Site: calls[len(calls)/2].Site}
 			for i, b := range calls {
 				l.Times += 1 + b.Again
 				l.Parallel = l.Parallel || i > 0 && !b.WaitsFor(calls[i-1])
 			}
-			if l.Times >= loopFrom && l.Times > longest[edge].Times {
+			if l.Times >= minLoopCalls && l.Times > longest[edge].Times {
 				longest[edge] = l
 			}
 		}
@@ -40,7 +40,7 @@ func loops(route string, samples []web.Sample) (out []admin.MeterLoop) {
 	for _, s := range samples {
 		search(s.Tree)
 	}
-	for _, edge := range slices.SortedFunc(maps.Keys(longest), byName) {
+	for _, edge := range slices.SortedFunc(maps.Keys(longest), compareEdges) {
 		l := longest[edge]
 		how, cost := "in a row", "Between nodes, each call adds a round trip."
 		if l.Parallel {
@@ -56,14 +56,14 @@ func loops(route string, samples []web.Sample) (out []admin.MeterLoop) {
 	return out
 }
 
-// outward returns the calls of a tree to other modules. A module's call of itself never leaves the node, so the calls inside it take its place.
-func outward(t contract.Tree) (calls []contract.Branch) {
+// callsToOtherModules returns the calls of a tree to other modules. A module's call of itself never leaves the node, so the calls inside it take its place.
+func callsToOtherModules(t contract.Tree) (calls []contract.Branch) {
 	for _, b := range t.Calls {
 		if string(b.Caller) != b.Module() {
 			calls = append(calls, b)
 			continue
 		}
-		for _, c := range outward(b.Inside) {
+		for _, c := range callsToOtherModules(b.Inside) {
 			c.Start, c.Goroutine, c.Again = b.Start+c.Start, cmp.Or(c.Goroutine, b.Goroutine), b.Again+c.Again
 			calls = append(calls, c)
 		}

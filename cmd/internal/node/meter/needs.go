@@ -10,27 +10,27 @@ import (
 	"holon/transport/web"
 )
 
-// needs lists the modules that these requests of a route called. A call is not optional if one of the failed requests could not do without it.
-func needs(samples, failed []web.Sample) []admin.MeterNeed {
-	optional := tolerated(samples)
+// findNeeds lists the modules that these requests of a route called. A call is not optional if one of the failed requests could not do without it.
+func findNeeds(samples, failed []web.Sample) []admin.MeterNeed {
+	optional := toleratedFailures(samples)
 	for _, s := range failed {
-		for _, edge := range cause(s) {
+		for _, edge := range failureChain(s) {
 			delete(optional, edge)
 		}
 	}
-	by := make(map[string][]admin.MeterEdge)
+	edgesByModule := make(map[string][]admin.MeterEdge)
 	for _, b := range allCalls(samples...) {
-		by[b.Module()] = append(by[b.Module()], edgeOf(b))
+		edgesByModule[b.Module()] = append(edgesByModule[b.Module()], callEdge(b))
 	}
 	neededIn := make(map[string]int) // how many requests needed a module
 	for _, s := range samples {
-		for _, module := range calledModules(appendCalls(nil, s.Tree, optional)) {
+		for _, module := range targetModules(appendCalls(nil, s.Tree, optional)) {
 			neededIn[module]++
 		}
 	}
 	out := []admin.MeterNeed{}
-	for _, module := range slices.Sorted(maps.Keys(by)) {
-		n := admin.MeterNeed{Module: module, When: admin.NeedSometimes, Calls: slices.Compact(slices.SortedFunc(slices.Values(by[module]), byName))}
+	for _, module := range slices.Sorted(maps.Keys(edgesByModule)) {
+		n := admin.MeterNeed{Module: module, When: admin.NeedSometimes, Calls: slices.Compact(slices.SortedFunc(slices.Values(edgesByModule[module]), compareEdges))}
 		switch neededIn[module] {
 		case 0:
 			n.When = admin.NeedOptional
@@ -42,16 +42,16 @@ func needs(samples, failed []web.Sample) []admin.MeterNeed {
 	return out
 }
 
-// cause returns the unavailable call for which a request failed, with those that passed the failure on. If several methods were unavailable,
+// failureChain returns the unavailable call for which a request failed, with those that passed the failure on. If several methods were unavailable,
 // it cannot tell which one mattered, and returns none.
-func cause(s web.Sample) (chain []admin.MeterEdge) {
-	down := func(b contract.Branch) bool { return b.Unavailable }
+func failureChain(s web.Sample) (chain []admin.MeterEdge) {
+	isUnavailable := func(b contract.Branch) bool { return b.Unavailable }
 	innermost := make(map[admin.MeterEdge]bool)
 	for _, b := range allCalls(s) {
-		if down(b) {
-			chain = append(chain, edgeOf(b))
-			if !slices.ContainsFunc(b.Inside.Calls, down) {
-				innermost[edgeOf(b)] = true
+		if isUnavailable(b) {
+			chain = append(chain, callEdge(b))
+			if !slices.ContainsFunc(b.Inside.Calls, isUnavailable) {
+				innermost[callEdge(b)] = true
 			}
 		}
 	}
@@ -61,16 +61,16 @@ func cause(s web.Sample) (chain []admin.MeterEdge) {
 	return chain
 }
 
-// tolerated returns the calls without which a request was answered well. A call that succeeded on a retry is not among them.
-func tolerated(samples []web.Sample) map[admin.MeterEdge]bool {
+// toleratedFailures returns the calls without which a request was answered well. A call that succeeded on a retry is not among them.
+func toleratedFailures(samples []web.Sample) map[admin.MeterEdge]bool {
 	out := make(map[admin.MeterEdge]bool)
 	for _, s := range samples {
 		failed := make(map[admin.MeterEdge]bool) // by the latest attempt
 		for _, b := range allCalls(s) {
-			failed[edgeOf(b)] = b.Unavailable
+			failed[callEdge(b)] = b.Unavailable
 		}
 		for edge := range failed {
-			out[edge] = out[edge] || failed[edge] && good(s)
+			out[edge] = out[edge] || failed[edge] && succeeded(s)
 		}
 	}
 	return out
