@@ -19,6 +19,9 @@ import (
 	"holon/transport/status"
 )
 
+// customHeading returns the heading under which the help lists the program's own commands.
+func customHeading(root *cobra.Command) string { return "Commands of " + root.Name() }
+
 var commandName = regexp.MustCompile(`^\w[\w:.-]*( \w[\w:.-]*)*$`)
 
 // addOwn adds the program's commands. Each replaces a built-in one of its name, so that a release with a new verb breaks no program.
@@ -70,6 +73,9 @@ func childOf(parent *cobra.Command, name string) *cobra.Command {
 func replace(parent, c *cobra.Command) {
 	if old := childOf(parent, c.Name()); old != nil {
 		parent.RemoveCommand(old)
+	}
+	if !parent.HasParent() {
+		c.GroupID = customHeading(parent)
 	}
 	parent.AddCommand(c)
 }

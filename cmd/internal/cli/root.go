@@ -24,6 +24,9 @@ import (
 	"holon/transport/formats"
 )
 
+// The help lists commands in the order in which they are added. Cobra has only this global switch for that.
+func init() { cobra.EnableCommandSorting = false }
+
 // Run executes a command line and returns the exit code.
 func Run(ctx context.Context, args []string, e program.Environment) int {
 	if e.Program.Version == "" {
@@ -62,35 +65,32 @@ func newRoot(e program.Environment) *cobra.Command {
 	root.SetOut(&terminal.SafeWriter{To: e.Out, Program: e.Program.Name})
 	root.SetErr(&terminal.SafeWriter{To: e.Err, Program: e.Program.Name})
 	root.SetFlagErrorFunc(flagError)
-	root.AddCommand(
-		start.NewRun(e), start.NewDev(e), of(e, "gateway", tools.NewChaos(e)), of(e, "gateway", of(e, "order", of(e, "user", start.NewDemo(e)))), inspect.NewDescribe(e), inspect.NewMembers(e), inspect.NewTop(e), inspect.NewServices(e), inspect.NewConsole(e), of(e, "registry", inspect.NewWhyNotReady(e)), of(e, "registry", inspect.NewRegistry(e)), of(e, "gateway", inspect.NewExplain(e)), operate.NewDrain(e), operate.NewUndrain(e), operate.NewRestart(e), operate.NewMove(e), operate.NewConfig(e), of(e, "gateway", cmdutil.Verbatim(e, tools.NewOpenAPI(e))), cmdutil.Verbatim(e, data.NewEvents(e)), data.NewSchedules(e), of(e, "user", cmdutil.Verbatim(e, accounts.NewUser(e))), of(e, "user", cmdutil.Verbatim(e, accounts.NewAPIKey(e))), operate.NewToken(e), operate.NewCluster(e), of(e, "gateway", operate.NewRoutes(e)), of(e, "gateway", inspect.NewRequests(e)), of(e, "gateway", inspect.NewMeter(e)), operate.NewCanary(e), data.NewBackup(e), data.NewRestore(e), data.NewCompact(e), data.NewDB(e), operate.NewLogLevel(e), inspect.NewHealth(e), tools.NewMCP(e, newRoot), start.NewNew(e), tools.NewMan(e.Program.Name), tools.NewVersion(e.Program), start.NewFleetNode(e),
-	)
-	// Cobra adds these two when it runs; added now, their arguments are checked like everybody's.
+	root.SetHelpFunc(cmdutil.PrintHelp)
+	addHeading(root, "Start here", start.Commands(e)...)
+	addHeading(root, "See what runs", inspect.Commands(e)...)
+	addHeading(root, "Operate", operate.Commands(e)...)
+	addHeading(root, "Events and data", data.Commands(e)...)
+	addHeading(root, "Accounts", accounts.Commands(e)...)
+	addHeading(root, "Other tools", tools.Commands(e, newRoot)...)
+	addHeading(root, customHeading(root))
+	// Cobra would add these two commands when it runs. They are added now, so that they get a heading and the checks of their arguments.
 	root.InitDefaultCompletionCmd()
 	root.InitDefaultHelpCmd()
-	for _, c := range root.Commands() {
-		if c.Name() == "completion" {
-			c.Args = cmdutil.RejectUnknownCommand
-		}
-	}
+	completion, help := childOf(root, "completion"), childOf(root, "help")
+	completion.GroupID, completion.Short, completion.Args = "Other tools", "print the completion script for a shell", cmdutil.RejectUnknownCommand
+	help.GroupID, help.Short = "Other tools", "show the help of a command"
 	markUsage(root)
 	renameHelp(root, e.Program.Name)
 	return root
 }
 
-// of hides a command, and has it say why it cannot work, where the program lacks the module that it asks.
-func of(e program.Environment, module string, c *cobra.Command) *cobra.Command {
-	if e.Program.HasModule(module) {
-		return c
+// addHeading adds commands to the root, and lists them in its help under a heading. The title is also the ID of cobra's group.
+func addHeading(root *cobra.Command, title string, commands ...*cobra.Command) {
+	root.AddGroup(&cobra.Group{ID: title, Title: title + ":"})
+	for _, c := range commands {
+		c.GroupID = title
+		root.AddCommand(c)
 	}
-	c.Hidden = true
-	for _, one := range append(c.Commands(), c) {
-		one.Args = nil
-		one.RunE = func(c *cobra.Command, _ []string) error {
-			return exit.Errorf("", "%s asks the module %s, which this program does not have (it has %s)", c.CommandPath(), module, strings.Join(e.Program.ModuleNames(), ", "))
-		}
-	}
-	return c
 }
 
 // markUsage makes every refusal of arguments a usage error, whichever command it comes from.

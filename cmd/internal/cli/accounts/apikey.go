@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
-	"github.com/spf13/pflag"
 
 	"holon/cmd/internal/cli/cmdutil"
 	"holon/cmd/internal/program"
@@ -63,20 +62,9 @@ func newAPIKeyCreate(e program.Environment) *cobra.Command {
 	c.Flags().StringVar(&r.Name, "name", "", fmt.Sprintf("name of the key, different from the owner's other keys; up to %d characters", user.MaxAPIKeyName))
 	c.Flags().StringSliceVar(&r.Scopes, "scope", nil, fmt.Sprintf("what the key may be used for; up to %d, separated by commas or in several flags", user.MaxScopes))
 	c.Flags().Var((*cmdutil.DaysDuration)(&r.TTL), "ttl", "how long the key is valid, such as 90d or 36h; 0, the default, means without limit")
-	addAllButName(c, &at)
+	at.AddFlags(c)
 	output.AddFlag(c)
 	return c
-}
-
-// addAllButName is AddFlags without the flag of a node's name, because a key has one here.
-func addAllButName(c *cobra.Command, at *cmdutil.NodeFinder) {
-	var usual cobra.Command
-	at.AddFlags(&usual)
-	usual.Flags().VisitAll(func(f *pflag.Flag) {
-		if f.Name != "name" {
-			c.Flags().AddFlag(f)
-		}
-	})
 }
 
 // writeNewAPIKey prints the key alone where a shell takes it from, and beside it what to know of it.

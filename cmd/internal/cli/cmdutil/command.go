@@ -22,6 +22,22 @@ func Group(c *cobra.Command, below ...*cobra.Command) *cobra.Command {
 	return c
 }
 
+// RequireModules returns c. If the program lacks one of the modules, it hides c, and makes c and its subcommands fail with the reason.
+func RequireModules(e program.Environment, c *cobra.Command, modules ...string) *cobra.Command {
+	missing := slices.DeleteFunc(modules, e.Program.HasModule)
+	if len(missing) == 0 {
+		return c
+	}
+	c.Hidden = true
+	for _, disabled := range append(c.Commands(), c) {
+		disabled.Args = nil
+		disabled.RunE = func(c *cobra.Command, _ []string) error {
+			return exit.Errorf("", "%s asks the module %s, which this program does not have (it has %s)", c.CommandPath(), missing[0], strings.Join(e.Program.ModuleNames(), ", "))
+		}
+	}
+	return c
+}
+
 // synonyms are verbs of other programs, with the command that does the same here.
 var synonyms = map[string]string{
 	"start": "run", "serve": "run", "server": "run", "up": "run", "watch": "dev", "join": "run --join", "mv": "move", "relocate": "move",

@@ -13,11 +13,33 @@ import (
 	"holon/configs"
 )
 
-// AddDataDirFlags adds the flags that say where the data is, and hides the others.
-func AddDataDirFlags(c *cobra.Command) {
-	configs.AddFlags(c.Flags())
-	c.Flags().VisitAll(func(f *pflag.Flag) { f.Hidden = f.Hidden || !slices.Contains([]string{"config", "data-dir"}, f.Name) })
+// AddSettingFlags adds the flags of all settings, so that a command accepts the command line of run. The help shows only --config and the
+// flags named in shown. If the command already has a flag with the name of a setting, it keeps that flag.
+func AddSettingFlags(c *cobra.Command, shown ...string) {
+	var flags pflag.FlagSet
+	configs.AddFlags(&flags)
+	flags.VisitAll(func(f *pflag.Flag) { f.Hidden = f.Name != "config" && !slices.Contains(shown, f.Name) })
+	c.Flags().AddFlagSet(&flags)
 }
+
+// CommonSettingFlags names the flags that most starts of a node need, in the order of the help.
+const CommonSettingFlags = "modules http-addr data-dir config database join name log-level"
+
+// AddAllSettingFlags adds the flags of all settings for a command that uses them all. The help shows the common flags first, and the others
+// by subject.
+func AddAllSettingFlags(c *cobra.Command) {
+	configs.AddFlags(c.Flags())
+	c.Annotations = map[string]string{flagSectionsKey: "Common flags: " + CommonSettingFlags + ` source output
+Address flags: listen advertise admin-addr health-addr http-* gossip-addr gossip-advertise-port node-*
+Cluster flags: cluster start-alone guarded-modules lb-grace
+Security flags: token cluster-secret bundle gossip-key-file insecure-network ca-file
+Data flags: data-* database-* new-store
+Continuous backup flags: backup-to backup-*
+Event delivery flags: delivery-*`}
+}
+
+// AddDataDirFlags adds the flags of all settings, and shows --config and --data-dir in the help.
+func AddDataDirFlags(c *cobra.Command) { AddSettingFlags(c, "data-dir") }
 
 // NodeFlagsAsTyped returns the flags by which a command has found its node, each after a space.
 func NodeFlagsAsTyped(c *cobra.Command) (line string) {

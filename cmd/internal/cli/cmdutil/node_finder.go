@@ -9,7 +9,6 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
-	"github.com/spf13/pflag"
 
 	"holon/cmd/internal/admin"
 	"holon/cmd/internal/program"
@@ -29,19 +28,12 @@ type NodeFinder struct {
 	Subscriber string
 }
 
-// AddNodeFlags adds them alone, AddFlags with those that say where the data is.
-func (t *NodeFinder) AddNodeFlags(c *cobra.Command) {
+// AddFlags adds --admin, --node and the flags of the settings. Of the settings, the help shows --config, --data-dir and those named in shown.
+func (t *NodeFinder) AddFlags(c *cobra.Command, shown ...string) {
 	c.Flags().StringVar(&t.AdminAddr, "admin", "", "host:port of a node's admin port ("+settings.AdminVariable+", default a node of the data dir)")
 	c.Flags().StringVar(&t.NodeName, "node", "", "name of a node of the data dir, where several run")
 	c.MarkFlagsMutuallyExclusive("admin", "node")
-}
-
-func (t *NodeFinder) AddFlags(c *cobra.Command) {
-	t.AddNodeFlags(c)
-	configs.AddFlags(c.Flags())
-	c.Flags().VisitAll(func(f *pflag.Flag) {
-		f.Hidden = f.Hidden || !slices.Contains([]string{"admin", "node", "config", "data-dir"}, f.Name)
-	})
+	AddSettingFlags(c, append(shown, "data-dir")...)
 }
 
 // Find returns the node to talk to: the one that is named, by a flag before the environment, else the only one that is

@@ -14,10 +14,10 @@ func NewConsole(e program.Environment) *cobra.Command {
 	at := cmdutil.NodeFinder{Modules: []string{"gateway"}} // it remembers requests
 	var look bool
 	c := &cobra.Command{
-		Use: "console", Short: "open the console of a running node in the browser",
-		Long: "console opens a page that shows nodes, modules, requests and events as they are now, and can do what the commands do. Where\n" +
-			"there is no browser, it prints the address. The address lets in one browser, within a minute; the page may then change things for\n" +
-			"12 hours, or until the node stops. With --look the page only shows.",
+		Use: "console", Short: "open the web console, to see and operate the cluster in a browser",
+		Long: "console opens a web page that shows nodes, modules, requests and events live, and can do what the commands do. If there is no browser, " +
+			"it prints the address. The address signs in one browser, and expires after a minute. That browser may then make changes for 12 hours, " +
+			"or until the node stops. With --look, the page is read-only.",
 		Example: "  holon console\n  holon console --look",
 		Args:    cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
@@ -45,7 +45,7 @@ func NewConsole(e program.Environment) *cobra.Command {
 		},
 	}
 	at.AddFlags(c)
-	c.Flags().BoolVar(&look, "look", false, "open it without the right to change anything")
+	c.Flags().BoolVar(&look, "look", false, "open the console read-only")
 	return c
 }
 

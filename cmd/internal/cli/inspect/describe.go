@@ -83,10 +83,10 @@ func NewDescribe(e program.Environment) *cobra.Command {
 	var output terminal.OutputFormat
 	var whole bool
 	c := &cobra.Command{
-		Use: "describe", Short: "show the modules: their health, needs, methods, routes and events",
-		Long: "describe shows the modules of a running node, their health, and what is wrong. If no node runs in the data dir, it shows what\n" +
-			"this binary would run with the given settings, and starts nothing. With --cluster it shows every node of the cluster in\n" +
-			"brief, as each node reports it.",
+		Use: "describe", Short: "show one node in full: its health, problems, modules, routes and events",
+		Long: "describe shows a running node and its modules: their health and problems, dependencies, methods, routes and events. If no node runs in " +
+			"the data dir, it shows what this binary would run with the given settings, and starts nothing. With --cluster, it shows a summary of " +
+			"every node, as each node reports it.",
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			if whole {
@@ -119,8 +119,9 @@ func NewDescribe(e program.Environment) *cobra.Command {
 			return writeDescriptions(c.OutOrStdout(), list)
 		},
 	}
-	at.AddNodeFlags(c)
-	addSettings(c, &whole)
+	// This flag takes the place of the setting with the cluster's name, which does not affect the output.
+	c.Flags().BoolVar(&whole, "cluster", false, "show a summary of every node of the cluster")
+	at.AddFlags(c, "modules")
 	output.AddFlag(c)
 	return c
 }

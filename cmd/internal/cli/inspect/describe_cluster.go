@@ -6,27 +6,12 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
-	"github.com/spf13/pflag"
 
 	"holon/cmd/internal/admin"
 	"holon/cmd/internal/cli/cmdutil"
 	"holon/cmd/internal/program"
 	"holon/cmd/internal/terminal"
-	"holon/configs"
 )
-
-// addSettings adds the flags of the settings, but for the cluster's name, whose flag means all of its nodes here. That name
-// changes nothing of what describe shows.
-func addSettings(c *cobra.Command, whole *bool) {
-	flags := pflag.NewFlagSet("settings", pflag.ContinueOnError)
-	configs.AddFlags(flags)
-	flags.VisitAll(func(f *pflag.Flag) {
-		if f.Name != "cluster" {
-			c.Flags().AddFlag(f)
-		}
-	})
-	c.Flags().BoolVar(whole, "cluster", false, "show every node of the cluster in brief")
-}
 
 // describeCluster shows how every node is that a running one knows.
 func describeCluster(c *cobra.Command, e program.Environment, at *cmdutil.NodeFinder, output terminal.OutputFormat) error {

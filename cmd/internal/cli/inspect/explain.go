@@ -40,9 +40,9 @@ func NewExplain(e program.Environment) *cobra.Command {
 	var host string
 	c := &cobra.Command{
 		Use: "explain METHOD PATH", Short: "show which route takes a request, which node would get it, and why",
-		Long: "explain shows which route of the public API takes a request, which module has the route, and which nodes a running gateway\n" +
-			"would choose first, last or never, and why. It does not send the request. It knows the routes of the running gateway.\n" +
-			"If no node runs, it shows only the route, by the configuration.",
+		Long: "explain shows which route of the public API takes a request, and which module has the route. It also shows which nodes a running " +
+			"gateway would choose first, last or never, and why. It does not send the request. It uses the routes of the running gateway. If no " +
+			"node runs, it shows only the route, from the configuration.",
 		Example: "  holon explain POST /orders\n  holon explain GET /orders/01a206c4-8c9c-70b2-9f2f-0d8a3d8f6b7e",
 		Args:    cobra.ExactArgs(2),
 		RunE: func(c *cobra.Command, args []string) error {

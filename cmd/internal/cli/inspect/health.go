@@ -16,7 +16,7 @@ import (
 func NewHealth(e program.Environment) *cobra.Command {
 	var t cmdutil.NodeFinder
 	c := &cobra.Command{
-		Use: "health", Short: "ask a node whether it is ready; exit 0 when it is", Args: cobra.NoArgs,
+		Use: "health", Short: "check that a node is ready, for scripts: the exit code is 0 if it is", Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			var r admin.ReadinessReply
 			n, err := t.Get(c, e, "/readyz", &r)

@@ -20,10 +20,10 @@ func NewMembers(e program.Environment) *cobra.Command {
 	var output terminal.OutputFormat
 	var watch bool
 	c := &cobra.Command{
-		Use: "members", Short: "show the nodes of the cluster, and which node has the data of which module",
-		Long: "members shows every node that a running node knows, its state and modules, and which node has the data of which\n" +
-			"module, and the moves that have not ended. With -w it then prints a line for each change until Ctrl-C;\n" +
-			"with -o json as a JSON object.",
+		Use: "members", Short: "list the nodes: which are up, and which one holds each module's data",
+		Long: "members lists the nodes of the cluster with their state and modules, as one running node sees them. It also shows which node holds " +
+			"each module's data, and the unfinished moves. With -w, it then prints a line for each change until Ctrl-C. With -w -o json, it prints " +
+			"only the changes, as JSON objects.",
 		Example: "  holon members\n  holon members -w",
 		Args:    cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {

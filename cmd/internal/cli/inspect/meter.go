@@ -26,10 +26,10 @@ func NewMeter(e program.Environment) *cobra.Command {
 	var apart []string
 	var rtt time.Duration
 	c := &cobra.Command{
-		Use: "meter [ROUTE]", Short: "show the calls between modules that each route makes, and forecast its time after a split",
-		Long: "meter shows what the latest requests of each route have called, on all gateways of the cluster: how many calls between modules,\n" +
-			"how many of them in a row, and which modules must be up. It names calls in a loop and cycles between modules, and forecasts\n" +
-			"each route's median time with the modules on other nodes. With a route, such as 'GET /orders/{id}', it shows its tree of calls.",
+		Use: "meter [ROUTE]", Short: "count each route's calls between modules, and forecast its time after a split",
+		Long: "meter analyses the latest requests of each route, on all gateways of the cluster. It shows how many calls between modules they made, " +
+			"how many of those were in a row, and which modules must be up. It reports calls in a loop and cycles between modules. It forecasts " +
+			"each route's median time with the modules on separate nodes. Given a route, such as 'GET /orders/{id}', it shows its tree of calls.",
 		Example: "  holon meter\n  holon meter --apart order --rtt 5ms\n  holon meter POST /orders",
 		Args:    cobra.MaximumNArgs(2), // a route without quotes is two
 		RunE: func(c *cobra.Command, args []string) error {

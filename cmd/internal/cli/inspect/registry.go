@@ -18,7 +18,7 @@ import (
 )
 
 func NewRegistry(e program.Environment) *cobra.Command {
-	return cmdutil.Group(&cobra.Command{Use: "registry", Short: "list registered services and modules, and their health"},
+	return cmdutil.Group(&cobra.Command{Use: "registry", Short: "list the instances in the service registry, including external services"},
 		newRegistryLs(e), newRegistryRelease(e))
 }
 
@@ -65,8 +65,8 @@ func newRegistryRelease(e program.Environment) *cobra.Command {
 	at := cmdutil.NodeFinder{Modules: []string{"registry"}}
 	c := &cobra.Command{
 		Use: "release", Short: "remove overdue instances that the registry keeps because so many failed at once",
-		Long: "If most instances miss their heartbeats at once, the cause is probably the network. The registry then keeps all of them.\n" +
-			"release tells all registry nodes that the overdue instances are really gone, and removes them.",
+		Long: "If most instances miss their heartbeats at once, the cause is probably the network, so the registry keeps all of them. Use release if " +
+			"the overdue instances are really gone. It removes them on all registry nodes.",
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			var r registry.Released

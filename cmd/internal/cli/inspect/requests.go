@@ -25,10 +25,10 @@ func NewRequests(e program.Environment) *cobra.Command {
 	var route string
 	var limit int
 	c := &cobra.Command{
-		Use: "requests [TRACE]", Short: "show the failed, slow and refused requests of the last minutes, and where their time went",
-		Long: "requests shows what a gateway node remembers: the last 200 requests that failed (a status of 500 or more, 408, 429, 499, or\n" +
-			"an incomplete answer), the last 200 that were slow (gateway.slow_request), and the last 200 whose token or API key was refused,\n" +
-			"each for 15 minutes. With the trace id from an error or a log line it shows that request with all its calls, and why it failed.",
+		Use: "requests [TRACE]", Short: "list recent failed, slow and refused requests, and where their time went",
+		Long: "requests lists what a gateway node keeps for 15 minutes: the last 200 failed requests (a status of 500 or more, 408, 429, 499, or an " +
+			"incomplete response), the last 200 slow ones (gateway.slow_request), and the last 200 whose token or API key was refused. Given the " +
+			"trace ID from an error or a log line, it shows that request with all its calls, and why it failed.",
 		Example: "  holon requests --failed\n  holon requests 4f1d6f0c53f3a1c7a1c9f0f4c3b2a190",
 		Args:    cobra.MaximumNArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
@@ -77,11 +77,11 @@ func NewRequests(e program.Environment) *cobra.Command {
 	}
 	at.AddFlags(c)
 	output.AddFlag(c)
-	c.Flags().BoolVar(&failedOnly, "failed", false, "only those that failed")
-	c.Flags().BoolVar(&slowOnly, "slow", false, "only those that were slow and did not fail")
-	c.Flags().BoolVar(&refusedOnly, "refused", false, "only those whose token or API key was refused")
-	c.Flags().StringVar(&route, "route", "", "only those of this route, such as /orders/{id}")
-	c.Flags().IntVar(&limit, "limit", admin.DefaultRows, fmt.Sprintf("how many, up to %d", admin.MaxRows))
+	c.Flags().BoolVar(&failedOnly, "failed", false, "list only failed requests")
+	c.Flags().BoolVar(&slowOnly, "slow", false, "list only slow requests that did not fail")
+	c.Flags().BoolVar(&refusedOnly, "refused", false, "list only requests whose token or API key was refused")
+	c.Flags().StringVar(&route, "route", "", "list only requests to this route, such as /orders/{id}")
+	c.Flags().IntVar(&limit, "limit", admin.DefaultRows, fmt.Sprintf("maximum number of requests, up to %d", admin.MaxRows))
 	return c
 }
 

@@ -41,9 +41,9 @@ func NewServices(e program.Environment) *cobra.Command {
 	var at cmdutil.NodeFinder
 	var output terminal.OutputFormat
 	c := &cobra.Command{
-		Use: "services", Short: "show the modules and the nodes they run on",
-		Long: "services shows on which nodes of the cluster each module runs, as a running node sees it. To see which of them gets\n" +
-			"a request, use: holon explain METHOD PATH",
+		Use: "services", Short: "list the modules: on which nodes each one runs",
+		Long: "services lists the nodes on which each module runs, as one running node sees them. To see which of them gets a request, use: holon " +
+			"explain METHOD PATH",
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			var l admin.MemberList

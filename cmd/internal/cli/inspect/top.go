@@ -24,9 +24,9 @@ func NewTop(e program.Environment) *cobra.Command {
 	var once bool
 	every := time.Second
 	c := &cobra.Command{
-		Use: "top", Short: "show what the cluster does now: its nodes, requests, calls and events",
-		Long: "top shows the nodes of the cluster with their modules, and how many requests, calls and events go between the modules in a\n" +
-			"second. It draws a screen each second until Ctrl-C. With -o json it prints an object in a line instead.",
+		Use: "top", Short: "watch the whole cluster live: nodes, problems, and rates of requests and events",
+		Long: "top shows the nodes of the cluster with their modules, and the rates of requests, calls and events between the modules. It redraws the " +
+			"screen each second until Ctrl-C. With -o json, it prints one JSON object per line instead.",
 		Example: "  holon top\n  holon top --once\n  holon top -n 5s -o json",
 		Args:    cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
@@ -61,8 +61,8 @@ func NewTop(e program.Environment) *cobra.Command {
 	}
 	at.AddFlags(c)
 	output.AddFlag(c)
-	c.Flags().DurationVarP(&every, "interval", "n", every, "how long to wait between two screens")
-	c.Flags().BoolVar(&once, "once", false, "print one screen and end")
+	c.Flags().DurationVarP(&every, "interval", "n", every, "time between two updates")
+	c.Flags().BoolVar(&once, "once", false, "print one screen and exit")
 	return c
 }
 
@@ -119,10 +119,10 @@ func topLines(p admin.LiveMap, now time.Time, width int) []string {
 		if t.Command != "" {
 			line += "   " + t.Command
 		}
-		out = append(out, folded(terminal.Printable(line), width)...)
+		out = append(out, cmdutil.WrapLine(terminal.Printable(line), width, 2)...)
 	}
 	for _, m := range p.Moves {
-		out = append(out, folded(terminal.Printable(m), width)...)
+		out = append(out, cmdutil.WrapLine(terminal.Printable(m), width, 2)...)
 	}
 	out = append(out, "")
 	left, right := topNodes(p.Rows, now), topTraffic(p.Edges)

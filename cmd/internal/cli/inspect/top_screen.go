@@ -8,19 +8,6 @@ import (
 	"holon/cmd/internal/terminal"
 )
 
-// folded breaks a line between words, so that a narrow window shows all of a command. A width of 0 has room for any.
-func folded(line string, width int) (out []string) {
-	const indent = "  "
-	for width > 0 && len(line) > width {
-		at := strings.LastIndexByte(line[:width+1], ' ')
-		if at <= len(indent) {
-			break
-		}
-		out, line = append(out, strings.TrimRight(line[:at], " ")), indent+strings.TrimLeft(line[at:], " ")
-	}
-	return append(out, line)
-}
-
 // screen draws one text over the other on a terminal, and prints one after the other elsewhere.
 type screen struct {
 	terminal *os.File

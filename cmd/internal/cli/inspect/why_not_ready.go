@@ -19,9 +19,9 @@ func NewWhyNotReady(e program.Environment) *cobra.Command {
 	var at cmdutil.NodeFinder
 	var output terminal.OutputFormat
 	c := &cobra.Command{
-		Use: "why-not-ready MODULE|SERVICE", Short: "say whether a module or registered service works, and what it or its dependencies lack",
-		Long: "why-not-ready looks at all instances in the cluster of a module or a registered service, and of everything that it\n" +
-			"depends on. It exits with 1 if one of them has no instance that works.",
+		Use: "why-not-ready MODULE|SERVICE", Short: "find out which dependency keeps a module or service from working",
+		Long: "why-not-ready checks all instances of a module or registered service in the cluster, and those of everything that it depends on. It " +
+			"exits with 1 if one of these modules or services has no working instance.",
 		Args: cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			var l admin.Catalogue

@@ -14,7 +14,6 @@ import (
 	"holon/cmd/internal/program"
 	"holon/cmd/internal/settings"
 	"holon/cmd/internal/terminal"
-	"holon/configs"
 )
 
 func NewConfig(e program.Environment) *cobra.Command {
@@ -55,7 +54,7 @@ func newConfigShow(e program.Environment) *cobra.Command {
 			return errors.Join(t.Flush(), wrong)
 		},
 	}
-	configs.AddFlags(c.Flags())
+	cmdutil.AddAllSettingFlags(c)
 	output.AddFlag(c)
 	c.Flags().BoolVar(&source, "source", false, "also print where each value comes from")
 	return c
@@ -115,7 +114,7 @@ func newConfigValidate(e program.Environment) *cobra.Command {
 			return err
 		},
 	}
-	configs.AddFlags(c.Flags())
+	cmdutil.AddAllSettingFlags(c)
 	return c
 }
 

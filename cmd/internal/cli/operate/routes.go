@@ -17,7 +17,6 @@ import (
 	"holon/cmd/internal/settings"
 	"holon/cmd/internal/terminal"
 	"holon/cmd/internal/terminal/exit"
-	"holon/configs"
 	"holon/modules/gateway/gatewayfx"
 )
 
@@ -71,7 +70,7 @@ func newRoutesValidate(e program.Environment) *cobra.Command {
 			return err
 		},
 	}
-	configs.AddFlags(c.Flags())
+	cmdutil.AddSettingFlags(c)
 	return c
 }
 

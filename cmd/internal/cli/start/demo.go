@@ -30,13 +30,14 @@ func NewDemo(e program.Environment) *cobra.Command {
 	var lasts time.Duration
 	var split bool
 	c := &cobra.Command{
-		Use: "demo", Short: "run three nodes and some customers on this machine, and see what happens when a node dies",
-		Long: "demo runs three nodes on free ports, with their data in a temporary folder, has customers place orders, and opens the console. The\n" +
-			"key k kills a node, as kill -9 does, and r brings it back. It also comes back by itself after 10 seconds. The demo stops a node that\n" +
-			"you drain, and brings it back in the same way. The customers try again what was refused. At the end the demo says whether a request\n" +
-			"failed, and whether each order was counted once. It leaves no file and no process behind. Nodes that run already do not notice it.\n\n" +
-			"With --split the demo begins as one process. The key s starts two empty nodes and moves order and user to them while the customers\n" +
-			"go on, and m moves both back. Without a key it splits after 8 seconds.",
+		Use: "demo", Short: "run three nodes with simulated customers, and see what happens when a node dies",
+		Long: "demo runs three nodes on free ports, with their data in a temporary folder, and opens the console. Simulated customers place orders, " +
+			"and retry refused requests. At the end, demo reports whether a request failed, and whether each order was counted once. It leaves no " +
+			"file or process behind, and does not affect nodes that already run.\n\n" +
+			"Press k to kill a node, as kill -9 does, and r to start it again. It also starts again by itself after 10 seconds. A node that you " +
+			"drain is stopped, and starts again in the same way.\n\n" +
+			"With --split, the demo begins as one process. Press s to start two empty nodes and move order and user to them under load, and m to " +
+			"move both back. If you press no key, it splits after 8 seconds.",
 		Example: "  holon demo\n  holon demo --split\n  holon demo --for 30s",
 		Args:    cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
@@ -51,8 +52,8 @@ func NewDemo(e program.Environment) *cobra.Command {
 			return runDemo(c, e, rate, lasts, split)
 		},
 	}
-	c.Flags().IntVar(&rate, "rate", 40, fmt.Sprintf("requests a second, up to %d", maxDemoRate))
-	c.Flags().DurationVar(&lasts, "for", 0, "end by itself after this time")
+	c.Flags().IntVar(&rate, "rate", 40, fmt.Sprintf("requests per second, up to %d", maxDemoRate))
+	c.Flags().DurationVar(&lasts, "for", 0, "stop after this time")
 	c.Flags().BoolVar(&split, "split", false, "begin as one process, and move its modules to other nodes while it serves")
 	return c
 }

@@ -29,10 +29,11 @@ func NewDev(e program.Environment) *cobra.Command {
 	ofRun := NewRun(e).Flags()
 	c := &cobra.Command{
 		Use: "dev [PACKAGE]", Short: "run the program from its source, and rebuild and restart it at each change",
-		Long: "dev builds and runs the program, and does so again when you save a Go file, an embedded file, go.mod or the configuration. It\n" +
-			"generates the code of a changed contract first. The port of the API stays open, so requests wait during a restart. If a build\n" +
-			"fails, dev shows the errors and the last good build keeps serving.\n\n" +
-			"PACKAGE is the main package; by default that of this binary, or the current folder. dev takes the flags and settings of run.",
+		Long: "dev builds and runs the program, and does so again when you save a Go file, an embedded file, go.mod or the configuration. It first " +
+			"generates the code of a changed contract. The port of the API stays open, so requests wait during a restart. If a build fails, dev " +
+			"shows the errors and the last good build keeps serving.\n\n" +
+			"PACKAGE is the main package; by default that of this binary, or the current folder. dev accepts all flags and settings of run. To list " +
+			"them: holon run --help, or holon config reference",
 		Example: "  go run . dev\n  go run . dev --split               a process for each module",
 		Args:    cobra.MaximumNArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
@@ -54,8 +55,10 @@ func NewDev(e program.Environment) *cobra.Command {
 			return runDev(c, e, s, o)
 		},
 	}
-	c.Flags().AddFlagSet(ofRun)
+	c.Flags().SortFlags = false // its own flags come first
 	c.Flags().BoolVar(&split, "split", false, "run each module in a process of its own, on loopback")
+	ofRun.VisitAll(func(f *pflag.Flag) { f.Hidden = !slices.Contains(strings.Fields(cmdutil.CommonSettingFlags), f.Name) })
+	c.Flags().AddFlagSet(ofRun)
 	c.Flags().BoolVar(&plan, "plan", false, "print what this binary would run, for a running dev")
 	_ = c.Flags().MarkHidden("plan") // it is defined in the line above
 	return c

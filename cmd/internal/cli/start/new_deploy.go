@@ -22,9 +22,9 @@ func newNewDeploy(e program.Environment) *cobra.Command {
 	d := scaffold.Deployment{Root: ".", Dir: "deploy", Name: e.Program.Name, Brokers: len(e.Program.Brokers) > 0, StopTimeout: node.StopTimeout}
 	c := &cobra.Command{
 		Use: "deploy [DIR]", Short: "write a Dockerfile, compose files and Kubernetes manifests for this program",
-		Long: "deploy writes the files that run this program as identical replicas, into DIR (default ./deploy). There are two layouts: all\n" +
-			"modules in every replica, or replicas for each module. Modules with data keep it on PostgreSQL. No file holds a secret.\n" +
-			"Type it in the folder of the program's go.mod. It takes the modules from the binary that runs, so use go run.",
+		Long: "deploy writes the files that run this program as identical replicas, into DIR (default ./deploy). There are two layouts: all modules " +
+			"in every replica, or replicas for each module. Modules with data keep it on PostgreSQL. No file holds a secret.\n\n" +
+			"Run it in the folder of the program's go.mod. It reads the modules from the running binary, so use go run.",
 		Example: "  go run . new deploy\n  go run . new deploy --force      after adding a module",
 		Args:    cobra.MaximumNArgs(1),
 		RunE: func(c *cobra.Command, args []string) (err error) {

@@ -8,12 +8,12 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"holon/cmd/internal/cli/cmdutil"
 	"holon/cmd/internal/datadir/moves"
 	"holon/cmd/internal/node"
 	"holon/cmd/internal/program"
 	"holon/cmd/internal/settings"
 	"holon/cmd/internal/terminal/exit"
-	"holon/configs"
 )
 
 func NewRun(e program.Environment) *cobra.Command {
@@ -22,11 +22,12 @@ func NewRun(e program.Environment) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "run",
 		Short: "run a node with all modules, or with those of --modules",
-		Long: "run runs a node until a signal. The flags set the settings of the node. A module's settings (holon config reference) come from the\n" +
-			"file or the environment, such as HOLON_USER_TOKEN_TTL for user.token_ttl.",
-		Example: "  holon run                          everything, here\n" +
+		Long: "run starts a node, and runs it until Ctrl-C or SIGTERM. The flags set the settings of the node. The settings of modules come from the " +
+			"configuration file or the environment, such as HOLON_USER_TOKEN_TTL for user.token_ttl.\n\n" +
+			"To list all settings: holon config reference",
+		Example: "  holon run                          all modules in one process\n" +
 			"  holon run -m gateway,registry      only these modules\n" +
-			"  holon run -m none --join HOST      no module, until holon move brings one",
+			"  holon run -m none --join HOST      an empty node, as a target for holon move",
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			s, err := settings.Load(c, e)
@@ -48,12 +49,12 @@ func NewRun(e program.Environment) *cobra.Command {
 			return node.RunNode(c.Context(), s, e)
 		},
 	}
-	configs.AddFlags(c.Flags())
+	cmdutil.AddAllSettingFlags(c)
 	// No setting: it is for the one start after which the data dir remembers the new store.
 	c.Flags().StringSliceVar(&newStores, "new-store", nil,
-		"modules that may start although their old data is missing here, with the present data or none, or that take over another program's schema (only as a flag)")
+		"let these modules start although their old data is missing here, with the current data or none, or let them take over another program's schema (only as a flag)")
 	c.Flags().StringVar(&token, "token", "",
-		"token to join a cluster at the first start here (holon token create prints it; "+settings.TokenVariable+" or "+settings.TokenVariable+"_FILE hides it from other users)")
+		"join token for the first start in this data dir (holon token create prints it; "+settings.TokenVariable+" or "+settings.TokenVariable+"_FILE hides it from other users)")
 	c.Flags().StringVar(&devConsole, "dev-console", "", "folder with the files of the console, to work on them without building")
 	_ = c.Flags().MarkHidden("dev-console") // it is defined in the line above
 	return c

@@ -28,13 +28,13 @@ func NewChaos(e program.Environment) *cobra.Command {
 	}
 	var format terminal.OutputFormat
 	c := &cobra.Command{
-		Use: "chaos [flags] [-- COMMAND]", Short: "run your tests against the program split over processes, while nodes and links fail",
-		Long: "chaos starts the program as several nodes in a temporary folder, and runs COMMAND with the gateway's address in $CHAOS_URL.\n" +
-			"Meanwhile it kills, freezes and restarts nodes, delays and cuts the links between them, and repeats and reorders events, in an\n" +
-			"order that the seed decides. Then it waits for events, runs the check, and reports which routes failed under which fault.\n" +
-			"If the command or the check fails, further runs name the fault that causes it. Without COMMAND, the customers of holon demo buy.\n\n" +
-			"The nodes use no configured database, broker or backup, unless you name it. Your modules still call what their own settings name.\n" +
-			"The exit code is 0 without findings, 1 with findings, and 69 if the run could not be made or has proved nothing.",
+		Use: "chaos [flags] [-- COMMAND]", Short: "run your tests against the split program, while nodes and links fail",
+		Long: "chaos starts the program as several nodes in a temporary folder, and runs COMMAND with the gateway's address in $CHAOS_URL. Meanwhile " +
+			"it kills, freezes and restarts nodes, delays and cuts the links between them, and repeats and reorders events. The seed decides the " +
+			"order. Then it waits for events, runs the check, and reports which routes failed under which fault. If the command or the check fails, " +
+			"further runs find the fault that causes it. Without COMMAND, the load comes from the simulated customers of holon demo.\n\n" +
+			"The nodes use no configured database, broker or backup, unless you name it. Your modules still call the services in their own " +
+			"settings. The exit code is 0 without findings, 1 with findings, and 69 if the run was not possible or proved nothing.",
 		Example: "  holon chaos\n  holon chaos --for 2m --check ./check.sh -- ./load.sh\n" +
 			"  holon chaos --apart order --faults kill,repeat --seed 7 -- go test -count=1 ./e2e",
 		RunE: func(c *cobra.Command, args []string) error {
@@ -48,17 +48,17 @@ func NewChaos(e program.Environment) *cobra.Command {
 		},
 	}
 	f := c.Flags()
-	f.Uint64Var(&o.Seed, "seed", 0, "decides the order and the length of the faults (default: a random one)")
-	f.DurationVar(&o.For, "for", 0, "run COMMAND again and again for this time (default: once, or 1m without COMMAND)")
+	f.Uint64Var(&o.Seed, "seed", 0, "seed for the order and the length of the faults (default: a random one)")
+	f.DurationVar(&o.For, "for", 0, "repeat COMMAND for this time (default: once, or 1m without COMMAND)")
 	f.StringArrayVar(&o.Apart, "apart", nil, program.ApartFlagHelp)
-	f.StringSliceVar(&o.Faults, "faults", nil, "kill, restart, freeze, cut, delay, repeat, reorder, each also with a target as in kill:order; or none (default: all)")
+	f.StringSliceVar(&o.Faults, "faults", nil, "faults to inject: kill, restart, freeze, cut, delay, repeat, reorder, or none; each may have a target, as in kill:order (default: all)")
 	f.DurationVar(&o.RTT, "rtt", 0, "round-trip time between nodes for the whole run")
 	f.StringVar(&o.Check, "check", "", "shell command that checks the data at the end, after all events are delivered")
 	f.StringSliceVar(&o.Optional, "optional", nil, "modules whose absence must fail no route of another module")
 	f.StringVar(&o.Settings.File, "config", "", fleet.FileHelp)
 	f.StringArrayVar(&o.Settings.Set, "set", nil, fleet.SetHelp)
 	f.StringSliceVar(&o.Settings.Use, "use", nil, fleet.UseHelp)
-	f.BoolVar(&o.Narrow, "narrow", true, "look for the cause of a failure with further runs")
+	f.BoolVar(&o.Narrow, "narrow", true, "find the cause of a failure with further runs")
 	format.AddFlag(c)
 	return c
 }

@@ -8,6 +8,8 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+
+	"holon/cmd/internal/cli/cmdutil"
 )
 
 // writeManPages writes a page for a command and for each one below it into a folder, which it makes where there is none. Equal
@@ -60,14 +62,22 @@ func manPage(c *cobra.Command) []byte {
 	}
 	if children := listedCommands(c); len(children) > 0 {
 		section("COMMANDS")
-		for _, child := range children {
+		for i, child := range children {
+			if child.GroupID != "" && (i == 0 || child.GroupID != children[i-1].GroupID) {
+				fmt.Fprintf(&b, ".SS %s\n", roff(child.GroupID))
+			}
 			entry(manPageName(child)+"(1)", child.Short)
 		}
 	}
 	section("OPTIONS")
-	for line := range strings.Lines(c.Flags().FlagUsages()) {
-		term, text, _ := strings.Cut(strings.TrimSpace(line), "   ") // pflag's columns
-		entry(term, strings.TrimSpace(text))
+	for _, s := range cmdutil.FlagSections(c) {
+		if s.Title != "Flags" {
+			fmt.Fprintf(&b, ".SS %s\n", s.Title)
+		}
+		for line := range strings.Lines(s.Flags.FlagUsages()) {
+			term, text, _ := strings.Cut(strings.TrimSpace(line), "   ") // pflag's columns
+			entry(term, strings.TrimSpace(text))
+		}
 	}
 	if c.Example != "" {
 		section("EXAMPLES")

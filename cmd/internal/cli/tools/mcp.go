@@ -21,11 +21,12 @@ func NewMCP(e program.Environment, newRoot func(program.Environment) *cobra.Comm
 	var at cmdutil.NodeFinder
 	var act bool
 	c := &cobra.Command{
-		Use: "mcp", Short: "let a coding agent look at running nodes (Model Context Protocol, on standard input and output)",
-		Long: "mcp is started by a coding agent, which then has tools that show what the commands show: the map of the cluster, failed and slow\n" +
-			"requests, events, and why something does not work. It changes nothing and shows no payloads of events. With --act the agent may\n" +
-			"also retry and replay events, drain nodes, change log levels and reload routes.",
-		Example: "  claude mcp add holon -- holon mcp --data-dir /srv/shop/holon-data",
+		Use: "mcp", Short: "let a coding agent inspect running nodes (Model Context Protocol)",
+		Long: "mcp serves the Model Context Protocol on standard input and output, to the coding agent that starts it. The agent gets tools that show " +
+			"what the commands show: the map of the cluster, failed and slow requests, events, and why something does not work. The tools change " +
+			"nothing, and show no payloads of events. With --act, the agent may also retry and replay events, drain nodes, change log levels and " +
+			"reload routes.",
+		Example: "  claude mcp add " + e.Program.Name + " -- holon mcp --data-dir /srv/shop/holon-data",
 		Args:    cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			if e.In == nil {

@@ -5,11 +5,11 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"holon/cmd/internal/cli/cmdutil"
 	"holon/cmd/internal/node"
 	"holon/cmd/internal/program"
 	"holon/cmd/internal/settings"
 	"holon/cmd/internal/terminal/exit"
-	"holon/configs"
 )
 
 func NewOpenAPI(e program.Environment) *cobra.Command {
@@ -31,6 +31,6 @@ func NewOpenAPI(e program.Environment) *cobra.Command {
 			return err
 		},
 	}
-	configs.AddFlags(c.Flags())
+	cmdutil.AddSettingFlags(c, "modules")
 	return c
 }

@@ -1,0 +1,16 @@
+package accounts
+
+import (
+	"github.com/spf13/cobra"
+
+	"holon/cmd/internal/cli/cmdutil"
+	"holon/cmd/internal/program"
+)
+
+// Commands returns the commands under the heading "Accounts", in the order of the help.
+func Commands(e program.Environment) []*cobra.Command {
+	return []*cobra.Command{
+		cmdutil.RequireModules(e, cmdutil.Verbatim(e, NewUser(e)), "user"),
+		cmdutil.RequireModules(e, cmdutil.Verbatim(e, NewAPIKey(e)), "user"),
+	}
+}

@@ -1,0 +1,106 @@
+package cmdutil
+
+import (
+	"cmp"
+	"fmt"
+	"regexp"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+)
+
+// HelpWidth is the maximum number of columns of a line of help.
+const HelpWidth = 100
+
+// flagSectionsKey is the key of a command's annotation that sorts its flags under headings. Each line of the annotation is one section, such
+// as "Backup flags: backup-to backup-*". A flag belongs to the first section with a pattern that matches its name.
+const flagSectionsKey = "flag sections"
+
+// FlagSection is a heading in the help of a command, with the flags below it.
+type FlagSection struct {
+	Title string
+	Flags *pflag.FlagSet
+}
+
+// FlagSections returns a command's visible flags by section. A last section, titled "Flags" or "Other flags", has those that are in no other.
+func FlagSections(c *cobra.Command) (sections []FlagSection) {
+	layout := "Flags: *"
+	if declared := c.Annotations[flagSectionsKey]; declared != "" {
+		layout = declared + "\nOther flags: *"
+	}
+	listed := make(map[string]bool)
+	for line := range strings.Lines(layout) {
+		title, patterns, _ := strings.Cut(line, ":")
+		flags := new(pflag.FlagSet) // keeps the order in which flags are added
+		for pattern := range strings.FieldsSeq(patterns) {
+			c.Flags().VisitAll(func(f *pflag.Flag) {
+				prefix, isPrefix := strings.CutSuffix(pattern, "*")
+				if !listed[f.Name] && (f.Name == pattern || isPrefix && strings.HasPrefix(f.Name, prefix)) {
+					listed[f.Name] = true
+					flags.AddFlag(f)
+				}
+			})
+		}
+		if flags.HasAvailableFlags() {
+			sections = append(sections, FlagSection{title, flags})
+		}
+	}
+	return sections
+}
+
+var (
+	// emptyHeading matches a heading without commands. Cobra prints one even if all commands of the group are hidden.
+	emptyHeading = regexp.MustCompile(`(?m)^\S.*:\n\n`)
+	// firstColumn matches the part of an indented line before its description, or else its first word.
+	firstColumn = regexp.MustCompile(`^\s+\S.{0,76}?  +|^\s+\S+ |^`)
+	// notProse matches a line that is empty, indented or an item of a list.
+	notProse = regexp.MustCompile(`^($|\s|[-*] )`)
+)
+
+// PrintHelp prints cobra's help of a command, with the flags in sections and all text wrapped at [HelpWidth].
+func PrintHelp(c *cobra.Command, _ []string) {
+	var flags []string
+	for _, s := range FlagSections(c) {
+		flags = append(flags, s.Title+":\n"+s.Flags.FlagUsagesWrapped(HelpWidth))
+	}
+	usage := emptyHeading.ReplaceAllString(c.UsageString(), "")
+	usage = strings.Replace(usage, "Flags:\n"+c.LocalFlags().FlagUsages(), strings.Join(flags, "\n"), 1)
+	usage = strings.Replace(usage, c.Example, wrapText(c.Example, ` \`), 1)
+	if about := strings.TrimSpace(cmp.Or(c.Long, c.Short)); about != "" {
+		usage = about + "\n\n" + usage
+	}
+	fmt.Fprint(c.OutOrStdout(), wrapText(usage, ""))
+}
+
+// wrapText wraps the lines that are wider than [HelpWidth], and leaves the others as they are. The end of a wrapped line of prose joins the
+// next line of its paragraph. An indented line continues below its description. If it has none, its parts end with the continuation mark.
+func wrapText(text, continuation string) string {
+	isProse := func(line string) bool { return !notProse.MatchString(line) }
+	var wrapped []string
+	lines := strings.Split(text, "\n")
+	for i := 0; i < len(lines); i++ {
+		line := lines[i]
+		for ; continuation == "" && len(lines[i]) > HelpWidth && isProse(line) && i+1 < len(lines) && isProse(lines[i+1]); i++ {
+			line += " " + lines[i+1]
+		}
+		column, mark := firstColumn.FindString(line), continuation
+		if len(line) <= HelpWidth || strings.HasSuffix(column, "  ") {
+			mark = ""
+		}
+		wrapped = append(wrapped, strings.Join(WrapLine(line, HelpWidth-len(mark), len(column)), mark+"\n"))
+	}
+	return strings.Join(wrapped, "\n")
+}
+
+// WrapLine breaks a line between words, so that each part fits into width. It indents all parts but the first. A width of 0 means no limit.
+func WrapLine(line string, width, indent int) (parts []string) {
+	for width > 0 && len(line) > width {
+		space := strings.LastIndexByte(line[:width+1], ' ')
+		if space <= indent {
+			break
+		}
+		parts, line = append(parts, strings.TrimRight(line[:space], " ")), strings.Repeat(" ", indent)+strings.TrimLeft(line[space:], " ")
+	}
+	return append(parts, line)
+}

@@ -1,0 +1,15 @@
+package data
+
+import (
+	"github.com/spf13/cobra"
+
+	"holon/cmd/internal/cli/cmdutil"
+	"holon/cmd/internal/program"
+)
+
+// Commands returns the commands under the heading "Events and data", in the order of the help.
+func Commands(e program.Environment) []*cobra.Command {
+	return []*cobra.Command{
+		cmdutil.Verbatim(e, NewEvents(e)), NewSchedules(e), NewBackup(e), NewRestore(e), NewCompact(e), NewDB(e),
+	}
+}

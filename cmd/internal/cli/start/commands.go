@@ -1,0 +1,15 @@
+package start
+
+import (
+	"github.com/spf13/cobra"
+
+	"holon/cmd/internal/cli/cmdutil"
+	"holon/cmd/internal/program"
+)
+
+// Commands returns the commands under the heading "Start here", in the order of the help.
+func Commands(e program.Environment) []*cobra.Command {
+	return []*cobra.Command{
+		NewRun(e), NewDev(e), NewNew(e), cmdutil.RequireModules(e, NewDemo(e), "gateway", "order", "user"), NewFleetNode(e),
+	}
+}

@@ -1,0 +1,18 @@
+package tools
+
+import (
+	"github.com/spf13/cobra"
+
+	"holon/cmd/internal/cli/cmdutil"
+	"holon/cmd/internal/program"
+)
+
+// Commands returns the commands under the heading "Other tools", in the order of the help.
+// newRoot builds the tree of all built-in commands, which mcp runs as its tools.
+func Commands(e program.Environment, newRoot func(program.Environment) *cobra.Command) []*cobra.Command {
+	return []*cobra.Command{
+		cmdutil.RequireModules(e, NewChaos(e), "gateway"),
+		cmdutil.RequireModules(e, cmdutil.Verbatim(e, NewOpenAPI(e)), "gateway"),
+		NewMCP(e, newRoot), NewMan(e.Program.Name), NewVersion(e.Program),
+	}
+}
