@@ -44,11 +44,11 @@ func (p Program) Main() int {
 	if p.Name == "" {
 		p.Name = strings.TrimSuffix(filepath.Base(os.Args[0]), ".exe")
 	}
-	own := program.Program{Name: p.Name, Version: p.Version, Modules: p.Middleware.Wrap(p.Modules...), Brokers: p.Brokers}
+	prog := program.Program{Name: p.Name, Version: p.Version, Modules: p.Middleware.Wrap(p.Modules...), Brokers: p.Brokers}
 	for _, c := range p.Commands {
-		own.Commands = append(own.Commands, c.internal())
+		prog.Commands = append(prog.Commands, c.toInternal())
 	}
 	return cli.Run(context.Background(), os.Args[1:], program.Environment{
-		Program: own, In: os.Stdin, Out: os.Stdout, Err: os.Stderr, Env: os.Environ(), OwnsProcess: true,
+		Program: prog, In: os.Stdin, Out: os.Stdout, Err: os.Stderr, Env: os.Environ(), OwnsProcess: true,
 	})
 }

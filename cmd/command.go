@@ -48,7 +48,7 @@ func Client[S any](in *Invocation) (client S, err error) {
 	return client, err
 }
 
-func (c Command) internal() program.Command {
+func (c Command) toInternal() program.Command {
 	out := program.Command{Name: c.Name, Args: c.Args, Help: c.Help, Flags: c.Flags}
 	if c.Run != nil {
 		out.Run = func(ctx context.Context, s program.Session) error {

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
+	"net"
+	"reflect"
 	"slices"
 	"strings"
 )
@@ -11,12 +13,13 @@ import (
 // applyEnv sets what the environment says, in the order of names. A name that looks like a slip of the finger is
 // refused, because the setting it was meant for would silently not apply. Any other unknown one is only warned of, and a service
 // link not even that. A variable of a named section is refused too, because no other program has one.
-func (st *settings) applyEnv(s Sources, p *problems) (warnings []string) {
-	linked := linksIn(s.Env)
-	st.openNamed(s.Env, linked)
-	known := append([]string{configEnv}, s.KnownEnv...)
-	byEnv := map[string]*leaf{}
-	for _, l := range st.leaves {
+func (ld *loader) applyEnv() (warnings []string) {
+	sch, s := ld.schema, ld.sources
+	links := findServiceLinks(s.Env)
+	ld.addGroupsForVariables(links)
+	known := append([]string{configVariable}, s.KnownEnv...)
+	byEnv := map[string]*setting{}
+	for _, l := range sch.settings {
 		for _, name := range []string{l.env, l.fileEnv} {
 			if name != "" {
 				byEnv[name] = l
@@ -24,47 +27,43 @@ func (st *settings) applyEnv(s Sources, p *problems) (warnings []string) {
 			}
 		}
 	}
-	later := st.laterVariables()
-	bare := make([]string, len(known))
+	later := ld.laterReleaseVariables()
+	unprefixed := make([]string, len(known))
 	for i, name := range known {
-		bare[i] = strings.TrimPrefix(name, envPrefix) // the prefix must not make short names look alike
+		unprefixed[i] = strings.TrimPrefix(name, envPrefix) // the prefix must not make short names look alike
 	}
-	slices.Sort(bare)
+	slices.Sort(unprefixed)
 	for _, kv := range slices.Sorted(slices.Values(s.Env)) {
 		name, value, ok := strings.Cut(kv, "=")
-		if !ok || !strings.HasPrefix(name, envPrefix) {
-			continue
-		}
-		link := linked.of(kv)
-		if link == sureLink {
+		if !ok || !strings.HasPrefix(name, envPrefix) || links.isLink(kv) {
 			continue
 		}
 		from := Origin{Layer: FromEnv, Name: name}
 		if l := byEnv[name]; l != nil && l.fileEnv != "" {
-			p.add(st.applySecret(l, s))
+			ld.problems.add(ld.applySecret(l))
 			delete(byEnv, l.fileEnv) // that has been read too
 			continue
 		} else if l != nil {
-			p.add(l.take(value, from))
+			ld.problems.add(l.setFromText(value, from))
 			continue
 		}
-		if slices.Contains(known, name) || later[name] != "" && st.passOver(later[name], from) {
+		if slices.Contains(known, name) || later[name] != "" && ld.skipIfFromLaterRelease(later[name], from) {
 			continue
 		}
-		if best := Nearest(strings.TrimPrefix(name, envPrefix), bare); best != "" && !otherWord(name, envPrefix+best, known) {
-			p.add(&Error{Origin: from, Message: "unknown variable", Hint: didYouMean(envPrefix + best)})
+		if best := Nearest(strings.TrimPrefix(name, envPrefix), unprefixed); best != "" && !isUnrelatedSuffix(name, envPrefix+best, known) {
+			ld.problems.add(&Error{Origin: from, Message: "unknown variable", Hint: didYouMean(envPrefix + best)})
 			continue
 		}
-		if link != noLink {
+		if links.mayBeLink(kv) {
 			continue
 		}
-		switch n, why := st.namedOfVariable(name), st.whyAbsent(name); {
+		switch n, hint := sch.namedSectionForVariable(name), ld.absentGroupHint(name); {
 		case n != nil:
-			form := envName(join(n.key, anyName)) + "_SETTING"
-			p.add(&Error{Origin: from, Message: "unknown variable", Next: "holon config reference",
-				Hint: cmp.Or(why, fmt.Sprintf("%s takes up to %d names, with variables of the form %s; %s", n.key, maxNamed, form, nameRule))})
-		case why != "":
-			warnings = append(warnings, "the variable "+name+" is not a setting of this program and is ignored: "+why)
+			form := envName(joinKey(n.key, placeholderName)) + "_SETTING"
+			ld.problems.add(&Error{Origin: from, Message: "unknown variable", Next: "holon config reference",
+				Hint: cmp.Or(hint, fmt.Sprintf("%s takes up to %d names, with variables of the form %s; %s", n.key, maxNamedGroups, form, groupNameRule))})
+		case hint != "":
+			warnings = append(warnings, "the variable "+name+" is not a setting of this program and is ignored: "+hint)
 		default:
 			warnings = append(warnings, "the variable "+name+" is not a setting of holon and is ignored")
 		}
@@ -72,32 +71,110 @@ func (st *settings) applyEnv(s Sources, p *problems) (warnings []string) {
 	return warnings
 }
 
-// openNamed opens the groups that variables may mean, so that their settings are known like all others.
-func (st *settings) openNamed(environ []string, linked links) {
-	for _, kv := range slices.Sorted(slices.Values(environ)) {
+// addGroupsForVariables opens the groups that variables may mean, so that their settings are known like all others.
+func (ld *loader) addGroupsForVariables(links serviceLinks) {
+	for _, kv := range slices.Sorted(slices.Values(ld.sources.Env)) {
 		variable, _, _ := strings.Cut(kv, "=")
-		if n := st.namedOfVariable(variable); n != nil && linked.of(kv) == noLink {
-			name, _ := n.nameIn(variable)
-			_ = n.open(st, name, Origin{}) // the variable then stays unknown, and applyEnv refuses it
+		if n := ld.schema.namedSectionForVariable(variable); n != nil && !links.mayBeLink(kv) {
+			name, _ := n.groupNameInVariable(variable)
+			_ = n.ensureGroup(ld.schema, name, Origin{}) // the variable then stays unknown, and applyEnv refuses it
 		}
 	}
 }
 
-func (st *settings) namedOfVariable(variable string) *namedSection {
-	for _, n := range st.named {
-		if _, ok := n.nameIn(variable); ok {
-			return n
-		}
-	}
-	return nil
-}
-
-// whyAbsent returns what Sources.Absent says of the group that a variable belongs to.
-func (st *settings) whyAbsent(variable string) string {
-	for _, general := range slices.Sorted(maps.Keys(st.absent)) {
-		if slices.ContainsFunc(st.particular(general), func(key string) bool { return strings.HasPrefix(variable, envName(key)+"_") }) {
-			return st.absent[general]
+// absentGroupHint returns what Sources.Absent says of the group that a variable belongs to.
+func (ld *loader) absentGroupHint(variable string) string {
+	for _, general := range slices.Sorted(maps.Keys(ld.sources.Absent)) {
+		if slices.ContainsFunc(ld.schema.expandGenericKey(general), func(key string) bool { return strings.HasPrefix(variable, envName(key)+"_") }) {
+			return ld.sources.Absent[general]
 		}
 	}
 	return ""
 }
+
+// isUnrelatedSuffix reports whether a variable is too far from the nearest known one, if that is for the file of a secret. Two slips make another
+// word of its short ending: HOLON_DATABASE_ROLE is no mistyped HOLON_DATABASE_FILE.
+func isUnrelatedSuffix(name, nearest string, known []string) bool {
+	secret, forFile := strings.CutSuffix(nearest, fileSuffix)
+	return forFile && slices.Contains(known, secret) && strings.HasPrefix(name, secret+"_") && editDistance([]rune(name), []rune(nearest)) > 1
+}
+
+// applySecret sets a secret from its variable or from its file.
+func (ld *loader) applySecret(l *setting) *Error {
+	text, from, e := ld.sources.lookupSecret(l.env)
+	switch trimmed := trimNewlines(text); {
+	case e != nil:
+		e.Key = l.key
+		return e
+	case from.File != "" && l.isList():
+		text = linesToCommaList(text)
+	case trimmed == text:
+	case l.flag != "" || l.value.Kind() != reflect.String && parseInto(reflect.New(l.value.Type()).Elem(), text) != nil:
+		text = trimmed
+	case !l.isList() && !strings.Contains(trimmed, "\n"): // a module may have encrypted data with all of it
+		ld.warnings = append(ld.warnings, l.env+" ends with a line end, which counts as part of "+l.key+
+			": remove it unless that is meant, or use "+l.fileEnv)
+	}
+	return l.setFromText(text, from)
+}
+
+// linesToCommaList turns a list with an item on each line into one with commas.
+func linesToCommaList(text string) string {
+	var items []string
+	for line := range strings.Lines(text) {
+		if line = strings.TrimSuffix(strings.TrimSpace(line), ","); line != "" {
+			items = append(items, line)
+		}
+	}
+	return strings.Join(items, ",")
+}
+
+// lookupEnv returns the value of an environment variable and whether it is set at all.
+func (s Sources) lookupEnv(name string) (string, bool) {
+	for _, kv := range s.Env {
+		if k, v, ok := strings.Cut(kv, "="); ok && k == name {
+			return v, true
+		}
+	}
+	return "", false
+}
+
+// applyPlatformVariables applies PORT and DATABASE_URL, which hosting platforms set, or warns that they are not used. They count only on request: a
+// program that has them in its environment for another purpose must not change its database.
+func (l *Loaded) applyPlatformVariables(s Sources) {
+	c := &l.Config
+	if !c.PlatformVariables && l.Origin("platform_variables").Layer != FromDefault {
+		return
+	}
+	_, configuredPort, _ := net.SplitHostPort(c.HTTP.Addr) // Validate tells what is wrong with it
+	if port, _ := s.lookupEnv("PORT"); strings.TrimSpace(port) != "" {
+		port = strings.TrimSpace(port)
+		from := l.Origin("http.addr")
+		unset := from.Layer == FromDefault || from.Layer == FromEnv && isImageDefaultAddr(c.HTTP.Addr)
+		l.applyPlatformVariable("PORT", "http.addr", ":"+port, unset, port == configuredPort)
+	}
+	if url, _ := s.lookupEnv("DATABASE_URL"); strings.TrimSpace(url) != "" {
+		url = strings.TrimSpace(url)
+		l.applyPlatformVariable("DATABASE_URL", "database", url, l.Origin("database").Layer == FromDefault, url == c.Database)
+	}
+}
+
+// applyPlatformVariable gives a setting that is unset the text from a platform's variable. Otherwise it warns, unless the setting says the same.
+func (l *Loaded) applyPlatformVariable(variable, key, text string, unset, same bool) {
+	entry := l.schema.byKey[key]
+	switch {
+	case unset && l.Config.PlatformVariables:
+		entry.value.SetString(text)
+		entry.origin = Origin{Layer: FromEnv, Name: variable}
+	case same:
+	case unset:
+		l.Warnings = append(l.Warnings, fmt.Sprintf("the variable %s is ignored and does not set %s: "+
+			"set HOLON_PLATFORM_VARIABLES=true to use it, or false to silence this warning", variable, key))
+	default:
+		l.Warnings = append(l.Warnings, fmt.Sprintf("the variable %s is ignored, as %s comes from %s: "+
+			"HOLON_PLATFORM_VARIABLES=false silences this warning", variable, key, entry.origin))
+	}
+}
+
+// isImageDefaultAddr reports whether an http.addr is the one that container images set in their environment. It counts as a default.
+func isImageDefaultAddr(addr string) bool { return addr == ":8080" || addr == "0.0.0.0:8080" }

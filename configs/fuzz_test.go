@@ -43,11 +43,11 @@ func FuzzLoad(f *testing.F) {
 		l, added, err := loadSuppliers(s, configs.Section{Key: "shop", Into: newShop()})
 		for name := range added {
 			require.Regexp(t, `^[a-z][a-z0-9]*$`, name)
-			require.NotEqual(t, "default", entry(t, l, "suppliers."+name+".goods").Source)
+			require.NotEqual(t, "default", findEntry(t, l, "suppliers."+name+".goods").Source)
 		}
 		require.NotNil(t, l)
 		require.NotEmpty(t, l.Entries())
-		for _, e := range faults(t, err) {
+		for _, e := range configErrors(t, err) {
 			require.NotEmpty(t, e.Message)
 			require.NotEmpty(t, e.Next)
 			text := e.Error()

@@ -1,11 +1,10 @@
 package configs
 
 import (
-	"errors"
-	"reflect"
-	"slices"
-	"strconv"
-	"strings"
+	"cmp"
+	"fmt"
+	"net"
+	"net/netip"
 )
 
 // Sources is everything Load looks at. It reads no environment, flag or working directory by itself.
@@ -37,7 +36,7 @@ type Loaded struct {
 	// Warnings are sentences worth a line in the log.
 	Warnings []string
 
-	settings *settings
+	schema *schema
 }
 
 // Load puts the layers together, writes the sections' settings where their Into points, and validates all of it
@@ -49,149 +48,161 @@ type Loaded struct {
 // that nobody meant.
 func Load(s Sources, modules []string, sections ...Section) (*Loaded, error) {
 	l := &Loaded{Config: Default()}
-	st, err := newSettings(&l.Config, sections)
+	sch, err := newSchema(&l.Config, sections)
 	if err != nil {
 		return nil, err
 	}
-	l.settings = st
-	st.later, st.absent = s.Later, s.Absent
+	l.schema = sch
+	ld := &loader{schema: sch, sources: s}
 
-	p := &problems{}
-	path, text, e := s.open()
-	p.add(e)
+	path, text, e := s.readConfigFile()
+	ld.problems.add(e)
 	l.File = path
-	src := newSource(path, text, st)
-	src.apply(p)
-	l.Warnings = st.applyEnv(s, p)
-	l.Warnings = append(l.Warnings, st.warnings...)
-	if err := st.applyFlags(s.Flags, p); err != nil {
+	src := newConfigFile(path, text)
+	decodeFile(ld, src)
+	l.Warnings = ld.applyEnv()
+	l.Warnings = append(l.Warnings, ld.warnings...)
+	if err := ld.applyFlags(); err != nil {
 		return nil, err
 	}
-	for _, n := range st.named {
-		n.settle(st)
+	for _, n := range sch.namedSections {
+		n.removeUnsetGroups(sch)
 	}
-	l.listen()
-	l.platform(s)
-	l.Warnings = append(l.Warnings, st.unexpanded()...)
-	if len(p.errs) == 0 {
-		st.validate(&l.Config, modules, sections, p)
+	// Load uses neither the network interfaces nor DNS, so the node resolves the other forms of listen.
+	if ip, err := netip.ParseAddr(l.Config.Listen); err == nil {
+		l.ListenOn(ip, ip)
 	}
-	for _, e := range p.errs {
-		e.Excerpt = src.excerpt(e.Origin)
-		if odd := src.odd(e.Origin.Line); odd != "" && e.Origin.Layer == FromFile {
-			e.Hint = odd
+	l.applyPlatformVariables(s)
+	l.Warnings = append(l.Warnings, sch.unexpandedPathWarnings()...)
+	if len(ld.problems.errs) == 0 {
+		v := validator{schema: sch, skippedKeys: ld.skippedKeys, problems: &ld.problems}
+		v.validate(&l.Config, modules, sections)
+	}
+	printer := excerptPrinter{lines: src.lines, schema: sch}
+	for _, e := range ld.problems.errs {
+		e.Excerpt = printer.excerpt(e.Origin)
+		if e.Origin.Layer == FromFile {
+			e.Hint = cmp.Or(printer.syntaxHint(e.Origin.Line), e.Hint)
 		}
 	}
-	return l, p.join()
+	return l, ld.problems.join()
+}
+
+// loader is the state of one call of Load. It applies the variables and flags to the settings, and collects the problems of all layers.
+type loader struct {
+	schema   *schema
+	sources  Sources
+	problems problemList
+	warnings []string
+	// skippedKeys are the keys that the user has set, but that only a later release has.
+	skippedKeys []string
 }
 
 // Origin tells where the value of key came from. For a group it is where the user first gave it. A key that does not exist has the zero
 // Origin, the default.
 func (l *Loaded) Origin(key string) Origin {
-	if leaf := l.settings.byKey[key]; leaf != nil {
-		return leaf.origin
+	if entry := l.schema.byKey[key]; entry != nil {
+		return entry.origin
 	}
-	return l.settings.lines[key]
+	return l.schema.groupOrigins[key]
 }
 
-// validate asks the core and every section, and puts to each complaint where the value was set.
-func (st *settings) validate(core *Config, modules []string, sections []Section, p *problems) {
-	for _, bad := range checkModules(core.Modules, modules) {
-		p.add(bad.at("modules", st.byKey["modules"].at(bad.item)))
-	}
-	for i, m := range core.GuardedModules {
-		if !slices.Contains(modules, m) {
-			bad := &invalid{key: "guarded_modules", message: "names an unknown module " + quote(m), hint: suggest(m, modules, "valid modules")}
-			p.add(bad.at(bad.key, st.byKey[bad.key].at(i)))
+// ListenOn sets what Listen stands for, once the address is known. The host of gossip.addr and node.addr becomes bind, and advertise becomes
+// public unless that is a wildcard. Settings that the user has set keep their values.
+func (l *Loaded) ListenOn(bind, public netip.Addr) {
+	c, from := &l.Config, l.Origin("listen")
+	for key, addr := range map[string]*string{"gossip.addr": &c.Gossip.Addr, "node.addr": &c.Node.Addr} {
+		if _, port, err := net.SplitHostPort(*addr); err == nil && l.Origin(key).Layer == FromDefault {
+			*addr = net.JoinHostPort(bind.String(), port)
+			l.schema.byKey[key].origin = from
 		}
 	}
-	st.check("", core, p)
-	for _, s := range sections {
-		st.check(s.Key, s.Into, p)
-	}
-	for _, n := range st.named {
-		n.validate(st, p)
+	if c.Advertise == "" && !public.IsUnspecified() {
+		c.Advertise = public.String()
+		l.schema.byKey["advertise"].origin = from
 	}
 }
 
-// check calls the Validate method of a group's struct, if it has one.
-func (st *settings) check(group string, into any, p *problems) {
-	v, ok := into.(interface{ Validate() error })
-	if !ok {
-		return
-	}
-	err := v.Validate()
-	for range maxRespellings {
-		if !st.respell(group, err) {
-			break
+// Entry is one setting as `config show --source` lists it.
+type Entry struct {
+	Key string
+	// Value is the value as one would write it in the file, or *** for a secret that is set.
+	Value string
+	// Source says where the value came from: "default", "file holon.yaml:3:9", "env HOLON_X" or "flag --x".
+	Source string
+	// Env is the variable and Flag the flag, with its dashes, that set it; sections have no flags.
+	Env, Flag string
+	// Help is the sentence of the help tag.
+	Help   string
+	Secret bool
+	// Optional marks a secret that most deployments do without: it is tagged secret:"optional".
+	Optional bool
+}
+
+// Entries lists every setting: those of Config, then each section, in the order in which their structs declare them.
+func (l *Loaded) Entries() []Entry {
+	entries := make([]Entry, 0, len(l.schema.settings))
+	for _, entry := range l.schema.settings {
+		e := Entry{
+			Key: entry.key, Value: HideSecrets(formatYAML(entry.value)), Source: entry.origin.String(),
+			Env: entry.env, Help: entry.help, Secret: entry.secret, Optional: entry.optional,
 		}
-		err = v.Validate()
-	}
-	st.blame(group, err, p)
-}
-
-// maxRespellings is more than 1, because one setting may decide whether another is checked.
-const maxRespellings = 3
-
-// respell corrects the settings that OneOf has refused only for their case, and reports whether there were any.
-func (st *settings) respell(group string, err error) (changed bool) {
-	if many, ok := err.(interface{ Unwrap() []error }); ok {
-		for _, err := range many.Unwrap() {
-			changed = st.respell(group, err) || changed
+		if entry.flag != "" {
+			e.Flag = "--" + entry.flag
 		}
-		return changed
-	}
-	var bad *invalid
-	if !errors.As(err, &bad) || bad.meant == "" {
-		return false
-	}
-	l := st.byKey[join(group, bad.key)]
-	if l == nil || l.value.Kind() != reflect.String || l.value.String() != bad.given {
-		return false
-	}
-	l.value.SetString(bad.meant)
-	return true
-}
-
-// blame turns what a Validate method of the given group returned into errors that say where.
-func (st *settings) blame(group string, err error, p *problems) {
-	if err == nil {
-		return
-	}
-	if many, ok := err.(interface{ Unwrap() []error }); ok {
-		for _, err := range many.Unwrap() {
-			st.blame(group, err, p)
+		if entry.secret && !entry.value.IsZero() {
+			e.Value = secretMask
 		}
-		return
+		entries = append(entries, e)
 	}
-	var bad *invalid
-	if !errors.As(err, &bad) { // the complaint is about the group as a whole
-		p.add(&Error{Origin: st.lines[group], Key: group, Message: group + ": " + firstLine(err.Error())})
-		return
-	}
-	key := join(group, bad.key)
-	p.add(bad.at(key, st.placeOf(key)))
+	return entries
 }
 
-// placeOf returns where a setting, a group or an item of a list was given. What is missing in a group that the user made, is missing there.
-func (st *settings) placeOf(key string) Origin {
-	from := st.lines[key]
-	if l := st.byKey[key]; l != nil {
-		from = l.origin
-	}
-	end := strings.LastIndexAny(key, ".[")
-	if from.Layer != FromDefault || end < 0 || !inItem(key) && st.namedOf(key) == nil {
-		return from
-	}
-	if l := st.byKey[key[:end]]; l != nil && l.isList() {
-		if item, err := strconv.Atoi(strings.Trim(key[end:], "[]")); err == nil && item >= 0 && l.origin.Layer != FromDefault {
-			return l.at(item)
+// Layer is one of the places a value can come from; a greater one wins over a lesser.
+type Layer uint8
+
+// The layers, weakest first.
+const (
+	FromDefault Layer = iota
+	FromFile
+	FromEnv
+	FromFlag
+)
+
+// Origin is where a value came from. The zero Origin is the built-in default.
+type Origin struct {
+	Layer Layer
+	// Name is the path of the file as the user would type it, the variable, or the flag with its dashes.
+	Name string
+	// Line and Column count from 1, in characters, and are 0 outside files or for a file as a whole.
+	Line, Column int
+	// File is the file that a variable such as HOLON_DATABASE_FILE names, and empty for any other origin. See ReadSecretFile.
+	File string
+
+	parentLine int // the line of the key that holds this one, 0 at the top
+}
+
+// String says the origin as `config show --source` does: default, file holon.yaml:3:9, env HOLON_X, flag --x.
+func (o Origin) String() string {
+	switch o.Layer {
+	case FromFile:
+		return "file " + o.position()
+	case FromEnv:
+		if o.File != "" {
+			return "env " + o.Name + " (" + o.File + ")"
 		}
+		return "env " + o.Name
+	case FromFlag:
+		return "flag " + o.Name
+	default:
+		return "default"
 	}
-	return st.placeOf(key[:end])
 }
 
-// at is the complaint about the setting of the given full key.
-func (e *invalid) at(key string, from Origin) *Error {
-	return &Error{Origin: from, Key: key, Message: key + " " + e.message, Hint: e.hint}
+// position is the form that editors and terminals turn into a link.
+func (o Origin) position() string {
+	if o.Line == 0 {
+		return o.Name
+	}
+	return fmt.Sprintf("%s:%d:%d", o.Name, o.Line, o.Column)
 }

@@ -36,17 +36,17 @@ func TestStrongestLayerWins(t *testing.T) {
 		{"shop.door.width", "700", "1000", "-", "900", "700", "1000", ""},
 	} {
 		t.Run(row.key, func(t *testing.T) {
-			s := place(t)
+			s := testSources(t)
 			shows := func(value, source string) {
 				t.Helper()
 				l, err := configs.Load(s, modules(), configs.Section{Key: "shop", Into: newShop()})
 				require.NoError(t, err)
-				e := entry(t, l, row.key)
+				e := findEntry(t, l, row.key)
 				require.Equal(t, value, e.Value)
 				require.True(t, strings.HasPrefix(e.Source, source), "source is %q", e.Source)
 			}
 			shows(row.inDefault, "default")
-			put(t, s.Dir, "holon.yaml", nested(row.key, row.file))
+			writeFile(t, s.Dir, "holon.yaml", nested(row.key, row.file))
 			shows(row.inFile, "file holon.yaml:")
 			variable := "HOLON_" + strings.ToUpper(strings.ReplaceAll(row.key, ".", "_"))
 			s.Env = append(s.Env, variable+"="+row.env)
@@ -73,15 +73,15 @@ func nested(key, value string) string {
 }
 
 func TestSettingsReachTheStructs(t *testing.T) {
-	s := place(t)
-	put(t, s.Dir, "holon.yaml", `
+	s := testSources(t)
+	writeFile(t, s.Dir, "holon.yaml", `
 modules: user, order
 strict: yes please
 `)
 	_, err := configs.Load(s, modules())
 	require.ErrorContains(t, err, "strict must be true or false")
 
-	put(t, s.Dir, "holon.yaml", `
+	writeFile(t, s.Dir, "holon.yaml", `
 modules: user, order
 http: {addr: ":80"}
 log:            # nothing set below

@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-const referenceHead = `# Every setting of a node, with its default. This file is generated, and changes nothing until you uncomment a setting.
+const referenceHeader = `# Every setting of a node, with its default. This file is generated, and changes nothing until you uncomment a setting.
 # A flag overrides a HOLON_* variable, which overrides the file, which overrides the default.
 `
 
@@ -14,29 +14,29 @@ const referenceHead = `# Every setting of a node, with its default. This file is
 // default one: a port that is taken then steps aside. An error is a mistake of a programmer.
 func Reference(sections ...Section) (string, error) {
 	core := Default()
-	st, err := newSettings(&core, sections)
+	sch, err := newSchema(&core, sections)
 	if err != nil {
 		return "", err
 	}
 	var b strings.Builder
-	b.WriteString(referenceHead)
-	if err := st.document(&b, nil); err != nil {
+	b.WriteString(referenceHeader)
+	if err := sch.writeReference(&b, nil); err != nil {
 		return "", err
 	}
-	for _, n := range st.named {
+	for _, n := range sch.namedSections {
 		fmt.Fprintf(&b, "\n# %s\n# replace %s: %s\n# each %s needs exactly one of the groups %s\n#%s:",
-			n.Help, anyName, nameRule, anyName, strings.Join(n.kindNames(), ", "), n.key)
-		if err := n.sample.document(&b, []string{n.key}); err != nil {
+			n.Help, placeholderName, groupNameRule, placeholderName, strings.Join(n.kindNames(), ", "), n.key)
+		if err := n.sample.writeReference(&b, []string{n.key}); err != nil {
 			return "", err
 		}
 	}
 	return b.String(), nil
 }
 
-// document writes the settings. If they are those of a named section, open has its key, and the groups are commented out too.
-func (st *settings) document(b *strings.Builder, open []string) error {
-	mark := strings.Repeat("#", len(open))
-	for _, l := range st.leaves {
+// writeReference writes the settings. If they are those of a named section, open has its key, and the groups are commented out too.
+func (s *schema) writeReference(b *strings.Builder, open []string) error {
+	commentPrefix := strings.Repeat("#", len(open))
+	for _, l := range s.settings {
 		if l.secret && !l.value.IsZero() {
 			return fmt.Errorf("configs: %s: a secret cannot have a default", l.key)
 		}
@@ -50,34 +50,51 @@ func (st *settings) document(b *strings.Builder, open []string) error {
 			b.WriteString("\n")
 		}
 		for depth := shared; depth < len(groups); depth++ {
-			fmt.Fprintf(b, "%s%s%s:\n", strings.Repeat("  ", depth), mark, groups[depth])
+			fmt.Fprintf(b, "%s%s%s:\n", strings.Repeat("  ", depth), commentPrefix, groups[depth])
 		}
 		open = groups
 		margin := strings.Repeat("  ", len(groups))
-		if isGroups(l.value.Type()) {
+		if isGroupList(l.value.Type()) {
 			fmt.Fprintf(b, "%s# %s\n%s# a list, which only the file can set; each item has these settings:\n", margin, l.help, margin)
-			if err := l.describe(b, margin); err != nil {
+			if err := l.writeItemReference(b, margin); err != nil {
 				return err
 			}
 			fmt.Fprintf(b, "%s#%s: []\n", margin, name)
 			continue
 		}
-		fmt.Fprintf(b, "%s# %s\n%s# %s\n%s#%s: %s\n", margin, l.help, margin, l.otherNames(), margin, name, render(l.value))
+		fmt.Fprintf(b, "%s# %s\n%s# %s\n%s#%s: %s\n", margin, l.help, margin, l.flagAndVariables(), margin, name, formatYAML(l.value))
 	}
 	return nil
 }
 
-// otherNames is how else the setting can be given.
-func (l *leaf) otherNames() string {
-	if l.flag == "" {
-		return l.variables()
+// writeItemReference lists the settings of an item with their defaults, for the reference.
+func (s *setting) writeItemReference(b *strings.Builder, margin string) error {
+	sch := emptySchema()
+	if err := sch.addStruct("", newListItem(s.value.Type())); err != nil {
+		return err
 	}
-	return "--" + l.flag + ", " + l.variables()
+	for _, field := range sch.settings {
+		fmt.Fprintf(b, "%s#   %s: %s\n%s#     %s\n", margin, field.key, formatYAML(field.value), margin, field.help)
+		if isGroupList(field.value.Type()) {
+			if err := field.writeItemReference(b, margin+"#   "); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
 }
 
-func (l *leaf) variables() string {
-	if l.fileEnv == "" {
-		return l.env
+// flagAndVariables is how else the setting can be given.
+func (s *setting) flagAndVariables() string {
+	if s.flag == "" {
+		return s.variables()
 	}
-	return l.env + ", " + l.fileEnv
+	return "--" + s.flag + ", " + s.variables()
+}
+
+func (s *setting) variables() string {
+	if s.fileEnv == "" {
+		return s.env
+	}
+	return s.env + ", " + s.fileEnv
 }

@@ -18,15 +18,15 @@ func TestReferenceDocumentsEverySetting(t *testing.T) {
 	require.NoError(t, err)
 	golden(t, "reference.yaml", text)
 
-	s := place(t)
-	put(t, s.Dir, "holon.yaml", text)
+	s := testSources(t)
+	writeFile(t, s.Dir, "holon.yaml", text)
 	l, err := configs.Load(s, modules(), configs.Section{Key: "shop", Into: newShop()})
 	require.NoError(t, err)
 	for _, e := range l.Entries() {
 		require.Equal(t, "default", e.Source, "the file as it is changes nothing")
 	}
 
-	put(t, s.Dir, "holon.yaml", regexp.MustCompile(`(?m)^( *)#([a-z_]+:)`).ReplaceAllString(text, "$1$2"))
+	writeFile(t, s.Dir, "holon.yaml", regexp.MustCompile(`(?m)^( *)#([a-z_]+:)`).ReplaceAllString(text, "$1$2"))
 	shop := newShop()
 	l, err = configs.Load(s, modules(), configs.Section{Key: "shop", Into: shop})
 	require.NoError(t, err)
@@ -42,7 +42,7 @@ func TestReferenceDocumentsEverySetting(t *testing.T) {
 }
 
 func TestListOfSettings(t *testing.T) {
-	l, err := configs.Load(place(t), modules(), configs.Section{Key: "shop", Into: newShop()})
+	l, err := configs.Load(testSources(t), modules(), configs.Section{Key: "shop", Into: newShop()})
 	require.NoError(t, err)
 	var b strings.Builder
 	for _, e := range l.Entries() {
@@ -85,7 +85,7 @@ func TestListedValuesReadBack(t *testing.T) {
 			}
 		}
 		var got bag
-		s := configs.Sources{File: put(t, t.TempDir(), "f.yaml", file)}
+		s := configs.Sources{File: writeFile(t, t.TempDir(), "f.yaml", file)}
 		_, err = configs.Load(s, nil, configs.Section{Key: "bag", Into: &got})
 		require.NoError(r, err, file)
 		require.True(r, reflect.DeepEqual(want, got), "wrote %+v as\n%s, read %+v", want, file, got)

@@ -49,10 +49,10 @@ func (u unit) duration(t testing.TB, key string) time.Duration {
 	return d
 }
 
-func TestServiceSaysWhatHolonUnderstands(t *testing.T) {
+func TestServiceUnitHasValidSettings(t *testing.T) {
 	service, socket := readUnit(t, "examples/holon.service"), readUnit(t, "examples/holon.socket")
 
-	s := place(t)
+	s := testSources(t)
 	for _, variable := range service["Service.Environment"] {
 		s.Env = append(s.Env, strings.ReplaceAll(variable, "%S", "/var/lib"))
 	}
@@ -70,7 +70,7 @@ func TestServiceSaysWhatHolonUnderstands(t *testing.T) {
 }
 
 // The service knows of these by number, and nothing but their source says them.
-func TestServiceKnowsTheExitCodesAndTimesOfHolon(t *testing.T) {
+func TestServiceUnitMatchesExitCodesAndTimeouts(t *testing.T) {
 	service := readUnit(t, "examples/holon.service")
 
 	var final []string
@@ -125,7 +125,7 @@ func placedUnits(t testing.TB) (service, socket string) {
 	for _, name := range []string{"holon.service", "holon.socket"} {
 		text, err := os.ReadFile(filepath.Join("examples", name))
 		require.NoError(t, err)
-		put(t, dir, name, strings.Replace(string(text), "ExecStart=holon", "ExecStart=true", 1))
+		writeFile(t, dir, name, strings.Replace(string(text), "ExecStart=holon", "ExecStart=true", 1))
 	}
 	return filepath.Join(dir, "holon.service"), filepath.Join(dir, "holon.socket")
 }

@@ -23,23 +23,23 @@ import (
 	"holon/modules/modulestest/testenv"
 )
 
-// rule says what a package never imports and why. A pattern ends in /... for everything below; X stands for one
+// importRule says what a package never imports and why. A pattern ends in /... for everything below; X stands for one
 // module's name. Direct looks at the package's own imports, Deep at everything those bring along.
-type rule struct {
-	of         string
+type importRule struct {
+	packages   string
 	never      []string
 	neverDeep  []string
-	but        []string
+	except     []string
 	exempt     []string
 	onlyStdlib bool
 	why        string
 }
 
-// internal is the rule for a package of cmd/internal that may import only the listed ones beside it.
-func internal(name, mayImport, why string) rule {
-	r := rule{of: "holon/cmd/internal/" + name, never: []string{"holon/cmd/..."}, why: why}
+// internalRule is the rule for a package of cmd/internal that may import only the listed ones beside it.
+func internalRule(name, mayImport, why string) importRule {
+	r := importRule{packages: "holon/cmd/internal/" + name, never: []string{"holon/cmd/..."}, why: why}
 	for _, other := range strings.Fields(mayImport) {
-		r.but = append(r.but, "holon/cmd/internal/"+other)
+		r.except = append(r.except, "holon/cmd/internal/"+other)
 	}
 	return r
 }
@@ -48,97 +48,97 @@ func internal(name, mayImport, why string) rule {
 var optionalModules = []string{"holon/modules/user/userfx", "holon/modules/user/internal/...", "github.com/wneessen/go-mail",
 	"holon/modules/registry/registryfx", "holon/modules/registry/internal/..."}
 
-var rules = []rule{
-	{of: "holon/transport/contract", onlyStdlib: true, why: "every contract imports it"},
-	{of: "holon/transport/status", onlyStdlib: true, why: "every contract imports it"},
-	{of: "holon/transport/trust", onlyStdlib: true, but: []string{"holon/transport/contract"}, why: "what decides on trust is read whole"},
-	{of: "holon/modules/X", onlyStdlib: true, but: []string{"holon/transport/contract", "holon/transport/status"},
+var rules = []importRule{
+	{packages: "holon/transport/contract", onlyStdlib: true, why: "every contract imports it"},
+	{packages: "holon/transport/status", onlyStdlib: true, why: "every contract imports it"},
+	{packages: "holon/transport/trust", onlyStdlib: true, except: []string{"holon/transport/contract"}, why: "what decides on trust is read whole"},
+	{packages: "holon/modules/X", onlyStdlib: true, except: []string{"holon/transport/contract", "holon/transport/status"},
 		why: "contracts are leaves: order may call user while user listens to order"},
-	{of: "holon/modules/X/internal/core", never: []string{"net/http"},
+	{packages: "holon/modules/X/internal/core", never: []string{"net/http"},
 		neverDeep: []string{"go.uber.org/fx", "github.com/go-kit/...", "github.com/ThreeDotsLabs/...",
 			"github.com/hashicorp/...", "database/sql", "modernc.org/...", "github.com/jackc/..."},
 		why: "rules are read and tested without a transport or a database"},
-	{of: "holon/modules/gateway/internal/auth", never: []string{"net/http"},
+	{packages: "holon/modules/gateway/internal/auth", never: []string{"net/http"},
 		neverDeep: []string{"go.uber.org/fx", "github.com/go-kit/...", "github.com/ThreeDotsLabs/...",
 			"github.com/hashicorp/...", "database/sql", "modernc.org/...", "github.com/jackc/..."},
 		why: "authentication is read and tested without a transport or a database"},
-	{of: "holon/modules/X/internal/api", never: []string{"holon/cluster", "holon/configs"}, why: "it gets what it needs from the fx package"},
-	{of: "holon/modules/X/internal/store", never: []string{"holon/cluster", "holon/configs"}, why: "it gets what it needs from the fx package"},
-	{of: "holon/modules/X/internal/...", never: []string{"go.uber.org/fx"}, why: "wiring belongs to the fx package"},
-	{of: "holon/modules/X/Xfx", never: []string{"holon/cluster"}, exempt: []string{"holon/modules/registry/registryfx", "holon/modules/gateway/gatewayfx"},
+	{packages: "holon/modules/X/internal/api", never: []string{"holon/cluster", "holon/configs"}, why: "it gets what it needs from the fx package"},
+	{packages: "holon/modules/X/internal/store", never: []string{"holon/cluster", "holon/configs"}, why: "it gets what it needs from the fx package"},
+	{packages: "holon/modules/X/internal/...", never: []string{"go.uber.org/fx"}, why: "wiring belongs to the fx package"},
+	{packages: "holon/modules/X/Xfx", never: []string{"holon/cluster"}, exempt: []string{"holon/modules/registry/registryfx", "holon/modules/gateway/gatewayfx"},
 		why: "only the registry and the gateway look at the cluster"},
-	{of: "holon/modules", never: []string{"holon/modules/X/...", "holon/cluster"}, why: "the kernel knows no module"},
-	{of: "holon/cmd", neverDeep: []string{"holon/modules/broker/kafka", "holon/modules/broker/rabbitmq", "holon/modules/broker/eventbridge",
+	{packages: "holon/modules", never: []string{"holon/modules/X/...", "holon/cluster"}, why: "the kernel knows no module"},
+	{packages: "holon/cmd", neverDeep: []string{"holon/modules/broker/kafka", "holon/modules/broker/rabbitmq", "holon/modules/broker/eventbridge",
 		"holon/modules/broker/webhook", "github.com/twmb/...", "github.com/rabbitmq/...", "github.com/aws/..."},
 		why: "a program links only the brokers that it lists"},
-	{of: "holon/cmd", neverDeep: optionalModules, why: "a program compiles only the modules that it lists"},
-	{of: "holon/modules/gateway/gatewayfx", neverDeep: optionalModules, why: "a program compiles only the modules that it lists"},
-	{of: "holon/modules/storage/...", never: []string{"holon/modules/X/...", "holon/cluster"}, why: "storage knows no module"},
-	{of: "holon/transport/...", never: []string{"holon/modules/...", "holon/cluster/...", "holon/configs"},
+	{packages: "holon/cmd", neverDeep: optionalModules, why: "a program compiles only the modules that it lists"},
+	{packages: "holon/modules/gateway/gatewayfx", neverDeep: optionalModules, why: "a program compiles only the modules that it lists"},
+	{packages: "holon/modules/storage/...", never: []string{"holon/modules/X/...", "holon/cluster"}, why: "storage knows no module"},
+	{packages: "holon/transport/...", never: []string{"holon/modules/...", "holon/cluster/...", "holon/configs"},
 		why: "transport carries for modules, it does not know them"},
-	{of: "holon/cluster/...", never: []string{"holon/modules/...", "holon/transport/..."},
-		but: []string{"holon/transport/contract", "holon/transport/status", "holon/transport/formats", "holon/transport/trust", "holon/transport/wake"},
-		why: "the cluster knows nodes, not what they run"},
-	{of: "holon/modules/...", never: []string{"holon/cmd/...", "holon/docs/..."}, why: "programs are made of modules, not the other way round"},
-	{of: "holon/transport/...", never: []string{"holon/cmd/..."}, why: "transport carries for any program"},
-	{of: "holon/cluster/...", never: []string{"holon/cmd/..."}, why: "the cluster knows nodes, not what they run"},
-	{of: "holon/configs/...", never: []string{"holon/modules/...", "holon/cmd/...", "holon/docs/..."}, why: "a module declares its own settings"},
-	internal("program", "", "everything in cmd reads it"),
-	internal("terminal", "", "it formats output for all others"),
-	internal("terminal/exit", "", "all others return its errors"),
-	internal("admin", "program terminal/...", "both commands and nodes use its types"),
-	internal("datadir", "admin terminal/...", "settings are read from a node's folder, so it cannot depend on them"),
-	internal("datadir/moves", "admin datadir terminal/...", "commands read the records of moves without a node"),
-	internal("settings/...", "admin backup/continuous/target datadir/... program settings/... terminal/...", "commands read settings without a node"),
-	{of: "holon/cmd/internal/settings", neverDeep: []string{"holon/modules/X/Xfx"},
+	{packages: "holon/cluster/...", never: []string{"holon/modules/...", "holon/transport/..."},
+		except: []string{"holon/transport/contract", "holon/transport/status", "holon/transport/formats", "holon/transport/trust", "holon/transport/wake"},
+		why:    "the cluster knows nodes, not what they run"},
+	{packages: "holon/modules/...", never: []string{"holon/cmd/...", "holon/docs/..."}, why: "programs are made of modules, not the other way round"},
+	{packages: "holon/transport/...", never: []string{"holon/cmd/..."}, why: "transport carries for any program"},
+	{packages: "holon/cluster/...", never: []string{"holon/cmd/..."}, why: "the cluster knows nodes, not what they run"},
+	{packages: "holon/configs/...", never: []string{"holon/modules/...", "holon/cmd/...", "holon/docs/..."}, why: "a module declares its own settings"},
+	internalRule("program", "", "everything in cmd reads it"),
+	internalRule("terminal", "", "it formats output for all others"),
+	internalRule("terminal/exit", "", "all others return its errors"),
+	internalRule("admin", "program terminal/...", "both commands and nodes use its types"),
+	internalRule("datadir", "admin terminal/...", "settings are read from a node's folder, so it cannot depend on them"),
+	internalRule("datadir/moves", "admin datadir terminal/...", "commands read the records of moves without a node"),
+	internalRule("settings/...", "admin backup/continuous/target datadir/... program settings/... terminal/...", "commands read settings without a node"),
+	{packages: "holon/cmd/internal/settings", neverDeep: []string{"holon/modules/X/Xfx"},
 		why: "most of cmd imports it and admin, and the gateway would double the size of each test binary"},
 
-	internal("backup/...", "admin backup/... datadir/... settings terminal/...", "commands back up and restore stopped nodes"),
-	internal("backup/continuous", "admin backup/continuous/... terminal", "the node gives it the stores and the target"),
-	internal("backup/continuous/archive", "backup/continuous/target datadir", "the writer and the commands share the layout of a continuous backup"),
-	internal("backup/continuous/target", "", "it stores files, whatever they hold"),
+	internalRule("backup/...", "admin backup/... datadir/... settings terminal/...", "commands back up and restore stopped nodes"),
+	internalRule("backup/continuous", "admin backup/continuous/... terminal", "the node gives it the stores and the target"),
+	internalRule("backup/continuous/archive", "backup/continuous/target datadir", "the writer and the commands share the layout of a continuous backup"),
+	internalRule("backup/continuous/target", "", "it stores files, whatever they hold"),
 
-	internal("node/...", "admin backup/... datadir/... node/... program settings/... terminal/...", "a node runs without the commands"),
-	{of: "holon/cmd/internal/node/...", never: []string{"holon/cmd/internal/node"}, why: "the node gives each of its parts what it needs"},
-	{of: "holon/cmd/internal/node/...", never: []string{"holon/cmd/internal/node/adminapi"}, exempt: []string{"holon/cmd/internal/node"},
+	internalRule("node/...", "admin backup/... datadir/... node/... program settings/... terminal/...", "a node runs without the commands"),
+	{packages: "holon/cmd/internal/node/...", never: []string{"holon/cmd/internal/node"}, why: "the node gives each of its parts what it needs"},
+	{packages: "holon/cmd/internal/node/...", never: []string{"holon/cmd/internal/node/adminapi"}, exempt: []string{"holon/cmd/internal/node"},
 		why: "the admin API drives the other parts, not the other way round"},
-	{of: "holon/cmd/internal/node/console", onlyStdlib: true, why: "it only holds files, which the admin API serves"},
-	internal("node/telemetry", "admin program terminal", "commands log without a node"),
-	internal("node/credentials", "admin datadir/... node/telemetry program settings terminal/...", "commands issue tokens and certificates without a node"),
-	internal("node/homecheck", "admin backup/ondemand backup/topology datadir/... terminal/...", "a claim to data depends on the data dir and the cluster alone"),
-	internal("node/ports", "settings/... terminal/...", "a port does not depend on what it serves"),
-	internal("node/lifecycle", "admin node/telemetry settings", "the admin API, moves and the start read it, not the other way round"),
-	internal("node/livemap", "admin terminal", "the map is computed from the members and their counters alone"),
-	internal("node/meter", "admin", "it is computed from the trees of calls alone"),
+	{packages: "holon/cmd/internal/node/console", onlyStdlib: true, why: "it only holds files, which the admin API serves"},
+	internalRule("node/telemetry", "admin program terminal", "commands log without a node"),
+	internalRule("node/credentials", "admin datadir/... node/telemetry program settings terminal/...", "commands issue tokens and certificates without a node"),
+	internalRule("node/homecheck", "admin backup/ondemand backup/topology datadir/... terminal/...", "a claim to data depends on the data dir and the cluster alone"),
+	internalRule("node/ports", "settings/... terminal/...", "a port does not depend on what it serves"),
+	internalRule("node/lifecycle", "admin node/telemetry settings", "the admin API, moves and the start read it, not the other way round"),
+	internalRule("node/livemap", "admin terminal", "the map is computed from the members and their counters alone"),
+	internalRule("node/meter", "admin", "it is computed from the trees of calls alone"),
 
-	internal("process", "", "it starts any command"),
-	internal("process/fleet", "admin process program settings terminal/...", "it runs nodes as processes, for demo and chaos alike"),
-	internal("process/nodetest", "process", "it runs any program and release, and nested modules import it"),
-	internal("develop/...", "admin develop/... process/... program settings terminal/...", "these tools see nodes from outside, as an operator does"),
-	internal("develop/chaos/inject", "", "its faults are middleware, and need only the modules"),
-	{of: "holon/cmd/internal/develop/generate", onlyStdlib: true, but: []string{"holon/transport/contract"}, why: "it builds in a second in any program"},
-	{of: "holon/cmd/generate", onlyStdlib: true, but: []string{"holon/cmd/internal/develop/generate"}, why: "it builds in a second in any program"},
+	internalRule("process", "", "it starts any command"),
+	internalRule("process/fleet", "admin process program settings terminal/...", "it runs nodes as processes, for demo and chaos alike"),
+	internalRule("process/nodetest", "process", "it runs any program and release, and nested modules import it"),
+	internalRule("develop/...", "admin develop/... process/... program settings terminal/...", "these tools see nodes from outside, as an operator does"),
+	internalRule("develop/chaos/inject", "", "its faults are middleware, and need only the modules"),
+	{packages: "holon/cmd/internal/develop/generate", onlyStdlib: true, except: []string{"holon/transport/contract"}, why: "it builds in a second in any program"},
+	{packages: "holon/cmd/generate", onlyStdlib: true, except: []string{"holon/cmd/internal/develop/generate"}, why: "it builds in a second in any program"},
 
-	{of: "holon/cmd/internal/cli/...", never: []string{"holon/cmd/internal/cli/..."}, but: []string{"holon/cmd/internal/cli/cmdutil"},
+	{packages: "holon/cmd/internal/cli/...", never: []string{"holon/cmd/internal/cli/..."}, except: []string{"holon/cmd/internal/cli/cmdutil"},
 		exempt: []string{"holon/cmd/internal/cli"}, why: "groups of commands share code through cmdutil"},
 }
 
-// listed is what `go list` says of a package.
-type listed struct {
+// listedPackage is what `go list` says of a package.
+type listedPackage struct {
 	ImportPath    string
 	Imports, Deps []string
 	Standard      bool
 }
 
 // listPackages asks the go command once for all tests: that takes seconds.
-var listPackages = sync.OnceValues(func() (map[string]listed, error) {
+var listPackages = sync.OnceValues(func() (map[string]listedPackage, error) {
 	out, err := exec.Command("go", "list", "-deps", "-json=ImportPath,Imports,Deps,Standard", "../../...").Output()
 	if err != nil {
 		return nil, fmt.Errorf("go list: %w", err)
 	}
-	found := make(map[string]listed)
+	found := make(map[string]listedPackage)
 	for d := json.NewDecoder(bytes.NewReader(out)); ; {
-		var p listed
+		var p listedPackage
 		if err := d.Decode(&p); errors.Is(err, io.EOF) {
 			return found, nil
 		} else if err != nil {
@@ -148,7 +148,7 @@ var listPackages = sync.OnceValues(func() (map[string]listed, error) {
 	}
 })
 
-func packagesOf(t *testing.T) map[string]listed {
+func packagesOf(t *testing.T) map[string]listedPackage {
 	t.Helper()
 	packages, err := listPackages()
 	require.NoError(t, err)
@@ -162,17 +162,17 @@ func TestImports(t *testing.T) {
 	for _, r := range rules {
 		applies := false
 		for path, p := range packages {
-			_, ok := match(r.of, path, "")
+			_, ok := match(r.packages, path, "")
 			applies = applies || ok
 			require.Empty(t, r.violations(p, packages), "%s must not import these: %s", path, r.why)
 		}
-		require.True(t, applies, "no package matches the rule for %s", r.of)
+		require.True(t, applies, "no package matches the rule for %s", r.packages)
 	}
 }
 
 // violations returns what a package imports against the rule.
-func (r rule) violations(p listed, packages map[string]listed) (found []string) {
-	module, ok := match(r.of, p.ImportPath, "")
+func (r importRule) violations(p listedPackage, packages map[string]listedPackage) (found []string) {
+	module, ok := match(r.packages, p.ImportPath, "")
 	if !ok || slices.Contains(r.exempt, p.ImportPath) {
 		return nil
 	}
@@ -252,13 +252,13 @@ func TestNeeds(t *testing.T) {
 	}
 }
 
-// TestImportRulesBite plants faults: a rule that cannot fail is no rule.
-func TestImportRulesBite(t *testing.T) {
+// TestImportRulesDetectViolations plants faults: a rule that cannot fail is no rule.
+func TestImportRulesDetectViolations(t *testing.T) {
 	t.Parallel()
-	standard := map[string]listed{"time": {Standard: true}, "net/http": {Standard: true}}
+	standard := map[string]listedPackage{"time": {Standard: true}, "net/http": {Standard: true}}
 	refused := func(path, imported string) bool {
-		p := listed{ImportPath: path, Imports: []string{imported}, Deps: []string{imported}}
-		return slices.ContainsFunc(rules, func(r rule) bool { return len(r.violations(p, standard)) > 0 })
+		p := listedPackage{ImportPath: path, Imports: []string{imported}, Deps: []string{imported}}
+		return slices.ContainsFunc(rules, func(r importRule) bool { return len(r.violations(p, standard)) > 0 })
 	}
 	for _, name := range moduleNames() {
 		module := "holon/modules/" + name
@@ -285,8 +285,8 @@ func TestImportRulesBite(t *testing.T) {
 	require.True(t, refused("holon/cmd/internal/datadir", "holon/cmd/internal/settings"))
 }
 
-func (r rule) forbids(imported, module string, p listed) bool {
-	if matchesAny(r.but, imported, "") {
+func (r importRule) forbids(imported, module string, p listedPackage) bool {
+	if matchesAny(r.except, imported, "") {
 		return false
 	}
 	if r.onlyStdlib {
@@ -329,8 +329,8 @@ func moduleOf(path string) (string, bool) {
 	return name, slices.Contains(moduleNames(), name)
 }
 
-// TestEveryContractIsWrittenDown wants a golden file of each, without which nothing notices when it loses something.
-func TestEveryContractIsWrittenDown(t *testing.T) {
+// TestEveryContractHasAGoldenFile wants a golden file of each, without which nothing notices when it loses something.
+func TestEveryContractHasAGoldenFile(t *testing.T) {
 	t.Parallel()
 	for _, m := range all() {
 		if len(m.Contract.Methods)+len(m.Contract.Topics) > 0 {

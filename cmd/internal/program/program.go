@@ -1,9 +1,7 @@
 package program
 
 import (
-	"context"
-	"io"
-	"net"
+	"fmt"
 	"regexp"
 	"runtime/debug"
 	"slices"
@@ -32,6 +30,44 @@ func (p Program) ModuleNames() []string { return modules.Names(p.Modules) }
 // HasModule reports whether a module of this name is among them.
 func (p Program) HasModule(module string) bool { return slices.Contains(p.ModuleNames(), module) }
 
+// ApartFlagHelp is the help text of the flag --apart.
+const ApartFlagHelp = "modules of one node, such as order or user,payment; repeat it for more nodes. Other modules stay with the gateway, and none keeps all there " +
+	"(default: a node for each module)"
+
+// GroupModules returns the modules of each node, sorted, for the values of the flag --apart. The gateway's node comes first, and has the modules
+// that no flag names. Without flags each module has its own node, but the registry stays with the gateway. The value none puts all on one node.
+func (p Program) GroupModules(flags []string) (nodes [][]string, err error) {
+	remaining := p.ModuleNames()
+	switch {
+	case len(flags) == 0:
+		flags = slices.DeleteFunc(p.ModuleNames(), func(name string) bool { return name == "gateway" || name == "registry" })
+	case slices.Equal(flags, []string{"none"}) && !p.HasModule("none"):
+		flags = nil
+	}
+	for _, flag := range flags {
+		var node []string
+		for name := range strings.SplitSeq(flag, ",") {
+			name = strings.TrimSpace(name)
+			at := slices.Index(remaining, name)
+			switch {
+			case !p.HasModule(name):
+				return nil, fmt.Errorf("--apart %q: unknown module %q; the modules are %s", flag, name, strings.Join(p.ModuleNames(), ", "))
+			case name == "gateway":
+				return nil, fmt.Errorf("--apart %q: name the modules that leave the gateway's node, not the gateway; all others stay with it", flag)
+			case at < 0:
+				return nil, fmt.Errorf("--apart names the module %s twice; replicas are not supported, so give each module one node", name)
+			}
+			node, remaining = append(node, name), slices.Delete(remaining, at, at+1)
+		}
+		slices.Sort(node)
+		nodes = append(nodes, node)
+	}
+	if len(remaining) == 0 { // the program has no gateway
+		return nodes, nil
+	}
+	return slices.Insert(nodes, 0, remaining), nil
+}
+
 // version is set at link time by the Dockerfile of holon new deploy, whose build has no repository.
 var version string
 
@@ -56,40 +92,7 @@ func Identity() string {
 	if !ok || info.Main.Path == "command-line-arguments" {
 		return ""
 	}
-	return majorVersion.ReplaceAllString(info.Main.Path, "")
+	return majorVersionPattern.ReplaceAllString(info.Main.Path, "")
 }
 
-var majorVersion = regexp.MustCompile(`[/.]v[0-9]+$`)
-
-// Environment is the program and what it gets from outside, so that a test can be both.
-type Environment struct {
-	Program  Program
-	In       io.Reader
-	Out, Err io.Writer
-	Env      []string
-	// HidePayloads has commands look as somebody who may not read the token of a node: they are shown no payloads.
-	HidePayloads bool
-	// OwnsProcess says that the program is alone in its process, so that a node may set the globals of slog, log and otel, and export the
-	// default metrics. Tests run several nodes in one process.
-	OwnsProcess bool
-	// Links is nil, except in a node of holon chaos.
-	Links Links
-}
-
-// Links delay and cut a node's traffic with other nodes. Package trust has the same interface.
-type Links interface {
-	// Connect returns the connection that dial opens to another node's address.
-	Connect(ctx context.Context, addr string, dial func() (net.Conn, error)) (net.Conn, error)
-	// Drops reports whether gossip packets from this address are lost.
-	Drops(from net.Addr) bool
-}
-
-// Getenv returns the value of an environment variable, empty where there is none.
-func Getenv(env []string, name string) string {
-	for _, e := range env {
-		if value, ok := strings.CutPrefix(e, name+"="); ok {
-			return value
-		}
-	}
-	return ""
-}
+var majorVersionPattern = regexp.MustCompile(`[/.]v[0-9]+$`)

@@ -19,8 +19,8 @@ const (
 	inletsKey  = "inlets"
 )
 
-// builtIn are the kinds in the packages below holon/modules/broker, which a user may name in a program that lacks them.
-var builtIn = []string{"eventbridge", "kafka", "rabbitmq", "webhook"}
+// builtInKinds are the kinds in the packages below holon/modules/broker, which a user may name in a program that lacks them.
+var builtInKinds = []string{"eventbridge", "kafka", "rabbitmq", "webhook"}
 
 // Brokers are the valid outlets and inlets of a configuration, sorted by name.
 type Brokers struct {
@@ -30,31 +30,29 @@ type Brokers struct {
 
 // sections returns the sections that fill b, and hints for those groups that the program lacks, as configs.Sources.Absent has them.
 func (b *Brokers) sections(p program.Program) (sections []configs.Section, absent map[string]string, err error) {
-	if err := checkKinds(p); err != nil {
+	if err := validateKinds(p); err != nil {
 		return nil, nil, err
 	}
 	outlets := &configs.Named{
 		Help: "outlets send public topics to a broker or a webhook", Kinds: map[string]func() any{},
-		Common: func() any { return newOutletSettings(p.Modules) },
+		Common: func() any { return &outletSettings{Source: "holon", MaxBacklog: 1_000_000, modules: p.Modules} },
 		Add: func(name string, common any, kind configs.Section) {
 			b.Outlets = append(b.Outlets, common.(*outletSettings).outlet(name, kind))
 		},
 	}
 	inlets := &configs.Named{
 		Help: "inlets publish the messages of a broker or a webhook as events of a module", Kinds: map[string]func() any{},
-		Common: func() any { return &inletSettings{all: p.Modules} },
+		Common: func() any { return &inletSettings{modules: p.Modules} },
 		Add: func(name string, common any, kind configs.Section) {
 			in := common.(*inletSettings).inlet(name, kind.Key)
-			if hasHook(p.Brokers, kind.Key) {
-				in.Hook = kind.Into.(broker.Hook)
-			} else {
-				in.Source = kind.Into.(broker.Source)
-			}
+			// Exactly one of the assertions holds: the Open methods of the two interfaces differ.
+			in.Hook, _ = kind.Into.(broker.Hook)
+			in.Source, _ = kind.Into.(broker.Source)
 			b.Inlets = append(b.Inlets, in)
 		},
 	}
 	absent = map[string]string{}
-	for _, name := range builtIn {
+	for _, name := range builtInKinds {
 		hint := fmt.Sprintf("add %s.Kind() of package holon/modules/broker/%s to Brokers of its cmd.Program", name, name)
 		absent[outletsKey+"[]."+name], absent[inletsKey+"[]."+name] = hint, hint
 	}
@@ -95,18 +93,14 @@ func (b *Brokers) warnings(p program.Program) (warnings []string) {
 	return warnings
 }
 
-func hasHook(kinds []broker.Kind, name string) bool {
-	return slices.ContainsFunc(kinds, func(k broker.Kind) bool { return k.Name == name && k.Hook != nil })
-}
+var kindNamePattern = regexp.MustCompile(`^[a-z][a-z0-9_]{0,39}$`)
 
-var kindName = regexp.MustCompile(`^[a-z][a-z0-9_]{0,39}$`)
-
-// checkKinds returns the mistakes of a programmer in Program.Brokers.
-func checkKinds(p program.Program) error {
+// validateKinds returns the mistakes of a programmer in Program.Brokers.
+func validateKinds(p program.Program) error {
 	var errs []error
 	for i, k := range p.Brokers {
 		switch {
-		case !kindName.MatchString(k.Name):
+		case !kindNamePattern.MatchString(k.Name):
 			errs = append(errs, fmt.Errorf("the name of a broker.Kind is up to 40 lower-case letters, digits and underscores, and begins with a letter, not %q", k.Name))
 		case slices.ContainsFunc(p.Brokers[:i], func(other broker.Kind) bool { return other.Name == k.Name }):
 			errs = append(errs, fmt.Errorf("two kinds in Program.Brokers are named %q: remove or rename one", k.Name))
@@ -139,7 +133,7 @@ func CheckBrokers(s *Settings) error {
 	}
 	var errs []error
 	for _, o := range s.Outlets {
-		if !slices.ContainsFunc(o.Topics, func(topic string) bool { return s.Runs(moduleOf(topic)) }) {
+		if !slices.ContainsFunc(o.Topics, func(topic string) bool { return s.Runs(moduleOfTopic(topic)) }) {
 			continue
 		}
 		sender, err := o.Target.Open(env(o.Name))

@@ -11,6 +11,7 @@ import (
 	"holon/cmd/internal/program"
 	"holon/cmd/internal/terminal"
 	"holon/cmd/internal/terminal/exit"
+	"holon/configs"
 	"holon/modules/storage"
 	"holon/modules/storage/postgres"
 )
@@ -60,11 +61,9 @@ func LogDatabaseWarnings(s *Settings, log *slog.Logger) {
 	if s.Config.Database == "" {
 		return
 	}
-	for _, e := range s.Entries() {
-		if e.Key == "database" && e.Flag != "" && postgres.HasPassword(s.Config.Database) && e.Source == "flag "+e.Flag {
-			log.Warn("every user of this machine can read the database password in the process list",
-				"hint", "leave it out of --database and set PGPASSWORD, write it to ~/.pgpass, or set HOLON_DATABASE or HOLON_DATABASE_FILE")
-		}
+	if s.Origin("database").Layer == configs.FromFlag && postgres.HasPassword(s.Config.Database) {
+		log.Warn("every user of this machine can read the database password in the process list",
+			"hint", "leave it out of --database and set PGPASSWORD, write it to ~/.pgpass, or set HOLON_DATABASE or HOLON_DATABASE_FILE")
 	}
 	if database, err := postgres.Parse(s.Config.Database); err == nil && database.HasUnverifiedHost() {
 		log.Warn("the database server is on another machine, and its certificate is not checked: anyone on the network path can read and change all data",

@@ -1,11 +1,14 @@
 package settings
 
 import (
+	"fmt"
+	"os"
 	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
 
+	"holon/cmd/internal/datadir/moves"
 	"holon/cmd/internal/program"
 	"holon/cmd/internal/settings/advertise"
 	"holon/configs"
@@ -15,6 +18,9 @@ import (
 
 // AdminVariable names the node that looking verbs ask; it is no setting of a node.
 const AdminVariable = "HOLON_ADMIN"
+
+// TokenVariable has the token of a node that joins a cluster, where others could read it in a command line.
+const TokenVariable = "HOLON_TOKEN"
 
 // Settings are what a command line, an environment and a file say together.
 type Settings struct {
@@ -47,17 +53,17 @@ func Load(c *cobra.Command, e program.Environment) (*Settings, error) {
 // LoadFrom passes over settings of later releases that have run on this data: a node may go back to the release before with the
 // configuration that it has.
 func LoadFrom(p program.Program, s configs.Sources) (*Settings, error) {
-	out, err := loadExactly(p, s)
+	out, err := loadOnce(p, s)
 	if out == nil || err == nil {
 		return out, err
 	}
-	if s.Later = laterSettings(out.Config.Data.Dir, out.Known()); len(s.Later) == 0 {
+	if s.Later = laterReleaseSettings(out.Config.Data.Dir, out.Known()); len(s.Later) == 0 {
 		return out, err
 	}
-	return loadExactly(p, s)
+	return loadOnce(p, s)
 }
 
-func loadExactly(p program.Program, s configs.Sources) (*Settings, error) {
+func loadOnce(p program.Program, s configs.Sources) (*Settings, error) {
 	out := &Settings{Program: p, Sections: make(map[string]any), Sources: s}
 	sections, absent, err := out.sections()
 	if err != nil {
@@ -99,6 +105,25 @@ func (s *Settings) sections() ([]configs.Section, map[string]string, error) {
 	return append(sections, named...), absent, err
 }
 
+// guardWarnings names the guarded modules of which this node's guard will see no calls. A node that only runs a module gets no
+// warning: all nodes may share one file.
+func (s *Settings) guardWarnings() (all []string) {
+	for _, m := range s.Program.Modules {
+		calls := func(c modules.Module) bool {
+			return s.Runs(c.Name) && (c.Name == "gateway" || slices.Contains(c.Needs, m.Name) || slices.Contains(c.Uses, m.Name))
+		}
+		switch {
+		case !slices.Contains(s.Config.GuardedModules, m.Name):
+		case m.Client == nil && m.HTTP == nil:
+			all = append(all, fmt.Sprintf("guarded_modules: the guard of %s has no effect, because no module calls it", m.Name))
+		case s.Runs(m.Name) && slices.ContainsFunc(s.Program.Modules, calls):
+			all = append(all, fmt.Sprintf("guarded_modules: the guard of %[1]s has no effect on this node, because it runs %[1]s and calls it in "+
+				"process: run %[1]s on other nodes than its callers", m.Name))
+		}
+	}
+	return all
+}
+
 // Reference returns a documented file of all settings of a program.
 func Reference(p program.Program) (string, error) {
 	sections, _, err := (&Settings{Program: p, Sections: make(map[string]any)}).sections()
@@ -121,18 +146,20 @@ func (s *Settings) Runs(module string) bool { return slices.Contains(s.Placed, m
 
 // Placement is what the settings say about modules.
 func (s *Settings) Placement() modules.Placement {
+	d := s.Config.Delivery
+	delivery := events.Settings{
+		Retry: d.Retry, Timeout: d.Timeout, Keep: d.Keep, MaxBacklog: d.MaxBacklog, MinFree: int64(s.Config.Data.MinFree), Park: d.Park,
+	}
 	return modules.Placement{
-		All: s.Program.Modules, Placed: s.Placed, Settings: s.Sections, Strict: s.Config.Strict, Delivery: s.delivery(),
+		All: s.Program.Modules, Placed: s.Placed, Settings: s.Sections, Strict: s.Config.Strict, Delivery: delivery,
 		Outlets: s.Outlets, Inlets: s.Inlets,
 	}
 }
 
-// delivery is what the settings say about events.
-func (s *Settings) delivery() events.Settings {
-	d := s.Config.Delivery
-	return events.Settings{
-		Retry: d.Retry, Timeout: d.Timeout, Keep: d.Keep, MaxBacklog: d.MaxBacklog, MinFree: int64(s.Config.Data.MinFree), Park: d.Park,
-	}
+// MoveIdentity is the node of a name with these settings, as the records of moves know it.
+func (s *Settings) MoveIdentity(name string) moves.Node {
+	host, _ := os.Hostname() // without one the node is known by its name alone
+	return moves.Node{Name: name, Host: host, Flags: s.Placed}
 }
 
 // WithAllModules are the settings of a node that runs all modules.
@@ -152,6 +179,3 @@ func ModulesFlag(placed []string) string {
 	}
 	return strings.Join(placed, ",")
 }
-
-// TokenVariable has the token of a node that joins a cluster, where others could read it in a command line.
-const TokenVariable = "HOLON_TOKEN"

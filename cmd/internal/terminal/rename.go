@@ -11,13 +11,13 @@ var BuiltInCommands = strings.Fields(`apikey backup canary chaos cluster compact
 	health help log-level man mcp members meter move new openapi registry requests restart restore routes run schedules services token top undrain
 	user version why-not-ready`)
 
-const quotedText = `"(?:[^"\\\n]|\\.)*"`
+const quotedTextPattern = `"(?:[^"\\\n]|\\.)*"`
 
 var (
-	jsonString = regexp.MustCompile(quotedText)
-	// commandLine finds a command to type. It also finds the data that a message repeats, so that Rename passes over it: text in quotes, and
+	jsonStringPattern = regexp.MustCompile(quotedTextPattern)
+	// commandPattern finds a command to type. It also finds the data that a message repeats, so that Rename passes over it: text in quotes, and
 	// numbered lines of a file.
-	commandLine = regexp.MustCompile(quotedText + `|(?m:^[ >]*\d+ \| .*)|(^|[\s(\x60])holon( (?:` + strings.Join(BuiltInCommands, "|") + `)(?:[^\w@/=-]|$))`)
+	commandPattern = regexp.MustCompile(quotedTextPattern + `|(?m:^[ >]*\d+ \| .*)|(^|[\s(\x60])holon( (?:` + strings.Join(BuiltInCommands, "|") + `)(?:[^\w@/=-]|$))`)
 )
 
 // ReplaceProgramName puts a program's name into the commands that a text tells the user to type. Any other holon stays: it may be the name of a role,
@@ -27,24 +27,24 @@ func ReplaceProgramName(text, program string) string {
 	case program == "" || program == "holon" || !strings.Contains(text, "holon "):
 		return text
 	case json.Valid([]byte(text)):
-		return jsonString.ReplaceAllStringFunc(text, func(literal string) string { return renameJSON(literal, program) })
+		return jsonStringPattern.ReplaceAllStringFunc(text, func(literal string) string { return replaceInJSONString(literal, program) })
 	default:
-		return renameProse(text, program)
+		return replaceInText(text, program)
 	}
 }
 
-func renameJSON(literal, program string) string {
+func replaceInJSONString(literal, program string) string {
 	var value string
-	if json.Unmarshal([]byte(literal), &value) != nil || renameProse(value, program) == value {
+	if json.Unmarshal([]byte(literal), &value) != nil || replaceInText(value, program) == value {
 		return literal
 	}
-	renamed, _ := json.Marshal(renameProse(value, program)) // it takes any string
+	renamed, _ := json.Marshal(replaceInText(value, program)) // it takes any string
 	return string(renamed)
 }
 
-func renameProse(text, program string) string {
-	return commandLine.ReplaceAllStringFunc(text, func(found string) string {
-		if m := commandLine.FindStringSubmatch(found); m[2] != "" {
+func replaceInText(text, program string) string {
+	return commandPattern.ReplaceAllStringFunc(text, func(found string) string {
+		if m := commandPattern.FindStringSubmatch(found); m[2] != "" {
 			return m[1] + program + m[2]
 		}
 		return found

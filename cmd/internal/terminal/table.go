@@ -5,8 +5,6 @@ import (
 	"io"
 	"strings"
 	"text/tabwriter"
-	"time"
-	"unicode/utf8"
 )
 
 // Table writes aligned columns without blanks at the ends of lines.
@@ -50,47 +48,4 @@ func (t *Table) Lines() (lines []string) {
 		lines = append(lines, strings.TrimRight(line, " \n"))
 	}
 	return lines
-}
-
-// Printable is text on one line without control characters or invisible ones.
-func Printable(text string) string {
-	return strings.Map(func(r rune) rune {
-		if hidden(r) {
-			return ' '
-		}
-		return r
-	}, text)
-}
-
-// maxCell is how many characters of a reason a list shows.
-const maxCell = 60
-
-// Abbreviate cuts a text to what a cell shows.
-func Abbreviate(text string) string {
-	if utf8.RuneCountInString(text) <= maxCell {
-		return text
-	}
-	return strings.TrimSpace(string([]rune(text)[:maxCell-1])) + "…"
-}
-
-// Timestamp is a time as it may be given back to --since.
-func Timestamp(at time.Time) string { return at.UTC().Format("2006-01-02T15:04:05.000Z") }
-
-// Dash stands for nothing in a column of figures.
-const Dash = "-"
-
-// Ago is how long ago something was, in whole seconds.
-func Ago(at, now time.Time) string {
-	if at.IsZero() {
-		return Dash
-	}
-	return max(now.Sub(at), 0).Round(time.Second).String()
-}
-
-// Plural is a number with its noun.
-func Plural(n int, noun, plural string) string {
-	if n == 1 {
-		return "1 " + noun
-	}
-	return fmt.Sprintf("%d %s", n, plural)
 }

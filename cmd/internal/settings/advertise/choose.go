@@ -29,69 +29,69 @@ var ErrIsolated = errors.New("this machine has only loopback and link-local addr
 // Choose returns the address that a value of --listen means: auto, an interface, a network or a host name.
 func (m Machine) Choose(ctx context.Context, listen string, seeds []Seed) (Choice, error) {
 	if listen == Auto {
-		return m.auto(seeds)
+		return m.chooseAutomatically(seeds)
 	}
 	if network, err := netip.ParsePrefix(listen); err == nil {
-		in := m.where(func(a InterfaceAddr) bool { return network.Contains(a.Addr) })
+		in := m.matchingAddrs(func(a InterfaceAddr) bool { return network.Contains(a.Addr) })
 		if len(in) == 0 {
-			return Choice{}, fmt.Errorf("this machine has no address in %s; %s", listen, m.has())
+			return Choice{}, fmt.Errorf("this machine has no address in %s; %s", listen, m.describeAddrs())
 		}
-		return m.among(in, seeds, "this machine's address in "+listen), nil
+		return m.chooseAmong(in, seeds, "this machine's address in "+listen), nil
 	}
-	if on := m.where(func(a InterfaceAddr) bool { return a.Interface == listen }); len(on) > 0 {
-		return m.among(on, seeds, "the address of interface "+listen), nil
+	if on := m.matchingAddrs(func(a InterfaceAddr) bool { return a.Interface == listen }); len(on) > 0 {
+		return m.chooseAmong(on, seeds, "the address of interface "+listen), nil
 	}
-	return m.named(ctx, listen, seeds)
+	return m.chooseByHostName(ctx, listen, seeds)
 }
 
-// named chooses among the addresses of a host name.
-func (m Machine) named(ctx context.Context, name string, seeds []Seed) (Choice, error) {
+// chooseByHostName chooses among the addresses of a host name.
+func (m Machine) chooseByHostName(ctx context.Context, name string, seeds []Seed) (Choice, error) {
 	addrs, err := m.resolve(ctx, name)
 	switch {
 	case err != nil && strings.Contains(name, "."):
 		return Choice{}, fmt.Errorf("%w: %w", ErrNameNotResolved, err)
 	case err != nil:
-		return Choice{}, fmt.Errorf("%s is neither a known host name nor an interface with an address; %s", name, m.has())
+		return Choice{}, fmt.Errorf("%s is neither a known host name nor an interface with an address; %s", name, m.describeAddrs())
 	}
 	// Many machines have their own name in /etc/hosts as 127.0.1.1.
-	own := m.where(func(a InterfaceAddr) bool {
+	own := m.matchingAddrs(func(a InterfaceAddr) bool {
 		return slices.Contains(addrs, a.Addr) && (!a.Addr.IsLoopback() || strings.EqualFold(name, "localhost"))
 	})
 	if len(own) == 0 {
-		return Choice{}, fmt.Errorf("%s resolves to %s, where other machines do not reach this one; %s", name, addrs[0], m.has())
+		return Choice{}, fmt.Errorf("%s resolves to %s, where other machines do not reach this one; %s", name, addrs[0], m.describeAddrs())
 	}
-	return m.among(own, seeds, "the address of "+name), nil
+	return m.chooseAmong(own, seeds, "the address of "+name), nil
 }
 
-// anywhere are addresses that only a default route leads to: they are reserved for documentation.
-var anywhere = []netip.Addr{netip.MustParseAddr("203.0.113.1"), netip.MustParseAddr("2001:db8::1")}
+// defaultRouteProbes are addresses that only a default route leads to: they are reserved for documentation.
+var defaultRouteProbes = []netip.Addr{netip.MustParseAddr("203.0.113.1"), netip.MustParseAddr("2001:db8::1")}
 
-// auto takes the address of the route to a seed. Without one it takes the machine's only address, or else that of the default route.
-func (m Machine) auto(seeds []Seed) (Choice, error) {
-	usable := m.usable()
-	if c, ok := m.towards(seeds, usable); ok {
+// chooseAutomatically takes the address of the route to a seed. Without one it takes the machine's only address, or else that of the default route.
+func (m Machine) chooseAutomatically(seeds []Seed) (Choice, error) {
+	usable := m.usableAddrs()
+	if c, ok := m.chooseByRouteToSeed(seeds, usable); ok {
 		return c, nil
 	}
 	if len(usable) == 0 {
 		return Choice{}, ErrIsolated
 	}
-	apart := func(from InterfaceAddr) []InterfaceAddr {
+	onOtherInterfaces := func(from InterfaceAddr) []InterfaceAddr {
 		return slices.DeleteFunc(slices.Clone(usable), func(a InterfaceAddr) bool { return a.Interface == from.Interface })
 	}
-	for _, to := range anywhere {
+	for _, to := range defaultRouteProbes {
 		from, _ := m.Route(to)
 		if i := slices.IndexFunc(usable, func(a InterfaceAddr) bool { return a.Addr == from }); i >= 0 {
-			return Choice{Addr: from, Reason: "the default route is on " + usable[i].Interface, Alternatives: apart(usable[i])}, nil
+			return Choice{Addr: from, Reason: "the default route is on " + usable[i].Interface, Alternatives: onOtherInterfaces(usable[i])}, nil
 		}
 	}
-	if len(apart(usable[0])) > 0 {
-		return Choice{}, fmt.Errorf("no route to a seed and no default route says which network the nodes are in; %s", m.has())
+	if len(onOtherInterfaces(usable[0])) > 0 {
+		return Choice{}, fmt.Errorf("no route to a seed and no default route says which network the nodes are in; %s", m.describeAddrs())
 	}
 	return Choice{Addr: usable[0].Addr, Reason: usable[0].Interface + " is the only interface to other machines"}, nil
 }
 
-// towards returns the candidate that a seed names, or else the one that packets to a seed come from.
-func (m Machine) towards(seeds []Seed, candidates []InterfaceAddr) (c Choice, ok bool) {
+// chooseByRouteToSeed returns the candidate that a seed names, or else the one that packets to a seed come from.
+func (m Machine) chooseByRouteToSeed(seeds []Seed, candidates []InterfaceAddr) (c Choice, ok bool) {
 	for _, s := range seeds {
 		for _, to := range s.Addrs {
 			from, _ := m.Route(to)
@@ -107,19 +107,19 @@ func (m Machine) towards(seeds []Seed, candidates []InterfaceAddr) (c Choice, ok
 	return c, ok
 }
 
-// among chooses one of the addresses that the user has narrowed the choice to.
-func (m Machine) among(candidates []InterfaceAddr, seeds []Seed, why string) Choice {
-	if c, ok := m.towards(seeds, candidates); ok {
-		return Choice{Addr: c.Addr, Reason: why}
+// chooseAmong chooses one of the addresses that the user has narrowed the choice to.
+func (m Machine) chooseAmong(candidates []InterfaceAddr, seeds []Seed, reason string) Choice {
+	if c, ok := m.chooseByRouteToSeed(seeds, candidates); ok {
+		return Choice{Addr: c.Addr, Reason: reason}
 	}
 	first := candidates[0]
 	others := slices.DeleteFunc(candidates, func(a InterfaceAddr) bool { return a.Interface == first.Interface })
-	return Choice{Addr: first.Addr, Reason: why, Alternatives: others}
+	return Choice{Addr: first.Addr, Reason: reason, Alternatives: others}
 }
 
-// where returns the addresses that match, the best first: global before link-local and loopback, IPv4 before IPv6. Link-local IPv6
+// matchingAddrs returns the addresses that match, the best first: global before link-local and loopback, IPv4 before IPv6. Link-local IPv6
 // addresses are left out, because gossip cannot carry their zone.
-func (m Machine) where(match func(InterfaceAddr) bool) []InterfaceAddr {
+func (m Machine) matchingAddrs(match func(InterfaceAddr) bool) []InterfaceAddr {
 	found := slices.DeleteFunc(slices.Clone(m.Addrs), func(a InterfaceAddr) bool { return !match(a) || a.Addr.Is6() && a.Addr.IsLinkLocalUnicast() })
 	rank := func(a InterfaceAddr) int {
 		if !a.Addr.IsGlobalUnicast() {
@@ -131,17 +131,17 @@ func (m Machine) where(match func(InterfaceAddr) bool) []InterfaceAddr {
 	return found
 }
 
-// usable are the addresses that other machines may reach. Private ones count.
-func (m Machine) usable() []InterfaceAddr {
-	return m.where(func(a InterfaceAddr) bool { return a.Addr.IsGlobalUnicast() })
+// usableAddrs are the addresses that other machines may reach. Private ones count.
+func (m Machine) usableAddrs() []InterfaceAddr {
+	return m.matchingAddrs(func(a InterfaceAddr) bool { return a.Addr.IsGlobalUnicast() })
 }
 
-// has lists them for an error.
-func (m Machine) has() string {
-	if len(m.usable()) == 0 {
+// describeAddrs lists them for an error.
+func (m Machine) describeAddrs() string {
+	if len(m.usableAddrs()) == 0 {
 		return "it has only loopback and link-local addresses"
 	}
-	return "this machine has " + FormatAddrs(m.usable())
+	return "this machine has " + FormatAddrs(m.usableAddrs())
 }
 
 // FormatAddrs writes addresses for a message.

@@ -32,7 +32,7 @@ func (a InterfaceAddr) String() string { return fmt.Sprintf("%s on %s", a.Addr, 
 
 // ThisMachine returns the machine that the process runs on.
 func ThisMachine() (Machine, error) {
-	m := Machine{Route: route, Lookup: func(ctx context.Context, host string) ([]netip.Addr, error) {
+	m := Machine{Route: routeSource, Lookup: func(ctx context.Context, host string) ([]netip.Addr, error) {
 		return net.DefaultResolver.LookupNetIP(ctx, "ip", host)
 	}}
 	interfaces, err := net.Interfaces()
@@ -53,8 +53,8 @@ func ThisMachine() (Machine, error) {
 	return m, nil
 }
 
-// route asks the kernel: connecting a UDP socket chooses its source address and sends nothing.
-func route(to netip.Addr) (netip.Addr, bool) {
+// routeSource asks the kernel: connecting a UDP socket chooses its source address and sends nothing.
+func routeSource(to netip.Addr) (netip.Addr, bool) {
 	c, err := net.DialUDP("udp", nil, net.UDPAddrFromAddrPort(netip.AddrPortFrom(to, 9)))
 	if err != nil {
 		return netip.Addr{}, false

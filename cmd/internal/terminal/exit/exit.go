@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/spf13/cobra"
+
 	"holon/configs"
 	"holon/modules"
 	"holon/modules/storage"
@@ -30,11 +32,16 @@ type Error struct {
 	Text, Next string
 }
 
-func (f *Error) Error() string { return f.Text }
+func (e *Error) Error() string { return e.Text }
 
 // Errorf returns an error that ends the program with Failed, and next to type.
 func Errorf(next, format string, args ...any) error {
 	return &Error{Code: Failed, Text: fmt.Sprintf(format, args...), Next: next}
+}
+
+// UsageError returns the error for arguments that a command does not take.
+func UsageError(c *cobra.Command, text string) error {
+	return &Error{Code: Usage, Text: strings.TrimSpace(text), Next: c.CommandPath() + " --help"}
 }
 
 // Explain returns what to print of an error and the exit code.
@@ -44,14 +51,14 @@ func Explain(err error) (string, int) {
 	}
 	code, next := Failed, ""
 	locked, isLocked := errors.AsType[*storage.LockedError](err)
-	f, isFailure := errors.AsType[*Error](err)
+	exitErr, isExitErr := errors.AsType[*Error](err)
 	_, isForeign := errors.AsType[*storage.ForeignError](err)
 	_, isNewer := errors.AsType[*formats.NewerError](err)
 	_, isOwnPort := errors.AsType[*modules.OwnPortError](err)
 	_, isNewerStore := errors.AsType[*storage.NewerStoreError](err)
 	switch {
-	case isFailure:
-		code, next = f.Code, f.Next
+	case isExitErr:
+		code, next = exitErr.Code, exitErr.Next
 	case isOwnPort:
 		code = Config
 	case isNewer, isNewerStore:
@@ -60,12 +67,10 @@ func Explain(err error) (string, int) {
 		code, next = Corrupt, "keep the file as it is and put a good copy in its place"
 	case isForeign:
 		code, next = Corrupt, "put the module's own file there, or use another data dir: --data-dir ./holon-data-2"
+	case isLocked && locked.Owner.Node != "":
+		code, next = InUse, fmt.Sprintf("stop node %s, or use another data dir: --data-dir ./holon-data-2", locked.Owner.Node)
 	case isLocked:
-		code = InUse
-		next = "stop that process, or use another data dir: --data-dir ./holon-data-2"
-		if locked.Owner.Node != "" {
-			next = fmt.Sprintf("stop node %s, or use another data dir: --data-dir ./holon-data-2", locked.Owner.Node)
-		}
+		code, next = InUse, "stop that process, or use another data dir: --data-dir ./holon-data-2"
 	}
 	text := "holon: " + strings.TrimSpace(err.Error())
 	if next != "" {

@@ -1,0 +1,236 @@
+package settings
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"net/url"
+	"regexp"
+	"slices"
+	"strings"
+
+	"holon/configs"
+	"holon/modules"
+	"holon/modules/broker"
+	"holon/transport/contract"
+)
+
+// outletSettings are the settings that outlets of all kinds have.
+type outletSettings struct {
+	Topics     []string `yaml:"topics" like:"topic,events" help:"public topics to send; a comma or YAML list; \"*\" means all, and order.* means all of the module order"`
+	Source     string   `yaml:"source" help:"prefix of each event's CloudEvents source, as a URI reference; the module's name is appended, as in holon/order"`
+	MaxBacklog int      `yaml:"max_backlog" help:"maximum number of undelivered events that each module keeps for this outlet; beyond it the oldest are dropped; 1000 or more"`
+
+	modules []modules.Module
+}
+
+const minBacklog = 1000
+
+// Validate implements the method that package configs calls.
+func (o *outletSettings) Validate() error {
+	errs := []error{validateSource(o.Source)}
+	if slices.Contains(modules.Names(o.modules), "outlet") {
+		errs = append(errs, errors.New(`the program has a module named "outlet", and outlets are the subscribers outlet.NAME: rename the module`))
+	}
+	if len(o.Topics) == 0 {
+		errs = append(errs, configs.Invalid("topics", `must name at least one topic, or "*" for all  (%s)`, publicTopics.choicesHint(o.modules)))
+	}
+	for i, pattern := range o.Topics {
+		errs = append(errs, o.validatePattern(configs.Item("topics", i), pattern))
+	}
+	if o.MaxBacklog < minBacklog {
+		errs = append(errs, configs.Invalid("max_backlog", "must be %d or more, not %d", minBacklog, o.MaxBacklog))
+	}
+	return errors.Join(errs...)
+}
+
+func (o *outletSettings) validatePattern(key, pattern string) error {
+	module, ofModule := strings.CutSuffix(pattern, ".*")
+	switch {
+	case len(o.matchingTopics(pattern)) > 0:
+		return nil
+	case !strings.Contains(pattern, "*"):
+		return publicTopics.validateTopic(o.modules, key, pattern)
+	case ofModule && slices.Contains(modules.Names(o.modules), module):
+		return configs.Invalid(key, "is %s, but that module has no public topic  (%s)", quote(pattern), publicTopics.declareHint("one", module))
+	case pattern == "*" || ofModule && !strings.Contains(module, "*"):
+		return configs.Invalid(key, "is %s, which matches no topic  (%s)", quote(pattern), publicTopics.choicesHint(o.modules))
+	}
+	return configs.Invalid(key, `must be a topic, "*" for all public topics, or MODULE.* for those of one module, not %s`, quote(pattern))
+}
+
+// matchingTopics returns the public topics that an item of the setting topics stands for.
+func (o *outletSettings) matchingTopics(pattern string) []string {
+	return slices.DeleteFunc(publicTopics.names(o.modules), func(topic string) bool {
+		return pattern != topic && pattern != "*" && pattern != moduleOfTopic(topic)+".*"
+	})
+}
+
+// sourcePattern has the characters of RFC 3986, without those that begin a query or a fragment: the module's name is appended as a path.
+var sourcePattern = regexp.MustCompile(`^([A-Za-z0-9._~:/@!$&'()*+,;=\[\]-]|%[0-9A-Fa-f]{2}){1,200}$`)
+
+func validateSource(source string) error {
+	if u, err := url.Parse(source); err == nil && u.User == nil && sourcePattern.MatchString(strings.TrimRight(source, "/")) {
+		return nil
+	}
+	return configs.Invalid("source", "must be a URI reference of up to 200 characters without user, query and fragment, "+
+		"such as shop or https://shop.example.com, not %s", quote(source))
+}
+
+func (o *outletSettings) outlet(name string, kind configs.Section) broker.Outlet {
+	var topics []string
+	for _, pattern := range o.Topics {
+		topics = append(topics, o.matchingTopics(pattern)...)
+	}
+	slices.Sort(topics)
+	return broker.Outlet{
+		Name: name, Topics: slices.Compact(topics), Source: strings.TrimRight(o.Source, "/"), MaxBacklog: o.MaxBacklog,
+		Kind: kind.Key, Target: kind.Into.(broker.Target),
+	}
+}
+
+// inletSettings are the settings that inlets of all kinds have.
+type inletSettings struct {
+	Topic string   `yaml:"topic" like:"topics,to" help:"inbound topic for messages whose type is not listed in types; empty parks those messages"`
+	Types []string `yaml:"types" help:"inbound topic for each CloudEvents type; a comma or YAML list of TYPE=TOPIC; TYPE=ignore acknowledges a message and drops it"`
+
+	modules []modules.Module
+}
+
+// ignoreTopic stands in place of a topic.
+const ignoreTopic = "ignore"
+
+// splitTypeMapping splits an item of the setting types. A type may have an equals sign, and a topic cannot.
+func splitTypeMapping(item string) (eventType, topic string, ok bool) {
+	at := strings.LastIndexByte(item, '=')
+	if at < 0 {
+		return "", "", false
+	}
+	eventType, topic = strings.TrimSpace(item[:at]), strings.TrimSpace(item[at+1:])
+	return eventType, topic, eventType != "" && topic != ""
+}
+
+// Validate implements the method that package configs calls.
+func (in *inletSettings) Validate() error {
+	var errs []error
+	var first string // the first valid topic decides the module
+	check := func(key, topic string) {
+		switch err := inboundTopics.validateTopic(in.modules, key, topic); {
+		case err != nil:
+			errs = append(errs, err)
+		case !in.hasSubscriber(topic):
+			errs = append(errs, configs.Invalid(key, "names the topic %s, which has no subscriber, so its messages would have no effect  "+
+				"(add one to the field Subscribers of a modules.Module)", topic))
+		case first != "" && moduleOfTopic(first) != moduleOfTopic(topic):
+			errs = append(errs, configs.Invalid(key, "names the topic %s, but the inlet also has %s of another module  (make an inlet for each module)", topic, first))
+		default:
+			first = cmp.Or(first, topic)
+		}
+	}
+	if in.Topic != "" {
+		check("topic", in.Topic)
+	}
+	seen := map[string]bool{}
+	for i, item := range in.Types {
+		eventType, topic, ok := splitTypeMapping(item)
+		switch key := configs.Item("types", i); {
+		case !ok:
+			errs = append(errs, configs.Invalid(key, "must be TYPE=TOPIC or TYPE=%s, such as com.bank.refund=payment.refunded, not %s", ignoreTopic, quote(item)))
+		case strings.Contains(eventType, "*"):
+			errs = append(errs, configs.Invalid(key, "must name one type, not the pattern %s  (the setting topic takes all other types)", quote(eventType)))
+		case seen[eventType]:
+			errs = append(errs, configs.Invalid(key, "names the type %s a second time", quote(eventType)))
+		case topic != ignoreTopic:
+			check(key, topic)
+		}
+		seen[eventType] = true
+	}
+	if first == "" && len(errs) == 0 {
+		return configs.Invalid("topic", "must be set, unless types names a topic  (%s)", inboundTopics.choicesHint(in.modules))
+	}
+	return errors.Join(errs...)
+}
+
+func (in *inletSettings) hasSubscriber(topic string) bool {
+	for _, m := range in.modules {
+		for _, s := range m.Subscribers {
+			if slices.ContainsFunc(s.Topics, func(t contract.AnyTopic) bool { return t.Info().Name == topic }) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// inlet returns the inlet without its Source or Hook.
+func (in *inletSettings) inlet(name, kind string) broker.Inlet {
+	out := broker.Inlet{Name: name, Module: moduleOfTopic(in.Topic), Topic: in.Topic, Types: map[string]string{}, Kind: kind}
+	for _, item := range in.Types {
+		eventType, topic, _ := splitTypeMapping(item)
+		if topic == ignoreTopic {
+			topic = ""
+		}
+		out.Types[eventType], out.Module = topic, cmp.Or(out.Module, moduleOfTopic(topic))
+	}
+	return out
+}
+
+// topicList is a field of a module that lists topics.
+type topicList struct {
+	// field is its name in modules.Module, and adjective describes its topics.
+	field, adjective string
+	topics           func(modules.Module) []contract.AnyTopic
+}
+
+var (
+	declaredTopics = topicList{topics: func(m modules.Module) []contract.AnyTopic { return m.Contract.Topics }}
+	publicTopics   = topicList{"Public", "public", func(m modules.Module) []contract.AnyTopic { return m.Public }}
+	inboundTopics  = topicList{"Inbound", "inbound", func(m modules.Module) []contract.AnyTopic { return m.Inbound }}
+)
+
+// names returns the list's topics of all modules, sorted.
+func (l topicList) names(all []modules.Module) []string {
+	var names []string
+	for _, m := range all {
+		for _, t := range l.topics(m) {
+			names = append(names, t.Info().Name)
+		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
+// validateTopic returns an error for the setting key unless the topic is in the list.
+func (l topicList) validateTopic(all []modules.Module, key, topic string) error {
+	names := l.names(all)
+	switch {
+	case slices.Contains(names, topic):
+		return nil
+	case slices.Contains(declaredTopics.names(all), topic):
+		return configs.Invalid(key, "names the topic %s, which is not %s  (%s)", topic, l.adjective, l.declareHint("it", moduleOfTopic(topic)))
+	}
+	if meant := configs.Nearest(topic, names); meant != "" {
+		return configs.Invalid(key, "names an unknown topic %s  (did you mean %q?)", quote(topic), meant)
+	}
+	return configs.Invalid(key, "names an unknown topic %s  (%s)", quote(topic), l.choicesHint(all))
+}
+
+func (l topicList) declareHint(what, module string) string {
+	return fmt.Sprintf("add %s to the field %s of module %s's modules.Module", what, l.field, module)
+}
+
+// choicesHint is the hint that lists the topics.
+func (l topicList) choicesHint(all []modules.Module) string {
+	if names := l.names(all); len(names) > 0 {
+		return l.adjective + " topics: " + strings.Join(names, ", ")
+	}
+	return fmt.Sprintf("the program has no %s topic: add one to the field %s of its modules.Module", l.adjective, l.field)
+}
+
+// quote repeats the beginning of what the user wrote, without secrets.
+func quote(text string) string { return fmt.Sprintf("%.80q", configs.HideSecrets(text)) }
+
+func moduleOfTopic(topic string) string {
+	module, _, _ := strings.Cut(topic, ".")
+	return module
+}

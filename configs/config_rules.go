@@ -1,0 +1,177 @@
+package configs
+
+import (
+	"errors"
+	"math"
+	"net"
+	"net/netip"
+	"regexp"
+	"strings"
+	"time"
+
+	"github.com/google/uuid"
+)
+
+var nodeNamePattern = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]*$`)
+
+// Validate reports every setting that breaks a rule of its own, as errors made by Invalid. Whether the modules exist
+// is for Load to say, which knows them.
+func (c *Config) Validate() error {
+	errs := []error{
+		Address("http.addr", c.HTTP.Addr),
+		validateLoopbackAddress("admin.addr", c.Admin.Addr),
+		OneOf("log.level", c.Log.Level, "debug", "info", "warn", "error"),
+		OneOf("log.format", c.Log.Format, "auto", "text", "json"),
+	}
+	errs = append(errs, c.validateCluster()...)
+	errs = append(errs, Between("lb_grace", c.LBGrace, 0, 10*time.Minute))
+	errs = append(errs, c.Delivery.validate()...)
+	errs = append(errs, Between("backup.every", c.Backup.Every, 100*time.Millisecond, time.Hour))
+	errs = append(errs, Between("backup.keep", c.Backup.Keep, time.Hour, 365*24*time.Hour))
+	if c.HTTP.Redirect.Addr != "" {
+		errs = append(errs, Address("http.redirect.addr", c.HTTP.Redirect.Addr))
+	}
+	if c.Health.Addr != "" {
+		errs = append(errs, Address("health.addr", c.Health.Addr))
+	}
+	if c.Name != "" && (len(c.Name) > MaxName || !nodeNamePattern.MatchString(c.Name)) {
+		errs = append(errs, Invalid("name",
+			"must be 1 to %d letters, digits, dots, dashes or underscores, the first a letter or a digit, not %s",
+			MaxName, quote(c.Name)))
+	}
+	if c.Data.Dir == "" {
+		errs = append(errs, Invalid("data.dir", "must name a folder"))
+	}
+	return errors.Join(append(errs, c.validateDatabase()...)...)
+}
+
+// maxClusterNameLen bounds the name of a cluster, in bytes: it travels with every message of gossip.
+const maxClusterNameLen = 32
+
+// validateCluster checks how the node takes part in a cluster.
+func (c *Config) validateCluster() []error {
+	errs := []error{Address("node.addr", c.Node.Addr), Address("gossip.addr", c.Gossip.Addr)}
+	if host, _, err := net.SplitHostPort(c.Gossip.Addr); err == nil {
+		if _, err := netip.ParseAddr(host); err != nil {
+			errs = append(errs, Invalid("gossip.addr", "must begin with an IP address, not %s", quote(host)))
+		}
+	}
+	if !isValidListen(c.Listen) {
+		errs = append(errs, Invalid("listen", "must be auto, or an IP address, interface, network or host name of this machine, without a port, not %s",
+			quote(c.Listen)))
+	}
+	errs = append(errs, Between("gossip.advertise_port", c.Gossip.AdvertisePort, 0, 65535), Between("node.advertise_port", c.Node.AdvertisePort, 0, 65535))
+	_, notIP := netip.ParseAddr(c.Listen)
+	resolvedAtStart := c.Listen != "" && notIP != nil // the node finds the address when it starts
+	if c.Advertise != "" && !isValidHost(c.Advertise) {
+		errs = append(errs, Invalid("advertise", "must be an IP address or a host name without a port, not %s", quote(c.Advertise)))
+	}
+	if host, _, err := net.SplitHostPort(c.Gossip.Addr); err == nil && !resolvedAtStart && c.Advertise != "" && isLoopback(host) && !isLoopback(c.Advertise) {
+		errs = append(errs, &invalidError{key: "advertise", message: "is " + quote(c.Advertise) + ", and this node listens for others on " + host + " only",
+			hint: "have it listen there too: --listen auto"})
+	}
+	for key, addr := range map[string]string{"gossip.addr": c.Gossip.Addr, "node.addr": c.Node.Addr} {
+		if host, _, err := net.SplitHostPort(addr); err == nil && c.Advertise == "" && c.Listen == "" && isWildcardHost(host) {
+			errs = append(errs, &invalidError{key: key, message: "is " + quote(addr) + ", by which no other node can reach this one",
+				hint: "say with --advertise by which address they do, or let the node find it: --listen auto"})
+		}
+	}
+	if c.Cluster != "" && (len(c.Cluster) > maxClusterNameLen || !nodeNamePattern.MatchString(c.Cluster)) {
+		errs = append(errs, Invalid("cluster", "must be 1 to %d letters, digits, dots, dashes or underscores, not %s", maxClusterNameLen, quote(c.Cluster)))
+	}
+	for _, seed := range c.Join {
+		errs = append(errs, validateSeed(seed))
+	}
+	return errs
+}
+
+// interfaceNamePattern is what Linux allows, less the characters that suggest a mistyped address.
+var interfaceNamePattern = regexp.MustCompile(`^[A-Za-z][A-Za-z0-9_.@-]{0,14}$`)
+
+// isValidListen takes auto, an IP address, a network, an interface and a host name.
+func isValidListen(text string) bool {
+	_, err := netip.ParsePrefix(text)
+	return err == nil || isValidHost(text) || interfaceNamePattern.MatchString(text)
+}
+
+// validateSeed takes host and host:port.
+func validateSeed(seed string) error {
+	addr := seed
+	if _, _, err := net.SplitHostPort(seed); err != nil {
+		addr = net.JoinHostPort(strings.Trim(seed, "[]"), "7946")
+	}
+	host, _, _ := net.SplitHostPort(addr)
+	if host == "" || Address("join", addr) != nil {
+		return Invalid("join", "must be host or host:port of another node's gossip, not %s", quote(seed))
+	}
+	return nil
+}
+
+// databasePrefixPattern is short enough to leave room for a module's name, also in the name that a schema gets when its data is moved to files.
+var databasePrefixPattern = regexp.MustCompile(`^([a-z][a-z0-9_]{0,23})?$`)
+
+func (c *Config) validateDatabase() (errs []error) {
+	if n := c.DatabaseConnections; n < 0 || n == 1 {
+		errs = append(errs, Invalid("database_connections", "must be at least 2, or 0 for the default, not %d", n))
+	}
+	errs = append(errs, Between("database_timeout", c.DatabaseTimeout, time.Second, time.Hour))
+	switch p := c.DatabasePrefix; {
+	case !databasePrefixPattern.MatchString(p):
+		errs = append(errs, Invalid("database_prefix", "must be up to 24 lower-case letters, digits or underscores, the first a letter, not %s", quote(p)))
+	case strings.HasPrefix(p, "pg_"):
+		errs = append(errs, Invalid("database_prefix", "must not begin with pg_, which PostgreSQL reserves"))
+	}
+	return errs
+}
+
+// maxRetryDelays and maxRetryDelay bound the schedule of retries.
+const (
+	maxRetryDelays = 20
+	maxRetryDelay  = 24 * time.Hour
+)
+
+func (d *Delivery) validate() []error {
+	errs := []error{
+		Between("delivery.timeout", d.Timeout, time.Second, 10*time.Minute),
+		Between("delivery.keep", d.Keep, time.Hour, 365*24*time.Hour),
+		Between("delivery.max_backlog", d.MaxBacklog, 1000, math.MaxInt32),
+	}
+	if len(d.Retry) > maxRetryDelays {
+		errs = append(errs, Invalid("delivery.retry", "must have at most %d pauses, not %d", maxRetryDelays, len(d.Retry)))
+	}
+	for _, p := range d.Retry {
+		errs = append(errs, Between("delivery.retry", p, time.Millisecond, maxRetryDelay))
+	}
+	for _, id := range d.Park {
+		if u, err := uuid.Parse(id); err != nil || u.String() != id {
+			errs = append(errs, Invalid("delivery.park", "must be ids of events as holon events ls shows them, not %q", id))
+		}
+	}
+	return errs
+}
+
+// validateLoopbackAddress is Address for a port that must not be reachable from other hosts.
+func validateLoopbackAddress(key, addr string) error {
+	if err := Address(key, addr); err != nil {
+		return err
+	}
+	if host, _, _ := net.SplitHostPort(addr); isLoopback(host) {
+		return nil
+	}
+	return &invalidError{
+		key:     key,
+		message: "must be a loopback address such as 127.0.0.1:7948, not " + quote(addr),
+		hint:    "anyone who reaches this port commands the node; for probes from other hosts use --health-addr",
+	}
+}
+
+// isWildcardHost reports whether an address means every interface of the machine.
+func isWildcardHost(host string) bool {
+	ip, err := netip.ParseAddr(host)
+	return host == "" || err == nil && ip.IsUnspecified()
+}
+
+func isLoopback(host string) bool {
+	ip, err := netip.ParseAddr(host)
+	return strings.EqualFold(host, "localhost") || err == nil && ip.IsLoopback()
+}

@@ -1,0 +1,84 @@
+package configs
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"strings"
+	"syscall"
+	"unicode/utf8"
+)
+
+// Platforms hand secrets over as files, and Docker's images have made it usual to name the file in the secret's variable with _FILE
+// at its end.
+
+const fileSuffix = "_FILE"
+
+// Secret returns a secret that is no setting: the value of the variable, or what is in the file that the variable with _FILE at its
+// end names. It is empty where neither is set. The error is an *Error, and repeats no secret.
+func (s Sources) Secret(variable string) (string, error) {
+	text, _, e := s.lookupSecret(variable)
+	if e != nil {
+		e.Next = "holon config validate"
+		return "", e
+	}
+	return trimNewlines(text), nil
+}
+
+// lookupSecret reads a variable or its file. An empty variable gives way to the other one, as templates set both.
+func (s Sources) lookupSecret(variable string) (string, Origin, *Error) {
+	text, _ := s.lookupEnv(variable)
+	path, named := s.lookupEnv(variable + fileSuffix)
+	from := Origin{Layer: FromEnv, Name: variable + fileSuffix}
+	switch {
+	case !named, path == "" && text != "":
+		return text, Origin{Layer: FromEnv, Name: variable}, nil
+	case path == "":
+		return "", from, &Error{Origin: from, Message: "the path is empty", Hint: "name a file, or unset the variable"}
+	case text != "":
+		return "", from, &Error{Origin: from, Message: variable + " is set too", Hint: "unset one of the two"}
+	}
+	path = trimNewlines(path)
+	text, err := s.readSecretFile(path)
+	if err != nil {
+		return "", from, &Error{Origin: from, Message: err.Error()}
+	}
+	from.File = path
+	return text, from, nil
+}
+
+// ReadSecretFile returns the text of a file as Load reads it for a secret: without a byte-order mark and the line ends at its end, and
+// with \n between its lines. A file that is empty, is not text or is larger than MaxFile is an error. No error repeats the content.
+func ReadSecretFile(path string) (string, error) { return Sources{}.readSecretFile(path) }
+
+func (s Sources) readSecretFile(path string) (string, error) {
+	text, err := s.readFile(path)
+	text = trimNewlines(strings.ReplaceAll(strings.TrimPrefix(decodeUTF16(text), "\uFEFF"), "\r\n", "\n"))
+	switch {
+	case err != nil && !hasExistingPrefix(path):
+		return "", errors.New("there is no such file: this setting takes the path of a file, not the secret itself")
+	case errors.Is(err, fs.ErrNotExist):
+		return "", fmt.Errorf("there is no file %q", path)
+	case errors.Is(err, syscall.EISDIR):
+		return "", fmt.Errorf("%q is a folder: name the file in it", path)
+	case err != nil:
+		return "", fmt.Errorf("cannot read %q: %w", path, err)
+	case strings.TrimSpace(text) == "":
+		return "", fmt.Errorf("the file %q is empty", path)
+	case !utf8.ValidString(text) || strings.ContainsRune(text, 0):
+		return "", fmt.Errorf("the file %q is not text: write the secret as hex or base64", path)
+	}
+	return text, nil
+}
+
+// hasExistingPrefix reports whether a path begins with something that exists. What does not may be the secret, put in the wrong variable.
+func hasExistingPrefix(path string) bool {
+	if _, below, ok := strings.Cut(strings.TrimLeft(path, "/"), "/"); ok {
+		path = strings.TrimSuffix(path, below)
+	}
+	_, err := os.Lstat(path)
+	return err == nil
+}
+
+func trimNewlines(text string) string { return strings.TrimRight(text, "\r\n") }

@@ -1,0 +1,234 @@
+package configs
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"net"
+	"net/netip"
+	"reflect"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// Invalid returns the error for a setting that breaks a rule. key is relative to the struct that is validated, and the text continues a
+// sentence that begins with it: Invalid("retries", "must be even, not %d", n). A Validate method may join several with errors.Join; Load
+// adds where each value was set. Do not put a secret into the text.
+func Invalid(key, format string, args ...any) error {
+	return &invalidError{key: key, message: fmt.Sprintf(format, args...)}
+}
+
+// Item names one group of a list, for Invalid: Item("routes", 0) is "routes[0]".
+func Item(key string, i int) string { return fmt.Sprintf("%s[%d]", key, i) }
+
+// Between returns nil when lo <= v <= hi, and otherwise an Invalid error that names the range.
+func Between[T cmp.Ordered](key string, v, lo, hi T) error {
+	if v >= lo && v <= hi { // written so that a NaN fails
+		return nil
+	}
+	return Invalid(key, "must be between %s and %s, not %s", formatValue(lo), formatValue(hi), formatValue(v))
+}
+
+// OneOf returns nil when v is one of the allowed texts, and otherwise an Invalid error that lists them. If a setting differs from one
+// of them only in case, Load replaces it by that one and validates again.
+func OneOf(key, v string, allowed ...string) error {
+	if slices.Contains(allowed, v) {
+		return nil
+	}
+	e := &invalidError{key: key, message: fmt.Sprintf("must be one of %s, not %s", strings.Join(allowed, ", "), quote(v))}
+	if i := slices.IndexFunc(allowed, func(word string) bool { return strings.EqualFold(word, v) }); i >= 0 {
+		e.given, e.corrected = v, allowed[i]
+	}
+	if best := Nearest(v, allowed); best != "" {
+		e.hint = didYouMean(best)
+	}
+	return e
+}
+
+// Address returns nil when v is host:port with a port from 0 to 65535 and a host that is empty, an IP address or
+// spelled like a host name, and otherwise an Invalid error. It asks no resolver: a name may begin to exist later.
+func Address(key, v string) error {
+	host, port, err := net.SplitHostPort(v)
+	if err != nil {
+		return Invalid(key, "must be host:port, such as 127.0.0.1:8080 or :8080, not %s", quote(v))
+	}
+	if n, err := strconv.ParseUint(port, 10, 64); err != nil || n > 65535 {
+		return Invalid(key, "must end in a port between 0 and 65535, not %s", quote(port))
+	}
+	if !isValidHost(host) {
+		return Invalid(key, "must begin with an IP address or a host name, not %s", quote(host))
+	}
+	return nil
+}
+
+var hostLabelPattern = regexp.MustCompile(`^[A-Za-z0-9_]([A-Za-z0-9_-]{0,61}[A-Za-z0-9_])?$`)
+
+func isValidHost(host string) bool {
+	if _, err := netip.ParseAddr(host); err == nil || host == "" {
+		return true
+	}
+	labels := strings.Split(strings.TrimSuffix(host, "."), ".")
+	for _, label := range labels {
+		if !hostLabelPattern.MatchString(label) {
+			return false
+		}
+	}
+	// A name whose last part is a number is a mistyped IP address: no top-level domain is one.
+	_, err := strconv.ParseUint(labels[len(labels)-1], 10, 64)
+	return err != nil && len(host) <= 253
+}
+
+// invalidError is an error of Validate, before Load has put the value's origin to it.
+type invalidError struct {
+	key     string
+	message string
+	hint    string
+	// corrected is the allowed word that differs from the given one only in case, or empty.
+	given, corrected string
+}
+
+// Error says the sentence without the place, for the tests of the one who validates.
+func (e *invalidError) Error() string { return e.key + " " + e.message }
+
+// validator calls the Validate methods of all settings, and adds to each error where the value was set.
+type validator struct {
+	schema *schema
+	// skippedKeys is loader.passed.
+	skippedKeys []string
+	problems    *problemList
+}
+
+// validate asks the core and every section, and puts to each complaint where the value was set.
+func (v *validator) validate(core *Config, modules []string, sections []Section) {
+	v.validateModules(core.Modules, modules)
+	for i, m := range core.GuardedModules {
+		if !slices.Contains(modules, m) {
+			v.addItemError("guarded_modules", i, "names an unknown module "+quote(m), suggestionHint(m, modules, "valid modules"))
+		}
+	}
+	v.validateGroup("", core)
+	for _, s := range sections {
+		v.validateGroup(s.Key, s.Into)
+	}
+	for _, n := range v.schema.namedSections {
+		v.validateNamedSection(n)
+	}
+}
+
+// validateModules reports the names in modules that are none of valid. It is not part of Validate because only the
+// caller of Load knows the valid ones.
+func (v *validator) validateModules(modules, valid []string) {
+	if len(modules) == 0 {
+		v.addItemError("modules", 0, "must name at least one module", "for a node without modules, say none")
+	}
+	names := slices.Sorted(slices.Values(append([]string{All}, valid...)))
+	for i, m := range modules {
+		switch {
+		case m == None && !slices.Contains(valid, None):
+			if len(modules) > 1 {
+				v.addItemError("modules", i, `must be "none" alone or a list without it`, "")
+			}
+		case !slices.Contains(names, m):
+			v.addItemError("modules", i, "names an unknown module "+quote(m), suggestionHint(m, names, "valid modules"))
+		case slices.Contains(modules[:i], m):
+			v.addItemError("modules", i, "names "+quote(m)+" twice", "")
+		case m == All && len(modules) > 1:
+			v.addItemError("modules", i, `must be "all" alone or a list without it`, "")
+		}
+	}
+}
+
+// addItemError records a problem with one item of the list setting key.
+func (v *validator) addItemError(key string, item int, message, hint string) {
+	v.problems.add(&Error{Origin: v.schema.byKey[key].itemOrigin(item), Key: key, Message: key + " " + message, Hint: hint})
+}
+
+// validateNamedSection checks each group, and passes the valid ones to Add.
+func (v *validator) validateNamedSection(n *namedSection) {
+	sch := v.schema
+	names := slices.Sorted(maps.Keys(n.groups))
+	inFile := slices.DeleteFunc(slices.Clone(names), func(name string) bool { return sch.groupOrigins[n.groups[name].key].Layer != FromFile })
+	for _, name := range names {
+		g, found := n.groups[name], &problemList{}
+		if len(g.kinds) == 0 && slices.ContainsFunc(v.skippedKeys, func(key string) bool { return strings.HasPrefix(key, g.key+".") }) {
+			continue // only a later release has its kind, and a warning says so
+		}
+		inner := validator{schema: sch, problems: found}
+		inner.validateGroup(g.key, g.common)
+		switch len(g.kinds) {
+		case 0:
+			found.add(&Error{Origin: sch.groupOrigins[g.key], Key: g.key, Message: g.key + " needs one of the groups " + strings.Join(n.kindNames(), ", ")})
+		case 1:
+			inner.validateGroup(joinKey(g.key, g.kinds[0].Key), g.kinds[0].Into)
+		default:
+			first, second := joinKey(g.key, g.kinds[0].Key), joinKey(g.key, g.kinds[1].Key)
+			found.add(&Error{
+				Origin: sch.groupOrigins[second], Key: g.key, Message: g.key + " has both " + g.kinds[0].Key + " and " + g.kinds[1].Key,
+				Hint: g.kinds[0].Key + " comes from " + sch.groupOrigins[first].String() + "; remove one, or give each a name of its own in " + n.key,
+			})
+		}
+		if len(found.errs) == 0 {
+			n.Add(name, g.common, g.kinds[0])
+			continue
+		}
+		if meant := Nearest(name, inFile); meant != "" && meant != name {
+			v.problems.add(&Error{Origin: sch.groupOrigins[g.key], Key: g.key, Message: "the file has no " + g.key, Hint: didYouMean(meant)})
+		}
+		for _, e := range found.errs {
+			v.problems.add(e)
+		}
+	}
+}
+
+// validateGroup calls the Validate method of a group's struct, if it has one.
+func (v *validator) validateGroup(group string, into any) {
+	target, ok := into.(interface{ Validate() error })
+	if !ok {
+		return
+	}
+	errs := flattenErrors(target.Validate())
+	for i := 0; i < maxCaseCorrections && v.correctCase(group, errs); i++ {
+		errs = flattenErrors(target.Validate())
+	}
+	for _, err := range errs {
+		if invalid, ok := errors.AsType[*invalidError](err); ok {
+			key := joinKey(group, invalid.key)
+			v.problems.add(&Error{Origin: v.schema.originOf(key), Key: key, Message: key + " " + invalid.message, Hint: invalid.hint})
+		} else { // the complaint is about the group as a whole
+			v.problems.add(&Error{Origin: v.schema.groupOrigins[group], Key: group, Message: group + ": " + firstLine(err.Error())})
+		}
+	}
+}
+
+// maxCaseCorrections is more than 1, because one setting may decide whether another is checked.
+const maxCaseCorrections = 3
+
+// correctCase corrects the settings that OneOf has refused only for their case, and reports whether there were any.
+func (v *validator) correctCase(group string, errs []error) (changed bool) {
+	for _, err := range errs {
+		invalid, ok := errors.AsType[*invalidError](err)
+		if !ok || invalid.corrected == "" {
+			continue
+		}
+		if l := v.schema.byKey[joinKey(group, invalid.key)]; l != nil && l.value.Kind() == reflect.String && l.value.String() == invalid.given {
+			l.value.SetString(invalid.corrected)
+			changed = true
+		}
+	}
+	return changed
+}
+
+// flattenErrors returns the single errors in a tree of joined errors, in order.
+func flattenErrors(err error) (errs []error) {
+	if joined, ok := err.(interface{ Unwrap() []error }); ok {
+		for _, err := range joined.Unwrap() {
+			errs = append(errs, flattenErrors(err)...)
+		}
+	} else if err != nil {
+		errs = append(errs, err)
+	}
+	return errs
+}

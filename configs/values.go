@@ -1,0 +1,203 @@
+package configs
+
+import (
+	"encoding"
+	"errors"
+	"fmt"
+	"math"
+	"reflect"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/goccy/go-yaml/token"
+)
+
+// parseInto reads text into v. It is the one way from text to a setting, for flags, variables and the file alike, so a
+// value means the same wherever it is written. An error leaves v as it was.
+func parseInto(v reflect.Value, text string) error {
+	switch {
+	case isTextType(v.Type()):
+		parsed := reflect.New(v.Type())
+		if err := parsed.Interface().(encoding.TextUnmarshaler).UnmarshalText([]byte(text)); err != nil {
+			return err
+		}
+		v.Set(parsed.Elem())
+	case v.Type() == reflect.TypeFor[time.Duration]():
+		d, err := ParseDuration(text)
+		if err != nil {
+			return expectedFormatError("a duration such as 300ms, 10s, 1h30m or 7d")
+		}
+		v.SetInt(int64(d))
+	case isStringList(v.Type()):
+		items, err := splitList(text)
+		if err != nil {
+			return err
+		}
+		v.Set(reflect.ValueOf(items).Convert(v.Type()))
+	case v.Kind() == reflect.String:
+		v.SetString(text)
+	case v.Kind() == reflect.Bool:
+		b, err := strconv.ParseBool(text)
+		if err != nil {
+			return expectedFormatError("true or false")
+		}
+		v.SetBool(b)
+	case v.Kind() == reflect.Float64:
+		f, err := strconv.ParseFloat(text, 64)
+		if err != nil || math.IsNaN(f) || math.IsInf(f, 0) {
+			return expectedFormatError("a number")
+		}
+		v.SetFloat(f)
+	default:
+		n, err := strconv.ParseInt(text, 10, v.Type().Bits())
+		if errors.Is(err, strconv.ErrRange) {
+			top := int64(1)<<(v.Type().Bits()-1) - 1
+			return expectedFormatError(fmt.Sprintf("a whole number between %d and %d", -top-1, top))
+		}
+		if err != nil {
+			return expectedFormatError("a whole number")
+		}
+		v.SetInt(n)
+	}
+	return nil
+}
+
+// expectedFormatError is what a text should have been, to follow the words "must be".
+type expectedFormatError string
+
+func (w expectedFormatError) Error() string { return "want " + string(w) }
+
+// splitList reads a comma list. Empty text is an empty list.
+func splitList(text string) ([]string, error) {
+	items := []string{}
+	if strings.TrimSpace(text) == "" {
+		return items, nil
+	}
+	for item := range strings.SplitSeq(text, ",") {
+		item = strings.TrimSpace(item)
+		if item == "" {
+			return nil, expectedFormatError("a list without empty items, such as a,b")
+		}
+		items = append(items, item)
+	}
+	return items, nil
+}
+
+// formatYAML writes a setting as one line of YAML that reads back as the same value.
+func formatYAML(v reflect.Value) string {
+	switch t := v.Type(); {
+	case isGroupList(t) && v.Len() == 0:
+		return "[]"
+	case isGroupList(t):
+		return strconv.Itoa(v.Len()) + " items"
+	case isStringList(t) && !isTextType(t):
+		return formatYAMLList(v)
+	case isBoolOrNumber(t):
+		return formatValue(v.Addr().Interface())
+	}
+	return formatYAMLScalar(formatValue(v.Addr().Interface()))
+}
+
+// formatYAMLList writes a list of one as a scalar, because that is how people write one module.
+func formatYAMLList(v reflect.Value) string {
+	items := make([]string, v.Len())
+	for i := range items {
+		items[i] = formatYAMLScalar(v.Index(i).String())
+		if strings.ContainsAny(items[i], ":=") && !strings.HasPrefix(items[i], `"`) {
+			items[i] = strconv.Quote(items[i]) // plain colons inside brackets are read differently by different parsers
+		}
+	}
+	if len(items) == 1 && !strings.HasPrefix(items[0], `"`) {
+		return items[0]
+	}
+	return "[" + strings.Join(items, ", ") + "]"
+}
+
+// formatValue writes a value, or what a pointer points to, the way the file and the messages show it.
+func formatValue(v any) string {
+	if d, ok := v.(*time.Duration); ok {
+		v = *d
+	}
+	switch v := v.(type) {
+	case time.Duration:
+		// String says 10m0s, which nobody would type.
+		s := v.String()
+		if strings.HasSuffix(s, "m0s") {
+			s = strings.TrimSuffix(s, "0s")
+		}
+		if strings.HasSuffix(s, "h0m") {
+			s = strings.TrimSuffix(s, "0m")
+		}
+		return s
+	case encoding.TextMarshaler:
+		text, err := v.MarshalText()
+		if err != nil {
+			return ""
+		}
+		return string(text)
+	}
+	return fmt.Sprint(reflect.Indirect(reflect.ValueOf(v)).Interface())
+}
+
+var unquotedScalarPattern = regexp.MustCompile(`^[A-Za-z0-9./_:+-][A-Za-z0-9./_:+=@-]*$`)
+
+// formatYAMLScalar quotes text where YAML, in any of its versions, would read something other than that text.
+func formatYAMLScalar(text string) string {
+	bare := unquotedScalarPattern.MatchString(text) && !strings.HasSuffix(text, ":") && !strings.HasPrefix(text, "---") &&
+		!slices.Contains([]string{"y", "n", "yes", "no", "on", "off", "-"}, strings.ToLower(text)) &&
+		token.New(text, text, &token.Position{}).Type == token.StringType
+	if _, err := strconv.ParseFloat(text, 64); bare && err != nil {
+		return text
+	}
+	return strconv.Quote(text)
+}
+
+// isSupportedType tells whether assign and render know the type.
+func isSupportedType(t reflect.Type) bool {
+	return isTextType(t) || isStringList(t) || t.Kind() == reflect.String || isBoolOrNumber(t)
+}
+
+// isBoolOrNumber reports whether t is a bool, a float64 or a signed integer type.
+func isBoolOrNumber(t reflect.Type) bool {
+	return t.Kind() == reflect.Bool || t.Kind() == reflect.Float64 || reflect.Zero(t).CanInt()
+}
+
+func isStringList(t reflect.Type) bool {
+	return t.Kind() == reflect.Slice && t.Elem() == reflect.TypeFor[string]()
+}
+
+// isTextType tells whether the type reads and writes itself.
+func isTextType(t reflect.Type) bool {
+	p := reflect.PointerTo(t)
+	return p.Implements(reflect.TypeFor[encoding.TextUnmarshaler]()) &&
+		p.Implements(reflect.TypeFor[encoding.TextMarshaler]())
+}
+
+// isGroupList tells whether the type is a list of groups: a slice of structs, each with settings of its own. Only a file can
+// give one; its settings are called routes[0].path and so on.
+func isGroupList(t reflect.Type) bool {
+	return t.Kind() == reflect.Slice && t.Elem().Kind() == reflect.Struct && !isTextType(t) && !isTextType(t.Elem())
+}
+
+// newListItem returns a new item of a list of groups with its defaults: what its method Defaults() sets, where it has one.
+func newListItem(list reflect.Type) reflect.Value {
+	item := reflect.New(list.Elem())
+	if d, ok := item.Interface().(interface{ Defaults() }); ok {
+		d.Defaults()
+	}
+	return item.Elem()
+}
+
+// flagTypeName is the type in one word, for the help of a flag.
+func flagTypeName(t reflect.Type) string {
+	switch {
+	case isStringList(t):
+		return "list"
+	case isTextType(t), t == reflect.TypeFor[time.Duration]():
+		return strings.ToLower(t.Name())
+	}
+	return t.Kind().String()
+}

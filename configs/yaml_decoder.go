@@ -1,0 +1,240 @@
+package configs
+
+import (
+	"reflect"
+	"slices"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/goccy/go-yaml/ast"
+	"github.com/goccy/go-yaml/token"
+)
+
+// fileDecoder applies the YAML nodes of the configuration file to the settings.
+type fileDecoder struct {
+	loader *loader
+	schema *schema
+	file   *configFile
+}
+
+// decodeFile sets what the file says and collects what it says wrong.
+func decodeFile(ld *loader, file *configFile) {
+	body, e := file.parse()
+	ld.problems.add(e)
+	if e == nil {
+		(&fileDecoder{loader: ld, schema: ld.schema, file: file}).decodeGroup(body, "", 0)
+	}
+}
+
+// decodeGroup reads the mapping below the key whose line is given; "" is the whole file, on line 0. A group without content
+// is one whose keys are all commented out, and fine.
+func (d *fileDecoder) decodeGroup(node ast.Node, group string, line int) {
+	mapping, ok := node.(ast.MapNode)
+	switch {
+	case ok:
+		seen := map[string]Origin{}
+		for it := mapping.MapRange(); it.Next(); {
+			d.loader.problems.add(d.decodePair(it.Key(), it.Value(), group, line, seen))
+		}
+	case node == nil || node.Type() == ast.NullType:
+	case group == "":
+		d.loader.problems.add(d.file.errorAt(node.GetToken(), "the file must be keys and values, not "+describeNode(node)))
+	default:
+		hint := "keys of " + group + ": " + strings.Join(d.schema.children[group], ", ")
+		if n := d.schema.namedSectionForKey(group); n != nil && n.key == group {
+			hint = "its keys are names of your choice, each with its settings below it"
+		}
+		d.loader.problems.add(&Error{Origin: d.file.tokenOrigin(node.GetToken(), line), Key: group, Message: group + " must be a group of keys, not " + describeNode(node), Hint: hint})
+	}
+}
+
+// anchorKeyPrefix begins the top-level keys that only hold anchors, as in Docker Compose.
+const anchorKeyPrefix = "x-"
+
+// decodePair reads one key of a group; seen holds where the group's keys were given.
+func (d *fileDecoder) decodePair(k ast.MapKeyNode, v ast.Node, group string, line int, seen map[string]Origin) *Error {
+	name, at := k.GetToken().Value, d.file.tokenOrigin(k.GetToken(), line)
+	key := joinKey(group, name)
+	e := &Error{Origin: at, Key: key}
+	if n := d.schema.namedSectionForKey(group); n != nil && n.key == group && !isUnsupportedNode(k) {
+		if e := n.ensureGroup(d.schema, name, at); e != nil {
+			return e
+		}
+	}
+	l, isSetting := d.schema.byKey[key]
+	switch {
+	case isUnsupportedNode(k):
+		e.Message = "a key cannot have an anchor or a tag, or be an alias; write the key out"
+	case seen[name].Line > 0:
+		e.Message = "key " + quote(name) + inGroupSuffix(group) + " is given twice, first at " + seen[name].position()
+	case strings.Contains(name, ".") && (isSetting || d.schema.isGroup(key)):
+		dot := strings.LastIndexByte(name, '.')
+		e.Message = "unknown key " + quote(name) + inGroupSuffix(group)
+		e.Hint = "did you mean " + quote(name[dot+1:]) + " in a group " + quote(name[:dot]) + "?"
+	case isSetting:
+		seen[name] = at
+		return d.decodeSetting(l, v, at)
+	case d.schema.isGroup(key):
+		seen[name], d.schema.groupOrigins[key] = at, at
+		d.decodeGroup(v, key, at.Line)
+		return nil
+	case d.loader.skipIfFromLaterRelease(key, at), group == "" && strings.HasPrefix(name, anchorKeyPrefix):
+		return nil
+	case d.loader.sources.Absent[d.schema.genericKey(key)] != "":
+		e.Message, e.Hint = "this program has no setting "+key, d.loader.sources.Absent[d.schema.genericKey(key)]
+		d.schema.secretNames = append(d.schema.secretNames, name) // nobody knows which of its settings are secrets
+	default:
+		e.Message = "unknown key " + quote(name) + inGroupSuffix(group)
+		e.Hint = suggestionHint(name, d.schema.children[group], "valid keys")
+		if inner, innerName, ok := strings.Cut(name, "_"); ok && slices.Contains(d.schema.children[joinKey(group, inner)], innerName) {
+			e.Hint = "did you mean " + quote(innerName) + " in a group " + quote(inner) + "?" // as its flag and its variable suggest
+		}
+		if d.file.anchoredNodes[v] && group == "" {
+			e.Hint = "a key that only holds an anchor must begin with " + anchorKeyPrefix
+		}
+		if ourName := d.schema.foreignNames[key]; ourName != "" {
+			e.Hint = didYouMean(ourName)
+			if keys := d.schema.children[joinKey(group, ourName)]; len(keys) > 0 {
+				e.Hint += " It has the keys " + strings.Join(keys, ", ")
+			}
+		}
+	}
+	return e
+}
+
+func inGroupSuffix(group string) string {
+	if group == "" {
+		return ""
+	}
+	return " in " + group
+}
+
+// decodeSetting sets one setting, whose key stands at the given place.
+func (d *fileDecoder) decodeSetting(l *setting, v ast.Node, key Origin) *Error {
+	if isGroupList(l.value.Type()) {
+		return d.decodeGroupList(l, v, key)
+	}
+	at := d.file.tokenOrigin(v.GetToken(), key.parentLine)
+	if at.Line != key.Line {
+		at.parentLine = key.Line
+	}
+	if text, ok := scalarText(v); ok {
+		return l.setFromText(text, at)
+	}
+	if seq, ok := v.(*ast.SequenceNode); ok && l.isList() {
+		return d.decodeList(l, seq, at)
+	}
+	e := &Error{Origin: at, Key: l.key}
+	switch {
+	case v.Type() == ast.NullType:
+		e.Origin, e.Message, e.Hint = key, l.key+" has no value", "leave the key out for the default"
+	case isUnsupportedNode(v):
+		e.Message = "tags are not supported; write the value of " + l.key + " without one"
+	default:
+		e.Message = l.key + " must be a single value, not " + describeNode(v)
+	}
+	return e
+}
+
+// decodeList sets a list that is written as one, and remembers where each item is.
+func (d *fileDecoder) decodeList(l *setting, seq *ast.SequenceNode, from Origin) *Error {
+	items, origins := []string{}, []Origin{}
+	for _, v := range seq.Values {
+		item, start, ok := itemText(v)
+		at := d.file.tokenOrigin(start, from.parentLine)
+		if !ok {
+			return &Error{Origin: at, Key: l.key, Message: l.key + " must be a list of single values, not of " + describeNode(v)}
+		}
+		items, origins = append(items, item), append(origins, at)
+	}
+	if i := slices.Index(items, ""); i >= 0 {
+		return &Error{Origin: origins[i], Key: l.key, Message: l.key + " must not have an empty item"}
+	}
+	l.value.Set(reflect.ValueOf(items).Convert(l.value.Type()))
+	l.origin, l.itemOrigins = from, origins
+	return nil
+}
+
+// decodeGroupList reads a list of groups, whose key stands at the given place.
+func (d *fileDecoder) decodeGroupList(l *setting, v ast.Node, key Origin) *Error {
+	if v.Type() == ast.NullType {
+		return &Error{Origin: key, Key: l.key, Message: l.key + " has no value", Hint: "leave the key out for an empty list"}
+	}
+	seq, ok := v.(*ast.SequenceNode)
+	if !ok {
+		return &Error{Origin: d.file.tokenOrigin(v.GetToken(), key.parentLine), Key: l.key, Message: l.key + " must be a list of groups, not " + describeNode(v),
+			Hint: "begin each with a dash"}
+	}
+	// The whole list is made first: settings point into it.
+	list := reflect.MakeSlice(l.value.Type(), len(seq.Values), len(seq.Values))
+	l.value.Set(list)
+	l.origin = key
+	for i, node := range seq.Values {
+		name, start := Item(l.key, i), d.file.tokenOrigin(node.GetToken(), key.Line)
+		list.Index(i).Set(newListItem(list.Type()))
+		if err := d.schema.addStruct(name, list.Index(i)); err != nil { // newSchema has walked such an item
+			return &Error{Origin: start, Key: name, Message: err.Error()}
+		}
+		d.schema.groupOrigins[name] = start
+		if _, mapping := node.(ast.MapNode); !mapping {
+			d.loader.problems.add(&Error{Origin: start, Key: name, Message: name + " must be a group of keys, not " + describeNode(node),
+				Hint: "keys: " + strings.Join(d.schema.children[name], ", ")})
+			continue
+		}
+		d.decodeGroup(node, name, start.Line)
+	}
+	return nil
+}
+
+// scalarText returns a scalar as it is written. What it means is decided by the type of the setting, not by YAML: a
+// name may be 007 and stays that.
+func scalarText(v ast.Node) (string, bool) {
+	switch v := v.(type) {
+	case *ast.StringNode:
+		return v.Value, true
+	case *ast.LiteralNode:
+		return v.Value.Value, true
+	case *ast.BoolNode, *ast.IntegerNode, *ast.FloatNode, *ast.InfinityNode, *ast.NanNode, *ast.MergeKeyNode:
+		return v.GetToken().Value, true
+	}
+	return "", false
+}
+
+// itemText returns the text of a list's item, and the token that it begins with. Between braces the parser takes the item of
+// {brokers: [kafka:9092]} for a key and a value, although YAML needs a space after the colon for that.
+func itemText(v ast.Node) (string, *token.Token, bool) {
+	pair, ok := v.(*ast.MappingNode)
+	if !ok || pair.IsFlowStyle && pair.Start.Type == token.MappingStartType || len(pair.Values) != 1 {
+		text, ok := scalarText(v)
+		return text, v.GetToken(), ok
+	}
+	before, after := pair.Values[0].Key.GetToken(), pair.Values[0].Value.GetToken()
+	_, single := scalarText(pair.Values[0].Value)
+	plain := single && before.Indicator == token.NotIndicator && after.Indicator == token.NotIndicator
+	if !plain || after.Position.Line != before.Position.Line || after.Position.Column != before.Position.Column+utf8.RuneCountInString(before.Value)+1 {
+		return "", v.GetToken(), false
+	}
+	return before.Value + ":" + after.Value, before, true
+}
+
+// isUnsupportedNode tells whether the node is a tag, which makes one thing look like another, or an anchor or alias of a key. Those of values
+// have been resolved.
+func isUnsupportedNode(v ast.Node) bool {
+	return v.Type() == ast.AnchorType || v.Type() == ast.AliasType || v.Type() == ast.TagType
+}
+
+// describeNode names a node for a message that refuses it.
+func describeNode(v ast.Node) string {
+	switch v.(type) {
+	case ast.MapNode:
+		return "a mapping"
+	case *ast.SequenceNode:
+		return "a list"
+	case *ast.NullNode:
+		return "nothing"
+	}
+	if isUnsupportedNode(v) {
+		return "a value with a tag"
+	}
+	return "a single value"
+}
