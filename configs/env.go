@@ -161,18 +161,18 @@ func (l *Loaded) applyPlatformVariables(s Sources) {
 
 // applyPlatformVariable gives a setting that is unset the text from a platform's variable. Otherwise it warns, unless the setting says the same.
 func (l *Loaded) applyPlatformVariable(variable, key, text string, unset, same bool) {
-	entry := l.schema.byKey[key]
+	found := l.schema.byKey[key]
 	switch {
 	case unset && l.Config.PlatformVariables:
-		entry.value.SetString(text)
-		entry.origin = Origin{Layer: FromEnv, Name: variable}
+		found.value.SetString(text)
+		found.origin = Origin{Layer: FromEnv, Name: variable}
 	case same:
 	case unset:
 		l.Warnings = append(l.Warnings, fmt.Sprintf("the variable %s is ignored and does not set %s: "+
 			"set HOLON_PLATFORM_VARIABLES=true to use it, or false to silence this warning", variable, key))
 	default:
 		l.Warnings = append(l.Warnings, fmt.Sprintf("the variable %s is ignored, as %s comes from %s: "+
-			"HOLON_PLATFORM_VARIABLES=false silences this warning", variable, key, entry.origin))
+			"HOLON_PLATFORM_VARIABLES=false silences this warning", variable, key, found.origin))
 	}
 }
 

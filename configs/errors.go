@@ -101,25 +101,25 @@ func firstLine(s string) string {
 }
 
 // suggestionHint returns the hint for a word that is none of the candidates: the one that was probably meant, else all.
-func suggestionHint(word string, candidates []string, listTitle string) string {
-	if best := Nearest(word, candidates); best != "" {
+func suggestionHint(text string, candidates []string, listTitle string) string {
+	if best := Nearest(text, candidates); best != "" {
 		return didYouMean(best)
 	}
 	return listTitle + ": " + strings.Join(candidates, ", ")
 }
 
-func didYouMean(word string) string { return `did you mean "` + word + `"?` }
+func didYouMean(name string) string { return `did you mean "` + name + `"?` }
 
 // Nearest returns the candidate that word was probably meant to be, the first of equals, or "" when none is close.
-func Nearest(word string, candidates []string) string {
+func Nearest(text string, candidates []string) string {
 	best, least := "", maxTypos+1
 	for _, c := range candidates {
 		// Short names allow fewer typos, because two typos in four letters make another word: HOLON_HOME is not a mistyped HOLON_NAME.
 		limit := min(maxTypos, max(1, len(c)/3))
-		if max(len(word)-len(c), len(c)-len(word)) > 4*limit { // a character has at most four bytes
+		if max(len(text)-len(c), len(c)-len(text)) > 4*limit { // a character has at most four bytes
 			continue
 		}
-		if d := editDistance([]rune(strings.ToLower(word)), []rune(strings.ToLower(c))); d <= limit && d < len(c) && d < least {
+		if d := editDistance([]rune(strings.ToLower(text)), []rune(strings.ToLower(c))); d <= limit && d < len(c) && d < least {
 			best, least = c, d
 		}
 	}

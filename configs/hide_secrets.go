@@ -16,7 +16,7 @@ func HideSecrets(text string) string {
 		text = urlPattern.ReplaceAllStringFunc(text, hideInURL)
 	}
 	for _, s := range secretPatterns {
-		if strings.Contains(text, s.mark) {
+		if strings.Contains(text, s.marker) {
 			text = s.form.ReplaceAllString(text, "${1}"+secretMask+"${2}")
 		}
 	}
@@ -25,8 +25,8 @@ func HideSecrets(text string) string {
 
 // secretPatterns have their secret between two groups. The mark spares most texts the search.
 var secretPatterns = []struct {
-	mark string
-	form *regexp.Regexp
+	marker string
+	form   *regexp.Regexp
 }{
 	{"hln1.", regexp.MustCompile(`(hln1\.)[a-z2-7]{8,}()`)},
 	{"hlns1.", regexp.MustCompile(`(hlns1\.)[a-z2-7]{8,}()`)},

@@ -13,30 +13,30 @@ import (
 func (l *Loaded) Known() []string {
 	known := map[string]bool{}
 	add := func(key string) { known[l.schema.genericKey(key)] = true }
-	l.schema.visitKeys(add)
+	l.schema.forEachKey(add)
 	for _, n := range l.schema.namedSections {
-		n.sample.visitKeys(add)
+		n.sample.forEachKey(add)
 	}
 	return slices.Sorted(maps.Keys(known))
 }
 
-func (s *schema) visitKeys(visit func(key string)) {
+func (s *schema) forEachKey(add func(key string)) {
 	for group := range s.children {
 		if group != "" {
-			visit(group)
+			add(group)
 		}
 	}
 	for key, l := range s.byKey {
-		visit(key)
+		add(key)
 		if l.fileEnv != "" {
-			visit(key + "_file")
+			add(key + "_file")
 		}
 		if !isGroupList(l.value.Type()) {
 			continue
 		}
 		item := emptySchema()
 		if err := item.addStruct(key+"[]", reflect.New(l.value.Type().Elem()).Elem()); err == nil { // newSchema has walked one
-			item.visitKeys(visit)
+			item.forEachKey(add)
 		}
 	}
 }

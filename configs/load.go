@@ -101,8 +101,8 @@ type loader struct {
 // Origin tells where the value of key came from. For a group it is where the user first gave it. A key that does not exist has the zero
 // Origin, the default.
 func (l *Loaded) Origin(key string) Origin {
-	if entry := l.schema.byKey[key]; entry != nil {
-		return entry.origin
+	if s := l.schema.byKey[key]; s != nil {
+		return s.origin
 	}
 	return l.schema.groupOrigins[key]
 }
@@ -142,15 +142,15 @@ type Entry struct {
 // Entries lists every setting: those of Config, then each section, in the order in which their structs declare them.
 func (l *Loaded) Entries() []Entry {
 	entries := make([]Entry, 0, len(l.schema.settings))
-	for _, entry := range l.schema.settings {
+	for _, s := range l.schema.settings {
 		e := Entry{
-			Key: entry.key, Value: HideSecrets(formatYAML(entry.value)), Source: entry.origin.String(),
-			Env: entry.env, Help: entry.help, Secret: entry.secret, Optional: entry.optional,
+			Key: s.key, Value: HideSecrets(formatYAML(s.value)), Source: s.origin.String(),
+			Env: s.env, Help: s.help, Secret: s.secret, Optional: s.optional,
 		}
-		if entry.flag != "" {
-			e.Flag = "--" + entry.flag
+		if s.flag != "" {
+			e.Flag = "--" + s.flag
 		}
-		if entry.secret && !entry.value.IsZero() {
+		if s.secret && !s.value.IsZero() {
 			e.Value = secretMask
 		}
 		entries = append(entries, e)

@@ -120,8 +120,8 @@ func (s *schema) addStruct(group string, v reflect.Value) error {
 			return fmt.Errorf("configs: %s: two fields have this name", key)
 		}
 		s.children[group] = append(s.children[group], name)
-		for word := range strings.FieldsSeq(strings.ReplaceAll(field.Tag.Get("like"), ",", " ")) {
-			s.foreignNames[joinKey(group, word)] = name
+		for foreign := range strings.FieldsSeq(strings.ReplaceAll(field.Tag.Get("like"), ",", " ")) {
+			s.foreignNames[joinKey(group, foreign)] = name
 		}
 		switch {
 		case isSupportedType(field.Type), isGroupList(field.Type):

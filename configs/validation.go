@@ -39,7 +39,7 @@ func OneOf(key, v string, allowed ...string) error {
 		return nil
 	}
 	e := &invalidError{key: key, message: fmt.Sprintf("must be one of %s, not %s", strings.Join(allowed, ", "), quote(v))}
-	if i := slices.IndexFunc(allowed, func(word string) bool { return strings.EqualFold(word, v) }); i >= 0 {
+	if i := slices.IndexFunc(allowed, func(choice string) bool { return strings.EqualFold(choice, v) }); i >= 0 {
 		e.given, e.corrected = v, allowed[i]
 	}
 	if best := Nearest(v, allowed); best != "" {
