@@ -51,7 +51,7 @@ func (f *failureTracker) report(t task, err error) {
 	switch now := time.Now(); {
 	case err != nil && !wasFailing:
 		f.failingSince, f.lastLoggedAt = now, now
-		f.log.Warn("the continuous backup fails; the node serves on and keeps trying", "err", err)
+		f.log.Warn("the continuous backup fails; the node keeps serving and retries", "err", err)
 	case err != nil && now.Sub(f.lastLoggedAt) >= failureLogInterval:
 		f.lastLoggedAt = now
 		f.log.Error("the continuous backup still fails", "for", now.Sub(f.failingSince).Round(time.Second).String(), "err", f.firstError())

@@ -135,9 +135,9 @@ func (p *planner) startGenerationIfDue(ctx context.Context) {
 	switch {
 	case len(stores) == 0:
 	case current == nil:
-		reason = "no earlier generation can go on"
+		reason = "no earlier generation can be continued"
 	case !current.hasAllModules(stores):
-		reason = "a module has come"
+		reason = "a module was added to the node"
 	default:
 		reason, required = current.rotationReason(), false
 	}
@@ -203,7 +203,7 @@ func (p *planner) startStream(ctx context.Context, s *stream, stores map[string]
 // handlePublished makes the next stream the current one.
 func (p *planner) handlePublished(s *stream) {
 	if err := p.shared.states.recordPublished(s.generation); err != nil { // the notes have it as unfinished, so a later generation follows it too
-		p.shared.Log.Warn("the generation of the continuous backup is valid, but was not noted in the data dir", "err", err)
+		p.shared.Log.Warn("the generation of the continuous backup is valid, but could not be recorded in the data dir", "err", err)
 	}
 	p.coverage.promote(s)
 	p.shared.Log.Info("the continuous backup has a full copy, and follows the changes", "at", s.generation.Address(),
@@ -236,6 +236,6 @@ func (p *planner) handleStreamEnd(s *stream, err error, took time.Duration) {
 		p.cancelAll(err)
 		p.shared.Log.Warn("the continuous backup has ended", "why", err)
 	} else if failed {
-		p.shared.failures.report(taskFullCopy, fmt.Errorf("%s cannot go on: %w", s.generation.Address(), err))
+		p.shared.failures.report(taskFullCopy, fmt.Errorf("generation %s has ended, and a new one will be started: %w", s.generation.Address(), err))
 	}
 }

@@ -18,7 +18,7 @@ import (
 )
 
 // errConflictingWriter says that a second node has written to the generation.
-var errConflictingWriter = errors.New("another node with this name and a copy of this data dir has written to the generation")
+var errConflictingWriter = errors.New("another node with this name and a copy of this data dir has written to the generation: give that copy another backup.to, or none")
 
 // moduleReplica is a module in a generation.
 type moduleReplica struct {

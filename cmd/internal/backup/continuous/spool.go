@@ -19,7 +19,7 @@ const (
 	spoolFreeSpaceMargin = 32 << 20
 )
 
-var errNoSpace = errors.New("the data dir has no room for the pages that wait for their upload")
+var errNoSpace = errors.New("the data dir has too little free space for the pages that wait to be uploaded")
 
 // spool holds one LTX file until it is uploaded. Its buffer serves every round.
 type spool struct {

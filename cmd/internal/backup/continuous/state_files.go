@@ -39,7 +39,7 @@ func (f *stateFiles) load(module, storeID string) archive.ModuleState {
 func (f *stateFiles) read(module string) archive.ModuleState {
 	state, err := archive.ReadModuleState(f.dataDir, module)
 	if err != nil {
-		f.log.Warn("a note of the continuous backup is unreadable: the node will not delete the module's earlier generations", "err", err)
+		f.log.Warn("cannot read a module's .backup file, so the node will not delete the module's earlier generations; delete them by hand", "err", err)
 	}
 	return state
 }

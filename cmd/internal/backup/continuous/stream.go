@@ -274,9 +274,9 @@ func (s *stream) rotationReason() string {
 	case last.At.Sub(now) > s.shared.limits.maxClockSetback:
 		return "the clock was set back"
 	case last.TXID > s.shared.limits.maxGenerationRounds:
-		return fmt.Sprintf("the last one has more than %d rounds", s.shared.limits.maxGenerationRounds)
+		return fmt.Sprintf("the current generation has more than %d rounds", s.shared.limits.maxGenerationRounds)
 	case last.At.Sub(time.UnixMilli(began)) > s.shared.limits.maxGenerationAge: // so an idle node keeps its generation
-		return "the last one is old"
+		return "the current generation has reached its maximum age"
 	}
 	return ""
 }

@@ -39,7 +39,7 @@ func AdviseRestore(err error, dir string, stores []string) error {
 	if last := newestBackup(dir, stores); last != nil {
 		commands = append(commands, RestoreCommand(last.Dir, dir, onlyFlagModules(last.Dir, stores))+"   (the last backup, as of "+last.TakenAt.Format(time.RFC3339)+")")
 	}
-	next := cmp.Or(strings.Join(commands, "\n    or: "), RestoreCommand("BACKUP", dir, nil)+"   (BACKUP is the folder of a backup; this data dir knows none)")
+	next := cmp.Or(strings.Join(commands, "\n    or: "), RestoreCommand("BACKUP", dir, nil)+"   (BACKUP is the folder of a backup; no backup is recorded in this data dir)")
 	return &exit.Error{Code: exit.Corrupt, Text: err.Error(), Next: next + fileAdvice + newStoreAdvice(err)}
 }
 

@@ -40,9 +40,9 @@ func TestAdviceNamesTheContinuousBackup(t *testing.T) {
 	}
 	command := "holon restore --from s3://bucket/holon/a --replace --data-dir " + dir
 	require.Contains(t, advice("order", "user"), command+"   (the continuous backup")
-	require.NotContains(t, advice("order", "user"), "knows none")
+	require.NotContains(t, advice("order", "user"), "no backup is recorded")
 	require.Contains(t, advice("order"), command+" --only order ")
-	require.Contains(t, advice("order", "invoice"), "knows none")
+	require.Contains(t, advice("order", "invoice"), "no backup is recorded")
 
 	taken := t.TempDir()
 	recordStoppedBackup(dir, &admin.LastBackup{Dir: taken, Modules: []string{"order", "user"}}, slog.New(slog.DiscardHandler))

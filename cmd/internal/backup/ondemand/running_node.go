@@ -90,7 +90,7 @@ func (m *Manager) Take(ctx context.Context, req admin.BackupRequest) (any, error
 	case !filepath.IsAbs(req.To):
 		return nil, status.New(status.Invalid, "", "to must be an absolute path, not %q", req.To)
 	case len(stores) == 0 && len(m.Stores()) > 0:
-		return nil, status.New(status.Invalid, "", "a database server keeps the data of this node's modules: back it up there, with pg_dump")
+		return nil, status.New(status.Invalid, "", "this node's modules keep their data in PostgreSQL: back it up with pg_dump")
 	case len(stores) == 0:
 		return nil, status.New(status.Invalid, "", "this node runs no module that keeps data")
 	case !m.Ready() || !m.running.Begin():
@@ -152,11 +152,11 @@ func toStatusError(err error) *status.Error {
 	_, locked := errors.AsType[*storage.LockedError](err)
 	switch {
 	case badTarget && target.Err != nil:
-		code, hint = status.Invalid, "let it write there, or choose a folder where it may write"
+		code, hint = status.Invalid, "give that user write access, or choose another folder"
 	case badTarget:
 		code, hint = status.Invalid, "choose a new folder inside an existing one"
 	case noSpace:
-		code, hint = status.StorageFull, "choose another disk; data.min_free stays free on each"
+		code, hint = status.StorageFull, "free space there, or choose another disk; a backup always leaves data.min_free free"
 	case locked:
 		code = status.Conflict
 	case errors.Is(err, storage.ErrCorrupt):

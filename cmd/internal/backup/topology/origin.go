@@ -63,7 +63,7 @@ func ReadOrigins(dataDir string, modules []string) (map[string]Origin, error) {
 			err = formats.Decode("it", text, originFormat, &o)
 		}
 		if err != nil {
-			return nil, fmt.Errorf("read %s, which says what backup module %s comes from: %w; restore the module again", path, module, err)
+			return nil, fmt.Errorf("cannot read %s, which records the backup that module %s was restored from (%w): restore the module again", path, module, err)
 		}
 		if len(o.Nodes) > 0 {
 			o.Nodes = append(o.Nodes, nodeNames(dataDir)...)

@@ -59,7 +59,7 @@ func Capture(dataDir string, log *slog.Logger, peers ...string) json.RawMessage 
 	}
 	var movesErr error
 	if r.Moves, movesErr = moves.Read(dataDir); err != nil || movesErr != nil {
-		log.Warn("the backup may not record all modules that it leaves out", "err", errors.Join(err, movesErr))
+		log.Warn("cannot read all records in the data dir, so the backup's list of omitted modules may be incomplete", "err", errors.Join(err, movesErr))
 	}
 	text, _ := json.Marshal(r) // it has only plain fields
 	return text

@@ -152,10 +152,10 @@ func (p *RestorePoint) buildManifest(ctx context.Context, dir string) (backup.Ma
 	for _, module := range p.Modules {
 		s, err := describeStore(ctx, dir, module)
 		if err == nil && s.StoreID != g.Stores[module] {
-			err = &backup.DamagedError{Dir: g.Address(), Err: fmt.Errorf("module %s is store %s, but %s says %s", module, s.StoreID, GenerationFile, g.Stores[module])}
+			err = &backup.DamagedError{Dir: g.Address(), Err: fmt.Errorf("the database of module %s has store id %s, but %s lists %s", module, s.StoreID, GenerationFile, g.Stores[module])}
 		}
 		if errors.Is(err, storage.ErrCorrupt) {
-			err = &backup.DamagedError{Dir: g.Address(), Err: fmt.Errorf("its files are whole, but give a damaged database at %s: %w", formatTime(p.Instant.At), err)}
+			err = &backup.DamagedError{Dir: g.Address(), Err: fmt.Errorf("its files pass their checksums, but the database as of %s is damaged: %w", formatTime(p.Instant.At), err)}
 		}
 		if err != nil {
 			return backup.Manifest{}, err

@@ -60,7 +60,7 @@ func (f *folder) checkMounted() error {
 		return fmt.Errorf("the folder %s does not exist: mount its disk, or create it with mkdir", f.root)
 	}
 	if markerSeen {
-		return fmt.Errorf("the file %s has gone, so the disk may no longer be mounted: mount it again; if the folder was emptied on purpose, "+
+		return fmt.Errorf("the file %s has disappeared, so the disk may no longer be mounted: mount it again; if the folder was emptied on purpose, "+
 			"create that file with touch", f.address(markerFile))
 	}
 	return nil
@@ -212,7 +212,7 @@ func explainDiskError(err error) error {
 	case syscall.ENOENT:
 		return errno
 	case syscall.ENOSPC, syscall.EDQUOT:
-		return fmt.Errorf("the disk is full (%w): make room on it, or lower backup.keep", errno)
+		return fmt.Errorf("the disk is full (%w): free space on it, or lower backup.keep", errno)
 	case syscall.EACCES, syscall.EPERM:
 		return fmt.Errorf("%w: give user %d access to the folder", errno, os.Geteuid())
 	case syscall.EROFS:

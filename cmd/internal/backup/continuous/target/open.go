@@ -33,7 +33,7 @@ func Open(address string, settings configs.Backup, env []string, roots *x509.Cer
 	case strings.EqualFold(scheme, "http"), strings.EqualFold(scheme, "https"):
 		err = errors.New("the address is the URL of a server: put that in backup.s3.endpoint, and write the address as s3://bucket/prefix")
 	default:
-		err = errors.New("holon does not know this kind of address: " + addressHint)
+		err = errors.New("this kind of address is not supported: " + addressHint)
 	}
 	if err != nil {
 		return nil, err

@@ -97,7 +97,7 @@ func (c *s3Config) setKeys(settings configs.BackupS3, env []string) error {
 	switch {
 	case c.accessKey+c.secretKey == "":
 		return errors.New("there are no keys for S3: set backup.s3.access_key and backup.s3.secret_key, or AWS_ACCESS_KEY_ID and " +
-			"AWS_SECRET_ACCESS_KEY; holon does not use AWS profiles or the role of an instance")
+			"AWS_SECRET_ACCESS_KEY; AWS profiles and instance roles are not supported")
 	case c.accessKey == "" || c.secretKey == "":
 		return fmt.Errorf("only one of %s and %s is set: set both", access, secret)
 	case strings.ContainsFunc(c.accessKey+c.token, unicode.IsSpace) || strings.TrimSpace(c.secretKey) != c.secretKey:

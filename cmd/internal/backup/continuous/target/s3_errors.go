@@ -37,7 +37,7 @@ func (c *s3Config) explain(err error) error {
 	case errors.Is(err, context.Canceled):
 		return err
 	case untrusted:
-		return fmt.Errorf("the certificate of %s is not trusted (%w): check backup.s3.endpoint, or name its authority in ca_file", host, err)
+		return fmt.Errorf("the certificate of %s is not trusted (%w): check backup.s3.endpoint, or add its certificate authority to ca_file", host, err)
 	case plain, errors.Is(err, http.ErrSchemeMismatch):
 		return fmt.Errorf("%s does not use TLS: check the port, or begin backup.s3.endpoint with http://", host)
 	default:
@@ -65,11 +65,11 @@ func (c *s3Config) explainResponse(r minio.ErrorResponse) error {
 	case code == "AuthorizationHeaderMalformed", code == "InvalidRegion", r.StatusCode == http.StatusMovedPermanently:
 		meaning = fmt.Sprintf("the bucket is not in region %s at %s: check backup.s3.region and backup.s3.endpoint", c.region, c.endpoint.Host)
 	case r.StatusCode == http.StatusInsufficientStorage, strings.Contains(code, "Quota"), strings.Contains(code, "StorageFull"):
-		meaning = "the bucket or the server is full: make room, or lower backup.keep"
+		meaning = "the bucket or the server is full: free space, or lower backup.keep"
 	case r.StatusCode == http.StatusForbidden:
 		meaning = "access is denied: the key must be allowed to list the bucket, and to get, put and delete objects below the address"
 	case r.StatusCode >= http.StatusInternalServerError:
-		meaning = fmt.Sprintf("%s has failed with %q: see its log, and whether it has room", c.endpoint.Host, c.sanitize(r.Message))
+		meaning = fmt.Sprintf("%s has failed with %q: check its log and its free space", c.endpoint.Host, c.sanitize(r.Message))
 	default:
 		meaning = fmt.Sprintf("%s has refused with %q: check the address and backup.s3.endpoint", c.endpoint.Host, c.sanitize(r.Message))
 	}

@@ -193,7 +193,7 @@ func TestOwnAuthorityAndSessionToken(t *testing.T) {
 	server.StartTLS()
 	defer server.Close()
 	_, err := open(t, "s3://bucket", s3(server.URL), x509.NewCertPool()).ReadAll(t.Context(), "a")
-	require.ErrorContains(t, err, "name its authority in ca_file")
+	require.ErrorContains(t, err, "add its certificate authority to ca_file")
 
 	roots := x509.NewCertPool()
 	roots.AddCert(server.Certificate())

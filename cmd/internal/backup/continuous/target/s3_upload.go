@@ -119,7 +119,7 @@ func (u *upload) putInParts(ctx context.Context) error {
 	var parts []minio.CompletePart
 	for u.part.Len() > 0 {
 		if len(parts) == maxParts {
-			return fmt.Errorf("the file is larger than %d GiB, the most that holon uploads: back up to a folder", u.bucket.partSize*maxParts>>30)
+			return fmt.Errorf("the file is larger than %d GiB, the limit for an upload to S3: back up to a folder", u.bucket.partSize*maxParts>>30)
 		}
 		part, err := u.bucket.client.PutObjectPart(ctx, bucket, key, id, len(parts)+1, bytes.NewReader(u.part.Bytes()), int64(u.part.Len()),
 			minio.PutObjectPartOptions{Md5Base64: u.lastPartSum(), DisableContentSha256: true})

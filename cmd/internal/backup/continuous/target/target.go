@@ -119,7 +119,7 @@ func (t *Target) ReadAll(ctx context.Context, name string) ([]byte, error) {
 	defer func() { _ = r.Close() }() // it is only read
 	content, err := io.ReadAll(io.LimitReader(r, maxReadAllBytes+1))
 	if len(content) > maxReadAllBytes {
-		return nil, t.wrapError("read", name, errors.New("the file is larger than 4 MiB, so holon has not written it"))
+		return nil, t.wrapError("read", name, errors.New("the file is larger than 4 MiB, so it is not a file of the continuous backup"))
 	}
 	return content, t.wrapError("read", name, err)
 }
