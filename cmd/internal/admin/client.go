@@ -118,7 +118,7 @@ func (c Client) Do(
 	if resp.Header.Get("Content-Type") == "application/problem+json" {
 		var p web.Problem
 		if err := json.Unmarshal(raw, &p); err != nil {
-			return 0, fmt.Errorf("read the answer of node %s: %w", c.Name, err)
+			return 0, fmt.Errorf("node %s sent an error that is not valid JSON: %w", c.Name, err)
 		}
 		exitErr := &exit.Error{Code: exit.Failed, Text: fmt.Sprintf("node %s: %s", c.Name, p.Detail), Next: p.Hint}
 		if p.Code == CodeDataCorrupt {
@@ -157,9 +157,9 @@ func hasInvalidUTF8(body []byte) bool {
 func (c Client) explainNoResponse(err error, timeout time.Duration) error {
 	switch {
 	case errors.Is(err, context.DeadlineExceeded):
-		return exit.Errorf("look at its log, and try again", "node %s did not answer within %s; it may still be working", c.Name, timeout)
+		return exit.Errorf("check its log, and try again", "node %s did not answer within %s; it may still be working", c.Name, timeout)
 	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF), errors.Is(err, syscall.ECONNRESET):
-		return exit.Errorf("look at its log for the reason", "node %s stopped before it answered", c.Name)
+		return exit.Errorf("check its log for the reason", "node %s stopped before it answered", c.Name)
 	default:
 		return exit.Errorf("start it with: holon run   (or name another node, such as --admin 127.0.0.1:7948)", "node %s does not answer: %v", c.Name, err)
 	}

@@ -35,7 +35,7 @@ const (
 func RecordedNodes(p program.Program, dataDir string) ([]Client, error) {
 	folders, err := os.ReadDir(filepath.Join(dataDir, NodesDir))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return nil, fmt.Errorf("look for nodes: %w", err)
+		return nil, fmt.Errorf("cannot list the nodes of the data dir: %w", err)
 	}
 	var out []Client
 	for _, f := range folders {
@@ -80,7 +80,7 @@ const livenessTimeout = 2 * time.Second
 func UnresponsiveError(recorded []Client) error {
 	for _, n := range recorded {
 		if n.PID > 0 && n.PID != os.Getpid() && ProcessExists(n.PID) {
-			return exit.Errorf("look at its log; kill -QUIT ends it and makes it log what it was doing",
+			return exit.Errorf("check its log; kill -QUIT ends the process and logs what it was doing",
 				"node %s does not answer on %s within %s, and its process %d is still there", n.Name, n.AdminAddr, livenessTimeout, n.PID)
 		}
 	}

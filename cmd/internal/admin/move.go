@@ -126,7 +126,7 @@ func (m Move) Progress() string {
 	case m.Step == MoveCopyComplete:
 		return "node " + m.To + " waits for the hand-over"
 	case m.Step == MoveHandedOver, m.Step == MoveStarting:
-		return "handed over, node " + m.To + " is to start it"
+		return "handed over, node " + m.To + " is starting the module"
 	default:
 		return string(m.Step)
 	}

@@ -90,12 +90,12 @@ func (a *Auth) refuseCommand(r *http.Request, name, requester string) error {
 	a.log.Warn("operator's command refused: wrong token", telemetry.AuditKey, "refusal", "verb", name, "by", requester)
 	switch {
 	case hasConsoleKey(r):
-		return a.consoleRefusal("this console may no longer change anything: its 12 hours are over, or the node has started again")
+		return a.consoleRefusal("this console is read-only now: its key has expired after 12 hours, or the node has started again")
 	case r.Header.Get("Sec-Fetch-Site") != "": // a browser, which has no token to send
-		return a.consoleRefusal("this console may only look")
+		return a.consoleRefusal("this console is read-only")
 	default:
 		return status.New(status.Unauthenticated, "", "commands that change something need the token in the node's folder").
-			With(status.DetailHint, "type it on the node's machine with --data-dir "+absolutePath(a.dataDir)+", as a user who may read that folder")
+			With(status.DetailHint, "run the command on the node's machine with --data-dir "+absolutePath(a.dataDir)+", as a user who may read that folder")
 	}
 }
 

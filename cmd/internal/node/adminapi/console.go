@@ -114,7 +114,7 @@ func (a *Auth) mountConsoleKeys(mux *http.ServeMux) {
 	code := a.command("console", jsonCommand(a.consoleKeys.issueCode))
 	mux.HandleFunc("POST /console/code", func(w http.ResponseWriter, r *http.Request) {
 		if hasConsoleKey(r) {
-			web.WriteProblem(w, r, a.consoleRefusal("a console cannot let in another one"))
+			web.WriteProblem(w, r, a.consoleRefusal("a console cannot open another console"))
 			return
 		}
 		code(w, r)
@@ -132,7 +132,7 @@ func (a *Auth) serveConsoleKey(w http.ResponseWriter, r *http.Request) {
 	key, ok := a.consoleKeys.exchangeCode(req.Code)
 	if !ok {
 		a.log.Warn("console refused: its code was used, is older than a minute, or was never made", telemetry.AuditKey, "refusal", "by", r.UserAgent())
-		web.WriteProblem(w, r, a.consoleRefusal("this address was used already, or is older than a minute: the console shows everything and changes nothing"))
+		web.WriteProblem(w, r, a.consoleRefusal("this address was used already, or is older than a minute: the console is read-only"))
 		return
 	}
 	a.log.Info("console opened", telemetry.AuditKey, "verb", "by", consoleRequester(key.User), "until", key.ExpiresAt)

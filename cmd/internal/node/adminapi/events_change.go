@@ -56,7 +56,7 @@ func (h *EventChangeHandler) replay(ctx context.Context, body []byte) (any, erro
 		return nil, err
 	}
 	if req.State != "" {
-		return nil, status.New(status.Invalid, "", "a replay has no filter for the state: events have none")
+		return nil, status.New(status.Invalid, "", "a replay has no filter for the state: only deliveries have a state, and a replay selects events")
 	}
 	narrowed := req.Selection
 	narrowed.Subscriber = ""
@@ -89,7 +89,7 @@ func parseChangeRequest(body []byte) (req admin.EventChangeRequest, f events.Fil
 
 // errFilterMissing refuses an order without any filter.
 func errFilterMissing(action string) error {
-	return status.New(status.Invalid, "filter_missing", "a %s of everything needs \"all\": true", action)
+	return status.New(status.Invalid, "filter_missing", "give a filter, or set \"all\": true to %s everything", action)
 }
 
 // fireOrCancelTimer is the verb that has one of them announced at once, or never.

@@ -90,7 +90,7 @@ func (f *forwarder) send(ctx context.Context, name string, req admin.ForwardedRe
 // serveLocally answers what another node asks. Trusted requests are made for somebody who may change something there.
 func (f *forwarder) serveLocally(ctx context.Context, r admin.ForwardedRequest, trusted bool) (admin.ForwardedReply, error) {
 	if r.Method != http.MethodGet && !trusted {
-		return admin.ForwardedReply{}, status.New(status.PermissionDenied, "", "this may only be read")
+		return admin.ForwardedReply{}, status.New(status.PermissionDenied, "", "a request that another node forwards without a token can only read")
 	}
 	target := url.URL{Scheme: "http", Host: "localhost", Path: r.Path, RawQuery: r.Query}
 	req, err := http.NewRequestWithContext(ctx, r.Method, target.String(), bytes.NewReader(r.Body))
@@ -136,7 +136,7 @@ func withMembersHint(err error) error {
 	}
 	e := status.From(err)
 	if e.Details[status.DetailHint] == "" {
-		e = e.With(status.DetailHint, "holon members lists the nodes and how they are")
+		e = e.With(status.DetailHint, "holon members lists the nodes and their states")
 	}
 	return e
 }

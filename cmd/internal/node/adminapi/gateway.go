@@ -108,7 +108,7 @@ func (h *GatewayHandler) listRequests(r *http.Request) (any, error) {
 		return nil, err
 	}
 	if !slices.Contains([]string{"", web.Failed, web.Slow, web.Refused}, f.Kind) {
-		return nil, status.New(status.Invalid, "", "kind is %s, %s or %s, not %.64q", web.Failed, web.Slow, web.Refused, f.Kind)
+		return nil, status.New(status.Invalid, "", "kind must be %s, %s or %s, not %.64q", web.Failed, web.Slow, web.Refused, f.Kind)
 	}
 	f.Limit = limit
 	return admin.RequestList{Items: append([]web.Request{}, h.Recorder.List(f)...)}, nil
@@ -203,7 +203,7 @@ func ownPortTransport(address string) *http.Transport {
 
 func explainSendError(ctx context.Context, err error) error {
 	if ctx.Err() != nil {
-		return status.New(status.DeadlineExceeded, "", "there was no answer in time")
+		return status.New(status.DeadlineExceeded, "", "the request timed out")
 	}
 	if u, ok := errors.AsType[*url.Error](err); ok {
 		err = u.Err

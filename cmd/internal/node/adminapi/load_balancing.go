@@ -79,7 +79,7 @@ func rateCandidate(node cluster.Node, m cluster.ModuleState, isLocal, readyLocal
 	case cluster.Draining.String():
 		lowerVerdict(&out, admin.VerdictLast, "it is draining")
 	case cluster.Failing.String():
-		lowerVerdict(&out, admin.VerdictLast, "its own checks fail")
+		lowerVerdict(&out, admin.VerdictLast, "its health checks fail")
 	}
 	if i >= 0 {
 		applyCallState(&out, states[i], c)
@@ -102,7 +102,7 @@ func applyCallState(c *admin.Candidate, s rpc.State, moduleContract contract.Con
 			}
 		}
 		if len(missing) > 0 {
-			lowerVerdict(c, c.Verdict, "it lacks "+strings.Join(missing, ", "))
+			lowerVerdict(c, c.Verdict, "it lacks the methods "+strings.Join(missing, ", "))
 		}
 	} else if s.Failed != nil {
 		lowerVerdict(c, c.Verdict, "no connection: "+s.Failed.Error())

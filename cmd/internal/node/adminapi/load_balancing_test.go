@@ -52,7 +52,7 @@ func TestRateCandidate(t *testing.T) {
 			known: func(s *rpc.State) { s.Major = order.Major }, verdict: admin.VerdictFirst},
 		"ejected": {known: func(s *rpc.State) { s.Until = until }, verdict: admin.VerdictLast, why: "it is ejected: calls to it failed"},
 		"lacks a method": {known: func(s *rpc.State) { s.Methods = methods[1:] }, verdict: admin.VerdictFirst,
-			why: "it lacks " + methods[0]},
+			why: "it lacks the methods " + methods[0]},
 		"no connection": {known: func(s *rpc.State) { s.Connected, s.Failed = false, errors.New("refused") }, verdict: admin.VerdictFirst,
 			why: "no connection: refused"},
 	} {

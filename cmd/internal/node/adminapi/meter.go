@@ -157,7 +157,7 @@ func filterByRoute(m admin.Meter, route string) (admin.Meter, error) {
 	m.Cycles = slices.DeleteFunc(m.Cycles, func(c admin.MeterCycle) bool { return !slices.ContainsFunc(c.Routes, matches) })
 	if len(m.Routes) == 0 && len(m.Missing) == 0 { // else a missing gateway may have the route
 		return m, status.New(status.NotFound, "not_measured", "the meter has no route named %.64q", route).
-			With(status.DetailHint, "name a route that has had a request: "+cmp.Or(strings.Join(known, ", "), "none has had one yet"))
+			With(status.DetailHint, "name a route that has had a request: "+cmp.Or(strings.Join(known, ", "), "there is none yet"))
 	}
 	return m, nil
 }

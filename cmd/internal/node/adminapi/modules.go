@@ -141,7 +141,7 @@ func (h *CallHandler) serve(w http.ResponseWriter, r *http.Request) {
 	}
 	if hasConsoleKey(r) { // it lies in a browser, and no page needs what a program's commands can do
 		web.WriteProblem(w, r, status.New(status.PermissionDenied, "", "a console cannot call the methods of modules").
-			With(status.DetailHint, "type the program's command in a terminal"))
+			With(status.DetailHint, "run the program's command in a terminal"))
 		return
 	}
 	var in admin.CallRequest

@@ -69,7 +69,7 @@ func refuseMove(hint, format string, args ...any) error {
 func (m moveCoordinator) run(ctx context.Context) (plan admin.MovePlan, err error) {
 	req, holders := m.request, nodeNames(nodesWithModule(m.view, m.request.Module))
 	if req.Module == "" || req.To == "" || req.From == req.To {
-		return plan, status.New(status.Invalid, "", "a move needs a module, and a node to move to that differs from the one to move from")
+		return plan, status.New(status.Invalid, "", "a move needs a module and a target node, and the target must differ from the source")
 	}
 	target, known := m.view.Node(req.To)
 	var targetInOpenMove bool
@@ -94,11 +94,11 @@ func (m moveCoordinator) run(ctx context.Context) (plan admin.MovePlan, err erro
 	case has && !slices.Contains(holders, req.From):
 		return admin.MovePlan{Module: req.Module, From: req.To, To: req.To, Kind: admin.MoveNothing}, nil
 	case req.From != "" && !slices.Contains(holders, req.From):
-		return plan, refuseMove("leave out --from, or name one of these", "module %s runs on %s, and not on node %s", req.Module, strings.Join(holders, ", "), req.From)
+		return plan, refuseMove("leave out --from, or name one of these nodes", "module %s runs on %s, and not on node %s", req.Module, strings.Join(holders, ", "), req.From)
 	case req.From != "":
 		return m.begin(ctx, req.From)
 	case len(holders) > 1:
-		return plan, refuseMove(fmt.Sprintf("say which one moves: holon move %s --from %s --to %s", req.Module, holders[0], req.To),
+		return plan, refuseMove(fmt.Sprintf("name the source node: holon move %s --from %s --to %s", req.Module, holders[0], req.To),
 			"module %s runs on several nodes: %s", req.Module, strings.Join(holders, ", "))
 	default:
 		return m.begin(ctx, holders[0])
@@ -205,7 +205,7 @@ func (m moveCoordinator) call(ctx context.Context, node string, r admin.Forwarde
 	}
 	var p web.Problem
 	if err := json.Unmarshal(reply.Body, &p); err != nil {
-		return fmt.Errorf("read the answer of node %s: %w", node, err)
+		return fmt.Errorf("node %s sent an error that is not valid JSON: %w", node, err)
 	}
 	e := status.New(status.FromHTTP(reply.Status), p.Code, "%s", p.Detail)
 	if p.Hint != "" {

@@ -131,7 +131,7 @@ func (r *ModuleReporter) schedulesAndTimers(ctx context.Context, faults map[stri
 	all, err := r.Host.Schedules(ctx)
 	counts, countErr := r.Host.Events().TimerCounts(ctx)
 	if err := errors.Join(err, countErr); err != nil {
-		r.Log.DebugContext(ctx, "what is scheduled cannot be read", "err", err)
+		r.Log.DebugContext(ctx, "cannot read the schedules and timers", "err", err)
 	}
 	for _, s := range all {
 		module, _, _ := strings.Cut(s.Name, ".")

@@ -51,7 +51,7 @@ func (h *UserHandler) demote(ctx context.Context, r user.DemoteRequest) (any, er
 	}
 	users, can := h.Users.(user.Demoter)
 	if !can {
-		return nil, status.New(status.NotFound, "", "this program's user module cannot demote")
+		return nil, status.New(status.NotFound, "", "this program's user module cannot demote users")
 	}
 	return users.Demote(ctx, r)
 }
