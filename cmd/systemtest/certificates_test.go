@@ -108,11 +108,11 @@ func TestTokenOfANodeThatDied(t *testing.T) {
 	require.NoError(t, os.MkdirAll(folder, 0o700))
 	text, err := trust.EncodeKey(key)
 	require.NoError(t, err)
-	require.NoError(t, os.WriteFile(filepath.Join(folder, credentials.JoiningFile), text, 0o600))
+	require.NoError(t, os.WriteFile(filepath.Join(folder, credentials.JoinKeyFile), text, 0o600))
 	args := []string{"-m", "order", "--join", first.GossipAddr(), "--token", made.Token}
 	second := start(t, dir, append(args, "--name", "b")...)
 	require.FileExists(t, filepath.Join(folder, credentials.BundleFile))
-	require.NoFileExists(t, filepath.Join(folder, credentials.JoiningFile))
+	require.NoFileExists(t, filepath.Join(folder, credentials.JoinKeyFile))
 
 	dir = t.TempDir()
 	for range 2 { // it keeps its key, which changes nothing for a token that somebody else has used

@@ -142,7 +142,7 @@ func TestMetricsOfTheNode(t *testing.T) {
 	testenv.SkipIfRace(t)
 	t.Parallel()
 	dir := t.TempDir()
-	authority, err := credentials.FoundAuthority(t.TempDir(), false)
+	authority, err := credentials.CreateAuthority(t.TempDir(), false)
 	require.NoError(t, err)
 	bundle := filepath.Join(dir, "n1.pem")
 	issue := func(lasts time.Duration) *trust.Bundle {

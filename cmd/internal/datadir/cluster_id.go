@@ -8,15 +8,15 @@ import (
 	"holon/transport/trust"
 )
 
-// ClusterID keeps the cluster's id in the data dir, which the nodes of one machine share.
-type ClusterID struct{ DataDir string }
+// ClusterIDFile keeps the cluster's id in the data dir, which the nodes of one machine share.
+type ClusterIDFile struct{ DataDir string }
 
-const clusterFile = "cluster.id"
+const clusterIDFileName = "cluster.id"
 
-func (c ClusterID) path() string { return filepath.Join(c.DataDir, clusterFile) }
+func (c ClusterIDFile) path() string { return filepath.Join(c.DataDir, clusterIDFileName) }
 
 // Get returns the id, empty when the data dir belongs to no cluster yet.
-func (c ClusterID) Get() (string, error) {
+func (c ClusterIDFile) Get() (string, error) {
 	raw, err := ReadIfExists(c.path())
 	if err != nil {
 		return "", fmt.Errorf("read the cluster's id: %w", err)
@@ -25,11 +25,11 @@ func (c ClusterID) Get() (string, error) {
 }
 
 // Adopt keeps an id unless there is one, and returns the one that is kept.
-func (c ClusterID) Adopt(id string) (kept string, err error) {
+func (c ClusterIDFile) Adopt(id string) (storedID string, err error) {
 	if id == trust.SecretCluster { // it goes with every id, so a data dir must not keep it beyond the secret
 		return id, nil
 	}
-	raw, err := KeepFirst(c.path(), []byte(id+"\n"))
+	raw, err := WriteIfAbsent(c.path(), []byte(id+"\n"))
 	if err != nil {
 		return "", fmt.Errorf("keep the cluster's id in %s: %w", c.path(), err)
 	}

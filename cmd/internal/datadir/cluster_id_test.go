@@ -12,7 +12,7 @@ import (
 // TestClusterID is kept once, whoever comes first, and nothing else stays behind.
 func TestClusterID(t *testing.T) {
 	t.Parallel()
-	c := ClusterID{t.TempDir()}
+	c := ClusterIDFile{t.TempDir()}
 	id, err := c.Get()
 	require.NoError(t, err)
 	require.Empty(t, id)

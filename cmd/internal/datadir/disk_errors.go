@@ -15,13 +15,13 @@ import (
 	"holon/transport/status"
 )
 
-// ExplainFolder says what to do about a data dir that cannot be written to. Other errors it returns as they are.
-func ExplainFolder(err error, dir string) error {
+// ExplainDirError says what to do about a data dir that cannot be written to. Other errors it returns as they are.
+func ExplainDirError(err error, dir string) error {
 	switch path, isPath := errors.AsType[*fs.PathError](err); {
 	case !isPath:
 		return err
 	case errors.Is(err, fs.ErrPermission):
-		return explainOwner(err, path.Path, dir)
+		return explainPermissionError(err, path.Path, dir)
 	case errors.Is(err, syscall.EROFS):
 		return &exit.Error{Code: exit.Config, Text: err.Error(), Next: "mount a writable volume, or use another --data-dir"}
 	case errors.Is(err, syscall.ENOTDIR):
@@ -31,40 +31,40 @@ func ExplainFolder(err error, dir string) error {
 	}
 }
 
-// explainOwner says what is in the way of this user, who owns it and what to type, as is needed when a container's engine has
+// explainPermissionError says what is in the way of this user, who owns it and what to type, as is needed when a container's engine has
 // made the folder.
-func explainOwner(err error, path, dir string) error {
-	dir, badDir := filepath.Abs(dir)
-	denied, badPath := filepath.Abs(path)
-	if badDir != nil || badPath != nil {
+func explainPermissionError(err error, path, dir string) error {
+	dir, dirErr := filepath.Abs(dir)
+	denied, pathErr := filepath.Abs(path)
+	if dirErr != nil || pathErr != nil {
 		return err
 	}
-	at, info := inTheWay(denied)
+	existingPath, info := nearestExistingPath(denied)
 	if info == nil {
 		return err
 	}
 	owner := int(info.Sys().(*syscall.Stat_t).Uid)
-	me := fmt.Sprintf("%d:%d", os.Getuid(), os.Getgid())
-	const where = "   (as root, on the machine of the folder), or use another --data-dir"
-	next := fmt.Sprintf("chown -R %s %s", me, terminal.ShellQuote(dir)) + where
-	switch _, unseen := os.Stat(dir); {
-	case errors.Is(unseen, fs.ErrNotExist): // what is above it stays as it is
-		next = fmt.Sprintf("mkdir -p %s && chown %s %s", terminal.ShellQuote(dir), me, terminal.ShellQuote(dir)) + where
-	case unseen != nil:
-		next = "use another --data-dir, in a folder that this user may enter"
+	userAndGroup := fmt.Sprintf("%d:%d", os.Getuid(), os.Getgid())
+	const hintSuffix = "   (as root, on the machine of the folder), or use another --data-dir"
+	hint := fmt.Sprintf("chown -R %s %s", userAndGroup, terminal.ShellQuote(dir)) + hintSuffix
+	switch _, statErr := os.Stat(dir); {
+	case errors.Is(statErr, fs.ErrNotExist): // what is above it stays as it is
+		hint = fmt.Sprintf("mkdir -p %s && chown %s %s", terminal.ShellQuote(dir), userAndGroup, terminal.ShellQuote(dir)) + hintSuffix
+	case statErr != nil:
+		hint = "use another --data-dir, in a folder that this user may enter"
 	case owner == os.Getuid():
-		next = "chmod -R u+rwX " + terminal.ShellQuote(dir) + where
+		hint = "chmod -R u+rwX " + terminal.ShellQuote(dir) + hintSuffix
 	}
-	return &exit.Error{Code: exit.Config, Next: next, Text: fmt.Sprintf(
+	return &exit.Error{Code: exit.Config, Next: hint, Text: fmt.Sprintf(
 		"%s: permission denied. holon runs as user %d, and %s belongs to user %d with mode %s",
-		denied, os.Getuid(), at, owner, info.Mode().Perm())}
+		denied, os.Getuid(), existingPath, owner, info.Mode().Perm())}
 }
 
-// inTheWay is a path itself, or what is nearest above it where it is not there or cannot be seen.
-func inTheWay(path string) (string, fs.FileInfo) {
+// nearestExistingPath is a path itself, or what is nearest above it where it is not there or cannot be seen.
+func nearestExistingPath(path string) (string, fs.FileInfo) {
 	info, err := os.Stat(path)
 	if parent := filepath.Dir(path); err != nil && parent != path {
-		return inTheWay(parent)
+		return nearestExistingPath(parent)
 	}
 	return path, info
 }
@@ -74,8 +74,8 @@ func IsDiskFull(err error) bool {
 	return err != nil && (errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) || status.From(err).Code == status.StorageFull)
 }
 
-// WarnOfNetwork says what may happen to data on a disk of another machine.
-func WarnOfNetwork(log *slog.Logger, dataDir string) {
+// WarnIfNetworkDisk says what may happen to data on a disk of another machine.
+func WarnIfNetworkDisk(log *slog.Logger, dataDir string) {
 	if kind := storage.NetworkOf(dataDir); kind != "" {
 		log.Warn("the data dir is on a network disk or share: data may be damaged if its locks or syncs do not work, and the node stops working while it is unreachable",
 			"data_dir", dataDir, "kind", kind, "hint", "use a disk of this machine for --data-dir, and the share for backups")

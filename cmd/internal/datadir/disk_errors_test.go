@@ -12,15 +12,15 @@ import (
 	"holon/cmd/internal/terminal/exit"
 )
 
-// TestFolderThatIsNone starts no node: a volume may be read-only, and a file may have the folder's name.
-func TestFolderThatIsNone(t *testing.T) {
+// TestUnusableDataDirGetsAHint starts no node: a volume may be read-only, and a file may have the folder's name.
+func TestUnusableDataDirGetsAHint(t *testing.T) {
 	t.Parallel()
 	file := filepath.Join(t.TempDir(), "data")
 	require.NoError(t, os.WriteFile(file, nil, 0o600))
 	_, err := LockNamedNodeDir(file, "n1")
 	for want, err := range map[string]error{
 		"give a folder as --data-dir": err,
-		"mount a writable volume, or": ExplainFolder(&fs.PathError{Op: "mkdir", Path: "/data/nodes", Err: syscall.EROFS}, "/data"),
+		"mount a writable volume, or": ExplainDirError(&fs.PathError{Op: "mkdir", Path: "/data/nodes", Err: syscall.EROFS}, "/data"),
 	} {
 		text, code := exit.Explain(err)
 		require.Equal(t, exit.Config, code)

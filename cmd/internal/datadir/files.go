@@ -12,21 +12,21 @@ import (
 	"holon/transport/formats"
 )
 
-// KeepFirst writes a file unless there is one with something in it, and returns what it has. Of several processes that do so at
+// WriteIfAbsent writes a file unless there is one with something in it, and returns what it has. Of several processes that do so at
 // once one is first: a link is made or it is there already. An empty file, as a power cut may leave one, counts for nothing.
-func KeepFirst(path string, content []byte) (kept []byte, err error) {
-	if kept, err = ReadIfExists(path); len(kept) > 0 || err != nil {
-		return kept, err
+func WriteIfAbsent(path string, content []byte) (stored []byte, err error) {
+	if stored, err = ReadIfExists(path); len(stored) > 0 || err != nil {
+		return stored, err
 	}
 	temp := path + "." + rand.Text()
 	err = WriteSynced(temp, content)
 	if err == nil && os.Link(temp, path) != nil { // there is one, or this disk has no links
-		if kept, _ := ReadIfExists(path); len(kept) == 0 {
+		if stored, _ := ReadIfExists(path); len(stored) == 0 {
 			err = os.Rename(temp, path)
 		}
 	}
-	if gone := os.Remove(temp); err == nil && !errors.Is(gone, fs.ErrNotExist) {
-		err = gone
+	if removeErr := os.Remove(temp); err == nil && !errors.Is(removeErr, fs.ErrNotExist) {
+		err = removeErr
 	}
 	if err == nil {
 		err = storage.SyncDir(filepath.Dir(path))
@@ -61,7 +61,7 @@ func WriteSynced(path string, content []byte) error {
 
 // ReplaceForOwner replaces a file in one step, durably. A file that root writes belongs to the owner of its folder.
 func ReplaceForOwner(path string, content []byte) error {
-	heir, err := storage.FileOwnerOf(filepath.Dir(path))
+	owner, err := storage.FileOwnerOf(filepath.Dir(path))
 	if err == nil {
 		err = formats.Replace(path, content)
 	}
@@ -72,5 +72,5 @@ func ReplaceForOwner(path string, content []byte) error {
 	if err != nil {
 		return err
 	}
-	return errors.Join(heir.Give(f), f.Close(), storage.SyncDir(filepath.Dir(path)))
+	return errors.Join(owner.Give(f), f.Close(), storage.SyncDir(filepath.Dir(path)))
 }

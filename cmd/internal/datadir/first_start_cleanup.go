@@ -10,25 +10,25 @@ import (
 	"holon/modules/storage"
 )
 
-// Newcomer is a data dir that had nothing in it when a node began to start there. If the cluster refuses the data that the node has just
+// FirstStartCleanup is a data dir that had nothing in it when a node began to start there. If the cluster refuses the data that the node has just
 // made, it must not stay: it would be refused again, or be taken for the module's data later.
-type Newcomer struct {
+type FirstStartCleanup struct {
 	dir string
-	// missing says that the folder itself was not there, fresh that nothing was in it.
-	missing, fresh bool
+	// wasMissing says that the folder itself was not there, fresh that nothing was in it.
+	wasMissing, wasEmpty bool
 }
 
-// NewcomerIn records whether a data dir is empty. Call it before the node writes there.
-func NewcomerIn(dir string) Newcomer {
+// NewFirstStartCleanup records whether a data dir is empty. Call it before the node writes there.
+func NewFirstStartCleanup(dir string) FirstStartCleanup {
 	entries, err := os.ReadDir(dir)
 	missing := errors.Is(err, fs.ErrNotExist)
-	return Newcomer{dir: dir, missing: missing, fresh: missing || err == nil && len(entries) == 0}
+	return FirstStartCleanup{dir: dir, wasMissing: missing, wasEmpty: missing || err == nil && len(entries) == 0}
 }
 
-// Withdraw removes the stores of the refused modules, which are closed. Where no module is left with data, and no other node has used the
+// RemoveRefusedData removes the stores of the refused modules, which are closed. Where no module is left with data, and no other node has used the
 // folder meanwhile, it removes the rest of what the node has made.
-func (c Newcomer) Withdraw(node string, refused []string) error {
-	if !c.fresh || len(refused) == 0 {
+func (c FirstStartCleanup) RemoveRefusedData(node string, refused []string) error {
+	if !c.wasEmpty || len(refused) == 0 {
 		return nil
 	}
 	for _, module := range refused {
@@ -46,19 +46,19 @@ func (c Newcomer) Withdraw(node string, refused []string) error {
 	if os.Remove(nodes) != nil {
 		return nil // it has the folder of another node
 	}
-	for _, path := range []string{filepath.Join(c.dir, clusterFile), filepath.Join(c.dir, AuthorityDir), filepath.Join(c.dir, "tmp")} {
+	for _, path := range []string{filepath.Join(c.dir, clusterIDFileName), filepath.Join(c.dir, AuthorityDir), filepath.Join(c.dir, "tmp")} {
 		if err := os.RemoveAll(path); err != nil {
 			return err
 		}
 	}
-	if c.missing {
+	if c.wasMissing {
 		_ = os.Remove(c.dir) // whoever has put something there meanwhile keeps it
 	}
 	return nil
 }
 
 // removeStore removes a module's files under its lock, the lock last.
-func (c Newcomer) removeStore(node, module string) (err error) {
+func (c FirstStartCleanup) removeStore(node, module string) (err error) {
 	name := storage.LockFile(c.dir, module)
 	lock, err := storage.Acquire(name, storage.ThisProcess(node))
 	if err != nil {

@@ -14,60 +14,60 @@ import (
 )
 
 const (
-	// maxDefaultName leaves room for the number of a twin.
-	maxDefaultName = configs.MaxName - len("-100")
+	// maxDefaultNameLen leaves room for the number of a twin.
+	maxDefaultNameLen = configs.MaxName - len("-100")
 	// A shortened name keeps so many bytes of the end of the host name, where replicas differ, and of the modules.
-	keptOfHost, keptOfModules = 16, 24
+	hostTailLen, maxModuleSuffixLen = 16, 24
 )
 
 var (
-	notInName = regexp.MustCompile(`[^A-Za-z0-9_-]+`)
-	// numberedHost matches what a host name begins with: its first label, and the numbers that follow, as in web.2 or 10.0.1.5.
-	numberedHost = regexp.MustCompile(`^[^.]*((\.[0-9]+)+(\.|$))?`)
+	invalidNameChars = regexp.MustCompile(`[^A-Za-z0-9_-]+`)
+	// hostPrefixPattern matches what a host name begins with: its first label, and the numbers that follow, as in web.2 or 10.0.1.5.
+	hostPrefixPattern = regexp.MustCompile(`^[^.]*((\.[0-9]+)+(\.|$))?`)
 )
 
-// UsualName is the default name on this host.
-func UsualName(dataDir string, placed []string, everything bool) (string, error) {
+// DefaultNodeName is the default name on this host.
+func DefaultNodeName(dataDir string, placed []string, runsAllModules bool) (string, error) {
 	host, err := os.Hostname()
 	if err != nil {
 		return "", fmt.Errorf("find the host's name for the node: %w (or give one with --name)", err)
 	}
 	switch {
-	case everything:
+	case runsAllModules:
 		placed = nil
 	case len(placed) == 0:
 		placed = []string{configs.None}
 	}
-	return defaultName(dataDir, host, placed), nil
+	return defaultNameForHost(dataDir, host, placed), nil
 }
 
-// defaultName is <host> for a node with all modules and <host>-<modules> for any other. A name that is too long or has odd characters
+// defaultNameForHost is <host> for a node with all modules and <host>-<modules> for any other. A name that is too long or has odd characters
 // gets a hash in place of what it loses, so that two hosts do not get the same.
-func defaultName(dataDir, host string, some []string) string {
+func defaultNameForHost(dataDir, host string, modules []string) string {
 	suffix := ""
-	if len(some) > 0 {
-		suffix = "-" + strings.Join(some, "-")
+	if len(modules) > 0 {
+		suffix = "-" + strings.Join(modules, "-")
 	}
 	// Earlier releases only cut the name. A node keeps that one, because its certificate and what it remembers are in that folder.
 	label, _, _ := strings.Cut(host, ".")
-	if former := cut(label+suffix, maxDefaultName); former != "" {
-		if info, err := os.Stat(filepath.Join(dataDir, admin.NodesDir, former)); err == nil && info.IsDir() {
-			return former
+	if legacyName := truncate(label+suffix, maxDefaultNameLen); legacyName != "" {
+		if info, err := os.Stat(filepath.Join(dataDir, admin.NodesDir, legacyName)); err == nil && info.IsDir() {
+			return legacyName
 		}
 	}
-	plain := strings.ReplaceAll(strings.TrimSuffix(numberedHost.FindString(host), "."), ".", "-")
-	name := strings.TrimLeft(notInName.ReplaceAllString(plain, "-"), "-_")
-	if name == plain && name != "" && len(name+suffix) <= maxDefaultName {
+	hostPrefix := strings.ReplaceAll(strings.TrimSuffix(hostPrefixPattern.FindString(host), "."), ".", "-")
+	name := strings.TrimLeft(invalidNameChars.ReplaceAllString(hostPrefix, "-"), "-_")
+	if name == hostPrefix && name != "" && len(name+suffix) <= maxDefaultNameLen {
 		return name + suffix
 	}
 	sum := sha256.Sum256([]byte(host + suffix))
-	hash, suffix := hex.EncodeToString(sum[:3]), cut(suffix, keptOfModules)
-	room := maxDefaultName - len(hash) - len(suffix) - len("--")
+	hash, suffix := hex.EncodeToString(sum[:3]), truncate(suffix, maxModuleSuffixLen)
+	maxHostLen := maxDefaultNameLen - len(hash) - len(suffix) - len("--")
 	parts := []string{name, hash}
-	if len(name) > room {
-		parts = []string{name[:room-keptOfHost], hash, name[len(name)-keptOfHost:]}
+	if len(name) > maxHostLen {
+		parts = []string{name[:maxHostLen-hostTailLen], hash, name[len(name)-hostTailLen:]}
 	}
 	return strings.TrimLeft(strings.Join(parts, "-"), "-") + suffix
 }
 
-func cut(s string, n int) string { return s[:min(len(s), n)] }
+func truncate(s string, n int) string { return s[:min(len(s), n)] }

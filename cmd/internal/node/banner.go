@@ -42,7 +42,7 @@ type banner struct {
 
 func newBanner(s *basis, p *parts) banner {
 	return banner{
-		settings: s.settings, node: s.identity, credentials: s.credentials, moved: s.placement.Lines(),
+		settings: s.settings, node: s.identity, credentials: s.credentials, moved: s.placement.Messages(),
 		cluster: p.graph.Network.cluster, stores: p.graph.Host.Stores(), backup: p.continuous.Status(),
 		scheme: p.public.Scheme(), awaited: p.state.Awaited(), took: p.state.Took(),
 	}
@@ -175,7 +175,7 @@ func (b banner) inCluster() string {
 		return fmt.Sprintf("%.8s, with %s", id, terminal.Plural(v.Peers(), "other node", "other nodes"))
 	case len(s.Config.Join) > 0:
 		return "none reached yet; trying " + strings.Join(s.Config.Join, ", ")
-	case b.credentials.Secret:
+	case b.credentials.FromClusterSecret:
 		return fmt.Sprintf("%.8s, alone   (others: holon run --join %s, with the same cluster_secret)", id, w.Addr())
 	case !terminal.IsLoopback(w.Addr()) && !s.Config.InsecureNetwork: // others need proof to join
 		return fmt.Sprintf("%.8s, alone   (others: holon token create -m MODULES prints what to type there)", id)

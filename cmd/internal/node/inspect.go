@@ -44,7 +44,7 @@ func InspectAll(s *settings.Settings) (found Inspected, err error) {
 // Validate also looks for routes to the ports that a node with these settings opens. It may open others where these are taken,
 // so only who asks for a check is told.
 func Validate(ctx context.Context, s *settings.Settings) error {
-	if err := credentials.CheckTrust(s); err != nil {
+	if err := credentials.ValidateSettings(s); err != nil {
 		return err
 	}
 	if _, err := settings.LoadRootCAs(s); err != nil {

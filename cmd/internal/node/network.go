@@ -67,7 +67,7 @@ func newNetwork(
 	if err != nil {
 		return nil, fmt.Errorf("register metrics of the cluster: %w", err)
 	}
-	if w.door, err = own.Door(s.Config.InsecureNetwork, s.Links); err != nil {
+	if w.door, err = own.NewPeerAuth(s.Config.InsecureNetwork, s.Links); err != nil {
 		return nil, err
 	}
 	w.mesh, err = mesh.New(mesh.Params{
@@ -82,7 +82,7 @@ func newNetwork(
 	p := cluster.Params{
 		Trust: w.door,
 		Node:  n.Name, Boot: n.Boot, Version: n.Version, Advertise: s.AdvertisedGossip(), StartAlone: s.Config.StartAlone, Nearby: ports.Nearby(s),
-		Seeds: s.Config.Join, Known: append(s.Program.ModuleNames(), admin.NodeContract.Module), Folder: n.Dir, Others: datadir.OtherFolders(n), ID: own.ClusterID(s), Probe: w.mesh.Probe, Log: log, Metrics: metrics,
+		Seeds: s.Config.Join, Known: append(s.Program.ModuleNames(), admin.NodeContract.Module), Folder: n.Dir, Others: datadir.OtherNodeDirs(n), ID: own.ClusterIDStore(s), Probe: w.mesh.Probe, Log: log, Metrics: metrics,
 		// First, for the first ones are those that releases see which know of no pages.
 		Modules: []cluster.Module{{Name: admin.NodeContract.Module, Major: admin.NodeContract.Major}},
 	}

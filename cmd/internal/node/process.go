@@ -33,7 +33,7 @@ func RunNode(ctx context.Context, s *settings.Settings, e program.Environment) (
 	if e.OwnsProcess {
 		telemetry.SetDefaultLogger(log)
 	}
-	if err := credentials.CheckTrust(s); err != nil {
+	if err := credentials.ValidateSettings(s); err != nil {
 		return err
 	}
 	kept := new(telemetry.Audit)
@@ -43,7 +43,7 @@ func RunNode(ctx context.Context, s *settings.Settings, e program.Environment) (
 		hashes = hashesOf(s)
 	}
 	easeMemory(log, memlimit.FromCgroup, hashes)
-	datadir.WarnOfNetwork(log, s.Config.Data.Dir)
+	datadir.WarnIfNetworkDisk(log, s.Config.Data.Dir)
 	inherited, err := ports.InheritSockets()
 	if err != nil {
 		return err
@@ -55,7 +55,7 @@ func RunNode(ctx context.Context, s *settings.Settings, e program.Environment) (
 	hangUps := make(chan os.Signal, 1)
 	signal.Notify(hangUps, syscall.SIGHUP)
 	defer signal.Stop(hangUps)
-	l := life{settings: s, outside: e, log: log, audit: kept, level: level, sockets: inherited, signals: signals, hangUps: hangUps, dir: datadir.NewcomerIn(s.Config.Data.Dir)}
+	l := life{settings: s, outside: e, log: log, audit: kept, level: level, sockets: inherited, signals: signals, hangUps: hangUps, dir: datadir.NewFirstStartCleanup(s.Config.Data.Dir)}
 	if stopped, err := l.awaitAddress(ctx); stopped || err != nil {
 		return err
 	}
@@ -75,7 +75,7 @@ type life struct {
 	// hangUps have routes taken over anew.
 	hangUps <-chan os.Signal
 	// dir is the data dir as it was before the first start.
-	dir datadir.Newcomer
+	dir datadir.FirstStartCleanup
 }
 
 // awaitAddress gives the settings the node's address. It waits for a name that DNS does not have yet, until a signal.

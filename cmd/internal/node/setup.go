@@ -41,15 +41,15 @@ type basis struct {
 }
 
 func (b *basis) claimFolder(context.Context) error {
-	name, prefix, err := credentials.ToldName(b.settings)
+	name, prefix, err := credentials.ConfiguredName(b.settings)
 	if err == nil {
-		b.folder, err = credentials.ClaimOwnFolder(b.settings, prefix, name)
+		b.folder, err = credentials.LockOwnNodeDir(b.settings, prefix, name)
 	}
 	return err
 }
 
 func (b *basis) releaseFolder(context.Context) error {
-	return errors.Join(b.folder.Release(), b.process.dir.Withdraw(b.folder.Name, b.refused))
+	return errors.Join(b.folder.Release(), b.process.dir.RemoveRefusedData(b.folder.Name, b.refused))
 }
 
 func (b *basis) openAudit(context.Context) error  { return b.process.audit.Open(b.folder.Path) }
@@ -59,12 +59,12 @@ func (b *basis) closeAudit(context.Context) error { return b.process.audit.Close
 func (b *basis) followMoves(ctx context.Context) (err error) {
 	s := b.settings
 	b.book = moves.Open(s.Config.Data.Dir, s.MoveIdentity(b.folder.Name), s.Program.Version)
-	b.placement, err = b.book.Start(ctx, moves.StartParams{Known: s.Program.ModuleNames(), NewStores: s.NewStores, First: !settings.HasStartedBefore(b.folder), Log: b.log})
+	b.placement, err = b.book.Start(ctx, moves.StartParams{ProgramModules: s.Program.ModuleNames(), NewStores: s.NewStores, IsFirstStart: !settings.HasStartedBefore(b.folder), Log: b.log})
 	if err != nil {
-		return datadir.ExplainFolder(err, s.Config.Data.Dir)
+		return datadir.ExplainDirError(err, s.Config.Data.Dir)
 	}
 	b.placement.Log(b.log)
-	b.settings = s.WithModules(b.placement.Placed)
+	b.settings = s.WithModules(b.placement.Modules)
 	return nil
 }
 
@@ -72,7 +72,7 @@ func (b *basis) followMoves(ctx context.Context) (err error) {
 func (b *basis) findRestored(context.Context) error {
 	s, c := b.settings, b.settings.Config
 	origins, err := topology.ReadOrigins(c.Data.Dir, slices.DeleteFunc(slices.Clone(s.Placed), func(m string) bool { return slices.Contains(s.NewStores, m) }))
-	id, _ := datadir.ClusterID{DataDir: c.Data.Dir}.Get() // a later step reports the error
+	id, _ := datadir.ClusterIDFile{DataDir: c.Data.Dir}.Get() // a later step reports the error
 	inCluster := id != "" || c.Bundle != "" || c.ClusterSecret != ""
 	b.restored = &homecheck.Restored{DataDir: c.Data.Dir, Origins: origins, MayBeFound: inCluster && len(c.Join) == 0 && !c.StartAlone, Log: b.log}
 	return err
@@ -101,7 +101,7 @@ func (b *basis) identify(ctx context.Context) (err error) {
 }
 
 func (b *basis) loadCredentials(ctx context.Context) (err error) {
-	loader := credentials.Loader{Settings: b.settings, Flags: b.process.settings.Placed, Log: b.log, Signals: b.process.signals}
+	loader := credentials.Loader{Settings: b.settings, FlagModules: b.process.settings.Placed, Log: b.log, Signals: b.process.signals}
 	b.credentials, err = loader.Load(ctx, b.folder)
 	return err
 }

@@ -22,7 +22,9 @@ func adviseStart(err error, s *settings.Settings, stores []*storage.DB) error {
 
 // inFolder is a step that may meet files in the data dir that it cannot write to, such as those of a program that root has run.
 func (b *basis) inFolder(start func(context.Context) error) func(context.Context) error {
-	return func(ctx context.Context) error { return datadir.ExplainFolder(start(ctx), b.settings.Config.Data.Dir) }
+	return func(ctx context.Context) error {
+		return datadir.ExplainDirError(start(ctx), b.settings.Config.Data.Dir)
+	}
 }
 
 // explainReplaced gives the fault that stopped the node its reason where others have taken its place.
@@ -44,7 +46,7 @@ func (b *basis) leaveOut(fault error, modules []string) error {
 	if len(modules) == 0 || !ok {
 		return fault
 	}
-	if err := b.book.Refuse(modules); err != nil {
+	if err := b.book.MarkRefused(modules); err != nil {
 		return errors.Join(fault, err)
 	}
 	told.Next += fmt.Sprintf("\n    %s had moved here. With the same flags, the next start goes without it.", strings.Join(modules, ", "))

@@ -58,7 +58,7 @@ func (p *parts) status(ctx context.Context) admin.NodeStatus {
 // of its record at the start, so no disk is asked.
 func movedOf(flags, placed []string, start moves.Placement, latest []admin.Move, self string) (out []admin.MovedModule) {
 	for _, module := range slices.Concat(placed, flags) {
-		r, _ := slices.Concat(start.Came, start.Left).Last(module)
+		r, _ := slices.Concat(start.MovedIn, start.MovedOut).LastOfModule(module)
 		if i := slices.IndexFunc(latest, func(m admin.Move) bool { return m.Module == module }); i >= 0 {
 			r.From, r.To = latest[i].From, latest[i].To
 		}

@@ -90,7 +90,7 @@ func (p *parts) wire(ctx context.Context) error {
 	g.Board.SetLeavingFunc(p.state.SendsAway)
 	g.Board.SetAwaitedFunc(p.state.Awaited)
 	renewer := &credentials.Renewer{
-		Credentials: p.setup.credentials, Settings: s, Folder: p.setup.folder, Cluster: w.cluster, Outdated: w.door.SawUnknownAuthority, Review: w.review, Log: p.log,
+		Credentials: p.setup.credentials, Settings: s, NodeDir: p.setup.folder, Cluster: w.cluster, SawNewAuthority: w.door.SawUnknownAuthority, CloseUntrustedPeers: w.review, Log: p.log,
 	}
 	p.member = &membership{
 		network: w, settings: s, opener: opener, renewer: renewer, host: g.Host, calls: g.Calls, fail: p.fail, log: p.log,
@@ -119,11 +119,11 @@ func (p *parts) wire(ctx context.Context) error {
 		g.Gatherer = telemetry.WithDefaultMetrics(g.Gatherer, p.log)
 	}
 	probes, err := adminapi.NewProbeHandler(p.identity.Name, p.state.Faults, g.Gatherer, g.Metrics)
-	if err = errors.Join(err, renewer.Register(g.Metrics), registerMetrics(g.Metrics, s.Program, p.identity, g.Host.Stores)); err != nil {
+	if err = errors.Join(err, renewer.RegisterMetrics(g.Metrics), registerMetrics(g.Metrics, s.Program, p.identity, g.Host.Stores)); err != nil {
 		return fmt.Errorf("register metrics of the node: %w", err)
 	}
 	p.api = p.adminAPI(fellows, probes)
-	p.admin, p.health = opener.Admin(p.api.Handler(), p.setup.folder.Announce), opener.Health(probes.Handler())
+	p.admin, p.health = opener.Admin(p.api.Handler(), p.setup.folder.WriteAdminAddr), opener.Health(probes.Handler())
 	return p.api.RegisterPeerMethods(g.Calls)
 }
 
@@ -185,13 +185,13 @@ func (p *parts) adminAPI(fellows admin.Peers, probes *adminapi.ProbeHandler) *ad
 func (p *parts) newMoves() (*adminapi.MoveHandler, error) {
 	s, g, members := p.settings, p.graph, p.graph.Network.cluster
 	params := &move.Params{
-		Node: p.identity, MinFree: int64(s.Config.Data.MinFree), Book: p.setup.book, Journal: move.NewJournal(p.log),
-		Peers: admin.NewMovePeers(g.Calls.For(contract.Node)), Reserve: p.runs.Reserve, HoldBackups: p.backups.Hold, Limits: move.DefaultLimits,
+		Node: p.identity, MinFreeBytes: int64(s.Config.Data.MinFree), Journal: p.setup.book, Tracker: move.NewTracker(p.log),
+		Peers: admin.NewMovePeers(g.Calls.For(contract.Node)), ReserveModule: p.runs.Reserve, HoldBackups: p.backups.Hold, Timing: move.DefaultTiming,
 		NewestBackup: p.continuous.NewestBackup, NodeSettings: map[string]string{},
-		BackedUp: func() bool { last, _ := p.backups.Last(); return last != nil },
-		Modules: &move.Local{
-			Config: s, Host: g.Host, Board: g.Board, Cluster: members, Readiness: p.state, Runs: p.runs,
-			Allows: p.setup.credentials.Allows, Left: p.continuous.RecordMove, Log: p.log,
+		HasOnDemandBackup: func() bool { last, _ := p.backups.Last(); return last != nil },
+		Modules: &move.LocalModules{
+			Config: s, Host: g.Host, StatusTable: g.Board, Cluster: members, Readiness: p.state, Control: p.runs,
+			CheckCertificate: p.setup.credentials.CheckModule, OnHandOver: p.continuous.RecordMove, Log: p.log,
 			Announcement: func(module string) cluster.Module {
 				all := s.Program.Modules
 				return placedModule(all[slices.IndexFunc(all, func(m modules.Module) bool { return m.Name == module })], p.identity)
@@ -204,10 +204,10 @@ func (p *parts) newMoves() (*adminapi.MoveHandler, error) {
 		}
 	}
 	params.NodeSettings["backup.to"] = s.Config.Backup.To
-	if err := g.Metrics.Register(params.Journal); err != nil {
+	if err := g.Metrics.Register(params.Tracker); err != nil {
 		return nil, fmt.Errorf("register metrics of moves: %w", err)
 	}
-	return &adminapi.MoveHandler{Source: move.NewSource(params), Target: move.NewTarget(params), Journal: params.Journal, View: members.View}, nil
+	return &adminapi.MoveHandler{Source: move.NewSource(params), Target: move.NewTarget(params), Journal: params.Tracker, View: members.View}, nil
 }
 
 // newContinuous returns the writer of the continuous backup, nil if that is off.
@@ -256,7 +256,7 @@ func movesOf(book *moves.Journal) (out continuous.Moves) {
 	out.Records, _ = json.Marshal(records) // they have only plain fields
 	out.Destinations = map[string]string{}
 	for _, r := range records {
-		if r.State == moves.Given && r.Kind != moves.NoFiles {
+		if r.State == moves.StateHandedOver && r.Kind != moves.KindNoFiles {
 			out.Destinations[r.Module] = r.To
 		}
 	}

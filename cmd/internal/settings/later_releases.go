@@ -34,7 +34,7 @@ func RecordKnownSettings(f *datadir.NodeDir, dataDir string, known []string, rel
 	if err != nil {
 		return err
 	}
-	return f.Write(KnownSettingsFile, raw)
+	return f.WriteFile(KnownSettingsFile, raw)
 }
 
 // HasStartedBefore reports whether a node has started in a folder before, and has come as far as RecordKnownSettings.

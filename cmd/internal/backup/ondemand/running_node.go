@@ -110,7 +110,7 @@ func (m *Manager) Take(ctx context.Context, req admin.BackupRequest) (any, error
 	m.lastFailure.Store(nil)
 	last := &admin.LastBackup{Dir: req.To, TakenAt: manifest.TakenAt, Modules: manifest.Modules()}
 	m.last.Store(last)
-	writeLastBackup(last, m.Log, func(text []byte) error { return m.Folder.Write(lastBackupFile, text) })
+	writeLastBackup(last, m.Log, func(text []byte) error { return m.Folder.WriteFile(lastBackupFile, text) })
 	return admin.BackupReply{Dir: req.To, SameDisk: sameDisk(req.To, m.Node.DataDir), Manifest: manifest}, nil
 }
 

@@ -42,7 +42,7 @@ type Store struct {
 // cannot be read gets a warning: a backup without its content is better than none.
 func Capture(dataDir string, log *slog.Logger, peers ...string) json.RawMessage {
 	r := Record{Nodes: nodeNames(dataDir), Stores: map[string]Store{}}
-	r.Cluster, _ = datadir.ClusterID{DataDir: dataDir}.Get() // it only serves the advice after a restore
+	r.Cluster, _ = datadir.ClusterIDFile{DataDir: dataDir}.Get() // it only serves the advice after a restore
 	for _, node := range r.Nodes {
 		saved, _ := cluster.LastPeers(filepath.Join(dataDir, admin.NodesDir, node)) // peers only make the restored node join sooner
 		peers = append(peers, saved...)

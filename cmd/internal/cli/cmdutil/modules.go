@@ -22,21 +22,21 @@ import (
 // that cannot be read are no error: the settings may be for another machine or account.
 func SettingsAfterMoves(c *cobra.Command, s *settings.Settings) *settings.Settings {
 	dir := s.Config.Data.Dir
-	name, prefix, _ := credentials.ToldName(s) // a bundle that cannot be read is reported by others
+	name, prefix, _ := credentials.ConfiguredName(s) // a bundle that cannot be read is reported by others
 	if name == "" {
-		name, _ = datadir.UsualName(dir, s.Placed, prefix != "" || len(s.Placed) == len(s.Program.Modules))
+		name, _ = datadir.DefaultNodeName(dir, s.Placed, prefix != "" || len(s.Placed) == len(s.Program.Modules))
 	}
-	p, err := moves.Open(dir, s.MoveIdentity(prefix+name), s.Program.Version).Preview(s.Program.ModuleNames())
+	p, err := moves.Open(dir, s.MoveIdentity(prefix+name), s.Program.Version).PreviewPlacement(s.Program.ModuleNames())
 	if err != nil {
 		if !errors.Is(err, fs.ErrPermission) && !errors.Is(err, syscall.ENOTDIR) {
 			fmt.Fprintln(c.ErrOrStderr(), c.Root().Name()+": warning:", err)
 		}
 		return s
 	}
-	for _, line := range p.Lines() {
+	for _, line := range p.Messages() {
 		fmt.Fprintln(c.ErrOrStderr(), c.Root().Name()+":", line)
 	}
-	return s.WithModules(p.Placed)
+	return s.WithModules(p.Modules)
 }
 
 // WatchedTopics returns the topics that a module's Offer and its Surface watch.

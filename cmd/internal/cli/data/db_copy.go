@@ -286,9 +286,9 @@ func (p *copying) withoutMoved(c *cobra.Command, modules []string) ([]string, er
 	}
 	records, err := moves.Read(p.dir)
 	return slices.DeleteFunc(slices.Clone(modules), func(module string) bool {
-		r, away := records.Away(module)
+		r, away := records.MovedOut(module)
 		if away {
-			fmt.Fprintf(c.ErrOrStderr(), "%s: copy it from that node's data dir\n", r.Departure())
+			fmt.Fprintf(c.ErrOrStderr(), "%s: copy it from that node's data dir\n", r.DescribeMoveOut())
 		}
 		return away
 	}), err

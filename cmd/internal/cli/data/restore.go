@@ -280,9 +280,9 @@ func withoutMovedSince(c *cobra.Command, dir, from string) []string {
 	records, _ := moves.Read(dir)
 	var lines string
 	staying := slices.DeleteFunc(m.Modules(), func(module string) bool {
-		r, away := records.Away(module)
-		if away = away && r.At.After(m.TakenAt); away {
-			lines += fmt.Sprintf("%s: %s, after this backup, and is left out. --only %s takes the older data\n", c.Root().Name(), r.Departure(), module)
+		r, away := records.MovedOut(module)
+		if away = away && r.RecordedAt.After(m.TakenAt); away {
+			lines += fmt.Sprintf("%s: %s, after this backup, and is left out. --only %s takes the older data\n", c.Root().Name(), r.DescribeMoveOut(), module)
 		}
 		return away
 	})
@@ -297,9 +297,9 @@ func withoutMovedSince(c *cobra.Command, dir, from string) []string {
 func warnOfMoved(c *cobra.Command, dir string, restored []string) {
 	records, _ := moves.Read(dir) // the restore reports that
 	for _, module := range restored {
-		if r, away := records.Away(module); away {
+		if r, away := records.MovedOut(module); away {
 			fmt.Fprintf(c.ErrOrStderr(), "%s: warning: %s. To replace the data there with the restored %s, stop node %s before you start this one.\n"+
-				"  If %[3]s is to stay there, leave it out: with --only now, or with -m at the start\n", c.Root().Name(), r.Departure(), module, r.To)
+				"  If %[3]s is to stay there, leave it out: with --only now, or with -m at the start\n", c.Root().Name(), r.DescribeMoveOut(), module, r.To)
 		}
 	}
 }

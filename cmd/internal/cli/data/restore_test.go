@@ -152,13 +152,13 @@ func TestRestoreKnowsWhatHasMoved(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
 	t.Parallel()
-	for _, kind := range []moves.Kind{moves.Copy, moves.Lock, "unrecorded"} {
+	for _, kind := range []moves.Kind{moves.KindCopy, moves.KindLock, "unrecorded"} {
 		root := targettest.Folder(t)
 		w := archivetest.Begin(t, root, "a", anHourAgo, nil, shopStores(t)...)
-		self := moves.Node{Name: "a", Flags: []string{"order", "user"}}
-		records := moves.Records{{ID: "m1", Module: "registry", To: "a", Kind: moves.NoFiles, State: moves.Taken, Node: self, At: w.At(1)}}
+		self := moves.Node{Name: "a", FlagModules: []string{"order", "user"}}
+		records := moves.Records{{ID: "m1", Module: "registry", To: "a", Kind: moves.KindNoFiles, State: moves.StateTakenOver, Node: self, RecordedAt: w.At(1)}}
 		if kind != "unrecorded" {
-			records = append(records, moves.Record{ID: "m2", Module: "order", To: "b", StoreID: w.Stores["order"], Kind: kind, State: moves.Given, Node: self, At: w.At(1)})
+			records = append(records, moves.Record{ID: "m2", Module: "order", To: "b", StoreID: w.Stores["order"], Kind: kind, State: moves.StateHandedOver, Node: self, RecordedAt: w.At(1)})
 		}
 		saved, err := json.Marshal(records)
 		require.NoError(t, err)
@@ -167,14 +167,14 @@ func TestRestoreKnowsWhatHasMoved(t *testing.T) {
 		placed := func() []string {
 			records, err := moves.Read(r.dir)
 			require.NoError(t, err)
-			return records.Place(self, tested.ModuleNames()).Placed
+			return records.Placement(self, tested.ModuleNames()).Modules
 		}
 
 		require.Contains(t, r.enter(exit.OK, "restore --from "+root.String()), "not in it: order, which has moved to node b. That node has NO backup")
 		require.Equal(t, []string{"registry", "user"}, placed(), kind)
 
 		from := root.String() + " --only order"
-		if kind == moves.Lock { // the other kind of backup
+		if kind == moves.KindLock { // the other kind of backup
 			other := newRestorer(t)
 			other.enter(exit.OK, "restore --from "+from)
 			from = filepath.Join(t.TempDir(), "order")
@@ -194,11 +194,11 @@ func TestRestoreOfANodeWhoseModulesHaveAllLeft(t *testing.T) {
 	r := newRestorer(t)
 	require.Contains(t, r.enter(exit.Failed, "backup verify --from "+root.String()), "all modules have left node a")
 	require.Contains(t, r.enter(exit.OK, "restore --dry-run --from "+root.String()), "nothing has changed")
-	require.NoFileExists(t, filepath.Join(r.dir, moves.File))
+	require.NoFileExists(t, filepath.Join(r.dir, moves.FileName))
 	require.Contains(t, r.enter(exit.OK, "restore --from "+root.String()), "not in it: order, which has moved to node b")
 	records, err := moves.Read(r.dir)
 	require.NoError(t, err)
-	require.Equal(t, []string{"gateway"}, records.Place(moves.Node{Name: "a", Flags: []string{"gateway", "order"}}, tested.ModuleNames()).Placed)
+	require.Equal(t, []string{"gateway"}, records.Placement(moves.Node{Name: "a", FlagModules: []string{"gateway", "order"}}, tested.ModuleNames()).Modules)
 }
 
 // TestRestoreOfAFolderNamesItsCluster holds that the operator is warned before the node begins a second cluster with the old data.

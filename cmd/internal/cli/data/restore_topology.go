@@ -48,10 +48,10 @@ func memoOf(c *archive.RestorePoint, m backup.Manifest) (memo restoreMemo, err e
 	}
 	// The node may have died before it had saved the record of a move. Without one, its old flags would name a module that it lacks.
 	for _, module := range slices.Sorted(maps.Keys(c.Departures)) {
-		if last, ok := memo.Moves.Last(module); !ok || last.State != moves.Given {
+		if last, ok := memo.Moves.LastOfModule(module); !ok || last.State != moves.StateHandedOver {
 			memo.Moves = append(slices.DeleteFunc(memo.Moves, func(r moves.Record) bool { return r.Module == module }), moves.Record{
-				ID: "restore-" + c.Generation.ID.Name() + "-" + module, Module: module, From: node.Name, To: c.Departures[module].To, At: c.Departures[module].At,
-				StoreID: c.Generation.Stores[module], Kind: moves.Copy, State: moves.Given, Confirmed: true, Node: node,
+				ID: "restore-" + c.Generation.ID.Name() + "-" + module, Module: module, From: node.Name, To: c.Departures[module].To, RecordedAt: c.Departures[module].At,
+				StoreID: c.Generation.Stores[module], Kind: moves.KindCopy, State: moves.StateHandedOver, Confirmed: true, Node: node,
 			})
 		}
 	}
@@ -91,13 +91,13 @@ func updateRecords(dataDir, release string) func(backup.RestoreResult, json.RawM
 // writeLeftOut names the modules that the node once had and that a backup of either kind lacks, and says where to find their data.
 func (memo restoreMemo) writeLeftOut(w io.Writer, c *archive.RestorePoint, m backup.Manifest) {
 	for _, module := range memo.OmittedModules(m.Modules()) {
-		move, _ := memo.Moves.Last(module)
+		move, _ := memo.Moves.LastOfModule(module)
 		switch server := memo.Stores[module].Server; {
-		case c != nil && (slices.Contains(c.ArrivedLater, module) || slices.Contains(c.Generation.RemainingModules(), module) && move.State != moves.Given):
+		case c != nil && (slices.Contains(c.ArrivedLater, module) || slices.Contains(c.Generation.RemainingModules(), module) && move.State != moves.StateHandedOver):
 			// writeChoice has named it, or --only has left it out
 		case server != "":
 			fmt.Fprintf(w, "not in it: %s, whose data is on the database server at %s\n", module, server)
-		case move.State == moves.Given:
+		case move.State == moves.StateHandedOver:
 			fmt.Fprintf(w, "not in it: %s, which has moved to node %s. %s\n", module, move.To, backupOfMoved(c, module, move.To))
 		default:
 			fmt.Fprintf(w, "not in it: %[1]s. A restored node refuses to start it empty. If no other node has it, take it from another backup "+
@@ -119,7 +119,7 @@ func backupOfMoved(c *archive.RestorePoint, module, to string) string {
 
 // writeClusterAdvice warns that the restored node would not be in its cluster. A backup has no certificates.
 func (memo restoreMemo) writeClusterAdvice(w io.Writer, dataDir string) {
-	id, err := datadir.ClusterID{DataDir: dataDir}.Get()
+	id, err := datadir.ClusterIDFile{DataDir: dataDir}.Get()
 	if err != nil || memo.Cluster == "" || memo.Cluster == trust.SecretCluster || memo.Cluster == id {
 		return
 	}

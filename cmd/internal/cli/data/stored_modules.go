@@ -58,8 +58,8 @@ func refuseMoved(dir string, modules []string) error {
 	}
 	records, err := moves.Read(dir)
 	for _, module := range modules {
-		if r, away := records.Away(module); away {
-			return exit.Errorf("type it in the data dir of the node that has "+module+" now", "%s has no data of that module: %s", dir, r.Departure())
+		if r, away := records.MovedOut(module); away {
+			return exit.Errorf("type it in the data dir of the node that has "+module+" now", "%s has no data of that module: %s", dir, r.DescribeMoveOut())
 		}
 	}
 	return err

@@ -59,7 +59,7 @@ func newClusterInit(e program.Environment) *cobra.Command {
 			if a != nil {
 				return exit.Errorf("holon cluster bundle NAME=MODULES", "%s has an authority already", dir)
 			}
-			a, err = credentials.FoundAuthority(dir, false)
+			a, err = credentials.CreateAuthority(dir, false)
 			if err != nil {
 				return err
 			}

@@ -110,7 +110,7 @@ func named(p program.Program, list string) ([]string, error) {
 
 // recordBundle only warns when it fails: the authority may be on a disk that is read-only.
 func recordBundle(c *cobra.Command, dir string, b *trust.Bundle) {
-	err := credentials.RecordIssued(dir, credentials.Issued{Node: b.Node, How: credentials.IssuedAsBundle, Until: b.Until})
+	err := credentials.RecordIssued(dir, credentials.IssuedRecord{Node: b.Node, How: credentials.IssuedAsBundle, Until: b.Until})
 	if err == nil {
 		err = giveToOwner(dir)
 	}

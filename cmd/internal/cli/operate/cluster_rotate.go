@@ -75,7 +75,7 @@ func succeed(c *cobra.Command, dir string, ttl cmdutil.DaysDuration, removed []s
 		return err
 	}
 	if len(removed) > 0 { // or a removed node could come back with the secret of its token
-		if err := credentials.InvitationsOf(dir).InvalidateAll(time.Now()); err != nil {
+		if err := credentials.JoinTokens(dir).InvalidateAll(time.Now()); err != nil {
 			return fmt.Errorf("the authority is replaced, but tokens could not be ended: %w", err)
 		}
 	}
@@ -90,7 +90,7 @@ func succeed(c *cobra.Command, dir string, ttl cmdutil.DaysDuration, removed []s
 	var before, bundles []string
 	for _, name := range slices.Sorted(maps.Keys(issued)) {
 		switch one := issued[name]; {
-		case one.How == credentials.IssuedNoMore && !slices.Contains(removed, name):
+		case one.How == credentials.IssuedRemoved && !slices.Contains(removed, name):
 			before = append(before, name)
 		case one.How == credentials.IssuedAsBundle && one.Until.After(end):
 			bundles = append(bundles, name)
@@ -147,7 +147,7 @@ func replaceAuthority(ctx context.Context, dir string, ttl time.Duration, remove
 		return nil, until, fmt.Errorf("write the authority: %w", err)
 	}
 	for _, name := range removed {
-		err = errors.Join(err, credentials.RecordIssued(dir, credentials.Issued{Node: name, How: credentials.IssuedNoMore}))
+		err = errors.Join(err, credentials.RecordIssued(dir, credentials.IssuedRecord{Node: name, How: credentials.IssuedRemoved}))
 	}
 	return next, now.Add(ttl), errors.Join(err, giveToOwner(dir))
 }

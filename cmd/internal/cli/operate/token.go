@@ -71,7 +71,7 @@ func newTokenCreate(e program.Environment) *cobra.Command {
 			now := time.Now()
 			invitation.Until = now.Add(time.Duration(ttl)).UTC().Truncate(time.Second)
 			token := a.NewToken()
-			if err = credentials.InvitationsOf(s.Config.Data.Dir).Add(token, invitation, now); err == nil {
+			if err = credentials.JoinTokens(s.Config.Data.Dir).Add(token, invitation, now); err == nil {
 				err = auditTokens(s.Config.Data.Dir, "token created", token.ID())
 			}
 			if err != nil {
@@ -155,7 +155,7 @@ func tokensOf(dir string) ([]trust.TokenInfo, error) {
 	if err != nil {
 		return nil, err
 	}
-	return credentials.InvitationsOf(dir).List(a, time.Now())
+	return credentials.JoinTokens(dir).List(a, time.Now())
 }
 
 // tokensHere returns the data dir of a command, and its tokens.
@@ -267,7 +267,7 @@ func tokenIDs(args []string, tokens []trust.TokenInfo, dir string) (ids []string
 // revoke ends tokens, and returns them as they are then.
 func revoke(dir string, ids []string) ([]trust.TokenInfo, error) {
 	for _, id := range ids {
-		if err := credentials.InvitationsOf(dir).Revoke(id, time.Now()); err != nil {
+		if err := credentials.JoinTokens(dir).Revoke(id, time.Now()); err != nil {
 			return nil, fmt.Errorf("revoke token %s: %w", id, err)
 		}
 	}

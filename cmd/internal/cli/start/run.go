@@ -70,7 +70,7 @@ func placedStores(c *cobra.Command, s *settings.Settings, names []string) ([]str
 		return nil, err
 	}
 	for _, name := range names {
-		if !slices.Contains(s.Placed, name) && !records.Came(name) {
+		if !slices.Contains(s.Placed, name) && !records.HasMovedIn(name) {
 			return nil, exit.UsageError(c, fmt.Sprintf("--new-store %s: this node runs %s", name, cmp.Or(strings.Join(s.Placed, ", "), "no module")))
 		}
 	}

@@ -20,18 +20,18 @@ import (
 )
 
 const (
-	// File has the records of a data dir.
-	File = "moves.json"
-	// format is the newest format of that file that is read, and the one written.
-	format = 1
-	// lockFile lets one process at a time change the records. No module has this name.
-	lockFile = ".moves.lock"
-	// lockWithin is how long a step waits for that of another process.
-	lockWithin = 5 * time.Second
+	// FileName has the records of a data dir.
+	FileName = "moves.json"
+	// formatVersion is the newest format of that file that is read, and the one written.
+	formatVersion = 1
+	// lockFileName lets one process at a time change the records. No module has this name.
+	lockFileName = ".moves.lock"
+	// lockTimeout is how long a step waits for that of another process.
+	lockTimeout = 5 * time.Second
 )
 
-// onDisk is what File has.
-type onDisk struct {
+// journalFile is what File has.
+type journalFile struct {
 	formats.Mark
 	Moves Records `json:"moves"`
 }
@@ -53,115 +53,117 @@ func Open(dir string, self Node, release string) *Journal {
 // Read returns the records of all nodes of a data dir, without those that were overruled. It changes nothing.
 func Read(dir string) (Records, error) {
 	d := dataDir{path: dir}
-	stored, err := d.read()
+	stored, err := d.readRecords()
 	if err != nil {
 		return nil, err
 	}
-	return d.resolve(stored).without(func(r Record) bool { return r.State == forcing }), nil
+	return d.reconcileWithFiles(stored).without(func(r Record) bool { return r.State == stateForcing }), nil
 }
 
 // Records returns this node's records.
-func (b *Journal) Records() (Records, error) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	all, err := Read(b.dir.path)
-	return all.Of(b.self.Name), err
+func (j *Journal) Records() (Records, error) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	all, err := Read(j.dir.path)
+	return all.OfNode(j.self.Name), err
 }
 
-// SharesDir reports whether another node that is running has this data dir too.
-func (b *Journal) SharesDir(node string) bool {
-	return node != b.self.Name && filepath.IsLocal(node) && datadir.InUse(b.dir.folderOf(node))
+// SharesDataDirWith reports whether another node that is running has this data dir too.
+func (j *Journal) SharesDataDirWith(node string) bool {
+	return node != j.self.Name && filepath.IsLocal(node) && datadir.IsNodeDirLocked(j.dir.nodeDirPath(node))
 }
 
-// HasFile reports whether the data dir has a module's file in its place.
-func (b *Journal) HasFile(module string) bool { return exists(b.dir.live(module)) }
+// HasDatabaseFile reports whether the data dir has a module's file in its place.
+func (j *Journal) HasDatabaseFile(module string) bool { return exists(j.dir.livePath(module)) }
 
 // StartParams are what Start needs.
 type StartParams struct {
-	// Known are the modules of the program.
-	Known []string
+	// ProgramModules are the modules of the program.
+	ProgramModules []string
 	// NewStores are the modules of --new-store, which overrules what was given away.
 	NewStores []string
-	// First says that no node of this name has started in the data dir before.
-	First bool
-	Log   *slog.Logger
+	// IsFirstStart says that no node of this name has started in the data dir before.
+	IsFirstStart bool
+	Log          *slog.Logger
 }
 
 // Start finishes the steps that a crash has interrupted, and returns the modules that this node runs. It writes nothing in a data dir that
 // has never seen a move.
-func (b *Journal) Start(ctx context.Context, p StartParams) (Placement, error) {
-	d := b.dir
-	if !exists(filepath.Join(d.path, File)) && !exists(filepath.Join(d.path, IncomingDir)) {
-		return Records(nil).Place(b.self, p.Known), nil
+func (j *Journal) Start(ctx context.Context, p StartParams) (Placement, error) {
+	d := j.dir
+	if !exists(filepath.Join(d.path, FileName)) && !exists(filepath.Join(d.path, incomingDir)) {
+		return Records(nil).Placement(j.self, p.ProgramModules), nil
 	}
 	var placement Placement
-	err := b.update(func(all Records) (_ Records, err error) {
-		if all, err = b.finish(ctx, all, p.Log); err != nil {
+	err := j.update(func(all Records) (_ Records, err error) {
+		if all, err = j.finishInterruptedSteps(ctx, all, p.Log); err != nil {
 			return nil, err
 		}
-		if former := d.formerName(all, b.self); p.First && former != "" {
-			p.Log.Info("this node continues the moves of a node that had another host name", "former", former)
-			all = all.rename(former, b.self.Name)
+		if previousName := d.previousNodeName(all, j.self); p.IsFirstStart && previousName != "" {
+			p.Log.Info("this node continues the moves of a node that had another host name", "former", previousName)
+			all = all.withNodeRenamed(previousName, j.self.Name)
 		}
 		all = all.without(func(r Record) bool {
-			return slices.Contains(p.NewStores, r.Module) && r.State == Given && (r.Kind == Copy || r.Node.Name == b.self.Name)
+			return slices.Contains(p.NewStores, r.Module) && r.State == StateHandedOver && (r.Kind == KindCopy || r.Node.Name == j.self.Name)
 		})
 		for i := range all {
-			if all[i].Node.Name == b.self.Name {
-				all[i].Node = b.self
+			if all[i].Node.Name == j.self.Name {
+				all[i].Node = j.self
 				all[i].Refused = all[i].Refused && !slices.Contains(p.NewStores, all[i].Module)
 			}
 		}
-		placement = all.Place(b.self, p.Known)
-		placement.Stranded = placement.Stranded.without(func(r Record) bool { return b.SharesDir(r.Node.Name) })
+		placement = all.Placement(j.self, p.ProgramModules)
+		placement.NotRunning = placement.NotRunning.without(func(r Record) bool { return j.SharesDataDirWith(r.Node.Name) })
 		return all, nil
 	})
 	if err != nil {
 		return Placement{}, err
 	}
-	return placement, b.removePartials()
+	return placement, j.removePartialCopies()
 }
 
-// Preview returns the modules that this node would run if it started now. It changes nothing.
-func (b *Journal) Preview(known []string) (Placement, error) {
-	all, err := Read(b.dir.path)
-	if former := b.dir.formerName(all, b.self); former != "" && !exists(b.dir.folderOf(b.self.Name)) {
-		all = all.rename(former, b.self.Name)
+// PreviewPlacement returns the modules that this node would run if it started now. It changes nothing.
+func (j *Journal) PreviewPlacement(programModules []string) (Placement, error) {
+	all, err := Read(j.dir.path)
+	if previousName := j.dir.previousNodeName(all, j.self); previousName != "" && !exists(j.dir.nodeDirPath(j.self.Name)) {
+		all = all.withNodeRenamed(previousName, j.self.Name)
 	}
-	return all.Place(b.self, known), err
+	return all.Placement(j.self, programModules), err
 }
 
-// Refuse records that the cluster uses other data of modules that had moved to this node. Its next start leaves them out, unless its
+// MarkRefused records that the cluster uses other data of modules that had moved to this node. Its next start leaves them out, unless its
 // flags or --new-store name them. Their files stay.
-func (b *Journal) Refuse(modules []string) error {
-	return b.updateOwn(func(r *Record) { r.Refused = r.Refused || r.State == Taken && slices.Contains(modules, r.Module) })
+func (j *Journal) MarkRefused(modules []string) error {
+	return j.updateOwnRecords(func(r *Record) {
+		r.Refused = r.Refused || r.State == StateTakenOver && slices.Contains(modules, r.Module)
+	})
 }
 
-// finish does the file operations that are left of each record.
-func (b *Journal) finish(ctx context.Context, all Records, log *slog.Logger) (_ Records, err error) {
-	d := b.dir
-	for _, r := range all.where(func(r Record) bool { return r.State == forcing }) {
+// finishInterruptedSteps does the file operations that are left of each record.
+func (j *Journal) finishInterruptedSteps(ctx context.Context, all Records, log *slog.Logger) (_ Records, err error) {
+	d := j.dir
+	for _, r := range all.filter(func(r Record) bool { return r.State == stateForcing }) {
 		// A signal must not make the copy look unfit.
-		if all, err = b.finishForce(context.WithoutCancel(ctx), all, r); errors.Is(err, errUnfit) {
+		if all, err = j.finishForce(context.WithoutCancel(ctx), all, r); errors.Is(err, errCopyUnusable) {
 			log.Warn("an interrupted holon move --force was given up", "module", r.Module, "err", err)
 		} else if err != nil {
 			return nil, err
 		}
 	}
-	for _, r := range all.where(func(r Record) bool { return r.Kind == Copy }) {
-		switch here := b.HasFile(r.Module); {
-		case r.State == Given && !here && exists(d.moved(r.Module)):
-			err = d.moveStore(d.live(r.Module), d.moved(r.Module)) // its journals
-		case r.State == Taken:
-			err = d.tidy(all, r.Module)
-		case r.State == Whole && here: // by a restore, or with --new-store
-			var aside string
-			if aside, err = storage.MakeReplacedDir(d.path); err == nil {
-				to := filepath.Join(d.path, aside, storage.FileOf(r.Module))
-				err = d.rename(d.incoming(r.Module), to)
+	for _, r := range all.filter(func(r Record) bool { return r.Kind == KindCopy }) {
+		switch hasFile := j.HasDatabaseFile(r.Module); {
+		case r.State == StateHandedOver && !hasFile && exists(d.movedPath(r.Module)):
+			err = d.moveStore(d.livePath(r.Module), d.movedPath(r.Module)) // its journals
+		case r.State == StateTakenOver:
+			err = d.removeOldCopy(all, r.Module)
+		case r.State == StateCopyComplete && hasFile: // by a restore, or with --new-store
+			var replacedDir string
+			if replacedDir, err = storage.MakeReplacedDir(d.path); err == nil {
+				to := filepath.Join(d.path, replacedDir, storage.FileOf(r.Module))
+				err = d.rename(d.incomingPath(r.Module), to)
 				log.Warn("the data dir has other data of a module that was moving here, so its copy was set aside", "module", r.Module, "copy", to)
 			}
-			all = all.drop(r)
+			all = all.withoutRecord(r)
 		}
 		if err != nil {
 			return nil, err
@@ -170,20 +172,20 @@ func (b *Journal) finish(ctx context.Context, all Records, log *slog.Logger) (_ 
 	return all, nil
 }
 
-// removePartials removes the copies that were arriving when their node ended.
-func (b *Journal) removePartials() error {
-	entries, _ := os.ReadDir(filepath.Join(b.dir.path, IncomingDir)) // without the folder there are none
+// removePartialCopies removes the copies that were arriving when their node ended.
+func (j *Journal) removePartialCopies() error {
+	entries, _ := os.ReadDir(filepath.Join(j.dir.path, incomingDir)) // without the folder there are none
 	for _, e := range entries {
 		module, ok := strings.CutSuffix(e.Name(), storage.FileOf(""))
 		if !ok || !storage.IsModule(module) {
 			continue
 		}
-		lock, err := b.lockIncoming(module)
+		lock, err := j.lockIncoming(module)
 		if _, arriving := errors.AsType[*storage.LockedError](err); arriving {
 			continue // on another node of the data dir
 		}
 		if err == nil {
-			err = errors.Join(b.removePartial(module), lock.Release())
+			err = errors.Join(j.removePartialCopy(module), lock.Release())
 		}
 		if err != nil {
 			return err
@@ -192,17 +194,17 @@ func (b *Journal) removePartials() error {
 	return nil
 }
 
-// stamp makes a record this node's.
-func (b *Journal) stamp(r Record, state State) Record {
-	r.State, r.Node, r.At = state, b.self, time.Now().UTC()
+// ownRecord makes a record this node's.
+func (j *Journal) ownRecord(r Record, state State) Record {
+	r.State, r.Node, r.RecordedAt = state, j.self, time.Now().UTC()
 	return r
 }
 
-// updateOwn calls change for each record of this node, and writes the result.
-func (b *Journal) updateOwn(change func(*Record)) error {
-	return b.update(func(all Records) (Records, error) {
+// updateOwnRecords calls change for each record of this node, and writes the result.
+func (j *Journal) updateOwnRecords(change func(*Record)) error {
+	return j.update(func(all Records) (Records, error) {
 		for i := range all {
-			if all[i].Node.Name == b.self.Name {
+			if all[i].Node.Name == j.self.Name {
 				change(&all[i])
 			}
 		}
@@ -211,49 +213,49 @@ func (b *Journal) updateOwn(change func(*Record)) error {
 }
 
 // update changes the records under the lock, and writes them if they differ then.
-func (b *Journal) update(change func(Records) (Records, error)) error {
-	return b.locked(func(stored Records) error {
-		all, err := change(b.dir.resolve(stored))
+func (j *Journal) update(change func(Records) (Records, error)) error {
+	return j.withLock(func(stored Records) error {
+		all, err := change(j.dir.reconcileWithFiles(stored))
 		if err != nil || len(all)+len(stored) == 0 || reflect.DeepEqual(all, stored) {
 			return err
 		}
-		return b.write(all)
+		return j.writeRecords(all)
 	})
 }
 
-// locked runs a step with the records as they are on the disk.
-func (b *Journal) locked(step func(stored Records) error) (err error) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	lock, err := b.acquire(filepath.Join(b.dir.path, lockFile), lockWithin)
+// withLock runs a step with the records as they are on the disk.
+func (j *Journal) withLock(step func(stored Records) error) (err error) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	lock, err := j.acquireLock(filepath.Join(j.dir.path, lockFileName), lockTimeout)
 	if err != nil {
 		return err
 	}
 	defer func() { _ = lock.Release() }() // closing its file frees it in any case
-	stored, err := b.dir.read()
+	stored, err := j.dir.readRecords()
 	if err != nil {
 		return err
 	}
 	return step(stored)
 }
 
-// acquire takes a lock, and waits some time for its holder.
-func (b *Journal) acquire(path string, within time.Duration) (*storage.Lock, error) {
-	for over := time.Now().Add(within); ; <-time.After(2 * time.Millisecond) {
-		lock, err := storage.Acquire(path, storage.ThisProcess(b.self.Name))
-		if _, locked := errors.AsType[*storage.LockedError](err); !locked || time.Now().After(over) {
+// acquireLock takes a lock, and waits some time for its holder.
+func (j *Journal) acquireLock(path string, timeout time.Duration) (*storage.Lock, error) {
+	for deadline := time.Now().Add(timeout); ; <-time.After(2 * time.Millisecond) {
+		lock, err := storage.Acquire(path, storage.ThisProcess(j.self.Name))
+		if _, locked := errors.AsType[*storage.LockedError](err); !locked || time.Now().After(deadline) {
 			return lock, err
 		}
 	}
 }
 
-func (b *Journal) write(all Records) error {
-	text, err := json.MarshalIndent(onDisk{Mark: formats.Mark{Format: format, Release: b.release}, Moves: append(Records{}, all...)}, "", "  ")
+func (j *Journal) writeRecords(all Records) error {
+	text, err := json.MarshalIndent(journalFile{Mark: formats.Mark{Format: formatVersion, Release: j.release}, Moves: append(Records{}, all...)}, "", "  ")
 	if err == nil {
-		err = b.dir.replace(filepath.Join(b.dir.path, File), append(text, '\n'))
+		err = j.dir.replaceFile(filepath.Join(j.dir.path, FileName), append(text, '\n'))
 	}
 	if err != nil {
-		return fmt.Errorf("record the move in %s: %w", filepath.Join(b.dir.path, File), err)
+		return fmt.Errorf("record the move in %s: %w", filepath.Join(j.dir.path, FileName), err)
 	}
 	return nil
 }

@@ -15,246 +15,246 @@ import (
 	"holon/transport/formats"
 )
 
-// moved returns two data dirs between which order has moved from a to b.
-func moved(t *testing.T) (a, b *Journal, move Record) {
+// journalsAfterMove returns two data dirs between which order has moved from a to b.
+func journalsAfterMove(t *testing.T) (a, b *Journal, move Record) {
 	t.Helper()
-	a, move = source(t)
+	a, move = newSourceJournal(t)
 	b = Open(t.TempDir(), nodeB, "test")
-	hand(t, a, b, move)
+	runMove(t, a, b, move)
 	return a, b, move
 }
 
-// other returns the book of another node in the same data dir.
-func other(b *Journal, name, host string, flags ...string) *Journal {
-	return Open(b.dir.path, Node{Name: name, Host: host, Flags: flags}, "test")
+// journalOfOtherNode returns the book of another node in the same data dir.
+func journalOfOtherNode(b *Journal, name, host string, flags ...string) *Journal {
+	return Open(b.dir.path, Node{Name: name, Host: host, FlagModules: flags}, "test")
 }
 
 func TestStartWithoutMovesWritesNothing(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	p, err := Open(dir, nodeA, "test").Start(t.Context(), StartParams{Known: program, Log: quiet})
+	p, err := Open(dir, nodeA, "test").Start(t.Context(), StartParams{ProgramModules: programModules, Log: discardLog})
 	require.NoError(t, err)
-	require.Equal(t, Placement{Placed: program}, p)
+	require.Equal(t, Placement{Modules: programModules}, p)
 	entries, err := os.ReadDir(dir)
 	require.NoError(t, err)
 	require.Empty(t, entries)
 }
 
-func TestOldFlags(t *testing.T) {
+func TestRecordsOverrideOldFlags(t *testing.T) {
 	t.Parallel()
-	a, b, move := moved(t)
-	p := start(t, a)
-	require.Equal(t, []string{"user"}, p.Placed)
-	require.Regexp(t, `^order moved to node b at .*, and does not run here$`, p.Lines()[0])
-	require.Empty(t, start(t, other(a, "c", "host-a", "order")).Placed, "data that was given away opens on no node of the data dir")
-	p = start(t, b)
-	require.Equal(t, []string{"order"}, p.Placed)
-	require.Contains(t, p.Lines()[0], "order came here from node a")
+	a, b, move := journalsAfterMove(t)
+	p := startNode(t, a)
+	require.Equal(t, []string{"user"}, p.Modules)
+	require.Regexp(t, `^order moved to node b at .*, and does not run here$`, p.Messages()[0])
+	require.Empty(t, startNode(t, journalOfOtherNode(a, "c", "host-a", "order")).Modules, "data that was given away opens on no node of the data dir")
+	p = startNode(t, b)
+	require.Equal(t, []string{"order"}, p.Modules)
+	require.Contains(t, p.Messages()[0], "order came here from node a")
 	requireOpens(t, b.dir.path, move.StoreID)
 
-	p = start(t, other(b, "twin", "host-b"))
-	require.Empty(t, p.Placed, "another node of the machine")
-	require.Len(t, p.Stranded, 1)
+	p = startNode(t, journalOfOtherNode(b, "twin", "host-b"))
+	require.Empty(t, p.Modules, "another node of the machine")
+	require.Len(t, p.NotRunning, 1)
 	running, err := datadir.LockNamedNodeDir(b.dir.path, "b")
 	require.NoError(t, err)
-	require.True(t, other(b, "twin", "host-b").SharesDir("b"))
-	require.False(t, a.SharesDir("b"))
-	require.Empty(t, start(t, other(b, "second", "host-c")).Placed, "another container on the volume, while b runs")
+	require.True(t, journalOfOtherNode(b, "twin", "host-b").SharesDataDirWith("b"))
+	require.False(t, a.SharesDataDirWith("b"))
+	require.Empty(t, startNode(t, journalOfOtherNode(b, "second", "host-c")).Modules, "another container on the volume, while b runs")
 	require.NoError(t, running.Release())
-	require.Empty(t, start(t, other(b, "second", "host-c")).Placed, "it has been here before")
-	require.Equal(t, []string{"user"}, start(t, other(b, "third", "host-d", "user")).Placed, "it has other flags")
+	require.Empty(t, startNode(t, journalOfOtherNode(b, "second", "host-c")).Modules, "it has been here before")
+	require.Equal(t, []string{"user"}, startNode(t, journalOfOtherNode(b, "third", "host-d", "user")).Modules, "it has other flags")
 
-	anew := other(b, "anew", "host-e")
-	preview, err := anew.Preview(program)
+	anew := journalOfOtherNode(b, "anew", "host-e")
+	preview, err := anew.PreviewPlacement(programModules)
 	require.NoError(t, err)
-	require.Equal(t, []string{"order"}, preview.Placed)
-	require.Equal(t, []string{"order"}, start(t, anew).Placed, "the container was made anew")
-	require.True(t, records(t, anew).Took(move.ID))
-	require.Empty(t, start(t, b).Placed)
+	require.Equal(t, []string{"order"}, preview.Modules)
+	require.Equal(t, []string{"order"}, startNode(t, anew).Modules, "the container was made anew")
+	require.True(t, ownRecords(t, anew).TookOver(move.ID))
+	require.Empty(t, startNode(t, b).Modules)
 
-	move = back(move)
-	hand(t, anew, a, move)
-	require.Equal(t, Placement{Placed: program}, start(t, a))
-	require.Empty(t, start(t, anew).Lines())
-	require.True(t, records(t, anew).Took("m1"), "for a source that asks late")
+	move = reverseMove(move)
+	runMove(t, anew, a, move)
+	require.Equal(t, Placement{Modules: programModules}, startNode(t, a))
+	require.Empty(t, startNode(t, anew).Messages())
+	require.True(t, ownRecords(t, anew).TookOver("m1"), "for a source that asks late")
 }
 
 func TestOneDataDir(t *testing.T) {
 	t.Parallel()
-	a, move := source(t)
-	b, c := other(a, "b", "host-a"), other(a, "c", "host-a", "order")
+	a, move := newSourceJournal(t)
+	b, c := journalOfOtherNode(a, "b", "host-a"), journalOfOtherNode(a, "c", "host-a", "order")
 	placed := func(want ...[]string) {
 		t.Helper()
 		for i, n := range []*Journal{a, b} {
-			require.ElementsMatch(t, want[i], start(t, n).Placed, n.self.Name)
+			require.ElementsMatch(t, want[i], startNode(t, n).Modules, n.self.Name)
 		}
 	}
-	move.Kind = Lock
-	hand(t, a, b, move)
+	move.Kind = KindLock
+	runMove(t, a, b, move)
 	placed([]string{"user"}, []string{"order"})
 	requireOpens(t, a.dir.path, move.StoreID)
 
 	// A node that has the module by its flags gives it to another data dir, from where it returns to b.
 	far := Open(t.TempDir(), Node{Name: "far"}, "test")
-	move = Record{ID: "m2", Module: "order", From: "c", To: "far", StoreID: move.StoreID, Kind: Copy}
-	hand(t, c, far, move)
+	move = Record{ID: "m2", Module: "order", From: "c", To: "far", StoreID: move.StoreID, Kind: KindCopy}
+	runMove(t, c, far, move)
 	placed([]string{"user"}, nil)
-	hand(t, far, b, back(move))
+	runMove(t, far, b, reverseMove(move))
 	placed([]string{"user"}, []string{"order"})
-	require.Empty(t, start(t, c).Placed)
-	require.Equal(t, []string{"order"}, start(t, other(a, "d", "host-a", "order")).Placed, "the data is back, and the lock decides")
+	require.Empty(t, startNode(t, c).Modules)
+	require.Equal(t, []string{"order"}, startNode(t, journalOfOtherNode(a, "d", "host-a", "order")).Modules, "the data is back, and the lock decides")
 
-	require.NoError(t, a.Force(t.Context(), Record{ID: "m3", Module: "order", StoreID: move.StoreID, Kind: Lock}))
-	placed(program, nil)
+	require.NoError(t, a.ForceTakeOver(t.Context(), Record{ID: "m3", Module: "order", StoreID: move.StoreID, Kind: KindLock}))
+	placed(programModules, nil)
 	requireOpens(t, a.dir.path, move.StoreID)
 }
 
 func TestWithoutFiles(t *testing.T) {
 	t.Parallel()
 	a := Open(t.TempDir(), nodeA, "test")
-	b, replica := other(a, "b", "host-a"), other(a, "replica", "host-a")
-	require.NoError(t, replica.Force(t.Context(), Record{ID: "m0", Module: "order", Kind: NoFiles}))
-	move := Record{ID: "m1", Module: "order", From: "a", To: "b", Kind: NoFiles}
-	require.NoError(t, b.Whole(move))
-	require.Empty(t, start(t, b).Placed)
-	hand(t, a, b, move)
-	require.Equal(t, []string{"user"}, start(t, a).Placed)
-	for _, n := range []*Journal{b, replica, other(a, "c", "host-a", "order")} {
-		require.Equal(t, []string{"order"}, start(t, n).Placed, n.self.Name)
+	b, replica := journalOfOtherNode(a, "b", "host-a"), journalOfOtherNode(a, "replica", "host-a")
+	require.NoError(t, replica.ForceTakeOver(t.Context(), Record{ID: "m0", Module: "order", Kind: KindNoFiles}))
+	move := Record{ID: "m1", Module: "order", From: "a", To: "b", Kind: KindNoFiles}
+	require.NoError(t, b.MarkCopyComplete(move))
+	require.Empty(t, startNode(t, b).Modules)
+	runMove(t, a, b, move)
+	require.Equal(t, []string{"user"}, startNode(t, a).Modules)
+	for _, n := range []*Journal{b, replica, journalOfOtherNode(a, "c", "host-a", "order")} {
+		require.Equal(t, []string{"order"}, startNode(t, n).Modules, n.self.Name)
 	}
 }
 
-func TestOverruled(t *testing.T) {
+func TestRecordsAreOverridden(t *testing.T) {
 	t.Parallel()
 	t.Run("by --new-store", func(t *testing.T) {
 		t.Parallel()
-		a, _, _ := moved(t)
-		require.Equal(t, program, start(t, a, "order").Placed)
-		require.Equal(t, program, start(t, a).Placed)
+		a, _, _ := journalsAfterMove(t)
+		require.Equal(t, programModules, startNode(t, a, "order").Modules)
+		require.Equal(t, programModules, startNode(t, a).Modules)
 	})
 	t.Run("by another store, as a restore puts there", func(t *testing.T) {
 		t.Parallel()
-		a, b, move := moved(t)
-		receive(t, a, b, back(move))
-		id, _, err := open(t, a.dir.path, true)
+		a, b, move := journalsAfterMove(t)
+		receiveCopy(t, a, b, reverseMove(move))
+		id, _, err := openStore(t, a.dir.path, true)
 		require.NoError(t, err)
-		require.ErrorContains(t, a.Take(back(move).ID), "has data of order already")
-		require.Equal(t, Placement{Placed: program}, start(t, a))
+		require.ErrorContains(t, a.TakeOver(reverseMove(move).ID), "has data of order already")
+		require.Equal(t, Placement{Modules: programModules}, startNode(t, a))
 		aside, err := filepath.Glob(filepath.Join(a.dir.path, storage.ReplacedPrefix+"*", "order.db"))
 		require.NoError(t, err)
 		require.Len(t, aside, 1, "the whole copy is not thrown away")
-		require.FileExists(t, a.dir.moved("order"))
-		got, _, err := open(t, a.dir.path, false)
+		require.FileExists(t, a.dir.movedPath("order"))
+		got, _, err := openStore(t, a.dir.path, false)
 		require.NoError(t, err)
 		require.Equal(t, id, got)
 	})
 	t.Run("not by the old file", func(t *testing.T) {
 		t.Parallel()
-		a, _, _ := moved(t)
-		require.NoError(t, os.Rename(a.dir.moved("order"), a.dir.live("order")))
-		require.Equal(t, []string{"user"}, start(t, a).Placed)
-		require.NoError(t, Restore(a.dir.path, "test", nil, program))
-		require.Equal(t, program, start(t, a).Placed)
+		a, _, _ := journalsAfterMove(t)
+		require.NoError(t, os.Rename(a.dir.movedPath("order"), a.dir.livePath("order")))
+		require.Equal(t, []string{"user"}, startNode(t, a).Modules)
+		require.NoError(t, Restore(a.dir.path, "test", nil, programModules))
+		require.Equal(t, programModules, startNode(t, a).Modules)
 	})
 	t.Run("by db copy, after a move on a server", func(t *testing.T) {
 		t.Parallel()
-		a, move := source(t)
-		require.NoError(t, a.Give(Record{ID: move.ID, Module: "order", From: "a", To: "b", Kind: NoFiles}))
+		a, move := newSourceJournal(t)
+		require.NoError(t, a.HandOver(Record{ID: move.ID, Module: "order", From: "a", To: "b", Kind: KindNoFiles}))
 		require.NoError(t, Restore(a.dir.path, "test", nil, []string{"order"}))
-		require.Equal(t, program, start(t, a).Placed)
+		require.Equal(t, programModules, startNode(t, a).Modules)
 	})
 	t.Run("by backup --move", func(t *testing.T) {
 		t.Parallel()
-		_, b, _ := moved(t)
-		_, _, err := backup.TakeStopped(t.Context(), backup.Params{To: filepath.Join(t.TempDir(), "backup"), Log: quiet},
+		_, b, _ := journalsAfterMove(t)
+		_, _, err := backup.TakeStopped(t.Context(), backup.Params{To: filepath.Join(t.TempDir(), "backup"), Log: discardLog},
 			backup.StoppedModules{DataDir: b.dir.path, Modules: []string{"order"}, Move: true})
 		require.NoError(t, err)
-		require.Empty(t, start(t, b).Placed)
+		require.Empty(t, startNode(t, b).Modules)
 	})
 	t.Run("by the cluster", func(t *testing.T) {
 		t.Parallel()
-		_, b, _ := moved(t)
-		require.NoError(t, b.Refuse([]string{"order"}))
-		p := start(t, b)
-		require.Empty(t, p.Placed)
+		_, b, _ := journalsAfterMove(t)
+		require.NoError(t, b.MarkRefused([]string{"order"}))
+		p := startNode(t, b)
+		require.Empty(t, p.Modules)
 		require.Len(t, p.Refused, 1)
-		require.Equal(t, []string{"order"}, start(t, b, "order").Placed)
-		require.NoError(t, b.Refuse([]string{"order"}))
+		require.Equal(t, []string{"order"}, startNode(t, b, "order").Modules)
+		require.NoError(t, b.MarkRefused([]string{"order"}))
 		require.NoError(t, Restore(b.dir.path, "test", nil, []string{"order"}))
-		require.Equal(t, []string{"order"}, start(t, b).Placed)
+		require.Equal(t, []string{"order"}, startNode(t, b).Modules)
 	})
 }
 
 func TestRefusals(t *testing.T) {
 	t.Parallel()
-	a, move := source(t)
+	a, move := newSourceJournal(t)
 	b := Open(t.TempDir(), nodeB, "test")
-	_, err := a.Receive("order")
+	_, err := a.CreateIncomingFile("order")
 	require.ErrorContains(t, err, "has data of order already")
-	require.ErrorAs(t, b.Force(t.Context(), Record{ID: "f", Module: "order", Kind: Copy}), new(*exit.Error))
-	require.Error(t, b.Whole(move), "nothing has arrived")
+	require.ErrorAs(t, b.ForceTakeOver(t.Context(), Record{ID: "f", Module: "order", Kind: KindCopy}), new(*exit.Error))
+	require.Error(t, b.MarkCopyComplete(move), "nothing has arrived")
 
-	in, err := b.Receive("order")
+	in, err := b.CreateIncomingFile("order")
 	require.NoError(t, err)
-	twin := other(b, "twin", "host-b")
-	_, err = twin.Receive("order")
+	twin := journalOfOtherNode(b, "twin", "host-b")
+	_, err = twin.CreateIncomingFile("order")
 	require.ErrorAs(t, err, new(*storage.LockedError))
-	start(t, twin)
+	startNode(t, twin)
 	require.FileExists(t, in.Name(), "a node that starts leaves the copy of another alone")
 	_, err = in.WriteString("not a database, but long enough to be taken for one")
 	require.NoError(t, err)
-	require.NoError(t, b.Whole(move))
+	require.NoError(t, b.MarkCopyComplete(move))
 	require.NoError(t, in.Close())
-	require.ErrorContains(t, b.CanReceive("order"), "has a whole copy of order from an earlier move")
-	require.ErrorIs(t, b.Force(t.Context(), Record{ID: "f", Module: "order", Kind: Copy}), errUnfit)
-	require.Len(t, start(t, b).Waiting, 1, "it is as it was")
+	require.ErrorContains(t, b.CheckCanReceive("order"), "has a whole copy of order from an earlier move")
+	require.ErrorIs(t, b.ForceTakeOver(t.Context(), Record{ID: "f", Module: "order", Kind: KindCopy}), errCopyUnusable)
+	require.Len(t, startNode(t, b).Unfinished, 1, "it is as it was")
 
 	lock, err := storage.Acquire(storage.LockFile(a.dir.path, "order"), storage.ThisProcess("c"))
 	require.NoError(t, err)
-	require.ErrorAs(t, a.Give(move), new(*storage.LockedError))
+	require.ErrorAs(t, a.HandOver(move), new(*storage.LockedError))
 	require.NoError(t, lock.Release())
 	move.StoreID = "another"
-	require.ErrorContains(t, a.Give(move), "and not another")
-	require.Empty(t, records(t, a))
+	require.ErrorContains(t, a.HandOver(move), "and not another")
+	require.Empty(t, ownRecords(t, a))
 }
 
 // TestRestore holds that nodes whose disks were lost run the right modules with their old flags, also under other host names.
 func TestRestore(t *testing.T) {
 	t.Parallel()
-	a, b, move := moved(t)
+	a, b, move := journalsAfterMove(t)
 	saved := func(b *Journal) (back Records) {
-		text, err := json.Marshal(records(t, b))
+		text, err := json.Marshal(ownRecords(t, b))
 		require.NoError(t, err)
 		require.NoError(t, json.Unmarshal(text, &back))
 		return back
 	}
-	a2 := Open(t.TempDir(), Node{Name: "a2", Host: "new", Flags: program}, "test")
+	a2 := Open(t.TempDir(), Node{Name: "a2", Host: "new", FlagModules: programModules}, "test")
 	require.NoError(t, Restore(a2.dir.path, "test", saved(a), []string{"user"}))
-	require.Equal(t, []string{"user"}, start(t, a2).Placed)
-	_, _, err := open(t, a2.dir.path, false)
+	require.Equal(t, []string{"user"}, startNode(t, a2).Modules)
+	_, _, err := openStore(t, a2.dir.path, false)
 	require.ErrorAs(t, err, new(*storage.LostStoreError), "an earlier release makes no empty store")
 
 	b2 := Open(t.TempDir(), Node{Name: "b2", Host: "new"}, "test")
 	require.NoError(t, Restore(b2.dir.path, "test", saved(b), nil))
-	require.Empty(t, records(t, other(b2, "b", "")), "order was left out of the restore")
-	_, _, err = open(t, b2.dir.path, true)
+	require.Empty(t, ownRecords(t, journalOfOtherNode(b2, "b", "")), "order was left out of the restore")
+	_, _, err = openStore(t, b2.dir.path, true)
 	require.NoError(t, err)
 	require.NoError(t, Restore(b2.dir.path, "test", saved(b), []string{"order"}))
-	require.Equal(t, []string{"order"}, start(t, b2).Placed)
+	require.Equal(t, []string{"order"}, startNode(t, b2).Modules)
 
 	before := saved(a)
-	hand(t, b, a, back(move))
+	runMove(t, b, a, reverseMove(move))
 	require.NoError(t, Restore(a.dir.path, "test", before, []string{"user"}))
-	require.Equal(t, program, start(t, a).Placed, "the data dir knows more than the backup")
+	require.Equal(t, programModules, startNode(t, a).Modules, "the data dir knows more than the backup")
 }
 
 func TestFormat(t *testing.T) {
 	t.Parallel()
 	all, err := Read("testdata/format1")
 	require.NoError(t, err)
-	require.Equal(t, []string{"gateway", "registry"}, all.Place(Node{Name: "a", Flags: []string{"gateway", "order"}}, []string{"registry"}).Placed)
+	require.Equal(t, []string{"gateway", "registry"}, all.Placement(Node{Name: "a", FlagModules: []string{"gateway", "order"}}, []string{"registry"}).Modules)
 	require.Len(t, all.Unfinished(), 1)
-	require.True(t, all.Took("m0"))
+	require.True(t, all.TookOver("m0"))
 
 	dir := t.TempDir()
 	for text, want := range map[string]string{
@@ -263,8 +263,8 @@ func TestFormat(t *testing.T) {
 		`{"moves":[{"id":"m","module":"x","kind":"lock","state":"lent","node":{"name":"a"}}]}`:     "unknown state",
 		`{"moves":`: "unexpected end",
 	} {
-		require.NoError(t, formats.Replace(filepath.Join(dir, File), []byte(text)))
-		_, err := Open(dir, nodeA, "test").Start(t.Context(), StartParams{Log: quiet})
+		require.NoError(t, formats.Replace(filepath.Join(dir, FileName), []byte(text)))
+		_, err := Open(dir, nodeA, "test").Start(t.Context(), StartParams{Log: discardLog})
 		require.ErrorContains(t, err, want)
 	}
 }

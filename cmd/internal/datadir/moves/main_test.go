@@ -17,16 +17,16 @@ import (
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 var (
-	quiet   = slog.New(slog.DiscardHandler)
-	program = []string{"order", "user"}
-	nodeA   = Node{Name: "a", Host: "host-a", Flags: program}
-	nodeB   = Node{Name: "b", Host: "host-b"}
+	discardLog     = slog.New(slog.DiscardHandler)
+	programModules = []string{"order", "user"}
+	nodeA          = Node{Name: "a", Host: "host-a", FlagModules: programModules}
+	nodeB          = Node{Name: "b", Host: "host-b"}
 )
 
-// open opens and closes the store of order as a node of any release does, and returns its id and whether it replaces another.
-func open(t *testing.T, dir string, newStore bool) (id string, placed bool, err error) {
+// openStore opens and closes the store of order as a node of any release does, and returns its id and whether it replaces another.
+func openStore(t *testing.T, dir string, newStore bool) (id string, placed bool, err error) {
 	t.Helper()
-	d, err := storage.New(storage.Params{Module: "order", Dir: dir, Log: quiet, NewStore: newStore,
+	d, err := storage.New(storage.Params{Module: "order", Dir: dir, Log: discardLog, NewStore: newStore,
 		Migrations: fstest.MapFS{"00001_orders.sql": {Data: []byte("-- +goose Up\nCREATE TABLE orders (id INTEGER PRIMARY KEY);\n")}}})
 	require.NoError(t, err)
 	defer func() { require.NoError(t, d.Close(context.Background())) }()
@@ -38,79 +38,79 @@ func open(t *testing.T, dir string, newStore bool) (id string, placed bool, err 
 
 func requireOpens(t *testing.T, dir, store string) {
 	t.Helper()
-	id, placed, err := open(t, dir, false)
+	id, placed, err := openStore(t, dir, false)
 	require.NoError(t, err)
 	require.Equal(t, store, id)
 	require.False(t, placed, "a store that has moved has no more right than before")
 }
 
-// source returns the book of node a with a store of order, and the record of a move of that to b.
-func source(t *testing.T) (*Journal, Record) {
+// newSourceJournal returns the book of node a with a store of order, and the record of a move of that to b.
+func newSourceJournal(t *testing.T) (*Journal, Record) {
 	t.Helper()
 	dir := t.TempDir()
-	id, _, err := open(t, dir, false)
+	id, _, err := openStore(t, dir, false)
 	require.NoError(t, err)
-	return Open(dir, nodeA, "test"), Record{ID: "m1", Module: "order", From: "a", To: "b", StoreID: id, Kind: Copy}
+	return Open(dir, nodeA, "test"), Record{ID: "m1", Module: "order", From: "a", To: "b", StoreID: id, Kind: KindCopy}
 }
 
-// receive copies the file of order from one data dir to another, and records it as whole.
-func receive(t *testing.T, to, from *Journal, move Record) {
+// receiveCopy copies the file of order from one data dir to another, and records it as whole.
+func receiveCopy(t *testing.T, to, from *Journal, move Record) {
 	t.Helper()
-	pages, err := os.ReadFile(from.dir.live("order"))
+	pages, err := os.ReadFile(from.dir.livePath("order"))
 	require.NoError(t, err)
-	in, err := to.Receive("order")
+	in, err := to.CreateIncomingFile("order")
 	require.NoError(t, err)
 	_, err = in.Write(pages)
 	require.NoError(t, err)
-	require.NoError(t, to.Whole(move))
+	require.NoError(t, to.MarkCopyComplete(move))
 	require.NoError(t, in.Close())
 }
 
-// hand is a whole move.
-func hand(t *testing.T, from, to *Journal, move Record) {
+// runMove is a whole move.
+func runMove(t *testing.T, from, to *Journal, move Record) {
 	t.Helper()
-	if move.Kind == Copy {
-		receive(t, to, from, move)
+	if move.Kind == KindCopy {
+		receiveCopy(t, to, from, move)
 	} else {
-		require.NoError(t, to.Whole(move))
+		require.NoError(t, to.MarkCopyComplete(move))
 	}
-	require.NoError(t, from.Give(move))
-	require.NoError(t, to.Take(move.ID))
-	require.NoError(t, from.Confirm(move.ID))
-	require.NoError(t, to.Tidy(move.Module))
+	require.NoError(t, from.HandOver(move))
+	require.NoError(t, to.TakeOver(move.ID))
+	require.NoError(t, from.MarkConfirmed(move.ID))
+	require.NoError(t, to.RemoveOldCopy(move.Module))
 }
 
-// back is the move that undoes one.
-func back(move Record) Record {
+// reverseMove is the move that undoes one.
+func reverseMove(move Record) Record {
 	move.ID, move.From, move.To = move.ID+"-back", move.To, move.From
 	return move
 }
 
-func start(t *testing.T, b *Journal, newStores ...string) Placement {
+func startNode(t *testing.T, b *Journal, newStores ...string) Placement {
 	t.Helper()
-	p, err := b.Start(t.Context(), StartParams{Known: program, NewStores: newStores, First: !exists(b.dir.folderOf(b.self.Name)), Log: quiet})
+	p, err := b.Start(t.Context(), StartParams{ProgramModules: programModules, NewStores: newStores, IsFirstStart: !exists(b.dir.nodeDirPath(b.self.Name)), Log: discardLog})
 	require.NoError(t, err)
-	require.NoError(t, os.MkdirAll(b.dir.folderOf(b.self.Name), 0o700))
+	require.NoError(t, os.MkdirAll(b.dir.nodeDirPath(b.self.Name), 0o700))
 	return p
 }
 
-func records(t *testing.T, b *Journal) Records {
+func ownRecords(t *testing.T, b *Journal) Records {
 	t.Helper()
 	rs, err := b.Records()
 	require.NoError(t, err)
 	return rs
 }
 
-// crashes runs steps, and returns a data dir for each state that a crash could have left, the last one included.
-func crashes(t *testing.T, b *Journal, steps func()) (left []*Journal) {
+// crashStates runs steps, and returns a data dir for each state that a crash could have left, the last one included.
+func crashStates(t *testing.T, b *Journal, steps func()) (left []*Journal) {
 	t.Helper()
-	b.dir.changed = func() {
+	b.dir.onChange = func() {
 		dir := filepath.Join(t.TempDir(), "data")
 		require.NoError(t, os.CopyFS(dir, os.DirFS(b.dir.path)))
 		left = append(left, Open(dir, b.self, "test"))
 	}
 	steps()
-	b.dir.changed()
-	b.dir.changed = nil
+	b.dir.onChange()
+	b.dir.onChange = nil
 	return left
 }

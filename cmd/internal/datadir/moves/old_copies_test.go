@@ -13,36 +13,36 @@ import (
 // TestTheCopyOfAReplacedStoreStays has b keep a newer copy than the one from which a is forced.
 func TestTheCopyOfAReplacedStoreStays(t *testing.T) {
 	t.Parallel()
-	a, b, first := moved(t)
-	hand(t, b, Open(t.TempDir(), Node{Name: "c"}, "test"), Record{ID: "m2", Module: "order", From: "b", To: "c", StoreID: first.StoreID, Kind: Copy})
-	newer, err := os.ReadFile(b.dir.moved("order"))
+	a, b, first := journalsAfterMove(t)
+	runMove(t, b, Open(t.TempDir(), Node{Name: "c"}, "test"), Record{ID: "m2", Module: "order", From: "b", To: "c", StoreID: first.StoreID, Kind: KindCopy})
+	newer, err := os.ReadFile(b.dir.movedPath("order"))
 	require.NoError(t, err)
-	require.NoError(t, a.Force(t.Context(), Record{ID: "f", Module: "order", Kind: Copy}))
-	forced, _ := records(t, a).Last("order")
+	require.NoError(t, a.ForceTakeOver(t.Context(), Record{ID: "f", Module: "order", Kind: KindCopy}))
+	forced, _ := ownRecords(t, a).LastOfModule("order")
 
-	move := Record{ID: "m3", Module: "order", From: "a", To: "b", StoreID: forced.StoreID, Kind: Copy}
-	hand(t, a, b, move)
-	start(t, b)
-	require.FileExists(t, b.dir.moved("order"))
+	move := Record{ID: "m3", Module: "order", From: "a", To: "b", StoreID: forced.StoreID, Kind: KindCopy}
+	runMove(t, a, b, move)
+	startNode(t, b)
+	require.FileExists(t, b.dir.movedPath("order"))
 
-	hand(t, b, a, back(move))
+	runMove(t, b, a, reverseMove(move))
 	aside, err := filepath.Glob(filepath.Join(b.dir.path, storage.ReplacedPrefix+"*", "order.db"))
 	require.NoError(t, err)
 	require.Len(t, aside, 1)
 	kept, err := os.ReadFile(aside[0])
 	require.NoError(t, err)
 	require.Equal(t, newer, kept)
-	require.NoFileExists(t, a.dir.moved("order"), "that was a copy of the store that has come back")
+	require.NoFileExists(t, a.dir.movedPath("order"), "that was a copy of the store that has come back")
 }
 
 func TestAFileThatIsARelativeLink(t *testing.T) {
 	t.Parallel()
-	a, move := source(t)
+	a, move := newSourceJournal(t)
 	require.NoError(t, os.Mkdir(filepath.Join(a.dir.path, "disk2"), 0o700))
-	require.NoError(t, os.Rename(a.dir.live("order"), filepath.Join(a.dir.path, "disk2", "order.db")))
-	require.NoError(t, os.Symlink(filepath.Join("disk2", "order.db"), a.dir.live("order")))
-	require.NoError(t, a.Give(move))
-	require.NoError(t, a.Force(t.Context(), Record{ID: "f", Module: "order", Kind: Copy}))
-	_, _, err := open(t, a.dir.path, false)
+	require.NoError(t, os.Rename(a.dir.livePath("order"), filepath.Join(a.dir.path, "disk2", "order.db")))
+	require.NoError(t, os.Symlink(filepath.Join("disk2", "order.db"), a.dir.livePath("order")))
+	require.NoError(t, a.HandOver(move))
+	require.NoError(t, a.ForceTakeOver(t.Context(), Record{ID: "f", Module: "order", Kind: KindCopy}))
+	_, _, err := openStore(t, a.dir.path, false)
 	require.NoError(t, err)
 }

@@ -10,34 +10,34 @@ import (
 // it is newer. A restored module no longer counts as given, unless another node of the data dir has taken it.
 // Calling it twice does no harm.
 func Restore(dir, release string, saved Records, restored []string) error {
-	saved = saved.where(Record.decided) // a backup has no copy that was on its way
-	if err := saved.check(); err != nil || len(saved) == 0 && !exists(filepath.Join(dir, File)) {
+	saved = saved.filter(Record.isDecided) // a backup has no copy that was on its way
+	if err := saved.validate(); err != nil || len(saved) == 0 && !exists(filepath.Join(dir, FileName)) {
 		return err
 	}
-	b := Open(dir, Node{}, release)
-	return b.update(func(all Records) (Records, error) {
+	journal := Open(dir, Node{}, release)
+	return journal.update(func(all Records) (Records, error) {
 		for _, r := range saved {
-			same := func(o Record) bool { return o.Module == r.Module && o.Node.Name == r.Node.Name && o.decided() }
-			if there, ok := all.last(same); ok && !there.At.Before(r.At) {
+			sameNodeAndModule := func(o Record) bool { return o.Module == r.Module && o.Node.Name == r.Node.Name && o.isDecided() }
+			if existing, ok := all.findLast(sameNodeAndModule); ok && !existing.RecordedAt.Before(r.RecordedAt) {
 				continue
 			}
-			switch here := b.HasFile(r.Module); {
-			case r.Kind == NoFiles:
-			case r.State == Taken && !here, r.State == Given && r.Kind == Copy && here:
+			switch hasFile := journal.HasDatabaseFile(r.Module); {
+			case r.Kind == KindNoFiles:
+			case r.State == StateTakenOver && !hasFile, r.State == StateHandedOver && r.Kind == KindCopy && hasFile:
 				continue // the record contradicts the files
-			case r.State == Given && !here && r.StoreID != "":
-				if err := b.dir.note(r.Module, r.StoreID); err != nil { // for releases that know no moves
+			case r.State == StateHandedOver && !hasFile && r.StoreID != "":
+				if err := journal.dir.recordStoreID(r.Module, r.StoreID); err != nil { // for releases that know no moves
 					return nil, err
 				}
 			}
-			all = append(all.without(same), r)
+			all = append(all.without(sameNodeAndModule), r)
 		}
 		for i, r := range all {
 			all[i].Refused = r.Refused && !slices.Contains(restored, r.Module)
 		}
 		return all.without(func(r Record) bool {
-			_, taken := all.last(func(o Record) bool { return o.Module == r.Module && o.State == Taken })
-			return r.State == Given && slices.Contains(restored, r.Module) && !taken
+			_, taken := all.findLast(func(o Record) bool { return o.Module == r.Module && o.State == StateTakenOver })
+			return r.State == StateHandedOver && slices.Contains(restored, r.Module) && !taken
 		}), nil
 	})
 }

@@ -119,7 +119,7 @@ func (a *API) RegisterPeerMethods(calls *rpc.Dispatcher) error {
 		rpc.Handle(admin.MethodForwardCommand, func(ctx context.Context, r admin.ForwardedRequest) (admin.ForwardedReply, error) {
 			return forward.serveLocally(ctx, r, true)
 		}),
-		rpc.Handle(admin.MethodMoveQuery, a.Moves.Source.Answer),
+		rpc.Handle(admin.MethodMoveQuery, a.Moves.Source.Query),
 		rpc.Handle(admin.MethodMoveMessage, func(ctx context.Context, m admin.MoveMessage) (admin.MoveAck, error) {
 			return a.Moves.Target.Receive(ctx, rpc.PeerOf(ctx), m)
 		}),

@@ -21,7 +21,7 @@ import (
 type MoveHandler struct {
 	Source  *move.Source
 	Target  *move.Target
-	Journal *move.Journal
+	Journal *move.Tracker
 	View    func() *cluster.View
 }
 
@@ -185,7 +185,7 @@ func (m moveCoordinator) post(ctx context.Context, node, path string, in, out an
 	if err != nil {
 		return err
 	}
-	return move.UntilKnown(ctx, func() error {
+	return move.RetryWhileNodeStarts(ctx, func() error {
 		return m.call(ctx, node, admin.ForwardedRequest{Method: http.MethodPost, Path: path, Body: body}, out)
 	})
 }
@@ -195,7 +195,7 @@ func (m moveCoordinator) call(ctx context.Context, node string, r admin.Forwarde
 	r.Requester = m.requester
 	reply, err := m.forward.send(ctx, node, r, r.Method != http.MethodGet)
 	if isReleaseTooOld(err) {
-		return move.TooOld(node)
+		return move.OldReleaseError(node)
 	}
 	if err != nil {
 		return withMembersHint(err)

@@ -40,31 +40,31 @@ func ReadAuthority(dataDir string) (*trust.Authority, error) {
 	return a, err
 }
 
-// presentAuthority returns the authority of a data dir as it is now: an operator may put another in its place at any time.
-func presentAuthority(dataDir string, first *trust.Authority, log *slog.Logger) func() (*trust.Authority, error) {
+// reloadingAuthority returns the authority of a data dir as it is now: an operator may put another in its place at any time.
+func reloadingAuthority(dataDir string, initial *trust.Authority, log *slog.Logger) func() (*trust.Authority, error) {
 	var mu sync.Mutex
-	kept, stamp := first, "" // it may have been replaced since it was read
+	current, loadedVersion := initial, "" // it may have been replaced since it was read
 	warn := rate.Sometimes{First: 1, Interval: time.Minute}
 	return func() (*trust.Authority, error) {
 		mu.Lock()
 		defer mu.Unlock()
-		if now := stampOf(AuthorityPath(dataDir)); now != stamp {
+		if version := fileVersion(AuthorityPath(dataDir)); version != loadedVersion {
 			a, err := ReadAuthority(dataDir)
 			if a == nil || err != nil {
 				warn.Do(func() {
 					log.Warn("cannot use the authority's file, continuing with the old one: a rotation or removal has no effect",
 						"file", AuthorityPath(dataDir), "err", cmp.Or(err, os.ErrNotExist))
 				})
-				return kept, nil
+				return current, nil
 			}
-			kept, stamp = a, now
+			current, loadedVersion = a, version
 		}
-		return kept, nil
+		return current, nil
 	}
 }
 
-// stampOf changes when a file is replaced.
-func stampOf(path string) string {
+// fileVersion changes when a file is replaced.
+func fileVersion(path string) string {
 	info, err := os.Stat(path)
 	if err != nil {
 		return ""
@@ -72,13 +72,13 @@ func stampOf(path string) string {
 	return fmt.Sprint(info.ModTime().UnixNano(), info.Size())
 }
 
-// FoundAuthority makes it when the first node of a data dir starts. It is named after the cluster, which begins with it unless the
+// CreateAuthority makes it when the first node of a data dir starts. It is named after the cluster, which begins with it unless the
 // node is to join one that has not told its id yet.
-func FoundAuthority(dataDir string, joins bool) (*trust.Authority, error) {
+func CreateAuthority(dataDir string, isJoining bool) (*trust.Authority, error) {
 	if err := os.MkdirAll(filepath.Join(dataDir, datadir.AuthorityDir), 0o700); err != nil {
 		return nil, err
 	}
-	id := datadir.ClusterID{DataDir: dataDir}
+	id := datadir.ClusterIDFile{DataDir: dataDir}
 	name, err := id.Get()
 	if err != nil {
 		return nil, err
@@ -94,17 +94,17 @@ func FoundAuthority(dataDir string, joins bool) (*trust.Authority, error) {
 	if err != nil {
 		return nil, err
 	}
-	if _, err := datadir.KeepFirst(AuthorityPath(dataDir), text); err != nil { // of several nodes that start at once one is first
+	if _, err := datadir.WriteIfAbsent(AuthorityPath(dataDir), text); err != nil { // of several nodes that start at once one is first
 		return nil, fmt.Errorf("the authority of this data dir's nodes: %w", err)
 	}
-	if a, err = ReadAuthority(dataDir); err == nil && a != nil && !joins {
+	if a, err = ReadAuthority(dataDir); err == nil && a != nil && !isJoining {
 		_, err = id.Adopt(a.Cluster()) // only now, because the authority may be that of another node
 	}
 	return a, err
 }
 
-// keepBeliefs notes in the data dir of a node that has joined whose certificates it has. Its next nodes need a token too.
-func keepBeliefs(dataDir string, b *trust.Bundle) error {
+// saveTrustedAuthorities notes in the data dir of a node that has joined whose certificates it has. Its next nodes need a token too.
+func saveTrustedAuthorities(dataDir string, b *trust.Bundle) error {
 	if err := os.MkdirAll(filepath.Join(dataDir, datadir.AuthorityDir), 0o700); err != nil {
 		return err
 	}

@@ -13,19 +13,19 @@ import (
 func TestAuthorityNamesTheCluster(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	joiners, err := FoundAuthority(dir, true)
+	joiners, err := CreateAuthority(dir, true)
 	require.NoError(t, err)
 	var starting sync.WaitGroup
 	var names [2]string
 	for i := range names { // they saw no authority a moment ago
 		starting.Go(func() {
-			if a, err := FoundAuthority(dir, false); err == nil {
+			if a, err := CreateAuthority(dir, false); err == nil {
 				names[i] = a.Cluster()
 			}
 		})
 	}
 	starting.Wait()
-	id, err := datadir.ClusterID{DataDir: dir}.Get()
+	id, err := datadir.ClusterIDFile{DataDir: dir}.Get()
 	require.NoError(t, err)
 	require.Equal(t, joiners.Cluster(), id)
 	require.Equal(t, [2]string{id, id}, names)

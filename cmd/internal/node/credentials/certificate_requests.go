@@ -17,39 +17,39 @@ import (
 )
 
 const (
-	// askNext is how long one address has before the next is asked too.
-	askNext = 100 * time.Millisecond
-	// askAgain is the pause between two rounds, and askLookup how long a name may take to resolve.
-	askAgain  = time.Second
-	askLookup = 2 * time.Second
+	// nextAddrDelay is how long one address has before the next is asked too.
+	nextAddrDelay = 100 * time.Millisecond
+	// requestRetryInterval is the pause between two rounds, and lookupTimeout how long a name may take to resolve.
+	requestRetryInterval = time.Second
+	lookupTimeout        = 2 * time.Second
 )
 
-// askFunc asks the node at an ip:port for a certificate.
-type askFunc func(ctx context.Context, addr string) (*trust.Bundle, error)
+// requestFunc asks the node at an ip:port for a certificate.
+type requestFunc func(ctx context.Context, addr string) (*trust.Bundle, error)
 
-// askAll asks every address of the seeds until one gives a certificate. It asks again while one was not reached, or a name may get more
+// requestCertificate asks every address of the seeds until one gives a certificate. It asks again while one was not reached, or a name may get more
 // addresses, unless a node has said what is wrong with the token.
-func askAll(ctx context.Context, log *slog.Logger, seeds []string, ask askFunc) (*trust.Bundle, error) {
+func requestCertificate(ctx context.Context, log *slog.Logger, seeds []string, request requestFunc) (*trust.Bundle, error) {
 	if len(seeds) == 0 {
 		return nil, errors.New("no known node can issue one")
 	}
-	var last error
+	var lastErr error
 	for {
-		addrs, errs, mayGrow := resolveAll(ctx, seeds)
-		b, failures := askEach(ctx, addrs, ask)
+		addrs, errs, hasHostName := resolveSeeds(ctx, seeds)
+		b, failures := requestFromEach(ctx, addrs, request)
 		if b != nil {
 			return b, nil
 		}
-		if ctx.Err() != nil && last != nil { // this round was cut short, and says only that
-			return nil, last
+		if ctx.Err() != nil && lastErr != nil { // this round was cut short, and says only that
+			return nil, lastErr
 		}
-		again := mayGrow || len(errs) > 0
+		retry := hasHostName || len(errs) > 0
 		var reasons []string
 		for i, err := range failures {
-			refused, is := errors.AsType[*trust.RefusedError](err)
+			refused, isRefusal := errors.AsType[*trust.RefusedError](err)
 			switch {
-			case !is:
-				again = true
+			case !isRefusal:
+				retry = true
 			case refused.Final():
 				return nil, fmt.Errorf("%s: %w", addrs[i], refused)
 			case slices.Contains(reasons, refused.Why): // replicas all say the same
@@ -59,25 +59,25 @@ func askAll(ctx context.Context, log *slog.Logger, seeds []string, ask askFunc) 
 			}
 			errs = append(errs, fmt.Errorf("%s: %w", addrs[i], err))
 		}
-		if last = errors.Join(errs...); !again {
-			return nil, last
+		if lastErr = errors.Join(errs...); !retry {
+			return nil, lastErr
 		}
-		log.Info("no certificate yet, trying again", "err", last)
-		if wake.Sleep(ctx, askAgain) != nil {
-			return nil, last
+		log.Info("no certificate yet, trying again", "err", lastErr)
+		if wake.Sleep(ctx, requestRetryInterval) != nil {
+			return nil, lastErr
 		}
 	}
 }
 
-// resolveAll returns the addresses of seeds, each once, and whether a name is among them that may have others later.
-func resolveAll(ctx context.Context, seeds []string) (addrs []string, errs []error, mayGrow bool) {
-	ctx, cancel := context.WithTimeout(ctx, askLookup)
+// resolveSeeds returns the addresses of seeds, each once, and whether a name is among them that may have others later.
+func resolveSeeds(ctx context.Context, seeds []string) (addrs []string, errs []error, hasHostName bool) {
+	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
 	defer cancel()
 	found, failed := make([][]string, len(seeds)), make([]error, len(seeds))
 	var lookups sync.WaitGroup
 	for i, seed := range seeds {
 		host, port, _ := net.SplitHostPort(cluster.SeedAddr(seed)) // the lookup of no host fails
-		mayGrow = mayGrow || net.ParseIP(host) == nil && !strings.EqualFold(host, "localhost")
+		hasHostName = hasHostName || net.ParseIP(host) == nil && !strings.EqualFold(host, "localhost")
 		lookups.Go(func() {
 			ips, err := net.DefaultResolver.LookupHost(ctx, host)
 			if err != nil {
@@ -94,34 +94,34 @@ func resolveAll(ctx context.Context, seeds []string) (addrs []string, errs []err
 			addrs = append(addrs, addr)
 		}
 	}
-	return addrs, slices.DeleteFunc(failed, func(err error) bool { return err == nil }), mayGrow
+	return addrs, slices.DeleteFunc(failed, func(err error) bool { return err == nil }), hasHostName
 }
 
-// askEach returns the first certificate that it gets, or the error of each address. It goes on to the next address when one fails or is
+// requestFromEach returns the first certificate that it gets, or the error of each address. It goes on to the next address when one fails or is
 // slow, so that a frozen node holds nobody up, and usually only one node signs.
-func askEach(ctx context.Context, addrs []string, ask askFunc) (*trust.Bundle, []error) {
+func requestFromEach(ctx context.Context, addrs []string, request requestFunc) (*trust.Bundle, []error) {
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
 	bundles, errs := make([]*trust.Bundle, len(addrs)), make([]error, len(addrs))
-	var asking sync.WaitGroup
+	var requests sync.WaitGroup
 	for i, addr := range addrs {
 		if errs[i] = ctx.Err(); errs[i] != nil {
 			continue
 		}
-		answered := make(chan struct{})
-		asking.Go(func() {
-			defer close(answered)
-			if bundles[i], errs[i] = ask(ctx, addr); errs[i] == nil {
+		done := make(chan struct{})
+		requests.Go(func() {
+			defer close(done)
+			if bundles[i], errs[i] = request(ctx, addr); errs[i] == nil {
 				stop()
 			}
 		})
 		select {
-		case <-answered:
+		case <-done:
 		case <-ctx.Done():
-		case <-time.After(askNext):
+		case <-time.After(nextAddrDelay):
 		}
 	}
-	asking.Wait()
+	requests.Wait()
 	if i := slices.Index(errs, nil); i >= 0 {
 		return bundles[i], nil
 	}

@@ -21,18 +21,18 @@ const BundleFile = "bundle.pem"
 // Credentials are what a node proves itself with.
 type Credentials struct {
 	source trust.Source
-	// porter is there where the cluster's authority is.
-	porter *trust.CertIssuer
-	// own is the file of a certificate that this node has renewed by itself, empty for others.
-	own string
-	// Secret says that they come from cluster_secret.
-	Secret bool
-	// cluster is the id in a certificate for a group, empty for others.
-	cluster string
+	// issuer is there where the cluster's authority is.
+	issuer *trust.CertIssuer
+	// ownBundlePath is the file of a certificate that this node has renewed by itself, empty for others.
+	ownBundlePath string
+	// FromClusterSecret says that they come from cluster_secret.
+	FromClusterSecret bool
+	// groupClusterID is the id in a certificate for a group, empty for others.
+	groupClusterID string
 }
 
-// Door is what others come in by. links is nil, except in a node of holon chaos.
-func (c Credentials) Door(insecure bool, links program.Links) (*trust.PeerAuth, error) {
+// NewPeerAuth is what others come in by. links is nil, except in a node of holon chaos.
+func (c Credentials) NewPeerAuth(insecure bool, links program.Links) (*trust.PeerAuth, error) {
 	source := c.source
 	if links != nil {
 		source = struct { // the door finds the methods of both
@@ -40,11 +40,11 @@ func (c Credentials) Door(insecure bool, links program.Links) (*trust.PeerAuth, 
 			program.Links
 		}{source, links}
 	}
-	d, err := trust.NewPeerAuth(source, insecure)
-	if err == nil && c.porter != nil {
-		d.SetCertIssuer(c.porter)
+	auth, err := trust.NewPeerAuth(source, insecure)
+	if err == nil && c.issuer != nil {
+		auth.SetCertIssuer(c.issuer)
 	}
-	return d, err
+	return auth, err
 }
 
 // Status is nil while the certificate cannot be read.
@@ -53,11 +53,11 @@ func (c Credentials) Status(insecure bool) *admin.TrustStatus {
 	if err != nil {
 		return nil
 	}
-	return &admin.TrustStatus{Cluster: b.Cluster, ExpiresAt: b.Until, Operator: b.Operator, Authority: c.porter != nil, Insecure: insecure, Secret: c.Secret}
+	return &admin.TrustStatus{Cluster: b.Cluster, ExpiresAt: b.Until, Operator: b.Operator, Authority: c.issuer != nil, Insecure: insecure, Secret: c.FromClusterSecret}
 }
 
-// Allows returns nil if the node's certificate names a module, and otherwise an *exit.Error that says how to get one that does.
-func (c Credentials) Allows(module string) error {
+// CheckModule returns nil if the node's certificate names a module, and otherwise an *exit.Error that says how to get one that does.
+func (c Credentials) CheckModule(module string) error {
 	b, err := c.source.Bundle()
 	if err != nil {
 		return fmt.Errorf("read the node's certificate: %w", err)
@@ -65,28 +65,28 @@ func (c Credentials) Allows(module string) error {
 	if slices.Contains(b.Modules, module) {
 		return nil
 	}
-	wider := slices.Sorted(slices.Values(append(slices.Clone(b.Modules), module)))
+	neededModules := slices.Sorted(slices.Values(append(slices.Clone(b.Modules), module)))
 	switch {
-	case c.porter != nil || c.Secret:
-		return lacksModule(b, module, "start a node with -m "+module)
-	case c.own == "":
-		return lacksModule(b, module, bundleCommand(b, wider)+"   (or ask whoever makes its bundle), and restart the node with the new bundle")
+	case c.issuer != nil || c.FromClusterSecret:
+		return missingModuleError(b, module, "start a node with -m "+module)
+	case c.ownBundlePath == "":
+		return missingModuleError(b, module, bundleCommand(b, neededModules)+"   (or ask whoever makes its bundle), and restart the node with the new bundle")
 	}
-	command := tokenCommand(wider)
+	command := tokenCommand(neededModules)
 	if b.Operator {
 		command += " --operator"
 	}
 	// Without its certificate, a container that was made anew would take another name, and leave out the modules that have moved to it.
-	return lacksModule(b, module, fmt.Sprintf("where the cluster was started: %s\n"+
-		"    then stop node %s, remove %s on its machine, and start it with its old -m, --name %[2]s, --join and that token", command, b.Node, c.own))
+	return missingModuleError(b, module, fmt.Sprintf("where the cluster was started: %s\n"+
+		"    then stop node %s, remove %s on its machine, and start it with its old -m, --name %[2]s, --join and that token", command, b.Node, c.ownBundlePath))
 }
 
-func lacksModule(b *trust.Bundle, module, next string) error {
+func missingModuleError(b *trust.Bundle, module, hint string) error {
 	holder := "node " + b.Node
 	if group := b.Group(); group != "" {
 		holder = "group " + group
 	}
-	return &exit.Error{Code: exit.Config, Text: fmt.Sprintf("the certificate of %s is for %s, and not for the module %s", holder, listed(b.Modules), module), Next: next}
+	return &exit.Error{Code: exit.Config, Text: fmt.Sprintf("the certificate of %s is for %s, and not for the module %s", holder, formatModules(b.Modules), module), Next: hint}
 }
 
 // tokenCommand creates a token for a node with these modules. For a node without any, the operator names those that may move to it.
@@ -103,39 +103,39 @@ func bundleCommand(b *trust.Bundle, modules []string) string {
 	return fmt.Sprintf("holon cluster bundle %s=%s", holder, strings.Join(modules, ","))
 }
 
-func listed(modules []string) string { return cmp.Or(strings.Join(modules, ", "), "no module") }
+func formatModules(modules []string) string { return cmp.Or(strings.Join(modules, ", "), "no module") }
 
-// ClusterID returns where the node has its id from. With --insecure-network it may be joining nodes that know only the id they have.
-func (c Credentials) ClusterID(s *settings.Settings) cluster.IDStore {
-	kept := datadir.ClusterID{DataDir: s.Config.Data.Dir}
+// ClusterIDFile returns where the node has its id from. With --insecure-network it may be joining nodes that know only the id they have.
+func (c Credentials) ClusterIDStore(s *settings.Settings) cluster.IDStore {
+	file := datadir.ClusterIDFile{DataDir: s.Config.Data.Dir}
 	switch {
 	case s.Config.InsecureNetwork:
-		return kept
-	case c.Secret:
-		return secretID{}
-	case c.cluster != "" && len(c.cluster) <= maxClusterID:
-		return certifiedID{kept, c.cluster}
+		return file
+	case c.FromClusterSecret:
+		return secretIDStore{}
+	case c.groupClusterID != "" && len(c.groupClusterID) <= maxClusterIDLen:
+		return certificateIDStore{file, c.groupClusterID}
 	}
-	return kept
+	return file
 }
 
-// secretID is the id of a node with a cluster secret. The data dir keeps its own, for the day that it runs without one again.
-type secretID struct{}
+// secretIDStore is the id of a node with a cluster secret. The data dir keeps its own, for the day that it runs without one again.
+type secretIDStore struct{}
 
-func (secretID) Get() (string, error) { return trust.SecretCluster, nil }
+func (secretIDStore) Get() (string, error) { return trust.SecretCluster, nil }
 
-func (secretID) Adopt(string) (string, error) { return trust.SecretCluster, nil }
+func (secretIDStore) Adopt(string) (string, error) { return trust.SecretCluster, nil }
 
-// maxClusterID is the longest id that gossip carries, in bytes. Nodes make one of their own where the certificate has a longer one.
-const maxClusterID = 40
+// maxClusterIDLen is the longest id that gossip carries, in bytes. Nodes make one of their own where the certificate has a longer one.
+const maxClusterIDLen = 40
 
-// certifiedID is the id of the data dir, and until that has one the id in the node's certificate. So no replica has to be the first.
-type certifiedID struct {
-	datadir.ClusterID
-	certified string
+// certificateIDStore is the id of the data dir, and until that has one the id in the node's certificate. So no replica has to be the first.
+type certificateIDStore struct {
+	datadir.ClusterIDFile
+	certificateID string
 }
 
-func (c certifiedID) Get() (string, error) {
-	id, err := c.ClusterID.Get()
-	return cmp.Or(id, c.certified), err
+func (c certificateIDStore) Get() (string, error) {
+	id, err := c.ClusterIDFile.Get()
+	return cmp.Or(id, c.certificateID), err
 }

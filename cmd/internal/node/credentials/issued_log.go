@@ -21,11 +21,11 @@ const IssuedFile = "issued.jsonl"
 const (
 	IssuedOnRequest = "request"
 	IssuedAsBundle  = "bundle"
-	IssuedNoMore    = "removed"
+	IssuedRemoved   = "removed"
 )
 
-// Issued is a line of IssuedFile.
-type Issued struct {
+// IssuedRecord is a line of IssuedFile.
+type IssuedRecord struct {
 	Node string    `json:"node"`
 	How  string    `json:"how"`
 	At   time.Time `json:"at"`
@@ -38,9 +38,9 @@ func issuedPath(dataDir string) string {
 }
 
 // RecordIssued appends a line with the present time.
-func RecordIssued(dataDir string, one Issued) error {
-	one.At = time.Now().UTC().Truncate(time.Second)
-	line, err := json.Marshal(one)
+func RecordIssued(dataDir string, record IssuedRecord) error {
+	record.At = time.Now().UTC().Truncate(time.Second)
+	line, err := json.Marshal(record)
 	if err != nil {
 		return err
 	}
@@ -50,25 +50,25 @@ func RecordIssued(dataDir string, one Issued) error {
 		err = errors.Join(err, f.Sync(), f.Close())
 	}
 	if err != nil {
-		return fmt.Errorf("record node %s: %w", one.Node, err)
+		return fmt.Errorf("record node %s: %w", record.Node, err)
 	}
 	return nil
 }
 
 // ReadIssued returns the last line of each node, by name. Nodes that only a token remembers count too.
-func ReadIssued(dataDir string) (map[string]Issued, error) {
+func ReadIssued(dataDir string) (map[string]IssuedRecord, error) {
 	text, err := datadir.ReadIfExists(issuedPath(dataDir))
 	if err != nil {
 		return nil, err
 	}
-	all := make(map[string]Issued)
-	for _, name := range InvitationsOf(dataDir).Nodes() {
-		all[name] = Issued{Node: name, How: IssuedOnRequest}
+	all := make(map[string]IssuedRecord)
+	for _, name := range JoinTokens(dataDir).Nodes() {
+		all[name] = IssuedRecord{Node: name, How: IssuedOnRequest}
 	}
 	for line := range bytes.Lines(text) {
-		var one Issued
-		if json.Unmarshal(line, &one) == nil {
-			all[one.Node] = one
+		var record IssuedRecord
+		if json.Unmarshal(line, &record) == nil {
+			all[record.Node] = record
 		}
 	}
 	return all, nil

@@ -18,33 +18,33 @@ import (
 )
 
 const (
-	// joinPatience is how long a node that starts waits for one that gives it a certificate: the machines may start together.
-	joinPatience = time.Minute
-	// renewalPatience is how long one that has an old certificate waits.
-	renewalPatience = 5 * time.Second
+	// joinTimeout is how long a node that starts waits for one that gives it a certificate: the machines may start together.
+	joinTimeout = time.Minute
+	// renewalTimeout is how long one that has an old certificate waits.
+	renewalTimeout = 5 * time.Second
 )
 
 // ErrStopped says that a signal came while the node waited for its certificate.
 var ErrStopped = errors.New("stopped by a signal")
 
 // join gets the node its certificate and keeps it.
-func (l *Loader) join(ctx context.Context, f *datadir.NodeDir, token trust.Token) error {
+func (l *Loader) join(ctx context.Context, nodeDir *datadir.NodeDir, token trust.Token) error {
 	s := l.Settings
 	if len(s.Config.Join) == 0 {
 		return &exit.Error{Code: exit.Config, Text: "a token is for joining a cluster, but --join is missing",
 			Next: "add --join with the address of a node where the token was made"}
 	}
-	key, err := joiningKey(f)
+	key, err := loadOrCreateJoinKey(nodeDir)
 	if err != nil {
 		return err
 	}
-	id, err := datadir.ClusterID{DataDir: s.Config.Data.Dir}.Get()
+	id, err := datadir.ClusterIDFile{DataDir: s.Config.Data.Dir}.Get()
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, joinPatience)
+	ctx, cancel := context.WithTimeout(ctx, joinTimeout)
 	defer cancel()
-	who := trust.Subject{Node: f.Name, Modules: s.Placed}
+	subject := trust.Subject{Node: nodeDir.Name, Modules: s.Placed}
 	signalled := make(chan bool)
 	go func() {
 		select {
@@ -55,8 +55,8 @@ func (l *Loader) join(ctx context.Context, f *datadir.NodeDir, token trust.Token
 			signalled <- false
 		}
 	}()
-	b, err := askAll(ctx, l.Log, s.Config.Join, func(ctx context.Context, addr string) (*trust.Bundle, error) {
-		return token.Join(ctx, new(net.Dialer).DialContext, addr, id, who, key)
+	b, err := requestCertificate(ctx, l.Log, s.Config.Join, func(ctx context.Context, addr string) (*trust.Bundle, error) {
+		return token.Join(ctx, new(net.Dialer).DialContext, addr, id, subject, key)
 	})
 	if cancel(); <-signalled {
 		return ErrStopped // with its key it gets the certificate again, should it just have used the token
@@ -65,31 +65,31 @@ func (l *Loader) join(ctx context.Context, f *datadir.NodeDir, token trust.Token
 		return &exit.Error{Code: exit.Config, Text: "this node got no certificate for token " + token.ID() + ": " + err.Error(),
 			Next: "where the cluster was started: holon token ls, or " + tokenCommand(s.Placed)}
 	}
-	if err := f.Write(joinedFile, []byte(token.ID()+"\n")); err != nil {
+	if err := nodeDir.WriteFile(tokenIDFile, []byte(token.ID()+"\n")); err != nil {
 		return err
 	}
-	if err := f.Write(flagsFile, []byte(strings.Join(l.Flags, "\n"))); err != nil {
+	if err := nodeDir.WriteFile(flagModulesFile, []byte(strings.Join(l.FlagModules, "\n"))); err != nil {
 		return err
 	}
-	if err := keepBundle(f, b); err != nil {
+	if err := saveBundle(nodeDir, b); err != nil {
 		return err
 	}
-	if err := os.Remove(filepath.Join(f.Path, JoiningFile)); err != nil {
+	if err := os.Remove(filepath.Join(nodeDir.Path, JoinKeyFile)); err != nil {
 		return fmt.Errorf("remove the key of a node that has joined: %w", err)
 	}
-	if err := keepBeliefs(s.Config.Data.Dir, b); err != nil {
+	if err := saveTrustedAuthorities(s.Config.Data.Dir, b); err != nil {
 		return err
 	}
 	l.Log.Info("joined", telemetry.AuditKey, "join", "cluster", b.Cluster, "as", b.Node, "modules", b.Modules, "until", b.Until)
 	return nil
 }
 
-// JoiningFile has the key of a node that asks for a certificate. A token is used up by whoever asks first, and knows that one again by its
+// JoinKeyFile has the key of a node that asks for a certificate. A token is used up by whoever asks first, and knows that one again by its
 // key: a node that dies before it has written its certificate down is given it once more.
-const JoiningFile = "joining.pem"
+const JoinKeyFile = "joining.pem"
 
-func joiningKey(f *datadir.NodeDir) (crypto.Signer, error) {
-	path := filepath.Join(f.Path, JoiningFile)
+func loadOrCreateJoinKey(nodeDir *datadir.NodeDir) (crypto.Signer, error) {
+	path := filepath.Join(nodeDir.Path, JoinKeyFile)
 	text, err := datadir.ReadIfExists(path)
 	if err != nil {
 		return nil, err
@@ -108,13 +108,13 @@ func joiningKey(f *datadir.NodeDir) (crypto.Signer, error) {
 	if text, err = trust.EncodeKey(key); err != nil {
 		return nil, err
 	}
-	return key, f.Write(JoiningFile, text)
+	return key, nodeDir.WriteFile(JoinKeyFile, text)
 }
 
-func keepBundle(f *datadir.NodeDir, b *trust.Bundle) error {
+func saveBundle(nodeDir *datadir.NodeDir, b *trust.Bundle) error {
 	text, err := b.Encode()
 	if err != nil {
 		return err
 	}
-	return f.Write(BundleFile, text)
+	return nodeDir.WriteFile(BundleFile, text)
 }

@@ -50,20 +50,20 @@ func TestTokenWarning(t *testing.T) {
 func TestTokenIsWarnedOfOnceADay(t *testing.T) {
 	t.Parallel()
 	dir, now := t.TempDir(), time.Now()
-	a, err := FoundAuthority(dir, false)
+	a, err := CreateAuthority(dir, false)
 	require.NoError(t, err)
-	require.NoError(t, InvitationsOf(dir).Add(a.NewToken(), trust.Invitation{Until: now.Add(100 * day), Uses: 9}, now))
-	var w tokenWatch
+	require.NoError(t, JoinTokens(dir).Add(a.NewToken(), trust.Invitation{Until: now.Add(100 * day), Uses: 9}, now))
+	var w tokenMonitor
 	var out bytes.Buffer
 	for hours := 0; hours < 89*24; hours += 6 {
-		w.look(dir, slog.New(slog.NewTextHandler(&out, nil)), now.Add(time.Duration(hours)*time.Hour))
+		w.check(dir, slog.New(slog.NewTextHandler(&out, nil)), now.Add(time.Duration(hours)*time.Hour))
 	}
 	require.Equal(t, 3, strings.Count(out.String(), "expires at"))
 	require.Len(t, w.warnings(), 1)
 }
 
-// TestFormerNames has token.id as its first release wrote it. Earlier ones wrote none.
-func TestFormerNames(t *testing.T) {
+// TestPreviousNodeNames has token.id as its first release wrote it. Earlier ones wrote none.
+func TestPreviousNodeNames(t *testing.T) {
 	t.Parallel()
 	const token, id = "hln1.aaaaaaaaaaaaaaaaaaaaaaaaaa.aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa", "374708fff7719dd5\n"
 	dir := t.TempDir()
@@ -74,15 +74,15 @@ func TestFormerNames(t *testing.T) {
 		require.NoError(t, os.MkdirAll(f.Path, 0o700))
 		b, err := a.Issue(trust.Subject{Node: name, Modules: []string{module}}, time.Now(), time.Hour)
 		require.NoError(t, err)
-		require.NoError(t, errors.Join(keepBundle(f, b), keepBeliefs(dir, b)))
+		require.NoError(t, errors.Join(saveBundle(f, b), saveTrustedAuthorities(dir, b)))
 		if name != "earlier" {
-			require.NoError(t, f.Write("token.id", []byte(id)))
+			require.NoError(t, f.WriteFile("token.id", []byte(id)))
 		}
 	}
 	s := &settings.Settings{Loaded: &configs.Loaded{Config: configs.Config{Data: configs.Data{Dir: dir}}}, Placed: []string{"order"}}
-	require.Equal(t, []string{"earlier", "noted"}, formerNames(s, false))
+	require.Equal(t, []string{"earlier", "noted"}, previousNodeNames(s, false))
 	s.JoinToken = token
-	require.Equal(t, []string{"noted"}, formerNames(s, false))
+	require.Equal(t, []string{"noted"}, previousNodeNames(s, false))
 	s.JoinToken = a.NewToken().String()
-	require.Empty(t, formerNames(s, false))
+	require.Empty(t, previousNodeNames(s, false))
 }

@@ -25,59 +25,59 @@ import (
 // Loader finds the credentials of a node that starts.
 type Loader struct {
 	Settings *settings.Settings
-	// Flags are the modules of -m, before moves have corrected them.
-	Flags []string
-	Log   *slog.Logger
+	// FlagModules are the modules of -m, before moves have corrected them.
+	FlagModules []string
+	Log         *slog.Logger
 	// Signals end the wait for a certificate.
 	Signals <-chan os.Signal
 }
 
 // Load finds those of a node, in this order: the cluster secret or the bundle of the settings, the one that it was given when it joined, a
 // token, and the authority of its data dir, which is made for the first node there.
-func (l *Loader) Load(ctx context.Context, f *datadir.NodeDir) (Credentials, error) {
+func (l *Loader) Load(ctx context.Context, nodeDir *datadir.NodeDir) (Credentials, error) {
 	s := l.Settings
 	if s.Config.ClusterSecret != "" {
-		return l.fromSecret(f.Name)
+		return l.fromSecret(nodeDir.Name)
 	}
 	if s.Config.Bundle != "" {
-		return l.fromBundle(f.Name)
+		return l.fromBundle(nodeDir.Name)
 	}
-	own := filepath.Join(f.Path, BundleFile)
-	there, err := datadir.ReadIfExists(own)
+	bundlePath := filepath.Join(nodeDir.Path, BundleFile)
+	bundleText, err := datadir.ReadIfExists(bundlePath)
 	if err != nil {
 		return Credentials{}, err
 	}
-	if len(there) > 0 {
-		if c, err := l.fromNodeDir(ctx, f, own); err == nil || s.JoinToken == "" {
+	if len(bundleText) > 0 {
+		if c, err := l.fromNodeDir(ctx, nodeDir, bundlePath); err == nil || s.JoinToken == "" {
 			return c, err
 		}
 	}
-	if token, err := l.needed(s.JoinToken); err != nil {
+	if token, err := l.tokenToJoinWith(s.JoinToken); err != nil {
 		return Credentials{}, err
 	} else if token != nil {
-		if err := l.join(ctx, f, *token); err != nil {
+		if err := l.join(ctx, nodeDir, *token); err != nil {
 			return Credentials{}, err
 		}
-		source, err := trust.File(own, l.Log)
-		return Credentials{source: source, own: own}, err
+		source, err := trust.File(bundlePath, l.Log)
+		return Credentials{source: source, ownBundlePath: bundlePath}, err
 	}
-	a, err := l.authority(f.Name)
+	a, err := l.loadOrCreateAuthority(nodeDir.Name)
 	if err != nil {
 		return Credentials{}, err
 	}
-	l.warnOfOtherCluster(a, f)
-	return l.signer(a, f.Name), nil
+	l.warnIfClusterIDsDiffer(a, nodeDir)
+	return l.fromAuthority(a, nodeDir.Name), nil
 }
 
 // fromSecret returns the credentials of a node with a cluster secret. It is an operator: with the secret it could make itself one.
 func (l *Loader) fromSecret(node string) (Credentials, error) {
 	s := l.Settings
-	if s.Origin(secretKey).Layer == configs.FromFlag {
+	if s.Origin(clusterSecretSetting).Layer == configs.FromFlag {
 		l.Log.Warn("every user of this machine can read the cluster secret in the process list", "hint", "set HOLON_CLUSTER_SECRET or HOLON_CLUSTER_SECRET_FILE instead")
 	}
-	read := following(s.Origin(secretKey).File, s.Config.ClusterSecret)
-	source, err := trust.FromSecrets(read, trust.Subject{Node: node, Modules: selfSigned(s), Operator: true}, l.Log)
-	return Credentials{source: source, Secret: true}, err
+	read := reloadingSecret(s.Origin(clusterSecretSetting).File, s.Config.ClusterSecret)
+	source, err := trust.FromSecrets(read, trust.Subject{Node: node, Modules: selfSignedModules(s), Operator: true}, l.Log)
+	return Credentials{source: source, FromClusterSecret: true}, err
 }
 
 // fromBundle returns the credentials of a node whose certificate somebody else writes.
@@ -85,11 +85,11 @@ func (l *Loader) fromBundle(node string) (Credentials, error) {
 	c := l.Settings.Config
 	source, err := trust.File(c.Bundle, l.Log)
 	if err != nil {
-		return Credentials{}, badBundle(err)
+		return Credentials{}, invalidBundleError(err)
 	}
-	keys, err := gossipKeys(l.Settings)
+	keys, err := readGossipKeys(l.Settings)
 	if err == nil && keys != "" {
-		source, err = trust.WithGossipKeys(source, following(c.Gossip.KeyFile, keys), l.Log)
+		source, err = trust.WithGossipKeys(source, reloadingSecret(c.Gossip.KeyFile, keys), l.Log)
 	}
 	if err != nil {
 		return Credentials{}, err
@@ -100,53 +100,53 @@ func (l *Loader) fromBundle(node string) (Credentials, error) {
 	}
 	out := Credentials{source: source}
 	if b.Group() != "" { // others take the id of the nodes that they join, which may differ from their authority's name
-		out.cluster = b.Cluster
+		out.groupClusterID = b.Cluster
 	}
-	return out, l.fits(b, node)
+	return out, l.validateBundle(b, node)
 }
 
 // fromNodeDir returns the credentials that the node received when it joined.
-func (l *Loader) fromNodeDir(ctx context.Context, f *datadir.NodeDir, path string) (Credentials, error) {
+func (l *Loader) fromNodeDir(ctx context.Context, nodeDir *datadir.NodeDir, path string) (Credentials, error) {
 	source, err := trust.File(path, l.Log)
 	if err != nil {
 		return Credentials{}, err
 	}
 	b, err := source.Bundle()
 	if err == nil {
-		err = l.fits(b, f.Name)
+		err = l.validateBundle(b, nodeDir.Name)
 	}
 	if err == nil && !time.Now().Before(b.Until) {
-		if err := renew(ctx, l.Log, f, b, known(l.Settings, f)); err != nil {
+		if err := renewCertificate(ctx, l.Log, nodeDir, b, seedsAndLastPeers(l.Settings, nodeDir)); err != nil {
 			l.Log.Warn("this node's certificate has expired, and there is no new one yet", "ended", b.Until, "err", err)
 		}
 	}
-	return Credentials{source: source, own: path}, err
+	return Credentials{source: source, ownBundlePath: path}, err
 }
 
-func badBundle(err error) error {
+func invalidBundleError(err error) error {
 	return &exit.Error{Code: exit.Config, Text: err.Error(), Next: "holon cluster inspect FILE shows what a bundle has"}
 }
 
-// signer returns the credentials of a node whose data dir has the key of the authority.
-func (l *Loader) signer(a *trust.Authority, node string) Credentials {
+// fromAuthority returns the credentials of a node whose data dir has the key of the authority.
+func (l *Loader) fromAuthority(a *trust.Authority, node string) Credentials {
 	dir := l.Settings.Config.Data.Dir
-	present := presentAuthority(dir, a, l.Log)
-	porter := trust.NewCertIssuer(present, InvitationsOf(dir), l.Log)
-	porter.OnAdmit(func(who trust.Subject) {
-		if err := RecordIssued(dir, Issued{Node: who.Node, How: IssuedOnRequest}); err != nil { // a full disk must not let certificates expire
+	currentAuthority := reloadingAuthority(dir, a, l.Log)
+	issuer := trust.NewCertIssuer(currentAuthority, JoinTokens(dir), l.Log)
+	issuer.OnAdmit(func(subject trust.Subject) {
+		if err := RecordIssued(dir, IssuedRecord{Node: subject.Node, How: IssuedOnRequest}); err != nil { // a full disk must not let certificates expire
 			l.Log.Warn("certificate not recorded: holon cluster remove may need --force for that node", "err", err)
 		}
 	})
-	return Credentials{source: trust.IssuedBy(present, trust.Subject{Node: node, Modules: selfSigned(l.Settings), Operator: true}), porter: porter}
+	return Credentials{source: trust.IssuedBy(currentAuthority, trust.Subject{Node: node, Modules: selfSignedModules(l.Settings), Operator: true}), issuer: issuer}
 }
 
-// selfSigned returns the modules for the certificate of a node that can sign any: all that may move to it. The gateway does not move.
-func selfSigned(s *settings.Settings) []string {
+// selfSignedModules returns the modules for the certificate of a node that can sign any: all that may move to it. The gateway does not move.
+func selfSignedModules(s *settings.Settings) []string {
 	return slices.DeleteFunc(slices.Clone(s.Program.ModuleNames()), func(m string) bool { return m == string(contract.Gateway) && !s.Runs(m) })
 }
 
-// needed returns the token that the node was started with, nil where it has none or is of that cluster already.
-func (l *Loader) needed(text string) (*trust.Token, error) {
+// tokenToJoinWith returns the token that the node was started with, nil where it has none or is of that cluster already.
+func (l *Loader) tokenToJoinWith(text string) (*trust.Token, error) {
 	if text == "" {
 		return nil, nil //nolint:nilnil // as it says
 	}
@@ -161,19 +161,19 @@ func (l *Loader) needed(text string) (*trust.Token, error) {
 	return nil, err
 }
 
-// authority returns that of the data dir, or says what a node needs that cannot have one.
-func (l *Loader) authority(node string) (*trust.Authority, error) {
+// loadOrCreateAuthority returns that of the data dir, or says what a node needs that cannot have one.
+func (l *Loader) loadOrCreateAuthority(node string) (*trust.Authority, error) {
 	s := l.Settings
 	a, err := ReadAuthority(s.Config.Data.Dir)
 	switch seeds := s.Config.Join; {
 	case errors.Is(err, trust.ErrNoKey):
-		return nil, l.needsToken(node, ", because other nodes of %s have joined a cluster", s.Config.Data.Dir)
+		return nil, l.needsTokenError(node, ", because other nodes of %s have joined a cluster", s.Config.Data.Dir)
 	case a != nil || err != nil:
 		return a, err
 	case len(seeds) > 0 && !slices.ContainsFunc(seeds, isLocalSeed) && !s.Config.InsecureNetwork:
-		return nil, l.needsToken(node, ": the nodes of %s require proof that it belongs to their cluster (the first node of a cluster starts without --join)", seeds[0])
+		return nil, l.needsTokenError(node, ": the nodes of %s require proof that it belongs to their cluster (the first node of a cluster starts without --join)", seeds[0])
 	}
-	return FoundAuthority(s.Config.Data.Dir, len(s.Config.Join) > 0)
+	return CreateAuthority(s.Config.Data.Dir, len(s.Config.Join) > 0)
 }
 
 // isLocalSeed reports whether a seed is on this machine, or has no valid address.
@@ -182,8 +182,8 @@ func isLocalSeed(seed string) bool {
 	return err != nil || strings.EqualFold(host, "localhost") || net.ParseIP(host).IsLoopback()
 }
 
-// fits holds a bundle against what the node is to be.
-func (l *Loader) fits(b *trust.Bundle, node string) error {
+// validateBundle holds a bundle against what the node is to be.
+func (l *Loader) validateBundle(b *trust.Bundle, node string) error {
 	if !b.Covers(node) {
 		return &exit.Error{Code: exit.Config, Text: fmt.Sprintf("the certificate is for node %s, and this one is %s", b.Node, node),
 			Next: "leave --name out, or get a certificate for that name"}
@@ -192,9 +192,9 @@ func (l *Loader) fits(b *trust.Bundle, node string) error {
 		switch {
 		case slices.Contains(b.Modules, m):
 		case l.Settings.Config.Bundle != "":
-			return l.needsBundle(b, m)
+			return l.needsBundleError(b, m)
 		default:
-			return l.needsToken(node, ": the one that it has is for %s", listed(b.Modules))
+			return l.needsTokenError(node, ": the one that it has is for %s", formatModules(b.Modules))
 		}
 	}
 	if c := l.Settings.Config; !b.HasGossipKey() && !terminal.IsLoopback(c.Gossip.Addr) && !c.InsecureNetwork {
@@ -204,27 +204,27 @@ func (l *Loader) fits(b *trust.Bundle, node string) error {
 	return nil
 }
 
-// needsToken tells how to get one.
-func (l *Loader) needsToken(node, why string, args ...any) error {
-	return &exit.Error{Code: exit.Config, Text: fmt.Sprintf("node %s needs a certificate", node) + fmt.Sprintf(why, args...),
+// needsTokenError tells how to get one.
+func (l *Loader) needsTokenError(node, reason string, args ...any) error {
+	return &exit.Error{Code: exit.Config, Text: fmt.Sprintf("node %s needs a certificate", node) + fmt.Sprintf(reason, args...),
 		Next: "where the cluster was started: " + tokenCommand(l.Settings.Placed) + "   (it prints what to type here)\n" +
 			"    or give all nodes the same HOLON_CLUSTER_SECRET: holon cluster secret prints one"}
 }
 
-// needsBundle is for a node that is to run a module which its bundle does not name.
-func (l *Loader) needsBundle(b *trust.Bundle, module string) error {
-	next := "get another: " + bundleCommand(b, l.Settings.Placed)
-	if slices.Contains(l.Flags, module) { // else it has moved here, and runs whatever -m says
-		next = fmt.Sprintf("run it with -m %s, or %s", settings.ModulesFlag(b.Modules), next)
+// needsBundleError is for a node that is to run a module which its bundle does not name.
+func (l *Loader) needsBundleError(b *trust.Bundle, module string) error {
+	hint := "get another: " + bundleCommand(b, l.Settings.Placed)
+	if slices.Contains(l.FlagModules, module) { // else it has moved here, and runs whatever -m says
+		hint = fmt.Sprintf("run it with -m %s, or %s", settings.ModulesFlag(b.Modules), hint)
 	}
-	return lacksModule(b, module, next)
+	return missingModuleError(b, module, hint)
 }
 
-// warnOfOtherCluster tells of a key that was put back into a data dir which has begun a cluster of its own meanwhile. A data dir that has
+// warnIfClusterIDsDiffer tells of a key that was put back into a data dir which has begun a cluster of its own meanwhile. A data dir that has
 // joined others on its machine has their id and its own authority too, but it remembers them.
-func (l *Loader) warnOfOtherCluster(a *trust.Authority, f *datadir.NodeDir) {
-	id, _ := datadir.ClusterID{DataDir: l.Settings.Config.Data.Dir}.Get() // the cluster tells when these cannot be read
-	peers, _ := cluster.LastPeers(f.Path)
+func (l *Loader) warnIfClusterIDsDiffer(a *trust.Authority, nodeDir *datadir.NodeDir) {
+	id, _ := datadir.ClusterIDFile{DataDir: l.Settings.Config.Data.Dir}.Get() // the cluster tells when these cannot be read
+	peers, _ := cluster.LastPeers(nodeDir.Path)
 	if id != "" && id != a.Cluster() && len(peers) == 0 && trust.CheckCluster(id) == nil {
 		l.Log.Warn("the authority and the data dir belong to different clusters", "authority", a.Cluster(), "data_dir", id,
 			"hint", "to restore the first node of a cluster, put the copy of its folder "+datadir.AuthorityDir+" into an empty data dir")

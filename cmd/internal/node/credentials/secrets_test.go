@@ -19,8 +19,8 @@ func TestPipeIsReadOnce(t *testing.T) {
 	require.NoError(t, os.WriteFile(file, []byte("next\n"), 0o600))
 	synctest.Test(t, func(t *testing.T) {
 		for path, want := range map[string]string{pipe: "first", file: "next"} {
-			read := following(path, "first")
-			<-time.After(rereadEvery)
+			read := reloadingSecret(path, "first")
+			<-time.After(secretReloadInterval)
 			text, err := read()
 			require.NoError(t, err)
 			require.Equal(t, want, text)

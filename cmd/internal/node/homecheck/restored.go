@@ -86,8 +86,8 @@ func (r *Restored) RecordMoves(book *moves.Journal, self string, taken map[strin
 			continue
 		}
 		found = true
-		move := moves.Record{ID: rand.Text(), Module: module, From: self, To: to, StoreID: o.StoreID, Kind: moves.Copy, Confirmed: true}
-		if err := book.GiveRestored(move, o.TakenAt); err != nil {
+		move := moves.Record{ID: rand.Text(), Module: module, From: self, To: to, StoreID: o.StoreID, Kind: moves.KindCopy, Confirmed: true}
+		if err := book.HandOverRestored(move, o.TakenAt); err != nil {
 			return false, err
 		}
 		topology.RemoveOrigin(r.DataDir, module)

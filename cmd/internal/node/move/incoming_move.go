@@ -12,263 +12,263 @@ import (
 	"holon/transport/wake"
 )
 
-// arrival is one move, at its target. Its receiver gets the pages, and run does all that follows from the source's decision.
-type arrival struct {
-	p        *Params
-	record   moves.Record
-	progress *progress
-	receiver *receiver
-	release  func()
+// incomingMove is one move, at its target. Its receiver gets the pages, and run does all that follows from the source's decision.
+type incomingMove struct {
+	params        *Params
+	record        moves.Record
+	progress      *progress
+	receiver      *receiver
+	releaseModule func()
 
-	// life ends with the node. undecided ends with it too, and when the first verdict is its cause.
-	life, undecided context.Context
-	decide          context.CancelCauseFunc
+	// nodeCtx ends with the node. undecided ends with it too, and when the first verdict is its cause.
+	nodeCtx, undecidedCtx context.Context
+	decide                context.CancelCauseFunc
 	// done is closed when run returns. taken and startError may be read then.
 	done       chan struct{}
-	taken      bool
+	tookOver   bool
 	startError string
 }
 
 // The verdicts on a move. Any other error is one for a copy that is not whole.
 var (
-	errGiven    = errors.New("the source has given the module")
-	errNotGiven = errors.New("the source has given the move up")
-	errReplaced = errors.New("another store of the module has taken the place of the one that was moving")
+	errHandedOver      = errors.New("the source has given the module")
+	errAbortedBySource = errors.New("the source has given the move up")
+	errStoreReplaced   = errors.New("another store of the module has taken the place of the one that was moving")
 )
 
-func newArrival(life context.Context, p *Params, r moves.Record, bytes int64, release func()) *arrival {
-	a := &arrival{p: p, record: r, release: release, life: life, done: make(chan struct{})}
-	a.undecided, a.decide = context.WithCancelCause(life)
-	m, whole := moveOf(r, admin.MoveCopyComplete), r.State == moves.Whole
-	if !whole {
+func newIncomingMove(nodeCtx context.Context, p *Params, r moves.Record, bytes int64, release func()) *incomingMove {
+	a := &incomingMove{params: p, record: r, releaseModule: release, nodeCtx: nodeCtx, done: make(chan struct{})}
+	a.undecidedCtx, a.decide = context.WithCancelCause(nodeCtx)
+	m, isComplete := statusFromRecord(r, admin.MoveCopyComplete), r.State == moves.StateCopyComplete
+	if !isComplete {
 		m.Step, m.RemainingBytes = admin.MoveExpected, bytes
 	}
-	a.progress = p.Journal.begin(m)
-	a.receiver = &receiver{p: p, record: r, progress: a.progress, whole: whole, heard: time.Now()}
-	if !whole {
-		a.progress.audit("expect")
+	a.progress = p.Tracker.track(m)
+	a.receiver = &receiver{params: p, record: r, progress: a.progress, isComplete: isComplete, lastMessageAt: time.Now()}
+	if !isComplete {
+		a.progress.auditStep("expect")
 	}
 	return a
 }
 
-// receive handles a message of the source.
-func (a *arrival) receive(ctx context.Context, m admin.MoveMessage) (admin.MoveAck, error) {
+// handleMessage handles a message of the source.
+func (in *incomingMove) handleMessage(ctx context.Context, m admin.MoveMessage) (admin.MoveAck, error) {
 	switch m.Kind {
 	case admin.MessagePages, admin.MessageSync, admin.MessageLast:
-		err := a.receiver.apply(a.life, m)
+		err := in.receiver.apply(in.nodeCtx, m)
 		if err != nil {
-			a.decide(err)
+			in.decide(err)
 		}
 		return admin.MoveAck{}, err
 	case admin.MessageCancel:
-		a.decide(errNotGiven)
-		a.await(ctx)
+		in.decide(errAbortedBySource)
+		in.waitForEnd(ctx)
 		return admin.MoveAck{}, nil
 	case admin.MessageHandOver:
-		if whole, _, _ := a.receiver.state(); !whole {
-			return admin.MoveAck{}, noSuchMove(a.p.Node.Name, m.Module)
+		if isComplete, _, _ := in.receiver.state(); !isComplete {
+			return admin.MoveAck{}, noSuchMoveError(in.params.Node.Name, m.Module)
 		}
-		a.decide(errGiven)
-		return a.confirmation(ctx)
+		in.decide(errHandedOver)
+		return in.confirmHandOver(ctx)
 	default:
 		return admin.MoveAck{}, status.New(status.Malformed, "", "a move has no message %.32q", m.Kind)
 	}
 }
 
-// await waits for the end of the move, but not so long that the caller gives up. It reports whether the move has ended.
-func (a *arrival) await(ctx context.Context) bool {
+// waitForEnd waits for the end of the move, but not so long that the caller gives up. It reports whether the move has ended.
+func (in *incomingMove) waitForEnd(ctx context.Context) bool {
 	select {
-	case <-a.done:
+	case <-in.done:
 		return true
 	case <-ctx.Done():
-	case <-time.After(a.p.Limits.Call / 2):
+	case <-time.After(in.params.Timing.CallTimeout / 2):
 	}
 	return false
 }
 
-// confirmation is the answer to "given".
-func (a *arrival) confirmation(ctx context.Context) (admin.MoveAck, error) {
-	ended, m := a.await(ctx), a.progress.get()
+// confirmHandOver is the answer to "given".
+func (in *incomingMove) confirmHandOver(ctx context.Context) (admin.MoveAck, error) {
+	ended, m := in.waitForEnd(ctx), in.progress.snapshot()
 	switch {
-	case ended && a.taken:
-		return admin.MoveAck{StartError: a.startError}, nil
+	case ended && in.tookOver:
+		return admin.MoveAck{StartError: in.startError}, nil
 	case ended && m.Step.Ended():
-		return admin.MoveAck{}, noSuchMove(a.p.Node.Name, m.Module)
+		return admin.MoveAck{}, noSuchMoveError(in.params.Node.Name, m.Module)
 	case ended:
-		return admin.MoveAck{}, status.New(status.Unavailable, "node_not_ready", "node %s is stopping", a.p.Node.Name)
+		return admin.MoveAck{}, status.New(status.Unavailable, "node_not_ready", "node %s is stopping", in.params.Node.Name)
 	case m.Error != "":
-		return admin.MoveAck{}, refuse(m.Hint, "%s", m.Error)
+		return admin.MoveAck{}, refusalError(m.Hint, "%s", m.Error)
 	default:
 		return admin.MoveAck{Starting: true}, nil
 	}
 }
 
-// makeWay ends this move for a new one, if it is dead. The new move's offer shows that its source leads no other.
-func (a *arrival) makeWay(ctx context.Context, dryRun bool) error {
-	if a.progress.get().Step.Ended() {
+// endIfAbandoned ends this move for a new one, if it is dead. The new move's offer shows that its source leads no other.
+func (in *incomingMove) endIfAbandoned(ctx context.Context, dryRun bool) error {
+	if in.progress.snapshot().Step.Ended() {
 		return nil
 	}
-	whole, begun, _ := a.receiver.state()
-	if whole || begun {
-		a.inquire(ctx)
-	} else if why := errors.New("another move of the module was ordered before this one began"); !dryRun && a.receiver.close(why) {
-		a.decide(why)
+	isComplete, hasBegun, _ := in.receiver.state()
+	if isComplete || hasBegun {
+		in.pollDecision(ctx)
+	} else if reason := errors.New("another move of the module was ordered before this one began"); !dryRun && in.receiver.closeIfPartial(reason) {
+		in.decide(reason)
 	}
-	if a.undecided.Err() != nil && a.await(ctx) {
+	if in.undecidedCtx.Err() != nil && in.waitForEnd(ctx) {
 		return nil
 	}
-	r := a.record
-	if whole {
-		return refuse(forceHint(r.Module, r.To, r.From), "node %s has all of %s from an earlier move, and waits for node %s to say whether that counts", r.To, r.Module, r.From)
+	r := in.record
+	if isComplete {
+		return refusalError(forceHint(r.Module, r.To, r.From), "node %s has all of %s from an earlier move, and waits for node %s to say whether that counts", r.To, r.Module, r.From)
 	}
-	return refuse("try again when that has ended", "node %s is receiving %s from node %s", r.To, r.Module, r.From)
+	return refusalError("try again when that has ended", "node %s is receiving %s from node %s", r.To, r.Module, r.From)
 }
 
-func (a *arrival) run() {
-	defer close(a.done)
-	for a.undecided.Err() == nil {
-		_ = wake.Sleep(a.undecided, a.p.Limits.Poll)
+func (in *incomingMove) run() {
+	defer close(in.done)
+	for in.undecidedCtx.Err() == nil {
+		_ = wake.Sleep(in.undecidedCtx, in.params.Timing.PollInterval)
 		// The source begins a moment after the target was told to expect it.
-		if whole, begun, silent := a.receiver.state(); silent >= a.p.Limits.Poll && (whole || begun) || silent >= a.p.Limits.Call {
-			a.inquire(a.undecided)
+		if isComplete, hasBegun, silentFor := in.receiver.state(); silentFor >= in.params.Timing.PollInterval && (isComplete || hasBegun) || silentFor >= in.params.Timing.CallTimeout {
+			in.pollDecision(in.undecidedCtx)
 		}
 	}
-	verdict := context.Cause(a.undecided)
-	switch partial := a.receiver.close(noSuchMove(a.p.Node.Name, a.record.Module)); {
-	case partial, errors.Is(verdict, errOverruled):
-		a.drop(verdict, nil)
-	case errors.Is(verdict, errGiven):
-		a.take()
-	case errors.Is(verdict, errNotGiven):
-		a.drop(verdict, a.p.Book.Drop)
-	case errors.Is(verdict, errReplaced):
-		a.drop(verdict, a.p.Book.Keep)
+	decision := context.Cause(in.undecidedCtx)
+	switch partial := in.receiver.closeIfPartial(noSuchMoveError(in.params.Node.Name, in.record.Module)); {
+	case partial, errors.Is(decision, errOverridden):
+		in.abort(decision, nil)
+	case errors.Is(decision, errHandedOver):
+		in.takeOver()
+	case errors.Is(decision, errAbortedBySource):
+		in.abort(decision, in.params.Journal.DiscardCopy)
+	case errors.Is(decision, errStoreReplaced):
+		in.abort(decision, in.params.Journal.SetCopyAside)
 	default: // the node stops, and its next start goes on
-		a.unprepare()
+		in.removeIfOnlyPrepared()
 	}
 }
 
-func (a *arrival) unprepare() {
-	if placed, _ := a.p.Modules.State(a.record.Module); !placed {
-		a.p.Modules.Remove(a.life, a.record.Module)
+func (in *incomingMove) removeIfOnlyPrepared() {
+	if placed, _ := in.params.Modules.State(in.record.Module); !placed {
+		in.params.Modules.Remove(in.nodeCtx, in.record.Module)
 	}
 }
 
-// inquire asks what has become of the move, and decides it if the answer allows.
-func (a *arrival) inquire(ctx context.Context) {
+// pollDecision asks what has become of the move, and decides it if the answer allows.
+func (in *incomingMove) pollDecision(ctx context.Context) {
 	// Only an answer to a question from after the last message says anything of a whole copy.
-	r := a.record
-	whole, _, silent := a.receiver.state()
-	answer, err := a.ask(ctx)
+	r := in.record
+	isComplete, _, silentFor := in.receiver.state()
+	reply, err := in.queryDecision(ctx)
 	switch {
 	case ctx.Err() != nil:
-	case answer.Pending && whole:
-		a.progress.reach(admin.MoveCopyComplete)
-	case answer.Pending:
-	case !whole:
-		why := errNotGiven
+	case reply.Pending && isComplete:
+		in.progress.setStep(admin.MoveCopyComplete)
+	case reply.Pending:
+	case !isComplete:
+		reason := errAbortedBySource
 		if err != nil {
-			why = fmt.Errorf("node %s has been silent for %s: %s", r.From, a.p.Limits.Forsaken, silence(err))
+			reason = fmt.Errorf("node %s has been silent for %s: %s", r.From, in.params.Timing.SilenceTimeout, callFailureText(err))
 		}
-		if (err == nil || silent >= a.p.Limits.Forsaken) && a.receiver.close(why) {
-			a.decide(why)
+		if (err == nil || silentFor >= in.params.Timing.SilenceTimeout) && in.receiver.closeIfPartial(reason) {
+			in.decide(reason)
 		}
-	case answer.HandedOver:
-		a.decide(errGiven)
-	case answer.RunsModule && (answer.StoreID == r.StoreID || r.Kind != moves.Copy):
-		a.decide(errNotGiven)
-	case answer.RunsModule:
-		a.decide(errReplaced)
+	case reply.HandedOver:
+		in.decide(errHandedOver)
+	case reply.RunsModule && (reply.StoreID == r.StoreID || r.Kind != moves.KindCopy):
+		in.decide(errAbortedBySource)
+	case reply.RunsModule:
+		in.decide(errStoreReplaced)
 	default:
-		why := "it knows neither the move nor the module"
+		reason := "it knows neither the move nor the module"
 		if err != nil {
-			why = silence(err)
+			reason = callFailureText(err)
 		}
-		a.progress.wait(fmt.Sprintf("node %s has not said whether it has given %s: %s", r.From, r.Module, why), forceHint(r.Module, r.To, r.From))
+		in.progress.setWaiting(fmt.Sprintf("node %s has not said whether it has given %s: %s", r.From, r.Module, reason), forceHint(r.Module, r.To, r.From))
 	}
 }
 
-// ask asks the source. If that cannot tell, the home of the module's file can: the source under a new name, or a later one.
-func (a *arrival) ask(ctx context.Context) (admin.MoveQueryReply, error) {
-	r := a.record
-	at := func(node string) (admin.MoveQueryReply, error) {
-		ctx, cancel := context.WithTimeout(ctx, a.p.Limits.Call)
+// queryDecision asks the source. If that cannot tell, the home of the module's file can: the source under a new name, or a later one.
+func (in *incomingMove) queryDecision(ctx context.Context) (admin.MoveQueryReply, error) {
+	r := in.record
+	queryNode := func(node string) (admin.MoveQueryReply, error) {
+		ctx, cancel := context.WithTimeout(ctx, in.params.Timing.CallTimeout)
 		defer cancel()
-		return a.p.Peers.Query(ctx, node, admin.MoveQuery{ID: r.ID, Module: r.Module})
+		return in.params.Peers.Query(ctx, node, admin.MoveQuery{ID: r.ID, Module: r.Module})
 	}
-	answer, err := at(r.From)
-	if answer != (admin.MoveQueryReply{}) {
-		return answer, nil
+	reply, err := queryNode(r.From)
+	if reply != (admin.MoveQueryReply{}) {
+		return reply, nil
 	}
-	home, serves := a.p.Modules.Elsewhere(r.Module)
-	if r.Kind == moves.NoFiles && err == nil { // the source has moved it elsewhere since
+	home, serves := in.params.Modules.FindOtherInstance(r.Module)
+	if r.Kind == moves.KindNoFiles && err == nil { // the source has moved it elsewhere since
 		return admin.MoveQueryReply{RunsModule: serves}, nil
 	}
-	if serves && home != r.From && r.Kind != moves.NoFiles {
-		if answer, _ = at(home); answer != (admin.MoveQueryReply{}) {
-			return answer, nil
+	if serves && home != r.From && r.Kind != moves.KindNoFiles {
+		if reply, _ = queryNode(home); reply != (admin.MoveQueryReply{}) {
+			return reply, nil
 		}
 	}
 	return admin.MoveQueryReply{}, err
 }
 
-// answered reports whether a node can say what has become of the move.
-func (a *arrival) answered(ctx context.Context) bool {
-	answer, _ := a.ask(ctx) // without one it is the zero value
-	return answer != admin.MoveQueryReply{}
+// anyNodeHasDecision reports whether a node can say what has become of the move.
+func (in *incomingMove) anyNodeHasDecision(ctx context.Context) bool {
+	reply, _ := in.queryDecision(ctx) // without one it is the zero value
+	return reply != admin.MoveQueryReply{}
 }
 
-// take makes this node the module's home. It keeps trying while that cannot be recorded.
-func (a *arrival) take() {
-	p, r := a.p, a.record
-	a.progress.reach(admin.MoveStarting)
-	a.progress.log("taking")
+// takeOver makes this node the module's home. It keeps trying while that cannot be recorded.
+func (in *incomingMove) takeOver() {
+	p, r := in.params, in.record
+	in.progress.setStep(admin.MoveStarting)
+	in.progress.logStep("taking")
 	placed, _ := p.Modules.State(r.Module)
 	for {
 		var err error
 		if !placed {
-			err = p.Modules.Prepare(a.life, r.Module) // again after a restart of the node
+			err = p.Modules.Prepare(in.nodeCtx, r.Module) // again after a restart of the node
 		}
 		if err == nil {
-			err = p.Book.Take(r.ID)
+			err = p.Journal.TakeOver(r.ID)
 		}
 		if err == nil {
 			break
 		}
-		if answer, _ := a.ask(a.life); answer.RunsModule { // by --force
-			a.drop(errReplaced, p.Book.Keep)
+		if reply, _ := in.queryDecision(in.nodeCtx); reply.RunsModule { // by --force
+			in.abort(errStoreReplaced, p.Journal.SetCopyAside)
 			return
 		}
-		a.progress.wait(fmt.Sprintf("node %s cannot take %s: %s", p.Node.Name, r.Module, inWords(err)), "mend that on node "+p.Node.Name+"; the move then goes on")
-		if wake.Sleep(a.life, p.Limits.Poll) != nil {
-			a.unprepare()
+		in.progress.setWaiting(fmt.Sprintf("node %s cannot take %s: %s", p.Node.Name, r.Module, errorText(err)), "mend that on node "+p.Node.Name+"; the move then goes on")
+		if wake.Sleep(in.nodeCtx, p.Timing.PollInterval) != nil {
+			in.removeIfOnlyPrepared()
 			return
 		}
 	}
-	a.progress.reach(admin.MoveStarting)
-	a.progress.audit("taken")
-	o := outcome{step: admin.MoveDone, line: "started", home: p.Node.Name}
+	in.progress.setStep(admin.MoveStarting)
+	in.progress.auditStep("taken")
+	o := outcome{step: admin.MoveDone, logStep: "started", home: p.Node.Name}
 	if !placed {
-		if err := start(a.life, p, r.Module); a.life.Err() != nil && err != nil {
+		if err := startModule(in.nodeCtx, p, r.Module); in.nodeCtx.Err() != nil && err != nil {
 			return // the next start of the node runs it
 		} else if err != nil {
-			a.startError = inWords(err)
-			o = notStarted(r, a.startError)
+			in.startError = errorText(err)
+			o = startFailedOutcome(r, in.startError)
 		}
 	}
-	a.taken = true
-	a.progress.end(o, a.release)
+	in.tookOver = true
+	in.progress.end(o, in.releaseModule)
 }
 
-// drop ends a move that has not brought the module. dispose is for the record of a whole copy.
-func (a *arrival) drop(why error, dispose func(id string) error) {
-	r, ctx := a.record, context.WithoutCancel(a.life)
-	if a.unprepare(); a.receiver.started { // and not by the node's flags
-		a.p.Modules.Remove(ctx, r.Module)
-		a.p.Modules.Withdraw(ctx, r.Module)
+// abort ends a move that has not brought the module. dispose is for the record of a whole copy.
+func (in *incomingMove) abort(reason error, dispose func(id string) error) {
+	r, ctx := in.record, context.WithoutCancel(in.nodeCtx)
+	if in.removeIfOnlyPrepared(); in.receiver.startedModule { // and not by the node's flags
+		in.params.Modules.Remove(ctx, r.Module)
+		in.params.Modules.AnnounceRemoval(ctx, r.Module)
 	}
 	if dispose != nil {
-		why = errors.Join(why, dispose(r.ID))
+		reason = errors.Join(reason, dispose(r.ID))
 	}
-	a.progress.end(outcome{step: admin.MoveFailed, line: "dropped", home: r.From, err: why}, a.release)
+	in.progress.end(outcome{step: admin.MoveFailed, logStep: "dropped", home: r.From, err: reason}, in.releaseModule)
 }

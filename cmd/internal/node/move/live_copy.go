@@ -16,161 +16,161 @@ import (
 )
 
 const (
-	// holdAttempts is how often a move holds calls for a module whose running calls do not end.
-	holdAttempts = 3
-	// The hold begins when the pages that are left take about lastPagesTime to send. leastLeft and mostLeft bound that, in bytes.
-	lastPagesTime       = 100 * time.Millisecond
-	leastLeft, mostLeft = 256 << 10, 8 << 20
+	// maxHoldAttempts is how often a move holds calls for a module whose running calls do not end.
+	maxHoldAttempts = 3
+	// The hold begins when the pages that are left take about finalCopyDuration to send. minFinalBytes and maxFinalBytes bound that, in bytes.
+	finalCopyDuration            = 100 * time.Millisecond
+	minFinalBytes, maxFinalBytes = 256 << 10, 8 << 20
 )
 
-// pause moves a module that serves from a file: it copies until little is left, holds calls, and sends the rest.
-type pause struct {
-	*departure
-	out *sender
+// liveCopy moves a module that serves from a file: it copies until little is left, holds calls, and sends the rest.
+type liveCopy struct {
+	*outgoingMove
+	sender *sender
 	// follower is nil where the file stays in its data dir.
 	follower *storage.Follower
-	// sent is how many bytes the rounds have copied, in this time.
-	sent int64
-	took time.Duration
+	// sentBytes is how many bytes the rounds have copied, in this time.
+	sentBytes    int64
+	sendDuration time.Duration
 }
 
-func (p *pause) run(ctx context.Context) (err error) {
-	if p.record.Kind == moves.Copy {
-		if p.follower, err = p.p.Modules.Store(p.record.Module).Follow(ctx, ""); err != nil {
+func (c *liveCopy) run(ctx context.Context) (err error) {
+	if c.record.Kind == moves.KindCopy {
+		if c.follower, err = c.params.Modules.Store(c.record.Module).Follow(ctx, ""); err != nil {
 			return err
 		}
-		defer func() { _ = p.follower.Close() }() // it has only read
+		defer func() { _ = c.follower.Close() }() // it has only read
 	}
 	for attempt := 1; ; attempt++ {
-		releaseBackups, err := p.catchUp(ctx)
+		releaseBackups, err := c.catchUp(ctx)
 		if err != nil {
 			return err
 		}
 		if attempt == 1 {
-			p.progress.log("copied")
+			c.progress.logStep("copied")
 		}
-		err = p.hold(ctx)
+		err = c.holdAndHandOver(ctx)
 		releaseBackups()
-		if err == nil || !p.heldSince.IsZero() || status.From(err).Reason != "module_busy" {
+		if err == nil || !c.heldSince.IsZero() || status.From(err).Reason != "module_busy" {
 			return err
 		}
-		if attempt == holdAttempts {
-			return refuse("move again when it has fewer slow calls", "%s (tried %d times)", inWords(err), attempt)
+		if attempt == maxHoldAttempts {
+			return refusalError("move again when it has fewer slow calls", "%s (tried %d times)", errorText(err), attempt)
 		}
-		p.progress.log("retry", "why", inWords(err))
-		p.progress.reach(admin.MoveCopying)
-		_ = wake.Sleep(ctx, 2*p.p.Limits.Poll) // the calls that have waited get their turn
+		c.progress.logStep("retry", "why", errorText(err))
+		c.progress.setStep(admin.MoveCopying)
+		_ = wake.Sleep(ctx, 2*c.params.Timing.PollInterval) // the calls that have waited get their turn
 	}
 }
 
 // catchUp copies until little is left, the target has synced, and no backup runs. New backups wait until release is called.
-func (p *pause) catchUp(ctx context.Context) (release func(), err error) {
-	least, leastAt := int64(math.MaxInt64), time.Now()
+func (c *liveCopy) catchUp(ctx context.Context) (release func(), err error) {
+	minRemaining, minRemainingAt := int64(math.MaxInt64), time.Now()
 	for {
-		if err := errors.Join(context.Cause(ctx), p.p.Modules.Steady()); err != nil {
+		if err := errors.Join(context.Cause(ctx), c.params.Modules.CheckReady()); err != nil {
 			return nil, err
 		}
-		synced, err := p.round(ctx)
+		synced, err := c.sendBatch(ctx)
 		if err != nil {
 			return nil, err
 		}
-		left := p.left()
+		remaining := c.remainingBytes()
 		switch {
-		case left > p.little() && left < least:
-			least, leastAt = left, time.Now()
-		case left > p.little() && time.Since(leastAt) > p.p.Limits.Converge:
-			return nil, refuse("move again when it has less to do, or over a faster network",
-				"module %s changes faster than it can be copied: %s were left at best in %s", p.record.Module, terminal.FormatBytes(least), p.p.Limits.Converge)
-		case left <= p.little() && synced:
-			if release, ok := p.p.HoldBackups(); ok {
+		case remaining > c.holdThreshold() && remaining < minRemaining:
+			minRemaining, minRemainingAt = remaining, time.Now()
+		case remaining > c.holdThreshold() && time.Since(minRemainingAt) > c.params.Timing.CatchUpTimeout:
+			return nil, refusalError("move again when it has less to do, or over a faster network",
+				"module %s changes faster than it can be copied: %s were left at best in %s", c.record.Module, terminal.FormatBytes(minRemaining), c.params.Timing.CatchUpTimeout)
+		case remaining <= c.holdThreshold() && synced:
+			if release, ok := c.params.HoldBackups(); ok {
 				return release, nil
 			}
-			least = math.MaxInt64
-			p.progress.wait(fmt.Sprintf("node %s is taking a backup", p.p.Node.Name), "wait: the move goes on when the backup has ended")
-			_ = wake.Sleep(ctx, p.p.Limits.Poll/5)
+			minRemaining = math.MaxInt64
+			c.progress.setWaiting(fmt.Sprintf("node %s is taking a backup", c.params.Node.Name), "wait: the move goes on when the backup has ended")
+			_ = wake.Sleep(ctx, c.params.Timing.PollInterval/5)
 		}
 	}
 }
 
-// round sends one batch. The target syncs it if the hold may follow.
-func (p *pause) round(ctx context.Context) (synced bool, err error) {
-	began := time.Now()
-	if p.follower != nil {
-		if _, err := p.out.readChanges(ctx, p.follower); err != nil {
+// sendBatch sends one batch. The target syncs it if the hold may follow.
+func (c *liveCopy) sendBatch(ctx context.Context) (synced bool, err error) {
+	startedAt := time.Now()
+	if c.follower != nil {
+		if _, err := c.sender.readChanges(ctx, c.follower); err != nil {
 			return false, err
 		}
 	}
 	// A rest of some batches is sent first, unless the module writes as fast as they go.
-	kind, n := admin.MessagePages, int64(len(p.out.next.Data))
-	if left := p.left(); left <= leastLeft || left <= p.little() && p.out.next.Seq%(2*mostLeft/batchSize) == 0 {
+	kind, n := admin.MessagePages, int64(len(c.sender.next.Data))
+	if remaining := c.remainingBytes(); remaining <= minFinalBytes || remaining <= c.holdThreshold() && c.sender.next.Seq%(2*maxFinalBytes/batchBytes) == 0 {
 		kind = admin.MessageSync
 	}
-	err = p.out.send(ctx, kind)
-	p.sent, p.took = p.sent+n, p.took+time.Since(began)
+	err = c.sender.send(ctx, kind)
+	c.sentBytes, c.sendDuration = c.sentBytes+n, c.sendDuration+time.Since(startedAt)
 	return kind == admin.MessageSync, err
 }
 
-func (p *pause) left() (bytes int64) {
-	if p.follower != nil {
-		bytes, _ = p.follower.Pending()
+func (c *liveCopy) remainingBytes() (bytes int64) {
+	if c.follower != nil {
+		bytes, _ = c.follower.Pending()
 	}
 	return bytes
 }
 
-// little is how many bytes may be left when the hold begins.
-func (p *pause) little() int64 {
-	return min(max(int64(float64(p.sent)*float64(lastPagesTime)/float64(p.took+1)), leastLeft), mostLeft)
+// holdThreshold is how many bytes may be left when the hold begins.
+func (c *liveCopy) holdThreshold() int64 {
+	return min(max(int64(float64(c.sentBytes)*float64(finalCopyDuration)/float64(c.sendDuration+1)), minFinalBytes), maxFinalBytes)
 }
 
-// stoppedError says that a move was given up, and its module did not start again.
-type stoppedError struct{ why, start error }
+// restartFailedError says that a move was given up, and its module did not start again.
+type restartFailedError struct{ moveErr, startErr error }
 
-func (e *stoppedError) Error() string {
-	return fmt.Sprintf("%s; the module did not start again, and stays stopped: %s", inWords(e.why), inWords(e.start))
+func (e *restartFailedError) Error() string {
+	return fmt.Sprintf("%s; the module did not start again, and stays stopped: %s", errorText(e.moveErr), errorText(e.startErr))
 }
 
-// hold stops the module and gives it away. After an error the module serves here again.
-func (p *pause) hold(ctx context.Context) (err error) {
-	module := p.record.Module
-	p.progress.reach(admin.MoveHolding)
-	p.progress.log("hold")
-	since, err := p.p.Modules.Hold(ctx, module)
+// holdAndHandOver stops the module and gives it away. After an error the module serves here again.
+func (c *liveCopy) holdAndHandOver(ctx context.Context) (err error) {
+	module := c.record.Module
+	c.progress.setStep(admin.MoveHolding)
+	c.progress.logStep("hold")
+	since, err := c.params.Modules.Hold(ctx, module)
 	if err != nil {
 		return err
 	}
-	p.heldSince = since
-	p.progress.log("held")
-	if err = p.sendLast(); err == nil {
-		err = p.give()
+	c.heldSince = since
+	c.progress.logStep("held")
+	if err = c.sendLastPages(); err == nil {
+		err = c.handOver()
 	}
-	if err == nil || errors.Is(err, moves.ErrUndecided) {
+	if err == nil || errors.Is(err, moves.ErrHandOverUncertain) {
 		return err
 	}
 	// Also on a node that stops: it answers the calls that wait.
-	failure := p.p.Modules.Start(context.WithoutCancel(ctx), module)
-	if p.notePause(); failure != nil {
-		return &stoppedError{why: err, start: failure}
+	startErr := c.params.Modules.Start(context.WithoutCancel(ctx), module)
+	if c.recordPause(); startErr != nil {
+		return &restartFailedError{moveErr: err, startErr: startErr}
 	}
 	return err
 }
 
-// sendLast sends what the closed store has left. A stop of the node does not end it, because going on is as quick as going back.
-func (p *pause) sendLast() error {
-	limit := p.p.Limits.Last
-	ctx, cancel := context.WithTimeoutCause(p.cancellable, limit,
-		refuse("check that node and the network, and move again", "node %s did not confirm the last pages within %s", p.record.To, limit))
+// sendLastPages sends what the closed store has left. A stop of the node does not end it, because going on is as quick as going back.
+func (c *liveCopy) sendLastPages() error {
+	limit := c.params.Timing.LastPagesTimeout
+	ctx, cancel := context.WithTimeoutCause(c.cancelCtx, limit,
+		refusalError("check that node and the network, and move again", "node %s did not confirm the last pages within %s", c.record.To, limit))
 	defer cancel()
-	for p.follower != nil {
-		last, err := p.out.readChanges(ctx, p.follower)
+	for c.follower != nil {
+		last, err := c.sender.readChanges(ctx, c.follower)
 		if err != nil {
 			return errors.Join(context.Cause(ctx), err)
 		}
 		if last {
 			break
 		}
-		if err := p.out.send(ctx, admin.MessagePages); err != nil {
+		if err := c.sender.send(ctx, admin.MessagePages); err != nil {
 			return err
 		}
 	}
-	return p.out.send(ctx, admin.MessageLast)
+	return c.sender.send(ctx, admin.MessageLast)
 }

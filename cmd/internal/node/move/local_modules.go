@@ -16,50 +16,50 @@ import (
 	"holon/transport/contract"
 )
 
-// Local is the Modules of a running node.
-type Local struct {
-	Config    *settings.Settings
-	Host      *modules.Host
-	Board     *modules.StatusTable
-	Cluster   *cluster.Cluster
-	Readiness *lifecycle.State
-	Runs      *lifecycle.ModuleControl
-	// Allows returns an error if the node's certificate does not name a module.
-	Allows func(module string) error
+// LocalModules is the Modules of a running node.
+type LocalModules struct {
+	Config      *settings.Settings
+	Host        *modules.Host
+	StatusTable *modules.StatusTable
+	Cluster     *cluster.Cluster
+	Readiness   *lifecycle.State
+	Control     *lifecycle.ModuleControl
+	// CheckCertificate returns an error if the node's certificate does not name a module.
+	CheckCertificate func(module string) error
 	// Announcement is what other nodes are told of a module of this one.
 	Announcement func(module string) cluster.Module
-	// Left is told when a module's file has been handed over. It must not wait.
-	Left func(module, to string)
-	Log  *slog.Logger
+	// OnHandOver is told when a module's file has been handed over. It must not wait.
+	OnHandOver func(module, to string)
+	Log        *slog.Logger
 }
 
-func (l *Local) Steady() error {
+func (l *LocalModules) CheckReady() error {
 	switch node := l.Readiness.Node; {
 	case !l.Readiness.Ready():
-		return refuse("move when it runs", "node %s is starting or stopping", node)
+		return refusalError("move when it runs", "node %s is starting or stopping", node)
 	case !l.Readiness.DrainingSince().IsZero():
-		return refuse("holon undrain "+node, "node %s is draining", node)
+		return refusalError("holon undrain "+node, "node %s is draining", node)
 	}
 	return nil
 }
 
-func (l *Local) CanMove(module string) error {
+func (l *LocalModules) CanMove(module string) error {
 	err := l.Host.CanMove(module)
 	if err != nil && module == string(contract.Gateway) {
-		return refuse("start a second one with holon run -m gateway --join ADDRESS, send clients there, and restart this node without gateway in -m",
+		return refusalError("start a second one with holon run -m gateway --join ADDRESS, send clients there, and restart this node without gateway in -m",
 			"the gateway does not move, because clients know its address")
 	}
 	return err
 }
 
-func (l *Local) Store(module string) *storage.DB { return l.Host.Store(module) }
+func (l *LocalModules) Store(module string) *storage.DB { return l.Host.Store(module) }
 
-func (l *Local) State(module string) (placed, running bool) {
+func (l *LocalModules) State(module string) (placed, running bool) {
 	placed = slices.Contains(l.Host.Placed(), module)
-	return placed, placed && slices.ContainsFunc(l.Board.All(), func(s modules.ModuleStatus) bool { return s.Module == module && s.State == modules.Ready })
+	return placed, placed && slices.ContainsFunc(l.StatusTable.All(), func(s modules.ModuleStatus) bool { return s.Module == module && s.State == modules.Ready })
 }
 
-func (l *Local) Settings(module string) map[string]string {
+func (l *LocalModules) ModuleSettings(module string) map[string]string {
 	prefixes := []string{module + "."}
 	brokers := admin.ConfiguredBrokers(l.Config.Placement(), []string{module})
 	for _, o := range brokers.Outlets {
@@ -77,22 +77,22 @@ func (l *Local) Settings(module string) map[string]string {
 	return own
 }
 
-func (l *Local) Prepare(ctx context.Context, module string) error {
-	if err := l.Allows(module); err != nil {
+func (l *LocalModules) Prepare(ctx context.Context, module string) error {
+	if err := l.CheckCertificate(module); err != nil {
 		return err
 	}
 	return l.Host.Prepare(ctx, module)
 }
 
-func (l *Local) Start(ctx context.Context, module string) error {
+func (l *LocalModules) Start(ctx context.Context, module string) error {
 	if err := l.Cluster.Place(l.Announcement(module)); err != nil {
 		return err
 	}
 	defer l.Cluster.PushState(ctx)
-	return l.Runs.Start(ctx, module)
+	return l.Control.Start(ctx, module)
 }
 
-func (l *Local) Hold(ctx context.Context, module string) (time.Time, error) {
+func (l *LocalModules) Hold(ctx context.Context, module string) (time.Time, error) {
 	if _, running := l.State(module); running {
 		db := l.Host.Store(module)
 		// Freeing, because a full disk is a reason to move.
@@ -106,12 +106,12 @@ func (l *Local) Hold(ctx context.Context, module string) (time.Time, error) {
 	return l.Host.Hold(ctx, module)
 }
 
-func (l *Local) Release(ctx context.Context, module, to string) {
-	l.Left(module, to)
+func (l *LocalModules) ReleaseHome(ctx context.Context, module, to string) {
+	l.OnHandOver(module, to)
 	l.Cluster.Release(ctx, module, to)
 }
 
-func (l *Local) Remove(ctx context.Context, module string) {
+func (l *LocalModules) Remove(ctx context.Context, module string) {
 	// Those with a file were held, or have never run here.
 	if db := l.Host.Store(module); (db == nil || db.Shared()) && slices.Contains(l.Host.Placed(), module) {
 		if err := l.Host.StopModules(context.WithoutCancel(ctx), module); err != nil {
@@ -121,12 +121,12 @@ func (l *Local) Remove(ctx context.Context, module string) {
 	l.Host.Remove(module)
 }
 
-func (l *Local) Withdraw(ctx context.Context, module string) {
+func (l *LocalModules) AnnounceRemoval(ctx context.Context, module string) {
 	l.Cluster.Unplace(module)
 	l.Cluster.PushState(ctx)
 }
 
-func (l *Local) Elsewhere(module string) (node string, serves bool) {
+func (l *LocalModules) FindOtherInstance(module string) (node string, serves bool) {
 	v, home := l.Cluster.View(), l.LastHome(module)
 	for _, n := range v.Nodes {
 		m, has := n.Module(module)
@@ -141,7 +141,7 @@ func (l *Local) Elsewhere(module string) (node string, serves bool) {
 	return node, false
 }
 
-func (l *Local) LastHome(module string) string {
+func (l *LocalModules) LastHome(module string) string {
 	for _, h := range l.Cluster.Homes() {
 		if h.Module == module {
 			return h.Node

@@ -11,14 +11,14 @@ import (
 )
 
 // What a pause consists of: syncs on each disk, calls between the nodes, and the stop and the start of a module in milliseconds. The syncs
-// were counted with strace, and restartMS is the processor time that module order takes.
+// were counted with strace, and moduleRestartMS is the processor time that module order takes.
 const (
-	sourceSyncs, targetSyncs, pauseCalls = 10, 16, 4
-	restartMS                            = 40
+	sourceSyncsPerPause, targetSyncsPerPause, callsPerPause = 10, 16, 4
+	moduleRestartMS                                         = 40
 )
 
-// estimate fills in the expected pause.
-func estimate(out *admin.MovePlan, o admin.MoveOffer, dataDir string, migrates bool) {
+// estimatePause fills in the expected pause.
+func estimatePause(out *admin.MovePlan, o admin.MoveOffer, dataDir string, migrates bool) {
 	switch {
 	case out.Kind == admin.MoveNoFiles:
 		out.PauseBasis = "the module starts on the target before it stops on the source"
@@ -27,8 +27,8 @@ func estimate(out *admin.MovePlan, o admin.MoveOffer, dataDir string, migrates b
 		out.PauseBasis = "the module is stopped, so no call waits for the move"
 		return
 	}
-	syncMS := timeSync(dataDir)
-	out.PauseMS = 10 * math.Ceil((restartMS+sourceSyncs*o.SyncMS+targetSyncs*syncMS+pauseCalls*o.CallMS)/10)
+	syncMS := measureSyncMS(dataDir)
+	out.PauseMS = 10 * math.Ceil((moduleRestartMS+sourceSyncsPerPause*o.SyncMS+targetSyncsPerPause*syncMS+callsPerPause*o.CallMS)/10)
 	out.PauseBasis = fmt.Sprintf("a sync takes %.1f ms on %s and %.1f ms on %s, and a call between them %.1f ms; running calls and a busy machine add to it",
 		o.SyncMS, o.From, syncMS, out.To, o.CallMS)
 	if migrates {
@@ -36,9 +36,9 @@ func estimate(out *admin.MovePlan, o admin.MoveOffer, dataDir string, migrates b
 	}
 }
 
-// timeSync returns how long a small write takes to reach the disk of dir, in milliseconds: the median of three. It returns 0 if the
+// measureSyncMS returns how long a small write takes to reach the disk of dir, in milliseconds: the median of three. It returns 0 if the
 // write fails, for example on a full disk. The result only serves an estimate, so a failure must not stop a move.
-func timeSync(dir string) float64 {
+func measureSyncMS(dir string) float64 {
 	f, err := os.CreateTemp(dir, ".sync-*")
 	if err != nil {
 		return 0
@@ -47,11 +47,11 @@ func timeSync(dir string) float64 {
 	_ = os.Remove(f.Name())
 	var times [3]time.Duration
 	for i := range times {
-		began := time.Now()
+		startedAt := time.Now()
 		if _, err := f.Write(make([]byte, 4096)); err != nil || f.Sync() != nil {
 			return 0
 		}
-		times[i] = time.Since(began)
+		times[i] = time.Since(startedAt)
 	}
 	slices.Sort(times[:])
 	return milliseconds(times[1])

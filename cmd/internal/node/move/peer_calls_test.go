@@ -10,15 +10,15 @@ import (
 	"holon/transport/status"
 )
 
-// TestUntilKnown waits for a node that has just come back, and never repeats a call that may have begun.
-func TestUntilKnown(t *testing.T) {
+// TestRetryWhileNodeStarts waits for a node that has just come back, and never repeats a call that may have begun.
+func TestRetryWhileNodeStarts(t *testing.T) {
 	t.Parallel()
 	for reason, repeated := range map[string]bool{"no_such_node": true, "node_unreachable": true, "node_not_ready": true, "outcome_unknown": false} {
 		synctest.Test(t, func(t *testing.T) {
 			failure := status.New(status.Unavailable, reason, "not now")
 			failingFor := func(d time.Duration) error {
 				back := time.Now().Add(d)
-				return UntilKnown(t.Context(), func() error {
+				return RetryWhileNodeStarts(t.Context(), func() error {
 					if time.Now().Before(back) {
 						return failure
 					}

@@ -15,15 +15,15 @@ import (
 
 // The engines of a plan beside the address of a server.
 const (
-	engineFile = "file"
-	engineNone = "none"
+	engineSQLite = "file"
+	engineNone   = "none"
 )
 
-// describeStore returns what this node has of a placed or a prepared module.
-func describeStore(p *Params, module string) (o admin.MoveOffer, err error) {
+// buildOffer returns what this node has of a placed or a prepared module.
+func buildOffer(p *Params, module string) (o admin.MoveOffer, err error) {
 	o = admin.MoveOffer{
-		Module: module, Release: p.Node.Version, Engine: engineNone, Settings: p.Modules.Settings(module), NodeSettings: p.NodeSettings,
-		BackedUp: p.BackedUp(),
+		Module: module, Release: p.Node.Version, Engine: engineNone, Settings: p.Modules.ModuleSettings(module), NodeSettings: p.NodeSettings,
+		BackedUp: p.HasOnDemandBackup(),
 	}
 	db := p.Modules.Store(module)
 	if db == nil {
@@ -32,26 +32,26 @@ func describeStore(p *Params, module string) (o admin.MoveOffer, err error) {
 	if o.Migrations, err = db.Versions(); err != nil {
 		return o, err
 	}
-	o.Engine = engineFile
+	o.Engine = engineSQLite
 	if db.Shared() {
 		o.Engine, o.StoreID = p.Node.Server(module).Database.Where(), db.StoreID()
 	}
 	return o, nil
 }
 
-// describeFile adds the store of a placed module to an offer.
-func describeFile(ctx context.Context, p *Params, o *admin.MoveOffer) error {
+// addFileDetails adds the store of a placed module to an offer.
+func addFileDetails(ctx context.Context, p *Params, o *admin.MoveOffer) error {
 	err := storage.Peek(ctx, p.Node.DataDir, o.Module, func(ctx context.Context, db storage.DBTX) error {
 		return db.QueryRowContext(ctx, "SELECT page_size * page_count FROM pragma_page_size, pragma_page_count").Scan(&o.Bytes)
 	})
 	if err == nil {
-		o.StoreID, err = storeIDOf(p, o.Module)
+		o.StoreID, err = localStoreID(p, o.Module)
 	}
 	return err
 }
 
-// storeIDOf returns the id of a placed module's store, also of one that could not be opened.
-func storeIDOf(p *Params, module string) (string, error) {
+// localStoreID returns the id of a placed module's store, also of one that could not be opened.
+func localStoreID(p *Params, module string) (string, error) {
 	db := p.Modules.Store(module)
 	switch {
 	case db == nil:
@@ -63,29 +63,29 @@ func storeIDOf(p *Params, module string) (string, error) {
 	}
 }
 
-// plan compares an offer with the module as this node has prepared it.
-func plan(ctx context.Context, p *Params, o admin.MoveOffer) (admin.MovePlan, error) {
+// planMove compares an offer with the module as this node has prepared it.
+func planMove(ctx context.Context, p *Params, o admin.MoveOffer) (admin.MovePlan, error) {
 	out := admin.MovePlan{Module: o.Module, From: o.From, To: p.Node.Name, Kind: admin.MoveNoFiles, Engine: o.Engine, Bytes: o.Bytes}
-	own, err := describeStore(p, o.Module)
+	own, err := buildOffer(p, o.Module)
 	if err == nil {
 		err = checkEngine(ctx, p, o, own)
 	}
 	if err == nil {
-		out.FreeBytes, err = room(p.Node.DataDir, p.MinFree)
+		out.FreeBytes, err = usableBytes(p.Node.DataDir, p.MinFreeBytes)
 	}
 	if err != nil {
 		return out, err
 	}
 	switch {
-	case o.Engine != engineFile:
-	case p.Book.SharesDir(o.From):
+	case o.Engine != engineSQLite:
+	case p.Journal.SharesDataDirWith(o.From):
 		out.Kind = admin.MoveLock
 	default:
 		out.Kind = admin.MoveCopy
-		if err := p.Book.CanReceive(o.Module); err != nil {
+		if err := p.Journal.CheckCanReceive(o.Module); err != nil {
 			return out, err
 		}
-		if err := checkRoom(p.Node.DataDir, o.Bytes, p.MinFree); err != nil {
+		if err := checkFreeSpace(p.Node.DataDir, o.Bytes, p.MinFreeBytes); err != nil {
 			return out, err
 		}
 	}
@@ -105,31 +105,31 @@ func plan(ctx context.Context, p *Params, o admin.MoveOffer) (admin.MovePlan, er
 	if o.Stopped {
 		out.Warnings = append(out.Warnings, fmt.Sprintf("The module is stopped on node %s. Node %s will start it.", o.From, out.To))
 	}
-	estimate(&out, o, p.Node.DataDir, migrations != "")
+	estimatePause(&out, o, p.Node.DataDir, migrations != "")
 	return out, nil
 }
 
 // checkEngine refuses a target that would not have the source's data.
 func checkEngine(ctx context.Context, p *Params, o, own admin.MoveOffer) error {
-	const same = "start both nodes with the same --database, --database-prefix and --database-modules; holon db copy moves data between files and a server"
-	onServer := func(o admin.MoveOffer) bool { return o.Engine != engineFile && o.Engine != engineNone }
-	if !onServer(o) || !onServer(own) {
+	const sameDatabaseHint = "start both nodes with the same --database, --database-prefix and --database-modules; holon db copy moves data between files and a server"
+	onPostgres := func(o admin.MoveOffer) bool { return o.Engine != engineSQLite && o.Engine != engineNone }
+	if !onPostgres(o) || !onPostgres(own) {
 		if o.Engine == own.Engine {
 			return nil
 		}
-		return refuse(same, "for %s, node %s has %s and node %s has %s", o.Module, o.From, engineInWords(o.Engine), p.Node.Name, engineInWords(own.Engine))
+		return refusalError(sameDatabaseHint, "for %s, node %s has %s and node %s has %s", o.Module, o.From, describeEngine(o.Engine), p.Node.Name, describeEngine(own.Engine))
 	}
 	// Two machines may know one server by different addresses, so the store decides.
-	storeID, err := storeOnServer(ctx, p, o.Module)
+	storeID, err := postgresStoreID(ctx, p, o.Module)
 	if err == nil && o.StoreID != "" && storeID != o.StoreID {
-		return refuse(same, "the database of node %s at %s does not have the data of %s that node %s uses", p.Node.Name, own.Engine, o.Module, o.From)
+		return refusalError(sameDatabaseHint, "the database of node %s at %s does not have the data of %s that node %s uses", p.Node.Name, own.Engine, o.Module, o.From)
 	}
 	return err
 }
 
-func engineInWords(engine string) string {
+func describeEngine(engine string) string {
 	switch engine {
-	case engineFile:
+	case engineSQLite:
 		return "a file"
 	case engineNone:
 		return "no storage"
@@ -138,9 +138,9 @@ func engineInWords(engine string) string {
 	}
 }
 
-// storeOnServer returns the id of the store that this node's database server has of a module, "" for none.
-func storeOnServer(ctx context.Context, p *Params, module string) (string, error) {
-	ctx, cancel := context.WithTimeout(ctx, p.Limits.Call)
+// postgresStoreID returns the id of the store that this node's database server has of a module, "" for none.
+func postgresStoreID(ctx context.Context, p *Params, module string) (string, error) {
+	ctx, cancel := context.WithTimeout(ctx, p.Timing.CallTimeout)
 	defer cancel()
 	server := p.Node.Server(module)
 	schema, err := server.Schema(module)
@@ -148,23 +148,23 @@ func storeOnServer(ctx context.Context, p *Params, module string) (string, error
 		return "", err
 	}
 	pool := server.Database.Open(postgres.SessionOptions{Schema: schema, Name: "holon move", Loose: true}, 1)
-	standing, err := server.SchemaStateOf(ctx, pool, module)
+	state, err := server.SchemaStateOf(ctx, pool, module)
 	if err = errors.Join(err, pool.Close()); err != nil {
-		return "", refuse("check --database on node "+p.Node.Name, "node %s cannot use the database at %s: %v", p.Node.Name, server.Database.Where(), err)
+		return "", refusalError("check --database on node "+p.Node.Name, "node %s cannot use the database at %s: %v", p.Node.Name, server.Database.Where(), err)
 	}
-	return standing.StoreID, nil
+	return state.StoreID, nil
 }
 
 // compareMigrations refuses a target that lacks migrations of the source, and names those that only the target has.
 func compareMigrations(o, own admin.MoveOffer, to string) (newer string, err error) {
 	var parts []string
-	for _, part := range differing(o.Migrations, own.Migrations) {
-		has, knows := o.Migrations[part], own.Migrations[part]
-		if has > knows {
-			return "", refuse("upgrade node "+to+" first", "node %s (release %s) knows the migrations of %s up to %d, and node %s (release %s) has run them up to %d",
-				to, own.Release, part, knows, o.From, o.Release, has)
+	for _, part := range differingKeys(o.Migrations, own.Migrations) {
+		sourceVersion, targetVersion := o.Migrations[part], own.Migrations[part]
+		if sourceVersion > targetVersion {
+			return "", refusalError("upgrade node "+to+" first", "node %s (release %s) knows the migrations of %s up to %d, and node %s (release %s) has run them up to %d",
+				to, own.Release, part, targetVersion, o.From, o.Release, sourceVersion)
 		}
-		parts = append(parts, fmt.Sprintf("%s from %d to %d", part, has, knows))
+		parts = append(parts, fmt.Sprintf("%s from %d to %d", part, sourceVersion, targetVersion))
 	}
 	return strings.Join(parts, ", "), nil
 }
@@ -173,22 +173,22 @@ func compareMigrations(o, own admin.MoveOffer, to string) (newer string, err err
 func compareSettings(source, target admin.MoveOffer, to string) (warnings []string) {
 	var keys []string
 	targetKeys := slices.Collect(maps.Keys(target.Settings))
-	for _, key := range differing(source.Settings, target.Settings) {
-		section, rest, _ := strings.Cut(key, ".")
-		name, _, _ := strings.Cut(rest, ".")
+	for _, key := range differingKeys(source.Settings, target.Settings) {
+		section, subKey, _ := strings.Cut(key, ".")
+		name, _, _ := strings.Cut(subKey, ".")
 		effect := map[string]string{"outlets": "be sent to", "inlets": "be received from"}[section]
 		if effect == "" || slices.ContainsFunc(targetKeys, func(k string) bool { return strings.HasPrefix(k, section+"."+name+".") }) {
 			keys = append(keys, key)
 			continue
 		}
-		lacks := fmt.Sprintf("Node %s has no %s %s. Nothing will %s it until you add it there.", to, strings.TrimSuffix(section, "s"), name, effect)
-		warnings = slices.Compact(append(warnings, lacks))
+		warning := fmt.Sprintf("Node %s has no %s %s. Nothing will %s it until you add it there.", to, strings.TrimSuffix(section, "s"), name, effect)
+		warnings = slices.Compact(append(warnings, warning))
 	}
-	for _, key := range differing(source.NodeSettings, target.NodeSettings) {
+	for _, key := range differingKeys(source.NodeSettings, target.NodeSettings) {
 		isBackup := strings.HasPrefix(key, "backup.")
 		switch {
 		case source.NodeSettings == nil: // release 0.3 sends none
-		case isBackup && (source.Engine != engineFile || source.NodeSettings["backup.to"] == ""):
+		case isBackup && (source.Engine != engineSQLite || source.NodeSettings["backup.to"] == ""):
 		case !isBackup || target.NodeSettings["backup.to"] != "":
 			keys = append(keys, key)
 		case key == "backup.to":
@@ -199,14 +199,14 @@ func compareSettings(source, target admin.MoveOffer, to string) (warnings []stri
 	if len(keys) > 0 {
 		warnings = append(warnings, fmt.Sprintf("These settings differ, and those of node %s will count: %s.", to, strings.Join(keys, ", ")))
 	}
-	if source.BackedUp && source.Engine == engineFile && !target.BackedUp {
+	if source.BackedUp && source.Engine == engineSQLite && !target.BackedUp {
 		warnings = append(warnings, fmt.Sprintf("holon backup of node %s will no longer include %s. Back up node %s too.", source.From, source.Module, to))
 	}
 	return warnings
 }
 
-// differing returns the keys that only one of two maps has, or both with different values.
-func differing[V comparable](a, b map[string]V) []string {
+// differingKeys returns the keys that only one of two maps has, or both with different values.
+func differingKeys[V comparable](a, b map[string]V) []string {
 	keys := slices.AppendSeq(slices.Collect(maps.Keys(a)), maps.Keys(b))
 	slices.Sort(keys)
 	return slices.DeleteFunc(slices.Compact(keys), func(key string) bool { return a[key] == b[key] })

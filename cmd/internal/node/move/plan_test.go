@@ -32,7 +32,7 @@ func TestCompareSettings(t *testing.T) {
 		"an inlet is lacking":    {admin.MoveOffer{Settings: settings{"inlets.pay.topics": "t"}}, admin.MoveOffer{}, "Node b has no inlet pay. Nothing will be received"},
 		"an outlet is different": {admin.MoveOffer{Settings: settings{"outlets.crm.url": "u"}}, admin.MoveOffer{Settings: settings{"outlets.crm.url": "v"}}, "count: outlets.crm.url."},
 	} {
-		c.source.Module, c.source.From, c.source.Engine = "order", "a", cmp.Or(c.source.Engine, engineFile)
+		c.source.Module, c.source.From, c.source.Engine = "order", "a", cmp.Or(c.source.Engine, engineSQLite)
 		warnings := compareSettings(c.source, c.target, "b")
 		if c.want == "" {
 			require.Empty(t, warnings, name)

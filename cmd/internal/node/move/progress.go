@@ -13,28 +13,28 @@ import (
 	"holon/cmd/internal/node/telemetry"
 )
 
-// Journal knows the latest move of each module to or from this node. It is a prometheus.Collector, without series before the first move.
-type Journal struct {
-	log   *slog.Logger
-	ended *prometheus.CounterVec
+// Tracker knows the latest move of each module to or from this node. It is a prometheus.Collector, without series before the first move.
+type Tracker struct {
+	log        *slog.Logger
+	endedTotal *prometheus.CounterVec
 
 	mu     sync.Mutex
 	latest map[string]*progress
 }
 
-// NewJournal returns an empty journal, which writes each step to the log.
-func NewJournal(log *slog.Logger) *Journal {
-	return &Journal{log: log, latest: make(map[string]*progress), ended: prometheus.NewCounterVec(prometheus.CounterOpts{
+// NewTracker returns an empty journal, which writes each step to the log.
+func NewTracker(log *slog.Logger) *Tracker {
+	return &Tracker{log: log, latest: make(map[string]*progress), endedTotal: prometheus.NewCounterVec(prometheus.CounterOpts{
 		Name: "holon_moves_total", Help: "Moves of a module to or from this node that have ended.",
 	}, []string{"module", "outcome"})}
 }
 
 // All returns the moves, newest first.
-func (j *Journal) All() []admin.Move {
-	j.mu.Lock()
-	defer j.mu.Unlock()
+func (t *Tracker) All() []admin.Move {
+	t.mu.Lock()
+	defer t.mu.Unlock()
 	all := []admin.Move{}
-	for _, p := range j.latest {
+	for _, p := range t.latest {
 		all = append(all, p.move)
 	}
 	slices.SortFunc(all, func(a, b admin.Move) int {
@@ -44,22 +44,22 @@ func (j *Journal) All() []admin.Move {
 }
 
 // Unfinished returns the moves that have not ended.
-func (j *Journal) Unfinished() []admin.Move {
-	return slices.DeleteFunc(j.All(), func(m admin.Move) bool { return m.Step.Ended() })
+func (t *Tracker) Unfinished() []admin.Move {
+	return slices.DeleteFunc(t.All(), func(m admin.Move) bool { return m.Step.Ended() })
 }
 
 var waitingDesc = prometheus.NewDesc("holon_move_waiting", "1 while a move of the module cannot go on, else 0.", []string{"module"}, nil)
 
 // Describe is for the registry.
-func (j *Journal) Describe(ch chan<- *prometheus.Desc) {
-	j.ended.Describe(ch)
+func (t *Tracker) Describe(ch chan<- *prometheus.Desc) {
+	t.endedTotal.Describe(ch)
 	ch <- waitingDesc
 }
 
 // Collect is for the registry.
-func (j *Journal) Collect(ch chan<- prometheus.Metric) {
-	j.ended.Collect(ch)
-	for _, m := range j.All() {
+func (t *Tracker) Collect(ch chan<- prometheus.Metric) {
+	t.endedTotal.Collect(ch)
+	for _, m := range t.All() {
 		waiting := 0.0
 		if !m.Step.Ended() && m.Error != "" {
 			waiting = 1
@@ -68,88 +68,88 @@ func (j *Journal) Collect(ch chan<- prometheus.Metric) {
 	}
 }
 
-// begin adds a move in the place of the module's last one.
-func (j *Journal) begin(m admin.Move) *progress {
-	j.mu.Lock()
-	defer j.mu.Unlock()
+// track adds a move in the place of the module's last one.
+func (t *Tracker) track(m admin.Move) *progress {
+	t.mu.Lock()
+	defer t.mu.Unlock()
 	if m.StartedAt.IsZero() {
 		m.StartedAt = time.Now().UTC()
 	}
-	p := &progress{journal: j, move: m, logger: j.log.With("module", m.Module, "id", m.ID, "from", m.From, "to", m.To)}
-	j.latest[m.Module] = p
+	p := &progress{tracker: t, move: m, logger: t.log.With("module", m.Module, "id", m.ID, "from", m.From, "to", m.To)}
+	t.latest[m.Module] = p
 	return p
 }
 
 // progress is one move in a journal, whose mutex guards it.
 type progress struct {
-	journal *Journal
+	tracker *Tracker
 	logger  *slog.Logger
 	move    admin.Move
 }
 
-func (p *progress) get() admin.Move {
-	p.journal.mu.Lock()
-	defer p.journal.mu.Unlock()
+func (p *progress) snapshot() admin.Move {
+	p.tracker.mu.Lock()
+	defer p.tracker.mu.Unlock()
 	return p.move
 }
 
 func (p *progress) update(change func(*admin.Move)) {
-	p.journal.mu.Lock()
-	defer p.journal.mu.Unlock()
+	p.tracker.mu.Lock()
+	defer p.tracker.mu.Unlock()
 	change(&p.move)
 }
 
-// log writes the line of a step before the next one begins, so that the log tells where a crash was.
-func (p *progress) log(step string, attrs ...any) {
+// logStep writes the line of a step before the next one begins, so that the log tells where a crash was.
+func (p *progress) logStep(step string, attrs ...any) {
 	p.logger.Info("move", append([]any{"step", step}, attrs...)...)
 }
 
-// audit is log for a step that changes who has the module.
-func (p *progress) audit(step string) { p.log(step, telemetry.AuditKey, "move") }
+// auditStep is log for a step that changes who has the module.
+func (p *progress) auditStep(step string) { p.logStep(step, telemetry.AuditKey, "move") }
 
-// reach sets the step, and ends a wait.
-func (p *progress) reach(step admin.MoveStep) {
+// setStep sets the step, and ends a wait.
+func (p *progress) setStep(step admin.MoveStep) {
 	p.update(func(m *admin.Move) { m.Step, m.Error, m.Hint = step, "", "" })
 }
 
-// wait says why the move cannot go on, and what to do. It logs when that advice is new.
-func (p *progress) wait(why, next string) {
-	var known bool
-	p.update(func(m *admin.Move) { known, m.Error, m.Hint = m.Hint == next, why, next })
-	if !known {
-		p.logger.Warn("move", "step", "waiting", "why", why, "hint", next)
+// setWaiting says why the move cannot go on, and what to do. It logs when that advice is new.
+func (p *progress) setWaiting(reason, hint string) {
+	var sameHint bool
+	p.update(func(m *admin.Move) { sameHint, m.Error, m.Hint = m.Hint == hint, reason, hint })
+	if !sameHint {
+		p.logger.Warn("move", "step", "waiting", "why", reason, "hint", hint)
 	}
 }
 
 // outcome is how a move ends.
 type outcome struct {
 	step admin.MoveStep
-	// line names the step in the log.
-	line string
+	// logStep names the step in the log.
+	logStep string
 	// home has the module now.
 	home string
 	err  error
-	next string
+	hint string
 }
 
 // end logs the outcome, calls release and only then shows the end: whoever sees it may begin the next move.
 func (p *progress) end(o outcome, release func()) {
-	m, why := p.get(), ""
+	m, reason := p.snapshot(), ""
 	took := time.Since(m.StartedAt)
-	attrs := []any{"step", o.line, telemetry.AuditKey, "move", "home", o.home, "took", took.Round(time.Millisecond).String()}
+	attrs := []any{"step", o.logStep, telemetry.AuditKey, "move", "home", o.home, "took", took.Round(time.Millisecond).String()}
 	if m.PauseMS > 0 {
 		attrs = append(attrs, "pause_ms", m.PauseMS)
 	}
 	if o.err != nil {
-		why = inWords(o.err)
-		p.logger.Warn("move", append(attrs, "why", why)...)
+		reason = errorText(o.err)
+		p.logger.Warn("move", append(attrs, "why", reason)...)
 	} else {
 		p.logger.Info("move", attrs...)
 	}
-	p.journal.ended.WithLabelValues(m.Module, string(o.step)).Inc()
+	p.tracker.endedTotal.WithLabelValues(m.Module, string(o.step)).Inc()
 	release()
 	p.update(func(m *admin.Move) {
-		m.Step, m.Home, m.Error, m.Hint, m.TookMS = o.step, o.home, why, o.next, milliseconds(took)
+		m.Step, m.Home, m.Error, m.Hint, m.TookMS = o.step, o.home, reason, o.hint, milliseconds(took)
 	})
 }
 

@@ -18,146 +18,146 @@ import (
 
 // receiver applies the numbered messages of one move, each once and in their order, until the target has all it needs.
 type receiver struct {
-	p        *Params
+	params   *Params
 	record   moves.Record
 	progress *progress
 
 	// mu is held while a message is applied.
 	mu sync.Mutex
-	// seq is the last message that was applied, and heard when.
-	seq   int64
-	heard time.Time
-	// in is nil before the first page, and once the copy is whole.
-	in *incoming
-	// whole says that the record is on disk. closed is why no further message is applied.
-	whole  bool
-	closed error
-	// started says that a module without files was started for this move. It does not change after close.
-	started bool
+	// lastSeq is the last message that was applied, and heard when.
+	lastSeq       int64
+	lastMessageAt time.Time
+	// pages is nil before the first page, and once the copy is whole.
+	pages *pageWriter
+	// isComplete says that the record is on disk. closed is why no further message is applied.
+	isComplete bool
+	closeErr   error
+	// startedModule says that a module without files was started for this move. It does not change after close.
+	startedModule bool
 }
 
 // apply handles a message. An error ends the move. life is the node's: a start must not end with the call that asks for it.
-func (r *receiver) apply(life context.Context, m admin.MoveMessage) error {
+func (r *receiver) apply(nodeCtx context.Context, m admin.MoveMessage) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.closed != nil || m.Seq <= r.seq || r.whole {
-		return r.closed
+	if r.closeErr != nil || m.Seq <= r.lastSeq || r.isComplete {
+		return r.closeErr
 	}
-	defer func() { r.heard = time.Now() }()
-	if m.Seq != r.seq+1 {
-		r.closed = status.New(status.Malformed, "", "message %d of the move has come after message %d", m.Seq, r.seq)
-	} else if r.closed = r.p.Modules.Steady(); r.closed == nil {
-		r.seq, r.closed = m.Seq, r.write(life, m)
+	defer func() { r.lastMessageAt = time.Now() }()
+	if m.Seq != r.lastSeq+1 {
+		r.closeErr = status.New(status.Malformed, "", "message %d of the move has come after message %d", m.Seq, r.lastSeq)
+	} else if r.closeErr = r.params.Modules.CheckReady(); r.closeErr == nil {
+		r.lastSeq, r.closeErr = m.Seq, r.applyNext(nodeCtx, m)
 	}
-	return r.closed
+	return r.closeErr
 }
 
-func (r *receiver) write(life context.Context, m admin.MoveMessage) error {
-	r.progress.reach(admin.MoveCopying)
+func (r *receiver) applyNext(nodeCtx context.Context, m admin.MoveMessage) error {
+	r.progress.setStep(admin.MoveCopying)
 	switch {
-	case r.record.Kind == moves.Copy:
+	case r.record.Kind == moves.KindCopy:
 		if err := r.writePages(m); err != nil {
 			return err
 		}
-	case r.record.Kind == moves.NoFiles && m.Kind == admin.MessageLast:
-		r.started = true
-		if err := start(life, r.p, r.record.Module); err != nil {
-			return refuse("mend the cause, and move again", "node %s could not start %s: %s", r.p.Node.Name, r.record.Module, inWords(err))
+	case r.record.Kind == moves.KindNoFiles && m.Kind == admin.MessageLast:
+		r.startedModule = true
+		if err := startModule(nodeCtx, r.params, r.record.Module); err != nil {
+			return refusalError("mend the cause, and move again", "node %s could not start %s: %s", r.params.Node.Name, r.record.Module, errorText(err))
 		}
 	}
 	if m.Kind != admin.MessageLast {
 		return nil
 	}
-	r.progress.log("last")
-	if err := r.p.Book.Whole(r.record); err != nil {
-		return errors.Join(err, r.p.Book.Drop(r.record.ID)) // the source hears no "whole", and so gives nothing
+	r.progress.logStep("last")
+	if err := r.params.Journal.MarkCopyComplete(r.record); err != nil {
+		return errors.Join(err, r.params.Journal.DiscardCopy(r.record.ID)) // the source hears no "whole", and so gives nothing
 	}
-	r.whole = true
-	r.progress.reach(admin.MoveCopyComplete)
-	r.progress.log("whole")
+	r.isComplete = true
+	r.progress.setStep(admin.MoveCopyComplete)
+	r.progress.logStep("whole")
 	r.closeFile()
 	return nil
 }
 
 func (r *receiver) writePages(m admin.MoveMessage) error {
-	first := r.in == nil
+	first := r.pages == nil
 	if first {
-		file, err := r.p.Book.Receive(r.record.Module)
+		file, err := r.params.Journal.CreateIncomingFile(r.record.Module)
 		if err != nil {
 			return err
 		}
-		r.in = &incoming{file: file, minFree: r.p.MinFree}
+		r.pages = &pageWriter{file: file, minFreeBytes: r.params.MinFreeBytes}
 	}
-	if err := r.in.write(m); err != nil {
+	if err := r.pages.write(m); err != nil {
 		return err
 	}
 	r.progress.update(func(move *admin.Move) {
 		move.CopiedBytes, move.RemainingBytes = move.CopiedBytes+int64(len(m.Data)), m.RemainingBytes
 	})
 	if first {
-		r.progress.log("receiving")
+		r.progress.logStep("receiving")
 	}
 	return nil
 }
 
 // state returns whether the copy is whole, whether any message has come, and for how long none has.
-func (r *receiver) state() (whole, begun bool, silent time.Duration) {
+func (r *receiver) state() (isComplete, hasBegun bool, silentFor time.Duration) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.whole, r.seq > 0, time.Since(r.heard)
+	return r.isComplete, r.lastSeq > 0, time.Since(r.lastMessageAt)
 }
 
-// close refuses all further messages with why, and removes the copy, unless that is whole. It reports whether it has closed.
-func (r *receiver) close(why error) bool {
+// closeIfPartial refuses all further messages with why, and removes the copy, unless that is whole. It reports whether it has closed.
+func (r *receiver) closeIfPartial(reason error) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.whole {
+	if r.isComplete {
 		return false
 	}
-	if r.closed == nil {
-		r.closed = why
+	if r.closeErr == nil {
+		r.closeErr = reason
 	}
 	r.closeFile()
 	return true
 }
 
 func (r *receiver) closeFile() {
-	if r.in == nil {
+	if r.pages == nil {
 		return
 	}
-	if err := r.in.file.Close(); err != nil {
+	if err := r.pages.file.Close(); err != nil {
 		r.progress.logger.Warn("the copy of a module was not closed; the next start removes what is left", "err", err)
 	}
-	r.in = nil
+	r.pages = nil
 }
 
-// start starts a module that has come. A backup that begins meanwhile waits for it.
-func start(ctx context.Context, p *Params, module string) error {
+// startModule starts a module that has come. A backup that begins meanwhile waits for it.
+func startModule(ctx context.Context, p *Params, module string) error {
 	if release, ok := p.HoldBackups(); ok { // one that runs has chosen its stores
 		defer release()
 	}
 	return p.Modules.Start(ctx, module)
 }
 
-// syncEvery is how many bytes the target writes between two syncs. A larger sync would delay the commits of the modules that it runs.
-const syncEvery = 4 << 20
+// syncEveryBytes is how many bytes the target writes between two syncs. A larger sync would delay the commits of the modules that it runs.
+const syncEveryBytes = 4 << 20
 
-// incoming is the copy that a target writes. No database has it open.
-type incoming struct {
-	file    *moves.Incoming
-	minFree int64
+// pageWriter is the copy that a target writes. No database has it open.
+type pageWriter struct {
+	file         *moves.IncomingFile
+	minFreeBytes int64
 	// size is how far the file has been written, and unsynced how many bytes since the last sync.
-	size, unsynced int64
+	size, unsyncedBytes int64
 }
 
 // write applies the pages of a message. After the last one the file is whole and on disk.
-func (in *incoming) write(m admin.MoveMessage) error {
-	if err := checkPages(m); err != nil {
+func (w *pageWriter) write(m admin.MoveMessage) error {
+	if err := validatePages(m); err != nil {
 		return err
 	}
 	pageSize := int64(m.PageSize)
 	total := int64(m.PageCount) * pageSize
-	if err := checkRoom(filepath.Dir(in.file.Name()), total-in.size, in.minFree); err != nil {
+	if err := checkFreeSpace(filepath.Dir(w.file.Name()), total-w.size, w.minFreeBytes); err != nil {
 		return err
 	}
 	for from, to := 0, 1; from < len(m.PageNumbers); from, to = to, to+1 {
@@ -165,24 +165,24 @@ func (in *incoming) write(m admin.MoveMessage) error {
 			to++
 		}
 		run, at := m.Data[from*m.PageSize:to*m.PageSize], int64(m.PageNumbers[from]-1)*pageSize
-		if _, err := in.file.WriteAt(run, at); err != nil {
+		if _, err := w.file.WriteAt(run, at); err != nil {
 			return err
 		}
-		in.size = max(in.size, at+int64(len(run)))
+		w.size = max(w.size, at+int64(len(run)))
 	}
-	in.unsynced += int64(len(m.Data))
+	w.unsyncedBytes += int64(len(m.Data))
 	switch {
 	case m.Kind == admin.MessageLast:
-		return errors.Join(in.file.Truncate(total), in.file.Sync())
-	case m.Kind == admin.MessageSync || in.unsynced >= syncEvery:
-		in.unsynced = 0
-		return in.file.Sync()
+		return errors.Join(w.file.Truncate(total), w.file.Sync())
+	case m.Kind == admin.MessageSync || w.unsyncedBytes >= syncEveryBytes:
+		w.unsyncedBytes = 0
+		return w.file.Sync()
 	}
 	return nil
 }
 
-// checkPages refuses a message whose parts do not fit together.
-func checkPages(m admin.MoveMessage) error {
+// validatePages refuses a message whose parts do not fit together.
+func validatePages(m admin.MoveMessage) error {
 	valid := m.PageSize >= 512 && m.PageSize <= 1<<16 && bits.OnesCount(uint(m.PageSize)) == 1 && m.PageCount > 0 && len(m.Data) == len(m.PageNumbers)*m.PageSize
 	for _, n := range m.PageNumbers {
 		valid = valid && n >= 1 && n <= m.PageCount
@@ -193,18 +193,18 @@ func checkPages(m admin.MoveMessage) error {
 	return nil
 }
 
-// room returns how many bytes the disk of dir has free beside minFree.
-func room(dir string, minFree int64) (int64, error) {
+// usableBytes returns how many bytes the disk of dir has free beside minFreeBytes.
+func usableBytes(dir string, minFree int64) (int64, error) {
 	free, err := storage.Free(dir)
 	return max(free-minFree, 0), err
 }
 
-func checkRoom(dir string, need, minFree int64) error {
-	has, err := room(dir, minFree)
-	if err == nil && need > has {
-		err = fmt.Errorf("%w: the copy needs %s more, and %s is free beside data.min_free (%s)", errNoRoom, terminal.FormatBytes(need), terminal.FormatBytes(has), terminal.FormatBytes(minFree))
+func checkFreeSpace(dir string, need, minFree int64) error {
+	usable, err := usableBytes(dir, minFree)
+	if err == nil && need > usable {
+		err = fmt.Errorf("%w: the copy needs %s more, and %s is free beside data.min_free (%s)", errDiskTooFull, terminal.FormatBytes(need), terminal.FormatBytes(usable), terminal.FormatBytes(minFree))
 	}
 	return err
 }
 
-var errNoRoom = errors.New("the disk is too full")
+var errDiskTooFull = errors.New("the disk is too full")

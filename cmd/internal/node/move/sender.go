@@ -10,35 +10,35 @@ import (
 	"holon/transport/wake"
 )
 
-// batchSize is how many bytes of pages one message has. One message is under way at a time, which bounds the memory of both nodes. The
+// batchBytes is how many bytes of pages one message has. One message is under way at a time, which bounds the memory of both nodes. The
 // connection sends other calls between its frames.
-const batchSize = 1 << 20
+const batchBytes = 1 << 20
 
 // sender sends the numbered messages of one move.
 type sender struct {
 	peers    admin.MovePeers
 	progress *progress
-	limits   Limits
-	to       string
+	timing   Timing
+	target   string
 	// next is the message that is being filled.
 	next admin.MoveMessage
 }
 
 func newSender(p *Params, progress *progress) *sender {
-	m := progress.get()
-	return &sender{peers: p.Peers, progress: progress, limits: p.Limits, to: m.To, next: admin.MoveMessage{ID: m.ID, Module: m.Module, Seq: 1}}
+	m := progress.snapshot()
+	return &sender{peers: p.Peers, progress: progress, timing: p.Timing, target: m.To, next: admin.MoveMessage{ID: m.ID, Module: m.Module, Seq: 1}}
 }
 
-func (s *sender) add(number uint32, page []byte) {
+func (s *sender) addPage(number uint32, page []byte) {
 	s.next.PageNumbers, s.next.Data = append(s.next.PageNumbers, number), append(s.next.Data, page...)
 }
 
 // readChanges fills the next message from a follower, and reports whether the store is closed and has no more pages.
 func (s *sender) readChanges(ctx context.Context, f *storage.Follower) (last bool, err error) {
-	err = storage.ReadChanges(ctx, []*storage.Follower{f}, batchSize, func(all []storage.Changes) error {
+	err = storage.ReadChanges(ctx, []*storage.Follower{f}, batchBytes, func(all []storage.Changes) error {
 		c := all[0]
 		s.next.PageSize, s.next.PageCount, last = c.PageSize, c.Pages, c.Closed != ""
-		return c.Each(func(number uint32, page []byte) error { s.add(number, page); return nil })
+		return c.Each(func(number uint32, page []byte) error { s.addPage(number, page); return nil })
 	})
 	s.next.RemainingBytes, _ = f.Pending()
 	return last, err
@@ -47,53 +47,53 @@ func (s *sender) readChanges(ctx context.Context, f *storage.Follower) (last boo
 // send sends the next message, and repeats it while the target cannot be reached. The target skips one that it has had.
 func (s *sender) send(ctx context.Context, kind admin.MoveMessageKind) error {
 	s.next.Kind = kind
-	var lostSince time.Time
+	var unreachableSince time.Time
 	for {
-		began := time.Now()
-		call, cancel := context.WithTimeout(ctx, s.limits.Call)
-		ack, err := s.peers.Send(call, s.to, s.next)
+		startedAt := time.Now()
+		call, cancel := context.WithTimeout(ctx, s.timing.CallTimeout)
+		ack, err := s.peers.Send(call, s.target, s.next)
 		cancel()
-		if err == nil && !lostSince.IsZero() {
-			s.progress.reach(s.progress.get().Step)
+		if err == nil && !unreachableSince.IsZero() {
+			s.progress.setStep(s.progress.snapshot().Step)
 		}
 		switch {
 		case err == nil && ack.Starting:
-			lostSince = time.Time{}
+			unreachableSince = time.Time{}
 			continue
 		case err == nil:
-			s.sent()
+			s.markSent()
 			return nil
 		case ctx.Err() != nil:
 			return context.Cause(ctx)
-		case !unreachable(err):
+		case !isUnreachable(err):
 			return err
-		case lostSince.IsZero():
-			lostSince = began
+		case unreachableSince.IsZero():
+			unreachableSince = startedAt
 		}
-		next := "start node " + s.to + ", or mend the network, and move again"
-		if time.Since(lostSince) >= s.limits.Unreachable {
-			return refuse(next, "node %s could not be reached for %s: %s", s.to, s.limits.Unreachable, silence(err))
+		hint := "start node " + s.target + ", or mend the network, and move again"
+		if time.Since(unreachableSince) >= s.timing.UnreachableTimeout {
+			return refusalError(hint, "node %s could not be reached for %s: %s", s.target, s.timing.UnreachableTimeout, callFailureText(err))
 		}
-		s.progress.wait(fmt.Sprintf("node %s cannot be reached: %s", s.to, silence(err)), next)
-		_ = wake.Sleep(ctx, s.limits.Poll/10)
+		s.progress.setWaiting(fmt.Sprintf("node %s cannot be reached: %s", s.target, callFailureText(err)), hint)
+		_ = wake.Sleep(ctx, s.timing.PollInterval/10)
 	}
 }
 
-func (s *sender) sent() {
+func (s *sender) markSent() {
 	n, first := int64(len(s.next.Data)), false
 	s.progress.update(func(m *admin.Move) {
 		first = m.CopiedBytes == 0 && n > 0
 		m.CopiedBytes, m.RemainingBytes = m.CopiedBytes+n, s.next.RemainingBytes
 	})
 	if first {
-		s.progress.log("copying")
+		s.progress.logStep("copying")
 	}
 	s.next.Seq++
 	s.next.PageNumbers, s.next.Data = s.next.PageNumbers[:0], s.next.Data[:0]
 }
 
-// sendClosed copies the file of a module that is stopped. It holds the module's lock meanwhile.
-func (s *sender) sendClosed(ctx context.Context, dataDir string) error {
+// sendStoppedFile copies the file of a module that is stopped. It holds the module's lock meanwhile.
+func (s *sender) sendStoppedFile(ctx context.Context, dataDir string) error {
 	return storage.CutStopped(ctx, dataDir, []string{s.next.Module}, func(_ []*storage.DB, cut *storage.Cut) error {
 		return cut.Snapshots[0].Read(ctx, func(ctx context.Context, db storage.DBTX) error {
 			m := &s.next
@@ -105,8 +105,8 @@ func (s *sender) sendClosed(ctx context.Context, dataDir string) error {
 				if err := db.QueryRowContext(ctx, "SELECT data FROM sqlite_dbpage WHERE pgno = ?", n).Scan(&page); err != nil {
 					return err
 				}
-				s.add(n, page)
-				if m.RemainingBytes = int64(m.PageCount-n) * int64(m.PageSize); len(m.Data) >= batchSize || m.RemainingBytes == 0 {
+				s.addPage(n, page)
+				if m.RemainingBytes = int64(m.PageCount-n) * int64(m.PageSize); len(m.Data) >= batchBytes || m.RemainingBytes == 0 {
 					if err := s.send(ctx, admin.MessagePages); err != nil {
 						return err
 					}

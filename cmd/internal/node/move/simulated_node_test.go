@@ -21,12 +21,12 @@ import (
 	"holon/transport/status"
 )
 
-// node is one run of a node of a world. It is the Modules of its source and its target.
-type node struct {
-	w         *world
+// testNode is one run of a node of a world. It is the Modules of its source and its target.
+type testNode struct {
+	cluster   *testCluster
 	name, dir string
 	booted    time.Time
-	p         *Params
+	params    *Params
 	source    *Source
 	target    *Target
 	backups   sync.RWMutex
@@ -38,103 +38,103 @@ type node struct {
 	db                        *storage.DB
 	migrations                int
 	settings                  map[string]string
-	// busy is how many holds fail. startFails is the error of each start.
-	busy       int
-	startFails error
+	// failingHolds is how many holds fail. startErr is the error of each start.
+	failingHolds int
+	startErr     error
 }
 
 // boot starts a node. Node a has the module in its flags.
-func (w *world) boot(name, dir string) *node {
-	t, self := w.t, moves.Node{Name: name}
+func (tc *testCluster) boot(name, dir string) *testNode {
+	t, self := tc.t, moves.Node{Name: name}
 	if name == "a" {
-		self.Flags = []string{module}
+		self.FlagModules = []string{module}
 	}
-	n := &node{w: w, name: name, dir: dir, booted: time.Now(), migrations: 1}
-	n.p = &Params{
-		Node: modules.Node{Name: name, DataDir: dir}, Modules: n, Book: moves.Open(dir, self, ""), Peers: w.peers(n), Limits: DefaultLimits,
-		Journal: NewJournal(slog.New(stepLog{slog.DiscardHandler, n})), Reserve: lifecycle.NewModuleControl(name, nil, nil).Reserve,
-		HoldBackups: func() (func(), bool) { return n.backups.Unlock, n.backups.TryLock() }, BackedUp: func() bool { return false },
+	n := &testNode{cluster: tc, name: name, dir: dir, booted: time.Now(), migrations: 1}
+	n.params = &Params{
+		Node: modules.Node{Name: name, DataDir: dir}, Modules: n, Journal: moves.Open(dir, self, ""), Peers: tc.peers(n), Timing: DefaultTiming,
+		Tracker: NewTracker(slog.New(stepLog{slog.DiscardHandler, n})), ReserveModule: lifecycle.NewModuleControl(name, nil, nil).Reserve,
+		HoldBackups: func() (func(), bool) { return n.backups.Unlock, n.backups.TryLock() }, HasOnDemandBackup: func() bool { return false },
 	}
-	n.source, n.target = NewSource(n.p), NewTarget(n.p)
-	placement, err := n.p.Book.Start(t.Context(), moves.StartParams{Known: []string{module}, Log: slog.New(slog.DiscardHandler)})
+	n.source, n.target = NewSource(n.params), NewTarget(n.params)
+	placement, err := n.params.Journal.Start(t.Context(), moves.StartParams{ProgramModules: []string{module}, Log: slog.New(slog.DiscardHandler)})
 	require.NoError(t, err)
-	w.mu.Lock()
-	w.nodes[name] = n
-	w.mu.Unlock()
-	if slices.Contains(placement.Placed, module) {
+	tc.mu.Lock()
+	tc.nodes[name] = n
+	tc.mu.Unlock()
+	if slices.Contains(placement.Modules, module) {
 		require.NoError(t, n.Start(t.Context(), module))
 	}
 	require.NoError(t, errors.Join(n.target.Start(t.Context()), n.source.Start(t.Context())))
 	return n
 }
 
-func (n *node) stop() {
+func (n *testNode) stop() {
 	n.source.Stop()
 	n.target.Stop()
 	n.dead.Store(true)
 	n.Remove(context.Background(), module)
 }
 
-// with changes the node under its lock.
-func (n *node) with(change func()) {
-	n.w.writing.Lock()
-	defer n.w.writing.Unlock()
+// withLock changes the node under its lock.
+func (n *testNode) withLock(change func()) {
+	n.cluster.modulesMu.Lock()
+	defer n.cluster.modulesMu.Unlock()
 	change()
 }
 
 // write adds a row of so many pages, if any node serves the module.
-func (w *world) write(pages int) {
-	w.writing.Lock()
-	defer w.writing.Unlock()
-	for _, n := range w.all() {
+func (tc *testCluster) write(pages int) {
+	tc.modulesMu.Lock()
+	defer tc.modulesMu.Unlock()
+	for _, n := range tc.all() {
 		if n.running && n.db != nil && !n.dead.Load() {
 			if _, err := storage.SQL(n.db).Exec("INSERT INTO rows1 (data) VALUES (randomblob($1))", pages*4000); err != nil {
-				w.t.Errorf("write on node %s: %v", n.name, err)
+				tc.t.Errorf("write on node %s: %v", n.name, err)
 			}
-			w.written++
+			tc.rowsWritten++
 		}
 	}
 }
 
-func (n *node) Steady() error {
+func (n *testNode) CheckReady() error {
 	if n.draining.Load() {
-		return refuse("", "node %s is draining", n.name)
+		return refusalError("", "node %s is draining", n.name)
 	}
 	return nil
 }
 
-func (n *node) CanMove(string) error                    { return nil }
-func (n *node) LastHome(string) string                  { return "" }
-func (n *node) Settings(string) map[string]string       { return n.settings }
-func (n *node) Release(context.Context, string, string) {}
-func (n *node) Withdraw(context.Context, string)        {}
+func (n *testNode) CanMove(string) error                        { return nil }
+func (n *testNode) LastHome(string) string                      { return "" }
+func (n *testNode) ModuleSettings(string) map[string]string     { return n.settings }
+func (n *testNode) ReleaseHome(context.Context, string, string) {}
+func (n *testNode) AnnounceRemoval(context.Context, string)     {}
 
-func (n *node) State(string) (placed, running bool) {
-	n.with(func() { placed, running = n.placed, n.running })
+func (n *testNode) State(string) (placed, running bool) {
+	n.withLock(func() { placed, running = n.placed, n.running })
 	return placed, running
 }
 
-func (n *node) Store(string) (db *storage.DB) {
-	n.with(func() { db = n.db })
+func (n *testNode) Store(string) (db *storage.DB) {
+	n.withLock(func() { db = n.db })
 	return db
 }
 
-func (n *node) Elsewhere(string) (name string, serves bool) {
-	for _, other := range n.w.all() {
-		if placed, running := other.State(module); placed && other != n && n.w.reach(n, other.name) != nil {
+func (n *testNode) FindOtherInstance(string) (name string, serves bool) {
+	for _, other := range n.cluster.all() {
+		if placed, running := other.State(module); placed && other != n && n.cluster.reachableNode(n, other.name) != nil {
 			name, serves = other.name, running
 		}
 	}
 	return name, serves
 }
 
-func (n *node) Prepare(context.Context, string) (err error) {
-	n.with(func() { err = n.wire() })
+func (n *testNode) Prepare(context.Context, string) (err error) {
+	n.withLock(func() { err = n.wire() })
 	return err
 }
 
-func (n *node) wire() (err error) {
-	if n.prepared = true; !n.w.files {
+func (n *testNode) wire() (err error) {
+	if n.prepared = true; !n.cluster.hasFiles {
 		return nil
 	}
 	files := fstest.MapFS{}
@@ -147,12 +147,12 @@ func (n *node) wire() (err error) {
 	return err
 }
 
-func (n *node) Start(ctx context.Context, _ string) error {
-	w := n.w
-	w.writing.Lock()
-	defer w.writing.Unlock()
+func (n *testNode) Start(ctx context.Context, _ string) error {
+	tc := n.cluster
+	tc.modulesMu.Lock()
+	defer tc.modulesMu.Unlock()
 	n.placed = true
-	if err := errors.Join(n.wire(), n.startFails); err != nil {
+	if err := errors.Join(n.wire(), n.startErr); err != nil {
 		return err
 	}
 	if n.db != nil {
@@ -166,27 +166,27 @@ func (n *node) Start(ctx context.Context, _ string) error {
 }
 
 // checkHome fails the test if another node has the module open, or if this one lacks a write.
-func (n *node) checkHome() {
-	w := n.w
+func (n *testNode) checkHome() {
+	tc := n.cluster
 	if n.dead.Load() {
 		return
 	}
-	for _, other := range w.all() {
+	for _, other := range tc.all() {
 		if other.running && !other.dead.Load() {
-			w.t.Errorf("node %s starts the module while node %s runs it", n.name, other.name)
+			tc.t.Errorf("node %s starts the module while node %s runs it", n.name, other.name)
 		}
 	}
 	var rows int
 	var integrity string
 	err := storage.SQL(n.db).QueryRow("SELECT count(*), (SELECT * FROM pragma_integrity_check) FROM rows1").Scan(&rows, &integrity)
-	if err != nil || rows != w.written || integrity != "ok" {
-		w.t.Errorf("node %s has %d rows of %d: %s, %v", n.name, rows, w.written, integrity, err)
+	if err != nil || rows != tc.rowsWritten || integrity != "ok" {
+		tc.t.Errorf("node %s has %d rows of %d: %s, %v", n.name, rows, tc.rowsWritten, integrity, err)
 	}
 }
 
-func (n *node) Hold(ctx context.Context, _ string) (since time.Time, err error) {
-	n.with(func() {
-		if n.busy--; n.busy >= 0 {
+func (n *testNode) Hold(ctx context.Context, _ string) (since time.Time, err error) {
+	n.withLock(func() {
+		if n.failingHolds--; n.failingHolds >= 0 {
 			err = status.New(status.Conflict, "module_busy", "calls have not ended")
 		} else if err = ctx.Err(); err == nil {
 			n.running, err = false, n.db.Close(context.WithoutCancel(ctx))
@@ -195,11 +195,11 @@ func (n *node) Hold(ctx context.Context, _ string) (since time.Time, err error) 
 	return time.Now(), err
 }
 
-func (n *node) Remove(ctx context.Context, _ string) {
-	n.with(func() {
+func (n *testNode) Remove(ctx context.Context, _ string) {
+	n.withLock(func() {
 		if n.db != nil {
 			if err := n.db.Close(context.WithoutCancel(ctx)); err != nil {
-				n.w.t.Error(err)
+				n.cluster.t.Error(err)
 			}
 		}
 		n.prepared, n.placed, n.running, n.db = false, false, false, nil

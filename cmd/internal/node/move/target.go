@@ -14,25 +14,27 @@ import (
 
 // Target follows the moves of modules to its node, between Start and Stop.
 type Target struct {
-	p       *Params
-	workers *workers[arrival]
+	params  *Params
+	workers *workers[incomingMove]
 }
 
 // NewTarget returns a target that Start starts.
-func NewTarget(p *Params) *Target { return &Target{p: p, workers: newWorkers[arrival](p.Node.Name)} }
+func NewTarget(p *Params) *Target {
+	return &Target{params: p, workers: newWorkers[incomingMove](p.Node.Name)}
+}
 
 // Start allows moves, and goes on with those that have left a whole copy.
 func (t *Target) Start(ctx context.Context) error {
-	records, err := t.p.Book.Records()
+	records, err := t.params.Journal.Records()
 	if err != nil {
 		return err
 	}
 	t.workers.start(ctx)
 	for _, r := range records.Unfinished() {
-		if r.State != moves.Whole {
+		if r.State != moves.StateCopyComplete {
 			continue
 		}
-		release, err := t.p.Reserve(r.Module, "receiving")
+		release, err := t.params.ReserveModule(r.Module, "receiving")
 		if err == nil {
 			err = t.launch(r, 0, release)
 		}
@@ -48,26 +50,26 @@ func (t *Target) Stop() { t.workers.stop() }
 
 // Expect checks an offer. Unless it is a dry run, the target then accepts the messages of that move from its source.
 func (t *Target) Expect(ctx context.Context, e admin.MoveExpectation) (out admin.MovePlan, err error) {
-	p, o := t.p, e.Offer
+	p, o := t.params, e.Offer
 	if err := t.workers.enter(); err != nil {
 		return out, err
 	}
 	defer t.workers.leave()
 	if a := t.workers.latest(o.Module); a != nil {
-		if err := a.makeWay(ctx, e.ID == ""); err != nil {
+		if err := a.endIfAbandoned(ctx, e.ID == ""); err != nil {
 			return out, err
 		}
 	}
-	release, err := prepare(ctx, p, o.Module)
+	release, err := reserveAndPrepare(ctx, p, o.Module)
 	if err != nil {
 		return out, err
 	}
-	if out, err = plan(ctx, p, o); err == nil {
-		_, err = timeCall(ctx, p, o.From)
+	if out, err = planMove(ctx, p, o); err == nil {
+		_, err = measureCallMS(ctx, p, o.From)
 	}
 	if out.ID = e.ID; err == nil && e.ID != "" {
 		r := moves.Record{ID: e.ID, Module: o.Module, From: o.From, To: p.Node.Name, Kind: moves.Kind(out.Kind)}
-		if r.Kind != moves.NoFiles {
+		if r.Kind != moves.KindNoFiles {
 			r.StoreID = o.StoreID
 		}
 		if err = t.launch(r, o.Bytes, release); err == nil {
@@ -76,38 +78,38 @@ func (t *Target) Expect(ctx context.Context, e admin.MoveExpectation) (out admin
 	}
 	p.Modules.Remove(ctx, o.Module)
 	release()
-	return out, explain(p.Node.Name, err)
+	return out, toStatusError(p.Node.Name, err)
 }
 
-// prepare reserves and wires a module that is to come to this node.
-func prepare(ctx context.Context, p *Params, module string) (release func(), err error) {
-	if err := errors.Join(p.Modules.CanMove(module), p.Modules.Steady()); err != nil {
-		return nil, explain(p.Node.Name, err)
+// reserveAndPrepare reserves and wires a module that is to come to this node.
+func reserveAndPrepare(ctx context.Context, p *Params, module string) (release func(), err error) {
+	if err := errors.Join(p.Modules.CanMove(module), p.Modules.CheckReady()); err != nil {
+		return nil, toStatusError(p.Node.Name, err)
 	}
-	if release, err = p.Reserve(module, "receiving"); err != nil {
+	if release, err = p.ReserveModule(module, "receiving"); err != nil {
 		return nil, err
 	}
 	if placed, _ := p.Modules.State(module); placed {
-		err = refuse("choose another node", "node %s has module %s already", p.Node.Name, module)
+		err = refusalError("choose another node", "node %s has module %s already", p.Node.Name, module)
 	} else if err = p.Modules.Prepare(ctx, module); err == nil {
 		return release, nil
 	}
 	release()
-	return nil, explain(p.Node.Name, err)
+	return nil, toStatusError(p.Node.Name, err)
 }
 
 func (t *Target) launch(r moves.Record, bytes int64, release func()) error {
 	if err := t.workers.enter(); err != nil {
 		return err
 	}
-	a := newArrival(t.workers.life, t.p, r, bytes, release)
+	a := newIncomingMove(t.workers.nodeCtx, t.params, r, bytes, release)
 	t.workers.spawn(r.Module, a, func() {
-		if a.run(); !a.taken || a.startError != "" {
+		if a.run(); !a.tookOver || a.startError != "" {
 			return
 		}
 		// Removing a large file takes time, so it comes after the pause.
-		if err := t.p.Book.Tidy(r.Module); err != nil {
-			t.p.Journal.log.Warn("an old copy of a module was not removed; the next start tries again", "module", r.Module, "err", err)
+		if err := t.params.Journal.RemoveOldCopy(r.Module); err != nil {
+			t.params.Tracker.log.Warn("an old copy of a module was not removed; the next start tries again", "module", r.Module, "err", err)
 		}
 	})
 	return nil
@@ -121,56 +123,56 @@ func (t *Target) Receive(ctx context.Context, peer *trust.Peer, m admin.MoveMess
 	defer t.workers.leave()
 	a := t.workers.latest(m.Module)
 	if a == nil || a.record.ID != m.ID {
-		return t.recall(m)
+		return t.replyFromJournal(m)
 	}
 	// A source that has given the module and restarted may have a certificate without it.
-	decides := m.Kind == admin.MessageHandOver || m.Kind == admin.MessageCancel
-	if !peer.Is(a.record.From) || !decides && !peer.Runs(m.Module) {
+	isDecision := m.Kind == admin.MessageHandOver || m.Kind == admin.MessageCancel
+	if !peer.Is(a.record.From) || !isDecision && !peer.Runs(m.Module) {
 		a.progress.logger.Warn("a message of a move was refused: it is not from the source", telemetry.AuditKey, "refusal", "node", peer.Node)
 		return admin.MoveAck{}, status.New(status.PermissionDenied, "caller_unproved", "only node %s may send this move, with a certificate that names %s", a.record.From, m.Module)
 	}
-	if a.record.Kind == moves.NoFiles && m.Kind == admin.MessageLast {
-		return t.receiveSlowly(ctx, a, m)
+	if a.record.Kind == moves.KindNoFiles && m.Kind == admin.MessageLast {
+		return t.receiveInBackground(ctx, a, m)
 	}
-	ack, err := a.receive(ctx, m)
-	return ack, explain(t.p.Node.Name, err)
+	ack, err := a.handleMessage(ctx, m)
+	return ack, toStatusError(t.params.Node.Name, err)
 }
 
-// receiveSlowly is for a message that starts a module, which may take longer than a call.
-func (t *Target) receiveSlowly(ctx context.Context, a *arrival, m admin.MoveMessage) (admin.MoveAck, error) {
+// receiveInBackground is for a message that starts a module, which may take longer than a call.
+func (t *Target) receiveInBackground(ctx context.Context, a *incomingMove, m admin.MoveMessage) (admin.MoveAck, error) {
 	if err := t.workers.enter(); err != nil {
 		return admin.MoveAck{}, err
 	}
-	failure := make(chan error, 1)
+	result := make(chan error, 1)
 	go func() {
 		defer t.workers.leave()
-		_, err := a.receive(ctx, m)
-		failure <- err
+		_, err := a.handleMessage(ctx, m)
+		result <- err
 	}()
 	select {
-	case err := <-failure:
-		return admin.MoveAck{}, explain(t.p.Node.Name, err)
-	case <-time.After(t.p.Limits.Call / 2):
+	case err := <-result:
+		return admin.MoveAck{}, toStatusError(t.params.Node.Name, err)
+	case <-time.After(t.params.Timing.CallTimeout / 2):
 		return admin.MoveAck{Starting: true}, nil
 	}
 }
 
-// recall answers a message of a move that is over.
-func (t *Target) recall(m admin.MoveMessage) (ack admin.MoveAck, err error) {
-	records, err := t.p.Book.Records()
+// replyFromJournal answers a message of a move that is over.
+func (t *Target) replyFromJournal(m admin.MoveMessage) (ack admin.MoveAck, err error) {
+	records, err := t.params.Journal.Records()
 	if err != nil {
-		return ack, explain(t.p.Node.Name, err)
+		return ack, toStatusError(t.params.Node.Name, err)
 	}
-	if m.Kind != admin.MessageHandOver || !records.Took(m.ID) {
-		return ack, noSuchMove(t.p.Node.Name, m.Module)
+	if m.Kind != admin.MessageHandOver || !records.TookOver(m.ID) {
+		return ack, noSuchMoveError(t.params.Node.Name, m.Module)
 	}
-	if placed, running := t.p.Modules.State(m.Module); placed && !running {
+	if placed, running := t.params.Modules.State(m.Module); placed && !running {
 		ack.StartError = "the module is stopped; holon health says why"
 	}
 	return ack, nil
 }
 
-func noSuchMove(node, module string) error {
+func noSuchMoveError(node, module string) error {
 	return status.New(status.NotFound, "no_such_move", "node %s does not know this move of %s: it has restarted or given the move up", node, module).
 		With(status.DetailHint, "move again")
 }

@@ -13,9 +13,9 @@ type workers[M any] struct {
 	node string
 	// running counts the moves and the requests that are in progress. It is open only between start and stop.
 	running wake.InFlight
-	// life ends when the node stops. start sets it before it opens running, so it may be read after a successful enter.
-	life context.Context
-	end  context.CancelCauseFunc
+	// nodeCtx ends when the node stops. start sets it before it opens running, so it may be read after a successful enter.
+	nodeCtx       context.Context
+	cancelNodeCtx context.CancelCauseFunc
 
 	mu sync.Mutex // guards moves
 	// moves holds the latest move of each module, even if that move has ended.
@@ -23,47 +23,47 @@ type workers[M any] struct {
 }
 
 func newWorkers[M any](node string) *workers[M] {
-	w := &workers[M]{node: node, end: func(error) {}, moves: make(map[string]*M)}
-	w.running.Close()
-	return w
+	tc := &workers[M]{node: node, cancelNodeCtx: func(error) {}, moves: make(map[string]*M)}
+	tc.running.Close()
+	return tc
 }
 
-func (w *workers[M]) start(ctx context.Context) {
-	w.life, w.end = context.WithCancelCause(context.WithoutCancel(ctx))
-	w.running.Open()
+func (tc *workers[M]) start(ctx context.Context) {
+	tc.nodeCtx, tc.cancelNodeCtx = context.WithCancelCause(context.WithoutCancel(ctx))
+	tc.running.Open()
 }
 
 // stop refuses new work, cancels the node's context, and waits for the work that is in progress.
-func (w *workers[M]) stop() {
-	w.running.Close()
-	w.end(refuse("move again when it runs", "node %s was told to stop", w.node))
-	<-w.running.Idle()
+func (tc *workers[M]) stop() {
+	tc.running.Close()
+	tc.cancelNodeCtx(refusalError("move again when it runs", "node %s was told to stop", tc.node))
+	<-tc.running.Idle()
 }
 
 // enter makes stop wait until leave is called. It fails before start and after stop.
-func (w *workers[M]) enter() error {
-	if !w.running.Begin() {
-		return status.New(status.Unavailable, "node_not_ready", "node %s is starting or stopping", w.node)
+func (tc *workers[M]) enter() error {
+	if !tc.running.Begin() {
+		return status.New(status.Unavailable, "node_not_ready", "node %s is starting or stopping", tc.node)
 	}
 	return nil
 }
 
-func (w *workers[M]) leave() { w.running.End() }
+func (tc *workers[M]) leave() { tc.running.End() }
 
 // spawn makes move the module's latest move, and calls run in a new goroutine. The caller has called enter, and the goroutine calls leave.
-func (w *workers[M]) spawn(module string, move *M, run func()) {
-	w.mu.Lock()
-	w.moves[module] = move
-	w.mu.Unlock()
+func (tc *workers[M]) spawn(module string, move *M, run func()) {
+	tc.mu.Lock()
+	tc.moves[module] = move
+	tc.mu.Unlock()
 	go func() {
-		defer w.leave()
+		defer tc.leave()
 		run()
 	}()
 }
 
 // latest returns the latest move of a module, or nil if there has been none.
-func (w *workers[M]) latest(module string) *M {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return w.moves[module]
+func (tc *workers[M]) latest(module string) *M {
+	tc.mu.Lock()
+	defer tc.mu.Unlock()
+	return tc.moves[module]
 }
