@@ -50,7 +50,7 @@ func TestAPIKeyVerbs(t *testing.T) {
 	require.Equal(t, id, shop.APIKey.ID)
 	require.True(t, shop.APIKey.ExpiresAt.IsZero())
 
-	var l accounts.ApiKeyList
+	var l accounts.APIKeyList
 	require.NoError(t, json.Unmarshal([]byte(typed(t, 0, dir, "apikey", "ls", "--owner", "ada@example.com", "-o", "json")), &l))
 	require.Len(t, l.Items, 2)
 	require.Equal(t, []string{"module:order", "route:list-*", "service:mail"}, l.Items[0].Scopes)

@@ -94,7 +94,7 @@ func TestTokenOfANodeThatDied(t *testing.T) {
 	testenv.SkipIfRace(t)
 	t.Parallel()
 	first := start(t, t.TempDir(), "-m", "user")
-	var made operate.NewTokenReply
+	var made operate.CreatedToken
 	require.NoError(t, json.Unmarshal([]byte(holon(t, "token", "create", "-m", "order", "-o", "json", "--data-dir", first.Dir)), &made))
 	token, err := trust.ParseToken(made.Token)
 	require.NoError(t, err)

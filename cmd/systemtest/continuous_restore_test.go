@@ -39,7 +39,7 @@ func TestLostFirstNodeAsWritten(t *testing.T) {
 	const first = "--name a -m gateway,user --backup-to /backups/holon"
 	o.enter(exit.OK, "mkdir /backups/holon")
 	o.run(first)
-	var made operate.NewTokenReply
+	var made operate.CreatedToken
 	require.NoError(t, json.Unmarshal([]byte(verbIn(t, o.dir, exit.OK, "token", "create", "-o", "json", "-m", "order")), &made))
 	o.run(fmt.Sprintf("--name b -m order --data-dir %s --join %s --token %s", t.TempDir(), o.nodes["a"].GossipAddr(), made.Token))
 	o.follow(steps[0])

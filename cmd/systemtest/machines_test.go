@@ -75,7 +75,7 @@ func TestTwoMachines(t *testing.T) {
 }
 
 // invite makes a token for a node of these modules in the cluster of a folder.
-func (m *machine) invite(folder, modules string) (made operate.NewTokenReply) {
+func (m *machine) invite(folder, modules string) (made operate.CreatedToken) {
 	printed, _ := m.verb(folder, "token", "create", "-m", modules, "-o", "json")
 	if err := json.Unmarshal([]byte(printed), &made); err != nil {
 		m.fail("%v: %s", err, printed)

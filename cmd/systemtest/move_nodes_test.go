@@ -69,7 +69,7 @@ func (s *sites) addOf(path, name, runs string, flags ...string) *site {
 		n.flags = append(n.flags, "--join", s.all[0].GossipAddr())
 	}
 	if len(s.all) > 0 && s.dataDir == "" && !s.noTokens {
-		var made operate.NewTokenReply
+		var made operate.CreatedToken
 		allowed := "order,registry,reminder,user"
 		if strings.Contains(runs, "gateway") {
 			allowed += ",gateway"

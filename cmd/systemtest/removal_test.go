@@ -76,7 +76,7 @@ func TestRemoveWithoutARecord(t *testing.T) {
 	first := start(t, ca, "--name", "first", "-m", "registry", "--insecure-network")
 	seed := first.GossipAddr()
 	verbIn(t, ca, exit.OK, "cluster", "bundle", "runs=registry", "down=registry", "--to", to)
-	var made operate.NewTokenReply
+	var made operate.CreatedToken
 	require.NoError(t, json.Unmarshal([]byte(verbIn(t, ca, exit.OK, "token", "create", "-m", "registry", "-o", "json")), &made))
 	start(t, t.TempDir(), "--name", "joined", "-m", "registry", "--join", seed, "--token", made.Token).Stop()
 	start(t, t.TempDir(), "--name", "runs", "-m", "registry", "--join", seed, "--bundle", filepath.Join(to, "runs.pem"))
@@ -214,7 +214,7 @@ func TestRemovalEndsTokens(t *testing.T) {
 	ca := t.TempDir()
 	seed := start(t, ca, "--name", "first", "-m", "registry").GossipAddr()
 	create := func() string {
-		var made operate.NewTokenReply
+		var made operate.CreatedToken
 		require.NoError(t, json.Unmarshal([]byte(verbIn(t, ca, exit.OK, "token", "create", "-m", "registry", "--uses", "5", "-o", "json")), &made))
 		return made.Token
 	}

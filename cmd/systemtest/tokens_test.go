@@ -28,7 +28,7 @@ func TestLifeOfTokens(t *testing.T) {
 	t.Parallel()
 	ca := t.TempDir()
 	first := start(t, ca, "--name", "first", "-m", "registry")
-	create := func(uses string) (made operate.NewTokenReply) {
+	create := func(uses string) (made operate.CreatedToken) {
 		printed := verbIn(t, ca, exit.OK, "token", "create", "-m", "registry", "--uses", uses, "--ttl", "365d", "-o", "json")
 		require.NoError(t, json.Unmarshal([]byte(printed), &made))
 		return made
@@ -73,7 +73,7 @@ func TestLifeOfTokens(t *testing.T) {
 	audit, err := os.ReadFile(filepath.Join(ca, "cluster", "audit.jsonl"))
 	require.NoError(t, err)
 	require.Contains(t, string(audit), `"msg":"token revoked","audit":"token","id":"`+revoked.ID+`","user":"`)
-	for _, made := range []operate.NewTokenReply{two, revoked, last} {
+	for _, made := range []operate.CreatedToken{two, revoked, last} {
 		require.NotContains(t, table+asJSON+string(audit), strings.Split(made.Token, ".")[1])
 	}
 }
@@ -223,7 +223,7 @@ func TestSignalWhileWaitingForACertificate(t *testing.T) {
 	t.Parallel()
 	ca := t.TempDir()
 	verbIn(t, ca, exit.OK, "cluster", "init")
-	var made operate.NewTokenReply
+	var made operate.CreatedToken
 	require.NoError(t, json.Unmarshal([]byte(verbIn(t, ca, exit.OK, "token", "create", "-m", "registry", "-o", "json")), &made))
 	silent, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)

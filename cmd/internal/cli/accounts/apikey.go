@@ -27,7 +27,7 @@ func NewAPIKey(e program.Environment) *cobra.Command {
 }
 
 func newAPIKeyCreate(e program.Environment) *cobra.Command {
-	at := cmdutil.NodeFinder{AnyNode: true}
+	finder := cmdutil.NodeFinder{AnyNode: true}
 	var output terminal.OutputFormat
 	var r user.CreateAPIKeyRequest
 	c := &cobra.Command{
@@ -48,50 +48,50 @@ func newAPIKeyCreate(e program.Environment) *cobra.Command {
 				}
 			}
 			c.Flags().Lookup("name").Changed = false // for the settings, whose flag of this name is a node's
-			var made user.CreateAPIKeyReply
-			if err := at.Post(c, e, "/user/create-api-key", r, &made); err != nil {
+			var created user.CreateAPIKeyReply
+			if err := finder.Post(c, e, "/user/create-api-key", r, &created); err != nil {
 				return err
 			}
 			if output == "json" {
-				return terminal.PrintJSON(c, made)
+				return terminal.PrintJSON(c, created)
 			}
-			return writeNewAPIKey(c.OutOrStdout(), c.ErrOrStderr(), c.Root().Name(), made)
+			return writeNewAPIKey(c.OutOrStdout(), c.ErrOrStderr(), c.Root().Name(), created)
 		},
 	}
 	c.Flags().StringVar(&r.Email, "owner", "", "email address of the account that the program acts for")
 	c.Flags().StringVar(&r.Name, "name", "", fmt.Sprintf("name of the key, different from the owner's other keys; up to %d characters", user.MaxAPIKeyName))
 	c.Flags().StringSliceVar(&r.Scopes, "scope", nil, fmt.Sprintf("what the key may be used for; up to %d, separated by commas or in several flags", user.MaxScopes))
 	c.Flags().Var((*cmdutil.DaysDuration)(&r.TTL), "ttl", "how long the key is valid, such as 90d or 36h; 0, the default, means without limit")
-	at.AddFlags(c)
+	finder.AddFlags(c)
 	output.AddFlag(c)
 	return c
 }
 
 // writeNewAPIKey prints the key alone where a shell takes it from, and beside it what to know of it.
-func writeNewAPIKey(out, beside io.Writer, programName string, made user.CreateAPIKeyReply) error {
-	if _, err := fmt.Fprintln(out, string(made.Text)); err != nil {
+func writeNewAPIKey(out, errOut io.Writer, programName string, created user.CreateAPIKeyReply) error {
+	if _, err := fmt.Fprintln(out, string(created.Text)); err != nil {
 		return err
 	}
 	until := "until it is revoked"
-	if at := made.APIKey.ExpiresAt; !at.IsZero() {
-		until = "until " + at.Format(time.RFC3339)
+	if expiry := created.APIKey.ExpiresAt; !expiry.IsZero() {
+		until = "until " + expiry.Format(time.RFC3339)
 	}
 	how := "in the Authorization header, as you would an access token" // only a gateway knows the program's scheme
 	if programName == "holon" {
-		how = "as Authorization: Bearer " + user.APIKeyPrefix + made.APIKey.ID + "…"
+		how = "as Authorization: Bearer " + user.APIKeyPrefix + created.APIKey.ID + "…"
 	}
-	_, err := fmt.Fprintf(beside, "\nThe key is not shown again: keep it safe. It acts for %s %s, for %s.\n  → send it %s\n",
-		made.APIKey.OwnerEmail, until, strings.Join(made.APIKey.Scopes, ", "), how)
+	_, err := fmt.Fprintf(errOut, "\nThe key is not shown again: keep it safe. It acts for %s %s, for %s.\n  → send it %s\n",
+		created.APIKey.OwnerEmail, until, strings.Join(created.APIKey.Scopes, ", "), how)
 	return err
 }
 
-// ApiKeyList is what `holon apikey ls -o json` promises.
-type ApiKeyList struct {
+// APIKeyList is what `holon apikey ls -o json` promises.
+type APIKeyList struct {
 	Items []user.APIKey `json:"items"`
 }
 
 func newAPIKeyList(e program.Environment) *cobra.Command {
-	at := cmdutil.NodeFinder{AnyNode: true}
+	finder := cmdutil.NodeFinder{AnyNode: true}
 	var output terminal.OutputFormat
 	var owner string
 	c := &cobra.Command{
@@ -100,28 +100,28 @@ func newAPIKeyList(e program.Environment) *cobra.Command {
 			"because it shows email addresses.",
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
-			l, err := listAPIKeys(c, e, &at, owner)
+			l, err := listAPIKeys(c, e, &finder, owner)
 			if err != nil {
 				return err
 			}
 			if output == "json" {
 				return terminal.PrintJSON(c, l)
 			}
-			return l.writeTo(c.OutOrStdout(), e.Program.Name)
+			return l.print(c.OutOrStdout(), e.Program.Name)
 		},
 	}
 	c.Flags().StringVar(&owner, "owner", "", "only the keys of the account with this address")
-	at.AddFlags(c)
+	finder.AddFlags(c)
 	output.AddFlag(c)
 	return c
 }
 
 // listAPIKeys returns the valid keys of an account, or of all accounts if owner is empty.
-func listAPIKeys(c *cobra.Command, e program.Environment, at *cmdutil.NodeFinder, owner string) (ApiKeyList, error) {
-	l := ApiKeyList{Items: []user.APIKey{}}
+func listAPIKeys(c *cobra.Command, e program.Environment, finder *cmdutil.NodeFinder, owner string) (APIKeyList, error) {
+	l := APIKeyList{Items: []user.APIKey{}}
 	for r, more := (user.ListAPIKeysRequest{Email: owner, Limit: contract.MaxPageLimit}), true; more; more = r.Cursor != "" {
 		var page user.APIKeyPage
-		if err := at.Post(c, e, "/user/list-api-keys", r, &page); err != nil {
+		if err := finder.Post(c, e, "/user/list-api-keys", r, &page); err != nil {
 			return l, err
 		}
 		l.Items, r.Cursor = append(l.Items, page.Items...), page.NextCursor
@@ -129,7 +129,7 @@ func listAPIKeys(c *cobra.Command, e program.Environment, at *cmdutil.NodeFinder
 	return l, nil
 }
 
-func (l ApiKeyList) writeTo(w io.Writer, program string) error {
+func (l APIKeyList) print(w io.Writer, program string) error {
 	if len(l.Items) == 0 {
 		_, err := fmt.Fprintf(w, "no such keys\n  → create one with: %s apikey create --owner EMAIL --name NAME --scope module:order\n", program)
 		return err
@@ -146,7 +146,7 @@ func (l ApiKeyList) writeTo(w io.Writer, program string) error {
 }
 
 func newAPIKeyRevoke(e program.Environment) *cobra.Command {
-	at := cmdutil.NodeFinder{AnyNode: true}
+	finder := cmdutil.NodeFinder{AnyNode: true}
 	var output terminal.OutputFormat
 	var all bool
 	c := &cobra.Command{
@@ -160,18 +160,18 @@ func newAPIKeyRevoke(e program.Environment) *cobra.Command {
 			return cobra.ExactArgs(1)(c, args)
 		},
 		RunE: func(c *cobra.Command, args []string) (err error) {
-			l := ApiKeyList{Items: make([]user.APIKey, 1)}
+			l := APIKeyList{Items: make([]user.APIKey, 1)}
 			if all {
-				l, err = listAPIKeys(c, e, &at, "")
+				l, err = listAPIKeys(c, e, &finder, "")
 			} else {
-				l.Items[0].ID, err = apiKeyID(c, args[0])
+				l.Items[0].ID, err = parseAPIKeyID(c, args[0])
 			}
 			if err != nil {
 				return err
 			}
 			for i := range l.Items {
 				k := &l.Items[i]
-				if err := at.Post(c, e, "/user/revoke-api-key", user.RevokeAPIKeyRequest{ID: k.ID}, k); err != nil {
+				if err := finder.Post(c, e, "/user/revoke-api-key", user.RevokeAPIKeyRequest{ID: k.ID}, k); err != nil {
 					return err
 				}
 				if output != "json" {
@@ -189,14 +189,14 @@ func newAPIKeyRevoke(e program.Environment) *cobra.Command {
 		},
 	}
 	c.Flags().BoolVar(&all, "all", false, "revoke the keys of all accounts, in place of one ID, and print each")
-	at.AddFlags(c)
+	finder.AddFlags(c)
 	output.AddFlag(c)
 	return c
 }
 
-// apiKeyID takes an id, and a whole key too, which is what people have at hand: its secret goes no further than this.
+// parseAPIKeyID takes an id, and a whole key too, which is what people have at hand: its secret goes no further than this.
 // What is neither may be a part of a key, so it is not repeated.
-func apiKeyID(c *cobra.Command, text string) (string, error) {
+func parseAPIKeyID(c *cobra.Command, text string) (string, error) {
 	if id, _, ok := user.ParseAPIKey(text); ok {
 		return id, nil
 	}

@@ -18,12 +18,12 @@ import (
 
 func NewUser(e program.Environment) *cobra.Command {
 	return cmdutil.Group(&cobra.Command{Use: "user", Short: "manage accounts, their sessions and roles, and signing keys"},
-		newUserList(e), newPromote(e), newDemote(e), newRoles(e), newSetPassword(e), newSessions(e), newSignOut(e), newRotateKeys(e),
-		newSendReset(e), newVerifyEmail(e), newMailList(e))
+		newUserList(e), newUserPromote(e), newUserDemote(e), newUserRoles(e), newUserSetPassword(e), newUserSessions(e), newUserSignOut(e), newUserRotateKeys(e),
+		newUserSendReset(e), newUserVerify(e), newUserMail(e))
 }
 
 func newUserList(e program.Environment) *cobra.Command {
-	at := cmdutil.NodeFinder{AnyNode: true}
+	finder := cmdutil.NodeFinder{AnyNode: true}
 	var output terminal.OutputFormat
 	var role string
 	c := &cobra.Command{
@@ -32,7 +32,7 @@ func newUserList(e program.Environment) *cobra.Command {
 			all, table := user.Page{Items: []user.User{}}, terminal.NewTable("ID", "EMAIL", "ROLES", "CREATED")
 			for r, more := (user.ListRequest{Limit: contract.MaxPageLimit}), true; more; more = r.Cursor != "" {
 				var page user.Page
-				if err := at.Post(c, e, "/user/list", r, &page); err != nil {
+				if err := finder.Post(c, e, "/user/list", r, &page); err != nil {
 					return err
 				}
 				for _, u := range page.Items {
@@ -50,19 +50,19 @@ func newUserList(e program.Environment) *cobra.Command {
 		},
 	}
 	c.Flags().StringVar(&role, "role", "", "only the accounts with this role, such as admin")
-	at.AddFlags(c)
+	finder.AddFlags(c)
 	output.AddFlag(c)
 	return c
 }
 
-func newRotateKeys(e program.Environment) *cobra.Command {
-	t := cmdutil.NodeFinder{AnyNode: true}
+func newUserRotateKeys(e program.Environment) *cobra.Command {
+	finder := cmdutil.NodeFinder{AnyNode: true}
 	c := &cobra.Command{
 		Use: "rotate-keys", Short: "sign new tokens with the next key; issued tokens stay valid",
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			var set user.KeySet
-			if err := t.Post(c, e, "/user/rotate-keys", nil, &set); err != nil {
+			if err := finder.Post(c, e, "/user/rotate-keys", nil, &set); err != nil {
 				return err
 			}
 			for _, k := range set.Keys {
@@ -73,24 +73,24 @@ func newRotateKeys(e program.Environment) *cobra.Command {
 			return nil
 		},
 	}
-	t.AddFlags(c)
+	finder.AddFlags(c)
 	return c
 }
 
-// addressCommand runs a verb on the account with an address. done is a format for that address and the account's id.
-func addressCommand(e program.Environment, verb, short, done string) *cobra.Command {
-	t := cmdutil.NodeFinder{AnyNode: true}
+// newAccountCommand runs a verb on the account with an address. done is a format for that address and the account's id.
+func newAccountCommand(e program.Environment, name, short, doneFormat string) *cobra.Command {
+	finder := cmdutil.NodeFinder{AnyNode: true}
 	c := &cobra.Command{
-		Use: verb + " EMAIL", Short: short, Args: cobra.ExactArgs(1),
+		Use: name + " EMAIL", Short: short, Args: cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			var u user.User
-			if err := t.Post(c, e, "/user/"+verb, user.AddressRequest{Email: args[0]}, &u); err != nil {
+			if err := finder.Post(c, e, "/user/"+name, user.AddressRequest{Email: args[0]}, &u); err != nil {
 				return err
 			}
-			_, err := fmt.Fprintf(c.OutOrStdout(), done, u.Email, u.ID)
+			_, err := fmt.Fprintf(c.OutOrStdout(), doneFormat, u.Email, u.ID)
 			return err
 		},
 	}
-	t.AddFlags(c)
+	finder.AddFlags(c)
 	return c
 }

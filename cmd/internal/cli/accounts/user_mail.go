@@ -13,36 +13,36 @@ import (
 	"holon/modules/user"
 )
 
-func newSendReset(e program.Environment) *cobra.Command {
-	return addressCommand(e, "send-reset", "send the owner of an account a link that sets a new password", "a reset link for %s (%s) is queued\n")
+func newUserSendReset(e program.Environment) *cobra.Command {
+	return newAccountCommand(e, "send-reset", "send the owner of an account a link that sets a new password", "a reset link for %s (%s) is queued\n")
 }
 
-func newVerifyEmail(e program.Environment) *cobra.Command {
-	return addressCommand(e, "verify", "mark the address of an account verified, and allow reset links to it", "%s (%s) is verified\n")
+func newUserVerify(e program.Environment) *cobra.Command {
+	return newAccountCommand(e, "verify", "mark the address of an account verified, and allow reset links to it", "%s (%s) is verified\n")
 }
 
-func newMailList(e program.Environment) *cobra.Command {
-	t := cmdutil.NodeFinder{AnyNode: true}
+func newUserMail(e program.Environment) *cobra.Command {
+	finder := cmdutil.NodeFinder{AnyNode: true}
 	var output terminal.OutputFormat
 	c := &cobra.Command{
 		Use: "mail", Short: "list the mails that wait or were given up, with their last error", Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			var queue user.MailQueue
-			if err := t.Post(c, e, "/user/mail", user.ListMailRequest{}, &queue); err != nil {
+			if err := finder.Post(c, e, "/user/mail", user.ListMailRequest{}, &queue); err != nil {
 				return err
 			}
 			if output == "json" {
 				return terminal.PrintJSON(c, queue)
 			}
-			return printMailQueue(c.OutOrStdout(), queue)
+			return writeMailQueue(c.OutOrStdout(), queue)
 		},
 	}
-	t.AddFlags(c)
+	finder.AddFlags(c)
 	output.AddFlag(c)
 	return c
 }
 
-func printMailQueue(w io.Writer, queue user.MailQueue) error {
+func writeMailQueue(w io.Writer, queue user.MailQueue) error {
 	if len(queue.Items) > 0 {
 		t := terminal.NewTable("KIND", "TO", "QUEUED", "ATTEMPTS", "NEXT", "ERROR")
 		for _, m := range queue.Items {

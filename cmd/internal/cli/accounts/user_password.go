@@ -16,8 +16,8 @@ import (
 	"holon/modules/user"
 )
 
-func newSetPassword(e program.Environment) *cobra.Command {
-	t := cmdutil.NodeFinder{AnyNode: true}
+func newUserSetPassword(e program.Environment) *cobra.Command {
+	finder := cmdutil.NodeFinder{AnyNode: true}
 	var file string
 	c := &cobra.Command{
 		Use: "set-password EMAIL", Short: "give an account a new password, and end its sessions",
@@ -37,7 +37,7 @@ func newSetPassword(e program.Environment) *cobra.Command {
 				return err
 			}
 			var u user.User
-			if err := t.Post(c, e, "/user/set-password", user.AssignPasswordRequest{Email: args[0], Password: password}, &u); err != nil {
+			if err := finder.Post(c, e, "/user/set-password", user.AssignPasswordRequest{Email: args[0], Password: password}, &u); err != nil {
 				return err
 			}
 			_, err = fmt.Fprintf(c.OutOrStdout(), "%s (%s) has a new password; its sessions end everywhere within 5 s\n", u.Email, u.ID)
@@ -45,7 +45,7 @@ func newSetPassword(e program.Environment) *cobra.Command {
 		},
 	}
 	c.Flags().StringVar(&file, "password-file", "", "file that holds the password; without it, standard input is read")
-	t.AddFlags(c)
+	finder.AddFlags(c)
 	return c
 }
 
@@ -62,13 +62,13 @@ func readPassword(c *cobra.Command, in io.Reader, file string) (string, error) {
 	if in == nil || terminal.IsTerminal(in) {
 		return "", exit.UsageError(c, "a terminal would show the password: pipe it in, or pass --password-file")
 	}
-	const most = user.MaxPassword*utf8.UTFMax + len("\r\n")
-	raw, err := io.ReadAll(io.LimitReader(in, int64(most)+1))
+	const maxBytes = user.MaxPassword*utf8.UTFMax + len("\r\n")
+	raw, err := io.ReadAll(io.LimitReader(in, int64(maxBytes)+1))
 	if err != nil {
 		return "", exit.UsageError(c, fmt.Sprintf("cannot read the password: %v", err))
 	}
 	password := strings.TrimSuffix(strings.TrimSuffix(string(raw), "\n"), "\r")
-	if password == "" || len(raw) > most || strings.Contains(password, "\n") || !utf8.ValidString(password) {
+	if password == "" || len(raw) > maxBytes || strings.Contains(password, "\n") || !utf8.ValidString(password) {
 		return "", exit.UsageError(c, fmt.Sprintf("the password must be one line of UTF-8 with %d to %d characters", user.MinPassword, user.MaxPassword))
 	}
 	return password, nil

@@ -13,18 +13,18 @@ import (
 	"holon/modules/user"
 )
 
-func newPromote(e program.Environment) *cobra.Command {
-	return addressCommand(e, "promote", "make the account with this email address an admin, from its next sign-in on",
+func newUserPromote(e program.Environment) *cobra.Command {
+	return newAccountCommand(e, "promote", "make the account with this email address an admin, from its next sign-in on",
 		"%s (%s) is an admin from the next sign-in on\n")
 }
 
-func newDemote(e program.Environment) *cobra.Command {
-	return addressCommand(e, "demote", "take the admin role from an account; it takes effect everywhere within 5 s",
+func newUserDemote(e program.Environment) *cobra.Command {
+	return newAccountCommand(e, "demote", "take the admin role from an account; it takes effect everywhere within 5 s",
 		"%s (%s) is no longer an admin; this takes effect everywhere within 5 s\n")
 }
 
-func newRoles(e program.Environment) *cobra.Command {
-	t := cmdutil.NodeFinder{AnyNode: true}
+func newUserRoles(e program.Environment) *cobra.Command {
+	finder := cmdutil.NodeFinder{AnyNode: true}
 	var output terminal.OutputFormat
 	var r user.AssignRolesRequest
 	c := &cobra.Command{
@@ -36,7 +36,7 @@ func newRoles(e program.Environment) *cobra.Command {
 		RunE: func(c *cobra.Command, args []string) error {
 			r.Email = args[0]
 			var u user.User
-			if err := t.Post(c, e, "/user/roles", r, &u); err != nil {
+			if err := finder.Post(c, e, "/user/roles", r, &u); err != nil {
 				return err
 			}
 			if output == "json" {
@@ -48,7 +48,7 @@ func newRoles(e program.Environment) *cobra.Command {
 	}
 	c.Flags().StringSliceVar(&r.Add, "add", nil, "roles to add, separated by commas or in several flags")
 	c.Flags().StringSliceVar(&r.Remove, "remove", nil, "roles to remove")
-	t.AddFlags(c)
+	finder.AddFlags(c)
 	output.AddFlag(c)
 	return c
 }

@@ -13,15 +13,15 @@ import (
 	"holon/modules/user"
 )
 
-func newSessions(e program.Environment) *cobra.Command {
-	t := cmdutil.NodeFinder{AnyNode: true}
+func newUserSessions(e program.Environment) *cobra.Command {
+	finder := cmdutil.NodeFinder{AnyNode: true}
 	var output terminal.OutputFormat
 	c := &cobra.Command{
 		Use: "sessions EMAIL", Short: "list the sessions of an account, the most recently used first",
 		Args: cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			var l user.SessionList
-			if err := t.Post(c, e, "/user/sessions", user.FindRequest{Email: args[0]}, &l); err != nil {
+			if err := finder.Post(c, e, "/user/sessions", user.FindRequest{Email: args[0]}, &l); err != nil {
 				return err
 			}
 			if output == "json" {
@@ -38,13 +38,13 @@ func newSessions(e program.Environment) *cobra.Command {
 			return table.Print(c.OutOrStdout())
 		},
 	}
-	t.AddFlags(c)
+	finder.AddFlags(c)
 	output.AddFlag(c)
 	return c
 }
 
-func newSignOut(e program.Environment) *cobra.Command {
-	t := cmdutil.NodeFinder{AnyNode: true}
+func newUserSignOut(e program.Environment) *cobra.Command {
+	finder := cmdutil.NodeFinder{AnyNode: true}
 	var r user.SignOutRequest
 	c := &cobra.Command{
 		Use: "sign-out [EMAIL]", Short: "end the sessions of an account or of everybody; it takes effect everywhere within 5 s",
@@ -55,19 +55,19 @@ func newSignOut(e program.Environment) *cobra.Command {
 		Args: cobra.MaximumNArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			var done string
-			switch one := c.Flags().Changed("session"); {
-			case r.Everybody && len(args) == 0 && !one:
+			switch oneSession := c.Flags().Changed("session"); {
+			case r.Everybody && len(args) == 0 && !oneSession:
 				done = "all sessions of all accounts have ended"
 			case r.Everybody || len(args) == 0:
 				return exit.UsageError(c, "sign-out needs either an email address or --everybody alone")
-			case one && r.Session == "":
+			case oneSession && r.Session == "":
 				return exit.UsageError(c, "--session is empty: holon user sessions EMAIL shows the IDs")
-			case one:
+			case oneSession:
 				r.Email, done = args[0], "session "+r.Session+" of "+args[0]+" has ended"
 			default:
 				r.Email, done = args[0], "all sessions of "+args[0]+" have ended"
 			}
-			if err := t.Post(c, e, "/user/sign-out", r, &user.EndSessionsReply{}); err != nil {
+			if err := finder.Post(c, e, "/user/sign-out", r, &user.EndSessionsReply{}); err != nil {
 				return err
 			}
 			_, err := fmt.Fprintf(c.OutOrStdout(), "%s; this takes effect everywhere within 5 s\n", done)
@@ -76,6 +76,6 @@ func newSignOut(e program.Environment) *cobra.Command {
 	}
 	c.Flags().StringVar(&r.Session, "session", "", "end only the session with this ID")
 	c.Flags().BoolVar(&r.Everybody, "everybody", false, "end the sessions of all accounts")
-	t.AddFlags(c)
+	finder.AddFlags(c)
 	return c
 }

@@ -25,9 +25,9 @@ import (
 	"holon/modules/storage/backup"
 )
 
-// backingUp is a backup as it was typed.
-type backingUp struct {
-	at            cmdutil.NodeFinder
+// backupCommand is a backup as it was typed.
+type backupCommand struct {
+	finder        cmdutil.NodeFinder
 	to            string
 	stopped, move bool
 	only          []string
@@ -35,7 +35,7 @@ type backingUp struct {
 }
 
 func NewBackup(e program.Environment) *cobra.Command {
-	var b backingUp
+	var b backupCommand
 	c := &cobra.Command{
 		Use: "backup --to DIR", Short: "back up a node into a new folder, as of one instant",
 		Long: "backup has a running node copy the databases of all its modules, with their event logs, into a folder that is not\n" +
@@ -52,7 +52,7 @@ func NewBackup(e program.Environment) *cobra.Command {
 			switch {
 			case b.to == "":
 				return exit.UsageError(c, "backup needs --to DIR, a folder that is not there yet")
-			case b.stopped && (b.at.NodeName != "" || b.at.AdminAddr != ""):
+			case b.stopped && (b.finder.NodeName != "" || b.finder.AdminAddr != ""):
 				return exit.UsageError(c, "--node and --admin name a running node: with --stopped or --move, name the modules with --only")
 			case !b.stopped && len(b.only) > 0:
 				return exit.UsageError(c, "--only needs --stopped or --move: a running node backs up all its modules")
@@ -61,36 +61,36 @@ func NewBackup(e program.Environment) *cobra.Command {
 				return fmt.Errorf("find the folder for the backup: %w", err)
 			}
 			if b.stopped {
-				return b.ofStopped(c, e)
+				return b.backUpStoppedNode(c, e)
 			}
-			return b.ofRunning(c, e)
+			return b.backUpRunningNode(c, e)
 		},
 	}
 	c.Flags().StringVar(&b.to, "to", "", "folder to make; a running node writes it itself, on its own machine")
 	c.Flags().BoolVar(&b.stopped, "stopped", false, "back up the files of a stopped node")
 	c.Flags().BoolVar(&b.move, "move", false, "back up the files of a stopped node, and set them aside: another node is to run the modules")
 	c.Flags().StringSliceVar(&b.only, "only", nil, "with --stopped or --move: only these modules")
-	b.at.AddFlags(c)
+	b.finder.AddFlags(c)
 	b.output.AddFlag(c)
 	c.AddCommand(newBackupList(e), newBackupVerify(e))
 	return c
 }
 
-func (b *backingUp) ofRunning(c *cobra.Command, e program.Environment) error {
-	n, err := b.at.Find(c, e, false)
-	if none, ok := errors.AsType[*exit.Error](err); ok && b.at.AdminAddr == "" && strings.HasPrefix(none.Text, "no node ") {
-		return exit.Errorf(none.Next+"\n    To back up the files of a stopped node: holon backup --stopped --to "+terminal.ShellQuote(b.to), "%v", err)
+func (b *backupCommand) backUpRunningNode(c *cobra.Command, e program.Environment) error {
+	n, err := b.finder.Find(c, e, false)
+	if notFound, ok := errors.AsType[*exit.Error](err); ok && b.finder.AdminAddr == "" && strings.HasPrefix(notFound.Text, "no node ") {
+		return exit.Errorf(notFound.Next+"\n    To back up the files of a stopped node: holon backup --stopped --to "+terminal.ShellQuote(b.to), "%v", err)
 	}
 	if err != nil {
 		return err
 	}
-	var now admin.NodeStatus
-	if err := n.Get(c.Context(), "/status", &now); err != nil {
+	var status admin.NodeStatus
+	if err := n.Get(c.Context(), "/status", &status); err != nil {
 		return err
 	}
-	onServer, dump := dumpOf(now)
-	if dump != "" && !slices.ContainsFunc(now.Modules, func(m admin.ModuleStatus) bool { return m.Store != nil && m.Store.Postgres == nil }) {
-		return exit.Errorf(dump, "node %s has no files to back up: a database server keeps the data of %s", now.Node, onServer)
+	onServer, dump := pgDumpCommand(status)
+	if dump != "" && !slices.ContainsFunc(status.Modules, func(m admin.ModuleStatus) bool { return m.Store != nil && m.Store.Postgres == nil }) {
+		return exit.Errorf(dump, "node %s has no files to back up: a database server keeps the data of %s", status.Node, onServer)
 	}
 	var taken admin.BackupReply
 	if err := n.PostWithTimeout(c.Context(), admin.BackupTimeout, "/backup", admin.BackupRequest{To: b.to}, &taken); err != nil {
@@ -100,8 +100,8 @@ func (b *backingUp) ofRunning(c *cobra.Command, e program.Environment) error {
 		return terminal.PrintJSON(c, taken)
 	}
 	w := c.OutOrStdout()
-	fmt.Fprintf(w, "node %s is backed up to %s\nverified; writes paused for %s\n\n", taken.Node, whereAndWhen(taken), time.Duration(taken.HeldMicros)*time.Microsecond)
-	if err := writeBackup(w, taken, now.DataDir); err != nil {
+	fmt.Fprintf(w, "node %s is backed up to %s\nverified; writes paused for %s\n\n", taken.Node, backupSummary(taken), time.Duration(taken.HeldMicros)*time.Microsecond)
+	if err := writeBackupReport(w, taken, status.DataDir); err != nil {
 		return err
 	}
 	if dump != "" {
@@ -110,13 +110,13 @@ func (b *backingUp) ofRunning(c *cobra.Command, e program.Environment) error {
 	return nil
 }
 
-func (b *backingUp) ofStopped(c *cobra.Command, e program.Environment) error {
+func (b *backupCommand) backUpStoppedNode(c *cobra.Command, e program.Environment) error {
 	s, err := settings.Load(c, e)
 	if err != nil {
 		return err
 	}
 	dir := s.Config.Data.Dir
-	modules, err := storedIn(c.Context(), dir, b.only, "the same with")
+	modules, err := storedModules(c.Context(), dir, b.only, "the same with")
 	if err != nil {
 		return err
 	}
@@ -132,21 +132,21 @@ func (b *backingUp) ofStopped(c *cobra.Command, e program.Environment) error {
 		return terminal.PrintJSON(c, taken)
 	}
 	w := c.OutOrStdout()
-	fmt.Fprintf(w, "%s is backed up to %s\nverified\n\n", dir, whereAndWhen(taken))
-	return writeBackup(w, taken, dir)
+	fmt.Fprintf(w, "%s is backed up to %s\nverified\n\n", dir, backupSummary(taken))
+	return writeBackupReport(w, taken, dir)
 }
 
-func whereAndWhen(b admin.BackupReply) string {
+func backupSummary(b admin.BackupReply) string {
 	return fmt.Sprintf("%s: %s of %s, as of %s", b.Dir, terminal.FormatBytes(b.Bytes()), terminal.Plural(len(b.Stores), "module", "modules"), b.TakenAt.Format(time.RFC3339Nano))
 }
 
-// writeBackup tells what a backup of a data dir holds, and what to do with it.
-func writeBackup(w io.Writer, b admin.BackupReply, dataDir string) error {
+// writeBackupReport tells what a backup of a data dir holds, and what to do with it.
+func writeBackupReport(w io.Writer, b admin.BackupReply, dataDir string) error {
 	if err := writeStores(w, b.Manifest); err != nil {
 		return err
 	}
-	memo, _ := memoOf(nil, b.Manifest) // a restore reports that
-	memo.writeLeftOut(w, nil, b.Manifest)
+	metadata, _ := parseRestoreMetadata(nil, b.Manifest) // a restore reports that
+	metadata.writeMissingModules(w, nil, b.Manifest)
 	if b.MovedFilesDir != "" {
 		fmt.Fprintf(w, "\nno node starts with %s in %s any more. The old files are in %s; delete it when you are sure\n", strings.Join(b.Modules(), ", "), dataDir, b.MovedFilesDir)
 		_, err := fmt.Fprintf(w, "\nnext, where the new node is to run: holon restore --from %s --data-dir NEW\n", terminal.ShellQuote(b.Dir))
@@ -159,9 +159,9 @@ func writeBackup(w io.Writer, b admin.BackupReply, dataDir string) error {
 	return err
 }
 
-// dumpOf names the modules of a node whose data is on a database server, and returns the command that saves them as of one instant.
+// pgDumpCommand names the modules of a node whose data is on a database server, and returns the command that saves them as of one instant.
 // Both are empty when there are none.
-func dumpOf(s admin.NodeStatus) (modules, command string) {
+func pgDumpCommand(s admin.NodeStatus) (modules, command string) {
 	var names []string
 	var server, schemas string
 	for _, m := range s.Modules {
@@ -173,10 +173,10 @@ func dumpOf(s admin.NodeStatus) (modules, command string) {
 		return "", ""
 	}
 	// The host may be the folder of a socket, and the name of the database may have a colon.
-	if at := serverAddress.FindStringSubmatch(server); at != nil {
+	if at := postgresAddressPattern.FindStringSubmatch(server); at != nil {
 		server = fmt.Sprintf("-h %s -p %s -d %s", terminal.ShellQuote(at[1]), at[2], terminal.ShellQuote(at[3]))
 	}
 	return strings.Join(names, ", "), fmt.Sprintf("pg_dump %s%s -Fc -f %s.dump", server, schemas, strings.Join(names, "-"))
 }
 
-var serverAddress = regexp.MustCompile(`^\[?(.*?)\]?:(\d+)/(.*)$`)
+var postgresAddressPattern = regexp.MustCompile(`^\[?(.*?)\]?:(\d+)/(.*)$`)

@@ -40,35 +40,35 @@ type backupListing struct {
 func newBackupList(e program.Environment) *cobra.Command {
 	var b backupReader
 	var output terminal.OutputFormat
-	c := readsBackup(e, &cobra.Command{
+	c := withBackupReader(e, &cobra.Command{
 		Use: "ls", Short: "list what a continuous backup can restore",
 		Long: "ls lists the generations of all nodes in a continuous backup, with the first and the last instant of each. For each node it\n" +
 			"prints the restore command, and the address under which Litestream finds each module. It reads no data: verify does.",
 		Example: "  holon backup ls\n  holon backup ls --from s3://bucket/holon",
 	}, &b, func() error {
 		if b.isFolderBackup() {
-			return listFolder(&b, output)
+			return listFolderBackup(&b, output)
 		}
-		return listContinuous(&b, output)
+		return listContinuousBackup(&b, output)
 	})
 	output.AddFlag(c)
 	return c
 }
 
-func listFolder(b *backupReader, output terminal.OutputFormat) error {
+func listFolderBackup(b *backupReader, output terminal.OutputFormat) error {
 	m, err := backup.Read(b.from)
 	switch {
 	case err != nil:
-		return b.refused(err, nil)
+		return b.explainError(err, nil)
 	case output == "json":
-		return terminal.PrintJSON(b.c, backupListing{Address: b.from, Generations: []listedGeneration{}, Folder: &m})
+		return terminal.PrintJSON(b.cmd, backupListing{Address: b.from, Generations: []listedGeneration{}, Folder: &m})
 	}
-	fmt.Fprintf(b.c.OutOrStdout(), "%s is a backup of one instant, %s\n\n", b.from, terminal.Timestamp(m.TakenAt))
-	return writeStores(b.c.OutOrStdout(), m)
+	fmt.Fprintf(b.cmd.OutOrStdout(), "%s is a backup of one instant, %s\n\n", b.from, terminal.Timestamp(m.TakenAt))
+	return writeStores(b.cmd.OutOrStdout(), m)
 }
 
-func listContinuous(b *backupReader, output terminal.OutputFormat) error {
-	s, err := b.catalog()
+func listContinuousBackup(b *backupReader, output terminal.OutputFormat) error {
+	s, err := b.openCatalog()
 	if err != nil {
 		return err
 	}
@@ -77,47 +77,47 @@ func listContinuous(b *backupReader, output terminal.OutputFormat) error {
 		l.Unreadable = append(l.Unreadable, u.Error())
 	}
 	s.Unreadable = nil
-	histories, err := s.Histories(b.c.Context(), nil)
+	histories, err := s.Histories(b.cmd.Context(), nil)
 	if err != nil {
 		return err
 	}
 	slices.SortStableFunc(s.Generations, func(a, b *archive.Generation) int { return strings.Compare(a.ID.Node(), b.ID.Node()) })
 	table := terminal.NewTable("NODE", "GENERATION", "FROM", "TO", "SIZE", "MODULES")
 	for _, g := range s.Generations {
-		row := listedGeneration{ID: g.ID, Node: g.ID.Node(), Address: g.Address(), Release: g.Release, Replicas: map[string]string{}, Left: destinations(g.Departures)}
+		row := listedGeneration{ID: g.ID, Node: g.ID.Node(), Address: g.Address(), Release: g.Release, Replicas: map[string]string{}, Left: moveDestinations(g.Departures)}
 		row.Current = slices.ContainsFunc(histories, func(h *archive.History) bool { return h.Head().ID == g.ID })
 		for _, module := range g.Modules() {
 			row.Replicas[module] = g.Replica(module).ReplicaURL()
 		}
-		if row.Span, err = g.Span(b.c.Context()); err != nil {
+		if row.Span, err = g.Span(b.cmd.Context()); err != nil {
 			row.Error = err.Error()
 		} else if row.Empty() {
 			row.Error = "files are missing"
 		}
 		if row.Error != "" {
-			table.Row(row.Node, g.ID.Name(), terminal.Dash, terminal.Dash, terminal.Dash, modulesIn(g, g.Departures)+": "+row.Error)
+			table.Row(row.Node, g.ID.Name(), terminal.Dash, terminal.Dash, terminal.Dash, describeModules(g, g.Departures)+": "+row.Error)
 		} else {
-			table.Row(row.Node, g.ID.Name(), terminal.Timestamp(row.First.At), terminal.Timestamp(row.Last.At), terminal.FormatBytes(row.Bytes), modulesIn(g, g.Departures))
+			table.Row(row.Node, g.ID.Name(), terminal.Timestamp(row.First.At), terminal.Timestamp(row.Last.At), terminal.FormatBytes(row.Bytes), describeModules(g, g.Departures))
 		}
 		l.Generations = append(l.Generations, row)
 	}
 	if output == "json" {
-		return terminal.PrintJSON(b.c, l)
+		return terminal.PrintJSON(b.cmd, l)
 	}
-	w := b.c.OutOrStdout()
+	w := b.cmd.OutOrStdout()
 	if len(l.Generations) == 0 {
 		fmt.Fprintf(w, "%s has nothing to restore\n", s.address)
 	} else if err := table.Print(w); err != nil {
 		return err
 	}
 	for _, h := range histories {
-		fmt.Fprintf(w, "\n%s\n  holon restore --from %s\n", b.summary(h), terminal.ShellQuote(addressOf(h, histories)))
+		fmt.Fprintf(w, "\n%s\n  holon restore --from %s\n", b.describeHistory(h), terminal.ShellQuote(historyAddress(h, histories)))
 		for _, module := range h.Head().RemainingModules() {
 			fmt.Fprintf(w, "  litestream restore -o %s.db %s\n", module, terminal.ShellQuote(h.Head().Replica(module).ReplicaURL()))
 		}
 	}
-	if slices.ContainsFunc(histories, func(h *archive.History) bool { return hasNamesake(h, histories) }) {
-		fmt.Fprintf(w, "\n%s\n", strings.ReplaceAll(namesakeAdvice, "\n    ", "\n"))
+	if slices.ContainsFunc(histories, func(h *archive.History) bool { return sharesNodeName(h, histories) }) {
+		fmt.Fprintf(w, "\n%s\n", strings.ReplaceAll(sameNodeNameAdvice, "\n    ", "\n"))
 	}
 	for _, address := range l.Unfinished {
 		fmt.Fprintf(w, "\nnot complete: %s\n", address)

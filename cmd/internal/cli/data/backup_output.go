@@ -13,8 +13,8 @@ import (
 	"holon/modules/storage/backup"
 )
 
-// chosen is the instant of a continuous backup in JSON.
-type chosen struct {
+// choiceJSON is the instant of a continuous backup in JSON.
+type choiceJSON struct {
 	Address    string     `json:"address"`
 	Generation archive.ID `json:"generation"`
 	archive.Instant
@@ -26,17 +26,17 @@ type chosen struct {
 	Skipped []string          `json:"damaged_files,omitempty"`
 }
 
-func chosenOf(c *archive.RestorePoint) *chosen {
+func newChoiceJSON(c *archive.RestorePoint) *choiceJSON {
 	if c == nil {
 		return nil
 	}
-	return &chosen{
+	return &choiceJSON{
 		Address: c.Generation.Address(), Generation: c.Generation.ID, Instant: c.Instant, Newest: c.IsNewest, Continued: c.ContinuedIn,
-		Left: destinations(c.Departures), Later: c.ArrivedLater, Skipped: c.SkippedFiles,
+		Left: moveDestinations(c.Departures), Later: c.ArrivedLater, Skipped: c.SkippedFiles,
 	}
 }
 
-func destinations(left map[string]archive.Departure) map[string]string {
+func moveDestinations(left map[string]archive.Departure) map[string]string {
 	to := map[string]string{}
 	for module, l := range left {
 		to[module] = l.To
@@ -44,8 +44,8 @@ func destinations(left map[string]archive.Departure) map[string]string {
 	return to
 }
 
-// writeGood says that a backup of either kind has passed its checks, and what it holds.
-func writeGood(w io.Writer, from string, c *archive.RestorePoint, m backup.Manifest, asked time.Time) error {
+// writeVerifiedBackup says that a backup of either kind has passed its checks, and what it holds.
+func writeVerifiedBackup(w io.Writer, from string, c *archive.RestorePoint, m backup.Manifest, requested time.Time) error {
 	of := "node " + m.Node
 	if m.Stopped {
 		of = "a stopped node"
@@ -54,15 +54,15 @@ func writeGood(w io.Writer, from string, c *archive.RestorePoint, m backup.Manif
 		from = c.Generation.Address()
 	}
 	fmt.Fprintf(w, "backup %s is good: %s as of %s, %s ago\n", from, of, m.TakenAt.Format(time.RFC3339), terminal.Ago(m.TakenAt, time.Now()))
-	writeChoice(w, c, asked)
-	memo, _ := memoOf(c, m) // a restore reports that
-	memo.writeLeftOut(w, c, m)
+	writeChoice(w, c, requested)
+	metadata, _ := parseRestoreMetadata(c, m) // a restore reports that
+	metadata.writeMissingModules(w, c, m)
 	fmt.Fprintln(w)
 	return writeStores(w, m)
 }
 
 // writeChoice says which instant of a continuous backup was taken, and which modules were on other nodes then. c may be nil.
-func writeChoice(w io.Writer, c *archive.RestorePoint, asked time.Time) {
+func writeChoice(w io.Writer, c *archive.RestorePoint, requested time.Time) {
 	if c == nil {
 		return
 	}
@@ -71,12 +71,12 @@ func writeChoice(w io.Writer, c *archive.RestorePoint, asked time.Time) {
 		fmt.Fprintf(w, "the instant is %s, but generation %s has LATER data: holon backup ls prints its address\n", at, c.ContinuedIn)
 	case slices.ContainsFunc(c.ArrivedLater, func(module string) bool { return slices.Contains(c.Modules, module) }):
 		fmt.Fprintf(w, "the instant is %s, which is EARLIER than the time that you asked for\n", at)
-	case asked.IsZero():
+	case requested.IsZero():
 		fmt.Fprintf(w, "the instant is %s, the newest that all modules have\n", at)
 	case c.IsNewest:
-		fmt.Fprintf(w, "the instant is %s, the newest of all: the backup has no change between then and %s\n", at, terminal.Timestamp(asked))
+		fmt.Fprintf(w, "the instant is %s, the newest of all: the backup has no change between then and %s\n", at, terminal.Timestamp(requested))
 	default:
-		fmt.Fprintf(w, "the instant is %s, the last that the backup has up to %s\n", at, terminal.Timestamp(asked))
+		fmt.Fprintf(w, "the instant is %s, the last that the backup has up to %s\n", at, terminal.Timestamp(requested))
 	}
 	if c.IsNewest && c.UnfinishedCopy() != "" {
 		fmt.Fprintf(w, "the node has begun a later copy, which is not complete or has lost its %s: %s\n", archive.GenerationFile, c.UnfinishedCopy())

@@ -34,26 +34,26 @@ import (
 
 // backupReader reads a backup of either kind for a command. A nil *archive.Choice stands for the folder of holon backup.
 type backupReader struct {
-	c *cobra.Command
-	s *settings.Settings
+	cmd      *cobra.Command
+	settings *settings.Settings
 	// from is empty for backup.to.
-	from   string
-	at     instantFlag
-	only   []string
-	opened []*target.Target
+	from        string
+	at          instantFlag
+	only        []string
+	openTargets []*target.Target
 }
 
-// readsBackup makes c a command that reads the backup that --from or backup.to names.
-func readsBackup(e program.Environment, c *cobra.Command, b *backupReader, run func() error) *cobra.Command {
+// withBackupReader makes c a command that reads the backup that --from or backup.to names.
+func withBackupReader(e program.Environment, c *cobra.Command, b *backupReader, run func() error) *cobra.Command {
 	c.Args = cobra.NoArgs
 	c.RunE = func(c *cobra.Command, _ []string) (err error) {
-		if b.s, err = settings.Load(c, e); err != nil {
+		if b.settings, err = settings.Load(c, e); err != nil {
 			return err
 		}
-		if b.from == "" && b.s.Config.Backup.To == "" {
+		if b.from == "" && b.settings.Config.Backup.To == "" {
 			return exit.UsageError(c, "backup.to is not set, so "+c.Name()+" needs --from ADDRESS")
 		}
-		b.c = c
+		b.cmd = c
 		defer b.close()
 		return run()
 	}
@@ -62,16 +62,16 @@ func readsBackup(e program.Environment, c *cobra.Command, b *backupReader, run f
 	return c
 }
 
-func (b *backupReader) open(address string) (*target.Target, error) {
-	t, err := settings.OpenBackupTarget(b.s, address)
+func (b *backupReader) openTarget(address string) (*target.Target, error) {
+	t, err := settings.OpenBackupTarget(b.settings, address)
 	if err == nil {
-		b.opened = append(b.opened, t)
+		b.openTargets = append(b.openTargets, t)
 	}
 	return t, err
 }
 
 func (b *backupReader) close() {
-	for _, t := range b.opened {
+	for _, t := range b.openTargets {
 		t.Close()
 	}
 }
@@ -84,7 +84,7 @@ func (b *backupReader) isFolderBackup() bool {
 	if !b.lacksManifest() {
 		return true
 	}
-	if abs, err := filepath.Abs(b.from); err == nil && (archive.IsGeneration(abs) || abs == b.s.Config.Backup.To) {
+	if abs, err := filepath.Abs(b.from); err == nil && (archive.IsGeneration(abs) || abs == b.settings.Config.Backup.To) {
 		return false
 	}
 	for _, pattern := range []string{archive.GenerationFile, "*Z-*", "*/*Z-*"} {
@@ -101,159 +101,159 @@ func (b *backupReader) lacksManifest() bool {
 	return b.from != "" && errors.Is(err, fs.ErrNotExist)
 }
 
-func (b *backupReader) refuseAt() error {
+func (b *backupReader) refuseAtFlag() error {
 	if b.at.IsZero() {
 		return nil
 	}
-	return exit.UsageError(b.c, "--at needs a continuous backup, and there is none in "+b.from)
+	return exit.UsageError(b.cmd, "--at needs a continuous backup, and there is none in "+b.from)
 }
 
-// shelf is a continuous backup as a command has found it.
-type shelf struct {
+// backupCatalog is a continuous backup as a command has found it.
+type backupCatalog struct {
 	*archive.Catalog
 	address string
-	// own are the generations that have the data of this data dir. They are known only without --from.
-	own []archive.ID
-	// others are the nodes whose backups were left out, because no --from names them.
-	others []string
+	// ownGenerations are the generations that have the data of this data dir. They are known only without --from.
+	ownGenerations []archive.ID
+	// skippedNodes are the nodes whose backups were left out, because no --from names them.
+	skippedNodes []string
 }
 
-// owns reports whether a history is that of the data dir.
-func (s *shelf) owns(h *archive.History) bool {
-	return slices.ContainsFunc(h.Generations, func(g *archive.Generation) bool { return slices.Contains(s.own, g.ID) })
+// isOwnHistory reports whether a history is that of the data dir.
+func (s *backupCatalog) isOwnHistory(h *archive.History) bool {
+	return slices.ContainsFunc(h.Generations, func(g *archive.Generation) bool { return slices.Contains(s.ownGenerations, g.ID) })
 }
 
-// catalog lists the continuous backup.
-func (b *backupReader) catalog() (*shelf, error) {
-	t, err := b.open(b.from)
+// openCatalog lists the continuous backup.
+func (b *backupReader) openCatalog() (*backupCatalog, error) {
+	t, err := b.openTarget(b.from)
 	if err != nil {
 		return nil, err
 	}
-	c, err := archive.Open(b.c.Context(), t, b.open)
+	c, err := archive.Open(b.cmd.Context(), t, b.openTarget)
 	if err != nil {
 		return nil, exit.Errorf("check the address and the settings backup.s3.*: holon config show", "%v", err)
 	}
-	s := &shelf{Catalog: c, address: t.String()}
+	s := &backupCatalog{Catalog: c, address: t.String()}
 	if b.from == "" {
-		for _, module := range b.s.Program.ModuleNames() {
-			note, _ := archive.ReadModuleState(b.s.Config.Data.Dir, module) // without it the command knows less, and asks
-			if note.Generation != "" {
-				s.own = append(s.own, note.Generation)
+		for _, module := range b.settings.Program.ModuleNames() {
+			record, _ := archive.ReadModuleState(b.settings.Config.Data.Dir, module) // without it the command knows less, and asks
+			if record.Generation != "" {
+				s.ownGenerations = append(s.ownGenerations, record.Generation)
 			} else {
-				s.own = append(s.own, note.Follows...)
+				s.ownGenerations = append(s.ownGenerations, record.Follows...)
 			}
 		}
 	}
 	return s, nil
 }
 
-// histories returns at least one history. Without --from, they are those of the node that the settings or the data dir name.
-func (b *backupReader) histories() (*shelf, []*archive.History, error) {
-	s, err := b.catalog()
+// findHistories returns at least one history. Without --from, they are those of the node that the settings or the data dir name.
+func (b *backupReader) findHistories() (*backupCatalog, []*archive.History, error) {
+	s, err := b.openCatalog()
 	if err != nil {
 		return nil, nil, err
 	}
 	var nodes []string
-	for _, id := range s.own {
+	for _, id := range s.ownGenerations {
 		nodes = append(nodes, id.Node())
 	}
-	if name := b.s.Config.Name; b.from == "" && len(nodes) == 0 && name != "" {
+	if name := b.settings.Config.Name; b.from == "" && len(nodes) == 0 && name != "" {
 		nodes = []string{name}
 	}
-	whose := ""
+	ofNodes := ""
 	if slices.Sort(nodes); len(nodes) > 0 {
 		for _, g := range s.Generations {
-			if node := g.ID.Node(); !slices.Contains(nodes, node) && !slices.Contains(s.others, node) {
-				s.others = append(s.others, node)
+			if node := g.ID.Node(); !slices.Contains(nodes, node) && !slices.Contains(s.skippedNodes, node) {
+				s.skippedNodes = append(s.skippedNodes, node)
 			}
 		}
 		s.KeepNodes(nodes...)
-		whose = " of node " + strings.Join(slices.Compact(nodes), " or ")
+		ofNodes = " of node " + strings.Join(slices.Compact(nodes), " or ")
 	}
-	found, err := s.Histories(b.c.Context(), b.only)
+	found, err := s.Histories(b.cmd.Context(), b.only)
 	list := "holon backup ls --from " + terminal.ShellQuote(s.address)
 	switch {
 	case err != nil || len(found) > 0:
-		return s, found, b.refused(err, nil)
+		return s, found, b.explainError(err, nil)
 	case len(s.Generations) > 0:
-		return nil, nil, exit.Errorf(list, "%s has no backup%s with %s", s.address, whose, strings.Join(b.only, " and "))
+		return nil, nil, exit.Errorf(list, "%s has no backup%s with %s", s.address, ofNodes, strings.Join(b.only, " and "))
 	case len(s.Unfinished) > 0:
 		return nil, nil, exit.Errorf("if the node runs, wait: holon describe shows its backup", "%s has no backup%s yet: the first copy is not complete, or %s is missing in %s",
-			s.address, whose, archive.GenerationFile, s.Unfinished[len(s.Unfinished)-1])
+			s.address, ofNodes, archive.GenerationFile, s.Unfinished[len(s.Unfinished)-1])
 	}
-	return nil, nil, exit.Errorf("check the address: it is backup.to, with or without /NODE", "%s has no backup%s", s.address, whose)
+	return nil, nil, exit.Errorf("check the address: it is backup.to, with or without /NODE", "%s has no backup%s", s.address, ofNodes)
 }
 
 // chooseForRestore returns the instant to restore, or nil for the folder of holon backup. It does not choose between histories.
 func (b *backupReader) chooseForRestore(replace bool) (*archive.RestorePoint, error) {
 	if b.isFolderBackup() {
-		return nil, b.refuseAt()
+		return nil, b.refuseAtFlag()
 	}
-	s, found, err := b.histories()
+	s, found, err := b.findHistories()
 	switch {
 	case err != nil:
 		return nil, err
 	case len(found) > 1:
-		return nil, b.askWhich(fmt.Sprintf("%s has %d backups, and restore does not choose between them", s.address, len(found)), found)
-	case b.from == "" && replace && !s.owns(found[0]):
-		return nil, b.askWhich(fmt.Sprintf("the backup in %s is not of the data in %s, so --replace needs --from", s.address, b.s.Config.Data.Dir), found)
+		return nil, b.ambiguousBackupError(fmt.Sprintf("%s has %d backups, and restore does not choose between them", s.address, len(found)), found)
+	case b.from == "" && replace && !s.isOwnHistory(found[0]):
+		return nil, b.ambiguousBackupError(fmt.Sprintf("the backup in %s is not of the data in %s, so --replace needs --from", s.address, b.settings.Config.Data.Dir), found)
 	}
-	choice, err := b.choose(found[0])
+	choice, err := b.chooseInstant(found[0])
 	if err != nil {
 		return nil, err
 	}
 	for _, module := range choice.ArrivedLater {
 		node := choice.Generation.Departures[module].To
 		if address := choice.BackupAddress(node, module); address != "" && slices.Contains(b.only, module) {
-			return nil, exit.Errorf(b.retyped(address, b.at.Time), "%s was on node %s at that time, and this backup has only older data of it", module, node)
+			return nil, exit.Errorf(b.commandLine(address, b.at.Time), "%s was on node %s at that time, and this backup has only older data of it", module, node)
 		}
 	}
 	return choice, nil
 }
 
-func (b *backupReader) choose(h *archive.History) (*archive.RestorePoint, error) {
-	choice, err := h.FindRestorePoint(b.c.Context(), b.at.Time)
+func (b *backupReader) chooseInstant(h *archive.History) (*archive.RestorePoint, error) {
+	choice, err := h.FindRestorePoint(b.cmd.Context(), b.at.Time)
 	if err == nil && (choice.IsNewest || choice.ContinuedIn != "") && b.at.After(time.Now()) { // a typing error, or another time zone than was meant
-		err = h.OutOfRangeError(b.c.Context(), b.at.Time)
+		err = h.OutOfRangeError(b.cmd.Context(), b.at.Time)
 	}
 	if left, ok := errors.AsType[*archive.AllModulesMovedError](err); ok && b.at.IsZero() {
 		return left.RestorePoint, nil // the node's move records can still be restored
 	}
-	return choice, b.refused(err, nil)
+	return choice, b.explainError(err, nil)
 }
 
-// prove checks a backup in full, and calls use with the folder of its files. A continuous one is restored to a temporary folder.
-func (b *backupReader) prove(choice *archive.RestorePoint, use func(folder string, m backup.Manifest) error) error {
+// verify checks a backup in full, and calls use with the folder of its files. A continuous one is restored to a temporary folder.
+func (b *backupReader) verify(choice *archive.RestorePoint, use func(folder string, m backup.Manifest) error) error {
 	if choice == nil {
-		m, err := backup.Verify(b.c.Context(), b.from)
+		m, err := backup.Verify(b.cmd.Context(), b.from)
 		if err != nil {
-			return b.refused(err, nil)
+			return b.explainError(err, nil)
 		}
 		return use(b.from, m)
 	}
 	if len(choice.Modules) == 0 {
-		return b.refused(&archive.AllModulesMovedError{RestorePoint: choice}, choice)
+		return b.explainError(&archive.AllModulesMovedError{RestorePoint: choice}, choice)
 	}
-	return tidily(b.c.Context(), func(ctx context.Context) (err error) {
+	return runInterruptible(b.cmd.Context(), func(ctx context.Context) (err error) {
 		dir, err := os.MkdirTemp("", "holon-verify-")
 		if err != nil {
 			return exit.Errorf("set TMPDIR to a folder with room for the data", "make a temporary folder: %v", err)
 		}
 		defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
-		m, err := choice.Fetch(ctx, dir, showProgress(b.c.ErrOrStderr()))
-		if isA[*backup.NoSpaceError](err) || errors.Is(err, syscall.ENOSPC) {
+		m, err := choice.Fetch(ctx, dir, newProgressPrinter(b.cmd.ErrOrStderr()))
+		if hasErrorType[*backup.NoSpaceError](err) || errors.Is(err, syscall.ENOSPC) {
 			return exit.Errorf("set TMPDIR to a folder with more room", "%v", err)
 		} else if err != nil {
-			return b.refused(err, choice)
+			return b.explainError(err, choice)
 		}
 		return use(dir, m)
 	})
 }
 
-// refused adds the command to type next. It returns nil for nil.
-func (b *backupReader) refused(err error, choice *archive.RestorePoint) error {
+// explainError adds the command to type next. It returns nil for nil.
+func (b *backupReader) explainError(err error, choice *archive.RestorePoint) error {
 	if finished, ok := errors.AsType[*backup.PriorRestoreFinishedError](err); ok {
-		text, code := exit.Explain(b.refused(finished.Err, choice))
+		text, code := exit.Explain(b.explainError(finished.Err, choice))
 		_, next, _ := strings.Cut(text, "\n  → ")
 		return &exit.Error{Code: code, Text: err.Error(), Next: next}
 	}
@@ -261,64 +261,64 @@ func (b *backupReader) refused(err error, choice *archive.RestorePoint) error {
 	damaged, isDamaged := errors.AsType[*archive.DamagedError](err)
 	unreadable, isUnreadable := errors.AsType[*archive.UnreadableError](err)
 	switch {
-	case isA[*formats.NewerError](err), isA[*storage.NewerStoreError](err):
+	case hasErrorType[*formats.NewerError](err), hasErrorType[*storage.NewerStoreError](err):
 		return err // explain knows what to do
-	case isA[*backup.ExistsError](err) && choice != nil:
-		return exit.Errorf(b.retyped(choice.Generation.Address(), b.at.Time)+" --replace"+moved, "%v", err)
-	case isA[*backup.ExistsError](err):
-		return exit.Errorf(ondemand.RestoreCommand(b.from, b.s.Config.Data.Dir, b.only)+moved, "%v", err)
+	case hasErrorType[*backup.ExistsError](err) && choice != nil:
+		return exit.Errorf(b.commandLine(choice.Generation.Address(), b.at.Time)+" --replace"+moved, "%v", err)
+	case hasErrorType[*backup.ExistsError](err):
+		return exit.Errorf(ondemand.RestoreCommand(b.from, b.settings.Config.Data.Dir, b.only)+moved, "%v", err)
 	case isDamaged && !damaged.LastIntact.IsZero():
 		return &exit.Error{Code: exit.Corrupt, Text: err.Error(), Next: fmt.Sprintf("%s   (the newest instant whose files are whole, %s ago)",
-			b.retyped(damaged.Address, damaged.LastIntact), terminal.Ago(damaged.LastIntact, time.Now()))}
+			b.commandLine(damaged.Address, damaged.LastIntact), terminal.Ago(damaged.LastIntact, time.Now()))}
 	case isDamaged:
 		return &exit.Error{Code: exit.Corrupt, Text: err.Error(), Next: "no earlier instant is whole: use another backup, or leave the damaged module out with holon restore --only"}
 	case isUnreadable:
 		return &exit.Error{Code: exit.Corrupt, Text: err.Error() + "; it may be the newest of node " + unreadable.ID.Node(),
 			Next: "name another node or generation with --from; holon backup ls lists them"}
-	case isA[*backup.DamagedError](err) && choice != nil:
+	case hasErrorType[*backup.DamagedError](err) && choice != nil:
 		return &exit.Error{Code: exit.Corrupt, Text: err.Error(), Next: "try an earlier instant with --at; holon backup ls shows the range"}
-	case isA[*backup.DamagedError](err) && b.lacksManifest():
+	case hasErrorType[*backup.DamagedError](err) && b.lacksManifest():
 		return &exit.Error{Code: exit.Corrupt, Text: b.from + " is not a backup: it has no manifest.json, and no files of a continuous backup",
 			Next: "give --from a folder that holon backup has made, or the address in the setting backup.to; check that its disk is mounted"}
-	case isA[*backup.DamagedError](err):
+	case hasErrorType[*backup.DamagedError](err):
 		return &exit.Error{Code: exit.Corrupt, Text: err.Error(), Next: "verify another backup: holon restore --dry-run --from, with its folder"}
-	case isA[*storage.UnfinishedRestoreError](err):
+	case hasErrorType[*storage.UnfinishedRestoreError](err):
 		return &exit.Error{Code: exit.Corrupt, Text: err.Error(), Next: "repeat the command: it continues where it stopped"}
-	case isA[*backup.NoSpaceError](err), errors.Is(err, syscall.ENOSPC):
+	case hasErrorType[*backup.NoSpaceError](err), errors.Is(err, syscall.ENOSPC):
 		return exit.Errorf("free some space there, and repeat the command", "%v", err)
-	case isA[*archive.RangeError](err):
+	case hasErrorType[*archive.RangeError](err):
 		return exit.Errorf("give a time in that range with --at, or leave it out for the newest instant; holon backup ls lists other generations", "%v", err)
-	case isA[*archive.AllModulesMovedError](err):
+	case hasErrorType[*archive.AllModulesMovedError](err):
 		return exit.Errorf("restore the backups of those nodes; or take the older data of a module from this one with holon restore --only MODULE", "%v", err)
 	}
 	return err
 }
 
-// askWhich lists histories, each with the command that names it.
-func (b *backupReader) askWhich(why string, found []*archive.History) error {
+// ambiguousBackupError lists histories, each with the command that names it.
+func (b *backupReader) ambiguousBackupError(why string, found []*archive.History) error {
 	next := "type the command of the one that you mean:"
 	for _, h := range found {
-		next += fmt.Sprintf("\n\n    %s\n      %s", b.summary(h), b.retyped(addressOf(h, found), b.at.Time))
+		next += fmt.Sprintf("\n\n    %s\n      %s", b.describeHistory(h), b.commandLine(historyAddress(h, found), b.at.Time))
 	}
-	if slices.ContainsFunc(found, func(h *archive.History) bool { return hasNamesake(h, found) }) {
-		next += "\n\n    " + namesakeAdvice
+	if slices.ContainsFunc(found, func(h *archive.History) bool { return sharesNodeName(h, found) }) {
+		next += "\n\n    " + sameNodeNameAdvice
 	}
 	return exit.Errorf(next, "%s", why)
 }
 
-// retyped is the command as it was typed, with another address and time. It leaves out keys.
-func (b *backupReader) retyped(from string, at time.Time) string {
-	command := b.c.CommandPath() + " --from " + terminal.ShellQuote(from)
+// commandLine is the command as it was typed, with another address and time. It leaves out keys.
+func (b *backupReader) commandLine(from string, at time.Time) string {
+	command := b.cmd.CommandPath() + " --from " + terminal.ShellQuote(from)
 	if !at.IsZero() {
 		command += " --at " + terminal.Timestamp(at)
 	}
-	b.c.Flags().Visit(func(f *pflag.Flag) {
+	b.cmd.Flags().Visit(func(f *pflag.Flag) {
 		value := f.Value.String()
 		if list, ok := f.Value.(pflag.SliceValue); ok {
 			value = strings.Join(list.GetSlice(), ",")
 		}
 		switch {
-		case f.Name == "from" || f.Name == "at" || f.Hidden && !slices.Contains(shownAgain, f.Name):
+		case f.Name == "from" || f.Name == "at" || f.Hidden && !slices.Contains(repeatedHiddenFlags, f.Name):
 		case f.Value.Type() != "bool":
 			command += " --" + f.Name + " " + terminal.ShellQuote(value)
 		case value == "true":
@@ -328,18 +328,18 @@ func (b *backupReader) retyped(from string, at time.Time) string {
 	return command
 }
 
-// shownAgain are the hidden flags that matter for reading a backup and are not secret.
-var shownAgain = []string{"backup-s3-endpoint", "backup-s3-region", "backup-s3-insecure", "ca-file"}
+// repeatedHiddenFlags are the hidden flags that matter for reading a backup and are not secret.
+var repeatedHiddenFlags = []string{"backup-s3-endpoint", "backup-s3-region", "backup-s3-insecure", "ca-file"}
 
-// summary has what tells one history from another.
-func (b *backupReader) summary(h *archive.History) string {
+// describeHistory has what tells one history from another.
+func (b *backupReader) describeHistory(h *archive.History) string {
 	head := h.Head()
-	span, err := head.Span(b.c.Context())
+	span, err := head.Span(b.cmd.Context())
 	var first time.Time
 	if err == nil {
-		first, _, err = h.TimeRange(b.c.Context())
+		first, _, err = h.TimeRange(b.cmd.Context())
 	}
-	what := fmt.Sprintf("node %s with %s", head.ID.Node(), modulesIn(head, h.Departures(head)))
+	what := fmt.Sprintf("node %s with %s", head.ID.Node(), describeModules(head, h.Departures(head)))
 	switch {
 	case err != nil:
 		return fmt.Sprintf("%s: %v", what, err)
@@ -349,23 +349,23 @@ func (b *backupReader) summary(h *archive.History) string {
 	return fmt.Sprintf("%s: %s, from %s to %s (%s ago)", what, terminal.FormatBytes(span.Bytes), terminal.Timestamp(first), terminal.Timestamp(span.Last.At), terminal.Ago(span.Last.At, time.Now()))
 }
 
-const namesakeAdvice = "A node that starts on an empty disk begins a backup of its own, under the same name. After a loss you want the one that ends at the loss,\n" +
+const sameNodeNameAdvice = "A node that starts on an empty disk begins a backup of its own, under the same name. After a loss you want the one that ends at the loss,\n" +
 	"    which is older and larger as a rule. holon never deletes the other: delete its generations yourself when you are sure."
 
-func hasNamesake(h *archive.History, all []*archive.History) bool {
+func sharesNodeName(h *archive.History, all []*archive.History) bool {
 	return slices.ContainsFunc(all, func(other *archive.History) bool { return other != h && other.Head().ID.Node() == h.Head().ID.Node() })
 }
 
-// addressOf returns the shortest --from that names only this history.
-func addressOf(h *archive.History, all []*archive.History) string {
+// historyAddress returns the shortest --from that names only this history.
+func historyAddress(h *archive.History, all []*archive.History) string {
 	address := h.Head().Address()
-	if hasNamesake(h, all) || !strings.HasSuffix(address, string(h.Head().ID)) {
+	if sharesNodeName(h, all) || !strings.HasSuffix(address, string(h.Head().ID)) {
 		return address
 	}
 	return strings.TrimSuffix(address, "/"+path.Base(address))
 }
 
-func modulesIn(g *archive.Generation, left map[string]archive.Departure) string {
+func describeModules(g *archive.Generation, left map[string]archive.Departure) string {
 	names := g.Modules()
 	for i, module := range names {
 		if l, ok := left[module]; ok {
@@ -377,9 +377,9 @@ func modulesIn(g *archive.Generation, left map[string]archive.Departure) string 
 
 var errInterrupted = exit.Errorf("", "the command was interrupted, and has removed its copy of the data")
 
-// tidily runs work that has a copy of the data to remove. Ctrl-C, SIGTERM and a closed terminal cancel its context, and a closed
+// runInterruptible runs work that has a copy of the data to remove. Ctrl-C, SIGTERM and a closed terminal cancel its context, and a closed
 // pipe does not end the process.
-func tidily(ctx context.Context, work func(context.Context) error) error {
+func runInterruptible(ctx context.Context, work func(context.Context) error) error {
 	ctx, stop := cmdutil.UntilSignal(ctx)
 	defer stop()
 	if !signal.Ignored(syscall.SIGHUP) { // nohup ignores it
@@ -390,20 +390,20 @@ func tidily(ctx context.Context, work func(context.Context) error) error {
 	signal.Notify(pipes, syscall.SIGPIPE)
 	defer signal.Stop(pipes)
 	err := work(ctx)
-	if err != nil && ctx.Err() != nil && !isA[*storage.UnfinishedRestoreError](err) && !isA[*backup.PriorRestoreFinishedError](err) {
+	if err != nil && ctx.Err() != nil && !hasErrorType[*storage.UnfinishedRestoreError](err) && !hasErrorType[*backup.PriorRestoreFinishedError](err) {
 		return errInterrupted
 	}
 	return err
 }
 
-// progressFrom is the size of a download from which its progress is shown.
-const progressFrom = 32 << 20
+// minBytesForProgress is the size of a download from which its progress is shown.
+const minBytesForProgress = 32 << 20
 
-// showProgress prints a line for each tenth of a large download.
-func showProgress(w io.Writer) archive.Progress {
+// newProgressPrinter prints a line for each tenth of a large download.
+func newProgressPrinter(w io.Writer) archive.Progress {
 	shown := int64(-1)
 	return func(done, total int64) {
-		if total < progressFrom || done*10/total == shown {
+		if total < minBytesForProgress || done*10/total == shown {
 			return
 		}
 		if shown = done * 10 / total; done < total {
@@ -414,27 +414,27 @@ func showProgress(w io.Writer) archive.Progress {
 	}
 }
 
-func isA[E error](err error) bool {
+func hasErrorType[E error](err error) bool {
 	_, ok := errors.AsType[E](err)
 	return ok
 }
 
-// interrupted returns the plan of an unfinished restore from this continuous backup. Finishing it does not read the backup, which
+// interruptedRestore returns the plan of an unfinished restore from this continuous backup. Finishing it does not read the backup, which
 // may have moved on, or be away.
-func (b *backupReader) interrupted() (left storage.Swap, ok bool) {
-	plan, err := os.ReadFile(storage.SwapFile(b.s.Config.Data.Dir))
-	if err != nil || formats.Decode("", plan, storage.SwapFormat, &left) != nil || !archive.IsGeneration(left.From) {
-		return left, false // Restore reports what it cannot read
+func (b *backupReader) interruptedRestore() (swap storage.Swap, ok bool) {
+	plan, err := os.ReadFile(storage.SwapFile(b.settings.Config.Data.Dir))
+	if err != nil || formats.Decode("", plan, storage.SwapFormat, &swap) != nil || !archive.IsGeneration(swap.From) {
+		return swap, false // Restore reports what it cannot read
 	}
-	t, err := b.open(b.from)
-	return left, err == nil && strings.HasPrefix(left.From+"/", t.String()+"/") &&
-		(len(b.only) == 0 || slices.Equal(slices.Compact(slices.Sorted(slices.Values(b.only))), left.Modules))
+	t, err := b.openTarget(b.from)
+	return swap, err == nil && strings.HasPrefix(swap.From+"/", t.String()+"/") &&
+		(len(b.only) == 0 || slices.Equal(slices.Compact(slices.Sorted(slices.Values(b.only))), swap.Modules))
 }
 
 // instantFlag is --at. The zero time means the newest instant.
 type instantFlag struct{ time.Time }
 
-func (f *instantFlag) addTo(c *cobra.Command) {
+func (f *instantFlag) addFlag(c *cobra.Command) {
 	c.Flags().Var(f, "at", "of a continuous backup, take the last instant up to this `time`: RFC 3339, local as \"2026-11-23 05:06:07\", or an age such as 10m")
 }
 

@@ -18,28 +18,28 @@ import (
 	"holon/modules/storage/backup"
 )
 
-// verifying is holon backup verify as it was typed.
-type verifying struct {
+// verifyCommand is holon backup verify as it was typed.
+type verifyCommand struct {
 	reader backupReader
 	maxAge time.Duration
 	output terminal.OutputFormat
 	// results are for JSON.
-	results []verified
+	results []verifyResult
 }
 
-// verified is the result for one backup.
-type verified struct {
+// verifyResult is the result for one backup.
+type verifyResult struct {
 	Address    string           `json:"address"`
 	Good       bool             `json:"good"`
 	Error      string           `json:"error,omitempty"`
 	AgeSeconds float64          `json:"age_seconds,omitempty"`
 	Manifest   *backup.Manifest `json:"manifest,omitempty"`
-	Continuous *chosen          `json:"continuous,omitempty"`
+	Continuous *choiceJSON      `json:"continuous,omitempty"`
 }
 
 func newBackupVerify(e program.Environment) *cobra.Command {
-	var v verifying
-	c := readsBackup(e, &cobra.Command{
+	var v verifyCommand
+	c := withBackupReader(e, &cobra.Command{
 		Use: "verify", Short: "prove a backup by restoring it into a temporary folder",
 		Long: "verify restores a continuous backup into a folder in TMPDIR, checks every database in full, prints the instant, its age and\n" +
 			"the row counts, and removes the folder. It checks the folder of holon backup in place. Nodes may run meanwhile.\n\n" +
@@ -48,7 +48,7 @@ func newBackupVerify(e program.Environment) *cobra.Command {
 			"A node writes to its backup only when its data changes: choose --max-age longer than your quiet hours.",
 		Example: "  holon backup verify --max-age 24h\n  holon backup verify --from s3://bucket/holon/shop --at 2h\n  holon backup verify --from /backups/monday",
 	}, &v.reader, v.run)
-	v.reader.at.addTo(c)
+	v.reader.at.addFlag(c)
 	c.Flags().Func("max-age", "fail if the instant is older than this `duration`, such as 10m or 2d", func(typed string) (err error) {
 		if v.maxAge, err = configs.ParseDuration(typed); err != nil || v.maxAge <= 0 {
 			return fmt.Errorf("%.64q is not an age: use one such as 90s, 2h or 3d", typed)
@@ -59,41 +59,41 @@ func newBackupVerify(e program.Environment) *cobra.Command {
 	return c
 }
 
-func (v *verifying) run() error {
+func (v *verifyCommand) run() error {
 	b := &v.reader
 	if b.isFolderBackup() {
-		if err := b.refuseAt(); err != nil {
+		if err := b.refuseAtFlag(); err != nil {
 			return err
 		}
-		return v.conclude([]error{v.one(b.from, nil)})
+		return v.reportResults([]error{v.verifyBackup(b.from, nil)})
 	}
-	s, found, err := b.histories()
+	s, found, err := b.findHistories()
 	if err != nil {
 		return err
 	}
-	if len(s.own) > 0 {
-		if found = slices.DeleteFunc(found, func(h *archive.History) bool { return !s.owns(h) }); len(found) == 0 {
-			return exit.Errorf("holon describe shows why the node has not written one", "%s has no backup of the data in %s", s.address, b.s.Config.Data.Dir)
+	if len(s.ownGenerations) > 0 {
+		if found = slices.DeleteFunc(found, func(h *archive.History) bool { return !s.isOwnHistory(h) }); len(found) == 0 {
+			return exit.Errorf("holon describe shows why the node has not written one", "%s has no backup of the data in %s", s.address, b.settings.Config.Data.Dir)
 		}
 	}
 	var outcomes []error
 	for _, h := range found {
-		err := v.one(h.Head().Address(), h)
+		err := v.verifyBackup(h.Head().Address(), h)
 		if errors.Is(err, errInterrupted) {
 			return err
 		}
 		outcomes = append(outcomes, err)
 	}
-	if len(s.others) > 0 && v.output != "json" {
-		fmt.Fprintf(b.c.OutOrStdout(), "\nnot proved: the backups of other nodes (%s)\n  → to prove all, add --from %s\n",
-			strings.Join(s.others, ", "), terminal.ShellQuote(s.address))
+	if len(s.skippedNodes) > 0 && v.output != "json" {
+		fmt.Fprintf(b.cmd.OutOrStdout(), "\nnot proved: the backups of other nodes (%s)\n  → to prove all, add --from %s\n",
+			strings.Join(s.skippedNodes, ", "), terminal.ShellQuote(s.address))
 	}
-	return v.conclude(outcomes)
+	return v.reportResults(outcomes)
 }
 
-// one proves one backup. h is nil for the folder of holon backup.
-func (v *verifying) one(address string, h *archive.History) (err error) {
-	b, result := &v.reader, verified{Address: address}
+// verifyBackup proves one backup. h is nil for the folder of holon backup.
+func (v *verifyCommand) verifyBackup(address string, h *archive.History) (err error) {
+	b, result := &v.reader, verifyResult{Address: address}
 	defer func() {
 		if result.Good = err == nil; err != nil {
 			result.Error = configs.HideSecrets(err.Error())
@@ -103,18 +103,18 @@ func (v *verifying) one(address string, h *archive.History) (err error) {
 	began := time.Now() // the time that the check takes does not make the backup old
 	var choice *archive.RestorePoint
 	if h != nil {
-		if choice, err = b.choose(h); err != nil {
+		if choice, err = b.chooseInstant(h); err != nil {
 			return err
 		}
 	}
-	return b.prove(choice, func(_ string, m backup.Manifest) error {
+	return b.verify(choice, func(_ string, m backup.Manifest) error {
 		age := max(began.Sub(m.TakenAt), 0)
-		result.Manifest, result.Continuous, result.AgeSeconds = &m, chosenOf(choice), age.Seconds()
-		if w := b.c.OutOrStdout(); v.output != "json" {
+		result.Manifest, result.Continuous, result.AgeSeconds = &m, newChoiceJSON(choice), age.Seconds()
+		if w := b.cmd.OutOrStdout(); v.output != "json" {
 			if len(v.results) > 0 {
 				fmt.Fprintln(w)
 			}
-			if err := writeGood(w, address, choice, m, b.at.Time); err != nil {
+			if err := writeVerifiedBackup(w, address, choice, m, b.at.Time); err != nil {
 				return err
 			}
 		}
@@ -133,10 +133,10 @@ func (v *verifying) one(address string, h *archive.History) (err error) {
 	})
 }
 
-// conclude reports every failure, and returns the one with the highest exit code.
-func (v *verifying) conclude(outcomes []error) error {
+// reportResults reports every failure, and returns the one with the highest exit code.
+func (v *verifyCommand) reportResults(outcomes []error) error {
 	if v.output == "json" {
-		if err := terminal.PrintJSON(v.reader.c, map[string][]verified{"backups": v.results}); err != nil {
+		if err := terminal.PrintJSON(v.reader.cmd, map[string][]verifyResult{"backups": v.results}); err != nil {
 			return err
 		}
 	}
@@ -148,7 +148,7 @@ func (v *verifying) conclude(outcomes []error) error {
 	slices.SortStableFunc(failures, func(a, b error) int { return cmp.Compare(code(b), code(a)) })
 	for _, err := range failures[1:] {
 		line, _ := exit.Explain(err)
-		fmt.Fprintln(v.reader.c.ErrOrStderr(), configs.HideSecrets(line))
+		fmt.Fprintln(v.reader.cmd.ErrOrStderr(), configs.HideSecrets(line))
 	}
 	return failures[0]
 }

@@ -29,27 +29,27 @@ func NewCompact(e program.Environment) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			modules, err := storedIn(c.Context(), s.Config.Data.Dir, only, "holon compact")
+			modules, err := storedModules(c.Context(), s.Config.Data.Dir, only, "holon compact")
 			if err != nil {
 				return err
 			}
 			done := make([]storage.Compacted, 0, len(modules))
 			for _, module := range modules {
-				one, err := storage.Compact(c.Context(), s.Config.Data.Dir, module)
+				result, err := storage.Compact(c.Context(), s.Config.Data.Dir, module)
 				if datadir.IsDiskFull(err) {
 					return exit.Errorf("free some space there, and repeat the command", "%v", err)
 				}
 				if err != nil {
 					return ondemand.AdviseRestore(err, s.Config.Data.Dir, []string{module})
 				}
-				done = append(done, one)
+				done = append(done, result)
 			}
 			if output == "json" {
 				return terminal.PrintJSON(c, done)
 			}
 			t := terminal.NewTable("MODULE", "BEFORE", "AFTER")
-			for _, one := range done {
-				t.Row(one.Module, terminal.FormatBytes(one.Before), terminal.FormatBytes(one.After))
+			for _, result := range done {
+				t.Row(result.Module, terminal.FormatBytes(result.Before), terminal.FormatBytes(result.After))
 			}
 			return t.Print(c.OutOrStdout())
 		},

@@ -21,7 +21,7 @@ func NewDB(e program.Environment) *cobra.Command {
 }
 
 func newDBInit(e program.Environment) *cobra.Command {
-	var admin string
+	var adminURL string
 	c := &cobra.Command{
 		Use: "init [URL]", Short: "make a database ready for the modules",
 		Long: "init makes the database that URL names, its owner and a schema for each module that keeps data. What is there already stays\n" +
@@ -47,13 +47,13 @@ func newDBInit(e program.Environment) *cobra.Command {
 			if err != nil {
 				return exit.UsageError(c, err.Error())
 			}
-			maker := database
-			if admin != "" {
-				if maker, err = postgres.Parse(admin); err != nil {
+			creator := database
+			if adminURL != "" {
+				if creator, err = postgres.Parse(adminURL); err != nil {
 					return exit.UsageError(c, "--admin: "+err.Error())
 				}
 			}
-			if len(args) > 0 && postgres.HasPassword(url) || postgres.HasPassword(admin) {
+			if len(args) > 0 && postgres.HasPassword(url) || postgres.HasPassword(adminURL) {
 				fmt.Fprintln(c.ErrOrStderr(), "warning: every account of this machine can read the password in the list of processes: write it to ~/.pgpass")
 			}
 			modules, err := node.Storing(s.WithAllModules())
@@ -66,8 +66,8 @@ func newDBInit(e program.Environment) *cobra.Command {
 					return exit.UsageError(c, "database_prefix: "+err.Error())
 				}
 			}
-			made, err := postgres.Prepare(c.Context(), maker, database, schemas)
-			for _, what := range made {
+			created, err := postgres.Prepare(c.Context(), creator, database, schemas)
+			for _, what := range created {
 				fmt.Fprintln(c.OutOrStdout(), "made", what)
 			}
 			address := terminal.ShellQuote(postgres.Redact(url)) + settings.DatabasePrefixFlag(s)
@@ -89,6 +89,6 @@ func newDBInit(e program.Environment) *cobra.Command {
 	cmdutil.AddDataDirFlags(c)
 	c.Flags().Lookup("data-dir").Hidden = true
 	c.Flags().Lookup("database-prefix").Hidden = false
-	c.Flags().StringVar(&admin, "admin", "", "address of an account that may make databases and roles; without it the one in URL does")
+	c.Flags().StringVar(&adminURL, "admin", "", "address of an account that may make databases and roles; without it the one in URL does")
 	return c
 }

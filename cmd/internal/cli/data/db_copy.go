@@ -29,12 +29,12 @@ import (
 	"holon/modules/storage/postgres"
 )
 
-// copying is a copy as it was typed.
-type copying struct {
-	from, to string
-	only     []string
-	check    bool
-	output   terminal.OutputFormat
+// copyCommand is a copy as it was typed.
+type copyCommand struct {
+	from, to  string
+	only      []string
+	checkOnly bool
+	output    terminal.OutputFormat
 
 	// dir has the files or gets them, and url is that of the server.
 	dir, url string
@@ -42,7 +42,7 @@ type copying struct {
 }
 
 func newDBCopy(e program.Environment) *cobra.Command {
-	var p copying
+	var cp copyCommand
 	c := &cobra.Command{
 		Use: "copy --from DIR --to URL", Short: "move the modules' data to a PostgreSQL server, or back to files",
 		Long: "copy brings the data of stopped nodes from a data dir to a database server, or back, one module after the other. Events that are\n" +
@@ -57,157 +57,157 @@ func newDBCopy(e program.Environment) *cobra.Command {
 			"  holon db copy --from ./holon-data --to postgres://holon@db.example.com/holon --check",
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
-			if err := p.read(c); err != nil {
+			if err := cp.parseEndpoints(c); err != nil {
 				return err
 			}
 			s, err := settings.Load(c, e)
 			if err != nil {
 				return err
 			}
-			return p.do(c, s.WithAllModules())
+			return cp.run(c, s.WithAllModules())
 		},
 	}
 	cmdutil.AddDataDirFlags(c)
 	c.Flags().Lookup("data-dir").Hidden = true // --from or --to names it
 	c.Flags().Lookup("database-prefix").Hidden = false
-	c.Flags().StringVar(&p.from, "from", "", "where the data is: a data dir, or the address of a database")
-	c.Flags().StringVar(&p.to, "to", "", "where it goes: the other of the two")
-	c.Flags().StringSliceVar(&p.only, "only", nil, "move the data of these modules alone")
-	c.Flags().BoolVar(&p.check, "check", false, "name what a copy would refuse, and change nothing")
-	p.output.AddFlag(c)
+	c.Flags().StringVar(&cp.from, "from", "", "where the data is: a data dir, or the address of a database")
+	c.Flags().StringVar(&cp.to, "to", "", "where it goes: the other of the two")
+	c.Flags().StringSliceVar(&cp.only, "only", nil, "move the data of these modules alone")
+	c.Flags().BoolVar(&cp.checkOnly, "check", false, "name what a copy would refuse, and change nothing")
+	cp.output.AddFlag(c)
 	return c
 }
 
-// isURL matches both forms of an address. It also matches what is only meant as one, such as "user:x@db": errors would print that as
+// isDatabaseAddress matches both forms of an address. It also matches what is only meant as one, such as "user:x@db": errors would print that as
 // the name of a folder.
-var isURL = regexp.MustCompile(`://|(?i:password)\s*=|(^|\s)(host|hostaddr|port|dbname|user|service)\s*=|^(postgres(ql)?:/)?[^/]*:.*@`).MatchString
+var isDatabaseAddress = regexp.MustCompile(`://|(?i:password)\s*=|(^|\s)(host|hostaddr|port|dbname|user|service)\s*=|^(postgres(ql)?:/)?[^/]*:.*@`).MatchString
 
-// read finds out which of the two is the server.
-func (p *copying) read(c *cobra.Command) (err error) {
+// parseEndpoints finds out which of the two is the server.
+func (cp *copyCommand) parseEndpoints(c *cobra.Command) (err error) {
 	switch {
-	case p.from == "" || p.to == "":
+	case cp.from == "" || cp.to == "":
 		return exit.UsageError(c, "copy needs --from and --to: a data dir, and the address of a database")
-	case isURL(p.from) && isURL(p.to):
+	case isDatabaseAddress(cp.from) && isDatabaseAddress(cp.to):
 		return exit.UsageError(c, "copy moves data between files and a server; from one server to another pg_dump and pg_restore do it")
-	case !isURL(p.from) && !isURL(p.to):
+	case !isDatabaseAddress(cp.from) && !isDatabaseAddress(cp.to):
 		return exit.UsageError(c, "one of --from and --to is the address of a database, such as postgres://user@host/name; to copy files, use backup and restore")
 	}
-	if p.dir, p.url = p.from, p.to; isURL(p.from) {
-		p.dir, p.url = p.to, p.from
+	if cp.dir, cp.url = cp.from, cp.to; isDatabaseAddress(cp.from) {
+		cp.dir, cp.url = cp.to, cp.from
 	}
-	if p.server, err = postgres.Parse(p.url); err != nil {
+	if cp.server, err = postgres.Parse(cp.url); err != nil {
 		return exit.UsageError(c, err.Error())
 	}
-	if postgres.HasPassword(p.url) {
+	if postgres.HasPassword(cp.url) {
 		fmt.Fprintln(c.ErrOrStderr(), "warning: every account of this machine can read the password in the list of processes: set PGPASSWORD, or write it to ~/.pgpass")
 	}
 	return nil
 }
 
-func (p *copying) toServer() bool { return p.dir == p.from }
+func (cp *copyCommand) toServer() bool { return cp.dir == cp.from }
 
-func (p *copying) do(c *cobra.Command, s *settings.Settings) (err error) {
+func (cp *copyCommand) run(c *cobra.Command, s *settings.Settings) (err error) {
 	modules, err := node.Storing(s)
 	if err != nil {
 		return err
 	}
-	for _, module := range p.only {
+	for _, module := range cp.only {
 		if !slices.Contains(modules, module) {
 			return exit.Errorf("--only "+strings.Join(modules, ","), "no module %q keeps data", module)
 		}
 	}
-	if len(p.only) > 0 {
-		modules = p.only
+	if len(cp.only) > 0 {
+		modules = cp.only
 	}
-	if _, err := os.Stat(p.dir); err != nil && p.toServer() {
+	if _, err := os.Stat(cp.dir); err != nil && cp.toServer() {
 		return exit.Errorf("name the folder that has the data with --from", "look for data: %v", err)
 	}
-	if modules, err = p.withoutMoved(c, modules); err != nil {
+	if modules, err = cp.skipMovedModules(c, modules); err != nil {
 		return err
 	}
-	mover, err := move.NewCopier(move.Params{
-		DataDir: p.dir, Server: p.server.WithConnections(s.Config.DatabaseConnections), Prefix: s.Config.DatabasePrefix,
+	copier, err := move.NewCopier(move.Params{
+		DataDir: cp.dir, Server: cp.server.WithConnections(s.Config.DatabaseConnections), Prefix: s.Config.DatabasePrefix,
 		Store: func(module, dataDir string, server *storage.Server) (*storage.DB, error) {
 			return node.Store(s, module, dataDir, server)
 		},
 		Tell: func(what string) { fmt.Fprintln(c.ErrOrStderr(), what) },
 	})
 	if err != nil {
-		return p.copyRefused(err, s, "")
+		return cp.explainError(err, s, "")
 	}
-	defer func() { err = errors.Join(err, mover.Close()) }()
-	check, one := mover.CheckCopyToPostgres, mover.CopyToPostgres
-	if !p.toServer() {
-		check, one = mover.CheckCopyToSQLite, mover.CopyToSQLite
+	defer func() { err = errors.Join(err, copier.Close()) }()
+	check, copyModule := copier.CheckCopyToPostgres, copier.CopyToPostgres
+	if !cp.toServer() {
+		check, copyModule = copier.CheckCopyToSQLite, copier.CopyToSQLite
 	}
-	checked, err := p.checkAll(c.Context(), check, modules, s)
+	checked, err := cp.checkModules(c.Context(), check, modules, s)
 	if err != nil {
 		return err
 	}
-	if p.check {
-		return p.printChecked(c, checked, modules)
+	if cp.checkOnly {
+		return cp.printChecked(c, checked, modules)
 	}
 	var done []move.Result
 	for _, module := range modules {
-		r, err := one(c.Context(), module)
-		if err == nil && !p.toServer() && r.StoreID != "" {
-			err = moves.Restore(p.dir, s.Program.Version, nil, []string{module})
+		r, err := copyModule(c.Context(), module)
+		if err == nil && !cp.toServer() && r.StoreID != "" {
+			err = moves.Restore(cp.dir, s.Program.Version, nil, []string{module})
 		}
 		if err != nil {
-			return errors.Join(p.copyRefused(err, s, module), p.print(c, done))
+			return errors.Join(cp.explainError(err, s, module), cp.printCopied(c, done))
 		}
 		done = append(done, r)
 	}
 	if !slices.ContainsFunc(done, func(r move.Result) bool { return r.StoreID != "" }) {
-		return p.noData(modules)
+		return cp.noDataError(modules)
 	}
-	if err := p.print(c, done); err != nil || p.output == "json" {
+	if err := cp.printCopied(c, done); err != nil || cp.output == "json" {
 		return err
 	}
-	return p.printNext(c.OutOrStdout(), done, s)
+	return cp.printNextSteps(c.OutOrStdout(), done, s)
 }
 
-func (p *copying) noData(modules []string) error {
-	from := p.dir
-	if !p.toServer() {
-		from = postgres.Redact(p.url)
+func (cp *copyCommand) noDataError(modules []string) error {
+	from := cp.dir
+	if !cp.toServer() {
+		from = postgres.Redact(cp.url)
 	}
 	return exit.Errorf("check --from", "%s has no data of %s", from, cmp.Or(strings.Join(modules, ", "), "any module"))
 }
 
-// checkAll names the columns of all modules that cannot be copied, so that no module moves while another has to stay. Before a copy it
+// checkModules names the columns of all modules that cannot be copied, so that no module moves while another has to stay. Before a copy it
 // passes over other errors: the copy may not meet them, as it migrates first, and else it reports them itself.
-func (p *copying) checkAll(ctx context.Context, check func(context.Context, string) (move.Result, error), modules []string, s *settings.Settings) (
+func (cp *copyCommand) checkModules(ctx context.Context, check func(context.Context, string) (move.Result, error), modules []string, s *settings.Settings) (
 	checked []move.Result, err error) {
-	var unlike []error
+	var incompatible []error
 	for _, module := range modules {
 		switch r, err := check(ctx, module); {
 		case err == nil:
 			checked = append(checked, r)
-		case isA[*move.IncompatibleError](err):
-			unlike = append(unlike, err)
-		case p.check || ctx.Err() != nil || postgres.KindOf(err) == postgres.Unavailable:
-			return nil, p.copyRefused(err, s, module)
+		case hasErrorType[*move.IncompatibleError](err):
+			incompatible = append(incompatible, err)
+		case cp.checkOnly || ctx.Err() != nil || postgres.KindOf(err) == postgres.Unavailable:
+			return nil, cp.explainError(err, s, module)
 		}
 	}
-	if len(unlike) > 0 {
-		return nil, exit.Errorf("nothing was copied; correct these, and type the same again", "%v", errors.Join(unlike...))
+	if len(incompatible) > 0 {
+		return nil, exit.Errorf("nothing was copied; correct these, and type the same again", "%v", errors.Join(incompatible...))
 	}
 	return checked, nil
 }
 
 // printChecked writes what a check has read.
-func (p *copying) printChecked(c *cobra.Command, checked []move.Result, modules []string) error {
+func (cp *copyCommand) printChecked(c *cobra.Command, checked []move.Result, modules []string) error {
 	if !slices.ContainsFunc(checked, func(r move.Result) bool { return len(r.Tables) > 0 }) {
-		return p.noData(modules)
+		return cp.noDataError(modules)
 	}
-	if p.output == "json" {
+	if cp.output == "json" {
 		return terminal.PrintJSON(c, checked)
 	}
 	t := terminal.NewTable("MODULE", "TABLE", "ROWS")
 	for _, r := range checked {
-		for _, one := range r.Tables {
-			t.Row(r.Module, one.Name, strconv.FormatInt(one.Rows, 10))
+		for _, table := range r.Tables {
+			t.Row(r.Module, table.Name, strconv.FormatInt(table.Rows, 10))
 		}
 	}
 	if err := t.Print(c.OutOrStdout()); err != nil {
@@ -217,9 +217,9 @@ func (p *copying) printChecked(c *cobra.Command, checked []move.Result, modules 
 	return nil
 }
 
-// print writes what was compared.
-func (p *copying) print(c *cobra.Command, done []move.Result) error {
-	if p.output == "json" {
+// printCopied writes what was compared.
+func (cp *copyCommand) printCopied(c *cobra.Command, done []move.Result) error {
+	if cp.output == "json" {
 		return terminal.PrintJSON(c, done)
 	}
 	if len(done) == 0 {
@@ -233,15 +233,15 @@ func (p *copying) print(c *cobra.Command, done []move.Result) error {
 		case len(r.Tables) == 0:
 			t.Row(r.Module, "", "", "was moved before")
 		}
-		for _, one := range r.Tables {
-			t.Row(r.Module, one.Name, strconv.FormatInt(one.Rows, 10), one.Checksum)
+		for _, table := range r.Tables {
+			t.Row(r.Module, table.Name, strconv.FormatInt(table.Rows, 10), table.Checksum)
 		}
 	}
 	return t.Print(c.OutOrStdout())
 }
 
-// printNext says where the old data is, and how to go on.
-func (p *copying) printNext(w io.Writer, done []move.Result, s *settings.Settings) error {
+// printNextSteps says where the old data is, and how to go on.
+func (cp *copyCommand) printNextSteps(w io.Writer, done []move.Result, s *settings.Settings) error {
 	var replaced []string
 	for _, r := range done {
 		if r.Replaced != "" && !slices.Contains(replaced, r.Replaced) {
@@ -249,7 +249,7 @@ func (p *copying) printNext(w io.Writer, done []move.Result, s *settings.Setting
 		}
 	}
 	fmt.Fprintln(w)
-	if len(replaced) > 0 && p.toServer() {
+	if len(replaced) > 0 && cp.toServer() {
 		fmt.Fprintf(w, "the files from before are in %s; delete them when you are sure\n", strings.Join(replaced, ", "))
 	} else if len(replaced) > 0 {
 		fmt.Fprintf(w, "the server has the data from before in the schemas %s; drop them when you are sure\n", strings.Join(replaced, ", "))
@@ -259,15 +259,15 @@ func (p *copying) printNext(w io.Writer, done []move.Result, s *settings.Setting
 		return err
 	}
 	next := "holon run"
-	if filepath.Clean(p.dir) != filepath.Clean(s.Config.Data.Dir) {
-		next += " --data-dir " + terminal.ShellQuote(p.dir)
+	if filepath.Clean(cp.dir) != filepath.Clean(s.Config.Data.Dir) {
+		next += " --data-dir " + terminal.ShellQuote(cp.dir)
 	}
 	onServer := slices.DeleteFunc(slices.Clone(all), func(module string) bool {
-		_, err := os.Stat(filepath.Join(p.dir, storage.FileOf(module)))
+		_, err := os.Stat(filepath.Join(cp.dir, storage.FileOf(module)))
 		return err == nil
 	})
 	if len(onServer) > 0 {
-		next += " --database " + terminal.ShellQuote(postgres.Redact(p.url)) + settings.DatabasePrefixFlag(s)
+		next += " --database " + terminal.ShellQuote(postgres.Redact(cp.url)) + settings.DatabasePrefixFlag(s)
 	}
 	if len(onServer) > 0 && len(onServer) < len(all) {
 		next += " --database-modules " + strings.Join(onServer, ",")
@@ -276,15 +276,15 @@ func (p *copying) printNext(w io.Writer, done []move.Result, s *settings.Setting
 	return nil
 }
 
-// withoutMoved leaves the modules out of a copy to a server whose data has left the data dir, and says so.
-func (p *copying) withoutMoved(c *cobra.Command, modules []string) ([]string, error) {
-	if !p.toServer() {
+// skipMovedModules leaves the modules out of a copy to a server whose data has left the data dir, and says so.
+func (cp *copyCommand) skipMovedModules(c *cobra.Command, modules []string) ([]string, error) {
+	if !cp.toServer() {
 		return modules, nil
 	}
-	if err := refuseMoved(p.dir, p.only); err != nil {
+	if err := refuseMovedModules(cp.dir, cp.only); err != nil {
 		return nil, err
 	}
-	records, err := moves.Read(p.dir)
+	records, err := moves.Read(cp.dir)
 	return slices.DeleteFunc(slices.Clone(modules), func(module string) bool {
 		r, away := records.MovedOut(module)
 		if away {
@@ -294,10 +294,10 @@ func (p *copying) withoutMoved(c *cobra.Command, modules []string) ([]string, er
 	}), err
 }
 
-// copyRefused adds the command to type next to an error of db copy.
-func (p *copying) copyRefused(err error, s *settings.Settings, module string) error {
+// explainError adds the command to type next to an error of db copy.
+func (cp *copyCommand) explainError(err error, s *settings.Settings, module string) error {
 	running, isRunning := errors.AsType[*move.RunningError](err)
-	exists, isThere := errors.AsType[*move.ExistsError](err)
+	exists, targetExists := errors.AsType[*move.ExistsError](err)
 	differ, isDifferent := errors.AsType[*move.MismatchError](err)
 	schema := s.Config.DatabasePrefix + module
 	again := "type the same again: it starts over with module " + module
@@ -306,31 +306,31 @@ func (p *copying) copyRefused(err error, s *settings.Settings, module string) er
 		return exit.Errorf(again, "interrupted")
 	case isRunning:
 		return &exit.Error{Code: exit.InUse, Text: running.Error(), Next: "stop them, and type the same again"}
-	case isThere && exists.Server:
+	case targetExists && exists.Server:
 		return exit.Errorf(fmt.Sprintf(`use another database or --database-prefix. If nobody needs the data there: DROP SCHEMA "%s" CASCADE`, schema), "%v", err)
-	case isThere:
+	case targetExists:
 		return exit.Errorf("use another folder", "%v", err)
 	case isDifferent:
 		return exit.Errorf(fmt.Sprintf("one of them was used after a copy that was interrupted. To keep what the server has, move %s to another folder.\n"+
 			`    To keep the file: ALTER SCHEMA "%s" RENAME TO "%s_old". Then type the same again`, differ.File, schema, schema), "%v", err)
-	case isA[*storage.GrantError](err):
+	case hasErrorType[*storage.GrantError](err):
 		return exit.Errorf("then type the same again", "%v", err)
-	case isA[*storage.OtherProgramError](err):
+	case hasErrorType[*storage.OtherProgramError](err):
 		return exit.Errorf("copy with that program, or name this program's schemas with --database-prefix", "%v", err)
-	case isA[*storage.NoSchemaError](err), postgres.KindOf(err) == postgres.Refused:
-		return exit.Errorf("holon db init "+terminal.ShellQuote(postgres.Redact(p.url))+settings.DatabasePrefixFlag(s)+" --admin postgres://postgres@HOST", "%v", err)
-	case isA[*move.IncompatibleError](err):
+	case hasErrorType[*storage.NoSchemaError](err), postgres.KindOf(err) == postgres.Refused:
+		return exit.Errorf("holon db init "+terminal.ShellQuote(postgres.Redact(cp.url))+settings.DatabasePrefixFlag(s)+" --admin postgres://postgres@HOST", "%v", err)
+	case hasErrorType[*move.IncompatibleError](err):
 		return exit.Errorf("mend that, and "+again, "%v", err)
 	case errors.Is(err, move.ErrPendingMigrations):
 		return exit.Errorf("start this release on the data once, or copy without --check, which migrates first", "%v", err)
-	case isA[*storage.LaterSchemaError](err):
+	case hasErrorType[*storage.LaterSchemaError](err):
 		return &exit.Error{Code: exit.Corrupt, Text: err.Error(), Next: "copy with the release that ran last on this data"}
 	case postgres.KindOf(err) == postgres.Unavailable:
-		return exit.Errorf(again, "the database server at %s cannot be reached: %v", p.server.Where(), err)
+		return exit.Errorf(again, "the database server at %s cannot be reached: %v", cp.server.Where(), err)
 	case datadir.IsDiskFull(err):
 		return exit.Errorf("make room there, and "+again, "%v", err)
-	case module == "" || isA[*storage.LockedError](err):
+	case module == "" || hasErrorType[*storage.LockedError](err):
 		return err
 	}
-	return ondemand.AdviseRestore(err, p.dir, []string{module})
+	return ondemand.AdviseRestore(err, cp.dir, []string{module})
 }

@@ -27,70 +27,70 @@ func NewEvents(e program.Environment) *cobra.Command {
 	}, newEventsList(e), newEventsShow(e), newEventsTail(e), newEventsDue(e), newEventsRetry(e), newEventsReplay(e), newEventsDrop(e))
 }
 
-// filterHelp says what each field of a selection does as a flag.
-var filterHelp = map[string]struct {
+// eventFilters says what each field of a selection does as a flag.
+var eventFilters = map[string]struct {
 	help  string
 	check func(string) error
 }{
-	"id":         {"only the event with this id", checkID},
+	"id":         {"only the event with this id", validateEventID},
 	"topic":      {"only events of this topic, such as order.created", nil},
 	"key":        {"only events with this key: the id of an order or a user", nil},
 	"subscriber": {"only deliveries to this subscriber, such as user.orders or outlet.NAME", nil},
 	"state":      {"only deliveries that are waiting, retrying, parked or delivered", nil},
-	"since":      {"only events from this time on: RFC 3339, or an age such as 90s, 2h or 3d", checkMoment},
-	"until":      {"only events before this time, given in the same way", checkMoment},
+	"since":      {"only events from this time on: RFC 3339, or an age such as 90s, 2h or 3d", validateTime},
+	"until":      {"only events before this time, given in the same way", validateTime},
 }
 
-// addSelection makes flags of the fields with these names.
-func addSelection(s *admin.Selection, c *cobra.Command, e program.Environment, t *cmdutil.NodeFinder, names ...string) {
+// addFilterFlags makes flags of the fields with these names.
+func addFilterFlags(s *admin.Selection, c *cobra.Command, e program.Environment, finder *cmdutil.NodeFinder, names ...string) {
 	for _, name := range names {
-		c.Flags().Var(&filterFlag{into: s.Fields()[name], check: filterHelp[name].check}, name, filterHelp[name].help)
+		c.Flags().Var(&filterFlag{value: s.Fields()[name], validate: eventFilters[name].check}, name, eventFilters[name].help)
 	}
 	// These fail only for a flag that the command does not have.
-	_ = c.RegisterFlagCompletionFunc("state", cobra.FixedCompletions(states(), cobra.ShellCompDirectiveNoFileComp))
+	_ = c.RegisterFlagCompletionFunc("state", cobra.FixedCompletions(deliveryStateNames(), cobra.ShellCompDirectiveNoFileComp))
 	_ = c.RegisterFlagCompletionFunc("topic", cobra.FixedCompletions(topicNames(e.Program), cobra.ShellCompDirectiveNoFileComp))
 	_ = c.RegisterFlagCompletionFunc("subscriber", func(c *cobra.Command, _ []string, _ string) ([]string, cobra.ShellCompDirective) {
-		return subscriberNames(c, e, t), cobra.ShellCompDirectiveNoFileComp
+		return subscriberNames(c, e, finder), cobra.ShellCompDirectiveNoFileComp
 	})
 }
 
 // filterFlag is a field of a selection on the command line.
 type filterFlag struct {
-	into  *string
-	check func(string) error
+	value    *string
+	validate func(string) error
 }
 
 func (f *filterFlag) Set(text string) error {
 	if text == "" {
 		return errors.New("the value is empty")
 	}
-	if f.check != nil {
-		if err := f.check(text); err != nil {
+	if f.validate != nil {
+		if err := f.validate(text); err != nil {
 			return err
 		}
 	}
-	*f.into = text
+	*f.value = text
 	return nil
 }
 
-func (f *filterFlag) String() string { return *f.into }
+func (f *filterFlag) String() string { return *f.value }
 
 // Type is the word that help shows for the value.
 func (f *filterFlag) Type() string { return "string" }
 
-func checkID(text string) error {
+func validateEventID(text string) error {
 	if id, err := uuid.Parse(text); err != nil || id.String() != text {
 		return fmt.Errorf("%.64q is not the ID of an event", text)
 	}
 	return nil
 }
 
-func checkMoment(text string) error {
+func validateTime(text string) error {
 	_, err := admin.ParseTimeOrAge(text, time.Now())
 	return err
 }
 
-func states() (out []string) {
+func deliveryStateNames() (out []string) {
 	for _, s := range events.States() {
 		out = append(out, string(s))
 	}
@@ -106,25 +106,25 @@ func topicNames(p program.Program) (out []string) {
 	return out
 }
 
-// namesTimeout is how long a completion waits for the nodes.
-const namesTimeout = 2 * time.Second
+// completionTimeout is how long a completion waits for the nodes.
+const completionTimeout = 2 * time.Second
 
 // subscriberNames returns the program's subscribers, and those of the running nodes if one answers, such as outlets. They are sorted.
-func subscriberNames(c *cobra.Command, e program.Environment, t *cmdutil.NodeFinder) []string {
+func subscriberNames(c *cobra.Command, e program.Environment, finder *cmdutil.NodeFinder) []string {
 	var out []string
 	for _, m := range e.Program.Modules {
 		for _, s := range m.Subscribers {
 			out = append(out, s.Name)
 		}
 	}
-	whole := c.Context()
-	ctx, cancel := context.WithTimeout(whole, namesTimeout)
+	parentCtx := c.Context()
+	ctx, cancel := context.WithTimeout(parentCtx, completionTimeout)
 	defer cancel()
 	c.SetContext(ctx)
-	defer c.SetContext(whole)
+	defer c.SetContext(parentCtx)
 	e.Err = io.Discard // a warning would land in the middle of the command line
 	var l admin.EventList
-	if _, err := t.Get(c, e, "/events/cluster?limit=1", &l); err == nil {
+	if _, err := finder.Get(c, e, "/events/cluster?limit=1", &l); err == nil {
 		for _, b := range l.Backlog {
 			out = append(out, b.Subscriber)
 		}
@@ -133,14 +133,14 @@ func subscriberNames(c *cobra.Command, e program.Environment, t *cmdutil.NodeFin
 	return slices.Compact(out)
 }
 
-// eventIDs takes arguments that are ids of events, as many as count says.
-func eventIDs(count cobra.PositionalArgs) cobra.PositionalArgs {
+// eventIDArgs takes arguments that are ids of events, as many as count says.
+func eventIDArgs(count cobra.PositionalArgs) cobra.PositionalArgs {
 	return func(c *cobra.Command, args []string) error {
 		if err := count(c, args); err != nil {
 			return err
 		}
 		for _, id := range args {
-			if err := checkID(id); err != nil {
+			if err := validateEventID(id); err != nil {
 				return err
 			}
 		}

@@ -16,7 +16,7 @@ import (
 )
 
 func newEventsDue(e program.Environment) *cobra.Command {
-	var t cmdutil.NodeFinder
+	var finder cmdutil.NodeFinder
 	var output terminal.OutputFormat
 	var now, cancel bool
 	var limit int
@@ -29,7 +29,7 @@ func newEventsDue(e program.Environment) *cobra.Command {
 			if (now || cancel) && len(args) != 2 {
 				return exit.UsageError(c, "--now and --cancel are for one event: give its TOPIC and KEY")
 			}
-			n, err := t.Find(c, e, !now && !cancel)
+			n, err := finder.Find(c, e, !now && !cancel)
 			if err != nil {
 				return err
 			}
@@ -59,13 +59,13 @@ func newEventsDue(e program.Environment) *cobra.Command {
 				return err
 			}
 			table := terminal.NewTable("DUE", "IN", "TOPIC", "KEY")
-			for _, one := range l.Items {
-				table.Row(terminal.Timestamp(one.Due), max(time.Until(one.Due), 0).Round(time.Second).String(), one.Topic, one.Key)
+			for _, timer := range l.Items {
+				table.Row(terminal.Timestamp(timer.Due), max(time.Until(timer.Due), 0).Round(time.Second).String(), timer.Topic, timer.Key)
 			}
 			return table.Print(c.OutOrStdout())
 		},
 	}
-	t.AddFlags(c)
+	finder.AddFlags(c)
 	output.AddFlag(c)
 	c.Flags().BoolVar(&now, "now", false, "announce it at once")
 	c.Flags().BoolVar(&cancel, "cancel", false, "never announce it")

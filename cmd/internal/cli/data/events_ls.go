@@ -19,8 +19,8 @@ import (
 )
 
 func newEventsList(e program.Environment) *cobra.Command {
-	var t cmdutil.NodeFinder
-	var ask admin.EventsRequest
+	var finder cmdutil.NodeFinder
+	var req admin.EventsRequest
 	var output terminal.OutputFormat
 	c := &cobra.Command{
 		Use: "ls", Short: "list events and where their deliveries stand, newest first",
@@ -30,47 +30,47 @@ func newEventsList(e program.Environment) *cobra.Command {
 		Example: "  holon events ls --state parked\n  holon events ls --key 01a206c4-8c9c-70b2-9f2f-0d8a3d8f6b7e --since 2h",
 		Args:    cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
-			if ask.Limit < 1 || ask.Limit > admin.MaxRows {
-				return exit.UsageError(c, fmt.Sprintf("--limit must be from 1 to %d, not %d", admin.MaxRows, ask.Limit))
+			if req.Limit < 1 || req.Limit > admin.MaxRows {
+				return exit.UsageError(c, fmt.Sprintf("--limit must be from 1 to %d, not %d", admin.MaxRows, req.Limit))
 			}
-			n, err := t.Find(c, e, true)
+			n, err := finder.Find(c, e, true)
 			if err != nil {
 				return err
 			}
-			l, err := listEvents(n, c, ask, t.NodeName != "")
+			l, err := listEvents(n, c, req, finder.NodeName != "")
 			if err != nil {
 				return err
 			}
 			if output == "json" {
 				return terminal.PrintJSON(c, l)
 			}
-			return writeEvents(l, c.OutOrStdout(), time.Now(), more(c, l.Next))
+			return writeEvents(l, c.OutOrStdout(), time.Now(), nextPageCommand(c, l.Next))
 		},
 	}
-	t.AddFlags(c)
+	finder.AddFlags(c)
 	output.AddFlag(c)
-	addSelection(&ask.Selection, c, e, &t, "id", "topic", "key", "subscriber", "state", "since", "until")
-	c.Flags().Var(&filterFlag{into: &ask.Before, check: checkID}, "before", "only events older than the one with this id: the next page")
-	c.Flags().IntVar(&ask.Limit, "limit", admin.DefaultRows, fmt.Sprintf("how many lines, up to %d", admin.MaxRows))
+	addFilterFlags(&req.Selection, c, e, &finder, "id", "topic", "key", "subscriber", "state", "since", "until")
+	c.Flags().Var(&filterFlag{value: &req.Before, validate: validateEventID}, "before", "only events older than the one with this id: the next page")
+	c.Flags().IntVar(&req.Limit, "limit", admin.DefaultRows, fmt.Sprintf("how many lines, up to %d", admin.MaxRows))
 	return c
 }
 
 // listEvents lists the events of all nodes, or of one alone. A node of an earlier release knows only its own.
-func listEvents(n admin.Client, c *cobra.Command, ask admin.EventsRequest, alone bool) (admin.EventList, error) {
+func listEvents(n admin.Client, c *cobra.Command, req admin.EventsRequest, ownOnly bool) (admin.EventList, error) {
 	l := admin.EventList{Items: []admin.NodeEvent{}}
-	if !alone && cmdutil.GetWithToken(n, c, "/events/cluster?"+ask.Query().Encode(), &l) == nil {
+	if !ownOnly && cmdutil.GetWithToken(n, c, "/events/cluster?"+req.Query().Encode(), &l) == nil {
 		return l, nil
 	}
 	var own admin.EventsReply
-	if err := cmdutil.GetWithToken(n, c, "/events?"+ask.Query().Encode(), &own.EventPage); err != nil {
+	if err := cmdutil.GetWithToken(n, c, "/events?"+req.Query().Encode(), &own.EventPage); err != nil {
 		return l, err
 	}
-	if ask.IncludesBacklog() || strings.HasPrefix(ask.Subscriber, admin.OutletPrefix) {
+	if req.IncludesBacklog() || strings.HasPrefix(req.Subscriber, admin.OutletPrefix) {
 		var b admin.BacklogList
 		if err := cmdutil.GetWithToken(n, c, "/events/backlog", &b); err != nil {
 			return l, err
 		}
-		if own.Brokers = ask.SelectBrokers(b.Brokers); ask.IncludesBacklog() {
+		if own.Brokers = req.SelectBrokers(b.Brokers); req.IncludesBacklog() {
 			own.Backlog = b.Items
 		}
 	}
@@ -78,20 +78,20 @@ func listEvents(n admin.Client, c *cobra.Command, ask admin.EventsRequest, alone
 	return l, nil
 }
 
-func writeEvents(l admin.EventList, w io.Writer, now time.Time, more string) error {
-	of, one := "node "+strings.Join(l.RespondingNodes, ""), len(l.RespondingNodes) == 1
-	if !one {
-		of = "the nodes " + strings.Join(l.RespondingNodes, ", ")
+func writeEvents(l admin.EventList, w io.Writer, now time.Time, nextPage string) error {
+	nodesText, singleNode := "node "+strings.Join(l.RespondingNodes, ""), len(l.RespondingNodes) == 1
+	if !singleNode {
+		nodesText = "the nodes " + strings.Join(l.RespondingNodes, ", ")
 	}
 	// cells has the node in the second column, where there are several.
-	cells := func(node string, rest ...string) []string {
-		if one {
-			return rest
+	cells := func(node string, others ...string) []string {
+		if singleNode {
+			return others
 		}
-		return slices.Insert(rest, 1, node)
+		return slices.Insert(others, 1, node)
 	}
 	if len(l.Backlog) > 0 {
-		fmt.Fprintf(w, "backlog of %s\n", of)
+		fmt.Fprintf(w, "backlog of %s\n", nodesText)
 		t := terminal.NewTable(cells("NODE", "  FROM", "SUBSCRIBER", "OPEN", "OLDEST", "PARKED")...)
 		for _, b := range l.Backlog {
 			t.Row(cells(b.Node, "  "+b.Module, b.Subscriber, strconv.Itoa(b.Open), terminal.Ago(b.Oldest, now), strconv.Itoa(b.Parked))...)
@@ -100,9 +100,9 @@ func writeEvents(l admin.EventList, w io.Writer, now time.Time, more string) err
 			return err
 		}
 	}
-	troubles := outletTroubles(l.Outlets, now)
-	if len(l.Backlog) > 0 || troubles != "" {
-		fmt.Fprintln(w, troubles)
+	problems := outletProblems(l.Outlets, now)
+	if len(l.Backlog) > 0 || problems != "" {
+		fmt.Fprintln(w, problems)
 	}
 	if err := writeInlets(w, l.Inlets, now); err != nil {
 		return err
@@ -111,7 +111,7 @@ func writeEvents(l admin.EventList, w io.Writer, now time.Time, more string) err
 	case len(l.RespondingNodes) == 0:
 		fmt.Fprintln(w, "no node could list its events")
 	case len(l.Items) == 0:
-		fmt.Fprintf(w, "no such events in the logs of %s\n", of)
+		fmt.Fprintf(w, "no such events in the logs of %s\n", nodesText)
 	default:
 		t := terminal.NewTable(cells("NODE", "TIME", "EVENT", "TOPIC", "KEY", "SUBSCRIBER", "STATE", "REFUSED", "NEXT", "REASON")...)
 		for _, i := range l.Items {
@@ -127,14 +127,14 @@ func writeEvents(l admin.EventList, w io.Writer, now time.Time, more string) err
 	for _, m := range l.Missing {
 		fmt.Fprintf(w, "  !! %s\n", terminal.Printable(m))
 	}
-	if more != "" {
-		fmt.Fprintf(w, "\nthere are more\n  → %s\n", more)
+	if nextPage != "" {
+		fmt.Fprintf(w, "\nthere are more\n  → %s\n", nextPage)
 	}
 	return nil
 }
 
-// more is the command line that shows the next page: this one with another --before.
-func more(c *cobra.Command, next string) string {
+// nextPageCommand is the command line that shows the next page: this one with another --before.
+func nextPageCommand(c *cobra.Command, next string) string {
 	if next == "" {
 		return ""
 	}
@@ -147,8 +147,8 @@ func more(c *cobra.Command, next string) string {
 	return line + " --before " + next
 }
 
-// outletTroubles returns lines that say why outlets wait, and what they have dropped.
-func outletTroubles(outlets []admin.OutletStatus, now time.Time) string {
+// outletProblems returns lines that say why outlets wait, and what they have dropped.
+func outletProblems(outlets []admin.OutletStatus, now time.Time) string {
 	w := new(strings.Builder)
 	for _, o := range outlets {
 		if o.Reason != "" {

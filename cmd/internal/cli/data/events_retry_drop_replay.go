@@ -19,83 +19,83 @@ import (
 )
 
 func newEventsRetry(e program.Environment) *cobra.Command {
-	return changing(e, changeVerb{
+	return newDeliveryCommand(e, deliveryCommand{
 		name:  "retry",
 		short: "retry failed deliveries at once, and reset their attempt count",
 		long: "retry tries deliveries that are retrying or parked again at once, and resets their attempt count. It does not touch events that\n" +
 			"have taken effect: use replay for those.",
-		example:      "  holon events retry --subscriber user.orders --state parked\n  holon events retry 01a206c4-8c9c-70b2-9f2f-0d8a3d8f6b7e",
-		none:         "nothing to retry: no matching delivery is retrying or parked",
-		noneOutlet:   "; if the outlet was pausing, it tries again now",
-		done:         "due at once",
-		everyReplica: true, // each has its own pause
+		example:           "  holon events retry --subscriber user.orders --state parked\n  holon events retry 01a206c4-8c9c-70b2-9f2f-0d8a3d8f6b7e",
+		noMatchText:       "nothing to retry: no matching delivery is retrying or parked",
+		noMatchOutletText: "; if the outlet was pausing, it tries again now",
+		doneText:          "due at once",
+		everyReplica:      true, // each has its own pause
 	})
 }
 
 func newEventsDrop(e program.Environment) *cobra.Command {
-	return changing(e, changeVerb{
+	return newDeliveryCommand(e, deliveryCommand{
 		name:  "drop",
 		short: "remove undelivered events for a subscriber: it never gets them, except by a replay",
 		long: "drop removes deliveries that are waiting, retrying or parked. Their subscribers do not get these events, so their data\n" +
 			"may stay wrong. The events stay in the log, listed as delivered, and a replay can still deliver\n" +
 			"them while the log keeps them. drop does not ask for confirmation; look first, with holon events ls and the same filters.",
-		example: "  holon events drop --subscriber user.orders --state parked\n  holon events drop 01a206c4-8c9c-70b2-9f2f-0d8a3d8f6b7e",
-		none:    "nothing to drop: all matching events are delivered",
-		done:    "dropped",
+		example:     "  holon events drop --subscriber user.orders --state parked\n  holon events drop 01a206c4-8c9c-70b2-9f2f-0d8a3d8f6b7e",
+		noMatchText: "nothing to drop: all matching events are delivered",
+		doneText:    "dropped",
 	})
 }
 
-// changeVerb is a verb that changes the deliveries a filter takes.
-type changeVerb struct {
+// deliveryCommand is a verb that changes the deliveries a filter takes.
+type deliveryCommand struct {
 	name, short, long, example string
-	// none says that there was nothing to do, done what was done. noneOutlet follows none if the subscriber is an outlet.
-	none, noneOutlet, done string
-	everyReplica           bool
+	// noMatchText says that there was nothing to do, done what was done. noMatchOutletText follows none if the subscriber is an outlet.
+	noMatchText, noMatchOutletText, doneText string
+	everyReplica                             bool
 }
 
-func changing(e program.Environment, v changeVerb) *cobra.Command {
-	var t cmdutil.NodeFinder
-	var o admin.EventChangeRequest
+func newDeliveryCommand(e program.Environment, v deliveryCommand) *cobra.Command {
+	var finder cmdutil.NodeFinder
+	var req admin.EventChangeRequest
 	var output terminal.OutputFormat
 	c := &cobra.Command{
-		Use: v.name + " [ID...]", Short: v.short, Long: v.long, Example: v.example, Args: eventIDs(cobra.ArbitraryArgs),
+		Use: v.name + " [ID...]", Short: v.short, Long: v.long, Example: v.example, Args: eventIDArgs(cobra.ArbitraryArgs),
 		RunE: func(c *cobra.Command, ids []string) error {
 			switch {
-			case len(ids) > 0 && o.ID != "":
+			case len(ids) > 0 && req.ID != "":
 				return exit.UsageError(c, "give ids as arguments or one with --id, not both")
-			case len(ids) == 0 && !o.HasFilter() && !o.All:
+			case len(ids) == 0 && !req.HasFilter() && !req.All:
 				return exit.UsageError(c, v.name+" needs an ID, a filter such as --subscriber or --state, or --all for everything")
-			case o.All && (len(ids) > 0 || o.HasFilter()):
+			case req.All && (len(ids) > 0 || req.HasFilter()):
 				return exit.UsageError(c, "--all is everything; with a filter or an ID, leave it out")
 			case len(ids) == 0:
-				ids = []string{o.ID}
+				ids = []string{req.ID}
 			}
-			var orders []admin.EventChangeRequest
-			for _, o.ID = range slices.Compact(slices.Sorted(slices.Values(ids))) {
-				orders = append(orders, o)
+			var requests []admin.EventChangeRequest
+			for _, req.ID = range slices.Compact(slices.Sorted(slices.Values(ids))) {
+				requests = append(requests, req)
 			}
 			change := eventChange{path: "/events/" + v.name, everyReplica: v.everyReplica}
-			err := change.send(c, e, &t, orders...)
-			return change.tell(c, output, v.outcome(o.Subscriber, change.Count), err)
+			err := change.send(c, e, &finder, requests...)
+			return change.printResult(c, output, v.resultText(req.Subscriber, change.Count), err)
 		},
 	}
-	t.AddFlags(c)
+	finder.AddFlags(c)
 	output.AddFlag(c)
-	addSelection(&o.Selection, c, e, &t, "id", "topic", "key", "subscriber", "state", "since", "until")
-	c.Flags().BoolVar(&o.All, "all", false, "all undelivered events of the node's modules")
+	addFilterFlags(&req.Selection, c, e, &finder, "id", "topic", "key", "subscriber", "state", "since", "until")
+	c.Flags().BoolVar(&req.All, "all", false, "all undelivered events of the node's modules")
 	return c
 }
 
-func (v changeVerb) outcome(subscriber string, count int) string {
+func (v deliveryCommand) resultText(subscriber string, count int) string {
 	if count == 0 {
-		return v.none + cmdutil.TextIf(strings.HasPrefix(subscriber, admin.OutletPrefix), v.noneOutlet)
+		return v.noMatchText + cmdutil.TextIf(strings.HasPrefix(subscriber, admin.OutletPrefix), v.noMatchOutletText)
 	}
-	return terminal.Plural(count, "delivery is ", "deliveries are ") + v.done
+	return terminal.Plural(count, "delivery is ", "deliveries are ") + v.doneText
 }
 
 func newEventsReplay(e program.Environment) *cobra.Command {
-	var t cmdutil.NodeFinder
-	var o admin.EventChangeRequest
+	var finder cmdutil.NodeFinder
+	var req admin.EventChangeRequest
 	var output terminal.OutputFormat
 	c := &cobra.Command{
 		Use: "replay --subscriber NAME", Short: "deliver old events to one subscriber again",
@@ -106,30 +106,30 @@ func newEventsReplay(e program.Environment) *cobra.Command {
 		Example: "  holon events replay --subscriber user.orders --since 2h\n  holon events replay --subscriber user.orders --all",
 		Args:    cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
-			rest := o.Selection
-			rest.Subscriber = ""
+			otherFilters := req.Selection
+			otherFilters.Subscriber = ""
 			switch {
-			case o.Subscriber == "":
+			case req.Subscriber == "":
 				return exit.UsageError(c, "a replay is for one subscriber: --subscriber NAME, one of "+
-					strings.Join(subscriberNames(c, e, &t), ", "))
-			case !rest.HasFilter() && !o.All:
+					strings.Join(subscriberNames(c, e, &finder), ", "))
+			case !otherFilters.HasFilter() && !req.All:
 				return exit.UsageError(c, "replay needs a filter such as --since or --topic, or --all for every event that the log has")
-			case rest.HasFilter() && o.All:
+			case otherFilters.HasFilter() && req.All:
 				return exit.UsageError(c, "--all is every event; with a filter, leave it out")
 			}
 			change := eventChange{path: "/events/replay"}
-			err := change.send(c, e, &t, o)
-			line := "nothing to replay: the log has no matching event for " + o.Subscriber
+			err := change.send(c, e, &finder, req)
+			line := "nothing to replay: the log has no matching event for " + req.Subscriber
 			if change.Count > 0 {
-				line = fmt.Sprintf("%s to %s again, as replay %s", terminal.Plural(change.Count, "event goes", "events go"), o.Subscriber, change.Replay)
+				line = fmt.Sprintf("%s to %s again, as replay %s", terminal.Plural(change.Count, "event goes", "events go"), req.Subscriber, change.Replay)
 			}
-			return change.tell(c, output, line, err)
+			return change.printResult(c, output, line, err)
 		},
 	}
-	t.AddFlags(c)
+	finder.AddFlags(c)
 	output.AddFlag(c)
-	addSelection(&o.Selection, c, e, &t, "id", "topic", "key", "subscriber", "since", "until")
-	c.Flags().BoolVar(&o.All, "all", false, "all events of the subscriber's topics that the log has")
+	addFilterFlags(&req.Selection, c, e, &finder, "id", "topic", "key", "subscriber", "since", "until")
+	c.Flags().BoolVar(&req.All, "all", false, "all events of the subscriber's topics that the log has")
 	return c
 }
 
@@ -146,20 +146,20 @@ type eventChange struct {
 }
 
 // send has the nodes that the command can reach carry out the orders. After an error, the result has what was done before.
-func (ch *eventChange) send(c *cobra.Command, e program.Environment, t *cmdutil.NodeFinder, orders ...admin.EventChangeRequest) error {
+func (ch *eventChange) send(c *cobra.Command, e program.Environment, finder *cmdutil.NodeFinder, requests ...admin.EventChangeRequest) error {
 	ctx := c.Context()
-	all, err := t.FindAll(c, e, false)
+	all, err := finder.FindAll(c, e, false)
 	if err != nil {
 		return err
 	}
-	for _, o := range orders {
-		nodes, err := ch.choose(ctx, all, o.Selection)
+	for _, req := range requests {
+		nodes, err := ch.chooseNodes(ctx, all, req.Selection)
 		if err != nil {
 			return err
 		}
 		for i, n := range nodes {
 			var r admin.EventChangeReply
-			if err := n.Post(ctx, ch.path, o, &r); err != nil {
+			if err := n.Post(ctx, ch.path, req, &r); err != nil {
 				if i > 0 {
 					ch.Missing = append(ch.Missing, "the nodes "+strings.Join(cmdutil.NodeNames(nodes[i:]), ", ")+": repeat the command with --node for each")
 				}
@@ -171,8 +171,8 @@ func (ch *eventChange) send(c *cobra.Command, e program.Environment, t *cmdutil.
 	return nil
 }
 
-// choose returns the nodes that get an order, and notes the modules that they leave out.
-func (ch *eventChange) choose(ctx context.Context, all cmdutil.FoundNodes, s admin.Selection) ([]admin.Client, error) {
+// chooseNodes returns the nodes that get an order, and notes the modules that they leave out.
+func (ch *eventChange) chooseNodes(ctx context.Context, all cmdutil.FoundNodes, s admin.Selection) ([]admin.Client, error) {
 	switch {
 	case s.ID != "" && len(all.Nodes) > 1:
 		at := slices.IndexFunc(all.Nodes, func(n admin.Client) bool {
@@ -183,68 +183,68 @@ func (ch *eventChange) choose(ctx context.Context, all cmdutil.FoundNodes, s adm
 		n, err := all.Single()
 		return []admin.Client{n}, err
 	}
-	logs := logsFor(ctx, all.Nodes, s)
+	publishers := findPublisherNodes(ctx, all.Nodes, s)
 	var cluster admin.EventList
-	if err := logs[0].Get(ctx, "/events/cluster?limit=1", &cluster); err != nil {
+	if err := publishers[0].Get(ctx, "/events/cluster?limit=1", &cluster); err != nil {
 		cluster.Missing = []string{"the other nodes: " + err.Error()}
 	}
-	if len(logs) > 1 && slices.ContainsFunc(logs, func(l nodeLogs) bool { return !slices.Contains(cluster.RespondingNodes, l.Name) }) {
+	if len(publishers) > 1 && slices.ContainsFunc(publishers, func(l publisherNode) bool { return !slices.Contains(cluster.RespondingNodes, l.Name) }) {
 		return nil, all.AmbiguousError() // they may be of different clusters
 	}
 	var nodes []admin.Client
 	var reached []string
-	for _, l := range logs {
+	for _, l := range publishers {
 		if ch.everyReplica || !slices.ContainsFunc(l.modules, func(m string) bool { return slices.Contains(reached, m) }) {
 			nodes, reached = append(nodes, l.Client), append(reached, l.modules...)
 		}
 	}
 	ch.Missing = cluster.Missing
 	for _, b := range cluster.Backlog {
-		if selects(s, b.BacklogStatus) && !slices.Contains(reached, b.Module) {
+		if matchesBacklog(s, b.BacklogStatus) && !slices.Contains(reached, b.Module) {
 			ch.Missing = append(ch.Missing, fmt.Sprintf("module %s: repeat the command on node %[2]s, with --node %[2]s", b.Module, b.Node))
 		}
 	}
 	return nodes, nil
 }
 
-// nodeLogs is a node, with those of its modules that announce to a subscriber.
-type nodeLogs struct {
+// publisherNode is a node, with those of its modules that announce to a subscriber.
+type publisherNode struct {
 	admin.Client
 	modules []string
 }
 
-// logsFor returns the nodes that may have events for the selection's subscriber, those with the most modules first. If there are none, it
+// findPublisherNodes returns the nodes that may have events for the selection's subscriber, those with the most modules first. If there are none, it
 // returns the first node, which says why.
-func logsFor(ctx context.Context, nodes []admin.Client, s admin.Selection) (logs []nodeLogs) {
+func findPublisherNodes(ctx context.Context, nodes []admin.Client, s admin.Selection) (publishers []publisherNode) {
 	for _, n := range nodes {
 		var backlog admin.BacklogList
 		if n.Get(ctx, "/events/backlog", &backlog) != nil {
 			continue // the list of the cluster names it as missing
 		}
-		l := nodeLogs{Client: n}
+		l := publisherNode{Client: n}
 		for _, b := range backlog.Items {
-			if selects(s, b) {
+			if matchesBacklog(s, b) {
 				l.modules = append(l.modules, b.Module)
 			}
 		}
 		if len(l.modules) > 0 {
-			logs = append(logs, l)
+			publishers = append(publishers, l)
 		}
 	}
-	if len(logs) == 0 {
-		return []nodeLogs{{Client: nodes[0]}}
+	if len(publishers) == 0 {
+		return []publisherNode{{Client: nodes[0]}}
 	}
-	slices.SortStableFunc(logs, func(a, b nodeLogs) int { return cmp.Compare(len(b.modules), len(a.modules)) })
-	return logs
+	slices.SortStableFunc(publishers, func(a, b publisherNode) int { return cmp.Compare(len(b.modules), len(a.modules)) })
+	return publishers
 }
 
-// selects reports whether the selection's subscriber and topic take events of this backlog.
-func selects(s admin.Selection, b admin.BacklogStatus) bool {
+// matchesBacklog reports whether the selection's subscriber and topic take events of this backlog.
+func matchesBacklog(s admin.Selection, b admin.BacklogStatus) bool {
 	return b.Subscriber == s.Subscriber && (s.Topic == "" || contract.TopicInfo{Name: s.Topic}.Module() == b.Module)
 }
 
-// tell prints the result: the line, or JSON.
-func (ch *eventChange) tell(c *cobra.Command, output terminal.OutputFormat, line string, sendErr error) error {
+// printResult prints the result: the line, or JSON.
+func (ch *eventChange) printResult(c *cobra.Command, output terminal.OutputFormat, line string, sendErr error) error {
 	if sendErr != nil && ch.Count == 0 {
 		return sendErr
 	}

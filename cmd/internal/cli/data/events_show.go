@@ -20,20 +20,20 @@ import (
 )
 
 func newEventsShow(e program.Environment) *cobra.Command {
-	var t cmdutil.NodeFinder
+	var finder cmdutil.NodeFinder
 	var output terminal.OutputFormat
 	c := &cobra.Command{
 		Use: "show ID", Short: "show an event: its payload, its deliveries, and what caused it",
 		Long: "show prints everything about an event. It shows the payload only to users who can read the token in the node's\n" +
 			"folder of the data dir.",
-		Args: eventIDs(cobra.ExactArgs(1)),
+		Args: eventIDArgs(cobra.ExactArgs(1)),
 		RunE: func(c *cobra.Command, args []string) error {
-			n, err := t.Find(c, e, true)
+			n, err := finder.Find(c, e, true)
 			if err != nil {
 				return err
 			}
-			if t.AdminAddr == "" && t.NodeName == "" {
-				if n, err = findEventHolder(c, e, &t, n, args[0]); err != nil {
+			if finder.AdminAddr == "" && finder.NodeName == "" {
+				if n, err = findNodeWithEvent(c, e, &finder, n, args[0]); err != nil {
 					return err
 				}
 			}
@@ -44,37 +44,37 @@ func newEventsShow(e program.Environment) *cobra.Command {
 			if output == "json" {
 				return terminal.PrintJSON(c, d)
 			}
-			if checkID(d.Cause) == nil && cmdutil.GetWithToken(n, c, "/events/"+d.Cause, &cause) != nil {
+			if validateEventID(d.Cause) == nil && cmdutil.GetWithToken(n, c, "/events/"+d.Cause, &cause) != nil {
 				cause = admin.EventDetails{} // it is forgotten by now, or in the log of another node
 			}
-			hint := giveDataDir
+			hint := payloadAccessHint
 			if e.HidePayloads {
 				d.DataWithheld, hint = "payloads are not shown to agents", "ask the user, if you need it"
 			}
 			return writeEvent(d, c.OutOrStdout(), cause, hint, time.Now())
 		},
 	}
-	t.AddFlags(c)
+	finder.AddFlags(c)
 	output.AddFlag(c)
 	return c
 }
 
-// findEventHolder finds the node that has an event in its log: n, another of the data dir, or one that must be asked on its own machine.
-func findEventHolder(c *cobra.Command, e program.Environment, t *cmdutil.NodeFinder, n admin.Client, id string) (admin.Client, error) {
+// findNodeWithEvent finds the node that has an event in its log: n, another of the data dir, or one that must be asked on its own machine.
+func findNodeWithEvent(c *cobra.Command, e program.Environment, finder *cmdutil.NodeFinder, n admin.Client, id string) (admin.Client, error) {
 	l, err := listEvents(n, c, admin.EventsRequest{Selection: admin.Selection{ID: id}, Limit: 1}, false)
 	if err != nil || len(l.Items) == 0 || l.Items[0].Node == n.Name {
 		return n, nil //nolint:nilerr // the node itself says what is wrong
 	}
-	at := *t
-	at.NodeName = l.Items[0].Node
-	if n, err = at.Find(c, e, true); err != nil {
-		return n, exit.Errorf("type this on the machine of node "+at.NodeName, "event %s is in the log of node %s, which uses another data dir", id, at.NodeName)
+	byName := *finder
+	byName.NodeName = l.Items[0].Node
+	if n, err = byName.Find(c, e, true); err != nil {
+		return n, exit.Errorf("type this on the machine of node "+byName.NodeName, "event %s is in the log of node %s, which uses another data dir", id, byName.NodeName)
 	}
 	return n, nil
 }
 
-// inletCause begins the cause of an event that an inlet has announced. The rest names the inlet and the message.
-const inletCause = "inlet "
+// inletCausePrefix begins the cause of an event that an inlet has announced. The rest names the inlet and the message.
+const inletCausePrefix = "inlet "
 
 // writeEvent prints an event. hint says what to do where its payload is withheld.
 func writeEvent(d admin.EventDetails, w io.Writer, cause admin.EventDetails, hint string, now time.Time) error {
@@ -89,7 +89,7 @@ func writeEvent(d admin.EventDetails, w io.Writer, cause admin.EventDetails, hin
 	switch {
 	case cause.ID != "":
 		t.Row("caused by", fmt.Sprintf("%s  (%s of %s)", d.Cause, cause.Topic, cause.Key))
-	case strings.HasPrefix(d.Cause, inletCause):
+	case strings.HasPrefix(d.Cause, inletCausePrefix):
 		t.Row("received by", d.Cause)
 	case d.Cause != "":
 		t.Row("caused by", d.Cause)
@@ -112,7 +112,7 @@ func writeEvent(d admin.EventDetails, w io.Writer, cause admin.EventDetails, hin
 	}
 	var pretty bytes.Buffer
 	var raw string
-	if json.Unmarshal(d.Data, &raw) == nil && strings.HasPrefix(d.Cause, inletCause) { // a message that is not JSON
+	if json.Unmarshal(d.Data, &raw) == nil && strings.HasPrefix(d.Cause, inletCausePrefix) { // a message that is not JSON
 		pretty.WriteString(raw)
 	} else if err := json.Indent(&pretty, d.Data, "", "  "); err != nil {
 		return fmt.Errorf("show the payload: %w", err)
@@ -123,5 +123,5 @@ func writeEvent(d admin.EventDetails, w io.Writer, cause admin.EventDetails, hin
 	return nil
 }
 
-// giveDataDir says how payloads get to be seen.
-const giveDataDir = "type it with --data-dir and the data dir of that node, as such a user"
+// payloadAccessHint says how payloads get to be seen.
+const payloadAccessHint = "type it with --data-dir and the data dir of that node, as such a user"

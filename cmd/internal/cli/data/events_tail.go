@@ -18,11 +18,11 @@ import (
 	"holon/cmd/internal/terminal/exit"
 )
 
-// tailWait is how long one request of tail waits; a request as a whole has CallTimeout.
-const tailWait = admin.RequestTimeout - admin.RequestTimeout/4
+// tailPollTimeout is how long one request of tail waits; a request as a whole has CallTimeout.
+const tailPollTimeout = admin.RequestTimeout - admin.RequestTimeout/4
 
 func newEventsTail(e program.Environment) *cobra.Command {
-	var t cmdutil.NodeFinder
+	var finder cmdutil.NodeFinder
 	var s admin.Selection
 	var output terminal.OutputFormat
 	var last int
@@ -36,8 +36,8 @@ func newEventsTail(e program.Environment) *cobra.Command {
 			if last < 0 || last > admin.MaxTailHistory {
 				return exit.UsageError(c, fmt.Sprintf("-n must be from 0 to %d, not %d", admin.MaxTailHistory, last))
 			}
-			t.Subscriber = s.Subscriber
-			n, err := t.Find(c, e, true)
+			finder.Subscriber = s.Subscriber
+			n, err := finder.Find(c, e, true)
 			if err != nil {
 				return err
 			}
@@ -46,33 +46,33 @@ func newEventsTail(e program.Environment) *cobra.Command {
 			c.SetContext(ctx)
 			q := s.Query()
 			q.Set("last", strconv.Itoa(last))
-			q.Set("wait", tailWait.String())
-			err = follow(n, c, q, output == "json")
+			q.Set("wait", tailPollTimeout.String())
+			err = followEvents(n, c, q, output == "json")
 			if ctx.Err() != nil {
 				return nil // it was to end
 			}
 			return err
 		},
 	}
-	t.AddFlags(c)
+	finder.AddFlags(c)
 	output.AddFlag(c)
-	addSelection(&s, c, e, &t, "topic", "key", "subscriber")
+	addFilterFlags(&s, c, e, &finder, "topic", "key", "subscriber")
 	c.Flags().IntVarP(&last, "last", "n", 10, fmt.Sprintf("how many past events to print first, up to %d", admin.MaxTailHistory))
 	return c
 }
 
-// follow prints events until the node stops or the command's context ends.
-func follow(t admin.Client, c *cobra.Command, q url.Values, asJSON bool) error {
+// followEvents prints events until the node stops or the command's context ends.
+func followEvents(client admin.Client, c *cobra.Command, q url.Values, asJSON bool) error {
 	for first := true; ; first = false {
 		var tail admin.EventTail
-		if err := cmdutil.GetWithToken(t, c, "/events/tail?"+q.Encode(), &tail); err != nil {
+		if err := cmdutil.GetWithToken(client, c, "/events/tail?"+q.Encode(), &tail); err != nil {
 			return err
 		}
 		if first && asJSON && tail.DataWithheld != "" {
-			fmt.Fprintf(c.ErrOrStderr(), "%s: no payloads: %s\n  → %s\n", c.Root().Name(), tail.DataWithheld, giveDataDir)
+			fmt.Fprintf(c.ErrOrStderr(), "%s: no payloads: %s\n  → %s\n", c.Root().Name(), tail.DataWithheld, payloadAccessHint)
 		}
 		for _, a := range tail.Items {
-			if err := writeAnnouncement(a, c.OutOrStdout(), asJSON); err != nil {
+			if err := writeTailEvent(a, c.OutOrStdout(), asJSON); err != nil {
 				return err
 			}
 		}
@@ -81,7 +81,7 @@ func follow(t admin.Client, c *cobra.Command, q url.Values, asJSON bool) error {
 	}
 }
 
-func writeAnnouncement(a admin.EventWithPayload, w io.Writer, asJSON bool) error {
+func writeTailEvent(a admin.EventWithPayload, w io.Writer, asJSON bool) error {
 	if asJSON {
 		return json.NewEncoder(w).Encode(a)
 	}

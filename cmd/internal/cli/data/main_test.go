@@ -16,8 +16,8 @@ import (
 
 func TestMain(m *testing.M) { clustertest.VerifyTestMain(m) }
 
-// tested is the program that the tests run.
-var tested = programtest.Holon()
+// testProgram is the program that the tests run.
+var testProgram = programtest.Holon()
 
 // runCommand runs backup or restore as the program would, and returns the exit code.
 func runCommand(ctx context.Context, args []string, e program.Environment) int {

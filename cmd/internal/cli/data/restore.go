@@ -27,20 +27,20 @@ import (
 	"holon/modules/storage/eventlog"
 )
 
-// restoring is a restore as it was typed.
-type restoring struct {
+// restoreCommand is a restore as it was typed.
+type restoreCommand struct {
 	reader backupReader
-	// named says that the modules to restore come from --only.
-	named           bool
+	// onlyFlagSet says that the modules to restore come from --only.
+	onlyFlagSet     bool
 	replace, dryRun bool
 	redeliver       bool
 	output          terminal.OutputFormat
-	memo            restoreMemo
+	metadata        restoreMetadata
 }
 
 func NewRestore(e program.Environment) *cobra.Command {
-	var r restoring
-	c := readsBackup(e, &cobra.Command{
+	var r restoreCommand
+	c := withBackupReader(e, &cobra.Command{
 		Use: "restore --from ADDRESS", Short: "restore a backup into the data dir of a stopped node",
 		Long: "restore verifies a backup and copies it into a data dir whose nodes are stopped. It replaces existing data only with\n" +
 			"--replace, and deletes none of it: the old files move to a folder replaced-<time> in the data dir.\n\n" +
@@ -59,7 +59,7 @@ func NewRestore(e program.Environment) *cobra.Command {
 			"  holon restore --from s3://bucket/holon/shop                the newest instant of node shop\n" +
 			"  holon restore --at 10m --replace                           go back ten minutes, with the backup at backup.to",
 	}, &r.reader, func() error { return r.run(e) })
-	r.reader.at.addTo(c)
+	r.reader.at.addFlag(c)
 	c.Flags().StringSliceVar(&r.reader.only, "only", nil, "restore only these modules; the others keep their present data")
 	c.Flags().BoolVar(&r.replace, "replace", false, "replace existing data, which moves to a folder in the data dir")
 	c.Flags().BoolVar(&r.redeliver, "redeliver", false, "deliver the events of an old backup, even if a module that is not restored may handle some of them twice")
@@ -68,27 +68,27 @@ func NewRestore(e program.Environment) *cobra.Command {
 	return c
 }
 
-func (r *restoring) run(e program.Environment) error {
+func (r *restoreCommand) run(e program.Environment) error {
 	b := &r.reader
-	if r.named = len(b.only) > 0; !r.named && b.isFolderBackup() {
-		b.only = withoutMovedSince(b.c, b.s.Config.Data.Dir, b.from)
+	if r.onlyFlagSet = len(b.only) > 0; !r.onlyFlagSet && b.isFolderBackup() {
+		b.only = skipModulesMovedSince(b.cmd, b.settings.Config.Data.Dir, b.from)
 	}
 	if !r.dryRun {
-		return r.do(e)
+		return r.restore(e)
 	}
 	choice, err := b.chooseForRestore(r.replace)
 	if err != nil {
 		return err
 	}
 	if choice != nil && len(choice.Modules) == 0 {
-		r.memo, _ = memoOf(choice, backup.Manifest{}) // the real restore reports that
-		return r.recordsOnly(backup.RestoreParams{DataDir: b.s.Config.Data.Dir}, choice)
+		r.metadata, _ = parseRestoreMetadata(choice, backup.Manifest{}) // the real restore reports that
+		return r.restoreMoveRecords(backup.RestoreParams{DataDir: b.settings.Config.Data.Dir}, choice)
 	}
-	return b.prove(choice, func(folder string, m backup.Manifest) error { return r.report(choice, folder, m) })
+	return b.verify(choice, func(folder string, m backup.Manifest) error { return r.reportDryRun(choice, folder, m) })
 }
 
-// report says what a restore of a verified backup would do. The backup's files are in folder.
-func (r *restoring) report(choice *archive.RestorePoint, folder string, m backup.Manifest) error {
+// reportDryRun says what a restore of a verified backup would do. The backup's files are in folder.
+func (r *restoreCommand) reportDryRun(choice *archive.RestorePoint, folder string, m backup.Manifest) error {
 	b, now := &r.reader, time.Now()
 	ahead, err := r.review(folder, m, now)
 	if err != nil {
@@ -96,13 +96,13 @@ func (r *restoring) report(choice *archive.RestorePoint, folder string, m backup
 	}
 	effects := r.effects(choice, m, ahead)
 	if r.output == "json" {
-		return terminal.PrintJSON(b.c, struct {
+		return terminal.PrintJSON(b.cmd, struct {
 			backup.Manifest
 			restoreEffects
 		}{m, effects})
 	}
-	w := b.c.OutOrStdout()
-	if err := writeGood(w, b.from, choice, m, b.at.Time); err != nil {
+	w := b.cmd.OutOrStdout()
+	if err := writeVerifiedBackup(w, b.from, choice, m, b.at.Time); err != nil {
 		return err
 	}
 	r.writeEffects(w, effects, m, choice != nil, now)
@@ -110,21 +110,21 @@ func (r *restoring) report(choice *archive.RestorePoint, folder string, m backup
 	return nil
 }
 
-func (r *restoring) do(e program.Environment) error {
+func (r *restoreCommand) restore(e program.Environment) error {
 	b := &r.reader
-	log, _, err := telemetry.NewLogger(e, configs.Log{Level: "warn", Format: b.s.Config.Log.Format})
+	log, _, err := telemetry.NewLogger(e, configs.Log{Level: "warn", Format: b.settings.Config.Log.Format})
 	if err != nil {
 		return err
 	}
-	dir, now := b.s.Config.Data.Dir, time.Now()
+	dir, now := b.settings.Config.Data.Dir, time.Now()
 	p := backup.RestoreParams{
-		From: b.from, DataDir: dir, Only: b.only, Replace: r.replace, Log: log, Placed: updateRecords(dir, b.s.Program.Version),
+		From: b.from, DataDir: dir, Only: b.only, Replace: r.replace, Log: log, Placed: newRecordUpdater(dir, b.settings.Program.Version),
 		Prepare: func(ctx context.Context, _ string, db storage.DBTX) (map[string]int64, error) {
 			return eventlog.PrepareRestoredLog(ctx, db, now)
 		},
 	}
 	var ahead []subscriberAhead
-	choice, err := r.feed(&p, func(folder string, m backup.Manifest) (err error) {
+	choice, err := r.setSource(&p, func(folder string, m backup.Manifest) (err error) {
 		ahead, err = r.review(folder, m, now)
 		return err
 	})
@@ -132,41 +132,41 @@ func (r *restoring) do(e program.Environment) error {
 		return err
 	}
 	if choice != nil && len(choice.Modules) == 0 {
-		return r.recordsOnly(p, choice)
+		return r.restoreMoveRecords(p, choice)
 	}
 	var done backup.RestoreResult
-	err = tidily(b.c.Context(), func(ctx context.Context) (err error) {
+	err = runInterruptible(b.cmd.Context(), func(ctx context.Context) (err error) {
 		done, err = backup.Restore(ctx, p)
 		return err
 	})
 	if err != nil {
-		return b.refused(err, choice)
+		return b.explainError(err, choice)
 	}
 	if done.Finished {
-		choice = nil                           // the interrupted restore has chosen
-		r.memo, _ = memoOf(nil, done.Manifest) // that restore has checked it
+		choice = nil                                             // the interrupted restore has chosen
+		r.metadata, _ = parseRestoreMetadata(nil, done.Manifest) // that restore has checked it
 	}
 	effects := r.effects(choice, done.Manifest, ahead)
 	if r.output == "json" {
-		return terminal.PrintJSON(b.c, struct {
+		return terminal.PrintJSON(b.cmd, struct {
 			backup.RestoreResult
 			restoreEffects
 		}{done, effects})
 	}
-	w := b.c.OutOrStdout()
+	w := b.cmd.OutOrStdout()
 	if err := r.writeRestored(w, done, p.From, choice); err != nil {
 		return err
 	}
 	r.writeEffects(w, effects, done.Manifest, p.Fetch != nil, now)
-	r.memo.writeClusterAdvice(w, dir)
+	r.metadata.writeClusterAdvice(w, dir)
 	return nil
 }
 
-// feed sets where a restore gets its files, and has review see them before they are used.
-func (r *restoring) feed(p *backup.RestoreParams, review func(folder string, m backup.Manifest) error) (*archive.RestorePoint, error) {
+// setSource sets where a restore gets its files, and has review see them before they are used.
+func (r *restoreCommand) setSource(p *backup.RestoreParams, review func(folder string, m backup.Manifest) error) (*archive.RestorePoint, error) {
 	b := &r.reader
-	if left, ok := b.interrupted(); ok {
-		p.From, p.Only = left.From, left.Modules
+	if swap, ok := b.interruptedRestore(); ok {
+		p.From, p.Only = swap.From, swap.Modules
 		p.Fetch = func(context.Context, string) (backup.Manifest, error) {
 			return backup.Manifest{}, errors.New("another command has finished the interrupted restore meanwhile")
 		}
@@ -179,73 +179,73 @@ func (r *restoring) feed(p *backup.RestoreParams, review func(folder string, m b
 	if choice == nil {
 		m, err := backup.Read(b.from)
 		if err != nil {
-			return nil, b.refused(err, nil)
+			return nil, b.explainError(err, nil)
 		}
-		if p.Memo, err = r.loadMemo(nil, m); err != nil {
-			return nil, b.refused(&backup.DamagedError{Dir: b.from, Err: err}, nil)
+		if p.Memo, err = r.loadMetadata(nil, m); err != nil {
+			return nil, b.explainError(&backup.DamagedError{Dir: b.from, Err: err}, nil)
 		}
 		return nil, review(b.from, m)
 	}
 	p.From, p.Only = choice.Generation.Address(), choice.Modules
 	p.Fetch = func(ctx context.Context, dir string) (backup.Manifest, error) {
-		m, err := choice.Fetch(ctx, dir, showProgress(b.c.ErrOrStderr()))
+		m, err := choice.Fetch(ctx, dir, newProgressPrinter(b.cmd.ErrOrStderr()))
 		if err != nil {
 			return backup.Manifest{}, err
 		}
 		return m, review(dir, m)
 	}
-	if p.Memo, err = r.loadMemo(choice, backup.Manifest{}); err != nil {
-		return nil, b.refused(&backup.DamagedError{Dir: p.From, Err: err}, choice)
+	if p.Memo, err = r.loadMetadata(choice, backup.Manifest{}); err != nil {
+		return nil, b.explainError(&backup.DamagedError{Dir: p.From, Err: err}, choice)
 	}
 	return choice, nil
 }
 
-// loadMemo parses the backup's topology into r.memo, and returns it as JSON for the plan of the restore.
-func (r *restoring) loadMemo(choice *archive.RestorePoint, m backup.Manifest) (_ json.RawMessage, err error) {
-	if r.memo, err = memoOf(choice, m); err != nil {
+// loadMetadata parses the backup's topology into r.memo, and returns it as JSON for the plan of the restore.
+func (r *restoreCommand) loadMetadata(choice *archive.RestorePoint, m backup.Manifest) (_ json.RawMessage, err error) {
+	if r.metadata, err = parseRestoreMetadata(choice, m); err != nil {
 		return nil, fmt.Errorf("read where its other modules are: %w", err)
 	}
-	r.memo.Named = r.named
-	return json.Marshal(r.memo)
+	r.metadata.Named = r.onlyFlagSet
+	return json.Marshal(r.metadata)
 }
 
 // review runs while the files are still there that are to be replaced.
-func (r *restoring) review(folder string, m backup.Manifest, now time.Time) ([]subscriberAhead, error) {
-	b, restored := &r.reader, r.modules(m)
+func (r *restoreCommand) review(folder string, m backup.Manifest, now time.Time) ([]subscriberAhead, error) {
+	b, restored := &r.reader, r.restoredModules(m)
 	for _, name := range b.only {
 		if !slices.Contains(m.Modules(), name) {
 			return nil, exit.Errorf("--only "+strings.Join(m.Modules(), ","), "backup %s has no module %q", b.from, name)
 		}
 	}
-	stayed := othersThan(b.s.Program, restored, b.s.Config.Delivery.Keep)
-	if err := stayed.check(m, restored, now); err != nil && !r.redeliver && !r.dryRun {
+	unrestored := newUnrestoredModules(b.settings.Program, restored, b.settings.Config.Delivery.Keep)
+	if err := unrestored.checkRedelivery(m, restored, now); err != nil && !r.redeliver && !r.dryRun {
 		return nil, err
 	}
-	warnOfMoved(b.c, b.s.Config.Data.Dir, restored)
-	return stayed.ahead(b.c.Context(), folder, m, b.s.Config.Data.Dir, now), nil
+	warnOfMovedModules(b.cmd, b.settings.Config.Data.Dir, restored)
+	return unrestored.subscribersAhead(b.cmd.Context(), folder, m, b.settings.Config.Data.Dir, now), nil
 }
 
 type restoreEffects struct {
 	Ahead      []subscriberAhead `json:"subscribers_ahead,omitempty"`
-	Continuous *chosen           `json:"continuous,omitempty"`
+	Continuous *choiceJSON       `json:"continuous,omitempty"`
 	Access     string            `json:"access_advice,omitempty"`
 }
 
-func (r *restoring) effects(choice *archive.RestorePoint, m backup.Manifest, ahead []subscriberAhead) restoreEffects {
-	return restoreEffects{ahead, chosenOf(choice), cmdutil.RestoredAccessAdvice(r.reader.c, r.reader.s.Program, r.modules(m)...)}
+func (r *restoreCommand) effects(choice *archive.RestorePoint, m backup.Manifest, ahead []subscriberAhead) restoreEffects {
+	return restoreEffects{ahead, newChoiceJSON(choice), cmdutil.RestoredAccessAdvice(r.reader.cmd, r.reader.settings.Program, r.restoredModules(m)...)}
 }
 
-func (r *restoring) writeEffects(w io.Writer, effects restoreEffects, m backup.Manifest, continuous bool, now time.Time) {
-	s, restored := r.reader.s, r.modules(m)
-	writeLoss(w, m, continuous, effects.Ahead)
-	writeBrokersAhead(w, admin.ConfiguredBrokers(s.Placement(), restored), m.TakenAt)
-	othersThan(s.Program, restored, s.Config.Delivery.Keep).writeCatchUp(w, m, restored, now)
+func (r *restoreCommand) writeEffects(w io.Writer, effects restoreEffects, m backup.Manifest, continuous bool, now time.Time) {
+	s, restored := r.reader.settings, r.restoredModules(m)
+	writeDataLoss(w, m, continuous, effects.Ahead)
+	writeBrokerWarnings(w, admin.ConfiguredBrokers(s.Placement(), restored), m.TakenAt)
+	newUnrestoredModules(s.Program, restored, s.Config.Delivery.Keep).writeCatchUpAdvice(w, m, restored, now)
 	fmt.Fprint(w, effects.Access)
 }
 
-// recordsOnly restores a node whose modules have all moved away. Without its move records it would start them with empty stores.
-func (r *restoring) recordsOnly(p backup.RestoreParams, choice *archive.RestorePoint) error {
-	c := r.reader.c
+// restoreMoveRecords restores a node whose modules have all moved away. Without its move records it would start them with empty stores.
+func (r *restoreCommand) restoreMoveRecords(p backup.RestoreParams, choice *archive.RestorePoint) error {
+	c := r.reader.cmd
 	if !r.dryRun {
 		if err := storage.MkdirAllSynced(p.DataDir); err != nil {
 			return fmt.Errorf("make the data dir: %w", err)
@@ -255,26 +255,26 @@ func (r *restoring) recordsOnly(p backup.RestoreParams, choice *archive.RestoreP
 		}
 	}
 	if r.output == "json" {
-		return terminal.PrintJSON(c, map[string]*chosen{"continuous": chosenOf(choice)})
+		return terminal.PrintJSON(c, map[string]*choiceJSON{"continuous": newChoiceJSON(choice)})
 	}
 	fmt.Fprintf(c.OutOrStdout(), "node %s had no data left, so data dir %s gets only the records of its moves\n", choice.Node(), p.DataDir)
-	r.memo.writeLeftOut(c.OutOrStdout(), choice, backup.Manifest{})
-	r.memo.writeClusterAdvice(c.OutOrStdout(), p.DataDir)
+	r.metadata.writeMissingModules(c.OutOrStdout(), choice, backup.Manifest{})
+	r.metadata.writeClusterAdvice(c.OutOrStdout(), p.DataDir)
 	fmt.Fprint(c.OutOrStdout(), cmdutil.TextIf(r.dryRun, "\nThis was a dry run: nothing has changed.\n"))
 	return nil
 }
 
-// modules are those that are restored.
-func (r *restoring) modules(m backup.Manifest) []string {
+// restoredModules are those that are restored.
+func (r *restoreCommand) restoredModules(m backup.Manifest) []string {
 	if len(r.reader.only) > 0 {
 		return r.reader.only
 	}
 	return m.Modules()
 }
 
-// withoutMovedSince returns the modules of a backup folder without those that have left a data dir since it was taken, and says so. It
+// skipModulesMovedSince returns the modules of a backup folder without those that have left a data dir since it was taken, and says so. It
 // returns nil if none has left, or all.
-func withoutMovedSince(c *cobra.Command, dir, from string) []string {
+func skipModulesMovedSince(c *cobra.Command, dir, from string) []string {
 	// The restore reports both errors.
 	m, _ := backup.Read(from)
 	records, _ := moves.Read(dir)
@@ -293,8 +293,8 @@ func withoutMovedSince(c *cobra.Command, dir, from string) []string {
 	return staying
 }
 
-// warnOfMoved warns of a restore that brings back modules which have left a data dir. Their other node may have newer data.
-func warnOfMoved(c *cobra.Command, dir string, restored []string) {
+// warnOfMovedModules warns of a restore that brings back modules which have left a data dir. Their other node may have newer data.
+func warnOfMovedModules(c *cobra.Command, dir string, restored []string) {
 	records, _ := moves.Read(dir) // the restore reports that
 	for _, module := range restored {
 		if r, away := records.MovedOut(module); away {
@@ -304,15 +304,15 @@ func warnOfMoved(c *cobra.Command, dir string, restored []string) {
 	}
 }
 
-func (r *restoring) writeRestored(w io.Writer, done backup.RestoreResult, from string, choice *archive.RestorePoint) error {
-	dir, at := r.reader.s.Config.Data.Dir, done.Manifest.TakenAt.Format(time.RFC3339)
+func (r *restoreCommand) writeRestored(w io.Writer, done backup.RestoreResult, from string, choice *archive.RestorePoint) error {
+	dir, at := r.reader.settings.Config.Data.Dir, done.Manifest.TakenAt.Format(time.RFC3339)
 	if done.Finished {
 		fmt.Fprintf(w, "finished the interrupted restore of %s: data dir %s now has the data of %s\n", from, dir, at)
 	} else {
 		fmt.Fprintf(w, "data dir %s now has the data of %s, from %s\n", dir, at, from)
 	}
 	writeChoice(w, choice, r.reader.at.Time)
-	r.memo.writeLeftOut(w, choice, done.Manifest)
+	r.metadata.writeMissingModules(w, choice, done.Manifest)
 	if done.Replaced != "" {
 		names := make([]string, 0, len(done.Stores))
 		for _, s := range done.Stores {

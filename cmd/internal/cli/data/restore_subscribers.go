@@ -22,39 +22,39 @@ import (
 	"holon/transport/contract"
 )
 
-// others are the modules whose data a restore leaves as it is, here or on other nodes: they know more than those it
+// unrestoredModules are the modules whose data a restore leaves as it is, here or on other nodes: they know more than those it
 // restores.
-type others struct {
+type unrestoredModules struct {
 	program program.Program
 	modules []string
-	// keep is how long events that were delivered are kept.
-	keep time.Duration
+	// eventRetention is how long events that were delivered are kept.
+	eventRetention time.Duration
 }
 
-// othersThan returns those that are not to be restored. Which of them are anywhere nobody knows while the node is stopped.
-func othersThan(p program.Program, restored []string, keep time.Duration) others {
-	return others{program: p, keep: keep, modules: slices.DeleteFunc(p.ModuleNames(), func(name string) bool { return slices.Contains(restored, name) })}
+// newUnrestoredModules returns those that are not to be restored. Which of them are anywhere nobody knows while the node is stopped.
+func newUnrestoredModules(p program.Program, restored []string, keep time.Duration) unrestoredModules {
+	return unrestoredModules{program: p, eventRetention: keep, modules: slices.DeleteFunc(p.ModuleNames(), func(name string) bool { return slices.Contains(restored, name) })}
 }
 
-// receiptsBeyond is how much longer receipts are kept than events.
-const receiptsBeyond = 24 * time.Hour
+// extraReceiptRetention is how much longer receipts are kept than events.
+const extraReceiptRetention = 24 * time.Hour
 
-// check refuses deliveries that would be handled twice: the restored ones are handed over again, and subscribers that
+// checkRedelivery refuses deliveries that would be handled twice: the restored ones are handed over again, and subscribers that
 // stay as they are have forgotten by now that they had handled them.
-func (o others) check(m backup.Manifest, restored []string, now time.Time) error {
-	if now.Sub(m.TakenAt) < o.keep+receiptsBeyond {
+func (o unrestoredModules) checkRedelivery(m backup.Manifest, restored []string, now time.Time) error {
+	if now.Sub(m.TakenAt) < o.eventRetention+extraReceiptRetention {
 		return nil
 	}
 	for _, s := range m.Stores {
-		listeners := o.heard(s.Module)
-		if slices.Contains(restored, s.Module) && s.Summary["open"] > 0 && len(listeners) > 0 {
+		subscribers := o.subscribersOf(s.Module)
+		if slices.Contains(restored, s.Module) && s.Summary["open"] > 0 && len(subscribers) > 0 {
 			next := "restore all modules together: leave out --only"
-			if slices.ContainsFunc(listeners, func(l string) bool { return !slices.Contains(m.Modules(), l) }) {
+			if slices.ContainsFunc(subscribers, func(l string) bool { return !slices.Contains(m.Modules(), l) }) {
 				next = "restore the other modules too, on their nodes, from backups of that time; then this one with --redeliver"
 			}
 			return exit.Errorf(next, "the backup has %s of %s that had not reached %s. They may have been handled since then, and would take effect "+
 				"twice: a module remembers what it has handled for delivery.keep and 24h, and the backup is older",
-				terminal.Plural(int(s.Summary["open"]), "delivery", "deliveries"), s.Module, strings.Join(listeners, ", "))
+				terminal.Plural(int(s.Summary["open"]), "delivery", "deliveries"), s.Module, strings.Join(subscribers, ", "))
 		}
 	}
 	return nil
@@ -63,8 +63,8 @@ func (o others) check(m backup.Manifest, restored []string, now time.Time) error
 // subscriberAhead is a subscriber that has handled events which a backup does not have, or may have.
 type subscriberAhead struct {
 	Subscriber string `json:"subscriber"`
-	// Of are the restored modules that it listens to.
-	Of []string `json:"of"`
+	// Publishers are the restored modules that it listens to.
+	Publishers []string `json:"of"`
 	// Events is how many they are. AtMost says that events of other modules may be among them.
 	Events int  `json:"events,omitempty"`
 	AtMost bool `json:"at_most,omitempty"`
@@ -75,26 +75,26 @@ type subscriberAhead struct {
 	Restored  bool `json:"restored,omitempty"`
 }
 
-// ahead finds the subscribers that know more of the restored modules than the backup in a folder does, as far as the data dir tells.
+// subscribersAhead finds the subscribers that know more of the restored modules than the backup in a folder does, as far as the data dir tells.
 // Those that are restored too and allow replays are left out: all their effects are in the data that goes back.
-func (o others) ahead(ctx context.Context, from string, m backup.Manifest, dataDir string, now time.Time) (found []subscriberAhead) {
+func (o unrestoredModules) subscribersAhead(ctx context.Context, from string, m backup.Manifest, dataDir string, now time.Time) (found []subscriberAhead) {
 	for _, module := range o.program.Modules {
 		for _, s := range module.Subscribers {
 			a := subscriberAhead{Subscriber: s.Name, Corrected: s.Forgets, Restored: !slices.Contains(o.modules, module.Name)}
-			sources := sourcesOf(s)
-			a.Of = slices.DeleteFunc(slices.Clone(sources), func(source string) bool {
+			sources := publishersOf(s)
+			a.Publishers = slices.DeleteFunc(slices.Clone(sources), func(source string) bool {
 				return source == module.Name || slices.Contains(o.modules, source) || !slices.Contains(m.Modules(), source)
 			})
-			if len(a.Of) == 0 || a.Restored && s.Replayable {
+			if len(a.Publishers) == 0 || a.Restored && s.Replayable {
 				continue
 			}
 			a.AtMost = len(sources) > 1
-			switch err := a.count(ctx, from, dataDir, module.Name); {
+			switch err := a.countLaterEvents(ctx, from, dataDir, module.Name); {
 			case errors.Is(err, fs.ErrNotExist):
 				a.Unknown = fmt.Sprintf("%s has no file of %s; its data may be on another node or on a database server", dataDir, module.Name)
 			case err != nil:
 				a.Unknown = err.Error()
-			case now.Sub(m.TakenAt) >= o.keep+receiptsBeyond:
+			case now.Sub(m.TakenAt) >= o.eventRetention+extraReceiptRetention:
 				a.Events, a.Unknown = 0, "it does not remember for so long which events it has handled"
 			case a.Events == 0:
 				continue
@@ -105,10 +105,10 @@ func (o others) ahead(ctx context.Context, from string, m backup.Manifest, dataD
 	return found
 }
 
-// count looks into the file of the subscriber's module for events that are newer than the last one in the backup.
-func (a *subscriberAhead) count(ctx context.Context, from, dataDir, module string) error {
-	ends := make([]string, len(a.Of))
-	for i, source := range a.Of {
+// countLaterEvents looks into the file of the subscriber's module for events that are newer than the last one in the backup.
+func (a *subscriberAhead) countLaterEvents(ctx context.Context, from, dataDir, module string) error {
+	ends := make([]string, len(a.Publishers))
+	for i, source := range a.Publishers {
 		err := storage.View(ctx, filepath.Join(from, storage.FileOf(source)), source, func(ctx context.Context, db storage.DBTX) (err error) {
 			ends[i], err = eventlog.LastEventID(ctx, db)
 			return err
@@ -123,10 +123,10 @@ func (a *subscriberAhead) count(ctx context.Context, from, dataDir, module strin
 	})
 }
 
-// writeCatchUp says how those that were restored and those that stayed come to know the same. Subscribers that forget are compared with
+// writeCatchUpAdvice says how those that were restored and those that stayed come to know the same. Subscribers that forget are compared with
 // the module that they listen to when the nodes run. Others hear again by a replay what they had heard since: it goes back to the oldest
 // event that had not been delivered then, and a minute more, as handlers that allow replays go by versions.
-func (o others) writeCatchUp(w io.Writer, m backup.Manifest, restored []string, now time.Time) {
+func (o unrestoredModules) writeCatchUpAdvice(w io.Writer, m backup.Manifest, restored []string, now time.Time) {
 	since := m.TakenAt
 	for _, s := range m.Stores {
 		if oldest, ok := s.Summary["oldest_open_us"]; ok && time.UnixMicro(oldest).Before(since) {
@@ -134,38 +134,38 @@ func (o others) writeCatchUp(w io.Writer, m backup.Manifest, restored []string, 
 		}
 	}
 	since = since.Add(-time.Minute).UTC()
-	var stayed, compared, replays []string
+	var otherModules, compared, replays []string
 	behind := false // a restored module has forgotten what it had heard of one that stayed
 	for _, module := range o.program.Modules {
 		for _, s := range module.Subscribers {
-			here := slices.Contains(restored, module.Name)
+			isRestored := slices.Contains(restored, module.Name)
 			sources := restored
-			if here {
+			if isRestored {
 				sources = o.modules
 			}
-			sources = slices.DeleteFunc(slices.Clone(sources), func(source string) bool { return !listensTo(s, source) })
+			sources = slices.DeleteFunc(slices.Clone(sources), func(source string) bool { return !subscribesTo(s, source) })
 			switch {
 			case len(sources) == 0:
 				continue
 			case s.Forgets:
 				compared = append(compared, s.Name)
-			case !here:
+			case !isRestored:
 				continue
 			case s.Replayable:
 				replays = append(replays, fmt.Sprintf("  holon events replay --subscriber %s --since %s", s.Name, since.Format(time.RFC3339)))
 			default:
 				replays = append(replays, "  "+s.Name+": no replay is possible, as its effects would happen again")
 			}
-			if behind = behind || here; here {
-				stayed = append(stayed, sources...)
+			if behind = behind || isRestored; isRestored {
+				otherModules = append(otherModules, sources...)
 			} else {
-				stayed = append(stayed, module.Name)
+				otherModules = append(otherModules, module.Name)
 			}
 		}
 	}
-	if len(stayed) > 0 {
-		slices.Sort(stayed)
-		fmt.Fprintf(w, "\nThe data of %s is from another time than the backup.\n", strings.Join(slices.Compact(stayed), ", "))
+	if len(otherModules) > 0 {
+		slices.Sort(otherModules)
+		fmt.Fprintf(w, "\nThe data of %s is from another time than the backup.\n", strings.Join(slices.Compact(otherModules), ", "))
 	}
 	if len(compared) > 0 {
 		fmt.Fprintf(w, "When the nodes run, holon compares what these subscribers have handled with the other modules, and corrects it: %s. The log says what it found.\n", strings.Join(compared, ", "))
@@ -173,14 +173,14 @@ func (o others) writeCatchUp(w io.Writer, m backup.Manifest, restored []string, 
 	if len(replays) > 0 {
 		fmt.Fprintf(w, "When the node runs, replay the events that these subscribers had handled since the backup:\n%s\n", strings.Join(replays, "\n"))
 	}
-	if oldest := now.Add(-o.keep); behind && since.Before(oldest) {
+	if oldest := now.Add(-o.eventRetention); behind && since.Before(oldest) {
 		fmt.Fprintf(w, "Delivered events are kept for %s: those from %s to %s are gone, and their effects are missing.\n",
-			o.keep, since.Format(time.RFC3339), oldest.UTC().Format(time.RFC3339))
+			o.eventRetention, since.Format(time.RFC3339), oldest.UTC().Format(time.RFC3339))
 	}
 }
 
-// writeLoss says what a restore loses, and who has acted on it.
-func writeLoss(w io.Writer, m backup.Manifest, continuous bool, ahead []subscriberAhead) {
+// writeDataLoss says what a restore loses, and who has acted on it.
+func writeDataLoss(w io.Writer, m backup.Manifest, continuous bool, ahead []subscriberAhead) {
 	switch {
 	case continuous:
 		fmt.Fprintf(w, "\nThe restored data lacks what node %s wrote after %s.\n", m.Node, terminal.Timestamp(m.TakenAt))
@@ -190,7 +190,7 @@ func writeLoss(w io.Writer, m backup.Manifest, continuous bool, ahead []subscrib
 		fmt.Fprintf(w, "\nThe backup is of a running node: it lacks what node %s wrote after %s.\n%s\n", m.Node, m.TakenAt.Format(time.RFC3339), ondemand.MoveAdvice)
 	}
 	for _, a := range ahead {
-		of := strings.Join(a.Of, ", ")
+		of := strings.Join(a.Publishers, ", ")
 		switch events := terminal.Plural(a.Events, "event", "events"); {
 		case a.Unknown != "":
 			fmt.Fprintf(w, "\n%s may have handled events of %s that the backup does not have. That cannot be checked: %s.\n", a.Subscriber, of, a.Unknown)
@@ -210,8 +210,8 @@ func writeLoss(w io.Writer, m backup.Manifest, continuous bool, ahead []subscrib
 	}
 }
 
-// writeBrokersAhead says what a restore means for the other side of outlets and inlets, which holon cannot compare with the backup.
-func writeBrokersAhead(w io.Writer, b admin.Brokers, takenAt time.Time) {
+// writeBrokerWarnings says what a restore means for the other side of outlets and inlets, which holon cannot compare with the backup.
+func writeBrokerWarnings(w io.Writer, b admin.Brokers, takenAt time.Time) {
 	at := takenAt.Format(time.RFC3339)
 	for _, o := range b.Outlets {
 		fmt.Fprintf(w, "\nOutlet %s may have sent events of %s after %s, which the backup does not have.\n"+
@@ -223,22 +223,22 @@ func writeBrokersAhead(w io.Writer, b admin.Brokers, takenAt time.Time) {
 	}
 }
 
-// heard returns those of the listeners that listen to what the module announces.
-func (o others) heard(module string) (names []string) {
+// subscribersOf returns those of the listeners that listen to what the module announces.
+func (o unrestoredModules) subscribersOf(module string) (names []string) {
 	for _, m := range o.program.Modules {
-		if slices.Contains(o.modules, m.Name) && slices.ContainsFunc(m.Subscribers, func(s contract.Subscriber) bool { return listensTo(s, module) }) {
+		if slices.Contains(o.modules, m.Name) && slices.ContainsFunc(m.Subscribers, func(s contract.Subscriber) bool { return subscribesTo(s, module) }) {
 			names = append(names, m.Name)
 		}
 	}
 	return names
 }
 
-func listensTo(s contract.Subscriber, module string) bool {
+func subscribesTo(s contract.Subscriber, module string) bool {
 	return slices.ContainsFunc(s.Topics, func(t contract.AnyTopic) bool { return t.Info().Module() == module })
 }
 
-// sourcesOf returns the modules that a subscriber listens to.
-func sourcesOf(s contract.Subscriber) (modules []string) {
+// publishersOf returns the modules that a subscriber listens to.
+func publishersOf(s contract.Subscriber) (modules []string) {
 	for _, t := range s.Topics {
 		if m := t.Info().Module(); !slices.Contains(modules, m) {
 			modules = append(modules, m)

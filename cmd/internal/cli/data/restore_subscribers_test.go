@@ -14,8 +14,8 @@ import (
 	"holon/modules/storage/backup"
 )
 
-// TestOthersKnowMore restores one of two modules, from backups of several ages.
-func TestOthersKnowMore(t *testing.T) {
+// TestRestoreOfSomeModules restores one of two modules, from backups of several ages.
+func TestRestoreOfSomeModules(t *testing.T) {
 	t.Parallel()
 	const keep = 7 * 24 * time.Hour
 	now := time.Date(2026, 11, 23, 12, 0, 0, 0, time.UTC)
@@ -25,19 +25,19 @@ func TestOthersKnowMore(t *testing.T) {
 			{Module: "order", Summary: map[string]int64{"open": open, "oldest_open_us": at.Add(-oldest).UnixMicro()}}, {Module: "user"},
 		}}
 	}
-	says := func(m backup.Manifest, restored ...string) string {
+	advice := func(m backup.Manifest, restored ...string) string {
 		t.Helper()
 		var out strings.Builder
-		othersThan(tested, restored, keep).writeCatchUp(&out, m, restored, now)
+		newUnrestoredModules(testProgram, restored, keep).writeCatchUpAdvice(&out, m, restored, now)
 		return out.String()
 	}
 	require.Equal(t, "\nThe data of order is from another time than the backup.\n"+
 		"When the nodes run, holon compares what these subscribers have handled with the other modules, and corrects it: order.customers, user.orders. The log says what it found.\n",
-		says(taken(time.Hour, 1, 10*time.Minute), "user"))
-	require.NotContains(t, says(taken(time.Hour, 1, 0), "user"), "are gone")
-	require.Contains(t, says(taken(keep+time.Hour, 1, 0), "user"), "those from 2026-11-16T10:59:00Z to 2026-11-16T12:00:00Z are gone")
+		advice(taken(time.Hour, 1, 10*time.Minute), "user"))
+	require.NotContains(t, advice(taken(time.Hour, 1, 0), "user"), "are gone")
+	require.Contains(t, advice(taken(keep+time.Hour, 1, 0), "user"), "those from 2026-11-16T10:59:00Z to 2026-11-16T12:00:00Z are gone")
 
-	tested := tested
+	tested := testProgram
 	tested.Modules = slices.Clone(tested.Modules)
 	for i, m := range tested.Modules {
 		tested.Modules[i].Subscribers = slices.Clone(m.Subscribers)
@@ -45,19 +45,19 @@ func TestOthersKnowMore(t *testing.T) {
 			tested.Modules[i].Subscribers[j].Forgets = false
 		}
 	}
-	says = func(m backup.Manifest, restored ...string) string {
+	advice = func(m backup.Manifest, restored ...string) string {
 		t.Helper()
 		var out strings.Builder
-		othersThan(tested, restored, keep).writeCatchUp(&out, m, restored, now)
+		newUnrestoredModules(tested, restored, keep).writeCatchUpAdvice(&out, m, restored, now)
 		return out.String()
 	}
-	require.Contains(t, says(taken(time.Hour, 1, 10*time.Minute), "user"),
+	require.Contains(t, advice(taken(time.Hour, 1, 10*time.Minute), "user"),
 		"holon events replay --subscriber user.orders --since 2026-11-23T10:49:00Z\n", "from the oldest that was open, and a minute")
-	require.Contains(t, says(taken(time.Hour, 0, 0), "order"), "--subscriber order.customers --since 2026-11-23T10:59:00Z\n")
-	require.Empty(t, says(taken(time.Hour, 1, 0), "order", "user"))
+	require.Contains(t, advice(taken(time.Hour, 0, 0), "order"), "--subscriber order.customers --since 2026-11-23T10:59:00Z\n")
+	require.Empty(t, advice(taken(time.Hour, 1, 0), "order", "user"))
 
 	check := func(m backup.Manifest, restored ...string) error {
-		err := othersThan(tested, restored, keep).check(m, restored, now)
+		err := newUnrestoredModules(tested, restored, keep).checkRedelivery(m, restored, now)
 		if err != nil {
 			text, _ := exit.Explain(err)
 			return errors.New(text)
@@ -78,7 +78,7 @@ func TestOthersKnowMore(t *testing.T) {
 func TestRestoreWarnsOfBrokers(t *testing.T) {
 	t.Parallel()
 	var out strings.Builder
-	writeBrokersAhead(&out, admin.Brokers{
+	writeBrokerWarnings(&out, admin.Brokers{
 		Outlets: []admin.OutletStatus{{Name: "warehouse", Module: "order"}}, Inlets: []admin.InletStatus{{Name: "bank", Module: "order"}},
 	}, time.Date(2026, 12, 1, 0, 0, 0, 0, time.UTC))
 	require.Regexp(t, `(?s)Outlet warehouse .* after 2026-12-01T00:00:00Z.*Inlet bank .*deliver them again`, out.String())

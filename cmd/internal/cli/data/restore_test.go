@@ -41,22 +41,22 @@ func newRestorer(t *testing.T, env ...string) restorer {
 	return restorer{t: t, dir: filepath.Join(t.TempDir(), "data"), env: env}
 }
 
-// enter expects an exit code, and returns all that was printed.
-func (r restorer) enter(code int, line string) string {
+// run expects an exit code, and returns all that was printed.
+func (r restorer) run(code int, line string) string {
 	r.t.Helper()
 	var out strings.Builder
 	args := append(strings.Fields(strings.TrimPrefix(line, "holon ")), "--config", "none", "--data-dir", r.dir)
-	require.Equal(r.t, code, runCommand(r.t.Context(), args, program.Environment{Program: tested, Out: &out, Err: &out, Env: r.env}), "%s\n%s", line, &out)
+	require.Equal(r.t, code, runCommand(r.t.Context(), args, program.Environment{Program: testProgram, Out: &out, Err: &out, Env: r.env}), "%s\n%s", line, &out)
 	return out.String()
 }
 
 func (r restorer) rows(module string) int { return archivetest.Rows(r.t, r.dir, module) }
 
-var advisedCommand = regexp.MustCompile(`(?m)holon restore --from .*?(   \(|$)`)
+var restoreCommandPattern = regexp.MustCompile(`(?m)holon restore --from .*?(   \(|$)`)
 
-// advised returns the restore commands in an error.
-func advised(printed string) (commands []string) {
-	for _, c := range advisedCommand.FindAllString(printed, -1) {
+// advisedCommands returns the restore commands in an error.
+func advisedCommands(printed string) (commands []string) {
+	for _, c := range restoreCommandPattern.FindAllString(printed, -1) {
 		commands = append(commands, strings.TrimSuffix(c, "   ("))
 	}
 	return commands
@@ -78,47 +78,47 @@ func TestRestoreToAnInstant(t *testing.T) {
 	w.Rounds(4)
 	r, from := newRestorer(t, "HOLON_BACKUP_TO="+root.String()), "restore --from "+root.String()
 
-	require.Contains(t, r.enter(exit.OK, from+" --dry-run"), "the instant is "+terminal.Timestamp(w.At(5))+", the newest that all modules have")
+	require.Contains(t, r.run(exit.OK, from+" --dry-run"), "the instant is "+terminal.Timestamp(w.At(5))+", the newest that all modules have")
 	require.NoDirExists(t, r.dir)
 	for _, outside := range []string{"2h", terminal.Timestamp(time.Now().Add(time.Hour))} {
-		require.Contains(t, r.enter(exit.Failed, from+" --at "+outside), "it reaches from "+terminal.Timestamp(w.At(1))+" to "+terminal.Timestamp(w.At(5)))
+		require.Contains(t, r.run(exit.Failed, from+" --at "+outside), "it reaches from "+terminal.Timestamp(w.At(1))+" to "+terminal.Timestamp(w.At(5)))
 	}
-	require.Contains(t, r.enter(exit.Usage, from+" --at yesterday"), "is not a time")
-	require.Contains(t, r.enter(exit.Failed, from+" --only payment"), "has no backup with payment")
-	require.Contains(t, r.enter(exit.Failed, "restore --replace"), "--replace needs --from", "the data dir is not known to be of that node")
+	require.Contains(t, r.run(exit.Usage, from+" --at yesterday"), "is not a time")
+	require.Contains(t, r.run(exit.Failed, from+" --only payment"), "has no backup with payment")
+	require.Contains(t, r.run(exit.Failed, "restore --replace"), "--replace needs --from", "the data dir is not known to be of that node")
 
-	require.Contains(t, r.enter(exit.OK, "restore --at 1m"), "the backup has no change between then and")
+	require.Contains(t, r.run(exit.OK, "restore --at 1m"), "the backup has no change between then and")
 	require.Equal(t, []int{4, 4}, []int{r.rows("user"), r.rows("order")})
 	require.NoDirExists(t, storage.RestoreDir(r.dir))
-	note, err := archive.ReadModuleState(r.dir, "user")
+	record, err := archive.ReadModuleState(r.dir, "user")
 	require.NoError(t, err)
 	known, err := storage.RecordedStoreID(r.dir, "user")
 	require.NoError(t, err)
-	require.Equal(t, archive.ModuleState{Mark: note.Mark, StoreID: known, Follows: []archive.ID{w.ID}}, note)
+	require.Equal(t, archive.ModuleState{Mark: record.Mark, StoreID: known, Follows: []archive.ID{w.ID}}, record)
 	require.NotEqual(t, w.Stores["user"], known, "restored data is a new store")
 
-	refused := r.enter(exit.Failed, from+" --only order --at "+terminal.Timestamp(w.At(3).Add(time.Millisecond)))
+	refused := r.run(exit.Failed, from+" --only order --at "+terminal.Timestamp(w.At(3).Add(time.Millisecond)))
 	require.Contains(t, refused, "already holds data")
-	require.Contains(t, r.enter(exit.OK, advised(refused)[0]), "The data of user is from another time")
+	require.Contains(t, r.run(exit.OK, advisedCommands(refused)[0]), "The data of user is from another time")
 	require.Equal(t, []int{4, 2}, []int{r.rows("user"), r.rows("order")})
 
 	var done struct {
 		Replaced   string
-		Continuous chosen
+		Continuous choiceJSON
 	}
-	require.NoError(t, json.Unmarshal([]byte(r.enter(exit.OK, "restore --replace -o json --at "+terminal.Timestamp(w.At(2)))), &done))
+	require.NoError(t, json.Unmarshal([]byte(r.run(exit.OK, "restore --replace -o json --at "+terminal.Timestamp(w.At(2)))), &done))
 	require.Equal(t, archive.Instant{TXID: 2, At: w.At(2).UTC()}, done.Continuous.Instant)
 	require.Equal(t, []int{1, 1, 4}, []int{r.rows("user"), r.rows("order"), archivetest.Rows(t, done.Replaced, "user")})
 
 	require.NoError(t, os.Truncate(w.Path("order", 0, 4, 4), 150))
-	refused = r.enter(exit.Corrupt, from+" --replace")
+	refused = r.run(exit.Corrupt, from+" --replace")
 	require.Contains(t, refused, "of module order at level 0")
 	require.Equal(t, 1, r.rows("user"), "nothing has changed")
-	r.enter(exit.OK, advised(refused)[0])
+	r.run(exit.OK, advisedCommands(refused)[0])
 	require.Equal(t, []int{2, 2}, []int{r.rows("user"), r.rows("order")})
 }
 
-func TestRestoreDoesNotGuess(t *testing.T) {
+func TestRestoreRefusesAmbiguousBackups(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
 	t.Parallel()
@@ -127,28 +127,28 @@ func TestRestoreDoesNotGuess(t *testing.T) {
 		archivetest.Begin(t, root, node, anHourAgo.Add(time.Duration(i)*time.Minute), nil, archivetest.NewStore(t, "user")).Rounds(3 - i)
 	}
 	r := newRestorer(t)
-	refused := r.enter(exit.Failed, "restore --replace --from "+root.String())
+	refused := r.run(exit.Failed, "restore --replace --from "+root.String())
 	require.Contains(t, refused, "A node that starts on an empty disk")
-	require.Len(t, advised(refused), 3, refused)
-	for i, command := range advised(refused) {
-		r.enter(exit.OK, command)
+	require.Len(t, advisedCommands(refused), 3, refused)
+	for i, command := range advisedCommands(refused) {
+		r.run(exit.OK, command)
 		require.Equal(t, 3-i, r.rows("user"))
 	}
-	require.Len(t, advised(r.enter(exit.Failed, "restore --from "+root.Sub("shop").String())), 2)
-	require.Len(t, advised(r.enter(exit.OK, "backup ls --from "+root.String())), 3)
-	require.Equal(t, 3, strings.Count(r.enter(exit.OK, "backup verify --from "+root.String()), " is good"))
+	require.Len(t, advisedCommands(r.run(exit.Failed, "restore --from "+root.Sub("shop").String())), 2)
+	require.Len(t, advisedCommands(r.run(exit.OK, "backup ls --from "+root.String())), 3)
+	require.Equal(t, 3, strings.Count(r.run(exit.OK, "backup verify --from "+root.String()), " is good"))
 
 	named := newRestorer(t, "HOLON_BACKUP_TO="+root.String(), "HOLON_NAME=b")
-	named.enter(exit.OK, "restore")
+	named.run(exit.OK, "restore")
 	require.Equal(t, 3, named.rows("user"))
 	named.env = named.env[:1]
-	proof := named.enter(exit.OK, "backup verify")
+	proof := named.run(exit.OK, "backup verify")
 	require.Equal(t, 1, strings.Count(proof, " is good"), "only that of the data dir")
 	require.Contains(t, proof, "not proved: the backups of other nodes (shop)\n  → to prove all, add --from "+root.String())
-	require.Contains(t, newRestorer(t, named.env[0], "HOLON_NAME=c").enter(exit.Failed, "restore"), "has no backup of node c")
+	require.Contains(t, newRestorer(t, named.env[0], "HOLON_NAME=c").run(exit.Failed, "restore"), "has no backup of node c")
 }
 
-func TestRestoreKnowsWhatHasMoved(t *testing.T) {
+func TestRestoreKeepsMoveRecords(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
 	t.Parallel()
@@ -167,20 +167,20 @@ func TestRestoreKnowsWhatHasMoved(t *testing.T) {
 		placed := func() []string {
 			records, err := moves.Read(r.dir)
 			require.NoError(t, err)
-			return records.Placement(self, tested.ModuleNames()).Modules
+			return records.Placement(self, testProgram.ModuleNames()).Modules
 		}
 
-		require.Contains(t, r.enter(exit.OK, "restore --from "+root.String()), "not in it: order, which has moved to node b. That node has NO backup")
+		require.Contains(t, r.run(exit.OK, "restore --from "+root.String()), "not in it: order, which has moved to node b. That node has NO backup")
 		require.Equal(t, []string{"registry", "user"}, placed(), kind)
 
 		from := root.String() + " --only order"
 		if kind == moves.KindLock { // the other kind of backup
 			other := newRestorer(t)
-			other.enter(exit.OK, "restore --from "+from)
+			other.run(exit.OK, "restore --from "+from)
 			from = filepath.Join(t.TempDir(), "order")
-			other.enter(exit.OK, "backup --stopped --to "+from)
+			other.run(exit.OK, "backup --stopped --to "+from)
 		}
-		r.enter(exit.OK, "restore --from "+from)
+		r.run(exit.OK, "restore --from "+from)
 		require.Equal(t, []string{"order", "registry", "user"}, placed(), kind)
 	}
 }
@@ -192,13 +192,13 @@ func TestRestoreOfANodeWhoseModulesHaveAllLeft(t *testing.T) {
 	w := archivetest.Begin(t, root, "a", anHourAgo, nil, archivetest.NewStore(t, "order"))
 	require.NoError(t, w.RecordDeparture(t.Context(), "order", "b", w.At(1)))
 	r := newRestorer(t)
-	require.Contains(t, r.enter(exit.Failed, "backup verify --from "+root.String()), "all modules have left node a")
-	require.Contains(t, r.enter(exit.OK, "restore --dry-run --from "+root.String()), "nothing has changed")
+	require.Contains(t, r.run(exit.Failed, "backup verify --from "+root.String()), "all modules have left node a")
+	require.Contains(t, r.run(exit.OK, "restore --dry-run --from "+root.String()), "nothing has changed")
 	require.NoFileExists(t, filepath.Join(r.dir, moves.FileName))
-	require.Contains(t, r.enter(exit.OK, "restore --from "+root.String()), "not in it: order, which has moved to node b")
+	require.Contains(t, r.run(exit.OK, "restore --from "+root.String()), "not in it: order, which has moved to node b")
 	records, err := moves.Read(r.dir)
 	require.NoError(t, err)
-	require.Equal(t, []string{"gateway"}, records.Placement(moves.Node{Name: "a", FlagModules: []string{"gateway", "order"}}, tested.ModuleNames()).Modules)
+	require.Equal(t, []string{"gateway"}, records.Placement(moves.Node{Name: "a", FlagModules: []string{"gateway", "order"}}, testProgram.ModuleNames()).Modules)
 }
 
 // TestRestoreOfAFolderNamesItsCluster holds that the operator is warned before the node begins a second cluster with the old data.
@@ -208,11 +208,11 @@ func TestRestoreOfAFolderNamesItsCluster(t *testing.T) {
 	root, to := targettest.Folder(t), filepath.Join(t.TempDir(), "backup")
 	archivetest.Begin(t, root, "a", anHourAgo, nil, archivetest.NewStore(t, "order"))
 	lost := newRestorer(t)
-	lost.enter(exit.OK, "restore --from "+root.String())
+	lost.run(exit.OK, "restore --from "+root.String())
 	require.NoError(t, os.WriteFile(filepath.Join(lost.dir, "cluster.id"), []byte("c0ffee\n"), 0o600))
-	lost.enter(exit.OK, "backup --stopped --to "+to)
-	require.Contains(t, newRestorer(t).enter(exit.OK, "restore --from "+to), "was in cluster c0ffee")
-	require.NotContains(t, lost.enter(exit.OK, "restore --replace --from "+to), "was in cluster")
+	lost.run(exit.OK, "backup --stopped --to "+to)
+	require.Contains(t, newRestorer(t).run(exit.OK, "restore --from "+to), "was in cluster c0ffee")
+	require.NotContains(t, lost.run(exit.OK, "restore --replace --from "+to), "was in cluster")
 }
 
 // TestRestoreIsFinishedWithoutTheBackup interrupts a restore at its last step.
@@ -228,17 +228,17 @@ func TestRestoreIsFinishedWithoutTheBackup(t *testing.T) {
 	require.NoError(t, os.MkdirAll(storage.RestoreDir(r.dir), 0o700))
 	require.NoError(t, os.WriteFile(filepath.Join(storage.RestoreDir(r.dir), "user.db.tmp"), []byte("left by kill -9"), 0o600))
 	command := "restore --at 1m --from " + root.String()
-	require.Contains(t, r.enter(exit.Corrupt, command), "repeat the command")
-	_, err := backup.Restore(t.Context(), backup.RestoreParams{From: "other", DataDir: r.dir, Only: []string{"user"}, Placed: updateRecords(r.dir, ""),
+	require.Contains(t, r.run(exit.Corrupt, command), "repeat the command")
+	_, err := backup.Restore(t.Context(), backup.RestoreParams{From: "other", DataDir: r.dir, Only: []string{"user"}, Placed: newRecordUpdater(r.dir, ""),
 		Fetch: func(context.Context, string) (backup.Manifest, error) { return backup.Manifest{}, nil }})
-	require.True(t, isA[*storage.UnfinishedRestoreError](err), "no other restore goes ahead: %v", err)
+	require.True(t, hasErrorType[*storage.UnfinishedRestoreError](err), "no other restore goes ahead: %v", err)
 
 	require.NoError(t, errors.Join(os.RemoveAll(filepath.Dir(obstacle)), os.RemoveAll(root.String())))
-	require.Contains(t, r.enter(exit.OK, command), "finished the interrupted restore")
+	require.Contains(t, r.run(exit.OK, command), "finished the interrupted restore")
 	require.Equal(t, 2, r.rows("user"))
-	note, err := archive.ReadModuleState(r.dir, "user")
+	record, err := archive.ReadModuleState(r.dir, "user")
 	require.NoError(t, err)
-	require.Equal(t, []archive.ID{w.ID}, note.Follows)
+	require.Equal(t, []archive.ID{w.ID}, record.Follows)
 }
 
 // TestCtrlCLeavesNoCopy is not parallel: the signal reaches the whole process.
@@ -248,7 +248,7 @@ func TestCtrlCLeavesNoCopy(t *testing.T) {
 			continue
 		}
 		dir := t.TempDir()
-		err := tidily(t.Context(), func(ctx context.Context) error {
+		err := runInterruptible(t.Context(), func(ctx context.Context) error {
 			_, err := backup.Restore(ctx, backup.RestoreParams{From: "far", DataDir: dir, Only: []string{"user"},
 				Fetch: func(ctx context.Context, stage string) (backup.Manifest, error) {
 					require.NoError(t, os.WriteFile(filepath.Join(stage, "user.db.tmp"), nil, 0o600))
@@ -271,11 +271,11 @@ func TestRestoreAdvisesOnAccess(t *testing.T) {
 	archivetest.Begin(t, root, "shop", anHourAgo, nil, shopStores(t)...)
 	r, restore := newRestorer(t), "restore --replace --from "+root.String()
 	for _, flags := range []string{" --dry-run", " --dry-run -o json", "", " --only user -o json"} {
-		require.Contains(t, r.enter(exit.OK, restore+flags), "holon user sign-out --everybody --data-dir "+r.dir, flags)
+		require.Contains(t, r.run(exit.OK, restore+flags), "holon user sign-out --everybody --data-dir "+r.dir, flags)
 	}
-	require.NotContains(t, r.enter(exit.OK, restore+" --only order"), "sign-out")
+	require.NotContains(t, r.run(exit.OK, restore+" --only order"), "sign-out")
 
-	other := program.Program{Name: "shop", Modules: slices.DeleteFunc(slices.Clone(tested.Modules), func(m modules.Module) bool { return m.Name != "registry" })}
+	other := program.Program{Name: "shop", Modules: slices.DeleteFunc(slices.Clone(testProgram.Modules), func(m modules.Module) bool { return m.Name != "registry" })}
 	var out strings.Builder
 	args := append(strings.Fields(restore), "--dry-run", "--config", "none", "--data-dir", r.dir)
 	require.Equal(t, exit.OK, runCommand(t.Context(), args, program.Environment{Program: other, Out: &out, Err: &out}), "%s", &out)
@@ -291,13 +291,13 @@ func TestRestoreOfAModuleThatWasAway(t *testing.T) {
 	require.NoError(t, w.RecordDeparture(t.Context(), "order", "b", w.At(2)))
 	w.Close()
 	command := "restore --dry-run --only order --at 50m --from " + root.Sub("a").String()
-	require.Contains(t, newRestorer(t).enter(exit.OK, command), "stop node b before you start this one")
+	require.Contains(t, newRestorer(t).run(exit.OK, command), "stop node b before you start this one")
 
 	archivetest.Begin(t, root, "a", anHourAgo.Add(30*time.Minute), []archive.ID{w.ID}, stores...).Close() // order comes back
-	require.Contains(t, newRestorer(t).enter(exit.OK, command), "EARLIER than the time")
+	require.Contains(t, newRestorer(t).run(exit.OK, command), "EARLIER than the time")
 
 	archivetest.Begin(t, root, "b", w.At(2), nil, stores[1])
-	refused := newRestorer(t).enter(exit.Failed, command)
+	refused := newRestorer(t).run(exit.Failed, command)
 	require.Contains(t, refused, "order was on node b at that time")
-	require.Contains(t, advised(refused)[0], root.Sub("b").String())
+	require.Contains(t, advisedCommands(refused)[0], root.Sub("b").String())
 }

@@ -16,9 +16,9 @@ import (
 	"holon/transport/trust"
 )
 
-// restoreMemo is what a backup brings back beside the databases. It is part of the plan of a restore, so the command that finishes an
+// restoreMetadata is what a backup brings back beside the databases. It is part of the plan of a restore, so the command that finishes an
 // interrupted one needs no access to the backup.
-type restoreMemo struct {
+type restoreMetadata struct {
 	topology.Record
 	// Follows is empty for the folder of holon backup.
 	Follows []archive.ID `json:"follows"`
@@ -26,79 +26,79 @@ type restoreMemo struct {
 	Named bool `json:"named,omitempty"`
 }
 
-// memoOf reads a backup of either kind. c is nil for the folder of holon backup, and m is used only then.
-func memoOf(c *archive.RestorePoint, m backup.Manifest) (memo restoreMemo, err error) {
+// parseRestoreMetadata reads a backup of either kind. c is nil for the folder of holon backup, and m is used only then.
+func parseRestoreMetadata(c *archive.RestorePoint, m backup.Manifest) (metadata restoreMetadata, err error) {
 	if c == nil {
-		if memo.Record, err = topology.Parse(m.Topology); m.Node != "" {
-			memo.Nodes = append(memo.Nodes, m.Node)
+		if metadata.Record, err = topology.Parse(m.Topology); m.Node != "" {
+			metadata.Nodes = append(metadata.Nodes, m.Node)
 		}
-		return memo, err
+		return metadata, err
 	}
-	if memo.Record, err = topology.Parse(c.Topology()); err == nil && len(c.Moves()) > 0 {
-		memo.Moves = nil
-		err = json.Unmarshal(c.Moves(), &memo.Moves)
+	if metadata.Record, err = topology.Parse(c.Topology()); err == nil && len(c.Moves()) > 0 {
+		metadata.Moves = nil
+		err = json.Unmarshal(c.Moves(), &metadata.Moves)
 	}
 	if err != nil {
-		return memo, err
+		return metadata, err
 	}
 	node := moves.Node{Name: c.Node()}
-	memo.Cluster, memo.Follows, memo.Nodes = c.Generation.Cluster, c.Predecessors(), append(memo.Nodes, node.Name, c.Generation.ID.Node())
+	metadata.Cluster, metadata.Follows, metadata.Nodes = c.Generation.Cluster, c.Predecessors(), append(metadata.Nodes, node.Name, c.Generation.ID.Node())
 	for module, id := range c.StoreIDs() {
-		memo.Stores[module] = cmp.Or(memo.Stores[module], topology.Store{ID: id})
+		metadata.Stores[module] = cmp.Or(metadata.Stores[module], topology.Store{ID: id})
 	}
 	// The node may have died before it had saved the record of a move. Without one, its old flags would name a module that it lacks.
 	for _, module := range slices.Sorted(maps.Keys(c.Departures)) {
-		if last, ok := memo.Moves.LastOfModule(module); !ok || last.State != moves.StateHandedOver {
-			memo.Moves = append(slices.DeleteFunc(memo.Moves, func(r moves.Record) bool { return r.Module == module }), moves.Record{
+		if last, ok := metadata.Moves.LastOfModule(module); !ok || last.State != moves.StateHandedOver {
+			metadata.Moves = append(slices.DeleteFunc(metadata.Moves, func(r moves.Record) bool { return r.Module == module }), moves.Record{
 				ID: "restore-" + c.Generation.ID.Name() + "-" + module, Module: module, From: node.Name, To: c.Departures[module].To, RecordedAt: c.Departures[module].At,
 				StoreID: c.Generation.Stores[module], Kind: moves.KindCopy, State: moves.StateHandedOver, Confirmed: true, Node: node,
 			})
 		}
 	}
-	return memo, nil
+	return metadata, nil
 }
 
-// updateRecords returns the last step of a restore of either kind. The node's next generation then follows those of the restored
+// newRecordUpdater returns the last step of a restore of either kind. The node's next generation then follows those of the restored
 // and of the replaced data, and its old flags run the right modules.
-func updateRecords(dataDir, release string) func(backup.RestoreResult, json.RawMessage) error {
+func newRecordUpdater(dataDir, release string) func(backup.RestoreResult, json.RawMessage) error {
 	return func(done backup.RestoreResult, raw json.RawMessage) error {
-		var memo restoreMemo
+		var metadata restoreMetadata
 		if len(raw) > 0 {
-			if err := json.Unmarshal(raw, &memo); err != nil {
+			if err := json.Unmarshal(raw, &metadata); err != nil {
 				return fmt.Errorf("read the plan of the restore: %w", err)
 			}
 		}
 		var restored []string
 		for _, s := range done.Stores {
 			restored = append(restored, s.Module)
-			origin := topology.Origin{StoreID: s.StoreID, TakenAt: done.Manifest.TakenAt, Nodes: memo.Nodes, Peers: memo.Peers, NamedByOperator: memo.Named}
+			origin := topology.Origin{StoreID: s.StoreID, TakenAt: done.Manifest.TakenAt, Nodes: metadata.Nodes, Peers: metadata.Peers, NamedByOperator: metadata.Named}
 			if err := origin.Write(dataDir, s.Module); err != nil {
 				return err
 			}
 			before, _ := archive.ReadModuleState(dataDir, s.Module) // a damaged note is replaced
-			note := archive.ModuleState{StoreID: s.StoreID, Follows: archive.Predecessors(before, archive.ModuleState{Follows: memo.Follows}), Unfinished: before.Unfinished}
-			if len(note.Follows) == 0 {
+			record := archive.ModuleState{StoreID: s.StoreID, Follows: archive.Predecessors(before, archive.ModuleState{Follows: metadata.Follows}), Unfinished: before.Unfinished}
+			if len(record.Follows) == 0 {
 				continue
 			}
-			if err := archive.WriteModuleState(dataDir, s.Module, note); err != nil {
+			if err := archive.WriteModuleState(dataDir, s.Module, record); err != nil {
 				return err
 			}
 		}
-		return memo.Restore(dataDir, release, restored)
+		return metadata.Restore(dataDir, release, restored)
 	}
 }
 
-// writeLeftOut names the modules that the node once had and that a backup of either kind lacks, and says where to find their data.
-func (memo restoreMemo) writeLeftOut(w io.Writer, c *archive.RestorePoint, m backup.Manifest) {
-	for _, module := range memo.OmittedModules(m.Modules()) {
-		move, _ := memo.Moves.LastOfModule(module)
-		switch server := memo.Stores[module].Server; {
+// writeMissingModules names the modules that the node once had and that a backup of either kind lacks, and says where to find their data.
+func (metadata restoreMetadata) writeMissingModules(w io.Writer, c *archive.RestorePoint, m backup.Manifest) {
+	for _, module := range metadata.OmittedModules(m.Modules()) {
+		move, _ := metadata.Moves.LastOfModule(module)
+		switch server := metadata.Stores[module].Server; {
 		case c != nil && (slices.Contains(c.ArrivedLater, module) || slices.Contains(c.Generation.RemainingModules(), module) && move.State != moves.StateHandedOver):
 			// writeChoice has named it, or --only has left it out
 		case server != "":
 			fmt.Fprintf(w, "not in it: %s, whose data is on the database server at %s\n", module, server)
 		case move.State == moves.StateHandedOver:
-			fmt.Fprintf(w, "not in it: %s, which has moved to node %s. %s\n", module, move.To, backupOfMoved(c, module, move.To))
+			fmt.Fprintf(w, "not in it: %s, which has moved to node %s. %s\n", module, move.To, movedModuleAdvice(c, module, move.To))
 		default:
 			fmt.Fprintf(w, "not in it: %[1]s. A restored node refuses to start it empty. If no other node has it, take it from another backup "+
 				"or an earlier generation with holon restore --only %[1]s\n", module)
@@ -106,8 +106,8 @@ func (memo restoreMemo) writeLeftOut(w io.Writer, c *archive.RestorePoint, m bac
 	}
 }
 
-// backupOfMoved says what is known of the backup of the node that a module has moved to.
-func backupOfMoved(c *archive.RestorePoint, module, to string) string {
+// movedModuleAdvice says what is known of the backup of the node that a module has moved to.
+func movedModuleAdvice(c *archive.RestorePoint, module, to string) string {
 	if c == nil {
 		return "It needs a backup of that node"
 	}
@@ -118,12 +118,12 @@ func backupOfMoved(c *archive.RestorePoint, module, to string) string {
 }
 
 // writeClusterAdvice warns that the restored node would not be in its cluster. A backup has no certificates.
-func (memo restoreMemo) writeClusterAdvice(w io.Writer, dataDir string) {
+func (metadata restoreMetadata) writeClusterAdvice(w io.Writer, dataDir string) {
 	id, err := datadir.ClusterIDFile{DataDir: dataDir}.Get()
-	if err != nil || memo.Cluster == "" || memo.Cluster == trust.SecretCluster || memo.Cluster == id {
+	if err != nil || metadata.Cluster == "" || metadata.Cluster == trust.SecretCluster || metadata.Cluster == id {
 		return
 	}
-	fmt.Fprintf(w, "\nThe backup's node was in cluster %s, but data dir %s belongs to %s.\n", memo.Cluster, dataDir, cmp.Or(id, "none"))
+	fmt.Fprintf(w, "\nThe backup's node was in cluster %s, but data dir %s belongs to %s.\n", metadata.Cluster, dataDir, cmp.Or(id, "none"))
 	fmt.Fprintln(w, "If it was the only node, or had joined over loopback without a token, start it with the name and the flags that it had.\n"+
 		"Otherwise do not start it yet: the nodes that still run would refuse it. The first node needs the copy of the\n"+
 		"cluster's key, and any other a new token or its bundle. See \"Bring a lost node back\" in the manual of the continuous backup.")

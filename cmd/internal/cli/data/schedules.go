@@ -13,17 +13,17 @@ import (
 
 func NewSchedules(e program.Environment) *cobra.Command {
 	return cmdutil.Group(&cobra.Command{Use: "schedules", Short: "show the scheduled work of modules, or start it by hand"},
-		newSchedulesLs(e), newSchedulesRun(e))
+		newSchedulesList(e), newSchedulesRun(e))
 }
 
-func newSchedulesLs(e program.Environment) *cobra.Command {
-	var t cmdutil.NodeFinder
+func newSchedulesList(e program.Environment) *cobra.Command {
+	var finder cmdutil.NodeFinder
 	var output terminal.OutputFormat
 	c := &cobra.Command{
 		Use: "ls", Short: "list schedules with their next and their last run", Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			var l admin.ScheduleList
-			n, err := t.Get(c, e, "/schedules", &l)
+			n, err := finder.Get(c, e, "/schedules", &l)
 			if err != nil {
 				return err
 			}
@@ -41,24 +41,24 @@ func newSchedulesLs(e program.Environment) *cobra.Command {
 			return table.Print(c.OutOrStdout())
 		},
 	}
-	t.AddFlags(c)
+	finder.AddFlags(c)
 	output.AddFlag(c)
 	return c
 }
 
 func newSchedulesRun(e program.Environment) *cobra.Command {
-	var t cmdutil.NodeFinder
+	var finder cmdutil.NodeFinder
 	c := &cobra.Command{
 		Use: "run SCHEDULE", Short: "run scheduled work now; its next run stays as planned", Args: cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			var done admin.RunScheduleRequest
-			if err := t.Post(c, e, "/schedules/run", admin.RunScheduleRequest{Name: args[0]}, &done); err != nil {
+			if err := finder.Post(c, e, "/schedules/run", admin.RunScheduleRequest{Name: args[0]}, &done); err != nil {
 				return err
 			}
 			_, err := fmt.Fprintf(c.OutOrStdout(), "%s has started; holon schedules ls shows the result\n", done.Name)
 			return err
 		},
 	}
-	t.AddFlags(c)
+	finder.AddFlags(c)
 	return c
 }

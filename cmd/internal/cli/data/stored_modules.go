@@ -12,19 +12,19 @@ import (
 	"holon/modules/storage"
 )
 
-// storedIn returns the modules that have data in a data dir, or those of them that are asked for. verb is the command that asks.
-func storedIn(ctx context.Context, dir string, only []string, verb string) ([]string, error) {
+// storedModules returns the modules that have data in a data dir, or those of them that are asked for. verb is the command that asks.
+func storedModules(ctx context.Context, dir string, only []string, command string) ([]string, error) {
 	entries, err := os.ReadDir(dir)
 	if err != nil {
 		return nil, exit.Errorf("name the folder that has the data with --data-dir", "look for data: %v", err)
 	}
 	var stored []string
 	for _, e := range entries {
-		if module, ok := strings.CutSuffix(e.Name(), storage.FileOf("")); ok && storage.IsModule(module) && !isCopy(ctx, dir, module) {
+		if module, ok := strings.CutSuffix(e.Name(), storage.FileOf("")); ok && storage.IsModule(module) && !isStrayCopy(ctx, dir, module) {
 			stored = append(stored, module)
 		}
 	}
-	if err := refuseMoved(dir, only); err != nil {
+	if err := refuseMovedModules(dir, only); err != nil {
 		return nil, err
 	}
 	if len(stored) == 0 {
@@ -32,7 +32,7 @@ func storedIn(ctx context.Context, dir string, only []string, verb string) ([]st
 	}
 	for _, module := range only {
 		if !slices.Contains(stored, module) {
-			return nil, exit.Errorf(verb+" --only "+strings.Join(stored, ","), "module %q has no data in %s", module, dir)
+			return nil, exit.Errorf(command+" --only "+strings.Join(stored, ","), "module %q has no data in %s", module, dir)
 		}
 	}
 	if len(only) > 0 {
@@ -41,8 +41,8 @@ func storedIn(ctx context.Context, dir string, only []string, verb string) ([]st
 	return stored, nil
 }
 
-// isCopy reports whether a file with a dash in its name, such as order-old.db, holds something other than a module of that name.
-func isCopy(ctx context.Context, dir, name string) bool {
+// isStrayCopy reports whether a file with a dash in its name, such as order-old.db, holds something other than a module of that name.
+func isStrayCopy(ctx context.Context, dir, name string) bool {
 	if !strings.Contains(name, "-") {
 		return false
 	}
@@ -51,8 +51,8 @@ func isCopy(ctx context.Context, dir, name string) bool {
 	return foreign
 }
 
-// refuseMoved returns an error if one of the modules has left a data dir with its data.
-func refuseMoved(dir string, modules []string) error {
+// refuseMovedModules returns an error if one of the modules has left a data dir with its data.
+func refuseMovedModules(dir string, modules []string) error {
 	if len(modules) == 0 {
 		return nil
 	}

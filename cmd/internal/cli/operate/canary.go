@@ -20,7 +20,7 @@ import (
 
 func NewCanary(e program.Environment) *cobra.Command {
 	return cmdutil.Group(&cobra.Command{Use: "canary", Short: "show the versions of guarded routes and modules, or give a pulled one another try"},
-		newCanaryLs(e), newCanaryRetry(e))
+		newCanaryList(e), newCanaryRetry(e))
 }
 
 // canaryList is what `holon canary ls -o json` prints.
@@ -34,8 +34,8 @@ type nodeGuard struct {
 	balance.GuardState
 }
 
-func newCanaryLs(e program.Environment) *cobra.Command {
-	var t cmdutil.NodeFinder
+func newCanaryList(e program.Environment) *cobra.Command {
+	var finder cmdutil.NodeFinder
 	var output terminal.OutputFormat
 	c := &cobra.Command{
 		Use: "ls", Short: "list the versions of guarded routes and modules, and why one was pulled",
@@ -44,27 +44,27 @@ func newCanaryLs(e program.Environment) *cobra.Command {
 			"and names those that do not answer.",
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
-			answers, err := cmdutil.SendToAllNodes(c, e, &t, func(n admin.Client, prefix string, l *admin.GuardList) error {
+			responses, err := cmdutil.SendToAllNodes(c, e, &finder, func(n admin.Client, prefix string, l *admin.GuardList) error {
 				return n.Get(c.Context(), prefix+"/canary", l)
 			})
 			if err != nil {
 				return err
 			}
-			l := canaryListOf(answers)
+			l := mergeGuardLists(responses)
 			if output == "json" {
 				return terminal.PrintJSON(c, l)
 			}
-			return l.writeTo(c.OutOrStdout())
+			return l.print(c.OutOrStdout())
 		},
 	}
-	t.AddFlags(c)
+	finder.AddFlags(c)
 	output.AddFlag(c)
 	return c
 }
 
-func canaryListOf(answers []cmdutil.NodeResponse[admin.GuardList]) canaryList {
+func mergeGuardLists(responses []cmdutil.NodeResponse[admin.GuardList]) canaryList {
 	l := canaryList{Items: []nodeGuard{}}
-	for _, a := range answers {
+	for _, a := range responses {
 		if a.Err != nil {
 			l.Missing = append(l.Missing, a.Missing())
 		}
@@ -76,7 +76,7 @@ func canaryListOf(answers []cmdutil.NodeResponse[admin.GuardList]) canaryList {
 	return l
 }
 
-func (l canaryList) writeTo(w io.Writer) error {
+func (l canaryList) print(w io.Writer) error {
 	defer cmdutil.WriteMissingNodes(w, l.Missing)
 	if len(l.Items) == 0 {
 		_, err := fmt.Fprintln(w, "no guards; set guard: true on a route with weights, or name a module in guarded_modules")
@@ -100,8 +100,8 @@ func (l canaryList) writeTo(w io.Writer) error {
 	return nil
 }
 
-// canaryRetried is what `holon canary retry -o json` prints.
-type canaryRetried struct {
+// canaryRetryResult is what `holon canary retry -o json` prints.
+type canaryRetryResult struct {
 	Ended   []nodePull            `json:"ended"`
 	Missing []cmdutil.MissingNode `json:"missing,omitempty"`
 }
@@ -112,7 +112,7 @@ type nodePull struct {
 }
 
 func newCanaryRetry(e program.Environment) *cobra.Command {
-	var t cmdutil.NodeFinder
+	var finder cmdutil.NodeFinder
 	var output terminal.OutputFormat
 	c := &cobra.Command{
 		Use: "retry NAME [VERSION]", Short: "give a pulled version of a route or module its traffic back",
@@ -121,14 +121,14 @@ func newCanaryRetry(e program.Environment) *cobra.Command {
 		Example: "  holon canary retry shop 1.1.0",
 		Args:    cobra.RangeArgs(1, 2),
 		RunE: func(c *cobra.Command, args []string) error {
-			order := admin.CanaryRetryRequest{Name: args[0], Version: strings.Join(args[1:], "")}
-			answers, err := cmdutil.SendToAllNodes(c, e, &t, func(n admin.Client, prefix string, r *admin.CanaryRetryReply) error {
-				return n.PostWithTimeout(c.Context(), admin.RequestTimeout, prefix+"/canary/retry", order, r)
+			req := admin.CanaryRetryRequest{Name: args[0], Version: strings.Join(args[1:], "")}
+			responses, err := cmdutil.SendToAllNodes(c, e, &finder, func(n admin.Client, prefix string, r *admin.CanaryRetryReply) error {
+				return n.PostWithTimeout(c.Context(), admin.RequestTimeout, prefix+"/canary/retry", req, r)
 			})
 			if err != nil {
 				return err
 			}
-			r, failure := canaryRetriedOf(order, answers)
+			r, failure := mergeRetryResponses(req, responses)
 			if output == "json" {
 				return cmp.Or(terminal.PrintJSON(c, r), failure)
 			}
@@ -137,34 +137,34 @@ func newCanaryRetry(e program.Environment) *cobra.Command {
 				fmt.Fprintf(w, "node %s sends requests to %s again\n", p.Node, terminal.Printable(admin.DescribePulledVersion(p.Pull)))
 			}
 			if len(r.Ended) == 0 && failure == nil {
-				fmt.Fprintf(w, "no node has pulled %s, so nothing has changed\n", terminal.Printable(cmp.Or(cmdutil.TextIf(order.Version != "", "version "+order.Version), "a version")+" of "+order.Name))
+				fmt.Fprintf(w, "no node has pulled %s, so nothing has changed\n", terminal.Printable(cmp.Or(cmdutil.TextIf(req.Version != "", "version "+req.Version), "a version")+" of "+req.Name))
 			}
 			cmdutil.WriteMissingNodes(w, r.Missing)
 			return failure
 		},
 	}
-	t.AddFlags(c)
+	finder.AddFlags(c)
 	output.AddFlag(c)
 	return c
 }
 
-// canaryRetriedOf sums the answers up. Not every node has every guard and version, so an unknown one fails only if no node knows it.
+// mergeRetryResponses sums the answers up. Not every node has every guard and version, so an unknown one fails only if no node knows it.
 // A node of an older release has no guards, and is no failure.
-func canaryRetriedOf(order admin.CanaryRetryRequest, answers []cmdutil.NodeResponse[admin.CanaryRetryReply]) (canaryRetried, error) {
-	r := canaryRetried{Ended: []nodePull{}}
-	unknown := exit.Errorf("holon canary ls", "no node guards a route or module named %q", order.Name)
-	var known bool
+func mergeRetryResponses(req admin.CanaryRetryRequest, responses []cmdutil.NodeResponse[admin.CanaryRetryReply]) (canaryRetryResult, error) {
+	r := canaryRetryResult{Ended: []nodePull{}}
+	notFoundErr := exit.Errorf("holon canary ls", "no node guards a route or module named %q", req.Name)
+	var found bool
 	var failed []string
-	for _, a := range answers {
-		switch refusal, _ := errors.AsType[*admin.ResponseError](a.Err); {
+	for _, a := range responses {
+		switch responseErr, _ := errors.AsType[*admin.ResponseError](a.Err); {
 		case a.Err == nil:
-			known = true
+			found = true
 			for _, p := range a.Reply.EndedPulls {
 				r.Ended = append(r.Ended, nodePull{a.Node, p})
 			}
-		case refusal != nil && refusal.Code == "no_such_guard":
-		case refusal != nil && refusal.Code == "no_such_version":
-			unknown = a.Err
+		case responseErr != nil && responseErr.Code == "no_such_guard":
+		case responseErr != nil && responseErr.Code == "no_such_version":
+			notFoundErr = a.Err
 		default:
 			m := a.Missing()
 			if r.Missing = append(r.Missing, m); !m.TooOld {
@@ -176,8 +176,8 @@ func canaryRetriedOf(order admin.CanaryRetryRequest, answers []cmdutil.NodeRespo
 	case len(failed) > 0:
 		return r, exit.Errorf("holon members shows how the nodes are; then type this command again",
 			"the version may still be pulled on %s: %s", terminal.Plural(len(failed), "node", "nodes"), strings.Join(failed, ", "))
-	case !known:
-		return r, unknown
+	case !found:
+		return r, notFoundErr
 	default:
 		return r, nil
 	}

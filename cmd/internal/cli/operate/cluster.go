@@ -47,7 +47,7 @@ func newClusterInit(e program.Environment) *cobra.Command {
 			"by itself. Use init to keep the authority on a machine where no node runs.",
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
-			s, err := loadWithoutSecret(c, e, "needs no authority", ownCertificates)
+			s, err := loadAuthoritySettings(c, e, "needs no authority", hintMoveToCertificates)
 			if err != nil {
 				return err
 			}
@@ -74,25 +74,25 @@ func newClusterInit(e program.Environment) *cobra.Command {
 
 // What to do in a cluster with a secret, instead of a command for an authority.
 const (
-	joinBySecret    = "start the new node with the same HOLON_CLUSTER_SECRET, and with --join"
-	ownCertificates = "give each node the same secret; to move to certificates, type this without the secret, in a data dir of its own"
-	rotateSecret    = "add a new secret (holon cluster secret) to cluster_secret on all nodes that are to stay; when all have it, drop the old one.\n" +
+	hintJoinWithSecret     = "start the new node with the same HOLON_CLUSTER_SECRET, and with --join"
+	hintMoveToCertificates = "give each node the same secret; to move to certificates, type this without the secret, in a data dir of its own"
+	hintRotateSecret       = "add a new secret (holon cluster secret) to cluster_secret on all nodes that are to stay; when all have it, drop the old one.\n" +
 		"    A node that has only the old secret is then locked out"
 )
 
-func loadWithoutSecret(c *cobra.Command, e program.Environment, lacks, instead string) (*settings.Settings, error) {
+func loadAuthoritySettings(c *cobra.Command, e program.Environment, reason, hint string) (*settings.Settings, error) {
 	s, err := settings.Load(c, e)
 	if err != nil {
 		return nil, err
 	}
-	return s, withoutSecret(c, s, lacks, instead)
+	return s, refuseIfClusterSecret(c, s, reason, hint)
 }
 
-// withoutSecret refuses a command that has no effect where nodes use a cluster secret. A shell may lack the variable that the nodes of
+// refuseIfClusterSecret refuses a command that has no effect where nodes use a cluster secret. A shell may lack the variable that the nodes of
 // its data dir have, so those are asked too.
-func withoutSecret(c *cobra.Command, s *settings.Settings, lacks, instead string) error {
+func refuseIfClusterSecret(c *cobra.Command, s *settings.Settings, reason, hint string) error {
 	if s.Config.ClusterSecret != "" {
-		return exit.Errorf(instead, "cluster_secret is set (%s), and a cluster with a secret %s", s.Origin("cluster_secret"), lacks)
+		return exit.Errorf(hint, "cluster_secret is set (%s), and a cluster with a secret %s", s.Origin("cluster_secret"), reason)
 	}
 	var secretNode string
 	for _, status := range nodeStatuses(c.Context(), s.Program, s.Config.Data.Dir) {
@@ -107,7 +107,7 @@ func withoutSecret(c *cobra.Command, s *settings.Settings, lacks, instead string
 	if secretNode == "" {
 		return nil
 	}
-	return exit.Errorf(instead, "node %s runs with cluster_secret, and a cluster with a secret %s", secretNode, lacks)
+	return exit.Errorf(hint, "node %s runs with cluster_secret, and a cluster with a secret %s", secretNode, reason)
 }
 
 func nodeStatuses(ctx context.Context, p program.Program, dataDir string) (statuses []admin.NodeStatus) {
@@ -121,8 +121,8 @@ func nodeStatuses(ctx context.Context, p program.Program, dataDir string) (statu
 	return statuses
 }
 
-// signing returns the authority of a data dir for a verb that needs its key.
-func signing(dataDir string) (*trust.Authority, error) {
+// readSigningAuthority returns the authority of a data dir for a verb that needs its key.
+func readSigningAuthority(dataDir string) (*trust.Authority, error) {
 	a, err := credentials.ReadAuthority(dataDir)
 	if errors.Is(err, trust.ErrNoKey) {
 		return nil, exit.Errorf("type it in the data dir where the cluster was started", "the key of the cluster's authority is not in %s", dataDir)
@@ -133,10 +133,10 @@ func signing(dataDir string) (*trust.Authority, error) {
 	return a, err
 }
 
-// giveToOwner gives the owner of a data dir what root has written beside the authority. A node that runs as that user could not read it.
-func giveToOwner(dir string) error {
-	heir, err := storage.FileOwnerOf(dir)
-	if err != nil || heir == (storage.FileOwner{}) {
+// chownAuthorityDir gives the owner of a data dir what root has written beside the authority. A node that runs as that user could not read it.
+func chownAuthorityDir(dir string) error {
+	owner, err := storage.FileOwnerOf(dir)
+	if err != nil || owner == (storage.FileOwner{}) {
 		return err
 	}
 	root, err := os.OpenRoot(dir) // no link leads out of it
@@ -148,7 +148,7 @@ func giveToOwner(dir string) error {
 		if err == nil && (d.IsDir() || d.Type().IsRegular()) {
 			var f *os.File
 			if f, err = root.Open(path); err == nil {
-				err = errors.Join(heir.Give(f), f.Close())
+				err = errors.Join(owner.Give(f), f.Close())
 			}
 		}
 		if errors.Is(err, fs.ErrNotExist) { // a temporary file of another command

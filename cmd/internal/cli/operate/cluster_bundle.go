@@ -39,28 +39,28 @@ func newClusterBundle(e program.Environment) *cobra.Command {
 			"  xargs holon cluster bundle --to bundles < nodes.txt",
 		Args: cobra.MinimumNArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
-			s, err := loadWithoutSecret(c, e, "takes no bundles", ownCertificates)
+			s, err := loadAuthoritySettings(c, e, "takes no bundles", hintMoveToCertificates)
 			if err != nil {
 				return err
 			}
-			a, err := signing(s.Config.Data.Dir)
+			a, err := readSigningAuthority(s.Config.Data.Dir)
 			if err != nil {
 				return err
 			}
 			for _, arg := range args {
 				name, list, _ := strings.Cut(arg, "=")
-				placed, err := named(e.Program, list)
+				modules, err := parseModuleList(e.Program, list)
 				if err != nil {
 					return exit.UsageError(c, fmt.Sprintf("%s: %v", arg, err))
 				}
-				who, file := trust.Subject{Node: name, Modules: placed, Operator: operator}, name+".pem"
-				if stem, _, many := strings.Cut(name, "*"); many {
+				subject, file := trust.Subject{Node: name, Modules: modules, Operator: operator}, name+".pem"
+				if stem, _, hasWildcard := strings.Cut(name, "*"); hasWildcard {
 					return exit.UsageError(c, fmt.Sprintf("%s: for all replicas of a group, type --group %s=%s", arg, strings.TrimRight(stem, "-+"), list))
 				}
 				if groups {
-					who.Node, file = trust.AnyOf(name), name+".group.pem"
+					subject.Node, file = trust.AnyOf(name), name+".group.pem"
 				}
-				b, err := a.Issue(who, time.Now(), time.Duration(ttl))
+				b, err := a.Issue(subject, time.Now(), time.Duration(ttl))
 				if err != nil {
 					return exit.UsageError(c, fmt.Sprintf("%s: %v", arg, err))
 				}
@@ -76,7 +76,7 @@ func newClusterBundle(e program.Environment) *cobra.Command {
 					return fmt.Errorf("write the bundle of %s: %w", name, err)
 				}
 				recordBundle(c, s.Config.Data.Dir, b)
-				if _, err := fmt.Fprintf(c.OutOrStdout(), "%s  for %s until %s\n", path, strings.Join(placed, ", "), b.Until.Format(time.RFC3339)); err != nil {
+				if _, err := fmt.Fprintf(c.OutOrStdout(), "%s  for %s until %s\n", path, strings.Join(modules, ", "), b.Until.Format(time.RFC3339)); err != nil {
 					return err
 				}
 			}
@@ -91,8 +91,8 @@ func newClusterBundle(e program.Environment) *cobra.Command {
 	return c
 }
 
-// named reads a list of modules.
-func named(p program.Program, list string) ([]string, error) {
+// parseModuleList reads a list of modules.
+func parseModuleList(p program.Program, list string) ([]string, error) {
 	names := strings.FieldsFunc(list, func(r rune) bool { return r == ',' || r == ' ' })
 	if len(names) == 0 {
 		return nil, errors.New("name the modules that the node runs, as in order-1=order")
@@ -112,15 +112,15 @@ func named(p program.Program, list string) ([]string, error) {
 func recordBundle(c *cobra.Command, dir string, b *trust.Bundle) {
 	err := credentials.RecordIssued(dir, credentials.IssuedRecord{Node: b.Node, How: credentials.IssuedAsBundle, Until: b.Until})
 	if err == nil {
-		err = giveToOwner(dir)
+		err = chownAuthorityDir(dir)
 	}
 	if err != nil {
 		fmt.Fprintf(c.ErrOrStderr(), "!! %v; holon cluster remove %s may need --force\n", err, b.Node)
 	}
 }
 
-// bundleLook is what inspect tells of a certificate.
-type bundleLook struct {
+// certificateInfo is what inspect tells of a certificate.
+type certificateInfo struct {
 	File    string `json:"file"`
 	Cluster string `json:"cluster"`
 	// Node is empty for an authority, and such as "order+*" for a Group.
@@ -143,20 +143,20 @@ func newClusterInspect(e program.Environment) *cobra.Command {
 				return err
 			}
 			if len(args) == 0 {
-				if err := withoutSecret(c, s, "has no certificate files", "holon members lists the nodes that have the secret"); err != nil {
+				if err := refuseIfClusterSecret(c, s, "has no certificate files", "holon members lists the nodes that have the secret"); err != nil {
 					return err
 				}
-				if args, err = bundlesIn(s.Config.Data.Dir); err != nil {
+				if args, err = findCertificateFiles(s.Config.Data.Dir); err != nil {
 					return err
 				}
 			}
-			found := make([]bundleLook, 0, len(args))
+			found := make([]certificateInfo, 0, len(args))
 			for _, path := range args {
-				one, err := lookInto(path)
+				info, err := readCertificateInfo(path)
 				if err != nil {
 					return &exit.Error{Code: exit.Failed, Text: err.Error()}
 				}
-				found = append(found, one)
+				found = append(found, info)
 			}
 			if output == "json" {
 				return terminal.PrintJSON(c, found)
@@ -183,8 +183,8 @@ func newClusterInspect(e program.Environment) *cobra.Command {
 	return c
 }
 
-// bundlesIn are the files with certificates of a data dir.
-func bundlesIn(dataDir string) ([]string, error) {
+// findCertificateFiles are the files with certificates of a data dir.
+func findCertificateFiles(dataDir string) ([]string, error) {
 	found, err := filepath.Glob(filepath.Join(dataDir, admin.NodesDir, "*", credentials.BundleFile))
 	if err != nil {
 		return nil, err
@@ -198,21 +198,21 @@ func bundlesIn(dataDir string) ([]string, error) {
 	return found, nil
 }
 
-func lookInto(path string) (bundleLook, error) {
+func readCertificateInfo(path string) (certificateInfo, error) {
 	if text, err := os.ReadFile(path); err == nil {
 		if a, err := trust.ParseAuthority(text); a != nil {
-			return bundleLook{File: path, Cluster: a.Cluster()}, nil
+			return certificateInfo{File: path, Cluster: a.Cluster()}, nil
 		} else if errors.Is(err, trust.ErrNoKey) {
-			return bundleLook{File: path, Cluster: trust.ClusterOf(text)}, nil
+			return certificateInfo{File: path, Cluster: trust.ClusterOf(text)}, nil
 		}
 	}
 	source, err := trust.File(path, slog.New(slog.DiscardHandler))
 	if err != nil {
-		return bundleLook{}, err
+		return certificateInfo{}, err
 	}
 	b, err := source.Bundle()
 	if err != nil {
-		return bundleLook{}, err
+		return certificateInfo{}, err
 	}
-	return bundleLook{File: path, Cluster: b.Cluster, Node: b.Node, Group: b.Group(), Modules: b.Modules, Operator: b.Operator, From: b.From, Until: b.Until}, nil
+	return certificateInfo{File: path, Cluster: b.Cluster, Node: b.Node, Group: b.Group(), Modules: b.Modules, Operator: b.Operator, From: b.From, Until: b.Until}, nil
 }

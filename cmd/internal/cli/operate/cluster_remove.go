@@ -22,7 +22,7 @@ import (
 )
 
 func newClusterRemove(e program.Environment) *cobra.Command {
-	ttl, force, groups := cmdutil.DaysDuration(removalTTL), false, false
+	ttl, force, groups := cmdutil.DaysDuration(defaultRemovalTTL), false, false
 	c := &cobra.Command{
 		Use: "remove NODE...", Short: "lock lost or stolen nodes out of the cluster",
 		Long: "remove creates a new authority and gives new certificates to all nodes except the named ones. After --ttl the cluster refuses\n" +
@@ -35,7 +35,7 @@ func newClusterRemove(e program.Environment) *cobra.Command {
 			if slices.Contains(args, "") {
 				return exit.UsageError(c, "a name is empty")
 			}
-			dir, err := dirToRotate(c, e, ttl)
+			dir, err := rotationDataDir(c, e, ttl)
 			if err != nil {
 				return err
 			}
@@ -43,24 +43,24 @@ func newClusterRemove(e program.Environment) *cobra.Command {
 			for i, name := range names {
 				if groups {
 					names[i] = trust.AnyOf(name)
-				} else if group := (trust.Subject{Node: holderOf(name)}).Group(); holderOf(name) != name {
+				} else if group := (trust.Subject{Node: certificateName(name)}).Group(); certificateName(name) != name {
 					return exit.Errorf(fmt.Sprintf("holon cluster remove --group %s; then holon cluster bundle --group %s=MODULES for the replicas that stay", group, group),
 						"nothing was removed: node %s shares its key with all replicas of group %s", name, group)
 				}
 			}
-			known, err := knownNodesOf(c.Context(), e.Program, dir)
+			known, err := collectKnownNodes(c.Context(), e.Program, dir)
 			if err != nil {
 				return err
 			}
 			for _, name := range names {
-				if err := known.check(name); err != nil && !force {
+				if err := known.checkRemovable(name); err != nil && !force {
 					return err
 				}
 			}
-			if err := succeed(c, dir, ttl, names); err != nil {
+			if err := rotateAuthority(c, dir, ttl, names); err != nil {
 				return err
 			}
-			_, err = fmt.Fprint(c.ErrOrStderr(), known.warnings(names))
+			_, err = fmt.Fprint(c.ErrOrStderr(), known.removalWarnings(names))
 			return err
 		},
 	}
@@ -74,111 +74,111 @@ func newClusterRemove(e program.Environment) *cobra.Command {
 // knownNodes is what a data dir and its running nodes know of the names in a cluster.
 type knownNodes struct {
 	dir string
-	// others are the nodes of other data dirs, each with its gossip address while it runs.
-	others map[string]string
-	// own are the nodes of this data dir, and insecure those of them that run with --insecure-network.
-	own, insecure []string
+	// remote are the nodes of other data dirs, each with its gossip address while it runs.
+	remote map[string]string
+	// local are the nodes of this data dir, and insecure those of them that run with --insecure-network.
+	local, insecure []string
 }
 
-func knownNodesOf(ctx context.Context, p program.Program, dir string) (*knownNodes, error) {
-	k := &knownNodes{dir: dir, others: make(map[string]string)}
+func collectKnownNodes(ctx context.Context, p program.Program, dir string) (*knownNodes, error) {
+	k := &knownNodes{dir: dir, remote: make(map[string]string)}
 	recorded, err := admin.RecordedNodes(p, dir)
 	if err != nil {
 		return nil, err
 	}
 	for _, n := range admin.RespondingNodes(ctx, recorded) {
-		k.ask(ctx, n)
+		k.addFromNode(ctx, n)
 	}
 	folders, _ := os.ReadDir(filepath.Join(dir, admin.NodesDir)) // RecordedNodes has told what is wrong
 	for _, f := range folders {
-		k.own = append(k.own, f.Name())
-		delete(k.others, f.Name())
+		k.local = append(k.local, f.Name())
+		delete(k.remote, f.Name())
 	}
 	issued, err := credentials.ReadIssued(dir)
 	for name := range issued {
-		k.add(name) // also one that ran here before it moved
+		k.addName(name) // also one that ran here before it moved
 	}
 	return k, err
 }
 
-func (k *knownNodes) add(name string) {
-	if _, known := k.others[name]; !known {
-		k.others[name] = ""
+func (k *knownNodes) addName(name string) {
+	if _, known := k.remote[name]; !known {
+		k.remote[name] = ""
 	}
 }
 
-// holderOf returns the name in a node's certificate: its own, or that of its group.
-func holderOf(node string) string {
+// certificateName returns the name in a node's certificate: its own, or that of its group.
+func certificateName(node string) string {
 	if group, _, member := strings.Cut(node, "+"); member {
 		return trust.AnyOf(group)
 	}
 	return node
 }
 
-// ask adds what a running node knows: earlier releases kept no record of certificates.
-func (k *knownNodes) ask(ctx context.Context, n admin.Client) {
+// addFromNode adds what a running node knows: earlier releases kept no record of certificates.
+func (k *knownNodes) addFromNode(ctx context.Context, n admin.Client) {
 	var members admin.MemberList
 	if n.Get(ctx, "/members", &members) == nil {
 		for _, m := range members.Nodes {
-			k.others[holderOf(m.Node)] = m.Gossip
+			k.remote[certificateName(m.Node)] = m.Gossip
 		}
 		for _, h := range members.Homes {
-			k.add(holderOf(h.Node))
+			k.addName(certificateName(h.Node))
 		}
 	}
-	var now admin.NodeStatus
-	if n.Get(ctx, "/status", &now) == nil && now.Trust != nil && now.Trust.Insecure {
+	var status admin.NodeStatus
+	if n.Get(ctx, "/status", &status) == nil && status.Trust != nil && status.Trust.Insecure {
 		k.insecure = append(k.insecure, n.Name)
 	}
 }
 
-// check returns why the removal of a name would lock nobody out, nil if it would.
-func (k *knownNodes) check(name string) error {
-	if _, known := k.others[name]; known {
+// checkRemovable returns why the removal of a name would lock nobody out, nil if it would.
+func (k *knownNodes) checkRemovable(name string) error {
+	if _, known := k.remote[name]; known {
 		return nil
 	}
-	if _, group := k.others[trust.AnyOf(name)]; group {
+	if _, group := k.remote[trust.AnyOf(name)]; group {
 		return exit.Errorf("holon cluster remove --group "+name, "nothing was removed: %s is a group, not a node", name)
 	}
-	if slices.Contains(k.own, name) {
+	if slices.Contains(k.local, name) {
 		return exit.Errorf("stop the node instead", "node %s cannot be locked out: it belongs to %s, and can read the authority's key", name, k.dir)
 	}
 	hint := "it knows no nodes of other data dirs"
-	if near := k.nearest(name); len(near) > 0 {
+	if near := k.similarNames(name); len(near) > 0 {
 		hint = "did you mean " + strings.Join(near, " or ") + "?"
-	} else if len(k.others) > 0 {
-		hint = "it knows " + strings.Join(slices.Sorted(maps.Keys(k.others)), ", ")
+	} else if len(k.remote) > 0 {
+		hint = "it knows " + strings.Join(slices.Sorted(maps.Keys(k.remote)), ", ")
 	}
 	return exit.Errorf("holon members lists the nodes that run. If the name is right, and an earlier release or a copy of the authority "+
 		"signed its certificate, add --force", "nothing was removed: %s has no record of a node %q; %s", k.dir, name, terminal.Printable(hint))
 }
 
-// nearest returns the nodes of a host of that name, as default names begin with it, or else the name that was probably meant.
-func (k *knownNodes) nearest(name string) (near []string) {
-	all := slices.Sorted(maps.Keys(k.others))
+// similarNames returns the nodes of a host of that name, as default names begin with it, or else the name that was probably meant.
+func (k *knownNodes) similarNames(name string) (near []string) {
+	all := slices.Sorted(maps.Keys(k.remote))
 	host, _, _ := strings.Cut(name, ".")
 	for _, other := range all {
 		if other == host || strings.HasPrefix(other, host+"-") {
 			near = append(near, other)
 		}
 	}
-	if one := configs.Nearest(name, all); len(near) == 0 && one != "" {
-		near = append(near, one)
+	if closest := configs.Nearest(name, all); len(near) == 0 && closest != "" {
+		near = append(near, closest)
 	}
 	return near
 }
 
-// warnings says where removed nodes still get in, because they need no certificate there.
-func (k *knownNodes) warnings(removed []string) string {
+// removalWarnings says where removed nodes still get in, because they need no certificate there.
+func (k *knownNodes) removalWarnings(removed []string) string {
 	var out strings.Builder
 	for _, name := range k.insecure {
 		fmt.Fprintf(&out, "!! node %s runs with --insecure-network and accepts any node: restart it without\n", name)
 	}
 	for _, name := range removed {
-		if slices.Contains(k.own, name) {
+		if slices.Contains(k.local, name) {
 			fmt.Fprintf(&out, "!! node %s is not locked out while it runs in %s, where it can read the authority's key\n", name, k.dir)
 		}
-		if at := k.others[name]; at != "" && terminal.IsLoopback(at) {
+		if address := k.remote[name]; address != "" && terminal.IsLoopback(address) {
 			fmt.Fprintf(&out, "!! node %s runs on this machine, where processes of the same user need no certificate: stop it\n", name)
 		}
 	}

@@ -23,27 +23,27 @@ import (
 	"holon/transport/wake"
 )
 
-// rotationTTL is for how long nodes with a certificate of the former authority are believed, removalTTL when one of them is to go.
+// defaultRotationTTL is for how long nodes with a certificate of the former authority are believed, defaultRemovalTTL when one of them is to go.
 const (
-	rotationTTL = 24 * time.Hour
-	removalTTL  = 10 * time.Minute
-	// shortestTTL is enough for a few nodes.
-	shortestTTL = 40 * time.Second
+	defaultRotationTTL = 24 * time.Hour
+	defaultRemovalTTL  = 10 * time.Minute
+	// minRotationTTL is enough for a few nodes.
+	minRotationTTL = 40 * time.Second
 )
 
 func newClusterRotate(e program.Environment) *cobra.Command {
-	ttl := cmdutil.DaysDuration(rotationTTL)
+	ttl := cmdutil.DaysDuration(defaultRotationTTL)
 	c := &cobra.Command{
 		Use: "rotate", Short: "replace the cluster's authority and its gossip keys",
 		Long: "rotate creates a new authority. Nodes get new certificates by themselves, within a minute or two and without a\n" +
 			"failed request. Nodes that are off get theirs when they come back. Write new files for --bundle within --ttl.\nTokens stay valid.",
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
-			dir, err := dirToRotate(c, e, ttl)
+			dir, err := rotationDataDir(c, e, ttl)
 			if err != nil {
 				return err
 			}
-			return succeed(c, dir, ttl, nil)
+			return rotateAuthority(c, dir, ttl, nil)
 		},
 	}
 	cmdutil.AddDataDirFlags(c)
@@ -51,22 +51,22 @@ func newClusterRotate(e program.Environment) *cobra.Command {
 	return c
 }
 
-// dirToRotate returns the data dir of a command, which has the key of an authority.
-func dirToRotate(c *cobra.Command, e program.Environment, ttl cmdutil.DaysDuration) (string, error) {
-	if time.Duration(ttl) < shortestTTL {
-		return "", exit.UsageError(c, fmt.Sprintf("--ttl must be %s or more: nodes need some time to get new certificates", shortestTTL))
+// rotationDataDir returns the data dir of a command, which has the key of an authority.
+func rotationDataDir(c *cobra.Command, e program.Environment, ttl cmdutil.DaysDuration) (string, error) {
+	if time.Duration(ttl) < minRotationTTL {
+		return "", exit.UsageError(c, fmt.Sprintf("--ttl must be %s or more: nodes need some time to get new certificates", minRotationTTL))
 	}
-	s, err := loadWithoutSecret(c, e, "has no authority to replace", rotateSecret)
+	s, err := loadAuthoritySettings(c, e, "has no authority to replace", hintRotateSecret)
 	if err != nil {
 		return "", err
 	}
-	_, err = signing(s.Config.Data.Dir)
+	_, err = readSigningAuthority(s.Config.Data.Dir)
 	return s.Config.Data.Dir, err
 }
 
-// succeed puts another authority in the place of that of the data dir, and says who is out and what is left to do.
-func succeed(c *cobra.Command, dir string, ttl cmdutil.DaysDuration, removed []string) error {
-	tokens, err := tokensOf(dir)
+// rotateAuthority puts another authority in the place of that of the data dir, and says who is out and what is left to do.
+func rotateAuthority(c *cobra.Command, dir string, ttl cmdutil.DaysDuration, removed []string) error {
+	tokens, err := listTokens(dir)
 	if err != nil {
 		return err
 	}
@@ -79,7 +79,7 @@ func succeed(c *cobra.Command, dir string, ttl cmdutil.DaysDuration, removed []s
 			return fmt.Errorf("the authority is replaced, but tokens could not be ended: %w", err)
 		}
 	}
-	ended, err := tokensEnded(dir, tokens)
+	ended, err := auditEndedTokens(dir, tokens)
 	if err != nil {
 		return err
 	}
@@ -87,12 +87,12 @@ func succeed(c *cobra.Command, dir string, ttl cmdutil.DaysDuration, removed []s
 	if err != nil {
 		return err
 	}
-	var before, bundles []string
+	var removedEarlier, bundles []string
 	for _, name := range slices.Sorted(maps.Keys(issued)) {
-		switch one := issued[name]; {
-		case one.How == credentials.IssuedRemoved && !slices.Contains(removed, name):
-			before = append(before, name)
-		case one.How == credentials.IssuedAsBundle && one.Until.After(end):
+		switch record := issued[name]; {
+		case record.How == credentials.IssuedRemoved && !slices.Contains(removed, name):
+			removedEarlier = append(removedEarlier, name)
+		case record.How == credentials.IssuedAsBundle && record.Until.After(end):
 			bundles = append(bundles, name)
 		}
 	}
@@ -102,8 +102,8 @@ func succeed(c *cobra.Command, dir string, ttl cmdutil.DaysDuration, removed []s
 	if len(removed) > 0 {
 		fmt.Fprintf(&out, "Locked out from then on: %s\n", strings.Join(removed, ", "))
 	}
-	if len(removed) > 0 && len(before) > 0 {
-		fmt.Fprintf(&out, "Removed earlier: %s\n", strings.Join(before, ", "))
+	if len(removed) > 0 && len(removedEarlier) > 0 {
+		fmt.Fprintf(&out, "Removed earlier: %s\n", strings.Join(removedEarlier, ", "))
 	}
 	out.WriteString(ended)
 	if len(bundles) > 0 {
@@ -117,8 +117,8 @@ func succeed(c *cobra.Command, dir string, ttl cmdutil.DaysDuration, removed []s
 	return err
 }
 
-// authorityWait is how long a command waits for others that replace the authority.
-const authorityWait = 30 * time.Second
+// authorityLockTimeout is how long a command waits for others that replace the authority.
+const authorityLockTimeout = 30 * time.Second
 
 // replaceAuthority puts the next authority into a data dir, and returns it with the time at which all former ones end.
 func replaceAuthority(ctx context.Context, dir string, ttl time.Duration, removed []string) (_ *trust.Authority, until time.Time, err error) {
@@ -127,7 +127,7 @@ func replaceAuthority(ctx context.Context, dir string, ttl time.Duration, remove
 		return nil, until, err
 	}
 	defer func() { err = errors.Join(err, lock.Release()) }()
-	a, err := signing(dir)
+	a, err := readSigningAuthority(dir)
 	if err != nil {
 		return nil, until, err
 	}
@@ -149,11 +149,11 @@ func replaceAuthority(ctx context.Context, dir string, ttl time.Duration, remove
 	for _, name := range removed {
 		err = errors.Join(err, credentials.RecordIssued(dir, credentials.IssuedRecord{Node: name, How: credentials.IssuedRemoved}))
 	}
-	return next, now.Add(ttl), errors.Join(err, giveToOwner(dir))
+	return next, now.Add(ttl), errors.Join(err, chownAuthorityDir(dir))
 }
 
 func lockAuthority(ctx context.Context, dir string) (*storage.Lock, error) {
-	ctx, cancel := context.WithTimeout(ctx, authorityWait)
+	ctx, cancel := context.WithTimeout(ctx, authorityLockTimeout)
 	defer cancel()
 	for {
 		lock, err := storage.Acquire(filepath.Join(dir, datadir.AuthorityDir, "lock"), storage.ThisProcess(""))

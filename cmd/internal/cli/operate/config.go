@@ -21,8 +21,8 @@ func NewConfig(e program.Environment) *cobra.Command {
 		cmdutil.Verbatim(e, newConfigShow(e)), newConfigValidate(e), newConfigReference(e.Program))
 }
 
-// shown is a setting as `config show -o json` promises it.
-type shown struct {
+// settingJSON is a setting as `config show -o json` promises it.
+type settingJSON struct {
 	Key string `json:"key"`
 	// Value has the type it has in the file: true, 10, "10s", a list.
 	Value  any    `json:"value"`
@@ -35,23 +35,23 @@ func newConfigShow(e program.Environment) *cobra.Command {
 	c := &cobra.Command{
 		Use: "show", Short: "print all settings; with --source also where each comes from", Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
-			s, wrong := settings.Load(c, e)
+			s, loadErr := settings.Load(c, e)
 			if s == nil {
-				return wrong
+				return loadErr
 			}
-			if wrong == nil {
-				tellAddress(c, s)
+			if loadErr == nil {
+				reportNodeAddress(c, s)
 				cmdutil.SettingsAfterMoves(c, s)
 			}
 			// What was understood is shown beside what was not: that is what the command is for.
 			if output == "json" {
-				return errors.Join(printShown(c, s), wrong)
+				return errors.Join(printSettingsJSON(c, s), loadErr)
 			}
 			t := tabwriter.NewWriter(c.OutOrStdout(), 0, 0, 2, ' ', 0)
 			for _, entry := range s.Entries() {
 				fmt.Fprintf(t, "%s\t%s%s\n", entry.Key, entry.Value, cmdutil.TextIf(source, "\t"+entry.Source))
 			}
-			return errors.Join(t.Flush(), wrong)
+			return errors.Join(t.Flush(), loadErr)
 		},
 	}
 	cmdutil.AddAllSettingFlags(c)
@@ -60,9 +60,9 @@ func newConfigShow(e program.Environment) *cobra.Command {
 	return c
 }
 
-// tellAddress fills in the address that a node would choose on this machine, and says why. That it finds none is only a warning: the
+// reportNodeAddress fills in the address that a node would choose on this machine, and says why. That it finds none is only a warning: the
 // settings may be for another machine.
-func tellAddress(c *cobra.Command, s *settings.Settings) {
+func reportNodeAddress(c *cobra.Command, s *settings.Settings) {
 	switch err := s.FindAddress(c.Context()); {
 	case err != nil:
 		fmt.Fprintln(c.ErrOrStderr(), c.Root().Name()+": warning:", err)
@@ -71,10 +71,10 @@ func tellAddress(c *cobra.Command, s *settings.Settings) {
 	}
 }
 
-func printShown(c *cobra.Command, s *settings.Settings) error {
-	list := []shown{}
+func printSettingsJSON(c *cobra.Command, s *settings.Settings) error {
+	list := []settingJSON{}
 	for _, entry := range s.Entries() {
-		out := shown{Key: entry.Key, Source: entry.Source}
+		out := settingJSON{Key: entry.Key, Source: entry.Source}
 		if strings.HasPrefix(entry.Value, "***") { // a hidden secret, which YAML would take for an alias
 			out.Value = entry.Value
 		} else if err := yaml.Unmarshal([]byte(entry.Value), &out.Value); err != nil {
@@ -106,11 +106,11 @@ func newConfigValidate(e program.Environment) *cobra.Command {
 			for _, w := range s.Warnings {
 				fmt.Fprintln(c.ErrOrStderr(), c.Root().Name()+": warning:", w)
 			}
-			what := "no configuration file found; the defaults are valid"
+			result := "no configuration file found; the defaults are valid"
 			if s.File != "" {
-				what = s.File + " is valid"
+				result = s.File + " is valid"
 			}
-			_, err = fmt.Fprintln(c.OutOrStdout(), what)
+			_, err = fmt.Fprintln(c.OutOrStdout(), result)
 			return err
 		},
 	}

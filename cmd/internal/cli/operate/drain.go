@@ -21,9 +21,9 @@ import (
 )
 
 func NewDrain(e program.Environment) *cobra.Command {
-	var at cmdutil.NodeFinder
+	var finder cmdutil.NodeFinder
 	var output terminal.OutputFormat
-	var order admin.DrainNodeRequest
+	var req admin.DrainNodeRequest
 	c := &cobra.Command{
 		Use: "drain [NODE]", Short: "drain a node: it still serves requests but is chosen last, fails /readyz and delivers no events; --exit stops it",
 		Long: "drain prepares a node to stop: other nodes choose it last, /readyz answers 503, and it delivers no more events. It still serves\n" +
@@ -32,44 +32,44 @@ func NewDrain(e program.Environment) *cobra.Command {
 		Example: "  holon drain vm-order --dry-run\n  holon drain vm-order --exit",
 		Args:    cobra.MaximumNArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
-			n, err := findNamedNode(c, e, &at, args, &order.Node)
+			n, err := findNamedNode(c, e, &finder, args, &req.Node)
 			if err != nil {
 				return err
 			}
 			var r admin.DrainReply
-			if err := n.PostWithTimeout(c.Context(), admin.RequestTimeout, "/drain", order, &r); err != nil {
+			if err := n.PostWithTimeout(c.Context(), admin.RequestTimeout, "/drain", req, &r); err != nil {
 				return err
 			}
 			if output == "json" {
 				err = terminal.PrintJSON(c, r)
 			} else {
-				err = writeDrained(r, c.OutOrStdout(), order.DrainRequest)
+				err = writeDrainReport(r, c.OutOrStdout(), req.DrainRequest)
 			}
-			if err != nil || !order.Exit || order.DryRun {
+			if err != nil || !req.Exit || req.DryRun {
 				return err
 			}
-			return awaitEnd(n, c, r, output == "json")
+			return waitForStop(n, c, r, output == "json")
 		},
 	}
-	at.AddFlags(c)
+	finder.AddFlags(c)
 	output.AddFlag(c)
-	c.Flags().BoolVar(&order.Exit, "exit", false, "then stop the node, as SIGTERM does")
-	c.Flags().BoolVar(&order.DryRun, "dry-run", false, "only show what would happen")
+	c.Flags().BoolVar(&req.Exit, "exit", false, "then stop the node, as SIGTERM does")
+	c.Flags().BoolVar(&req.DryRun, "dry-run", false, "only show what would happen")
 	return c
 }
 
 func NewUndrain(e program.Environment) *cobra.Command {
-	var at cmdutil.NodeFinder
-	var order admin.DrainNodeRequest
+	var finder cmdutil.NodeFinder
+	var req admin.DrainNodeRequest
 	c := &cobra.Command{
 		Use: "undrain [NODE]", Short: "end the drain of a node", Args: cobra.MaximumNArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
-			n, err := findNamedNode(c, e, &at, args, &order.Node)
+			n, err := findNamedNode(c, e, &finder, args, &req.Node)
 			if err != nil {
 				return err
 			}
 			var r admin.UndrainReply
-			if err := n.PostWithTimeout(c.Context(), admin.RequestTimeout, "/undrain", order, &r); err != nil {
+			if err := n.PostWithTimeout(c.Context(), admin.RequestTimeout, "/undrain", req, &r); err != nil {
 				return err
 			}
 			text := "node %s is back in service\n"
@@ -80,17 +80,17 @@ func NewUndrain(e program.Environment) *cobra.Command {
 			return err
 		},
 	}
-	at.AddFlags(c)
+	finder.AddFlags(c)
 	return c
 }
 
 // findNamedNode finds the node to send a changing verb to: the one that is named as an argument where it runs in the data dir,
 // else any there, which has to know the other. away is then that other's name.
-func findNamedNode(c *cobra.Command, e program.Environment, t *cmdutil.NodeFinder, args []string, away *string) (admin.Client, error) {
+func findNamedNode(c *cobra.Command, e program.Environment, finder *cmdutil.NodeFinder, args []string, targetName *string) (admin.Client, error) {
 	if len(args) == 0 {
-		return t.Find(c, e, false)
+		return finder.Find(c, e, false)
 	}
-	*away = args[0]
+	*targetName = args[0]
 	s, err := settings.Load(c, e)
 	if err != nil {
 		return admin.Client{}, err
@@ -100,23 +100,23 @@ func findNamedNode(c *cobra.Command, e program.Environment, t *cmdutil.NodeFinde
 		return admin.Client{}, err
 	}
 	named := slices.DeleteFunc(recorded, func(n admin.Client) bool { return n.Name != args[0] })
-	own := admin.RespondingNodes(c.Context(), named)
+	responding := admin.RespondingNodes(c.Context(), named)
 	switch {
-	case len(own) == 0 && admin.UnresponsiveError(named) != nil:
+	case len(responding) == 0 && admin.UnresponsiveError(named) != nil:
 		return admin.Client{}, admin.UnresponsiveError(named)
-	case len(own) > 0 && t.AdminAddr == "" && t.NodeName == "":
-		return own[0], nil
+	case len(responding) > 0 && finder.AdminAddr == "" && finder.NodeName == "":
+		return responding[0], nil
 	}
-	return t.Find(c, e, true) // it only passes the order on
+	return finder.Find(c, e, true) // it only passes the order on
 }
 
-func writeDrained(r admin.DrainReply, w io.Writer, order admin.DrainRequest) error {
+func writeDrainReport(r admin.DrainReply, w io.Writer, req admin.DrainRequest) error {
 	switch {
-	case order.DryRun && order.Exit:
+	case req.DryRun && req.Exit:
 		fmt.Fprintf(w, "node %s would drain and stop\n", r.Node)
-	case order.DryRun:
+	case req.DryRun:
 		fmt.Fprintf(w, "node %s would still serve requests, but be chosen last, fail /readyz and deliver no events\n", r.Node)
-	case order.Exit:
+	case req.Exit:
 		fmt.Fprintf(w, "node %s drains and stops\n", r.Node)
 	default:
 		fmt.Fprintf(w, "node %s is draining: it still serves requests, but is chosen last, fails /readyz and delivers no events\n", r.Node)
@@ -127,7 +127,7 @@ func writeDrained(r admin.DrainReply, w io.Writer, order admin.DrainRequest) err
 			t.Row("  "+m.Module, "goes on with "+strings.Join(m.OtherNodes, ", "))
 			continue
 		}
-		text := "runs ready nowhere else: " + without(order)
+		text := "runs ready nowhere else: " + lastInstanceEffect(req)
 		if len(m.NeededBy) > 0 {
 			text += "; " + strings.Join(m.NeededBy, ", ") + " need" + cmdutil.TextIf(len(m.NeededBy) == 1, "s") + " it"
 		}
@@ -137,36 +137,36 @@ func writeDrained(r admin.DrainReply, w io.Writer, order admin.DrainRequest) err
 	for _, b := range r.Backlog {
 		t.Row("  waits here", fmt.Sprintf("%s for %s, %d parked", terminal.Plural(b.Open, "event", "events"), b.Subscriber, b.Parked))
 	}
-	if err := t.Print(w); err != nil || order.Exit {
+	if err := t.Print(w); err != nil || req.Exit {
 		return err
 	}
 	next := "holon undrain " + r.Node + "   (or stop it: holon drain " + r.Node + " --exit)"
-	if order.DryRun {
+	if req.DryRun {
 		next = "holon drain " + r.Node
 	}
 	_, err := fmt.Fprintf(w, "  → %s\n", next)
 	return err
 }
 
-// without is what it means that nobody else runs a module of the node.
-func without(order admin.DrainRequest) string {
+// lastInstanceEffect is what it means that nobody else runs a module of the node.
+func lastInstanceEffect(req admin.DrainRequest) string {
 	switch {
-	case order.Exit && order.DryRun:
+	case req.Exit && req.DryRun:
 		return "it would be unavailable until this node, or another, runs it again"
-	case order.Exit:
+	case req.Exit:
 		return "it is unavailable until this node, or another, runs it again"
 	default:
 		return "it goes on here, and ends with this node"
 	}
 }
 
-// awaitEnd waits until the node has stopped: one of the data dir has then given its folder back, another is seen by nobody.
-func awaitEnd(t admin.Client, c *cobra.Command, r admin.DrainReply, quiet bool) error {
-	ctx, cancel := context.WithTimeout(c.Context(), node.StopTimeout+maxGrace)
+// waitForStop waits until the node has stopped: one of the data dir has then given its folder back, another is seen by nobody.
+func waitForStop(client admin.Client, c *cobra.Command, r admin.DrainReply, quiet bool) error {
+	ctx, cancel := context.WithTimeout(c.Context(), node.StopTimeout+maxLBGrace)
 	defer cancel()
-	for !ended(ctx, t, r) {
+	for !hasStopped(ctx, client, r) {
 		if wake.Sleep(ctx, 100*time.Millisecond) != nil {
-			return exit.Errorf("look at its log", "node %s has not stopped within %s", r.Node, node.StopTimeout+maxGrace)
+			return exit.Errorf("look at its log", "node %s has not stopped within %s", r.Node, node.StopTimeout+maxLBGrace)
 		}
 	}
 	if quiet {
@@ -176,18 +176,18 @@ func awaitEnd(t admin.Client, c *cobra.Command, r admin.DrainReply, quiet bool) 
 	return err
 }
 
-// maxGrace is the most that lb_grace may add to a stop.
-const maxGrace = 10 * time.Minute
+// maxLBGrace is the most that lb_grace may add to a stop.
+const maxLBGrace = 10 * time.Minute
 
-// ended reports whether the node is gone.
-func ended(ctx context.Context, t admin.Client, r admin.DrainReply) bool {
-	if t.Name == r.Node {
-		return t.PID > 0 && !admin.ProcessExists(t.PID) || t.PID <= 0 && t.Get(ctx, "/livez", &admin.LivenessReply{}) != nil
+// hasStopped reports whether the node is gone.
+func hasStopped(ctx context.Context, client admin.Client, r admin.DrainReply) bool {
+	if client.Name == r.Node {
+		return client.PID > 0 && !admin.ProcessExists(client.PID) || client.PID <= 0 && client.Get(ctx, "/livez", &admin.LivenessReply{}) != nil
 	}
 	var l admin.MemberList
-	if t.Get(ctx, "/members", &l) != nil {
+	if client.Get(ctx, "/members", &l) != nil {
 		return false
 	}
-	m, there := cmdutil.FindMember(l, r.Node)
-	return !there || m.Boot != r.Boot
+	m, isMember := cmdutil.FindMember(l, r.Node)
+	return !isMember || m.Boot != r.Boot
 }

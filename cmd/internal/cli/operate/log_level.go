@@ -14,8 +14,8 @@ import (
 )
 
 func NewLogLevel(e program.Environment) *cobra.Command {
-	var at cmdutil.NodeFinder
-	var loan time.Duration
+	var finder cmdutil.NodeFinder
+	var duration time.Duration
 	c := &cobra.Command{
 		Use: "log-level [LEVEL]", Short: "show or change the log level of a running node",
 		Long: "log-level changes what a running node logs, until it stops or for the time in --for. Without a LEVEL it shows\n" +
@@ -29,10 +29,10 @@ func NewLogLevel(e program.Environment) *cobra.Command {
 			if len(args) == 1 && !admin.IsLogLevel(args[0]) {
 				return exit.UsageError(c, fmt.Sprintf("unknown log level %q: use debug, info, warn or error", args[0]))
 			}
-			if len(args) == 0 && loan != 0 {
+			if len(args) == 0 && duration != 0 {
 				return exit.UsageError(c, "--for needs a LEVEL")
 			}
-			n, err := at.Find(c, e, len(args) == 0)
+			n, err := finder.Find(c, e, len(args) == 0)
 			if err != nil {
 				return err
 			}
@@ -40,7 +40,7 @@ func NewLogLevel(e program.Environment) *cobra.Command {
 			if len(args) == 0 {
 				err = n.Get(c.Context(), "/log-level", &s)
 			} else {
-				err = n.Post(c.Context(), "/log-level", admin.LogLevelRequest{Level: args[0], Seconds: loan.Seconds()}, &s)
+				err = n.Post(c.Context(), "/log-level", admin.LogLevelRequest{Level: args[0], Seconds: duration.Seconds()}, &s)
 			}
 			if err != nil {
 				return err
@@ -53,7 +53,7 @@ func NewLogLevel(e program.Environment) *cobra.Command {
 			return nil
 		},
 	}
-	c.Flags().DurationVar(&loan, "for", 0, "how long the level applies; then the old one is back; up to 24h, by default without limit")
-	at.AddFlags(c)
+	c.Flags().DurationVar(&duration, "for", 0, "how long the level applies; then the old one is back; up to 24h, by default without limit")
+	finder.AddFlags(c)
 	return c
 }

@@ -27,7 +27,7 @@ type moveReport struct {
 	admin.MovePlan
 	DryRun bool `json:"dry_run,omitempty"`
 	// Crossings are there in a dry run.
-	Crossings []crossing `json:"crossings,omitempty"`
+	Crossings []trafficFlow `json:"crossings,omitempty"`
 	// Move is the last state that the command saw.
 	Move *admin.Move `json:"move,omitempty"`
 	// Access is there if --force takes the data of user back in time.
@@ -35,9 +35,9 @@ type moveReport struct {
 }
 
 func NewMove(e program.Environment) *cobra.Command {
-	var at cmdutil.NodeFinder
+	var finder cmdutil.NodeFinder
 	var output terminal.OutputFormat
-	var order admin.MoveRequest
+	var req admin.MoveRequest
 	c := &cobra.Command{
 		Use: "move MODULE --to NODE", Short: "move a module with its data to another running node, while it serves",
 		Long: "move copies a module's data, events, timers and schedules to another node while the module serves. It then holds calls for a\n" +
@@ -49,58 +49,58 @@ func NewMove(e program.Environment) *cobra.Command {
 			"  holon move order --to a --force    only if the machine that had order is gone for good",
 		Args: func(_ *cobra.Command, args []string) error {
 			if len(args) != 1 {
-				return fmt.Errorf("name one module to move, and its new node with --to NODE; the modules are %s", strings.Join(movable(e.Program), ", "))
+				return fmt.Errorf("name one module to move, and its new node with --to NODE; the modules are %s", strings.Join(movableModules(e.Program), ", "))
 			}
 			return nil
 		},
 		RunE: func(c *cobra.Command, args []string) error {
-			if order.Module = args[0]; order.To == "" {
-				return exit.UsageError(c, "name the node that is to run "+order.Module+" with --to NODE; holon members lists the nodes")
+			if req.Module = args[0]; req.To == "" {
+				return exit.UsageError(c, "name the node that is to run "+req.Module+" with --to NODE; holon members lists the nodes")
 			}
-			if order.Module == string(contract.Gateway) {
+			if req.Module == string(contract.Gateway) {
 				return exit.Errorf("start another node with -m gateway, send the clients there, and stop the old gateway",
 					"the gateway cannot move, because clients know its address")
 			}
-			nodes, err := cmdutil.NewClusterClient(c, e, &at)
+			nodes, err := cmdutil.NewClusterClient(c, e, &finder)
 			if err != nil {
 				return err
 			}
-			awaitStart(nodes, order.To)
-			if order.DryRun {
-				return planMove(nodes, order, output)
+			waitForTarget(nodes, req.To)
+			if req.DryRun {
+				return dryRunMove(nodes, req, output)
 			}
-			return runMove(nodes, order, output)
+			return runMove(nodes, req, output)
 		},
 	}
-	at.AddFlags(c)
+	finder.AddFlags(c)
 	output.AddFlag(c)
-	c.Flags().StringVar(&order.To, "to", "", "the `node` that is to run the module")
-	c.Flags().StringVar(&order.From, "from", "", "the `node` that is to give it up, where several run it")
-	c.Flags().BoolVar(&order.DryRun, "dry-run", false, "only check both nodes, and show the size, the expected pause and the calls that will cross the network")
-	c.Flags().BoolVar(&order.Force, "force", false, "start the module from the copy that the node has; writes since that copy are lost")
-	completeMove(c, e, &at)
+	c.Flags().StringVar(&req.To, "to", "", "the `node` that is to run the module")
+	c.Flags().StringVar(&req.From, "from", "", "the `node` that is to give it up, where several run it")
+	c.Flags().BoolVar(&req.DryRun, "dry-run", false, "only check both nodes, and show the size, the expected pause and the calls that will cross the network")
+	c.Flags().BoolVar(&req.Force, "force", false, "start the module from the copy that the node has; writes since that copy are lost")
+	addMoveCompletions(c, e, &finder)
 	return c
 }
 
-// movable returns the program's modules but the gateway, whose address clients know.
-func movable(p program.Program) []string {
+// movableModules returns the program's modules but the gateway, whose address clients know.
+func movableModules(p program.Program) []string {
 	return slices.DeleteFunc(p.ModuleNames(), func(name string) bool { return name == string(contract.Gateway) })
 }
 
-// completeMove completes the module, the nodes that run it for --from, and the others for --to.
-func completeMove(c *cobra.Command, e program.Environment, at *cmdutil.NodeFinder) {
+// addMoveCompletions completes the module, the nodes that run it for --from, and the others for --to.
+func addMoveCompletions(c *cobra.Command, e program.Environment, finder *cmdutil.NodeFinder) {
 	c.ValidArgsFunction = func(_ *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
 		if len(args) > 0 {
 			return nil, cobra.ShellCompDirectiveNoFileComp
 		}
-		return movable(e.Program), cobra.ShellCompDirectiveNoFileComp
+		return movableModules(e.Program), cobra.ShellCompDirectiveNoFileComp
 	}
 	for flag, running := range map[string]bool{"from": true, "to": false} {
 		_ = c.RegisterFlagCompletionFunc(flag, func(c *cobra.Command, args []string, _ string) (names []string, _ cobra.ShellCompDirective) { // the flag is there
 			var l admin.MemberList
-			_, _ = at.Get(c, e, "/members", &l) // without a node there are no names
+			_, _ = finder.Get(c, e, "/members", &l) // without a node there are no names
 			for _, n := range l.Nodes {
-				if len(args) == 0 || slices.Contains(placementOf(l)[args[0]], n.Node) == running {
+				if len(args) == 0 || slices.Contains(newPlacement(l)[args[0]], n.Node) == running {
 					names = append(names, n.Node)
 				}
 			}
@@ -109,72 +109,72 @@ func completeMove(c *cobra.Command, e program.Environment, at *cmdutil.NodeFinde
 	}
 }
 
-// orderMove sends the order to the first node whose release knows moves.
-func orderMove(nodes *cmdutil.ClusterClient, order admin.MoveRequest) (plan admin.MovePlan, err error) {
+// requestMove sends the order to the first node whose release knows moves.
+func requestMove(nodes *cmdutil.ClusterClient, req admin.MoveRequest) (plan admin.MovePlan, err error) {
 	for _, n := range nodes.Found {
-		err = n.Post(nodes.Cmd.Context(), admin.MovePath, order, &plan)
-		refusal, refused := errors.AsType[*admin.ResponseError](err)
+		err = n.Post(nodes.Cmd.Context(), admin.MovePath, req, &plan)
+		responseErr, refused := errors.AsType[*admin.ResponseError](err)
 		switch {
 		case err == nil:
 			return plan, nil
 		case !refused:
 			return plan, exit.Errorf("type the command again: it watches the move if one has begun", "%v", err)
-		case refusal.Code != "":
-			return plan, misspelt(nodes, order, err)
-		case refusal.FromOlderRelease():
+		case responseErr.Code != "":
+			return plan, explainUnknownName(nodes, req, err)
+		case responseErr.FromOlderRelease():
 			err = exit.Errorf("upgrade it, or ask another node with --node or --admin", "node %s runs an older release, which cannot move modules", n.Name)
 		}
 	}
 	return plan, err
 }
 
-// joinWithin is how long a target may be missing from the cluster before its name counts as wrong.
-const joinWithin = 3 * time.Second
+// targetJoinTimeout is how long a target may be missing from the cluster before its name counts as wrong.
+const targetJoinTimeout = 3 * time.Second
 
-// awaitStart waits a while for a node that is starting or has not joined yet. A script may have started it just now, and a node joins
+// waitForTarget waits a while for a node that is starting or has not joined yet. A script may have started it just now, and a node joins
 // in the background.
-func awaitStart(nodes *cmdutil.ClusterClient, name string) {
-	ctx, cancel := context.WithTimeout(nodes.Cmd.Context(), moveStalls)
+func waitForTarget(nodes *cmdutil.ClusterClient, name string) {
+	ctx, cancel := context.WithTimeout(nodes.Cmd.Context(), moveStallTimeout)
 	defer cancel()
 	for began := time.Now(); ; {
 		l, err := nodes.Members()
 		n, _ := cmdutil.FindMember(l, name)
-		if joining := err == nil && n.Node == "" && time.Since(began) < joinWithin; !joining && n.State != "starting" {
+		if joining := err == nil && n.Node == "" && time.Since(began) < targetJoinTimeout; !joining && n.State != "starting" {
 			return // the order reports a node that is unknown or does not answer
 		}
-		if wake.Sleep(ctx, movePoll) != nil {
+		if wake.Sleep(ctx, movePollInterval) != nil {
 			return
 		}
 	}
 }
 
-// misspelt replaces a refusal by what was probably meant, if the order has a name that the cluster does not know.
-func misspelt(nodes *cmdutil.ClusterClient, order admin.MoveRequest, refusal error) error {
+// explainUnknownName replaces a refusal by what was probably meant, if the order has a name that the cluster does not know.
+func explainUnknownName(nodes *cmdutil.ClusterClient, req admin.MoveRequest, responseErr error) error {
 	l, err := nodes.Members()
 	if err != nil {
-		return refusal
+		return responseErr
 	}
-	if p := nodes.Env.Program; !p.HasModule(order.Module) && placementOf(l)[order.Module] == nil {
-		return exit.UsageError(nodes.Cmd, fmt.Sprintf("unknown module %q: use %s%s", order.Module, strings.Join(movable(p), ", "), didYouMean(order.Module, p.ModuleNames())))
+	if p := nodes.Env.Program; !p.HasModule(req.Module) && newPlacement(l)[req.Module] == nil {
+		return exit.UsageError(nodes.Cmd, fmt.Sprintf("unknown module %q: use %s%s", req.Module, strings.Join(movableModules(p), ", "), didYouMean(req.Module, p.ModuleNames())))
 	}
 	var running []string
 	for _, n := range l.Nodes {
 		running = append(running, n.Node)
 	}
-	for _, name := range []string{order.To, order.From} {
+	for _, name := range []string{req.To, req.From} {
 		home := slices.ContainsFunc(l.Homes, func(h admin.MemberHome) bool { return h.Node == name })
 		if name == "" || home || slices.Contains(running, name) {
 			continue
 		}
 		next := "holon members"
-		if asked, _ := cmdutil.FindMember(l, l.ServedBy); strings.Contains(name, ":") {
+		if contacted, _ := cmdutil.FindMember(l, l.ServedBy); strings.Contains(name, ":") {
 			next = "give the node's name, not its address; holon members shows both"
-		} else if name == order.To {
-			next = fmt.Sprintf("start it, or a new node that waits for modules: holon run --name %s -m none --join %s", terminal.ShellQuote(name), asked.Gossip)
+		} else if name == req.To {
+			next = fmt.Sprintf("start it, or a new node that waits for modules: holon run --name %s -m none --join %s", terminal.ShellQuote(name), contacted.Gossip)
 		}
 		return exit.Errorf(next, "no node %q runs in the cluster, which has %s%s", name, strings.Join(running, ", "), didYouMean(name, running))
 	}
-	return refusal
+	return responseErr
 }
 
 func didYouMean(word string, names []string) string {
@@ -183,24 +183,24 @@ func didYouMean(word string, names []string) string {
 }
 
 // runMove orders the move, and watches it to its end.
-func runMove(nodes *cmdutil.ClusterClient, order admin.MoveRequest, output terminal.OutputFormat) error {
+func runMove(nodes *cmdutil.ClusterClient, req admin.MoveRequest, output terminal.OutputFormat) error {
 	// Ctrl-C during the order waits for the answer: only that has the ID of the move to cancel. A second one ends the process.
 	interrupt, stop := signal.NotifyContext(nodes.Cmd.Context(), os.Interrupt)
 	defer stop()
 	defer context.AfterFunc(interrupt, stop)()
-	plan, err := orderMove(nodes, order)
+	plan, err := requestMove(nodes, req)
 	if err != nil {
 		return err
 	}
-	w := newMoveWatch(nodes, order, plan, output)
-	w.stage.Say(beginningOf(plan))
+	w := newMoveWatcher(nodes, req, plan, output)
+	w.progress.Say(moveHeadline(plan))
 	for _, warning := range plan.Warnings {
-		w.stage.Say("  !! " + terminal.Printable(warning))
+		w.progress.Say("  !! " + terminal.Printable(warning))
 	}
 	report := moveReport{MovePlan: plan, Access: cmdutil.TextIf(plan.Kind == admin.MoveForce, cmdutil.RestoredAccessAdvice(nodes.Cmd, nodes.Env.Program, plan.Module))}
 	if plan.ID != "" {
 		err = w.watch(interrupt.Done())
-		report.Move = &w.last
+		report.Move = &w.state
 	}
 	if output == "json" {
 		return errors.Join(err, terminal.PrintJSON(nodes.Cmd, report))
@@ -209,8 +209,8 @@ func runMove(nodes *cmdutil.ClusterClient, order admin.MoveRequest, output termi
 	return err
 }
 
-// beginningOf is the first line that the command prints. For a plan without a move to watch it is the only one.
-func beginningOf(p admin.MovePlan) string {
+// moveHeadline is the first line that the command prints. For a plan without a move to watch it is the only one.
+func moveHeadline(p admin.MovePlan) string {
 	switch {
 	case p.Kind == admin.MoveNothing:
 		return fmt.Sprintf("%s runs on node %s already", p.Module, p.To)
@@ -225,7 +225,7 @@ func beginningOf(p admin.MovePlan) string {
 	}
 }
 
-// moveCommand returns the command line of an order, with the flags by which this command has found its node.
-func moveCommand(c *cobra.Command, o admin.MoveRequest) string {
+// moveCommandLine returns the command line of an order, with the flags by which this command has found its node.
+func moveCommandLine(c *cobra.Command, o admin.MoveRequest) string {
 	return "holon move " + o.Module + " --to " + terminal.ShellQuote(o.To) + cmdutil.TextIf(o.From != "", " --from "+terminal.ShellQuote(o.From)) + cmdutil.TextIf(o.Force, " --force") + cmdutil.NodeFlagsAsTyped(c)
 }

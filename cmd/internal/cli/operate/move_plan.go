@@ -14,9 +14,9 @@ import (
 	"holon/transport/contract"
 )
 
-// planMove is the dry run.
-func planMove(nodes *cmdutil.ClusterClient, order admin.MoveRequest, output terminal.OutputFormat) error {
-	plan, err := orderMove(nodes, order)
+// dryRunMove is the dry run.
+func dryRunMove(nodes *cmdutil.ClusterClient, req admin.MoveRequest, output terminal.OutputFormat) error {
+	plan, err := requestMove(nodes, req)
 	if err != nil {
 		return err
 	}
@@ -24,7 +24,7 @@ func planMove(nodes *cmdutil.ClusterClient, order admin.MoveRequest, output term
 	if err != nil {
 		return err
 	}
-	report := moveReport{MovePlan: plan, DryRun: true, Crossings: crossingsOf(nodes.Env.Program.Modules, placementOf(l), plan)}
+	report := moveReport{MovePlan: plan, DryRun: true, Crossings: networkFlows(nodes.Env.Program.Modules, newPlacement(l), plan)}
 	report.Access = cmdutil.TextIf(plan.Kind == admin.MoveForce, cmdutil.RestoredAccessAdvice(nodes.Cmd, nodes.Env.Program, plan.Module))
 	if len(report.Crossings) > 0 {
 		var p admin.LiveMap
@@ -34,14 +34,14 @@ func planMove(nodes *cmdutil.ClusterClient, order admin.MoveRequest, output term
 	if output == "json" {
 		return terminal.PrintJSON(nodes.Cmd, report)
 	}
-	return writePlan(nodes.Cmd.OutOrStdout(), report, moveCommand(nodes.Cmd, order), cmdutil.NodeFlagsAsTyped(nodes.Cmd))
+	return writeMovePlan(nodes.Cmd.OutOrStdout(), report, moveCommandLine(nodes.Cmd, req), cmdutil.NodeFlagsAsTyped(nodes.Cmd))
 }
 
-func writePlan(w io.Writer, r moveReport, command, flags string) error {
+func writeMovePlan(w io.Writer, r moveReport, command, flags string) error {
 	t := terminal.NewTable()
 	switch r.Kind {
 	case admin.MoveNothing:
-		_, err := fmt.Fprintln(w, beginningOf(r.MovePlan))
+		_, err := fmt.Fprintln(w, moveHeadline(r.MovePlan))
 		return err
 	case admin.MoveStart:
 		fmt.Fprintf(w, "%s would start on node %s; no node runs it now\n", r.Module, r.To)
@@ -49,11 +49,11 @@ func writePlan(w io.Writer, r moveReport, command, flags string) error {
 		fmt.Fprintf(w, "%s would start on node %s, from the copy that the node has\n", r.Module, r.To)
 	default:
 		fmt.Fprintf(w, "%s would move from node %s to node %s%s\n", r.Module, r.From, r.To, cmdutil.TextIf(r.Running, "; that move is under way"))
-		t.Row("  data", dataInWords(r.MovePlan))
+		t.Row("  data", describeMovedData(r.MovePlan))
 		if r.Kind == admin.MoveCopy {
 			t.Row("  room", terminal.FormatBytes(r.FreeBytes)+" on node "+r.To+", beside data.min_free")
 		}
-		t.Row("  pause", cmp.Or(cmdutil.TextIf(r.PauseMS > 0, "about "+millis(r.PauseMS)), "none")+cmdutil.TextIf(r.PauseBasis != "", " ("+r.PauseBasis+")"))
+		t.Row("  pause", cmp.Or(cmdutil.TextIf(r.PauseMS > 0, "about "+formatMillis(r.PauseMS)), "none")+cmdutil.TextIf(r.PauseBasis != "", " ("+r.PauseBasis+")"))
 	}
 	if err := t.Print(w); err != nil {
 		return err
@@ -84,7 +84,7 @@ func writePlan(w io.Writer, r moveReport, command, flags string) error {
 	return err
 }
 
-func dataInWords(p admin.MovePlan) string {
+func describeMovedData(p admin.MovePlan) string {
 	switch {
 	case p.Kind == admin.MoveCopy:
 		return terminal.FormatBytes(p.Bytes) + ", copied while " + p.Module + " serves"
@@ -97,8 +97,8 @@ func dataInWords(p admin.MovePlan) string {
 	}
 }
 
-// crossing is traffic of a module that crosses the network before its move, after it, or both.
-type crossing struct {
+// trafficFlow is traffic of a module that crosses the network before its move, after it, or both.
+type trafficFlow struct {
 	// Kind is admin.LineCall or admin.LineEvent. From and To are modules.
 	Kind string `json:"kind"`
 	From string `json:"from"`
@@ -114,7 +114,7 @@ type crossing struct {
 // placement has the nodes that run each module.
 type placement map[string][]string
 
-func placementOf(l admin.MemberList) placement {
+func newPlacement(l admin.MemberList) placement {
 	p := placement{}
 	for _, n := range l.Nodes {
 		for _, m := range n.Modules {
@@ -126,9 +126,9 @@ func placementOf(l admin.MemberList) placement {
 	return p
 }
 
-// crosses reports whether some of the traffic leaves its node. Calls and deliveries stay on a node that has both modules, while watchers
+// crossesNetwork reports whether some of the traffic leaves its node. Calls and deliveries stay on a node that has both modules, while watchers
 // hear every instance.
-func (p placement) crosses(x crossing) bool {
+func (p placement) crossesNetwork(x trafficFlow) bool {
 	from, to := p[x.From], p[x.To]
 	if len(from) == 0 || len(to) == 0 {
 		return false
@@ -137,54 +137,54 @@ func (p placement) crosses(x crossing) bool {
 	return watched && len(to) > 1 || slices.ContainsFunc(from, func(node string) bool { return !slices.Contains(to, node) })
 }
 
-// crossingsOf returns the crossings of a move, calls first.
-func crossingsOf(all []modules.Module, before placement, plan admin.MovePlan) (out []crossing) {
+// networkFlows returns the crossings of a move, calls first.
+func networkFlows(all []modules.Module, before placement, plan admin.MovePlan) (out []trafficFlow) {
 	after := maps.Clone(before)
 	after[plan.Module] = append(slices.DeleteFunc(slices.Clone(before[plan.Module]), func(n string) bool { return n == plan.From || n == plan.To }), plan.To)
-	for _, x := range trafficOf(all) {
-		x.Before, x.After = before.crosses(x), after.crosses(x)
+	for _, x := range declaredFlows(all) {
+		x.Before, x.After = before.crossesNetwork(x), after.crossesNetwork(x)
 		if x.From != x.To && (x.From == plan.Module || x.To == plan.Module) && (x.Before || x.After) {
 			out = append(out, x)
 		}
 	}
-	slices.SortFunc(out, func(a, b crossing) int {
+	slices.SortFunc(out, func(a, b trafficFlow) int {
 		return cmp.Or(cmp.Compare(a.Kind, b.Kind), cmp.Compare(a.From, b.From), cmp.Compare(a.To, b.To), cmp.Compare(a.Subscriber, b.Subscriber))
 	})
 	return slices.Compact(out)
 }
 
-// trafficOf returns all calls and events that the modules declare, some of them twice.
-func trafficOf(all []modules.Module) (out []crossing) {
+// declaredFlows returns all calls and events that the modules declare, some of them twice.
+func declaredFlows(all []modules.Module) (out []trafficFlow) {
 	gateway, owners := string(contract.Gateway), map[string]string{}
 	for _, m := range all {
 		for _, topic := range cmdutil.TopicNames(m.Contract.Topics) {
 			owners[topic] = m.Name
 		}
 	}
-	hears := func(module, subscriber string, topics []string) {
+	addEventFlows := func(module, subscriber string, topics []string) {
 		for _, topic := range topics {
-			out = append(out, crossing{Kind: admin.EdgeEvent, From: owners[topic], To: module, Subscriber: subscriber})
+			out = append(out, trafficFlow{Kind: admin.EdgeEvent, From: owners[topic], To: module, Subscriber: subscriber})
 		}
 	}
 	for _, m := range all {
 		if m.Surface != nil || m.HTTP != nil {
-			out = append(out, crossing{Kind: admin.EdgeCall, From: gateway, To: m.Name})
+			out = append(out, trafficFlow{Kind: admin.EdgeCall, From: gateway, To: m.Name})
 		}
 		for _, called := range slices.Concat(m.Needs, m.Uses) {
-			out = append(out, crossing{Kind: admin.EdgeCall, From: m.Name, To: called})
+			out = append(out, trafficFlow{Kind: admin.EdgeCall, From: m.Name, To: called})
 		}
 		for _, s := range m.Subscribers {
-			hears(m.Name, s.Name, cmdutil.TopicNames(s.Topics))
+			addEventFlows(m.Name, s.Name, cmdutil.TopicNames(s.Topics))
 		}
 		offer, surface := cmdutil.WatchedTopics(m)
-		hears(m.Name, "", offer)
-		hears(gateway, "", surface)
+		addEventFlows(m.Name, "", offer)
+		addEventFlows(gateway, "", surface)
 	}
 	return out
 }
 
 // addRates sums up the lines of the pulse that belong to each crossing.
-func addRates(all []crossing, lines []admin.MapEdge) {
+func addRates(all []trafficFlow, lines []admin.MapEdge) {
 	for i, x := range all {
 		for _, l := range lines {
 			if l.Kind == x.Kind && cmdutil.ModuleOfEndpoint(l.From) == x.From && cmdutil.ModuleOfEndpoint(l.To) == x.To && l.Subscriber == x.Subscriber {

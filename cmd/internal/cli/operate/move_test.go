@@ -16,7 +16,7 @@ import (
 	"holon/cmd/internal/terminal/exit"
 )
 
-func runningOn(nodes map[string]string) (l admin.MemberList) {
+func clusterWith(nodes map[string]string) (l admin.MemberList) {
 	for name, modules := range nodes {
 		n := admin.Member{Node: name, State: "ready"}
 		for m := range strings.FieldsSeq(modules) {
@@ -28,14 +28,14 @@ func runningOn(nodes map[string]string) (l admin.MemberList) {
 	return l
 }
 
-func TestPlanOfAMove(t *testing.T) {
+func TestMovePlan(t *testing.T) {
 	t.Parallel()
 	plan := admin.MovePlan{
 		Module: "order", From: "a", To: "b", Kind: admin.MoveCopy, Bytes: 3 << 20, FreeBytes: 2 << 30, PauseMS: 40, PauseBasis: "two round trips",
 		Warnings: []string{"A setting differs."},
 	}
-	crossings := func(nodes map[string]string) []crossing {
-		return crossingsOf(tested.Modules, placementOf(runningOn(nodes)), plan)
+	crossings := func(nodes map[string]string) []trafficFlow {
+		return networkFlows(testProgram.Modules, newPlacement(clusterWith(nodes)), plan)
 	}
 	r := moveReport{MovePlan: plan, Crossings: crossings(map[string]string{"a": "gateway order", "b": "user"})}
 	addRates(r.Crossings, []admin.MapEdge{
@@ -44,7 +44,7 @@ func TestPlanOfAMove(t *testing.T) {
 		{Kind: admin.EdgeEvent, From: "a/order", To: "b/user", Subscriber: "user.orders", PerSecond: 9.5},
 	})
 	var out strings.Builder
-	require.NoError(t, writePlan(&out, r, "holon move order --to b", " --admin 127.0.0.1:1"))
+	require.NoError(t, writeMovePlan(&out, r, "holon move order --to b", " --admin 127.0.0.1:1"))
 	require.Equal(t, `order would move from node a to node b
   data   3 MiB, copied while order serves
   room   2 GiB on node b, beside data.min_free
@@ -62,12 +62,12 @@ nothing has changed
   → holon move order --to b
 `, out.String())
 
-	require.Equal(t, []crossing{{Kind: admin.EdgeCall, From: "gateway", To: "order", Before: true, After: true}},
+	require.Equal(t, []trafficFlow{{Kind: admin.EdgeCall, From: "gateway", To: "order", Before: true, After: true}},
 		crossings(map[string]string{"a": "gateway order", "b": "gateway"}), "one of two gateways is always elsewhere, and user runs nowhere")
 }
 
-// TestWatchOfAMove has one node pass on what the source a and the target b say. A node without a step does not answer.
-func TestWatchOfAMove(t *testing.T) {
+// TestMoveWatcher has one node pass on what the source a and the target b say. A node without a step does not answer.
+func TestMoveWatcher(t *testing.T) {
 	t.Parallel()
 	const forgotten = admin.MoveStep("forgotten")
 	for name, c := range map[string]struct {
@@ -98,31 +98,31 @@ func TestWatchOfAMove(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			mux := http.NewServeMux()
-			answer := func(path string, v any) {
+			respond := func(path string, v any) {
 				mux.HandleFunc(path, func(w http.ResponseWriter, _ *http.Request) { _ = json.NewEncoder(w).Encode(v) })
 			}
-			answer("/livez", admin.LivenessReply{Node: "edge"})
-			answer("/members", runningOn(map[string]string{c.runs: cmdutil.TextIf(c.runs != "", "order")}))
+			respond("/livez", admin.LivenessReply{Node: "edge"})
+			respond("/members", clusterWith(map[string]string{c.runs: cmdutil.TextIf(c.runs != "", "order")}))
 			for node, m := range map[string]admin.Move{"a": c.a, "b": c.b} {
 				m.ID, m.Module, m.From, m.To, m.Kind = cmdutil.TextIf(m.Step != forgotten, "7"), "order", "a", "b", admin.MoveCopy
 				if m.Step != "" {
-					answer("/nodes/"+node+admin.MovesPath, []admin.Move{m})
-					answer("POST /nodes/"+node+admin.MoveCancelPath, m)
+					respond("/nodes/"+node+admin.MovesPath, []admin.Move{m})
+					respond("POST /nodes/"+node+admin.MoveCancelPath, m)
 				}
 			}
 			server := httptest.NewServer(mux)
 			defer server.Close()
 
 			var out bytes.Buffer
-			e := program.Environment{Program: tested, Out: &out, Err: &out}
+			e := program.Environment{Program: testProgram, Out: &out, Err: &out}
 			command := NewMove(e)
 			command.SetOut(&out)
 			command.SetContext(t.Context())
 			require.NoError(t, command.ParseFlags([]string{"--config=none", "--data-dir=" + t.TempDir()}))
 			nodes, err := cmdutil.NewClusterClient(command, e, &cmdutil.NodeFinder{AdminAddr: server.Listener.Addr().String()})
 			require.NoError(t, err)
-			w := newMoveWatch(nodes, admin.MoveRequest{Module: "order", To: "b"}, admin.MovePlan{ID: "7", Module: "order", From: "a", To: "b", Kind: admin.MoveCopy, Bytes: 1 << 20}, "table")
-			w.patience = 0
+			w := newMoveWatcher(nodes, admin.MoveRequest{Module: "order", To: "b"}, admin.MovePlan{ID: "7", Module: "order", From: "a", To: "b", Kind: admin.MoveCopy, Bytes: 1 << 20}, "table")
+			w.stallTimeout = 0
 			interrupts := make(chan struct{})
 			if c.interrupt {
 				close(interrupts)
@@ -134,8 +134,8 @@ func TestWatchOfAMove(t *testing.T) {
 				out.WriteString(line)
 			}
 			require.Equal(t, c.code, code, out.String())
-			for _, said := range c.says {
-				require.Contains(t, out.String(), said)
+			for _, want := range c.says {
+				require.Contains(t, out.String(), want)
 			}
 		})
 	}

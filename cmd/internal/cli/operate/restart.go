@@ -15,7 +15,7 @@ import (
 )
 
 func NewRestart(e program.Environment) *cobra.Command {
-	var at cmdutil.NodeFinder
+	var finder cmdutil.NodeFinder
 	var output terminal.OutputFormat
 	c := &cobra.Command{
 		Use: "restart MODULE [NODE]", Short: "stop one module and start it again while its node runs",
@@ -26,7 +26,7 @@ func NewRestart(e program.Environment) *cobra.Command {
 		Args:    cobra.RangeArgs(1, 2),
 		RunE: func(c *cobra.Command, args []string) error {
 			name, path := "", "/restart"
-			n, err := findNamedNode(c, e, &at, args[1:], &name)
+			n, err := findNamedNode(c, e, &finder, args[1:], &name)
 			if err != nil {
 				return err
 			}
@@ -49,7 +49,7 @@ func NewRestart(e program.Environment) *cobra.Command {
 			return err
 		},
 	}
-	at.AddFlags(c)
+	finder.AddFlags(c)
 	output.AddFlag(c)
 	return c
 }

@@ -22,11 +22,11 @@ import (
 
 func NewRoutes(e program.Environment) *cobra.Command {
 	return cmdutil.Group(&cobra.Command{Use: "routes", Short: "manage routes to services (gateway.routes) and to modules that are handlers"},
-		newRoutesLs(e), newRoutesValidate(e), newRoutesReload(e))
+		newRoutesList(e), newRoutesValidate(e), newRoutesReload(e))
 }
 
-func newRoutesLs(e program.Environment) *cobra.Command {
-	t := cmdutil.NodeFinder{Modules: []string{"gateway"}}
+func newRoutesList(e program.Environment) *cobra.Command {
+	finder := cmdutil.NodeFinder{Modules: []string{"gateway"}}
 	var output terminal.OutputFormat
 	c := &cobra.Command{
 		Use: "ls", Short: "list the routes of a running gateway, and the state of their instances",
@@ -35,7 +35,7 @@ func newRoutesLs(e program.Environment) *cobra.Command {
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			var l admin.RouteList
-			n, err := t.Get(c, e, "/routes", &l)
+			n, err := finder.Get(c, e, "/routes", &l)
 			if err != nil {
 				return err
 			}
@@ -46,7 +46,7 @@ func newRoutesLs(e program.Environment) *cobra.Command {
 			return writeRoutes(l, c.OutOrStdout(), time.Now())
 		},
 	}
-	t.AddFlags(c)
+	finder.AddFlags(c)
 	output.AddFlag(c)
 	return c
 }
@@ -64,7 +64,7 @@ func newRoutesValidate(e program.Environment) *cobra.Command {
 				return &exit.Error{Code: exit.Config, Text: err.Error(), Next: "holon routes validate, when that is fixed"}
 			}
 			gateway := s.Sections["gateway"].(*gatewayfx.Settings)
-			warnOfRoutes(c, gateway.Warnings())
+			printRouteWarnings(c, gateway.Warnings())
 			n := len(gateway.Routes)
 			_, err = fmt.Fprintf(c.OutOrStdout(), "%s valid: holon routes reload applies them to a running gateway\n", terminal.Plural(n, "route is", "routes are"))
 			return err
@@ -75,7 +75,7 @@ func newRoutesValidate(e program.Environment) *cobra.Command {
 }
 
 func newRoutesReload(e program.Environment) *cobra.Command {
-	t := cmdutil.NodeFinder{Modules: []string{"gateway"}}
+	finder := cmdutil.NodeFinder{Modules: []string{"gateway"}}
 	var output terminal.OutputFormat
 	c := &cobra.Command{
 		Use: "reload", Short: "apply changed routes and rate limits to a running gateway, all or none",
@@ -85,28 +85,28 @@ func newRoutesReload(e program.Environment) *cobra.Command {
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			var d gatewayfx.Diff
-			if err := t.Post(c, e, "/routes/reload", nil, &d); err != nil {
+			if err := finder.Post(c, e, "/routes/reload", nil, &d); err != nil {
 				return err
 			}
-			warnOfRoutes(c, d.Warnings)
+			printRouteWarnings(c, d.Warnings)
 			if output == "json" {
 				return terminal.PrintJSON(c, d)
 			}
-			return writeDiff(c.OutOrStdout(), d)
+			return writeRouteDiff(c.OutOrStdout(), d)
 		},
 	}
-	t.AddFlags(c)
+	finder.AddFlags(c)
 	output.AddFlag(c)
 	return c
 }
 
-func warnOfRoutes(c *cobra.Command, warnings []string) {
+func printRouteWarnings(c *cobra.Command, warnings []string) {
 	for _, w := range warnings {
 		fmt.Fprintln(c.ErrOrStderr(), c.Root().Name()+": warning:", terminal.Printable(w))
 	}
 }
 
-func writeDiff(w io.Writer, d gatewayfx.Diff) error {
+func writeRouteDiff(w io.Writer, d gatewayfx.Diff) error {
 	for i, names := range [][]string{d.Added, d.Removed, d.Changed} {
 		for _, name := range names {
 			fmt.Fprintf(w, "%c %s\n", "+-~"[i], name)
@@ -131,26 +131,26 @@ func writeRoutes(l admin.RouteList, w io.Writer, now time.Time) error {
 			t.Row(r.Name, methods, hosts, r.Path, r.Auth, "module "+r.Module, terminal.Dash, terminal.Dash, terminal.Dash, terminal.Dash)
 			continue
 		}
-		who := r.Auth
+		access := r.Auth
 		if len(r.Roles)+len(r.Scopes) > 0 {
-			who = strings.Join(slices.Concat(r.Roles, r.Scopes), ",")
+			access = strings.Join(slices.Concat(r.Roles, r.Scopes), ",")
 		}
 		if len(r.Instances) == 0 {
-			t.Row(r.Name, methods, hosts, r.Path, who, strings.TrimSpace("nobody: "+r.Why), terminal.Dash, terminal.Dash, terminal.Dash, fmt.Sprint(r.Retried))
+			t.Row(r.Name, methods, hosts, r.Path, access, strings.TrimSpace("nobody: "+r.Why), terminal.Dash, terminal.Dash, terminal.Dash, fmt.Sprint(r.Retried))
 		}
 		for i, in := range r.Instances {
-			row := []string{r.Name, methods, hosts, r.Path, who}
+			row := []string{r.Name, methods, hosts, r.Path, access}
 			if i > 0 {
 				row = []string{"", "", "", "", ""}
 			}
-			t.Row(append(row, strings.TrimSpace(in.Address+" "+in.Version), through(r, in, now), fmt.Sprint(in.Failures), fmt.Sprint(in.InFlight), fmt.Sprint(r.Retried))...)
+			t.Row(append(row, strings.TrimSpace(in.Address+" "+in.Version), instanceState(r, in, now), fmt.Sprint(in.Failures), fmt.Sprint(in.InFlight), fmt.Sprint(r.Retried))...)
 		}
 	}
 	return t.Print(w)
 }
 
-// through says whether requests go through to an instance.
-func through(r gatewayfx.RouteState, in gatewayfx.Instance, now time.Time) string {
+// instanceState says whether requests go through to an instance.
+func instanceState(r gatewayfx.RouteState, in gatewayfx.Instance, now time.Time) string {
 	text := cmdutil.BreakerText(in.Breaker, in.Until, now)
 	switch {
 	case in.Pulled:

@@ -29,8 +29,8 @@ func NewToken(e program.Environment) *cobra.Command {
 // defaultTokenTTL is time enough to go to the other machine.
 const defaultTokenTTL = time.Hour
 
-// NewTokenReply is what token create prints as JSON.
-type NewTokenReply struct {
+// CreatedToken is what token create prints as JSON.
+type CreatedToken struct {
 	Token string `json:"token"`
 	// ID names it in token ls and token revoke.
 	ID string `json:"id"`
@@ -51,7 +51,7 @@ func newTokenCreate(e program.Environment) *cobra.Command {
 			"  holon token create -m gateway --uses 18 --ttl 2h        one token for many machines",
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
-			s, err := loadWithoutSecret(c, e, "needs no tokens", joinBySecret)
+			s, err := loadAuthoritySettings(c, e, "needs no tokens", hintJoinWithSecret)
 			if err != nil {
 				return err
 			}
@@ -64,7 +64,7 @@ func newTokenCreate(e program.Environment) *cobra.Command {
 			if ttl <= 0 || invitation.Uses < 1 {
 				return exit.UsageError(c, "--ttl and --uses must be more than 0")
 			}
-			a, err := signing(s.Config.Data.Dir)
+			a, err := readSigningAuthority(s.Config.Data.Dir)
 			if err != nil {
 				return err
 			}
@@ -77,11 +77,11 @@ func newTokenCreate(e program.Environment) *cobra.Command {
 			if err != nil {
 				return fmt.Errorf("keep the token: %w", err)
 			}
-			reply := NewTokenReply{Token: token.String(), ID: token.ID(), Invitation: invitation, Join: gossipHere(c.Context(), e.Program, s.Config.Data.Dir)}
+			reply := CreatedToken{Token: token.String(), ID: token.ID(), Invitation: invitation, Join: localGossipAddress(c.Context(), e.Program, s.Config.Data.Dir)}
 			if output == "json" {
 				return terminal.PrintJSON(c, reply)
 			}
-			return reply.write(c.OutOrStdout(), e.Program.Name)
+			return reply.printJoinCommand(c.OutOrStdout(), e.Program.Name)
 		},
 	}
 	cmdutil.AddDataDirFlags(c)
@@ -94,18 +94,18 @@ func newTokenCreate(e program.Environment) *cobra.Command {
 	return c
 }
 
-// gossipHere is where a node of a data dir is found by others: one that other machines reach, if there is any; empty where none runs.
-func gossipHere(ctx context.Context, p program.Program, dataDir string) (at string) {
+// localGossipAddress is where a node of a data dir is found by others: one that other machines reach, if there is any; empty where none runs.
+func localGossipAddress(ctx context.Context, p program.Program, dataDir string) (address string) {
 	for _, status := range nodeStatuses(ctx, p, dataDir) {
-		if at == "" || terminal.IsLoopback(at) {
-			at = status.Addresses["gossip"]
+		if address == "" || terminal.IsLoopback(address) {
+			address = status.Addresses["gossip"]
 		}
 	}
-	return at
+	return address
 }
 
-// write prints what to type on the other machine.
-func (r *NewTokenReply) write(w io.Writer, program string) error {
+// printJoinCommand prints what to type on the other machine.
+func (r *CreatedToken) printJoinCommand(w io.Writer, program string) error {
 	nodes, used := "One node", "once"
 	if r.Uses > 1 {
 		nodes, used = fmt.Sprintf("%d nodes", r.Uses), "each once"
@@ -114,18 +114,18 @@ func (r *NewTokenReply) write(w io.Writer, program string) error {
 	if host, port, err := net.SplitHostPort(join); err == nil && port == "7946" {
 		join = host
 	}
-	note := ""
+	warning := ""
 	switch {
 	case join == "":
-		join, note = "ADDRESS-OF-THIS-MACHINE", "No node runs here now: first start one with --listen IP.\n"
+		join, warning = "ADDRESS-OF-THIS-MACHINE", "No node runs here now: first start one with --listen IP.\n"
 	case terminal.IsLoopback(r.Join):
-		note = "The node here listens on loopback only. Start it with --listen IP, so that other machines can reach it.\n"
+		warning = "The node here listens on loopback only. Start it with --listen IP, so that other machines can reach it.\n"
 	}
 	modules := strings.Join(r.Modules, ",")
 	// before the command, which scripts take from the end
 	waiting := cmdutil.TextIf(!slices.Contains(r.Modules, string(contract.Gateway)), "With -m none it waits for "+program+" move. ")
 	_, err := fmt.Fprintf(w, "%s with %s may join, %s, until %s. %sOn its machine:\n  %s run -m %s --listen auto --join %s --token %s\n%s",
-		nodes, strings.Join(r.Modules, ", "), used, r.Until.Format(time.RFC3339), waiting, program, modules, join, r.Token, note)
+		nodes, strings.Join(r.Modules, ", "), used, r.Until.Format(time.RFC3339), waiting, program, modules, join, r.Token, warning)
 	return err
 }
 
@@ -141,7 +141,7 @@ type TokenItem struct {
 	Warning string `json:"warning,omitempty"`
 }
 
-func tokenListOf(tokens []trust.TokenInfo) TokenList {
+func newTokenOutput(tokens []trust.TokenInfo) TokenList {
 	l := TokenList{Items: []TokenItem{}}
 	for _, t := range tokens {
 		l.Items = append(l.Items, TokenItem{t, credentials.TokenWarning(t, time.Now())})
@@ -149,22 +149,22 @@ func tokenListOf(tokens []trust.TokenInfo) TokenList {
 	return l
 }
 
-// tokensOf returns the tokens of a data dir, which must have the key of the authority.
-func tokensOf(dir string) ([]trust.TokenInfo, error) {
-	a, err := signing(dir)
+// listTokens returns the tokens of a data dir, which must have the key of the authority.
+func listTokens(dir string) ([]trust.TokenInfo, error) {
+	a, err := readSigningAuthority(dir)
 	if err != nil {
 		return nil, err
 	}
 	return credentials.JoinTokens(dir).List(a, time.Now())
 }
 
-// tokensHere returns the data dir of a command, and its tokens.
-func tokensHere(c *cobra.Command, e program.Environment) (dir string, tokens []trust.TokenInfo, err error) {
-	s, err := loadWithoutSecret(c, e, "needs no tokens", joinBySecret)
+// loadTokens returns the data dir of a command, and its tokens.
+func loadTokens(c *cobra.Command, e program.Environment) (dir string, tokens []trust.TokenInfo, err error) {
+	s, err := loadAuthoritySettings(c, e, "needs no tokens", hintJoinWithSecret)
 	if err != nil {
 		return "", nil, err
 	}
-	tokens, err = tokensOf(s.Config.Data.Dir)
+	tokens, err = listTokens(s.Config.Data.Dir)
 	return s.Config.Data.Dir, tokens, err
 }
 
@@ -176,14 +176,14 @@ func newTokenList(e program.Environment) *cobra.Command {
 			"It cannot show the tokens themselves: the data dir does not have them.",
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
-			_, tokens, err := tokensHere(c, e)
+			_, tokens, err := loadTokens(c, e)
 			if err != nil {
 				return err
 			}
 			if output == "json" {
-				return terminal.PrintJSON(c, tokenListOf(tokens))
+				return terminal.PrintJSON(c, newTokenOutput(tokens))
 			}
-			return tokenListOf(tokens).writeTo(c.OutOrStdout())
+			return newTokenOutput(tokens).print(c.OutOrStdout())
 		},
 	}
 	cmdutil.AddDataDirFlags(c)
@@ -191,7 +191,7 @@ func newTokenList(e program.Environment) *cobra.Command {
 	return c
 }
 
-func (l TokenList) writeTo(w io.Writer) error {
+func (l TokenList) print(w io.Writer) error {
 	if len(l.Items) == 0 {
 		_, err := fmt.Fprintln(w, "no tokens\n  → create one with: holon token create -m MODULES")
 		return err
@@ -220,19 +220,19 @@ func newTokenRevoke(e program.Environment) *cobra.Command {
 			"Nodes that have joined keep their certificates: holon cluster remove locks them out.",
 		Args: cobra.MinimumNArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
-			dir, tokens, err := tokensHere(c, e)
+			dir, tokens, err := loadTokens(c, e)
 			if err != nil {
 				return err
 			}
-			ids, err := tokenIDs(args, tokens, dir)
+			ids, err := resolveTokenIDs(args, tokens, dir)
 			if err != nil {
 				return err
 			}
-			if tokens, err = revoke(dir, ids); err != nil {
+			if tokens, err = revokeTokens(dir, ids); err != nil {
 				return err
 			}
 			if output == "json" {
-				return terminal.PrintJSON(c, tokenListOf(tokens))
+				return terminal.PrintJSON(c, newTokenOutput(tokens))
 			}
 			var out strings.Builder
 			for _, t := range tokens {
@@ -250,8 +250,8 @@ func newTokenRevoke(e program.Environment) *cobra.Command {
 	return c
 }
 
-// tokenIDs checks all arguments before one is revoked. Its error does not repeat one, which may be a part of a token.
-func tokenIDs(args []string, tokens []trust.TokenInfo, dir string) (ids []string, err error) {
+// resolveTokenIDs checks all arguments before one is revoked. Its error does not repeat one, which may be a part of a token.
+func resolveTokenIDs(args []string, tokens []trust.TokenInfo, dir string) (ids []string, err error) {
 	for i, id := range args {
 		if token, err := trust.ParseToken(id); err == nil {
 			id = token.ID()
@@ -264,8 +264,8 @@ func tokenIDs(args []string, tokens []trust.TokenInfo, dir string) (ids []string
 	return ids, nil
 }
 
-// revoke ends tokens, and returns them as they are then.
-func revoke(dir string, ids []string) ([]trust.TokenInfo, error) {
+// revokeTokens ends tokens, and returns them as they are then.
+func revokeTokens(dir string, ids []string) ([]trust.TokenInfo, error) {
 	for _, id := range ids {
 		if err := credentials.JoinTokens(dir).Revoke(id, time.Now()); err != nil {
 			return nil, fmt.Errorf("revoke token %s: %w", id, err)
@@ -274,23 +274,23 @@ func revoke(dir string, ids []string) ([]trust.TokenInfo, error) {
 	if err := auditTokens(dir, "token revoked", ids...); err != nil {
 		return nil, err
 	}
-	tokens, err := tokensOf(dir)
+	tokens, err := listTokens(dir)
 	return slices.DeleteFunc(tokens, func(t trust.TokenInfo) bool { return !slices.Contains(ids, t.ID) }), err
 }
 
 // auditTokens records what has happened to tokens.
-func auditTokens(dir, what string, ids ...string) error {
+func auditTokens(dir, action string, ids ...string) error {
 	for _, id := range ids {
-		if err := credentials.AuditToken(dir, what, id); err != nil {
-			return fmt.Errorf("%s, but not recorded: %w", what, err)
+		if err := credentials.AuditToken(dir, action, id); err != nil {
+			return fmt.Errorf("%s, but not recorded: %w", action, err)
 		}
 	}
-	return giveToOwner(dir)
+	return chownAuthorityDir(dir)
 }
 
-// tokensEnded records the tokens that were valid before a new authority and are not any more, and returns lines that list them.
-func tokensEnded(dir string, before []trust.TokenInfo) (string, error) {
-	after, err := tokensOf(dir)
+// auditEndedTokens records the tokens that were valid before a new authority and are not any more, and returns lines that list them.
+func auditEndedTokens(dir string, before []trust.TokenInfo) (string, error) {
+	after, err := listTokens(dir)
 	if err != nil {
 		return "", err
 	}
