@@ -67,13 +67,13 @@ func (c *Config) validateCluster() []error {
 		errs = append(errs, Invalid("advertise", "must be an IP address or a host name without a port, not %s", quote(c.Advertise)))
 	}
 	if host, _, err := net.SplitHostPort(c.Gossip.Addr); err == nil && !resolvedAtStart && c.Advertise != "" && isLoopback(host) && !isLoopback(c.Advertise) {
-		errs = append(errs, &invalidError{key: "advertise", message: "is " + quote(c.Advertise) + ", and this node listens for others on " + host + " only",
-			hint: "have it listen there too: --listen auto"})
+		errs = append(errs, &invalidError{key: "advertise", message: "is " + quote(c.Advertise) + ", but this node listens for other nodes only on " + host,
+			hint: "to listen on that address too, add --listen auto"})
 	}
 	for key, addr := range map[string]string{"gossip.addr": c.Gossip.Addr, "node.addr": c.Node.Addr} {
 		if host, _, err := net.SplitHostPort(addr); err == nil && c.Advertise == "" && c.Listen == "" && isWildcardHost(host) {
-			errs = append(errs, &invalidError{key: key, message: "is " + quote(addr) + ", by which no other node can reach this one",
-				hint: "say with --advertise by which address they do, or let the node find it: --listen auto"})
+			errs = append(errs, &invalidError{key: key, message: "is " + quote(addr) + ", which other nodes cannot use to reach this node",
+				hint: "set this node's address with --advertise, or let the node find it with --listen auto"})
 		}
 	}
 	if c.Cluster != "" && (len(c.Cluster) > maxClusterNameLen || !nodeNamePattern.MatchString(c.Cluster)) {
@@ -161,7 +161,7 @@ func validateLoopbackAddress(key, addr string) error {
 	return &invalidError{
 		key:     key,
 		message: "must be a loopback address such as 127.0.0.1:7948, not " + quote(addr),
-		hint:    "anyone who reaches this port commands the node; for probes from other hosts use --health-addr",
+		hint:    "anyone who reaches this port controls the node; for probes from other hosts use --health-addr",
 	}
 }
 

@@ -23,7 +23,7 @@ func TestClusterSettings(t *testing.T) {
 		"an empty seed":       {func(c *configs.Config) { c.Join = []string{""} }, "join must be host or host:port"},
 		"a seed's bad port":   {func(c *configs.Config) { c.Join = []string{"seed:70000"} }, "join must be host or host:port"},
 		"gossip on a name":    {func(c *configs.Config) { c.Gossip.Addr = "localhost:7946" }, "gossip.addr must begin with an IP address"},
-		"gossip for all":      {func(c *configs.Config) { c.Gossip.Addr = "0.0.0.0:7946" }, "by which no other node can reach this one"},
+		"gossip for all":      {func(c *configs.Config) { c.Gossip.Addr = "0.0.0.0:7946" }, "which other nodes cannot use to reach this node"},
 		"calls for others":    {func(c *configs.Config) { c.Node.Addr = "10.0.0.1:7947" }, ""},
 		"listen on a name":    {func(c *configs.Config) { c.Listen = "shop.example" }, ""},
 		"listen on a network": {func(c *configs.Config) { c.Listen, c.Advertise = "10.0.0.0/8", "192.0.2.1" }, ""},
@@ -31,11 +31,11 @@ func TestClusterSettings(t *testing.T) {
 		"listen on a typo":    {func(c *configs.Config) { c.Listen = "10.0.0.256" }, "listen must be auto, or an IP address"},
 		"a forwarded port":    {func(c *configs.Config) { c.Node.AdvertisePort = 70000 }, "node.advertise_port must be between 0 and 65535"},
 		"trusted, unnamed": {func(c *configs.Config) { c.InsecureNetwork, c.Node.Addr = true, ":7947" },
-			"by which no other node can reach this one"},
+			"which other nodes cannot use to reach this node"},
 		"trusted and named": {func(c *configs.Config) {
 			c.InsecureNetwork, c.Node.Addr, c.Gossip.Addr, c.Advertise = true, ":7947", "0.0.0.0:7946", "10.0.0.1"
 		}, ""},
-		"named, and closed": {func(c *configs.Config) { c.Advertise = "10.0.0.1" }, "this node listens for others on 127.0.0.1 only"},
+		"named, and closed": {func(c *configs.Config) { c.Advertise = "10.0.0.1" }, "this node listens for other nodes only on 127.0.0.1"},
 		"trusted": {func(c *configs.Config) {
 			c.InsecureNetwork, c.Node.Addr, c.Gossip.Addr = true, "10.0.0.1:7947", "10.0.0.1:7946"
 		}, ""},

@@ -65,7 +65,7 @@ func (ld *loader) applyEnv() (warnings []string) {
 		case hint != "":
 			warnings = append(warnings, "the variable "+name+" is not a setting of this program and is ignored: "+hint)
 		default:
-			warnings = append(warnings, "the variable "+name+" is not a setting of holon and is ignored")
+			warnings = append(warnings, "the variable "+name+" is not a setting of this program and is ignored")
 		}
 	}
 	return warnings
@@ -112,8 +112,8 @@ func (ld *loader) applySecret(l *setting) *Error {
 	case l.flag != "" || l.value.Kind() != reflect.String && parseInto(reflect.New(l.value.Type()).Elem(), text) != nil:
 		text = trimmed
 	case !l.isList() && !strings.Contains(trimmed, "\n"): // a module may have encrypted data with all of it
-		ld.warnings = append(ld.warnings, l.env+" ends with a line end, which counts as part of "+l.key+
-			": remove it unless that is meant, or use "+l.fileEnv)
+		ld.warnings = append(ld.warnings, l.env+" ends with a newline, which counts as part of "+l.key+
+			": remove it unless that is intended, or use "+l.fileEnv)
 	}
 	return l.setFromText(text, from)
 }

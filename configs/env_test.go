@@ -24,7 +24,7 @@ func TestForeignVariablesAreWarnedOf(t *testing.T) {
 	require.Equal(t, configs.Default(), l.Config)
 	var want []string
 	for _, name := range []string{"HOLON_", "HOLON_ENV", "HOLON_HOME"} {
-		want = append(want, "the variable "+name+" is not a setting of holon and is ignored")
+		want = append(want, "the variable "+name+" is not a setting of this program and is ignored")
 	}
 	require.ElementsMatch(t, want, l.Warnings)
 }

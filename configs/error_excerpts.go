@@ -161,17 +161,17 @@ func (p *excerptPrinter) syntaxHint(line int) string {
 		before := strings.TrimSpace(p.lines[line-1][:i])
 		switch {
 		case r != ' ' && unicode.Is(unicode.Zs, r):
-			return fmt.Sprintf("column %d has a character that only looks like a blank, %U: type a blank there", column, r)
+			return fmt.Sprintf("column %d has a character that only looks like a space, %U: replace it with a space", column, r)
 		case strings.ContainsRune("\u200b\u2060\ufeff", r):
-			return fmt.Sprintf("column %d has a character that cannot be seen, %U: delete it", column, r)
+			return fmt.Sprintf("column %d has an invisible character, %U: delete it", column, r)
 		case r == '\t' && before == "":
-			return fmt.Sprintf("column %d has a tab: indent with blanks", column)
+			return fmt.Sprintf("column %d has a tab: indent with spaces", column)
 		case r == '*' && unquotedStarPattern.MatchString(p.lines[line-1]):
 			return `* begins an alias in YAML; put it in quotes: "*"`
 		case r == '{' && unquotedBracePattern.MatchString(p.lines[line-1]):
 			return `between { and }, a value with a { needs quotes, such as "/shop/{rest...}"`
 		case strings.ContainsRune("“”„", r) && strings.HasSuffix(before, ":"):
-			return fmt.Sprintf(`column %d has %c, which is no quotation mark to YAML: type "`, column, r)
+			return fmt.Sprintf(`column %d has %c, which YAML does not read as a quotation mark: replace it with "`, column, r)
 		}
 	}
 	return ""

@@ -77,7 +77,7 @@ func (p *problemList) join() error {
 		last := p.errs[len(p.errs)-1]
 		errs = append(errs, &Error{
 			Origin:  Origin{Layer: last.Origin.Layer, Name: last.Origin.Name},
-			Message: fmt.Sprintf("%d more problems follow", p.dropped),
+			Message: fmt.Sprintf("%d more problems are not shown", p.dropped),
 			Next:    "holon config validate",
 		})
 	}

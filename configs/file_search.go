@@ -33,7 +33,7 @@ func (s Sources) readConfigFile() (path, text string, _ *Error) {
 	case !isNamed:
 		return s.searchConfigFile()
 	case namedPath == "":
-		return "", "", &Error{Origin: from, Message: "the path is empty", Hint: "name a file, or say none to read no file"}
+		return "", "", &Error{Origin: from, Message: "the path is empty", Hint: "name a file, or use none to read no file"}
 	case namedPath == noFile:
 		return "", "", nil
 	}

@@ -89,7 +89,7 @@ type configFlag string
 
 func (v *configFlag) Set(text string) error {
 	if text == "" {
-		return errors.New("it is empty; name a file, or say none to read no file")
+		return errors.New("it is empty; name a file, or use none to read no file")
 	}
 	*v = configFlag(text)
 	return nil

@@ -48,7 +48,7 @@ func TestTypedHoldsOnlyWhatWasTyped(t *testing.T) {
 func TestEmptyConfigFlagIsRefused(t *testing.T) {
 	_, err := flagSet(t, "--config", "")
 	require.EqualError(t, err, `invalid argument "" for "--config" flag: `+
-		"it is empty; name a file, or say none to read no file")
+		"it is empty; name a file, or use none to read no file")
 }
 
 func TestHelpOfFlags(t *testing.T) {

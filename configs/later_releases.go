@@ -76,7 +76,7 @@ func (ld *loader) skipIfFromLaterRelease(key string, from Origin) bool {
 	if later {
 		ld.skippedKeys = append(ld.skippedKeys, key)
 		ld.warnings = append(ld.warnings, key+" ("+from.String()+") is a setting of release "+release+
-			", which ran on this data before; this release does not know it and goes on without")
+			", which ran on this data before; this release does not have the setting and ignores it")
 	}
 	return later
 }

@@ -273,7 +273,7 @@ var (
 	shellPathPattern = regexp.MustCompile(`^~|\$[{(A-Za-z_]`)
 )
 
-const noExpansionHint = "holon does not expand ~ or variables, so write the path out"
+const noExpansionHint = "~ and variables are not expanded, so write the full path"
 
 // unexpandedPathWarnings warns of paths such as ~/data and ${DATA}/holon. They name folders that are called ~ and ${DATA}.
 func (s *schema) unexpandedPathWarnings() (warnings []string) {

@@ -93,6 +93,6 @@ func TestPathsThatAShellWouldExpand(t *testing.T) {
 	} {
 		l, _, err := loadFleet(t, text)
 		require.NoError(t, err, text)
-		require.Equal(t, warns, strings.Contains(strings.Join(l.Warnings, "\n"), "does not expand"), text)
+		require.Equal(t, warns, strings.Contains(strings.Join(l.Warnings, "\n"), "are not expanded"), text)
 	}
 }

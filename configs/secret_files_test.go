@@ -99,7 +99,7 @@ func TestTrailingNewlineInSecretVariable(t *testing.T) {
 	require.Equal(t, []string{"a", "b"}, shop.Door.Spares)
 	require.Equal(t, "hunter2\n", shop.Token)
 	require.Len(t, l.Warnings, 1)
-	require.Contains(t, l.Warnings[0], "HOLON_SHOP_TOKEN ends with a line end")
+	require.Contains(t, l.Warnings[0], "HOLON_SHOP_TOKEN ends with a newline")
 	require.NotContains(t, l.Warnings[0], "hunter2")
 }
 

@@ -122,7 +122,7 @@ func (v *validator) validate(core *Config, modules []string, sections []Section)
 // caller of Load knows the valid ones.
 func (v *validator) validateModules(modules, valid []string) {
 	if len(modules) == 0 {
-		v.addItemError("modules", 0, "must name at least one module", "for a node without modules, say none")
+		v.addItemError("modules", 0, "must name at least one module", "for a node without modules, use none")
 	}
 	names := slices.Sorted(slices.Values(append([]string{All}, valid...)))
 	for i, m := range modules {

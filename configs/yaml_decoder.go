@@ -64,7 +64,7 @@ func (d *fileDecoder) decodePair(k ast.MapKeyNode, v ast.Node, group string, lin
 	l, isSetting := d.schema.byKey[key]
 	switch {
 	case isUnsupportedNode(k):
-		e.Message = "a key cannot have an anchor or a tag, or be an alias; write the key out"
+		e.Message = "a key cannot have an anchor or a tag, or be an alias; write a plain key"
 	case seen[name].Line > 0:
 		e.Message = "key " + quote(name) + inGroupSuffix(group) + " is given twice, first at " + seen[name].position()
 	case strings.Contains(name, ".") && (isSetting || d.schema.isGroup(key)):

@@ -67,7 +67,7 @@ func (f *configFile) parse() (ast.Node, *Error) {
 	file, err := safeParse(strings.ReplaceAll(f.text, "\r\n", "\n"))
 	switch syntax, isSyntax := errors.AsType[*yaml.SyntaxError](err); {
 	case isSyntax:
-		return nil, f.errorAt(syntax.Token, "this is no valid YAML: "+firstLine(strings.ReplaceAll(syntax.Message, "\t", `\t`)))
+		return nil, f.errorAt(syntax.Token, "this is not valid YAML: "+firstLine(strings.ReplaceAll(syntax.Message, "\t", `\t`)))
 	case err != nil:
 		return nil, &Error{Origin: f.originAt(0, 0), Message: firstLine(err.Error())}
 	}
@@ -78,7 +78,7 @@ func (f *configFile) parse() (ast.Node, *Error) {
 		case doc.Body.Type() == ast.DirectiveType:
 			return nil, f.errorAt(doc.Body.GetToken(), "YAML directives are not supported")
 		case body != nil:
-			return nil, f.errorAt(doc.Start, "the file holds several YAML documents, want one")
+			return nil, f.errorAt(doc.Start, "the file has several YAML documents, but only one is allowed")
 		default:
 			body = doc.Body
 		}
@@ -110,7 +110,7 @@ func (f *configFile) checkCharacters() *Error {
 func safeParse(text string) (file *ast.File, err error) {
 	defer func() {
 		if r := recover(); r != nil {
-			file, err = nil, fmt.Errorf("this is no valid YAML: the parser gave up: %v", r)
+			file, err = nil, fmt.Errorf("this is not valid YAML: the parser failed: %v", r)
 		}
 	}()
 	tokens := lexer.Tokenize(text)
@@ -196,7 +196,7 @@ func checkComplexity(tokens token.Tokens) error {
 		}
 		switch top = len(open) - 1; {
 		case tokenCount > maxTokens:
-			return fmt.Errorf("the file has more than %d words and signs, the limit, which it reaches in line %d: "+
+			return fmt.Errorf("the file exceeds the limit of %d YAML tokens in line %d: "+
 				"share settings with anchors, or let one route take several paths with {rest...}", maxTokens, tk.Position.Line)
 		case len(open) > maxDepth:
 			return fmt.Errorf("line %d is more than %d groups deep", tk.Position.Line, maxDepth)

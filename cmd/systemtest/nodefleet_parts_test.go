@@ -73,7 +73,7 @@ user:
 		{"\uFEFFname: a\r\ncluster: b\r\n", nodefleet.Sources{}, "settings: name, cluster ("},
 		{"n\x00a\x00m\x00e\x00:\x00 \x00a\x00", nodefleet.Sources{}, "save the file as UTF-8"},
 		{"name: a\nuser: {gueses: 1}", nodefleet.Sources{}, "shop.yaml:2:8"},
-		{"name: [", nodefleet.Sources{}, "no valid YAML"},
+		{"name: [", nodefleet.Sources{}, "not valid YAML"},
 		{"", nodefleet.Sources{Set: []string{"delivery.timeout=soon"}}, "delivery.timeout must be"},
 		{"", nodefleet.Sources{Set: []string{"delivery.timeot=1s"}}, "did you mean delivery.timeout?"},
 		{"", nodefleet.Sources{Set: []string{"join=b.invalid"}}, "--set join: chaos chooses"},

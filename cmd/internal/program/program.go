@@ -31,8 +31,8 @@ func (p Program) ModuleNames() []string { return modules.Names(p.Modules) }
 func (p Program) HasModule(module string) bool { return slices.Contains(p.ModuleNames(), module) }
 
 // ApartFlagHelp is the help text of the flag --apart.
-const ApartFlagHelp = "modules of one node, such as order or user,payment; repeat it for more nodes. Other modules stay with the gateway, and none keeps all there " +
-	"(default: a node for each module)"
+const ApartFlagHelp = "modules to run on a separate node, such as order or user,payment; repeat the flag for more nodes; other modules stay " +
+	"with the gateway; none runs all on one node (default: a node for each module)"
 
 // GroupModules returns the modules of each node, sorted, for the values of the flag --apart. The gateway's node comes first, and has the modules
 // that no flag names. Without flags each module has its own node, but the registry stays with the gateway. The value none puts all on one node.

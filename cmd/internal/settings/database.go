@@ -76,19 +76,19 @@ func ExplainDatabaseError(err error, s *Settings) error {
 	address := terminal.ShellQuote(postgres.Redact(s.Config.Database)) + DatabasePrefixFlag(s)
 	if _, ok := errors.AsType[*storage.InFileError](err); ok {
 		return &exit.Error{Code: exit.Corrupt, Text: err.Error(), Next: fmt.Sprintf("holon db copy --from %s --to %s   (it moves the data)\n"+
-			"    To begin without it, use another data dir: --data-dir ./holon-data-2", s.Config.Data.Dir, address)}
+			"    To start without that data, use another data dir: --data-dir ./holon-data-2", s.Config.Data.Dir, address)}
 	}
 	if denied, ok := errors.AsType[*storage.GrantError](err); ok {
 		return &exit.Error{Code: exit.Config, Text: denied.Error()}
 	}
 	if other, ok := errors.AsType[*storage.OtherProgramError](err); ok {
-		return &exit.Error{Code: exit.Config, Text: other.Error(), Next: "the same with --database-prefix NAME_, which gives this program schemas of its own\n" +
+		return &exit.Error{Code: exit.Config, Text: other.Error(), Next: "run the same command with --database-prefix NAME_, which gives this program schemas of its own\n" +
 			"    If the data is this program's, as after its Go module was renamed, add --new-store " + other.Module + " for one start, which keeps the data.\n" +
-			"    Each module needs that, and all in the same start."}
+			"    Name every affected module in that one start."}
 	}
 	if other, ok := errors.AsType[*storage.OtherStoreError](err); ok && other.Path != filepath.Join(s.Config.Data.Dir, storage.FileOf(other.Module)) {
 		return &exit.Error{Code: exit.Corrupt, Text: other.Error(), Next: "check --database and --database-prefix, or restore the database\n" +
-			"    To continue with what the database has: the same with --new-store " + other.Module}
+			"    To continue with what the database has: run the same command with --new-store " + other.Module}
 	}
 	if reason := postgres.RefusalReason(err); reason != "" {
 		next := "holon db init " + address

@@ -88,7 +88,7 @@ func (f *addressFinder) chooseForRemoteSeeds(ctx context.Context) error {
 	found, err := m.Choose(ctx, advertise.Auto, seeds)
 	for _, addr := range []string{s.Config.Node.Addr, s.Config.Gossip.Addr} {
 		if at, bad := netip.ParseAddrPort(addr); bad == nil && !at.Addr().IsLoopback() {
-			found, err = advertise.Choice{Addr: at.Addr(), Reason: "the node's other port is there"}, nil
+			found, err = advertise.Choice{Addr: at.Addr(), Reason: "the node's other port has this address"}, nil
 		}
 	}
 	switch {
@@ -116,7 +116,7 @@ func (f *addressFinder) checkReachableBySeeds() error {
 		refusal.Text += fmt.Sprintf(" (%s)", s.Origin(key))
 		refusal.Next = "use --listen auto instead"
 	} else {
-		refusal.Next = "the same with --listen auto   (with --insecure-network, anyone who reaches that address controls the node)"
+		refusal.Next = "run the same command with --listen auto   (with --insecure-network, anyone who reaches that address controls the node)"
 	}
 	return refusal
 }

@@ -28,7 +28,7 @@ func LoadRootCAs(s *Settings) (*x509.CertPool, error) {
 		err = path.Err
 	}
 	if err != nil {
-		return nil, &exit.Error{Code: exit.Config, Text: fmt.Sprintf("read the certificate authorities in %s (ca_file from %s): %v", file, s.Origin("ca_file"), err),
+		return nil, &exit.Error{Code: exit.Config, Text: fmt.Sprintf("cannot read the certificate authorities in %s (ca_file from %s): %v", file, s.Origin("ca_file"), err),
 			Next: "name a file that begins with -----BEGIN CERTIFICATE-----, or leave ca_file out"}
 	}
 	return roots, nil

@@ -118,7 +118,7 @@ func (s *Settings) guardWarnings() (all []string) {
 			all = append(all, fmt.Sprintf("guarded_modules: the guard of %s has no effect, because no module calls it", m.Name))
 		case s.Runs(m.Name) && slices.ContainsFunc(s.Program.Modules, calls):
 			all = append(all, fmt.Sprintf("guarded_modules: the guard of %[1]s has no effect on this node, because it runs %[1]s and calls it in "+
-				"process: run %[1]s on other nodes than its callers", m.Name))
+				"process: run %[1]s and its callers on separate nodes", m.Name))
 		}
 	}
 	return all

@@ -13,7 +13,7 @@ type OutputFormat string
 // AddFlag adds the flag to a command.
 func (f *OutputFormat) AddFlag(c *cobra.Command) {
 	*f = "table"
-	c.Flags().VarP(f, "output", "o", "table for people or json for programs")
+	c.Flags().VarP(f, "output", "o", "output format: table or json")
 }
 
 // Set takes one of the two.

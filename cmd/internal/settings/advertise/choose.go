@@ -58,7 +58,7 @@ func (m Machine) chooseByHostName(ctx context.Context, name string, seeds []Seed
 		return slices.Contains(addrs, a.Addr) && (!a.Addr.IsLoopback() || strings.EqualFold(name, "localhost"))
 	})
 	if len(own) == 0 {
-		return Choice{}, fmt.Errorf("%s resolves to %s, where other machines do not reach this one; %s", name, addrs[0], m.describeAddrs())
+		return Choice{}, fmt.Errorf("%s resolves to %s, which other machines cannot use to reach this machine; %s", name, addrs[0], m.describeAddrs())
 	}
 	return m.chooseAmong(own, seeds, "the address of "+name), nil
 }
@@ -85,7 +85,7 @@ func (m Machine) chooseAutomatically(seeds []Seed) (Choice, error) {
 		}
 	}
 	if len(onOtherInterfaces(usable[0])) > 0 {
-		return Choice{}, fmt.Errorf("no route to a seed and no default route says which network the nodes are in; %s", m.describeAddrs())
+		return Choice{}, fmt.Errorf("there is neither a route to a seed nor a default route to choose a network by; %s", m.describeAddrs())
 	}
 	return Choice{Addr: usable[0].Addr, Reason: usable[0].Interface + " is the only interface to other machines"}, nil
 }

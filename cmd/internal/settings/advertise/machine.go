@@ -37,7 +37,7 @@ func ThisMachine() (Machine, error) {
 	}}
 	interfaces, err := net.Interfaces()
 	if err != nil {
-		return m, fmt.Errorf("list the network interfaces: %w", err)
+		return m, fmt.Errorf("cannot list the network interfaces: %w", err)
 	}
 	for _, in := range interfaces {
 		addrs, err := in.Addrs()

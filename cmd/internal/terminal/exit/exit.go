@@ -64,7 +64,7 @@ func Explain(err error) (string, int) {
 	case isNewer, isNewerStore:
 		code, next = Corrupt, "use that release or a later one"
 	case errors.Is(err, storage.ErrCorrupt):
-		code, next = Corrupt, "keep the file as it is and put a good copy in its place"
+		code, next = Corrupt, "set the damaged file aside unchanged, and put a good copy in its place"
 	case isForeign:
 		code, next = Corrupt, "put the module's own file there, or use another data dir: --data-dir ./holon-data-2"
 	case isLocked && locked.Owner.Node != "":
