@@ -347,7 +347,7 @@ func TestEveryModuleFits(t *testing.T) {
 	for _, placed := range append(shipped.ModuleNames(), configs.All) {
 		s, err := settings.LoadFrom(shipped, configs.Sources{File: "none", Env: []string{"HOLON_MODULES=" + placed}})
 		require.NoError(t, err, placed)
-		_, err = node.InspectAll(s)
+		_, err = node.InspectGateway(s)
 		require.NoError(t, err, placed)
 	}
 }

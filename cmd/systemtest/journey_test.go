@@ -99,7 +99,7 @@ func TestSecondSignal(t *testing.T) {
 	one.Signal(syscall.SIGTERM)
 	one.AwaitOutput("a second signal stops at once")
 	one.Signal(syscall.SIGINT) // passed on twice, as wrappers do: still one wish
-	<-time.After(2 * node.OnceWithin)
+	<-time.After(2 * node.DuplicateSignalWindow)
 	one.Signal(syscall.SIGINT)
 	require.Equal(t, exit.Failed, one.Wait(), "%s", one)
 	one.AwaitOutput("stopped at once by a second signal")

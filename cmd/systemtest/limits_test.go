@@ -31,7 +31,7 @@ func TestLimitsOfTheReadme(t *testing.T) {
 	s, err := settings.LoadFrom(tested, configs.Sources{File: "none"})
 	require.NoError(t, err)
 	rows := []string{"| limit | default | beyond it | counted by |", "|---|---|---|---|"}
-	limits := node.LimitsOf(web.DefaultLimits(), s)
+	limits := node.ListLimits(web.DefaultLimits(), s)
 	for _, l := range limits {
 		now := l.Now
 		if l.Name == "user.hashes" {

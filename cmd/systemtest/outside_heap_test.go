@@ -52,7 +52,7 @@ func TestOutsideTheHeap(t *testing.T) {
 	}
 	readers.Wait()
 	t.Logf("%d MiB outside of the heap and %d files", one.outsideHeap()>>20, one.files())
-	require.Less(t, one.outsideHeap(), int64(node.OutsideHeap))
+	require.Less(t, one.outsideHeap(), int64(node.NonHeapMemory))
 	require.LessOrEqual(t, one.files(), 2*storage.MaxOpenFiles)
 }
 

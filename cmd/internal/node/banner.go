@@ -33,37 +33,37 @@ type banner struct {
 	// backup is nil without backup.to.
 	backup *admin.ContinuousBackup
 	// scheme is that of the public port, and awaited what the node still needs of others.
-	scheme, awaited string
-	took            time.Duration
-	credentials     credentials.Credentials
-	// moved says where the node's modules differ from -m.
-	moved []string
+	scheme, waitingFor string
+	startDuration      time.Duration
+	credentials        credentials.Credentials
+	// movedModules says where the node's modules differ from -m.
+	movedModules []string
 }
 
-func newBanner(s *basis, p *parts) banner {
+func newBanner(s *setup, p *parts) banner {
 	return banner{
-		settings: s.settings, node: s.identity, credentials: s.credentials, moved: s.placement.Messages(),
-		cluster: p.graph.Network.cluster, stores: p.graph.Host.Stores(), backup: p.continuous.Status(),
-		scheme: p.public.Scheme(), awaited: p.state.Awaited(), took: p.state.Took(),
+		settings: s.settings, node: s.identity, credentials: s.credentials, movedModules: s.placement.Messages(),
+		cluster: p.graph.Network.cluster, stores: p.graph.Host.Stores(), backup: p.continuousBackup.Status(),
+		scheme: p.publicPort.Scheme(), waitingFor: p.state.WaitingFor(), startDuration: p.state.StartDuration(),
 	}
 }
 
-// tellReady says once that the node runs and where: to people in a block, to programs, which read the log as JSON, in
+// reportReady says once that the node runs and where: to people in a block, to programs, which read the log as JSON, in
 // one line of it.
-func (b banner) tellReady(e program.Environment, log *slog.Logger) {
+func (b banner) reportReady(e program.Environment, log *slog.Logger) {
 	s := b.settings
-	if telemetry.TextLog(e.Err, s.Config.Log) {
-		b.writeBanner(&terminal.SafeWriter{To: e.Err, Colours: true, Program: e.Program.Name}, telemetry.Colour(e.Err, e.Env))
+	if telemetry.IsTextLog(e.Err, s.Config.Log) {
+		b.write(&terminal.SafeWriter{To: e.Err, Colours: true, Program: e.Program.Name}, telemetry.UseColour(e.Err, e.Env))
 	}
-	log.Info("node ready", "node", b.node.Name, "took", b.took.Round(time.Millisecond).String(),
-		"modules", s.Placed, slog.Group("addresses", attrs(b.node.Ports.All())...), "data_dir", b.node.DataDir, "config", s.File)
+	log.Info("node ready", "node", b.node.Name, "took", b.startDuration.Round(time.Millisecond).String(),
+		"modules", s.Placed, slog.Group("addresses", sortedAttrs(b.node.Ports.All())...), "data_dir", b.node.DataDir, "config", s.File)
 	if b.backup != nil {
 		log.Info("continuous backup is on", "to", b.backup.To, "modules", b.backup.Modules, "every", s.Config.Backup.Every.String())
 	}
-	if outlets, inlets := b.brokers(); len(outlets)+len(inlets) > 0 {
+	if outlets, inlets := b.describeBrokers(); len(outlets)+len(inlets) > 0 {
 		log.Info("outlets and inlets of this node", "outlets", outlets, "inlets", inlets)
 	}
-	for _, text := range exposed(b.node.Ports.All(), b.scheme, s.Config.InsecureNetwork) {
+	for _, text := range describeExposedPorts(b.node.Ports.All(), b.scheme, s.Config.InsecureNetwork) {
 		log.Warn("reachable by others", "what", text)
 	}
 	for _, w := range s.Warnings {
@@ -71,8 +71,8 @@ func (b banner) tellReady(e program.Environment, log *slog.Logger) {
 	}
 }
 
-// attrs are the entries of a map as a group of attributes, sorted.
-func attrs(m map[string]string) []any {
+// sortedAttrs are the entries of a map as a group of attributes, sorted.
+func sortedAttrs(m map[string]string) []any {
 	var out []any
 	for _, key := range slices.Sorted(maps.Keys(m)) {
 		out = append(out, slog.String(key, m[key]))
@@ -80,8 +80,8 @@ func attrs(m map[string]string) []any {
 	return out
 }
 
-// writeBanner tells, once, where everything is. Logs follow.
-func (b banner) writeBanner(w io.Writer, colour bool) {
+// write tells, once, where everything is. Logs follow.
+func (b banner) write(w io.Writer, colour bool) {
 	bold := func(s string) string {
 		if !colour {
 			return s
@@ -89,7 +89,7 @@ func (b banner) writeBanner(w io.Writer, colour bool) {
 		return "\x1b[1m" + s + "\x1b[0m"
 	}
 	addrs := b.node.Ports.All()
-	fmt.Fprintf(w, "\n  %s  ready in %s\n\n", bold(b.settings.Program.Name+" "+b.node.Version), b.took.Round(time.Millisecond))
+	fmt.Fprintf(w, "\n  %s  ready in %s\n\n", bold(b.settings.Program.Name+" "+b.node.Version), b.startDuration.Round(time.Millisecond))
 	t := tabwriter.NewWriter(w, 0, 0, 3, ' ', 0)
 	row := func(name, format string, args ...any) {
 		fmt.Fprintf(t, "  %s\t%s\n", name, fmt.Sprintf(format, args...))
@@ -100,11 +100,11 @@ func (b banner) writeBanner(w io.Writer, colour bool) {
 			name = ""
 		}
 	}
-	api := ports.AddressesOf(addrs, "http")
+	api := ports.Addresses(addrs, "http")
 	for _, at := range api {
 		row("API", "%s", terminal.URL(b.scheme, at))
 	}
-	for _, at := range ports.AddressesOf(addrs, ports.Redirect) {
+	for _, at := range ports.Addresses(addrs, ports.Redirect) {
 		row("Redirect", "%s   (to HTTPS)", terminal.URL("http", at))
 	}
 	browsable := slices.IndexFunc(api, func(at string) bool { return !terminal.IsSocketPath(at) })
@@ -118,28 +118,28 @@ func (b banner) writeBanner(w io.Writer, colour bool) {
 	if at, ok := addrs["health"]; ok {
 		row("Health", "%s   (/livez /readyz /metrics)", terminal.URL("http", at))
 	}
-	files, servers := b.dataAt()
+	files, servers := b.describeStorage()
 	rows("Database", servers)
-	row("Data", "%s   (%s)", b.dataDir(), files)
+	row("Data", "%s   (%s)", b.displayDataDir(), files)
 	if b.backup != nil {
-		row("Backup", "%s   (%s)", b.backup.To, b.backedUp(len(servers) > 0))
+		row("Backup", "%s   (%s)", b.backup.To, b.describeBackup(len(servers) > 0))
 	}
-	rows("Security", b.security(addrs))
+	rows("Security", b.describeSecurity(addrs))
 	row("Node", "%s   (calls on %s, gossip on %s)", b.node.Name, addrs["node"], addrs["gossip"])
 	if found := b.settings.ChosenAddress; found.Addr.IsValid() {
 		row("Address", "%s   (%s)", found.Addr, found.Reason)
 	}
 	row("Modules", "%s", cmp.Or(strings.Join(b.settings.Placed, " "), "none   (holon move MODULE --to "+b.node.Name+" brings one here)"))
-	rows("Moved", b.moved)
-	outlets, inlets := b.brokers()
+	rows("Moved", b.movedModules)
+	outlets, inlets := b.describeBrokers()
 	for _, text := range outlets {
 		row("Outlet", "%s", text)
 	}
 	for _, text := range inlets {
 		row("Inlet", "%s", text)
 	}
-	row("Cluster", "%s", b.inCluster())
-	if what := b.awaited; what != "" {
+	row("Cluster", "%s", b.describeCluster())
+	if what := b.waitingFor; what != "" {
 		row("Waits for", "%s   (/readyz answers 503 until then)", what)
 	}
 	if browsable >= 0 {
@@ -149,8 +149,8 @@ func (b banner) writeBanner(w io.Writer, colour bool) {
 	fmt.Fprintf(w, "\n  Ctrl-C stops; twice stops at once.\n\n")
 }
 
-// brokers describes each outlet and inlet of the node in a line.
-func (b banner) brokers() (outlets, inlets []string) {
+// describeBrokers describes each outlet and inlet of the node in a line.
+func (b banner) describeBrokers() (outlets, inlets []string) {
 	all := admin.ConfiguredBrokers(b.settings.Placement(), b.settings.Placed)
 	var topics []string
 	for i, o := range all.Outlets { // it has an entry for each module
@@ -165,10 +165,10 @@ func (b banner) brokers() (outlets, inlets []string) {
 	return outlets, inlets
 }
 
-// inCluster says what is known of other nodes.
-func (b banner) inCluster() string {
-	w := b.cluster
-	v := w.View()
+// describeCluster says what is known of other nodes.
+func (b banner) describeCluster() string {
+	c := b.cluster
+	v := c.View()
 	id, s := cmp.Or(b.settings.Config.Cluster, v.Cluster), b.settings
 	switch {
 	case v.Peers() > 0:
@@ -176,16 +176,16 @@ func (b banner) inCluster() string {
 	case len(s.Config.Join) > 0:
 		return "none reached yet; trying " + strings.Join(s.Config.Join, ", ")
 	case b.credentials.FromClusterSecret:
-		return fmt.Sprintf("%.8s, alone   (others: holon run --join %s, with the same cluster_secret)", id, w.Addr())
-	case !terminal.IsLoopback(w.Addr()) && !s.Config.InsecureNetwork: // others need proof to join
+		return fmt.Sprintf("%.8s, alone   (others: holon run --join %s, with the same cluster_secret)", id, c.Addr())
+	case !terminal.IsLoopback(c.Addr()) && !s.Config.InsecureNetwork: // others need proof to join
 		return fmt.Sprintf("%.8s, alone   (others: holon token create -m MODULES prints what to type there)", id)
 	default:
-		return fmt.Sprintf("%.8s, alone   (others: holon run -m MODULES --join %s)", id, w.Addr())
+		return fmt.Sprintf("%.8s, alone   (others: holon run -m MODULES --join %s)", id, c.Addr())
 	}
 }
 
-// dataAt says what the data dir holds, and which modules' data is on a server.
-func (b banner) dataAt() (files string, servers []string) {
+// describeStorage says what the data dir holds, and which modules' data is on a server.
+func (b banner) describeStorage() (files string, servers []string) {
 	at := make(map[string][]string)
 	for _, d := range b.stores {
 		if s := d.Stats().Server; s != nil {
@@ -201,8 +201,8 @@ func (b banner) dataAt() (files string, servers []string) {
 	return "SQLite, every answer on disk first", servers
 }
 
-// backedUp says what the continuous backup gets.
-func (b banner) backedUp(onServer bool) string {
+// describeBackup says what the continuous backup gets.
+func (b banner) describeBackup(onServer bool) string {
 	what := "continuous; this node keeps no data in files"
 	if len(b.backup.Modules) > 0 {
 		what = fmt.Sprintf("continuous, the changes of %s every %s", strings.Join(b.backup.Modules, ", "), b.settings.Config.Backup.Every)
@@ -213,8 +213,8 @@ func (b banner) backedUp(onServer bool) string {
 	return what
 }
 
-// dataDir is the folder as a person would type it.
-func (b banner) dataDir() string {
+// displayDataDir is the folder as a person would type it.
+func (b banner) displayDataDir() string {
 	dir := b.node.DataDir
 	if filepath.IsAbs(dir) || strings.HasPrefix(dir, ".") {
 		return dir
@@ -222,48 +222,48 @@ func (b banner) dataDir() string {
 	return "./" + dir
 }
 
-// security says what is open to whom, and how nodes know each other, in lines.
-func (b banner) security(addrs map[string]string) []string {
-	trusted, scheme := b.credentials.Status(b.settings.Config.InsecureNetwork), b.scheme
-	open := exposed(addrs, scheme, trusted != nil && trusted.Insecure)
-	between := !terminal.IsLoopback(addrs["node"]) || !terminal.IsLoopback(addrs["gossip"])
-	lines := []string{strings.Join(open, "; ")}
+// describeSecurity says what is open to whom, and how nodes know each other, in lines.
+func (b banner) describeSecurity(addrs map[string]string) []string {
+	trust, scheme := b.credentials.Status(b.settings.Config.InsecureNetwork), b.scheme
+	open := describeExposedPorts(addrs, scheme, trust != nil && trust.Insecure)
+	nodePortsExposed := !terminal.IsLoopback(addrs["node"]) || !terminal.IsLoopback(addrs["gossip"])
+	texts := []string{strings.Join(open, "; ")}
 	switch {
-	case len(open) > 0 && !between:
-		lines[0] += "; the rest is loopback only"
+	case len(open) > 0 && !nodePortsExposed:
+		texts[0] += "; the rest is loopback only"
 	case len(open) == 0 && scheme == "https":
-		lines[0] = "loopback only, the API with TLS"
+		texts[0] = "loopback only, the API with TLS"
 	case len(open) == 0:
-		lines[0] = "loopback only, plain HTTP"
+		texts[0] = "loopback only, plain HTTP"
 	}
-	if !between || trusted == nil || trusted.Insecure {
-		return lines
+	if !nodePortsExposed || trust == nil || trust.Insecure {
+		return texts
 	}
 	if len(open) == 0 {
-		lines = nil // the API is loopback only, as its line says
+		texts = nil // the API is loopback only, as its line says
 	}
-	if trusted.Secret {
-		return append(lines, "nodes identify themselves (mutual TLS) by cluster_secret; whoever has it controls the cluster")
+	if trust.Secret {
+		return append(texts, "nodes identify themselves (mutual TLS) by cluster_secret; whoever has it controls the cluster")
 	}
-	lines = append(lines, "nodes identify themselves (mutual TLS); this node's certificate is valid until "+trusted.ExpiresAt.Format("2 January 2006"))
-	if trusted.Authority {
-		lines = append(lines, "keep a copy of "+credentials.AuthorityPath(b.dataDir())+": it signs the certificates of this cluster")
+	texts = append(texts, "nodes identify themselves (mutual TLS); this node's certificate is valid until "+trust.ExpiresAt.Format("2 January 2006"))
+	if trust.Authority {
+		texts = append(texts, "keep a copy of "+credentials.AuthorityPath(b.displayDataDir())+": it signs the certificates of this cluster")
 	}
-	return lines
+	return texts
 }
 
-// exposed says what other machines reach.
-func exposed(addrs map[string]string, scheme string, insecure bool) (open []string) {
+// describeExposedPorts says what other machines reach.
+func describeExposedPorts(addrs map[string]string, scheme string, insecure bool) (open []string) {
 	how := " is plain HTTP and open to everyone: put TLS in front"
 	if scheme == "https" {
 		how = " is open to everyone, with TLS"
 	}
-	for _, at := range ports.AddressesOf(addrs, "http") {
+	for _, at := range ports.Addresses(addrs, "http") {
 		if !terminal.IsLoopback(at) {
 			open = append(open, "the API on "+at+how)
 		}
 	}
-	for _, at := range ports.AddressesOf(addrs, "health") {
+	for _, at := range ports.Addresses(addrs, "health") {
 		if !terminal.IsLoopback(at) {
 			open = append(open, "health and metrics on "+at+" are open to everyone")
 		}

@@ -32,18 +32,18 @@ import (
 type graph struct {
 	fx.In
 
-	Gatherer prometheus.Gatherer
-	Metrics  prometheus.Registerer
-	Host     *modules.Host
-	Board    *modules.StatusTable
-	Network  *network
-	Calls    *rpc.Dispatcher
-	Guards   *balance.Guards
-	Handlers *adapter.Adapter
-	Operator *operator
+	Gatherer     prometheus.Gatherer
+	Metrics      prometheus.Registerer
+	Host         *modules.Host
+	StatusTable  *modules.StatusTable
+	Network      *network
+	Calls        *rpc.Dispatcher
+	Guards       *balance.Guards
+	Handlers     *adapter.Adapter
+	AdminClients *adminClients
 	// Cluster and Door are for modules that move here, which get only values that the node has taken.
-	Cluster *cluster.Cluster
-	Door    *trust.PeerAuth
+	Cluster  *cluster.Cluster
+	PeerAuth *trust.PeerAuth
 	// API and Limits exist where the gateway runs.
 	API    *web.API   `optional:"true"`
 	Limits web.Limits `optional:"true"`
@@ -56,26 +56,26 @@ type graph struct {
 	Registry *atomic.Pointer[registry.Admin]
 }
 
-// assemble makes the graph of a node. Constructors only validate and allocate, so this opens no file and no port. Extra options take
+// buildGraph makes the graph of a node. Constructors only validate and allocate, so this opens no file and no port. Extra options take
 // from it what they need; the modules are wired if they take the Host.
-func assemble(s *settings.Settings, n modules.Node, log *slog.Logger, extra ...fx.Option) error {
+func buildGraph(s *settings.Settings, n modules.Node, log *slog.Logger, extra ...fx.Option) error {
 	if slices.Contains(s.Placed, string(contract.Gateway)) {
 		// The API is optional to the node, and to fx an optional value is absent also when something in it is missing.
 		extra = append(extra, fx.Invoke(func(*web.API) {}))
 	}
-	return s.Placement().Wire(log, fx.Supply(s, n, new(atomic.Pointer[registry.Admin])), fx.Provide(newMetrics), fx.Options(extra...))
+	return s.Placement().Wire(log, fx.Supply(s, n, new(atomic.Pointer[registry.Admin])), fx.Provide(newMetricsRegistry), fx.Options(extra...))
 }
 
-// operator has the clients that the admin API uses. A client is nil where the program has no such module.
-type operator struct {
+// adminClients has the clients that the admin API uses. A client is nil where the program has no such module.
+type adminClients struct {
 	users    user.Service
 	mail     user.MailAdmin
 	accounts user.Operators
 	registry registry.Service
 }
 
-// operatorPart gives the operator's verbs the clients they need, under the name of the node. A program may lack their modules.
-func operatorPart(p program.Program) (fx.Option, error) {
+// provideAdminClients gives the operator's verbs the clients they need, under the name of the node. A program may lack their modules.
+func provideAdminClients(p program.Program) (fx.Option, error) {
 	needs := slices.DeleteFunc([]string{"registry", "user"}, func(name string) bool { return !p.HasModule(name) })
 	type clients struct {
 		fx.In
@@ -86,29 +86,29 @@ func operatorPart(p program.Program) (fx.Option, error) {
 		Registry registry.Service `optional:"true"`
 	}
 	return modules.Part(p.Modules, "node", contract.Node, needs,
-		fx.Provide(func(c clients) *operator {
-			return &operator{users: c.Users, mail: c.Mail, accounts: c.Accounts, registry: c.Registry}
+		fx.Provide(func(c clients) *adminClients {
+			return &adminClients{users: c.Users, mail: c.Mail, accounts: c.Accounts, registry: c.Registry}
 		}))
 }
 
-func newMetrics() (*prometheus.Registry, prometheus.Registerer, prometheus.Gatherer) {
+func newMetricsRegistry() (*prometheus.Registry, prometheus.Registerer, prometheus.Gatherer) {
 	r := prometheus.NewRegistry()
 	r.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	return r, r, r
 }
 
-// registerMetrics adds what belongs to the whole node and to no module.
-func registerMetrics(to prometheus.Registerer, p program.Program, n modules.Node, stores func() []*storage.DB) error {
+// registerNodeMetrics adds what belongs to the whole node and to no module.
+func registerNodeMetrics(to prometheus.Registerer, p program.Program, n modules.Node, stores func() []*storage.DB) error {
 	build := prometheus.NewGauge(prometheus.GaugeOpts{
 		Name: "holon_build_info", Help: "Always 1; the labels are the name and the version of the program.",
 		ConstLabels: prometheus.Labels{"program": p.Name, "version": p.Version},
 	})
 	build.Set(1)
-	return errors.Join(to.Register(build), to.Register(capacity.Collector(func() []capacity.Use { return databaseUse(n, stores()) })))
+	return errors.Join(to.Register(build), to.Register(capacity.Collector(func() []capacity.Use { return databasePoolUse(n, stores()) })))
 }
 
-// databaseUse is that of the pool, which all modules of the node share.
-func databaseUse(n modules.Node, stores []*storage.DB) []capacity.Use {
+// databasePoolUse is that of the pool, which all modules of the node share.
+func databasePoolUse(n modules.Node, stores []*storage.DB) []capacity.Use {
 	for _, d := range stores {
 		if d.Shared() {
 			used, limit := n.Server(d.Module()).Database.Connections()

@@ -14,19 +14,19 @@ import (
 	"holon/transport/web"
 )
 
-// redirect sends clients of plain HTTP to the same address with HTTPS.
-type redirect struct {
-	// serves reports whether the public port has a certificate for a host. public returns that port's address.
-	serves func(host string) bool
-	public func() string
+// httpsRedirect sends clients of plain HTTP to the same address with HTTPS.
+type httpsRedirect struct {
+	// hasCertificate reports whether the public port has a certificate for a host. public returns that port's address.
+	hasCertificate func(host string) bool
+	publicAddr     func() string
 }
 
-// newRedirect returns nil on a node without a gateway, or without TLS. It refuses a redirect to a public port that has no TLS.
-func newRedirect(s *settings.Settings, gateway *gatewayfx.Routes, secure *tls.Config, public func() string) (h http.Handler, err error) {
+// newHTTPSRedirect returns nil on a node without a gateway, or without TLS. It refuses a redirect to a public port that has no TLS.
+func newHTTPSRedirect(s *settings.Settings, gateway *gatewayfx.Routes, tlsConfig *tls.Config, publicAddr func() string) (h http.Handler, err error) {
 	switch {
 	case gateway == nil:
-	case secure != nil:
-		h = redirect{serves: gateway.HasCertificate, public: public}
+	case tlsConfig != nil:
+		h = httpsRedirect{hasCertificate: gateway.HasCertificate, publicAddr: publicAddr}
 	case s.Config.HTTP.Redirect.Addr != "":
 		err = &exit.Error{Code: exit.Config, Text: fmt.Sprintf("http.redirect.addr (from %s) redirects to HTTPS, but the public port has no TLS", s.Origin("http.redirect.addr")),
 			Next: "set gateway.acme.hosts or gateway.tls.cert_file, or remove http.redirect.addr"}
@@ -34,18 +34,18 @@ func newRedirect(s *settings.Settings, gateway *gatewayfx.Routes, secure *tls.Co
 	return h, err
 }
 
-func (d redirect) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+func (h httpsRedirect) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Connection", "close") // the client's next request goes to the other port
-	asked := url.URL{Host: r.Host}
-	host := strings.TrimSuffix(strings.ToLower(asked.Hostname()), ".")
-	if !d.serves(host) {
+	requested := url.URL{Host: r.Host}
+	host := strings.TrimSuffix(strings.ToLower(requested.Hostname()), ".")
+	if !h.hasCertificate(host) {
 		web.WriteRefusal(w, r, http.StatusMisdirectedRequest, "unknown_host", "this port only redirects to HTTPS, and the gateway has no certificate for this host")
 		return
 	}
 	// A client of port 80 goes to 443, whichever ports NAT or a container forwards these two to.
 	port := "443"
-	if _, own, err := net.SplitHostPort(d.public()); err == nil && asked.Port() != "" && asked.Port() != "80" {
-		port = own
+	if _, publicPort, err := net.SplitHostPort(h.publicAddr()); err == nil && requested.Port() != "" && requested.Port() != "80" {
+		port = publicPort
 	}
 	target := r.URL.RequestURI()
 	if !strings.HasPrefix(target, "/") { // as in OPTIONS *

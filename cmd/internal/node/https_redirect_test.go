@@ -12,7 +12,7 @@ import (
 
 func TestRedirect(t *testing.T) {
 	t.Parallel()
-	d := redirect{serves: func(host string) bool { return host == "shop.example" || host == "::1" }, public: func() string { return "[::]:8443" }}
+	d := httpsRedirect{hasCertificate: func(host string) bool { return host == "shop.example" || host == "::1" }, publicAddr: func() string { return "[::]:8443" }}
 	for _, c := range []struct{ line, host, location string }{
 		{"GET /a%2Fb//c?d=e&f", "shop.example", "https://shop.example/a%2Fb//c?d=e&f"},
 		{"POST /", "SHOP.example.:80", "https://shop.example/"},

@@ -19,8 +19,8 @@ import (
 	"holon/transport/web"
 )
 
-// Inspected is what a graph has of a gateway, nothing where none is placed.
-type Inspected struct {
+// GatewayParts is what a graph has of a gateway, nothing where none is placed.
+type GatewayParts struct {
 	fx.In
 
 	API    *web.API          `optional:"true"`
@@ -28,16 +28,16 @@ type Inspected struct {
 	TLS    *tls.Config       `optional:"true"`
 }
 
-// Inspect assembles the graph of the settings without starting it and returns its API, nil where no gateway is placed.
-func Inspect(s *settings.Settings) (*web.API, error) {
-	found, err := InspectAll(s)
+// InspectAPI assembles the graph of the settings without starting it and returns its API, nil where no gateway is placed.
+func InspectAPI(s *settings.Settings) (*web.API, error) {
+	found, err := InspectGateway(s)
 	return found.API, err
 }
 
-// InspectAll puts the graph together without running it, and returns what it has.
-func InspectAll(s *settings.Settings) (found Inspected, err error) {
+// InspectGateway puts the graph together without running it, and returns what it has.
+func InspectGateway(s *settings.Settings) (found GatewayParts, err error) {
 	n := modules.Node{Name: "inspected", Program: s.Program.Name, Version: s.Program.Version, DataDir: s.Config.Data.Dir}
-	err = assemble(s, n, slog.New(slog.DiscardHandler), fx.Populate(&found))
+	err = buildGraph(s, n, slog.New(slog.DiscardHandler), fx.Populate(&found))
 	return found, err
 }
 
@@ -56,34 +56,34 @@ func Validate(ctx context.Context, s *settings.Settings) error {
 	if _, err := settings.DatabaseLookup(s); err != nil {
 		return err
 	}
-	found, err := InspectAll(s)
+	found, err := InspectGateway(s)
 	if err != nil || found.Routes == nil {
 		return err
 	}
-	if _, err := newRedirect(s, found.Routes, found.TLS, nil); err != nil {
+	if _, err := newHTTPSRedirect(s, found.Routes, found.TLS, nil); err != nil {
 		return err
 	}
 	c, ports := s.Config, new(modules.Ports)
-	for what, addr := range map[string]string{
+	for port, addr := range map[string]string{
 		"http": c.HTTP.Addr, "http.redirect": c.HTTP.Redirect.Addr, "admin": c.Admin.Addr, "health": c.Health.Addr, "node": c.Node.Addr, "gossip": c.Gossip.Addr,
 	} {
 		if at, err := net.ResolveTCPAddr("tcp", addr); err == nil {
 			if at.IP == nil {
 				at.IP = net.IPv6unspecified
 			}
-			ports.Set(what, at)
+			ports.Set(port, at)
 		}
 	}
 	return found.Routes.CheckPorts(ctx, ports)
 }
 
-// Storing returns the modules of the settings that keep data, sorted.
-func Storing(s *settings.Settings) ([]string, error) {
-	stores, err := stores(s, s.Config.Data.Dir, nil)
-	return modulesOf(stores), err
+// ModulesWithStores returns the modules of the settings that keep data, sorted.
+func ModulesWithStores(s *settings.Settings) ([]string, error) {
+	stores, err := unopenedStores(s, s.Config.Data.Dir, nil)
+	return storeModuleNames(stores), err
 }
 
-func modulesOf(stores []*storage.DB) []string {
+func storeModuleNames(stores []*storage.DB) []string {
 	names := make([]string, len(stores))
 	for i, d := range stores {
 		names[i] = d.Module()
@@ -91,13 +91,13 @@ func modulesOf(stores []*storage.DB) []string {
 	return names
 }
 
-// Store returns the database of one of them, which nobody has opened: in a data dir, or on a server where that is not nil.
-func Store(s *settings.Settings, module, dataDir string, server *storage.Server) (*storage.DB, error) {
+// UnopenedStore returns the database of one of them, which nobody has opened: in a data dir, or on a server where that is not nil.
+func UnopenedStore(s *settings.Settings, module, dataDir string, server *storage.Server) (*storage.DB, error) {
 	if server != nil {
 		server = new(*server)
 		server.Program = program.Identity()
 	}
-	stores, err := stores(s, dataDir, server)
+	stores, err := unopenedStores(s, dataDir, server)
 	if err != nil {
 		return nil, err
 	}
@@ -108,12 +108,12 @@ func Store(s *settings.Settings, module, dataDir string, server *storage.Server)
 	return stores[at], nil
 }
 
-func stores(s *settings.Settings, dataDir string, server *storage.Server) ([]*storage.DB, error) {
+func unopenedStores(s *settings.Settings, dataDir string, server *storage.Server) ([]*storage.DB, error) {
 	var host *modules.Host
 	n := modules.Node{
 		Name: "inspected", Program: s.Program.Name, Version: s.Program.Version, DataDir: dataDir, Server: func(string) *storage.Server { return server },
 	}
-	if err := assemble(s, n, slog.New(slog.DiscardHandler), fx.Populate(&host)); err != nil {
+	if err := buildGraph(s, n, slog.New(slog.DiscardHandler), fx.Populate(&host)); err != nil {
 		return nil, err
 	}
 	return host.Stores(), nil

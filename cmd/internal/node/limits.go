@@ -15,8 +15,8 @@ import (
 	"holon/transport/wire"
 )
 
-// LimitsOf lists the limits of a node with its present settings: those of the edge, and what holds beyond it.
-func LimitsOf(edge web.Limits, s *settings.Settings) []admin.NodeLimit {
+// ListLimits lists the limits of a node with its present settings: those of the edge, and what holds beyond it.
+func ListLimits(edge web.Limits, s *settings.Settings) []admin.NodeLimit {
 	var out []admin.NodeLimit
 	for _, l := range edge.Describe() {
 		out = append(out, admin.NodeLimit{Limit: l, Metric: fmt.Sprintf("holon_http_refused_total{limit=%q}", l.Name)})
@@ -30,15 +30,15 @@ func LimitsOf(edge web.Limits, s *settings.Settings) []admin.NodeLimit {
 	const refused = "holon_events_refused_total"
 	add("delivery.max_backlog", strconv.Itoa(s.Config.Delivery.MaxBacklog), "503 event_backlog_full", refused)
 	add("data.min_free", s.Config.Data.MinFree.String(), "507 storage_full", refused)
-	add("user.hashes", strconv.Itoa(hashesOf(s)), "503 too_many_sign_ins", `holon_http_requests_total{route="/sessions",code="503"}`)
-	if guesses := userSetting(s, "Guesses"); guesses > 0 {
-		add("user.guesses", strconv.Itoa(guesses)+" for an account, then 1 a minute", "429 too_many_attempts", `holon_http_requests_total{route="/sessions",code="429"}`)
+	add("user.hashes", strconv.Itoa(maxConcurrentHashes(s)), "503 too_many_sign_ins", `holon_http_requests_total{route="/sessions",code="503"}`)
+	if maxAttempts := userSetting(s, "Guesses"); maxAttempts > 0 {
+		add("user.guesses", strconv.Itoa(maxAttempts)+" for an account, then 1 a minute", "429 too_many_attempts", `holon_http_requests_total{route="/sessions",code="429"}`)
 	}
-	between := wire.DefaultLimits()
+	wireLimits := wire.DefaultLimits()
 	for _, l := range []struct{ name, now, reason string }{
-		{"calls of one node", strconv.Itoa(between.Calls) + " in flight", "calls"},
-		{"bytes of calls", terminal.FormatBytes(between.Held) + " arriving or worked on", "memory"},
-		{"connections of nodes", strconv.Itoa(between.Connections), "connections"},
+		{"calls of one node", strconv.Itoa(wireLimits.Calls) + " in flight", "calls"},
+		{"bytes of calls", terminal.FormatBytes(wireLimits.Held) + " arriving or worked on", "memory"},
+		{"connections of nodes", strconv.Itoa(wireLimits.Connections), "connections"},
 	} {
 		out = append(out, admin.NodeLimit{Limit: web.Limit{Name: l.name, Now: l.now, Refusal: "not started; the caller tries another node"},
 			Metric: fmt.Sprintf("holon_wire_refused_total{reason=%q}", l.reason)})
@@ -46,8 +46,8 @@ func LimitsOf(edge web.Limits, s *settings.Settings) []admin.NodeLimit {
 	return out
 }
 
-// hashesOf is how many passwords are hashed at once.
-func hashesOf(s *settings.Settings) int {
+// maxConcurrentHashes is how many passwords are hashed at once.
+func maxConcurrentHashes(s *settings.Settings) int {
 	return cmp.Or(userSetting(s, "Hashes"), runtime.GOMAXPROCS(0))
 }
 

@@ -38,12 +38,12 @@ type membership struct {
 	calls *rpc.Dispatcher
 	// fail stops the node.
 	fail func(error)
-	// checkFiles warns if the modules that have moved here may run out of open files.
-	checkFiles func()
-	log        *slog.Logger
+	// checkOpenFiles warns if the modules that have moved here may run out of open files.
+	checkOpenFiles func()
+	log            *slog.Logger
 
-	// watching are the goroutines that follow the cluster.
-	watching sync.WaitGroup
+	// watchers are the goroutines that follow the cluster.
+	watchers sync.WaitGroup
 }
 
 // startNodePort opens the port for calls of other nodes. They are told to go elsewhere until the modules are there.
@@ -52,17 +52,17 @@ func (m *membership) startNodePort(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	w := m.network
-	if err := w.cluster.SetAddr(m.advertised(ln.Addr())); err != nil {
+	nw := m.network
+	if err := nw.cluster.SetAddr(m.advertisedAddr(ln.Addr())); err != nil {
 		return errors.Join(err, ln.Close())
 	}
 	m.calls.Serve(admin.NodeContract.Module)
-	w.mesh.Listen(ln, m.opener.Died("node"))
+	nw.mesh.Listen(ln, m.opener.FailureHandler("node"))
 	return nil
 }
 
-// advertised is how other nodes reach an address of this one.
-func (m *membership) advertised(at net.Addr) string {
+// advertisedAddr is how other nodes reach an address of this one.
+func (m *membership) advertisedAddr(at net.Addr) string {
 	host, port, err := net.SplitHostPort(at.String())
 	if err == nil && m.settings.Config.Advertise != "" {
 		host = m.settings.Config.Advertise
@@ -77,50 +77,50 @@ func (m *membership) closeNodePort(context.Context) error { return m.network.mes
 
 // join begins to gossip. Who else is there is found out in the background, and for as long as the node runs.
 func (m *membership) join(ctx context.Context) error {
-	w, s := m.network, m.settings
+	nw, s := m.network, m.settings
 	try := func(addr string) (bool, error) {
-		if err := w.cluster.SetBind(addr); err != nil {
+		if err := nw.cluster.SetBind(addr); err != nil {
 			return false, err
 		}
-		err := w.cluster.Start(ctx)
+		err := nw.cluster.Start(ctx)
 		taken, ok := errors.AsType[*cluster.BindError](err)
 		return ok && taken.Taken, err
 	}
-	if err := ports.Stepping(s, m.log, "gossip.addr", s.Config.Gossip.Addr, try); err != nil {
+	if err := ports.TryPorts(s, m.log, "gossip.addr", s.Config.Gossip.Addr, try); err != nil {
 		return err
 	}
-	if at, err := net.ResolveTCPAddr("tcp", w.cluster.Addr()); err == nil {
+	if at, err := net.ResolveTCPAddr("tcp", nw.cluster.Addr()); err == nil {
 		m.opener.Ports.Set("gossip", at)
 	}
-	w.remote.Start()
+	nw.remote.Start()
 	inCluster, cancel := context.WithCancel(context.WithoutCancel(ctx))
-	m.watching.Go(func() { m.watchFaults(inCluster) })
-	m.watching.Go(func() {
+	m.watchers.Go(func() { m.watchFaults(inCluster) })
+	m.watchers.Go(func() {
 		defer cancel()
 		m.watchView()
 	})
 	for _, module := range s.Program.ModuleNames() {
-		m.watching.Go(func() { m.wakeEvents(inCluster, module) })
+		m.watchers.Go(func() { m.wakeRelaysOnChange(inCluster, module) })
 	}
 	if at := m.opener.Ports.All()["node"]; s.Config.InsecureNetwork && !terminal.IsLoopback(at) {
-		m.watching.Go(func() { m.warnInsecure(inCluster, at) })
+		m.watchers.Go(func() { m.repeatInsecureWarning(inCluster, at) })
 	}
-	m.watching.Go(m.renewer.Run)
+	m.watchers.Go(m.renewer.Run)
 	return nil
 }
 
-// insecurePause is the time between two warnings that everybody is believed.
-const insecurePause = time.Minute
+// insecureWarningInterval is the time between two warnings that everybody is believed.
+const insecureWarningInterval = time.Minute
 
-// warnInsecure says so until the cluster is left, where other machines reach the node, and who has no certificate yet.
-func (m *membership) warnInsecure(ctx context.Context, at string) {
-	wake.Every(ctx, insecurePause, func(context.Context) {
+// repeatInsecureWarning says so until the cluster is left, where other machines reach the node, and who has no certificate yet.
+func (m *membership) repeatInsecureWarning(ctx context.Context, at string) {
+	wake.Every(ctx, insecureWarningInterval, func(context.Context) {
 		m.log.Warn("anyone who reaches this node controls it (--insecure-network)", "at", at, "without certificate", m.network.cluster.UncertifiedNodes())
 	})
 }
 
-// stopCalls ends the calls to other nodes, which nobody here makes any more.
-func (m *membership) stopCalls(context.Context) error {
+// stopOutgoingCalls ends the calls to other nodes, which nobody here makes any more.
+func (m *membership) stopOutgoingCalls(context.Context) error {
 	m.network.remote.Stop()
 	return nil
 }
@@ -131,7 +131,7 @@ func (m *membership) leave(ctx context.Context) error {
 	if err := m.network.cluster.Leave(ctx); err != nil {
 		m.log.Info("left the cluster without confirmation from its peers", "err", err)
 	}
-	m.watching.Wait()
+	m.watchers.Wait()
 	return nil
 }
 
@@ -143,15 +143,15 @@ func (m *membership) watchFaults(ctx context.Context) {
 			for _, taken := range m.network.cluster.LostHomes() {
 				m.host.Withdraw(taken.Module) // the node stops in order, and must not answer for it meanwhile
 			}
-			m.fail(homecheck.ClusterFault(err))
+			m.fail(homecheck.ExplainClusterError(err))
 		case <-ctx.Done():
 			return
 		}
 	}
 }
 
-// tellChanges logs who has come and gone.
-func (m *membership) tellChanges(before, v *cluster.View) {
+// logMemberChanges logs who has come and gone.
+func (m *membership) logMemberChanges(before, v *cluster.View) {
 	for _, at := range v.Nodes {
 		was, here := before.Node(at.Name)
 		if at.Name != v.Self.Name && (!here || was.Boot != at.Boot) {
@@ -170,9 +170,9 @@ func (m *membership) tellChanges(before, v *cluster.View) {
 	}
 }
 
-// warnOfFiles warns if a guarded module runs on another node with its data in files, and reports whether it has warned. The settings of
+// warnIfGuardedOnSQLite warns if a guarded module runs on another node with its data in files, and reports whether it has warned. The settings of
 // this node cannot tell that.
-func (m *membership) warnOfFiles(v *cluster.View, module string) bool {
+func (m *membership) warnIfGuardedOnSQLite(v *cluster.View, module string) bool {
 	for _, home := range m.network.cluster.Homes() {
 		at, _ := v.Node(home.Node)
 		if state, runs := at.Module(module); home.Module == module && runs && !state.Shared && at.Name != v.Self.Name {
@@ -189,22 +189,22 @@ func (m *membership) watchView() {
 	changes, stop := m.network.cluster.Watch()
 	defer stop()
 	last := new(cluster.View)
-	guarded, hashing := slices.Clone(m.settings.Config.GuardedModules), m.settings.Runs("user")
+	guarded, runsUserModule := slices.Clone(m.settings.Config.GuardedModules), m.settings.Runs("user")
 	for v := range changes {
-		m.tellChanges(last, v)
-		guarded = slices.DeleteFunc(guarded, func(module string) bool { return m.warnOfFiles(v, module) })
+		m.logMemberChanges(last, v)
+		guarded = slices.DeleteFunc(guarded, func(module string) bool { return m.warnIfGuardedOnSQLite(v, module) })
 		last = v
-		m.checkFiles()
-		if _, here := v.Self.Module("user"); here && !hashing {
-			hashing = true
-			warnOfMemory(m.log, memlimit.FromCgroup, hashesOf(m.settings))
+		m.checkOpenFiles()
+		if _, here := v.Self.Module("user"); here && !runsUserModule {
+			runsUserModule = true
+			warnIfLowMemory(m.log, memlimit.FromCgroup, maxConcurrentHashes(m.settings))
 		}
 	}
 }
 
-// wakeEvents delivers the events that wait for a module whenever its instances on other nodes change, until the cluster is left. It follows
+// wakeRelaysOnChange delivers the events that wait for a module whenever its instances on other nodes change, until the cluster is left. It follows
 // the instances that calls choose from: the view changes a moment earlier.
-func (m *membership) wakeEvents(ctx context.Context, module string) {
+func (m *membership) wakeRelaysOnChange(ctx context.Context, module string) {
 	_, changed := m.network.remote.Instances(module)
 	m.host.Events().Wake(module)
 	for {

@@ -14,21 +14,21 @@ import (
 // so that Go's default, twice, collects dozens of times a second under load, for a tenth of all CPU time.
 const gcPercent = 200
 
-// OutsideHeap is memory, in bytes, that the collector knows nothing of: the program's text and the page caches of the
+// NonHeapMemory is memory, in bytes, that the collector knows nothing of: the program's text and the page caches of the
 // databases (totalPageCache in package modules), which grow with the data.
-const OutsideHeap = 96 << 20
+const NonHeapMemory = 96 << 20
 
-// leastMemory is what a node needs beside the passwords it hashes, and hashMemory what each of those takes, in bytes.
+// baseMemory is what a node needs beside the passwords it hashes, and memoryPerHash what each of those takes, in bytes.
 const (
-	leastMemory = 64 << 20
-	hashMemory  = 19 << 20
+	baseMemory    = 64 << 20
+	memoryPerHash = 19 << 20
 )
 
-// easeMemory sets how the collector works, unless GOGC and GOMEMLIMIT do: below a limit of the cgroup it collects more
+// configureGC sets how the collector works, unless GOGC and GOMEMLIMIT do: below a limit of the cgroup it collects more
 // as the limit comes near, instead of being killed beyond it.
 //
 // hashes is how many passwords may be hashed at once.
-func easeMemory(log *slog.Logger, limit memlimit.Provider, hashes int) {
+func configureGC(log *slog.Logger, limit memlimit.Provider, hashes int) {
 	if os.Getenv("GOGC") == "" {
 		debug.SetGCPercent(gcPercent)
 	}
@@ -37,7 +37,7 @@ func easeMemory(log *slog.Logger, limit memlimit.Provider, hashes int) {
 		log.Debug("no memory limit found", "err", err) // none, or no cgroup to ask
 		return
 	}
-	warnOfMemory(log, limit, hashes)
+	warnIfLowMemory(log, limit, hashes)
 	if os.Getenv("GOMEMLIMIT") != "" {
 		return
 	}
@@ -46,18 +46,18 @@ func easeMemory(log *slog.Logger, limit memlimit.Provider, hashes int) {
 	log.Debug("memory limit set", "limit", bytes, "heap", heap)
 }
 
-// warnOfMemory warns if the limit is too low for a node that hashes so many passwords at once.
-func warnOfMemory(log *slog.Logger, limit memlimit.Provider, hashes int) {
-	least := uint64(leastMemory + hashes*hashMemory)
-	if bytes, err := limit(); err == nil && bytes < least {
-		log.Warn("little memory: the system may kill this node under load", "limit_bytes", bytes, "needs_bytes", least,
-			"hint", "raise the limit, or hash fewer passwords at once with user.hashes, "+strconv.Itoa(hashMemory>>20)+" MiB each")
+// warnIfLowMemory warns if the limit is too low for a node that hashes so many passwords at once.
+func warnIfLowMemory(log *slog.Logger, limit memlimit.Provider, hashes int) {
+	needed := uint64(baseMemory + hashes*memoryPerHash)
+	if bytes, err := limit(); err == nil && bytes < needed {
+		log.Warn("little memory: the system may kill this node under load", "limit_bytes", bytes, "needs_bytes", needed,
+			"hint", "raise the limit, or hash fewer passwords at once with user.hashes, "+strconv.Itoa(memoryPerHash>>20)+" MiB each")
 	}
 }
 
-// forgetStart gives back what only the start needed: the parser of migrations alone keeps 16 MiB in a pool, which two
+// freeStartupMemory gives back what only the start needed: the parser of migrations alone keeps 16 MiB in a pool, which two
 // collections empty.
-func forgetStart() {
+func freeStartupMemory() {
 	runtime.GC()
 	debug.FreeOSMemory()
 }
@@ -65,7 +65,7 @@ func forgetStart() {
 // heapLimit leaves of a limit nine tenths less what is outside of the heap, and half of it at the least: a limit that
 // cannot be kept has the collector run without end.
 func heapLimit(limit uint64) int64 {
-	const most = 1 << 62 // what some systems say for no limit
-	all := int64(min(limit, most))
-	return max(all/10*9-OutsideHeap, all/2)
+	const noLimit = 1 << 62 // what some systems say for no limit
+	total := int64(min(limit, noLimit))
+	return max(total/10*9-NonHeapMemory, total/2)
 }

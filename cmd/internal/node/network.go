@@ -33,19 +33,19 @@ type network struct {
 	cluster *cluster.Cluster
 	mesh    *mesh.Node
 	remote  *rpc.Remote
-	// door proves who is at the other end of connections between nodes.
-	door *trust.PeerAuth
+	// peerAuth proves who is at the other end of connections between nodes.
+	peerAuth *trust.PeerAuth
 
-	node modules.Node
+	self modules.Node
 	// gatewayConns is how many connections of gateways it takes: 0 unless a module of the program is a handler, which may move here.
 	gatewayConns int
 }
 
-// networked gives the graph a way to other nodes.
-func networked() fx.Option {
+// provideNetwork gives the graph a way to other nodes.
+func provideNetwork() fx.Option {
 	return fx.Provide(newNetwork, newGuards,
 		func(w *network) *rpc.Remote { return w.remote }, func(w *network) *cluster.Cluster { return w.cluster },
-		func(w *network) *trust.PeerAuth { return w.door }, func(w *network) *mesh.Node { return w.mesh })
+		func(w *network) *trust.PeerAuth { return w.peerAuth }, func(w *network) *mesh.Node { return w.mesh })
 }
 
 // newGuards returns the canary guards of the node, for its calls and for its gateway.
@@ -59,30 +59,30 @@ func newGuards(s *settings.Settings, log *slog.Logger, r prometheus.Registerer) 
 
 // newNetwork makes it without opening anything.
 func newNetwork(
-	s *settings.Settings, n modules.Node, own credentials.Credentials, restored *homecheck.Restored, guards *balance.Guards,
+	s *settings.Settings, self modules.Node, creds credentials.Credentials, restored *homecheck.Restored, guards *balance.Guards,
 	log *slog.Logger, r prometheus.Registerer,
 ) (*network, error) {
-	w := &network{node: n}
+	net := &network{self: self}
 	metrics, err := cluster.NewMetrics(r)
 	if err != nil {
 		return nil, fmt.Errorf("register metrics of the cluster: %w", err)
 	}
-	if w.door, err = own.NewPeerAuth(s.Config.InsecureNetwork, s.Links); err != nil {
+	if net.peerAuth, err = creds.NewPeerAuth(s.Config.InsecureNetwork, s.Links); err != nil {
 		return nil, err
 	}
-	w.mesh, err = mesh.New(mesh.Params{
-		Name: n.Name, Boot: n.Boot, Release: n.Version, Contracts: admin.AllContracts(s.Program), Trust: w.door, Log: log, Metrics: r,
-		Cluster:   func() string { return w.cluster.View().Cluster },
-		Instancer: func(module string) sd.Instancer { return w.cluster.Instancer(module) }, Version: w.version, Guards: guards,
+	net.mesh, err = mesh.New(mesh.Params{
+		Name: self.Name, Boot: self.Boot, Release: self.Version, Contracts: admin.AllContracts(s.Program), Trust: net.peerAuth, Log: log, Metrics: r,
+		Cluster:   func() string { return net.cluster.View().Cluster },
+		Instancer: func(module string) sd.Instancer { return net.cluster.Instancer(module) }, Version: net.moduleVersion, Guards: guards,
 	})
 	if err != nil {
 		return nil, err
 	}
-	w.remote = w.mesh.Remote()
+	net.remote = net.mesh.Remote()
 	p := cluster.Params{
-		Trust: w.door,
-		Node:  n.Name, Boot: n.Boot, Version: n.Version, Advertise: s.AdvertisedGossip(), StartAlone: s.Config.StartAlone, Nearby: ports.Nearby(s),
-		Seeds: s.Config.Join, Known: append(s.Program.ModuleNames(), admin.NodeContract.Module), Folder: n.Dir, Others: datadir.OtherNodeDirs(n), ID: own.ClusterIDStore(s), Probe: w.mesh.Probe, Log: log, Metrics: metrics,
+		Trust: net.peerAuth,
+		Node:  self.Name, Boot: self.Boot, Version: self.Version, Advertise: s.AdvertisedGossip(), StartAlone: s.Config.StartAlone, Nearby: ports.NearbySeeds(s),
+		Seeds: s.Config.Join, Known: append(s.Program.ModuleNames(), admin.NodeContract.Module), Folder: self.Dir, Others: datadir.OtherNodeDirs(self), ID: creds.ClusterIDStore(s), Probe: net.mesh.Probe, Log: log, Metrics: metrics,
 		// First, for the first ones are those that releases see which know of no pages.
 		Modules: []cluster.Module{{Name: admin.NodeContract.Module, Major: admin.NodeContract.Major}},
 	}
@@ -91,20 +91,20 @@ func newNetwork(
 	}
 	for _, m := range s.Placement().All {
 		if s.Runs(m.Name) {
-			p.Modules = append(p.Modules, placedModule(m, n))
+			p.Modules = append(p.Modules, clusterModule(m, self))
 		}
 	}
-	if w.cluster, err = cluster.New(p); err != nil {
+	if net.cluster, err = cluster.New(p); err != nil {
 		return nil, fmt.Errorf("take part in the cluster: %w", err)
 	}
 	if slices.ContainsFunc(s.Program.Modules, func(m modules.Module) bool { return m.HTTP != nil }) {
-		w.gatewayConns, err = ports.RoomForGateways()
+		net.gatewayConns, err = ports.GatewayConnLimit()
 	}
-	return w, err
+	return net, err
 }
 
-// placedModule is what others are told of a module of this node.
-func placedModule(m modules.Module, n modules.Node) cluster.Module {
+// clusterModule is what others are told of a module of this node.
+func clusterModule(m modules.Module, n modules.Node) cluster.Module {
 	out := cluster.Module{Name: m.Name, Major: m.Contract.Major, Shared: n.Server != nil && n.Server(m.Name) != nil}
 	if m.HTTP != nil {
 		out.Version = m.HTTP.Version
@@ -112,43 +112,43 @@ func placedModule(m modules.Module, n modules.Node) cluster.Module {
 	return out
 }
 
-// version is that of a module on another node: a handler's own, else the node's release. It is "" where the node has gone.
-func (w *network) version(module string, in balance.Instance) string {
-	v := w.cluster.View()
-	for _, n := range slices.Concat(v.Nodes, v.Stale) {
-		if n.Name == in.Node() && n.Boot == in.Boot() {
-			m, _ := n.Module(module)
-			return cmp.Or(m.Version, n.Version)
+// moduleVersion is that of a module on another node: a handler's own, else the node's release. It is "" where the node has gone.
+func (n *network) moduleVersion(module string, in balance.Instance) string {
+	v := n.cluster.View()
+	for _, node := range slices.Concat(v.Nodes, v.Stale) {
+		if node.Name == in.Node() && node.Boot == in.Boot() {
+			m, _ := node.Module(module)
+			return cmp.Or(m.Version, node.Version)
 		}
 	}
 	return ""
 }
 
-// review ends the connections of nodes that are not trusted any more.
-func (w *network) review(ctx context.Context) {
-	w.door.Recheck(func() { w.greetAll(ctx) })
-	w.mesh.CloseUntrusted()
+// closeUntrusted ends the connections of nodes that are not trusted any more.
+func (n *network) closeUntrusted(ctx context.Context) {
+	n.peerAuth.Recheck(func() { n.probeAllPeers(ctx) })
+	n.mesh.CloseUntrusted()
 }
 
-// greetFor is how long members have to show their certificates again after a secret was dropped.
-const greetFor = 5 * time.Second
+// probeAllTimeout is how long members have to show their certificates again after a secret was dropped.
+const probeAllTimeout = 5 * time.Second
 
-// greetAll connects to each member once, so that it shows the certificates that it has now. One that is busy is tried again.
-func (w *network) greetAll(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, greetFor)
+// probeAllPeers connects to each member once, so that it shows the certificates that it has now. One that is busy is tried again.
+func (n *network) probeAllPeers(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, probeAllTimeout)
 	defer cancel()
-	var all sync.WaitGroup
-	for _, m := range w.cluster.View().Nodes {
-		if m.Name == w.node.Name {
+	var probes sync.WaitGroup
+	for _, m := range n.cluster.View().Nodes {
+		if m.Name == n.self.Name {
 			continue
 		}
-		all.Go(func() {
-			for !w.mesh.Probe(ctx, m.Addr, m.Name, m.Boot) {
+		probes.Go(func() {
+			for !n.mesh.Probe(ctx, m.Addr, m.Name, m.Boot) {
 				if wake.Sleep(ctx, time.Second) != nil {
 					return
 				}
 			}
 		})
 	}
-	all.Wait()
+	probes.Wait()
 }

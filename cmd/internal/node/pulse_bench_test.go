@@ -23,27 +23,27 @@ import (
 
 // BenchmarkNodePulse is what a node pays for node.pulse, after every module has called every method of every other one.
 func BenchmarkNodePulse(b *testing.B) {
-	n := calledNode(b)
-	require.GreaterOrEqual(b, len(n.Pulse().Calls), 5)
+	n := counterWithTraffic(b)
+	require.GreaterOrEqual(b, len(n.Collect().Calls), 5)
 	b.ReportAllocs()
 	for b.Loop() {
-		n.Pulse()
+		n.Collect()
 	}
 }
 
-// calledNode is the counter of a node that is not started and has counted something of all that it counts.
-func calledNode(tb testing.TB) *livemap.Counter {
+// counterWithTraffic is the counter of a node that is not started and has counted something of all that it counts.
+func counterWithTraffic(tb testing.TB) *livemap.Counter {
 	tb.Helper()
-	s, err := settings.LoadFrom(tested, configs.Sources{File: "none"})
+	s, err := settings.LoadFrom(testProgram, configs.Sources{File: "none"})
 	require.NoError(tb, err)
 	n := &livemap.Counter{Node: modules.Node{Name: "a", Boot: "1"}, Uptime: func() time.Duration { return time.Hour }}
 	n.Brokers = func() admin.Brokers { return admin.Brokers{} }
 	var host *modules.Host
-	err = assemble(s, modules.Node{Name: "a", Boot: "1", DataDir: tb.TempDir()}, slog.New(slog.DiscardHandler), fx.Populate(&n.Calls, &host, &n.API, &n.Routes))
+	err = buildGraph(s, modules.Node{Name: "a", Boot: "1", DataDir: tb.TempDir()}, slog.New(slog.DiscardHandler), fx.Populate(&n.Calls, &host, &n.API, &n.Routes))
 	require.NoError(tb, err)
 	n.Events = host.Events
-	for _, caller := range tested.ModuleNames() {
-		for _, m := range tested.Modules {
+	for _, caller := range testProgram.ModuleNames() {
+		for _, m := range testProgram.Modules {
 			if m.Client != nil {
 				callAll(tb.Context(), m.Client, n.Calls.For(contract.Caller(caller)))
 			}

@@ -19,96 +19,96 @@ import (
 	"holon/modules"
 )
 
-// basis is what a node has before its graph, which is made of it. Its methods are the first steps of the start.
-type basis struct {
-	process *life
+// setup is what a node has before its graph, which is made of it. Its methods are the first steps of the start.
+type setup struct {
+	process *process
 	log     *slog.Logger
 
 	// settings are those of life, and after the step "moves" have the modules that the node really runs.
 	settings *settings.Settings
-	folder   *datadir.NodeDir
-	// book has the node's moves, and placement is what they made of -m at the start.
-	book      *moves.Journal
-	placement moves.Placement
-	restored  *homecheck.Restored
-	// given are this node's copies of the inherited sockets.
-	given    ports.Sockets
+	nodeDir  *datadir.NodeDir
+	// moveJournal has the node's moves, and placement is what they made of -m at the start.
+	moveJournal *moves.Journal
+	placement   moves.Placement
+	restored    *homecheck.Restored
+	// sockets are this node's copies of the inherited sockets.
+	sockets  ports.Sockets
 	identity modules.Node
 	// credentials are what the node proves itself with.
 	credentials credentials.Credentials
-	// refused are the modules that the cluster kept from starting here. A new data dir does not keep their stores.
-	refused []string
+	// refusedModules are the modules that the cluster kept from starting here. A new data dir does not keep their stores.
+	refusedModules []string
 }
 
-func (b *basis) claimFolder(context.Context) error {
-	name, prefix, err := credentials.ConfiguredName(b.settings)
+func (s *setup) lockNodeDir(context.Context) error {
+	name, prefix, err := credentials.ConfiguredName(s.settings)
 	if err == nil {
-		b.folder, err = credentials.LockOwnNodeDir(b.settings, prefix, name)
+		s.nodeDir, err = credentials.LockOwnNodeDir(s.settings, prefix, name)
 	}
 	return err
 }
 
-func (b *basis) releaseFolder(context.Context) error {
-	return errors.Join(b.folder.Release(), b.process.dir.RemoveRefusedData(b.folder.Name, b.refused))
+func (s *setup) releaseNodeDir(context.Context) error {
+	return errors.Join(s.nodeDir.Release(), s.process.firstStart.RemoveRefusedData(s.nodeDir.Name, s.refusedModules))
 }
 
-func (b *basis) openAudit(context.Context) error  { return b.process.audit.Open(b.folder.Path) }
-func (b *basis) closeAudit(context.Context) error { return b.process.audit.Close() }
+func (s *setup) openAuditLog(context.Context) error  { return s.process.audit.Open(s.nodeDir.Path) }
+func (s *setup) closeAuditLog(context.Context) error { return s.process.audit.Close() }
 
-// followMoves finishes the moves that a crash has interrupted, and corrects -m by those that were made.
-func (b *basis) followMoves(ctx context.Context) (err error) {
-	s := b.settings
-	b.book = moves.Open(s.Config.Data.Dir, s.MoveIdentity(b.folder.Name), s.Program.Version)
-	b.placement, err = b.book.Start(ctx, moves.StartParams{ProgramModules: s.Program.ModuleNames(), NewStores: s.NewStores, IsFirstStart: !settings.HasStartedBefore(b.folder), Log: b.log})
+// recoverMoves finishes the moves that a crash has interrupted, and corrects -m by those that were made.
+func (s *setup) recoverMoves(ctx context.Context) (err error) {
+	config := s.settings
+	s.moveJournal = moves.Open(config.Config.Data.Dir, config.MoveIdentity(s.nodeDir.Name), config.Program.Version)
+	s.placement, err = s.moveJournal.Start(ctx, moves.StartParams{ProgramModules: config.Program.ModuleNames(), NewStores: config.NewStores, IsFirstStart: !settings.HasStartedBefore(s.nodeDir), Log: s.log})
 	if err != nil {
-		return datadir.ExplainDirError(err, s.Config.Data.Dir)
+		return datadir.ExplainDirError(err, config.Config.Data.Dir)
 	}
-	b.placement.Log(b.log)
-	b.settings = s.WithModules(b.placement.Modules)
+	s.placement.Log(s.log)
+	s.settings = config.WithModules(s.placement.Modules)
 	return nil
 }
 
-// findRestored looks for stores that come from a backup. It runs before the certificates are loaded, which may begin a new cluster.
-func (b *basis) findRestored(context.Context) error {
-	s, c := b.settings, b.settings.Config
-	origins, err := topology.ReadOrigins(c.Data.Dir, slices.DeleteFunc(slices.Clone(s.Placed), func(m string) bool { return slices.Contains(s.NewStores, m) }))
+// findRestoredStores looks for stores that come from a backup. It runs before the certificates are loaded, which may begin a new cluster.
+func (s *setup) findRestoredStores(context.Context) error {
+	config, c := s.settings, s.settings.Config
+	origins, err := topology.ReadOrigins(c.Data.Dir, slices.DeleteFunc(slices.Clone(config.Placed), func(m string) bool { return slices.Contains(config.NewStores, m) }))
 	id, _ := datadir.ClusterIDFile{DataDir: c.Data.Dir}.Get() // a later step reports the error
 	inCluster := id != "" || c.Bundle != "" || c.ClusterSecret != ""
-	b.restored = &homecheck.Restored{DataDir: c.Data.Dir, Origins: origins, MayBeFound: inCluster && len(c.Join) == 0 && !c.StartAlone, Log: b.log}
+	s.restored = &homecheck.Restored{DataDir: c.Data.Dir, Origins: origins, PeersMayRejoin: inCluster && len(c.Join) == 0 && !c.StartAlone, Log: s.log}
 	return err
 }
 
-func (b *basis) noteSettings(context.Context) error {
-	s := b.settings
-	return settings.RecordKnownSettings(b.folder, s.Config.Data.Dir, s.Known(), s.Program.Version)
+func (s *setup) recordSettings(context.Context) error {
+	config := s.settings
+	return settings.RecordKnownSettings(s.nodeDir, config.Config.Data.Dir, config.Known(), config.Program.Version)
 }
 
-func (b *basis) copySockets(context.Context) (err error) {
-	b.given, err = b.process.sockets.Copy()
+func (s *setup) copySockets(context.Context) (err error) {
+	s.sockets, err = s.process.sockets.Copy()
 	return err
 }
 
-func (b *basis) closeSockets(context.Context) error { return b.given.Close() }
+func (s *setup) closeSockets(context.Context) error { return s.sockets.Close() }
 
-func (b *basis) identify(ctx context.Context) (err error) {
-	if err := settings.CheckBackup(ctx, b.settings); err != nil {
+func (s *setup) createIdentity(ctx context.Context) (err error) {
+	if err := settings.CheckBackup(ctx, s.settings); err != nil {
 		return err
 	}
-	if b.identity, err = identity(b.settings, b.folder); err == nil {
-		settings.LogDatabaseWarnings(b.settings, b.log)
+	if s.identity, err = newIdentity(s.settings, s.nodeDir); err == nil {
+		settings.LogDatabaseWarnings(s.settings, s.log)
 	}
 	return err
 }
 
-func (b *basis) loadCredentials(ctx context.Context) (err error) {
-	loader := credentials.Loader{Settings: b.settings, FlagModules: b.process.settings.Placed, Log: b.log, Signals: b.process.signals}
-	b.credentials, err = loader.Load(ctx, b.folder)
+func (s *setup) loadCredentials(ctx context.Context) (err error) {
+	loader := credentials.Loader{Settings: s.settings, FlagModules: s.process.settings.Placed, Log: s.log, Signals: s.process.signals}
+	s.credentials, err = loader.Load(ctx, s.nodeDir)
 	return err
 }
 
-// identity is what the modules may know of the process.
-func identity(s *settings.Settings, f *datadir.NodeDir) (modules.Node, error) {
-	boot, err := uuid.NewV7()
+// newIdentity is what the modules may know of the process.
+func newIdentity(s *settings.Settings, dir *datadir.NodeDir) (modules.Node, error) {
+	bootID, err := uuid.NewV7()
 	if err != nil {
 		return modules.Node{}, fmt.Errorf("make a boot id: %w", err)
 	}
@@ -122,7 +122,7 @@ func identity(s *settings.Settings, f *datadir.NodeDir) (modules.Node, error) {
 	}
 	return modules.Node{
 		Server: server,
-		Name:   f.Name, Program: s.Program.Name, Version: s.Program.Version, Boot: boot.String(), DataDir: s.Config.Data.Dir, Dir: f.Path, NewStores: s.NewStores,
+		Name:   dir.Name, Program: s.Program.Name, Version: s.Program.Version, Boot: bootID.String(), DataDir: s.Config.Data.Dir, Dir: dir.Path, NewStores: s.NewStores,
 		Ports: new(modules.Ports), HTTPAddr: s.Config.HTTP.Addr, Roots: roots,
 	}, nil
 }

@@ -15,15 +15,15 @@ import (
 	"holon/modules/storage"
 )
 
-// adviseStart adds what to type next to the error of a start that could not use its data.
-func adviseStart(err error, s *settings.Settings, stores []*storage.DB) error {
-	return ondemand.AdviseRestore(ondemand.AdviseMoved(settings.ExplainDatabaseError(err, s), s), s.Config.Data.Dir, modulesOf(stores))
+// addStorageAdvice adds what to type next to the error of a start that could not use its data.
+func addStorageAdvice(err error, s *settings.Settings, stores []*storage.DB) error {
+	return ondemand.AdviseRestore(ondemand.AdviseMoved(settings.ExplainDatabaseError(err, s), s), s.Config.Data.Dir, storeModuleNames(stores))
 }
 
-// inFolder is a step that may meet files in the data dir that it cannot write to, such as those of a program that root has run.
-func (b *basis) inFolder(start func(context.Context) error) func(context.Context) error {
+// withDataDirAdvice is a step that may meet files in the data dir that it cannot write to, such as those of a program that root has run.
+func (s *setup) withDataDirAdvice(start func(context.Context) error) func(context.Context) error {
 	return func(ctx context.Context) error {
-		return datadir.ExplainDirError(start(ctx), b.settings.Config.Data.Dir)
+		return datadir.ExplainDirError(start(ctx), s.settings.Config.Data.Dir)
 	}
 }
 
@@ -32,23 +32,23 @@ func (n *node) explainReplaced(ctx context.Context, fault error) error {
 	if fault == nil {
 		return nil
 	}
-	lost, modules := n.parts.graph.Network.cluster.LostHomes(), slices.Clone(n.setup.refused)
+	lost, modules := n.parts.graph.Network.cluster.LostHomes(), slices.Clone(n.setup.refusedModules)
 	for _, taken := range lost {
 		modules = append(modules, taken.Module)
 	}
-	return n.setup.leaveOut(homecheck.ExplainReplaced(context.WithoutCancel(ctx), fault, lost, n.setup.identity.DataDir), modules)
+	return n.setup.excludeMovedModules(homecheck.ExplainReplaced(context.WithoutCancel(ctx), fault, lost, n.setup.identity.DataDir), modules)
 }
 
-// leaveOut has the next start go without those of the modules that only a move had placed here: no flag could take them away.
-func (b *basis) leaveOut(fault error, modules []string) error {
-	modules = slices.DeleteFunc(slices.Clone(modules), b.process.settings.Runs)
-	told, ok := errors.AsType[*exit.Error](fault)
+// excludeMovedModules has the next start go without those of the modules that only a move had placed here: no flag could take them away.
+func (s *setup) excludeMovedModules(cause error, modules []string) error {
+	modules = slices.DeleteFunc(slices.Clone(modules), s.process.settings.Runs)
+	exitErr, ok := errors.AsType[*exit.Error](cause)
 	if len(modules) == 0 || !ok {
-		return fault
+		return cause
 	}
-	if err := b.book.MarkRefused(modules); err != nil {
-		return errors.Join(fault, err)
+	if err := s.moveJournal.MarkRefused(modules); err != nil {
+		return errors.Join(cause, err)
 	}
-	told.Next += fmt.Sprintf("\n    %s had moved here. With the same flags, the next start goes without it.", strings.Join(modules, ", "))
-	return fault
+	exitErr.Next += fmt.Sprintf("\n    %s had moved here. With the same flags, the next start goes without it.", strings.Join(modules, ", "))
+	return cause
 }

@@ -18,23 +18,23 @@ import (
 
 // node is one attempt of a process to run its modules. It connects the parts, and starts and stops them.
 type node struct {
-	process *life
+	process *process
 	log     *slog.Logger
-	setup   *basis
+	setup   *setup
 	parts   *parts
 
-	setupSteps setup
-	boot       *boot
+	setupSteps setupRunner
+	steps      *stepRunner
 
-	// fault is why a node that was started must stop by itself.
-	fault chan error
-	// asked is told when an operator has the node stop.
-	asked chan struct{}
+	// faults is why a node that was started must stop by itself.
+	faults chan error
+	// stopRequests is told when an operator has the node stop.
+	stopRequests chan struct{}
 }
 
-func newNode(l *life) *node {
-	setup := &basis{process: l, settings: l.settings, log: l.log}
-	return &node{process: l, log: l.log, setup: setup, fault: make(chan error, 1), asked: make(chan struct{}, 1)}
+func newNode(p *process) *node {
+	setup := &setup{process: p, settings: p.settings, log: p.log}
+	return &node{process: p, log: p.log, setup: setup, faults: make(chan error, 1), stopRequests: make(chan struct{}, 1)}
 }
 
 // run starts the node, waits, and stops it. It reports whether that was all: the node was ready, or a signal ended its start.
@@ -46,12 +46,12 @@ func (n *node) run(ctx context.Context) (done bool, err error) {
 	if err := n.process.sockets.Close(); err != nil {
 		n.log.Warn("inherited sockets not closed", "err", err) // the node has its own copies
 	}
-	newBanner(n.setup, n.parts).tellReady(n.process.outside, n.log)
-	tellManager(n.log, daemon.SdNotifyReady)
-	forgetStart()
-	fault := n.untilOver(ctx)
-	tellManager(n.log, daemon.SdNotifyStopping)
-	if err := n.boot.stop(ctx); err != nil {
+	newBanner(n.setup, n.parts).reportReady(n.process.env, n.log)
+	notifyServiceManager(n.log, daemon.SdNotifyReady)
+	freeStartupMemory()
+	fault := n.waitForStop(ctx)
+	notifyServiceManager(n.log, daemon.SdNotifyStopping)
+	if err := n.steps.stop(ctx); err != nil {
 		return true, errors.Join(n.explainReplaced(ctx, fault), err)
 	}
 	n.log.Info("stopped")
@@ -61,15 +61,15 @@ func (n *node) run(ctx context.Context) (done bool, err error) {
 // start is the whole start from top to bottom, and the stop from bottom to top. It reports whether a signal ended it.
 func (n *node) start(ctx context.Context) (stopped bool, err error) {
 	err = n.setupSteps.start(ctx, []step{
-		{name: "folder", start: n.setup.claimFolder, stop: n.setup.releaseFolder},
-		{name: "audit log", start: n.setup.openAudit, stop: n.setup.closeAudit},
-		{name: "moves", start: n.setup.followMoves},
-		{name: "restored stores", start: n.setup.findRestored},
-		{name: "settings", start: n.setup.noteSettings},
+		{name: "folder", start: n.setup.lockNodeDir, stop: n.setup.releaseNodeDir},
+		{name: "audit log", start: n.setup.openAuditLog, stop: n.setup.closeAuditLog},
+		{name: "moves", start: n.setup.recoverMoves},
+		{name: "restored stores", start: n.setup.findRestoredStores},
+		{name: "settings", start: n.setup.recordSettings},
 		{name: "sockets", start: n.setup.copySockets, stop: n.setup.closeSockets},
-		{name: "identity", start: n.setup.identify},
+		{name: "identity", start: n.setup.createIdentity},
 		{name: "certificates", start: n.setup.loadCredentials},
-		{name: "wiring", start: n.wire},
+		{name: "wiring", start: n.wireParts},
 	})
 	if errors.Is(err, credentials.ErrStopped) {
 		n.log.Info("stopped while waiting for a certificate")
@@ -79,51 +79,51 @@ func (n *node) start(ctx context.Context) (stopped bool, err error) {
 		return false, err
 	}
 	p, host, grace := n.parts, n.parts.graph.Host, n.setup.settings.Config.LBGrace
-	n.boot = &boot{state: p.state, signals: n.process.signals, faults: n.fault, stopTimeout: n.stopTimeout, log: n.log}
-	stopped, err = n.boot.start(ctx, []step{
-		{name: "traces", start: nothing, stop: p.traces.Stop, budget: time.Second},
-		{name: "gossip", start: nothing, stop: p.member.leave, budget: 2 * time.Second},
-		{name: "last changes of the backup", start: nothing, stop: n.stopContinuous, budget: continuous.StopTimeout + time.Second},
-		{name: "locks", start: n.setup.inFolder(host.ClaimStores), stop: host.CloseStores, budget: time.Second},
+	n.steps = &stepRunner{state: p.state, signals: n.process.signals, faults: n.faults, stopTimeout: n.stopTimeout, log: n.log}
+	stopped, err = n.steps.start(ctx, []step{
+		{name: "traces", start: noop, stop: p.traces.Stop, stopTimeout: time.Second},
+		{name: "gossip", start: noop, stop: p.membership.leave, stopTimeout: 2 * time.Second},
+		{name: "last changes of the backup", start: noop, stop: n.stopContinuousBackup, stopTimeout: continuous.StopTimeout + time.Second},
+		{name: "locks", start: n.setup.withDataDirAdvice(host.ClaimStores), stop: host.CloseStores, stopTimeout: time.Second},
 		// Before the storage, which may take minutes to check and to migrate: a probe must find the process alive.
-		{name: "admin port", start: p.admin.Start, stop: p.admin.Stop, budget: time.Second},
-		{name: "pulse", start: p.api.LiveMap.Start, stop: stopping(p.api.LiveMap.Close), budget: time.Second},
-		{name: "health port", start: p.health.Start, stop: p.health.Stop, budget: time.Second},
-		{name: "storage", start: n.setup.inFolder(host.OpenStores), stop: host.CloseStores, budget: 6 * time.Second},
-		{name: "backups", start: nothing, stop: stopping(p.backups.Stop), budget: 3 * time.Second},
-		{name: "redirect port", start: p.redirect.Start, stop: p.redirect.Stop, budget: time.Second},
-		{name: "public port", start: p.public.Listen, stop: p.public.Close, budget: time.Second},
-		{name: "node port", start: p.member.startNodePort, stop: p.member.closeNodePort, budget: time.Second},
-		{name: "cluster", start: p.member.join, stop: p.member.stopCalls, budget: time.Second},
-		{name: "homes", start: p.claims.Settle, stop: p.claims.Unsettle, budget: time.Second},
-		{name: "continuous backup", start: p.continuous.Start, stop: nothing, budget: time.Second},
-		{name: "modules", start: host.Start, stop: host.Shutdown, budgetNow: host.StopTimeout},
-		{name: "routers", start: host.StartConsumers, stop: stopping(host.StopConsumers), budget: 7 * time.Second},
-		{name: "requests", start: p.public.Serve, stop: n.drain, budget: 20 * time.Second, waiting: n.inFlight},
-		{name: "relays", start: host.StartRelays, stop: stopping(host.StopRelays), budget: 11 * time.Second},
-		{name: "restarts", start: p.api.Restart.Start, stop: p.api.Restart.Stop, budgetNow: n.stopTimeout},
-		{name: "readiness", start: p.state.AnnounceReady, stop: p.state.AnnounceStopping, budget: grace + 2*time.Second},
+		{name: "admin port", start: p.adminPort.Start, stop: p.adminPort.Stop, stopTimeout: time.Second},
+		{name: "pulse", start: p.api.LiveMap.Start, stop: abandonOnTimeout(p.api.LiveMap.Close), stopTimeout: time.Second},
+		{name: "health port", start: p.healthPort.Start, stop: p.healthPort.Stop, stopTimeout: time.Second},
+		{name: "storage", start: n.setup.withDataDirAdvice(host.OpenStores), stop: host.CloseStores, stopTimeout: 6 * time.Second},
+		{name: "backups", start: noop, stop: abandonOnTimeout(p.backups.Stop), stopTimeout: 3 * time.Second},
+		{name: "redirect port", start: p.redirectPort.Start, stop: p.redirectPort.Stop, stopTimeout: time.Second},
+		{name: "public port", start: p.publicPort.Listen, stop: p.publicPort.Close, stopTimeout: time.Second},
+		{name: "node port", start: p.membership.startNodePort, stop: p.membership.closeNodePort, stopTimeout: time.Second},
+		{name: "cluster", start: p.membership.join, stop: p.membership.stopOutgoingCalls, stopTimeout: time.Second},
+		{name: "homes", start: p.claims.ClaimHomes, stop: p.claims.ReleaseHomes, stopTimeout: time.Second},
+		{name: "continuous backup", start: p.continuousBackup.Start, stop: noop, stopTimeout: time.Second},
+		{name: "modules", start: host.Start, stop: host.Shutdown, stopTimeoutFunc: host.StopTimeout},
+		{name: "routers", start: host.StartConsumers, stop: abandonOnTimeout(host.StopConsumers), stopTimeout: 7 * time.Second},
+		{name: "requests", start: p.publicPort.Serve, stop: n.drainRequests, stopTimeout: 20 * time.Second, waitAttrs: n.inFlightAttrs},
+		{name: "relays", start: host.StartRelays, stop: abandonOnTimeout(host.StopRelays), stopTimeout: 11 * time.Second},
+		{name: "restarts", start: p.api.Restart.Start, stop: p.api.Restart.Stop, stopTimeoutFunc: n.stopTimeout},
+		{name: "readiness", start: p.state.AnnounceReady, stop: p.state.AnnounceStopping, stopTimeout: grace + 2*time.Second},
 		// Last, because a module that comes is announced by a node that is ready.
-		{name: "moves to this node", start: p.moves.Target.Start, stop: stopping(p.moves.Target.Stop), budgetNow: n.stopTimeout},
-		{name: "moves from this node", start: p.moves.Source.Start, stop: stopping(p.moves.Source.Stop), budgetNow: n.stopTimeout},
+		{name: "moves to this node", start: p.moves.Target.Start, stop: abandonOnTimeout(p.moves.Target.Stop), stopTimeoutFunc: n.stopTimeout},
+		{name: "moves from this node", start: p.moves.Source.Start, stop: abandonOnTimeout(p.moves.Source.Stop), stopTimeoutFunc: n.stopTimeout},
 	})
-	if moved, recordErr := n.setup.restored.RecordMoves(n.setup.book, n.setup.identity.Name, p.claims.Taken()); moved && !stopped {
-		return false, errStartAgain
+	if moved, recordErr := n.setup.restored.RecordMoves(n.setup.moveJournal, n.setup.identity.Name, p.claims.HomesElsewhere()); moved && !stopped {
+		return false, errRestart
 	} else if recordErr != nil {
 		return false, errors.Join(err, recordErr)
 	}
-	n.setup.refused = p.claims.Refused()
-	return stopped, adviseStart(n.explainReplaced(ctx, err), n.setup.settings, host.Stores())
+	n.setup.refusedModules = p.claims.RefusedModules()
+	return stopped, addStorageAdvice(n.explainReplaced(ctx, err), n.setup.settings, host.Stores())
 }
 
-// wire creates the parts.
-func (n *node) wire(ctx context.Context) error {
-	n.parts = &parts{setup: n.setup, settings: n.setup.settings, identity: n.setup.identity, log: n.log, fail: n.broken, requestStop: func() { wake.Notify(n.asked) }}
+// wireParts creates the parts.
+func (n *node) wireParts(ctx context.Context) error {
+	n.parts = &parts{setup: n.setup, settings: n.setup.settings, identity: n.setup.identity, log: n.log, fail: n.fail, requestStop: func() { wake.Notify(n.stopRequests) }}
 	return n.parts.wire(ctx)
 }
 
-// untilOver returns when the node is to stop, with what made it.
-func (n *node) untilOver(ctx context.Context) (fault error) {
+// waitForStop returns when the node is to stop, with what made it.
+func (n *node) waitForStop(ctx context.Context) (fault error) {
 	for {
 		select {
 		case <-ctx.Done():
@@ -133,7 +133,7 @@ func (n *node) untilOver(ctx context.Context) (fault error) {
 		case sig := <-n.process.signals:
 			n.log.Info("stopping; a second signal stops at once", "signal", sig.String(), "within", n.stopTimeout().String())
 			return nil
-		case <-n.asked:
+		case <-n.stopRequests:
 			n.log.Info("stopping on an operator's command; a signal stops at once", "within", n.stopTimeout().String())
 			return nil
 		case r := <-n.parts.graph.Host.StopRequests():
@@ -142,38 +142,38 @@ func (n *node) untilOver(ctx context.Context) (fault error) {
 				return &exit.Error{Code: r.ExitCode, Text: fmt.Sprintf("module %s stopped the node with exit code %d", r.Module, r.ExitCode)}
 			}
 			return nil
-		case fault = <-n.fault:
+		case fault = <-n.faults:
 			return fault
 		}
 	}
 }
 
-// broken has the node stop by itself.
-func (n *node) broken(err error) {
+// fail has the node stop by itself.
+func (n *node) fail(err error) {
 	select {
-	case n.fault <- err:
+	case n.faults <- err:
 	default: // another was first
 	}
 }
 
-// drain stops accepting, from clients and from other nodes, and finishes what is in flight. Clients come first: what they
+// drainRequests stops accepting, from clients and from other nodes, and finishes what is in flight. Clients come first: what they
 // have begun may need other nodes that in turn ask this one.
-func (n *node) drain(ctx context.Context) error {
-	return errors.Join(n.parts.public.Drain(ctx), n.parts.graph.Network.mesh.Drain(ctx))
+func (n *node) drainRequests(ctx context.Context) error {
+	return errors.Join(n.parts.publicPort.Drain(ctx), n.parts.graph.Network.mesh.Drain(ctx))
 }
 
-// inFlight is what drain waits for.
-func (n *node) inFlight() []any {
+// inFlightAttrs is what drain waits for.
+func (n *node) inFlightAttrs() []any {
 	attrs := []any{"calls", n.parts.graph.Network.mesh.InFlight()}
-	if public := n.parts.public.Server(); public != nil {
+	if public := n.parts.publicPort.Server(); public != nil {
 		attrs = append(attrs, "requests", public.InFlight(), "connections", public.Connections())
 	}
 	return attrs
 }
 
-// stopContinuous never fails a stop: the data dir has all that the target lacks.
-func (n *node) stopContinuous(ctx context.Context) error {
-	_ = within(ctx, func() error { n.parts.continuous.Stop(ctx); return nil })
+// stopContinuousBackup never fails a stop: the data dir has all that the target lacks.
+func (n *node) stopContinuousBackup(ctx context.Context) error {
+	_ = waitUntilDone(ctx, func() error { n.parts.continuousBackup.Stop(ctx); return nil })
 	return nil
 }
 
@@ -196,5 +196,5 @@ func (n *node) stopTimeout() time.Duration {
 	return sum
 }
 
-// errStartAgain ends a start that has learnt that the node has other modules than it began with.
-var errStartAgain = errors.New("the node starts again")
+// errRestart ends a start that has learnt that the node has other modules than it began with.
+var errRestart = errors.New("the node starts again")

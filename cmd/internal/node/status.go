@@ -23,21 +23,21 @@ func (p *parts) status(ctx context.Context) admin.NodeStatus {
 	faults := p.state.Faults(ctx)
 	out := admin.NodeStatus{
 		Node: p.identity.Name, Version: p.identity.Version, Boot: p.identity.Boot,
-		Uptime: p.state.Uptime().Round(time.Second).String(), Ready: len(faults) == 0, Faults: inWords(faults), DrainingSince: p.state.DrainingSince(),
-		Addresses: p.identity.Ports.All(), DataDir: p.identity.DataDir, Config: p.settings.File, Log: p.setup.process.level.State(),
-		Traces: p.traces.Where, Process: processStatus(p.public.Server()), Pulled: admin.CurrentPulls(p.graph.Guards.States()),
+		Uptime: p.state.Uptime().Round(time.Second).String(), Ready: len(faults) == 0, Faults: errorTexts(faults), DrainingSince: p.state.DrainingSince(),
+		Addresses: p.identity.Ports.All(), DataDir: p.identity.DataDir, Config: p.settings.File, Log: p.setup.process.logLevel.State(),
+		Traces: p.traces.Endpoint, Process: processStatus(p.publicPort.Server()), Pulled: admin.CurrentPulls(p.graph.Guards.States()),
 	}
 	out.Backup, out.BackupFault = p.backups.Last()
 	out.Modules, out.Moves = []admin.ModuleStatus{}, p.moves.Journal.Unfinished()
-	out.MovedModules = movedOf(p.setup.process.settings.Placed, p.graph.Host.Placed(), p.setup.placement, p.moves.Journal.All(), p.identity.Name)
-	out.ContinuousBackup = p.continuous.Status()
-	if !out.Ready && !p.state.SendsAway() {
-		out.WaitsFor = p.state.Awaited()
+	out.MovedModules = movedModules(p.setup.process.settings.Placed, p.graph.Host.Placed(), p.setup.placement, p.moves.Journal.All(), p.identity.Name)
+	out.ContinuousBackup = p.continuousBackup.Status()
+	if !out.Ready && !p.state.OutOfRotation() {
+		out.WaitsFor = p.state.WaitingFor()
 	}
 	out.Trust = p.setup.credentials.Status(p.settings.Config.InsecureNetwork)
-	out.TokenWarnings = p.member.renewer.TokenWarnings()
+	out.TokenWarnings = p.membership.renewer.TokenWarnings()
 	if p.graph.API != nil {
-		out.Limits = LimitsOf(p.public.Limits(), p.settings)
+		out.Limits = ListLimits(p.publicPort.Limits(), p.settings)
 	}
 	if p.graph.Routes != nil {
 		s := admin.GatewayStatus(p.graph.Routes.Status())
@@ -50,33 +50,33 @@ func (p *parts) status(ctx context.Context) admin.NodeStatus {
 		s := (*local).State()
 		out.Registry = &s
 	}
-	p.modules.Report(ctx, &out, faults)
+	p.moduleReporter.Report(ctx, &out, faults)
 	return out
 }
 
-// movedOf returns how the modules of the node self differ from its flags. The other node is that of the module's latest move, or else that
+// movedModules returns how the modules of the node self differ from its flags. The other node is that of the module's latest move, or else that
 // of its record at the start, so no disk is asked.
-func movedOf(flags, placed []string, start moves.Placement, latest []admin.Move, self string) (out []admin.MovedModule) {
-	for _, module := range slices.Concat(placed, flags) {
+func movedModules(configured, placed []string, start moves.Placement, latest []admin.Move, self string) (out []admin.MovedModule) {
+	for _, module := range slices.Concat(placed, configured) {
 		r, _ := slices.Concat(start.MovedIn, start.MovedOut).LastOfModule(module)
 		if i := slices.IndexFunc(latest, func(m admin.Move) bool { return m.Module == module }); i >= 0 {
 			r.From, r.To = latest[i].From, latest[i].To
 		}
-		switch runs, named := slices.Contains(placed, module), slices.Contains(flags, module); {
-		case runs && !named && r.To == self && r.From != self:
+		switch runs, isConfigured := slices.Contains(placed, module), slices.Contains(configured, module); {
+		case runs && !isConfigured && r.To == self && r.From != self:
 			out = append(out, admin.MovedModule{Module: module, From: r.From})
-		case runs && !named:
+		case runs && !isConfigured:
 			out = append(out, admin.MovedModule{Module: module})
-		case named && !runs && r.To == self: // its way back has not succeeded
+		case isConfigured && !runs && r.To == self: // its way back has not succeeded
 			out = append(out, admin.MovedModule{Module: module, To: r.From})
-		case named && !runs:
+		case isConfigured && !runs:
 			out = append(out, admin.MovedModule{Module: module, To: r.To})
 		}
 	}
 	return out
 }
 
-func inWords(faults map[string]error) map[string]string {
+func errorTexts(faults map[string]error) map[string]string {
 	if len(faults) == 0 {
 		return nil
 	}

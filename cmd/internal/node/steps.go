@@ -18,26 +18,26 @@ import (
 
 // step is a part of the boot, with what undoes it and how long that may take.
 type step struct {
-	name   string
-	start  func(context.Context) error
-	stop   func(context.Context) error
-	budget time.Duration
-	// budgetNow replaces budget where that depends on the modules, which may come and go.
-	budgetNow func() time.Duration
-	// waiting says for the countdown what the stop waits for, as attributes of a log line. It may be nil.
-	waiting func() []any
+	name        string
+	start       func(context.Context) error
+	stop        func(context.Context) error
+	stopTimeout time.Duration
+	// stopTimeoutFunc replaces budget where that depends on the modules, which may come and go.
+	stopTimeoutFunc func() time.Duration
+	// waitAttrs says for the countdown what the stop waits for, as attributes of a log line. It may be nil.
+	waitAttrs func() []any
 }
 
-// nothing is the start of what is there already.
-func nothing(context.Context) error { return nil }
+// noop is the start of what is there already.
+func noop(context.Context) error { return nil }
 
-// stopping gives up on a stop that takes more than its time: the steps below it matter more.
-func stopping(stop func()) func(context.Context) error {
-	return func(ctx context.Context) error { return within(ctx, func() error { stop(); return nil }) }
+// abandonOnTimeout gives up on a stop that takes more than its time: the steps below it matter more.
+func abandonOnTimeout(stop func()) func(context.Context) error {
+	return func(ctx context.Context) error { return waitUntilDone(ctx, func() error { stop(); return nil }) }
 }
 
-// within waits for do until the context ends.
-func within(ctx context.Context, do func() error) error {
+// waitUntilDone waits for do until the context ends.
+func waitUntilDone(ctx context.Context, do func() error) error {
 	done := make(chan error, 1)
 	go func() { done <- do() }()
 	select {
@@ -48,21 +48,21 @@ func within(ctx context.Context, do func() error) error {
 	}
 }
 
-// setup runs the steps that come before the node has a state to report. They have no time limit, and their stop may be nil.
-type setup struct{ done []step }
+// setupRunner runs the steps that come before the node has a state to report. They have no time limit, and their stop may be nil.
+type setupRunner struct{ started []step }
 
-func (p *setup) start(ctx context.Context, steps []step) error {
+func (r *setupRunner) start(ctx context.Context, steps []step) error {
 	for _, s := range steps {
 		if err := s.start(ctx); err != nil {
 			return err
 		}
-		p.done = append(p.done, s)
+		r.started = append(r.started, s)
 	}
 	return nil
 }
 
-func (p *setup) stop(ctx context.Context) (err error) {
-	for _, s := range slices.Backward(p.done) {
+func (r *setupRunner) stop(ctx context.Context) (err error) {
+	for _, s := range slices.Backward(r.started) {
 		if s.stop != nil {
 			err = errors.Join(err, s.stop(ctx))
 		}
@@ -70,8 +70,8 @@ func (p *setup) stop(ctx context.Context) (err error) {
 	return err
 }
 
-// boot starts steps in order and stops them in reverse, each within its own time. It reports its progress and obeys signals.
-type boot struct {
+// stepRunner starts steps in order and stops them in reverse, each within its own time. It reports its progress and obeys signals.
+type stepRunner struct {
 	state   *lifecycle.State
 	signals <-chan os.Signal
 	// faults cancel the start.
@@ -80,139 +80,139 @@ type boot struct {
 	stopTimeout func() time.Duration
 	log         *slog.Logger
 
-	running []step
+	started []step
 }
 
 // start runs the steps, or gives up the start when a signal says so; then it reports stopped. A start that fails undoes itself.
-func (b *boot) start(ctx context.Context, steps []step) (stopped bool, err error) {
+func (r *stepRunner) start(ctx context.Context, steps []step) (stopped bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
-	started := make(chan error, 1)
+	result := make(chan error, 1)
 	go func() {
-		err := b.startAll(ctx, steps)
+		err := r.startAll(ctx, steps)
 		if err != nil && ctx.Err() != nil {
 			err = ctx.Err() // an interrupted step may report the interruption in any form
 		}
-		started <- err
+		result <- err
 	}()
 	var fault error
 	select {
-	case err := <-started:
+	case err := <-result:
 		return false, err
-	case fault = <-b.faults:
-	case sig := <-b.signals:
-		b.log.Info("start cancelled; a second signal stops at once", "signal", sig.String())
+	case fault = <-r.faults:
+	case sig := <-r.signals:
+		r.log.Info("start cancelled; a second signal stops at once", "signal", sig.String())
 	}
 	cancel()
-	if err = unlessTwice(started, b.signals); err == nil || errors.Is(err, context.Canceled) {
-		err = b.stop(ctx) // a start that won the race is undone; one that was given up has undone itself
+	if err = waitUnlessSecondSignal(result, r.signals); err == nil || errors.Is(err, context.Canceled) {
+		err = r.stop(ctx) // a start that won the race is undone; one that was given up has undone itself
 	}
 	return fault == nil, errors.Join(fault, err)
 }
 
 // stop stops the node in order, or not at all when another signal says so.
-func (b *boot) stop(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), b.stopTimeout())
+func (r *stepRunner) stop(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), r.stopTimeout())
 	defer cancel()
 	stopped := make(chan error, 1)
-	go func() { stopped <- within(ctx, func() error { return b.stopAll(ctx) }) }()
-	if err := unlessTwice(stopped, b.signals); err != nil {
+	go func() { stopped <- waitUntilDone(ctx, func() error { return r.stopAll(ctx) }) }()
+	if err := waitUnlessSecondSignal(stopped, r.signals); err != nil {
 		return fmt.Errorf("unclean stop: %w", err)
 	}
 	return nil
 }
 
-func (b *boot) startAll(ctx context.Context, steps []step) error {
-	b.state.Begin()
+func (r *stepRunner) startAll(ctx context.Context, steps []step) error {
+	r.state.RecordStart()
 	for _, s := range steps {
 		err := ctx.Err()
 		if err == nil {
-			b.state.SetStage("starting: " + s.name)
-			err = while(func() error { return s.start(ctx) }, b.tellStart, wake.Backoff{Min: time.Second, Max: time.Minute})
+			r.state.SetStage("starting: " + s.name)
+			err = reportWhileRunning(func() error { return s.start(ctx) }, r.reportStartProgress, wake.Backoff{Min: time.Second, Max: time.Minute})
 		}
-		if _, told := errors.AsType[*exit.Error](err); err != nil && !told { // such an error says enough by itself
+		if _, isExitError := errors.AsType[*exit.Error](err); err != nil && !isExitError { // such an error says enough by itself
 			err = fmt.Errorf("start the %s: %w", s.name, err)
 		}
 		if err != nil {
-			return errors.Join(err, b.stopAll(context.WithoutCancel(ctx)))
+			return errors.Join(err, r.stopAll(context.WithoutCancel(ctx)))
 		}
-		b.running = append(b.running, s)
-		b.log.Debug("started", "step", s.name, "took", b.state.Uptime().Round(time.Microsecond))
+		r.started = append(r.started, s)
+		r.log.Debug("started", "step", s.name, "took", r.state.Uptime().Round(time.Microsecond))
 	}
 	return nil
 }
 
 // stopAll undoes the steps that were started, all of them, whatever one of them says.
-func (b *boot) stopAll(ctx context.Context) error {
+func (r *stepRunner) stopAll(ctx context.Context) error {
 	var errs []error
-	for _, s := range slices.Backward(b.running) {
-		if err := b.undo(ctx, s); err != nil {
+	for _, s := range slices.Backward(r.started) {
+		if err := r.stopStep(ctx, s); err != nil {
 			errs = append(errs, fmt.Errorf("stop the %s: %w", s.name, err))
 		}
 	}
-	b.running = nil
+	r.started = nil
 	return errors.Join(errs...)
 }
 
-// undo stops one step within its budget, and counts the seconds down while it lasts: whoever watches a process stop wants
+// stopStep stops one step within its budget, and counts the seconds down while it lasts: whoever watches a process stop wants
 // to know what for, and how long yet.
-func (b *boot) undo(ctx context.Context, s step) error {
-	if s.budgetNow != nil {
-		s.budget = s.budgetNow()
+func (r *stepRunner) stopStep(ctx context.Context, s step) error {
+	if s.stopTimeoutFunc != nil {
+		s.stopTimeout = s.stopTimeoutFunc()
 	}
-	ctx, cancel := context.WithTimeout(ctx, s.budget)
+	ctx, cancel := context.WithTimeout(ctx, s.stopTimeout)
 	defer cancel()
-	started := time.Now()
+	began := time.Now()
 	deadline, _ := ctx.Deadline() // that of the whole stop, if it comes first
-	b.state.SetStage("stopping: " + s.name)
-	err := while(func() error { return s.stop(ctx) }, func() {
+	r.state.SetStage("stopping: " + s.name)
+	err := reportWhileRunning(func() error { return s.stop(ctx) }, func() {
 		left := max(time.Until(deadline), 0).Round(time.Second)
 		attrs := []any{"for", s.name, "left", left.String()}
-		if s.waiting != nil {
-			attrs = append(attrs, s.waiting()...)
+		if s.waitAttrs != nil {
+			attrs = append(attrs, s.waitAttrs()...)
 		}
-		b.log.Info("stopping: waiting", attrs...)
+		r.log.Info("stopping: waiting", attrs...)
 	}, wake.Backoff{Min: time.Second, Max: time.Second})
-	b.log.Debug("stopped", "step", s.name, "took", time.Since(started).Round(time.Microsecond))
+	r.log.Debug("stopped", "step", s.name, "took", time.Since(began).Round(time.Microsecond))
 	return err
 }
 
-// tellStart says what a start waits for that takes its time, to whoever watches and to the service manager.
-func (b *boot) tellStart() {
-	text := b.state.Stage()
-	b.log.Info("starting: waiting", "for", strings.TrimPrefix(text, "starting: "), "since", b.state.Uptime().Round(time.Second).String())
-	tellManager(b.log, "STATUS="+text)
+// reportStartProgress says what a start waits for that takes its time, to whoever watches and to the service manager.
+func (r *stepRunner) reportStartProgress() {
+	text := r.state.Stage()
+	r.log.Info("starting: waiting", "for", strings.TrimPrefix(text, "starting: "), "since", r.state.Uptime().Round(time.Second).String())
+	notifyServiceManager(r.log, "STATUS="+text)
 }
 
-// while has something said, each time after a pause, until do has returned. The pause depends on how often it was said.
-func while(do func() error, say func(), interval wake.Backoff) error {
+// reportWhileRunning has something said, each time after a pause, until do has returned. The pause depends on how often it was said.
+func reportWhileRunning(do func() error, report func(), interval wake.Backoff) error {
 	ctx, cancel := context.WithCancel(context.Background())
-	var saying sync.WaitGroup
-	saying.Go(func() {
-		for said := 0; wake.Sleep(ctx, interval.Delay(said)) == nil; said++ {
-			say()
+	var reporter sync.WaitGroup
+	reporter.Go(func() {
+		for reports := 0; wake.Sleep(ctx, interval.Delay(reports)) == nil; reports++ {
+			report()
 		}
 	})
-	defer saying.Wait()
+	defer reporter.Wait()
 	defer cancel()
 	return do()
 }
 
-// OnceWithin is the time in which signals are taken for one: a Ctrl-C reaches a process from the terminal and again
+// DuplicateSignalWindow is the time in which signals are taken for one: a Ctrl-C reaches a process from the terminal and again
 // from whatever passes it on.
-const OnceWithin = 500 * time.Millisecond
+const DuplicateSignalWindow = 500 * time.Millisecond
 
-// unlessTwice waits for what is being done, or for a second signal.
-func unlessTwice(done <-chan error, signals <-chan os.Signal) error {
-	first := time.After(OnceWithin)
-	for counting := false; ; {
+// waitUnlessSecondSignal waits for what is being done, or for a second signal.
+func waitUnlessSecondSignal(done <-chan error, signals <-chan os.Signal) error {
+	windowEnd := time.After(DuplicateSignalWindow)
+	for windowEnded := false; ; {
 		select {
 		case err := <-done:
 			return err
-		case <-first:
-			counting = true
+		case <-windowEnd:
+			windowEnded = true
 		case <-signals:
-			if counting {
+			if windowEnded {
 				return exit.Errorf("", "stopped at once by a second signal; all confirmed data is safe")
 			}
 		}

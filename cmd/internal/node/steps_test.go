@@ -20,8 +20,8 @@ type idleHost struct{ lifecycle.Host }
 
 func (idleHost) StoreOpenProgress() (module, progress string) { return "", "" }
 
-// TestBootUndoesAnEndedStart ends a start in each way while its second step runs.
-func TestBootUndoesAnEndedStart(t *testing.T) {
+// TestInterruptedStartIsUndone ends a start in each way while its second step runs.
+func TestInterruptedStartIsUndone(t *testing.T) {
 	t.Parallel()
 	failure := errors.New("failure")
 	for name, c := range map[string]struct {
@@ -41,15 +41,15 @@ func TestBootUndoesAnEndedStart(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			signals, faults := make(chan os.Signal, 1), make(chan error, 1)
-			b := &boot{state: &lifecycle.State{Host: idleHost{}}, signals: signals, faults: faults, stopTimeout: aMinute, log: slog.New(slog.DiscardHandler)}
+			b := &stepRunner{state: &lifecycle.State{Host: idleHost{}}, signals: signals, faults: faults, stopTimeout: oneMinute, log: slog.New(slog.DiscardHandler)}
 			var undone []string
 			recorded := func(name string, start func(context.Context) error) step {
-				return step{name: name, start: start, budget: time.Minute, stop: func(ctx context.Context) error {
+				return step{name: name, start: start, stopTimeout: time.Minute, stop: func(ctx context.Context) error {
 					undone = append(undone, name)
 					return ctx.Err()
 				}}
 			}
-			stopped, err := b.start(t.Context(), []step{recorded("first", nothing), recorded("second", func(ctx context.Context) error {
+			stopped, err := b.start(t.Context(), []step{recorded("first", noop), recorded("second", func(ctx context.Context) error {
 				switch {
 				case c.signal:
 					signals <- os.Interrupt
@@ -68,14 +68,14 @@ func TestBootUndoesAnEndedStart(t *testing.T) {
 	}
 }
 
-func aMinute() time.Duration { return time.Minute }
+func oneMinute() time.Duration { return time.Minute }
 
 func TestCountdownEndsWithTheWholeStop(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		var log bytes.Buffer
-		b := &boot{state: &lifecycle.State{Host: idleHost{}}, stopTimeout: aMinute, log: slog.New(slog.NewTextHandler(&log, nil))}
-		b.running = []step{{name: "modules", budget: time.Hour, stop: func(context.Context) error {
+		b := &stepRunner{state: &lifecycle.State{Host: idleHost{}}, stopTimeout: oneMinute, log: slog.New(slog.NewTextHandler(&log, nil))}
+		b.started = []step{{name: "modules", stopTimeout: time.Hour, stop: func(context.Context) error {
 			<-time.After(1500 * time.Millisecond)
 			return nil
 		}}}

@@ -56,7 +56,7 @@ func newDBInit(e program.Environment) *cobra.Command {
 			if len(args) > 0 && postgres.HasPassword(url) || postgres.HasPassword(adminURL) {
 				fmt.Fprintln(c.ErrOrStderr(), "warning: every account of this machine can read the password in the list of processes: write it to ~/.pgpass")
 			}
-			modules, err := node.Storing(s.WithAllModules())
+			modules, err := node.ModulesWithStores(s.WithAllModules())
 			if err != nil {
 				return err
 			}

@@ -107,7 +107,7 @@ func (cp *copyCommand) parseEndpoints(c *cobra.Command) (err error) {
 func (cp *copyCommand) toServer() bool { return cp.dir == cp.from }
 
 func (cp *copyCommand) run(c *cobra.Command, s *settings.Settings) (err error) {
-	modules, err := node.Storing(s)
+	modules, err := node.ModulesWithStores(s)
 	if err != nil {
 		return err
 	}
@@ -128,7 +128,7 @@ func (cp *copyCommand) run(c *cobra.Command, s *settings.Settings) (err error) {
 	copier, err := move.NewCopier(move.Params{
 		DataDir: cp.dir, Server: cp.server.WithConnections(s.Config.DatabaseConnections), Prefix: s.Config.DatabasePrefix,
 		Store: func(module, dataDir string, server *storage.Server) (*storage.DB, error) {
-			return node.Store(s, module, dataDir, server)
+			return node.UnopenedStore(s, module, dataDir, server)
 		},
 		Tell: func(what string) { fmt.Fprintln(c.ErrOrStderr(), what) },
 	})
@@ -254,7 +254,7 @@ func (cp *copyCommand) printNextSteps(w io.Writer, done []move.Result, s *settin
 	} else if len(replaced) > 0 {
 		fmt.Fprintf(w, "the server has the data from before in the schemas %s; drop them when you are sure\n", strings.Join(replaced, ", "))
 	}
-	all, err := node.Storing(s)
+	all, err := node.ModulesWithStores(s)
 	if err != nil {
 		return err
 	}

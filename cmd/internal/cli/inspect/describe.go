@@ -105,7 +105,7 @@ func NewDescribe(e program.Environment) *cobra.Command {
 			} else {
 				s = cmdutil.SettingsAfterMoves(c, s)
 			}
-			api, err := node.Inspect(s)
+			api, err := node.InspectAPI(s)
 			if err != nil {
 				return err
 			}

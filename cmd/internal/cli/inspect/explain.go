@@ -114,8 +114,8 @@ func allRoutes(api *web.API) []web.RouteInfo {
 }
 
 // InspectEverywhere is what a gateway of this binary would have with these settings.
-func InspectEverywhere(s *settings.Settings) (node.Inspected, error) {
-	return node.InspectAll(s.WithAllModules())
+func InspectEverywhere(s *settings.Settings) (node.GatewayParts, error) {
+	return node.InspectGateway(s.WithAllModules())
 }
 
 // fetchCandidates asks a gateway node where it would go, another node where the data dir has none, nobody where nobody runs.

@@ -60,7 +60,7 @@ func deployed(e program.Environment) ([]scaffold.Deployed, error) {
 	if s == nil {
 		return nil, err
 	}
-	storing, err := node.Storing(s.WithAllModules())
+	storing, err := node.ModulesWithStores(s.WithAllModules())
 	if err != nil {
 		return nil, err
 	}

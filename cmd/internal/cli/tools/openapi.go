@@ -20,7 +20,7 @@ func NewOpenAPI(e program.Environment) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			api, err := node.Inspect(s)
+			api, err := node.InspectAPI(s)
 			if err != nil {
 				return err
 			}

@@ -47,7 +47,7 @@ func (h *ClusterHandler) clusterStatus(r *http.Request) (any, error) {
 		wg.Go(func() { out.Nodes[i] = h.nodeReport(ctx, node, i >= len(v.Nodes)) })
 	}
 	wg.Wait()
-	livemap.AdviseMoving(out.MissingModules, out.OpenMoves(), h.Advice())
+	livemap.AdviseForMoves(out.MissingModules, out.OpenMoves(), h.Advice())
 	slices.SortFunc(out.Nodes, func(a, b admin.NodeReport) int { return strings.Compare(a.Node, b.Node) })
 	for _, n := range out.Nodes {
 		if n.Status != nil {

@@ -29,7 +29,7 @@ type DrainHandler struct {
 
 func (h *DrainHandler) drain(ctx context.Context, r admin.DrainRequest) (admin.DrainReply, error) {
 	if !r.DryRun {
-		if err := h.State.Turn(ctx, cluster.Draining); err != nil {
+		if err := h.State.SetDrainState(ctx, cluster.Draining); err != nil {
 			return admin.DrainReply{}, err
 		}
 	}
@@ -42,7 +42,7 @@ func (h *DrainHandler) drain(ctx context.Context, r admin.DrainRequest) (admin.D
 
 func (h *DrainHandler) undrain(ctx context.Context, _ admin.UndrainRequest) (admin.UndrainReply, error) {
 	was := !h.State.DrainingSince().IsZero()
-	return admin.UndrainReply{Node: h.Node.Name, WasDraining: was}, h.State.Turn(ctx, cluster.Ready)
+	return admin.UndrainReply{Node: h.Node.Name, WasDraining: was}, h.State.SetDrainState(ctx, cluster.Ready)
 }
 
 // report says what the node does just now, and who else could.

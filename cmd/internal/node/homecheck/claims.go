@@ -26,51 +26,51 @@ type Claims struct {
 	Placed  []string
 	Cluster *cluster.Cluster
 	Host    Stores
-	Fellows admin.Peers
+	Peers   admin.Peers
 	Log     *slog.Logger
 	// Restored are the stores that come from a backup and have not been used since.
 	Restored *Restored
-	// Settled gets each store in a file that this node has become the home of, before its module starts. It may be nil.
-	Settled func(context.Context, *storage.DB)
+	// OnClaimed gets each store in a file that this node has become the home of, before its module starts. It may be nil.
+	OnClaimed func(context.Context, *storage.DB)
 
 	refused refusedStores
 }
 
-// Refused are the modules that another node or other data of the cluster kept from starting here.
-func (c *Claims) Refused() []string { return c.refused.modules() }
+// RefusedModules are the modules that another node or other data of the cluster kept from starting here.
+func (c *Claims) RefusedModules() []string { return c.refused.modules() }
 
-// Taken returns the node that runs each of the refused modules, if one does. Call it after Settle.
-func (c *Claims) Taken() map[string]string { return c.refused.taken }
+// HomesElsewhere returns the node that runs each of the refused modules, if one does. Call it after Settle.
+func (c *Claims) HomesElsewhere() map[string]string { return c.refused.homesElsewhere }
 
-// Settle makes this node the home of its modules.
-func (c *Claims) Settle(ctx context.Context) error {
-	c.Restored.dropOutdated(c.Host.Stores())
+// ClaimHomes makes this node the home of its modules.
+func (c *Claims) ClaimHomes(ctx context.Context) error {
+	c.Restored.dropOutdatedOrigins(c.Host.Stores())
 	if err := c.Restored.awaitPeers(ctx, c.Cluster); err != nil {
 		return err
 	}
-	return c.refused.advise(c.Host.ClaimHomes(ctx, func(ctx context.Context, d *storage.DB) error {
-		if err := c.agreeOnServer(ctx, d); err != nil || d.Shared() {
+	return c.refused.addAdvice(c.Host.ClaimHomes(ctx, func(ctx context.Context, d *storage.DB) error {
+		if err := c.checkSameDatabase(ctx, d); err != nil || d.Shared() {
 			return err
 		}
-		was := d.Tenure()
+		tenure := d.Tenure()
 		_, err := c.Cluster.ClaimHome(ctx, cluster.Claim{
-			Module: d.Module(), StoreID: d.StoreID(), Settled: was.Since, Marks: was.Marks, NewStore: d.Placed(),
-			Replaces: c.Restored.replaces(d),
+			Module: d.Module(), StoreID: d.StoreID(), Settled: tenure.Since, Marks: tenure.Marks, NewStore: d.Placed(),
+			Replaces: c.Restored.replacesFunc(d),
 			Keep:     func(ctx context.Context, h cluster.Home) error { return d.RecordHome(ctx, h.Settled, h.Mark) },
 		})
 		if err == nil {
 			topology.RemoveOrigin(c.Restored.DataDir, d.Module())
 			d.SetOwnershipCheck(func(context.Context) error { return c.Cluster.CheckHome(d.Module()) })
-			if c.Settled != nil {
-				c.Settled(ctx, d)
+			if c.OnClaimed != nil {
+				c.OnClaimed(ctx, d)
 			}
 		}
-		return c.refused.note(d.Module(), err)
+		return c.refused.record(d.Module(), err)
 	}), c.Placed)
 }
 
-// Unsettle marks the stores as closed in order, so that no copy that was made while this node ran is taken for them.
-func (c *Claims) Unsettle(ctx context.Context) error {
+// ReleaseHomes marks the stores as closed in order, so that no copy that was made while this node ran is taken for them.
+func (c *Claims) ReleaseHomes(ctx context.Context) error {
 	stores := c.Host.Stores()
 	err := c.Cluster.Close(ctx, func(ctx context.Context, h cluster.Home) error {
 		at := slices.IndexFunc(stores, func(d *storage.DB) bool { return d.Module() == h.Module })

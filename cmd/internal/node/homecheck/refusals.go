@@ -13,14 +13,14 @@ import (
 	"holon/cmd/internal/terminal/exit"
 )
 
-// ClusterFault gives what keeps a node from its place in the cluster its exit code and what to type next.
-func ClusterFault(err error) error {
+// ExplainClusterError gives what keeps a node from its place in the cluster its exit code and what to type next.
+func ExplainClusterError(err error) error {
 	if taken, ok := errors.AsType[*cluster.TakenError](err); ok {
 		return &exit.Error{Code: exit.InUse, Text: err.Error(),
 			Next: fmt.Sprintf("stop node %s, or run this node without module %s", taken.Winner.Node, taken.Module)}
 	}
-	if double, ok := errors.AsType[*cluster.DuplicateNodeError](err); ok {
-		return &exit.Error{Code: exit.InUse, Text: err.Error(), Next: "the same with --name " + double.Node + "-2"}
+	if duplicate, ok := errors.AsType[*cluster.DuplicateNodeError](err); ok {
+		return &exit.Error{Code: exit.InUse, Text: err.Error(), Next: "the same with --name " + duplicate.Node + "-2"}
 	}
 	if superseded, ok := errors.AsType[*cluster.SupersededError](err); ok {
 		return &exit.Error{Code: exit.InUse, Text: err.Error(), Next: "nothing to do; to run both, give one another name: --name " + superseded.Node + "-2"}
@@ -34,12 +34,12 @@ func ClusterFault(err error) error {
 // refusedStores are the modules that the cluster did not let this node serve with its data. One start shall do for all of them.
 type refusedStores struct {
 	mu sync.Mutex
-	// other have data that is not what the cluster remembers, taken run on another node: that node, by module.
-	other []string
-	taken map[string]string
+	// outdated have data that is not what the cluster remembers, taken run on another node: that node, by module.
+	outdated       []string
+	homesElsewhere map[string]string
 }
 
-func (r *refusedStores) note(module string, err error) error {
+func (r *refusedStores) record(module string, err error) error {
 	_, other := errors.AsType[*cluster.OtherStoreError](err)
 	_, old := errors.AsType[*cluster.OldStoreError](err)
 	taken, isTaken := errors.AsType[*cluster.TakenError](err)
@@ -47,14 +47,14 @@ func (r *refusedStores) note(module string, err error) error {
 	defer r.mu.Unlock()
 	switch {
 	case other || old:
-		r.other = append(r.other, module)
+		r.outdated = append(r.outdated, module)
 	case isTaken:
-		if r.taken == nil {
-			r.taken = make(map[string]string)
+		if r.homesElsewhere == nil {
+			r.homesElsewhere = make(map[string]string)
 		}
-		r.taken[module] = taken.Winner.Node
+		r.homesElsewhere[module] = taken.Winner.Node
 	default:
-		return ClusterFault(err)
+		return ExplainClusterError(err)
 	}
 	return err
 }
@@ -63,25 +63,25 @@ func (r *refusedStores) note(module string, err error) error {
 func (r *refusedStores) modules() []string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return slices.Sorted(slices.Values(slices.Concat(r.other, slices.Collect(maps.Keys(r.taken)))))
+	return slices.Sorted(slices.Values(slices.Concat(r.outdated, slices.Collect(maps.Keys(r.homesElsewhere)))))
 }
 
-// advise gives the error its exit code and what to type next. Placed are the modules that the node was to run.
-func (r *refusedStores) advise(err error, placed []string) error {
+// addAdvice gives the error its exit code and what to type next. Placed are the modules that the node was to run.
+func (r *refusedStores) addAdvice(err error, placed []string) error {
 	refused := r.modules()
 	switch {
 	case len(refused) == 0:
 		return err
-	case len(r.taken) > 0:
-		nodes := slices.Compact(slices.Sorted(maps.Values(r.taken)))
+	case len(r.homesElsewhere) > 0:
+		nodes := slices.Compact(slices.Sorted(maps.Values(r.homesElsewhere)))
 		next := "nothing to do if it is to stay there; to run it here, stop node " + strings.Join(nodes, ", ") + " first"
-		rest := slices.DeleteFunc(slices.Clone(placed), func(m string) bool { return slices.Contains(refused, m) })
-		if len(rest) > 0 {
-			next = "run only the other modules here: the same with -m " + strings.Join(rest, ",")
+		remaining := slices.DeleteFunc(slices.Clone(placed), func(m string) bool { return slices.Contains(refused, m) })
+		if len(remaining) > 0 {
+			next = "run only the other modules here: the same with -m " + strings.Join(remaining, ",")
 		}
 		return &exit.Error{Code: exit.InUse, Text: err.Error(), Next: next + "\n    The data here lacks what was written there. " + ondemand.MoveAdvice}
 	}
-	slices.Sort(r.other)
+	slices.Sort(r.outdated)
 	return &exit.Error{Code: exit.Corrupt, Text: err.Error(), Next: "start the node that has that data, or restore a backup of it here. " +
-		"To go on with the data here, and without what was written there: the same with --new-store " + strings.Join(r.other, ",")}
+		"To go on with the data here, and without what was written there: the same with --new-store " + strings.Join(r.outdated, ",")}
 }

@@ -19,8 +19,8 @@ import (
 	"holon/transport/events"
 )
 
-// onlyHere is an event that the store of a replaced home has and the one that counts has not, as it is written down.
-type onlyHere struct {
+// exportedEvent is an event that the store of a replaced home has and the one that counts has not, as it is written down.
+type exportedEvent struct {
 	events.Event
 	Data json.RawMessage `json:"data"`
 }
@@ -33,7 +33,7 @@ func ExplainReplaced(ctx context.Context, fault error, lost []*cluster.TakenErro
 	}
 	text, modules, nodes := make([]string, len(lost)), make([]string, len(lost)), make([]string, len(lost))
 	for i, taken := range lost {
-		text[i], modules[i], nodes[i] = replaced(ctx, taken, dataDir), taken.Module, taken.Winner.Node
+		text[i], modules[i], nodes[i] = describeLostHome(ctx, taken, dataDir), taken.Module, taken.Winner.Node
 	}
 	slices.Sort(nodes)
 	return &exit.Error{Code: exit.InUse, Text: strings.Join(text, "\n"), Next: fmt.Sprintf(
@@ -41,8 +41,8 @@ func ExplainReplaced(ctx context.Context, fault error, lost []*cluster.TakenErro
 			"--new-store %[1]s: what was written there is lost then", strings.Join(modules, ","), strings.Join(slices.Compact(nodes), ", "))}
 }
 
-// replaced tells of one module.
-func replaced(ctx context.Context, taken *cluster.TakenError, dataDir string) string {
+// describeLostHome tells of one module.
+func describeLostHome(ctx context.Context, taken *cluster.TakenError, dataDir string) string {
 	lost, winner, file := taken.Lost, taken.Winner, filepath.Join(dataDir, storage.FileOf(taken.Module))
 	text := fmt.Sprintf("node %s at %s now runs module %s, in place of this node.\n", winner.Node, winner.Addr, taken.Module)
 	var since time.Time // nobody knows how old the backup was that the other store came from
@@ -55,7 +55,7 @@ func replaced(ctx context.Context, taken *cluster.TakenError, dataDir string) st
 			winner.StoreID, since.Format(time.RFC3339))
 	}
 	text += fmt.Sprintf("    This node has stopped answering and keeps its own data, in %s.\n", file)
-	switch n, list, err := writeOnlyHere(ctx, dataDir, taken.Module, since); {
+	switch n, list, err := exportEvents(ctx, dataDir, taken.Module, since); {
 	case err != nil:
 		text += fmt.Sprintf("    Its events could not be listed: %v", err)
 	case n == 0:
@@ -66,19 +66,19 @@ func replaced(ctx context.Context, taken *cluster.TakenError, dataDir string) st
 	return text
 }
 
-// writeOnlyHere lists the events of a module's store from a time on in a file of the data dir, one JSON object a line.
-func writeOnlyHere(ctx context.Context, dataDir, module string, since time.Time) (n int, path string, err error) {
-	var lines bytes.Buffer
-	encode := json.NewEncoder(&lines)
+// exportEvents lists the events of a module's store from a time on in a file of the data dir, one JSON object a line.
+func exportEvents(ctx context.Context, dataDir, module string, since time.Time) (n int, path string, err error) {
+	var buf bytes.Buffer
+	encode := json.NewEncoder(&buf)
 	err = storage.View(ctx, filepath.Join(dataDir, storage.FileOf(module)), module, func(ctx context.Context, db storage.DBTX) error {
 		return eventlog.ForEachEventSince(ctx, db, since, func(e events.Event) error {
 			n++
-			return encode.Encode(onlyHere{Event: e, Data: e.Data})
+			return encode.Encode(exportedEvent{Event: e, Data: e.Data})
 		})
 	})
 	if err != nil || n == 0 {
 		return 0, "", err
 	}
 	path = filepath.Join(dataDir, fmt.Sprintf("%s-only-here-%s.jsonl", module, time.Now().UTC().Format("20060102T150405Z")))
-	return n, path, datadir.WriteSynced(path, lines.Bytes())
+	return n, path, datadir.WriteSynced(path, buf.Bytes())
 }

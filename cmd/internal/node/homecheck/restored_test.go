@@ -35,13 +35,13 @@ func TestOriginOfAStoreOnAServerIsDropped(t *testing.T) {
 		r.Origins[d.Module()] = topology.Origin{StoreID: d.StoreID()}
 		require.NoError(t, r.Origins[d.Module()].Write(dir, d.Module()))
 	}
-	r.dropOutdated(stores)
+	r.dropOutdatedOrigins(stores)
 	saved, err := topology.ReadOrigins(dir, []string{"order", "user"})
 	require.NoError(t, err)
 	require.Equal(t, []string{"order"}, slices.Collect(maps.Keys(saved)))
 	require.Equal(t, []string{"order"}, slices.Collect(maps.Keys(r.Origins)))
 
-	require.NotNil(t, r.replaces(inFile))
+	require.NotNil(t, r.replacesFunc(inFile))
 	r.Origins["order"] = topology.Origin{StoreID: "restored earlier"}
-	require.Nil(t, r.replaces(inFile), "holon move --force has brought another store")
+	require.Nil(t, r.replacesFunc(inFile), "holon move --force has brought another store")
 }

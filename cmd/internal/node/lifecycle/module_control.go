@@ -35,13 +35,13 @@ func NewModuleControl(node string, host ModuleStarter, state ModuleAnnouncer) *M
 }
 
 // Reserve keeps other restarts and moves from a module until release is called. doing is a verb for their error, such as "moving".
-func (c *ModuleControl) Reserve(module, doing string) (release func(), err error) {
+func (c *ModuleControl) Reserve(module, activity string) (release func(), err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if other, taken := c.reserved[module]; taken {
 		return nil, status.New(status.Conflict, "node_busy", "node %s is %s module %s: try again when that has ended", c.node, other, module)
 	}
-	c.reserved[module] = doing
+	c.reserved[module] = activity
 	return sync.OnceFunc(func() {
 		c.mu.Lock()
 		defer c.mu.Unlock()
@@ -49,23 +49,23 @@ func (c *ModuleControl) Reserve(module, doing string) (release func(), err error
 	}), nil
 }
 
-// quickStart is how long a start may take before other nodes are told that the module is away. That news and its correction would take
+// announceStartingDelay is how long a start may take before other nodes are told that the module is away. That news and its correction would take
 // longer than a quick start, and calls wait meanwhile.
-const quickStart = time.Second
+const announceStartingDelay = time.Second
 
 // Start starts a module that the caller has reserved, and tells other nodes how that went.
 func (c *ModuleControl) Start(ctx context.Context, module string) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
-	told := make(chan struct{})
-	slow := time.AfterFunc(quickStart, func() {
-		defer close(told)
+	announced := make(chan struct{})
+	slow := time.AfterFunc(announceStartingDelay, func() {
+		defer close(announced)
 		c.state.AnnounceModule(module, false)
 	})
 	err := c.host.StartModules(ctx, module)
 	if !slow.Stop() {
-		<-told
+		<-announced
 	}
 	c.state.AnnounceModule(module, err == nil)
 	return err

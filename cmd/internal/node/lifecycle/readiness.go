@@ -23,18 +23,18 @@ func (s *State) Faults(ctx context.Context) map[string]error {
 		faults["node"] = errors.New("the node is " + s.Stage())
 	} else if since := s.DrainingSince(); !since.IsZero() {
 		faults["node"] = fmt.Errorf("the node is draining since %s (holon undrain %s)", since.Format(time.RFC3339), s.Node)
-	} else if what := s.Awaited(); what != "" {
-		faults["node"] = fmt.Errorf("the node waits for %s: %s", what, s.joinState())
+	} else if missing := s.WaitingFor(); missing != "" {
+		faults["node"] = fmt.Errorf("the node waits for %s: %s", missing, s.describeJoin())
 	}
 	return faults
 }
 
-// joinState says what has come of --join.
-func (s *State) joinState() string {
-	w, seeds := s.Cluster, strings.Join(s.Settings.Config.Join, ", ")
-	switch err := w.JoinError(); {
-	case w.Joined():
-		return fmt.Sprintf("it has joined %d of the nodes at %s (holon members; check --join, and the secret or certificate)", w.View().Peers(), seeds)
+// describeJoin says what has come of --join.
+func (s *State) describeJoin() string {
+	c, seeds := s.Cluster, strings.Join(s.Settings.Config.Join, ", ")
+	switch err := c.JoinError(); {
+	case c.Joined():
+		return fmt.Sprintf("it has joined %d of the nodes at %s (holon members; check --join, and the secret or certificate)", c.View().Peers(), seeds)
 	case err != nil:
 		return fmt.Sprintf("it has not joined %s: %v", seeds, err)
 	default:
@@ -42,97 +42,97 @@ func (s *State) joinState() string {
 	}
 }
 
-// Awaited says what a node with seeds needs of other nodes before it can serve, empty for nothing. Once it has had that, it needs nothing
+// WaitingFor says what a node with seeds needs of other nodes before it can serve, empty for nothing. Once it has had that, it needs nothing
 // for good: if the loss of a module made its callers unready, a load balancer would have no node left for the other routes.
-func (s *State) Awaited() string {
-	if s.able.Load() {
+func (s *State) WaitingFor() string {
+	if s.dependenciesMet.Load() {
 		return ""
 	}
 	if !s.ready.Load() {
 		return "its own start"
 	}
-	w := s.Cluster
-	at := prospects{all: s.Settings.Program.Modules, placed: s.Host.Placed(), looking: !w.Joined() && !w.JoinAttempted(), joined: w.Joined(), view: w.View()}
-	at.patient = time.Since(s.started)-s.took < patienceForPeers
+	c := s.Cluster
+	check := dependencyCheck{programModules: s.Settings.Program.Modules, placed: s.Host.Placed(), joining: !c.Joined() && !c.JoinAttempted(), joined: c.Joined(), view: c.View()}
+	check.justStarted = time.Since(s.startedAt)-s.startDuration < peerWaitTimeout
 	if r := s.Routes; r != nil {
-		at.routes, at.keys = r.List(), r.HasKeys()
+		check.routes, check.hasTokenKeys = r.List(), r.HasKeys()
 	}
-	what := ""
-	if w.HasSeeds() {
-		what = at.awaited()
+	missing := ""
+	if c.HasSeeds() {
+		missing = check.waitingFor()
 	}
-	if what == "" {
-		s.able.Store(true)
+	if missing == "" {
+		s.dependenciesMet.Store(true)
 	}
-	return what
+	return missing
 }
 
 const (
-	// patienceForPeers is how long a node that could serve something waits for the rest that is on its way.
-	patienceForPeers = 10 * time.Second
-	// lookEvery is how often a node that waits looks again, and tellWaitAfter when it first logs that.
-	lookEvery, tellWaitAfter = 100 * time.Millisecond, 3 * time.Second
+	// peerWaitTimeout is how long a node that could serve something waits for the rest that is on its way.
+	peerWaitTimeout = 10 * time.Second
+	// readinessPollInterval is how often a node that waits looks again, and firstWarningDelay when it first logs that.
+	readinessPollInterval, firstWarningDelay = 100 * time.Millisecond, 3 * time.Second
 )
 
 // watchReadiness notes when the node becomes able to serve, whether or not a probe asks then, and logs a wait that lasts.
 func (s *State) watchReadiness(ctx context.Context) {
-	began, next := time.Now(), tellWaitAfter
-	for what := s.Awaited(); what != ""; what = s.Awaited() {
-		if time.Since(began) > next && s.ready.Load() {
-			s.Log.Warn("not ready: this node cannot serve yet", "waits_for", what, "cluster", s.joinState())
-			next += min(2*next, 10*time.Minute)
+	began, nextWarning := time.Now(), firstWarningDelay
+	for missing := s.WaitingFor(); missing != ""; missing = s.WaitingFor() {
+		if time.Since(began) > nextWarning && s.ready.Load() {
+			s.Log.Warn("not ready: this node cannot serve yet", "waits_for", missing, "cluster", s.describeJoin())
+			nextWarning += min(2*nextWarning, 10*time.Minute)
 		}
-		if wake.Sleep(ctx, lookEvery) != nil {
+		if wake.Sleep(ctx, readinessPollInterval) != nil {
 			return
 		}
 	}
-	if next > tellWaitAfter {
+	if nextWarning > firstWarningDelay {
 		s.Log.Info("this node can serve now", "waited", time.Since(began).Round(time.Second).String())
 	}
 }
 
-// prospects are what decides whether a node with seeds can serve.
-type prospects struct {
-	all    []modules.Module
-	placed []string
-	view   *cluster.View
-	// looking says that the first attempt to join is under way, joined that a peer has answered, and patient that the node has just started.
-	looking, joined, patient bool
+// dependencyCheck are what decides whether a node with seeds can serve.
+type dependencyCheck struct {
+	programModules []modules.Module
+	placed         []string
+	view           *cluster.View
+	// joining says that the first attempt to join is under way, joined that a peer has answered, and patient that the node has just started.
+	joining, joined, justStarted bool
 	// routes and keys are those of the gateway, where one is placed.
-	routes []gatewayfx.RouteState
-	keys   bool
+	routes       []gatewayfx.RouteState
+	hasTokenKeys bool
 }
 
 const gatewayModule = string(contract.Gateway)
 
-func (p prospects) awaited() string {
-	if len(p.placed) == len(p.all) {
+func (c dependencyCheck) waitingFor() string {
+	if len(c.placed) == len(c.programModules) {
 		return ""
 	}
-	wanted := p.placed
-	if p.here(gatewayModule) {
-		wanted = p.behindGateway()
+	wanted := c.placed
+	if c.runsHere(gatewayModule) {
+		wanted = c.modulesWithRoutes()
 	}
-	alone := len(wanted) == 0 || slices.ContainsFunc(p.routes, p.leadsOutside)
-	absent := slices.DeleteFunc(p.withNeeds(wanted...), p.available)
+	selfSufficient := len(wanted) == 0 || slices.ContainsFunc(c.routes, c.worksWithoutModules)
+	absent := slices.DeleteFunc(c.withDependencies(wanted...), c.available)
 	switch {
-	case !alone && !slices.ContainsFunc(wanted, p.works):
+	case !selfSufficient && !slices.ContainsFunc(wanted, c.availableWithDependencies):
 		return "a node with " + strings.Join(absent, " or ")
-	case !p.here(gatewayModule) && !p.hasCallers():
+	case !c.runsHere(gatewayModule) && !c.hasCallers():
 		return "a node with other modules, such as a gateway"
-	case p.patient && (p.looking || p.joined && p.view.Peers() == 0):
+	case c.justStarted && (c.joining || c.joined && c.view.Peers() == 0):
 		return "the answer of its seeds"
-	case p.patient && slices.ContainsFunc(absent, p.starting):
-		return strings.Join(slices.DeleteFunc(absent, func(m string) bool { return !p.starting(m) }), " and ") + " to start"
-	case p.here(gatewayModule) && !p.keys && !p.here("user") && p.available("user") && (p.patient || !alone):
+	case c.justStarted && slices.ContainsFunc(absent, c.isOnAnyNode):
+		return strings.Join(slices.DeleteFunc(absent, func(m string) bool { return !c.isOnAnyNode(m) }), " and ") + " to start"
+	case c.runsHere(gatewayModule) && !c.hasTokenKeys && !c.runsHere("user") && c.available("user") && (c.justStarted || !selfSufficient):
 		return "the keys of access tokens, from module user"
 	}
 	return ""
 }
 
-// behindGateway are the modules that have routes. The registry does not count: it only lists what else there is.
-func (p prospects) behindGateway() (names []string) {
-	for _, m := range p.all {
+// modulesWithRoutes are the modules that have routes. The registry does not count: it only lists what else there is.
+func (c dependencyCheck) modulesWithRoutes() (names []string) {
+	for _, m := range c.programModules {
 		if (m.Surface != nil || m.HTTP != nil) && m.Name != gatewayModule && m.Name != "registry" {
 			names = append(names, m.Name)
 		}
@@ -140,46 +140,46 @@ func (p prospects) behindGateway() (names []string) {
 	return names
 }
 
-// leadsOutside reports whether a route can work without the program's own modules.
-func (p prospects) leadsOutside(r gatewayfx.RouteState) bool {
-	return r.Module == "" && !r.Handler && (r.Service == "" || p.available("registry"))
+// worksWithoutModules reports whether a route can work without the program's own modules.
+func (c dependencyCheck) worksWithoutModules(r gatewayfx.RouteState) bool {
+	return r.Module == "" && !r.Handler && (r.Service == "" || c.available("registry"))
 }
 
-// withNeeds returns the modules and all that they need, as far as the program has them.
-func (p prospects) withNeeds(names ...string) (found []string) {
+// withDependencies returns the modules and all that they need, as far as the program has them.
+func (c dependencyCheck) withDependencies(names ...string) (found []string) {
 	for next := slices.Clone(names); len(next) > 0; next = next[1:] {
-		i := slices.IndexFunc(p.all, func(m modules.Module) bool { return m.Name == next[0] })
+		i := slices.IndexFunc(c.programModules, func(m modules.Module) bool { return m.Name == next[0] })
 		if i >= 0 && !slices.Contains(found, next[0]) {
-			found, next = append(found, next[0]), append(next, p.all[i].Needs...)
+			found, next = append(found, next[0]), append(next, c.programModules[i].Needs...)
 		}
 	}
 	slices.Sort(found)
 	return found
 }
 
-func (p prospects) here(module string) bool { return slices.Contains(p.placed, module) }
+func (c dependencyCheck) runsHere(module string) bool { return slices.Contains(c.placed, module) }
 
-func (p prospects) available(module string) bool {
-	return p.here(module) || len(p.view.Instances(module)) > 0
+func (c dependencyCheck) available(module string) bool {
+	return c.runsHere(module) || len(c.view.Instances(module)) > 0
 }
 
-// works reports whether a module and all that it needs are available.
-func (p prospects) works(module string) bool {
-	return !slices.ContainsFunc(p.withNeeds(module), func(m string) bool { return !p.available(m) })
+// availableWithDependencies reports whether a module and all that it needs are available.
+func (c dependencyCheck) availableWithDependencies(module string) bool {
+	return !slices.ContainsFunc(c.withDependencies(module), func(m string) bool { return !c.available(m) })
 }
 
-// starting reports whether a node has a module that is not available.
-func (p prospects) starting(module string) bool {
-	return slices.ContainsFunc(p.view.Nodes, func(at cluster.Node) bool { _, has := at.Module(module); return has })
+// isOnAnyNode reports whether a node has a module that is not available.
+func (c dependencyCheck) isOnAnyNode(module string) bool {
+	return slices.ContainsFunc(c.view.Nodes, func(at cluster.Node) bool { _, has := at.Module(module); return has })
 }
 
 // hasCallers reports whether work can reach a node without a gateway. Replicas of this node bring none: with a wrong --join or secret
 // they meet only each other.
-func (p prospects) hasCallers() bool {
-	if !slices.ContainsFunc(p.all, func(m modules.Module) bool { return m.Name == gatewayModule }) {
+func (c dependencyCheck) hasCallers() bool {
+	if !slices.ContainsFunc(c.programModules, func(m modules.Module) bool { return m.Name == gatewayModule }) {
 		return true // the program's work begins in its modules
 	}
-	return slices.ContainsFunc(p.view.Nodes, func(at cluster.Node) bool {
-		return slices.ContainsFunc(at.Modules, func(m cluster.ModuleState) bool { return m.Name != admin.NodeContract.Module && !p.here(m.Name) })
+	return slices.ContainsFunc(c.view.Nodes, func(at cluster.Node) bool {
+		return slices.ContainsFunc(at.Modules, func(m cluster.ModuleState) bool { return m.Name != admin.NodeContract.Module && !c.runsHere(m.Name) })
 	})
 }

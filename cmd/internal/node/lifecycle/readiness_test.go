@@ -24,35 +24,35 @@ func TestWhatANodeWaitsFor(t *testing.T) {
 	for name, c := range map[string]struct {
 		// peers are lists of modules; one that ends in "?" is starting.
 		placed, peers string
-		at            prospects
+		at            dependencyCheck
 		want          string
 	}{
-		"all modules":                  {placed: "gateway,order,registry,user", at: prospects{looking: true, patient: true}},
+		"all modules":                  {placed: "gateway,order,registry,user", at: dependencyCheck{joining: true, justStarted: true}},
 		"a gateway alone":              {placed: "gateway,registry", want: "a node with order or user"},
 		"gateways among themselves":    {placed: "gateway,registry", peers: "gateway,registry", want: "a node with order or user"},
 		"a gateway, order needs user":  {placed: "gateway", peers: "order", want: "a node with user"},
 		"a gateway without keys":       {placed: "gateway", peers: "user order", want: "the keys of access tokens, from module user"},
-		"a gateway with keys":          {placed: "gateway", peers: "user order", at: prospects{keys: true, patient: true}},
-		"order is deployed nowhere":    {placed: "gateway", peers: "user", at: prospects{keys: true, patient: true}},
-		"order is starting":            {placed: "gateway", peers: "user order?", at: prospects{keys: true, patient: true}, want: "order to start"},
-		"order is stuck":               {placed: "gateway", peers: "user order?", at: prospects{keys: true}},
+		"a gateway with keys":          {placed: "gateway", peers: "user order", at: dependencyCheck{hasTokenKeys: true, justStarted: true}},
+		"order is deployed nowhere":    {placed: "gateway", peers: "user", at: dependencyCheck{hasTokenKeys: true, justStarted: true}},
+		"order is starting":            {placed: "gateway", peers: "user order?", at: dependencyCheck{hasTokenKeys: true, justStarted: true}, want: "order to start"},
+		"order is stuck":               {placed: "gateway", peers: "user order?", at: dependencyCheck{hasTokenKeys: true}},
 		"a gateway with user":          {placed: "gateway,user"},
-		"the same, at its start":       {placed: "gateway,user", at: prospects{looking: true, patient: true}, want: "the answer of its seeds"},
-		"a route to outside":           {placed: "gateway", at: prospects{routes: fixed}},
-		"a route to a module":          {placed: "gateway", at: prospects{routes: []gatewayfx.RouteState{{Module: "order"}}}, want: "a node with order or user"},
-		"a leased route, no registry":  {placed: "gateway", at: prospects{routes: leased}, want: "a node with order or user"},
-		"a leased route":               {placed: "gateway,registry", at: prospects{routes: leased}},
-		"a program of gateway and all": {placed: "gateway", at: prospects{all: shop[:2]}},
+		"the same, at its start":       {placed: "gateway,user", at: dependencyCheck{joining: true, justStarted: true}, want: "the answer of its seeds"},
+		"a route to outside":           {placed: "gateway", at: dependencyCheck{routes: fixed}},
+		"a route to a module":          {placed: "gateway", at: dependencyCheck{routes: []gatewayfx.RouteState{{Module: "order"}}}, want: "a node with order or user"},
+		"a leased route, no registry":  {placed: "gateway", at: dependencyCheck{routes: leased}, want: "a node with order or user"},
+		"a leased route":               {placed: "gateway,registry", at: dependencyCheck{routes: leased}},
+		"a program of gateway and all": {placed: "gateway", at: dependencyCheck{programModules: shop[:2]}},
 		"order without user":           {placed: "order", peers: "gateway", want: "a node with user"},
 		"order":                        {placed: "order", peers: "user"},
 		"user among its replicas":      {placed: "user", peers: "user", want: "a node with other modules, such as a gateway"},
-		"user at a cold start":         {placed: "user", peers: "gateway?", at: prospects{patient: true}},
-		"a program without a gateway":  {placed: "user", at: prospects{all: shop[2:]}},
+		"user at a cold start":         {placed: "user", peers: "gateway?", at: dependencyCheck{justStarted: true}},
+		"a program without a gateway":  {placed: "user", at: dependencyCheck{programModules: shop[2:]}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			at := c.at
-			if at.placed, at.view = strings.Split(c.placed, ","), new(cluster.View); at.all == nil {
-				at.all = shop
+			check := c.at
+			if check.placed, check.view = strings.Split(c.placed, ","), new(cluster.View); check.programModules == nil {
+				check.programModules = shop
 			}
 			for _, list := range append(strings.Fields(c.peers), c.placed) {
 				n := cluster.Node{State: cluster.Ready}
@@ -63,9 +63,9 @@ func TestWhatANodeWaitsFor(t *testing.T) {
 				for _, m := range slices.Sorted(strings.SplitSeq(list+","+admin.NodeContract.Module, ",")) {
 					n.Modules = append(n.Modules, cluster.ModuleState{Name: m, State: n.State})
 				}
-				at.view.Nodes = append(at.view.Nodes, n)
+				check.view.Nodes = append(check.view.Nodes, n)
 			}
-			require.Equal(t, c.want, at.awaited())
+			require.Equal(t, c.want, check.waitingFor())
 		})
 	}
 }

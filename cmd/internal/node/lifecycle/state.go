@@ -39,44 +39,44 @@ type State struct {
 	OnStopping func()
 	Log        *slog.Logger
 
-	started time.Time
-	// took is how long the start was.
-	took  time.Duration
-	ready atomic.Bool
-	// able is set once the node has had what it needs of other nodes.
-	able atomic.Bool
-	// doing is what the node is at while it starts or stops, nil before.
-	doing atomic.Pointer[string]
+	startedAt time.Time
+	// startDuration is how long the start was.
+	startDuration time.Duration
+	ready         atomic.Bool
+	// dependenciesMet is set once the node has had what it needs of other nodes.
+	dependenciesMet atomic.Bool
+	// stage is what the node is at while it starts or stops, nil before.
+	stage atomic.Pointer[string]
 	// healthMu is held while others are told how modules are.
 	healthMu sync.Mutex
 	// stopWatching ends watchReadiness.
 	stopWatching context.CancelFunc
-	watching     sync.WaitGroup
+	watcher      sync.WaitGroup
 
-	drainMu sync.Mutex // held while the state changes, so that two verbs at once leave one of both states and no mixture
-	began   atomic.Pointer[time.Time]
+	drainMu       sync.Mutex // held while the state changes, so that two verbs at once leave one of both states and no mixture
+	drainingSince atomic.Pointer[time.Time]
 }
 
-// Begin records that the start begins. It comes before all other calls.
-func (s *State) Begin() { s.started = time.Now() }
+// RecordStart records that the start begins. It comes before all other calls.
+func (s *State) RecordStart() { s.startedAt = time.Now() }
 
 // Uptime is the time since Begin.
-func (s *State) Uptime() time.Duration { return time.Since(s.started) }
+func (s *State) Uptime() time.Duration { return time.Since(s.startedAt) }
 
-// Took is how long the start took, once the node is ready.
-func (s *State) Took() time.Duration { return s.took }
+// StartDuration is how long the start took, once the node is ready.
+func (s *State) StartDuration() time.Duration { return s.startDuration }
 
 // Ready reports whether the start has ended and the stop has not begun.
 func (s *State) Ready() bool { return s.ready.Load() }
 
 // SetStage records the step that the start or the stop has reached.
-func (s *State) SetStage(stage string) { s.doing.Store(&stage) }
+func (s *State) SetStage(stage string) { s.stage.Store(&stage) }
 
 // Stage is what a node does that is not ready, such as "starting: storage of order, checking 3.1 GiB of 8.0 GiB".
 func (s *State) Stage() string {
 	text := "starting"
-	if doing := s.doing.Load(); doing != nil {
-		text = *doing
+	if stage := s.stage.Load(); stage != nil {
+		text = *stage
 	}
 	if module, progress := s.Host.StoreOpenProgress(); module != "" {
 		text += " of " + module + ", " + progress
@@ -84,45 +84,45 @@ func (s *State) Stage() string {
 	return text
 }
 
-// SendsAway reports whether clients are to go to other nodes, though this one may still serve them.
-func (s *State) SendsAway() bool { return !s.ready.Load() || !s.DrainingSince().IsZero() }
+// OutOfRotation reports whether clients are to go to other nodes, though this one may still serve them.
+func (s *State) OutOfRotation() bool { return !s.ready.Load() || !s.DrainingSince().IsZero() }
 
 // AnnounceReady tells everybody, at last.
 func (s *State) AnnounceReady(context.Context) error {
-	s.Handlers.StartChecks(s.tellHealth)
+	s.Handlers.StartChecks(s.announceHealth)
 	s.healthMu.Lock()
 	defer s.healthMu.Unlock()
 	faults := s.Handlers.Faults()
 	for _, name := range append(s.Host.Placed(), admin.NodeContract.Module) {
-		if err := s.Cluster.SetModule(name, stateFor(faults[name])); err != nil {
+		if err := s.Cluster.SetModule(name, moduleStateForHealth(faults[name])); err != nil {
 			return err
 		}
 	}
 	s.Cluster.SetState(cluster.Ready)
-	s.took = time.Since(s.started)
+	s.startDuration = time.Since(s.startedAt)
 	s.ready.Store(true)
 	ctx, cancel := context.WithCancel(context.Background())
 	s.stopWatching = cancel
-	s.watching.Go(func() { s.watchReadiness(ctx) })
+	s.watcher.Go(func() { s.watchReadiness(ctx) })
 	return nil
 }
 
-// tellHealth tells everybody of a module whose health has turned. Before the node is ready it tells of all at once.
-func (s *State) tellHealth(module string, fault error) {
-	s.tell(module, func() cluster.State { return stateFor(fault) })
+// announceHealth tells everybody of a module whose health has turned. Before the node is ready it tells of all at once.
+func (s *State) announceHealth(module string, fault error) {
+	s.announceModuleState(module, func() cluster.State { return moduleStateForHealth(fault) })
 }
 
 // AnnounceModule tells everybody that a module is away between two runs, or serves again.
 func (s *State) AnnounceModule(module string, serves bool) {
-	s.tell(module, func() cluster.State {
+	s.announceModuleState(module, func() cluster.State {
 		if !serves {
 			return cluster.Starting
 		}
-		return stateFor(s.Handlers.Faults()[module])
+		return moduleStateForHealth(s.Handlers.Faults()[module])
 	})
 }
 
-func (s *State) tell(module string, state func() cluster.State) {
+func (s *State) announceModuleState(module string, state func() cluster.State) {
 	s.healthMu.Lock()
 	defer s.healthMu.Unlock()
 	if s.ready.Load() {
@@ -132,8 +132,8 @@ func (s *State) tell(module string, state func() cluster.State) {
 	}
 }
 
-// stateFor is the state of a module that serves.
-func stateFor(fault error) cluster.State {
+// moduleStateForHealth is the state of a module that serves.
+func moduleStateForHealth(fault error) cluster.State {
 	if fault != nil {
 		return cluster.Failing
 	}
@@ -146,11 +146,11 @@ func (s *State) AnnounceStopping(ctx context.Context) error {
 	s.ready.Store(false)
 	s.OnStopping()
 	s.stopWatching()
-	s.watching.Wait()
-	grace, w := s.Settings.Config.LBGrace, s.Cluster
-	if w.SetState(cluster.Draining); w.View().Peers() > 0 {
+	s.watcher.Wait()
+	grace, c := s.Settings.Config.LBGrace, s.Cluster
+	if c.SetState(cluster.Draining); c.View().Peers() > 0 {
 		started := time.Now()
-		if err := w.Announce(ctx); err != nil {
+		if err := c.Announce(ctx); err != nil {
 			s.Log.Warn("some nodes may not know that this one stops", "err", err) // they are told when they call
 		}
 		grace -= time.Since(started)

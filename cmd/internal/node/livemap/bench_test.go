@@ -31,30 +31,30 @@ func BenchmarkPulseOfHundredNodes(b *testing.B) {
 		answer.Calls = append(answer.Calls, admin.CallCount{Caller: c[0], Module: c[1], Remote: true, Calls: 1e6, Took: time.Hour})
 	}
 	answer.Events = []admin.EventCount{{Module: "order", Subscriber: "user.orders", Delivered: 1e6}, {Module: "user", Subscriber: "order.customers", Delivered: 1e3}}
-	var all seen
+	var all nodeTracker
 	began, size := time.Now(), 0
 	b.ReportAllocs()
 	for b.Loop() {
 		answer.Uptime += time.Second
 		answer.Requests += 1000
-		replies := make(map[string]reply, len(v.Nodes))
+		replies := make(map[string]pollResult, len(v.Nodes))
 		for _, n := range v.Nodes {
 			raw, err := cbor.Marshal(answer) // as the node itself does
 			require.NoError(b, err)
 			counts := new(admin.NodeCounters)
 			require.NoError(b, cbor.Unmarshal(raw, counts))
-			replies[n.Name] = reply{counts: counts}
+			replies[n.Name] = pollResult{counters: counts}
 		}
-		nodes := all.take(v, nil, replies, began.Add(answer.Uptime))
-		p := admin.LiveMap{Modules: columnsOf(tested.Modules)}
+		nodes := all.update(v, nil, replies, began.Add(answer.Uptime))
+		p := admin.LiveMap{Modules: layoutColumns(testProgram.Modules)}
 		var rows map[string]string
-		p.Rows, rows = rowsOf(nodes)
-		p.Edges = linesOf(nodes, rows, began.Add(answer.Uptime))
-		p.Problems = troublesOf(tested.Modules, nil, nodes, p.Edges, Advice{})
+		p.Rows, rows = layoutRows(nodes)
+		p.Edges = buildEdges(nodes, rows, began.Add(answer.Uptime))
+		p.Problems = findProblems(testProgram.Modules, nil, nodes, p.Edges, Advice{})
 		text, err := json.Marshal(p)
 		require.NoError(b, err)
 		size = len(text)
 	}
 	b.ReportMetric(float64(size), "bytes")
-	b.ReportMetric(100*float64(b.Elapsed())/float64(b.N)/float64(pulseMany), "%-of-a-core")
+	b.ReportMetric(100*float64(b.Elapsed())/float64(b.N)/float64(largeClusterPollInterval), "%-of-a-core")
 }

@@ -28,29 +28,29 @@ type Counter struct {
 	Routes *gatewayfx.Routes
 }
 
-// Pulse is what this node has counted since its start. It asks no disk and nobody else: every node may be asked each second.
-func (n *Counter) Pulse() admin.NodeCounters {
-	p := admin.NodeCounters{Boot: n.Node.Boot, Uptime: n.Uptime(), Brokers: n.Brokers(), Pulled: admin.CurrentPulls(n.Guards.States())}
-	if n.Moves != nil {
-		p.Moves = n.Moves()
+// Collect is what this node has counted since its start. It asks no disk and nobody else: every node may be asked each second.
+func (c *Counter) Collect() admin.NodeCounters {
+	p := admin.NodeCounters{Boot: c.Node.Boot, Uptime: c.Uptime(), Brokers: c.Brokers(), Pulled: admin.CurrentPulls(c.Guards.States())}
+	if c.Moves != nil {
+		p.Moves = c.Moves()
 	}
-	if n.API != nil {
-		for _, c := range n.API.Counts() {
-			p.Requests, p.Errors = p.Requests+c.Requests, p.Errors+c.Errors
+	if c.API != nil {
+		for _, count := range c.API.Counts() {
+			p.Requests, p.Errors = p.Requests+count.Requests, p.Errors+count.Errors
 		}
 	}
-	for _, t := range n.Calls.Traffic() {
+	for _, t := range c.Calls.Traffic() {
 		if t.Caller != contract.Node { // what nodes ask each other is nobody's traffic
 			p.Calls = append(p.Calls, admin.CallCount{
 				Caller: string(t.Caller), Module: t.Module, Remote: t.Remote, Calls: t.Calls, Failed: t.Failed, Took: t.Took, Waiting: t.Waiting,
 			})
 		}
 	}
-	for _, l := range n.Calls.Loads() {
+	for _, l := range c.Calls.Loads() {
 		p.RemoteCalls = append(p.RemoteCalls, admin.InstanceCount{Module: l.Module, Node: l.Node, Calls: l.Calls})
 	}
-	n.countHandled(&p)
-	for _, t := range n.Events().Traffic() {
+	c.addPlainModuleRequests(&p)
+	for _, t := range c.Events().Traffic() {
 		if t.Delivered > 0 || t.Open > 0 || t.Parked > 0 {
 			p.Events = append(p.Events, admin.EventCount{
 				Module: t.Module, Subscriber: t.Subscriber, Delivered: t.Delivered, Open: t.Open, Parked: t.Parked, Oldest: t.Oldest,
@@ -60,13 +60,13 @@ func (n *Counter) Pulse() admin.NodeCounters {
 	return p
 }
 
-// countHandled adds the requests to modules that are handlers: no caller counts them, but the gateway does. Of those it is known how many
+// addPlainModuleRequests adds the requests to modules that are handlers: no caller counts them, but the gateway does. Of those it is known how many
 // went to which node, this one too.
-func (n *Counter) countHandled(p *admin.NodeCounters) {
-	if n.Routes == nil {
+func (c *Counter) addPlainModuleRequests(p *admin.NodeCounters) {
+	if c.Routes == nil {
 		return
 	}
-	for _, h := range n.Routes.Handled() {
+	for _, h := range c.Routes.Handled() {
 		p.Calls = append(p.Calls, admin.CallCount{
 			Caller: string(contract.Gateway), Module: h.Module, Remote: true, Calls: h.Requests, Failed: h.Errors, Took: h.Took,
 		})
@@ -76,7 +76,7 @@ func (n *Counter) countHandled(p *admin.NodeCounters) {
 			p.RemoteCalls = append(p.RemoteCalls, admin.InstanceCount{Module: h.Module, Node: node, Calls: calls})
 		}
 		if here > 0 {
-			p.RemoteCalls = append(p.RemoteCalls, admin.InstanceCount{Module: h.Module, Node: n.Node.Name, Calls: here})
+			p.RemoteCalls = append(p.RemoteCalls, admin.InstanceCount{Module: h.Module, Node: c.Node.Name, Calls: here})
 		}
 	}
 }

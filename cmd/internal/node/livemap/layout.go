@@ -11,15 +11,15 @@ import (
 	"holon/transport/contract"
 )
 
-// columnsOf puts the gateway first, and then each module before those that it needs. What needs nothing of each other goes by name.
-func columnsOf(all []modules.Module) []string {
+// layoutColumns puts the gateway first, and then each module before those that it needs. What needs nothing of each other goes by name.
+func layoutColumns(all []modules.Module) []string {
 	names := slices.Sorted(slices.Values(modules.Names(all)))
 	needs := make(map[string][]string, len(all))
-	needed := make(map[string]int, len(all)) // by how many that have no column yet
+	unplacedDependents := make(map[string]int, len(all)) // by how many that have no column yet
 	for _, m := range all {
 		needs[m.Name] = slices.Sorted(slices.Values(m.Needs))
 		for _, need := range m.Needs {
-			needed[need]++
+			unplacedDependents[need]++
 		}
 	}
 	out := make([]string, 0, len(names))
@@ -30,14 +30,14 @@ func columnsOf(all []modules.Module) []string {
 		}
 		out = append(out, name)
 		for _, need := range needs[name] {
-			if needed[need]--; needed[need] == 0 {
+			if unplacedDependents[need]--; unplacedDependents[need] == 0 {
 				place(need) // beside the last one that needs it
 			}
 		}
 	}
 	place(string(contract.Gateway))
 	for _, name := range names {
-		if needed[name] == 0 {
+		if unplacedDependents[name] == 0 {
 			place(name)
 		}
 	}
@@ -55,52 +55,52 @@ const (
 
 // The rows of those that have no row of their own. No node's name has a blank.
 const (
-	unwellNodes = "unwell nodes"
-	otherNodes  = "other nodes"
-	emptyNodes  = "nodes without modules"
+	unhealthyRowID = "unwell nodes"
+	otherRowID     = "other nodes"
+	noModulesRowID = "nodes without modules"
 )
 
-// rowsOf gives each node a row. Where there are more than maxRows, nodes that are well share one with those that have the same
+// layoutRows gives each node a row. Where there are more than maxRows, nodes that are well share one with those that have the same
 // modules, and the others stand at the top. It returns the row of each node too.
-func rowsOf(nodes []beat) (rows []admin.MapRow, at map[string]string) {
-	rows, at = []admin.MapRow{}, make(map[string]string, len(nodes))
-	nodes = slices.SortedFunc(slices.Values(nodes), func(a, b beat) int { return strings.Compare(a.name, b.name) })
+func layoutRows(nodes []nodeSample) (rows []admin.MapRow, rowByNode map[string]string) {
+	rows, rowByNode = []admin.MapRow{}, make(map[string]string, len(nodes))
+	nodes = slices.SortedFunc(slices.Values(nodes), func(a, b nodeSample) int { return strings.Compare(a.name, b.name) })
 	if len(nodes) <= maxRows {
 		for _, n := range nodes {
-			rows = append(rows, rowOf(at, n.name, n))
+			rows = append(rows, newRow(rowByNode, n.name, n))
 		}
-		return rows, at
+		return rows, rowByNode
 	}
-	var unwell []beat
-	groups := make(map[string][]beat)
+	var unhealthy []nodeSample
+	groups := make(map[string][]nodeSample)
 	for _, n := range nodes {
-		if n.well() {
-			groups[modulesText(n)] = append(groups[modulesText(n)], n)
+		if n.healthy() {
+			groups[joinModuleNames(n)] = append(groups[joinModuleNames(n)], n)
 		} else {
-			unwell = append(unwell, n)
+			unhealthy = append(unhealthy, n)
 		}
 	}
-	room := maxRows - min(len(groups), maxGroups)
-	for i, n := range unwell {
-		if i >= room-1 && len(unwell) > room {
-			rows = append(rows, rowOf(at, unwellNodes, unwell[i:]...))
+	freeRows := maxRows - min(len(groups), maxGroups)
+	for i, n := range unhealthy {
+		if i >= freeRows-1 && len(unhealthy) > freeRows {
+			rows = append(rows, newRow(rowByNode, unhealthyRowID, unhealthy[i:]...))
 			break
 		}
-		rows = append(rows, rowOf(at, n.name, n))
+		rows = append(rows, newRow(rowByNode, n.name, n))
 	}
-	return append(rows, groupRows(groups, at)...), at
+	return append(rows, groupRows(groups, rowByNode)...), rowByNode
 }
 
 // groupRows gives each group a row, and the smallest ones one together where there are too many.
-func groupRows(groups map[string][]beat, at map[string]string) (rows []admin.MapRow) {
+func groupRows(groups map[string][]nodeSample, rowByNode map[string]string) (rows []admin.MapRow) {
 	names := slices.SortedFunc(maps.Keys(groups), func(a, b string) int {
 		return cmp.Or(cmp.Compare(len(groups[b]), len(groups[a])), strings.Compare(a, b))
 	})
-	var rest []beat
+	var overflow []nodeSample
 	for i, name := range names {
 		group := groups[name]
 		if i >= maxGroups-1 && len(names) > maxGroups {
-			rest = append(rest, group...)
+			overflow = append(overflow, group...)
 			continue
 		}
 		id := name + " nodes"
@@ -108,18 +108,18 @@ func groupRows(groups map[string][]beat, at map[string]string) (rows []admin.Map
 		case len(group) == 1:
 			id = group[0].name
 		case name == "":
-			id = emptyNodes
+			id = noModulesRowID
 		}
-		rows = append(rows, rowOf(at, id, group...))
+		rows = append(rows, newRow(rowByNode, id, group...))
 	}
 	slices.SortFunc(rows, func(a, b admin.MapRow) int { return strings.Compare(a.ID, b.ID) })
-	if len(rest) > 0 {
-		rows = append(rows, rowOf(at, otherNodes, rest...))
+	if len(overflow) > 0 {
+		rows = append(rows, newRow(rowByNode, otherRowID, overflow...))
 	}
 	return rows
 }
 
-func modulesText(n beat) string {
+func joinModuleNames(n nodeSample) string {
 	names := make([]string, len(n.modules))
 	for i, m := range n.modules {
 		names[i] = m.Name
@@ -127,23 +127,23 @@ func modulesText(n beat) string {
 	return strings.Join(names, ", ")
 }
 
-// rowOf is the row of one node, or of several: it has all of their modules, and the state of the worst.
-func rowOf(at map[string]string, id string, nodes ...beat) admin.MapRow {
+// newRow is the row of one node, or of several: it has all of their modules, and the state of the worst.
+func newRow(rowByNode map[string]string, id string, nodes ...nodeSample) admin.MapRow {
 	for _, n := range nodes {
-		at[n.name] = id
+		rowByNode[n.name] = id
 	}
 	first := nodes[0]
-	row := admin.MapRow{ID: id, Nodes: len(nodes), State: first.state, Since: first.since, NoDataReason: first.why, Modules: append([]admin.MapModule{}, first.modules...)}
+	row := admin.MapRow{ID: id, Nodes: len(nodes), State: first.state, Since: first.since, NoDataReason: first.noDataReason, Modules: append([]admin.MapModule{}, first.modules...)}
 	for _, n := range nodes[1:] {
-		if badness(n.state) > badness(row.State) {
-			row.State, row.Since, row.NoDataReason = n.state, n.since, n.why
+		if severity(n.state) > severity(row.State) {
+			row.State, row.Since, row.NoDataReason = n.state, n.since, n.noDataReason
 		}
 		for _, m := range n.modules {
 			known := slices.IndexFunc(row.Modules, func(o admin.MapModule) bool { return o.Name == m.Name })
 			switch {
 			case known < 0:
 				row.Modules = append(row.Modules, m)
-			case badness(m.State) > badness(row.Modules[known].State):
+			case severity(m.State) > severity(row.Modules[known].State):
 				row.Modules[known].State = m.State
 			}
 			if known >= 0 && m.Home {

@@ -29,14 +29,14 @@ func TestColumns(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			require.Equal(t, row.want, columnsOf(row.all))
+			require.Equal(t, row.want, layoutColumns(row.all))
 		})
 	}
 }
 
-// on is a node with modules, all of them ready.
-func on(name, state string, names ...string) beat {
-	b := beat{name: name, state: state}
+// sampleWith is a node with modules, all of them ready.
+func sampleWith(name, state string, names ...string) nodeSample {
+	b := nodeSample{name: name, state: state}
 	for _, m := range names {
 		b.modules = append(b.modules, admin.MapModule{Name: m, State: state})
 	}
@@ -45,24 +45,24 @@ func on(name, state string, names ...string) beat {
 
 func TestRows(t *testing.T) {
 	t.Parallel()
-	many := func(n int, state, prefix string, names ...string) (out []beat) {
+	many := func(n int, state, prefix string, names ...string) (out []nodeSample) {
 		for i := range n {
-			out = append(out, on(fmt.Sprintf("%s%03d", prefix, i), state, names...))
+			out = append(out, sampleWith(fmt.Sprintf("%s%03d", prefix, i), state, names...))
 		}
 		return out
 	}
-	join := func(all ...[]beat) (out []beat) {
+	join := func(all ...[]nodeSample) (out []nodeSample) {
 		for _, some := range all {
 			out = append(out, some...)
 		}
 		return out
 	}
-	var apart []beat // nodes of which no two have the same modules
+	var apart []nodeSample // nodes of which no two have the same modules
 	for i := range 30 {
-		apart = append(apart, on(fmt.Sprintf("n%02d", i), "ready", fmt.Sprintf("m%02d", i)))
+		apart = append(apart, sampleWith(fmt.Sprintf("n%02d", i), "ready", fmt.Sprintf("m%02d", i)))
 	}
 	for name, row := range map[string]struct {
-		nodes []beat
+		nodes []nodeSample
 		want  []string
 	}{
 		"none":                    {nil, []string{}},
@@ -91,7 +91,7 @@ func TestRows(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			rows, at := rowsOf(row.nodes)
+			rows, at := layoutRows(row.nodes)
 			got := []string{}
 			ids := make(map[string]bool)
 			for _, r := range rows {

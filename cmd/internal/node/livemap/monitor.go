@@ -19,18 +19,18 @@ import (
 )
 
 const (
-	// pulseEvery is how often the nodes are asked, pulseMany how often from manyNodes on.
-	pulseEvery = time.Second
-	pulseMany  = 2 * time.Second
-	manyNodes  = 20
-	// pulseWithin is how long a node has to answer.
-	pulseWithin = 800 * time.Millisecond
-	// pulseLingers is for how long nodes are asked after somebody has looked: who looks now and then finds rates.
-	pulseLingers = 10 * time.Second
+	// pollInterval is how often the nodes are asked, largeClusterPollInterval how often from largeClusterSize on.
+	pollInterval             = time.Second
+	largeClusterPollInterval = 2 * time.Second
+	largeClusterSize         = 20
+	// pollTimeout is how long a node has to answer.
+	pollTimeout = 800 * time.Millisecond
+	// idleTimeout is for how long nodes are asked after somebody has looked: who looks now and then finds rates.
+	idleTimeout = 10 * time.Second
 	// maxFeeds is how many follow at once: the connections of the admin port are few, and an operator needs one.
 	maxFeeds = 8
-	// stillHere is how often a feed says something when nothing changes.
-	stillHere = 15 * time.Second
+	// keepAliveInterval is how often a feed says something when nothing changes.
+	keepAliveInterval = 15 * time.Second
 )
 
 // Monitor makes the map of the cluster while somebody looks at it, once for all who do.
@@ -38,162 +38,162 @@ type Monitor struct {
 	Node    modules.Node
 	Modules []modules.Module
 	Cluster *cluster.Cluster
-	// Own returns the counts of this node, Ask those of another.
-	Own    func() admin.NodeCounters
-	Ask    func(ctx context.Context, node string, r admin.CountersRequest) (admin.NodeCounters, error)
-	Advice Advice
-	Log    *slog.Logger
+	// LocalCounters returns the counts of this node, Ask those of another.
+	LocalCounters func() admin.NodeCounters
+	PeerCounters  func(ctx context.Context, node string, r admin.CountersRequest) (admin.NodeCounters, error)
+	Advice        Advice
+	Log           *slog.Logger
 
-	roster roster
-	// unwatch ends what Start began.
-	unwatch func()
+	moduleHistory moduleHistory
+	// stopWatching ends what Start began.
+	stopWatching func()
 
-	mu     sync.Mutex
-	feeds  int
-	looked time.Time
-	// cancel ends the asking; it is nil while nobody looks.
-	cancel  context.CancelFunc
-	running sync.WaitGroup
-	closed  bool
-	// picture is the last one, nil before the first; turned tells of the next.
-	picture *picture
-	turned  wake.Signal
+	mu          sync.Mutex
+	feeds       int
+	lastRequest time.Time
+	// stopPolling ends the asking; it is nil while nobody looks.
+	stopPolling context.CancelFunc
+	running     sync.WaitGroup
+	closed      bool
+	// latest is the last one, nil before the first; turned tells of the next.
+	latest  *snapshot
+	changed wake.Signal
 }
 
 // Start begins to note which modules the cluster has, so that one is missed even if nobody looked when it ended.
-func (d *Monitor) Start(context.Context) error {
-	views, stop := d.Cluster.Watch()
-	d.unwatch = stop
-	d.running.Go(func() {
+func (m *Monitor) Start(context.Context) error {
+	views, stop := m.Cluster.Watch()
+	m.stopWatching = stop
+	m.running.Go(func() {
 		for v := range views {
-			d.roster.note(v, time.Now().UTC())
+			m.moduleHistory.update(v, time.Now().UTC())
 		}
 	})
 	return nil
 }
 
-// Nowhere lists the modules that are missing, without asking other nodes.
-func (d *Monitor) Nowhere() []admin.ClusterProblem {
-	nodes := new(seen).take(d.Cluster.View(), d.Cluster.Homes(), nil, time.Now().UTC())
-	return nowhere(d.Modules, d.roster.had(), nodes, nil, d.Advice)
+// MissingModules lists the modules that are missing, without asking other nodes.
+func (m *Monitor) MissingModules() []admin.ClusterProblem {
+	nodes := new(nodeTracker).update(m.Cluster.View(), m.Cluster.Homes(), nil, time.Now().UTC())
+	return missingModuleProblems(m.Modules, m.moduleHistory.knownModules(), nodes, nil, m.Advice)
 }
 
-// look returns the picture and what tells of the next one. It has the nodes asked for a while.
-func (d *Monitor) look() (*picture, <-chan struct{}, error) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if d.closed {
+// currentSnapshot returns the picture and what tells of the next one. It has the nodes asked for a while.
+func (m *Monitor) currentSnapshot() (*snapshot, <-chan struct{}, error) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.closed {
 		return nil, nil, status.New(status.Unavailable, "node_not_ready", "the node is stopping")
 	}
-	d.looked = time.Now()
-	if d.cancel == nil {
+	m.lastRequest = time.Now()
+	if m.stopPolling == nil {
 		// It is for nobody's request: others may look when the first one has gone.
 		ctx, cancel := context.WithCancel(context.Background())
-		d.cancel, d.picture = cancel, nil
-		d.running.Go(func() { d.run(ctx) })
+		m.stopPolling, m.latest = cancel, nil
+		m.running.Go(func() { m.pollLoop(ctx) })
 	}
-	return d.picture, d.turned.Next(), nil
+	return m.latest, m.changed.Next(), nil
 }
 
-// over ends the asking when nobody has looked for a while.
-func (d *Monitor) over() bool {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if d.feeds > 0 || time.Since(d.looked) < pulseLingers {
+// stopIfIdle ends the asking when nobody has looked for a while.
+func (m *Monitor) stopIfIdle() bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.feeds > 0 || time.Since(m.lastRequest) < idleTimeout {
 		return false
 	}
-	d.cancel()
-	d.cancel, d.picture = nil, nil
+	m.stopPolling()
+	m.stopPolling, m.latest = nil, nil
 	return true
 }
 
 // Close ends it for good.
-func (d *Monitor) Close() {
-	d.mu.Lock()
-	d.closed = true
-	if d.cancel != nil {
-		d.cancel()
+func (m *Monitor) Close() {
+	m.mu.Lock()
+	m.closed = true
+	if m.stopPolling != nil {
+		m.stopPolling()
 	}
-	d.mu.Unlock()
-	if d.unwatch != nil {
-		d.unwatch()
+	m.mu.Unlock()
+	if m.stopWatching != nil {
+		m.stopWatching()
 	}
-	d.running.Wait()
+	m.running.Wait()
 }
 
-// run asks the nodes again and again.
-func (d *Monitor) run(ctx context.Context) {
-	var all seen
-	for first := true; ctx.Err() == nil && !d.over(); first = false {
+// pollLoop asks the nodes again and again.
+func (m *Monitor) pollLoop(ctx context.Context) {
+	var tracker nodeTracker
+	for first := true; ctx.Err() == nil && !m.stopIfIdle(); first = false {
 		began := time.Now()
-		p := d.draw(ctx, &all)
-		p.rates = !first
-		d.show(p)
+		p := m.buildSnapshot(ctx, &tracker)
+		p.hasRates = !first
+		m.publish(p)
 		_ = wake.Sleep(ctx, time.Duration(p.IntervalMS)*time.Millisecond-time.Since(began))
 	}
 }
 
-// show has a picture seen by those who follow, unless it is the one before.
-func (d *Monitor) show(p *picture) {
+// publish has a picture seen by those who follow, unless it is the one before.
+func (m *Monitor) publish(p *snapshot) {
 	text, err := json.Marshal(p.LiveMap)
 	if err != nil {
-		d.Log.Error("could not encode the pulse", "err", err)
+		m.Log.Error("could not encode the pulse", "err", err)
 		return
 	}
 	p.event = fmt.Appendf(nil, "event: map\ndata: %s\n\n", text)
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if d.picture != nil && d.picture.rates && string(d.picture.event) == string(p.event) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.latest != nil && m.latest.hasRates && string(m.latest.event) == string(p.event) {
 		return
 	}
-	d.picture = p
-	d.turned.Send()
+	m.latest = p
+	m.changed.Send()
 }
 
-// draw asks all nodes at once and draws what they say.
-func (d *Monitor) draw(ctx context.Context, all *seen) *picture {
-	v, homes := d.Cluster.View(), d.Cluster.Homes()
-	replies := d.ask(ctx, v)
+// buildSnapshot asks all nodes at once and draws what they say.
+func (m *Monitor) buildSnapshot(ctx context.Context, tracker *nodeTracker) *snapshot {
+	v, homes := m.Cluster.View(), m.Cluster.Homes()
+	replies := m.pollNodes(ctx, v)
 	now := time.Now().UTC()
-	nodes := all.take(v, homes, replies, now)
-	p := &picture{LiveMap: admin.LiveMap{
-		ServedBy: d.Node.Name, Version: d.Node.Version, Cluster: v.Cluster, IntervalMS: pulseEvery.Milliseconds(), Modules: columnsOf(d.Modules),
+	nodes := tracker.update(v, homes, replies, now)
+	p := &snapshot{LiveMap: admin.LiveMap{
+		ServedBy: m.Node.Name, Version: m.Node.Version, Cluster: v.Cluster, IntervalMS: pollInterval.Milliseconds(), Modules: layoutColumns(m.Modules),
 	}}
-	if len(v.Nodes) >= manyNodes {
-		p.IntervalMS = pulseMany.Milliseconds()
+	if len(v.Nodes) >= largeClusterSize {
+		p.IntervalMS = largeClusterPollInterval.Milliseconds()
 	}
 	var rows map[string]string
-	p.Rows, rows = rowsOf(nodes)
-	p.Edges = linesOf(nodes, rows, now)
-	p.Brokers = brokersOf(nodes)
-	moves := movesOf(nodes)
-	p.Moves = underWay(moves)
-	p.Problems = slices.Concat(troublesOf(d.Modules, d.roster.had(), nodes, p.Edges, d.Advice),
-		moveTroubles(moves, d.Advice), pullTroubles(nodes, d.Advice), brokerTroubles(p.Brokers, d.Advice))
-	AdviseMoving(p.Problems, moves, d.Advice)
+	p.Rows, rows = layoutRows(nodes)
+	p.Edges = buildEdges(nodes, rows, now)
+	p.Brokers = mergeBrokers(nodes)
+	moves := unfinishedMoves(nodes)
+	p.Moves = describeActiveMoves(moves)
+	p.Problems = slices.Concat(findProblems(m.Modules, m.moduleHistory.knownModules(), nodes, p.Edges, m.Advice),
+		moveProblems(moves, m.Advice), canaryProblems(nodes, m.Advice), brokerProblems(p.Brokers, m.Advice))
+	AdviseForMoves(p.Problems, moves, m.Advice)
 	return p
 }
 
-// ask has every node of the view tell what it has counted.
-func (d *Monitor) ask(ctx context.Context, v *cluster.View) map[string]reply {
-	ctx, cancel := context.WithTimeout(ctx, pulseWithin)
+// pollNodes has every node of the view tell what it has counted.
+func (m *Monitor) pollNodes(ctx context.Context, v *cluster.View) map[string]pollResult {
+	ctx, cancel := context.WithTimeout(ctx, pollTimeout)
 	defer cancel()
 	nodes := slices.Concat(v.Nodes, v.Stale)
-	replies := make([]reply, len(nodes))
-	var all sync.WaitGroup
+	replies := make([]pollResult, len(nodes))
+	var polls sync.WaitGroup
 	for i, at := range nodes {
-		if at.Name == d.Node.Name {
-			own := d.Own()
-			replies[i] = reply{counts: &own}
+		if at.Name == m.Node.Name {
+			own := m.LocalCounters()
+			replies[i] = pollResult{counters: &own}
 			continue
 		}
-		all.Go(func() {
-			counts, err := d.Ask(ctx, at.Name, admin.CountersRequest{})
-			replies[i] = replyOf(counts, err)
+		polls.Go(func() {
+			counts, err := m.PeerCounters(ctx, at.Name, admin.CountersRequest{})
+			replies[i] = newPollResult(counts, err)
 		})
 	}
-	all.Wait()
-	out := make(map[string]reply, len(nodes))
+	polls.Wait()
+	out := make(map[string]pollResult, len(nodes))
 	for i, at := range nodes {
 		out[at.Name] = replies[i]
 	}
@@ -201,17 +201,17 @@ func (d *Monitor) ask(ctx context.Context, v *cluster.View) map[string]reply {
 }
 
 // ServeMap answers with the map as it is, with rates.
-func (d *Monitor) ServeMap(r *http.Request) (any, error) {
+func (m *Monitor) ServeMap(r *http.Request) (any, error) {
 	for {
-		p, turned, err := d.look()
+		p, changed, err := m.currentSnapshot()
 		if err != nil {
 			return nil, err
 		}
-		if p != nil && p.rates {
+		if p != nil && p.hasRates {
 			return p.LiveMap, nil
 		}
 		select {
-		case <-turned:
+		case <-changed:
 		case <-r.Context().Done():
 			return nil, status.From(r.Context().Err())
 		}
@@ -219,68 +219,68 @@ func (d *Monitor) ServeMap(r *http.Request) (any, error) {
 }
 
 // ServeFeed sends the map as it is, and then whenever it has changed.
-func (d *Monitor) ServeFeed(w http.ResponseWriter, r *http.Request) {
-	if !d.enter() {
+func (m *Monitor) ServeFeed(w http.ResponseWriter, r *http.Request) {
+	if !m.addFeed() {
 		web.WriteProblem(w, r, status.New(status.Unavailable, "too_many_feeds", "%d feeds of the map are open already", maxFeeds).
 			With(status.DetailRetryAfter, "5").With(status.DetailHint, "GET /pulse has the map as it is"))
 		return
 	}
-	defer d.leave()
+	defer m.removeFeed()
 	s := web.OpenStream(w, r, "text/event-stream")
 	if _, err := s.Write([]byte("retry: 1000\n\n")); err != nil {
 		return
 	}
-	var last *picture
-	told := time.Now()
+	var last *snapshot
+	lastWrite := time.Now()
 	for {
-		p, turned, err := d.look()
+		p, changed, err := m.currentSnapshot()
 		if err != nil {
 			return
 		}
-		var piece []byte
+		var chunk []byte
 		if p != nil && p != last {
-			piece, last = p.event, p
-		} else if time.Since(told) >= stillHere {
-			piece = []byte(": still here\n\n")
+			chunk, last = p.event, p
+		} else if time.Since(lastWrite) >= keepAliveInterval {
+			chunk = []byte(": still here\n\n")
 		}
-		if piece == nil {
-			if s.Wait(turned, stillHere) != nil {
+		if chunk == nil {
+			if s.Wait(changed, keepAliveInterval) != nil {
 				return
 			}
 			continue
 		}
-		if _, err := s.Write(piece); err != nil {
+		if _, err := s.Write(chunk); err != nil {
 			return
 		}
-		told = time.Now()
+		lastWrite = time.Now()
 	}
 }
 
-// enter begins a feed, if there is room.
-func (d *Monitor) enter() bool {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if d.feeds >= maxFeeds {
+// addFeed begins a feed, if there is room.
+func (m *Monitor) addFeed() bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.feeds >= maxFeeds {
 		return false
 	}
-	d.feeds++
+	m.feeds++
 	return true
 }
 
-func (d *Monitor) leave() {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	d.feeds--
+func (m *Monitor) removeFeed() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.feeds--
 }
 
 // The map shows the modules of a program as columns, the nodes as rows, and what goes between modules as lines. Everything here is
 // computed from what is given, so that whoever looks sees the same picture.
 
-// picture is a map, with its event for those who follow.
-type picture struct {
+// snapshot is a map, with its event for those who follow.
+type snapshot struct {
 	admin.LiveMap
 
 	event []byte
-	// rates says that there was an interval to take rates from.
-	rates bool
+	// hasRates says that there was an interval to take rates from.
+	hasRates bool
 }

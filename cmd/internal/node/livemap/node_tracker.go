@@ -12,32 +12,32 @@ import (
 	"holon/transport/status"
 )
 
-// beat is what is known of a node at one moment.
-type beat struct {
+// nodeSample is what is known of a node at one moment.
+type nodeSample struct {
 	name string
 	// state, since, why and modules are those of its row.
-	state   string
-	since   time.Time
-	why     string
-	modules []admin.MapModule
-	// now is what the node has counted, before what it had a while ago. Both are nil for a node that tells nothing; both are the same
+	state        string
+	since        time.Time
+	noDataReason string
+	modules      []admin.MapModule
+	// counters is what the node has counted, before what it had a while ago. Both are nil for a node that tells nothing; both are the same
 	// for one that has not told anything new.
-	now, before *admin.NodeCounters
+	counters, earlierCounters *admin.NodeCounters
 }
 
-func (b *beat) runs(module string) bool {
-	return slices.ContainsFunc(b.modules, func(m admin.MapModule) bool { return m.Name == module })
+func (n *nodeSample) runs(module string) bool {
+	return slices.ContainsFunc(n.modules, func(m admin.MapModule) bool { return m.Name == module })
 }
 
-// well reports whether there is nothing to see at the node.
-func (b *beat) well() bool {
-	return b.state == stateReady && b.why == "" &&
-		!slices.ContainsFunc(b.modules, func(m admin.MapModule) bool { return m.State != stateReady })
+// healthy reports whether there is nothing to see at the node.
+func (n *nodeSample) healthy() bool {
+	return n.state == stateReady && n.noDataReason == "" &&
+		!slices.ContainsFunc(n.modules, func(m admin.MapModule) bool { return m.State != stateReady })
 }
 
 // perSecond is the rate of a counter that was read twice.
-func (b *beat) perSecond(now, before uint64) float64 {
-	span := b.now.Uptime - b.before.Uptime
+func (n *nodeSample) perSecond(now, before uint64) float64 {
+	span := n.counters.Uptime - n.earlierCounters.Uptime
 	if span <= 0 || now < before {
 		return 0
 	}
@@ -46,94 +46,94 @@ func (b *beat) perSecond(now, before uint64) float64 {
 
 const stateReady = "ready"
 
-// badness orders states, the worst last.
-func badness(state string) int {
+// severity orders states, the worst last.
+func severity(state string) int {
 	return slices.Index([]string{stateReady, "starting", "draining", "failing", admin.StateUnresponsive, admin.StateLost}, state)
 }
 
-// seen is what somebody who watches the cluster remembers of its nodes: what they have counted a moment ago, and those that went.
-type seen struct{ nodes map[string]*watchedNode }
+// nodeTracker is what somebody who watches the cluster remembers of its nodes: what they have counted a moment ago, and those that went.
+type nodeTracker struct{ nodes map[string]*trackedNode }
 
-// watchedNode is a node that is there, or was a while ago.
-type watchedNode struct {
+// trackedNode is a node that is there, or was a while ago.
+type trackedNode struct {
 	cluster.Node
-	// counts are its last answers, the newest at the end.
-	counts []*admin.NodeCounters
+	// counters are its last answers, the newest at the end.
+	counters []*admin.NodeCounters
 	// since is when it fell silent or was lost, zero where it is neither.
 	since time.Time
 	lost  bool
-	// replaced is when all of its modules were seen to run elsewhere after it was lost.
-	replaced time.Time
-	why      string
+	// replacedAt is when all of its modules were seen to run elsewhere after it was lost.
+	replacedAt   time.Time
+	noDataReason string
 }
 
-// reply is what came of asking a node: what it has counted, or why that is not known. Silent says that it did not answer at all.
-type reply struct {
-	counts *admin.NodeCounters
-	silent bool
-	why    string
+// pollResult is what came of asking a node: what it has counted, or why that is not known. Silent says that it did not answer at all.
+type pollResult struct {
+	counters     *admin.NodeCounters
+	silent       bool
+	noDataReason string
 }
 
-func replyOf(counts admin.NodeCounters, err error) reply {
+func newPollResult(counts admin.NodeCounters, err error) pollResult {
 	switch {
 	case err == nil:
-		return reply{counts: &counts}
+		return pollResult{counters: &counts}
 	case status.CodeOf(err) == status.Unimplemented:
-		return reply{why: "older release"}
+		return pollResult{noDataReason: "older release"}
 	case status.CodeOf(err) == status.PermissionDenied:
-		return reply{why: status.From(err).Message}
+		return pollResult{noDataReason: status.From(err).Message}
 	default:
-		return reply{silent: true}
+		return pollResult{silent: true}
 	}
 }
 
 const (
-	// smoothed is over how many beats rates are taken.
-	smoothed = 3
-	// fades is how long a lost node is shown after others do its work, remembered how long one is whose work nobody does.
-	fades      = 15 * time.Second
-	remembered = time.Hour
+	// rateWindowPolls is over how many beats rates are taken.
+	rateWindowPolls = 3
+	// replacedNodeRetention is how long a lost node is shown after others do its work, remembered how long one is whose work nobody does.
+	replacedNodeRetention = 15 * time.Second
+	lostNodeRetention     = time.Hour
 )
 
-// take notes what a view shows and what the nodes in it have answered, and returns all that there is to draw.
-func (s *seen) take(v *cluster.View, homes []cluster.Home, replies map[string]reply, now time.Time) []beat {
-	if s.nodes == nil {
-		s.nodes = make(map[string]*watchedNode)
+// update notes what a view shows and what the nodes in it have answered, and returns all that there is to draw.
+func (t *nodeTracker) update(v *cluster.View, homes []cluster.Home, replies map[string]pollResult, now time.Time) []nodeSample {
+	if t.nodes == nil {
+		t.nodes = make(map[string]*trackedNode)
 	}
 	for _, n := range slices.Concat(v.Nodes, v.Stale) {
-		s.here(n, replies[n.Name], now)
+		t.updateMember(n, replies[n.Name], now)
 	}
-	s.homes(v, homes)
-	out := make([]beat, 0, len(s.nodes))
-	for name, w := range s.nodes {
-		if _, here := v.Node(name); !here && !w.gone(v, now) {
-			delete(s.nodes, name)
+	t.addAbsentHomes(v, homes)
+	out := make([]nodeSample, 0, len(t.nodes))
+	for name, w := range t.nodes {
+		if _, here := v.Node(name); !here && !w.recordAbsence(v, now) {
+			delete(t.nodes, name)
 			continue
 		}
-		out = append(out, w.beat(homes))
+		out = append(out, w.sample(homes))
 	}
-	slices.SortFunc(out, func(a, b beat) int { return strings.Compare(a.name, b.name) })
+	slices.SortFunc(out, func(a, b nodeSample) int { return strings.Compare(a.name, b.name) })
 	return out
 }
 
-// here notes a node that the view has.
-func (s *seen) here(n cluster.Node, r reply, now time.Time) {
-	w := s.nodes[n.Name]
+// updateMember notes a node that the view has.
+func (t *nodeTracker) updateMember(n cluster.Node, r pollResult, now time.Time) {
+	w := t.nodes[n.Name]
 	if w == nil || w.Boot != n.Boot {
-		w = &watchedNode{}
-		s.nodes[n.Name] = w
+		w = &trackedNode{}
+		t.nodes[n.Name] = w
 	}
-	w.Node, w.lost, w.replaced, w.why = n, false, time.Time{}, r.why
+	w.Node, w.lost, w.replacedAt, w.noDataReason = n, false, time.Time{}, r.noDataReason
 	switch {
-	case r.counts != nil:
-		if len(w.counts) > 0 && w.counts[0].Boot != r.counts.Boot {
-			w.counts = nil
+	case r.counters != nil:
+		if len(w.counters) > 0 && w.counters[0].Boot != r.counters.Boot {
+			w.counters = nil
 		}
-		if w.counts = append(w.counts, r.counts); len(w.counts) > smoothed+1 {
-			w.counts = slices.Delete(w.counts, 0, 1)
+		if w.counters = append(w.counters, r.counters); len(w.counters) > rateWindowPolls+1 {
+			w.counters = slices.Delete(w.counters, 0, 1)
 		}
-	case len(w.counts) > 0:
-		w.counts = w.counts[len(w.counts)-1:] // nothing new happened, as far as is known
+	case len(w.counters) > 0:
+		w.counters = w.counters[len(w.counters)-1:] // nothing new happened, as far as is known
 	}
 	if !r.silent || n.State == cluster.Starting {
 		w.since = time.Time{}
@@ -142,16 +142,16 @@ func (s *seen) here(n cluster.Node, r reply, now time.Time) {
 	}
 }
 
-// homes adds the nodes that are not there and have the data of a module: nobody else can do their work.
-func (s *seen) homes(v *cluster.View, homes []cluster.Home) {
+// addAbsentHomes adds the nodes that are not there and have the data of a module: nobody else can do their work.
+func (t *nodeTracker) addAbsentHomes(v *cluster.View, homes []cluster.Home) {
 	for _, h := range homes {
 		if _, here := v.Node(h.Node); here || len(v.Instances(h.Module)) > 0 {
 			continue
 		}
-		w := s.nodes[h.Node]
+		w := t.nodes[h.Node]
 		if w == nil {
-			w = &watchedNode{Node: cluster.Node{Name: h.Node, Boot: h.Boot}, lost: true}
-			s.nodes[h.Node] = w
+			w = &trackedNode{Node: cluster.Node{Name: h.Node, Boot: h.Boot}, lost: true}
+			t.nodes[h.Node] = w
 		}
 		if _, has := w.Module(h.Module); !has {
 			at, _ := slices.BinarySearchFunc(w.Modules, h.Module, func(m cluster.ModuleState, name string) int { return strings.Compare(m.Name, name) })
@@ -160,34 +160,34 @@ func (s *seen) homes(v *cluster.View, homes []cluster.Home) {
 	}
 }
 
-// gone notes that a node is not in the view any more, and reports whether it is still worth a row. One that left in order is not, unless
+// recordAbsence notes that a node is not in the view any more, and reports whether it is still worth a row. One that left in order is not, unless
 // it took data along that is nowhere else.
-func (w *watchedNode) gone(v *cluster.View, now time.Time) bool {
-	missed := slices.ContainsFunc(w.Modules, func(m cluster.ModuleState) bool {
+func (w *trackedNode) recordAbsence(v *cluster.View, now time.Time) bool {
+	hasMissingModule := slices.ContainsFunc(w.Modules, func(m cluster.ModuleState) bool {
 		return m.Name != admin.NodeContract.Module && len(v.Instances(m.Name)) == 0
 	})
 	if !w.lost {
-		if w.State == cluster.Draining && !missed {
+		if w.State == cluster.Draining && !hasMissingModule {
 			return false
 		}
 		w.lost, w.since = true, now
 	}
-	w.counts = nil
+	w.counters = nil
 	switch {
-	case missed:
-		w.replaced = time.Time{}
-		return w.since.IsZero() || now.Sub(w.since) < remembered
-	case w.replaced.IsZero():
-		w.replaced = now
+	case hasMissingModule:
+		w.replacedAt = time.Time{}
+		return w.since.IsZero() || now.Sub(w.since) < lostNodeRetention
+	case w.replacedAt.IsZero():
+		w.replacedAt = now
 	}
-	return now.Sub(w.replaced) < fades
+	return now.Sub(w.replacedAt) < replacedNodeRetention
 }
 
-func (w *watchedNode) beat(homes []cluster.Home) beat {
-	b := beat{name: w.Name, state: w.State.String(), since: w.since, why: w.why}
+func (w *trackedNode) sample(homes []cluster.Home) nodeSample {
+	b := nodeSample{name: w.Name, state: w.State.String(), since: w.since, noDataReason: w.noDataReason}
 	switch {
 	case w.lost:
-		b.state, b.why = admin.StateLost, ""
+		b.state, b.noDataReason = admin.StateLost, ""
 	case !w.since.IsZero():
 		b.state = admin.StateUnresponsive
 	}
@@ -195,34 +195,34 @@ func (w *watchedNode) beat(homes []cluster.Home) beat {
 		if m.Name == admin.NodeContract.Module || strings.HasPrefix(m.Name, "#") { // which this program does not know
 			continue
 		}
-		one := admin.MapModule{Name: m.Name, State: m.State.String()}
+		module := admin.MapModule{Name: m.Name, State: m.State.String()}
 		if w.lost {
-			one.State = admin.StateLost
+			module.State = admin.StateLost
 		} else if w.State != cluster.Ready {
-			one.State = w.State.String()
+			module.State = w.State.String()
 		}
-		one.Home = slices.ContainsFunc(homes, func(h cluster.Home) bool { return h.Module == m.Name && h.Node == w.Name })
-		b.modules = append(b.modules, one)
+		module.Home = slices.ContainsFunc(homes, func(h cluster.Home) bool { return h.Module == m.Name && h.Node == w.Name })
+		b.modules = append(b.modules, module)
 	}
-	if len(w.counts) > 0 {
-		b.before, b.now = w.counts[0], w.counts[len(w.counts)-1]
+	if len(w.counters) > 0 {
+		b.earlierCounters, b.counters = w.counters[0], w.counters[len(w.counters)-1]
 	}
 	return b
 }
 
-// roster remembers the modules that the cluster has had since this node started, also while nobody looks at the map.
-type roster struct {
+// moduleHistory remembers the modules that the cluster has had since this node started, also while nobody looks at the map.
+type moduleHistory struct {
 	mu sync.Mutex
-	// ended is when each module lost its last instance, zero while it has one.
-	ended map[string]time.Time
+	// missingSince is when each module lost its last instance, zero while it has one.
+	missingSince map[string]time.Time
 }
 
-// note takes a new view of the cluster.
-func (r *roster) note(v *cluster.View, now time.Time) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	next := make(map[string]time.Time, len(r.ended))
-	for module, since := range r.ended {
+// update takes a new view of the cluster.
+func (h *moduleHistory) update(v *cluster.View, now time.Time) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	next := make(map[string]time.Time, len(h.missingSince))
+	for module, since := range h.missingSince {
 		if next[module] = since; since.IsZero() {
 			next[module] = now
 		}
@@ -232,12 +232,12 @@ func (r *roster) note(v *cluster.View, now time.Time) {
 			next[m.Name] = time.Time{}
 		}
 	}
-	r.ended = next
+	h.missingSince = next
 }
 
-// had returns those modules, each with the time since which it runs nowhere.
-func (r *roster) had() map[string]time.Time {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return maps.Clone(r.ended)
+// knownModules returns those modules, each with the time since which it runs nowhere.
+func (h *moduleHistory) knownModules() map[string]time.Time {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return maps.Clone(h.missingSince)
 }

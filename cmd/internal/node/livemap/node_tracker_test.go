@@ -11,8 +11,8 @@ import (
 	"holon/cmd/internal/admin"
 )
 
-// TestSeen follows the cluster while its only node with order is killed, and another one takes its place.
-func TestSeen(t *testing.T) {
+// TestNodeTracker follows the cluster while its only node with order is killed, and another one takes its place.
+func TestNodeTracker(t *testing.T) {
 	t.Parallel()
 	member := func(name, boot string, state cluster.State, names ...string) cluster.Node {
 		n := cluster.Node{Name: name, Boot: boot, State: state}
@@ -26,18 +26,18 @@ func TestSeen(t *testing.T) {
 	c.Modules = append(c.Modules, cluster.ModuleState{Name: "order", State: cluster.Ready})
 	home := cluster.Home{Module: "order", Node: "b", Boot: "1"}
 
-	all, now := new(seen), time.Date(2026, 12, 17, 17, 48, 0, 0, time.UTC)
+	all, now := new(nodeTracker), time.Date(2026, 12, 17, 17, 48, 0, 0, time.UTC)
 	up := time.Minute
-	look := func(after time.Duration, homes []cluster.Home, silent string, nodes ...cluster.Node) string {
+	poll := func(after time.Duration, homes []cluster.Home, silent string, nodes ...cluster.Node) string {
 		now, up = now.Add(after), up+after
-		replies := make(map[string]reply)
+		replies := make(map[string]pollResult)
 		for _, n := range nodes {
-			if replies[n.Name] = (reply{counts: &admin.NodeCounters{Boot: n.Boot, Uptime: up}}); n.Name == silent {
-				replies[n.Name] = reply{silent: true}
+			if replies[n.Name] = (pollResult{counters: &admin.NodeCounters{Boot: n.Boot, Uptime: up}}); n.Name == silent {
+				replies[n.Name] = pollResult{silent: true}
 			}
 		}
 		var out []string
-		for _, n := range all.take(&cluster.View{Nodes: nodes}, homes, replies, now) {
+		for _, n := range all.update(&cluster.View{Nodes: nodes}, homes, replies, now) {
 			text := n.name + " " + n.state
 			if !n.since.IsZero() {
 				text += " for " + now.Sub(n.since).String()
@@ -47,37 +47,37 @@ func TestSeen(t *testing.T) {
 		return strings.Join(out, ", ")
 	}
 	homes := []cluster.Home{home}
-	require.Equal(t, "b ready, edge ready", look(0, homes, "", b, edge))
-	require.Equal(t, "b ready, edge ready", look(time.Second, homes, "", b, edge))
-	require.Equal(t, "b silent for 0s, edge ready", look(time.Second, homes, "b", b, edge))
-	require.Equal(t, "b silent for 1s, edge ready", look(time.Second, homes, "b", b, edge))
-	require.Equal(t, "b lost for 0s, edge ready", look(time.Second, homes, "", edge))
-	require.Equal(t, "b lost for 10m0s, edge ready", look(10*time.Minute, homes, "", edge), "nobody does its work")
+	require.Equal(t, "b ready, edge ready", poll(0, homes, "", b, edge))
+	require.Equal(t, "b ready, edge ready", poll(time.Second, homes, "", b, edge))
+	require.Equal(t, "b silent for 0s, edge ready", poll(time.Second, homes, "b", b, edge))
+	require.Equal(t, "b silent for 1s, edge ready", poll(time.Second, homes, "b", b, edge))
+	require.Equal(t, "b lost for 0s, edge ready", poll(time.Second, homes, "", edge))
+	require.Equal(t, "b lost for 10m0s, edge ready", poll(10*time.Minute, homes, "", edge), "nobody does its work")
 	moved := []cluster.Home{{Module: "order", Node: "c", Boot: "1"}}
-	require.Equal(t, "b lost for 10m1s, c ready, edge ready", look(time.Second, moved, "", c, edge))
-	require.Equal(t, "b lost for 10m15s, c ready, edge ready", look(14*time.Second, moved, "", c, edge))
-	require.Equal(t, "c ready, edge ready", look(time.Second, moved, "", c, edge))
+	require.Equal(t, "b lost for 10m1s, c ready, edge ready", poll(time.Second, moved, "", c, edge))
+	require.Equal(t, "b lost for 10m15s, c ready, edge ready", poll(14*time.Second, moved, "", c, edge))
+	require.Equal(t, "c ready, edge ready", poll(time.Second, moved, "", c, edge))
 
 	c.State = cluster.Draining
-	require.Equal(t, "c draining, edge ready", look(time.Second, nil, "", c, edge))
-	require.Equal(t, "edge ready", look(time.Second, nil, "", b, edge)[len("b ready, "):], "who left in order is missed by nobody")
+	require.Equal(t, "c draining, edge ready", poll(time.Second, nil, "", c, edge))
+	require.Equal(t, "edge ready", poll(time.Second, nil, "", b, edge)[len("b ready, "):], "who left in order is missed by nobody")
 
-	all = new(seen) // somebody who looks only now knows where the data is
-	require.Equal(t, "b lost, edge ready", look(0, homes, "", edge))
+	all = new(nodeTracker) // somebody who looks only now knows where the data is
+	require.Equal(t, "b lost, edge ready", poll(0, homes, "", edge))
 }
 
 func TestCountsOfAnotherBoot(t *testing.T) {
 	t.Parallel()
-	var all seen
-	count := func(boot string, up time.Duration, requests uint64) beat {
+	var all nodeTracker
+	count := func(boot string, up time.Duration, requests uint64) nodeSample {
 		v := &cluster.View{Nodes: []cluster.Node{{Name: "a", Boot: boot, State: cluster.Ready}}}
-		return all.take(v, nil, map[string]reply{"a": {counts: &admin.NodeCounters{Boot: boot, Uptime: up, Requests: requests}}}, time.Time{})[0]
+		return all.update(v, nil, map[string]pollResult{"a": {counters: &admin.NodeCounters{Boot: boot, Uptime: up, Requests: requests}}}, time.Time{})[0]
 	}
 	for i := range 6 {
 		b := count("1", time.Duration(i)*time.Second, uint64(i))
-		require.EqualValues(t, i, b.now.Requests)
-		require.EqualValues(t, max(i-smoothed, 0), b.before.Requests)
+		require.EqualValues(t, i, b.counters.Requests)
+		require.EqualValues(t, max(i-rateWindowPolls, 0), b.earlierCounters.Requests)
 	}
 	b := count("2", time.Second, 1)
-	require.Same(t, b.now, b.before, "nothing is taken from two boots")
+	require.Same(t, b.counters, b.earlierCounters, "nothing is taken from two boots")
 }

@@ -11,49 +11,49 @@ import (
 	"holon/modules"
 )
 
-func TestTroubles(t *testing.T) {
+func TestProblems(t *testing.T) {
 	t.Parallel()
 	all := []modules.Module{{Name: "gateway", Needs: []string{"user"}}, {Name: "order", Needs: []string{"user"}}, {Name: "user"}}
 	since := time.Date(2026, 12, 17, 17, 48, 3, 0, time.UTC)
-	lost := on("b", "lost", "order")
+	lost := sampleWith("b", "lost", "order")
 	lost.since = since
-	silent := on("b", "silent", "order")
+	silent := sampleWith("b", "silent", "order")
 	silent.since = since
-	failing := on("b", "ready", "order")
+	failing := sampleWith("b", "ready", "order")
 	failing.modules[0].State = "failing"
 	orderNowhere := admin.ClusterProblem{Text: "order runs nowhere", Since: since, Command: "holon run -m order"}
 	for name, row := range map[string]struct {
-		nodes []beat
+		nodes []nodeSample
 		lines []admin.MapEdge
 		want  []admin.ClusterProblem
 	}{
-		"all is well":               {nodes: []beat{on("a", "ready", "gateway", "order", "user")}},
-		"nobody misses order":       {nodes: []beat{on("a", "ready", "gateway", "user")}},
-		"order was lost":            {nodes: []beat{on("a", "ready", "gateway", "user"), lost}, want: []admin.ClusterProblem{orderNowhere}},
-		"and runs elsewhere":        {nodes: []beat{on("a", "ready", "gateway", "user", "order"), lost}},
-		"and is starting elsewhere": {nodes: []beat{on("a", "ready", "gateway", "user"), on("c", "starting", "order"), lost}},
-		"the gateway needs user":    {nodes: []beat{on("a", "ready", "gateway")}, want: []admin.ClusterProblem{{Text: "user runs nowhere", Command: "holon run -m user"}}},
+		"all is well":               {nodes: []nodeSample{sampleWith("a", "ready", "gateway", "order", "user")}},
+		"nobody misses order":       {nodes: []nodeSample{sampleWith("a", "ready", "gateway", "user")}},
+		"order was lost":            {nodes: []nodeSample{sampleWith("a", "ready", "gateway", "user"), lost}, want: []admin.ClusterProblem{orderNowhere}},
+		"and runs elsewhere":        {nodes: []nodeSample{sampleWith("a", "ready", "gateway", "user", "order"), lost}},
+		"and is starting elsewhere": {nodes: []nodeSample{sampleWith("a", "ready", "gateway", "user"), sampleWith("c", "starting", "order"), lost}},
+		"the gateway needs user":    {nodes: []nodeSample{sampleWith("a", "ready", "gateway")}, want: []admin.ClusterProblem{{Text: "user runs nowhere", Command: "holon run -m user"}}},
 		"calls wait for order": {
-			nodes: []beat{on("a", "ready", "gateway", "user")}, lines: []admin.MapEdge{{Kind: "call", To: "/order", Waiting: 2}},
+			nodes: []nodeSample{sampleWith("a", "ready", "gateway", "user")}, lines: []admin.MapEdge{{Kind: "call", To: "/order", Waiting: 2}},
 			want: []admin.ClusterProblem{{Text: "order runs nowhere", Command: "holon run -m order"}},
 		},
 		"a node is silent": {
-			nodes: []beat{on("a", "ready", "gateway", "user"), silent},
+			nodes: []nodeSample{sampleWith("a", "ready", "gateway", "user"), silent},
 			want:  []admin.ClusterProblem{{Text: "node b does not answer", Since: since, Command: "holon members"}},
 		},
 		"a module fails": {
-			nodes: []beat{on("a", "ready", "gateway", "user"), failing},
+			nodes: []nodeSample{sampleWith("a", "ready", "gateway", "user"), failing},
 			want:  []admin.ClusterProblem{{Text: "order is failing on node b", Command: "holon describe --cluster"}},
 		},
 		"events are parked": {
-			nodes: []beat{on("a", "ready", "gateway", "user", "order")},
+			nodes: []nodeSample{sampleWith("a", "ready", "gateway", "user", "order")},
 			lines: []admin.MapEdge{{Kind: "event", To: "a/user", Subscriber: "user.orders", Parked: 2}},
 			want:  []admin.ClusterProblem{{Text: "2 events are parked for user.orders", Command: "holon events ls --state parked --subscriber user.orders"}},
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			got := troublesOf(all, nil, row.nodes, row.lines, Advice{Program: "holon", Start: func(module string) string { return "holon run -m " + module }})
+			got := findProblems(all, nil, row.nodes, row.lines, Advice{Program: "holon", Start: func(module string) string { return "holon run -m " + module }})
 			require.Equal(t, row.want, got)
 		})
 	}
@@ -64,39 +64,39 @@ func TestModulesThatRunNowhere(t *testing.T) {
 	gateway, site, worker := modules.Module{Name: "gateway"}, modules.Module{Name: "site", HTTP: new(modules.HTTP)}, modules.Module{Name: "worker"}
 	advice := Advice{Start: func(module string) string { return "run " + module }}
 	all := []modules.Module{gateway, site, worker}
-	require.Equal(t, []admin.ClusterProblem{{Text: "gateway runs nowhere", Command: "run gateway"}}, nowhere(all, nil, []beat{on("a", "ready", "site")}, nil, advice))
-	require.Empty(t, nowhere(all, nil, []beat{on("a", "ready", "worker")}, nil, advice), "nothing that runs has routes")
-	require.Empty(t, nowhere(all[1:], nil, []beat{on("a", "ready", "site")}, nil, advice), "the program has no gateway")
+	require.Equal(t, []admin.ClusterProblem{{Text: "gateway runs nowhere", Command: "run gateway"}}, missingModuleProblems(all, nil, []nodeSample{sampleWith("a", "ready", "site")}, nil, advice))
+	require.Empty(t, missingModuleProblems(all, nil, []nodeSample{sampleWith("a", "ready", "worker")}, nil, advice), "nothing that runs has routes")
+	require.Empty(t, missingModuleProblems(all[1:], nil, []nodeSample{sampleWith("a", "ready", "site")}, nil, advice), "the program has no gateway")
 
-	var r roster
+	var r moduleHistory
 	began := time.Date(2026, 12, 17, 17, 48, 3, 0, time.UTC)
 	for hour, running := range []string{"worker", "gateway", "gateway"} {
-		r.note(&cluster.View{Nodes: []cluster.Node{{Modules: []cluster.ModuleState{{Name: running}}}}}, began.Add(time.Duration(hour)*time.Hour))
+		r.update(&cluster.View{Nodes: []cluster.Node{{Modules: []cluster.ModuleState{{Name: running}}}}}, began.Add(time.Duration(hour)*time.Hour))
 	}
 	require.Equal(t, []admin.ClusterProblem{{Text: "worker runs nowhere", Since: began.Add(time.Hour), Command: "run worker"}},
-		nowhere(all, r.had(), []beat{on("a", "ready", "gateway")}, nil, advice), "it ended while nobody looked")
-	require.Empty(t, nowhere(all, r.had(), []beat{on("a", "ready", "gateway", "worker")}, nil, advice))
+		missingModuleProblems(all, r.knownModules(), []nodeSample{sampleWith("a", "ready", "gateway")}, nil, advice), "it ended while nobody looked")
+	require.Empty(t, missingModuleProblems(all, r.knownModules(), []nodeSample{sampleWith("a", "ready", "gateway", "worker")}, nil, advice))
 }
 
 func TestMoves(t *testing.T) {
 	t.Parallel()
-	reports := func(node, state string, m admin.Move) beat {
+	reports := func(node, state string, m admin.Move) nodeSample {
 		m.ID, m.Module, m.From, m.To = "7", "order", "z", "b"
-		return counted(on(node, state), admin.NodeCounters{}, admin.NodeCounters{Moves: []admin.Move{m}})
+		return withCounters(sampleWith(node, state), admin.NodeCounters{}, admin.NodeCounters{Moves: []admin.Move{m}})
 	}
 	copying, advice := admin.Move{Step: admin.MoveCopying, CopiedBytes: 1 << 20, RemainingBytes: 3 << 20}, Advice{Program: "shop"}
 
-	moves := movesOf([]beat{reports("b", "ready", admin.Move{Step: admin.MoveCopying}), reports("z", "ready", copying)})
-	require.Equal(t, []string{"order is moving from node z to node b: copied 1 MiB of 4 MiB (25%)"}, underWay(moves), "the source knows more")
-	require.Empty(t, moveTroubles(moves, advice))
+	moves := unfinishedMoves([]nodeSample{reports("b", "ready", admin.Move{Step: admin.MoveCopying}), reports("z", "ready", copying)})
+	require.Equal(t, []string{"order is moving from node z to node b: copied 1 MiB of 4 MiB (25%)"}, describeActiveMoves(moves), "the source knows more")
+	require.Empty(t, moveProblems(moves, advice))
 
 	waiting := admin.Move{Step: admin.MoveCopyComplete, Error: "node z does not answer", Hint: "holon move order --to b --force"}
-	moves = movesOf([]beat{reports("b", "ready", waiting), reports("z", admin.StateUnresponsive, copying)})
-	require.Empty(t, underWay(moves))
-	troubles := append(moveTroubles(moves, advice), admin.ClusterProblem{Text: "order runs nowhere", Command: "shop run -m order"})
-	AdviseMoving(troubles, moves, advice)
+	moves = unfinishedMoves([]nodeSample{reports("b", "ready", waiting), reports("z", admin.StateUnresponsive, copying)})
+	require.Empty(t, describeActiveMoves(moves))
+	problems := append(moveProblems(moves, advice), admin.ClusterProblem{Text: "order runs nowhere", Command: "shop run -m order"})
+	AdviseForMoves(problems, moves, advice)
 	require.Equal(t, []admin.ClusterProblem{
 		{Text: "the move of order from node z to node b has not finished: node z does not answer → shop move order --to b --force"},
 		{Text: "order runs nowhere", Command: "shop move order --to b"},
-	}, troubles)
+	}, problems)
 }

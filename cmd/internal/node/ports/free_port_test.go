@@ -12,6 +12,6 @@ func TestPortsOfSeedsAreLeftOut(t *testing.T) {
 		"127.0.0.1:7946": true, "127.0.0.1": true, "localhost:7946": true, "localhost": true, "[::1]:7946": true, "::1": true,
 		"127.0.0.1:7956": false, "10.255.255.1:7946": false, "seed.example:7946": false,
 	} {
-		require.Equal(t, want, joins([]string{seed}, "127.0.0.1", "7946"), seed)
+		require.Equal(t, want, isSeedPort([]string{seed}, "127.0.0.1", "7946"), seed)
 	}
 }

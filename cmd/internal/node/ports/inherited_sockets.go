@@ -55,23 +55,23 @@ func (s Sockets) Copy() (Sockets, error) {
 	copies := make(Sockets, len(s))
 	for name, all := range s {
 		for _, ln := range all {
-			again, err := copyOf(ln)
+			duplicate, err := duplicateListener(ln)
 			if err != nil {
 				return nil, errors.Join(fmt.Errorf("copy the socket for the %s port: %w", name, err), copies.Close())
 			}
-			copies[name] = append(copies[name], again)
+			copies[name] = append(copies[name], duplicate)
 		}
 	}
 	return copies, nil
 }
 
-func copyOf(ln net.Listener) (net.Listener, error) {
+func duplicateListener(ln net.Listener) (net.Listener, error) {
 	file, err := ln.(interface{ File() (*os.File, error) }).File()
 	if err != nil {
 		return nil, err
 	}
-	again, err := net.FileListener(file)
-	return again, errors.Join(err, file.Close())
+	duplicate, err := net.FileListener(file)
+	return duplicate, errors.Join(err, file.Close())
 }
 
 // take returns the sockets for a port, and leaves those for others.
@@ -81,8 +81,8 @@ func (s Sockets) take(name string) []net.Listener {
 	return all
 }
 
-// left fails when nobody has taken a socket: who connects to it would wait for ever.
-func (s Sockets) left() error {
+// checkAllTaken fails when nobody has taken a socket: who connects to it would wait for ever.
+func (s Sockets) checkAllTaken() error {
 	for name := range s {
 		return &exit.Error{Code: exit.Config, Text: fmt.Sprintf("the service manager passed a socket for the %s port (LISTEN_FDS), but this node has no such port", name),
 			Next: "remove the socket, or let the node open that port (run the gateway for http, with TLS for http.redirect; set --health-addr for health)"}

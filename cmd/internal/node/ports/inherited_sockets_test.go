@@ -53,7 +53,7 @@ func TestTakeSockets(t *testing.T) {
 		require.NoError(t, copies.Close())
 		http := all.take("http")
 		require.Len(t, http, len(files))
-		require.NoError(t, all.left())
+		require.NoError(t, all.checkAllTaken())
 		require.NoError(t, Sockets{"http": http}.Close())
 	}
 }

@@ -8,25 +8,25 @@ import (
 	"holon/cmd/internal/terminal/exit"
 )
 
-// ownDescriptors are kept back for what a node opens for itself beside its databases: the admin and health ports with their
+// reservedFiles are kept back for what a node opens for itself beside its databases: the admin and health ports with their
 // connections, those to other nodes, the log, the standard streams.
-const ownDescriptors = 152
+const reservedFiles = 152
 
-// leastConns is how many public connections a node is of any use with.
-const leastConns = 64
+// minPublicConns is how many public connections a node is of any use with.
+const minPublicConns = 64
 
-// roomForConns returns how many public connections the process may have open: those that were asked for, or what its
+// publicConnLimit returns how many public connections the process may have open: those that were asked for, or what its
 // limit of open files leaves. Beyond it connections wait in the socket; without a bound the node could not open its own
 // files any more. Kept is how many are for others. Go has raised the limit to the hard one already.
-func roomForConns(log *slog.Logger, asked, kept int) (int, error) {
-	files, err := openFiles()
+func publicConnLimit(log *slog.Logger, configured, reserved int) (int, error) {
+	files, err := openFileLimit()
 	if err != nil {
 		return 0, err
 	}
-	return connsWithin(log, asked, files, uint64(kept)+ownDescriptors)
+	return fitConnsToFileLimit(log, configured, files, uint64(reserved)+reservedFiles)
 }
 
-func openFiles() (uint64, error) {
+func openFileLimit() (uint64, error) {
 	var limit syscall.Rlimit
 	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &limit); err != nil {
 		return 0, fmt.Errorf("ask for the limit of open files: %w", err)
@@ -34,30 +34,30 @@ func openFiles() (uint64, error) {
 	return limit.Cur, nil
 }
 
-// mostGatewayConns is how many connections of gateways a node takes for its handlers, where its limit of open files leaves so
+// maxGatewayConns is how many connections of gateways a node takes for its handlers, where its limit of open files leaves so
 // many: a quarter of that is theirs.
-const mostGatewayConns = 4096
+const maxGatewayConns = 4096
 
-// RoomForGateways returns how many connections of gateways the limit of open files allows.
-func RoomForGateways() (int, error) {
-	files, err := openFiles()
-	if err != nil || files <= ownDescriptors {
+// GatewayConnLimit returns how many connections of gateways the limit of open files allows.
+func GatewayConnLimit() (int, error) {
+	files, err := openFileLimit()
+	if err != nil || files <= reservedFiles {
 		return 1, err
 	}
-	return int(min(mostGatewayConns, (files-ownDescriptors)/4+1)), nil
+	return int(min(maxGatewayConns, (files-reservedFiles)/4+1)), nil
 }
 
-// connsWithin leaves kept of the files for others.
-func connsWithin(log *slog.Logger, asked int, files, kept uint64) (int, error) {
-	if files >= uint64(asked)+kept {
-		return asked, nil
+// fitConnsToFileLimit leaves kept of the files for others.
+func fitConnsToFileLimit(log *slog.Logger, configured int, files, reserved uint64) (int, error) {
+	if files >= uint64(configured)+reserved {
+		return configured, nil
 	}
-	if files < kept+leastConns {
+	if files < reserved+minPublicConns {
 		return 0, exit.Errorf("raise it: ulimit -n 65536   (LimitNOFILE= in a systemd unit)",
-			"the process may open %d files, but this node needs at least %d", files, kept+leastConns)
+			"the process may open %d files, but this node needs at least %d", files, reserved+minPublicConns)
 	}
-	room := int(files - kept)
-	log.Warn("fewer connections than configured, because the process may not open more files", "connections", room,
-		"gateway.max_connections", asked, "open_files_limit", files, "hint", "ulimit -n, or LimitNOFILE= in a systemd unit")
-	return room, nil
+	allowed := int(files - reserved)
+	log.Warn("fewer connections than configured, because the process may not open more files", "connections", allowed,
+		"gateway.max_connections", configured, "open_files_limit", files, "hint", "ulimit -n, or LimitNOFILE= in a systemd unit")
+	return allowed, nil
 }

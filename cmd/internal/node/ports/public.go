@@ -16,41 +16,41 @@ type Public struct {
 	opener    *Opener
 	server    *web.Server
 	limits    web.Limits
-	secure    bool
+	hasTLS    bool
 	listeners []net.Listener
-	// forRedirects is how many file descriptors the redirect port takes.
-	forRedirects int
-	// warned says that CheckFiles has warned.
-	warned bool
+	// redirectFiles is how many file descriptors the redirect port takes.
+	redirectFiles int
+	// warnedOfFiles says that CheckOpenFiles has warned.
+	warnedOfFiles bool
 }
 
 // Public returns the port for an API, which is nil without a gateway. It lowers the limit of connections to leave reserved file
 // descriptors for other uses.
-func (o *Opener) Public(api *web.API, limits web.Limits, secure *tls.Config, reserved int) (_ *Public, err error) {
-	p := &Public{opener: o, secure: secure != nil}
+func (o *Opener) Public(api *web.API, limits web.Limits, tlsConfig *tls.Config, reserved int) (_ *Public, err error) {
+	p := &Public{opener: o, hasTLS: tlsConfig != nil}
 	if api == nil {
 		return p, nil
 	}
-	if o.redirects() {
-		p.forRedirects = redirectConns
+	if o.redirectConfigured() {
+		p.redirectFiles = maxRedirectConns
 	}
-	if limits.MaxConns, err = roomForConns(o.Log, limits.MaxConns, reserved+p.forRedirects); err != nil {
+	if limits.MaxConns, err = publicConnLimit(o.Log, limits.MaxConns, reserved+p.redirectFiles); err != nil {
 		return nil, err
 	}
 	p.server, p.limits = web.NewServer(api, limits, o.Log), limits
-	if p.secure {
-		p.server.EnableTLS(secure)
+	if p.hasTLS {
+		p.server.EnableTLS(tlsConfig)
 	}
 	return p, nil
 }
 
-// CheckFiles warns, once, if the port's connections no longer leave reserved file descriptors for other uses.
-func (p *Public) CheckFiles(reserved int) {
-	if p.server == nil || p.warned {
+// CheckOpenFiles warns, once, if the port's connections no longer leave reserved file descriptors for other uses.
+func (p *Public) CheckOpenFiles(reserved int) {
+	if p.server == nil || p.warnedOfFiles {
 		return
 	}
-	if room, _ := roomForConns(slog.New(slog.DiscardHandler), p.limits.MaxConns, reserved+p.forRedirects); room < p.limits.MaxConns { // 0 after an error
-		p.warned = true
+	if allowed, _ := publicConnLimit(slog.New(slog.DiscardHandler), p.limits.MaxConns, reserved+p.redirectFiles); allowed < p.limits.MaxConns { // 0 after an error
+		p.warnedOfFiles = true
 		p.opener.Log.Warn("a module has moved here, and may run out of open files while the gateway has all its connections",
 			"connections", p.limits.MaxConns, "hint", "restart this node, best with a higher ulimit -n, or LimitNOFILE= in a systemd unit")
 	}
@@ -75,7 +75,7 @@ func (p *Public) Addr() string { return p.opener.Ports.All()["http"] }
 
 // Scheme is that of the public port.
 func (p *Public) Scheme() string {
-	if p.secure {
+	if p.hasTLS {
 		return "https"
 	}
 	return "http"
@@ -85,9 +85,9 @@ func (p *Public) Scheme() string {
 // wait until there is somebody to answer them.
 func (p *Public) Listen(ctx context.Context) (err error) {
 	if p.server != nil {
-		p.listeners, err = p.opener.listenFor(ctx, "http", p.opener.Settings.Config.HTTP.Addr)
+		p.listeners, err = p.opener.listeners(ctx, "http", p.opener.Settings.Config.HTTP.Addr)
 	}
-	return errors.Join(err, p.opener.Sockets.left())
+	return errors.Join(err, p.opener.Sockets.checkAllTaken())
 }
 
 // Close matters only when the start failed before serving: a server closes its listeners itself.
@@ -104,13 +104,13 @@ func (p *Public) Close(context.Context) error {
 // Serve starts to answer requests.
 func (p *Public) Serve(context.Context) error {
 	for _, ln := range p.listeners {
-		p.server.Start(ln, p.opener.Died("http"))
+		p.server.Start(ln, p.opener.FailureHandler("http"))
 	}
 	return nil
 }
 
-// Lame makes every response ask its client to use a new connection.
-func (p *Public) Lame() {
+// DisableKeepAlive makes every response ask its client to use a new connection.
+func (p *Public) DisableKeepAlive() {
 	if p.server != nil {
 		p.server.StartDrain()
 	}
@@ -121,7 +121,7 @@ func (p *Public) Drain(ctx context.Context) error {
 	if p.server == nil {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, clientsTimeout)
+	ctx, cancel := context.WithTimeout(ctx, drainTimeout)
 	defer cancel()
 	if err := p.server.Shutdown(ctx); !errors.Is(err, context.DeadlineExceeded) {
 		return err
@@ -130,5 +130,5 @@ func (p *Public) Drain(ctx context.Context) error {
 	return nil
 }
 
-// clientsTimeout is how long clients have to finish, so that some time is left for the nodes.
-const clientsTimeout = 15 * time.Second
+// drainTimeout is how long clients have to finish, so that some time is left for the nodes.
+const drainTimeout = 15 * time.Second

@@ -18,9 +18,9 @@ const AuditKey = "audit"
 
 const (
 	AuditFile = "audit.jsonl"
-	// auditSize is how large the file gets, in bytes, and auditKept how many full ones are kept.
-	auditSize = 10 << 20
-	auditKept = 5
+	// maxAuditFileSize is how large the file gets, in bytes, and maxRotatedAuditFiles how many full ones are kept.
+	maxAuditFileSize     = 10 << 20
+	maxRotatedAuditFiles = 5
 )
 
 // Audit is the audit log of a node, in its folder. Before it is opened nothing is kept.
@@ -41,7 +41,7 @@ func (a *Audit) Open(folder string) error {
 	if err := a.reopen(); err != nil {
 		return fmt.Errorf("open the audit log: %w", err)
 	}
-	a.log.Store(slog.NewJSONHandler(a, &slog.HandlerOptions{ReplaceAttr: readable}))
+	a.log.Store(slog.NewJSONHandler(a, &slog.HandlerOptions{ReplaceAttr: formatJSONAttr}))
 	return nil
 }
 
@@ -70,7 +70,7 @@ func (a *Audit) Close() error {
 }
 
 // Write adds a line.
-func (a *Audit) Write(line []byte) (int, error) {
+func (a *Audit) Write(record []byte) (int, error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.file == nil { // the last attempt has failed
@@ -78,51 +78,51 @@ func (a *Audit) Write(line []byte) (int, error) {
 			return 0, err
 		}
 	}
-	if a.size > 0 && a.size+int64(len(line)) > auditSize {
-		if err := a.turn(); err != nil {
+	if a.size > 0 && a.size+int64(len(record)) > maxAuditFileSize {
+		if err := a.rotate(); err != nil {
 			return 0, err
 		}
 	}
-	n, err := a.file.Write(line)
+	n, err := a.file.Write(record)
 	a.size += int64(n)
 	return n, err
 }
 
-// turn begins a new file.
-func (a *Audit) turn() error {
+// rotate begins a new file.
+func (a *Audit) rotate() error {
 	err := a.file.Close()
 	a.file = nil
-	for n := auditKept; n > 0; n-- {
+	for n := maxRotatedAuditFiles; n > 0; n-- {
 		from := a.path
 		if n > 1 {
 			from = fmt.Sprintf("%s.%d", a.path, n-1)
 		}
-		if moved := os.Rename(from, fmt.Sprintf("%s.%d", a.path, n)); !errors.Is(moved, fs.ErrNotExist) {
-			err = errors.Join(err, moved)
+		if renameErr := os.Rename(from, fmt.Sprintf("%s.%d", a.path, n)); !errors.Is(renameErr, fs.ErrNotExist) {
+			err = errors.Join(err, renameErr)
 		}
 	}
 	return errors.Join(err, a.reopen())
 }
 
-// Audited is a log whose marked lines go to the audit log as well.
-type Audited struct {
+// AuditHandler is a log whose marked lines go to the audit log as well.
+type AuditHandler struct {
 	slog.Handler
 	Audit *Audit
 	// attrs are those of the logger, which its lines do not have themselves.
 	attrs []slog.Attr
 }
 
-func (h Audited) Enabled(ctx context.Context, l slog.Level) bool {
+func (h AuditHandler) Enabled(ctx context.Context, l slog.Level) bool {
 	return l >= slog.LevelInfo && h.Audit.log.Load() != nil || h.Handler.Enabled(ctx, l)
 }
 
-func (h Audited) Handle(ctx context.Context, r slog.Record) (err error) {
-	if kept := h.Audit.log.Load(); kept != nil {
+func (h AuditHandler) Handle(ctx context.Context, r slog.Record) (err error) {
+	if auditLog := h.Audit.log.Load(); auditLog != nil {
 		r.Attrs(func(a slog.Attr) bool {
 			if a.Key != AuditKey {
 				return true
 			}
-			err = kept.WithAttrs(h.attrs).Handle(ctx, r)
+			err = auditLog.WithAttrs(h.attrs).Handle(ctx, r)
 			return false
 		})
 	}
@@ -132,10 +132,10 @@ func (h Audited) Handle(ctx context.Context, r slog.Record) (err error) {
 	return err
 }
 
-func (h Audited) WithAttrs(attrs []slog.Attr) slog.Handler {
-	return Audited{h.Handler.WithAttrs(attrs), h.Audit, append(h.attrs[:len(h.attrs):len(h.attrs)], attrs...)}
+func (h AuditHandler) WithAttrs(attrs []slog.Attr) slog.Handler {
+	return AuditHandler{h.Handler.WithAttrs(attrs), h.Audit, append(h.attrs[:len(h.attrs):len(h.attrs)], attrs...)}
 }
 
-func (h Audited) WithGroup(name string) slog.Handler {
-	return Audited{h.Handler.WithGroup(name), h.Audit, h.attrs}
+func (h AuditHandler) WithGroup(name string) slog.Handler {
+	return AuditHandler{h.Handler.WithGroup(name), h.Audit, h.attrs}
 }

@@ -14,10 +14,10 @@ import (
 func TestAuditLog(t *testing.T) {
 	t.Parallel()
 	var shown strings.Builder
-	kept, dir := new(Audit), t.TempDir()
-	log := slog.New(Audited{Handler: slog.NewTextHandler(&shown, &slog.HandlerOptions{Level: slog.LevelError}), Audit: kept}).With("node", "n1")
+	audit, dir := new(Audit), t.TempDir()
+	log := slog.New(AuditHandler{Handler: slog.NewTextHandler(&shown, &slog.HandlerOptions{Level: slog.LevelError}), Audit: audit}).With("node", "n1")
 	log.Info("early", AuditKey, "join")
-	require.NoError(t, kept.Open(dir))
+	require.NoError(t, audit.Open(dir))
 	log.Info("marked", AuditKey, "join", "who", "n2")
 	log.Warn("not marked")
 	text, err := os.ReadFile(filepath.Join(dir, AuditFile))
@@ -26,19 +26,19 @@ func TestAuditLog(t *testing.T) {
 	require.Contains(t, string(text), `"msg":"marked","node":"n1","audit":"join","who":"n2"`)
 	require.Empty(t, shown.String())
 
-	line := strings.Repeat("x", auditSize/3)
+	filler := strings.Repeat("x", maxAuditFileSize/3)
 	for i := range 30 {
-		log.Info("line", AuditKey, "test", "n", i, "text", line)
+		log.Info("line", AuditKey, "test", "n", i, "text", filler)
 	}
-	require.NoError(t, kept.Close())
+	require.NoError(t, audit.Close())
 	log.Info("late", AuditKey, "join")
 	files, err := filepath.Glob(filepath.Join(dir, AuditFile+"*"))
 	require.NoError(t, err)
-	require.Len(t, files, 1+auditKept)
+	require.Len(t, files, 1+maxRotatedAuditFiles)
 	for _, f := range files {
 		info, err := os.Stat(f)
 		require.NoError(t, err)
-		require.LessOrEqual(t, info.Size(), int64(auditSize))
+		require.LessOrEqual(t, info.Size(), int64(maxAuditFileSize))
 	}
 	newest, err := os.ReadFile(filepath.Join(dir, AuditFile))
 	require.NoError(t, err)

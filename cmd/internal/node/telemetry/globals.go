@@ -19,24 +19,24 @@ import (
 // SetDefaultLogger sends slog's default logger and package log to the node's log. It does nothing if the program has given either of
 // them a place: by default one writes through the other.
 func SetDefaultLogger(to *slog.Logger) {
-	if definedIn(slog.Default().Handler(), "log/slog", "defaultHandler") && log.Writer() == os.Stderr { //nolint:forbidigo // it is about to be set
+	if hasLibraryType(slog.Default().Handler(), "log/slog", "defaultHandler") && log.Writer() == os.Stderr { //nolint:forbidigo // it is about to be set
 		slog.SetDefault(to)
-		log.SetOutput(plainLog{to.Handler()})
+		log.SetOutput(stdLogWriter{to.Handler()})
 	}
 }
 
-// definedIn reports whether a value points to a type of a package, whose name ends in this way. The libraries have no other way to ask
+// hasLibraryType reports whether a value points to a type of a package, whose name ends in this way. The libraries have no other way to ask
 // whether a global is still the default.
-func definedIn(v any, pkg, suffix string) bool {
+func hasLibraryType(v any, pkg, suffix string) bool {
 	t := reflect.TypeOf(v)
 	return t != nil && t.Kind() == reflect.Pointer && t.Elem().PkgPath() == pkg && strings.HasSuffix(t.Elem().Name(), suffix)
 }
 
-// plainLog takes the lines of package log. They have the level info, but the last words of log.Fatal and log.Panic are errors: no log
+// stdLogWriter takes the lines of package log. They have the level info, but the last words of log.Fatal and log.Panic are errors: no log
 // level may hide why the process ended.
-type plainLog struct{ to slog.Handler }
+type stdLogWriter struct{ handler slog.Handler }
 
-func (p plainLog) Write(line []byte) (int, error) {
+func (w stdLogWriter) Write(message []byte) (int, error) {
 	level := slog.LevelInfo
 	var callers [4]uintptr
 	for frames, more := runtime.CallersFrames(callers[:runtime.Callers(2, callers[:])]), true; more; {
@@ -46,48 +46,48 @@ func (p plainLog) Write(line []byte) (int, error) {
 			level = slog.LevelError
 		}
 	}
-	return slog.NewLogLogger(p.to, level).Writer().Write(line)
+	return slog.NewLogLogger(w.handler, level).Writer().Write(message)
 }
 
-const otelDefaults = "go.opentelemetry.io/otel/internal/global"
+const otelGlobalPackage = "go.opentelemetry.io/otel/internal/global"
 
 // SetGlobals connects otel.Tracer to the node's traces, and has instrumented clients send the header traceparent. It leaves alone what the
 // program has set.
 func (t Traces) SetGlobals() {
-	if definedIn(otel.GetTextMapPropagator(), otelDefaults, "") {
+	if hasLibraryType(otel.GetTextMapPropagator(), otelGlobalPackage, "") {
 		otel.SetTextMapPropagator(propagation.TraceContext{})
 	}
 	if t.provider == nil {
 		return
 	}
-	global.traces.Store(&t)
-	if definedIn(otel.GetTracerProvider(), otelDefaults, "") {
-		otel.SetTracerProvider(&global)
+	globalProvider.traces.Store(&t)
+	if hasLibraryType(otel.GetTracerProvider(), otelGlobalPackage, "") {
+		otel.SetTracerProvider(&globalProvider)
 	}
 }
 
-// latest is the global provider. A node makes a new provider for each attempt to start, but otel binds the tracers in package variables
+// delegatingProvider is the global provider. A node makes a new provider for each attempt to start, but otel binds the tracers in package variables
 // to the first global one for good.
-type latest struct {
+type delegatingProvider struct {
 	embedded.TracerProvider
 
 	traces atomic.Pointer[Traces]
 }
 
-var global latest
+var globalProvider delegatingProvider
 
-func (l *latest) Tracer(name string, options ...trace.TracerOption) trace.Tracer {
-	return &latestTracer{of: l, name: name, options: options}
+func (p *delegatingProvider) Tracer(name string, options ...trace.TracerOption) trace.Tracer {
+	return &delegatingTracer{provider: p, name: name, options: options}
 }
 
-type latestTracer struct {
+type delegatingTracer struct {
 	embedded.Tracer
 
-	of      *latest
-	name    string
-	options []trace.TracerOption
+	provider *delegatingProvider
+	name     string
+	options  []trace.TracerOption
 }
 
-func (t *latestTracer) Start(ctx context.Context, name string, options ...trace.SpanStartOption) (context.Context, trace.Span) {
-	return t.of.traces.Load().provider.Tracer(t.name, t.options...).Start(ctx, name, options...)
+func (t *delegatingTracer) Start(ctx context.Context, name string, options ...trace.SpanStartOption) (context.Context, trace.Span) {
+	return t.provider.traces.Load().provider.Tracer(t.name, t.options...).Start(ctx, name, options...)
 }

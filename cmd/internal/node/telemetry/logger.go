@@ -21,38 +21,42 @@ import (
 func NewLogger(e program.Environment, l configs.Log) (*slog.Logger, *LogLevel, error) {
 	var log *slog.Logger
 	w := e.Err
-	level := &LogLevel{ended: func(own slog.Level) { log.Warn("log level is back to its old value", "level", admin.LogLevelName(own)) }}
+	level := &LogLevel{onRevert: func(restored slog.Level) {
+		log.Warn("log level is back to its old value", "level", admin.LogLevelName(restored))
+	}}
 	if err := level.UnmarshalText([]byte(l.Level)); err != nil {
 		return nil, nil, err
 	}
-	shown := &terminal.SafeWriter{To: w, Colours: Colour(w, e.Env)}
-	renamed := func(replace replacer) replacer {
-		return func(groups []string, a slog.Attr) slog.Attr { return replace(groups, advising(a, e.Program.Name)) }
+	out := &terminal.SafeWriter{To: w, Colours: UseColour(w, e.Env)}
+	withProgramName := func(replace attrReplacer) attrReplacer {
+		return func(groups []string, a slog.Attr) slog.Attr {
+			return replace(groups, replaceProgramName(a, e.Program.Name))
+		}
 	}
-	var h slog.Handler = slog.NewJSONHandler(shown, &slog.HandlerOptions{Level: level, ReplaceAttr: renamed(readable)})
-	if TextLog(w, l) {
-		h = tint.NewTextHandler(shown, &tint.Options{Level: level, TimeFormat: time.TimeOnly, NoColor: !shown.Colours, ReplaceAttr: renamed(inert)})
+	var h slog.Handler = slog.NewJSONHandler(out, &slog.HandlerOptions{Level: level, ReplaceAttr: withProgramName(formatJSONAttr)})
+	if IsTextLog(w, l) {
+		h = tint.NewTextHandler(out, &tint.Options{Level: level, TimeFormat: time.TimeOnly, NoColor: !out.Colours, ReplaceAttr: withProgramName(formatTextAttr)})
 	}
-	log = slog.New(traced{h})
+	log = slog.New(traceIDHandler{h})
 	return log, level, nil
 }
 
-type replacer = func(groups []string, a slog.Attr) slog.Attr
+type attrReplacer = func(groups []string, a slog.Attr) slog.Attr
 
-// advising puts the program's name into the attributes that say what to type. All others are data.
-func advising(a slog.Attr, program string) slog.Attr {
+// replaceProgramName puts the program's name into the attributes that say what to type. All others are data.
+func replaceProgramName(a slog.Attr, program string) slog.Attr {
 	switch a.Key {
 	case slog.MessageKey, "hint", "err", "warning", "what", "why":
-		said := textOf(a)
-		if renamed := terminal.ReplaceProgramName(said, program); renamed != said {
+		text := attrText(a)
+		if renamed := terminal.ReplaceProgramName(text, program); renamed != text {
 			a.Value = slog.StringValue(renamed)
 		}
 	}
 	return a
 }
 
-// textOf returns the value of a string or an error, and "" for any other.
-func textOf(a slog.Attr) string {
+// attrText returns the value of a string or an error, and "" for any other.
+func attrText(a slog.Attr) string {
 	switch a.Value.Kind() {
 	case slog.KindString:
 		return a.Value.String()
@@ -65,53 +69,57 @@ func textOf(a slog.Attr) string {
 	return ""
 }
 
-// readable writes durations as people and the configuration do: 1.5s, not nanoseconds.
-func readable(groups []string, a slog.Attr) slog.Attr {
+// formatJSONAttr writes durations as people and the configuration do: 1.5s, not nanoseconds.
+func formatJSONAttr(groups []string, a slog.Attr) slog.Attr {
 	if a.Value.Kind() == slog.KindDuration {
 		a.Value = slog.StringValue(a.Value.Duration().String())
 	}
-	return discreet(groups, a)
+	return hideSecrets(groups, a)
 }
 
-// discreet hides the secrets in texts and errors, such as the key in a URL that could not be fetched.
-func discreet(_ []string, a slog.Attr) slog.Attr {
-	text := textOf(a)
+// hideSecrets hides the secrets in texts and errors, such as the key in a URL that could not be fetched.
+func hideSecrets(_ []string, a slog.Attr) slog.Attr {
+	text := attrText(a)
 	if hidden := configs.HideSecrets(text); hidden != text {
 		a.Value = slog.StringValue(hidden)
 	}
 	return a
 }
 
-// inert is discreet, and takes each ESC out of a value: a log in colour would pass it to the terminal as one of its own.
-func inert(groups []string, a slog.Attr) slog.Attr {
-	a = discreet(groups, a)
+// formatTextAttr is discreet, and takes each ESC out of a value: a log in colour would pass it to the terminal as one of its own.
+func formatTextAttr(groups []string, a slog.Attr) slog.Attr {
+	a = hideSecrets(groups, a)
 	if kind := a.Value.Kind(); kind == slog.KindString || kind == slog.KindAny {
-		if said := a.Value.String(); strings.Contains(said, "\x1b") {
-			a.Value = slog.StringValue(terminal.Printable(said))
+		if text := a.Value.String(); strings.Contains(text, "\x1b") {
+			a.Value = slog.StringValue(terminal.Printable(text))
 		}
 	}
 	return a
 }
 
-// TextLog reports whether the log is for people.
-func TextLog(w io.Writer, l configs.Log) bool {
+// IsTextLog reports whether the log is for people.
+func IsTextLog(w io.Writer, l configs.Log) bool {
 	return l.Format == "text" || l.Format == "auto" && terminal.IsTerminal(w)
 }
 
-// Colour follows no-color.org and leaves pipes alone.
-func Colour(w io.Writer, env []string) bool {
+// UseColour follows no-color.org and leaves pipes alone.
+func UseColour(w io.Writer, env []string) bool {
 	return terminal.IsTerminal(w) && program.Getenv(env, "NO_COLOR") == ""
 }
 
-// traced adds the trace of the context to every line, so that a problem's trace_id finds its log.
-type traced struct{ slog.Handler }
+// traceIDHandler adds the trace of the context to every line, so that a problem's trace_id finds its log.
+type traceIDHandler struct{ slog.Handler }
 
-func (t traced) Handle(ctx context.Context, r slog.Record) error {
+func (h traceIDHandler) Handle(ctx context.Context, r slog.Record) error {
 	if id := trace.SpanContextFromContext(ctx).TraceID(); id.IsValid() {
 		r.AddAttrs(slog.String("trace_id", id.String()))
 	}
-	return t.Handler.Handle(ctx, r)
+	return h.Handler.Handle(ctx, r)
 }
 
-func (t traced) WithAttrs(a []slog.Attr) slog.Handler { return traced{t.Handler.WithAttrs(a)} }
-func (t traced) WithGroup(name string) slog.Handler   { return traced{t.Handler.WithGroup(name)} }
+func (h traceIDHandler) WithAttrs(a []slog.Attr) slog.Handler {
+	return traceIDHandler{h.Handler.WithAttrs(a)}
+}
+func (h traceIDHandler) WithGroup(name string) slog.Handler {
+	return traceIDHandler{h.Handler.WithGroup(name)}
+}

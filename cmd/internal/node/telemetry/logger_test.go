@@ -14,8 +14,8 @@ import (
 	"holon/configs"
 )
 
-// TestLogIsVisible holds that no line of the log, for people or programs, has a character that a terminal would obey.
-func TestLogIsVisible(t *testing.T) {
+// TestLogHasNoControlCharacters holds that no line of the log, for people or programs, has a character that a terminal would obey.
+func TestLogHasNoControlCharacters(t *testing.T) {
 	t.Parallel()
 	const name = "a\u009b31mb\u202ec\x1b[2Jd"
 	for _, format := range []string{"text", "json"} {
@@ -27,18 +27,18 @@ func TestLogIsVisible(t *testing.T) {
 			require.NotContains(t, out.String(), unseen, format)
 		}
 		if format == "json" {
-			var line map[string]string
-			require.NoError(t, json.Unmarshal(out.Bytes(), &line))
-			require.Equal(t, name, line["name"])
+			var entry map[string]string
+			require.NoError(t, json.Unmarshal(out.Bytes(), &entry))
+			require.Equal(t, name, entry["name"])
 		}
 	}
 }
 
-func TestValuesDoNotSteerATerminal(t *testing.T) {
+func TestLogValuesHaveNoEscapes(t *testing.T) {
 	t.Parallel()
 	var out bytes.Buffer
-	const said = "/a\x1b[2Jb"
-	slog.New(tint.NewTextHandler(&out, &tint.Options{ReplaceAttr: inert})).Warn("refused", "path", said, "err", errors.New(said), "all", []string{said})
+	const text = "/a\x1b[2Jb"
+	slog.New(tint.NewTextHandler(&out, &tint.Options{ReplaceAttr: formatTextAttr})).Warn("refused", "path", text, "err", errors.New(text), "all", []string{text})
 	require.Contains(t, out.String(), "\x1b[", "the log has its own colours")
 	require.NotContains(t, out.String(), "\x1b[2J")
 	require.Equal(t, 3, bytes.Count(out.Bytes(), []byte("/a [2Jb")))

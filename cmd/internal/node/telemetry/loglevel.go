@@ -13,54 +13,54 @@ type LogLevel struct {
 	slog.LevelVar
 
 	mu sync.Mutex
-	// back ends a loan: it sets own, the level from before it, at until.
-	back  *time.Timer
-	own   slog.Level
-	until time.Time
-	// ended is told when a loan is over, with the level from now on; it may be nil.
-	ended func(slog.Level)
+	// revertTimer ends a loan: it sets own, the level from before it, at until.
+	revertTimer *time.Timer
+	baseLevel   slog.Level
+	revertAt    time.Time
+	// onRevert is told when a loan is over, with the level from now on; it may be nil.
+	onRevert func(slog.Level)
 }
 
 // Change sets the level, for a while or for good when that is 0. After several loans comes the level from before the
 // first.
-func (l *LogLevel) Change(level slog.Level, loan time.Duration) {
+func (l *LogLevel) Change(level slog.Level, duration time.Duration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.back == nil {
-		l.own = l.Level()
+	if l.revertTimer == nil {
+		l.baseLevel = l.Level()
 	} else {
-		l.back.Stop() // one that runs already finds that it is not the last
+		l.revertTimer.Stop() // one that runs already finds that it is not the last
 	}
 	l.Set(level)
-	l.back, l.until = nil, time.Time{}
-	if loan == 0 {
+	l.revertTimer, l.revertAt = nil, time.Time{}
+	if duration == 0 {
 		return
 	}
-	l.until = time.Now().Add(loan).UTC().Truncate(time.Second)
+	l.revertAt = time.Now().Add(duration).UTC().Truncate(time.Second)
 	var timer *time.Timer
-	timer = time.AfterFunc(loan, func() {
+	timer = time.AfterFunc(duration, func() {
 		l.mu.Lock()
-		last := l.back == timer
-		if last {
-			l.Set(l.own)
-			l.back, l.until = nil, time.Time{}
+		isCurrent := l.revertTimer == timer
+		if isCurrent {
+			l.Set(l.baseLevel)
+			l.revertTimer, l.revertAt = nil, time.Time{}
 		}
-		own := l.own
+		restored := l.baseLevel
 		l.mu.Unlock()
-		if last && l.ended != nil {
-			l.ended(own)
+		if isCurrent && l.onRevert != nil {
+			l.onRevert(restored)
 		}
 	})
-	l.back = timer
+	l.revertTimer = timer
 }
 
-// Settle ends a loan for good; a node that stops leaves no timer behind.
-func (l *LogLevel) Settle() {
+// StopTimer ends a loan for good; a node that stops leaves no timer behind.
+func (l *LogLevel) StopTimer() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.back != nil {
-		l.back.Stop()
-		l.back = nil
+	if l.revertTimer != nil {
+		l.revertTimer.Stop()
+		l.revertTimer = nil
 	}
 }
 
@@ -69,9 +69,9 @@ func (l *LogLevel) State() admin.LogLevelStatus {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	s := admin.LogLevelStatus{Level: admin.LogLevelName(l.Level())}
-	if l.back != nil {
-		until := l.until
-		s.Until, s.RevertsTo = &until, admin.LogLevelName(l.own)
+	if l.revertTimer != nil {
+		until := l.revertAt
+		s.Until, s.RevertsTo = &until, admin.LogLevelName(l.baseLevel)
 	}
 	return s
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestLoanOfALevel(t *testing.T) {
+func TestTemporaryLogLevel(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l := &LogLevel{}
@@ -35,7 +35,7 @@ func TestLoanOfALevel(t *testing.T) {
 		require.Nil(t, l.State().Until)
 
 		l.Change(slog.LevelDebug, time.Minute)
-		l.Settle()
+		l.StopTimer()
 		require.Equal(t, "debug", after(time.Hour), "nothing is left to change it back")
 	})
 }

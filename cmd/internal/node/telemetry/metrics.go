@@ -17,12 +17,12 @@ func WithDefaultMetrics(node prometheus.Gatherer, log *slog.Logger) prometheus.G
 	if !ok { // the program has wrapped it, to add a prefix or labels
 		others = prometheus.DefaultGatherer
 	}
-	return merge(node, others, log)
+	return mergeGatherers(node, others, log)
 }
 
-// merge lets the node's metric win when two have one name. Nothing in others fails a scrape.
-func merge(node, others prometheus.Gatherer, log *slog.Logger) prometheus.Gatherer {
-	say := rate.Sometimes{First: 1, Interval: time.Hour}
+// mergeGatherers lets the node's metric win when two have one name. Nothing in others fails a scrape.
+func mergeGatherers(node, others prometheus.Gatherer, log *slog.Logger) prometheus.Gatherer {
+	throttle := rate.Sometimes{First: 1, Interval: time.Hour}
 	return prometheus.GathererFunc(func() ([]*dto.MetricFamily, error) {
 		own, err := node.Gather()
 		if err != nil {
@@ -30,7 +30,7 @@ func merge(node, others prometheus.Gatherer, log *slog.Logger) prometheus.Gather
 		}
 		taken := make(map[string]bool)
 		for _, f := range own {
-			for _, name := range seriesOf(f) {
+			for _, name := range seriesNames(f) {
 				taken[name] = true
 			}
 		}
@@ -38,14 +38,14 @@ func merge(node, others prometheus.Gatherer, log *slog.Logger) prometheus.Gather
 		more, err := others.Gather() // with an error it still returns all that it could gather
 		for _, f := range more {
 			switch name := f.GetName(); {
-			case !slices.ContainsFunc(seriesOf(f), func(name string) bool { return taken[name] }):
+			case !slices.ContainsFunc(seriesNames(f), func(name string) bool { return taken[name] }):
 				own = append(own, f)
 			case !strings.HasPrefix(name, "go_") && !strings.HasPrefix(name, "process_"): // both registries have these collectors
 				clashes = append(clashes, name)
 			}
 		}
 		if clashes != nil || err != nil {
-			say.Do(func() {
+			throttle.Do(func() {
 				log.Warn("metrics of the default Prometheus registry are left out of /metrics", "names_taken", clashes, "err", err,
 					"hint", "give each metric a name of its own, and register it in one registry only")
 			})
@@ -55,8 +55,8 @@ func merge(node, others prometheus.Gatherer, log *slog.Logger) prometheus.Gather
 	})
 }
 
-// seriesOf returns the names that a family has in a scrape.
-func seriesOf(f *dto.MetricFamily) []string {
+// seriesNames returns the names that a family has in a scrape.
+func seriesNames(f *dto.MetricFamily) []string {
 	name := f.GetName()
 	if t := f.GetType(); t == dto.MetricType_HISTOGRAM || t == dto.MetricType_SUMMARY {
 		return []string{name, name + "_count", name + "_sum", name + "_bucket"}

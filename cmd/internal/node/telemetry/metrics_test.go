@@ -29,7 +29,7 @@ func TestNoDefaultMetricFailsTheScrape(t *testing.T) {
 	promauto.With(others).NewCounter(prometheus.CounterOpts{Name: "own_total"})
 	others.MustRegister(brokenCollector{})
 	var log bytes.Buffer
-	all := merge(node, others, slog.New(slog.NewTextHandler(&log, nil)))
+	all := mergeGatherers(node, others, slog.New(slog.NewTextHandler(&log, nil)))
 	for range 2 {
 		families, err := all.Gather()
 		require.NoError(t, err)

@@ -22,37 +22,37 @@ import (
 	"holon/modules"
 )
 
-// newTracing returns a provider that sends spans out in batches until it is shut down. Nothing is dialled yet.
-func newTracing(ctx context.Context, n modules.Node, where string, v *variables) (*sdk.TracerProvider, error) {
+// newTracerProvider returns a provider that sends spans out in batches until it is shut down. Nothing is dialled yet.
+func newTracerProvider(ctx context.Context, n modules.Node, endpointURL string, v *otelEnv) (*sdk.TracerProvider, error) {
 	// What the libraries say of the variables repeats their values, and v has warned already.
 	otel.SetLogger(logr.Discard())
 	otel.SetErrorHandler(otel.ErrorHandlerFunc(func(error) {}))
-	given, err := v.attributes()
+	attrs, err := v.resourceAttributes()
 	if err != nil {
 		return nil, err
 	}
-	about, err := resource.New(ctx, resource.WithTelemetrySDK(), resource.WithAttributes(
+	res, err := resource.New(ctx, resource.WithTelemetrySDK(), resource.WithAttributes(
 		attribute.String("service.name", "holon"), attribute.String("service.version", n.Version),
 		attribute.String("service.instance.id", n.Name), attribute.String("holon.boot", n.Boot),
-	), resource.WithAttributes(given...)) // the later ones win
+	), resource.WithAttributes(attrs...)) // the later ones win
 	if err != nil {
 		return nil, fmt.Errorf("describe the node for traces: %w", err)
 	}
-	exporter, err := otlptracehttp.New(ctx, v.exporting(where)...)
+	exporter, err := otlptracehttp.New(ctx, v.exporterOptions(endpointURL)...)
 	if err != nil {
 		return nil, fmt.Errorf("make the exporter of traces: %w", err)
 	}
 	v.checkPropagators()
 	return sdk.NewTracerProvider(
-		sdk.WithBatcher(exporter, v.batching()...), sdk.WithResource(about), sdk.WithSampler(v.sampler()), sdk.WithRawSpanLimits(v.spanLimits()),
+		sdk.WithBatcher(exporter, v.batchOptions()...), sdk.WithResource(res), sdk.WithSampler(v.sampler()), sdk.WithRawSpanLimits(v.spanLimits()),
 	), nil
 }
 
-// quietly logs what becomes of traces, a line a minute: a collector that is away is no reason to fill the log.
-func (t Traces) quietly() otel.ErrorHandler {
-	now := rate.Sometimes{First: 1, Interval: time.Minute}
+// throttledErrorHandler logs what becomes of traces, a line a minute: a collector that is away is no reason to fill the log.
+func (t Traces) throttledErrorHandler() otel.ErrorHandler {
+	throttle := rate.Sometimes{First: 1, Interval: time.Minute}
 	return otel.ErrorHandlerFunc(func(err error) {
-		now.Do(func() { t.log.Warn("traces not delivered", "err", t.hider.Replace(err.Error())) })
+		throttle.Do(func() { t.log.Warn("traces not delivered", "err", t.redactor.Replace(err.Error())) })
 	})
 }
 
@@ -60,31 +60,31 @@ func (t Traces) quietly() otel.ErrorHandler {
 type Traces struct {
 	provider *sdk.TracerProvider
 	log      *slog.Logger
-	// Where they are sent.
-	Where string
-	hider *strings.Replacer
+	// Endpoint they are sent.
+	Endpoint string
+	redactor *strings.Replacer
 }
 
-// TracesOf switches tracing on where the environment says so.
-func TracesOf(ctx context.Context, n modules.Node, env []string, log *slog.Logger) Traces {
-	v := &variables{env: env}
+// NewTraces switches tracing on where the environment says so.
+func NewTraces(ctx context.Context, n modules.Node, env []string, log *slog.Logger) Traces {
+	v := &otelEnv{env: env}
 	defer func() {
-		for _, w := range v.odd {
+		for _, w := range v.warnings {
 			log.Warn("check the settings of tracing", "warning", w)
 		}
 	}()
-	where := v.collector()
-	if where == "" {
+	endpointURL := v.collectorURL()
+	if endpointURL == "" {
 		return Traces{}
 	}
-	provider, err := newTracing(ctx, n, where, v)
+	provider, err := newTracerProvider(ctx, n, endpointURL, v)
 	if err != nil {
 		v.warn("%v: no traces are sent", err)
 		return Traces{}
 	}
-	t := Traces{provider: provider, log: log, Where: where, hider: headerHider(env)}
+	t := Traces{provider: provider, log: log, Endpoint: endpointURL, redactor: newHeaderRedactor(env)}
 	otel.SetLogger(logr.FromSlogHandler(log.Handler()))
-	otel.SetErrorHandler(t.quietly())
+	otel.SetErrorHandler(t.throttledErrorHandler())
 	return t
 }
 
@@ -102,7 +102,7 @@ func (t Traces) Stop(ctx context.Context) error {
 		return nil
 	}
 	if err := t.provider.Shutdown(ctx); err != nil {
-		t.log.Warn("the last traces were not delivered", "err", t.hider.Replace(err.Error()))
+		t.log.Warn("the last traces were not delivered", "err", t.redactor.Replace(err.Error()))
 	}
 	return nil
 }

@@ -18,19 +18,19 @@ import (
 	"holon/cmd/internal/program"
 )
 
-// variables reads OTEL variables, and collects one warning for each that cannot be used. The libraries read them too, but they fail or
+// otelEnv reads OTEL variables, and collects one warning for each that cannot be used. The libraries read them too, but they fail or
 // panic on some values and log others that may be secrets. So they get options that override what they have read.
-type variables struct {
-	env []string
-	odd []string
+type otelEnv struct {
+	env      []string
+	warnings []string
 }
 
-func (v *variables) warn(format string, args ...any) {
-	v.odd = append(v.odd, fmt.Sprintf(format, args...))
+func (v *otelEnv) warn(format string, args ...any) {
+	v.warnings = append(v.warnings, fmt.Sprintf(format, args...))
 }
 
-// first returns the first of some variables that has a value.
-func (v *variables) first(names ...string) (name, value string) {
+// firstSet returns the first of some variables that has a value.
+func (v *otelEnv) firstSet(names ...string) (name, value string) {
 	for _, name := range names {
 		if value := strings.TrimSpace(program.Getenv(v.env, name)); value != "" {
 			return name, value
@@ -39,16 +39,16 @@ func (v *variables) first(names ...string) (name, value string) {
 	return "", ""
 }
 
-// otlp returns the names of an exporter's setting: the variable for traces, which wins, and the one for all signals.
-func otlp(setting string) []string {
+// otlpVariables returns the names of an exporter's setting: the variable for traces, which wins, and the one for all signals.
+func otlpVariables(setting string) []string {
 	return []string{"OTEL_EXPORTER_OTLP_TRACES_" + setting, "OTEL_EXPORTER_OTLP_" + setting}
 }
 
-// word returns the allowed word that a variable has, in any case. The first word is the default.
-func (v *variables) word(allowed []string, names ...string) string {
-	name, value := v.first(names...)
-	if word := strings.ToLower(value); slices.Contains(allowed, word) {
-		return word
+// choice returns the allowed word that a variable has, in any case. The first word is the default.
+func (v *otelEnv) choice(allowed []string, names ...string) string {
+	name, value := v.firstSet(names...)
+	if lower := strings.ToLower(value); slices.Contains(allowed, lower) {
+		return lower
 	}
 	if value != "" {
 		v.warn("%s is %.80q, but must be one of %s: %s is used", name, value, strings.Join(allowed, ", "), allowed[0])
@@ -57,12 +57,12 @@ func (v *variables) word(allowed []string, names ...string) string {
 }
 
 // number returns the number that a variable has. It returns most for a greater number, and usual for any other value.
-func (v *variables) number(usual, least, most int, names ...string) int {
-	name, value := v.first(names...)
+func (v *otelEnv) number(fallback, least, most int, names ...string) int {
+	name, value := v.firstSet(names...)
 	n, err := strconv.Atoi(value)
 	used := min(n, most)
 	if err != nil && !errors.Is(err, strconv.ErrRange) || n < least {
-		used = usual
+		used = fallback
 	}
 	if value != "" && (err != nil || used != n) {
 		v.warn("%s is %.80q, but must be a number from %d to %d: %d is used", name, value, least, most, used)
@@ -71,8 +71,8 @@ func (v *variables) number(usual, least, most int, names ...string) int {
 }
 
 // millis is number for a time in milliseconds, of up to a day.
-func (v *variables) millis(usual, least int, names ...string) time.Duration {
-	return time.Duration(v.number(usual, least, 24*60*60*1000, names...)) * time.Millisecond
+func (v *otelEnv) millis(fallback, least int, names ...string) time.Duration {
+	return time.Duration(v.number(fallback, least, 24*60*60*1000, names...)) * time.Millisecond
 }
 
 // Tracing is configured by the variables that OpenTelemetry gives every program
@@ -84,32 +84,32 @@ const (
 	OtelEndpoint   = "OTEL_EXPORTER_OTLP_ENDPOINT"
 	otelAttributes = "OTEL_RESOURCE_ATTRIBUTES"
 
-	// otlpDefault is where traces go when only the exporter is named.
-	otlpDefault = "http://localhost:4318"
+	// defaultOTLPEndpoint is where traces go when only the exporter is named.
+	defaultOTLPEndpoint = "http://localhost:4318"
 )
 
-// collector returns the endpoint for traces, without credentials, or "" if tracing is off.
-func (v *variables) collector() (where string) {
-	_, exporter := v.first(otelExporter)
-	named := listed(exporter)
-	variable, endpoint := v.first(otlp("ENDPOINT")...)
+// collectorURL returns the endpoint for traces, without credentials, or "" if tracing is off.
+func (v *otelEnv) collectorURL() (endpointURL string) {
+	_, exporter := v.firstSet(otelExporter)
+	named := splitList(exporter)
+	variable, endpoint := v.firstSet(otlpVariables("ENDPOINT")...)
 	if endpoint == "" && slices.Contains(named, "otlp") {
-		endpoint = otlpDefault
+		endpoint = defaultOTLPEndpoint
 	}
-	if exporter == "" && endpoint == "" || strings.EqualFold(exporter, "none") || v.word([]string{"false", "true"}, otelDisabled) == "true" {
+	if exporter == "" && endpoint == "" || strings.EqualFold(exporter, "none") || v.choice([]string{"false", "true"}, otelDisabled) == "true" {
 		return ""
 	}
-	if where = endpoint; variable != "" {
-		where = v.endpoint(variable, endpoint)
+	if endpointURL = endpoint; variable != "" {
+		endpointURL = v.parseEndpoint(variable, endpoint)
 	}
 	if slices.ContainsFunc(named, func(name string) bool { return name != "otlp" }) {
-		v.warn("%s is %.80q, but only otlp is supported: traces go to %s", otelExporter, exporter, cmp.Or(where, "nobody"))
+		v.warn("%s is %.80q, but only otlp is supported: traces go to %s", otelExporter, exporter, cmp.Or(endpointURL, "nobody"))
 	}
-	return where
+	return endpointURL
 }
 
-// endpoint returns the part of a URL that the exporter uses, "" where it can use none.
-func (v *variables) endpoint(variable, endpoint string) string {
+// parseEndpoint returns the part of a URL that the exporter uses, "" where it can use none.
+func (v *otelEnv) parseEndpoint(variable, endpoint string) string {
 	u, err := url.Parse(endpoint)
 	if err == nil && u.Port() != "" {
 		_, err = strconv.ParseUint(u.Port(), 10, 16)
@@ -122,7 +122,7 @@ func (v *variables) endpoint(variable, endpoint string) string {
 		v.warn("%s has a user or a query, which is not sent: put credentials into OTEL_EXPORTER_OTLP_HEADERS, such as Authorization=Basic%%20BASE64", variable)
 	}
 	scheme := u.Scheme
-	switch name, insecure := v.first(otlp("INSECURE")...); strings.ToLower(insecure) {
+	switch name, insecure := v.firstSet(otlpVariables("INSECURE")...); strings.ToLower(insecure) {
 	case "":
 	case "true", "false":
 		if strings.EqualFold(insecure, "true") != (scheme == "http") {
@@ -135,19 +135,19 @@ func (v *variables) endpoint(variable, endpoint string) string {
 	return (&url.URL{Scheme: scheme, Host: u.Host, Path: u.Path}).String()
 }
 
-func (v *variables) checkPropagators() {
-	name, value := v.first("OTEL_PROPAGATORS")
-	if slices.ContainsFunc(listed(value), func(name string) bool { return name != "tracecontext" && name != "baggage" }) {
+func (v *otelEnv) checkPropagators() {
+	name, value := v.firstSet("OTEL_PROPAGATORS")
+	if slices.ContainsFunc(splitList(value), func(name string) bool { return name != "tracecontext" && name != "baggage" }) {
 		v.warn("%s is %.80q, but only tracecontext is supported: traces continue by the header traceparent", name, value)
 	}
 }
 
 var samplers = []string{"parentbased_always_on", "parentbased_always_off", "parentbased_traceidratio", "always_on", "always_off", "traceidratio"}
 
-func (v *variables) sampler() sdk.Sampler {
-	kind, byParent := strings.CutPrefix(v.word(samplers, "OTEL_TRACES_SAMPLER"), "parentbased_")
+func (v *otelEnv) sampler() sdk.Sampler {
+	kind, byParent := strings.CutPrefix(v.choice(samplers, "OTEL_TRACES_SAMPLER"), "parentbased_")
 	sampler := sdk.AlwaysSample()
-	switch name, text := v.first("OTEL_TRACES_SAMPLER_ARG"); {
+	switch name, text := v.firstSet("OTEL_TRACES_SAMPLER_ARG"); {
 	case kind == "always_off":
 		sampler = sdk.NeverSample()
 	case kind == "traceidratio" && text != "":
@@ -163,11 +163,11 @@ func (v *variables) sampler() sdk.Sampler {
 	return sampler
 }
 
-// mostSpans bounds the queue and a batch, which the library allocates at the start.
-const mostSpans = 1 << 20
+// maxQueuedSpans bounds the queue and a batch, which the library allocates at the start.
+const maxQueuedSpans = 1 << 20
 
-func (v *variables) batching() []sdk.BatchSpanProcessorOption {
-	queue := v.number(sdk.DefaultMaxQueueSize, 1, mostSpans, "OTEL_BSP_MAX_QUEUE_SIZE")
+func (v *otelEnv) batchOptions() []sdk.BatchSpanProcessorOption {
+	queue := v.number(sdk.DefaultMaxQueueSize, 1, maxQueuedSpans, "OTEL_BSP_MAX_QUEUE_SIZE")
 	return []sdk.BatchSpanProcessorOption{
 		sdk.WithMaxQueueSize(queue),
 		sdk.WithMaxExportBatchSize(v.number(min(sdk.DefaultMaxExportBatchSize, queue), 1, queue, "OTEL_BSP_MAX_EXPORT_BATCH_SIZE")),
@@ -177,8 +177,10 @@ func (v *variables) batching() []sdk.BatchSpanProcessorOption {
 }
 
 // spanLimits takes a negative number for no limit, as the library does.
-func (v *variables) spanLimits() sdk.SpanLimits {
-	limit := func(usual int, names ...string) int { return v.number(usual, math.MinInt32, math.MaxInt32, names...) }
+func (v *otelEnv) spanLimits() sdk.SpanLimits {
+	limit := func(fallback int, names ...string) int {
+		return v.number(fallback, math.MinInt32, math.MaxInt32, names...)
+	}
 	l := sdk.NewSpanLimits()
 	l.AttributeValueLengthLimit = limit(sdk.DefaultAttributeValueLengthLimit, "OTEL_SPAN_ATTRIBUTE_VALUE_LENGTH_LIMIT", "OTEL_ATTRIBUTE_VALUE_LENGTH_LIMIT")
 	l.AttributeCountLimit = limit(sdk.DefaultAttributeCountLimit, "OTEL_SPAN_ATTRIBUTE_COUNT_LIMIT", "OTEL_ATTRIBUTE_COUNT_LIMIT")
@@ -189,15 +191,15 @@ func (v *variables) spanLimits() sdk.SpanLimits {
 	return l
 }
 
-// attributes returns what the variables say of the node. A text that is not UTF-8 would fail every export.
-func (v *variables) attributes() (all []attribute.KeyValue, _ error) {
+// resourceAttributes returns what the variables say of the node. A text that is not UTF-8 would fail every export.
+func (v *otelEnv) resourceAttributes() (all []attribute.KeyValue, _ error) {
 	add := func(variable, key, value string) {
 		if !utf8.ValidString(value) {
 			v.warn("%s has a value that is not UTF-8: its other bytes are replaced", variable)
 		}
 		all = append(all, attribute.String(key, strings.ToValidUTF8(value, "\uFFFD")))
 	}
-	_, list := v.first(otelAttributes)
+	_, list := v.firstSet(otelAttributes)
 	for i, entry := range strings.Split(list, ",") {
 		key, value, found := strings.Cut(entry, "=")
 		key, value = strings.TrimSpace(key), strings.TrimSpace(value)
@@ -214,13 +216,13 @@ func (v *variables) attributes() (all []attribute.KeyValue, _ error) {
 			add(otelAttributes, key, value)
 		}
 	}
-	if variable, name := v.first("OTEL_SERVICE_NAME"); name != "" {
+	if variable, name := v.firstSet("OTEL_SERVICE_NAME"); name != "" {
 		add(variable, "service.name", name)
 	}
 	return all, nil
 }
 
-// listed returns the names of a list, in lower case.
-func listed(list string) []string {
+// splitList returns the names of a list, in lower case.
+func splitList(list string) []string {
 	return strings.FieldsFunc(strings.ToLower(list), func(r rune) bool { return r == ',' || r == ' ' })
 }

@@ -16,24 +16,24 @@ import (
 	"holon/cmd/internal/program"
 )
 
-// exporting returns the options of an exporter to the endpoint that collector returned.
-func (v *variables) exporting(where string) []otlptracehttp.Option {
-	if _, own := v.first(otlp("ENDPOINT")[0]); own == "" { // the endpoint of all signals has a path for each
-		where = strings.TrimRight(where, "/") + "/v1/traces"
+// exporterOptions returns the options of an exporter to the endpoint that collector returned.
+func (v *otelEnv) exporterOptions(endpointURL string) []otlptracehttp.Option {
+	if _, own := v.firstSet(otlpVariables("ENDPOINT")[0]); own == "" { // the endpoint of all signals has a path for each
+		endpointURL = strings.TrimRight(endpointURL, "/") + "/v1/traces"
 	}
 	compression := otlptracehttp.NoCompression
-	if v.word([]string{"none", "gzip"}, otlp("COMPRESSION")...) == "gzip" {
+	if v.choice([]string{"none", "gzip"}, otlpVariables("COMPRESSION")...) == "gzip" {
 		compression = otlptracehttp.GzipCompression
 	}
 	return []otlptracehttp.Option{
-		otlptracehttp.WithEndpointURL(where), otlptracehttp.WithCompression(compression), otlptracehttp.WithEncoding(v.encoding()),
-		otlptracehttp.WithHeaders(v.headers()), otlptracehttp.WithTLSClientConfig(v.tls(strings.HasPrefix(where, "https:"))),
-		otlptracehttp.WithTimeout(v.millis(10_000, 0, otlp("TIMEOUT")...)),
+		otlptracehttp.WithEndpointURL(endpointURL), otlptracehttp.WithCompression(compression), otlptracehttp.WithEncoding(v.encoding()),
+		otlptracehttp.WithHeaders(v.headers()), otlptracehttp.WithTLSClientConfig(v.tlsConfig(strings.HasPrefix(endpointURL, "https:"))),
+		otlptracehttp.WithTimeout(v.millis(10_000, 0, otlpVariables("TIMEOUT")...)),
 	}
 }
 
-func (v *variables) encoding() otlptracehttp.Encoding {
-	switch name, protocol := v.first(otlp("PROTOCOL")...); strings.ToLower(protocol) {
+func (v *otelEnv) encoding() otlptracehttp.Encoding {
+	switch name, protocol := v.firstSet(otlpVariables("PROTOCOL")...); strings.ToLower(protocol) {
 	case "http/json":
 		return otlptracehttp.EncodingJSON
 	case "", "http/protobuf":
@@ -44,9 +44,9 @@ func (v *variables) encoding() otlptracehttp.Encoding {
 }
 
 // headers returns the entries that can be sent. They have credentials, so no warning repeats any part of them.
-func (v *variables) headers() map[string]string {
+func (v *otelEnv) headers() map[string]string {
 	headers := map[string]string{}
-	variable, list := v.first(otlp("HEADERS")...)
+	variable, list := v.firstSet(otlpVariables("HEADERS")...)
 	for i, entry := range strings.Split(list, ",") {
 		name, value, found := strings.Cut(entry, "=")
 		value, err := url.PathUnescape(value)
@@ -61,30 +61,30 @@ func (v *variables) headers() map[string]string {
 	return headers
 }
 
-// shortestHidden is the length from which a word of a header counts as a secret. Shorter ones, such as Bearer, are in too many texts.
-const shortestHidden = 8
+// minSecretLength is the length from which a word of a header counts as a secret. Shorter ones, such as Bearer, are in too many texts.
+const minSecretLength = 8
 
-// headerHider hides the values of the headers in a text: a collector may repeat what it refuses.
-func headerHider(env []string) *strings.Replacer {
+// newHeaderRedactor hides the values of the headers in a text: a collector may repeat what it refuses.
+func newHeaderRedactor(env []string) *strings.Replacer {
 	var pairs []string
-	for _, variable := range otlp("HEADERS") {
+	for _, variable := range otlpVariables("HEADERS") {
 		for entry := range strings.SplitSeq(program.Getenv(env, variable), ",") {
 			_, value, _ := strings.Cut(entry, "=")
 			value, _ = url.PathUnescape(value) // or it is not sent
-			for _, word := range slices.DeleteFunc(strings.Fields(value), func(w string) bool { return len(w) < shortestHidden }) {
-				pairs = append(pairs, word, "***")
+			for _, field := range slices.DeleteFunc(strings.Fields(value), func(w string) bool { return len(w) < minSecretLength }) {
+				pairs = append(pairs, field, "***")
 			}
 		}
 	}
 	return strings.NewReplacer(pairs...)
 }
 
-// tls returns nil for an endpoint without TLS, as the library refuses certificates then. No warning repeats a path: people put the key
+// tlsConfig returns nil for an endpoint without TLS, as the library refuses certificates then. No warning repeats a path: people put the key
 // itself there.
-func (v *variables) tls(secure bool) *tls.Config {
-	caName, caFile := v.first(otlp("CERTIFICATE")...)
-	certName, certFile := v.first(otlp("CLIENT_CERTIFICATE")...)
-	keyName, keyFile := v.first(otlp("CLIENT_KEY")...)
+func (v *otelEnv) tlsConfig(secure bool) *tls.Config {
+	caName, caFile := v.firstSet(otlpVariables("CERTIFICATE")...)
+	certName, certFile := v.firstSet(otlpVariables("CLIENT_CERTIFICATE")...)
+	keyName, keyFile := v.firstSet(otlpVariables("CLIENT_KEY")...)
 	if !secure {
 		for _, name := range []string{caName, certName, keyName} {
 			if name != "" {
@@ -96,7 +96,7 @@ func (v *variables) tls(secure bool) *tls.Config {
 	config := &tls.Config{MinVersion: tls.VersionTLS12}
 	if caFile != "" {
 		var err error
-		if config.RootCAs, err = authorities(caFile); err != nil {
+		if config.RootCAs, err = loadCertPool(caFile); err != nil {
 			v.warn("%s must name a PEM file (%v): the system's authorities are used", caName, withoutPath(err))
 		}
 	}
@@ -113,7 +113,7 @@ func (v *variables) tls(secure bool) *tls.Config {
 	return config
 }
 
-func authorities(file string) (*x509.CertPool, error) {
+func loadCertPool(file string) (*x509.CertPool, error) {
 	text, err := os.ReadFile(file)
 	if err != nil {
 		return nil, err

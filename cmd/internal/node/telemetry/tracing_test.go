@@ -22,7 +22,7 @@ import (
 	"holon/modules"
 )
 
-func TestTracesTo(t *testing.T) {
+func TestCollectorURL(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
 		env  []string
@@ -32,21 +32,21 @@ func TestTracesTo(t *testing.T) {
 		"off unless told":      {nil, "", ""},
 		"an endpoint":          {[]string{"OTEL_EXPORTER_OTLP_ENDPOINT=http://here:4318"}, "http://here:4318", ""},
 		"one for traces":       {[]string{"OTEL_EXPORTER_OTLP_TRACES_ENDPOINT=http://localhost:4318/v1/traces"}, "http://localhost:4318/v1/traces", ""},
-		"the default place":    {[]string{"OTEL_TRACES_EXPORTER=otlp"}, otlpDefault, ""},
+		"the default place":    {[]string{"OTEL_TRACES_EXPORTER=otlp"}, defaultOTLPEndpoint, ""},
 		"switched off":         {[]string{"OTEL_EXPORTER_OTLP_ENDPOINT=http://localhost:4318", "OTEL_SDK_DISABLED=true"}, "", ""},
 		"no traces":            {[]string{"OTEL_EXPORTER_OTLP_ENDPOINT=http://localhost:4318", "OTEL_TRACES_EXPORTER=none"}, "", ""},
 		"another exporter":     {[]string{"OTEL_TRACES_EXPORTER=console"}, "", "OTEL_TRACES_EXPORTER is \"console\", but only otlp is supported: traces go to nobody"},
-		"one more exporter":    {[]string{"OTEL_TRACES_EXPORTER=console, OTLP"}, otlpDefault, "traces go to http://localhost:4318"},
+		"one more exporter":    {[]string{"OTEL_TRACES_EXPORTER=console, OTLP"}, defaultOTLPEndpoint, "traces go to http://localhost:4318"},
 		"another protocol":     {[]string{"OTEL_EXPORTER_OTLP_ENDPOINT=http://localhost:4317", "OTEL_EXPORTER_OTLP_PROTOCOL=grpc"}, "http://localhost:4317", "usually 4318"},
 		"no scheme":            {[]string{"OTEL_EXPORTER_OTLP_ENDPOINT=collector:4318"}, "", "needs http://"},
-		"an unknown sampler":   {[]string{"OTEL_TRACES_EXPORTER=otlp", "OTEL_TRACES_SAMPLER=some"}, otlpDefault, "parentbased_traceidratio"},
-		"more than all":        {[]string{"OTEL_TRACES_EXPORTER=otlp", "OTEL_TRACES_SAMPLER=traceidratio", "OTEL_TRACES_SAMPLER_ARG=10"}, otlpDefault, "from 0 to 1"},
-		"a share of them":      {[]string{"OTEL_TRACES_EXPORTER=otlp", "OTEL_TRACES_SAMPLER=traceidratio", "OTEL_TRACES_SAMPLER_ARG=0.1"}, otlpDefault, ""},
-		"json":                 {[]string{"OTEL_TRACES_EXPORTER=otlp", "OTEL_EXPORTER_OTLP_PROTOCOL=http/json"}, otlpDefault, ""},
-		"other propagators":    {[]string{"OTEL_TRACES_EXPORTER=otlp", "OTEL_PROPAGATORS=b3"}, otlpDefault, "only tracecontext"},
-		"usual propagators":    {[]string{"OTEL_TRACES_EXPORTER=otlp", "OTEL_PROPAGATORS=tracecontext,baggage"}, otlpDefault, ""},
-		"good headers":         {[]string{"OTEL_TRACES_EXPORTER=otlp", "OTEL_EXPORTER_OTLP_HEADERS=a=Basic%20b==, c = d e,"}, otlpDefault, ""},
-		"a break in a header":  {[]string{"OTEL_TRACES_EXPORTER=otlp", "OTEL_EXPORTER_OTLP_HEADERS=a=b,c=d%0Ae"}, otlpDefault, "entry 2 of"},
+		"an unknown sampler":   {[]string{"OTEL_TRACES_EXPORTER=otlp", "OTEL_TRACES_SAMPLER=some"}, defaultOTLPEndpoint, "parentbased_traceidratio"},
+		"more than all":        {[]string{"OTEL_TRACES_EXPORTER=otlp", "OTEL_TRACES_SAMPLER=traceidratio", "OTEL_TRACES_SAMPLER_ARG=10"}, defaultOTLPEndpoint, "from 0 to 1"},
+		"a share of them":      {[]string{"OTEL_TRACES_EXPORTER=otlp", "OTEL_TRACES_SAMPLER=traceidratio", "OTEL_TRACES_SAMPLER_ARG=0.1"}, defaultOTLPEndpoint, ""},
+		"json":                 {[]string{"OTEL_TRACES_EXPORTER=otlp", "OTEL_EXPORTER_OTLP_PROTOCOL=http/json"}, defaultOTLPEndpoint, ""},
+		"other propagators":    {[]string{"OTEL_TRACES_EXPORTER=otlp", "OTEL_PROPAGATORS=b3"}, defaultOTLPEndpoint, "only tracecontext"},
+		"usual propagators":    {[]string{"OTEL_TRACES_EXPORTER=otlp", "OTEL_PROPAGATORS=tracecontext,baggage"}, defaultOTLPEndpoint, ""},
+		"good headers":         {[]string{"OTEL_TRACES_EXPORTER=otlp", "OTEL_EXPORTER_OTLP_HEADERS=a=Basic%20b==, c = d e,"}, defaultOTLPEndpoint, ""},
+		"a break in a header":  {[]string{"OTEL_TRACES_EXPORTER=otlp", "OTEL_EXPORTER_OTLP_HEADERS=a=b,c=d%0Ae"}, defaultOTLPEndpoint, "entry 2 of"},
 		"credentials":          {[]string{"OTEL_EXPORTER_OTLP_ENDPOINT=https://a:b@here/otlp"}, "https://here/otlp", "which is not sent"},
 		"the bad one of two":   {[]string{"OTEL_EXPORTER_OTLP_ENDPOINT=http://a", "OTEL_EXPORTER_OTLP_TRACES_ENDPOINT=b"}, "", "TRACES_ENDPOINT needs"},
 		"no such port":         {[]string{"OTEL_EXPORTER_OTLP_ENDPOINT=http://a:99999"}, "", "a valid port"},
@@ -54,25 +54,25 @@ func TestTracesTo(t *testing.T) {
 		"insecure after all":   {[]string{"OTEL_EXPORTER_OTLP_ENDPOINT=https://a", "OTEL_EXPORTER_OTLP_INSECURE=TRUE"}, "http://a", "sent by http although"},
 		"a key in the variable": {[]string{"OTEL_EXPORTER_OTLP_ENDPOINT=https://a", "OTEL_EXPORTER_OTLP_CLIENT_CERTIFICATE=x", "OTEL_EXPORTER_OTLP_CLIENT_KEY=y"},
 			"https://a", "its key (no such file or directory)"},
-		"the protocol we use": {[]string{"OTEL_TRACES_EXPORTER=otlp", "OTEL_EXPORTER_OTLP_PROTOCOL=http/protobuf"}, otlpDefault, ""},
+		"the protocol we use": {[]string{"OTEL_TRACES_EXPORTER=otlp", "OTEL_EXPORTER_OTLP_PROTOCOL=http/protobuf"}, defaultOTLPEndpoint, ""},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			v := &variables{env: c.env}
-			got := v.collector()
+			v := &otelEnv{env: c.env}
+			got := v.collectorURL()
 			require.Equal(t, c.want, got)
 			if got != "" {
-				v.exporting(got)
+				v.exporterOptions(got)
 				v.sampler()
 				v.checkPropagators()
 			}
-			odd := v.odd
+			warnings := v.warnings
 			if c.says == "" {
-				require.Empty(t, odd)
+				require.Empty(t, warnings)
 				return
 			}
-			require.Len(t, odd, 1)
-			require.Contains(t, odd[0], c.says)
+			require.Len(t, warnings, 1)
+			require.Contains(t, warnings[0], c.says)
 		})
 	}
 }
@@ -84,7 +84,7 @@ func sendSpan(t *testing.T, env ...string) string {
 		t.Setenv(name, value)
 	}
 	var log bytes.Buffer
-	traces := TracesOf(t.Context(), modules.Node{Name: "n1"}, env, slog.New(slog.NewJSONHandler(&log, nil)))
+	traces := NewTraces(t.Context(), modules.Node{Name: "n1"}, env, slog.New(slog.NewJSONHandler(&log, nil)))
 	if traces.provider != nil {
 		_, span := traces.provider.Tracer("test").Start(t.Context(), "span", trace.WithAttributes(attribute.String("a", "b")))
 		span.AddEvent("event")
@@ -118,7 +118,7 @@ func TestNoVariableStopsTracing(t *testing.T) {
 	for setting, quiet := range map[string]string{
 		"HEADERS": "a=%ff|a=b,", "TIMEOUT": "0", "PROTOCOL": "", "COMPRESSION": "", "INSECURE": "", "CERTIFICATE": "", "CLIENT_CERTIFICATE": "", "CLIENT_KEY": "",
 	} {
-		takes[otlp(setting)[0]], takes[otlp(setting)[1]] = quiet, quiet
+		takes[otlpVariables(setting)[0]], takes[otlpVariables(setting)[1]] = quiet, quiet
 	}
 	for name, quiet := range takes {
 		t.Run(name, func(t *testing.T) {
