@@ -71,12 +71,12 @@ func TestChaos(t *testing.T) {
 	var report chaos.Report
 	require.NoError(t, json.Unmarshal([]byte(stdout.String()), &report), "%s", d)
 	require.Equal(t, []chaos.Finding{{Kind: "check", Text: "the check failed (exit status 3)"}}, report.Findings, "%s", d)
-	require.True(t, slices.ContainsFunc(report.Faults, func(o chaos.Outage) bool {
+	require.True(t, slices.ContainsFunc(report.Outages, func(o chaos.Outage) bool {
 		return o.Fault == "kill:order" && slices.ContainsFunc(o.Failed, func(f chaos.Failure) bool {
 			return f.Route == "POST /users" && f.Status == 503 && f.Call == "user.register"
 		})
 	}), "%s", stdout)
-	require.True(t, strings.HasPrefix(report.Repeat, "holon-as-listed chaos --seed 7 --apart order,user --faults kill,repeat --config holon.yaml --check "), report.Repeat)
+	require.True(t, strings.HasPrefix(report.RepeatCommand, "holon-as-listed chaos --seed 7 --apart order,user --faults kill,repeat --config holon.yaml --check "), report.RepeatCommand)
 
 	require.Regexp(t, "do not get these settings: .*database", d.FinalOutput())
 	require.NoError(t, server.SetDeadline(time.Now().Add(50*time.Millisecond)))

@@ -85,7 +85,7 @@ user:
 		if s, err := nodefleet.LoadSettings(p, c.from); err != nil {
 			got, _ = exit.Explain(err)
 		} else {
-			got = s.Notice()
+			got = s.OmissionNotice()
 		}
 		require.Contains(t, got, c.want)
 	}
@@ -99,7 +99,7 @@ user:
 	}
 	s, err := nodefleet.LoadSettings(p, nodefleet.Sources{})
 	require.NoError(t, err)
-	require.Equal(t, []string{"user.mail.smtp"}, s.LeftOut, "a default in the program's code")
+	require.Equal(t, []string{"user.mail.smtp"}, s.OmittedKeys, "a default in the program's code")
 }
 
 // echoLink returns a connection over links to a server that sends everything back, and a function that sets the link as a fleet does. The
@@ -124,7 +124,7 @@ func echoLink(t testing.TB, seen io.Writer) (c net.Conn, links *nodefleet.Links,
 	c, err = links.Connect(t.Context(), addr, func() (net.Conn, error) { return new(net.Dialer).DialContext(t.Context(), "tcp", addr) })
 	require.NoError(t, err)
 	return c, links, func(rtt time.Duration, cut bool) {
-		links.Follow(strings.NewReader(fmt.Sprintf(`{"Links":{%q:{"RTT":%d,"Cut":%t}}}`, addr, rtt, cut)))
+		links.ReadTables(strings.NewReader(fmt.Sprintf(`{"Links":{%q:{"RTT":%d,"Cut":%t}}}`, addr, rtt, cut)))
 	}
 }
 

@@ -39,7 +39,7 @@ func startNodeFleet(t *testing.T, o nodefleet.Options, from nodefleet.Sources, a
 
 func pidOf(t *testing.T, n *nodefleet.Node) int {
 	t.Helper()
-	target, ready := n.Target()
+	target, ready := n.AdminClient()
 	require.True(t, ready, "node %s", n.Name)
 	return target.PID
 }
@@ -48,12 +48,12 @@ func pidOf(t *testing.T, n *nodefleet.Node) int {
 func TestFleetFaults(t *testing.T) {
 	t.Parallel()
 	file := settingsFile(t, "database: not a database\nmodules: [nothing]\nuser:\n  guesses: 3\n")
-	f, end := startNodeFleet(t, nodefleet.Options{Links: true, Env: []string{"HOLON_BACKUP_EVERY=never"}}, nodefleet.Sources{File: file}, "user,order")
+	f, end := startNodeFleet(t, nodefleet.Options{LinkFaults: true, Env: []string{"HOLON_BACKUP_EVERY=never"}}, nodefleet.Sources{File: file}, "user,order")
 	edge, other := f.Nodes[0], f.Nodes[1]
 	require.Equal(t, []string{"edge", "order-user"}, []string{edge.Name, other.Name})
 	sees := func(n *nodefleet.Node) bool {
 		var l admin.MemberList
-		target, _ := n.Target()
+		target, _ := n.AdminClient()
 		require.NoError(t, target.Get(t.Context(), "/members", &l))
 		return len(slices.DeleteFunc(l.Nodes, func(m admin.Member) bool { return m.Node == n.Name || m.State != "ready" })) == 1
 	}

@@ -24,8 +24,8 @@ type Group struct {
 	guard *exec.Cmd
 }
 
-// New starts a group. It makes Dir as os.MkdirTemp(parent, pattern) does.
-func New(parent, pattern string) (*Group, error) {
+// NewGroup starts a group. It makes Dir as os.MkdirTemp(parent, pattern) does.
+func NewGroup(parent, pattern string) (*Group, error) {
 	dir, err := os.MkdirTemp(parent, pattern)
 	if err != nil {
 		return nil, fmt.Errorf("make a temporary folder: %w", err)

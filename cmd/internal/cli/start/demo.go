@@ -80,7 +80,7 @@ func runDemo(c *cobra.Command, e program.Environment, rate int, lasts time.Durat
 	defer func() { err = errors.Join(err, fleet.Close()) }()
 	s.Say("starting " + nodes + " ...")
 	started := context.AfterFunc(open, stop) // until there is something to finish, the first Ctrl-C ends everything
-	crowd := demo.NewCrowd(fleet.URL)
+	crowd := demo.NewCustomers(fleet.URL)
 	if err = fleet.Start(all); err == nil {
 		err = crowd.Register(all)
 	}
@@ -95,7 +95,7 @@ func runDemo(c *cobra.Command, e program.Environment, rate int, lasts time.Durat
 		d.splitter = demo.NewSplitter(fleet)
 	}
 	d.welcome(rate)
-	crowd.Buy(open, all, rate)
+	crowd.StartBuying(open, all, rate)
 	if lasts > 0 {
 		defer time.AfterFunc(lasts, shut).Stop()
 	}

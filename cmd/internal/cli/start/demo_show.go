@@ -21,7 +21,7 @@ import (
 type showing struct {
 	stage   *cmdutil.Progress
 	fleet   *demo.Fleet
-	crowd   *demo.Crowd
+	crowd   *demo.Customers
 	command *cobra.Command
 	outside program.Environment
 	// splitter is nil unless the demo began as one process.
@@ -38,7 +38,7 @@ func (d *showing) welcome(rate int) {
 	nodes, keys := "three nodes run", ""
 	if d.splitter != nil {
 		nodes = "one node runs all modules"
-		keys = fmt.Sprintf("\n  s  split it, or wait %-14s m  move the modules back", demo.Whole)
+		keys = fmt.Sprintf("\n  s  split it, or wait %-14s m  move the modules back", demo.AutoSplitDelay)
 	}
 	d.stage.Say(fmt.Sprintf("\n%s, and customers make %s a second\n", nodes, terminal.Plural(rate, "request", "requests")))
 	d.stage.Print(t)
@@ -48,7 +48,7 @@ func (d *showing) welcome(rate int) {
 
 // openConsole opens it in the browser, or says where it is: an address lets in one browser.
 func (d *showing) openConsole() {
-	address, err := cmdutil.ConsoleURL(d.command, d.fleet.Edge(), false)
+	address, err := cmdutil.ConsoleURL(d.command, d.fleet.GatewayClient(), false)
 	if err != nil {
 		d.stage.Say(fmt.Sprintf("the console does not open: %v", err))
 		return
@@ -69,7 +69,7 @@ func (d *showing) show(ctx context.Context, keys <-chan byte) {
 		moving.Go(func() { d.splitter.Run(ctx) })
 		defer moving.Wait()
 	}
-	var before demo.Tally
+	var before demo.RequestStats
 	for {
 		select {
 		case <-ctx.Done():
@@ -77,9 +77,9 @@ func (d *showing) show(ctx context.Context, keys <-chan byte) {
 		case key := <-keys:
 			d.obey(ctx, key)
 		case <-tick.C:
-			now := d.crowd.Tally()
+			now := d.crowd.Stats()
 			d.stage.Status(fmt.Sprintf("  %3d/s   %d answered   %d retried   %d failed   %d waiting",
-				now.Answered-before.Answered, now.Answered, now.Retried, now.Failed, now.Waiting))
+				now.Succeeded-before.Succeeded, now.Succeeded, now.Retries, now.Failed, now.Retrying))
 			before = now
 		}
 	}
@@ -88,18 +88,18 @@ func (d *showing) show(ctx context.Context, keys <-chan byte) {
 func (d *showing) obey(ctx context.Context, key byte) {
 	switch key {
 	case 'k':
-		if d.splitter == nil && !d.fleet.Kill() {
+		if d.splitter == nil && !d.fleet.KillDataNode() {
 			d.stage.Say("the nodes order and user are both away; r brings them back")
 		}
-		if d.splitter != nil && !d.splitter.Kill(ctx) {
+		if d.splitter != nil && !d.splitter.KillDataNode(ctx) {
 			d.stage.Say("no node with data runs; r brings them back")
 		}
 	case 's', 'm':
 		if d.splitter != nil {
-			d.splitter.Ask(key == 's')
+			d.splitter.Request(key == 's')
 		}
 	case 'r':
-		d.fleet.Return(ctx)
+		d.fleet.RestartDownNodes(ctx)
 	case 'c':
 		d.openConsole()
 	}
@@ -109,9 +109,9 @@ func (d *showing) obey(ctx context.Context, key byte) {
 func (d *showing) conclude(ctx context.Context) error {
 	d.stage.Close()
 	d.stage.Say("\nfinishing what was begun; Ctrl-C ends at once")
-	defer d.fleet.Mend(ctx)()
+	defer d.fleet.KeepRestarting(ctx)()
 	d.crowd.Wait()
-	now := d.crowd.Tally()
+	now := d.crowd.Stats()
 	counted, err := d.counted(ctx, now.Orders)
 	switch {
 	case errors.Is(context.Cause(ctx), errUnfinished) && err == nil && counted != now.Orders:
@@ -124,14 +124,14 @@ func (d *showing) conclude(ctx context.Context) error {
 		return err
 	}
 	d.stage.Say(fmt.Sprintf("%s answered, after %s; %d failed",
-		terminal.Plural(int(now.Answered), "request was", "requests were"), terminal.Plural(int(now.Retried), "retry", "retries"), now.Failed))
+		terminal.Plural(int(now.Succeeded), "request was", "requests were"), terminal.Plural(int(now.Retries), "retry", "retries"), now.Failed))
 	d.stage.Say(fmt.Sprintf("%s confirmed to customers, and %d counted in their accounts: none lost, none doubled",
 		terminal.Plural(int(now.Orders), "order was", "orders were"), counted))
 	if d.splitter != nil {
-		d.stage.Say("the longest wait for an answer was " + cmdutil.ShortDuration(now.Longest))
+		d.stage.Say("the longest wait for an answer was " + cmdutil.ShortDuration(now.MaxLatency))
 	}
 	if now.Failed > 0 {
-		return exit.Errorf("", "%s; the last: %s", terminal.Plural(int(now.Failed), "request failed", "requests failed"), now.Fault)
+		return exit.Errorf("", "%s; the last: %s", terminal.Plural(int(now.Failed), "request failed", "requests failed"), now.LastError)
 	}
 	return nil
 }
@@ -141,7 +141,7 @@ func (d *showing) counted(ctx context.Context, orders int64) (int64, error) {
 	tick := time.NewTicker(100 * time.Millisecond)
 	defer tick.Stop()
 	for {
-		counted, err := d.crowd.Counted(ctx)
+		counted, err := d.crowd.CountOrders(ctx)
 		if err != nil || counted == orders {
 			return counted, err
 		}

@@ -42,7 +42,7 @@ func NewDev(e program.Environment) *cobra.Command {
 				return exit.UsageError(c, "dev needs modules to run: for a node that waits for holon move, use run -m none")
 			}
 			if plan && err == nil {
-				return dev.PlanOf(s).Print(e.Out)
+				return dev.NewPlan(s).Print(e.Out)
 			}
 			// The source may have other modules than this binary, and a file can be mended while dev waits. A wrong flag cannot.
 			if wrong, ok := errors.AsType[*configs.Error](err); plan || ok && wrong.Origin.Layer == configs.FromFlag && wrong.Key != "modules" {
@@ -82,18 +82,18 @@ func typedFlags(c *cobra.Command, among *pflag.FlagSet) dev.Flags {
 // runDev completes the options. The settings are nil if this binary refuses them.
 func runDev(c *cobra.Command, e program.Environment, s *settings.Settings, o dev.Options) (err error) {
 	for name := range o.Flags {
-		if _, set := dev.SetBySplit[name]; o.Split && (set || name == "token") {
+		if _, set := dev.FlagsSetBySplit[name]; o.Split && (set || name == "token") {
 			return exit.UsageError(c, fmt.Sprintf("--split makes a cluster of its own on loopback, so it does not take --%s", name))
 		}
 	}
 	if o.Dir, err = os.Getwd(); err != nil {
 		return fmt.Errorf("find the working directory: %w", err)
 	}
-	if o.Cache, err = os.UserCacheDir(); err != nil {
+	if o.CacheDir, err = os.UserCacheDir(); err != nil {
 		return exit.Errorf("set HOME or XDG_CACHE_HOME", "find a folder for the binary: %v", err)
 	}
-	o.Cache = filepath.Join(o.Cache, "holon-dev")
-	o.Configs = []string{"holon.yaml", o.Flags["config"], program.Getenv(e.Env, "HOLON_CONFIG")}
+	o.CacheDir = filepath.Join(o.CacheDir, "holon-dev")
+	o.ConfigFiles = []string{"holon.yaml", o.Flags["config"], program.Getenv(e.Env, "HOLON_CONFIG")}
 	ctx, stop := cmdutil.UntilSignal(c.Context())
 	defer stop()
 	var log *slog.Logger
@@ -101,10 +101,10 @@ func runDev(c *cobra.Command, e program.Environment, s *settings.Settings, o dev
 		if log, _, err = telemetry.NewLogger(e, s.Config.Log); err != nil {
 			return err
 		}
-		o.First = dev.PlanOf(s)
+		o.InitialPlan = dev.NewPlan(s)
 	}
 	o.Listen = func(addr string) (net.Listener, error) {
-		if addr == o.First.HTTP { // as run does, which takes the next port if the default is in use
+		if addr == o.InitialPlan.HTTP { // as run does, which takes the next port if the default is in use
 			return (&ports.Opener{Settings: s, Ports: new(modules.Ports), Log: log}).OpenPort(ctx, "http", addr)
 		}
 		return new(net.ListenConfig).Listen(ctx, "tcp", addr)

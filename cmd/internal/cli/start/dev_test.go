@@ -15,7 +15,7 @@ func TestDevPassesTheFlagsOfRun(t *testing.T) {
 	c, run := NewDev(e), NewRun(e)
 	require.NoError(t, c.ParseFlags([]string{"--split", "-m", "user", "-m", "order", "--strict", "--new-store", "user,order"}))
 	require.Equal(t, dev.Flags{"modules": "user,order", "strict": "true", "new-store": "user,order"}, typedFlags(c, run.Flags()))
-	for name := range dev.SetBySplit {
+	for name := range dev.FlagsSetBySplit {
 		require.NotNil(t, run.Flags().Lookup(name), name)
 	}
 }

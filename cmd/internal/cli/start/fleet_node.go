@@ -28,7 +28,7 @@ func NewFleetNode(e program.Environment) *cobra.Command {
 			defer links.Close()
 			go func() { // it ends with the process
 				defer stop()
-				links.Follow(e.In)
+				links.ReadTables(e.In)
 			}()
 			if withLinks {
 				e.Links = links
@@ -40,6 +40,6 @@ func NewFleetNode(e program.Environment) *cobra.Command {
 		},
 	}
 	c.Flags().BoolVar(&withLinks, "links", false, "delay and cut the links to other nodes, as the standard input says")
-	c.Flags().StringVar(&faults, inject.Flag, "", "a seed, and the faults that act inside the node")
+	c.Flags().StringVar(&faults, inject.FlagName, "", "a seed, and the faults that act inside the node")
 	return c
 }

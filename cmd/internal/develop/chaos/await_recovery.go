@@ -14,13 +14,13 @@ import (
 )
 
 const (
-	pollEvery = 100 * time.Millisecond
-	// recoverWithin is how long nodes have to find each other again, and a backlog to shrink. It is ample for a busy machine.
-	recoverWithin = time.Minute
-	// heldAfter is the same for a backlog that waits behind parked events.
-	heldAfter = 3 * time.Second
-	// retryPauses park an event that keeps failing within two seconds.
-	retryPauses = "50ms,100ms,200ms,400ms,800ms"
+	pollInterval = 100 * time.Millisecond
+	// recoveryTimeout is how long nodes have to find each other again, and a backlog to shrink. It is ample for a busy machine.
+	recoveryTimeout = time.Minute
+	// parkedBacklogTimeout is the same for a backlog that waits behind parked events.
+	parkedBacklogTimeout = 3 * time.Second
+	// deliveryRetryDelays park an event that keeps failing within two seconds.
+	deliveryRetryDelays = "50ms,100ms,200ms,400ms,800ms"
 )
 
 // sleep reports whether the time has passed before ctx ended.
@@ -28,11 +28,11 @@ func sleep(ctx context.Context, d time.Duration) bool {
 	return wake.Sleep(ctx, d) == nil && ctx.Err() == nil
 }
 
-// retry calls try until it succeeds, or recoverWithin has passed.
+// retry calls try until it succeeds, or recoveryTimeout has passed.
 func retry(ctx context.Context, try func() error) error {
 	for began := time.Now(); ; {
 		err := try()
-		if err == nil || time.Since(began) > recoverWithin || !sleep(ctx, pollEvery) {
+		if err == nil || time.Since(began) > recoveryTimeout || !sleep(ctx, pollInterval) {
 			return err
 		}
 	}
@@ -40,10 +40,10 @@ func retry(ctx context.Context, try func() error) error {
 
 // awaitNodes returns when all nodes are ready and see each other.
 func awaitNodes(ctx context.Context, nodes []admin.Client) error {
-	return retry(ctx, func() error { return unready(ctx, nodes) })
+	return retry(ctx, func() error { return checkAllReady(ctx, nodes) })
 }
 
-func unready(ctx context.Context, nodes []admin.Client) error {
+func checkAllReady(ctx context.Context, nodes []admin.Client) error {
 	for _, n := range nodes {
 		var members admin.MemberList
 		if err := n.Get(ctx, "/members", &members); err != nil {
@@ -51,7 +51,7 @@ func unready(ctx context.Context, nodes []admin.Client) error {
 		}
 		for _, other := range nodes {
 			if !slices.ContainsFunc(members.Nodes, func(m admin.Member) bool { return m.Node == other.Name && m.State == "ready" }) {
-				return &nodeError{other.Name, fmt.Sprintf("is not ready after %s, as node %s sees it", recoverWithin, n.Name)}
+				return &nodeError{other.Name, fmt.Sprintf("is not ready after %s, as node %s sees it", recoveryTimeout, n.Name)}
 			}
 		}
 	}
@@ -59,12 +59,12 @@ func unready(ctx context.Context, nodes []admin.Client) error {
 }
 
 // nodeError says that a node ended by itself or did not come back.
-type nodeError struct{ node, what string }
+type nodeError struct{ node, problem string }
 
-func (e *nodeError) Error() string { return "node " + e.node + " " + e.what }
+func (e *nodeError) Error() string { return "node " + e.node + " " + e.problem }
 
-// settleEvents waits until all events are delivered, and reports those that are not. nodes begin with the gateway's.
-func settleEvents(ctx context.Context, nodes []admin.Client, r *Report) error {
+// awaitEventsAndReport waits until all events are delivered, and reports those that are not. nodes begin with the gateway's.
+func awaitEventsAndReport(ctx context.Context, nodes []admin.Client, r *Report) error {
 	backlog, err := awaitBacklog(ctx, nodes[0])
 	if err != nil || len(backlog) == 0 {
 		return err
@@ -81,23 +81,23 @@ func settleEvents(ctx context.Context, nodes []admin.Client, r *Report) error {
 		}
 	}
 	for _, b := range backlog {
-		ask := admin.EventsRequest{Selection: admin.Selection{Subscriber: b.Subscriber, State: "parked"}, Limit: admin.MaxRows}
+		request := admin.EventsRequest{Selection: admin.Selection{Subscriber: b.Subscriber, State: "parked"}, Limit: admin.MaxRows}
 		if b.Parked == 0 {
-			ask.State = ""
+			request.State = ""
 		}
 		var list admin.EventList
-		if err := nodes[0].Get(ctx, "/events/cluster?"+ask.Query().Encode(), &list); err != nil {
+		if err := nodes[0].Get(ctx, "/events/cluster?"+request.Query().Encode(), &list); err != nil {
 			return fmt.Errorf("list the events of %s: %w", b.Subscriber, err)
 		}
-		why := "no error is recorded"
+		reason := "no error is recorded"
 		if at := slices.IndexFunc(list.Items, func(e admin.NodeEvent) bool { return e.Reason != "" && strings.HasPrefix(e.Topic, b.Module+".") }); at >= 0 {
-			why = fmt.Sprintf("the latest error, on %s: %s", list.Items[at].Topic, list.Items[at].Reason)
+			reason = fmt.Sprintf("the latest error, on %s: %s", list.Items[at].Topic, list.Items[at].Reason)
 		}
 		if b.Parked > 0 {
-			r.add(eventsParked, b.Subscriber, "%s keeps failing on %s of %s; %s", b.Subscriber, terminal.Plural(b.Parked, "event", "events"), b.Module, why)
+			r.addFinding(eventsParked, b.Subscriber, "%s keeps failing on %s of %s; %s", b.Subscriber, terminal.Plural(b.Parked, "event", "events"), b.Module, reason)
 		} else {
-			r.add(backlogStays, b.Subscriber, "%s has not taken %s of %s in %s; %s",
-				b.Subscriber, terminal.Plural(b.Open, "event", "events"), b.Module, recoverWithin, why)
+			r.addFinding(backlogStuck, b.Subscriber, "%s has not taken %s of %s in %s; %s",
+				b.Subscriber, terminal.Plural(b.Open, "event", "events"), b.Module, recoveryTimeout, reason)
 		}
 	}
 	return nil
@@ -105,7 +105,7 @@ func settleEvents(ctx context.Context, nodes []admin.Client, r *Report) error {
 
 // awaitBacklog returns what is parked or open when no event is open, or when the backlog has stopped shrinking.
 func awaitBacklog(ctx context.Context, gateway admin.Client) ([]admin.NodeBacklog, error) {
-	least, shrunk, empty := math.MaxInt, time.Now(), 0
+	fewestOpen, lastShrink, emptyPolls := math.MaxInt, time.Now(), 0
 	for {
 		var list admin.EventList
 		err := gateway.Get(ctx, "/events/cluster?limit=1", &list)
@@ -113,27 +113,27 @@ func awaitBacklog(ctx context.Context, gateway admin.Client) ([]admin.NodeBacklo
 			err = fmt.Errorf("read the backlog of events: %s", strings.Join(list.Missing, "; "))
 		}
 		backlog := slices.DeleteFunc(list.Backlog, func(b admin.NodeBacklog) bool { return b.Open+b.Parked == 0 })
-		open, limit := 0, heldAfter
+		open, limit := 0, parkedBacklogTimeout
 		for _, b := range backlog {
 			if open += b.Open; b.Parked == 0 {
-				limit = recoverWithin
+				limit = recoveryTimeout
 			}
 		}
 		switch {
 		case err != nil:
-			empty, limit = 0, recoverWithin
+			emptyPolls, limit = 0, recoveryTimeout
 		case open == 0:
-			empty++
-		case open < least:
-			empty, least, shrunk = 0, open, time.Now()
+			emptyPolls++
+		case open < fewestOpen:
+			emptyPolls, fewestOpen, lastShrink = 0, open, time.Now()
 		default:
-			empty = 0
+			emptyPolls = 0
 		}
 		// The nodes answer at different moments, so one look can miss an event whose handler announces the next.
-		if empty == 3 || empty == 0 && time.Since(shrunk) > limit {
+		if emptyPolls == 3 || emptyPolls == 0 && time.Since(lastShrink) > limit {
 			return backlog, err
 		}
-		if !sleep(ctx, pollEvery) {
+		if !sleep(ctx, pollInterval) {
 			return nil, ctx.Err()
 		}
 	}

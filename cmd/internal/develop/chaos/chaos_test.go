@@ -33,17 +33,17 @@ var (
 		{Name: "order", Needs: []string{"user"}, Uses: []string{"payment"}},
 		{Name: "payment", Subscribers: []contract.Subscriber{{Name: "payment.charges"}, {Name: "payment.limits"}}},
 	}}
-	apart = placement{{"gateway"}, {"order"}, {"payment"}, {"user"}}
+	separateNodes = placement{{"gateway"}, {"order"}, {"payment"}, {"user"}}
 )
 
-func chosen(t *testing.T, values ...string) []fault {
+func mustSelectFaults(t *testing.T, values ...string) []fault {
 	t.Helper()
-	faults, err := apart.choose(shop.Modules, values)
+	faults, err := separateNodes.selectFaults(shop.Modules, values)
 	require.NoError(t, err)
 	return faults
 }
 
-func TestChoose(t *testing.T) {
+func TestSelectFaults(t *testing.T) {
 	t.Parallel()
 	for values, want := range map[string]string{
 		"none":                           "none",
@@ -54,11 +54,11 @@ func TestChoose(t *testing.T) {
 		"repeat:payment":                 "repeat:payment.charges,repeat:payment.limits",
 		"kill:user, reorder:user.orders": "kill:user,reorder:user.orders",
 	} {
-		require.Equal(t, want, flagOf(chosen(t, strings.Split(values, ",")...)), values)
+		require.Equal(t, want, faultsFlagValue(mustSelectFaults(t, strings.Split(values, ",")...)), values)
 	}
-	shared, err := placement{{"gateway", "order"}, {"payment", "user"}}.choose(shop.Modules, []string{"kill:user", "cut:order/user"})
+	shared, err := placement{{"gateway", "order"}, {"payment", "user"}}.selectFaults(shop.Modules, []string{"kill:user", "cut:order/user"})
 	require.NoError(t, err)
-	require.Equal(t, "kill:payment,cut:gateway/payment", flagOf(shared))
+	require.Equal(t, "kill:payment,cut:gateway/payment", faultsFlagValue(shared))
 }
 
 func TestBadOptions(t *testing.T) {
@@ -74,10 +74,10 @@ func TestBadOptions(t *testing.T) {
 		"customers cannot use":           {Program: blog},
 		`"mail": unknown module`:         {Program: shop, Optional: []string{"mail"}},
 		"sh -c 'LINE'":                   {Program: shop, Command: []string{"make load"}},
-		"--for must not be negative":     {Program: shop, For: -time.Second},
+		"--for must not be negative":     {Program: shop, Duration: -time.Second},
 		"--rtt must be from 0 to 1s":     {Program: shop, RTT: time.Minute},
 	} {
-		_, err := prepare(o)
+		_, err := prepareFirstRun(o)
 		require.ErrorContains(t, err, want)
 		_, code := exit.Explain(err)
 		require.Equal(t, exit.Usage, code, want)
@@ -86,42 +86,42 @@ func TestBadOptions(t *testing.T) {
 
 func TestCommandLineHidesSecrets(t *testing.T) {
 	t.Parallel()
-	r, err := prepare(Options{Program: shop, Command: []string{"true", ""}, Settings: fleet.Sources{Set: []string{"backup.s3.secret_key=hunter2", "log.level=warn"}}})
+	r, err := prepareFirstRun(Options{Program: shop, Command: []string{"true", ""}, Settings: fleet.Sources{Set: []string{"backup.s3.secret_key=hunter2", "log.level=warn"}}})
 	require.NoError(t, err)
 	require.Equal(t, "shop chaos --seed 0 --set 'backup.s3.secret_key=***' --set log.level=warn -- true ''", r.commandLine())
 }
 
-func TestPlan(t *testing.T) {
+func TestSchedule(t *testing.T) {
 	t.Parallel()
-	outages := slices.DeleteFunc(chosen(t), fault.isInside)
-	faultsOf := func(steps []step) (faults []fault, total time.Duration) {
+	outages := slices.DeleteFunc(mustSelectFaults(t), fault.isInNode)
+	faultsOf := func(steps []scheduledFault) (faults []fault, total time.Duration) {
 		for _, s := range steps {
-			faults, total = append(faults, s.fault), total+s.calm+s.lasts
+			faults, total = append(faults, s.fault), total+s.pauseBefore+s.duration
 		}
 		return faults, total
 	}
 	for seed := range uint64(50) {
-		long := slices.Collect(plan(seed, outages, timeFor(outages)))
+		long := slices.Collect(schedule(seed, outages, durationForAll(outages)))
 		reversed := slices.Clone(outages)
 		slices.Reverse(reversed)
-		require.Equal(t, long, slices.Collect(plan(seed, reversed, timeFor(outages))), "the order of --faults does not matter")
-		require.NotEqual(t, long, slices.Collect(plan(seed+1, outages, timeFor(outages))))
+		require.Equal(t, long, slices.Collect(schedule(seed, reversed, durationForAll(outages))), "the order of --faults does not matter")
+		require.NotEqual(t, long, slices.Collect(schedule(seed+1, outages, durationForAll(outages))))
 		faults, _ := faultsOf(long)
 		require.ElementsMatch(t, outages, faults[:len(outages)])
 
-		minute := slices.Collect(plan(seed, outages, time.Minute))
+		minute := slices.Collect(schedule(seed, outages, time.Minute))
 		require.Equal(t, long[:len(minute)], minute, "a shorter run is the start of a longer one")
 		faults, total := faultsOf(minute)
-		require.Subset(t, faults, chosen(t, "kill"))
+		require.Subset(t, faults, mustSelectFaults(t, "kill"))
 		require.Less(t, total, time.Minute)
 
-		faults, total = faultsOf(slices.Collect(plan(seed, chosen(t, "cut"), time.Second)))
+		faults, total = faultsOf(slices.Collect(schedule(seed, mustSelectFaults(t, "cut"), time.Second)))
 		require.Len(t, faults, 1)
 		require.Less(t, total, time.Second)
 	}
 }
 
-func TestNarrowing(t *testing.T) {
+func TestCauseSearch(t *testing.T) {
 	t.Parallel()
 	with := func(all ...string) func([]string, time.Duration) bool {
 		return func(faults []string, _ time.Duration) bool {
@@ -129,7 +129,7 @@ func TestNarrowing(t *testing.T) {
 		}
 	}
 	tried := 0
-	failing := Report{Findings: []Finding{{Kind: checkFailed}}, Untried: names(chosen(t, "restart", "cut"))}
+	failing := Report{Findings: []Finding{{Kind: checkFailed}}, UntriedFaults: faultNames(mustSelectFaults(t, "restart", "cut"))}
 	for _, c := range []struct {
 		fails        func(faults []string, total time.Duration) bool
 		faults, text string
@@ -141,43 +141,43 @@ func TestNarrowing(t *testing.T) {
 		{with("kill:order", "kill:user"), "kill:order,kill:payment,kill:user", "crash"},
 		{with("kill:order", "repeat:user.orders"), "", "it needs several"},
 		{with("cut:order/user"), "", "it needs several"}, // a fault that has not happened is not tried
-		{func(_ []string, total time.Duration) bool { return total > shortTrial }, "none", "without any fault"},
+		{func(_ []string, total time.Duration) bool { return total > shortTrialDuration }, "none", "without any fault"},
 		{func(faults []string, total time.Duration) bool { // a short run misses it
-			return total == longTrial && slices.Contains(faults, "reorder:user.orders")
+			return total == longTrialDuration && slices.Contains(faults, "reorder:user.orders")
 		}, "reorder:user.orders", "in two of two runs"},
-		{func([]string, time.Duration) bool { tried++; return tried == 3 }, flagOf(chosen(t, "reorder")), "only one of two runs"}, // by chance
+		{func([]string, time.Duration) bool { tried++; return tried == 3 }, faultsFlagValue(mustSelectFaults(t, "reorder")), "only one of two runs"}, // by chance
 	} {
-		n := narrowing{Options: Options{Program: shop, Log: io.Discard, Seed: 7, For: time.Minute, Check: "test -e 'a b'"}, first: failing}
-		n.try = func(_ context.Context, faults []fault, total time.Duration) (Report, error) {
-			if c.fails(names(faults), total) {
+		n := causeSearch{Options: Options{Program: shop, Log: io.Discard, Seed: 7, Duration: time.Minute, Check: "test -e 'a b'"}, firstReport: failing}
+		n.runTrial = func(_ context.Context, faults []fault, total time.Duration) (Report, error) {
+			if c.fails(faultNames(faults), total) {
 				return failing, nil
 			}
 			return Report{Findings: []Finding{{Kind: commandFailed}, {Kind: callLoop}}}, nil // other findings do not count
 		}
-		cause, err := n.cause(t.Context(), chosen(t))
+		cause, err := n.findCause(t.Context(), mustSelectFaults(t))
 		require.NoError(t, err)
 		require.Equal(t, c.faults, cause.Faults)
 		require.Contains(t, cause.Text, c.text)
 		if c.faults != "" {
-			require.Regexp(t, `^shop chaos --seed 7 --for \d+s --faults `+c.faults+` --check 'test -e '\\''a b'\\'''$`, cause.Repeat)
+			require.Regexp(t, `^shop chaos --seed 7 --for \d+s --faults `+c.faults+` --check 'test -e '\\''a b'\\'''$`, cause.RepeatCommand)
 		}
 	}
 }
 
-func TestJudge(t *testing.T) {
+func TestFailureAnalyzer(t *testing.T) {
 	t.Parallel()
 	began := time.Now()
-	request := func(second, status int, code string, calls ...string) failed {
+	request := func(second, status int, code string, calls ...string) failedRequest {
 		q := web.Request{Time: began.Add(time.Duration(second) * time.Second), Took: time.Second, Method: "POST", Route: "/orders", Status: status, Code: code}
 		for _, call := range calls {
-			words := strings.Fields(call)
-			q.Calls = append(q.Calls, contract.Call{Caller: contract.Caller(words[0]), Method: words[1], Code: words[2]})
+			fields := strings.Fields(call)
+			q.Calls = append(q.Calls, contract.Call{Caller: contract.Caller(fields[0]), Method: fields[1], Code: fields[2]})
 		}
-		return failedOf(q)
+		return newFailedRequest(q)
 	}
 	const away, outer = "module_unavailable", "gateway order.create module_unavailable"
 	for name, c := range map[string]struct {
-		request  failed
+		request  failedRequest
 		optional []string
 		want     string
 	}{
@@ -194,26 +194,26 @@ func TestJudge(t *testing.T) {
 		"a slow machine":              {request: request(20, 504, "deadline_exceeded", "order payment.quote deadline_exceeded", outer)},
 		"a 500":                       {request(20, 500, "internal", "gateway order.create internal"), nil, "error POST /orders"},
 	} {
-		r := Report{Faults: []Outage{{Fault: "kill:payment", At: 2 * time.Second, Lasted: 5 * time.Second}, {Fault: "freeze:order", At: 8 * time.Second, Lasted: time.Second}}}
+		r := Report{Outages: []Outage{{Fault: "kill:payment", StartedAfter: 2 * time.Second, Duration: 5 * time.Second}, {Fault: "freeze:order", StartedAfter: 8 * time.Second, Duration: time.Second}}}
 		meter := admin.Meter{Routes: []admin.MeterRoute{{Route: "POST /orders", Module: "order"}}}
-		judge{modules: shop.Modules, nodes: placement{{"gateway"}, {"order"}, {"payment", "user"}}, optional: c.optional, meter: meter, began: began}.write(&r, []failed{c.request, c.request})
+		failureAnalyzer{modules: shop.Modules, placement: placement{{"gateway"}, {"order"}, {"payment", "user"}}, optionalModules: c.optional, meter: meter, began: began}.addToReport(&r, []failedRequest{c.request, c.request})
 		var found []string
 		for _, f := range r.Findings {
 			found = append(found, f.Kind+" "+f.Subject)
 		}
 		require.Equal(t, c.want, strings.Join(found, ", "), name)
-		require.Equal(t, 2, slices.Concat(r.Calm, r.Faults[0].Failed, r.Faults[1].Failed)[0].Count, name)
+		require.Equal(t, 2, slices.Concat(r.FailedBetweenOutages, r.Outages[0].Failed, r.Outages[1].Failed)[0].Count, name)
 	}
 
-	r := Report{Faults: []Outage{{Fault: "restart:order"}, {Fault: "kill:user", At: 2 * time.Second, Lasted: 5 * time.Second, Requests: 30}}, Repeat: "shop chaos --seed 7"}
+	r := Report{Outages: []Outage{{Fault: "restart:order"}, {Fault: "kill:user", StartedAfter: 2 * time.Second, Duration: 5 * time.Second, Requests: 30}}, RepeatCommand: "shop chaos --seed 7"}
 	meter := admin.Meter{
 		Loops:  []admin.MeterLoop{{MeterEdge: admin.MeterEdge{Caller: "order", Method: "user.get"}, Text: "order calls user.get 9 times", Advice: "Get all in one call."}},
 		Cycles: []admin.MeterCycle{{Modules: []string{"order", "user"}, Text: "order and user call each other", Advice: "Send an event."}},
 	}
 	var together Report
-	judge{nodes: placement{{"gateway"}, {"order", "user"}}, meter: meter}.write(&together, nil)
+	failureAnalyzer{placement: placement{{"gateway"}, {"order", "user"}}, meter: meter}.addToReport(&together, nil)
 	require.Empty(t, together.Findings, "a loop or a cycle within one node does no harm")
-	judge{nodes: apart, meter: meter, began: began}.write(&r, []failed{request(1, 503, away, outer), request(3, 503, away, "order user.get "+away, outer), request(9, 429, "exhausted")})
+	failureAnalyzer{placement: separateNodes, meter: meter, began: began}.addToReport(&r, []failedRequest{request(1, 503, away, outer), request(3, 503, away, "order user.get "+away, outer), request(9, 429, "exhausted")})
 	var printed strings.Builder
 	require.NoError(t, r.Print(&printed))
 	require.Equal(t, `
@@ -248,6 +248,6 @@ func TestParkedEvents(t *testing.T) {
 	}))
 	defer node.Close()
 	var r Report
-	require.NoError(t, settleEvents(t.Context(), []admin.Client{{AdminAddr: node.Listener.Addr().String()}}, &r))
+	require.NoError(t, awaitEventsAndReport(t.Context(), []admin.Client{{AdminAddr: node.Listener.Addr().String()}}, &r))
 	require.Equal(t, []Finding{{eventsParked, "payment.charges", "payment.charges keeps failing on 2 events of order; the latest error, on order.created: no card"}}, r.Findings)
 }

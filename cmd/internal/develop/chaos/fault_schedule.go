@@ -9,45 +9,45 @@ import (
 )
 
 const (
-	// A calm lasts from minCalm to twice that. A fault lasts up to spread longer than its kind says.
-	minCalm = 500 * time.Millisecond
-	spread  = time.Second
+	// A calm lasts from minPause to twice that. A fault lasts up to spread longer than its kind says.
+	minPause         = 500 * time.Millisecond
+	maxExtraDuration = time.Second
 	// A delay adds a round-trip time between these.
 	minDelay, maxDelay = 20 * time.Millisecond, 200 * time.Millisecond
 )
 
-// lasts is how long each kind of fault lasts at least. A call waits 4 s for a node that is gone, and 10 s for the reply of one that is silent.
+// minDurationByKind is how long each kind of fault lasts at least. A call waits 4 s for a node that is gone, and 10 s for the reply of one that is silent.
 // Only a longer outage shows which routes fail. A restarted node starts at once, so that no request has to fail.
-var lasts = map[string]time.Duration{restart: time.Second, kill: 5 * time.Second, freeze: 11 * time.Second, cut: 11 * time.Second, delay: 2 * time.Second}
+var minDurationByKind = map[string]time.Duration{restartFault: time.Second, killFault: 5 * time.Second, freezeFault: 11 * time.Second, cutFault: 11 * time.Second, delayFault: 2 * time.Second}
 
-// step is a calm and the fault after it.
-type step struct {
+// scheduledFault is a calm and the fault after it.
+type scheduledFault struct {
 	fault
-	calm, lasts time.Duration
+	pauseBefore, duration time.Duration
 	// rtt is that of a delay.
 	rtt time.Duration
 }
 
-// plan returns the steps of a run that lasts total, or endless steps for 0. The time that nodes take to recover does not count, so that
+// schedule returns the steps of a run that lasts total, or endless steps for 0. The time that nodes take to recover does not count, so that
 // the steps are the same on a slow machine. The run ends with a calm, in which the load meets what the last fault has left.
-func plan(seed uint64, outages []fault, total time.Duration) iter.Seq[step] {
-	return func(yield func(step) bool) {
-		dice := rand.New(rand.NewPCG(seed, 0))
+func schedule(seed uint64, outages []fault, total time.Duration) iter.Seq[scheduledFault] {
+	return func(yield func(scheduledFault) bool) {
+		random := rand.New(rand.NewPCG(seed, 0))
 		between := func(least, most time.Duration) time.Duration {
-			return (least + time.Duration(dice.Int64N(int64(most-least)))).Round(time.Millisecond)
+			return (least + time.Duration(random.Int64N(int64(most-least)))).Round(time.Millisecond)
 		}
-		left, first := total-lastCalm(total), true
+		remaining, first := total-finalPause(total), true
 		for len(outages) > 0 {
-			for _, f := range deal(dice, outages) {
-				s := step{fault: f, calm: between(minCalm, 2*minCalm), lasts: lasts[f.kind] + between(0, spread), rtt: between(minDelay, maxDelay)}
+			for _, f := range shuffleFaults(random, outages) {
+				s := scheduledFault{fault: f, pauseBefore: between(minPause, 2*minPause), duration: minDurationByKind[f.kind] + between(0, maxExtraDuration), rtt: between(minDelay, maxDelay)}
 				if total > 0 {
 					if first { // even the shortest run has a fault
-						s.calm = min(s.calm, left/3)
-					} else if left < s.calm+s.lasts {
+						s.pauseBefore = min(s.pauseBefore, remaining/3)
+					} else if remaining < s.pauseBefore+s.duration {
 						return
 					}
-					s.lasts = min(s.lasts, left-s.calm)
-					left, first = left-s.calm-s.lasts, false
+					s.duration = min(s.duration, remaining-s.pauseBefore)
+					remaining, first = remaining-s.pauseBefore-s.duration, false
 				}
 				if !yield(s) {
 					return
@@ -57,28 +57,28 @@ func plan(seed uint64, outages []fault, total time.Duration) iter.Seq[step] {
 	}
 }
 
-func lastCalm(total time.Duration) time.Duration { return min(2*minCalm, total/4) }
+func finalPause(total time.Duration) time.Duration { return min(2*minPause, total/4) }
 
-// deal shuffles the faults. The kill of each node and one fault of each other kind come first, because they show the most in a short run.
-func deal(dice *rand.Rand, outages []fault) []fault {
-	deck := slices.SortedFunc(slices.Values(outages), func(a, b fault) int { return cmp.Compare(a.String(), b.String()) })
-	dice.Shuffle(len(deck), func(i, j int) { deck[i], deck[j] = deck[j], deck[i] })
-	rank, dealt := make(map[fault]int), make(map[string]int)
-	for _, f := range deck {
-		if rank[f] = dealt[f.kind]; f.kind != kill {
-			dealt[f.kind]++
+// shuffleFaults shuffles the faults. The kill of each node and one fault of each other kind come first, because they show the most in a short run.
+func shuffleFaults(random *rand.Rand, outages []fault) []fault {
+	shuffled := slices.SortedFunc(slices.Values(outages), func(a, b fault) int { return cmp.Compare(a.String(), b.String()) })
+	random.Shuffle(len(shuffled), func(i, j int) { shuffled[i], shuffled[j] = shuffled[j], shuffled[i] })
+	rank, countByKind := make(map[fault]int), make(map[string]int)
+	for _, f := range shuffled {
+		if rank[f] = countByKind[f.kind]; f.kind != killFault {
+			countByKind[f.kind]++
 		}
 	}
-	slices.SortStableFunc(deck, func(a, b fault) int { return rank[a] - rank[b] })
-	return deck
+	slices.SortStableFunc(shuffled, func(a, b fault) int { return rank[a] - rank[b] })
+	return shuffled
 }
 
-// timeFor returns a length of a run in which each of these faults happens.
-func timeFor(faults []fault) time.Duration {
-	total := 2 * minCalm
+// durationForAll returns a length of a run in which each of these faults happens.
+func durationForAll(faults []fault) time.Duration {
+	total := 2 * minPause
 	for _, f := range faults {
-		if !f.isInside() {
-			total += 2*minCalm + lasts[f.kind] + spread
+		if !f.isInNode() {
+			total += 2*minPause + minDurationByKind[f.kind] + maxExtraDuration
 		}
 	}
 	return total

@@ -12,41 +12,41 @@ import (
 )
 
 // The least lengths of a trial give the load time to meet a fault that does not strike at once. The long one is for a second search.
-const shortTrial, longTrial = 6 * time.Second, 20 * time.Second
+const shortTrialDuration, longTrialDuration = 6 * time.Second, 20 * time.Second
 
-// meanings say what it tells about a program if it fails with one kind of fault, and with none of the kinds before it.
-var meanings = map[string]string{
+// likelyCauseByKind say what it tells about a program if it fails with one kind of fault, and with none of the kinds before it.
+var likelyCauseByKind = map[string]string{
 	inject.Repeat:  "a side effect that is not safe to repeat",
 	inject.Reorder: "a handler needs events of different keys in order",
-	restart:        "state kept in memory",
-	kill:           "work is lost or done twice after a crash, or while the node is away",
-	freeze:         "a timeout is mishandled: work that timed out may still be done",
-	cut:            "a timeout is mishandled: work that timed out may still be done",
-	delay:          "something depends on quick calls or events",
+	restartFault:   "state kept in memory",
+	killFault:      "work is lost or done twice after a crash, or while the node is away",
+	freezeFault:    "a timeout is mishandled: work that timed out may still be done",
+	cutFault:       "a timeout is mishandled: work that timed out may still be done",
+	delayFault:     "something depends on quick calls or events",
 }
 
-// narrowing looks for the fewest faults with which a failure comes again.
-type narrowing struct {
+// causeSearch looks for the fewest faults with which a failure comes again.
+type causeSearch struct {
 	Options
-	// try makes a run on fresh nodes.
-	try func(ctx context.Context, faults []fault, total time.Duration) (Report, error)
-	// first is the run that failed.
-	first Report
-	// least is shortTrial or longTrial.
-	least time.Duration
+	// runTrial makes a run on fresh nodes.
+	runTrial func(ctx context.Context, faults []fault, total time.Duration) (Report, error)
+	// firstReport is the run that failed.
+	firstReport Report
+	// minTrialDuration is shortTrialDuration or longTrialDuration.
+	minTrialDuration time.Duration
 }
 
-// trial is a run that failed like the first. twice says that it did so again.
-type trial struct {
-	faults []fault
-	total  time.Duration
+// failedTrial is a run that failed like the first. twice says that it did so again.
+type failedTrial struct {
+	faults   []fault
+	duration time.Duration
 	Report
-	twice bool
+	confirmed bool
 }
 
-// clear reports whether a search has ended with no fault, or with one that is confirmed.
-func (t *trial) clear() bool {
-	return t != nil && (len(t.faults) == 0 || len(t.faults) == 1 && t.twice)
+// isConclusive reports whether a search has ended with no fault, or with one that is confirmed.
+func (t *failedTrial) isConclusive() bool {
+	return t != nil && (len(t.faults) == 0 || len(t.faults) == 1 && t.confirmed)
 }
 
 // symptoms are the kinds and subjects of a report's findings that do not name their cause.
@@ -59,58 +59,58 @@ func symptoms(r Report) (out []string) {
 	return out
 }
 
-// cause searches with short trials, and with longer ones if the result is not clear. chosen are the faults that the first run could have.
-func (n narrowing) cause(ctx context.Context, chosen []fault) (*Cause, error) {
-	suspects := n.suspects(chosen)
+// findCause searches with short trials, and with longer ones if the result is not clear. chosen are the faults that the first run could have.
+func (s causeSearch) findCause(ctx context.Context, selected []fault) (*Cause, error) {
+	suspects := s.suspects(selected)
 	if len(suspects) == 0 {
-		return n.name(&trial{total: n.For}), nil
+		return s.describeCause(&failedTrial{duration: s.Duration}), nil
 	}
-	n.least = shortTrial
-	found, err := n.search(ctx, suspects)
-	if err == nil && !found.clear() && n.For > shortTrial {
-		fmt.Fprintln(n.Log, "the cause is not clear yet; trying longer runs")
-		var second *trial
-		n.least = longTrial
-		second, err = n.search(ctx, suspects)
+	s.minTrialDuration = shortTrialDuration
+	found, err := s.narrow(ctx, suspects)
+	if err == nil && !found.isConclusive() && s.Duration > shortTrialDuration {
+		fmt.Fprintln(s.Log, "the cause is not clear yet; trying longer runs")
+		var second *failedTrial
+		s.minTrialDuration = longTrialDuration
+		second, err = s.narrow(ctx, suspects)
 		found = cmp.Or(second, found)
 	}
 	if found == nil {
 		return &Cause{Text: "no kind of fault brings the failure back alone: it needs several kinds or a certain moment, or it comes by chance"}, err
 	}
-	return n.name(found), err
+	return s.describeCause(found), err
 }
 
-// search tries no fault, then each kind alone, then halves of the kind that fails, and then the result again.
-func (n narrowing) search(ctx context.Context, suspects []fault) (*trial, error) {
-	found, err := n.fails(ctx, nil, n.timeFor(nil))
-	for _, kind := range kinds {
-		if some := slices.DeleteFunc(slices.Clone(suspects), func(f fault) bool { return f.kind != kind }); found == nil && err == nil && len(some) > 0 {
-			found, err = n.fails(ctx, some, n.timeFor(some))
+// narrow tries no fault, then each kind alone, then halves of the kind that fails, and then the result again.
+func (s causeSearch) narrow(ctx context.Context, suspects []fault) (*failedTrial, error) {
+	found, err := s.reproduce(ctx, nil, s.trialDuration(nil))
+	for _, kind := range faultKinds {
+		if ofKind := slices.DeleteFunc(slices.Clone(suspects), func(f fault) bool { return f.kind != kind }); found == nil && err == nil && len(ofKind) > 0 {
+			found, err = s.reproduce(ctx, ofKind, s.trialDuration(ofKind))
 		}
 	}
-	if found == nil || found.clear() {
+	if found == nil || found.isConclusive() {
 		return found, err
 	}
-	if found, err = n.halve(ctx, found); err != nil {
+	if found, err = s.halve(ctx, found); err != nil {
 		return nil, err
 	}
-	if found.total > n.timeFor(nil) { // the length of the run may be the cause, and not its faults
-		if calm, err := n.fails(ctx, nil, found.total); calm != nil || err != nil {
-			return calm, err
+	if found.duration > s.trialDuration(nil) { // the length of the run may be the cause, and not its faults
+		if withoutFaults, err := s.reproduce(ctx, nil, found.duration); withoutFaults != nil || err != nil {
+			return withoutFaults, err
 		}
 	}
-	again, err := n.fails(ctx, found.faults, found.total)
-	found.twice = again != nil
+	again, err := s.reproduce(ctx, found.faults, found.duration)
+	found.confirmed = again != nil
 	return found, err
 }
 
 // suspects are the faults that happened, and a restart for each kill: it loses memory too, but fails no request.
-func (n narrowing) suspects(chosen []fault) (out []fault) {
-	for _, f := range chosen {
-		if slices.Contains(n.first.Untried, f.String()) {
+func (s causeSearch) suspects(selected []fault) (out []fault) {
+	for _, f := range selected {
+		if slices.Contains(s.firstReport.UntriedFaults, f.String()) {
 			continue
 		}
-		for _, suspect := range []fault{f, {strings.Replace(f.kind, kill, restart, 1), f.target}} {
+		for _, suspect := range []fault{f, {strings.Replace(f.kind, killFault, restartFault, 1), f.target}} {
 			if !slices.Contains(out, suspect) {
 				out = append(out, suspect)
 			}
@@ -120,63 +120,65 @@ func (n narrowing) suspects(chosen []fault) (out []fault) {
 }
 
 // halve drops half of the faults for as long as the other half fails alone.
-func (n narrowing) halve(ctx context.Context, found *trial) (*trial, error) {
+func (s causeSearch) halve(ctx context.Context, found *failedTrial) (*failedTrial, error) {
 	if len(found.faults) < 2 {
 		return found, nil
 	}
 	for half := range slices.Chunk(found.faults, (len(found.faults)+1)/2) {
-		fewer, err := n.fails(ctx, half, n.timeFor(half))
+		fewer, err := s.reproduce(ctx, half, s.trialDuration(half))
 		if err != nil {
 			return nil, err
 		}
 		if fewer != nil {
-			return n.halve(ctx, fewer)
+			return s.halve(ctx, fewer)
 		}
 	}
 	return found, nil
 }
 
-// timeFor is the length of a trial. A command that ran once runs once again.
-func (n narrowing) timeFor(faults []fault) time.Duration {
-	if n.For == 0 {
+// trialDuration is the length of a trial. A command that ran once runs once again.
+func (s causeSearch) trialDuration(faults []fault) time.Duration {
+	if s.Duration == 0 {
 		return 0
 	}
-	return max(min(n.For, n.least), timeFor(faults))
+	return max(min(s.Duration, s.minTrialDuration), durationForAll(faults))
 }
 
-// fails returns nil if a run with these faults has no symptom of the first run.
-func (n narrowing) fails(ctx context.Context, faults []fault, total time.Duration) (*trial, error) {
-	r, err := n.try(ctx, faults, total)
+// reproduce returns nil if a run with these faults has no symptom of the first run.
+func (s causeSearch) reproduce(ctx context.Context, faults []fault, total time.Duration) (*failedTrial, error) {
+	r, err := s.runTrial(ctx, faults, total)
 	if err != nil {
 		return nil, err
 	}
-	if !slices.ContainsFunc(symptoms(r), func(s string) bool { return slices.Contains(symptoms(n.first), s) }) {
-		fmt.Fprintf(n.Log, "  passes with %s\n", brief(names(faults)))
+	if !slices.ContainsFunc(symptoms(r), func(symptom string) bool { return slices.Contains(symptoms(s.firstReport), symptom) }) {
+		fmt.Fprintf(s.Log, "  passes with %s\n", summarizeFaults(faultNames(faults)))
 		return nil, nil
 	}
-	fmt.Fprintf(n.Log, "  fails with %s\n", brief(names(faults)))
-	return &trial{faults: faults, total: total, Report: r}, nil
+	fmt.Fprintf(s.Log, "  fails with %s\n", summarizeFaults(faultNames(faults)))
+	return &failedTrial{faults: faults, duration: total, Report: r}, nil
 }
 
-func (n narrowing) name(t *trial) *Cause {
-	c := &Cause{Faults: flagOf(t.faults)}
-	n.Faults, n.For = []string{c.Faults}, t.total
-	c.Repeat = n.commandLine()
+func (s causeSearch) describeCause(t *failedTrial) *Cause {
+	c := &Cause{Faults: faultsFlagValue(t.faults)}
+	s.Faults, s.Duration = []string{c.Faults}, t.duration
+	c.RepeatCommand = s.commandLine()
 	if len(t.faults) == 0 {
 		c.Text = "fails without any fault: the split itself is the cause if --apart none passes; otherwise the program, the command or the check is wrong"
 		return c
 	}
-	meaning := meanings[t.faults[0].kind]
-	if slices.Contains(symptoms(t.Report), commandFailed) && slices.ContainsFunc(t.Faults, func(o Outage) bool { return len(o.Failed) > 0 }) {
-		meaning = "the command does not retry a request after 502, 503 or 504; or " + meaning
+	likelyCause := likelyCauseByKind[t.faults[0].kind]
+	if slices.Contains(symptoms(t.Report), commandFailed) && slices.ContainsFunc(t.Outages, func(o Outage) bool { return len(o.Failed) > 0 }) {
+		likelyCause = "the command does not retry a request after 502, 503 or 504; or " + likelyCause
 	}
 	format := "fails with %s alone, but in only one of two runs; either chance, or %s"
-	if t.twice {
+	if t.confirmed {
 		format = "fails with %s alone, in two of two runs; likely cause: %s"
 	}
-	c.Text = fmt.Sprintf(format, brief(names(t.faults)), meaning)
+	c.Text = fmt.Sprintf(format, summarizeFaults(faultNames(t.faults)), likelyCause)
 	return c
 }
 
-// flagOf is the value of --faults for these faults.
-func flagOf(faults []fault) string { return cmp.Or(strings.Join(names(faults), ","), none) }
+// faultsFlagValue is the value of --faults for these faults.
+func faultsFlagValue(faults []fault) string {
+	return cmp.Or(strings.Join(faultNames(faults), ","), noFaults)
+}

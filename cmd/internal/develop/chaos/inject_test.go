@@ -98,7 +98,7 @@ func (l *till) module() modules.Module {
 func run(t *testing.T, sales []sale, faults ...string) map[string][]sale {
 	t.Helper()
 	l := &till{ran: make(map[string][]sale)}
-	_, value, _ := strings.Cut(inject.Arg(1, faults), "=")
+	_, value, _ := strings.Cut(inject.FormatFlag(1, faults), "=")
 	all, err := inject.Wrap([]modules.Module{l.module()}, value)
 	require.NoError(t, err)
 	synctest.Test(t, func(t *testing.T) {

@@ -19,31 +19,31 @@ type Report struct {
 	Nodes [][]string `json:"nodes"`
 	// Rounds is how often the command ran.
 	Rounds int `json:"rounds"`
-	// Inside are the faults that acted inside the nodes for the whole run.
-	Inside []string `json:"inside"`
-	// Faults are the other faults, in their order. Calm are the failures of requests that met none of them.
-	Faults []Outage  `json:"faults"`
-	Calm   []Failure `json:"calm"`
+	// InNodeFaults are the faults that acted inside the nodes for the whole run.
+	InNodeFaults []string `json:"inside"`
+	// Outages are the other faults, in their order. Calm are the failures of requests that met none of them.
+	Outages              []Outage  `json:"faults"`
+	FailedBetweenOutages []Failure `json:"calm"`
 	// Incomplete says that requests failed faster than they could be collected.
 	Incomplete bool `json:"incomplete"`
 	// Unproved says that there are no findings, but also that no request or event met a fault.
 	Unproved bool `json:"unproved"`
-	// Untried are the faults of the plan for which the run was too short.
-	Untried  []string  `json:"untried"`
-	Findings []Finding `json:"findings"`
+	// UntriedFaults are the faults of the plan for which the run was too short.
+	UntriedFaults []string  `json:"untried"`
+	Findings      []Finding `json:"findings"`
 	// Cause is set if the run was narrowed down.
 	Cause *Cause `json:"cause,omitempty"`
-	// Repeat is the command line that repeats the run.
-	Repeat string `json:"repeat"`
+	// RepeatCommand is the command line that repeats the run.
+	RepeatCommand string `json:"repeat"`
 }
 
 // Outage is one fault and the requests that failed under it.
 type Outage struct {
 	// Fault is as --faults takes it, such as kill:order.
 	Fault string `json:"fault"`
-	// At counts from the start of the command. Lasted includes the time that the nodes took to recover.
-	At     time.Duration `json:"at_ns"`
-	Lasted time.Duration `json:"lasted_ns"`
+	// StartedAfter counts from the start of the command. Lasted includes the time that the nodes took to recover.
+	StartedAfter time.Duration `json:"at_ns"`
+	Duration     time.Duration `json:"lasted_ns"`
 	// Requests is how many the gateway answered in that time.
 	Requests uint64    `json:"requests"`
 	Failed   []Failure `json:"failed"`
@@ -71,15 +71,15 @@ type Finding struct {
 
 // The kinds of findings.
 const (
-	commandFailed = "command"
-	checkFailed   = "check"
-	eventsParked  = "parked"
-	backlogStays  = "backlog"
-	nodeFailed    = "node"
-	routeFailed   = "error"
-	callLoop      = "loop"
-	callCycle     = "cycle"
-	needlessNeed  = "dependency"
+	commandFailed      = "command"
+	checkFailed        = "check"
+	eventsParked       = "parked"
+	backlogStuck       = "backlog"
+	nodeFailed         = "node"
+	routeFailed        = "error"
+	callLoop           = "loop"
+	callCycle          = "cycle"
+	needlessDependency = "dependency"
 )
 
 // Cause is the smallest set of faults with which the failure came again.
@@ -87,12 +87,12 @@ type Cause struct {
 	// Faults is as --faults takes it: "none", "restart:payment", or "" if no single kind of fault brought the failure back.
 	Faults string `json:"faults"`
 	Text   string `json:"text"`
-	// Repeat is the command line of that shorter run.
-	Repeat string `json:"repeat,omitempty"`
+	// RepeatCommand is the command line of that shorter run.
+	RepeatCommand string `json:"repeat,omitempty"`
 }
 
-// add records a finding, unless there is one of this kind about the subject. A subscriber has one for the events of each module.
-func (r *Report) add(kind, subject, format string, args ...any) {
+// addFinding records a finding, unless there is one of this kind about the subject. A subscriber has one for the events of each module.
+func (r *Report) addFinding(kind, subject, format string, args ...any) {
 	if kind == eventsParked || !slices.ContainsFunc(r.Findings, func(f Finding) bool { return f.Kind == kind && f.Subject == subject }) {
 		r.Findings = append(r.Findings, Finding{Kind: kind, Subject: subject, Text: fmt.Sprintf(format, args...)})
 	}
@@ -102,24 +102,24 @@ func (r *Report) add(kind, subject, format string, args ...any) {
 func (r Report) Print(w io.Writer) error {
 	var b strings.Builder
 	section := func(lines ...string) { b.WriteString("\n" + strings.Join(lines, "\n") + "\n") }
-	if len(r.Faults)+len(r.Calm) > 0 {
+	if len(r.Outages)+len(r.FailedBetweenOutages) > 0 {
 		table := terminal.NewTable("AT", "FAULT", "FOR", "REQUESTS", "FAILED", "ROUTE", "ANSWER", "CALL")
-		for _, o := range r.Faults {
-			failureRows(table, []string{seconds(o.At), o.Fault, seconds(o.Lasted), fmt.Sprint(o.Requests)}, o.Failed)
+		for _, o := range r.Outages {
+			addFailureRows(table, []string{formatSeconds(o.StartedAfter), o.Fault, formatSeconds(o.Duration), fmt.Sprint(o.Requests)}, o.Failed)
 		}
-		if len(r.Calm) > 0 {
-			failureRows(table, []string{terminal.Dash, "between faults", terminal.Dash, terminal.Dash}, r.Calm)
+		if len(r.FailedBetweenOutages) > 0 {
+			addFailureRows(table, []string{terminal.Dash, "between faults", terminal.Dash, terminal.Dash}, r.FailedBetweenOutages)
 		}
 		section(table.Lines()...)
 	}
 	if r.Incomplete {
 		section("too many requests failed at once: the counts are too low, and a finding may be missing; use a lighter load")
 	}
-	if len(r.Inside) > 0 {
-		section("for the whole run: " + brief(r.Inside))
+	if len(r.InNodeFaults) > 0 {
+		section("for the whole run: " + summarizeFaults(r.InNodeFaults))
 	}
-	if len(r.Untried) > 0 {
-		section("not tried, because the run ended first: " + brief(r.Untried))
+	if len(r.UntriedFaults) > 0 {
+		section("not tried, because the run ended first: " + summarizeFaults(r.UntriedFaults))
 	}
 	findings := []string{"no findings"}
 	if len(r.Findings) > 0 {
@@ -132,17 +132,17 @@ func (r Report) Print(w io.Writer) error {
 	}
 	section(findings...)
 	if r.Cause != nil {
-		section(strings.TrimSpace("cause: " + r.Cause.Text + "\n  " + r.Cause.Repeat))
+		section(strings.TrimSpace("cause: " + r.Cause.Text + "\n  " + r.Cause.RepeatCommand))
 	}
-	section("repeat the run with:", "  "+r.Repeat)
-	if strings.Contains(r.Repeat, "***") {
+	section("repeat the run with:", "  "+r.RepeatCommand)
+	if strings.Contains(r.RepeatCommand, "***") {
 		b.WriteString("put each secret in the place of its ***\n")
 	}
 	_, err := io.WriteString(w, b.String())
 	return err
 }
 
-func failureRows(table *terminal.Table, head []string, failed []Failure) {
+func addFailureRows(table *terminal.Table, head []string, failed []Failure) {
 	if len(failed) == 0 {
 		table.Row(append(head, "0", terminal.Dash, terminal.Dash, terminal.Dash)...)
 	}
@@ -156,17 +156,17 @@ func failureRows(table *terminal.Table, head []string, failed []Failure) {
 	}
 }
 
-func seconds(d time.Duration) string { return fmt.Sprintf("%.1fs", d.Seconds()) }
+func formatSeconds(d time.Duration) string { return fmt.Sprintf("%.1fs", d.Seconds()) }
 
-// brief lists faults, and only counts those of a kind that has many.
-func brief(faults []string) string {
+// summarizeFaults lists faults, and only counts those of a kind that has many.
+func summarizeFaults(faults []string) string {
 	var parts []string
-	for _, kind := range kinds {
-		some := slices.DeleteFunc(slices.Clone(faults), func(f string) bool { return !strings.HasPrefix(f, kind+":") })
-		if len(some) > 3 {
-			some = []string{fmt.Sprintf("%s (%d targets)", kind, len(some))}
+	for _, kind := range faultKinds {
+		ofKind := slices.DeleteFunc(slices.Clone(faults), func(f string) bool { return !strings.HasPrefix(f, kind+":") })
+		if len(ofKind) > 3 {
+			ofKind = []string{fmt.Sprintf("%s (%d targets)", kind, len(ofKind))}
 		}
-		parts = append(parts, some...)
+		parts = append(parts, ofKind...)
 	}
 	return cmp.Or(strings.Join(parts, ", "), "no fault")
 }

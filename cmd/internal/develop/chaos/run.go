@@ -19,106 +19,106 @@ import (
 // run is one run on fresh nodes. Options.Log gets its progress and the output of the commands.
 type run struct {
 	Options
-	nodes    placement
-	settings *fleet.Settings
-	faults   []fault
+	placement placement
+	settings  *fleet.Settings
+	faults    []fault
 	// warnings is the Log of the first run. It is told what a run leaves behind, also after Ctrl-C.
 	warnings io.Writer
 
 	fleet *fleet.Fleet
 	began time.Time
-	// met says that the program had traffic during an outage, or at all if the run has no outages.
-	met bool
+	// hadTraffic says that the program had traffic during an outage, or at all if the run has no outages.
+	hadTraffic bool
 }
 
-// make starts the nodes, makes the run, and removes the nodes.
-func (r *run) make(ctx context.Context) (report Report, err error) {
-	within := names(slices.DeleteFunc(slices.Clone(r.faults), func(f fault) bool { return !f.isInside() }))
-	report = Report{Seed: r.Seed, Nodes: r.nodes, Inside: within, Faults: []Outage{}, Calm: []Failure{}, Untried: []string{}, Findings: []Finding{}}
+// execute starts the nodes, makes the run, and removes the nodes.
+func (r *run) execute(ctx context.Context) (report Report, err error) {
+	inNodeFaults := faultNames(slices.DeleteFunc(slices.Clone(r.faults), func(f fault) bool { return !f.isInNode() }))
+	report = Report{Seed: r.Seed, Nodes: r.placement, InNodeFaults: inNodeFaults, Outages: []Outage{}, FailedBetweenOutages: []Failure{}, UntriedFaults: []string{}, Findings: []Finding{}}
 	r.fleet, err = fleet.New(fleet.Options{
-		Program: r.Program, Env: r.Env, Settings: r.settings, Placement: r.nodes, Links: true, RTT: r.RTT, Args: []string{inject.Arg(r.Seed, within)},
+		Program: r.Program, Env: r.Env, Settings: r.settings, Placement: r.placement, LinkFaults: true, RTT: r.RTT, NodeArgs: []string{inject.FormatFlag(r.Seed, inNodeFaults)},
 	})
 	if err != nil {
 		return report, err
 	}
 	defer func() {
-		if left := r.fleet.Close(); left != nil {
-			fmt.Fprintln(r.warnings, "chaos could not clean up:", left)
+		if closeErr := r.fleet.Close(); closeErr != nil {
+			fmt.Fprintln(r.warnings, "chaos could not clean up:", closeErr)
 		}
 	}()
 	if err := r.fleet.Start(ctx); err != nil {
 		return report, err
 	}
-	if err := awaitNodes(ctx, r.targets()); err != nil {
+	if err := awaitNodes(ctx, r.adminClients()); err != nil {
 		return report, err
 	}
-	failed := &failures{gateway: r.fleet.Edge()}
-	err = r.watching(ctx, failed, func(ctx context.Context) error { return r.exercise(ctx, &report) })
-	broken, isBroken := errors.AsType[*nodeError](err)
-	if isBroken && ctx.Err() == nil {
-		report.add(nodeFailed, broken.node, "%v", broken)
+	collector := &failureCollector{gateway: r.fleet.GatewayClient()}
+	err = r.monitor(ctx, collector, func(ctx context.Context) error { return r.runLoadAndChecks(ctx, &report) })
+	nodeErr, isNodeErr := errors.AsType[*nodeError](err)
+	if isNodeErr && ctx.Err() == nil {
+		report.addFinding(nodeFailed, nodeErr.node, "%v", nodeErr)
 	} else if err != nil {
 		return report, err
 	}
 	for _, f := range r.outages() {
-		if !slices.ContainsFunc(report.Faults, func(o Outage) bool { return o.Fault == f.String() }) {
-			report.Untried = append(report.Untried, f.String())
+		if !slices.ContainsFunc(report.Outages, func(o Outage) bool { return o.Fault == f.String() }) {
+			report.UntriedFaults = append(report.UntriedFaults, f.String())
 		}
 	}
-	j := judge{modules: r.Program.Modules, nodes: r.nodes, optional: r.Optional, began: r.began}
-	if err := errors.Join(failed.look(ctx), r.fleet.Edge().Get(ctx, "/meter", &j.meter)); err != nil && !isBroken {
+	analyzer := failureAnalyzer{modules: r.Program.Modules, placement: r.placement, optionalModules: r.Optional, began: r.began}
+	if err := errors.Join(collector.poll(ctx), r.fleet.GatewayClient().Get(ctx, "/meter", &analyzer.meter)); err != nil && !isNodeErr {
 		return report, err
 	}
-	j.write(&report, failed.all)
-	report.Incomplete = failed.missed
+	analyzer.addToReport(&report, collector.requests)
+	report.Incomplete = collector.mayHaveMissed
 	return report, nil
 }
 
 // outages are the faults that happen one at a time.
-func (r *run) outages() []fault { return slices.DeleteFunc(slices.Clone(r.faults), fault.isInside) }
+func (r *run) outages() []fault { return slices.DeleteFunc(slices.Clone(r.faults), fault.isInNode) }
 
-// traffic is how many requests the gateway has answered, and the id of the newest event.
-type traffic struct {
-	requests uint64
-	event    string
+// trafficSnapshot is how many requests the gateway has answered, and the id of the newest event.
+type trafficSnapshot struct {
+	requests      uint64
+	newestEventID string
 }
 
-func (r *run) traffic(ctx context.Context) (t traffic, _ error) {
+func (r *run) readTraffic(ctx context.Context) (t trafficSnapshot, _ error) {
 	var meter admin.Meter
 	var events admin.EventList
 	err := retry(ctx, func() error { // a gateway under a heavy load may be slow
-		return errors.Join(r.fleet.Edge().Get(ctx, "/meter", &meter), r.fleet.Edge().Get(ctx, "/events/cluster?limit=1", &events))
+		return errors.Join(r.fleet.GatewayClient().Get(ctx, "/meter", &meter), r.fleet.GatewayClient().Get(ctx, "/events/cluster?limit=1", &events))
 	})
 	for _, route := range meter.Routes {
 		t.requests += route.Requests
 	}
 	if len(events.Items) > 0 {
-		t.event = events.Items[0].ID
+		t.newestEventID = events.Items[0].ID
 	}
 	return t, err
 }
 
-// meet runs work, and returns how many requests were answered meanwhile. It sets met if there was any traffic.
-func (r *run) meet(ctx context.Context, work func() error) (requests uint64, _ error) {
-	before, err := r.traffic(ctx)
+// measureTraffic runs work, and returns how many requests were answered meanwhile. It sets met if there was any traffic.
+func (r *run) measureTraffic(ctx context.Context, work func() error) (requests uint64, _ error) {
+	before, err := r.readTraffic(ctx)
 	if err == nil {
 		err = work()
 	}
 	if err != nil {
 		return 0, err
 	}
-	after, err := r.traffic(ctx)
-	r.met = r.met || after != before
+	after, err := r.readTraffic(ctx)
+	r.hadTraffic = r.hadTraffic || after != before
 	return after.requests - before.requests, err
 }
 
-// watching collects failed requests while work runs. It ends the work with a nodeError if a node ends by itself.
-func (r *run) watching(ctx context.Context, failed *failures, work func(context.Context) error) error {
+// monitor collects failed requests while work runs. It ends the work with a nodeError if a node ends by itself.
+func (r *run) monitor(ctx context.Context, collector *failureCollector, work func(context.Context) error) error {
 	ctx, stop := context.WithCancel(ctx)
 	var watcher sync.WaitGroup
 	watcher.Go(func() {
-		wake.Every(ctx, 2*pollEvery, func(ctx context.Context) {
-			_ = failed.look(ctx) // the next look makes up for it, and the last one is checked
+		wake.Every(ctx, 2*pollInterval, func(ctx context.Context) {
+			_ = collector.poll(ctx) // the next look makes up for it, and the last one is checked
 			if len(r.fleet.Crashes()) > 0 {
 				stop()
 			}
@@ -128,109 +128,109 @@ func (r *run) watching(ctx context.Context, failed *failures, work func(context.
 	stop()
 	watcher.Wait()
 	if crashes := r.fleet.Crashes(); len(crashes) > 0 {
-		return &nodeError{crashes[0].Node, fmt.Sprintf("ended by itself (%s); its log ends with:\n%s", crashes[0].How, crashes[0].Log)}
+		return &nodeError{crashes[0].Node, fmt.Sprintf("ended by itself (%s); its log ends with:\n%s", crashes[0].ExitStatus, crashes[0].LogTail)}
 	}
 	return err
 }
 
-// exercise runs the load under the faults, waits for events, and runs the checks.
-func (r *run) exercise(ctx context.Context, report *Report) error {
-	own, err := newCommands(r.Options, r.fleet)
+// runLoadAndChecks runs the load under the faults, waits for events, and runs the checks.
+func (r *run) runLoadAndChecks(ctx context.Context, report *Report) error {
+	userCommands, err := newCommandLoad(r.Options, r.fleet)
 	if err != nil {
 		return err
 	}
-	var l load = own
+	var l load = userCommands
 	if len(r.Command) == 0 {
-		if l, err = newCustomers(ctx, r.fleet); err != nil {
+		if l, err = newCustomerLoad(ctx, r.fleet); err != nil {
 			return err
 		}
 	}
 	ctx, abort := context.WithCancelCause(ctx)
 	defer abort(nil)
-	open, shut := context.WithCancel(ctx) // the end of the load ends the faults, and the end of the faults ends the load
+	loadCtx, endLoad := context.WithCancel(ctx) // the end of the load ends the faults, and the end of the faults ends the load
 	var injecting sync.WaitGroup
 	r.began = time.Now()
 	injecting.Go(func() {
-		defer shut()
-		if err := r.inject(ctx, open, &report.Faults); err != nil {
+		defer endLoad()
+		if err := r.injectOutages(ctx, loadCtx, &report.Outages); err != nil {
 			abort(err)
 		}
 	})
-	if drive := func() error { return l.drive(ctx, open, report) }; len(r.outages()) > 0 {
-		err = drive()
+	if send := func() error { return l.send(ctx, loadCtx, report) }; len(r.outages()) > 0 {
+		err = send()
 	} else {
-		_, err = r.meet(ctx, drive)
+		_, err = r.measureTraffic(ctx, send)
 	}
-	shut()
+	endLoad()
 	injecting.Wait()
 	if err != nil || ctx.Err() != nil {
 		return errors.Join(context.Cause(ctx), err)
 	}
-	r.say("waiting for events, then checking")
-	if err := settleEvents(ctx, r.targets(), report); err != nil {
+	r.logProgress("waiting for events, then checking")
+	if err := awaitEventsAndReport(ctx, r.adminClients(), report); err != nil {
 		return err
 	}
-	if l != load(own) {
+	if l != load(userCommands) {
 		err = l.check(ctx, report)
 	}
-	return errors.Join(err, own.check(ctx, report))
+	return errors.Join(err, userCommands.check(ctx, report))
 }
 
-// inject follows the plan until it is over or open ends. It leaves all nodes ready.
-func (r *run) inject(ctx, open context.Context, done *[]Outage) error {
-	left := r.For
-	for s := range plan(r.Seed, r.outages(), r.For) {
-		if !sleep(open, s.calm) {
+// injectOutages follows the plan until it is over or open ends. It leaves all nodes ready.
+func (r *run) injectOutages(ctx, loadCtx context.Context, outages *[]Outage) error {
+	remaining := r.Duration
+	for s := range schedule(r.Seed, r.outages(), r.Duration) {
+		if !sleep(loadCtx, s.pauseBefore) {
 			return nil
 		}
-		left -= s.calm + s.lasts
+		remaining -= s.pauseBefore + s.duration
 		o := Outage{Fault: s.String(), Failed: []Failure{}}
-		requests, err := r.meet(ctx, func() error {
-			o.At = time.Since(r.began)
-			defer func() { o.Lasted = time.Since(r.began) - o.At }()
-			r.say(o.Fault)
-			if err := r.strike(ctx, open, s); err != nil {
+		requests, err := r.measureTraffic(ctx, func() error {
+			o.StartedAfter = time.Since(r.began)
+			defer func() { o.Duration = time.Since(r.began) - o.StartedAfter }()
+			r.logProgress(o.Fault)
+			if err := r.applyFault(ctx, loadCtx, s); err != nil {
 				return err
 			}
-			return awaitNodes(ctx, r.targets())
+			return awaitNodes(ctx, r.adminClients())
 		})
 		o.Requests = requests
-		if *done = append(*done, o); err != nil {
+		if *outages = append(*outages, o); err != nil {
 			return err
 		}
 	}
-	if r.For == 0 {
-		<-open.Done()
+	if r.Duration == 0 {
+		<-loadCtx.Done()
 	}
-	if sleep(open, left) {
-		r.say("the time is over, waiting for the load to end")
+	if sleep(loadCtx, remaining) {
+		r.logProgress("the time is over, waiting for the load to end")
 	}
 	return nil
 }
 
-// strike makes one fault, waits for its end, and heals it.
-func (r *run) strike(ctx, open context.Context, s step) (err error) {
+// applyFault makes one fault, waits for its end, and heals it.
+func (r *run) applyFault(ctx, loadCtx context.Context, s scheduledFault) (err error) {
 	ends := strings.Split(s.target, "/")
-	a, b := r.fleet.Nodes[r.nodes.index(ends[0])], r.fleet.Nodes[r.nodes.index(ends[len(ends)-1])]
-	end := time.Now().Add(s.lasts)
+	a, b := r.fleet.Nodes[r.placement.nodeIndex(ends[0])], r.fleet.Nodes[r.placement.nodeIndex(ends[len(ends)-1])]
+	end := time.Now().Add(s.duration)
 	switch s.kind {
-	case restart:
+	case restartFault:
 		if err = a.Stop(ctx); err == nil {
 			err = a.Start(ctx)
 		}
-	case kill:
+	case killFault:
 		a.Kill()
-	case freeze:
+	case freezeFault:
 		err = a.Process().Freeze()
-	case cut:
+	case cutFault:
 		r.fleet.Cut(a, b)
-	case delay:
+	case delayFault:
 		r.fleet.Delay(a, b, r.RTT+s.rtt)
 	}
-	sleep(open, time.Until(end))
+	sleep(loadCtx, time.Until(end))
 	r.fleet.Heal()
 	_ = a.Process().Thaw() // the process may have been killed
-	if err = errors.Join(err, ctx.Err()); err == nil && s.kind == kill {
+	if err = errors.Join(err, ctx.Err()); err == nil && s.kind == killFault {
 		err = a.Start(ctx)
 	}
 	if err != nil {
@@ -239,14 +239,14 @@ func (r *run) strike(ctx, open context.Context, s step) (err error) {
 	return nil
 }
 
-func (r *run) targets() (all []admin.Client) {
+func (r *run) adminClients() (all []admin.Client) {
 	for _, n := range r.fleet.Nodes {
-		t, _ := n.Target()
+		t, _ := n.AdminClient()
 		all = append(all, t)
 	}
 	return all
 }
 
-func (r *run) say(what string) {
-	fmt.Fprintf(r.Log, "chaos %6s  %s\n", seconds(time.Since(r.began)), what)
+func (r *run) logProgress(message string) {
+	fmt.Fprintf(r.Log, "chaos %6s  %s\n", formatSeconds(time.Since(r.began)), message)
 }

@@ -22,11 +22,11 @@ import (
 )
 
 const (
-	// customers each buy and read by turns, so that what needs no order module goes on without it.
-	customers = 8
-	// patience is how long one attempt of a request may take: longer than the gateway's own.
-	patience = 15 * time.Second
-	password = "a demo has no secrets"
+	// customerCount each buy and read by turns, so that what needs no order module goes on without it.
+	customerCount = 8
+	// attemptTimeout is how long one attempt of a request may take: longer than the gateway's own.
+	attemptTimeout = 15 * time.Second
+	password       = "a demo has no secrets"
 )
 
 var (
@@ -36,32 +36,32 @@ var (
 	retryBackoff = wake.Backoff{Min: 100 * time.Millisecond, Max: 5 * time.Second}
 )
 
-// Crowd is the customers. They do what a good client does: a request that got no answer, or one that says later, is made again after the
+// Customers is the customers. They do what a good client does: a request that got no answer, or one that says later, is made again after the
 // time that the answer names, with the same Idempotency-Key.
-type Crowd struct {
+type Customers struct {
 	// url is where the gateway is now.
-	url    func() string
-	client *http.Client
-	people []*customer
-	buying sync.WaitGroup
+	url      func() string
+	client   *http.Client
+	accounts []*customer
+	running  sync.WaitGroup
 
 	// mu guards tally.
 	mu    sync.Mutex
-	tally Tally
+	stats RequestStats
 }
 
-// Tally is what has become of the requests so far.
-type Tally struct {
-	// Answered are requests that got what they were for, Retried are attempts beyond the first, Failed are requests given up.
-	Answered, Retried, Failed int64
-	// Waiting are those that are being tried again now.
-	Waiting int64
+// RequestStats is what has become of the requests so far.
+type RequestStats struct {
+	// Succeeded are requests that got what they were for, Retried are attempts beyond the first, Failed are requests given up.
+	Succeeded, Retries, Failed int64
+	// Retrying are those that are being tried again now.
+	Retrying int64
 	// Orders are those that were confirmed to a customer.
 	Orders int64
-	// Longest is how long the slowest request took, with its retries.
-	Longest time.Duration
-	// Fault is why the last one failed.
-	Fault string
+	// MaxLatency is how long the slowest request took, with its retries.
+	MaxLatency time.Duration
+	// LastError is why the last one failed.
+	LastError string
 }
 
 // customer is an account.
@@ -72,115 +72,117 @@ type customer struct {
 	unreadOrder string
 }
 
-// NewCrowd returns customers of the gateway that url names.
-func NewCrowd(url func() string) *Crowd {
-	return &Crowd{url: url, client: &http.Client{Timeout: patience, Transport: &http.Transport{MaxIdleConnsPerHost: 2 * customers}}}
+// NewCustomers returns customers of the gateway that url names.
+func NewCustomers(url func() string) *Customers {
+	return &Customers{url: url, client: &http.Client{Timeout: attemptTimeout, Transport: &http.Transport{MaxIdleConnsPerHost: 2 * customerCount}}}
 }
 
-// Tally tells what has become of the requests.
-func (c *Crowd) Tally() Tally {
+// Stats tells what has become of the requests.
+func (c *Customers) Stats() RequestStats {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.tally
+	return c.stats
 }
 
 // record changes the tally under its lock.
-func (c *Crowd) record(change func(*Tally)) {
+func (c *Customers) record(change func(*RequestStats)) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	change(&c.tally)
+	change(&c.stats)
 }
 
 // Register makes the accounts.
-func (c *Crowd) Register(ctx context.Context) error {
-	for i := range customers {
-		one := &customer{email: fmt.Sprintf("customer-%d@example.com", i+1)}
-		var made struct{ ID string }
-		who := map[string]string{"name": fmt.Sprintf("Customer %d", i+1), "email": one.email, "password": password}
-		if err := c.ask(ctx, nil, http.MethodPost, "/users", who, &made); err != nil {
+func (c *Customers) Register(ctx context.Context) error {
+	for i := range customerCount {
+		buyer := &customer{email: fmt.Sprintf("customer-%d@example.com", i+1)}
+		var created struct{ ID string }
+		registration := map[string]string{"name": fmt.Sprintf("Customer %d", i+1), "email": buyer.email, "password": password}
+		if err := c.request(ctx, nil, http.MethodPost, "/users", registration, &created); err != nil {
 			return fmt.Errorf("register a customer: %w", err)
 		}
-		one.id = made.ID
-		if err := c.signIn(ctx, one); err != nil {
+		buyer.id = created.ID
+		if err := c.signIn(ctx, buyer); err != nil {
 			return err
 		}
-		c.people = append(c.people, one)
+		c.accounts = append(c.accounts, buyer)
 	}
 	return nil
 }
 
-func (c *Crowd) signIn(ctx context.Context, one *customer) error {
+func (c *Customers) signIn(ctx context.Context, buyer *customer) error {
 	var session struct {
 		Token string `json:"access_token"`
 	}
-	if err := c.ask(ctx, nil, http.MethodPost, "/sessions", map[string]string{"email": one.email, "password": password}, &session); err != nil {
+	if err := c.request(ctx, nil, http.MethodPost, "/sessions", map[string]string{"email": buyer.email, "password": password}, &session); err != nil {
 		return fmt.Errorf("sign a customer in: %w", err)
 	}
-	one.token.Store(&session.Token)
+	buyer.token.Store(&session.Token)
 	return nil
 }
 
-// Buy has the customers make so many requests a second until ctx ends. Requests that were begun are finished, for as long as finish lasts.
-func (c *Crowd) Buy(ctx, finish context.Context, perSecond int) {
-	pause := time.Second * 2 * customers / time.Duration(perSecond)
-	for i, one := range c.people {
-		turn := pause * time.Duration(2*i) / (2 * customers) // not all at once
-		c.buying.Go(func() {
-			c.steadily(ctx, turn, pause, func() error { return c.buyOrLook(finish, one) })
+// StartBuying has the customers make so many requests a second until ctx ends. Requests that were begun are finished, for as long as finish lasts.
+func (c *Customers) StartBuying(ctx, requestCtx context.Context, perSecond int) {
+	interval := time.Second * 2 * customerCount / time.Duration(perSecond)
+	for i, buyer := range c.accounts {
+		offset := interval * time.Duration(2*i) / (2 * customerCount) // not all at once
+		c.running.Go(func() {
+			c.repeatRequest(ctx, offset, interval, func() error { return c.placeOrReadOrder(requestCtx, buyer) })
 		})
-		c.buying.Go(func() {
-			c.steadily(ctx, turn+pause/(2*customers), pause, func() error { return c.ask(finish, one, http.MethodGet, "/users/"+one.id, nil, &struct{}{}) })
+		c.running.Go(func() {
+			c.repeatRequest(ctx, offset+interval/(2*customerCount), interval, func() error {
+				return c.request(requestCtx, buyer, http.MethodGet, "/users/"+buyer.id, nil, &struct{}{})
+			})
 		})
 	}
 }
 
 // Wait returns when the customers have finished what they began.
-func (c *Crowd) Wait() {
-	c.buying.Wait()
+func (c *Customers) Wait() {
+	c.running.Wait()
 	c.client.CloseIdleConnections()
 }
 
-// steadily makes a request again and again, the first time after wait; what takes longer than the pause is not made up for.
-func (c *Crowd) steadily(ctx context.Context, wait, pause time.Duration, do func() error) {
-	_ = wake.Sleep(ctx, wait) // if ctx has ended, Every returns at once
-	wake.Every(ctx, pause, func(context.Context) {
+// repeatRequest makes a request again and again, the first time after wait; what takes longer than the pause is not made up for.
+func (c *Customers) repeatRequest(ctx context.Context, offset, interval time.Duration, do func() error) {
+	_ = wake.Sleep(ctx, offset) // if ctx has ended, Every returns at once
+	wake.Every(ctx, interval, func(context.Context) {
 		began := time.Now()
 		err := do()
-		c.record(func(t *Tally) {
-			t.Longest = max(t.Longest, time.Since(began))
+		c.record(func(t *RequestStats) {
+			t.MaxLatency = max(t.MaxLatency, time.Since(began))
 			switch {
 			case err == nil:
-				t.Answered++
+				t.Succeeded++
 			case !errors.Is(err, context.Canceled): // which means that the demo has ended
-				t.Failed, t.Fault = t.Failed+1, err.Error()
+				t.Failed, t.LastError = t.Failed+1, err.Error()
 			}
 		})
 	})
 }
 
-// buyOrLook places an order, or reads the order that the previous call has placed.
-func (c *Crowd) buyOrLook(ctx context.Context, one *customer) error {
-	if id := one.unreadOrder; id != "" {
-		one.unreadOrder = ""
-		return c.ask(ctx, one, http.MethodGet, "/orders/"+id, nil, &struct{}{})
+// placeOrReadOrder places an order, or reads the order that the previous call has placed.
+func (c *Customers) placeOrReadOrder(ctx context.Context, buyer *customer) error {
+	if id := buyer.unreadOrder; id != "" {
+		buyer.unreadOrder = ""
+		return c.request(ctx, buyer, http.MethodGet, "/orders/"+id, nil, &struct{}{})
 	}
 	var placed struct{ ID string }
-	err := c.ask(ctx, one, http.MethodPost, "/orders", basket, &placed)
-	if one.unreadOrder = placed.ID; err == nil {
-		c.record(func(t *Tally) { t.Orders++ })
+	err := c.request(ctx, buyer, http.MethodPost, "/orders", orderBody, &placed)
+	if buyer.unreadOrder = placed.ID; err == nil {
+		c.record(func(t *RequestStats) { t.Orders++ })
 	}
 	return err
 }
 
-var basket = map[string]any{"currency": "EUR", "items": []map[string]any{{"sku": "book-1", "quantity": 2, "unit_price": 1999}}}
+var orderBody = map[string]any{"currency": "EUR", "items": []map[string]any{{"sku": "book-1", "quantity": 2, "unit_price": 1999}}}
 
-// Counted returns how many orders the accounts say they have. The user module learns of orders from events alone, and counts each once.
-func (c *Crowd) Counted(ctx context.Context) (total int64, err error) {
-	for _, one := range c.people {
+// CountOrders returns how many orders the accounts say they have. The user module learns of orders from events alone, and counts each once.
+func (c *Customers) CountOrders(ctx context.Context) (total int64, err error) {
+	for _, buyer := range c.accounts {
 		var account struct {
 			Orders int64 `json:"order_count"`
 		}
-		if err := c.ask(ctx, one, http.MethodGet, "/users/"+one.id, nil, &account); err != nil {
+		if err := c.request(ctx, buyer, http.MethodGet, "/users/"+buyer.id, nil, &account); err != nil {
 			return 0, err
 		}
 		total += account.Orders
@@ -188,8 +190,8 @@ func (c *Crowd) Counted(ctx context.Context) (total int64, err error) {
 	return total, nil
 }
 
-// ask makes a request until it has an answer that will not be another one soon.
-func (c *Crowd) ask(ctx context.Context, by *customer, method, path string, body, out any) error {
+// request makes a request until it has an answer that will not be another one soon.
+func (c *Customers) request(ctx context.Context, caller *customer, method, path string, body, out any) error {
 	var raw []byte
 	if body != nil {
 		var err error
@@ -200,34 +202,34 @@ func (c *Crowd) ask(ctx context.Context, by *customer, method, path string, body
 	key := uuid.NewString()
 	for attempt := 0; ; attempt++ {
 		if attempt == 1 {
-			c.record(func(t *Tally) { t.Waiting++ })
-			defer c.record(func(t *Tally) { t.Waiting-- })
+			c.record(func(t *RequestStats) { t.Retrying++ })
+			defer c.record(func(t *RequestStats) { t.Retrying-- })
 		}
 		if attempt > 0 {
-			c.record(func(t *Tally) { t.Retried++ })
+			c.record(func(t *RequestStats) { t.Retries++ })
 		}
-		code, wait, err := c.once(ctx, by, method, path, key, raw, out)
+		code, retryAfter, err := c.attempt(ctx, caller, method, path, key, raw, out)
 		switch {
 		case err == nil:
 			return nil
 		case ctx.Err() != nil:
 			return context.Canceled
-		case code == http.StatusUnauthorized && by != nil && attempt == 0: // a token is good for an hour
-			if err := c.signIn(ctx, by); err != nil {
+		case code == http.StatusUnauthorized && caller != nil && attempt == 0: // a token is good for an hour
+			if err := c.signIn(ctx, caller); err != nil {
 				return err
 			}
 			continue
 		case !slices.Contains(retryableCodes, code):
 			return err
 		}
-		if wake.Sleep(ctx, min(cmp.Or(wait, retryBackoff.Delay(attempt)), retryBackoff.Max)) != nil {
+		if wake.Sleep(ctx, min(cmp.Or(retryAfter, retryBackoff.Delay(attempt)), retryBackoff.Max)) != nil {
 			return context.Canceled
 		}
 	}
 }
 
-// once makes a request. wait is the time that the answer asks for.
-func (c *Crowd) once(ctx context.Context, by *customer, method, path, key string, body []byte, out any) (code int, wait time.Duration, err error) {
+// attempt makes a request. wait is the time that the answer asks for.
+func (c *Customers) attempt(ctx context.Context, caller *customer, method, path, key string, body []byte, out any) (code int, retryAfter time.Duration, err error) {
 	r, err := http.NewRequestWithContext(ctx, method, c.url()+path, bytes.NewReader(body))
 	if err != nil {
 		return 0, 0, err
@@ -236,8 +238,8 @@ func (c *Crowd) once(ctx context.Context, by *customer, method, path, key string
 		r.Header.Set("Content-Type", "application/json")
 		r.Header.Set("Idempotency-Key", key)
 	}
-	if by != nil {
-		r.Header.Set("Authorization", "Bearer "+*by.token.Load())
+	if caller != nil {
+		r.Header.Set("Authorization", "Bearer "+*caller.token.Load())
 	}
 	resp, err := c.client.Do(r)
 	if err != nil {

@@ -14,8 +14,8 @@ import (
 	"holon/transport/wake"
 )
 
-// Away is how long a node that has ended stays away: time enough to see what goes on without it.
-const Away = 10 * time.Second
+// RestartDelay is how long a node that has ended stays away: time enough to see what goes on without it.
+const RestartDelay = 10 * time.Second
 
 // Fleet is a fleet whose nodes come back by themselves.
 type Fleet struct {
@@ -23,71 +23,71 @@ type Fleet struct {
 	// InitialNodes are the nodes that Start starts.
 	InitialNodes []*fleet.Node
 
-	tell func(string)
-	// start starts one more node, until Close.
-	start func(*fleet.Node) error
-	// back has a node that is away start again at once.
-	back map[*fleet.Node]chan struct{}
-	// running are the goroutines that keep the nodes running.
-	running sync.WaitGroup
-	stop    context.CancelFunc
+	report func(string)
+	// startNode starts one more node, until Close.
+	startNode func(*fleet.Node) error
+	// restartNow has a node that is away start again at once.
+	restartNow map[*fleet.Node]chan struct{}
+	// supervisors are the goroutines that keep the nodes running.
+	supervisors sync.WaitGroup
+	cancel      context.CancelFunc
 }
 
 // NewFleet makes the folder of a demo with three nodes in one data dir. tell is told what becomes of the nodes, a line at a time.
-func NewFleet(e program.Environment, tell func(string)) (*Fleet, error) {
-	placement := [][]string{edgeOf(e.Program), {"order"}, {"user"}}
-	nodes, err := fleet.New(fleet.Options{Program: e.Program, Verb: "demo", Env: e.Env, Placement: placement})
+func NewFleet(e program.Environment, report func(string)) (*Fleet, error) {
+	placement := [][]string{gatewayNodeModules(e.Program), {"order"}, {"user"}}
+	nodes, err := fleet.New(fleet.Options{Program: e.Program, CommandName: "demo", Env: e.Env, Placement: placement})
 	if err != nil {
 		return nil, err
 	}
-	return newFleet(nodes, len(placement), tell), nil
+	return newFleet(nodes, len(placement), report), nil
 }
 
 // NewMonolith is NewFleet for a demo that begins with one node. Two empty ones are for a Splitter to start. Each has a data dir of its own, as
 // on another machine, so they share a secret.
-func NewMonolith(e program.Environment, tell func(string)) (*Fleet, error) {
+func NewMonolith(e program.Environment, report func(string)) (*Fleet, error) {
 	s, err := fleet.LoadSettings(e.Program, fleet.Sources{Defaults: map[string]string{"cluster_secret": trust.NewSecret()}})
 	if err != nil {
 		return nil, err
 	}
-	nodes, err := fleet.New(fleet.Options{Program: e.Program, Verb: "demo", Env: e.Env, Settings: s})
+	nodes, err := fleet.New(fleet.Options{Program: e.Program, CommandName: "demo", Env: e.Env, Settings: s})
 	if err != nil {
 		return nil, err
 	}
-	nodes.Add("a", "a", append(edgeOf(e.Program), withData...)...)
+	nodes.Add("a", "a", append(gatewayNodeModules(e.Program), movedModules...)...)
 	nodes.Add("b", "b", "none")
 	nodes.Add("c", "c", "none")
-	return newFleet(nodes, 1, tell), nil
+	return newFleet(nodes, 1, report), nil
 }
 
-// edgeOf returns the modules that stay with the gateway.
-func edgeOf(p program.Program) []string {
+// gatewayNodeModules returns the modules that stay with the gateway.
+func gatewayNodeModules(p program.Program) []string {
 	if p.HasModule("registry") {
 		return []string{"gateway", "registry"}
 	}
 	return []string{"gateway"}
 }
 
-func newFleet(nodes *fleet.Fleet, first int, tell func(string)) *Fleet {
-	f := &Fleet{Fleet: nodes, tell: tell, InitialNodes: nodes.Nodes[:first], back: make(map[*fleet.Node]chan struct{}), stop: func() {}}
+func newFleet(nodes *fleet.Fleet, initialCount int, report func(string)) *Fleet {
+	f := &Fleet{Fleet: nodes, report: report, InitialNodes: nodes.Nodes[:initialCount], restartNow: make(map[*fleet.Node]chan struct{}), cancel: func() {}}
 	for _, n := range f.Nodes {
-		f.back[n] = make(chan struct{}, 1)
+		f.restartNow[n] = make(chan struct{}, 1)
 	}
 	return f
 }
 
 // Start returns when the first nodes are ready. The first one founds the cluster that the others join.
 func (f *Fleet) Start(ctx context.Context) error {
-	ctx, f.stop = context.WithCancel(ctx)
-	f.start = func(n *fleet.Node) error {
+	ctx, f.cancel = context.WithCancel(ctx)
+	f.startNode = func(n *fleet.Node) error {
 		err := f.launch(ctx, n)
 		if err == nil {
-			f.running.Go(func() { f.keep(ctx, n) })
+			f.supervisors.Go(func() { f.supervise(ctx, n) })
 		}
 		return err
 	}
 	for _, n := range f.InitialNodes {
-		if err := f.start(n); err != nil {
+		if err := f.startNode(n); err != nil {
 			return err
 		}
 	}
@@ -96,27 +96,27 @@ func (f *Fleet) Start(ctx context.Context) error {
 
 // Close ends every process, whatever it is at, and removes the folder.
 func (f *Fleet) Close() error {
-	f.stop()
-	f.running.Wait()
+	f.cancel()
+	f.supervisors.Wait()
 	return f.Fleet.Close()
 }
 
-// keep starts a node again whenever it has ended.
-func (f *Fleet) keep(ctx context.Context, n *fleet.Node) {
-	for f.watch(ctx, n); ctx.Err() == nil; f.watch(ctx, n) {
-		f.tell(fmt.Sprintf("node %s has ended (%s); it comes back in %s, or at once with r", n.Name, n.Process().Wait(), Away))
+// supervise starts a node again whenever it has ended.
+func (f *Fleet) supervise(ctx context.Context, n *fleet.Node) {
+	for f.awaitExit(ctx, n); ctx.Err() == nil; f.awaitExit(ctx, n) {
+		f.report(fmt.Sprintf("node %s has ended (%s); it comes back in %s, or at once with r", n.Name, n.Process().Wait(), RestartDelay))
 		select {
 		case <-ctx.Done():
 			return
-		case <-f.back[n]:
-		case <-time.After(Away):
+		case <-f.restartNow[n]:
+		case <-time.After(RestartDelay):
 		}
 		switch err := f.launch(ctx, n); {
 		case ctx.Err() != nil:
 		case err != nil:
-			f.tell(fmt.Sprintf("node %s did not start: %v", n.Name, err))
+			f.report(fmt.Sprintf("node %s did not start: %v", n.Name, err))
 		default:
-			f.tell(fmt.Sprintf("node %s is back", n.Name))
+			f.report(fmt.Sprintf("node %s is back", n.Name))
 		}
 	}
 }
@@ -125,14 +125,14 @@ func (f *Fleet) keep(ctx context.Context, n *fleet.Node) {
 func (f *Fleet) launch(ctx context.Context, n *fleet.Node) error {
 	err := n.Start(ctx)
 	select {
-	case <-f.back[n]:
+	case <-f.restartNow[n]:
 	default:
 	}
 	return err
 }
 
-// watch returns when the process or ctx has ended. A node that somebody drains, as the console can, is stopped then: a drain is for that.
-func (f *Fleet) watch(ctx context.Context, n *fleet.Node) {
+// awaitExit returns when the process or ctx has ended. A node that somebody drains, as the console can, is stopped then: a drain is for that.
+func (f *Fleet) awaitExit(ctx context.Context, n *fleet.Node) {
 	tick := time.NewTicker(time.Second)
 	defer tick.Stop()
 	for {
@@ -143,42 +143,42 @@ func (f *Fleet) watch(ctx context.Context, n *fleet.Node) {
 			return
 		case <-tick.C:
 		}
-		t, ready := n.Target()
+		client, ready := n.AdminClient()
 		var s admin.NodeStatus
-		if !ready || t.Get(ctx, "/status", &s) != nil || s.DrainingSince.IsZero() {
+		if !ready || client.Get(ctx, "/status", &s) != nil || s.DrainingSince.IsZero() {
 			continue
 		}
-		if t.Post(ctx, "/drain", admin.DrainNodeRequest{DrainRequest: admin.DrainRequest{Exit: true}}, &admin.DrainReply{}) == nil {
-			f.tell(fmt.Sprintf("node %s drains, as somebody has asked, and stops", n.Name))
+		if client.Post(ctx, "/drain", admin.DrainNodeRequest{DrainRequest: admin.DrainRequest{Exit: true}}, &admin.DrainReply{}) == nil {
+			f.report(fmt.Sprintf("node %s drains, as somebody has asked, and stops", n.Name))
 			tick.Stop()
 		}
 	}
 }
 
-// Kill ends the next node that has data, as kill -9 does: order first, then user. It reports whether one was there.
-func (f *Fleet) Kill() bool { return slices.ContainsFunc(f.Nodes[1:], (*fleet.Node).Kill) }
+// KillDataNode ends the next node that has data, as kill -9 does: order first, then user. It reports whether one was there.
+func (f *Fleet) KillDataNode() bool { return slices.ContainsFunc(f.Nodes[1:], (*fleet.Node).Kill) }
 
-// Return has all nodes that are away start at once, and those that hang start again.
-func (f *Fleet) Return(ctx context.Context) {
+// RestartDownNodes has all nodes that are away start at once, and those that hang start again.
+func (f *Fleet) RestartDownNodes(ctx context.Context) {
 	for _, n := range f.Nodes {
-		if t, ready := n.Target(); ready {
-			if len(admin.RespondingNodes(ctx, []admin.Client{t})) > 0 || ctx.Err() != nil {
+		if client, ready := n.AdminClient(); ready {
+			if len(admin.RespondingNodes(ctx, []admin.Client{client})) > 0 || ctx.Err() != nil {
 				continue
 			}
-			if now, _ := n.Target(); now.PID == t.PID {
+			if current, _ := n.AdminClient(); current.PID == client.PID {
 				n.Kill()
 			}
 		}
-		wake.Notify(f.back[n])
+		wake.Notify(f.restartNow[n])
 	}
 }
 
-// Mend calls Return again and again until stop: a node may hang or end just after it has answered.
-func (f *Fleet) Mend(ctx context.Context) (stop func()) {
+// KeepRestarting calls Return again and again until stop: a node may hang or end just after it has answered.
+func (f *Fleet) KeepRestarting(ctx context.Context) (stop func()) {
 	ctx, stop = context.WithCancel(ctx)
-	f.running.Go(func() {
-		f.Return(ctx)
-		wake.Every(ctx, time.Second, f.Return)
+	f.supervisors.Go(func() {
+		f.RestartDownNodes(ctx)
+		wake.Every(ctx, time.Second, f.RestartDownNodes)
 	})
 	return stop
 }

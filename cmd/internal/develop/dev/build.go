@@ -19,8 +19,8 @@ import (
 	"holon/cmd/internal/terminal/exit"
 )
 
-// generator is the only one that dev runs. Others may be slow or missing, or write something new each time.
-const generator = "holon/cmd/generate"
+// generatorPackage is the only one that dev runs. Others may be slow or missing, or write something new each time.
+const generatorPackage = "holon/cmd/generate"
 
 // builder runs the go command, and asks the binaries that it builds.
 type builder struct {
@@ -43,29 +43,29 @@ func newBuilder(ctx context.Context, o Options) (*builder, error) {
 	}
 	b := &builder{dir: o.Dir, env: o.Env}
 	var env struct{ GOMOD, GOWORK, GOFLAGS string }
-	if err := b.ask(ctx, &env, "go", "env", "-json", "GOMOD", "GOWORK", "GOFLAGS"); err != nil {
+	if err := b.runJSON(ctx, &env, "go", "env", "-json", "GOMOD", "GOWORK", "GOFLAGS"); err != nil {
 		return nil, err
 	}
 	if b.goMod = env.GOMOD; env.GOWORK != "off" {
 		b.goWork = env.GOWORK
 	}
-	own, ok := debug.ReadBuildInfo()
+	buildInfo, ok := debug.ReadBuildInfo()
 	if !ok {
-		own = new(debug.BuildInfo)
+		buildInfo = new(debug.BuildInfo)
 	}
-	if err := b.findPackage(ctx, o.Package, own.Path); err != nil {
+	if err := b.findPackage(ctx, o.Package, buildInfo.Path); err != nil {
 		return nil, err
 	}
 	name := path.Base(b.pkg)
-	if b.flags = []string{"-buildvcs=false"}; b.pkg == own.Path {
-		name, b.flags = o.Name, append(b.flags, flagsOf(own)...)
+	if b.flags = []string{"-buildvcs=false"}; b.pkg == buildInfo.Path {
+		name, b.flags = o.Name, append(b.flags, recordedBuildFlags(buildInfo)...)
 	}
 	// As go run does, leave out what only a debugger needs, which takes much of the time of a link.
-	if given := env.GOFLAGS + strings.Join(b.flags, " "); !strings.Contains(given, "-ldflags") && !strings.Contains(given, "-gcflags") {
+	if userFlags := env.GOFLAGS + strings.Join(b.flags, " "); !strings.Contains(userFlags, "-ldflags") && !strings.Contains(userFlags, "-gcflags") {
 		b.flags = append(b.flags, "-ldflags=-s -w")
 	}
 	id := sha256.Sum256([]byte(o.Dir + "\x00" + b.pkg))
-	b.binaryDir = filepath.Join(o.Cache, fmt.Sprintf("%x", id[:8]))
+	b.binaryDir = filepath.Join(o.CacheDir, fmt.Sprintf("%x", id[:8]))
 	b.binary = filepath.Join(b.binaryDir, name)
 	if err := os.MkdirAll(b.binaryDir, 0o700); err != nil {
 		return nil, fmt.Errorf("make a folder for the binary: %w", err)
@@ -73,8 +73,8 @@ func newBuilder(ctx context.Context, o Options) (*builder, error) {
 	return b, nil
 }
 
-// flagsOf returns the flags that a binary was built with, as far as Go records them.
-func flagsOf(info *debug.BuildInfo) (flags []string) {
+// recordedBuildFlags returns the flags that a binary was built with, as far as Go records them.
+func recordedBuildFlags(info *debug.BuildInfo) (flags []string) {
 	for _, s := range info.Settings {
 		if slices.Contains([]string{"-tags", "-race", "-trimpath", "-gcflags", "-ldflags"}, s.Key) {
 			flags = append(flags, s.Key+"="+s.Value)
@@ -84,32 +84,32 @@ func flagsOf(info *debug.BuildInfo) (flags []string) {
 }
 
 // findPackage takes the named package. Without one it takes that of this binary if its source is here, and otherwise that of the folder.
-func (b *builder) findPackage(ctx context.Context, named, own string) error {
-	candidates := []string{own, "."}
-	if named != "" {
-		candidates = []string{named}
+func (b *builder) findPackage(ctx context.Context, requested, ownPackage string) error {
+	candidates := []string{ownPackage, "."}
+	if requested != "" {
+		candidates = []string{requested}
 	}
 	for _, candidate := range candidates {
 		var p struct {
 			Name, ImportPath string
 			Module           struct{ Main bool }
 		}
-		err := b.ask(ctx, &p, "go", "list", "-e", "-find", "-json=Name,ImportPath,Module", "--", candidate)
+		err := b.runJSON(ctx, &p, "go", "list", "-e", "-find", "-json=Name,ImportPath,Module", "--", candidate)
 		if err == nil && p.Name == "main" && p.Module.Main {
 			b.pkg = p.ImportPath
 			return nil
 		}
-		if failed, ok := errors.AsType[*failure](err); ok && b.goMod != os.DevNull { // such as a mistake in go.mod
+		if failed, ok := errors.AsType[*commandError](err); ok && b.goMod != os.DevNull { // such as a mistake in go.mod
 			return exit.Errorf("", "look for the program's source: %s", failed.output)
 		}
 	}
 	return exit.Errorf("type it in your program's repository, or name the main package: holon dev ./cmd/NAME",
-		"dev builds the program from its source, but found no main package of a Go module in %s", filepath.Join(b.dir, named))
+		"dev builds the program from its source, but found no main package of a Go module in %s", filepath.Join(b.dir, requested))
 }
 
 // generate brings the generated files of contracts up to date.
 func (b *builder) generate(ctx context.Context, dirs []string) error {
-	_, err := b.run(ctx, "go", append([]string{"generate", "-run", generator}, dirs...)...)
+	_, err := b.run(ctx, "go", append([]string{"generate", "-run", generatorPackage}, dirs...)...)
 	return err
 }
 
@@ -121,40 +121,40 @@ func (b *builder) build(ctx context.Context) (os.FileInfo, error) {
 	return os.Stat(b.binary)
 }
 
-// plan fails if the binary refuses the configuration.
-func (b *builder) plan(ctx context.Context, flags Flags) (p Plan, err error) {
-	out, err := b.run(ctx, b.binary, flags.after("dev", "--plan")...)
+// readPlan fails if the binary refuses the configuration.
+func (b *builder) readPlan(ctx context.Context, flags Flags) (p Plan, err error) {
+	out, err := b.run(ctx, b.binary, flags.commandArgs("dev", "--plan")...)
 	if err != nil {
 		return p, err
 	}
-	_, plan, _ := bytes.Cut(out, []byte(planMark))
+	_, plan, _ := bytes.Cut(out, []byte(planPrefix))
 	if json.NewDecoder(bytes.NewReader(plan)).Decode(&p) != nil || len(p.Modules) == 0 {
 		return p, fmt.Errorf("%s does not name its modules: its main function must call cmd.Main, and leave the command dev alone", b.pkg)
 	}
 	return p, nil
 }
 
-// ask runs a command that prints JSON.
-func (b *builder) ask(ctx context.Context, answer any, name string, args ...string) error {
+// runJSON runs a command that prints JSON.
+func (b *builder) runJSON(ctx context.Context, result any, name string, args ...string) error {
 	out, err := b.run(ctx, name, args...)
 	if err != nil {
 		return err
 	}
-	if err := json.Unmarshal(out, answer); err != nil {
+	if err := json.Unmarshal(out, result); err != nil {
 		return fmt.Errorf("read the output of %s %s: %w", filepath.Base(name), args[0], err)
 	}
 	return nil
 }
 
-// failure is a command that has failed, with what it said.
-type failure struct{ output string }
+// commandError is a command that has failed, with what it said.
+type commandError struct{ output string }
 
-func (f *failure) Error() string { return f.output }
+func (f *commandError) Error() string { return f.output }
 
 // run returns the standard output of a command.
 func (b *builder) run(ctx context.Context, name string, args ...string) ([]byte, error) {
 	// With its temporary files beside the binary, go replaces the binary in one step: a cancelled build cannot leave half of one.
-	g, err := process.New(b.binaryDir, "holon-dev-")
+	g, err := process.NewGroup(b.binaryDir, "holon-dev-")
 	if err != nil {
 		return nil, err
 	}
@@ -164,7 +164,7 @@ func (b *builder) run(ctx context.Context, name string, args ...string) ([]byte,
 	c.Dir, c.Env, c.Stderr = b.dir, append(slices.Clone(b.env), "GOTMPDIR="+g.Dir), &stderr
 	out, err := c.Output()
 	if _, exited := errors.AsType[*exec.ExitError](err); exited && stderr.Len() > 0 {
-		return nil, &failure{strings.TrimSpace(stderr.String())}
+		return nil, &commandError{strings.TrimSpace(stderr.String())}
 	}
 	if err != nil {
 		return nil, fmt.Errorf("run %s %s: %w", filepath.Base(name), args[0], err)

@@ -27,11 +27,11 @@ import (
 	"holon/modules/modulestest/testenv"
 )
 
-// splitIn names a folder in which this test binary is dev --split, to be killed.
-const splitIn = "DEV_TEST_SPLIT_IN"
+// splitDirVariable names a folder in which this test binary is dev --split, to be killed.
+const splitDirVariable = "DEV_TEST_SPLIT_IN"
 
 func TestMain(m *testing.M) {
-	if dir := os.Getenv(splitIn); dir != "" {
+	if dir := os.Getenv(splitDirVariable); dir != "" {
 		o := optionsIn(dir, os.Stdout)
 		o.Split, o.Flags = true, Flags{"new-store": "b", "health-addr": "127.0.0.1:1"}
 		fmt.Println(Run(context.Background(), o))
@@ -42,8 +42,8 @@ func TestMain(m *testing.M) {
 
 func optionsIn(dir string, out io.Writer) Options {
 	return Options{
-		Dir: dir, Cache: filepath.Join(dir, ".cache"), Env: append(os.Environ(), "GOWORK=off"), Out: out, Err: out, Configs: []string{"holon.yaml"},
-		First: Plan{HTTP: anyPort}, Flags: Flags{"strict": "true"},
+		Dir: dir, CacheDir: filepath.Join(dir, ".cache"), Env: append(os.Environ(), "GOWORK=off"), Out: out, Err: out, ConfigFiles: []string{"holon.yaml"},
+		InitialPlan: Plan{HTTP: anyPort}, Flags: Flags{"strict": "true"},
 		Listen: func(addr string) (net.Listener, error) {
 			ln, err := net.Listen("tcp", addr)
 			if err == nil {
@@ -54,8 +54,8 @@ func optionsIn(dir string, out io.Writer) Options {
 	}
 }
 
-// terminal has what dev and its nodes have printed.
-type terminal struct {
+// capturedOutput has what dev and its nodes have printed.
+type capturedOutput struct {
 	t *testing.T
 
 	mu   sync.Mutex
@@ -63,20 +63,20 @@ type terminal struct {
 	read int
 }
 
-func (o *terminal) Write(b []byte) (int, error) {
+func (o *capturedOutput) Write(b []byte) (int, error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return o.all.Write(b)
 }
 
-func (o *terminal) String() string {
+func (o *capturedOutput) String() string {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return o.all.String()
 }
 
 // await returns the last group of the next match.
-func (o *terminal) await(pattern string) (last string) {
+func (o *capturedOutput) await(pattern string) (last string) {
 	o.t.Helper()
 	wanted := regexp.MustCompile("(?s)" + pattern)
 	require.Eventually(o.t, func() bool {
@@ -91,7 +91,7 @@ func (o *terminal) await(pattern string) (last string) {
 }
 
 // pids are those of all nodes so far.
-func (o *terminal) pids() (all []int) {
+func (o *capturedOutput) pids() (all []int) {
 	for _, m := range regexp.MustCompile(`pid (\d+)`).FindAllStringSubmatch(o.String(), -1) {
 		pid, _ := strconv.Atoi(m[1])
 		all = append(all, pid)
@@ -100,7 +100,7 @@ func (o *terminal) pids() (all []int) {
 }
 
 // requireNoneLeft takes a zombie for gone: in a container there may be nobody to wait for an orphan.
-func (o *terminal) requireNoneLeft() {
+func (o *capturedOutput) requireNoneLeft() {
 	o.t.Helper()
 	for _, pid := range o.pids() {
 		require.Eventually(o.t, func() bool {
@@ -144,7 +144,7 @@ func TestSession(t *testing.T) {
 		save(t, dir, "contract/contract.go", strings.Replace(string(tiny.Files[2].Data), "// one", "// "+word, 1))
 	}
 
-	out := &terminal{t: t}
+	out := &capturedOutput{t: t}
 	ctx, cancel := context.WithCancel(t.Context())
 	var running sync.WaitGroup
 	stop := func() { cancel(); running.Wait() }
@@ -158,12 +158,12 @@ func TestSession(t *testing.T) {
 	require.Equal(t, "200 one glad ", get(addr))
 
 	var load sync.WaitGroup
-	loading, enough := context.WithCancel(ctx)
-	defer func() { enough(); load.Wait() }()
-	answers := make(map[string]bool)
+	loading, stopLoad := context.WithCancel(ctx)
+	defer func() { stopLoad(); load.Wait() }()
+	statuses := make(map[string]bool)
 	load.Go(func() {
 		for tick := time.Tick(3 * time.Millisecond); loading.Err() == nil; <-tick {
-			answers[get(addr)[:3]] = true
+			statuses[get(addr)[:3]] = true
 		}
 	})
 	save(t, dir, "contract/more.go", "package contract\nfunc (")
@@ -182,9 +182,9 @@ func TestSession(t *testing.T) {
 	save(t, dir, "holon.yaml", "fine") // which must cancel what hangs
 	out.await(`dev: ready`)
 	require.Equal(t, "200 two glad fine", get(addr))
-	enough()
+	stopLoad()
 	load.Wait()
-	require.Equal(t, map[string]bool{"200": true}, answers)
+	require.Equal(t, map[string]bool{"200": true}, statuses)
 	require.NotContains(t, out.String(), "contract.gen.go changed")
 	require.Len(t, out.pids(), 3)
 
@@ -207,10 +207,10 @@ func TestSession(t *testing.T) {
 func splitAndKill(t *testing.T, dir string) {
 	t.Helper()
 	save(t, dir, "holon.yaml", "broken")
-	out, scratch := &terminal{t: t}, filepath.Join(dir, ".tmp")
+	out, scratch := &capturedOutput{t: t}, filepath.Join(dir, ".tmp")
 	require.NoError(t, os.Mkdir(scratch, 0o700))
 	c := exec.Command(os.Args[0])
-	c.Env, c.Stdout, c.Stderr = append(os.Environ(), splitIn+"="+dir, "TMPDIR="+scratch), out, out
+	c.Env, c.Stdout, c.Stderr = append(os.Environ(), splitDirVariable+"="+dir, "TMPDIR="+scratch), out, out
 	dev, err := process.Start(c, func(bool) {})
 	require.NoError(t, err)
 	defer dev.Kill()

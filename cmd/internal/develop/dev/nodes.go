@@ -13,19 +13,19 @@ import (
 	"holon/cmd/internal/process"
 )
 
-// SetBySplit are the flags that --split decides for each node, so that the nodes form a cluster of their own on loopback.
-var SetBySplit = Flags{
+// FlagsSetBySplit are the flags that --split decides for each node, so that the nodes form a cluster of their own on loopback.
+var FlagsSetBySplit = Flags{
 	"name": "", "join": "", "listen": "", "advertise": "", "bundle": "", "start-alone": "false",
 	"node-addr": anyPort, "gossip-addr": anyPort, "node-advertise-port": "0", "gossip-advertise-port": "0",
 }
 
 const anyPort = "127.0.0.1:0"
 
-// stopWithin is how long a node has to finish its requests before it is killed. A stream would hold up each restart for much longer.
-const stopWithin = 5 * time.Second
+// stopTimeout is how long a node has to finish its requests before it is killed. A stream would hold up each restart for much longer.
+const stopTimeout = 5 * time.Second
 
-// fleet is the processes of one build.
-type fleet struct {
+// nodeSet is the processes of one build.
+type nodeSet struct {
 	Options
 	binary string
 	output *output
@@ -40,39 +40,39 @@ type fleet struct {
 // node is one process of the program.
 type node struct {
 	*process.Child
-	// title names it in messages.
-	title string
-	// public says that it serves the socket.
-	public bool
+	// displayName names it in messages.
+	displayName string
+	// servesAPI says that it serves the socket.
+	servesAPI bool
 }
 
 // start returns when all nodes are ready. If it fails, the caller must call stop.
-func (f *fleet) start(ctx context.Context, p Plan, dataDir string, s *socket) error {
-	f.exits = make(chan *node, len(p.Modules))
-	waves, seed := f.layOut(p), ""
+func (ns *nodeSet) start(ctx context.Context, p Plan, dataDir string, s *apiSocket) error {
+	ns.exits = make(chan *node, len(p.Modules))
+	waves, seed := ns.flagsByWave(p), ""
 	for i, wave := range waves {
-		f.waves = append(f.waves, nil)
+		ns.waves = append(ns.waves, nil)
 		for _, flags := range wave {
-			if f.Split {
+			if ns.Split {
 				flags["join"] = seed // empty for the first node, which founds the cluster
 			}
-			var public *os.File
+			var publicSocket *os.File
 			if s.file != nil {
 				flags["http-addr"] = s.addr // a node without the gateway needs it for links in mails
 				if i == len(waves)-1 {
-					public = s.file
+					publicSocket = s.file
 				}
 			}
-			n, err := f.launch(p, flags, public)
+			n, err := ns.launch(p, flags, publicSocket)
 			if err != nil {
 				return err
 			}
-			f.waves[i] = append(f.waves[i], n)
+			ns.waves[i] = append(ns.waves[i], n)
 		}
-		for _, n := range f.waves[i] {
+		for _, n := range ns.waves[i] {
 			status, err := n.AwaitNode(ctx, dataDir, startFinished)
 			if err != nil && ctx.Err() == nil {
-				return fmt.Errorf("%s did not start (%s)", n.title, n.Wait())
+				return fmt.Errorf("%s did not start (%s)", n.displayName, n.Wait())
 			} else if err != nil {
 				return ctx.Err()
 			}
@@ -86,15 +86,15 @@ func (f *fleet) start(ctx context.Context, p Plan, dataDir string, s *socket) er
 // the developer may be working on that module, and the other modules should serve meanwhile.
 func startFinished(s process.NodeStatus) bool { return s.Faults["node"] == "" || s.WaitsFor != "" }
 
-// layOut returns the flags of each node, by wave.
-func (f *fleet) layOut(p Plan) (waves [][]Flags) {
-	common := f.Flags.with(Flags{"lb-grace": "0s"}) // no load balancer has to notice a stop
-	if !f.Split {
+// flagsByWave returns the flags of each node, by wave.
+func (ns *nodeSet) flagsByWave(p Plan) (waves [][]Flags) {
+	common := ns.Flags.with(Flags{"lb-grace": "0s"}) // no load balancer has to notice a stop
+	if !ns.Split {
 		return [][]Flags{{common}}
 	}
 	last := len(p.Modules) - 1
 	for i, module := range p.Modules {
-		flags := common.with(SetBySplit).with(Flags{"name": module, "modules": module})
+		flags := common.with(FlagsSetBySplit).with(Flags{"name": module, "modules": module})
 		if i < last { // the last one has the usual ports
 			flags["admin-addr"], flags["health-addr"] = anyPort, ""
 		}
@@ -114,49 +114,49 @@ func (f *fleet) layOut(p Plan) (waves [][]Flags) {
 
 // launch starts a node in a process group of its own, so that the node's children end with it. If public is not nil, the node
 // inherits that socket in the way that systemd passes one (sd_listen_fds).
-func (f *fleet) launch(p Plan, flags Flags, public *os.File) (*node, error) {
-	group, err := process.New("", "holon-dev-")
+func (ns *nodeSet) launch(p Plan, flags Flags, publicSocket *os.File) (*node, error) {
+	group, err := process.NewGroup("", "holon-dev-")
 	if err != nil {
 		return nil, err
 	}
-	c := group.Command(context.Background(), f.binary, flags.after("run")...) // stop ends it
-	c.Dir, c.Env, c.Stdout, c.Stderr = f.Dir, f.Env, f.Out, f.Err
-	n, flush := &node{title: "the program", public: public != nil}, func() {}
-	if f.Split {
+	c := group.Command(context.Background(), ns.binary, flags.commandArgs("run")...) // stop ends it
+	c.Dir, c.Env, c.Stdout, c.Stderr = ns.Dir, ns.Env, ns.Out, ns.Err
+	n, flush := &node{displayName: "the program", servesAPI: publicSocket != nil}, func() {}
+	if ns.Split {
 		width := len(slices.MaxFunc(p.Modules, func(a, b string) int { return len(a) - len(b) }))
 		prefix := fmt.Sprintf("%-*s | ", width, flags["name"])
-		out, errs := f.output.prefixed(f.Out, prefix), f.output.prefixed(f.Err, prefix)
-		n.title, c.Stdout, c.Stderr, flush = "node "+flags["name"], out, errs, func() { out.Flush(); errs.Flush() }
+		out, errs := ns.output.prefixed(ns.Out, prefix), ns.output.prefixed(ns.Err, prefix)
+		n.displayName, c.Stdout, c.Stderr, flush = "node "+flags["name"], out, errs, func() { out.Flush(); errs.Flush() }
 	}
-	if n.public {
-		c.Env, c.ExtraFiles = append(slices.Clip(c.Env), "LISTEN_FDS=1", "LISTEN_FDNAMES=http"), []*os.File{public}
+	if n.servesAPI {
+		c.Env, c.ExtraFiles = append(slices.Clip(c.Env), "LISTEN_FDS=1", "LISTEN_FDNAMES=http"), []*os.File{publicSocket}
 		// LISTEN_PID must be the id of the new process, which only that process knows.
 		c.Path, c.Args = "/bin/sh", append([]string{"sh", "-c", `LISTEN_PID=$$ exec "$0" "$@"`}, c.Args...)
 	}
 	n.Child, err = process.Start(c, func(bool) {
 		_ = group.Close() // its folder is temporary
 		flush()
-		f.exits <- n
+		ns.exits <- n
 	})
 	if err != nil {
 		_ = group.Close() // its folder is temporary
-		return nil, fmt.Errorf("start %s: %w", n.title, err)
+		return nil, fmt.Errorf("start %s: %w", n.displayName, err)
 	}
 	return n, nil
 }
 
 // stop returns when all nodes are gone.
-func (f *fleet) stop() {
-	for _, wave := range slices.Backward(f.waves) {
+func (ns *nodeSet) stop() {
+	for _, wave := range slices.Backward(ns.waves) {
 		var stopping sync.WaitGroup
 		for _, n := range wave {
 			stopping.Go(func() {
-				if n.Stop(context.Background(), stopWithin) != nil {
-					f.output.say("%s was killed, because it did not stop within %s", n.title, stopWithin)
+				if n.Stop(context.Background(), stopTimeout) != nil {
+					ns.output.report("%s was killed, because it did not stop within %s", n.displayName, stopTimeout)
 				}
 			})
 		}
 		stopping.Wait()
 	}
-	f.waves, f.exits = nil, nil
+	ns.waves, ns.exits = nil, nil
 }

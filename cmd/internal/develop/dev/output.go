@@ -11,19 +11,19 @@ import (
 // output keeps the lines of dev and of several nodes from mixing.
 type output struct {
 	mu sync.Mutex
-	// own gets what dev says.
-	own io.Writer
+	// messages gets what dev says.
+	messages io.Writer
 }
 
-func (o *output) write(to io.Writer, format string, args ...any) {
+func (o *output) printLine(to io.Writer, format string, args ...any) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	fmt.Fprintf(to, format+"\n", args...)
 }
 
-func (o *output) say(format string, args ...any) { o.write(o.own, "dev: "+format, args...) }
+func (o *output) report(format string, args ...any) { o.printLine(o.messages, "dev: "+format, args...) }
 
 // prefixed returns a writer that writes whole lines, each after a prefix.
 func (o *output) prefixed(to io.Writer, prefix string) *process.LineWriter {
-	return &process.LineWriter{OnLine: func(line string) { o.write(to, "%s%s", prefix, line) }}
+	return &process.LineWriter{OnLine: func(line string) { o.printLine(to, "%s%s", prefix, line) }}
 }

@@ -11,7 +11,7 @@ import (
 	"holon/transport/contract"
 )
 
-const gateway = string(contract.Gateway)
+const gatewayModule = string(contract.Gateway)
 
 // Plan is what a binary would run with the given flags. Each new binary is asked for it, because the one that runs dev does not know the
 // modules and settings that were added since. So it may gain fields, but must not lose any.
@@ -25,27 +25,27 @@ type Plan struct {
 	LogFormat string `json:"log_format"`
 }
 
-// PlanOf returns the plan of this binary.
-func PlanOf(s *settings.Settings) Plan {
+// NewPlan returns the plan of this binary.
+func NewPlan(s *settings.Settings) Plan {
 	p := Plan{Modules: slices.Clone(s.Placed), DataDir: s.Config.Data.Dir, Config: s.File, LogFormat: s.Config.Log.Format}
 	rank := make(map[string]int)
 	for _, m := range s.Program.Modules {
 		rank[m.Name] = len(m.Needs)
 	}
-	rank[gateway] = len(s.Program.Modules)
+	rank[gatewayModule] = len(s.Program.Modules)
 	slices.SortStableFunc(p.Modules, func(a, b string) int { return cmp.Compare(rank[a], rank[b]) })
-	if s.Runs(gateway) {
+	if s.Runs(gatewayModule) {
 		p.HTTP = s.Config.HTTP.Addr
 	}
 	return p
 }
 
-// planMark comes before the plan, because a program's main function may print something of its own.
-const planMark = "holon dev plan: "
+// planPrefix comes before the plan, because a program's main function may print something of its own.
+const planPrefix = "holon dev plan: "
 
 // Print writes the plan for dev to read.
 func (p Plan) Print(w io.Writer) error {
-	if _, err := io.WriteString(w, planMark); err != nil {
+	if _, err := io.WriteString(w, planPrefix); err != nil {
 		return err
 	}
 	return json.NewEncoder(w).Encode(p)
@@ -62,9 +62,9 @@ func (f Flags) with(others Flags) Flags {
 	return all
 }
 
-func (f Flags) after(words ...string) []string {
+func (f Flags) commandArgs(args ...string) []string {
 	for _, name := range slices.Sorted(maps.Keys(f)) {
-		words = append(words, "--"+name+"="+f[name])
+		args = append(args, "--"+name+"="+f[name])
 	}
-	return words
+	return args
 }

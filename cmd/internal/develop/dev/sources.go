@@ -15,35 +15,35 @@ import (
 	"golang.org/x/mod/modfile"
 )
 
-// stamp changes when a file is saved.
-type stamp struct{ size, modified int64 }
+// fileStamp changes when a file is saved.
+type fileStamp struct{ size, modified int64 }
 
 // sources are the files that a build and its start depend on, at one moment.
 type sources struct {
-	files map[string]stamp
+	files map[string]fileStamp
 	// dirs are the folders where such files may appear.
 	dirs []string
-	// contracts has a digest of the hand-written files for each package that uses the generator.
-	contracts map[string][sha256.Size]byte
+	// contractDigests has a digest of the hand-written files for each package that uses the generator.
+	contractDigests map[string][sha256.Size]byte
 }
 
 func (s *sources) add(path string) {
 	if info, err := os.Stat(path); err == nil && info.Mode().IsRegular() {
-		s.files[path] = stamp{info.Size(), info.ModTime().UnixNano()}
+		s.files[path] = fileStamp{info.Size(), info.ModTime().UnixNano()}
 	}
 }
 
-// addSingle adds a file outside of the packages, which may not exist yet.
-func (s *sources) addSingle(path string) {
+// addStandalone adds a file outside of the packages, which may not exist yet.
+func (s *sources) addStandalone(path string) {
 	s.add(path)
 	s.dirs = append(s.dirs, filepath.Dir(path))
 	if target, err := filepath.EvalSymlinks(path); err == nil && target != path {
-		s.addSingle(target)
+		s.addStandalone(target)
 	}
 }
 
-// since returns the files that are new, changed or gone, sorted.
-func (s sources) since(old sources) (changed []string) {
+// changedSince returns the files that are new, changed or gone, sorted.
+func (s sources) changedSince(old sources) (changed []string) {
 	all := maps.Clone(s.files)
 	maps.Copy(all, old.files)
 	for _, path := range slices.Sorted(maps.Keys(all)) {
@@ -54,17 +54,17 @@ func (s sources) since(old sources) (changed []string) {
 	return changed
 }
 
-// only returns the stamps of some files.
-func (s sources) only(paths []string) map[string]stamp {
-	stamps := make(map[string]stamp)
+// stampsOf returns the stamps of some files.
+func (s sources) stampsOf(paths []string) map[string]fileStamp {
+	stamps := make(map[string]fileStamp)
 	for _, path := range paths {
 		stamps[path] = s.files[path]
 	}
 	return stamps
 }
 
-// tree finds the sources of the main modules, and of the modules that they replace by a folder.
-type tree struct {
+// sourceScanner finds the sources of the main modules, and of the modules that they replace by a folder.
+type sourceScanner struct {
 	goMod, goWork string
 	// packages are by folder. One is read again only when its files have changed.
 	packages map[string]goPackage
@@ -72,77 +72,77 @@ type tree struct {
 
 // goPackage is what the Go files of a folder say.
 type goPackage struct {
-	files    map[string]stamp
-	embeds   []string
-	contract bool
-	digest   [sha256.Size]byte
+	files         map[string]fileStamp
+	embedPatterns []string
+	isContract    bool
+	digest        [sha256.Size]byte
 }
 
 // scan passes over what it cannot read: the build reports that, if it matters.
-func (t *tree) scan(dataDir string, configs []string) sources {
-	s := sources{files: make(map[string]stamp), contracts: make(map[string][sha256.Size]byte)}
+func (t *sourceScanner) scan(dataDir string, configs []string) sources {
+	s := sources{files: make(map[string]fileStamp), contractDigests: make(map[string][sha256.Size]byte)}
 	for _, path := range configs {
-		s.addSingle(path)
+		s.addStandalone(path)
 	}
 	if t.goWork != "" {
-		s.addSingle(t.goWork)
+		s.addStandalone(t.goWork)
 	}
-	for root, main := range t.roots() {
+	for root, isMain := range t.moduleRoots() {
 		s.add(filepath.Join(root, "go.mod"))
 		s.add(filepath.Join(root, "go.sum"))
 		s.add(filepath.Join(root, "vendor", "modules.txt"))
-		t.walk(&s, root, dataDir, main)
+		t.walk(&s, root, dataDir, isMain)
 	}
 	return s
 }
 
-// roots returns the folders of the modules, with true for the main ones.
-func (t *tree) roots() map[string]bool {
+// moduleRoots returns the folders of the modules, with true for the main ones.
+func (t *sourceScanner) moduleRoots() map[string]bool {
 	roots := make(map[string]bool)
-	replaced := func(from string, all []*modfile.Replace) {
+	addReplaced := func(from string, all []*modfile.Replace) {
 		for _, r := range all {
 			if dir := absolutePath(from, r.New.Path); r.New.Version == "" && !roots[dir] {
 				roots[dir] = false
 			}
 		}
 	}
-	use := func(dir string) {
+	addMain := func(dir string) {
 		roots[dir] = true
 		raw, _ := os.ReadFile(filepath.Join(dir, "go.mod"))
 		if mod, err := modfile.Parse("go.mod", raw, nil); err == nil {
-			replaced(dir, mod.Replace)
+			addReplaced(dir, mod.Replace)
 		}
 	}
 	if t.goMod != os.DevNull {
-		use(filepath.Dir(t.goMod))
+		addMain(filepath.Dir(t.goMod))
 	}
 	raw, _ := os.ReadFile(t.goWork)
 	if work, err := modfile.ParseWork("go.work", raw, nil); err == nil {
 		for _, u := range work.Use {
-			use(absolutePath(filepath.Dir(t.goWork), u.Path))
+			addMain(absolutePath(filepath.Dir(t.goWork), u.Path))
 		}
-		replaced(filepath.Dir(t.goWork), work.Replace)
+		addReplaced(filepath.Dir(t.goWork), work.Replace)
 	}
 	return roots
 }
 
 // walk adds the package in a folder and those below it.
-func (t *tree) walk(s *sources, dir, dataDir string, main bool) {
+func (t *sourceScanner) walk(s *sources, dir, dataDir string, isMain bool) {
 	entries, err := os.ReadDir(dir)
 	if err != nil {
 		return
 	}
 	s.dirs = append(s.dirs, dir)
-	code := sources{files: make(map[string]stamp)}
+	code := sources{files: make(map[string]fileStamp)}
 	for _, e := range entries {
 		switch name, path := e.Name(), filepath.Join(dir, e.Name()); {
-		case hidden(name):
+		case ignoredByGo(name):
 		case !e.IsDir():
 			if slices.Contains([]string{".go", ".s", ".c", ".h"}, filepath.Ext(name)) && !strings.HasSuffix(name, "_test.go") {
 				code.add(path)
 			}
 		case path != dataDir && !slices.Contains([]string{"testdata", "vendor", "node_modules"}, name) && !isModule(path):
-			t.walk(s, path, dataDir, main)
+			t.walk(s, path, dataDir, isMain)
 		}
 	}
 	p := t.packages[dir]
@@ -151,16 +151,18 @@ func (t *tree) walk(s *sources, dir, dataDir string, main bool) {
 		t.packages[dir] = p
 	}
 	maps.Copy(s.files, p.files)
-	for _, pattern := range p.embeds {
+	for _, pattern := range p.embedPatterns {
 		s.addEmbedded(dir, pattern)
 	}
-	if p.contract && main {
-		s.contracts[dir] = p.digest
+	if p.isContract && isMain {
+		s.contractDigests[dir] = p.digest
 	}
 }
 
-// hidden reports whether Go passes over a file or folder of this name.
-func hidden(name string) bool { return strings.HasPrefix(name, ".") || strings.HasPrefix(name, "_") }
+// ignoredByGo reports whether Go passes over a file or folder of this name.
+func ignoredByGo(name string) bool {
+	return strings.HasPrefix(name, ".") || strings.HasPrefix(name, "_")
+}
 
 func isModule(dir string) bool {
 	_, err := os.Stat(filepath.Join(dir, "go.mod"))
@@ -168,27 +170,27 @@ func isModule(dir string) bool {
 }
 
 var (
-	generateLine  = regexp.MustCompile(`(?m)^//go:generate .*` + generator)
-	generatedLine = regexp.MustCompile(`(?m)^// Code generated .* DO NOT EDIT\.\r?$`)
+	generateDirective = regexp.MustCompile(`(?m)^//go:generate .*` + generatorPackage)
+	generatedHeader   = regexp.MustCompile(`(?m)^// Code generated .* DO NOT EDIT\.\r?$`)
 )
 
-func readPackage(dir string, files map[string]stamp) goPackage {
-	p, digest, embeds := goPackage{files: files}, sha256.New(), false
+func readPackage(dir string, files map[string]fileStamp) goPackage {
+	p, digest, hasEmbeds := goPackage{files: files}, sha256.New(), false
 	for _, path := range slices.Sorted(maps.Keys(files)) {
 		raw, _ := os.ReadFile(path)
-		if generatedLine.Match(raw) {
+		if generatedHeader.Match(raw) {
 			raw = nil // only its name counts, so that a deleted one is generated again
 		}
 		fmt.Fprintf(digest, "%s %d %s", path, len(raw), raw)
-		p.contract = p.contract || generateLine.Match(raw)
-		embeds = embeds || strings.Contains(string(raw), "//go:embed")
+		p.isContract = p.isContract || generateDirective.Match(raw)
+		hasEmbeds = hasEmbeds || strings.Contains(string(raw), "//go:embed")
 	}
 	digest.Sum(p.digest[:0])
-	if embeds {
+	if hasEmbeds {
 		all := build.Default
 		all.UseAllFiles = true // whatever the build's tags are
 		found, _ := all.ImportDir(dir, 0)
-		p.embeds = found.EmbedPatterns
+		p.embedPatterns = found.EmbedPatterns
 	}
 	return p
 }
@@ -201,13 +203,13 @@ func (s *sources) addEmbedded(dir, pattern string) {
 	for _, match := range matches {
 		s.dirs = append(s.dirs, filepath.Dir(filepath.Join(dir, match)))
 		_ = fs.WalkDir(within, match, func(name string, e fs.DirEntry, err error) error {
-			switch skip := name != match && !withHidden && e != nil && hidden(e.Name()); {
+			switch skip := name != match && !withHidden && e != nil && ignoredByGo(e.Name()); {
 			case err != nil:
 			case e.IsDir() && skip:
 				return fs.SkipDir
 			case e.IsDir():
 				s.dirs = append(s.dirs, filepath.Join(dir, name))
-			case !skip && !editorFile.MatchString(e.Name()):
+			case !skip && !editorTempFile.MatchString(e.Name()):
 				s.add(filepath.Join(dir, name))
 			}
 			return nil
@@ -215,5 +217,5 @@ func (s *sources) addEmbedded(dir, pattern string) {
 	}
 }
 
-// editorFile matches the backups, locks and swap files of Vim, Emacs and JetBrains.
-var editorFile = regexp.MustCompile(`~$|^\.?#|^\..*\.sw.$|^4913$|___jb_\w+___$|^\.DS_Store$`)
+// editorTempFile matches the backups, locks and swap files of Vim, Emacs and JetBrains.
+var editorTempFile = regexp.MustCompile(`~$|^\.?#|^\..*\.sw.$|^4913$|___jb_\w+___$|^\.DS_Store$`)

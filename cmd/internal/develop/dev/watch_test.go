@@ -26,11 +26,11 @@ func TestWatch(t *testing.T) {
 	w, err := newWatcher(filepath.Join(dir, "app", "go.mod"), "")
 	require.NoError(t, err)
 	defer w.events.Close()
-	w.dataDir, w.configs = filepath.Join(dir, "app", "data"), []string{filepath.Join(dir, "etc", "holon.yaml")}
+	w.dataDir, w.configFiles = filepath.Join(dir, "app", "data"), []string{filepath.Join(dir, "etc", "holon.yaml")}
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 
-	for i, counts := range []string{
+	for i, watched := range []string{
 		"app/new/deep/new.go", "app/new/deep/new.go", "app/store/migrations/postgres/2.sql", "app/store/web/a.html", "app/store/_assets/.b", "lib/lib.go",
 		"etc/holon.yaml", "app/go.sum",
 	} {
@@ -43,10 +43,10 @@ func TestWatch(t *testing.T) {
 		} {
 			save(t, dir, name, content)
 		}
-		save(t, dir, counts, content)
-		changed, err := w.await(ctx, before)
+		save(t, dir, watched, content)
+		changed, err := w.awaitChange(ctx, before)
 		require.NoError(t, err)
-		require.Equal(t, []string{filepath.Join(dir, counts)}, changed)
+		require.Equal(t, []string{filepath.Join(dir, watched)}, changed)
 	}
 
 	// These need the watch on a folder that was made while dev ran, and then on another folder of the same name.
@@ -60,7 +60,7 @@ func TestWatch(t *testing.T) {
 		before, err := w.scan()
 		require.NoError(t, err)
 		require.NoError(t, change())
-		changed, err := w.await(ctx, before)
+		changed, err := w.awaitChange(ctx, before)
 		require.NoError(t, err)
 		require.Equal(t, []string{path}, changed)
 	}

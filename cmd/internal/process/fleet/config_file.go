@@ -15,45 +15,45 @@ import (
 	"holon/configs"
 )
 
-// ignored begins a top-level key that a node does not read.
-const ignored = "x-left-out-"
+// ignoredKeyPrefix begins a top-level key that a node does not read.
+const ignoredKeyPrefix = "x-left-out-"
 
-// harmless are the top-level keys of the node's own settings that a file may give. All others are left out, also those that are added later.
-var harmless = []string{"strict", "ca_file", "guarded_modules", "delivery", "log"}
+// harmlessKeys are the top-level keys of the node's own settings that a file may give. All others are left out, also those that are added later.
+var harmlessKeys = []string{"strict", "ca_file", "guarded_modules", "delivery", "log"}
 
-// read takes a configuration file, and renames the top-level keys that could reach outside, unless they are used. Renaming keeps the file's
+// readConfigFile takes a configuration file, and renames the top-level keys that could reach outside, unless they are used. Renaming keeps the file's
 // anchors, its line numbers and the spelling of its values.
-func (s *Settings) read(p program.Program, path string, used []string) error {
+func (s *Settings) readConfigFile(p program.Program, path string, usedKeys []string) error {
 	original, err := settings.LoadFrom(p, configs.Sources{File: path, Flags: map[string]string{"data.dir": os.DevNull}})
-	if bad, ok := errors.AsType[*configs.Error](err); original == nil || ok && bad.Key == "" {
+	if configErr, ok := errors.AsType[*configs.Error](err); original == nil || ok && configErr.Key == "" {
 		return err // an error in a setting is for later: it may be left out
 	}
-	var unwanted []string
+	var unwantedKeys []string
 	for _, e := range original.Entries() {
 		key, _, _ := strings.Cut(e.Key, ".")
-		if (e.Flag != "" || !p.HasModule(key)) && !slices.Contains(harmless, key) && !slices.Contains(used, key) {
-			unwanted = append(unwanted, key)
+		if (e.Flag != "" || !p.HasModule(key)) && !slices.Contains(harmlessKeys, key) && !slices.Contains(usedKeys, key) {
+			unwantedKeys = append(unwantedKeys, key)
 		}
 	}
 	raw, err := os.ReadFile(path)
 	if err != nil {
 		return err
 	}
-	s.file, s.LeftOut = rename(strings.ReplaceAll(strings.TrimPrefix(string(raw), "\uFEFF"), "\r\n", "\n"), unwanted)
+	s.configYAML, s.OmittedKeys = renameTopLevelKeys(strings.ReplaceAll(strings.TrimPrefix(string(raw), "\uFEFF"), "\r\n", "\n"), unwantedKeys)
 	copied, err := s.load(p, path)
 	if copied == nil {
 		return err
 	}
 	for _, e := range copied.Entries() {
-		if key, _, _ := strings.Cut(e.Key, "."); slices.Contains(unwanted, key) && copied.Origin(e.Key).Layer == configs.FromFile {
+		if key, _, _ := strings.Cut(e.Key, "."); slices.Contains(unwantedKeys, key) && copied.Origin(e.Key).Layer == configs.FromFile {
 			return &exit.Error{Code: exit.Config, Text: path + ": cannot leave out " + key, Next: "save the file as UTF-8, or remove " + key + " from a copy"}
 		}
 	}
 	return nil
 }
 
-// rename returns a YAML text with ignored before some of its top-level keys, and the keys that it found.
-func rename(text string, keys []string) (renamed []byte, found []string) {
+// renameTopLevelKeys returns a YAML text with ignored before some of its top-level keys, and the keys that it found.
+func renameTopLevelKeys(text string, keys []string) (renamed []byte, found []string) {
 	file, err := parser.ParseBytes([]byte(text), 0, parser.AllowDuplicateMapKey())
 	if err != nil {
 		return []byte(text), nil
@@ -71,7 +71,7 @@ func rename(text string, keys []string) (renamed []byte, found []string) {
 			}
 			line := []rune(lines[key.Position.Line-1])
 			at := min(key.Position.Column-1, len(line))
-			lines[key.Position.Line-1] = string(line[:at]) + strings.Replace(string(line[at:]), key.Value, ignored+key.Value, 1)
+			lines[key.Position.Line-1] = string(line[:at]) + strings.Replace(string(line[at:]), key.Value, ignoredKeyPrefix+key.Value, 1)
 			found = slices.Insert(found, 0, key.Value)
 		}
 	}

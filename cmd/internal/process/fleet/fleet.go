@@ -29,19 +29,19 @@ const NodeCommand = "fleet-node"
 // Options say what a fleet is made of.
 type Options struct {
 	Program program.Program
-	// Verb is the command that runs the fleet, for the name of its folder. Empty means chaos.
-	Verb string
+	// CommandName is the command that runs the fleet, for the name of its folder. Empty means chaos.
+	CommandName string
 	// Env is the caller's environment. Nodes get it without the variables that holon reads.
 	Env []string
 	// Settings are those of all nodes; nil means the defaults.
 	Settings *Settings
 	// Placement has the modules of each node, as Program.Apart returns them.
 	Placement [][]string
-	// Links makes Delay, Cut and RTT work. RTT is the round-trip time of a link without a fault.
-	Links bool
-	RTT   time.Duration
-	// Args are further flags of NodeCommand.
-	Args []string
+	// LinkFaults makes Delay, Cut and RTT work. RTT is the round-trip time of a link without a fault.
+	LinkFaults bool
+	RTT        time.Duration
+	// NodeArgs are further flags of NodeCommand.
+	NodeArgs []string
 }
 
 // Fleet is the nodes of one cluster. Its methods are safe for concurrent use, except Add and Close.
@@ -57,15 +57,15 @@ type Fleet struct {
 	schemas schemas
 
 	// mu guards what follows, and the state of each node.
-	mu      sync.Mutex
-	faults  map[[2]*Node]link
-	crashes []Crash
+	mu         sync.Mutex
+	linkFaults map[[2]*Node]linkState
+	crashes    []Crash
 }
 
 // Crash is the end of a node that had started, and that nobody killed or stopped through the fleet.
 type Crash struct {
-	// How is the exit status or the signal, and Log the end of the node's log.
-	Node, How, Log string
+	// ExitStatus is the exit status or the signal, and Log the end of the node's log.
+	Node, ExitStatus, LogTail string
 }
 
 // New makes the folder of a fleet, and starts no node. Close must follow.
@@ -75,19 +75,19 @@ func New(o Options) (f *Fleet, err error) {
 			return nil, err
 		}
 	}
-	f = &Fleet{options: o, faults: make(map[[2]*Node]link), schemas: newSchemas(o.Program, o.Settings.database)}
+	f = &Fleet{options: o, linkFaults: make(map[[2]*Node]linkState), schemas: newSchemas(o.Program, o.Settings.database)}
 	if f.binary, err = os.Executable(); err != nil {
 		return nil, fmt.Errorf("find the binary to run nodes with: %w", err)
 	}
 	tmp, err := filepath.Abs(os.TempDir())
 	if err == nil {
-		f.group, err = process.New(tmp, o.Program.Name+"-"+cmp.Or(o.Verb, "chaos")+"-")
+		f.group, err = process.NewGroup(tmp, o.Program.Name+"-"+cmp.Or(o.CommandName, "chaos")+"-")
 	}
 	if err != nil {
 		return nil, err
 	}
 	f.Dir = f.group.Dir
-	if err := errors.Join(os.Mkdir(f.tmp(), 0o700), os.WriteFile(filepath.Join(f.Dir, configFile), o.Settings.file, 0o600)); err != nil {
+	if err := errors.Join(os.Mkdir(f.tempDir(), 0o700), os.WriteFile(filepath.Join(f.Dir, configFile), o.Settings.configYAML, 0o600)); err != nil {
 		return nil, errors.Join(err, f.group.Close())
 	}
 	for _, modules := range o.Placement {
@@ -95,7 +95,7 @@ func New(o Options) (f *Fleet, err error) {
 		if slices.Contains(modules, "gateway") {
 			name = "edge"
 		}
-		if len(name) > maxName || slices.ContainsFunc(f.Nodes, func(n *Node) bool { return n.Name == name }) {
+		if len(name) > maxNodeNameLength || slices.ContainsFunc(f.Nodes, func(n *Node) bool { return n.Name == name }) {
 			name = fmt.Sprintf("node-%d", len(f.Nodes)+1)
 		}
 		f.Add(name, "", modules...)
@@ -103,8 +103,8 @@ func New(o Options) (f *Fleet, err error) {
 	return f, nil
 }
 
-// maxName is the length of the longest name that is made of a node's modules.
-const maxName = 32
+// maxNodeNameLength is the length of the longest name that is made of a node's modules.
+const maxNodeNameLength = 32
 
 // Add adds a node, and does not start it. dataDir is relative to Dir.
 func (f *Fleet) Add(name, dataDir string, modules ...string) *Node {
@@ -115,7 +115,7 @@ func (f *Fleet) Add(name, dataDir string, modules ...string) *Node {
 
 // Start returns when all nodes are ready. The first one founds the cluster that the others join.
 func (f *Fleet) Start(ctx context.Context) error {
-	if err := f.schemas.check(ctx); err != nil {
+	if err := f.schemas.checkPermission(ctx); err != nil {
 		return err
 	}
 	if err := f.Nodes[0].Start(ctx); err != nil {
@@ -139,9 +139,9 @@ func (f *Fleet) Close() error {
 // URL is the address of the gateway's API.
 func (f *Fleet) URL() string { return f.options.Settings.scheme + "://" + f.Nodes[0].Address("http") }
 
-// Edge is the node with the gateway, as a command finds it.
-func (f *Fleet) Edge() admin.Client {
-	n, _ := f.Nodes[0].Target()
+// GatewayClient is the node with the gateway, as a command finds it.
+func (f *Fleet) GatewayClient() admin.Client {
+	n, _ := f.Nodes[0].AdminClient()
 	return n
 }
 
@@ -152,11 +152,11 @@ func (f *Fleet) Crashes() []Crash {
 	return slices.Clone(f.crashes)
 }
 
-// Run runs a command in the caller's folder, with further variables. holon's verbs in it have the fleet's settings, and find its nodes and no
+// RunCommand runs a command in the caller's folder, with further variables. holon's verbs in it have the fleet's settings, and find its nodes and no
 // others. When ctx ends, the command and its children get SIGTERM, and a second later SIGKILL. No child outlives Run, unless it has left the
 // process group.
-func (f *Fleet) Run(ctx context.Context, argv, env []string, stdout, stderr io.Writer) error {
-	g, err := process.New(f.Dir, "command-")
+func (f *Fleet) RunCommand(ctx context.Context, argv, env []string, stdout, stderr io.Writer) error {
+	g, err := process.NewGroup(f.Dir, "command-")
 	if err != nil {
 		return err
 	}
@@ -173,8 +173,8 @@ func (f *Fleet) Run(ctx context.Context, argv, env []string, stdout, stderr io.W
 // environment returns the variables that give a process the fleet's settings and a node's data dir.
 func (f *Fleet) environment(n *Node) []string {
 	return append(f.options.Settings.environment(f.schemas.prefix),
-		"HOLON_CONFIG="+filepath.Join(f.Dir, configFile), "HOLON_DATA_DIR="+n.dataDir, "TMPDIR="+f.tmp())
+		"HOLON_CONFIG="+filepath.Join(f.Dir, configFile), "HOLON_DATA_DIR="+n.dataDir, "TMPDIR="+f.tempDir())
 }
 
-// tmp is the TMPDIR of nodes and commands: a process that is killed cannot remove its files.
-func (f *Fleet) tmp() string { return filepath.Join(f.Dir, "tmp") }
+// tempDir is the TMPDIR of nodes and commands: a process that is killed cannot remove its files.
+func (f *Fleet) tempDir() string { return filepath.Join(f.Dir, "tmp") }

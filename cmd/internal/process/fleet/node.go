@@ -18,12 +18,12 @@ import (
 )
 
 const (
-	// patience is how long a node has to start or stop on a busy machine.
-	patience = time.Minute
-	// starts is how often a node is started if its ports are taken.
-	starts = 3
-	// logTail is how much of a log is shown, in bytes.
-	logTail = 2 << 10
+	// startStopTimeout is how long a node has to start or stop on a busy machine.
+	startStopTimeout = time.Minute
+	// maxStartAttempts is how often a node is started if its ports are taken.
+	maxStartAttempts = 3
+	// logTailBytes is how much of a log is shown, in bytes.
+	logTailBytes = 2 << 10
 )
 
 // Node is a node of a fleet. It keeps its name, its data and, unless another process takes them, its ports from one start to the next.
@@ -41,12 +41,12 @@ type Node struct {
 	started bool
 	// addresses are those of the latest start, by the name of the port. The map is replaced, never changed.
 	addresses map[string]string
-	target    admin.Client
+	client    admin.Client
 }
 
 // Start starts the node, unless it runs, and returns when it is ready. It must not be called twice at once.
 func (n *Node) Start(ctx context.Context) error {
-	if _, ready := n.Target(); ready {
+	if _, ready := n.AdminClient(); ready {
 		return nil
 	}
 	if previous := n.Process(); previous != nil {
@@ -60,15 +60,15 @@ func (n *Node) Start(ctx context.Context) error {
 		if n.awaitStarted(ctx, child) {
 			return nil
 		}
-		how := "is not ready after " + patience.String()
+		failure := "is not ready after " + startStopTimeout.String()
 		if wasRunning := child.Kill(); !wasRunning {
-			how = "ended (" + child.Wait().String() + ")"
+			failure = "ended (" + child.Wait().String() + ")"
 		}
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
-		if child.Wait().ExitCode() != exit.InUse || attempt == starts {
-			return exit.Errorf("", "node %s %s; its log ends with:\n%s", n.Name, how, n.logEnd())
+		if child.Wait().ExitCode() != exit.InUse || attempt == maxStartAttempts {
+			return exit.Errorf("", "node %s %s; its log ends with:\n%s", n.Name, failure, n.readLogTail())
 		}
 		n.fleet.mu.Lock()
 		n.addresses = nil
@@ -86,7 +86,7 @@ func (n *Node) launch() (*process.Child, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	cmd := f.group.Command(context.Background(), f.binary, n.args()...) // Close ends it
-	cmd.Dir, cmd.Env, cmd.Stdout, cmd.Stderr = f.Dir, append(process.EnvWithout(f.options.Env, inherited...), f.environment(n)...), log, log
+	cmd.Dir, cmd.Env, cmd.Stdout, cmd.Stderr = f.Dir, append(process.EnvWithout(f.options.Env, nodeVariablePrefixes...), f.environment(n)...), log, log
 	stdin, err := cmd.StdinPipe()
 	if err != nil {
 		return nil, err
@@ -95,12 +95,12 @@ func (n *Node) launch() (*process.Child, error) {
 		f.mu.Lock()
 		defer f.mu.Unlock()
 		if n.started && unexpected {
-			f.crashes = append(f.crashes, Crash{Node: n.Name, How: cmd.ProcessState.String(), Log: n.logEnd()})
+			f.crashes = append(f.crashes, Crash{Node: n.Name, ExitStatus: cmd.ProcessState.String(), LogTail: n.readLogTail()})
 		}
 	})
 	if err == nil {
 		n.child, n.stdin, n.started = child, stdin, false
-		f.steer()
+		f.sendLinkTables()
 	}
 	return child, err
 }
@@ -108,13 +108,13 @@ func (n *Node) launch() (*process.Child, error) {
 // args are those of the node's process. Ports are free ones at first, and the same again later.
 func (n *Node) args() []string {
 	o := n.fleet.options
-	args := slices.Concat([]string{NodeCommand, fmt.Sprint("--links=", o.Links)}, o.Args,
+	args := slices.Concat([]string{NodeCommand, fmt.Sprint("--links=", o.LinkFaults)}, o.NodeArgs,
 		[]string{"--", "--name=" + n.Name, "--modules=" + strings.Join(n.Modules, ",")})
 	for _, port := range []string{"admin", "node", "gossip"} {
 		args = append(args, "--"+port+"-addr="+cmp.Or(n.addresses[port], anyPort))
 	}
 	// A node without the gateway needs the gateway's address for links in mails.
-	args = append(args, "--http-addr="+cmp.Or(n.fleet.Nodes[0].addresses["http"], o.Settings.http))
+	args = append(args, "--http-addr="+cmp.Or(n.fleet.Nodes[0].addresses["http"], o.Settings.httpAddr))
 	for _, other := range n.fleet.Nodes {
 		if seed := other.addresses["gossip"]; other != n && seed != "" {
 			args = append(args, "--join="+seed)
@@ -126,7 +126,7 @@ func (n *Node) args() []string {
 // awaitStarted waits for the start of the node's process, and records its addresses. It returns false if the process has exited, or
 // has not started in time.
 func (n *Node) awaitStarted(ctx context.Context, child *process.Child) bool {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, startStopTimeout)
 	defer cancel()
 	f := n.fleet
 	status, err := child.AwaitNode(ctx, n.dataDir, process.NodeStatus.Started)
@@ -137,26 +137,26 @@ func (n *Node) awaitStarted(ctx context.Context, child *process.Child) bool {
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	n.target, n.addresses, n.started = recorded[at], status.Addresses, child.Running()
-	f.steer()
+	n.client, n.addresses, n.started = recorded[at], status.Addresses, child.Running()
+	f.sendLinkTables()
 	return n.started
 }
 
 func (n *Node) logFile() string { return filepath.Join(n.fleet.Dir, n.Name+".log") }
 
-func (n *Node) logEnd() string {
+func (n *Node) readLogTail() string {
 	raw, err := os.ReadFile(n.logFile())
 	if err != nil {
 		return err.Error()
 	}
-	return strings.TrimSpace(string(raw[max(0, len(raw)-logTail):]))
+	return strings.TrimSpace(string(raw[max(0, len(raw)-logTailBytes):]))
 }
 
-// Target returns the node as a command finds it, and whether it has started and not ended since. A frozen node counts as ready.
-func (n *Node) Target() (t admin.Client, ready bool) {
+// AdminClient returns the node as a command finds it, and whether it has started and not ended since. A frozen node counts as ready.
+func (n *Node) AdminClient() (client admin.Client, ready bool) {
 	n.fleet.mu.Lock()
 	defer n.fleet.mu.Unlock()
-	return n.target, n.started && n.child.Running()
+	return n.client, n.started && n.child.Running()
 }
 
 // Address returns that of a port, such as gossip, and "" before the first start.
@@ -186,12 +186,12 @@ func (n *Node) Stop(ctx context.Context) error {
 	if !child.Running() {
 		return nil
 	}
-	err := child.Stop(ctx, patience)
+	err := child.Stop(ctx, startStopTimeout)
 	switch state := child.Wait(); {
 	case errors.Is(err, process.ErrStopTimeout):
-		return exit.Errorf("", "node %s did not stop within %s; its log ends with:\n%s", n.Name, patience, n.logEnd())
+		return exit.Errorf("", "node %s did not stop within %s; its log ends with:\n%s", n.Name, startStopTimeout, n.readLogTail())
 	case err == nil && state.ExitCode() != 0:
-		return exit.Errorf("", "node %s did not stop cleanly (%s); its log ends with:\n%s", n.Name, state, n.logEnd())
+		return exit.Errorf("", "node %s did not stop cleanly (%s); its log ends with:\n%s", n.Name, state, n.readLogTail())
 	}
 	return err
 }

@@ -15,8 +15,8 @@ import (
 	"holon/modules/storage/postgres"
 )
 
-// serverWithin is how long the database server has for a statement about a fleet's schemas.
-const serverWithin = 30 * time.Second
+// statementTimeout is how long the database server has for a statement about a fleet's schemas.
+const statementTimeout = 30 * time.Second
 
 // schemas are those of one fleet on a named database.
 type schemas struct {
@@ -24,27 +24,27 @@ type schemas struct {
 	// database is nil if the modules have files.
 	database *postgres.Config
 	prefix   string
-	// allowed says that check has passed, so that nodes may have made schemas.
-	allowed bool
+	// mayCreate says that check has passed, so that nodes may have made schemas.
+	mayCreate bool
 }
 
 func newSchemas(p program.Program, database *postgres.Config) schemas {
 	return schemas{program: p, database: database, prefix: "chaos_" + strings.ToLower(rand.Text()[:8]) + "_"}
 }
 
-// check returns an error unless the role may create schemas. A node would wait for the server, or advise to create them by hand.
-func (s *schemas) check(ctx context.Context) error {
+// checkPermission returns an error unless the role may create schemas. A node would wait for the server, or advise to create them by hand.
+func (s *schemas) checkPermission(ctx context.Context) error {
 	if s.database == nil {
 		return nil
 	}
 	var role string
-	err := s.use(ctx, func(ctx context.Context, db *sql.DB) error {
-		return db.QueryRowContext(ctx, "SELECT current_user, has_database_privilege(current_database(), 'CREATE')").Scan(&role, &s.allowed)
+	err := s.withDatabase(ctx, func(ctx context.Context, db *sql.DB) error {
+		return db.QueryRowContext(ctx, "SELECT current_user, has_database_privilege(current_database(), 'CREATE')").Scan(&role, &s.mayCreate)
 	})
 	if err != nil {
 		return fmt.Errorf("reach the database %s: %w", s.database.Where(), err)
 	}
-	if !s.allowed {
+	if !s.mayCreate {
 		return &exit.Error{Code: exit.Config, Text: fmt.Sprintf("role %s may not create schemas in %s, and each run needs its own", role, s.database.Where()),
 			Next: "name a database that this role owns, or GRANT CREATE ON DATABASE to it"}
 	}
@@ -53,7 +53,7 @@ func (s *schemas) check(ctx context.Context) error {
 
 // drop needs nodes that have ended. It also runs after Ctrl-C.
 func (s *schemas) drop() error {
-	if !s.allowed {
+	if !s.mayCreate {
 		return nil
 	}
 	var names []string
@@ -61,7 +61,7 @@ func (s *schemas) drop() error {
 		names = append(names, pgx.Identifier{s.prefix + module}.Sanitize())
 	}
 	statement := "DROP SCHEMA IF EXISTS " + strings.Join(names, ", ") + " CASCADE"
-	err := s.use(context.Background(), func(ctx context.Context, db *sql.DB) error {
+	err := s.withDatabase(context.Background(), func(ctx context.Context, db *sql.DB) error {
 		_, err := db.ExecContext(ctx, statement)
 		return err
 	})
@@ -71,8 +71,8 @@ func (s *schemas) drop() error {
 	return nil
 }
 
-func (s *schemas) use(ctx context.Context, do func(context.Context, *sql.DB) error) error {
-	ctx, cancel := context.WithTimeout(ctx, serverWithin)
+func (s *schemas) withDatabase(ctx context.Context, do func(context.Context, *sql.DB) error) error {
+	ctx, cancel := context.WithTimeout(ctx, statementTimeout)
 	defer cancel()
 	db := s.database.Open(postgres.SessionOptions{Name: s.program.Name + " chaos", Patient: true}, 1)
 	defer func() { _ = db.Close() }() // the statement has committed

@@ -7,21 +7,21 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// alarm sleeps on a timer of the kernel. On Linux, Go's own timers wake an idle process up to a millisecond late. Package postgrestest has
+// preciseTimer sleeps on a timer of the kernel. On Linux, Go's own timers wake an idle process up to a millisecond late. Package postgrestest has
 // the same type; the two have no internal package in common.
-type alarm struct{ file *os.File }
+type preciseTimer struct{ file *os.File }
 
-func newAlarm() (alarm, error) {
+func newPreciseTimer() (preciseTimer, error) {
 	fd, err := unix.TimerfdCreate(unix.CLOCK_MONOTONIC, unix.TFD_NONBLOCK|unix.TFD_CLOEXEC)
 	if err != nil {
-		return alarm{}, os.NewSyscallError("timerfd_create", err)
+		return preciseTimer{}, os.NewSyscallError("timerfd_create", err)
 	}
-	return alarm{os.NewFile(uintptr(fd), "timer")}, nil
+	return preciseTimer{os.NewFile(uintptr(fd), "timer")}, nil
 }
 
 // sleep needs a positive duration. It returns an error after close.
-func (a alarm) sleep(d time.Duration) error {
-	raw, err := a.file.SyscallConn()
+func (t preciseTimer) sleep(d time.Duration) error {
+	raw, err := t.file.SyscallConn()
 	if err != nil {
 		return err
 	}
@@ -30,10 +30,10 @@ func (a alarm) sleep(d time.Duration) error {
 		return closed
 	}
 	if err == nil {
-		_, err = a.file.Read(make([]byte, 8))
+		_, err = t.file.Read(make([]byte, 8))
 	}
 	return err
 }
 
-// close may also be called on the result of a failed newAlarm.
-func (a alarm) close() { _ = a.file.Close() } // nothing was written
+// close may also be called on the result of a failed newPreciseTimer.
+func (t preciseTimer) close() { _ = t.file.Close() } // nothing was written

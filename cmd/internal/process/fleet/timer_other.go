@@ -5,13 +5,13 @@ package fleet
 import "time"
 
 // alarm sleeps on Go's own timers.
-type alarm struct{}
+type preciseTimer struct{}
 
-func newAlarm() (alarm, error) { return alarm{}, nil }
+func newPreciseTimer() (preciseTimer, error) { return preciseTimer{}, nil }
 
-func (alarm) sleep(d time.Duration) error {
+func (preciseTimer) sleep(d time.Duration) error {
 	<-time.After(d)
 	return nil
 }
 
-func (alarm) close() {}
+func (preciseTimer) close() {}

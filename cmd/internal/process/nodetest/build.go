@@ -15,24 +15,24 @@ import (
 // Holon returns the binary that HOLON_TEST_BINARY names. Without that variable, it builds cmd/holon.
 func Holon(t testing.TB) Program {
 	t.Helper()
-	given := os.Getenv("HOLON_TEST_BINARY")
-	if given == "" {
+	configured := os.Getenv("HOLON_TEST_BINARY")
+	if configured == "" {
 		return Build(t, "cmd/holon")
 	}
-	path, err := filepath.Abs(given)
+	path, err := filepath.Abs(configured)
 	require.NoError(t, err)
 	return Program{Path: path}
 }
 
-// builds holds a func() (string, error) for each program that Build was asked for.
-var builds sync.Map
+// buildsByName holds a func() (string, error) for each program that Build was asked for.
+var buildsByName sync.Map
 
 // Build builds the main package in dir, a path from the root of the repository, with further variables for the go command. It builds
 // each program once. The binary stays in bin/test, so the next run links it again only after a change.
 func Build(t testing.TB, dir string, env ...string) Program {
 	t.Helper()
 	name := filepath.Join(append(env, filepath.Base(dir))...)
-	once, _ := builds.LoadOrStore(name, sync.OnceValues(func() (string, error) { return build(dir, name, env) }))
+	once, _ := buildsByName.LoadOrStore(name, sync.OnceValues(func() (string, error) { return build(dir, name, env) }))
 	path, err := once.(func() (string, error))()
 	require.NoError(t, err)
 	return Program{Path: path}

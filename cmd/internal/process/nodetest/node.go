@@ -15,8 +15,8 @@ import (
 	"holon/cmd/internal/process"
 )
 
-// timeout limits every wait. On a busy machine, the migrations of a new node can take most of a minute.
-const timeout = time.Minute
+// waitTimeout limits every wait. On a busy machine, the migrations of a new node can take most of a minute.
+const waitTimeout = time.Minute
 
 // Node is a running or exited process. Its methods fail the test that started it. To show its output in a failure message, format
 // the Node with %s.
@@ -29,7 +29,7 @@ type Node struct {
 
 	t       testing.TB
 	program Program
-	output  output
+	output  outputBuffer
 }
 
 // Spawn starts any command, and captures those of its output streams that are not set. Only the methods for signals and output work
@@ -59,7 +59,7 @@ func Spawn(t testing.TB, cmd *exec.Cmd) *Node {
 // await polls until check returns nil. It fails the test after the timeout, or as soon as the process has exited.
 func (n *Node) await(check func() error) {
 	n.t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), timeout)
+	ctx, cancel := context.WithTimeout(context.Background(), waitTimeout)
 	defer cancel()
 	require.NoError(n.t, n.Await(ctx, check), "%s", n)
 }
@@ -78,7 +78,7 @@ func (n *Node) AwaitReady() {
 
 func (n *Node) awaitStatus(wanted func(process.NodeStatus) bool) {
 	n.t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), timeout)
+	ctx, cancel := context.WithTimeout(context.Background(), waitTimeout)
 	defer cancel()
 	status, err := n.AwaitNode(ctx, n.Dir, wanted)
 	require.NoError(n.t, err, "node %s:\n%s", n.Name, n)
@@ -162,7 +162,7 @@ func (n *Node) Signal(signal os.Signal) {
 func (n *Node) Stop() {
 	n.t.Helper()
 	require.True(n.t, n.Running(), "the process has exited already:\n%s", n)
-	require.NoError(n.t, n.Child.Stop(context.Background(), timeout/2), "%s", n)
+	require.NoError(n.t, n.Child.Stop(context.Background(), waitTimeout/2), "%s", n)
 	require.Zero(n.t, n.Wait(), "%s", n)
 }
 
@@ -174,7 +174,7 @@ func (n *Node) Wait() int {
 	n.t.Helper()
 	select {
 	case <-n.Done():
-	case <-time.After(timeout / 2):
+	case <-time.After(waitTimeout / 2):
 		require.FailNow(n.t, "the process is still running", "%s", n)
 	}
 	return n.Cmd.ProcessState.ExitCode()

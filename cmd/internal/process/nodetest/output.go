@@ -74,19 +74,19 @@ func (n *Node) Format(f fmt.State, _ rune) { fmt.Fprint(f, n.output.String()) }
 // terminal.
 func (n *Node) OutputWriter() io.Writer { return &n.output }
 
-// output can be read while the process writes it.
-type output struct {
+// outputBuffer can be read while the process writes it.
+type outputBuffer struct {
 	mu   sync.Mutex
 	text strings.Builder
 }
 
-func (o *output) Write(p []byte) (int, error) {
+func (o *outputBuffer) Write(p []byte) (int, error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return o.text.Write(p)
 }
 
-func (o *output) String() string {
+func (o *outputBuffer) String() string {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return o.text.String()

@@ -93,8 +93,8 @@ func (p Program) StartCluster(t testing.TB, dir string, groups []string, args ..
 	t.Helper()
 	nodes := []*Node{p.Start(t, dir, slices.Concat([]string{"-m", groups[0]}, args)...)}
 	for i, modules := range groups[1:] {
-		own := []string{"--name", fmt.Sprint("n", i+2), "-m", modules, "--join", nodes[0].GossipAddr()}
-		nodes = append(nodes, p.Launch(t, dir, append(own, args...)...))
+		nodeArgs := []string{"--name", fmt.Sprint("n", i+2), "-m", modules, "--join", nodes[0].GossipAddr()}
+		nodes = append(nodes, p.Launch(t, dir, append(nodeArgs, args...)...))
 	}
 	for _, n := range nodes {
 		n.AwaitReady()

@@ -27,9 +27,9 @@ func ReserveAddr(t testing.TB) string {
 			continue
 		}
 		t.Cleanup(func() { require.NoError(t, lock.Close()) })
-		if trial, err := listen(port); err == nil {
-			require.NoError(t, trial.Close())
-			return trial.Addr().String()
+		if probe, err := listen(port); err == nil {
+			require.NoError(t, probe.Close())
+			return probe.Addr().String()
 		}
 	}
 	require.FailNow(t, "no free port")

@@ -28,18 +28,18 @@ const (
 	Repeat = "repeat"
 	// Reorder delays some events, so that those of other keys overtake them.
 	Reorder = "reorder"
-	// Flag is the name of the flag in Arg.
-	Flag = "inside"
+	// FlagName is the name of the flag in Arg.
+	FlagName = "inside"
 )
 
 const (
 	// Events are delayed only in the first part of each period, so that a busy key or a subscriber with one job at a time can catch up.
-	period, delaying          = 3 * time.Second, time.Second
-	shortestDelay, delayRange = 200 * time.Millisecond, 400 * time.Millisecond
-	// firstDelay is added for the first event of each topic, so that a short run on a slow machine reorders rare events too.
-	firstDelay = 1500 * time.Millisecond
-	// quick is the longest call that is repeated. A long poll would run out of time.
-	quick = 250 * time.Millisecond
+	delayCycle, delayWindow = 3 * time.Second, time.Second
+	minDelay, delayRange    = 200 * time.Millisecond, 400 * time.Millisecond
+	// firstEventExtraDelay is added for the first event of each topic, so that a short run on a slow machine reorders rare events too.
+	firstEventExtraDelay = 1500 * time.Millisecond
+	// maxRepeatedCallDuration is the longest call that is repeated. A long poll would run out of time.
+	maxRepeatedCallDuration = 250 * time.Millisecond
 )
 
 // Targets returns the subscribers that a kind of fault can act on, sorted, and for Repeat then the idempotent methods that modules call.
@@ -63,9 +63,9 @@ func Targets(all []modules.Module, kind string) []string {
 	return append(subscribers, methods...)
 }
 
-// Arg is the argument of the hidden node command for faults such as "repeat", "repeat:payment" and "reorder:payment.charges".
-func Arg(seed uint64, faults []string) string {
-	return "--" + Flag + "=" + strings.Join(append([]string{strconv.FormatUint(seed, 10)}, faults...), ",")
+// FormatFlag is the argument of the hidden node command for faults such as "repeat", "repeat:payment" and "reorder:payment.charges".
+func FormatFlag(seed uint64, faults []string) string {
+	return "--" + FlagName + "=" + strings.Join(append([]string{strconv.FormatUint(seed, 10)}, faults...), ",")
 }
 
 // Wrap returns the modules with the faults of an Arg. value is what follows its equals sign.
@@ -73,23 +73,23 @@ func Wrap(all []modules.Module, value string) ([]modules.Module, error) {
 	faults := strings.Split(value, ",")
 	seed, err := strconv.ParseUint(faults[0], 10, 64)
 	if err != nil {
-		return nil, fmt.Errorf("--%s takes a seed and faults, such as 1,repeat:order: %w", Flag, err)
+		return nil, fmt.Errorf("--%s takes a seed and faults, such as 1,repeat:order: %w", FlagName, err)
 	}
-	chosen := func(kind string) []string {
+	selectedTargets := func(kind string) []string {
 		return slices.DeleteFunc(Targets(all, kind), func(target string) bool {
 			module, _, _ := strings.Cut(target, ".")
 			return !slices.Contains(faults, kind) && !slices.Contains(faults, kind+":"+module) && !slices.Contains(faults, kind+":"+target)
 		})
 	}
-	repeated, reordered := chosen(Repeat), chosen(Reorder)
+	repeated, reordered := selectedTargets(Repeat), selectedTargets(Reorder)
 	return modules.Middleware{
 		Calls:  []endpoint.Middleware{repeatCalls(repeated)},
-		Events: []message.HandlerMiddleware{only(reordered, delay(seed)), only(repeated, events.Repeat)},
+		Events: []message.HandlerMiddleware{forSubscribers(reordered, delayEvents(seed)), forSubscribers(repeated, events.Repeat)},
 	}.Wrap(all...), nil
 }
 
-// only applies a middleware to the events of some subscribers.
-func only(subscribers []string, middleware message.HandlerMiddleware) message.HandlerMiddleware {
+// forSubscribers applies a middleware to the events of some subscribers.
+func forSubscribers(subscribers []string, middleware message.HandlerMiddleware) message.HandlerMiddleware {
 	return func(next message.HandlerFunc) message.HandlerFunc {
 		wrapped := middleware(next)
 		return func(m *message.Message) ([]*message.Message, error) {
@@ -101,23 +101,23 @@ func only(subscribers []string, middleware message.HandlerMiddleware) message.Ha
 	}
 }
 
-// delay holds back some events. The relay sends the next event of a key only after this one, so their order stays.
-func delay(seed uint64) message.HandlerMiddleware {
+// delayEvents holds back some events. The relay sends the next event of a key only after this one, so their order stays.
+func delayEvents(seed uint64) message.HandlerMiddleware {
 	return func(next message.HandlerFunc) message.HandlerFunc {
 		var mu sync.Mutex
-		var began time.Time
-		dice, seen := rand.New(rand.NewPCG(seed, 0)), make(map[string]bool)
+		var cycleStart time.Time
+		random, seenTopics := rand.New(rand.NewPCG(seed, 0)), make(map[string]bool)
 		return func(m *message.Message) ([]*message.Message, error) {
 			mu.Lock()
-			if time.Since(began) > period {
-				began = time.Now()
+			if time.Since(cycleStart) > delayCycle {
+				cycleStart = time.Now()
 			}
-			held, pause := time.Since(began) < delaying && dice.IntN(2) == 0, shortestDelay+time.Duration(dice.Int64N(int64(delayRange)))
-			if topic := m.Metadata.Get("type"); !seen[topic] {
-				seen[topic], held, pause = true, true, pause+firstDelay
+			delayed, pause := time.Since(cycleStart) < delayWindow && random.IntN(2) == 0, minDelay+time.Duration(random.Int64N(int64(delayRange)))
+			if topic := m.Metadata.Get("type"); !seenTopics[topic] {
+				seenTopics[topic], delayed, pause = true, true, pause+firstEventExtraDelay
 			}
 			mu.Unlock()
-			if held {
+			if delayed {
 				_ = wake.Sleep(m.Context(), pause) // the handler sees the end of the context too
 			}
 			return next(m)
@@ -132,12 +132,12 @@ func repeatCalls(methods []string) endpoint.Middleware {
 		return func(ctx context.Context, request any) (any, error) {
 			began := time.Now()
 			first, err := next(ctx, request)
-			if err != nil || time.Since(began) > quick || !slices.Contains(methods, rpc.CallOf(ctx).Method) {
+			if err != nil || time.Since(began) > maxRepeatedCallDuration || !slices.Contains(methods, rpc.CallOf(ctx).Method) {
 				return first, err
 			}
 			unmetered, _ := contract.WithJournal(ctx, began) // or the meter would count the method's own calls twice
 			second, err := next(unmetered, request)
-			if err != nil && slices.Contains(harmless, status.CodeOf(err)) {
+			if err != nil && slices.Contains(harmlessCodes, status.CodeOf(err)) {
 				return first, nil
 			}
 			return second, err
@@ -145,5 +145,5 @@ func repeatCalls(methods []string) endpoint.Middleware {
 	}
 }
 
-// harmless are errors of a second call that show no further effect: the first has deleted the thing, or another fault or a limit has struck.
-var harmless = []status.Code{status.NotFound, status.Unavailable, status.DeadlineExceeded, status.Canceled, status.Exhausted}
+// harmlessCodes are errors of a second call that show no further effect: the first has deleted the thing, or another fault or a limit has struck.
+var harmlessCodes = []status.Code{status.NotFound, status.Unavailable, status.DeadlineExceeded, status.Canceled, status.Exhausted}
