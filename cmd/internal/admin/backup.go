@@ -6,65 +6,66 @@ import (
 	"holon/modules/storage/backup"
 )
 
-// BackupRequest is what the verb asks of a node, BackupReply what it answers.
+// BackupRequest is the body of POST /backup.
 type BackupRequest struct {
-	// To is an absolute path on the node's machine.
+	// To is the folder for the backup, as an absolute path on the node's machine.
 	To string `json:"to"`
 }
 
-// BackupReply is what the node answers when the backup is whole.
+// BackupReply describes a backup that is complete.
 type BackupReply struct {
 	Dir string `json:"dir"`
-	// SameDisk says that the backup is lost with the disk of the data.
+	// SameDisk is true if the backup is on the same disk as the data, so that a disk failure would destroy both.
 	SameDisk bool `json:"same_disk"`
-	// MovedFilesDir is the folder that has the modules' files after a backup for a move.
+	// MovedFilesDir is set after a backup for a move. It is the folder into which the modules' original files were moved.
 	MovedFilesDir string `json:"aside,omitempty"`
 	backup.Manifest
 }
 
-// LastBackup is what a node remembers of its last backup, in its folder.
+// LastBackup describes a node's last successful backup. The node stores it in its own folder.
 type LastBackup struct {
 	Dir     string    `json:"dir"`
 	TakenAt time.Time `json:"taken_at"`
 	Modules []string  `json:"modules"`
 }
 
-// BackupFault is a backup that came to nothing.
+// BackupFault describes a failed backup.
 type BackupFault struct {
 	Dir    string    `json:"dir"`
 	At     time.Time `json:"at"`
 	Reason string    `json:"reason"`
-	// DamagedModule is the module whose store was found damaged by it.
+	// DamagedModule is set if the backup failed because this module's store is damaged.
 	DamagedModule string `json:"damaged,omitempty"`
 }
 
-// CodeDataCorrupt is the code of the problem that a store is damaged.
+// CodeDataCorrupt is the error code for a damaged store.
 const CodeDataCorrupt = "data_corrupt"
 
 // ContinuousBackup is the state of a node's continuous backup.
 type ContinuousBackup struct {
 	To              string  `json:"to"`
 	IntervalSeconds float64 `json:"every_seconds"`
-	// Modules are those that keep their data in files. The backup has no others.
+	// Modules lists the modules in the backup. Only modules on SQLite are included.
 	Modules []string `json:"modules"`
-	// Generation is the one that gets the changes, as NODE/GENERATION. It is empty until the first copy is complete.
+	// Generation is the folder of the backup that receives the changes, as NODE/GENERATION. A generation is one full copy and the
+	// changes since. The field is empty until the first copy is complete.
 	Generation string `json:"generation,omitempty"`
-	// Copying says that a full copy is under way.
+	// Copying is true while a full copy is being made.
 	Copying bool `json:"copying,omitempty"`
-	// LagSeconds is the age of the oldest commit that a restore would lack, 0 for none. It does not count the Unsaved modules, of which
-	// the node knows no copy at the target.
+	// LagSeconds is the age of the oldest commit that a restore would lack, or 0 if there is none. It leaves out UnsavedModules, which
+	// have no known copy at the target.
 	LagSeconds     float64  `json:"lag_seconds"`
 	UnsavedModules []string `json:"unsaved,omitempty"`
-	// Fault is why the last attempt has failed.
+	// Fault is the error of the last attempt, if that failed.
 	Fault      string    `json:"fault,omitempty"`
 	FaultSince time.Time `json:"fault_since,omitzero"`
 	// ConflictingGeneration is a generation that another node has written to under this node's name.
 	ConflictingGeneration string `json:"rival,omitempty"`
-	// SameDisk says that the target is lost with the disk of the data.
+	// SameDisk is true if the target is on the same disk as the data, so that a disk failure would destroy both.
 	SameDisk bool `json:"same_disk,omitempty"`
 }
 
-// Lag is LagSeconds as a duration.
+// Lag returns LagSeconds as a duration, rounded to milliseconds.
 func (c *ContinuousBackup) Lag() time.Duration {
 	return time.Duration(c.LagSeconds * float64(time.Second)).Round(time.Millisecond)
 }

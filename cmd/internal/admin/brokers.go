@@ -14,42 +14,45 @@ import (
 	"holon/transport/contract"
 )
 
-// Brokers are the outlets and inlets of one node, or of several after [SelectBrokers.Merge]. A node of an earlier release reports none.
+// Brokers lists the outlets and inlets of one node, or of several nodes after [Brokers.Merge]. A node of an earlier release reports
+// none.
 type Brokers struct {
 	Outlets []OutletStatus `json:"outlets,omitempty"`
 	Inlets  []InletStatus  `json:"inlets,omitempty"`
 }
 
-// OutletStatus is the part of an outlet that sends the events of one module. Its backlog is that of its subscriber.
+// OutletStatus describes how an outlet sends the events of one module. Its backlog is reported separately, under the name from
+// [OutletStatus.Subscriber].
 type OutletStatus struct {
 	Name   string `json:"name"`
 	Module string `json:"module"`
-	// Kind is the kind of broker, and To the place there.
+	// Kind is the kind of broker, and To is the destination on that broker.
 	Kind       string   `json:"kind"`
 	To         string   `json:"to"`
 	Topics     []string `json:"topics"`
 	MaxBacklog int      `json:"max_backlog"`
-	// Node reports the fields below. It is empty for an outlet that is only configured.
+	// Node is the node that reported the fields below. It is empty in the result of [ConfiguredBrokers].
 	Node string `json:"node,omitempty"`
-	// Reason says why the events have been waiting since Since. It is empty while the broker takes them.
+	// Since and Reason say since when and why events have been waiting. They are empty while the broker accepts events.
 	Since  time.Time `json:"since,omitzero"`
 	Reason string    `json:"reason,omitempty"`
-	// NextAttempt is when the outlet tries again while its events wait. It is zero if that is not known.
+	// NextAttempt is the time of the next retry while events are waiting. It is zero if that time is unknown.
 	NextAttempt time.Time `json:"next_attempt,omitzero"`
-	// Dropped counts the deliveries that MaxBacklog has removed. DroppedSince is the time of the oldest of their events.
+	// Dropped counts the deliveries that were removed because the backlog exceeded MaxBacklog. DroppedSince is the time of the oldest
+	// dropped event.
 	Dropped      int64     `json:"dropped,omitempty"`
 	DroppedSince time.Time `json:"dropped_since,omitzero"`
 }
 
-// InletStatus is an inlet. Its counts begin when the node starts.
+// InletStatus describes an inlet. Its counters start at zero when the node starts.
 type InletStatus struct {
 	Name   string `json:"name"`
 	Module string `json:"module"`
-	// Kind is the kind of broker, and From the place there.
+	// Kind is the kind of broker, and From is the source on that broker.
 	Kind   string   `json:"kind"`
 	From   string   `json:"from"`
 	Topics []string `json:"topics"`
-	// Node reports the state. It is empty for an inlet that is only configured.
+	// Node is the node that reported the state. It is empty in the result of [ConfiguredBrokers].
 	Node     string    `json:"node,omitempty"`
 	State    string    `json:"state,omitempty"`
 	Since    time.Time `json:"since,omitzero"`
@@ -60,18 +63,20 @@ type InletStatus struct {
 	Ignored  int64     `json:"ignored"`
 }
 
-// OutletPrefix begins the subscriber name of an outlet. InletPrefix begins the name of an inlet on the map. No module has such a name.
+// OutletPrefix begins the subscriber name of an outlet. InletPrefix begins the name of an inlet in a [LiveMap]. No module name has
+// either prefix.
 const (
 	OutletPrefix = "outlet."
 	InletPrefix  = "inlet."
 )
 
-// inletStatesByPriority are in the order in which they stand for an inlet with several replicas: a later one hides an earlier one.
+// inletStatesByPriority lists the states of an inlet, lowest priority first. If its replicas differ, the state with the highest
+// priority is shown.
 var inletStatesByPriority = []string{"standby", "paused", "connecting", "receiving", inletFailing}
 
 const inletFailing = "failing"
 
-// ConfiguredBrokers returns the configured outlets and inlets that run with the modules of these names, without any state.
+// ConfiguredBrokers returns the outlets and inlets that are configured for the named modules. The result has no runtime state.
 func ConfiguredBrokers(p modules.Placement, names []string) (b Brokers) {
 	for _, module := range names {
 		for _, o := range p.Outlets {
@@ -103,7 +108,7 @@ func configuredInlet(in broker.Inlet) InletStatus {
 	return s
 }
 
-// Merge adds what another node reports. Counts add up, and a node with a problem hides those without one.
+// Merge adds the report of another node. Counters are summed. If one node reports a problem and another does not, the problem is kept.
 func (b *Brokers) Merge(other Brokers) {
 	for _, o := range other.Outlets {
 		at := slices.IndexFunc(b.Outlets, func(k OutletStatus) bool { return k.Name == o.Name && k.Module == o.Module })
@@ -119,7 +124,7 @@ func (b *Brokers) Merge(other Brokers) {
 			known.Since, known.Reason, known.NextAttempt = o.Since, o.Reason, o.NextAttempt
 		}
 		if o.Dropped > 0 && (known.Dropped == 0 || o.DroppedSince.Before(known.DroppedSince)) {
-			known.Node, known.DroppedSince = o.Node, o.DroppedSince // a replay there clears its count
+			known.Node, known.DroppedSince = o.Node, o.DroppedSince // the replay must run on this node to reset its counter
 		}
 		known.Dropped += o.Dropped
 	}

@@ -21,8 +21,11 @@ import (
 	"holon/transport/web"
 )
 
-// RequestTimeout bounds a verb's question to a node, commandTimeout what it has the node do, and BackupTimeout a backup: copying
-// and verifying some hundred gigabytes takes a while. maxReplyBytes bounds what is read of the answer, in bytes.
+// Limits of a [Client].
+//   - RequestTimeout is for reads and quick commands.
+//   - commandTimeout is for other commands.
+//   - BackupTimeout is long, because a backup may copy and verify hundreds of gigabytes.
+//   - maxReplyBytes limits how much of a response is read.
 const (
 	RequestTimeout = 10 * time.Second
 	commandTimeout = 10 * time.Minute
@@ -30,28 +33,28 @@ const (
 	maxReplyBytes  = 16 << 20
 )
 
-// Client is a node that a verb talks to.
+// Client sends requests to the admin port of one node.
 type Client struct {
 	Name, AdminAddr, Token string
-	// PID is that of the process as it wrote it down, 0 where it is not known.
+	// PID is the process ID that the node recorded in its folder, or 0 if unknown.
 	PID int
-	// UserAgent is what the verb says of itself.
+	// UserAgent identifies the sender in the node's audit log.
 	UserAgent string
 }
 
-// Get asks the node and decodes its JSON answer. It carries no token: until a node has said who it is, it may be
-// anybody who has the port now.
+// Get sends a GET request and decodes the JSON response into out. It sends no token, because another process may have taken over the
+// port of a stopped node.
 func (c Client) Get(ctx context.Context, path string, out any) error {
 	_, err := c.Do(ctx, RequestTimeout, http.MethodGet, path, nil, out, "")
 	return err
 }
 
-// Post has the node do something.
+// Post sends a command with the node's token, and decodes the JSON response into out.
 func (c Client) Post(ctx context.Context, path string, in, out any) error {
 	return c.PostWithTimeout(ctx, commandTimeout, path, in, out)
 }
 
-// PostWithTimeout has the node do something that may take its time.
+// PostWithTimeout is [Client.Post] with a timeout that the caller chooses.
 func (c Client) PostWithTimeout(ctx context.Context, timeout time.Duration, path string, in, out any) error {
 	code, err := c.Do(ctx, timeout, http.MethodPost, path, in, out, c.Token)
 	if err == nil && code != http.StatusOK {
@@ -60,7 +63,8 @@ func (c Client) PostWithTimeout(ctx context.Context, timeout time.Duration, path
 	return err
 }
 
-// CallMethod sends an encoded request through the node. Its errors are those of package status, as for any call of a module.
+// CallMethod calls a module's method through the node. The request and the reply are already encoded. Errors are those of package
+// status, as for any call of a module.
 func (c Client) CallMethod(ctx context.Context, method string, request []byte) ([]byte, error) {
 	if len(request) > MaxCallBytes {
 		return nil, status.New(status.TooLarge, "", "the request of %s has %d bytes, and the limit is %d", method, len(request), MaxCallBytes).
@@ -82,7 +86,8 @@ func (c Client) CallMethod(ctx context.Context, method string, request []byte) (
 	return out.Reply, nil
 }
 
-// Do asks the admin port and fills in out. A refusal becomes an error that says what to type next.
+// Do sends in as JSON, decodes the response into out, and returns the HTTP status. A problem response, or one that is not JSON,
+// becomes a [ResponseError].
 func (c Client) Do(
 	ctx context.Context, timeout time.Duration, method, path string, in, out any, token string,
 ) (code int, err error) {
@@ -110,7 +115,7 @@ func (c Client) Do(
 	if err != nil {
 		return 0, c.explainNoResponse(err, timeout)
 	}
-	defer func() { _ = resp.Body.Close() }() // it was read or it does not matter
+	defer func() { _ = resp.Body.Close() }() // nothing more is needed from the body
 	raw, err := io.ReadAll(io.LimitReader(resp.Body, maxReplyBytes))
 	if err != nil {
 		return 0, c.explainNoResponse(err, timeout)
@@ -133,8 +138,8 @@ func (c Client) Do(
 	return resp.StatusCode, nil
 }
 
-// httpClient talks to the admin port alone: no proxy stands before a loopback address, and no node sends elsewhere. It returns
-// the host to ask for too, which a Unix socket has none of.
+// httpClient returns a client that uses no proxy and follows no redirect, so that requests reach only the admin port. It also returns
+// the host for the URL, which is "localhost" for a Unix socket.
 func (c Client) httpClient() (client *http.Client, host string) {
 	transport := &http.Transport{Proxy: nil, DisableKeepAlives: true}
 	client = &http.Client{Transport: transport, CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
@@ -147,13 +152,13 @@ func (c Client) httpClient() (client *http.Client, host string) {
 	return client, "localhost"
 }
 
-// hasInvalidUTF8 reports whether JSON was made of text that is not UTF-8. The encoder writes \ufffd for what it cannot read, and that character
-// itself as it is.
+// hasInvalidUTF8 reports whether the JSON was encoded from a string that is not valid UTF-8. The encoder writes the escape \ufffd for
+// invalid bytes, while it leaves a real U+FFFD unescaped.
 func hasInvalidUTF8(body []byte) bool {
 	return bytes.Contains(bytes.ReplaceAll(body, []byte(`\\`), nil), []byte(`\ufffd`))
 }
 
-// explainNoResponse says why there is none.
+// explainNoResponse turns a network error into a message and a hint for the operator.
 func (c Client) explainNoResponse(err error, timeout time.Duration) error {
 	switch {
 	case errors.Is(err, context.DeadlineExceeded):
@@ -165,10 +170,10 @@ func (c Client) explainNoResponse(err error, timeout time.Duration) error {
 	}
 }
 
-// ResponseError is a node's answer that is an error, for commands that tell one kind from another.
+// ResponseError is an error response from a node. Commands use its fields to distinguish kinds of errors.
 type ResponseError struct {
 	Status int
-	// Code is that of the problem, and empty for an answer that is not JSON.
+	// Code is the error code of the problem response. It is empty if the response was not JSON.
 	Code string
 	Err  error
 }
@@ -177,12 +182,12 @@ func (r *ResponseError) Error() string { return r.Err.Error() }
 
 func (r *ResponseError) Unwrap() error { return r.Err }
 
-// FromOlderRelease reports whether the node does not know the path that it was asked for.
+// FromOlderRelease reports whether the node lacks the requested path, which suggests that it runs an older release.
 func (r *ResponseError) FromOlderRelease() bool {
 	return r.Status == http.StatusNotImplemented || r.Status == http.StatusNotFound && (r.Code == "" || strings.Contains(r.Error(), NotForwardablePrefix))
 }
 
-// UserAgent is what a verb says of itself, for the node's log: the binary, and whose hands it is in.
+// UserAgent returns the User-Agent header of a command: the program, its version and the operating system user.
 func UserAgent(p program.Program) string {
 	agent := p.Name + "/" + p.Version
 	if name := UserName(); name != "" {
@@ -191,7 +196,7 @@ func UserAgent(p program.Program) string {
 	return agent
 }
 
-// UserName is whose process this is, empty where the machine does not know.
+// UserName returns the name of the operating system user who runs this process, or "" if the lookup fails.
 func UserName() string {
 	u, err := user.Current()
 	if err != nil {

@@ -11,22 +11,22 @@ import (
 	"holon/cmd/internal/terminal"
 )
 
-// MemberList is what GET /members answers and `holon members -o json` prints: the cluster as one node sees it.
+// MemberList describes the cluster from one node's point of view. GET /members returns it, and `holon members -o json` prints it.
 type MemberList struct {
-	// ServedBy is the node that answers, Cluster its cluster's id.
+	// ServedBy is the node that made the list, and Cluster is the ID of its cluster.
 	ServedBy string   `json:"asked"`
 	Cluster  string   `json:"cluster"`
 	Nodes    []Member `json:"nodes"`
-	// Homes say which node has the data of which module, or had it last.
+	// Homes lists, for each module, the node that has its data or had it last.
 	Homes []MemberHome `json:"homes"`
-	// Moves are those that have not ended. The command asks each node for them.
+	// Moves lists the moves that have not ended. The command fills it in by querying each node.
 	Moves []Move `json:"moves,omitempty"`
-	// Seeds are where the node was told to join; JoinFault is why that has come to nothing so far.
+	// Seeds lists the addresses that the node is configured to join. JoinFault is the error if joining has failed so far.
 	Seeds     []string `json:"seeds,omitempty"`
 	JoinFault string   `json:"join_fault,omitempty"`
 }
 
-// Member is a node. Lost ones went all at once, and may still be there.
+// Member is a node of the cluster. Its State is a cluster.State or StateLost.
 type Member struct {
 	Node    string         `json:"node"`
 	Boot    string         `json:"boot"`
@@ -45,38 +45,40 @@ type MemberModule struct {
 	State string `json:"state"`
 }
 
-// MemberHome says where the data of a module is.
+// MemberHome names the node that has a module's data.
 type MemberHome struct {
 	Module string `json:"module"`
 	Store  string `json:"store"`
 	Node   string `json:"node"`
-	// NodePresent says that the node is in the view.
+	// NodePresent is true if the process that claimed the data is still a member of the cluster.
 	NodePresent bool `json:"here"`
-	// Starting says that a newer run of that node is starting.
+	// Starting is true if the node has been restarted and its new process is still starting.
 	Starting bool `json:"starting,omitempty"`
 }
 
-// StateLost is the state of a node that went together with all others: it may be this node that is cut off.
+// StateLost is the state of a node that disappeared at the same time as all other nodes. It may still be running, because the
+// reporting node may be the one that is cut off.
 const StateLost = "lost"
 
-// MemberChange is one thing that became different.
+// MemberChange is one change of a member, as `holon members --watch` reports it.
 type MemberChange struct {
 	Time        time.Time `json:"time"`
 	Node        string    `json:"node"`
 	Description string    `json:"what"`
 }
 
-// ClusterStatus is what GET /cluster answers and `holon describe --cluster -o json` prints: how every node is.
+// ClusterStatus has the status of every node. GET /cluster returns it, and `holon describe --cluster -o json` prints it.
 type ClusterStatus struct {
 	ServedBy string       `json:"asked"`
 	Nodes    []NodeReport `json:"nodes"`
-	// MissingModules are the modules that the cluster had or needs, and that no node runs.
+	// MissingModules lists the modules that the cluster had or needs, but that no node runs.
 	MissingModules []ClusterProblem `json:"nowhere,omitempty"`
-	// Warnings name the nodes that lack a backup or an outlet which the asked node has, as the target of a move may.
+	// Warnings names the nodes that lack a continuous backup or an outlet which the node ServedBy has. That can happen to the target
+	// of a move.
 	Warnings []string `json:"warnings,omitempty"`
 }
 
-// MergeOpenMoves returns the moves of all nodes that have not ended.
+// OpenMoves returns the moves that have not ended, collected from all nodes.
 func (s ClusterStatus) OpenMoves() (all []Move) {
 	for _, n := range s.Nodes {
 		if n.Status != nil {
@@ -86,7 +88,7 @@ func (s ClusterStatus) OpenMoves() (all []Move) {
 	return all
 }
 
-// NodeReport is a node as it tells itself, or as others see it and why it could not be asked.
+// NodeReport is one node in a [ClusterStatus]. If the node did not respond, Status is nil and Fault has the reason.
 type NodeReport struct {
 	Node    string      `json:"node"`
 	Address string      `json:"address"`
@@ -95,17 +97,18 @@ type NodeReport struct {
 	Fault   string      `json:"fault,omitempty"`
 }
 
-// StartAdvice is how to start a module that no node runs.
+// StartAdvice says how to start a module that no node runs.
 type StartAdvice struct {
-	// Command does it. Elsewhere says that it prints what to type on another machine.
+	// Command is the command line that starts the module. If OnOtherMachine is true, it instead prints a command to run on another
+	// machine.
 	Command        string
 	OnOtherMachine bool
-	// Home is the node that has the module's data, "" for none.
+	// Home is the node that has the module's data, or "" if there is none.
 	Home string
 }
 
-// AdviseStart returns it for a module, with the addresses of the cluster that l shows. DataDir is that of the node that was asked, and
-// isDefault says that commands find it without a flag.
+// AdviseStart returns the command that starts a module in the given cluster. dataDir is the data dir of the node members.ServedBy.
+// isDefaultDataDir is true if commands find that folder without a flag.
 func AdviseStart(members MemberList, program, module, dataDir string, isDefaultDataDir bool) StartAdvice {
 	var joinFlag, dataDirFlag, gossipAddr string
 	if i := slices.IndexFunc(members.Nodes, func(n Member) bool { return n.Node == members.ServedBy }); i >= 0 && members.Nodes[i].Gossip != "" {
@@ -119,7 +122,7 @@ func AdviseStart(members MemberList, program, module, dataDir string, isDefaultD
 		if h.Module != module || h.NodePresent {
 			continue
 		}
-		if _, err := os.Stat(filepath.Join(dataDir, NodesDir, h.Node)); err != nil { // the node has another data dir
+		if _, err := os.Stat(filepath.Join(dataDir, NodesDir, h.Node)); err != nil { // the node uses another data dir
 			dataDirFlag = " --data-dir DIR   # that of node " + h.Node + "; if it is lost, restore that node's backup into DIR first"
 		}
 		return StartAdvice{Home: h.Node, Command: program + " run -m " + module + " --name " + h.Node + joinFlag + dataDirFlag}
@@ -130,7 +133,7 @@ func AdviseStart(members MemberList, program, module, dataDir string, isDefaultD
 	return StartAdvice{Command: program + " run -m " + module + joinFlag + dataDirFlag}
 }
 
-// BootTime is when a process was started: its boot id is made then and has the time in it.
+// BootTime returns when a process started, by reading the timestamp in its boot ID. It returns zero if the ID is not a version 7 UUID.
 func BootTime(boot string) time.Time {
 	id, err := uuid.Parse(boot)
 	if err != nil || id.Version() != 7 {

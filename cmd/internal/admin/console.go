@@ -4,27 +4,27 @@ import (
 	"time"
 )
 
-// ConsolePath is the page that a browser opens on the admin port.
+// ConsolePath is the path of the console's web page on the admin port.
 const ConsolePath = "/console/"
 
-// ConsoleCodeRequest asks for a code with which a browser gets a key. User is whose console it will be, for the log.
+// ConsoleCodeRequest is the body of POST /console/code. User names the console's user in the audit log.
 type ConsoleCodeRequest struct {
 	User string `json:"user"`
 }
 
-// ConsoleCode is good once, until then.
+// ConsoleCode is a single-use code that a browser exchanges for a [ConsoleKey].
 type ConsoleCode struct {
 	Code      string    `json:"code"`
 	ExpiresAt time.Time `json:"until"`
 }
 
-// ConsoleKeyRequest changes a code for a key.
+// ConsoleKeyRequest is the body of POST /console/key, which exchanges a code for a key.
 type ConsoleKeyRequest struct {
 	Code string `json:"code"`
 }
 
-// ConsoleKey is what a page sends as a Bearer token to the admin port, in place of the node's token. It ends then, or with the
-// node's process.
+// ConsoleKey is the bearer token that the console sends in place of the node's token. It is valid until ExpiresAt, or until the node
+// stops.
 type ConsoleKey struct {
 	Key       string    `json:"key"`
 	User      string    `json:"user"`

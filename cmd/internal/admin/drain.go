@@ -4,46 +4,45 @@ import (
 	"time"
 )
 
-// DrainRequest asks a node to make room for others.
+// DrainRequest makes a node drain, so that other nodes take over its work.
 type DrainRequest struct {
-	// Exit has it stop as a signal does; DryRun only has it tell what would come of it.
+	// Exit also stops the node, as a signal would. DryRun changes nothing, and only reports what the drain would affect.
 	Exit   bool `json:"exit,omitempty"`
 	DryRun bool `json:"dry_run,omitempty"`
 }
 
-// DrainReply is what becomes, or would become, of a node that drains.
+// DrainReply describes the work that a draining node still has, and which other nodes can take it over.
 type DrainReply struct {
 	Node string `json:"node"`
 	Boot string `json:"boot"`
-	// Since is when it began to drain, zero where it does not.
+	// Since is when the drain began. It is zero if the node is not draining.
 	Since   time.Time     `json:"since,omitzero"`
 	Modules []DrainModule `json:"modules"`
-	// Requests and Calls are those in flight, of clients and of other nodes.
+	// Requests counts the client requests in flight, and Calls the calls in flight from other nodes.
 	Requests int `json:"requests"`
 	Calls    int `json:"calls"`
-	// Backlog is what the node has yet to hand over.
+	// Backlog lists the events that the node has not delivered yet.
 	Backlog []BacklogStatus `json:"waiting"`
 }
 
-// DrainModule is a module of the node, and the other nodes where it is ready.
+// DrainModule is a module of the draining node, with the other nodes on which that module is ready.
 type DrainModule struct {
 	Module     string   `json:"module"`
 	OtherNodes []string `json:"others"`
-	// NeededBy are the modules and services that call it, where nobody else could answer them.
+	// NeededBy lists the modules and services that call this module. It is set only if OtherNodes is empty.
 	NeededBy []string `json:"needed_by,omitempty"`
 }
 
-// UndrainRequest asks a node to work as before.
+// UndrainRequest makes a draining node return to normal service.
 type UndrainRequest struct{}
 
-// UndrainReply is the answer to it.
+// UndrainReply is the reply to an [UndrainRequest].
 type UndrainReply struct {
-	Node string `json:"node"`
-	// WasDraining reports whether the node was draining.
-	WasDraining bool `json:"was"`
+	Node        string `json:"node"`
+	WasDraining bool   `json:"was"`
 }
 
-// DrainNodeRequest is what the verbs drain and undrain send: to this node, or to another that this one knows.
+// DrainNodeRequest is the body of POST /drain and POST /undrain. An empty Node means the node that receives the request.
 type DrainNodeRequest struct {
 	Node string `json:"node,omitempty"`
 	DrainRequest

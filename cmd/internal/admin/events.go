@@ -14,20 +14,20 @@ import (
 	"holon/transport/status"
 )
 
-// Selection says which events or deliveries are meant, in the words of flags, queries and bodies alike. It takes what
-// agrees with all of its fields; an empty field agrees with everything.
+// Selection selects events or deliveries. Flags, query parameters and JSON bodies all use the same field names. An event must match
+// every field that is not empty.
 type Selection struct {
 	ID         string `json:"id,omitempty"`
 	Topic      string `json:"topic,omitempty"`
 	Key        string `json:"key,omitempty"`
 	Subscriber string `json:"subscriber,omitempty"`
 	State      string `json:"state,omitempty"`
-	// Since and Until are what moment reads; Since is in, Until is out.
+	// Since and Until are in the format of [ParseTimeOrAge]. Since is inclusive, and Until is exclusive.
 	Since string `json:"since,omitempty"`
 	Until string `json:"until,omitempty"`
 }
 
-// Fields are the selection's by name, to be filled in or read.
+// Fields returns pointers to the selection's fields, by parameter name.
 func (s *Selection) Fields() map[string]*string {
 	return map[string]*string{
 		"id": &s.ID, "topic": &s.Topic, "key": &s.Key, "subscriber": &s.Subscriber, "state": &s.State,
@@ -35,10 +35,10 @@ func (s *Selection) Fields() map[string]*string {
 	}
 }
 
-// HasFilter reports whether the selection is less than everything.
+// HasFilter reports whether any field is set.
 func (s Selection) HasFilter() bool { return s != Selection{} }
 
-// Filter is the selection as the office takes it. Invalid when a time is none.
+// Filter converts the selection for events.Admin. It returns an Invalid error if Since or Until cannot be parsed.
 func (s Selection) Filter(now time.Time) (events.Filter, error) {
 	f := events.Filter{ID: s.ID, Topic: s.Topic, Key: s.Key, Subscriber: s.Subscriber, State: events.State(s.State)}
 	var err error
@@ -51,7 +51,7 @@ func (s Selection) Filter(now time.Time) (events.Filter, error) {
 	return f, nil
 }
 
-// Query is the selection as a query.
+// Query encodes the selection as query parameters.
 func (s Selection) Query() url.Values {
 	q := make(url.Values)
 	for name, value := range s.Fields() {
@@ -62,29 +62,28 @@ func (s Selection) Query() url.Values {
 	return q
 }
 
-// How many rows a page of events has, and at most; and how many of the past can be followed up at most.
+// DefaultRows and MaxRows are the default and the largest page size of a list. MaxTailHistory is the largest number of past events
+// with which a tail can begin.
 const (
 	DefaultRows    = 50
 	MaxRows        = 1000
 	MaxTailHistory = 200
 )
 
-// Events as the admin port tells them; `holon events -o json` prints the same.
-
-// EventPage is a page of a list.
+// EventPage is one page of the events of a node. GET /events returns it.
 type EventPage struct {
 	Items []EventRow `json:"items"`
-	// Next goes into before for the next page; it is empty on the last one.
+	// Next is the value of the parameter "before" for the next page. It is empty on the last page.
 	Next string `json:"next"`
 }
 
-// EventRow is an event and what became of it for one subscriber.
+// EventRow is an event together with its delivery to one subscriber.
 type EventRow struct {
 	EventHead
 	DeliveryStatus
 }
 
-// NewEventRow is an entry of the log as a list shows it.
+// NewEventRow converts an entry of the event log.
 func NewEventRow(e events.Entry) EventRow {
 	head := EventHead{
 		ID: e.Event.ID, Topic: e.Event.Topic, Key: e.Event.Key, Version: e.Event.Version,
@@ -93,7 +92,7 @@ func NewEventRow(e events.Entry) EventRow {
 	return EventRow{EventHead: head, DeliveryStatus: NewDeliveryStatus(e)}
 }
 
-// EventHead is an event without its payload, which no node tells another one for a list.
+// EventHead is an event without its payload. Lists never carry payloads from one node to another.
 type EventHead struct {
 	ID      string    `json:"id"`
 	Topic   string    `json:"topic"`
@@ -105,25 +104,25 @@ type EventHead struct {
 	Cause   string    `json:"cause,omitempty"`
 }
 
-// DeliveryStatus is where a delivery stands. An event that nobody listens to has one without a subscriber.
+// DeliveryStatus is the state of one delivery. An event without subscribers has a single DeliveryStatus, with an empty Subscriber.
 type DeliveryStatus struct {
 	Subscriber string       `json:"subscriber,omitempty"`
 	State      events.State `json:"state"`
-	// Replay is the id of the replay that made the delivery, empty for the first one.
+	// Replay is the ID of the replay that created the delivery. It is empty for the original delivery.
 	Replay   string    `json:"replay,omitempty"`
 	Attempts int       `json:"attempts"`
 	Due      time.Time `json:"due,omitzero"`
 	Reason   string    `json:"reason,omitempty"`
 }
 
-// NewDeliveryStatus is what became of an event for one subscriber.
+// NewDeliveryStatus extracts the delivery from an entry of the event log.
 func NewDeliveryStatus(e events.Entry) DeliveryStatus {
 	return DeliveryStatus{
 		Subscriber: e.Subscriber, State: e.State, Replay: e.Replay, Attempts: e.Attempts, Due: e.Due, Reason: e.Reason,
 	}
 }
 
-// FormatNextAttempt is when a delivery is tried again.
+// FormatNextAttempt returns a table cell with the time until the next attempt, such as "in 2m0s".
 func (d DeliveryStatus) FormatNextAttempt(now time.Time) string {
 	switch {
 	case d.Due.IsZero():
@@ -135,7 +134,7 @@ func (d DeliveryStatus) FormatNextAttempt(now time.Time) string {
 	}
 }
 
-// FormatSubscriber names the delivery's subscriber, and its replay where it has one.
+// FormatSubscriber returns a table cell with the subscriber's name, marked if the delivery is a replay.
 func (d DeliveryStatus) FormatSubscriber() string {
 	switch {
 	case d.Subscriber == "":
@@ -147,15 +146,16 @@ func (d DeliveryStatus) FormatSubscriber() string {
 	}
 }
 
-// EventsRequest asks a node for a page of the events in its logs.
+// EventsRequest requests one page of a node's events.
 type EventsRequest struct {
 	Selection
-	// Before is the id of an event: only older ones are meant. Limit is how many rows there are at least, if there are so many.
+	// Before is an event ID: only older events are returned. Limit is the page size in rows. A page can be longer, because the rows of
+	// one event are never split.
 	Before string `json:"before,omitempty"`
 	Limit  int    `json:"limit"`
 }
 
-// ParseEventsRequest reads one from a query.
+// ParseEventsRequest parses the query parameters of GET /events and GET /events/cluster.
 func ParseEventsRequest(q url.Values) (r EventsRequest, err error) {
 	fields := r.Fields()
 	fields["before"] = &r.Before
@@ -163,7 +163,7 @@ func ParseEventsRequest(q url.Values) (r EventsRequest, err error) {
 	return r, err
 }
 
-// Query is the request as ParseEventsRequest reads it.
+// Query encodes the request as query parameters. It is the inverse of [ParseEventsRequest].
 func (r EventsRequest) Query() url.Values {
 	q := r.Selection.Query()
 	q.Set("limit", strconv.Itoa(r.Limit))
@@ -173,10 +173,11 @@ func (r EventsRequest) Query() url.Values {
 	return q
 }
 
-// IncludesBacklog reports whether this is the first page of all events. Such a page comes with the backlog.
+// IncludesBacklog reports whether the reply includes the backlog. Only the first page of an unfiltered list does.
 func (r EventsRequest) IncludesBacklog() bool { return !r.HasFilter() && r.Before == "" }
 
-// SelectBrokers returns those of b that come with the page: all with the backlog, and else the outlet that the request names.
+// SelectBrokers returns the outlets and inlets that belong in the reply. A reply with the backlog has all of them. Any other reply has
+// only the outlet that the request names as subscriber.
 func (r EventsRequest) SelectBrokers(b Brokers) Brokers {
 	if r.IncludesBacklog() {
 		return b
@@ -184,43 +185,45 @@ func (r EventsRequest) SelectBrokers(b Brokers) Brokers {
 	return Brokers{Outlets: slices.DeleteFunc(slices.Clone(b.Outlets), func(o OutletStatus) bool { return o.Subscriber() != r.Subscriber })}
 }
 
-// EventsReply is what a node has: the page, and its backlog where that was asked for.
+// EventsReply is one node's reply to an [EventsRequest].
 type EventsReply struct {
 	EventPage
 	Backlog []BacklogStatus `json:"backlog,omitempty"`
 	Brokers
 }
 
-// EventList is what GET /events/cluster answers and `holon events ls -o json` prints: the events of all nodes in one page.
+// EventList is one page of the events of all nodes. GET /events/cluster returns it, and `holon events ls -o json` prints it.
 type EventList struct {
-	// Backlog and Brokers are there when no filter was given. A filter for an outlet's subscriber brings that outlet.
+	// Backlog and Brokers are set on the first page of an unfiltered list. A list that is filtered by an outlet's subscriber name
+	// includes that outlet.
 	Backlog []NodeBacklog `json:"backlog,omitempty"`
 	Brokers
 	Items []NodeEvent `json:"items"`
-	// Next goes into before for the next page; it is empty on the last one.
+	// Next is the value of the parameter "before" for the next page. It is empty on the last page.
 	Next string `json:"next"`
-	// RespondingNodes are the nodes whose events these are, Missing says whose events are not among them, and why.
+	// RespondingNodes lists the nodes whose events are included. Missing has a sentence for each node or module whose events are not,
+	// with the reason.
 	RespondingNodes []string `json:"asked"`
 	Missing         []string `json:"missing,omitempty"`
 }
 
-// NodeBacklog is a backlog and the node that has it.
+// NodeBacklog is a backlog with the name of the node that reported it.
 type NodeBacklog struct {
 	Node string `json:"node"`
 	BacklogStatus
 }
 
-// NodeEvent is a row and the node whose log it is in.
+// NodeEvent is a row with the name of the node that reported it.
 type NodeEvent struct {
 	Node string `json:"node"`
 	EventRow
 }
 
-// Add puts the reply of a node into the list. Call Cut after the last one.
+// Add merges the reply of one node into the list. Call SortAndTrim after the last reply.
 func (l *EventList) Add(node string, r EventsReply) {
 	l.RespondingNodes = append(l.RespondingNodes, node)
 	l.Merge(r.Brokers)
-	// Nodes that share a module's data have the same events.
+	// Nodes that share a module's database report the same backlog and events, so skip duplicates.
 	for _, b := range r.Backlog {
 		if !slices.ContainsFunc(l.Backlog, func(o NodeBacklog) bool { return o.Module == b.Module && o.Subscriber == b.Subscriber }) {
 			l.Backlog = append(l.Backlog, NodeBacklog{node, b})
@@ -238,14 +241,14 @@ func (l *EventList) Add(node string, r EventsReply) {
 	l.Next = max(l.Next, r.Next)
 }
 
-// SortAndTrim sorts the rows, newest event first, and leaves one page of them.
+// SortAndTrim sorts the rows, newest event first, and cuts the list to one page.
 func (l *EventList) SortAndTrim(limit int) {
 	slices.Sort(l.RespondingNodes)
 	slices.SortStableFunc(l.Backlog, func(a, b NodeBacklog) int { return strings.Compare(a.Module, b.Module) })
 	slices.SortStableFunc(l.Items, func(a, b NodeEvent) int { return strings.Compare(b.ID, a.ID) })
 	cut := min(limit, len(l.Items))
 	for cut > 0 && cut < len(l.Items) && l.Items[cut].ID == l.Items[cut-1].ID {
-		cut++ // an event is listed whole, so that the next page begins with another
+		cut++ // keep the rows of one event together, so that the next page begins with another event
 	}
 	if cut < len(l.Items) || l.Next != "" {
 		l.Next = l.Items[cut-1].ID
@@ -253,7 +256,7 @@ func (l *EventList) SortAndTrim(limit int) {
 	l.Items = l.Items[:cut]
 }
 
-// EventWithPayload is an event with its payload, for whoever may see that.
+// EventWithPayload is an event with its payload. Data is empty if the requester may not see payloads.
 type EventWithPayload struct {
 	events.Event
 	Data json.RawMessage `json:"data,omitempty"`
@@ -268,43 +271,45 @@ func PayloadJSON(data []byte) json.RawMessage {
 	return quoted
 }
 
-// EventDetails is one event and all that is known of it.
+// EventDetails is an event with all its deliveries. GET /events/{id} returns it. If the payload is left out, DataWithheld has the
+// reason.
 type EventDetails struct {
 	EventWithPayload
 	DataWithheld string           `json:"data_withheld,omitempty"`
 	Deliveries   []DeliveryStatus `json:"deliveries"`
 }
 
-// EventTail is what has happened since a cursor, oldest first, and the cursor for the next call.
+// EventTail is the reply of GET /events/tail. It has the events after the request's cursor, oldest first, and the cursor for the next
+// request.
 type EventTail struct {
 	Items        []EventWithPayload `json:"items"`
 	Cursor       string             `json:"cursor"`
 	DataWithheld string             `json:"data_withheld,omitempty"`
 }
 
-// BacklogStatus is what a subscriber has yet to get from one module.
+// BacklogStatus counts the events of one module that have not been delivered to one subscriber yet.
 type BacklogStatus struct {
 	Module     string `json:"module"`
 	Subscriber string `json:"subscriber"`
-	// Open are waiting or retrying; Oldest is the time of the oldest of their events.
+	// Open counts the deliveries that are waiting or being retried. Oldest is the time of the oldest event among them.
 	Open   int       `json:"open"`
 	Oldest time.Time `json:"oldest,omitzero"`
 	Parked int       `json:"parked"`
 }
 
-// BacklogList is what all subscribers have yet to get.
+// BacklogList is the reply of GET /events/backlog.
 type BacklogList struct {
 	Items []BacklogStatus `json:"items"`
 	Brokers
 }
 
-// ReadBacklog asks the office how much of what waits where.
+// ReadBacklog counts the undelivered events of a node's modules, by subscriber.
 func ReadBacklog(ctx context.Context, eventAdmin *events.Admin) ([]BacklogStatus, error) {
 	backlog, err := eventAdmin.Backlog(ctx)
 	return BacklogStatuses(backlog), err
 }
 
-// BacklogStatuses is the backlog of a node's modules as /status shows it.
+// BacklogStatuses converts a backlog from package events.
 func BacklogStatuses(backlog []events.ModuleBacklog) []BacklogStatus {
 	out := make([]BacklogStatus, len(backlog))
 	for i, b := range backlog {
@@ -313,32 +318,33 @@ func BacklogStatuses(backlog []events.ModuleBacklog) []BacklogStatus {
 	return out
 }
 
-// EventChangeRequest is what a changing verb is to be done to. To mean everything one must say so.
+// EventChangeRequest selects the deliveries to retry or drop, or the events to replay. Without a filter, All must be true, so that
+// nobody selects everything by accident.
 type EventChangeRequest struct {
 	Selection
 	All bool `json:"all,omitempty"`
 }
 
-// EventChangeReply says to how many deliveries it was done.
+// EventChangeReply has the number of deliveries that were retried, dropped or replayed.
 type EventChangeReply struct {
 	Count int `json:"count"`
-	// Replay is the id that the deliveries of a replay carry.
+	// Replay is the ID of the replay, which each of its deliveries carries.
 	Replay string `json:"replay,omitempty"`
 }
 
-// TimerList is the answer of /events/due.
+// TimerList is the reply of GET /events/due.
 type TimerList struct {
 	Items []Timer `json:"items"`
 }
 
-// Timer is an event that is to be announced at a time.
+// Timer is an event that will be published at the time Due.
 type Timer struct {
 	Topic string    `json:"topic"`
 	Key   string    `json:"key"`
 	Due   time.Time `json:"due"`
 }
 
-// TimerRequest has a timer go off at once, or never.
+// TimerRequest is the body of POST /events/due. It fires a timer now, or cancels it.
 type TimerRequest struct {
 	Topic  string `json:"topic"`
 	Key    string `json:"key"`

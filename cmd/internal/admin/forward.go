@@ -1,21 +1,22 @@
 package admin
 
-// ForwardedRequest has a node answer a request to its admin port that another node has got.
+// ForwardedRequest is an HTTP request to the admin port that one node passes to another.
 type ForwardedRequest struct {
 	Method string `json:"method"`
 	Path   string `json:"path"`
 	Query  string `json:"query,omitempty"`
 	Body   []byte `json:"body,omitempty"`
-	// Requester is who asks, as they say themselves, for the node's log.
+	// Requester names the sender for the audit log. The name is not verified.
 	Requester string `json:"by,omitempty"`
 }
 
-// ForwardedReply is the answer, an error or not.
+// ForwardedReply is the HTTP response to a [ForwardedRequest]. It may be an error response.
 type ForwardedReply struct {
 	Status      int    `json:"status"`
 	ContentType string `json:"type"`
 	Body        []byte `json:"body"`
 }
 
-// NotForwardablePrefix begins the error of a node that another has asked for an unknown path. Every release says it in these words.
+// NotForwardablePrefix begins the error for a forwarded request whose path the node does not serve. Code in every release matches this
+// text, so it must not change.
 const NotForwardablePrefix = "nodes answer each other for"

@@ -7,25 +7,25 @@ import (
 	"holon/transport/web"
 )
 
-// RouteList is what GET /routes answers and `holon routes ls -o json` prints.
+// RouteList lists the routes of a gateway. GET /routes returns it, and `holon routes ls -o json` prints it.
 type RouteList struct {
 	Items  []gateway.RouteState `json:"items"`
 	Crowds []gateway.Crowd      `json:"crowds"`
-	// Pulled are the versions that the guards of the gateway's node have pulled.
+	// Pulled lists the canary versions to which this gateway has stopped sending traffic.
 	Pulled PulledVersions `json:"pulled,omitempty"`
 }
 
-// RouteMatch is what GET /routes/match answers. Route is nil where no route to a service or a handler takes the request.
+// RouteMatch is the reply of GET /routes/match. Route is nil if no route to a service or a plain module matches.
 type RouteMatch struct {
 	Route *gateway.RouteState `json:"route"`
 }
 
-// RequestList is what GET /requests answers and `holon requests -o json` prints.
+// RequestList lists recent requests of a gateway. GET /requests returns it, and `holon requests -o json` prints it.
 type RequestList struct {
 	Items []web.Request `json:"items"`
 }
 
-// TryRequest is a request that a node sends to its own public port, for somebody who wants to see where its time goes.
+// TryRequest is a test request that a node sends to its own public port. The console uses it to show where a request spends its time.
 type TryRequest struct {
 	Method string `json:"method"`
 	// Path begins with a slash and may have a query.
@@ -34,13 +34,13 @@ type TryRequest struct {
 	Body    string            `json:"body,omitempty"`
 }
 
-// TryReply is the answer that a client would have got, and what the node knows of the request.
+// TryReply is the response to a [TryRequest], with the gateway's record of that request.
 type TryReply struct {
 	Status  int         `json:"status"`
 	Headers http.Header `json:"headers"`
 	Body    string      `json:"body"`
-	// Truncated says that the answer was longer, or did not end.
+	// Truncated is true if the body was too long or could not be read to its end.
 	Truncated bool `json:"cut,omitempty"`
-	// Request is nil where the gateway did not look at it: what is no valid HTTP is refused before.
+	// Request is nil if the gateway made no record. For example, invalid HTTP is rejected before it reaches the gateway.
 	Request *web.Request `json:"request,omitempty"`
 }

@@ -5,15 +5,16 @@ import (
 	"time"
 )
 
-// CountersRequest asks a node what it has counted since its start.
+// CountersRequest is the empty request of MethodCounters.
 type CountersRequest struct{}
 
-// NodeCounters is what a node has counted since its start. Who asks twice knows what happened in between.
+// NodeCounters has a node's totals since it started. Rates come from the difference between two readings.
 type NodeCounters struct {
 	Boot string `json:"boot"`
-	// Uptime is for how long the node has counted.
+	// Uptime is the time that the totals cover.
 	Uptime time.Duration `json:"up"`
-	// Requests are those of clients, Errors their answers with a status from 500 on; both are 0 where no gateway runs.
+	// Requests counts client requests, and Errors the responses with a status of 500 or higher. Both are 0 on a node without a
+	// gateway.
 	Requests    uint64          `json:"requests,omitempty"`
 	Errors      uint64          `json:"errors,omitempty"`
 	Calls       []CallCount     `json:"calls,omitempty"`
@@ -24,27 +25,27 @@ type NodeCounters struct {
 	Brokers
 }
 
-// CallCount is what one module of a node has asked of another module.
+// CallCount counts the calls from one module of a node to another module.
 type CallCount struct {
 	Caller string `json:"caller"`
 	Module string `json:"module"`
-	// Remote calls may have gone to other nodes; InstanceCount says to which.
+	// Remote is true for calls that may have gone to other nodes. [InstanceCount] has their distribution over nodes.
 	Remote bool          `json:"remote,omitempty"`
 	Calls  uint64        `json:"calls"`
 	Failed uint64        `json:"failed,omitempty"`
 	Took   time.Duration `json:"took"`
-	// Waiting are those that wait just now because no instance can be reached.
+	// Waiting counts the calls that are waiting now because no instance is reachable.
 	Waiting int `json:"waiting,omitempty"`
 }
 
-// InstanceCount is how many Remote calls of a node went to a module on one node, whoever made them.
+// InstanceCount counts a node's remote calls to one module on one node, summed over all callers.
 type InstanceCount struct {
 	Module string `json:"module"`
 	Node   string `json:"node"`
 	Calls  uint64 `json:"calls"`
 }
 
-// EventCount is what a subscriber got of a node's module, and what waits for it just now.
+// EventCount counts the events that one module has delivered to one subscriber, and gives the current backlog.
 type EventCount struct {
 	Module     string    `json:"module"`
 	Subscriber string    `json:"subscriber"`
@@ -54,86 +55,87 @@ type EventCount struct {
 	Oldest     time.Time `json:"oldest,omitzero"`
 }
 
-// LiveMap is what GET /pulse answers and `holon top -o json` prints: what runs where, and what goes between. Its size does not grow with
-// the cluster.
+// LiveMap shows which modules run on which nodes, and the traffic between them. GET /pulse returns it, and `holon top -o json` prints
+// it. Its size does not grow with the number of nodes.
 type LiveMap struct {
-	// ServedBy is the node that answers, Version its release, Cluster its cluster's id.
+	// ServedBy is the node that made the map. Version is that node's release, and Cluster the ID of its cluster.
 	ServedBy string `json:"asked"`
 	Version  string `json:"version"`
 	Cluster  string `json:"cluster"`
-	// IntervalMS is how often a feed looks for news, in milliseconds.
+	// IntervalMS is the time between two updates of GET /pulse/feed.
 	IntervalMS int64 `json:"every_ms"`
-	// Modules are all of the program, callers before those they call.
+	// Modules lists all modules of the program, each before the modules that it calls.
 	Modules  []string         `json:"modules"`
 	Problems []ClusterProblem `json:"troubles,omitempty"`
-	// Moves has a sentence for each move that is under way. One that cannot go on is among the Troubles.
+	// Moves has a sentence for each running move. A move that is stuck is listed in Problems instead.
 	Moves []string  `json:"moves,omitempty"`
 	Rows  []MapRow  `json:"rows"`
 	Edges []MapEdge `json:"lines"`
 	Brokers
 }
 
-// ClusterProblem is something that somebody should mend, and the command that does.
+// ClusterProblem is a problem that needs an operator. Command, if set, is the command line that fixes it.
 type ClusterProblem struct {
 	Text    string    `json:"text"`
 	Since   time.Time `json:"since,omitzero"`
 	Command string    `json:"command,omitempty"`
 }
 
-// MapRow is a node, or several that have the same modules.
+// MapRow is one row of a [LiveMap]: a node, or a group of nodes that run the same modules.
 type MapRow struct {
-	// ID is the name of a node. One of several nodes has a blank in it, which no name has.
+	// ID is the node's name. The ID of a group contains a space, so it cannot collide with a node name.
 	ID    string `json:"id"`
 	Nodes int    `json:"nodes"`
-	// State is that of the cluster (starting, ready, draining), StateUnresponsive or StateLost. Since says when those two began.
+	// State is starting, ready, draining, StateUnresponsive or StateLost. For the last two, Since is when the state began.
 	State string    `json:"state"`
 	Since time.Time `json:"since,omitzero"`
-	// NoDataReason says why nothing is known of the node's calls.
+	// NoDataReason says why the node's counters are missing.
 	NoDataReason string      `json:"why,omitempty"`
 	Modules      []MapModule `json:"modules"`
 }
 
-// StateUnresponsive is the state of a node that is in the cluster and did not answer.
+// StateUnresponsive is the state of a cluster member that did not respond.
 const StateUnresponsive = "silent"
 
-// MapModule is a module on a node. Home says that its data is there.
+// MapModule is a module in a [MapRow]. Home is true if the module's data is on that node.
 type MapModule struct {
 	Name  string `json:"name"`
 	State string `json:"state"`
 	Home  bool   `json:"home,omitempty"`
 }
 
-// The kinds of lines: requests of clients, calls between modules, and events.
+// The kinds of a [MapEdge]: client requests, calls between modules, and events.
 const (
 	EdgeHTTP  = "http"
 	EdgeCall  = "call"
 	EdgeEvent = "event"
 )
 
-// MapEdge is what goes from one module to another. From and To are "<row>/<module>"; the row is empty where the module runs nowhere.
-// The end at an outlet is "/outlet.NAME", and that at an inlet "/inlet.NAME".
+// MapEdge is the traffic from one module to another. From and To have the form "<row>/<module>", where the row is empty if no node
+// runs the module. An outlet is "/outlet.NAME", and an inlet is "/inlet.NAME".
 type MapEdge struct {
 	Kind string `json:"kind"`
 	From string `json:"from"`
 	To   string `json:"to"`
-	// Subscriber is that of events.
+	// Subscriber is set on an edge of events.
 	Subscriber string `json:"subscriber"`
-	// Place is "remote" for what crosses the network, else "local".
+	// Place is "remote" if the traffic crosses the network, and "local" otherwise.
 	Place     string  `json:"place"`
 	PerSecond float64 `json:"per_second"`
-	// FailedPerSecond are those that nobody answered as they should; what was refused for a good reason is not among them.
+	// FailedPerSecond is the rate of server failures. It leaves out requests that were rejected for a valid reason.
 	FailedPerSecond float64 `json:"failed_per_second"`
-	// MeanMS is how long one takes, 0 where there were none.
+	// MeanMS is the mean duration of a call, or 0 if there were no calls.
 	MeanMS float64 `json:"mean_ms"`
-	// Waiting are calls that wait for an instance that can be reached.
+	// Waiting counts the calls that are waiting because no instance is reachable.
 	Waiting int `json:"waiting"`
-	// Open are events that were not delivered yet, Parked those that will not be by themselves; Oldest is the age of the oldest open one.
+	// Open counts the events that await delivery, and Parked those whose retries have all failed. OldestSeconds is the age of the
+	// oldest open event.
 	Open          int     `json:"open"`
 	Parked        int     `json:"parked"`
 	OldestSeconds float64 `json:"oldest_seconds"`
 }
 
-// MarshalJSON writes what a line of its kind has.
+// MarshalJSON writes only the fields that apply to the edge's kind.
 func (e MapEdge) MarshalJSON() ([]byte, error) {
 	out := struct {
 		Kind       string  `json:"kind"`
@@ -142,7 +144,7 @@ func (e MapEdge) MarshalJSON() ([]byte, error) {
 		Subscriber string  `json:"subscriber,omitempty"`
 		Place      string  `json:"place,omitempty"`
 		PerSecond  float64 `json:"per_second"`
-		// The other fields are nil for a kind that lacks them. A zero is written.
+		// These are pointers, so that a zero is written if the field applies.
 		Failed  *float64 `json:"failed_per_second,omitempty"`
 		Mean    *float64 `json:"mean_ms,omitempty"`
 		Waiting *int     `json:"waiting,omitempty"`

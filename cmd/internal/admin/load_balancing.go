@@ -10,60 +10,61 @@ import (
 	"holon/transport/balance"
 )
 
-// CandidateList is what GET /candidates answers: where this node would take a call of a module.
+// CandidateList lists the nodes to which one node could send a call of a module. GET /candidates returns it.
 type CandidateList struct {
 	Node string `json:"node"`
-	// RunsGateway says that clients' requests come in here.
+	// RunsGateway is true if Node receives client requests.
 	RunsGateway bool        `json:"gateway"`
 	Module      string      `json:"module"`
 	Major       int         `json:"major"`
 	Candidates  []Candidate `json:"candidates"`
-	// Pulled are the module's versions that this node has pulled.
+	// Pulled lists the canary versions of the module to which Node has stopped sending traffic.
 	Pulled PulledVersions `json:"pulled,omitempty"`
 }
 
-// Candidate is a node that runs the module, and what this node makes of it.
+// Candidate is a node that runs the module, as rated by the calling node.
 type Candidate struct {
 	Node    string `json:"node"`
 	Boot    string `json:"boot"`
 	Place   string `json:"place"`
 	Address string `json:"address"`
 	State   string `json:"state"`
-	// InFlight are this node's own calls to it.
+	// InFlight counts the calling node's running calls to the candidate.
 	InFlight     int       `json:"in_flight"`
 	EjectedUntil time.Time `json:"ejected_until,omitzero"`
-	// Verdict is "first", "last" or "never"; Why says why, where it is not first.
+	// Verdict is VerdictFirst, VerdictLast or VerdictNever. Reasons explains the verdict, and lists any other problems.
 	Verdict string   `json:"verdict"`
 	Reasons []string `json:"why,omitempty"`
 }
 
-// When a caller takes a candidate.
+// The verdicts on a [Candidate]: it is preferred, used as a last resort, or never used.
 const (
 	VerdictFirst = "first"
 	VerdictLast  = "last"
 	VerdictNever = "never"
 )
 
-// GuardList is what GET /canary answers: what this node has seen of the routes and modules that it guards.
+// GuardList is the reply of GET /canary. A guard tracks the failures of each version of a route or module on one node.
 type GuardList struct {
 	Items []balance.GuardState `json:"items"`
 }
 
-// CanaryRetryRequest is what POST /canary/retry takes. An empty Version means all that are pulled.
+// CanaryRetryRequest is the body of POST /canary/retry, which gives traffic to a pulled version again. An empty Version means all
+// pulled versions.
 type CanaryRetryRequest struct {
 	Name    string `json:"name"`
 	Version string `json:"version,omitempty"`
 }
 
-// CanaryRetryReply is its answer: the pulls that it has ended.
+// CanaryRetryReply lists the versions that get traffic again.
 type CanaryRetryReply struct {
 	EndedPulls PulledVersions `json:"ended"`
 }
 
-// PulledVersions are versions that a node's guards have taken the traffic from.
+// PulledVersions lists canary versions to which a node has stopped sending traffic, because they failed too often.
 type PulledVersions []balance.Pull
 
-// CurrentPulls returns the versions that are pulled now.
+// CurrentPulls returns the versions that the guards have currently taken out of traffic.
 func CurrentPulls(guards []balance.GuardState) (out PulledVersions) {
 	for _, g := range guards {
 		for _, v := range g.Versions {
@@ -75,12 +76,12 @@ func CurrentPulls(guards []balance.GuardState) (out PulledVersions) {
 	return out
 }
 
-// ForModule returns those of a module.
+// ForModule returns the pulled versions of a module.
 func (pulls PulledVersions) ForModule(name string) PulledVersions {
 	return slices.DeleteFunc(slices.Clone(pulls), func(p balance.Pull) bool { return p.Kind != balance.KindModule || p.Name != name })
 }
 
-// ForRoute returns those of a route, and of the handler module that it goes to.
+// ForRoute returns the pulled versions of a route. For a route to a plain module, it includes that module's versions.
 func (pulls PulledVersions) ForRoute(r gateway.RouteState) PulledVersions {
 	return slices.DeleteFunc(slices.Clone(pulls), func(p balance.Pull) bool {
 		if p.Kind == balance.KindModule {
@@ -90,12 +91,12 @@ func (pulls PulledVersions) ForRoute(r gateway.RouteState) PulledVersions {
 	})
 }
 
-// HasVersion reports whether a version is among them.
+// HasVersion reports whether the list contains the version.
 func (pulls PulledVersions) HasVersion(version string) bool {
 	return slices.ContainsFunc(pulls, func(p balance.Pull) bool { return p.Version == version })
 }
 
-// DescribePulledVersion names the version of a pull in a sentence.
+// DescribePulledVersion returns a phrase such as "version 1.2 of module order".
 func DescribePulledVersion(p balance.Pull) string {
 	if p.Version == "" {
 		return fmt.Sprintf("the unnamed version of %s %s", p.Kind, p.Name)
@@ -103,7 +104,7 @@ func DescribePulledVersion(p balance.Pull) string {
 	return fmt.Sprintf("version %s of %s %s", p.Version, p.Kind, p.Name)
 }
 
-// RetryCommand is what to type to end a pull.
+// RetryCommand returns the command line that gives traffic to a pulled version again.
 func RetryCommand(program string, p balance.Pull) string {
 	command := program + " canary retry " + terminal.ShellQuote(p.Name)
 	if p.Version != "" {

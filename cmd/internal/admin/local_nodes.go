@@ -17,21 +17,22 @@ import (
 	"holon/cmd/internal/terminal/exit"
 )
 
-// NodeRecord is what a folder says of the node that holds it.
+// NodeRecord is the content of RecordFile. A running node writes it, so that commands can find its admin port.
 type NodeRecord struct {
 	Name      string `json:"name"`
 	AdminAddr string `json:"admin"`
 	PID       int    `json:"pid"`
 }
 
-// NodesDir is the folder of a data dir that has one for each of its nodes, with these files in it.
+// NodesDir is the folder in a data dir that has one subfolder per node. RecordFile and TokenFile are files in such a subfolder.
 const (
 	NodesDir   = "nodes"
 	RecordFile = "node.json"
 	TokenFile  = "token"
 )
 
-// RecordedNodes are the nodes that say they run in a data dir, sorted by name. Some may have been killed.
+// RecordedNodes returns a client for each node that has a [NodeRecord] in the data dir, sorted by name. A killed node leaves its
+// record behind, so some may not be running.
 func RecordedNodes(p program.Program, dataDir string) ([]Client, error) {
 	folders, err := os.ReadDir(filepath.Join(dataDir, NodesDir))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -43,7 +44,7 @@ func RecordedNodes(p program.Program, dataDir string) ([]Client, error) {
 		raw, err := os.ReadFile(filepath.Join(path, RecordFile))
 		var r NodeRecord
 		if err != nil || json.Unmarshal(raw, &r) != nil {
-			continue // not started, or stopped meanwhile
+			continue // the node has not started yet, or has stopped
 		}
 		token, err := os.ReadFile(filepath.Join(path, TokenFile))
 		if err != nil {
@@ -54,7 +55,7 @@ func RecordedNodes(p program.Program, dataDir string) ([]Client, error) {
 	return out, nil
 }
 
-// RespondingNodes are those of the nodes that answer under their own name.
+// RespondingNodes returns the nodes that respond to /livez with their own name.
 func RespondingNodes(ctx context.Context, nodes []Client) []Client {
 	ctx, cancel := context.WithTimeout(ctx, livenessTimeout)
 	defer cancel()
@@ -72,11 +73,11 @@ func RespondingNodes(ctx context.Context, nodes []Client) []Client {
 	return slices.DeleteFunc(responding, func(n Client) bool { return n == Client{} })
 }
 
-// livenessTimeout is how long a node has to say that it lives.
+// livenessTimeout is how long RespondingNodes waits for the nodes.
 const livenessTimeout = 2 * time.Second
 
-// UnresponsiveError says that a node which answers nobody has not ended either, nil where none is like that. A process that stands
-// still is no reason to start another in its place.
+// UnresponsiveError returns an error if the process of one of the nodes still exists, and nil otherwise. Call it when the nodes do not
+// respond, so that the operator is not told to start a second process beside a hung one.
 func UnresponsiveError(recorded []Client) error {
 	for _, n := range recorded {
 		if n.PID > 0 && n.PID != os.Getpid() && ProcessExists(n.PID) {
@@ -87,7 +88,7 @@ func UnresponsiveError(recorded []Client) error {
 	return nil
 }
 
-// ProcessExists reports whether there is a process with this id.
+// ProcessExists reports whether a process with this ID exists.
 func ProcessExists(pid int) bool {
 	err := syscall.Kill(pid, 0)
 	return err == nil || errors.Is(err, syscall.EPERM)

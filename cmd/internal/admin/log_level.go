@@ -7,25 +7,25 @@ import (
 	"time"
 )
 
-// LogLevelRequest is what the verb log-level asks for.
+// LogLevelRequest is the body of POST /log-level.
 type LogLevelRequest struct {
 	Level string `json:"level"`
-	// Seconds is after how long the level is again what it was; 0 means never.
+	// Seconds is the time after which the previous level returns. 0 means never.
 	Seconds float64 `json:"seconds,omitempty"`
 }
 
-// LogLevelStatus is a level as /status shows it. Until and Then tell when it ends and what follows.
+// LogLevelStatus is a node's log level. For a temporary level, Until is when it ends, and RevertsTo is the level after that.
 type LogLevelStatus struct {
 	Level     string     `json:"level"`
 	Until     *time.Time `json:"until,omitempty"`
 	RevertsTo string     `json:"then,omitempty"`
 }
 
-// LogLevelName is a level as verbs and files write it.
+// LogLevelName returns the name that commands and configuration files use for a level.
 func LogLevelName(l slog.Level) string { return strings.ToLower(l.String()) }
 
-// LogLevels are the names of log levels, least severe first.
+// LogLevels lists the names of the log levels, least severe first.
 var LogLevels = []string{"debug", "info", "warn", "error"}
 
-// IsLogLevel reports whether a text names a log level.
+// IsLogLevel reports whether name is in LogLevels.
 func IsLogLevel(name string) bool { return slices.Contains(LogLevels, name) }

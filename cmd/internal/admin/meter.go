@@ -2,26 +2,30 @@ package admin
 
 import "time"
 
-// The round-trip time of a forecast, unless one is named, and its limit.
+// The default and the largest round-trip time between nodes that a forecast assumes.
 const (
 	DefaultRTT = time.Millisecond
 	MaxRTT     = 10 * time.Second
 )
 
-// CodeBadForecast is the code of the problem for a placement or a round-trip time that is not valid.
+// CodeBadForecast is the error code for an invalid placement or round-trip time.
 const CodeBadForecast = "bad_forecast"
 
-// Meter is what GET /meter answers and `holon meter -o json` prints: what the latest requests of each route have called, on all gateways.
+// Meter describes the calls that recent requests of each route made, on all gateways. It also forecasts each route's latency for a
+// given placement of modules on nodes. GET /meter returns it, and `holon meter -o json` prints it.
 //
-// The query takes apart (once for each node, as order or user,payment; without it each module is alone), rtt (such as 5ms) and route (such
-// as "GET /orders/{id}", or /orders/{id} for all methods), which keeps only these routes and adds their trees.
+// The query parameters are:
+//   - apart lists the modules of one node, such as order or user,payment. Repeat it for each node. By default each module has its own
+//     node.
+//   - rtt is the round-trip time between nodes, such as 5ms.
+//   - route keeps only the named route, and adds its call tree. Give "GET /orders/{id}", or /orders/{id} for all methods.
 type Meter struct {
 	// Placement has the modules of each node in the forecast, the gateway's node first.
 	Placement [][]string `json:"placement"`
-	// RTT is the round-trip time between these nodes, and Crossing what a call to another node costs beside it.
+	// RTT is the assumed round-trip time between these nodes. RemoteCallOverhead is the additional cost of each call to another node.
 	RTT                time.Duration `json:"rtt_ns"`
 	RemoteCallOverhead time.Duration `json:"crossing_ns"`
-	// Gateways are the nodes whose requests are included, and Missing those that did not answer.
+	// Gateways lists the nodes whose requests are included, and Missing those whose requests could not be fetched.
 	Gateways []string              `json:"gateways"`
 	Missing  []MeterMissingGateway `json:"missing,omitempty"`
 	// Routes are sorted by path and method.
@@ -36,42 +40,44 @@ type MeterMissingGateway struct {
 	Reason string `json:"why"`
 }
 
-// MeterRoute is what the requests of one route call. Where some were answered with a status below 400, the figures are of those alone.
+// MeterRoute describes the calls of one route. If any sampled request had a status below 400, the figures cover only such successful
+// requests.
 type MeterRoute struct {
 	// Route is the method and the pattern, such as "GET /orders/{id}".
 	Route string `json:"route"`
-	// Module is the module that has the route.
+	// Module is the module that owns the route.
 	Module string `json:"module,omitempty"`
-	// Requests counts all requests since the gateways started. Failing says that every measured one failed.
+	// Requests counts all requests since the gateways started. Failing is true if every sampled request failed.
 	Requests uint64 `json:"requests"`
 	Failing  bool   `json:"failing,omitempty"`
-	// Calls counts the calls between modules of a request, and SequentialCalls the longest chain of calls that wait for each other.
+	// Calls is the number of calls between modules per request. SequentialCalls is the length of the longest chain of calls that wait
+	// for each other.
 	Calls           MeterCount `json:"calls"`
 	SequentialCalls MeterCount `json:"in_a_row"`
 	// Needs are the modules that the route calls, sorted by name.
 	Needs []MeterNeed `json:"needs"`
 	// UnreportedModules are the modules that did not report their own calls, because they run an older release.
 	UnreportedModules []string `json:"unseen,omitempty"`
-	// Took is the median time now, and Forecast the median with the placement.
+	// Took is the measured median latency, and Forecast the expected median with the placement.
 	Took     time.Duration `json:"took_ns"`
 	Forecast time.Duration `json:"forecast_ns"`
-	// Tree is the request with the most calls, where the query names the route. Each call is followed by those made inside it.
+	// Tree lists the calls of the request that made the most, depth first. It is set only if the query names the route.
 	Tree []MeterCall `json:"tree,omitempty"`
 }
 
-// MeterCount is the median of the latest requests, and the most of any request.
+// MeterCount is a count per request: the median of recent requests, and the maximum of all requests.
 type MeterCount struct {
 	Median int `json:"median"`
 	Max    int `json:"most"`
 }
 
-// How much a route needs a module.
+// The values of MeterNeed.When.
 const (
-	// NeedAlways says that every good answer called the module.
+	// NeedAlways means that every successful request called the module.
 	NeedAlways = "always"
-	// NeedSometimes says that some good answers did.
+	// NeedSometimes means that only some successful requests called the module.
 	NeedSometimes = "sometimes"
-	// NeedOptional says that the route gave a good answer although the module was unavailable.
+	// NeedOptional means that a request succeeded although the module was unavailable.
 	NeedOptional = "optional"
 )
 
@@ -80,58 +86,59 @@ type MeterNeed struct {
 	Module string `json:"module"`
 	// When is NeedAlways, NeedSometimes or NeedOptional.
 	When string `json:"when"`
-	// Calls are the calls that bring the module in.
+	// Calls lists the distinct calls that go to the module.
 	Calls []MeterEdge `json:"by"`
 }
 
-// MeterEdge says that a module calls a method.
+// MeterEdge is a pair of a calling module and a called method.
 type MeterEdge struct {
 	Caller string `json:"caller"`
-	// Method is such as user.get. For a module that is an http.Handler it begins with the module's name too.
+	// Method is a full name such as user.get. For a plain module it also begins with the module's name.
 	Method string `json:"method"`
 }
 
-// MeterLoop is a method that one caller calls many times within one call.
+// MeterLoop is a method that one module calls many times while it handles a single call.
 type MeterLoop struct {
 	Route string `json:"route"`
 	MeterEdge
-	// Times is the most that one call made.
+	// Times is the highest number of repetitions that was sampled.
 	Times int `json:"times"`
-	// Parallel says that the calls do not wait for each other.
+	// Parallel is true if the calls do not wait for each other.
 	Parallel bool `json:"parallel,omitempty"`
-	// Site is the caller's file and line, where known.
+	// Site is the file and line of the call, if known.
 	Site string `json:"site,omitempty"`
-	// Text says all this in a sentence, and Advice what to do.
+	// Text describes the loop in a sentence, and Advice says how to remove it.
 	Text   string `json:"text"`
 	Advice string `json:"advice"`
 }
 
-// MeterCycle is a ring of modules that call each other.
+// MeterCycle is a cycle of modules that call each other.
 type MeterCycle struct {
-	// Modules are in the order of the calls. The last calls the first.
+	// Modules lists the modules in call order. The last module calls the first.
 	Modules []string `json:"modules"`
-	// Calls has a call of each of these modules to the next, and Routes all routes in which one of them calls the next.
+	// Calls has one call from each module to the next. Routes lists all routes in which one of the modules calls the next.
 	Calls  []MeterEdge `json:"calls"`
 	Routes []string    `json:"routes"`
-	// Text says all this in a sentence, and Advice what to do.
+	// Text describes the cycle in a sentence, and Advice says how to break it.
 	Text   string `json:"text"`
 	Advice string `json:"advice"`
 }
 
-// MeterCall is a line of a tree of calls.
+// MeterCall is one row of a flattened call tree.
 type MeterCall struct {
-	// Level is 0 for a call of the gateway, 1 for a call inside that one, and so on.
+	// Level is the depth: 0 for a call that the gateway makes, 1 for a call inside that one, and so on.
 	Level int `json:"level"`
 	MeterEdge
-	// Times is above 1 where the line stands for a row of calls of the same method. Took then lasts from the first to the end of the last.
+	// Times is above 1 if the row merges consecutive calls of one method. Took then runs from the start of the first call to the end
+	// of the last.
 	Times int           `json:"times"`
 	Start time.Duration `json:"start_ns"`
 	Took  time.Duration `json:"took_ns"`
 	// Code is "ok", or the reason or code of the failure.
 	Code string `json:"code"`
-	// Parallel says that the call does not wait for the one before it.
+	// Parallel is true if the call does not wait for the previous call.
 	Parallel bool `json:"parallel,omitempty"`
-	// Remote says that the call went to another node, and Crosses that it would with the placement.
+	// Remote is true if the call went to another node. RemoteInForecast is true if it would do so with the placement.
 	Remote           bool   `json:"remote,omitempty"`
 	RemoteInForecast bool   `json:"crosses,omitempty"`
 	Site             string `json:"site,omitempty"`

@@ -8,40 +8,40 @@ import (
 	"holon/transport/wire"
 )
 
-// RestartRequest names the module that a node is to restart.
+// RestartRequest is the body of POST /restart, which restarts one module.
 type RestartRequest struct {
 	Module string `json:"module"`
 }
 
-// RestartReply is the reply once the module serves again.
+// RestartReply is sent once the restarted module is serving again.
 type RestartReply struct {
 	Node   string  `json:"node"`
 	Module string  `json:"module"`
 	TookMS float64 `json:"took_ms"`
-	// StopError is why the earlier run did not stop cleanly, empty if it did.
+	// StopError is set if the module did not stop cleanly.
 	StopError string `json:"stop_error,omitempty"`
 }
 
-// RestartTimeout is how long a command waits for a restart. The node goes on with one that takes longer.
+// RestartTimeout is how long a command waits for a restart. If the restart takes longer, the node still completes it.
 const RestartTimeout = 10 * time.Minute
 
-// ScheduleList is the answer of /schedules.
+// ScheduleList is the reply of GET /schedules.
 type ScheduleList struct {
 	Items []schedule.State `json:"items"`
 }
 
-// RunScheduleRequest has a schedule run now.
+// RunScheduleRequest is the body of POST /schedules/run, which runs a schedule now.
 type RunScheduleRequest struct {
 	Name string `json:"name"`
 }
 
-// MaxCallBytes is the size of the largest encoded request of a command, in bytes: what one node can pass to another.
+// MaxCallBytes limits CallRequest.Request to the size that one node can pass to another.
 const MaxCallBytes = wire.MaxMessage
 
-// CallRequest asks a node to call a module's method as the caller "node".
+// CallRequest is the body of POST /call. The node calls the module's method as the caller "node".
 type CallRequest struct {
 	Method string `json:"method"`
-	// Request is encoded as between nodes.
+	// Request is in the encoding that nodes use between each other.
 	Request []byte `json:"request"`
 }
 

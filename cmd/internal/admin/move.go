@@ -8,30 +8,31 @@ import (
 	"holon/cmd/internal/terminal"
 )
 
-// The paths of a move on the admin port. A command posts a MoveRequest to any node, which finds the source, has the target expect the module
-// and has the source start. It then reads the progress at /nodes/SOURCE + MovesPath until the move has ended.
+// The paths that a command uses for a move. The command posts a MoveRequest to any node. That node finds the source, prepares the
+// target, and makes the source begin. The command then polls /nodes/SOURCE + MovesPath until the move has ended.
 const (
-	// MovePath takes a MoveRequest and returns the MovePlan. A refusal is a problem with a hint.
+	// MovePath takes a MoveRequest and returns a MovePlan. If the move is refused, the error has a hint.
 	MovePath = "/move"
-	// MovesPath returns a node's []Move, newest first: those that have not ended, and the last one of each module since the node started.
+	// MovesPath returns a node's []Move, newest first. It lists all unfinished moves, and the last move of each module since the node
+	// started.
 	MovesPath = "/moves"
 	// MoveCancelPath takes a MoveCancelRequest at the source, and returns the Move once it has ended or is past the hand-over.
 	MoveCancelPath = "/move/cancel"
 )
 
-// MoveRequest asks for a module to move to another node. While that very move runs, the order returns its plan again.
+// MoveRequest requests the move of a module to another node. Repeating the request while the move runs returns the same move's plan.
 type MoveRequest struct {
 	Module string `json:"module"`
 	To     string `json:"to"`
-	// From is needed only where several nodes run the module.
+	// From is needed only if several nodes run the module.
 	From string `json:"from,omitempty"`
 	// DryRun checks both nodes and changes nothing.
 	DryRun bool `json:"dry_run,omitempty"`
-	// Force starts the module from the whole copy that To has, as a new store. It is refused while a node serves the module.
+	// Force starts the module from a complete copy on the node To, as a new store. It is refused while a node serves the module.
 	Force bool `json:"force,omitempty"`
 }
 
-// MoveCancelRequest gives a move up, if its hand-over has not begun.
+// MoveCancelRequest cancels a move. That is possible only before the hand-over has begun.
 type MoveCancelRequest struct {
 	ID string `json:"id"`
 }
@@ -39,58 +40,59 @@ type MoveCancelRequest struct {
 // MoveKind says what happens to a module's data.
 type MoveKind string
 
-// The kinds of a move. After the last three there is nothing to watch: the answer to the order comes when the module runs.
+// The kinds of a move. The last three have no progress to poll, because the reply to the MoveRequest comes only when the module runs.
 const (
-	MoveCopy    MoveKind = "copy"     // the file is copied to another data dir
-	MoveLock    MoveKind = "lock"     // both nodes have one data dir, and only the lock changes hands
-	MoveNoFiles MoveKind = "no-files" // the data is on a database server, or there is none
-	MoveStart   MoveKind = "start"    // no node runs the module, and it has no files: the target starts it
-	MoveForce   MoveKind = "force"    // the target starts from a copy that it has
-	MoveNothing MoveKind = "nothing"  // the module runs on the target already
+	MoveCopy    MoveKind = "copy"     // the SQLite file is copied to another data dir
+	MoveLock    MoveKind = "lock"     // both nodes share a data dir, so only the file's lock is transferred
+	MoveNoFiles MoveKind = "no-files" // the module's data is on PostgreSQL, or it has no data
+	MoveStart   MoveKind = "start"    // no node runs the module, and it has no files, so the target just starts it
+	MoveForce   MoveKind = "force"    // the target starts the module from a copy that it already has
+	MoveNothing MoveKind = "nothing"  // the module already runs on the target
 )
 
-// MovePlan is what a move will do.
+// MovePlan describes what a move will do.
 type MovePlan struct {
-	// ID is that of the move to watch. It is empty for a dry run, and where there is nothing to watch.
+	// ID identifies the move. It is empty for a dry run, and for the kinds that have no progress to poll.
 	ID     string   `json:"id,omitempty"`
 	Module string   `json:"module"`
 	From   string   `json:"from,omitempty"`
 	To     string   `json:"to"`
 	Kind   MoveKind `json:"kind"`
-	// Engine is "file", "none", or the address of the database server.
+	// Engine is "file" for SQLite, "none" for a module without data, or the address of the PostgreSQL server.
 	Engine string `json:"engine"`
-	// Bytes is the size of the file. Room is what the target's disk has free beside data.min_free.
+	// Bytes is the size of the SQLite file. FreeBytes is the free space on the target's disk beyond data.min_free.
 	Bytes     int64 `json:"bytes"`
 	FreeBytes int64 `json:"room_bytes"`
-	// PauseMS is how long calls are expected to wait, and PauseBasis says in a phrase what the figure is made of.
+	// PauseMS is how long calls are expected to wait during the hand-over. PauseBasis is a phrase that explains the estimate.
 	PauseMS    float64 `json:"expected_pause_ms"`
 	PauseBasis string  `json:"expected_pause_basis"`
-	// Warnings are whole sentences: settings that differ, migrations that run in the pause, what Force may lose.
+	// Warnings has whole sentences: about settings that differ, migrations that will run during the pause, and data that Force may
+	// lose.
 	Warnings []string `json:"warnings,omitempty"`
-	// Running says that this move was under way before the order came.
+	// Running is true if the move was already running when the request arrived.
 	Running bool `json:"running,omitempty"`
 }
 
-// MoveStep is how far a move is.
+// MoveStep is the stage that a move has reached.
 type MoveStep string
 
-// The steps of a move, in their order. It may go back from MoveHolding to MoveCopying.
+// The steps of a move, in order. A move may go back from MoveHolding to MoveCopying.
 const (
-	MoveExpected     MoveStep = "expected"  // target: it waits for the source
-	MoveCopying      MoveStep = "copying"   // the module serves
-	MoveHolding      MoveStep = "holding"   // source: calls wait, the module stops, the last pages are sent
-	MoveCopyComplete MoveStep = "whole"     // target: it has all data, and waits to hear whether the source has given the module
-	MoveHandedOver   MoveStep = "given"     // source: it has handed over, and waits for the target to confirm
-	MoveStarting     MoveStep = "starting"  // target: it has taken the module, and starts it
+	MoveExpected     MoveStep = "expected"  // the target waits for the source to begin
+	MoveCopying      MoveStep = "copying"   // the source copies the file while the module still serves
+	MoveHolding      MoveStep = "holding"   // the source holds calls, stops the module and sends the last pages
+	MoveCopyComplete MoveStep = "whole"     // the target has all data, and waits for the hand-over
+	MoveHandedOver   MoveStep = "given"     // the source has handed over, and waits for the target to confirm
+	MoveStarting     MoveStep = "starting"  // the target owns the module, and is starting it
 	MoveDone         MoveStep = "done"      // the module serves on the target
 	MoveCancelled    MoveStep = "cancelled" // nothing has changed
-	MoveFailed       MoveStep = "failed"    // Error says why, and Home where the module is
+	MoveFailed       MoveStep = "failed"    // Move.Error has the reason, and Move.Home the module's node
 )
 
-// Ended reports whether no step follows.
+// Ended reports whether the step is final.
 func (s MoveStep) Ended() bool { return s == MoveDone || s == MoveCancelled || s == MoveFailed }
 
-// Move is a move as its source or its target knows it.
+// Move is the state of a move, as reported by its source or its target.
 type Move struct {
 	ID        string    `json:"id"`
 	Module    string    `json:"module"`
@@ -99,22 +101,24 @@ type Move struct {
 	Kind      MoveKind  `json:"kind"`
 	Step      MoveStep  `json:"step"`
 	StartedAt time.Time `json:"began"`
-	// CopiedBytes is how many bytes the target has got, and Left how many wait. Pages that change are copied again, so the sum may grow.
+	// CopiedBytes is how much the target has received, and RemainingBytes how much is still to be sent. Pages that change are copied
+	// again, so the sum may grow.
 	CopiedBytes    int64 `json:"copied_bytes"`
 	RemainingBytes int64 `json:"left_bytes"`
-	// PauseMS is how long calls had to wait at most, from the hold until the module served again. TookMS is the time of the whole move.
+	// PauseMS is the longest time that a call had to wait: from when calls were held until the module served again. TookMS is the
+	// duration of the whole move.
 	PauseMS float64 `json:"pause_ms,omitempty"`
 	TookMS  float64 `json:"took_ms,omitempty"`
 	// Home is the node that has the module after the move has ended.
 	Home string `json:"home,omitempty"`
-	// KeptFile is the file that the source has kept of the module.
+	// KeptFile is the path of the module's old file, which stays on the source.
 	KeptFile string `json:"kept,omitempty"`
-	// Error is why the move has failed, or why it cannot go on just now. Next says how to go on.
+	// Error says why the move has failed or is stuck. Hint says what the operator can do.
 	Error string `json:"error,omitempty"`
 	Hint  string `json:"next,omitempty"`
 }
 
-// Progress says in a phrase what the move is doing.
+// Progress returns a phrase that describes the current step.
 func (m Move) Progress() string {
 	switch total := m.CopiedBytes + m.RemainingBytes; {
 	case m.Step == MoveCopying && total > 0:
@@ -132,7 +136,7 @@ func (m Move) Progress() string {
 	}
 }
 
-// Describe says what moves where and how far it is, or what keeps it from going on.
+// Describe returns a sentence with the module, both nodes, and the progress or the error.
 func (m Move) Describe() string {
 	if m.Error != "" {
 		return fmt.Sprintf("the move of %s from node %s to node %s has not finished: %s", m.Module, m.From, m.To, m.Error)
@@ -140,7 +144,7 @@ func (m Move) Describe() string {
 	return fmt.Sprintf("%s is moving from node %s to node %s: %s", m.Module, m.From, m.To, m.Progress())
 }
 
-// DescribeWithHint is the Sentence, followed by how to go on if the move needs help.
+// DescribeWithHint is [Move.Describe], followed by the hint if there is one.
 func (m Move) DescribeWithHint() string {
 	if m.Hint == "" {
 		return m.Describe()
@@ -148,14 +152,15 @@ func (m Move) DescribeWithHint() string {
 	return m.Describe() + " → " + m.Hint
 }
 
-// MovedModule is a module that a node runs or lacks because of a move, whatever its flags say. To is set for one that it lacks.
+// MovedModule is a module that a node gained or lost through a move, which overrides the node's flags. To is set if the node lost the
+// module.
 type MovedModule struct {
 	Module string `json:"module"`
 	From   string `json:"from,omitempty"`
 	To     string `json:"to,omitempty"`
 }
 
-// Describe says so, for the node that reports it.
+// Describe returns a sentence about the module, in which "here" is the reporting node.
 func (m MovedModule) Describe() string {
 	if m.To != "" {
 		return fmt.Sprintf("%s was moved to node %s, and does not start here", m.Module, m.To)
@@ -166,8 +171,8 @@ func (m MovedModule) Describe() string {
 	return fmt.Sprintf("%s was moved here from node %s, and starts here without -m", m.Module, m.From)
 }
 
-// MergeOpenMoves adds the moves that a node reports to those of other nodes, without the ones that have ended. Where both sides report a move,
-// the source's report counts, unless only the target's has an error.
+// MergeOpenMoves adds the unfinished moves that one node reported to all. If both nodes of a move report it, the source's report wins,
+// unless only the target's report has an error.
 func MergeOpenMoves(all []Move, node string, reported []Move) []Move {
 	for _, m := range reported {
 		i := slices.IndexFunc(all, func(o Move) bool { return o.ID == m.ID })

@@ -10,12 +10,14 @@ import (
 	"holon/transport/rpc"
 )
 
+// NodeContract has the methods that nodes call on each other on behalf of an operator. They use the same connections as the calls of
+// modules. Every node offers the contract, but lists of modules and services leave it out.
 var NodeContract = contract.Contract{Module: string(contract.Node), Major: 1, Methods: []contract.Described{
 	MethodStatus, MethodCounters, MethodEvents, MethodDrain, MethodUndrain, MethodForwardRead, MethodForwardCommand, MethodMoveMessage, MethodMoveQuery,
 }}
 
-// What nodes ask of each other on behalf of their operators goes over the same wire as calls. It is no service: every node
-// offers it, and nothing that lists services shows it.
+// The methods of NodeContract, apart from those of a move. A method with Looks set may also be called by a node without operator
+// rights.
 var (
 	MethodStatus         = contract.Method[StatusRequest, NodeStatus]{Name: "node.status", Idempotent: true, Looks: true, Callers: []contract.Caller{contract.Node}}
 	MethodCounters       = contract.Method[CountersRequest, NodeCounters]{Name: "node.pulse", Idempotent: true, Looks: true, Callers: []contract.Caller{contract.Node}}
@@ -26,25 +28,26 @@ var (
 	MethodUndrain        = contract.Method[UndrainRequest, UndrainReply]{Name: "node.undrain", Idempotent: true, Callers: []contract.Caller{contract.Node}}
 )
 
-// StatusRequest asks for what /status tells.
+// StatusRequest is the empty request of MethodStatus.
 type StatusRequest struct{}
 
-// PeerTimeout bounds a question to another node.
+// PeerTimeout is the timeout of a call to another node.
 const PeerTimeout = 5 * time.Second
 
-// Peers are the other nodes as this one administers them.
+// Peers calls the methods of [NodeContract] on a named node.
 type Peers struct {
 	Status   func(ctx context.Context, node string, r StatusRequest) (NodeStatus, error)
 	Counters func(ctx context.Context, node string, r CountersRequest) (NodeCounters, error)
 	Events   func(ctx context.Context, node string, r EventsRequest) (EventsReply, error)
-	// ForwardRead reads what the admin port of a node has, Command does what it can for somebody who may change something.
+	// ForwardRead passes a read-only admin request to a node. ForwardCommand passes a request from an authenticated operator, which
+	// may change something.
 	ForwardRead    func(ctx context.Context, node string, r ForwardedRequest) (ForwardedReply, error)
 	ForwardCommand func(ctx context.Context, node string, r ForwardedRequest) (ForwardedReply, error)
 	Drain          func(ctx context.Context, node string, r DrainRequest) (DrainReply, error)
 	Undrain        func(ctx context.Context, node string, r UndrainRequest) (UndrainReply, error)
 }
 
-// NewPeers returns the other nodes, asked through a link.
+// NewPeers returns a Peers that calls through the link.
 func NewPeers(l rpc.Link) Peers {
 	return Peers{
 		Status: rpc.BindAt(l, MethodStatus), Counters: rpc.BindAt(l, MethodCounters), Events: rpc.BindAt(l, MethodEvents),
@@ -53,7 +56,7 @@ func NewPeers(l rpc.Link) Peers {
 	}
 }
 
-// AllContracts are those of all that a node may offer to others.
+// AllContracts returns every contract that a node of the program may offer: those of its modules, and NodeContract.
 func AllContracts(p program.Program) []contract.Contract {
 	return append(modules.Contracts(p.Modules), NodeContract)
 }

@@ -13,7 +13,8 @@ import (
 	"holon/transport/status"
 )
 
-// ParseQuery fills in fields from a query and refuses what is none of them: a filter that is misspelt filters nothing.
+// ParseQuery stores each query parameter in the field of the same name. It rejects repeated and unknown parameters, so that a misspelt
+// filter is not silently ignored.
 func ParseQuery(q url.Values, fields map[string]*string) error {
 	for name, values := range q {
 		into, ok := fields[name]
@@ -38,7 +39,8 @@ func ParseListQuery(q url.Values, fields map[string]*string) (limit int, err err
 	return ParseIntParam("limit", *fields["limit"], DefaultRows, 1, MaxRows)
 }
 
-// ParseIntParam reads a parameter that is a number between least and most, or not there.
+// ParseIntParam parses the text of the named parameter as an integer from minValue to maxValue. It returns defaultValue for an empty
+// text.
 func ParseIntParam(name, text string, defaultValue, minValue, maxValue int) (int, error) {
 	if text == "" {
 		return defaultValue, nil
@@ -50,7 +52,7 @@ func ParseIntParam(name, text string, defaultValue, minValue, maxValue int) (int
 	return n, nil
 }
 
-// ParseTimeOrAge reads a point in time: RFC 3339, or how long before now, such as 90s, 2h or 3d. Without text it is zero.
+// ParseTimeOrAge parses an RFC 3339 time, or an age relative to now, such as 90s, 2h or 3d. It returns zero for an empty text.
 func ParseTimeOrAge(text string, now time.Time) (time.Time, error) {
 	if text == "" {
 		return time.Time{}, nil

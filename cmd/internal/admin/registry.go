@@ -8,33 +8,35 @@ import (
 	"holon/modules/registry"
 )
 
-// Catalogue is what GET /catalogue answers: all that a registry node of the cluster knows.
+// Catalogue has all modules and services in the registry, and their dependencies. GET /catalogue returns it.
 type Catalogue struct {
 	Services []registry.Listing `json:"services"`
 	Graph    []registry.Vertex  `json:"graph"`
 }
 
-// DependencyStatus is how a module or service stands, with all that it depends on.
+// DependencyStatus is the readiness of a module or service. Needs has the readiness of its dependencies.
 type DependencyStatus struct {
 	Name string `json:"name"`
 	Kind string `json:"kind,omitempty"`
-	// Ready says that it has an instance that works, and that all it depends on is ready.
+	// Ready is true if the module or service has a healthy instance, and all its dependencies are ready.
 	Ready bool `json:"ready"`
-	// Healthy of its Instances get requests. Troubles say what is wrong with it or with some of them.
+	// Instances counts all instances, and Healthy those that get requests. Problems describes missing or unhealthy instances.
 	Instances int      `json:"instances"`
 	Healthy   int      `json:"healthy"`
 	Problems  []string `json:"troubles,omitempty"`
-	// AlreadyListed says that it stands above already, with what it depends on.
+	// AlreadyListed is true if the name appears earlier in the tree. Needs is then left empty.
 	AlreadyListed bool               `json:"again,omitempty"`
 	Needs         []DependencyStatus `json:"needs,omitempty"`
 }
 
-// DependencyTree walks through the graph. What depends on itself is walked through once.
+// DependencyTree returns the readiness of a module or service and of all its dependencies. Each name is expanded only once, so cycles
+// are safe.
 func (c Catalogue) DependencyTree(name string) DependencyStatus {
 	return c.dependencyTree(name, make(map[string]bool))
 }
 
-// dependencyTree goes below a name. Seen are those it has been at, and whether they are ready, as far as that is known.
+// dependencyTree is the recursion of DependencyTree. readyByName has the names visited so far, with their readiness as far as it is
+// known yet.
 func (c Catalogue) dependencyTree(name string, readyByName map[string]bool) DependencyStatus {
 	s := c.OwnStatus(name)
 	if ready, visited := readyByName[name]; visited {
@@ -55,10 +57,10 @@ func (c Catalogue) dependencyTree(name string, readyByName map[string]bool) Depe
 	return s
 }
 
-// maxListedProblems is how many instances are named that do not work.
+// maxListedProblems limits the length of DependencyStatus.Problems.
 const maxListedProblems = 5
 
-// OwnStatus is how it stands by itself.
+// OwnStatus returns the readiness of a module or service, ignoring its dependencies.
 func (c Catalogue) OwnStatus(name string) DependencyStatus {
 	s := DependencyStatus{Name: name}
 	i := slices.IndexFunc(c.Services, func(x registry.Listing) bool { return x.Name == name })
@@ -87,7 +89,7 @@ func (c Catalogue) OwnStatus(name string) DependencyStatus {
 	return s
 }
 
-// instanceProblem says what is wrong with an instance, "" for nothing.
+// instanceProblem says what is wrong with an instance, or returns "" if nothing is.
 func instanceProblem(in registry.Instance) string {
 	subject := in.ID
 	if in.Node != "" {

@@ -10,52 +10,53 @@ import (
 	"holon/transport/web"
 )
 
-// NodeStatus is a node as /status tells it.
+// NodeStatus is the reply of GET /status.
 type NodeStatus struct {
 	Node    string `json:"node"`
 	Version string `json:"version"`
 	Boot    string `json:"boot"`
 	Uptime  string `json:"uptime"`
-	// Ready is what /readyz says; Faults are what keeps the node from it, by module.
+	// Ready is the same result as /readyz gives. Faults has the reasons for not being ready, by module.
 	Ready  bool              `json:"ready"`
 	Faults map[string]string `json:"faults,omitempty"`
-	// WaitsFor is what a node that has started still needs of other nodes. It is among the Faults too.
+	// WaitsFor says what a started node still needs from other nodes. Faults has an entry for it too.
 	WaitsFor string `json:"waits_for,omitempty"`
-	// DrainingSince is since when the node steps back, as an operator asked (holon drain).
+	// DrainingSince is when `holon drain` was run on the node. It is zero if the node is not draining.
 	DrainingSince time.Time         `json:"draining_since,omitzero"`
 	Addresses     map[string]string `json:"addresses"`
-	// Trust is what the node proves itself with to others.
+	// Trust describes the certificate with which the node authenticates to other nodes.
 	Trust   *TrustStatus   `json:"trust,omitempty"`
 	DataDir string         `json:"data_dir"`
 	Config  string         `json:"config,omitempty"`
 	Log     LogLevelStatus `json:"log"`
-	// Traces is where traces are sent, empty when they are off.
+	// Traces is the address to which traces are sent. It is empty if tracing is off.
 	Traces  string         `json:"traces,omitempty"`
 	Modules []ModuleStatus `json:"modules"`
-	// Gateway and Registry are there where one runs.
+	// Gateway and Registry are nil unless the node runs that module.
 	Gateway  *GatewayStatus  `json:"gateway,omitempty"`
 	Registry *registry.State `json:"registry,omitempty"`
 	Events   []BacklogStatus `json:"events"`
-	// EventsFault says why Events is empty.
+	// EventsFault is set if Events could not be read.
 	EventsFault string `json:"events_fault,omitempty"`
 	Brokers
 	Disk   *DiskStatus `json:"disk,omitempty"`
 	Backup *LastBackup `json:"backup,omitempty"`
-	// BackupFault is why the backup that was tried last came to nothing.
+	// BackupFault is set if the last attempt at a backup failed.
 	BackupFault *BackupFault  `json:"backup_fault,omitempty"`
 	Process     ProcessStatus `json:"process"`
 	Limits      []NodeLimit   `json:"limits,omitempty"`
-	// ContinuousBackup is there where backup.to is set.
+	// ContinuousBackup is nil unless backup.to is set.
 	ContinuousBackup *ContinuousBackup `json:"continuous_backup,omitempty"`
-	// TokenWarnings are about long-lived tokens of the data dir that end soon.
+	// TokenWarnings names the long-lived tokens in the data dir that expire soon.
 	TokenWarnings []string `json:"token_warnings,omitempty"`
-	// Pulled are the versions of routes and modules that the node's guards have pulled.
+	// Pulled lists the canary versions of routes and modules to which the node has stopped sending traffic.
 	Pulled PulledVersions `json:"pulled,omitempty"`
-	// Moves are the moves to and from this node that have not ended.
+	// Moves lists the unfinished moves to and from this node.
 	Moves []Move `json:"moves,omitempty"`
-	// MovedModules are the differences between the node's modules and its flags.
+	// MovedModules lists where the node's modules differ from its flags because of a move.
 	MovedModules []MovedModule `json:"moved,omitempty"`
-	// ClockJump is how far the clock has jumped while the node ran, as long as nothing is forgotten by it.
+	// ClockJump is the size of a sudden change of the wall clock. It is set until the node accepts the new time, and meanwhile nothing
+	// expires because of the change.
 	ClockJump string `json:"clock_jump,omitempty"`
 }
 
@@ -68,101 +69,102 @@ type GatewayStatus struct {
 	Certificates []gateway.Certificate `json:"certificates,omitempty"`
 }
 
-// TrustStatus is a node's certificate.
+// TrustStatus describes a node's certificate.
 type TrustStatus struct {
 	Cluster   string    `json:"cluster"`
 	ExpiresAt time.Time `json:"until"`
-	// Operator says that the node may command others, Authority that its data dir has the key that signs certificates.
+	// Operator is true if the node may send commands to other nodes. Authority is true if its data dir has the key that signs
+	// certificates.
 	Operator  bool `json:"operator"`
 	Authority bool `json:"authority"`
-	// Insecure says that nodes without a certificate are believed too.
+	// Insecure is true if the node also accepts peers without a certificate.
 	Insecure bool `json:"insecure,omitempty"`
-	// Secret says that the certificate comes from cluster_secret. It does not expire.
+	// Secret is true if the certificate is derived from cluster_secret. Such a certificate does not expire.
 	Secret bool `json:"secret,omitempty"`
 }
 
-// ModuleStatus is what a node says of a module that it runs.
+// ModuleStatus is the status of one module on a node.
 type ModuleStatus struct {
 	Name  string        `json:"name"`
 	State modules.State `json:"state"`
 	Since time.Time     `json:"since"`
-	// Healthy says that nothing is known to be wrong; Why is what is.
+	// Healthy is true if Problems is empty.
 	Healthy  bool         `json:"well"`
 	Problems []string     `json:"why,omitempty"`
 	Store    *StoreStatus `json:"store,omitempty"`
-	// Schedules are the module's scheduled work, Later the events that it announces at a time.
+	// Schedules lists the module's schedules. Timers is nil if the module has no pending timer.
 	Schedules []schedule.State `json:"schedules,omitempty"`
 	Timers    *TimerStatus     `json:"later,omitempty"`
 }
 
-// TimerStatus is how many events wait for their time, events.MaxTimersCounted for that many or more, and when the next one is due.
+// TimerStatus has the number of a module's pending timers, and when the next one is due. The count stops at events.MaxTimersCounted.
 type TimerStatus struct {
 	Waiting int       `json:"waiting"`
 	Next    time.Time `json:"next"`
 }
 
-// StoreStatus is a module's database: its sizes on disk in bytes, and how many writes wait.
+// StoreStatus describes a module's database.
 type StoreStatus struct {
 	ID           string `json:"id"`
 	FileBytes    int64  `json:"file_bytes"`
 	JournalBytes int64  `json:"journal_bytes"`
 	QueuedWrites int    `json:"queued_writes"`
-	// Postgres is there where a database server keeps the data.
+	// Postgres is nil for a module on SQLite.
 	Postgres *PostgresStatus `json:"server,omitempty"`
-	// Problems name the columns of a file that are not portable, and what to write instead.
+	// Problems names the columns of an SQLite database that are not portable, and says what to declare instead.
 	Problems []string `json:"problems,omitempty"`
 }
 
-// PostgresStatus is how a node stands with a database server: where it is, how many transactions run at once at most and now, and how many
-// were run again because another one had come first.
+// PostgresStatus describes a module's use of PostgreSQL. Writers is the limit on concurrent transactions, and Busy their current
+// number. Retries counts the transactions that were repeated after a conflict.
 type PostgresStatus struct {
 	Address string `json:"at"`
-	// Schema is empty in the answer of a release that always names it after the module.
+	// Schema is empty if the node runs a release that always names the schema after the module.
 	Schema  string `json:"schema,omitempty"`
 	Writers int    `json:"writers"`
 	Busy    int    `json:"busy"`
 	Retries int64  `json:"retries"`
 }
 
-// DiskStatus is the disk below the data dir.
+// DiskStatus describes the disk that holds the data dir.
 type DiskStatus struct {
 	Free    int64 `json:"free_bytes"`
 	MinFree int64 `json:"min_free_bytes"`
-	// Low says that business writes are refused, since then.
+	// Low is true while business writes are refused for lack of space. Since is when that began.
 	Low   bool      `json:"low"`
 	Since time.Time `json:"since,omitzero"`
 }
 
-// ProcessStatus is what the process uses of the machine.
+// ProcessStatus describes the resources that the node's process uses.
 type ProcessStatus struct {
 	Requests    int `json:"requests"`
 	Connections int `json:"connections"`
-	// ConnectionsFull says that all public connections are in use, and new ones wait.
+	// ConnectionsFull is true if the public port is at its connection limit, so that new connections wait.
 	ConnectionsFull bool  `json:"full,omitempty"`
 	Goroutines      int   `json:"goroutines"`
 	Heap            int64 `json:"heap_bytes"`
-	// HeapLimit is where the collector works harder (GOMEMLIMIT), 0 for none.
+	// HeapLimit is the soft memory limit of the Go runtime (GOMEMLIMIT), or 0 if there is none.
 	HeapLimit int64  `json:"heap_limit_bytes,omitempty"`
 	MaxFiles  uint64 `json:"open_files_limit,omitempty"`
 }
 
-// NodeLimit is a bound on what others can cost a node, and the metric that counts what met it.
+// NodeLimit is a limit that protects the node from clients or peers. Metric names the metric that counts how often the limit was hit.
 type NodeLimit struct {
 	web.Limit
 	Metric string `json:"metric"`
 }
 
-// Started reports whether the node is ready, or lacks only other nodes for that.
+// Started reports whether the node is ready, or is only waiting for other nodes.
 func (s *NodeStatus) Started() bool { return s.Ready || s.WaitsFor != "" && len(s.Faults) == 1 }
 
-// LivenessReply is the answer of /livez.
+// LivenessReply is the reply of GET /livez.
 type LivenessReply struct {
 	Status string `json:"status"`
-	// Node is the name by which verbs recognise the node they look for.
+	// Node is the node's name. Commands use it to check that they have reached the intended node.
 	Node string `json:"node"`
 }
 
-// ReadinessReply is the answer of /readyz, with what keeps the node from being ready by module.
+// ReadinessReply is the reply of GET /readyz. Faults has the reasons for not being ready, by module.
 type ReadinessReply struct {
 	Status string            `json:"status"`
 	Faults map[string]string `json:"faults,omitempty"`
