@@ -36,7 +36,7 @@ func NewGroup(parent, pattern string) (*Group, error) {
 		err = guard.Start()
 	}
 	if err != nil {
-		return nil, errors.Join(fmt.Errorf("start a shell: %w", err), os.Remove(dir))
+		return nil, errors.Join(fmt.Errorf("cannot start /bin/sh, which ends child processes when this one dies: %w", err), os.Remove(dir))
 	}
 	return &Group{Dir: dir, guard: guard}, nil
 }

@@ -47,11 +47,11 @@ func checkAllReady(ctx context.Context, nodes []admin.Client) error {
 	for _, n := range nodes {
 		var members admin.MemberList
 		if err := n.Get(ctx, "/members", &members); err != nil {
-			return &nodeError{n.Name, fmt.Sprintf("does not answer: %v", err)}
+			return &nodeError{n.Name, fmt.Sprintf("does not respond: %v", err)}
 		}
 		for _, other := range nodes {
 			if !slices.ContainsFunc(members.Nodes, func(m admin.Member) bool { return m.Node == other.Name && m.State == "ready" }) {
-				return &nodeError{other.Name, fmt.Sprintf("is not ready after %s, as node %s sees it", recoveryTimeout, n.Name)}
+				return &nodeError{other.Name, fmt.Sprintf("is not ready after %s, according to node %s", recoveryTimeout, n.Name)}
 			}
 		}
 	}
@@ -96,7 +96,7 @@ func awaitEventsAndReport(ctx context.Context, nodes []admin.Client, r *Report) 
 		if b.Parked > 0 {
 			r.addFinding(eventsParked, b.Subscriber, "%s keeps failing on %s of %s; %s", b.Subscriber, terminal.Plural(b.Parked, "event", "events"), b.Module, reason)
 		} else {
-			r.addFinding(backlogStuck, b.Subscriber, "%s has not taken %s of %s in %s; %s",
+			r.addFinding(backlogStuck, b.Subscriber, "%s has not processed %s of %s within %s; %s",
 				b.Subscriber, terminal.Plural(b.Open, "event", "events"), b.Module, recoveryTimeout, reason)
 		}
 	}

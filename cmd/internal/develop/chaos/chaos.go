@@ -72,10 +72,10 @@ func Run(ctx context.Context, o Options) (*Report, error) {
 	case !report.Unproved:
 	case len(first.outages()) > 0:
 		return &report, &exit.Error{Code: exit.Unavailable, Text: "no request came during a fault, so the run proves nothing",
-			Next: "have the command send its requests to $CHAOS_URL, and repeat it for longer, as with --for 30s"}
+			Next: "make the command send its requests to $CHAOS_URL, and run it for longer, as with --for 30s"}
 	default:
 		return &report, &exit.Error{Code: exit.Unavailable, Text: "no request reached a route, so the run proves nothing",
-			Next: "have the command send its requests to $CHAOS_URL"}
+			Next: "make the command send its requests to $CHAOS_URL"}
 	}
 	return &report, nil
 }

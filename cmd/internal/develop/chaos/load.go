@@ -113,7 +113,7 @@ func (c customerLoad) send(ctx, loadCtx context.Context, r *Report) error {
 	case stats.Failed > 0 && stats.Orders == 0:
 		return needsCommandError(stats.LastError)
 	case stats.Failed > 0:
-		r.addFinding(commandFailed, "", "%d of the customers' requests failed for good; the last: %s", stats.Failed, stats.LastError)
+		r.addFinding(commandFailed, "", "%d of the customers' requests failed with an error that a retry cannot fix; the last error: %s", stats.Failed, stats.LastError)
 	}
 	return ctx.Err()
 }

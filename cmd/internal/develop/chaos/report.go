@@ -136,7 +136,7 @@ func (r Report) Print(w io.Writer) error {
 	}
 	section("repeat the run with:", "  "+r.RepeatCommand)
 	if strings.Contains(r.RepeatCommand, "***") {
-		b.WriteString("put each secret in the place of its ***\n")
+		b.WriteString("replace each *** with its secret\n")
 	}
 	_, err := io.WriteString(w, b.String())
 	return err

@@ -234,7 +234,7 @@ func (r *run) applyFault(ctx, loadCtx context.Context, s scheduledFault) (err er
 		err = a.Start(ctx)
 	}
 	if err != nil {
-		return &nodeError{a.Name, fmt.Sprintf("failed at %s: %v", s.fault, err)}
+		return &nodeError{a.Name, fmt.Sprintf("failed during the fault %s: %v", s.fault, err)}
 	}
 	return nil
 }

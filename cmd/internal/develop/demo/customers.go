@@ -252,7 +252,7 @@ func (c *Customers) attempt(ctx context.Context, caller *customer, method, path,
 	}
 	if resp.StatusCode < http.StatusBadRequest {
 		if err := json.Unmarshal(raw, out); err != nil {
-			return resp.StatusCode, 0, fmt.Errorf("%s %s: read the answer: %w", method, path, err)
+			return resp.StatusCode, 0, fmt.Errorf("%s %s: decode the response: %w", method, path, err)
 		}
 		return resp.StatusCode, 0, nil
 	}

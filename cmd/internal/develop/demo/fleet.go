@@ -149,7 +149,7 @@ func (f *Fleet) awaitExit(ctx context.Context, n *fleet.Node) {
 			continue
 		}
 		if client.Post(ctx, "/drain", admin.DrainNodeRequest{DrainRequest: admin.DrainRequest{Exit: true}}, &admin.DrainReply{}) == nil {
-			f.report(fmt.Sprintf("node %s drains, as somebody has asked, and stops", n.Name))
+			f.report(fmt.Sprintf("node %s was drained by an operator, and stops now", n.Name))
 			tick.Stop()
 		}
 	}

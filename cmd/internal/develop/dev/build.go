@@ -100,10 +100,10 @@ func (b *builder) findPackage(ctx context.Context, requested, ownPackage string)
 			return nil
 		}
 		if failed, ok := errors.AsType[*commandError](err); ok && b.goMod != os.DevNull { // such as a mistake in go.mod
-			return exit.Errorf("", "look for the program's source: %s", failed.output)
+			return exit.Errorf("", "cannot find the program's source: %s", failed.output)
 		}
 	}
-	return exit.Errorf("type it in your program's repository, or name the main package: holon dev ./cmd/NAME",
+	return exit.Errorf("run it in your program's repository, or name the main package: holon dev ./cmd/NAME",
 		"dev builds the program from its source, but found no main package of a Go module in %s", filepath.Join(b.dir, requested))
 }
 
@@ -129,7 +129,7 @@ func (b *builder) readPlan(ctx context.Context, flags Flags) (p Plan, err error)
 	}
 	_, plan, _ := bytes.Cut(out, []byte(planPrefix))
 	if json.NewDecoder(bytes.NewReader(plan)).Decode(&p) != nil || len(p.Modules) == 0 {
-		return p, fmt.Errorf("%s does not name its modules: its main function must call cmd.Main, and leave the command dev alone", b.pkg)
+		return p, fmt.Errorf("%s did not report its modules: its main function must call cmd.Main, and must not replace the command dev", b.pkg)
 	}
 	return p, nil
 }

@@ -36,7 +36,7 @@ func (s *apiSocket) open(setting string, listen func(addr string) (net.Listener,
 		}
 		defer func() { _ = ln.Close() }() // the file is a socket of its own
 		if next.file, err = ln.(*net.TCPListener).File(); err != nil {
-			return fmt.Errorf("copy the socket: %w", err)
+			return fmt.Errorf("duplicate the socket of the API port: %w", err)
 		}
 		next.addr = ln.Addr().String()
 	}
@@ -52,10 +52,10 @@ func (s *apiSocket) startRefusing(reason string) error {
 	}
 	ln, err := net.FileListener(s.file)
 	if err != nil {
-		return fmt.Errorf("copy the socket: %w", err)
+		return fmt.Errorf("duplicate the socket of the API port: %w", err)
 	}
 	problem := status.New(status.Unavailable, "program_not_running", "%s", reason).
-		With(status.DetailHint, "the output of the dev command says why; it starts the program again at the next change")
+		With(status.DetailHint, "the reason is in the developer's terminal; the program starts again at the next change of its source")
 	s.fallbackServer = web.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { web.WriteProblem(w, r, problem) }),
 		web.DefaultLimits(), slog.New(slog.DiscardHandler))
 	s.fallbackServer.StartDrain()

@@ -39,7 +39,7 @@ func newWatcher(goMod, goWork string) (*watcher, error) {
 
 func watchError(subject string, err error) error {
 	return exit.Errorf("raise the system's limit: sysctl fs.inotify.max_user_watches and max_user_instances on Linux, ulimit -n on macOS",
-		"watch %s: %v", subject, err)
+		"cannot watch %s for changes: %v", subject, err)
 }
 
 // scan returns the sources as they are now, and watches their folders.
@@ -83,7 +83,7 @@ func (w *watcher) awaitChange(ctx context.Context, old sources) ([]string, error
 			}
 		case err := <-w.events.Errors:
 			if !errors.Is(err, fsnotify.ErrEventOverflow) && !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, fs.ErrPermission) {
-				return nil, fmt.Errorf("watch the source: %w", err)
+				return nil, fmt.Errorf("cannot watch the source for changes: %w", err)
 			}
 		}
 		if due == nil {

@@ -46,7 +46,7 @@ func (s *Settings) readConfigFile(p program.Program, path string, usedKeys []str
 	}
 	for _, e := range copied.Entries() {
 		if key, _, _ := strings.Cut(e.Key, "."); slices.Contains(unwantedKeys, key) && copied.Origin(e.Key).Layer == configs.FromFile {
-			return &exit.Error{Code: exit.Config, Text: path + ": cannot leave out " + key, Next: "save the file as UTF-8, or remove " + key + " from a copy"}
+			return &exit.Error{Code: exit.Config, Text: path + ": cannot hide the setting " + key + " from the nodes", Next: "save the file as UTF-8, or remove " + key + " from a copy of the file"}
 		}
 	}
 	return nil

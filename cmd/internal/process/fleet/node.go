@@ -62,7 +62,7 @@ func (n *Node) Start(ctx context.Context) error {
 		}
 		failure := "is not ready after " + startStopTimeout.String()
 		if wasRunning := child.Kill(); !wasRunning {
-			failure = "ended (" + child.Wait().String() + ")"
+			failure = "exited during its start (" + child.Wait().String() + ")"
 		}
 		if ctx.Err() != nil {
 			return ctx.Err()

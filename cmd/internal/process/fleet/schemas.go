@@ -42,7 +42,7 @@ func (s *schemas) checkPermission(ctx context.Context) error {
 		return db.QueryRowContext(ctx, "SELECT current_user, has_database_privilege(current_database(), 'CREATE')").Scan(&role, &s.mayCreate)
 	})
 	if err != nil {
-		return fmt.Errorf("reach the database %s: %w", s.database.Where(), err)
+		return fmt.Errorf("cannot reach the database %s: %w", s.database.Where(), err)
 	}
 	if !s.mayCreate {
 		return &exit.Error{Code: exit.Config, Text: fmt.Sprintf("role %s may not create schemas in %s, and each run needs its own", role, s.database.Where()),
@@ -66,7 +66,7 @@ func (s *schemas) drop() error {
 		return err
 	})
 	if err != nil {
-		return fmt.Errorf("the run's schemas stay in %s: %w\n  → run this there: %s", s.database.Where(), err, statement)
+		return fmt.Errorf("could not drop the run's schemas in %s: %w\n  → run this statement in that database: %s", s.database.Where(), err, statement)
 	}
 	return nil
 }

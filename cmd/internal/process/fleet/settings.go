@@ -17,9 +17,9 @@ import (
 
 // The help texts of the flags that fill Sources.
 const (
-	ConfigFlagHelp = "file of settings for the nodes, without its addresses, data dir, cluster, database, brokers, backup, TLS and mail server (default: none)"
+	ConfigFlagHelp = "configuration file for the nodes; its addresses, data dir, cluster, database, brokers, backup, TLS and mail server are ignored (default: none)"
 	SetFlagHelp    = "a setting of all nodes, as key=value; it may name a database, a broker or a backup"
-	UseFlagHelp    = "parts of --config to use although they reach outside: database, outlets, inlets, backup or mail"
+	UseFlagHelp    = "parts of --config to use although they name external systems: database, outlets, inlets, backup or mail"
 )
 
 const (
