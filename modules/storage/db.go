@@ -292,7 +292,7 @@ func (d *DB) runOpeningStep(ctx context.Context, stepName string, step func() er
 	}
 	defer d.progress.step.Store(nil)
 	if err := step(); err != nil {
-		return fmt.Errorf("open storage of %s: %w", d.module, err)
+		return fmt.Errorf("cannot open the store of module %s: %w", d.module, err)
 	}
 	return nil
 }

@@ -23,7 +23,16 @@ func addStorageAdvice(err error, s *settings.Settings, stores []*storage.DB) err
 // withDataDirAdvice is a step that may meet files in the data dir that it cannot write to, such as those of a program that root has run.
 func (s *setup) withDataDirAdvice(start func(context.Context) error) func(context.Context) error {
 	return func(ctx context.Context) error {
-		return datadir.ExplainDirError(start(ctx), s.settings.Config.Data.Dir)
+		dir, err := s.settings.Config.Data.Dir, start(ctx)
+		locked, isLocked := errors.AsType[*storage.LockedError](err)
+		switch {
+		case !isLocked:
+			return datadir.ExplainDirError(err, dir)
+		case locked.Owner.Node == "":
+			return fmt.Errorf("another process is using the data dir %s\n    %w", dir, locked)
+		default:
+			return fmt.Errorf("node %s is using the data dir %s\n    %w", locked.Owner.Node, dir, locked)
+		}
 	}
 }
 

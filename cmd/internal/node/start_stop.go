@@ -61,7 +61,7 @@ func (n *node) run(ctx context.Context) (done bool, err error) {
 // start is the whole start from top to bottom, and the stop from bottom to top. It reports whether a signal ended it.
 func (n *node) start(ctx context.Context) (stopped bool, err error) {
 	err = n.setupSteps.start(ctx, []step{
-		{name: "folder", start: n.setup.lockNodeDir, stop: n.setup.releaseNodeDir},
+		{name: "folder", start: n.setup.withDataDirAdvice(n.setup.lockNodeDir), stop: n.setup.releaseNodeDir},
 		{name: "audit log", start: n.setup.openAuditLog, stop: n.setup.closeAuditLog},
 		{name: "moves", start: n.setup.recoverMoves},
 		{name: "restored stores", start: n.setup.findRestoredStores},
@@ -95,12 +95,12 @@ func (n *node) start(ctx context.Context) (stopped bool, err error) {
 		{name: "public port", start: p.publicPort.Listen, stop: p.publicPort.Close, stopTimeout: time.Second},
 		{name: "node port", start: p.membership.startNodePort, stop: p.membership.closeNodePort, stopTimeout: time.Second},
 		{name: "cluster", start: p.membership.join, stop: p.membership.stopOutgoingCalls, stopTimeout: time.Second},
-		{name: "homes", start: p.claims.ClaimHomes, stop: p.claims.ReleaseHomes, stopTimeout: time.Second},
+		{name: "homes", start: p.claims.ClaimHomes, stop: p.claims.ReleaseHomes, stopTimeout: time.Second, errorPrefix: "cannot claim the modules' data"},
 		{name: "continuous backup", start: p.continuousBackup.Start, stop: noop, stopTimeout: time.Second},
 		{name: "modules", start: host.Start, stop: host.Shutdown, stopTimeoutFunc: host.StopTimeout},
-		{name: "routers", start: host.StartConsumers, stop: abandonOnTimeout(host.StopConsumers), stopTimeout: 7 * time.Second},
+		{name: "consumers", start: host.StartConsumers, stop: abandonOnTimeout(host.StopConsumers), stopTimeout: 7 * time.Second, errorPrefix: "cannot subscribe to events"},
 		{name: "requests", start: p.publicPort.Serve, stop: n.drainRequests, stopTimeout: 20 * time.Second, waitAttrs: n.inFlightAttrs},
-		{name: "relays", start: host.StartRelays, stop: abandonOnTimeout(host.StopRelays), stopTimeout: 11 * time.Second},
+		{name: "relays", start: host.StartRelays, stop: abandonOnTimeout(host.StopRelays), stopTimeout: 11 * time.Second, errorPrefix: "cannot deliver events"},
 		{name: "restarts", start: p.api.Restart.Start, stop: p.api.Restart.Stop, stopTimeoutFunc: n.stopTimeout},
 		{name: "readiness", start: p.state.AnnounceReady, stop: p.state.AnnounceStopping, stopTimeout: grace + 2*time.Second},
 		// Last, because a module that comes is announced by a node that is ready.

@@ -22,6 +22,8 @@ type step struct {
 	start       func(context.Context) error
 	stop        func(context.Context) error
 	stopTimeout time.Duration
+	// errorPrefix says what failed, for a start whose errors do not say that themselves. It may be empty.
+	errorPrefix string
 	// stopTimeoutFunc replaces budget where that depends on the modules, which may come and go.
 	stopTimeoutFunc func() time.Duration
 	// waitAttrs says for the countdown what the stop waits for, as attributes of a log line. It may be nil.
@@ -117,7 +119,7 @@ func (r *stepRunner) stop(ctx context.Context) error {
 	stopped := make(chan error, 1)
 	go func() { stopped <- waitUntilDone(ctx, func() error { return r.stopAll(ctx) }) }()
 	if err := waitUnlessSecondSignal(stopped, r.signals); err != nil {
-		return fmt.Errorf("unclean stop: %w", err)
+		return fmt.Errorf("the node did not stop cleanly: %w", err)
 	}
 	return nil
 }
@@ -130,8 +132,8 @@ func (r *stepRunner) startAll(ctx context.Context, steps []step) error {
 			r.state.SetStage("starting: " + s.name)
 			err = reportWhileRunning(func() error { return s.start(ctx) }, r.reportStartProgress, wake.Backoff{Min: time.Second, Max: time.Minute})
 		}
-		if _, isExitError := errors.AsType[*exit.Error](err); err != nil && !isExitError { // such an error says enough by itself
-			err = fmt.Errorf("start the %s: %w", s.name, err)
+		if _, isExitError := errors.AsType[*exit.Error](err); err != nil && !isExitError && s.errorPrefix != "" {
+			err = fmt.Errorf("%s: %w", s.errorPrefix, err)
 		}
 		if err != nil {
 			return errors.Join(err, r.stopAll(context.WithoutCancel(ctx)))
@@ -147,7 +149,7 @@ func (r *stepRunner) stopAll(ctx context.Context) error {
 	var errs []error
 	for _, s := range slices.Backward(r.started) {
 		if err := r.stopStep(ctx, s); err != nil {
-			errs = append(errs, fmt.Errorf("stop the %s: %w", s.name, err))
+			errs = append(errs, fmt.Errorf("%w (in the stop step %q)", err, s.name))
 		}
 	}
 	r.started = nil

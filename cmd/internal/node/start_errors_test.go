@@ -1,0 +1,34 @@
+package node
+
+import (
+	"log/slog"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"holon/cmd/internal/node/lifecycle"
+	"holon/cmd/internal/settings"
+	"holon/cmd/internal/terminal/exit"
+	"holon/configs"
+	"holon/modules/storage"
+)
+
+func TestSecondNodeNamesTheNodeThatUsesTheDataDir(t *testing.T) {
+	t.Parallel()
+	config, err := settings.LoadFrom(testProgram, configs.Sources{File: "none"})
+	require.NoError(t, err)
+	dir := t.TempDir()
+	config.Config.Data.Dir = dir
+	lock, err := storage.Acquire(storage.LockFile(dir, "order"), storage.ThisProcess("dev"))
+	require.NoError(t, err)
+	defer lock.Release() //nolint:errcheck // the folder is removed anyway
+	store, err := UnopenedStore(config, "order", dir, nil)
+	require.NoError(t, err)
+
+	steps := &stepRunner{state: &lifecycle.State{Host: idleHost{}}, log: slog.New(slog.DiscardHandler)}
+	_, err = steps.start(t.Context(), []step{{name: "locks", start: (&setup{settings: config}).withDataDirAdvice(store.Claim)}})
+	text, code := exit.Explain(err)
+	require.Equal(t, exit.InUse, code)
+	require.Contains(t, text, "holon: node dev is using the data dir "+dir+"\n")
+	require.Contains(t, text, "stop node dev, or use another data dir")
+}
