@@ -49,7 +49,7 @@ func TestCopiesOfAStore(t *testing.T) {
 	write(second(copied))
 	p = second(restored)
 	require.Equal(t, exit.Corrupt, p.Wait(), "%s", p)
-	p.AwaitOutput("and what was written there is missing here", "the same with --new-store order")
+	p.AwaitOutput("and what was written there is missing here", "the same command with --new-store order")
 	second(copied).AwaitStarted()
 	require.Len(t, ada.allOrders(), 4)
 }

@@ -65,7 +65,7 @@ func (o *ordeal) comeBack(n *site) {
 	require.Eventually(o.t, func() bool { return n.Exited() || n.CountSoFar("node ready") > 0 }, 30*time.Second, 20*time.Millisecond)
 	if n.Exited() {
 		require.Equal(o.t, exit.InUse, n.Wait())
-		n.AwaitOutput("the same with -m gateway")
+		n.AwaitOutput("the same command with -m gateway")
 		n.flags[slices.Index(n.flags, "-m")+1] = "gateway"
 		o.launch(n)
 	}

@@ -39,7 +39,7 @@ func TestMoveAsWritten(t *testing.T) {
 		case strings.HasPrefix(line, "holon backup"):
 			refused := o.enter(exit.Corrupt, "holon run "+old)
 			require.Contains(t, refused, "the data of module order was moved away")
-			require.Contains(t, refused, "the same with -m user\n")
+			require.Contains(t, refused, "the same command with -m user\n")
 		case strings.HasPrefix(line, "holon restore"):
 			require.Contains(t, out, "The backup is of a stopped node")
 		}

@@ -185,7 +185,7 @@ func TestTakenNameEndsAStart(t *testing.T) {
 	s := startSplit(t, t.TempDir())
 	p := launch(t, t.TempDir(), "--name", "user", "-m", "registry", "--join", s.gossip())
 	require.Equal(t, exit.InUse, p.Wait(), "%s", p)
-	p.AwaitOutput(`a node named "user" already runs at 127.0.0.1:`, "the same with --name user-2")
+	p.AwaitOutput(`a node named "user" already runs at 127.0.0.1:`, "run the same command with --name user-2")
 	ada := &person{t: t, url: s.gateway.URL}
 	ada.register("ada@example.com")
 }
@@ -204,7 +204,7 @@ func TestOtherDataIsRefused(t *testing.T) {
 	args := []string{"--name", "order2", "-m", "order", "--join", s.gossip()}
 	p := launch(t, elsewhere, args...)
 	require.Equal(t, exit.Corrupt, p.Wait(), "%s", p)
-	p.AwaitOutput("on node order at ", "the same with --new-store order")
+	p.AwaitOutput("on node order at ", "the same command with --new-store order")
 	require.NoDirExists(t, elsewhere, "a refused start leaves nothing")
 
 	start(t, elsewhere, append(args, "--new-store", "order")...)

@@ -198,7 +198,7 @@ func (b banner) describeStorage() (files string, servers []string) {
 	if len(servers) > 0 && !slices.ContainsFunc(b.stores, func(d *storage.DB) bool { return !d.Shared() }) {
 		return "this node's own files", servers
 	}
-	return "SQLite, every answer on disk first", servers
+	return "SQLite, synced to disk before each response", servers
 }
 
 // describeBackup says what the continuous backup gets.

@@ -95,7 +95,7 @@ func newNetwork(
 		}
 	}
 	if net.cluster, err = cluster.New(p); err != nil {
-		return nil, fmt.Errorf("take part in the cluster: %w", err)
+		return nil, fmt.Errorf("invalid cluster settings: %w", err)
 	}
 	if slices.ContainsFunc(s.Program.Modules, func(m modules.Module) bool { return m.HTTP != nil }) {
 		net.gatewayConns, err = ports.GatewayConnLimit()

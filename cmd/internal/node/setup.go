@@ -110,7 +110,7 @@ func (s *setup) loadCredentials(ctx context.Context) (err error) {
 func newIdentity(s *settings.Settings, dir *datadir.NodeDir) (modules.Node, error) {
 	bootID, err := uuid.NewV7()
 	if err != nil {
-		return modules.Node{}, fmt.Errorf("make a boot id: %w", err)
+		return modules.Node{}, fmt.Errorf("cannot generate a boot ID: %w", err)
 	}
 	roots, err := settings.LoadRootCAs(s)
 	if err != nil {

@@ -58,6 +58,6 @@ func (s *setup) excludeMovedModules(cause error, modules []string) error {
 	if err := s.moveJournal.MarkRefused(modules); err != nil {
 		return errors.Join(cause, err)
 	}
-	exitErr.Next += fmt.Sprintf("\n    %s had moved here. With the same flags, the next start goes without it.", strings.Join(modules, ", "))
+	exitErr.Next += fmt.Sprintf("\n    A move had brought %s to this node. The next start with the same flags leaves that out.", strings.Join(modules, ", "))
 	return cause
 }

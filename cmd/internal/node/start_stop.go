@@ -44,7 +44,7 @@ func (n *node) run(ctx context.Context) (done bool, err error) {
 		return stopped, err
 	}
 	if err := n.process.sockets.Close(); err != nil {
-		n.log.Warn("inherited sockets not closed", "err", err) // the node has its own copies
+		n.log.Warn("could not close the inherited sockets", "err", err) // the node has its own copies
 	}
 	newBanner(n.setup, n.parts).reportReady(n.process.env, n.log)
 	notifyServiceManager(n.log, daemon.SdNotifyReady)

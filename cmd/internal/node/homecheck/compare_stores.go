@@ -45,9 +45,9 @@ func (c *Claims) compareStores(ctx context.Context, d *storage.DB) error {
 		}
 		switch {
 		case d.Shared() && !m.Shared:
-			return dataMismatchError(d, peer, "keeps it in a file")
+			return dataMismatchError(d, peer, "keeps it in SQLite, and this node in PostgreSQL")
 		case !d.Shared() && m.Shared:
-			return dataMismatchError(d, peer, "keeps it on a database server")
+			return dataMismatchError(d, peer, "keeps it in PostgreSQL, and this node in SQLite")
 		case !d.Shared():
 			continue
 		}
@@ -72,6 +72,6 @@ func (c *Claims) compareStores(ctx context.Context, d *storage.DB) error {
 
 // dataMismatchError is the error of two nodes with different data of one module.
 func dataMismatchError(d *storage.DB, peer cluster.Node, how string) error {
-	return &exit.Error{Code: exit.Corrupt, Text: fmt.Sprintf("node %s at %s has other data of module %s: it %s", peer.Name, peer.Addr, d.Module(), how),
+	return &exit.Error{Code: exit.Corrupt, Text: fmt.Sprintf("node %s at %s has different data for module %s: that node %s", peer.Name, peer.Addr, d.Module(), how),
 		Next: "start all nodes that run " + d.Module() + " with the same --database and --database-prefix, or stop the other one first"}
 }

@@ -20,13 +20,13 @@ func ExplainClusterError(err error) error {
 			Next: fmt.Sprintf("stop node %s, or run this node without module %s", taken.Winner.Node, taken.Module)}
 	}
 	if duplicate, ok := errors.AsType[*cluster.DuplicateNodeError](err); ok {
-		return &exit.Error{Code: exit.InUse, Text: err.Error(), Next: "the same with --name " + duplicate.Node + "-2"}
+		return &exit.Error{Code: exit.InUse, Text: err.Error(), Next: "run the same command with --name " + duplicate.Node + "-2"}
 	}
 	if superseded, ok := errors.AsType[*cluster.SupersededError](err); ok {
-		return &exit.Error{Code: exit.InUse, Text: err.Error(), Next: "nothing to do; to run both, give one another name: --name " + superseded.Node + "-2"}
+		return &exit.Error{Code: exit.InUse, Text: err.Error(), Next: "nothing to do; to run both nodes, give one of them another name: --name " + superseded.Node + "-2"}
 	}
 	if _, ok := errors.AsType[*cluster.ClusterIDConflictError](err); ok {
-		return &exit.Error{Code: exit.Config, Text: err.Error(), Next: "run with a data dir of this cluster (--data-dir), or join the other (--join)"}
+		return &exit.Error{Code: exit.Config, Text: err.Error(), Next: "run with a data dir of this cluster (--data-dir), or join the cluster that the data dir belongs to (--join)"}
 	}
 	return err
 }
@@ -74,14 +74,14 @@ func (r *refusedStores) addAdvice(err error, placed []string) error {
 		return err
 	case len(r.homesElsewhere) > 0:
 		nodes := slices.Compact(slices.Sorted(maps.Values(r.homesElsewhere)))
-		next := "nothing to do if it is to stay there; to run it here, stop node " + strings.Join(nodes, ", ") + " first"
+		next := "nothing to do if the module should stay there; to run it here, stop node " + strings.Join(nodes, ", ") + " first"
 		remaining := slices.DeleteFunc(slices.Clone(placed), func(m string) bool { return slices.Contains(refused, m) })
 		if len(remaining) > 0 {
-			next = "run only the other modules here: the same with -m " + strings.Join(remaining, ",")
+			next = "to run only the other modules here, run the same command with -m " + strings.Join(remaining, ",")
 		}
 		return &exit.Error{Code: exit.InUse, Text: err.Error(), Next: next + "\n    The data here lacks what was written there. " + ondemand.MoveAdvice}
 	}
 	slices.Sort(r.outdated)
 	return &exit.Error{Code: exit.Corrupt, Text: err.Error(), Next: "start the node that has that data, or restore a backup of it here. " +
-		"To go on with the data here, and without what was written there: the same with --new-store " + strings.Join(r.outdated, ",")}
+		"To continue with the data here, and lose what was written there, run the same command with --new-store " + strings.Join(r.outdated, ",")}
 }

@@ -27,7 +27,7 @@ func (s *State) SetDrainState(ctx context.Context, to cluster.State) error {
 	defer s.drainMu.Unlock()
 	c := s.Cluster
 	if !s.ready.Load() {
-		return status.New(status.Unavailable, "node_not_ready", "node %s is starting or stopping: only one that is ready can drain", s.Node)
+		return status.New(status.Unavailable, "node_not_ready", "node %s is starting or stopping: only a ready node can be drained; try again when it is ready", s.Node)
 	}
 	if draining := s.drainingSince.Load() != nil; draining == (to == cluster.Draining) {
 		return nil

@@ -22,7 +22,7 @@ func (s *State) Faults(ctx context.Context) map[string]error {
 	if !s.ready.Load() {
 		faults["node"] = errors.New("the node is " + s.Stage())
 	} else if since := s.DrainingSince(); !since.IsZero() {
-		faults["node"] = fmt.Errorf("the node is draining since %s (holon undrain %s)", since.Format(time.RFC3339), s.Node)
+		faults["node"] = fmt.Errorf("the node is draining since %s (%s undrain %s)", since.Format(time.RFC3339), s.Settings.Program.Name, s.Node)
 	} else if missing := s.WaitingFor(); missing != "" {
 		faults["node"] = fmt.Errorf("the node waits for %s: %s", missing, s.describeJoin())
 	}
@@ -34,7 +34,7 @@ func (s *State) describeJoin() string {
 	c, seeds := s.Cluster, strings.Join(s.Settings.Config.Join, ", ")
 	switch err := c.JoinError(); {
 	case c.Joined():
-		return fmt.Sprintf("it has joined %d of the nodes at %s (holon members; check --join, and the secret or certificate)", c.View().Peers(), seeds)
+		return fmt.Sprintf("it has joined %d of the nodes at %s (%s members; check --join, and the secret or certificate)", c.View().Peers(), seeds, s.Settings.Program.Name)
 	case err != nil:
 		return fmt.Sprintf("it has not joined %s: %v", seeds, err)
 	default:
@@ -121,7 +121,7 @@ func (c dependencyCheck) waitingFor() string {
 	case !c.runsHere(gatewayModule) && !c.hasCallers():
 		return "a node with other modules, such as a gateway"
 	case c.justStarted && (c.joining || c.joined && c.view.Peers() == 0):
-		return "the answer of its seeds"
+		return "a response from its seeds"
 	case c.justStarted && slices.ContainsFunc(absent, c.isOnAnyNode):
 		return strings.Join(slices.DeleteFunc(absent, func(m string) bool { return !c.isOnAnyNode(m) }), " and ") + " to start"
 	case c.runsHere(gatewayModule) && !c.hasTokenKeys && !c.runsHere("user") && c.available("user") && (c.justStarted || !selfSufficient):

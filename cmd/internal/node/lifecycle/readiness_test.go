@@ -37,7 +37,7 @@ func TestWhatANodeWaitsFor(t *testing.T) {
 		"order is starting":            {placed: "gateway", peers: "user order?", at: dependencyCheck{hasTokenKeys: true, justStarted: true}, want: "order to start"},
 		"order is stuck":               {placed: "gateway", peers: "user order?", at: dependencyCheck{hasTokenKeys: true}},
 		"a gateway with user":          {placed: "gateway,user"},
-		"the same, at its start":       {placed: "gateway,user", at: dependencyCheck{joining: true, justStarted: true}, want: "the answer of its seeds"},
+		"the same, at its start":       {placed: "gateway,user", at: dependencyCheck{joining: true, justStarted: true}, want: "a response from its seeds"},
 		"a route to outside":           {placed: "gateway", at: dependencyCheck{routes: fixed}},
 		"a route to a module":          {placed: "gateway", at: dependencyCheck{routes: []gatewayfx.RouteState{{Module: "order"}}}, want: "a node with order or user"},
 		"a leased route, no registry":  {placed: "gateway", at: dependencyCheck{routes: leased}, want: "a node with order or user"},

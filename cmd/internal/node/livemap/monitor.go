@@ -137,7 +137,7 @@ func (m *Monitor) pollLoop(ctx context.Context) {
 func (m *Monitor) publish(p *snapshot) {
 	text, err := json.Marshal(p.LiveMap)
 	if err != nil {
-		m.Log.Error("could not encode the pulse", "err", err)
+		m.Log.Error("could not encode the live map", "err", err)
 		return
 	}
 	p.event = fmt.Appendf(nil, "event: map\ndata: %s\n\n", text)

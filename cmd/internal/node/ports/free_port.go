@@ -34,17 +34,17 @@ func TryPorts(s *settings.Settings, log *slog.Logger, key, addr string, try func
 	}
 	host, port, err := net.SplitHostPort(addr)
 	if err != nil {
-		return fmt.Errorf("listen for %s: %w", key, err)
+		return fmt.Errorf("invalid address in %s: %w", key, err)
 	}
 	number, err := strconv.Atoi(port)
 	if err != nil {
-		return fmt.Errorf("listen for %s: port %q is not a number", key, port)
+		return fmt.Errorf("invalid address in %s: port %q is not a number", key, port)
 	}
 	why := "it is in use"
 	for step := range maxPortTries {
 		at := net.JoinHostPort(host, strconv.Itoa(number+step*PortStride))
 		if !explicit && !seedsIncludeSelf(s) && isSeedPort(s.Config.Join, host, strconv.Itoa(number+step*PortStride)) {
-			why = "it is that of a node to join"
+			why = "a seed in --join has that port"
 			continue
 		}
 		switch taken, err := try(at); {
@@ -58,7 +58,7 @@ func TryPorts(s *settings.Settings, log *slog.Logger, key, addr string, try func
 				Next: fmt.Sprintf("stop what uses it, or give another address with %s", flagName(key))}
 		}
 	}
-	return fmt.Errorf("no free port for %s: tried %d from %s on", key, maxPortTries, addr)
+	return exit.Errorf("give a free address with "+flagName(key), "no free port for %s: tried %d ports, beginning at %s", key, maxPortTries, addr)
 }
 
 // isSeedPort reports whether one of the seeds is at this port of this machine.

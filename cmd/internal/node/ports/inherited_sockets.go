@@ -39,12 +39,12 @@ func takeSockets(files []*os.File) (Sockets, error) {
 		case err != nil:
 			err = fmt.Errorf("socket %q cannot listen: %w", name, err)
 		case !slices.Contains(socketNames, name):
-			err = errors.Join(fmt.Errorf("socket %q has no name of a node's port", name), ln.Close())
+			err = errors.Join(fmt.Errorf("socket %q is not named after a port of the node", name), ln.Close())
 		default:
 			taken[name] = append(taken[name], ln)
 			continue
 		}
-		return nil, &exit.Error{Code: exit.Config, Text: fmt.Sprintf("take over sockets (LISTEN_FDS): %v", errors.Join(err, taken.Close())),
+		return nil, &exit.Error{Code: exit.Config, Text: fmt.Sprintf("cannot use the sockets from the service manager (LISTEN_FDS): %v", errors.Join(err, taken.Close())),
 			Next: "name each socket one of " + strings.Join(socketNames, ", ") + " (FileDescriptorName= of a systemd socket)"}
 	}
 	return taken, nil
@@ -57,7 +57,7 @@ func (s Sockets) Copy() (Sockets, error) {
 		for _, ln := range all {
 			duplicate, err := duplicateListener(ln)
 			if err != nil {
-				return nil, errors.Join(fmt.Errorf("copy the socket for the %s port: %w", name, err), copies.Close())
+				return nil, errors.Join(fmt.Errorf("cannot duplicate the socket for the %s port: %w", name, err), copies.Close())
 			}
 			copies[name] = append(copies[name], duplicate)
 		}

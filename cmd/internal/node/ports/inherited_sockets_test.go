@@ -31,7 +31,7 @@ func TestTakeSockets(t *testing.T) {
 		files []*os.File
 		want  string
 	}{
-		"a stranger":  {[]*os.File{file("http"), file("grpc")}, `socket "grpc" has no name of a node's port`},
+		"unknown name":  {[]*os.File{file("http"), file("grpc")}, `socket "grpc" is not named after a port of the node`},
 		"no listener": {[]*os.File{read}, "cannot listen"},
 	} {
 		t.Run(name, func(t *testing.T) {

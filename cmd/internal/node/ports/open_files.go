@@ -29,7 +29,7 @@ func publicConnLimit(log *slog.Logger, configured, reserved int) (int, error) {
 func openFileLimit() (uint64, error) {
 	var limit syscall.Rlimit
 	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &limit); err != nil {
-		return 0, fmt.Errorf("ask for the limit of open files: %w", err)
+		return 0, fmt.Errorf("cannot read the limit of open files: %w", err)
 	}
 	return limit.Cur, nil
 }

@@ -56,7 +56,7 @@ func (o *Opener) OpenPort(ctx context.Context, name, addr string) (ln net.Listen
 	key := name + ".addr"
 	err = TryPorts(o.Settings, o.Log, key, addr, func(at string) (taken bool, err error) {
 		if ln, err = new(net.ListenConfig).Listen(ctx, "tcp", at); err != nil && !errors.Is(err, syscall.EADDRINUSE) {
-			return false, &exit.Error{Code: exit.Config, Text: fmt.Sprintf("listen on %s (%s from %s): %v", at, key, o.Settings.Origin(key), err),
+			return false, &exit.Error{Code: exit.Config, Text: fmt.Sprintf("cannot listen on %s (%s from %s): %v", at, key, o.Settings.Origin(key), err),
 				Next: "give another address with " + flagName(key)}
 		}
 		return err != nil, err

@@ -39,7 +39,7 @@ func (a *Audit) Open(folder string) error {
 	defer a.mu.Unlock()
 	a.path = filepath.Join(folder, AuditFile)
 	if err := a.reopen(); err != nil {
-		return fmt.Errorf("open the audit log: %w", err)
+		return fmt.Errorf("cannot open the audit log: %w", err)
 	}
 	a.log.Store(slog.NewJSONHandler(a, &slog.HandlerOptions{ReplaceAttr: formatJSONAttr}))
 	return nil

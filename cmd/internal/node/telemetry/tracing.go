@@ -36,11 +36,11 @@ func newTracerProvider(ctx context.Context, n modules.Node, endpointURL string, 
 		attribute.String("service.instance.id", n.Name), attribute.String("holon.boot", n.Boot),
 	), resource.WithAttributes(attrs...)) // the later ones win
 	if err != nil {
-		return nil, fmt.Errorf("describe the node for traces: %w", err)
+		return nil, fmt.Errorf("cannot build the resource attributes for traces: %w", err)
 	}
 	exporter, err := otlptracehttp.New(ctx, v.exporterOptions(endpointURL)...)
 	if err != nil {
-		return nil, fmt.Errorf("make the exporter of traces: %w", err)
+		return nil, fmt.Errorf("cannot create the trace exporter: %w", err)
 	}
 	v.checkPropagators()
 	return sdk.NewTracerProvider(

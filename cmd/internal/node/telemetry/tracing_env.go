@@ -103,7 +103,7 @@ func (v *otelEnv) collectorURL() (endpointURL string) {
 		endpointURL = v.parseEndpoint(variable, endpoint)
 	}
 	if slices.ContainsFunc(named, func(name string) bool { return name != "otlp" }) {
-		v.warn("%s is %.80q, but only otlp is supported: traces go to %s", otelExporter, exporter, cmp.Or(endpointURL, "nobody"))
+		v.warn("%s is %.80q, but only otlp is supported: traces go to %s", otelExporter, exporter, cmp.Or(endpointURL, "no collector"))
 	}
 	return endpointURL
 }

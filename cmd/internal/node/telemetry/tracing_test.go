@@ -35,7 +35,7 @@ func TestCollectorURL(t *testing.T) {
 		"the default place":    {[]string{"OTEL_TRACES_EXPORTER=otlp"}, defaultOTLPEndpoint, ""},
 		"switched off":         {[]string{"OTEL_EXPORTER_OTLP_ENDPOINT=http://localhost:4318", "OTEL_SDK_DISABLED=true"}, "", ""},
 		"no traces":            {[]string{"OTEL_EXPORTER_OTLP_ENDPOINT=http://localhost:4318", "OTEL_TRACES_EXPORTER=none"}, "", ""},
-		"another exporter":     {[]string{"OTEL_TRACES_EXPORTER=console"}, "", "OTEL_TRACES_EXPORTER is \"console\", but only otlp is supported: traces go to nobody"},
+		"another exporter":     {[]string{"OTEL_TRACES_EXPORTER=console"}, "", "OTEL_TRACES_EXPORTER is \"console\", but only otlp is supported: traces go to no collector"},
 		"one more exporter":    {[]string{"OTEL_TRACES_EXPORTER=console, OTLP"}, defaultOTLPEndpoint, "traces go to http://localhost:4318"},
 		"another protocol":     {[]string{"OTEL_EXPORTER_OTLP_ENDPOINT=http://localhost:4317", "OTEL_EXPORTER_OTLP_PROTOCOL=grpc"}, "http://localhost:4317", "usually 4318"},
 		"no scheme":            {[]string{"OTEL_EXPORTER_OTLP_ENDPOINT=collector:4318"}, "", "needs http://"},
